@@ -117,7 +117,8 @@ export type {
   RunningMigration,
   Snapshot,
 } from './status/snapshot.ts';
-export { describeUnreachableBroker } from './status/control-plane.ts';
+export { findBrokerOutage } from './status/broker-outage.ts';
+export type { BrokerOutage, BrokerOutageOptions } from './status/broker-outage.ts';
 export { findDownSlots } from './status/down-slots.ts';
 export { surveyProxies } from './status/survey-proxies.ts';
 export type { SurveyedProxy, SurveyedServer, SurveyOptions } from './status/survey-proxies.ts';

@@ -1,23 +1,15 @@
 import { createHash } from 'node:crypto';
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import path from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 
 import {
-  describeUnreachableBroker,
-  findDownSlots,
-  surveyProxies,
+  findBrokerOutage,
   toAddress,
-  type Problem,
+  type BrokerOutage,
   type Snapshot,
   type SurveyedProxy,
 } from '@undermoon/admin';
-import {
-  BrokerClientError,
-  createBrokerClient,
-  isBrokerUnavailable,
-  type BrokerClient,
-} from '@undermoon/broker-api/client';
+import type { BrokerClientError } from '@undermoon/broker-api/client';
 import { parseNodeAddress } from '@undermoon/cluster-meta';
 
 import type { Flag, Invocation } from '../command-line.ts';
@@ -38,8 +30,6 @@ export const PROXY_FLAG: Flag = {
 /** A broker counts as unavailable after this long, provided that there is something else to show. */
 const BROKER_WAIT_MS = 2000;
 const SLOWDOWN_MAX = 5;
-/** The proxies are queried after this long, while the brokers may still respond. */
-const HEAD_START_MS = 300;
 
 /** Remembers the members of all clusters for the time when the broker is unavailable. It is only a cache, and never fails. */
 export async function rememberProxies(
@@ -81,40 +71,29 @@ export async function printStatusWithoutBroker(
 ): Promise<boolean> {
   const target = resolveBrokerTarget(invocation);
   const { credentials, tls } = target.access;
-  const seeds = await readSeeds(invocation);
-  const login = { token: target.token, tls, timeoutMs: Math.round(BROKER_WAIT_MS * getSlowdown()) };
-  const brokers = target.addresses.map((url) => createBrokerClient({ ...login, brokers: [url] }));
-  try {
-    const probe = failure ? Promise.resolve(false) : isAnyAvailable(brokers);
-    if (await Promise.race([probe, sleep(HEAD_START_MS, false, { ref: false })])) return false;
-    // A broker without its storage still polls the proxies, and has the password for them.
-    const replies = brokers.map(async (broker) => (await broker.call('problems', {})).problems);
-    const fetching = Promise.all([
-      Promise.any(replies).catch(() => null),
-      seeds.length === 0 ? [] : surveyProxies({ seeds, credentials, tls }),
-    ]);
-    const verdict = isOutageConfirmed(replies).then((isConfirmed) => !isConfirmed && probe);
-    if (await Promise.race([probe, verdict])) return false;
-    const [problems, proxies] = await fetching;
-    // A broker that reports no trouble with its storage may only have been slow.
-    const isInDoubt = !failure && problems !== null && !lacksStorage(problems);
-    if (isInDoubt && (await isAnyAvailable(brokers))) return false;
-    if (problems !== null || proxies.some(({ epoch }) => epoch !== null)) {
-      printReports(invocation, target.url, problems, proxies);
-      return true;
-    }
-    if (failure === undefined) return false;
-    const lines = [
-      explainBrokerError(target, failure),
-      ...(proxies.length === 0
-        ? []
-        : [`Cannot query the proxies either: ${proxies.map(describeSeedFailure).join('; ')}`]),
-      'The state of the clusters is unknown. To ask a proxy, run "undermoon status --proxy <host:port>"',
-    ];
-    throw new CommandError('FAILED', lines.join('\n'), { cause: failure });
-  } finally {
-    await Promise.all(brokers.map((broker) => broker.close()));
+  const outage = await findBrokerOutage({
+    broker: target.url,
+    token: target.token,
+    credentials,
+    tls,
+    seeds: await readSeeds(invocation),
+    hasFailed: failure !== undefined,
+    timeoutMs: Math.round(BROKER_WAIT_MS * getSlowdown()),
+  });
+  if (outage === null) return false;
+  if (failure === undefined || outage.hasReports) {
+    printOutage(invocation, target.url, outage);
+    return true;
   }
+  const { proxies } = outage;
+  const lines = [
+    explainBrokerError(target, failure),
+    ...(proxies.length === 0
+      ? []
+      : [`Cannot query the proxies either: ${proxies.map(describeSeedFailure).join('; ')}`]),
+    'The state of the clusters is unknown. To ask a proxy, run "undermoon status --proxy <host:port>"',
+  ];
+  throw new CommandError('FAILED', lines.join('\n'), { cause: failure });
 }
 
 /** Returns a factor above 1 if this process has had less than half a core, for which the broker must not be blamed. */
@@ -124,55 +103,14 @@ function getSlowdown(): number {
   return Math.min(SLOWDOWN_MAX, Math.max(1, 0.5 / coreShare));
 }
 
-function isAnyAvailable(brokers: readonly BrokerClient[]): Promise<boolean> {
-  const probes = brokers.map((broker) =>
-    broker.epoch().catch((error: unknown) => {
-      // The regular request explains any other error.
-      if (
-        error instanceof BrokerClientError &&
-        isBrokerUnavailable(error) &&
-        error.code !== 'BROKER_TLS_FAILED'
-      )
-        throw error;
-    }),
-  );
-  return Promise.any(probes).then(
-    () => true,
-    () => false,
-  );
-}
-
-function lacksStorage(problems: readonly Problem[] | null): boolean {
-  return problems?.some(({ code }) => code === 'BROKER_UNREACHABLE') ?? false;
-}
-
-/** Resolves to true if a broker says that it lacks its storage, and every other one says so too or is down. */
-async function isOutageConfirmed(
-  replies: readonly Promise<readonly Problem[] | null>[],
-): Promise<boolean> {
-  const results = await Promise.allSettled(replies);
-  const lists = results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
-  return lists.length > 0 && lists.every(lacksStorage);
-}
-
-function printReports(
-  invocation: Invocation,
-  url: string,
-  relayed: readonly Problem[] | null,
-  proxies: readonly SurveyedProxy[],
-): void {
-  const problem = relayed === null ? 'is unavailable' : 'cannot access its storage';
-  // The broker's own list may be a moment older than the outage.
-  const own = [...findDownSlots(proxies), describeUnreachableBroker(`it ${problem}`)].filter(
-    ({ code }) => !relayed?.some((other) => other.code === code),
-  );
-  const problems = [...own, ...(relayed ?? [])];
+function printOutage(invocation: Invocation, url: string, outage: BrokerOutage): void {
+  const { reason, problems, proxies } = outage;
   if (invocation.has('json')) {
-    const broker = { url, isAvailable: false, problem: `the broker ${problem}` };
+    const broker = { url, isAvailable: false, problem: `the broker ${reason}` };
     return printJson({ broker, problems, proxyReports: proxies });
   }
   const style = getTextStyle(hasColor(invocation.env));
-  printText([...formatProblems(problems, style), '', `broker   ${url} ${problem}`].join('\n'));
+  printText([...formatProblems(problems, style), '', `broker   ${url} ${reason}`].join('\n'));
   if (proxies.length === 0) return;
   const head = ['PROXY', 'CLUSTER', 'EPOCH', 'HEALTH', 'REDIS', 'ROLE', 'STATE', 'SLOTS'];
   printText('\nAs reported by these proxies; there may be other clusters:');

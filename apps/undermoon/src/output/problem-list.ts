@@ -1,4 +1,4 @@
-import type { Problem } from '@undermoon/admin';
+import type { ReportedProblem } from '@undermoon/broker-api/client';
 
 import { paint, type TableStyle } from './status-table.ts';
 
@@ -23,9 +23,9 @@ export function getTextStyle(hasColor: boolean): TextStyle {
 }
 
 /** Formats each problem with what the system is doing about it, and its fix. */
-export function formatProblems(problems: readonly Problem[], style: TextStyle): string[] {
+export function formatProblems(problems: readonly ReportedProblem[], style: TextStyle): string[] {
   const indent = ' '.repeat(LABEL_WIDTH);
-  const getKind = ({ severity, code }: Problem): string => `${severity} ${code}`;
+  const getKind = ({ severity, code }: ReportedProblem): string => `${severity} ${code}`;
   return [...new Set(problems.map(getKind))].flatMap((kind) => {
     const same = problems.filter((problem) => getKind(problem) === kind);
     const lines = same

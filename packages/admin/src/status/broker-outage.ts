@@ -1,0 +1,138 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+
+import {
+  BrokerClientError,
+  createBrokerClient,
+  isBrokerUnavailable,
+  type BrokerClient,
+  type ReportedProblem,
+} from '@undermoon/broker-api/client';
+
+import {
+  checkOptionNames,
+  checkPositiveInteger,
+  parseBrokerUrls,
+  toAddress,
+  type AdminOptions,
+} from '../context.ts';
+import { createClusterAccess } from '../cluster-access.ts';
+import { describeUnreachableBroker } from './control-plane.ts';
+import { findDownSlots } from './down-slots.ts';
+import type { ProblemCode } from './problem-codes.ts';
+import { surveyProxies, type SurveyedProxy } from './survey-proxies.ts';
+
+/** The proxies are queried after this long, while the brokers may still respond. */
+const HEAD_START_MS = 300;
+
+/** Options of `findBrokerOutage`. */
+export interface BrokerOutageOptions extends Pick<AdminOptions, 'token' | 'credentials' | 'tls'> {
+  /** The URLs of all brokers, separated by commas. */
+  readonly broker: string;
+  /** The `host:port` of proxies to query. The other members of their clusters are discovered. Default: none. */
+  readonly seeds?: readonly string[] | undefined;
+  /** A request has just found the brokers unavailable, so they are not probed again. Default: false. */
+  readonly hasFailed?: boolean | undefined;
+  /** A broker counts as unavailable after this long, provided that there is something else to report. Default: 2000. */
+  readonly timeoutMs?: number | undefined;
+}
+
+/** What is known while no broker is available. */
+export interface BrokerOutage {
+  /** What is wrong with the broker, as the predicate of a sentence. */
+  readonly reason: 'is unavailable' | 'cannot access its storage';
+  /** False if neither a broker nor a proxy has reported, so that the state of the clusters is unknown. */
+  readonly hasReports: boolean;
+  /** Includes those of a broker that has lost only its storage, whose codes may be those of another version. */
+  readonly problems: readonly ReportedProblem[];
+  readonly proxies: readonly SurveyedProxy[];
+}
+
+/**
+ * Checks whether all brokers are unavailable, and if so, reports what the proxies and any broker without its storage know.
+ * @returns `null` if `getStatus` should be called instead: a broker responds, or there is nothing else to report. With
+ * `hasFailed`, it is never `null`.
+ * @throws AdminError INVALID_OPTION or INVALID_ARGUMENT
+ */
+export async function findBrokerOutage(options: BrokerOutageOptions): Promise<BrokerOutage | null> {
+  checkOptionNames(options, [
+    'broker',
+    'token',
+    'credentials',
+    'tls',
+    'seeds',
+    'hasFailed',
+    'timeoutMs',
+  ]);
+  const { token = null, credentials, tls, hasFailed = false, timeoutMs = 2000 } = options;
+  checkPositiveInteger('timeoutMs', timeoutMs);
+  const seeds = (options.seeds ?? []).map((seed) => toAddress(seed, 'seeds'));
+  const login = { token, tls: createClusterAccess(options).tls, timeoutMs };
+  const urls = parseBrokerUrls(options.broker);
+  const brokers = urls.map((url) => createBrokerClient({ ...login, brokers: [url] }));
+  try {
+    const probe = hasFailed ? Promise.resolve(false) : isAnyAvailable(brokers);
+    if (await Promise.race([probe, sleep(HEAD_START_MS, false, { ref: false })])) return null;
+    // A broker without its storage still polls the proxies, and has the password for them.
+    const replies = brokers.map(async (broker) => (await broker.call('problems', {})).problems);
+    const fetching = Promise.all([
+      Promise.any(replies).catch(() => null),
+      seeds.length === 0 ? [] : surveyProxies({ seeds, credentials, tls }),
+    ]);
+    const isAvailable = isOutageConfirmed(replies).then((isConfirmed) => !isConfirmed && probe);
+    if (await Promise.race([probe, isAvailable])) return null;
+    const [relayed, proxies] = await fetching;
+    // A broker that reports no trouble with its storage may only have been slow.
+    const mayBeSlow = !hasFailed && relayed !== null && !lacksStorage(relayed);
+    if (mayBeSlow && (await isAnyAvailable(brokers))) return null;
+    const outage = describeOutage(relayed, proxies);
+    return outage.hasReports || hasFailed ? outage : null;
+  } finally {
+    await Promise.all(brokers.map((broker) => broker.close()));
+  }
+}
+
+function isAnyAvailable(brokers: readonly BrokerClient[]): Promise<boolean> {
+  const probes = brokers.map((broker) =>
+    broker.epoch().catch((error: unknown) => {
+      // The regular request explains any other error.
+      if (
+        error instanceof BrokerClientError &&
+        isBrokerUnavailable(error) &&
+        error.code !== 'BROKER_TLS_FAILED'
+      )
+        throw error;
+    }),
+  );
+  return Promise.any(probes).then(
+    () => true,
+    () => false,
+  );
+}
+
+function lacksStorage(problems: readonly ReportedProblem[] | null): boolean {
+  return (
+    problems?.some(({ code }) => code === ('BROKER_UNREACHABLE' satisfies ProblemCode)) ?? false
+  );
+}
+
+/** Resolves to true if a broker says that it lacks its storage, and every other one says so too or is down. */
+async function isOutageConfirmed(
+  replies: readonly Promise<readonly ReportedProblem[] | null>[],
+): Promise<boolean> {
+  const results = await Promise.allSettled(replies);
+  const lists = results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
+  return lists.length > 0 && lists.every(lacksStorage);
+}
+
+function describeOutage(
+  relayed: readonly ReportedProblem[] | null,
+  proxies: readonly SurveyedProxy[],
+): BrokerOutage {
+  const reason = relayed === null ? 'is unavailable' : 'cannot access its storage';
+  // The broker's own list may be a moment older than the outage.
+  const own = [...findDownSlots(proxies), describeUnreachableBroker(`it ${reason}`)].filter(
+    ({ code }) => !relayed?.some((other) => other.code === code),
+  );
+  const hasReports = relayed !== null || proxies.some(({ epoch }) => epoch !== null);
+  return { reason, hasReports, problems: [...own, ...(relayed ?? [])], proxies };
+}
