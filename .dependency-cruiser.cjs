@@ -26,7 +26,7 @@ function createRule(folder, name, imports) {
   };
 }
 
-/** Tests may also import testkit, unless testkit depends on their package. */
+/** Tests may also import the row's `testImports`, and testkit unless it depends on their package. */
 function createTestRule(folder, name, imports) {
   const isUnderTestkit = folder === 'packages' && table.tools.testkit.imports.includes(name);
   const allowed = isUnderTestkit ? imports : [...imports, 'tools/testkit'];
@@ -43,9 +43,9 @@ function createTestRule(folder, name, imports) {
 }
 
 const rows = ['packages', 'apps', 'tools'].flatMap((folder) =>
-  Object.entries(table[folder]).flatMap(([name, { imports }]) => [
+  Object.entries(table[folder]).flatMap(([name, { imports, testImports = [] }]) => [
     createRule(folder, name, imports),
-    createTestRule(folder, name, imports),
+    createTestRule(folder, name, [...imports, ...testImports]),
   ]),
 );
 

@@ -224,6 +224,9 @@ importers:
       '@undermoon/broker-api':
         specifier: workspace:*
         version: link:../../packages/broker-api
+      '@undermoon/broker-core':
+        specifier: workspace:*
+        version: link:../../packages/broker-core
       '@undermoon/cluster-meta':
         specifier: workspace:*
         version: link:../../packages/cluster-meta

@@ -16,5 +16,5 @@ if (argv.length === 1 && (argv[0] === '--version' || argv[0] === '-v')) {
   process.stdout.write(`undermoon/${version}\n`);
 } else {
   const { main } = await import('./main.ts');
-  process.exitCode = await main(argv, version);
+  process.exitCode = await main(argv, version, process.env);
 }

@@ -7,11 +7,15 @@ import { CommandError } from './errors.ts';
 import { buildHelp } from './help.ts';
 import { readMachineDefaults } from './machine/defaults.ts';
 
-/** Runs a command line and returns the exit code. */
-export async function main(argv: readonly string[], version: string): Promise<number> {
+/** Runs a command line and returns the exit code. On a joined machine, it adds that machine's defaults to `env`. */
+export async function main(
+  argv: readonly string[],
+  version: string,
+  env: NodeJS.ProcessEnv,
+): Promise<number> {
   try {
     const commands = await loadCommands(argv[0]);
-    const request = parseCommandLine(argv, commands, process.env);
+    const request = parseCommandLine(argv, commands, env);
     switch (request.kind) {
       case 'help':
         printHelp('undermoon', version, buildHelp(commands, request.topic, request.isFull));
@@ -21,7 +25,7 @@ export async function main(argv: readonly string[], version: string): Promise<nu
         return EXIT_CODES.ok;
       case 'run':
         if (request.command.flags.some(({ name }) => name === 'broker' || name === 'key-file')) {
-          Object.assign(process.env, readMachineDefaults(request.invocation));
+          Object.assign(env, readMachineDefaults(request.invocation));
         }
         return await request.command.run(request.invocation);
     }

@@ -1,26 +1,25 @@
 import { mkdtempSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
-import { fileURLToPath } from 'node:url';
 
-import { freePort, startProgram } from '@undermoon/testkit';
+import { createBroker } from '@undermoon/broker-core';
+import { freePort } from '@undermoon/testkit';
 import { expect, it, onTestFinished } from 'vitest';
 
-const CLI = fileURLToPath(new URL('../src/cli.ts', import.meta.url));
-const BROKER = fileURLToPath(new URL('../../undermoon-broker/src/cli.ts', import.meta.url));
+import { runCommand } from './in-process.ts';
 
-it('changes all settings or none, and keeps them in a dump', { timeout: 120_000 }, async () => {
-  const cwd = mkdtempSync(path.join(tmpdir(), 'undermoon-config-'));
-  onTestFinished(() => rmSync(cwd, { recursive: true }));
+it('changes all settings or none, and keeps them in a dump', async () => {
+  const directory = mkdtempSync(path.join(tmpdir(), 'undermoon-config-'));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const backup = path.join(directory, 'backup');
   const env = { UNDERMOON_BROKER: '' };
-  const useNewBroker = async (file: string): Promise<void> => {
-    const argv = ['--address', '127.0.0.1:0', '--meta-filename', file];
-    const broker = startProgram(BROKER, argv, { cwd });
-    onTestFinished(() => broker[Symbol.asyncDispose]());
-    env.UNDERMOON_BROKER = (await broker.firstLine).split(' ').at(-1)!;
+  const useNewBroker = async (): Promise<void> => {
+    const broker = await createBroker({ address: '127.0.0.1:0' }).listen();
+    onTestFinished(() => broker.close());
+    env.UNDERMOON_BROKER = broker.address;
   };
   const run = async (line: string, code = 0): Promise<string> => {
-    const end = await startProgram(CLI, line.split(' '), { cwd, env }).ended;
+    const end = await runCommand(line.split(' '), env);
     expect(end.code, `${line}: ${end.stderr}`).toBe(code);
     return end.stdout + end.stderr;
   };
@@ -29,7 +28,7 @@ it('changes all settings or none, and keeps them in a dump', { timeout: 120_000 
     const options = { method: 'POST', headers, body: JSON.stringify(body) };
     expect((await fetch(`http://${env.UNDERMOON_BROKER}/api/v3/${route}`, options)).ok).toBe(true);
   };
-  await useNewBroker('first');
+  await useNewBroker();
   for (const host of ['a', 'b']) {
     const ports = [await freePort(), await freePort(), await freePort()];
     const [proxy, ...nodes] = ports.map((port) => `127.0.0.1:${port}`);
@@ -45,11 +44,11 @@ it('changes all settings or none, and keeps them in a dump', { timeout: 120_000 
   const audit = await run('audit --cluster demo --command change-config --since 1h --json');
   expect(JSON.parse(audit)).toMatchObject({ detail: 'durability=replicated redis.hz=20' });
 
-  await run('metadata dump backup');
-  expect(statSync(path.join(cwd, 'backup')).mode & 0o777).toBe(0o600);
-  await useNewBroker('second');
-  expect(await run('metadata dump backup', 1)).toContain('already exists');
-  await run('metadata restore backup --yes');
+  await run(`metadata dump ${backup}`);
+  expect(statSync(backup).mode & 0o777).toBe(0o600);
+  await useNewBroker();
+  expect(await run(`metadata dump ${backup}`, 1)).toContain('already exists');
+  await run(`metadata restore ${backup} --yes`);
   expect(JSON.parse(await run('cluster config get demo --json'))).toMatchObject({
     settings: { durability: 'replicated', split_commands: 'false', hz: '20' },
   });

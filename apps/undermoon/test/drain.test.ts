@@ -1,18 +1,16 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { type AddressInfo } from 'node:net';
-import { fileURLToPath } from 'node:url';
 
-import { type ProgramEnd, startProgram } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
 
-const CLI = fileURLToPath(new URL('../src/cli.ts', import.meta.url));
+import { runCommand, type CommandEnd } from './in-process.ts';
 
 /**
  * Runs `undermoon proxy drain` against a broker that rejects the first two requests because a replica is not in
  * sync.
  */
-async function drain(...flags: readonly string[]): Promise<ProgramEnd & { requests: number }> {
+async function drain(...flags: readonly string[]): Promise<CommandEnd & { requests: number }> {
   let requests = 0;
   const broker = createServer((request, response) => {
     request.resume();
@@ -23,13 +21,13 @@ async function drain(...flags: readonly string[]): Promise<ProgramEnd & { reques
   await once(broker.listen(0, '127.0.0.1'), 'listening');
   const url = `http://127.0.0.1:${(broker.address() as AddressInfo).port}`;
   const args = ['proxy', 'drain', '127.1.0.1:6001', ...flags, '--broker', url];
-  const end = await startProgram(CLI, args).ended;
+  const end = await runCommand(args);
   broker.close();
   return { ...end, requests };
 }
 
 // The operator's pods run this command before they stop.
-it('retries until the replicas are in sync only with --wait', { timeout: 120_000 }, async () => {
+it('retries until the replicas are in sync only with --wait', async () => {
   expect(await drain('--wait', '100')).toMatchObject({ code: 0, requests: 3, stderr: '' });
   expect(await drain()).toMatchObject({ code: 1, requests: 1 });
 });

@@ -1,45 +1,25 @@
-import { mkdtempSync, rmSync } from 'node:fs';
 import { createServer } from 'node:net';
-import { tmpdir } from 'node:os';
-import path from 'node:path';
-import { fileURLToPath } from 'node:url';
 
-import { createBrokerClient, type BrokerClient } from '@undermoon/broker-api/client';
+import { createBroker } from '@undermoon/broker-core';
 import { parseClusterName, parseNodeAddress, type NodeAddress } from '@undermoon/cluster-meta';
-import {
-  freePort,
-  startProgram,
-  type ProgramEnd,
-  type RunningProgram,
-  listenAsProxy,
-} from '@undermoon/testkit';
+import { freePort, listenAsProxy } from '@undermoon/testkit';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 
-const CLI = fileURLToPath(new URL('../src/cli.ts', import.meta.url));
-const BROKER = fileURLToPath(new URL('../../undermoon-broker/src/cli.ts', import.meta.url));
-const directory = mkdtempSync(path.join(tmpdir(), 'undermoon-proxy-'));
-let program: RunningProgram;
-let broker = '';
-let client: BrokerClient;
+import { runCommand, type CommandEnd } from './in-process.ts';
 
-beforeAll(async () => {
-  program = startProgram(BROKER, ['--address', '127.0.0.1:0'], { cwd: directory });
-  broker = /127\.0\.0\.1:\d+/.exec(await program.firstLine)?.[0] ?? '';
-  client = createBrokerClient({ brokers: [broker] });
-});
-afterAll(async () => {
-  await client.close();
-  await program[Symbol.asyncDispose]();
-  rmSync(directory, { recursive: true });
-});
+const broker = createBroker({ address: '127.0.0.1:0' });
+const { client } = broker;
+
+beforeAll(() => broker.listen());
+afterAll(() => broker.close());
 
 const UNREACHABLE_WARNING =
   'the proxy is unreachable; coordinators will report it as failed unless it starts soon\n';
 
-const run = (...argv: string[]): Promise<ProgramEnd> =>
-  startProgram(CLI, [...argv, '--broker', `http://${broker}`], { cwd: directory }).ended;
+const run = (...argv: string[]): Promise<CommandEnd> =>
+  runCommand([...argv, '--broker', broker.url]);
 const formatRedisAddresses = (n: number): string => `127.1.0.${n}:7001,127.1.0.${n}:7002`;
-const add = (n: number, ...flags: string[]): Promise<ProgramEnd> =>
+const add = (n: number, ...flags: string[]): Promise<CommandEnd> =>
   run('proxy', 'add', `127.1.0.${n}:6001`, '--redis', formatRedisAddresses(n), ...flags);
 
 function address(text: string): NodeAddress {
@@ -233,7 +213,7 @@ it('prints no warning for a reachable proxy', async () => {
 
 it('reports an unreachable broker', async () => {
   const url = `http://127.0.0.1:${await freePort()}`;
-  const end = await startProgram(CLI, ['proxy', 'list', '--broker', url], { cwd: directory }).ended;
+  const end = await runCommand(['proxy', 'list', '--broker', url]);
   expect(end).toMatchObject({ code: 1, stdout: '' });
   expect(end.stderr).toContain(`cannot reach the broker at ${url} (from --broker). `);
 });

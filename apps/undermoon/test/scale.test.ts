@@ -4,35 +4,36 @@ import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 import { createBrokerClient, type BrokerClient } from '@undermoon/broker-api/client';
+import { createBroker, type Broker } from '@undermoon/broker-core';
 import { parseClusterName, parseNodeAddress } from '@undermoon/cluster-meta';
-import { startProgram, type ProgramEnd, type RunningProgram } from '@undermoon/testkit';
+import { startProgram } from '@undermoon/testkit';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 
+import { runCommand, startCommand, type CommandEnd } from './in-process.ts';
+
 const CLI = fileURLToPath(new URL('../src/cli.ts', import.meta.url));
-const BROKER = fileURLToPath(new URL('../../undermoon-broker/src/cli.ts', import.meta.url));
 const directory = mkdtempSync(path.join(tmpdir(), 'undermoon-scale-'));
-const STORAGE = ['--storage-type', 'file', '--meta-filename', 'metadata'];
-const startBroker = (address: string): RunningProgram =>
-  startProgram(
-    BROKER,
+const startBroker = (address: string): Promise<Broker> =>
+  createBroker({
+    address,
+    storage: { kind: 'file', path: path.join(directory, 'metadata') },
     // With one migration at a time, there is a pending one to cancel without the consent of a proxy.
-    ['--address', address, ...STORAGE, '--migration-limit', '1'],
-    { cwd: directory },
-  );
-let program: RunningProgram;
+    migrationLimit: 1,
+  }).listen();
+let server: Broker;
 let broker = '';
 
 // Start a broker with six registered proxies, two of them in cluster demo. The proxies do not run.
 beforeAll(async () => {
-  program = startBroker('127.0.0.1:0');
-  broker = /127\.0\.0\.1:\d+/.exec(await program.firstLine)?.[0] ?? '';
+  server = await startBroker('127.0.0.1:0');
+  broker = server.address;
   const client = createBrokerClient({ brokers: [broker] });
   for (let n = 1; n <= 6; n++) await client.addProxy(proxyRequest(n));
   await client.createCluster(parseClusterName('demo')!, 4);
   await client.close();
 });
 afterAll(async () => {
-  await program[Symbol.asyncDispose]();
+  await server.close();
   rmSync(directory, { recursive: true });
 });
 
@@ -60,11 +61,10 @@ function proxyRequest(n: number): Parameters<BrokerClient['addProxy']>[0] {
   return { proxyAddress: `10.0.0.${n}:6001`, nodes: [first!, second!] };
 }
 
-const run = (...argv: string[]): Promise<ProgramEnd> =>
-  startProgram(CLI, [...argv, '--broker', `http://${broker}`], { cwd: directory }).ended;
+const run = (...argv: string[]): Promise<CommandEnd> =>
+  runCommand([...argv, '--broker', `http://${broker}`]);
 
-// Runs nine programs in sequence, each of which can take seconds to start on a busy machine.
-it('previews, adds, rebalances, pauses and cancels', { timeout: 240_000 }, async () => {
+it('previews, adds, rebalances, pauses and cancels', async () => {
   const preview = await run('cluster', 'scale', 'demo', '--nodes', '8', '--dry-run');
   expect(preview).toMatchObject({ code: 0, stderr: '' });
   expect(preview.stdout).toContain('would have 8 nodes\njoining: 10.0.0.3:6001 10.0.0.4:6001\n');
@@ -157,11 +157,10 @@ it(
     await client.createCluster(four, 4);
     await client.addNodes(four, 4);
     const argv = ['cluster', 'rebalance', 'four', '--json', '--broker', `http://${broker}`];
-    await using following = startProgram(CLI, argv, { cwd: directory });
+    const following = startCommand(argv);
     await vi.waitFor(() => expect(following.stdout).toContain('"progress"'), { timeout: 30_000 });
-    await program[Symbol.asyncDispose]();
-    program = startBroker(broker);
-    await program.firstLine;
+    await server.destroy();
+    server = await startBroker(broker);
     await cancelAndCommit('four');
     const end = await following.ended;
     expect(end).toMatchObject({
@@ -192,11 +191,7 @@ it(
     expect((await run(...scale, '--detach')).stdout.endsWith(last)).toBe(true);
 
     // The hint must repeat the scale command, because a rebalance would undo the scale-in.
-    await using following = startProgram(
-      CLI,
-      [...scale, '--json', '--broker', `http://${broker}`],
-      { cwd: directory },
-    );
+    const following = startCommand([...scale, '--json', '--broker', `http://${broker}`]);
     await vi.waitFor(() => expect(following.stdout).toContain('"progress"'), { timeout: 30_000 });
     await cancelAndCommit('three');
     expect((await following.ended).stderr).toContain(

@@ -1,20 +1,15 @@
 import { createServer } from 'node:http';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
 import type { AddressInfo } from 'node:net';
-import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 import { freePort, startProgram } from '@undermoon/testkit';
-import { afterAll, expect, it } from 'vitest';
+import { expect, it } from 'vitest';
+
+import { runCommand as run } from './in-process.ts';
 
 const CLI = fileURLToPath(new URL('../src/cli.ts', import.meta.url));
-const directory = mkdtempSync(path.join(tmpdir(), 'undermoon-usage-'));
-afterAll(() => rmSync(directory, { recursive: true }));
-
-const run = (argv: readonly string[], env: Readonly<Record<string, string>> = {}) =>
-  startProgram(CLI, argv, { cwd: directory, env }).ended;
 
 it('prints the version, and help for the program, a group and a command', async () => {
   const help = await run(['--help-all']);
@@ -35,7 +30,9 @@ it('prints the version, and help for the program, a group and a command', async 
   expect((await run(['help', 'cluster'])).stdout).toBe(group.stdout);
   const scale = await run(['help', 'cluster', 'scale']);
   expect(scale.stdout).toMatch(/\nScale a cluster out .*\nThe cluster stays online\. /);
-  expect((await run(['--version'])).stdout).toMatch(/^undermoon\/\d+\.\d+\.\d+\n$/);
+  expect((await startProgram(CLI, ['--version']).ended).stdout).toMatch(
+    /^undermoon\/\d+\.\d+\.\d+\n$/,
+  );
 });
 
 it.each([

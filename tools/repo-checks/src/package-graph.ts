@@ -6,6 +6,8 @@ export interface ImportRow {
   /** Packages only. A package may import only packages on lower levels. */
   readonly level?: number;
   readonly imports: readonly string[];
+  /** Packages that only its tests may import. */
+  readonly testImports?: readonly string[];
   /** Apps that it depends on but only runs as child processes. */
   readonly starts?: readonly string[];
   /** Packages only. The folders and top-level files of `src/`, highest layer first. Each may import only later ones. */
@@ -74,7 +76,11 @@ export function checkPackageGraph(members: readonly Member[], table: ImportTable
         checkEdge(member, target, allowedBy(row)),
       ),
       ...resolveMembers(devDependencies).flatMap((target) =>
-        checkEdge(member, target, [...allowedBy(row), ...toolsForTests(member, table)]),
+        checkEdge(member, target, [
+          ...allowedBy(row),
+          ...(row.testImports ?? []),
+          ...toolsForTests(member, table),
+        ]),
       ),
     ];
   });
