@@ -60,8 +60,7 @@ x-etcd: &etcd
   environment:
     ETCD_DATA_DIR: /data
     ETCD_LISTEN_CLIENT_URLS: https://0.0.0.0:2379
-    # The scheme differs only during the one-time upgrade in docs/operations/upgrades.md.
-    ETCD_LISTEN_PEER_URLS: ${ETCD_PEER_SCHEME:-https}://0.0.0.0:2380
+    ETCD_LISTEN_PEER_URLS: https://0.0.0.0:2380
     ETCD_INITIAL_CLUSTER: a=https://etcd-a:2380,b=https://etcd-b:2380,c=https://etcd-c:2380
     ETCD_AUTO_COMPACTION_RETENTION: 1h
     # A failover may have to wait for an election in etcd, and then for the lease of the leading broker to expire.
@@ -133,8 +132,6 @@ services:
     user: root
     read_only: true
     cap_drop: [ALL]
-    environment:
-      ETCD_PEER_SCHEME: ${ETCD_PEER_SCHEME:-https}
     volumes:
       - credentials:/credentials
       - etcd-credentials:/etcd-credentials
@@ -146,10 +143,6 @@ services:
       - |
         cd /etcd-credentials
         if [ ! -s etcd.crt ]; then
-          if [ -s /credentials/broker-token ] && [ ! -e etcd.key ] && [ $$ETCD_PEER_SCHEME = https ]; then
-            echo 'etcd was set up without TLS. Follow "Upgrade from etcd without TLS" in docs/operations/upgrades.md.' >&2
-            exit 1
-          fi
           openssl ecparam -name prime256v1 -genkey -noout > etcd.key
           openssl req -new -x509 -key etcd.key -days 3650 -subj /CN=etcd -addext extendedKeyUsage=serverAuth,clientAuth \
             -addext subjectAltName=DNS:etcd-a,DNS:etcd-b,DNS:etcd-c,IP:127.0.0.1 > etcd.crt.new

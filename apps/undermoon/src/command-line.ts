@@ -78,8 +78,6 @@ function readCommandWords(argv: readonly string[], commands: readonly Command[])
     const word = argv[count] ?? '';
     if (choices.includes(word)) continue;
     if (choices.length === 0 || ['--help', '-h', '--help-all'].includes(word)) return words;
-    if (group === '' && word === 'check')
-      throw usage('check was replaced by the margin in "undermoon status"');
     const advice = group
       ? `${group} requires a subcommand: ${choices.join(', ')}`
       : 'see "undermoon --help"';

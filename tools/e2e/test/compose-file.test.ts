@@ -50,11 +50,10 @@ function relocate(text: string, service: string, root: string): string {
 }
 
 /** Runs the `credentials` service, and returns the contents of its files by `volume/name`. */
-async function generateCredentials(root: string, variables = {}): Promise<Record<string, string>> {
+async function generateCredentials(root: string): Promise<Record<string, string>> {
   const [shell = '', ...args] = services['credentials']?.command ?? [];
   const argv = args.map((arg) => relocate(arg, 'credentials', root));
-  const env = { ...process.env, ...services['credentials']?.environment, ...variables };
-  const { code, stderr } = await runTool(shell, argv, { timeoutMs: 60_000, env });
+  const { code, stderr } = await runTool(shell, argv, { timeoutMs: 60_000 });
   if (code !== 0) throw new Error(stderr);
   const files = CREDENTIAL_VOLUMES.flatMap((volume) =>
     readdirSync(path.join(root, volume)).map((name) => `${volume}/${name}`),
@@ -80,8 +79,7 @@ it.skipIf(!hasOpenssl)(
     const names = ['password', 'control-password', 'redis-password', 'broker-token'];
     const old = Object.fromEntries(names.map((name) => [`credentials/${name}`, `old-${name}\n`]));
     for (const [file, text] of Object.entries(old)) writeFileSync(path.join(root, file), text);
-    await expect(generateCredentials(root)).rejects.toThrow('etcd was set up without TLS');
-    const files = await generateCredentials(root, { ETCD_PEER_SCHEME: 'http' });
+    const files = await generateCredentials(root);
     expect(files).toMatchObject({ ...old, 'proxy-credentials/password': 'old-password\n' });
     expect(await generateCredentials(root)).toEqual(files);
 
