@@ -31,15 +31,16 @@ export async function startTestCluster(options: LocalClusterOptions = {}): Promi
 /**
  * Starts a local cluster, by default with two spare proxies, and waits until it is able to fail over.
  *
- * The default preset is `production`, which fails over a proxy that gets no CPU for about a second. Tests that are not
- * about failure detection should pass `preset: 'test'`.
+ * The default preset is `test`, with one coordinator. Measurements, timed tests and fault campaigns pass
+ * `preset: 'production'`, which has two, and fails over a proxy that gets no CPU for about a second.
  *
- * Masters are not moved back after a failover unless `balance_roles` is set. Such a switchover starts on a timer and
- * leaves the replica out of sync for a moment, so a test's next fault would block the failover at random.
+ * With either preset, masters are not moved back after a failover unless `balance_roles` is set. Such a switchover
+ * starts on a timer and leaves the replica out of sync for a moment, so a test's next fault would block the failover
+ * at random.
  */
 export async function startIdleCluster(options: LocalClusterOptions = {}): Promise<LocalCluster> {
   const cluster = await startCluster({
-    preset: 'production',
+    preset: 'test',
     spareProxies: 2,
     standalonePorts: false,
     engine: findEngine().path,

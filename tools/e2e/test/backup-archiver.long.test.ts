@@ -15,7 +15,7 @@ import { useCluster } from './use-cluster.ts';
 
 const WAIT = { timeoutMs: 90_000 };
 vi.setConfig({ testTimeout: 180_000 });
-const running = useCluster(() => startIdleCluster({ preset: 'test', spareProxies: 0 }));
+const running = useCluster(() => startIdleCluster({ spareProxies: 0 }));
 
 class FaultyStore implements ObjectStore {
   readonly location = 'faulty';
@@ -88,7 +88,7 @@ it('an archive belongs to one cluster and one key', async () => {
 
   await running().brokerClient.changeClusterConfig(options.cluster, [['backup_archive_id', '']]);
   await expect(initBackup(options)).resolves.toMatchObject({ isKeyNew: false });
-  const namesake = await startIdleCluster({ preset: 'test', spareProxies: 0 });
+  const namesake = await startIdleCluster({ spareProxies: 0 });
   onTestFinished(() => namesake.stop());
   await expect(initBackup({ ...options, ...namesake.adminOptions, force: true })).rejects.toThrow(
     'another cluster of that name',

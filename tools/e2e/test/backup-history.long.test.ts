@@ -96,7 +96,6 @@ afterAll(() => Promise.all(cleanups.map((cleanup) => cleanup())));
 beforeAll(async () => {
   const settings = { redis: { 'repl-backlog-size': '1mb' } };
   const cluster = await startIdleCluster({
-    preset: 'test',
     spareProxies: 0,
     standalonePorts: true,
     settings,

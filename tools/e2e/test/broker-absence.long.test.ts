@@ -10,7 +10,7 @@ import { useCluster } from './use-cluster.ts';
 const WAIT = { timeoutMs: 60_000 };
 const OUTAGE_MS = 5000;
 
-const running = useCluster(() => startTestCluster({ preset: 'test' }));
+const running = useCluster(startTestCluster);
 
 it(
   'keeps the charts of a killed broker, and records the outage that it missed',

@@ -10,7 +10,6 @@ const TICK_MS = 3000;
 const running = useCluster(() =>
   // With one coordinator, the broker's request counts are those of that coordinator.
   startIdleCluster({
-    preset: 'test',
     coordinators: 1,
     settings: { coordinator: { tick_ms: TICK_MS } },
   }),

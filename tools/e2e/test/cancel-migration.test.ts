@@ -4,7 +4,7 @@ import { requestBroker, clusterDocument } from '../src/broker-http.ts';
 import { startTestCluster } from '../src/test-cluster.ts';
 import { useCluster } from './use-cluster.ts';
 
-const running = useCluster(() => startTestCluster({ preset: 'test' }));
+const running = useCluster(startTestCluster);
 
 /** Counts the slots of each proxy according to the broker. Migrating slots count towards their source. */
 async function slots(): Promise<Record<string, number>> {

@@ -7,7 +7,7 @@ import { openIoredis } from '../src/ioredis-client.ts';
 import { getProxy, crashHost, startTestCluster } from '../src/test-cluster.ts';
 import { printedSeed, useCluster } from './use-cluster.ts';
 
-const running = useCluster(() => startTestCluster({ preset: 'test', coordinators: 2 }));
+const running = useCluster(() => startTestCluster({ coordinators: 2 }));
 
 async function servingProxy(): Promise<LocalProxy> {
   const [address] = servingAddresses(await clusterDocument(running().brokerUrl, 'demo'));

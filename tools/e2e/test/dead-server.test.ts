@@ -18,6 +18,7 @@ const KEYS = 50;
 
 const running = useCluster(() =>
   startTestCluster({
+    preset: 'production',
     spareProxies: 0,
     settings: {
       broker: { failure_quorum: 2 },

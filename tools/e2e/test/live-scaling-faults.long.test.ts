@@ -14,7 +14,7 @@ import { killAll, startTestCluster } from '../src/test-cluster.ts';
 import { Workload } from '../src/workload.ts';
 import { printedSeed, startNodes, useCluster } from './use-cluster.ts';
 
-const running = useCluster(() => startTestCluster({ spareProxies: 4 }));
+const running = useCluster(() => startTestCluster({ preset: 'production', spareProxies: 4 }));
 
 /** Enough data to make a migration take a while, written in steps short enough not to block the server. */
 const FILL = `for i = 1, 1000 do redis.call('SET', 'fill:' .. ARGV[1] .. i, string.rep('x', 1000)) end`;

@@ -20,7 +20,6 @@ const HEALTHY_MS = 60_000;
 const KEYS = 200;
 const running = useCluster(() =>
   startTestCluster({
-    preset: 'test',
     spareProxies: 1,
     // In such a small cluster, two failed proxies would otherwise trip the mass-failure circuit breaker.
     settings: { coordinator: { mass_failure_percent: 100 } },

@@ -9,7 +9,7 @@ import { useCluster } from './use-cluster.ts';
 
 // A periodic replication PING would change the offsets that the tests compare.
 const settings = { redis: { 'repl-ping-replica-period': 3600, 'repl-timeout': 7200 } };
-const running = useCluster(() => startIdleCluster({ preset: 'test', spareProxies: 0, settings }));
+const running = useCluster(() => startIdleCluster({ spareProxies: 0, settings }));
 
 let redis: RedisServer;
 beforeAll(async () => {

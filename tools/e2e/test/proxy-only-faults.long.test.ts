@@ -19,7 +19,7 @@ import { printedSeed, useCluster } from './use-cluster.ts';
 const COMMAND_TIMEOUT_MS = 1000;
 const WAIT_MS = 30_000;
 
-const running = useCluster(startTestCluster);
+const running = useCluster(() => startTestCluster({ preset: 'production' }));
 
 /** Returns the first proxy that serves slots, and a key in its first slot. */
 async function servingProxy(cluster: LocalCluster): Promise<{ proxy: LocalProxy; key: string }> {

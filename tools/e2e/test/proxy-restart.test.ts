@@ -13,7 +13,7 @@ const settings = {
   coordinator: { proxy_down_ms: 120_000 },
 };
 const running = useCluster(() =>
-  startTestCluster({ preset: 'test', spareProxies: 0, standalonePorts: true, settings }),
+  startTestCluster({ spareProxies: 0, standalonePorts: true, settings }),
 );
 
 it(

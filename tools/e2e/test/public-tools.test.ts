@@ -3,7 +3,7 @@ import { runTool, type ToolRun } from '../src/run-tool.ts';
 import { startIdleCluster } from '../src/test-cluster.ts';
 import { useCluster } from './use-cluster.ts';
 
-const running = useCluster(() => startIdleCluster({ preset: 'test', spareProxies: 1 }));
+const running = useCluster(() => startIdleCluster({ spareProxies: 1 }));
 
 function port(index = 0): string {
   return String(running().proxies[index]?.port);

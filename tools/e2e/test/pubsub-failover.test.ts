@@ -15,7 +15,7 @@ const HEAL_MS = 30_000;
 const NEWS = 'news';
 
 // Two chunks, and one spare proxy.
-const running = useCluster(() => startTestCluster({ preset: 'test', nodes: 8, spareProxies: 1 }));
+const running = useCluster(() => startTestCluster({ nodes: 8, spareProxies: 1 }));
 
 const open: (() => Promise<unknown>)[] = [];
 

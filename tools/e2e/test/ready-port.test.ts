@@ -6,7 +6,7 @@ import { useCluster } from './use-cluster.ts';
 
 const STEP_MS = 30_000;
 const running = useCluster(() =>
-  startTestCluster({ preset: 'test', spareProxies: 0, readyPorts: true }),
+  startTestCluster({ spareProxies: 0, readyPorts: true }),
 );
 
 /** Probes a port like a Kubernetes or load balancer TCP check. */

@@ -8,7 +8,7 @@ import { useCluster } from './use-cluster.ts';
 const WAIT_MS = 60_000;
 
 // Two spares for scaling, and one in case a slow restart is taken for a failure.
-const running = useCluster(() => startTestCluster({ preset: 'test', spareProxies: 3 }));
+const running = useCluster(() => startTestCluster({ spareProxies: 3 }));
 
 /** Sends a command over a new connection, and returns the reply, or its last element, as text. */
 async function send(address: string, line: string): Promise<string> {

@@ -11,7 +11,7 @@ import { useCluster } from './use-cluster.ts';
 const HEALTHY_MS = 30_000;
 const KEY_COUNT = 64;
 
-const running = useCluster(() => startTestCluster({ preset: 'test', spareProxies: 1 }));
+const running = useCluster(() => startTestCluster({ spareProxies: 1 }));
 
 /** A client that reads from replicas. */
 interface Reader {

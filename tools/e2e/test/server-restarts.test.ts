@@ -8,7 +8,7 @@ import { getProxy, registerAgain, restartServers, startTestCluster } from '../sr
 import { useCluster } from './use-cluster.ts';
 
 const HEALTHY_MS = 30_000;
-const running = useCluster(() => startTestCluster({ spareProxies: 0 }));
+const running = useCluster(() => startTestCluster({ spareProxies: 0, coordinators: 2 }));
 
 async function post(path: string, method = 'POST'): Promise<string> {
   const { status, json } = await requestBroker(running().brokerUrl, method, path);
@@ -77,9 +77,9 @@ it(
       timeoutMs: HEALTHY_MS,
     });
     const failedAt = performance.now();
-    // Coordinators repeat a report after five seconds, so a stale one would have been sent by now.
-    await until('a report is due again', () => performance.now() > failedAt + 6000, {
-      timeoutMs: 10_000,
+    // Coordinators repeat a report after five ticks (1.25 s), so a stale one would have been sent by now.
+    await until('a report is due again', () => performance.now() > failedAt + 2000, {
+      timeoutMs: HEALTHY_MS,
     });
     await proxy.start();
     expect(await registerAgain(cluster, proxy)).toBe(409);
@@ -91,7 +91,7 @@ it(
         states.add(await failedProxies());
         return performance.now() > registeredAt + 3000;
       },
-      { timeoutMs: 10_000, intervalMs: 20 },
+      { timeoutMs: HEALTHY_MS, intervalMs: 20 },
     );
     expect([...states]).toEqual(['{"addresses":[]}']);
     expect(servingAddresses(await untilHealthy(cluster, HEALTHY_MS))).toEqual([other]);

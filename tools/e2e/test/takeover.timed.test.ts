@@ -28,7 +28,7 @@ const WRITERS = 12;
 const RECOVERY_MS_MAX = 10_000;
 const STABLE_MS = 500;
 
-const running = useCluster(() => startTestCluster({ spareProxies: 0 }));
+const running = useCluster(() => startTestCluster({ preset: 'production', spareProxies: 0 }));
 
 /**
  * Fails one proxy over to the other, or rebalances the masters. The broker rejects this until the replicas are

@@ -8,7 +8,7 @@ import { startNodes, useCluster } from './use-cluster.ts';
 
 const WAIT_MS = 60_000;
 const TEST_MS = 240_000;
-const running = useCluster(() => startTestCluster({ preset: 'test', spareProxies: 1 }));
+const running = useCluster(() => startTestCluster({ spareProxies: 1 }));
 
 async function restart(address: string): Promise<void> {
   const proxy = getProxy(running(), address);

@@ -9,7 +9,7 @@ const WAIT_MS = 60_000;
 const KEY = `app:{${slotTags()[0]}}`;
 
 // One spare for the failover, and one in case a slow restart is taken for a failure.
-const running = useCluster(() => startTestCluster({ preset: 'test', spareProxies: 2 }));
+const running = useCluster(() => startTestCluster({ spareProxies: 2 }));
 
 /** Sends commands over a new connection, and returns each reply as text. */
 async function send(address: string, ...lines: readonly string[]): Promise<string[]> {

@@ -56,7 +56,7 @@ export async function runDurability(command: DurabilityCommand): Promise<number>
       buildApp(REPOSITORY, name);
     }
   }
-  const cluster = await startIdleCluster({ spareProxies: 0 });
+  const cluster = await startIdleCluster({ preset: 'production', spareProxies: 0 });
   const rows: Row[] = [];
   try {
     for (const pipeline of [1, 16])

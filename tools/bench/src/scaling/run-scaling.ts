@@ -141,7 +141,7 @@ export async function runScaling(command: ScalingCommand): Promise<number> {
 
 /** Fills a one-chunk cluster, scales it to two chunks under load, and stops it. */
 async function measure(contents: Contents): Promise<Round> {
-  const cluster = await startIdleCluster();
+  const cluster = await startIdleCluster({ preset: 'production' });
   try {
     const owners = await fill(cluster, contents);
     await untilHealthy(cluster, READY_MS);

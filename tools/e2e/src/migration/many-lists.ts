@@ -56,7 +56,7 @@ const ROUNDS: readonly (Victim | null)[] = [
 
 /** Verifies that every acknowledged element is at the index that its reply reported. Returns a summary. */
 export async function runManyLists(): Promise<string> {
-  const cluster = await startTestCluster({ spareProxies: 4 });
+  const cluster = await startTestCluster({ preset: 'production', spareProxies: 4 });
   try {
     // Otherwise a killed server would lose its last writes regardless of the migration.
     await requestCluster(cluster, 'PATCH', `config/${cluster.name}`, { durability: 'replicated' });
