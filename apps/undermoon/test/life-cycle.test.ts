@@ -71,11 +71,9 @@ describe('undermoon up', () => {
     const script = '#!/bin/sh\n[ "$1" != --version ] || exec echo "Redis server v=9.9.9"\n';
     writeFileSync(engine, `${script}echo "cannot allocate anything" >&2\nexit 3\n`);
     chmodSync(engine, 0o755);
-    const startedAt = Date.now();
     const end = await sandbox.up(...SMALL, '--json', '--engine', engine).ended;
-    // Well below the startup timeout.
-    expect(Date.now() - startedAt).toBeLessThan(30_000);
     expect(end).toMatchObject({ code: 1, stdout: '' });
+    // The exit ends the start. The startup timeout would have another message.
     expect(end.stderr).toMatch(
       /undermoon: redis-\d+ \(127\.0\.0\.1:\d+\) exited with code 3; last log lines:\n {2}cannot allocate anything\n/,
     );

@@ -60,10 +60,10 @@ const HEAD = 'Host: localhost\r\n';
 const POST = `POST /api/v3/proxies/meta HTTP/1.1\r\n${HEAD}Content-Type: application/json\r\n`;
 
 describe('slow clients', () => {
+  // On a busy machine, the short timeout can also hit a normal request, so the health checks are polled.
   test('get 408 and are disconnected if their headers trickle in', async () => {
-    // Long enough for a normal client's request.
     const running = await startBroker({
-      requestTimeoutMs: 1000,
+      requestTimeoutMs: 200,
       internalLimits: { headerBytesMax: 1024 * 1024 },
     });
     const peer = new Peer(running);
@@ -71,7 +71,7 @@ describe('slow clients', () => {
     await peer.trickle('x-a: b\r\n');
     expect(peer.text).toMatch(/^HTTP\/1\.1 408 /);
     expect(peer.text).toContain('"error":"REQUEST_TIMEOUT"');
-    expect((await running.ask('GET', '/healthz')).status).toBe(200);
+    await expect.poll(() => running.ask('GET', '/healthz')).toMatchObject({ status: 200 });
   });
 
   test('get 408 and are disconnected if their body trickles in', async () => {
@@ -87,7 +87,7 @@ describe('slow clients', () => {
     const running = await startBroker({ requestTimeoutMs: 100 });
     const peers = Array.from({ length: 200 }, () => new Peer(running));
     await Promise.all(peers.map((peer) => peer.closed()));
-    expect((await running.ask('GET', '/healthz')).status).toBe(200);
+    await expect.poll(() => running.ask('GET', '/healthz')).toMatchObject({ status: 200 });
   });
 });
 

@@ -140,7 +140,7 @@ describe('a long poll', () => {
     const blind = client.watch({ epoch: now.epoch, stream: null });
     // Without a stream ID, a watch that arrives after the restore cannot notice it.
     await expect
-      .poll(async () => (await ask('GET', '/metrics')).text, { timeout: 10_000 })
+      .poll(async () => (await ask('GET', '/metrics')).text)
       .toContain('undermoon_broker_watchers 1\n');
     const sameEpoch = { ...EXPANDING_DUMP, global_epoch: 20, clusters: {}, all_proxies: {} };
     expect((await ask('PUT', '/api/v3/metadata', sameEpoch)).status).toBe(200);

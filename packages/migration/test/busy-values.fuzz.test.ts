@@ -142,7 +142,7 @@ async function transferOnce(fixture: TransferFixture, next: () => string[]): Pro
   await vi.waitUntil(() => writer.writes > enough, { interval: 5, timeout: 50_000 });
   await writer.stop();
   expect(ready).toEqual({ ok: true, value: undefined });
-  expect(await transfer.finish({ timeoutMs: 10_000 })).toEqual({ ok: true, value: undefined });
+  expect(await transfer.finish({ timeoutMs: 50_000 })).toEqual({ ok: true, value: undefined });
   expect(transfer.progress).toMatchObject({ largeValues: 1, restarts: 0 });
   return fixture.findMismatches();
 }

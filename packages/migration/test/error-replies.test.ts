@@ -1,17 +1,13 @@
 import { encodeCommand, getReplyText } from '@undermoon/resp';
-import { findRedis8, RawClient, type RedisServer } from '@undermoon/testkit';
-import { describe, expect, it, vi } from 'vitest';
+import { findRedis8, RawClient, startFaultRelay, type RedisServer } from '@undermoon/testkit';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { SlotTransfer } from '../src/slot-transfer.ts';
-import { TransferFixture, fill } from './transfer-fixture.ts';
+import { TransferFixture, fill, getAddress } from './transfer-fixture.ts';
 
 /** A key in one of the transferred slots. */
 const KEY = '{b}key';
 const DONE = { ok: true, value: undefined };
-const FINISH_OPTIONS = { timeoutMs: 10_000 };
-const SLOW_SCRIPT = `
-  local function now() local time = redis.call('TIME') return time[1] * 1000 + time[2] / 1000 end
-  local deadline = now() + 600
-  while now() < deadline do end`;
+const FINISH_OPTIONS = { timeoutMs: 50_000 };
 const redis8 = findRedis8();
 
 describe('a permanent error', () => {
@@ -86,8 +82,10 @@ describe('a slow script', () => {
 
   it.each(['source', 'destination'] as const)('on the %s delays the start', async (side) => {
     await fillSource(fixture.source);
+    const { address, untilBusy } = await watchReplies(fixture[`${side}Server`]);
     const endScript = await startSlowScript(fixture[`${side}Server`], fixture[side]);
-    const transfer = fixture.startTransfer({ limits: { restartsMax: 0 } });
+    const transfer = fixture.startTransfer({ [side]: { address }, limits: { restartsMax: 0 } });
+    await untilBusy();
     await endScript();
     expect(await transfer.ready).toEqual(DONE);
     expect(await transfer.finish(FINISH_OPTIONS)).toEqual(DONE);
@@ -97,7 +95,11 @@ describe('a slow script', () => {
   it.each(['source', 'destination'] as const)('on the %s delays the transfer', async (side) => {
     await fillSource(fixture.source);
     await fill(fixture.source, 3000, (index) => ['HSET', `hash:${index}`, 'field', `${index}`]);
-    const transfer = fixture.startTransfer({ limits: { restartsMax: 0, valueBytesMax: 2000 } });
+    const { address, untilBusy } = await watchReplies(fixture[`${side}Server`]);
+    const transfer = fixture.startTransfer({
+      [side]: { address },
+      limits: { restartsMax: 0, valueBytesMax: 2000 },
+    });
     transfer.pause();
     await vi.waitUntil(() => transfer.progress.phase === 'copying', {
       interval: 5,
@@ -105,6 +107,7 @@ describe('a slow script', () => {
     });
     const endScript = await startSlowScript(fixture[`${side}Server`], fixture[side]);
     transfer.resume();
+    await untilBusy();
     await endScript();
     expect(await transfer.ready).toEqual(DONE);
     expect(await transfer.finish(FINISH_OPTIONS)).toEqual(DONE);
@@ -113,7 +116,7 @@ describe('a slow script', () => {
 
   it('fails the transfer if it outlasts the timeout', async () => {
     const endScript = await startSlowScript(fixture.sourceServer, fixture.source);
-    const ready = await fixture.startTransfer({ limits: { restartsMax: 0, replyTimeoutMs: 100 } })
+    const ready = await fixture.startTransfer({ limits: { restartsMax: 0, replyTimeoutMs: 1000 } })
       .ready;
     await endScript();
     const message = expect.stringMatching(/BUSY .* Wait for the script/) as string;
@@ -178,12 +181,15 @@ describe.skipIf(redis8 === null)('a command that is not in the command table', (
   });
 
   it('is copied if COMMAND GETKEYS has to wait for a slow script', async () => {
-    const transfer = await startReadyTransfer(fixture);
+    const { address, untilBusy } = await watchReplies(fixture.sourceServer);
+    const transfer = fixture.startTransfer({ source: { address } });
+    expect(await transfer.ready).toEqual(DONE);
     // A finished transfer does not read the replication stream until it is resumed.
     expect(await transfer.finish(FINISH_OPTIONS)).toEqual(DONE);
     await fixture.source.command(...write);
     const endScript = await startSlowScript(fixture.sourceServer, fixture.source);
     transfer.resume();
+    await untilBusy();
     await endScript();
     expect(await transfer.finish(FINISH_OPTIONS)).toEqual(DONE);
     expect(await fixture.destination.command('VCARD', KEY)).toMatchObject({ value: 1 });
@@ -220,10 +226,21 @@ async function fillSource(source: RawClient): Promise<void> {
   await source.command('XREADGROUP', 'GROUP', 'group', 'consumer', 'STREAMS', KEY, '>');
 }
 
-/**
- * Makes a server reply BUSY for a while. The returned function awaits the end and checks that the transfer was
- * affected.
- */
+/** Starts a relay to a server. `untilBusy` waits until a client of the relay has got a BUSY error. */
+async function watchReplies(server: RedisServer) {
+  let isBusy = false;
+  const relay = await startFaultRelay({
+    target: server,
+    intercept: () => (bytes, direction) => {
+      isBusy ||= direction === 'down' && bytes.includes('-BUSY');
+      return { bytes };
+    },
+  });
+  onTestFinished(() => relay[Symbol.asyncDispose]());
+  return { address: getAddress(relay), untilBusy: () => expect.poll(() => isBusy).toBe(true) };
+}
+
+/** Makes a server reply BUSY until the returned function is called. */
 async function startSlowScript(
   server: RedisServer,
   client: RawClient,
@@ -231,12 +248,11 @@ async function startSlowScript(
   await client.command('CONFIG', 'SET', 'busy-reply-threshold', '1');
   const runner = await RawClient.connect(server.address);
   const ended = runner.replies(1);
-  await runner.send(encodeCommand(['EVAL', SLOW_SCRIPT, '0']));
-  await vi.waitUntil(async () => (await client.command('PING')).type === 'error', { interval: 1 });
+  await runner.send(encodeCommand(['EVAL', 'while true do end', '0']));
+  await expect.poll(() => client.command('PING'), { interval: 1 }).toMatchObject({ type: 'error' });
   return async () => {
+    await client.command('SCRIPT', 'KILL');
     await ended;
     await runner.close();
-    const stats = getReplyText(await client.command('INFO', 'errorstats')) ?? '';
-    expect(Number(/errorstat_BUSY:count=(\d+)/.exec(stats)?.[1])).toBeGreaterThan(1);
   };
 }

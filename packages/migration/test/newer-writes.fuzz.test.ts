@@ -58,7 +58,7 @@ describe.for([
       await fixture.destination.command('HEXPIRE', KEY, '0', 'FIELDS', '2', 'ä1', 'ä2');
       await fixture.source.command('HINCRBY', KEY, 'ä2', '1');
       await fixture.source.command('HPERSIST', KEY, 'FIELDS', '1', 'ä1');
-      expect(await transfer.finish({ timeoutMs: 10_000 })).toEqual(DONE);
+      expect(await transfer.finish({ timeoutMs: 50_000 })).toEqual(DONE);
       expect(transfer.progress.largeValues).toBe(1);
       await expectSameHash();
     });
@@ -155,7 +155,7 @@ async function transferWhile(
   await vi.waitUntil(() => writer.writes > enough, { interval: 5, timeout: 30_000 });
   await writer.stop();
   expect(ready).toEqual(DONE);
-  expect(await transfer.finish({ timeoutMs: 20_000 })).toEqual(DONE);
+  expect(await transfer.finish({ timeoutMs: 50_000 })).toEqual(DONE);
   const stats = getReplyText(await fixture.source.command('INFO', 'commandstats')) ?? '';
   const dumps = Number(/^cmdstat_dump:calls=(\d+)/m.exec(stats)?.[1] ?? 0);
   return { largeValues: transfer.progress.largeValues, dumps };

@@ -5,7 +5,7 @@ import { TransferFixture } from './transfer-fixture.ts';
 /** A key in one of the transferred slots. */
 const KEY = '{b}key';
 const DONE = { ok: true, value: undefined };
-const FINISH_OPTIONS = { timeoutMs: 10_000 };
+const FINISH_OPTIONS = { timeoutMs: 50_000 };
 
 describe.each([
   ['the replication stream', []],

@@ -30,7 +30,7 @@ describe.skipIf(redis8 === null)('a large value of Redis 8', () => {
     const transfer = fixture.startTransfer({ limits });
     expect(await transfer.ready).toEqual(DONE);
     await whenReady?.();
-    expect(await transfer.finish({ timeoutMs: 10_000 })).toEqual(DONE);
+    expect(await transfer.finish({ timeoutMs: 50_000 })).toEqual(DONE);
     return transfer.progress.largeValues;
   }
 

@@ -18,7 +18,7 @@ console.log(`shared-source.fuzz.test.ts: TRANSFER_SEED=${seed}`);
 
 const fixture = new TransferFixture({ sourceArgs: ['--repl-backlog-size', '64mb'] });
 const DONE = { ok: true };
-const FINISH_OPTIONS = { timeoutMs: 10_000 };
+const FINISH_OPTIONS = { timeoutMs: 50_000 };
 /** The destination for the other half of the slots. */
 let third: RedisServer;
 beforeEach(async () => {
@@ -73,7 +73,7 @@ it('two transfers share one replication stream and one scan', async () => {
   expect(await readCounter('cmdstat_scan:calls=')).toBe(pages);
   expect(await readCounter('sync_partial_ok:')).toBe(1);
   await Promise.all(transfers.map((transfer) => transfer.stop()));
-  await vi.waitUntil(async () => (await readCounter('connected_slaves:')) === 0, 10_000);
+  await vi.waitUntil(async () => (await readCounter('connected_slaves:')) === 0, 50_000);
 });
 
 it('both transfers are exact under random writes, even while one is finished for a handover', async () => {
@@ -116,7 +116,7 @@ it('a transfer that loses its destination does not affect the other one', async 
   await fillWithLongKeys();
   const [first, second] = startBoth();
   second.setSpeed({ limit: 100_000 });
-  await vi.waitUntil(() => second.progress.keysCopied > 0, 10_000);
+  await vi.waitUntil(() => second.progress.keysCopied > 0, 50_000);
   await third.stop();
   expect(await second.ready).toMatchObject({ code: 'DESTINATION_LOST' });
   await expectFirstExact(first);

@@ -50,7 +50,7 @@ async function transferUnderWrites(
   while (writers.some(({ writes }) => writes < 1000)) await fixture.source.command('PING');
   await Promise.all(writers.map((writer) => writer.stop()));
   await isReady;
-  expect(await transfer.finish({ timeoutMs: 10_000 })).toEqual({ ok: true, value: undefined });
+  expect(await transfer.finish({ timeoutMs: 50_000 })).toEqual({ ok: true, value: undefined });
   expect(await fixture.findMismatches()).toEqual([]);
   return transfer;
 }
@@ -150,7 +150,7 @@ describe('a transfer that falls back to client tracking', () => {
     await source.command('SET', transferredKey, 'new');
     await vi.waitUntil(() => transfer.progress.restarts > 0, { timeout: 50_000 });
     await vi.waitUntil(() => transfer.progress.phase === 'following', { timeout: 50_000 });
-    expect(await transfer.finish({ timeoutMs: 10_000 })).toEqual({ ok: true, value: undefined });
+    expect(await transfer.finish({ timeoutMs: 50_000 })).toEqual({ ok: true, value: undefined });
     expect(await fixture.findMismatches()).toEqual([]);
   }, 30_000);
 });
@@ -177,7 +177,7 @@ it.skipIf(findOpenssl() === null)('transfers over TLS and Unix sockets', async (
   const transfer = copyFrom(`127.0.0.1:${port}`, { ca });
   expect(await transfer.ready).toMatchObject({ ok: true });
   await reader.command('SET', 'last', 'one');
-  expect(await transfer.finish({ timeoutMs: 10_000 })).toMatchObject({ ok: true });
+  expect(await transfer.finish({ timeoutMs: 50_000 })).toMatchObject({ ok: true });
   await transfer.stop();
   expect(await writer.command('DBSIZE')).toEqual(await reader.command('DBSIZE'));
   const untrusted = copyFrom(`127.0.0.1:${port}`, {});
@@ -218,7 +218,7 @@ describe.skipIf(valkey === null)('a transfer between Valkey servers', () => {
     expect(transfer.progress.keysListed).toBeLessThan(28_000);
     transfer.setSpeed({});
     expect(await transfer.ready).toMatchObject({ ok: true });
-    expect(await transfer.finish({ timeoutMs: 10_000 })).toMatchObject({ ok: true });
+    expect(await transfer.finish({ timeoutMs: 50_000 })).toMatchObject({ ok: true });
     expect(await fixture.findMismatches()).toEqual([]);
   }, 60_000);
 

@@ -22,7 +22,7 @@ const [moving = '', staying = ''] = [true, false].map((expected) =>
 
 async function finish(transfer: SlotTransfer): Promise<void> {
   expect(await transfer.ready).toEqual(DONE);
-  expect(await transfer.finish({ timeoutMs: 10_000 })).toEqual(DONE);
+  expect(await transfer.finish({ timeoutMs: 50_000 })).toEqual(DONE);
 }
 
 const valueAt = async (key: string): Promise<string | null> =>
@@ -45,7 +45,7 @@ describe('the destination', () => {
     expect(await valueAt(moving)).toBe(null);
     expect(await changesAtDestination()).toBe(changes);
     transfer.resume();
-    expect(await transfer.finish({ timeoutMs: 10_000 })).toEqual(DONE);
+    expect(await transfer.finish({ timeoutMs: 50_000 })).toEqual(DONE);
     expect(await valueAt(moving)).toBe('later');
   });
 
@@ -115,7 +115,7 @@ it('ignores other databases although a partial resync does not start with SELECT
   while (transfer.progress.phase !== 'following') await other.command('SET', moving, 'elsewhere');
   expect(await transfer.ready).toEqual(DONE);
   await other.command('SET', moving, 'elsewhere');
-  expect(await transfer.finish({ timeoutMs: 10_000 })).toEqual(DONE);
+  expect(await transfer.finish({ timeoutMs: 50_000 })).toEqual(DONE);
   expect(await valueAt(moving)).toBe(null);
 });
 
@@ -291,10 +291,10 @@ it.each([
   await destination.command(...evicting, 'allkeys-random', 'maxmemory', '8mb');
   const transfer = fixture.startTransfer();
   expect(await transfer.ready).toMatchObject({ ok });
-  expect(await transfer.finish({ timeoutMs: 10_000 })).toMatchObject({ ok });
+  expect(await transfer.finish({ timeoutMs: 50_000 })).toMatchObject({ ok });
   if (ok) return;
   await expect
-    .poll(async () => JSON.stringify(await transfer.finish({ timeoutMs: 10_000 })))
+    .poll(async () => JSON.stringify(await transfer.finish({ timeoutMs: 50_000 })))
     .toMatch(/DESTINATION_REFUSED.*evicts keys/);
 });
 

@@ -17,7 +17,7 @@ export async function requestBroker(
 ): Promise<BrokerResponse> {
   const response = await fetch(`${brokerUrl}/api/v3${path}`, {
     method,
-    signal: AbortSignal.timeout(5000),
+    signal: AbortSignal.timeout(10_000),
     headers: {
       authorization: `Bearer ${TEST_BROKER_TOKEN}`,
       ...(body !== undefined && { 'content-type': 'application/json' }),

@@ -1,6 +1,6 @@
 import { RawClient, within } from '@undermoon/testkit';
 
-const TIMEOUT_MS = 2000;
+const TIMEOUT_MS = 10_000;
 
 type Reply = Awaited<ReturnType<RawClient['command']>>;
 

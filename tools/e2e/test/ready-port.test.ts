@@ -5,9 +5,7 @@ import { startTestCluster } from '../src/test-cluster.ts';
 import { useCluster } from './use-cluster.ts';
 
 const STEP_MS = 30_000;
-const running = useCluster(() =>
-  startTestCluster({ spareProxies: 0, readyPorts: true }),
-);
+const running = useCluster(() => startTestCluster({ spareProxies: 0, readyPorts: true }));
 
 /** Probes a port like a Kubernetes or load balancer TCP check. */
 function isOpen(address: string | null): Promise<boolean> {

@@ -38,7 +38,6 @@ interface ReadyObject {
   }[];
   readonly pid: number;
   readonly connect: ConnectInfo | null;
-  readonly startedInMs: number;
 }
 
 /** An event line that `undermoon up --json` prints after the ready object. */

@@ -60,7 +60,7 @@ describe('startRedis', () => {
     await server.kill();
     const isRunning = async (): Promise<boolean> =>
       !['gone', 'zombie'].includes(await getProcessState(Number(findFork())));
-    await expect.poll(isRunning, { timeout: 10_000 }).toBe(false);
+    await expect.poll(isRunning).toBe(false);
   });
 
   it('listens on a Unix socket on request', async () => {

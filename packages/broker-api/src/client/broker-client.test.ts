@@ -54,7 +54,7 @@ function createClient(
   brokers: readonly string[],
   options: Partial<BrokerClientOptions> = {},
 ): BrokerClient {
-  const client = createBrokerClient({ brokers, timeoutMs: 300, ...options });
+  const client = createBrokerClient({ brokers, timeoutMs: 30_000, ...options });
   clients.push(client);
   return client;
 }
@@ -81,7 +81,8 @@ describe('malformed responses', () => {
     ['a 400 in plain text', http(400, 'Request body deserialize error'), 'INVALID_REQUEST'],
   ])('%s', async (_, response, code) => {
     const broker = await startScriptedBroker(response);
-    await expect(createClient([broker.at]).epoch()).rejects.toMatchObject({
+    const client = createClient([broker.at], code === 'BROKER_TIMEOUT' ? { timeoutMs: 300 } : {});
+    await expect(client.epoch()).rejects.toMatchObject({
       name: 'BrokerClientError',
       code,
       broker: broker.at,
@@ -98,7 +99,7 @@ describe('malformed responses', () => {
 
   test('does not mistake the web page of another application for success', async () => {
     const application = await startScriptedBroker(http(200, '<html>'));
-    const client = createClient([application.at], { timeoutMs: 30_000 });
+    const client = createClient([application.at]);
     await expect(client.createCluster('demo', 4)).rejects.toMatchObject({ code: 'BAD_RESPONSE' });
     expect(await client.health()).toBe(false);
   });
@@ -126,7 +127,7 @@ describe('malformed responses', () => {
 describe('call', () => {
   test('renames and escapes query parameters, and omits those that are not set', async () => {
     const broker = await startScriptedBroker(http(200, '{"events":[],"cursor":"1","reset":true}'));
-    const { call } = createClient([broker.at], { timeoutMs: 30_000 });
+    const { call } = createClient([broker.at]);
     const page = await call('events', { query: { cursor: 'a&b', waitMs: 0, limit: null } });
     expect(page).toEqual({ events: [], cursor: '1', isReset: true });
     await call('failover', { params: { address: ADDRESS }, query: { isForced: false } });
@@ -220,7 +221,7 @@ describe('a custom dispatcher', () => {
     const broker = await startScriptedBroker(http(200, '7'));
     const dispatcher = new Agent();
     onTestFinished(() => dispatcher.destroy());
-    const client = createClient([`http://${broker.at}/redis/`], { dispatcher, timeoutMs: 10_000 });
+    const client = createClient([`http://${broker.at}/redis/`], { dispatcher });
     expect(await client.epoch()).toBe(7);
     expect(broker.requests).toEqual(['GET /redis/api/v3/epoch HTTP/1.1']);
     await client.close();

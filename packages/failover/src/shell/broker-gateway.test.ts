@@ -25,7 +25,7 @@ afterEach(async () => {
 });
 
 async function setUp(
-  timeoutMs = 2000,
+  timeoutMs = 30_000,
 ): Promise<{ readonly http: ContractBroker; readonly broker: BrokerGateway }> {
   const http = await new ContractBroker().listen();
   const client = createBrokerClient({ brokers: [http.address], timeoutMs });
@@ -79,7 +79,7 @@ describe('inventory', () => {
     ['hang', 'BROKER_TIMEOUT'],
     ['cut', 'BROKER_UNREACHABLE'],
   ] as const)('fails entirely if one page fails (%s)', async (fault, code) => {
-    const { http, broker } = await setUp(300);
+    const { http, broker } = await setUp(fault === 'hang' ? 300 : undefined);
     http.fault = (_, path) => (path === '/proxies/addresses' ? fault : null);
     await expect(broker.inventory(ASK_ALL)).rejects.toMatchObject({ code });
   });

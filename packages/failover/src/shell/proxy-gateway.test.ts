@@ -1,6 +1,6 @@
 import { gunzipSync } from 'node:zlib';
 import { encodeHeartbeat, parseSetCluster, buildSetCluster } from '@undermoon/cluster-meta';
-import { Secret, systemClock } from '@undermoon/runtime/node';
+import { Secret } from '@undermoon/runtime/node';
 import { RespWriter } from '@undermoon/resp';
 import { afterEach, describe, expect, test } from 'vitest';
 import {
@@ -14,7 +14,7 @@ import {
 import { replyAsProxy, PeerProxy } from '../../test/peer-proxy.ts';
 import { VirtualClock } from '../../test/virtual-clock.ts';
 import { buildDocuments } from '../core/documents.ts';
-import { ProxyGateway } from './proxy-gateway.ts';
+import { ProxyGateway, type ProxyGatewayOptions } from './proxy-gateway.ts';
 
 const BOTH = { repl: true, cluster: true };
 const cleanups: (() => unknown)[] = [];
@@ -28,17 +28,16 @@ async function peerProxy(): Promise<PeerProxy> {
   return peer;
 }
 
-function gateway(
-  timeoutMs = 2000,
-  compress = false,
-  controlPassword: string | null = null,
-): ProxyGateway {
+const TIMEOUT_MS = 30_000;
+
+/** Its requests time out only when the test advances the clock. */
+function gateway(options: Partial<ProxyGatewayOptions> = {}): ProxyGateway {
   const created = new ProxyGateway({
-    clock: systemClock,
-    timeoutMs,
-    probeTimeoutMs: timeoutMs,
-    compress,
-    controlPassword: controlPassword === null ? null : new Secret(controlPassword),
+    clock: new VirtualClock(),
+    timeoutMs: TIMEOUT_MS,
+    probeTimeoutMs: TIMEOUT_MS,
+    compress: false,
+    ...options,
   });
   cleanups.push(() => created.destroy());
   return created;
@@ -75,7 +74,7 @@ describe('a probe', () => {
   test('treats a rejected password as a reply', async () => {
     const peer = await peerProxy();
     peer.handler = () => Buffer.from('-WRONGPASS invalid username-password pair\r\n');
-    const reply = await gateway(2000, false, 'wrong').probe(peer.address, 0);
+    const reply = await gateway({ controlPassword: new Secret('wrong') }).probe(peer.address, 0);
     expect(reply).toMatchObject({ ok: false, code: 'PROXY_AUTH_FAILED' });
   });
 
@@ -92,7 +91,7 @@ describe('a probe', () => {
   test('garbage is not a reply', async () => {
     const peer = await peerProxy();
     peer.handler = () => Buffer.from('HTTP/1.1 400 Bad Request\r\n\r\n');
-    const proxies = gateway(1000);
+    const proxies = gateway();
     await expect(proxies.probe(peer.address, 0)).rejects.toMatchObject({
       code: expect.stringMatching(/^PROXY_/) as string,
     });
@@ -114,13 +113,7 @@ describe('a probe', () => {
   test('times out on a frozen proxy and leaks no connection', async () => {
     const peer = await peerProxy();
     const clock = new VirtualClock();
-    const proxies = new ProxyGateway({
-      clock,
-      timeoutMs: 100,
-      probeTimeoutMs: 100,
-      compress: false,
-    });
-    cleanups.push(() => proxies.destroy());
+    const proxies = gateway({ clock, probeTimeoutMs: 100 });
     await proxies.probe(peer.address, 0);
     peer.isFrozen = true;
     const first = catchRejection(proxies.probe(peer.address, 0));
@@ -163,8 +156,12 @@ describe('inspect', () => {
   test('times out without a reply', async () => {
     const peer = await peerProxy();
     peer.isFrozen = true;
-    const proxies = gateway(100);
-    await expect(proxies.inspect(peer.address)).rejects.toMatchObject({ code: 'PROXY_TIMEOUT' });
+    const clock = new VirtualClock();
+    const proxies = gateway({ clock });
+    const inspection = catchRejection(proxies.inspect(peer.address));
+    await peer.until(() => peer.commands.length > 0);
+    clock.advance(TIMEOUT_MS);
+    expect(await inspection).toMatchObject({ code: 'PROXY_TIMEOUT' });
     expect(proxies.connectionCount).toBe(0);
   });
 });
@@ -239,7 +236,11 @@ describe('push', () => {
   test('returns the SETREPL result when SETCLUSTER fails', async () => {
     const peer = await peerProxy();
     peer.handler = (args) => (args[1] === 'SETREPL' ? replyAsProxy(args, peer) : null);
-    expect(await gateway(150).push(peer.address, META, BOTH, null)).toEqual({
+    const clock = new VirtualClock();
+    const pushed = gateway({ clock }).push(peer.address, META, BOTH, null);
+    await peer.until(() => peer.received('UMCTL', 'SETCLUSTER').length > 0);
+    clock.advance(TIMEOUT_MS);
+    expect(await pushed).toEqual({
       repl: { kind: 'ok' },
       cluster: null,
       code: 'PROXY_TIMEOUT',
@@ -256,7 +257,7 @@ describe('push', () => {
 
   test('compressed: one blob, which unpacks to the same metadata', async () => {
     const peer = await peerProxy();
-    await gateway(2000, true).push(peer.address, META, BOTH, null);
+    await gateway({ compress: true }).push(peer.address, META, BOTH, null);
     const args = peer.received('UMCTL', 'SETCLUSTER')[0]!;
     expect(args.slice(1, 5)).toEqual(['SETCLUSTER', 'v2', '7', 'COMPRESS']);
     expect(args).toHaveLength(6);
@@ -305,7 +306,7 @@ describe('lifetime', () => {
   test('destroy fails pending and later commands', async () => {
     const peer = await peerProxy();
     peer.isFrozen = true;
-    const proxies = gateway(60_000);
+    const proxies = gateway();
     const probe = catchRejection(proxies.probe(peer.address, 0));
     const inspection = catchRejection(proxies.inspect(peer.address));
     await peer.until(() => peer.commands.length === 3);

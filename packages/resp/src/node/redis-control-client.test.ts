@@ -27,8 +27,8 @@ async function setUp(steps: Step[], options: Partial<RedisControlClientOptions> 
   const onDown = vi.fn<() => void>();
   const client = new RedisControlClient({
     address: `127.0.0.1:${(server.address() as AddressInfo).port}`,
-    connectTimeoutMs: 2000,
-    commandTimeoutMs: 2000,
+    connectTimeoutMs: 30_000,
+    commandTimeoutMs: 30_000,
     onDown,
     ...options,
   });

@@ -72,7 +72,12 @@ export class Testbed implements AsyncDisposable {
       for (const app of ['undermoon-broker', 'undermoon-coordinator']) buildApp(REPOSITORY, app);
     }
     const { broker, coordinators, proxies, seeds, url } = this.track(
-      await startIdleCluster({ preset: 'production', nodes: 2 * MIX_SHARDS, spareProxies: 0, standalonePorts: true }),
+      await startIdleCluster({
+        preset: 'production',
+        nodes: 2 * MIX_SHARDS,
+        spareProxies: 0,
+        standalonePorts: true,
+      }),
     );
     const proxyPids = proxies.map(({ pid }) => pid);
     const serverPids = proxies.flatMap(({ redis }) => redis.map(({ pid }) => pid));
