@@ -13,7 +13,8 @@ import { findObservedReplica } from '../../stats/proxy-role.ts';
 import type { ServerContents } from './history.ts';
 import type { NodeAssignment, ObservedRole } from './replication.ts';
 import type { PartnerLink, ReplicationUser } from './partner-link.ts';
-import { isRejected, type ServerRun } from './server-queries.ts';
+import { isRejected } from '../../sockets/is-rejected.ts';
+import type { ServerRun } from './server-queries.ts';
 
 /** The commands that a replica sends to its master. */
 const REPLICA_PERMISSIONS = ['+psync', '+replconf', '+ping'] as const;

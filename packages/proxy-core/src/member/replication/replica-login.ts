@@ -3,7 +3,8 @@ import { getAddressHost, getAddressPort, type NodeAddress } from '@undermoon/clu
 import type { RedisControlClient } from '@undermoon/resp/node';
 import { type Clock, type Logger, sleep } from '@undermoon/runtime';
 import type { PartnerLink, ReplicationUser } from './partner-link.ts';
-import { isRejected, readConfig } from './server-queries.ts';
+import { isRejected } from '../../sockets/is-rejected.ts';
+import { readConfig } from './server-queries.ts';
 import type { Connector } from '../../sockets/connector.ts';
 
 const OWN_PREFIX = 'undermoon-';

@@ -10,23 +10,11 @@ import {
 } from '../../protocol/commit-marker.ts';
 import { parseHistory, type ServerContents } from './history.ts';
 import type { NodeAssignment } from './replication.ts';
+import { isRejected } from '../../sockets/is-rejected.ts';
 
 export interface ServerRun {
   readonly id: string;
   readonly uptimeMs: number;
-}
-
-/** Errors that depend on a server's momentary state have codes of their own, such as BUSY and OOM, except for one. */
-const PERMANENT_ERROR = /^(?:NOPERM|ERR (?!max number of clients))/;
-
-/**
- * Checks whether the server does not support or allow a command or its arguments. Only such a failure may be read as
- * the absence of a feature. Any other proves nothing, and the command must be sent again.
- */
-export function isRejected(
-  reply: ControlResult,
-): reply is { readonly ok: false; readonly code: 'ERROR_REPLY'; readonly message: string } {
-  return !reply.ok && reply.code === 'ERROR_REPLY' && PERMANENT_ERROR.test(reply.message);
 }
 
 /** Reads a configuration parameter. Resolves to `null` if that fails. */

@@ -4,7 +4,8 @@
 import type { ClusterName } from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
 import type { RedisControlClient } from '@undermoon/resp/node';
-import { isRejected, requestInternal } from './server-queries.ts';
+import { isRejected } from '../../sockets/is-rejected.ts';
+import { requestInternal } from './server-queries.ts';
 
 /** Its value is the cluster that the server is joining. */
 const MARK_KEY = 'undermoon:reset';

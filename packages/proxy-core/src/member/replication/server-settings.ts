@@ -11,7 +11,8 @@ import {
   findReplicaLimit,
   UNSTORED_SERVER_PARAMETERS,
 } from '../../protocol/server-parameter-names.ts';
-import { isRejected, readConfig } from './server-queries.ts';
+import { isRejected } from '../../sockets/is-rejected.ts';
+import { readConfig } from './server-queries.ts';
 
 /** The result of sending a stored value to the connected server process. */
 interface Attempt {
