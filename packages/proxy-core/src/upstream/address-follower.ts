@@ -3,6 +3,7 @@ import { getAddressHost, type NodeAddress } from '@undermoon/cluster-meta';
 import { getReplyText, parseInfo } from '@undermoon/resp';
 import type { RedisControlClient } from '@undermoon/resp/node';
 import { addTag } from '../routing/address-tag.ts';
+import { isRejected } from '../sockets/is-rejected.ts';
 import { Poller } from './poller.ts';
 import { createUpstreamClient, fetchIdentity } from './server-identity.ts';
 import type { SourceContext } from './topology-source.ts';
@@ -117,11 +118,13 @@ export class AddressFollower {
 
   /** Rules out round-robin DNS and load balancing. */
   async #leadsOnlyTo({ runId }: Server): Promise<boolean> {
-    const records = await new Promise<readonly dns.LookupAddress[]>((resolve) => {
+    const records = await new Promise<readonly dns.LookupAddress[] | null>((resolve) => {
       dns.lookup(getAddressHost(this.#seed), { all: true }, (error, all) =>
-        resolve(error ? [] : all),
+        resolve(error ? null : all),
       );
     });
+    // The name may have several records. The next check looks it up again.
+    if (records === null) return false;
     const countDistinct = (field: keyof dns.LookupAddress): number =>
       new Set(records.map((record) => record[field])).size;
     if (countDistinct('address') > countDistinct('family')) return false;
@@ -144,6 +147,8 @@ export class AddressFollower {
     if (!identity.ok) return identity.code === 'COMMAND_TIMEOUT' ? 'timeout' : null;
     const info = this.#allowsInfo ? await client.request(['INFO', 'server']) : null;
     if (info?.ok === false && info.code === 'COMMAND_TIMEOUT') return 'timeout';
+    // A server that is busy or has closed the connection still has a run ID, which may be the known one.
+    if (info?.ok === false && !isRejected(info)) return null;
     // Each denial would add to the server's ACL LOG.
     if (info?.ok === false && info.message.startsWith('NOPERM')) this.#allowsInfo = false;
     const text = info?.ok === true ? getReplyText(info.value) : null;

@@ -1,7 +1,11 @@
-import type { RedisControlClient } from '@undermoon/resp/node';
+import type { NodeAddress } from '@undermoon/cluster-meta';
+import type { ControlResult, RedisControlClient } from '@undermoon/resp/node';
 import { RESERVED_KEY_PREFIX } from '../protocol/reserved-names.ts';
 import { findServerCredentials } from '../options/upstream-option.ts';
-import { createUpstreamClient } from './server-identity.ts';
+import { removeTag } from '../routing/address-tag.ts';
+import { isRejected } from '../sockets/is-rejected.ts';
+import { Poller } from './poller.ts';
+import { describeFailure, UpstreamClients } from './server-identity.ts';
 import type { SourceContext, Topology } from './topology-source.ts';
 
 // What the proxy sends although no client has, with enough arguments to pass the arity check. K stands for a key.
@@ -12,26 +16,77 @@ const ACROSS_SLOTS = `dump K, restore K 0 0, pttl K, exists K, unlink K, rename 
 const IN_CLUSTER = 'asking, function|restore 0';
 const FOR_SCRIPT_USERS = 'acl|setuser K 0, acl|deluser K, acl|users';
 
-/** Warns about each master on which the proxy logs in as a user that lacks permissions. Never rejects. */
-export async function checkPermissions(context: SourceContext, topology: Topology): Promise<void> {
-  const { upstream, servers, options } = context;
-  const isSplit = topology.kind === 'cluster' || topology.masters.length > 1;
+const RETRY = { intervalMs: 5000 };
+
+/** Warns about each master on which the proxy logs in as a user that lacks permissions. */
+export class PermissionCheck {
+  readonly #context: SourceContext;
+  readonly #getTopology: () => Topology;
+  readonly #clients: UpstreamClients;
+  readonly #poller: Poller;
+  readonly #checked = new Set<NodeAddress>();
+  /** The masters whose failed check has been logged. */
+  readonly #failed = new Set<NodeAddress>();
+
+  constructor(context: SourceContext, getTopology: () => Topology) {
+    this.#context = context;
+    this.#getTopology = getTopology;
+    this.#clients = new UpstreamClients(context);
+    this.#poller = new Poller(context.options.clock, RETRY, () => this.#checkAll());
+  }
+
+  /** Resolves after the first attempt, and retries until every master has been checked. Never rejects. */
+  async start(): Promise<void> {
+    await this.#checkAll();
+    this.#poller.start();
+  }
+
+  stop(): void {
+    this.#poller.stop();
+    this.#clients.retain([]);
+  }
+
+  async #checkAll(): Promise<void> {
+    const topology = this.#getTopology();
+    const masters = topology.masters.map(({ address }) => removeTag(address));
+    const listUnchecked = () => masters.filter((address) => !this.#checked.has(address));
+    await Promise.all(listUnchecked().map((address) => this.#check(address, topology)));
+    // Closing a connection discards its transaction.
+    this.#clients.retain([]);
+    // There may be no master during a failover.
+    if (masters.length > 0 && listUnchecked().length === 0) this.#poller.stop();
+  }
+
+  async #check(address: NodeAddress, topology: Topology): Promise<void> {
+    const { upstream, servers, options } = this.#context;
+    const login = findServerCredentials(upstream, address) ?? servers.credentials;
+    if (login === null) return void this.#checked.add(address);
+    const probes = listProbes(options, topology);
+    const missing = await listMissingRules(this.#clients.get(address), probes, isSplit(topology));
+    if (this.#poller.isStopped) return;
+    if (missing.ok || isRejected(missing)) this.#checked.add(address);
+    if (missing.ok && missing.value.length > 0) {
+      const fix = `ACL SETUSER ${login.username ?? 'default'} ${missing.value.join(' ')}`;
+      options.logger.warn({ address, fix }, 'the upstream user lacks permissions');
+    } else if (!missing.ok && !this.#failed.has(address)) {
+      this.#failed.add(address);
+      const fields = { address, problem: describeFailure(missing) };
+      options.logger.warn(fields, 'cannot check the permissions of the upstream user');
+    }
+  }
+}
+
+function isSplit({ kind, masters }: Topology): boolean {
+  return kind === 'cluster' || masters.length > 1;
+}
+
+function listProbes(options: SourceContext['options'], topology: Topology): readonly string[] {
   const lists = [ALWAYS];
-  if (isSplit) lists.push(ACROSS_SLOTS);
+  if (isSplit(topology)) lists.push(ACROSS_SLOTS);
   if (topology.kind === 'cluster') lists.push(IN_CLUSTER);
   if (topology.kind === 'cluster' && options.upstreamReadFrom !== 'master') lists.push('readonly');
   if (options.upstreamScriptUsers) lists.push(FOR_SCRIPT_USERS);
-  const checks = topology.masters.map(async ({ address }) => {
-    const login = findServerCredentials(upstream, address) ?? servers.credentials;
-    if (login === null) return;
-    const client = createUpstreamClient(context, address);
-    const missing = await listMissingRules(client, lists.join().split(/,\s*/), isSplit);
-    client.destroy();
-    if (missing.length === 0) return;
-    const fix = `ACL SETUSER ${login.username ?? 'default'} ${[...new Set(missing)].join(' ')}`;
-    options.logger.warn({ address, fix }, 'the upstream user lacks permissions');
-  });
-  await Promise.all(checks);
+  return lists.join().split(/,\s*/);
 }
 
 /** ACL DRYRUN is an admin command, but a server also checks what it queues. The transaction is never executed. */
@@ -39,17 +94,24 @@ async function listMissingRules(
   client: RedisControlClient,
   probes: readonly string[],
   usesOwnKeys: boolean,
-): Promise<readonly string[]> {
+): Promise<ControlResult<readonly string[]>> {
   const multi = await client.call(['MULTI']);
-  if (!multi.ok) return multi.message.startsWith('NOPERM') ? ['+multi'] : [];
-  const rules = probes.map(async (probe) => {
+  if (!multi.ok)
+    return multi.message.startsWith('NOPERM') ? { ok: true, value: ['+multi'] } : multi;
+  const requests = probes.map(async (probe) => {
     const args = probe.replaceAll('K', `${RESERVED_KEY_PREFIX}probe`).split(/[ |]/);
     // Unlike `call`, this never reconnects, which would leave the transaction.
-    const reply = await client.request(args);
-    if (reply.ok || !reply.message.startsWith('NOPERM')) return [];
-    if (reply.message.includes(' to run ')) return [`+${probe.split(' ')[0]}`];
-    if (/access .*channel/.test(reply.message)) return ['allchannels'];
-    return usesOwnKeys ? [`~${RESERVED_KEY_PREFIX}*`] : [];
+    return { probe, reply: await client.request(args) };
   });
-  return (await Promise.all(rules)).flat();
+  const rules = new Set<string>();
+  for (const { probe, reply } of await Promise.all(requests)) {
+    if (reply.ok) continue;
+    if (reply.code !== 'ERROR_REPLY') return reply;
+    // A server checks permissions before it replies with an error such as MOVED, BUSY or OOM.
+    if (!reply.message.startsWith('NOPERM')) continue;
+    if (reply.message.includes(' to run ')) rules.add(`+${probe.split(' ')[0]}`);
+    else if (/access .*channel/.test(reply.message)) rules.add('allchannels');
+    else if (usesOwnKeys) rules.add(`~${RESERVED_KEY_PREFIX}*`);
+  }
+  return { ok: true, value: [...rules] };
 }

@@ -2,6 +2,7 @@ import { type NodeAddress, joinHostPort, parseNodeAddress } from '@undermoon/clu
 import { getReplyText } from '@undermoon/resp';
 import type { ControlResult, RedisControlClient, RedisCredentials } from '@undermoon/resp/node';
 import type { CancelTimer } from '@undermoon/runtime';
+import { isRejected } from '../sockets/is-rejected.ts';
 import type { SentinelReport } from './sentinel-decision.ts';
 import {
   createUpstreamClient,
@@ -157,6 +158,10 @@ export class SentinelLink {
     ]);
     if (!master.ok) return master;
     if (!named.ok) return named;
+    // An old Sentinel lacks some of these commands, and a restricted user may be denied them.
+    for (const reply of [others, id, replicas]) {
+      if (reply?.ok === false && !isRejected(reply)) return reply;
+    }
     const fields = parseFields(master.value);
     const [host, port] = listTexts(named.value);
     const address = toAddress(host, port);

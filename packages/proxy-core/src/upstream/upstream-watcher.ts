@@ -2,7 +2,7 @@ import type { CancelTimer } from '@undermoon/runtime';
 import { ProxyError } from '../errors.ts';
 import type { UpstreamSeed } from '../options/upstream-option.ts';
 import { ClusterSource } from './cluster-source.ts';
-import { checkPermissions } from './permission-check.ts';
+import { PermissionCheck } from './permission-check.ts';
 import {
   createUnavailableError,
   describeFailure,
@@ -29,6 +29,7 @@ export class UpstreamWatcher {
   onChange: () => void = () => undefined;
   readonly #context: SourceContext;
   readonly #clients: UpstreamClients;
+  readonly #permissions: PermissionCheck;
   #source: TopologySource | null = null;
   #isHealthy = true;
   #isStopped = false;
@@ -37,6 +38,7 @@ export class UpstreamWatcher {
   constructor(context: SourceContext) {
     this.#context = context;
     this.#clients = new UpstreamClients(context);
+    this.#permissions = new PermissionCheck(context, () => this.topology);
   }
 
   get context(): SourceContext {
@@ -69,7 +71,7 @@ export class UpstreamWatcher {
         source = new ReplicaSelector(this.#context, source);
       this.#source = source;
       if (!this.#isStopped) await source.start((topology) => this.#onTopology(topology));
-      if (!this.#isStopped) await checkPermissions(this.#context, this.topology);
+      if (!this.#isStopped) await this.#permissions.start();
     } catch (error) {
       if (!this.#isStopped) throw error;
     }
@@ -88,6 +90,7 @@ export class UpstreamWatcher {
   stop(): void {
     this.#isStopped = true;
     this.#source?.stop();
+    this.#permissions.stop();
     this.#cancelHealthCheck?.();
     this.#clients.retain([]);
   }

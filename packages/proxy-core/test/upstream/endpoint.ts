@@ -30,13 +30,23 @@ export async function useEndpoint(
 export async function useName(first: RedisServer, second: RedisServer) {
   const port = await useEndpoint(() => first);
   await useEndpoint(() => second, '127.0.0.2', port);
-  const name = { address: `localhost:${port}`, records: [0], lookups: 0 };
+  const name = {
+    address: `localhost:${port}`,
+    records: [0],
+    lookups: 0,
+    /** Unless `null`, only lookups for a connection succeed, and this counts the others. */
+    failedListings: null as number | null,
+  };
   const { lookup } = dns;
   const spy = vi.spyOn(dns, 'lookup').mockImplementation((...args: unknown[]) => {
-    const [host, , callback] = args;
+    const [host, options, callback] = args;
     if (host !== 'localhost' || typeof callback !== 'function')
       return void Reflect.apply(lookup, dns, args);
     name.lookups++;
+    if (name.failedListings !== null && !Object.hasOwn(options as object, 'hints')) {
+      name.failedListings++;
+      return process.nextTick(callback, new Error('getaddrinfo EAI_AGAIN'));
+    }
     const all = name.records.map((index) => ({ address: `127.0.0.${index + 1}`, family: 4 }));
     process.nextTick(callback, all.length === 0 ? new Error('getaddrinfo EAI_AGAIN') : null, all);
   });
