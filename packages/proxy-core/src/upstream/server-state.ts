@@ -1,25 +1,51 @@
 import { parseServerUsage, type ServerState } from '@undermoon/cluster-meta';
 import { getReplyText, parseInfo } from '@undermoon/resp';
+import type { ControlResult } from '@undermoon/resp/node';
 import { countSlots } from '@undermoon/slots';
-import { createUpstreamClient } from './server-identity.ts';
+import { UpstreamClients } from './server-identity.ts';
 import type { SourceContext, Topology } from './topology-source.ts';
 
 /** A server that hangs must not make the whole report time out. */
 const TIMEOUT_MS = 3000;
 
-/** Describes a master for UMCTL REPORT. Upstream servers are queried only on request. Never rejects. */
-export async function fetchServerState(
-  context: SourceContext,
+/** Describes the masters for UMCTL REPORT. They are queried only on request. */
+export class ServerStates {
+  readonly #clients: UpstreamClients;
+  readonly #database: number;
+  /** The query in flight, which concurrent reports share. */
+  #query: Promise<ServerState[]> | null = null;
+
+  constructor(context: SourceContext) {
+    const timeouts = { connectTimeoutMs: TIMEOUT_MS, commandTimeoutMs: TIMEOUT_MS };
+    this.#clients = new UpstreamClients(context, timeouts);
+    this.#database = context.upstream.database;
+  }
+
+  /** Never rejects. */
+  fetch({ masters }: Topology): Promise<ServerState[]> {
+    if (this.#query !== null) return this.#query;
+    this.#clients.retain(masters.map(({ address }) => address));
+    const states = masters.map(async (master) => {
+      const reply = await this.#clients.get(master.address).call(['INFO']);
+      return describeMaster(master, reply, this.#database);
+    });
+    this.#query = Promise.all(states).finally(() => (this.#query = null));
+    return this.#query;
+  }
+
+  stop(): void {
+    this.#clients.retain([]);
+  }
+}
+
+function describeMaster(
   { address, slots }: Topology['masters'][number],
-): Promise<ServerState> {
-  const client = createUpstreamClient(context, address);
-  const cancel = context.options.clock.after(TIMEOUT_MS, () => client.destroy());
-  const reply = await client.call(['INFO']);
-  cancel();
-  client.destroy();
+  reply: ControlResult,
+  database: number,
+): ServerState {
   const isUp = reply.ok || reply.code === 'ERROR_REPLY';
   const info = reply.ok ? new Map(parseInfo(getReplyText(reply.value) ?? '')) : null;
-  info?.set('db0', info.get(`db${context.upstream.database}`) ?? '');
+  info?.set('db0', info.get(`db${database}`) ?? '');
   return {
     address,
     role: 'master',

@@ -1,5 +1,6 @@
 // How the proxy logs in to an upstream, and who may read its reports.
-import { silentLogger } from '@undermoon/runtime';
+import { type Clock, silentLogger } from '@undermoon/runtime';
+import { systemClock } from '@undermoon/runtime/node';
 import { createTestTls, findOpenssl, freePort } from '@undermoon/testkit';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { useClient, useProxy, useRedis } from './helpers.ts';
@@ -117,4 +118,26 @@ test('reports key names only to users who may read all keys', async () => {
   await admin('MULTI');
   await admin('UMCTL', 'REPORT');
   expect(await admin('EXEC')).toEqual([expect.stringContaining('"cluster":"upstream"')]);
+});
+
+test('uses one connection for all reports, and closes it with the proxy', async () => {
+  const redis = await useRedis();
+  const direct = await useClient(redis);
+  // Without this, the proxy would also send INFO to check the address.
+  const after: Clock['after'] = (ms, callback) =>
+    ms === 2000 ? () => undefined : systemClock.after(ms, callback);
+  const proxy = await useProxy({
+    upstream: `redis://${redis.address}`,
+    clock: { ...systemClock, after },
+  });
+  const send = await useClient(proxy);
+  const listReportConnections = async () =>
+    String(await direct('CLIENT', 'LIST')).match(/^id=\d+(?= .* cmd=info )/gm);
+  await send('UMCTL', 'REPORT');
+  const first = await listReportConnections();
+  expect(first).toHaveLength(1);
+  expect(await send('UMCTL', 'REPORT')).toContain('"state":"ok"');
+  expect(await listReportConnections()).toEqual(first);
+  await proxy.close({ drainTimeoutMs: 0 });
+  await expect.poll(listReportConnections).toBeNull();
 });
