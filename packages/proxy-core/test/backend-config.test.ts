@@ -155,12 +155,15 @@ test('configures all local servers from any event loop, in command order', async
   await fixture.stop();
 });
 
-test('omits the value and fails CONFIG SET when no server is reachable', async () => {
+test('fails commands that need a server when none is reachable', async () => {
   const fixture = await startFixture([ALL_SLOTS], { backendWaitMs: 0 });
   await using client = await fixture.connect();
   expect(replyToStrings(await client.command('CONFIG', 'GET', NAME))).toEqual([NAME, '']);
   await fixture.redis[0]!.stop();
-  expect(replyToStrings(await client.command('CONFIG', 'GET', NAME, 'databases'))).toEqual([
+  for (const args of [['GET', NAME, 'databases'], ['GET', NAME], ['RESETSTAT']]) {
+    expect(await client.command('CONFIG', ...args)).toMatchObject({ type: 'error' });
+  }
+  expect(replyToStrings(await client.command('CONFIG', 'GET', 'database[s]'))).toEqual([
     'databases',
     '1',
   ]);

@@ -12,6 +12,7 @@ import {
   type Merge,
   unlessError,
 } from '../../protocol/split-command.ts';
+import { ERROR_PREFIX_BYTES, UNAVAILABLE_ERROR } from '../../protocol/failure-replies.ts';
 import { errorReply, REPLY_SLOT_DOWN } from '../../protocol/replies.ts';
 import {
   findReadableName,
@@ -70,7 +71,7 @@ export function handleServerConfig(
   if (shared === null || groups.length === 0) return false;
   if (rejectIfInvalid(client, shared)) return true;
   const parts = groups.map((_, target) => ({ target, command: encodeConfigSet(shared) }));
-  queryServersFirst(client, scanner, span, { groups, parts });
+  queryServersFirst(client, scanner, span, { groups, parts, isRequired: false });
   return true;
 }
 
@@ -169,7 +170,9 @@ function getFromServer(client: Client, scanner: RequestScanner, span: Span): boo
   const parts = serverPatterns.map((pattern) => {
     return { target: 0, command: encodeCommand(['CONFIG', 'GET', pattern]) };
   });
-  queryServersFirst(client, scanner, span, { groups: [group], parts });
+  // A glob pattern lists whatever is available, so that the proxy's own parameters can be read during an outage.
+  const isRequired = serverPatterns.some((pattern) => findReadableName(pattern) !== null);
+  queryServersFirst(client, scanner, span, { groups: [group], parts, isRequired });
   return true;
 }
 
@@ -179,8 +182,15 @@ function resetStats(client: Client, scanner: RequestScanner, span: Span): boolea
   if (scanner.argc !== 2 || groups.length === 0) return false;
   const command = encodeCommand(['CONFIG', 'RESETSTAT']);
   const parts = groups.map((_, target) => ({ target, command }));
-  queryServersFirst(client, scanner, span, { groups, parts });
+  queryServersFirst(client, scanner, span, { groups, parts, isRequired: true });
   return true;
+}
+
+interface ServerQuery {
+  readonly groups: readonly BackendGroup[];
+  readonly parts: readonly FanOutPart[];
+  /** Fails the command if a server is unavailable. One that rejects CONFIG, as managed services do, is skipped. */
+  readonly isRequired: boolean;
 }
 
 /** Sends `parts` to the servers, then passes the command and their replies to the admin handler. */
@@ -188,14 +198,26 @@ function queryServersFirst(
   client: Client,
   scanner: RequestScanner,
   span: Span,
-  { groups, parts }: { groups: readonly BackendGroup[]; parts: readonly FanOutPart[] },
+  { groups, parts, isRequired }: ServerQuery,
 ): void {
   const { admin } = client.context;
   const frame = Buffer.from(span.bytes.subarray(span.start, span.end));
+  const findFailure = (replies: readonly Buffer[]): Buffer | undefined =>
+    replies.find(
+      (reply) =>
+        isRequired && UNAVAILABLE_ERROR.test(reply.toString('latin1', 0, ERROR_PREFIX_BYTES)),
+    );
   const finish = {
-    atOnce: () => admin.handle(client, scanner, span),
-    later: (replies: readonly Buffer[]) =>
-      admin.handleDeferred(client, frame, parseServerValues(replies)),
+    atOnce: (replies: readonly Buffer[]) => {
+      const failure = findFailure(replies);
+      if (failure === undefined) admin.handle(client, scanner, span);
+      else client.reply(failure);
+    },
+    later: (replies: readonly Buffer[]) => {
+      const failure = findFailure(replies);
+      if (failure === undefined) admin.handleDeferred(client, frame, parseServerValues(replies));
+      else client.replyDeferred(failure);
+    },
   };
   new FanOutCall(client, parts, finish, getPartConnections(client, groups, parts)).start();
 }
