@@ -1,5 +1,5 @@
 import { getAddressHost, getAddressPort, type NodeAddress } from '@undermoon/cluster-meta';
-import { encodeMovingPush } from '../protocol/maintenance-pushes.ts';
+import { encodeMovingPush, keepsDatabaseWhenMoved } from '../protocol/maintenance-pushes.ts';
 import { getPortAddress } from '../routing/port-addresses.ts';
 import type { Client } from '../request/context.ts';
 import type { MoveRequest } from '../event-loop/loop-request.ts';
@@ -41,7 +41,7 @@ function canMove({ session, tracking }: Client): boolean {
   if (port !== 'standalone' || protocol === 2) return false;
   if (moving !== 'address' && moving !== 'reconnect') return false;
   // After a reconnect, its handshake also has a database that was chosen with `select()`, which `MOVING` would lose.
-  if (session.database !== 0 && session.libraryName.startsWith('node-redis')) return false;
+  if (session.database !== 0 && !keepsDatabaseWhenMoved(session.libraryName)) return false;
   const hasState = subscriptions !== null || transaction !== null || tracking !== null || isMonitor;
   return !hasState && !session.isStateful;
 }
