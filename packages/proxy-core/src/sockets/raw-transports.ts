@@ -23,6 +23,8 @@ import {
 import { duplicateHandle } from './handle-channel.ts';
 
 const SELF_TEST_BYTES = 1024 * 1024;
+/** Its length is a prime, so that a chunk at a wrong offset does not match. */
+const SELF_TEST_PATTERN = Uint8Array.from({ length: 251 }, (_, i) => i);
 const SELF_TEST_TIMEOUT_MS = 2000;
 
 /** The subset of the internal server handle that this module uses. */
@@ -216,6 +218,7 @@ async function isWorking(transports: RawTransports): Promise<boolean> {
 class SelfTestEndpoint implements ConnectHandler {
   readonly #onChunk: (bytes: Buffer) => void;
   readonly #finish: (isOk: boolean) => void;
+  #sent = Buffer.alloc(0);
   #received = 0;
 
   constructor(onChunk: (bytes: Buffer) => void, finish: (isOk: boolean) => void) {
@@ -224,9 +227,8 @@ class SelfTestEndpoint implements ConnectHandler {
   }
 
   onConnect(transport: Transport): void {
-    const pattern = Buffer.alloc(SELF_TEST_BYTES);
-    for (let i = 0; i < pattern.length; i++) pattern[i] = i % 251;
-    transport.write(pattern);
+    this.#sent = Buffer.alloc(SELF_TEST_BYTES, SELF_TEST_PATTERN);
+    transport.write(this.#sent);
   }
 
   onBytes(buffer: Buffer, length: number): void {
@@ -234,10 +236,9 @@ class SelfTestEndpoint implements ConnectHandler {
   }
 
   count(bytes: Buffer): void {
-    for (const byte of bytes) {
-      if (byte !== this.#received % 251) this.#finish(false);
-      this.#received++;
-    }
+    const start = this.#received;
+    this.#received += bytes.length;
+    if (!bytes.equals(this.#sent.subarray(start, this.#received))) this.#finish(false);
     if (this.#received === SELF_TEST_BYTES) this.#finish(true);
   }
 
