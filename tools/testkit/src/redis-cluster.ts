@@ -1,10 +1,15 @@
-import { getReplyText } from '@undermoon/resp';
+import { encodeCommand, getReplyText } from '@undermoon/resp';
 import { freePort } from './free-port.ts';
 import { RawClient } from './raw-client.ts';
 import { type RedisServer, type RedisServerOptions, startRedis } from './redis-server.ts';
 import { until } from './until.ts';
 
 const READY = { timeoutMs: 55_000 };
+/** The `nodes.conf` of a replica whose master does not exist. */
+const ORPHANED_REPLICA = [
+  `${'1'.repeat(40)} :0@0 myself,slave ${'2'.repeat(40)} 0 0 0 connected`,
+  `${'2'.repeat(40)} 127.0.0.1:1@1 master - 0 0 0 connected 0-16383`,
+];
 
 export interface RedisClusterOptions extends Pick<RedisServerOptions, 'engine' | 'args'> {
   /** For each master, the arguments of `CLUSTER ADDSLOTSRANGE`, if any. Default: one master with all slots. */
@@ -22,11 +27,14 @@ export interface RedisCluster extends AsyncDisposable {
   stop(): Promise<void>;
 }
 
-/** Starts a Redis Cluster and waits until it is healthy, which takes Redis at least two seconds. */
+/** Starts a Redis Cluster and waits until it is healthy, which takes several nodes at least two seconds. */
 export async function startRedisCluster(options: RedisClusterOptions = {}): Promise<RedisCluster> {
   const { slots = [[0, 16_383]], hasReplicas = false } = options;
   const replicaCount = hasReplicas ? slots.length : 0;
-  const first = await startNode(options);
+  const isSingle = slots.length + replicaCount === 1;
+  const first = await startNode(
+    isSingle ? { ...options, clusterNodes: ORPHANED_REPLICA } : options,
+  );
   const nodes: [RedisServer, ...RedisServer[]] = [first];
   const stop = async (): Promise<void> =>
     void (await Promise.all(nodes.map((node) => node.stop())));
@@ -36,10 +44,7 @@ export async function startRedisCluster(options: RedisClusterOptions = {}): Prom
   try {
     while (nodes.length < slots.length + replicaCount) nodes.push(await startNode(options));
     for (const [index, node] of nodes.entries()) {
-      // With equal epochs, nodes would resolve the collision at an arbitrary later time.
-      await send(node, 'CLUSTER', 'SET-CONFIG-EPOCH', index + 1);
-      const ranges = slots[index] ?? [];
-      if (ranges.length > 0) await send(node, 'CLUSTER', 'ADDSLOTSRANGE', ...ranges);
+      await assignSlots(node, index + 1, slots[index] ?? []);
       if (index > 0) await send(node, 'CLUSTER', 'MEET', first.host, first.port, first.busPort);
     }
     for (const [index, replica] of nodes.slice(slots.length).entries()) {
@@ -54,7 +59,30 @@ export async function startRedisCluster(options: RedisClusterOptions = {}): Prom
   return { nodes, waitUntilHealthy, stop, [Symbol.asyncDispose]: stop };
 }
 
-async function startNode(options: RedisClusterOptions): Promise<RedisServer & { busPort: number }> {
+/**
+ * Makes a node a new master with these slots. Redis keeps a master down for its first two seconds, but only until
+ * its cluster has been up once. So a single node starts as a replica, and gets all commands in one write, before it
+ * can notice that it has no slots.
+ */
+async function assignSlots(
+  node: RedisServer,
+  epoch: number,
+  ranges: readonly number[],
+): Promise<void> {
+  // With equal epochs, nodes would resolve the collision at an arbitrary later time.
+  const commands = [
+    ['RESET', 'HARD'],
+    ['SET-CONFIG-EPOCH', `${epoch}`],
+  ];
+  if (ranges.length > 0) commands.push(['ADDSLOTSRANGE', ...ranges.map(String)]);
+  await using client = await RawClient.connect(node.address);
+  await client.send(Buffer.concat(commands.map((args) => encodeCommand(['CLUSTER', ...args]))));
+  for (const reply of await client.replies(commands.length)) {
+    if (reply.type === 'error') throw new Error(`cannot assign slots: ${reply.value}`);
+  }
+}
+
+async function startNode(options: RedisServerOptions): Promise<RedisServer & { busPort: number }> {
   const busPort = await freePort();
   const args = [
     '--cluster-enabled',

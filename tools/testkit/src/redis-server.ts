@@ -30,6 +30,8 @@ export interface RedisServerOptions {
   readonly masterauth?: string;
   /** Starts a Sentinel with these configuration lines, such as `sentinel monitor main 127.0.0.1 6379 2`. */
   readonly sentinel?: readonly string[];
+  /** The initial lines of `nodes.conf`, for a server in cluster mode. */
+  readonly clusterNodes?: readonly string[];
   /** Additional command-line arguments, such as `['--appendonly', 'yes']`. */
   readonly args?: readonly string[];
   readonly readyTimeoutMs?: number;
@@ -98,6 +100,8 @@ class RedisProcess implements RedisServer {
     this.dataDir = mkdtempSync(path.join(tmpdir(), 'undermoon-redis-'));
     this.unixSocketPath = options.unixSocket ? path.join(this.dataDir, 'redis.sock') : null;
     if (options.sentinel) writeFileSync(this.#sentinelFile, options.sentinel.join('\n'));
+    if (options.clusterNodes)
+      writeFileSync(path.join(this.dataDir, 'nodes.conf'), `${options.clusterNodes.join('\n')}\n`);
     this.#forgetCleanup = onProcessExit(() => {
       killProcessGroup(this.#child?.pid);
       rmSync(this.dataDir, { recursive: true, force: true });
