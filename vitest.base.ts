@@ -52,7 +52,7 @@ export function defineTests(projectDir: string, test: ViteUserConfig['test'] = {
       // These only stop a test that hangs. A test that cares about speed asserts it.
       testTimeout: 60_000,
       hookTimeout: 60_000,
-      expect: { poll: { timeout: 55_000 } },
+      expect: { poll: { timeout: 55_000, interval: 20 } },
       ...test,
     },
   });

@@ -25,6 +25,11 @@ describe('Redis compatibility', () => {
   let twins: ReferencePair;
   beforeAll(async () => {
     twins = await startReferencePair();
+    // An idle server notices a timeout at its next cron run.
+    for (const { address } of [twins.reference, ...twins.fixture.redis]) {
+      await using server = await RawClient.connect(address);
+      await server.command('CONFIG', 'SET', 'hz', '100');
+    }
   });
   afterAll(() => twins.stop());
 

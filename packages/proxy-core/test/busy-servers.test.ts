@@ -11,7 +11,7 @@ import {
   replyToString,
 } from './standalone-fixture.ts';
 import { recordTranscript } from './reference.ts';
-import { useTickClock } from './tick-clock.ts';
+import { startTickClock } from './tick-clock.ts';
 
 const TIMEOUT_MS = 600;
 /** Longer than the timeout for a server that does not reply with BUSY. */
@@ -160,7 +160,7 @@ test('waits for a busy server on a new connection too', async () => {
 });
 
 test('stops waiting for an unresponsive server that no longer owns slots', async () => {
-  const clock = useTickClock();
+  using clock = startTickClock();
   const fixture = await startFixture([ALL_SLOTS], { clock, backendTimeoutMs: 1000 });
   await using client = await fixture.connect();
   await client.command('SET', 'a', '1');

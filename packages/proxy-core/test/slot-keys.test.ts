@@ -29,7 +29,9 @@ beforeAll(async () => {
   ours = await fixture.connect();
   for (const client of [ours, theirs]) {
     for (let i = 0; i < 40; i++) await client.command('SET', `{tag}${i}\u0000\xff`, 'x');
-    for (let i = 0; i < 3000; i++) await client.command('SET', `other:${i}`, 'x');
+    await Promise.all(
+      Array.from({ length: 3000 }, (_, i) => client.command('SET', `other:${i}`, 'x')),
+    );
   }
 });
 
@@ -121,7 +123,10 @@ test('limits the duration, memory and concurrency of slot scans', async () => {
   for (const [options, text] of cases) {
     const limited = await startFixture(['0-16383'], options);
     await using client = await limited.connect();
-    for (let i = 0; i < 2000; i++) await client.command('SET', `{tag}${i}`, 'x');
+    await client.command(
+      'MSET',
+      ...Array.from({ length: 2000 }, (_, i) => [`{tag}${i}`, 'x']).flat(),
+    );
     expect(formatReply(await client.command('CLUSTER', 'COUNTKEYSINSLOT', `${SLOT}`))).toMatch(
       text,
     );

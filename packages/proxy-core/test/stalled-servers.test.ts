@@ -1,13 +1,13 @@
-// Blocking commands on a server that has stopped responding.
+// Blocking commands on a server that has stopped responding. The tests mostly wait, so they run concurrently.
 import { encodeCommand, type RespValue } from '@undermoon/resp';
 import type { Clock } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
-import { RawClient, startScriptedPeer } from '@undermoon/testkit';
+import { RawClient, startScriptedPeer, until } from '@undermoon/testkit';
 import { Redis } from 'ioredis';
-import { expect, test } from 'vitest';
+import { test } from 'vitest';
 import { createProxyServer } from './program-proxy.ts';
 import { ALL_SLOTS, setCluster, startFixture } from './fixture.ts';
-import { useTickClock } from './tick-clock.ts';
+import { startTickClock } from './tick-clock.ts';
 
 const TIMEOUT_MS = 300;
 
@@ -25,10 +25,10 @@ async function waitUntilBlocked(address: string, count: number): Promise<void> {
   await using client = await RawClient.connect(address);
   const isThere = async (): Promise<boolean> =>
     (await fetchSection(client, 'clients')).includes(`blocked_clients:${count}\r\n`);
-  await expect.poll(isThere).toBe(true);
+  await until(`${count} clients are blocked`, isThere, { timeoutMs: 55_000 });
 }
 
-test.each([
+test.concurrent.for([
   [['BLPOP', 'a', '0']],
   [['BLMPOP', '600', '1', 'a', 'LEFT']],
   [['XREAD', 'BLOCK', '0', 'STREAMS', 'a', '$']],
@@ -36,8 +36,8 @@ test.each([
     ['CLIENT', 'TRACKING', 'ON'],
     ['BLPOP', 'a', '0'],
   ],
-])('fails %j %j when the server is frozen', async (...commands) => {
-  const clock = useTickClock();
+])('fails %j %j when the server is frozen', async (commands, { expect }) => {
+  using clock = startTickClock();
   const fixture = await startFixture([ALL_SLOTS], { clock, backendTimeoutMs: TIMEOUT_MS });
   const redis = fixture.redis[0]!;
   await using client = await fixture.connect();
@@ -56,7 +56,7 @@ test.each([
   await fixture.stop();
 });
 
-test('fails WAIT when the server is frozen', async () => {
+test.concurrent('fails WAIT when the server is frozen', async ({ expect }) => {
   const fixture = await startFixture([ALL_SLOTS], { backendTimeoutMs: TIMEOUT_MS });
   const redis = fixture.redis[0]!;
   await using client = await fixture.connect();
@@ -68,7 +68,9 @@ test('fails WAIT when the server is frozen', async () => {
   await fixture.stop();
 });
 
-test('lets an ioredis command block for a long time on a responsive server', async () => {
+test.concurrent('lets an ioredis command block for a long time on a responsive server', async ({
+  expect,
+}) => {
   const fixture = await startFixture([ALL_SLOTS], { backendTimeoutMs: 1000 });
   const redis = fixture.redis[0]!;
   const io = new Redis({ port: Number(fixture.proxy.address.split(':')[1]) });
@@ -86,7 +88,9 @@ test('lets an ioredis command block for a long time on a responsive server', asy
   await fixture.stop();
 });
 
-test("applies the proxy's timeout when a server ignores the timeout of a blocking command", async () => {
+test.concurrent("applies the proxy's timeout when a server ignores the timeout of a blocking command", async ({
+  expect,
+}) => {
   await using peer = await startScriptedPeer({
     connections: [[], [], []],
     always: (request) => {
@@ -106,7 +110,9 @@ test("applies the proxy's timeout when a server ignores the timeout of a blockin
   proxy.destroy();
 });
 
-test('replies to INFO once and in time when the server is frozen', async () => {
+test.concurrent('replies to INFO once and in time when the server is frozen', async ({
+  expect,
+}) => {
   // Only timers of less than three seconds fire, and the connection does not time out.
   const after: Clock['after'] = (ms, callback) =>
     ms < 3000 ? systemClock.after(ms, callback) : () => undefined;
