@@ -40,6 +40,7 @@ const SUBCOMMANDS = {
 
   SLOWLOG: { permission: 'DATA', runsOn: 'loop' },
   CLIENTS: { permission: 'PEER', runsOn: 'loop' },
+  FENCE: { permission: 'PEER', runsOn: 'loop' },
   PUBSUB: { permission: 'PEER', runsOn: 'loop' },
   REDIRECT: { permission: 'PEER', runsOn: 'loop' },
   SCRIPT: { permission: 'PEER', runsOn: 'loop' },

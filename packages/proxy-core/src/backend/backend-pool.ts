@@ -1,6 +1,7 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { iterateSnapshot } from '@undermoon/runtime';
-import { BackendConnection, type BackendOptions } from './backend-connection.ts';
+import { BackendConnection } from './backend-connection.ts';
+import type { BackendOptions } from './backend-options.ts';
 import type { BackendEndpoint } from './backend-endpoint.ts';
 import type { DataLoop } from '../event-loop/data-loop.ts';
 import type { ServerGates } from './server-gate.ts';

@@ -1,7 +1,8 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { iterateSnapshot } from '@undermoon/runtime';
 import { errorReply } from '../protocol/replies.ts';
-import { BackendConnection, type BackendOptions } from './backend-connection.ts';
+import { BackendConnection } from './backend-connection.ts';
+import type { BackendOptions } from './backend-options.ts';
 import type { BackendEndpoint } from './backend-endpoint.ts';
 import { type DataLoop, isSweepDue } from '../event-loop/data-loop.ts';
 import type { ServerGates } from './server-gate.ts';

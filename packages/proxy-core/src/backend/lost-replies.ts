@@ -31,6 +31,8 @@ export interface CommandOwner<Source, Sink> {
    * sent are appended to `failed`.
    */
   resendLost(source: Source, units: readonly LostUnit<Sink>[], failed: FailedReply<Sink>[]): void;
+  /** Makes the sender's next command wait until it has all its replies. */
+  holdInput?(): void;
 }
 
 /** A sink that is notified when its replies are lost. */

@@ -4,6 +4,8 @@ import { RunQueue } from './run-queue.ts';
 import { ScriptFences } from './script-fences.ts';
 
 const ERROR_MARKER = 0x2d;
+const LETTER_C = 0x43;
+const LETTER_M = 0x4d;
 
 /** Receives reply bytes, which are valid only during the call. */
 export interface ReplyReceiver<Source> {
@@ -29,6 +31,8 @@ export class ReplyDemux<Source, Receiver extends ReplyReceiver<Source>> {
   repliedCount = 0;
   /** Number of error replies delivered since the caller last reset it. */
   errorCount = 0;
+  /** True if an error that may be MOVED or CLUSTERDOWN has been delivered since the caller last reset it. */
+  mayHaveRedirect = false;
   readonly #stream = new ReplyStream();
 
   /** True while a reply is partially delivered. */
@@ -118,7 +122,10 @@ export class ReplyDemux<Source, Receiver extends ReplyReceiver<Source>> {
       let completed = 0;
       let isValid = true;
       if (!stream.isActive) this.isError = buffer[pos] === ERROR_MARKER;
-      if (this.isError) left = 1;
+      if (this.isError) {
+        left = 1;
+        if (!stream.isActive && mayBeRedirect(buffer, pos, length)) this.mayHaveRedirect = true;
+      }
       if (stream.isActive) {
         const next = stream.feed(buffer, pos, length);
         if (next === MALFORMED) return MALFORMED;
@@ -160,4 +167,9 @@ export class ReplyDemux<Source, Receiver extends ReplyReceiver<Source>> {
     }
     return pos;
   }
+}
+
+/** Judges the error at `start` by its first letter, which may not have arrived yet. */
+function mayBeRedirect(buffer: Buffer, start: number, length: number): boolean {
+  return start + 1 === length || buffer[start + 1] === LETTER_M || buffer[start + 1] === LETTER_C;
 }

@@ -58,6 +58,15 @@ export class RunQueue<Sink> {
     this.#runs--;
   }
 
+  // Cold path: once per redirect fence.
+  /** Returns the sink of each run, oldest first. */
+  listSinks(): Sink[] {
+    return Array.from(
+      { length: this.#runs },
+      (_, i) => this.#sinks[(this.#head + i) & this.#mask]!,
+    );
+  }
+
   // Cold path: once per lost connection.
   /** Removes and returns all runs, oldest first. */
   takeAll(): { sink: Sink; count: number }[] {

@@ -3,6 +3,7 @@ import { type DueOutput, ReplyOrder } from './reply-order.ts';
 import type { BackendConnection, ReplySink } from '../backend/backend-connection.ts';
 import type { BackendGroup } from '../backend/backend-pool.ts';
 import { type Resender, resendLost } from '../forwarding/resend-lost.ts';
+import { recordRedirect } from '../forwarding/sticky-redirects.ts';
 import { ClientSending } from './client-sending.ts';
 import { REPLY_PART_BYTES } from '../event-loop/large-replies.ts';
 import { ERROR_REPLIES } from '../stats/loop-counters.ts';
@@ -163,6 +164,7 @@ export abstract class ClientReplies
     if (bytes[0] === ERROR_MARKER) {
       this.context.counters[ERROR_REPLIES]!++;
       this.meter.countError(bytes, 0, bytes.length);
+      recordRedirect(this.underlying, bytes);
     }
     if (this.#pendingReplies === 0 && this.#order === null) {
       this.context.loop.output.appendShared(this, bytes);
@@ -313,7 +315,9 @@ export abstract class ClientReplies
   ): void {
     const order = this.#order ?? this.#enterOrder();
     for (const [target] of targets) {
-      if (target instanceof Uint8Array) this.meter.countError(target, 0, target.length);
+      if (!(target instanceof Uint8Array)) continue;
+      this.meter.countError(target, 0, target.length);
+      recordRedirect(this.underlying, target);
     }
     const completed = order.reassign(source, targets);
     order.advance();

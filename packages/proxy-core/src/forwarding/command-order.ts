@@ -1,5 +1,5 @@
-// A Redis Cluster node may turn one command away and execute the next. These rules hold a client's command back while
-// it could overtake an earlier one that way. `peers/ordered-retries.ts` keeps the order among the retries.
+// A redirected command runs later than its place in the pipeline. These rules hold a client's command back while it could
+// overtake an earlier one that way. `peers/ordered-retries.ts` keeps the order among the retries.
 import type { RequestScanner } from '@undermoon/resp';
 import type { Client } from '../request/context.ts';
 import { getServerKind } from '../routing/backend-kind.ts';
@@ -19,15 +19,23 @@ interface MultiKeyCommands {
 /** Valid only while the client has `SLOW_PATH.KEY_ORDER`. */
 const inFlight = new WeakMap<Client, MultiKeyCommands>();
 
-/** Checks whether the servers may execute a client's commands out of order. */
+/** Checks whether the servers may turn one command for a slot away and execute the next, as Redis Cluster nodes do. */
 export function needsOrderChecks(table: RoutingTable): boolean {
   return getServerKind(table).redirectsPerCommand;
 }
 
-/** Parks the client and returns `true` if its command spans slots or servers and earlier ones are in flight. */
+/**
+ * For a command that spans slots or servers, and whose parts are not ordered with the retries of other commands. Parks
+ * the client and returns `true` if earlier commands are in flight and may be redirected.
+ */
 export function waitsForEarlierCommands(client: Client): boolean {
   const { context, session } = client;
-  return needsOrderChecks(context.table) && session.transaction === null && waitsForReplies(client);
+  const mayRedirect = needsOrderChecks(context.table) || forwardsToPeers(client);
+  return mayRedirect && session.transaction === null && waitsForReplies(client);
+}
+
+function forwardsToPeers({ context: { isStandalone, table } }: Client): boolean {
+  return isStandalone && table.localNodes.length > table.peerStart;
 }
 
 /** Parks the client and returns `true` if it has commands in flight. */
@@ -82,12 +90,14 @@ function overlaps({ byKey }: MultiKeyCommands, keys: readonly string[]): boolean
  * Makes clients wait for their commands in flight before they use a new routing table. A command that the former
  * owner of a slot is about to redirect would otherwise be overtaken by one sent directly to the new owner.
  * Likewise, after an address has moved, some of its former connections may lead to the new server too.
+ * Must be called while the clients still have the former table.
  */
 export function drainBeforeTable(table: RoutingTable, clients: Iterable<Client>): void {
   const isForAll =
     needsOrderChecks(table) || table.localNodes.some((node) => getTag(node) !== undefined);
   for (const client of clients) {
-    const usesPeers = table.peers.length > 0 && client.context.isStandalone;
+    const usesPeers =
+      forwardsToPeers(client) || (table.peers.length > 0 && client.context.isStandalone);
     const isWaiting = client.pendingReplies > 0 && client.blocked === null;
     if (isWaiting && (isForAll || usesPeers || client.hasSplits)) client.holdInput();
   }

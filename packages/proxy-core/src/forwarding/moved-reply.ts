@@ -13,6 +13,7 @@ import { toPeerIndex, createPeerTarget, SLOT_UNCOVERED } from '../routing/routin
 import type { RoutingTable } from '../routing/routing-table.ts';
 import type { ProxyContext, Client } from '../request/context.ts';
 import { isForShard, checkSameShard } from './shard-slots.ts';
+import { checkStickyRedirect } from './sticky-redirects.ts';
 
 const REPLY_SPARE = errorReply(
   'CLUSTERDOWN this proxy is a spare, which serves clients only while the broker has exactly one cluster; connect to a member (see "undermoon proxy list")',
@@ -28,6 +29,15 @@ export function checkSlotServed(
   needsMaster: boolean,
 ): Buffer | null {
   return checkSlotInTable(needsMaster ? context.owners : context.table, context, slot);
+}
+
+/** Like `checkSlotServed`, for a command that a client has just sent, and that must not overtake a redirected one. */
+export function checkCommandSlot(
+  client: Client,
+  slot: number,
+  needsMaster: boolean,
+): Buffer | null {
+  return checkSlotServed(client.context, slot, needsMaster) ?? checkStickyRedirect(client, slot);
 }
 
 function checkSlotInTable(
@@ -71,7 +81,7 @@ export function checkKeysServed(
     if (isDedicated(id)) return null;
     return errorReply(`ERR '${commandName(id)}' without a key is not available through this proxy`);
   }
-  return checkSlotServed(client.context, slot, isForMaster) ?? checkSameShard(client, id, slot);
+  return checkCommandSlot(client, slot, isForMaster) ?? checkSameShard(client, id, slot);
 }
 
 /** Cold path: a library's script chooses its own key names, so its users need a single-slot database. */

@@ -84,8 +84,12 @@ export function followCommand(
 }
 
 /** Sends a command to the current owner of its slot. A part with several slots is split further. */
-export function sendToSlotOwner(client: Client, command: Buffer, onReply: ReplyCallback): void {
-  const slot = toRoutingSlot(client.context, findCommandSlot(client.context, command));
+export function sendToSlotOwner(
+  client: Client,
+  command: Buffer,
+  onReply: ReplyCallback,
+  slot: number = toRoutingSlot(client.context, findCommandSlot(client.context, command)),
+): void {
   const plan = slot === SLOTS_DIFFER ? splitBySlot(command) : null;
   if (plan === null)
     return client.context.redirects.again(new FollowedCommand(client, command, slot, onReply));

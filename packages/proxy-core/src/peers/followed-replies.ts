@@ -2,15 +2,26 @@ import type { BackendConnection, ReplySink } from '../backend/backend-connection
 import type { BackendLoss, CommandOwner } from '../backend/lost-replies.ts';
 import { lossReply } from '../backend/loss-reply.ts';
 import { translateError } from '../forwarding/escaped-errors.ts';
-import { NO_OWNER, parseRedirection } from '../routing/read-redirection.ts';
+import { NO_OWNER, parseRedirection, type Redirection } from '../routing/read-redirection.ts';
 import { REPLY_CROSSSLOT } from '../protocol/replies.ts';
 import { splitBySlot } from '../protocol/split-command.ts';
 import { CLIENTS_OVER_OUTPUT } from '../stats/loop-counters.ts';
 import { BufferingSink, tooLargeReply } from '../request/buffering-sink.ts';
 import type { Client } from '../request/context.ts';
-import type { FinishReply, FollowingSink, RedirectedRequest } from '../request/redirects.ts';
-import { followCommand, isAmbiguousError } from './followed-command.ts';
-import { OrderedRetries } from './ordered-retries.ts';
+import type {
+  FinishReply,
+  FollowingSink,
+  RedirectedRequest,
+  ReservedSink,
+} from '../request/redirects.ts';
+import {
+  findCommandSlot,
+  followCommand,
+  isAmbiguousError,
+  sendToSlotOwner,
+} from './followed-command.ts';
+import { OrderedRetries, type Retry } from './ordered-retries.ts';
+import type { ReplyCallback } from './retried-command.ts';
 
 /** How long a proxy that has rejected a part with several slots gets one part per slot. */
 const SINGLE_SLOT_MS = 10_000;
@@ -98,7 +109,7 @@ export class FollowedReplies implements FollowingSink {
     else if (isPassedInPart) this.#client.destroy();
     else {
       const error = lossReply(source, loss);
-      for (let i = 0; i < count; i++) this.relay(source, error, 0, error.length, 1);
+      for (let i = 0; i < count; i++) this.#deliver(source, error, 0, error.length, 1);
     }
   }
 
@@ -130,13 +141,35 @@ export class FollowedReplies implements FollowingSink {
     const fill = this.#addPlaceholder(source);
     const onReply = (reply: Buffer, isFromPeer: boolean, isAbandoned = false): void =>
       fill(finish(isAbandoned ? reply : translateError(client, reply, isFromPeer), isFromPeer));
-    if (source.options.kind.redirectsPerCommand) {
-      (this.#retries ??= new OrderedRetries(client, source)).add({ request, error, onReply });
-    } else followCommand(client, source, request, onReply);
+    // A replica gets only reads, and the client's writes wait for them.
+    if (source.options.kind.fallsBackToMaster)
+      return followCommand(client, source, request, onReply);
+    const { command, redirection } = request;
+    const slot = redirection.slot ?? findCommandSlot(client.context, command);
+    const send: Retry['send'] = (usesTable, onDone) => {
+      if (usesTable) sendToSlotOwner(client, command, onDone, slot);
+      else followCommand(client, source, request, onDone);
+    };
+    this.#retry(source, { redirection, slot, rejected: { command, error }, send, onReply });
   }
 
-  reserve(source: BackendConnection): ReplySink {
-    return new ReservedReply(this.#client, this.#addPlaceholder(source));
+  reserve(
+    source: BackendConnection,
+    slot: number,
+    redirection: Redirection,
+    send: (output: ReservedSink, usesTable: boolean) => void,
+  ): void {
+    this.#retry(source, {
+      redirection,
+      slot,
+      rejected: null,
+      send: (usesTable, onDone) => send(new ReservedReply(this.#client, onDone), usesTable),
+      onReply: this.#addPlaceholder(source),
+    });
+  }
+
+  #retry(source: BackendConnection, retry: Retry): void {
+    (this.#retries ??= new OrderedRetries(this.#client, source)).add(retry);
   }
 
   /** Returns the function that fills the placeholder. */
@@ -155,8 +188,26 @@ export class FollowedReplies implements FollowingSink {
     };
   }
 
+  relay(
+    source: BackendConnection,
+    bytes: Buffer,
+    start: number,
+    end: number,
+    count: number,
+    transactionSlot?: number,
+  ): void {
+    this.#retries?.noteExecuted(count, transactionSlot);
+    this.#deliver(source, bytes, start, end, count);
+  }
+
   /** Relays or queues replies that are not redirects. `bytes` is valid only during the call. */
-  relay(source: BackendConnection, bytes: Buffer, start: number, end: number, count: number): void {
+  #deliver(
+    source: BackendConnection,
+    bytes: Buffer,
+    start: number,
+    end: number,
+    count: number,
+  ): void {
     const client = this.#client;
     if (this.#queue.length === 0) {
       client.onReplyBytes(source, bytes, start, end, count);
@@ -165,7 +216,6 @@ export class FollowedReplies implements FollowingSink {
     if (client.isClosed) return;
     this.#queue.push({ bytes: Buffer.from(bytes.subarray(start, end)), count });
     this.#queuedBytes += end - start;
-    this.#retries?.noteExecuted();
     this.#checkOutputLimit();
   }
 
@@ -197,22 +247,27 @@ export class FollowedReplies implements FollowingSink {
   }
 }
 
-class ReservedReply extends BufferingSink {
-  readonly #fill: (reply: Buffer) => void;
+class ReservedReply extends BufferingSink implements ReservedSink {
+  readonly #onReply: ReplyCallback;
 
-  constructor(client: Client, fill: (reply: Buffer) => void) {
+  constructor(client: Client, onReply: ReplyCallback) {
     super(client);
-    this.#fill = fill;
+    this.#onReply = onReply;
+  }
+
+  abandon(error: Buffer): void {
+    this.#onReply(error, false, true);
   }
 
   protected onComplete(): void {
     const reply = this.buffered.toBuffer();
     this.buffered.discard();
-    this.#fill(reply ?? tooLargeReply(this.client.context, 'the reply to a redirected command is'));
+    const { context } = this.client;
+    this.#onReply(reply ?? tooLargeReply(context, 'the reply to a redirected command is'), false);
   }
 
   protected onLoss(source: BackendConnection, _: number, loss: BackendLoss): void {
-    this.#fill(lossReply(source, loss));
+    this.#onReply(lossReply(source, loss), false);
   }
 }
 

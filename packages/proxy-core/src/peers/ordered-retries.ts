@@ -1,15 +1,25 @@
 import type { BackendConnection } from '../backend/backend-connection.ts';
 import { lossReply } from '../backend/loss-reply.ts';
 import { sendOnce } from '../backend/reply-text.ts';
+import { errorReply } from '../protocol/replies.ts';
 import type { Client } from '../request/context.ts';
-import type { RedirectedRequest } from '../request/redirects.ts';
-import { findCommandSlot, followCommand, sendToSlotOwner } from './followed-command.ts';
+import type { Redirection } from '../routing/read-redirection.ts';
+import { Overtaking } from './overtaking.ts';
 import type { ReplyCallback } from './retried-command.ts';
 
-interface Retry {
-  readonly request: RedirectedRequest;
-  /** The node's reply to the first attempt. */
-  readonly error: Buffer;
+const REPLY_OVERTAKEN = errorReply(
+  'TRYAGAIN the command was not executed, because its slot was moving and a later command for it has already run',
+);
+
+/** A command or transaction that was not executed. */
+export interface Retry {
+  readonly redirection: Redirection;
+  /** Negative if there are no keys. */
+  readonly slot: number;
+  /** The command and the reply to its first attempt, or `null` for a transaction. */
+  readonly rejected: { readonly command: Buffer; readonly error: Buffer } | null;
+  /** @param usesTable Set if the redirection is outdated, so that the routing table should be used instead. */
+  readonly send: (usesTable: boolean, onDone: ReplyCallback) => void;
   readonly onReply: ReplyCallback;
 }
 
@@ -19,26 +29,33 @@ interface SlotQueue {
   next: number;
 }
 
+/** The retries that wait for the replies to the client's other commands in flight. */
+interface Batch {
+  readonly retries: Retry[];
+  readonly overtaking: Overtaking;
+  /** Number of leading retries behind which the backend has executed any command. */
+  passedCount: number;
+}
+
 /**
- * Retries the commands of one client that one Redis Cluster node has turned away.
+ * Retries the commands of one client that one other proxy or Redis Cluster node has turned away.
  *
  * Invariant: a command is never executed after a later command of the same client for the same key.
  *
- * - The client sends nothing new from its first redirect on. A PING behind its commands in flight serves as a fence,
- *   and the retries start once that has returned.
- * - A node whose outage ends in the middle of a pipeline executes the rest of it. The commands that it rejected until
- *   then cannot run in order anymore, so the client gets their errors.
+ * - The client sends nothing new from its first redirect on. A PING follows its commands in flight, and the retries
+ *   start once that has returned.
+ * - A command that a later one has overtaken cannot run in order anymore, so it fails. Another proxy never lets that
+ *   happen (`backend/redirect-fence.ts`), but a Redis Cluster node or undermoon 0.6 does if it gains the slot, or its
+ *   outage ends, in the middle of a pipeline.
  * - The target may turn a command away and accept the next, so each slot has one retry in flight at a time.
  *
- * `forwarding/command-order.ts` covers TRYAGAIN and changes of the routing table.
+ * `forwarding/command-order.ts` covers TRYAGAIN, commands across slots and changes of the routing table.
  */
 export class OrderedRetries {
   readonly #client: Client;
   readonly #source: BackendConnection;
-  /** The commands that wait for the fence, or `null` if none is in flight. */
-  #fenced: Retry[] | null = null;
-  /** Number of leading entries of `#fenced` behind which the node has executed a command. */
-  #passedCount = 0;
+  /** `null` unless the PING is in flight. */
+  #batch: Batch | null = null;
   readonly #bySlot = new Map<number, SlotQueue>();
 
   constructor(client: Client, source: BackendConnection) {
@@ -47,47 +64,67 @@ export class OrderedRetries {
   }
 
   add(retry: Retry): void {
-    if (this.#fenced !== null) {
-      this.#fenced.push(retry);
-      return;
+    const { pendingReplies, hasSplits, context } = this.#client;
+    if (this.#batch !== null) this.#batch.retries.push(retry);
+    else if (pendingReplies === 1 && !hasSplits) this.#enqueue(retry);
+    else {
+      const batch = { retries: [retry], overtaking: new Overtaking(context), passedCount: 0 };
+      this.#batch = batch;
+      const start = (reply: string | null): void => this.#start(batch, reply === null);
+      if (!sendOnce(this.#source, ['PING'], start)) start(null);
     }
-    this.#fenced = [retry];
-    this.#passedCount = 0;
-    const isSent = sendOnce(this.#source, ['PING'], (reply) => this.#start(reply === null));
-    if (!isSent) this.#start(true);
   }
 
-  /** Records that the node may have executed a command behind those added so far. */
-  noteExecuted(): void {
-    this.#passedCount = this.#fenced?.length ?? 0;
+  /**
+   * Records that the backend has not redirected the `count` commands whose replies it is delivering.
+   * @param transactionSlot Set if the reply is that of a transaction.
+   */
+  noteExecuted(count: number, transactionSlot?: number): void {
+    const batch = this.#batch;
+    if (batch === null) return;
+    const { retries, overtaking } = batch;
+    batch.passedCount = retries.length;
+    if (transactionSlot === undefined) overtaking.addReplied(this.#source, count, retries.length);
+    else overtaking.addSlot(transactionSlot, retries.length);
   }
 
   /** @param isLost Set if the connection broke. The later commands may then have run, or been rerouted. */
-  #start(isLost: boolean): void {
-    const fenced = this.#fenced ?? [];
-    const passedCount = this.#passedCount;
-    this.#fenced = null;
-    for (const [index, retry] of fenced.entries()) {
-      if (isLost) retry.onReply(lossReply(this.#source, 'unreachable'), false);
-      else if (index < passedCount && retry.request.redirection.isOutage === true) {
-        retry.onReply(retry.error, false);
-      } else this.#enqueue(retry);
+  #start(batch: Batch, isLost: boolean): void {
+    this.#batch = null;
+    for (const [index, retry] of batch.retries.entries()) {
+      const error = isLost
+        ? lossReply(this.#source, 'unreachable')
+        : this.#checkOvertaken(batch, retry, index);
+      if (error === null) this.#enqueue(retry);
+      else retry.onReply(error, false);
     }
+  }
+
+  /** Returns the error for a command that must not be retried anymore, or else `null`. */
+  #checkOvertaken(batch: Batch, retry: Retry, index: number): Buffer | null {
+    const { overtaking, passedCount } = batch;
+    const { redirection, slot, rejected } = retry;
+    if (index >= passedCount) return null;
+    if (rejected !== null && redirection.isOutage === true) return rejected.error;
+    // The keys of a migrating slot are on two nodes, so that other keys of that slot are no evidence.
+    const isOvertaken =
+      rejected !== null && this.#source.options.kind.redirectsPerCommand
+        ? overtaking.hasKeyOf(rejected.command, index)
+        : overtaking.hasSlot(slot, index);
+    return isOvertaken ? REPLY_OVERTAKEN : null;
   }
 
   #enqueue(retry: Retry): void {
-    const { command, redirection } = retry.request;
-    const slot = redirection.slot ?? findCommandSlot(this.#client.context, command);
-    const existing = this.#bySlot.get(slot);
+    const existing = this.#bySlot.get(retry.slot);
     if (existing !== undefined) existing.retries.push(retry);
     else {
       const queue = { retries: [retry], next: 0 };
-      this.#bySlot.set(slot, queue);
-      this.#send(slot, queue, retry);
+      this.#bySlot.set(retry.slot, queue);
+      this.#send(queue, retry);
     }
   }
 
-  #send(slot: number, queue: SlotQueue, { request, onReply }: Retry): void {
+  #send(queue: SlotQueue, { slot, redirection, send, onReply }: Retry): void {
     const client = this.#client;
     const onDone: ReplyCallback = (reply, isFromPeer, isAbandoned = false) => {
       const next = queue.retries[++queue.next];
@@ -96,12 +133,12 @@ export class OrderedRetries {
       onReply(reply, isFromPeer);
       if (next === undefined || client.isClosed) return;
       // A retry can fail synchronously, and a long queue would then overflow the stack.
-      if (!isAbandoned) queueMicrotask(() => this.#send(slot, queue, next));
+      if (!isAbandoned) queueMicrotask(() => this.#send(queue, next));
       else for (const rest of queue.retries.slice(queue.next)) rest.onReply(reply, false);
     };
-    // The command before this one got through, so there is nothing left to wait for.
-    const isOver = queue.next > 0 && slot >= 0 && request.redirection.target === null;
-    if (isOver) sendToSlotOwner(client, request.command, onDone);
-    else followCommand(client, this.#source, request, onDone);
+    // The command before this one got through, so there is nothing left to wait for. Following the redirect of a proxy
+    // that was behind would make each command wait for a timer tick.
+    const isOutdated = redirection.target === null || this.#source.options.kind.speaksUmctl;
+    send(queue.next > 0 && slot >= 0 && isOutdated, onDone);
   }
 }

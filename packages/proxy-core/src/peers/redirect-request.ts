@@ -1,3 +1,4 @@
+import { clearStickyRedirects } from '../forwarding/sticky-redirects.ts';
 import { REPLY_INVALID_SUBCOMMAND, REPLY_OK } from '../protocol/replies.ts';
 import type { Client } from '../request/context.ts';
 
@@ -13,5 +14,12 @@ export function handleRedirectRequest(client: Client, args: readonly Buffer[]): 
   if (args.length !== 2) return client.reply(REPLY_INVALID_SUBCOMMAND);
   client.session.isRedirected = true;
   client.context = client.context.getContext(client.session);
+  client.reply(REPLY_OK);
+}
+
+/** Handles UMCTL FENCE. See `backend/redirect-fence.ts`. */
+export function handleFence(client: Client, args: readonly Buffer[]): void {
+  if (args.length !== 2) return client.reply(REPLY_INVALID_SUBCOMMAND);
+  clearStickyRedirects(client);
   client.reply(REPLY_OK);
 }

@@ -69,14 +69,39 @@ export interface RedirectedRequest {
   readonly redirection: Redirection;
 }
 
+/** Receives the final reply to a redirected transaction. */
+export interface ReservedSink extends ReplySink {
+  /** Fails the transaction, and the retries that wait for it, because no backend has accepted it. */
+  abandon(error: Buffer): void;
+}
+
 /** A sink that follows redirections and delivers the replies in order. */
 export interface FollowingSink extends ReplySink {
   /** Creates a sink for commands whose redirections are returned to the client instead of being followed. */
   createVerbatimSink(): ReplySink;
-  /** Like `onReplyBytes`, for replies that are known not to be redirections. */
-  relay(source: BackendConnection, bytes: Buffer, start: number, end: number, count: number): void;
-  /** Keeps the place of a reply whose redirection the caller follows, and returns the sink for the final reply. */
-  reserve(source: BackendConnection): ReplySink;
+  /**
+   * Like `onReplyBytes`, for replies that are known not to be redirections.
+   * @param transactionSlot Set if the reply is that of a transaction.
+   */
+  relay(
+    source: BackendConnection,
+    bytes: Buffer,
+    start: number,
+    end: number,
+    count: number,
+    transactionSlot?: number,
+  ): void;
+  /**
+   * Keeps the place of a redirected transaction for one slot among the client's replies and retries.
+   * @param send Called when it is the transaction's turn, unless it fails before. With `usesTable`, the redirection is
+   * outdated.
+   */
+  reserve(
+    source: BackendConnection,
+    slot: number,
+    redirection: Redirection,
+    send: (output: ReservedSink, usesTable: boolean) => void,
+  ): void;
   /**
    * Accepts a complete reply that another sink received from `source`, and delivers it in order.
    * @param request The command to follow if the reply is a redirection, or else `null`.

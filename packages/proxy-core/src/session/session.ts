@@ -42,6 +42,8 @@ export const SLOW_PATH = {
   NOTIFICATIONS: 512,
   /** The next command has already been through some plugin hooks. */
   PLUGIN: 1024,
+  /** The client is another proxy that has been redirected since its last fence. See `sticky-redirects.ts`. */
+  REDIRECTED: 2048,
   /** Multi-key commands may be in flight to a Redis Cluster node. See `command-order.ts`. */
   KEY_ORDER: 65_536,
   /** Reads may go to the replicas of an upstream. See `replica-reads.ts`. */

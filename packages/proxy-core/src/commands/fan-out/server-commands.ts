@@ -4,7 +4,7 @@ import { COMMAND_ID, commandName } from '@undermoon/commands';
 import { TAGGED_COMMANDS } from '@undermoon/migration';
 import { encodeCommand } from '@undermoon/resp';
 import { PEER_USER } from '../../auth/principal.ts';
-import type { BackendOptions } from '../../backend/backend-connection.ts';
+import type { BackendOptions } from '../../backend/backend-options.ts';
 import { DEFAULT_DATABASE_SCRIPT, REPLY_NEEDS_SCAN } from '../../protocol/default-database.ts';
 import { errorReply } from '../../protocol/replies.ts';
 import type { Client } from '../../request/context.ts';

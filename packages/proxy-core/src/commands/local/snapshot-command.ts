@@ -1,7 +1,7 @@
 import { Buffer } from 'node:buffer';
 import { encodeCommand } from '@undermoon/resp';
 import { BackendHandshake } from '../../backend/backend-handshake.ts';
-import type { BackendOptions } from '../../backend/backend-connection.ts';
+import type { BackendOptions } from '../../backend/backend-options.ts';
 import { getConnectTarget } from '../../backend/backend-endpoint.ts';
 import { Backpressure } from '../../backend/backpressure.ts';
 import { errorReply, REPLY_OK, REPLY_SYNTAX } from '../../protocol/replies.ts';

@@ -22,7 +22,7 @@ import type { Client } from '../../request/context.ts';
 import { publish, publishForPeer, publishSharded } from './publish-command.ts';
 import { waitsForReceivers } from './receiver-count.ts';
 import { checkSameShard } from '../../forwarding/shard-slots.ts';
-import { checkSlotServed } from '../../forwarding/moved-reply.ts';
+import { checkCommandSlot, checkSlotServed } from '../../forwarding/moved-reply.ts';
 import { isReplicatedHere } from '../../request/routes.ts';
 
 const NOT_ONE_REPLY =
@@ -81,9 +81,10 @@ export function checkPubsubCommand(client: Client, id: number, slot: number): Bu
     // As in Redis, clients can subscribe on a replica to the shard channels of its master.
     const isOnReplica =
       SUBSCRIPTIONS.has(id) && !session.isPeerLink && isReplicatedHere(context, slot);
-    const error = isOnReplica
-      ? null
-      : (checkSlotServed(context, slot, true) ?? checkSameShard(client, id, slot));
+    const redirect = SUBSCRIPTIONS.has(id)
+      ? checkSlotServed(context, slot, true)
+      : checkCommandSlot(client, slot, true);
+    const error = isOnReplica ? null : (redirect ?? checkSameShard(client, id, slot));
     if (error !== null) return error;
     // Never forward a peer's request to a third proxy.
     const isElsewhere = (context.owners.slots[slot] ?? -1) >= context.owners.peerStart;

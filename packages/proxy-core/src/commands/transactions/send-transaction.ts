@@ -8,7 +8,12 @@ import type { BackendGroup } from '../../backend/backend-pool.ts';
 import { encodeForServer } from '../fan-out/server-commands.ts';
 import { ExecCall, type ExecOwner } from './exec-call.ts';
 import type { Client } from '../../request/context.ts';
-import type { FollowingSink, RetryBudget, Redirected } from '../../request/redirects.ts';
+import type {
+  FollowingSink,
+  RetryBudget,
+  Redirected,
+  ReservedSink,
+} from '../../request/redirects.ts';
 import { guardLate } from '../../forwarding/late-guard.ts';
 import { ensureScriptLoaded } from '../../forwarding/script-loading.ts';
 import { getCompression } from '../../forwarding/compressed-values.ts';
@@ -150,6 +155,8 @@ class PeerExec implements Redirected<Client>, ExecOwner {
   readonly #transaction: Transaction;
   /** Receives the reply, or `null` as long as that takes the same route as those of the client's other commands. */
   #output: ReplySink | null;
+  /** Same as `#output` if the transaction was pipelined and has been redirected. */
+  #reserved: ReservedSink | null = null;
 
   constructor(client: Client, transaction: Transaction, replyConnection: BackendConnection) {
     this.client = client;
@@ -167,7 +174,8 @@ class PeerExec implements Redirected<Client>, ExecOwner {
     end: number,
     completed: number,
   ): void {
-    if (this.#output === null) this.#getSink(source).relay(source, bytes, start, end, completed);
+    if (this.#output === null)
+      this.#getSink(source).relay(source, bytes, start, end, completed, this.#transaction.slot);
     else this.#output.onReplyBytes(this.#replyConnection, bytes, start, end, completed);
   }
 
@@ -182,10 +190,23 @@ class PeerExec implements Redirected<Client>, ExecOwner {
 
   onRedirected(source: BackendConnection, redirection: Redirection): void {
     const { client } = this;
-    this.#output ??= this.#getSink(source).reserve(source);
+    if (this.#output === null) return this.#retryInOrder(source, redirection);
     // The slot has migrated away from the server that watched the keys.
     if (this.#isWatched) this.reject(encodeClientReply(client, (writer) => writer.nullArray()));
     else if (!client.isClosed) client.context.redirects.follow(this, source.options, redirection);
+  }
+
+  #retryInOrder(source: BackendConnection, redirection: Redirection): void {
+    const { client } = this;
+    if (client.isClosed) return;
+    const { redirects } = client.context;
+    const start = (output: ReservedSink, usesTable: boolean): void => {
+      this.#output = this.#reserved = output;
+      this.retryBudget = redirects.createRetryBudget(client);
+      if (usesTable) redirects.again(this);
+      else redirects.follow(this, source.options, redirection);
+    };
+    this.#getSink(source).reserve(source, this.#transaction.slot, redirection, start);
   }
 
   onUnsent(): boolean {
@@ -211,13 +232,18 @@ class PeerExec implements Redirected<Client>, ExecOwner {
       !backend.options.kind.decompressesValues &&
       getCompression(this.client.context, slot) !== null;
     // The values were queued for a peer, uncompressed, but this local server stores compressed values.
-    if (isStored && compression !== undefined) this.reject(REPLY_OTHER_COMPRESSION);
+    if (isStored && compression !== undefined) this.#fail(REPLY_OTHER_COMPRESSION);
     else if (!send(this.client, this.#transaction, { group, backend, owner: this, isAsking })) {
-      this.reject(lossReply(backend, 'unreachable'));
+      this.#fail(lossReply(backend, 'unreachable'));
     }
   }
 
   reject(reply: Buffer): void {
+    if (this.#reserved === null) this.#fail(reply);
+    else this.#reserved.abandon(reply);
+  }
+
+  #fail(reply: Buffer): void {
     this.onReplyBytes(this.#replyConnection, reply, 0, reply.length, 1);
     this.client.context.loop.output.flush();
   }

@@ -1,0 +1,58 @@
+// The sender's half of the protocol that keeps a client's commands in order on a connection to another proxy.
+//
+// A proxy that has redirected a command keeps redirecting its slot on that connection, even if it gains the slot, until
+// it reads UMCTL FENCE (`forwarding/sticky-redirects.ts`). The sender sends that fence after it has seen a redirect, and
+// stops every client with commands in flight on the connection until that client has all its replies.
+//
+// Invariant: no fence lies between two commands that one client has in flight. So if the first is redirected, the
+// second is too if it has the same slot, and `peers/ordered-retries.ts` resends them in order.
+import { encodeCommand } from '@undermoon/resp';
+import type { RunQueue } from './run-queue.ts';
+
+const FENCE = encodeCommand(['UMCTL', 'FENCE']);
+
+interface PendingSink {
+  readonly owner: { holdInput?(): void } | null;
+}
+
+/** The part of `BackendConnection` that the fence needs. */
+interface Connection {
+  request(
+    sink: RedirectFence,
+    count: number,
+    canMerge: boolean,
+    bytes: Buffer,
+    start: number,
+    end: number,
+  ): boolean;
+}
+
+/** Sends the fences of one connection, one at a time, and receives their replies. */
+export class RedirectFence {
+  readonly owner = null;
+  readonly isInternal = true;
+  #isInFlight = false;
+
+  /** Returns `false` if the previous fence has no reply yet. */
+  send(connection: Connection, pending: Pick<RunQueue<PendingSink>, 'listSinks'>): boolean {
+    if (this.#isInFlight) return false;
+    for (const owner of new Set(pending.listSinks().map((sink) => sink.owner)))
+      owner?.holdInput?.();
+    this.#isInFlight = connection.request(this, 1, false, FENCE, 0, FENCE.length);
+    return true;
+  }
+
+  onReplyBytes(
+    _source: unknown,
+    _bytes: Buffer,
+    _start: number,
+    _end: number,
+    count: number,
+  ): void {
+    if (count > 0) this.#isInFlight = false;
+  }
+
+  onReplyLoss(): void {
+    this.#isInFlight = false;
+  }
+}

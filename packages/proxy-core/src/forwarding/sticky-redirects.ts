@@ -1,0 +1,47 @@
+// The receiver's half of the protocol in `backend/redirect-fence.ts`. While the routing table stays the same, a slot that
+// was redirected is redirected again anyway. So it is enough to remember the tables by which a peer was redirected.
+import { movedReply } from '../protocol/replies.ts';
+import type { Client } from '../request/context.ts';
+import { parseRedirection } from '../routing/read-redirection.ts';
+import { createPeerTarget } from '../routing/routing-table.ts';
+import { SLOW_PATH } from '../session/session.ts';
+import { isPeerProxy } from './escaped-errors.ts';
+
+interface RedirectedSlots {
+  /** The slots of the routing table at the last redirect. */
+  readonly last: Int16Array;
+  /** Negative for each slot that was not served here at any one of the redirects since the last fence. */
+  readonly merged: Int16Array;
+}
+
+/** Has an entry exactly while the client has `SLOW_PATH.REDIRECTED`. */
+const redirected = new WeakMap<Client, RedirectedSlots>();
+
+/** Must be called with each error that this proxy itself replies to another proxy. */
+export function recordRedirect(client: Client, error: Buffer): void {
+  if (!isPeerProxy(client)) return;
+  const { slots } = client.context.owners;
+  const earlier = redirected.get(client);
+  if (earlier?.last === slots || parseRedirection(error) === null) return;
+  const merged = earlier?.merged.map((owner, slot) => Math.min(owner, slots[slot] ?? -1)) ?? slots;
+  redirected.set(client, { last: slots, merged });
+  client.session.slowPath |= SLOW_PATH.REDIRECTED;
+}
+
+/**
+ * Returns a redirect to this proxy itself if it serves `slot` now, but may have redirected an earlier command for it that
+ * the peer has yet to resend. Otherwise returns `null`.
+ */
+export function checkStickyRedirect(client: Client, slot: number): Buffer | null {
+  if ((client.session.slowPath & SLOW_PATH.REDIRECTED) === 0) return null;
+  if ((redirected.get(client)?.merged[slot] ?? 0) >= 0) return null;
+  const { options, addresses } = client.context;
+  const { movedSuffix } = createPeerTarget(options.announceAddress ?? addresses.address);
+  return movedReply(slot, movedSuffix);
+}
+
+/** Routes the peer's next commands by the current routing table alone. */
+export function clearStickyRedirects(client: Client): void {
+  redirected.delete(client);
+  client.session.slowPath &= ~SLOW_PATH.REDIRECTED;
+}

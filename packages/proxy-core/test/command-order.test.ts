@@ -1,0 +1,259 @@
+// A client's commands for one key run in the order in which it sent them, whichever of them are redirected.
+import { stringKeySlot } from '@undermoon/slots';
+import {
+  type Interceptor,
+  RawClient,
+  startFaultRelay,
+  startScriptedPeer,
+  until,
+} from '@undermoon/testkit';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import type { ProxyServer, ProxyServerOptions } from '../src/index.ts';
+import { ALL_SLOTS, RELAXED_TIMEOUTS, setCluster } from './fixture.ts';
+import { high, low } from './moving-slots.ts';
+import { createProxyServer } from './program-proxy.ts';
+import { HALVES, replyToString, replyToStrings } from './standalone-fixture.ts';
+import { useServers } from './use-servers.ts';
+
+const servers = useServers(3);
+const [key = '', neighbor = ''] = high;
+const [localKey = ''] = low;
+const POLLING = { timeoutMs: 30_000, intervalMs: 2 };
+const SCRIPT = "return(redis.call('set',KEYS[1],ARGV[1]))";
+
+/** Ways to write a value to `key`. Commands are separated by semicolons. */
+const WRITES = {
+  command: (value: string) => `SET ${key} ${value}`,
+  script: (value: string) => `EVAL ${SCRIPT} 1 ${key} ${value}`,
+  transaction: (value: string) => `MULTI;SET ${key} ${value};EXEC`,
+  split: (value: string) => `MSET ${localKey} ${value} ${key} ${value}`,
+};
+
+async function connect(address: string | null | undefined): Promise<RawClient> {
+  const client = await RawClient.connect(address ?? '');
+  onTestFinished(() => client.close());
+  return client;
+}
+
+async function send(client: RawClient, commands: string): Promise<string[]> {
+  const replies = commands.split(';').map((command) => client.command(...command.split(' ')));
+  return (await Promise.all(replies)).map(replyToString);
+}
+
+async function startProxy(options: ProxyServerOptions = {}): Promise<ProxyServer> {
+  const proxy = createProxyServer({
+    ...RELAXED_TIMEOUTS,
+    address: '127.0.0.1:0',
+    standaloneAddress: '127.0.0.1:0',
+    backendConnNum: 1,
+    backendConnNumLarge: 1,
+    redirectTimeoutMs: 60_000,
+    ...options,
+  });
+  onTestFinished(() => proxy.destroy());
+  await proxy.listen();
+  return proxy;
+}
+
+/** Starts a relay that can tell whether the proxy behind it has replied to a request, even while it is frozen. */
+async function startRelay(proxy: ProxyServer) {
+  let answered = '';
+  const intercept = (): Interceptor => {
+    let requests = '';
+    return (bytes, direction) => {
+      if (direction === 'up') requests += bytes.toString();
+      else [answered, requests] = [answered + requests, ''];
+      return { bytes };
+    };
+  };
+  const target = { port: Number(proxy.address.split(':')[1]) };
+  const relay = await startFaultRelay({ target, isProxy: true, intercept });
+  onTestFinished(() => relay.close());
+  const untilReplied = (argument: string) =>
+    until(`${argument} has a reply`, () => answered.includes(`\n${argument}\r`), POLLING);
+  return { relay, untilReplied };
+}
+
+/** The sender routes the upper half to the receiver, through a relay. The receiver still routes it to the sender. */
+async function startSwitchover(options: ProxyServerOptions = {}) {
+  const [sender, receiver] = await Promise.all([startProxy(options), startProxy(options)]);
+  const { relay, untilReplied } = await startRelay(receiver);
+  const [own = '', remote = '', idle = ''] = servers.map(({ address }) => address);
+  const probeRange = `${stringKeySlot(neighbor)}-${stringKeySlot(neighbor)}`;
+  await setCluster(sender, [[own, HALVES[0]]], { peers: [[relay.address, HALVES[1]]] });
+  await setCluster(receiver, [[idle, probeRange]], { peers: [[sender.address, ALL_SLOTS]] });
+  const address = options.activeRedirection === true ? sender.address : sender.standaloneAddress;
+  const [client, other] = [await connect(address), await connect(address)];
+  // This completes the handshake between the proxies, and leaves the scripts known to both.
+  await send(client, `GET ${neighbor};EVAL ${SCRIPT} 1 ${neighbor} x`);
+  const bystander = await connect(address);
+  return {
+    relay,
+    untilReplied,
+    client,
+    other,
+    promoteReceiver: () =>
+      setCluster(receiver, [[remote, HALVES[1]]], {
+        peers: [[sender.address, HALVES[0]]],
+        epoch: 2,
+      }),
+    promoteSender: () => setCluster(sender, [[own, ALL_SLOTS]], { epoch: 2 }),
+    /** Waits until the sender has read what other clients have sent so far, and has forwarded it if it may. */
+    untilForwarded: async () => {
+      for (let i = 0; i < 2; i++) await send(bystander, `GET ${localKey}`);
+    },
+  };
+}
+
+describe('a receiver that gains a slot between two commands', () => {
+  test.each([
+    ['command', 'command', {}],
+    ['script', 'transaction', {}],
+    ['transaction', 'split', {}],
+    ['split', 'script', {}],
+    ['command', 'command', { activeRedirection: true }],
+    ['command', 'command', { threads: 2 }],
+  ] as const)('runs a %s before the %s behind it, %o', async (first, second, options) => {
+    const { relay, untilReplied, client, promoteReceiver } = await startSwitchover(options);
+    relay.freeze(['down']);
+    // A split command of a client that has nothing else in flight would hold back the next one.
+    const earlier = send(client, `GET ${neighbor};${WRITES[first]('first')}`);
+    await untilReplied('first');
+    await promoteReceiver();
+    const later = send(client, WRITES[second]('second'));
+    await untilReplied('second');
+    relay.thaw();
+    expect(String([await earlier, await later])).not.toMatch(
+      /MOVED|TRYAGAIN|CLUSTERDOWN|ERR|ABORT/,
+    );
+    expect(await send(client, `GET ${key}`)).toEqual(['second']);
+  });
+
+  test('keeps the order if another client has caused a fence between them', async () => {
+    const { relay, untilReplied, client, other, promoteReceiver, untilForwarded } =
+      await startSwitchover();
+    relay.freeze(['down']);
+    const unrelated = send(other, `SET {${key}}other unrelated`);
+    await untilReplied('unrelated');
+    relay.freeze();
+    const first = send(client, WRITES.command('first'));
+    await untilForwarded();
+    // The sender gets the redirect of the other client, but not that of the first write.
+    relay.thaw();
+    relay.freeze();
+    await untilReplied('first');
+    await promoteReceiver();
+    const second = send(client, WRITES.command('second'));
+    await untilForwarded();
+    relay.thaw();
+    await unrelated;
+    expect([await first, await second]).toEqual([['OK'], ['OK']]);
+    expect(await send(client, `GET ${key}`)).toEqual(['second']);
+  });
+
+  test('resends a long pipeline of commands and transactions in order', async () => {
+    const { relay, untilReplied, client, promoteReceiver } = await startSwitchover();
+    const list = `{${key}}list`;
+    const values = Array.from({ length: 200 }, (_, i) => `v${i}`);
+    const commands = values.map((value, i) =>
+      i % 100 === 0 ? `MULTI;RPUSH ${list} ${value};EXEC` : `RPUSH ${list} ${value}`,
+    );
+    relay.freeze(['down']);
+    const earlier = send(client, commands.slice(0, 100).join(';'));
+    await untilReplied('v99');
+    await promoteReceiver();
+    const later = send(client, commands.slice(100).join(';'));
+    await untilReplied('v199');
+    relay.thaw();
+    await Promise.all([earlier, later]);
+    expect(replyToStrings(await client.command('LRANGE', list, '0', '-1'))).toEqual(values);
+  });
+});
+
+test('a sender that takes over all slots waits for its commands to the former owner', async () => {
+  const { relay, untilReplied, client, promoteSender, untilForwarded } = await startSwitchover();
+  relay.freeze(['down']);
+  const first = send(client, WRITES.command('first'));
+  await untilReplied('first');
+  await promoteSender();
+  const second = send(client, WRITES.command('second'));
+  await untilForwarded();
+  relay.thaw();
+  expect([await first, await second]).toEqual([['OK'], ['OK']]);
+  expect(await send(client, `GET ${key}`)).toEqual(['second']);
+});
+
+test.each([
+  ['FLUSHALL', `EXISTS ${key}`, '0'],
+  [`COPY ${key} ${localKey} REPLACE`, `GET ${localKey}`, 'new'],
+  [`MSETNX ${key} other {${localKey}}unset other`, `GET {${localKey}}unset`, 'null'],
+  [`EVAL return(redis.call('del',ARGV[1])) 0 ${key}`, `EXISTS ${key}`, '0'],
+])('%s waits for a redirected write', async (command, query, expected) => {
+  const { relay, untilReplied, client, promoteReceiver, untilForwarded } = await startSwitchover();
+  relay.freeze(['down']);
+  const write = send(client, WRITES.command('new'));
+  await untilReplied('new');
+  await promoteReceiver();
+  const reply = send(client, command);
+  await untilForwarded();
+  relay.thaw();
+  expect(await write).toEqual(['OK']);
+  await reply;
+  expect(String(await send(client, query))).toContain(expected);
+});
+
+describe('a backend without fences that gains a slot between two commands', () => {
+  const slot = stringKeySlot(key);
+  const OVERTAKEN: unknown = expect.stringMatching(/^TRYAGAIN the command was not executed/);
+
+  /** Starts a peer that redirects the writes of 1 and 3 once, and knows no system users. */
+  async function startBackend(code: string) {
+    const rejected = new Set([`SET ${key} 1`, `SET ${key} 3`]);
+    const peer = await startScriptedPeer({
+      connections: Array.from({ length: 100 }, () => []),
+      always: (request): string => {
+        const text = request.join(' ');
+        if (text.startsWith('AUTH ')) return '-ERR no password is set\r\n';
+        if (text === 'HELLO 2') return '*2\r\n+mode\r\n+cluster\r\n';
+        if (text === 'CLUSTER NODES')
+          return `+a :${peer.port}@1 myself,master - 0 0 1 connected 0-16383\r\n`;
+        return rejected.delete(text) ? `-${code} ${slot} 127.0.0.1:1\r\n` : '+OK\r\n';
+      },
+    });
+    onTestFinished(() => peer.close());
+    return peer;
+  }
+
+  async function connectThrough(kind: string, address: string): Promise<RawClient> {
+    if (kind === 'undermoon 0.6') {
+      const proxy = await startProxy();
+      await setCluster(proxy, [], { peers: [[address, HALVES[1]]] });
+      return connect(proxy.standaloneAddress);
+    }
+    const upstream = { cluster: [`redis://${address}`] };
+    const proxy = createProxyServer({ address: '127.0.0.1:0', upstream });
+    onTestFinished(() => proxy.destroy());
+    await proxy.listen();
+    return connect(proxy.address);
+  }
+
+  test.each([
+    ['undermoon 0.6', 'MOVED', neighbor],
+    ['Redis Cluster', 'MOVED', `{${key}}other`],
+    ['Redis Cluster', 'ASK', `{${key}}other`],
+  ])('fails only an overtaken command: %s, %s', async (kind, code, unrelated) => {
+    const peer = await startBackend(code);
+    const client = await connectThrough(kind, peer.address);
+    // One write, so that the proxy has forwarded both commands before the first reply.
+    const pipeline = async (text: string): Promise<string[]> => {
+      const replies = client.replies(2);
+      await client.send(Buffer.from(text));
+      return (await replies).map(replyToString);
+    };
+    expect(await pipeline(`SET ${key} 1\r\nSET ${key} 2\r\n`)).toEqual([OVERTAKEN, 'OK']);
+    expect(await pipeline(`SET ${key} 3\r\nSET ${unrelated} 4\r\n`)).toEqual(['OK', 'OK']);
+    const values = peer.requests.filter(([name]) => name === 'SET').map((args) => args[2]);
+    expect(values).toEqual(['1', '2', '3', '4', '3']);
+    expect(peer.requests).not.toContainEqual(['UMCTL', 'FENCE']);
+  });
+});
