@@ -7,6 +7,7 @@ import { Cluster, Redis } from 'ioredis';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 
 import type { ReadyInfo } from '../src/up/ready-info.ts';
+import { runCommand } from './in-process.ts';
 import { Sandbox, filterRunning, listPids, waitForReady, until } from './running-up.ts';
 
 const PORT = await freeClusterPort();
@@ -73,7 +74,7 @@ describe('a running cluster', () => {
   });
   afterAll(() => sandbox.dispose());
 
-  const cli = (...argv: string[]) => sandbox.run([...argv, '--broker', sandbox.broker]);
+  const cli = (...argv: string[]) => runCommand([...argv, '--broker', sandbox.broker]);
 
   it('describes itself in one JSON object', () => {
     expect(info).toEqual({
@@ -250,7 +251,7 @@ describe('a running cluster', () => {
 
   it('is shown by status from one seed proxy if the broker is unreachable', () =>
     eventually(async () => {
-      const status = (...argv: string[]) => sandbox.run(['status', '--broker', at(19), ...argv]);
+      const status = (...argv: string[]) => runCommand(['status', '--broker', at(19), ...argv]);
       // The seed has another name than the one that the proxy announces.
       const json = await status('--proxy', `localhost:${PORT + 1}`, '--json');
       expect(json).toMatchObject({ code: 3, stderr: '' });
