@@ -14,6 +14,7 @@ import {
   type Operation,
 } from './history.ts';
 import { JobQueue } from './job-queue.ts';
+import { PipeliningClients } from './pipeline-order.ts';
 import type { PreloadedKeys } from './preloaded-keys.ts';
 import { type Copies, type Interventions, recover } from './recover.ts';
 
@@ -74,7 +75,9 @@ export async function runRound(options: RoundOptions): Promise<RoundResult> {
   const failures: Failure[] = [];
   const attempt = attemptStep.bind(null, failures);
   const clients = new Clients({ nodes: cluster.proxyAddresses });
-  const queue = new JobQueue(cluster.dataHosts.map(({ standaloneAddress }) => standaloneAddress));
+  const standalonePorts = cluster.dataHosts.map(({ standaloneAddress }) => standaloneAddress);
+  const queue = new JobQueue(standalonePorts);
+  const pipelining = new PipeliningClients(standalonePorts);
   const backgroundClients = cluster.startBackgroundClients();
   await attempt('expectation', async () => {
     await queue.start(SETTLE_MS);
@@ -90,6 +93,7 @@ export async function runRound(options: RoundOptions): Promise<RoundResult> {
   await Promise.all([
     clients.stop(),
     queue.stop(),
+    pipelining.stop(),
     attempt('dead-proxy', () => backgroundClients.stop()),
   ]);
   const outageMs = measureOutageMs(clients, healedAt);
@@ -120,6 +124,7 @@ export async function runRound(options: RoundOptions): Promise<RoundResult> {
       attempt('unreadable', () => check(key, history)),
     ),
   );
+  if (isRecovered) await attempt('reordered', () => pipelining.verify(clients, READ_MS));
   if (isRecovered && !interventions.commands.has('proxy failover --force')) {
     await attempt('damaged-keys', () => preloaded.verify(SETTLE_MS));
     // With `async`, a failover may lose the push of a move whose pop survives.
