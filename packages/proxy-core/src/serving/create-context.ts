@@ -1,0 +1,105 @@
+import { randomInt } from 'node:crypto';
+import { KeyPositions } from '@undermoon/commands';
+import { RequestScanner } from '@undermoon/resp';
+import { type Logger, LoginThrottle } from '@undermoon/runtime';
+import { DenialLog } from '../auth/denial-log.ts';
+import { refreshClient } from '../dispatch/user-refresh.ts';
+import type { PortAddresses } from '../routing/port-addresses.ts';
+import { EMPTY_TABLE } from '../routing/routing-table.ts';
+import { PluginHost } from '../plugins/plugin-host.ts';
+import { ScriptCache } from '../lua/script-cache.ts';
+import { SlowLog } from '../stats/slow-log.ts';
+import { TrafficSampler } from '../key-stats/traffic-sampler.ts';
+import type { ProxyOptions } from '../options/options.ts';
+import { MirroredUsers } from '../backend/mirrored-users.ts';
+import type { DataLoop } from '../event-loop/data-loop.ts';
+import type { ControlSignal } from '../event-loop/control-signal.ts';
+import { CommandMonitor } from '../commands/inspect/command-monitor.ts';
+import { DiscoveredCommands } from '../dispatch/discovered-commands.ts';
+import type { AdminCommands, AllLoops, ProxyContext } from '../request/context.ts';
+import { FunctionLookup } from '../commands/scripts/function-lookup.ts';
+import { hashScript, ScriptLookup } from '../commands/scripts/script-lookup.ts';
+import { Redirects } from '../peers/redirects.ts';
+import { TrackingClients } from '../request/client-tracking.ts';
+import type { LoopObserver } from './loop-observer.ts';
+import type { Network } from './network.ts';
+
+export interface ServingLoopParts {
+  readonly options: ProxyOptions;
+  readonly addresses: PortAddresses;
+  readonly loop: DataLoop;
+  readonly network: Network;
+  readonly admin: AdminCommands;
+  readonly plugins?: PluginHost | undefined;
+  /** `null` if this is the only event loop. */
+  readonly loops: AllLoops | null;
+  readonly counters: Float64Array;
+  readonly logger: Logger;
+  readonly signal: ControlSignal;
+  /** Number of event loops in the proxy. The connection limits for each backend are divided among them. */
+  readonly loopCount: number;
+  /** Zero-based. */
+  readonly loopIndex: number;
+  readonly observer?: LoopObserver;
+  readonly onTick?: () => void;
+}
+
+/** Creates the context that applies until the first routing table arrives. */
+export function createInitialContext(
+  parts: ServingLoopParts,
+  own: Pick<
+    ProxyContext,
+    | 'park'
+    | 'forget'
+    | 'dedicated'
+    | 'pubsub'
+    | 'directory'
+    | 'controlBudget'
+    | 'loops'
+    | 'sharedConnectionCount'
+    | 'replyTimeout'
+  >,
+): Omit<ProxyContext, 'getContext' | 'moves'> {
+  const { options } = parts;
+  const { plugins = new PluginHost([], options) } = parts;
+  const customCommands = Array.from(plugins.commands.values(), ({ info }) => info);
+  const numbers = { next: parts.loopIndex, step: parts.loopCount };
+  const scriptLimits = {
+    bytesMax: options.scriptCacheBytesMax,
+    digestsMax: options.scriptDigestsMax,
+    missingMs: options.scriptLookupMs,
+  };
+  return {
+    ...parts,
+    ...own,
+    isStandalone: options.activeRedirection,
+    clock: options.clock,
+    refresh: refreshClient,
+    // Static analysis of Lua is not a security boundary, so it is trusted only if clients are administrators.
+    scripts: new ScriptCache(scriptLimits, hashScript, options.secrets.control !== null),
+    scriptLookup: new ScriptLookup(),
+    functions: new FunctionLookup(),
+    mirrors: new MirroredUsers(options, parts),
+    redirects: new Redirects(),
+    slowLog: new SlowLog(options.slowLog, numbers),
+    sampler: new TrafficSampler(options.keySamplesPerSecond, randomInt(2 ** 31), parts.loop.nowMs),
+    denialLog: new DenialLog(options.aclLogEntriesMax, numbers),
+    loginThrottle: new LoginThrottle(options.clock, parts.logger, options.loginDelayMs),
+    secondScanner: new RequestScanner(options.limits),
+    monitor: new CommandMonitor(parts.loop),
+    keys: new KeyPositions(),
+    tracking: new TrackingClients(),
+    discovered: new DiscoveredCommands(options, parts.logger, customCommands),
+    plugins,
+    slotScans: { count: 0 },
+    table: EMPTY_TABLE,
+    slots: EMPTY_TABLE.slots,
+    compression: null,
+    groups: [],
+    owners: EMPTY_TABLE,
+    servers: [],
+    ownPort: null,
+    splitBy: null,
+  };
+}
+

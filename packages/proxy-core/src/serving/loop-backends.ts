@@ -1,0 +1,114 @@
+import type { NodeAddress } from '@undermoon/cluster-meta';
+import { BackendConnection } from '../backend/backend-connection.ts';
+import { BackendPool } from '../backend/backend-pool.ts';
+import { sendTextCommand } from '../backend/reply-text.ts';
+import { ServerGates } from '../backend/server-gate.ts';
+import { DedicatedPool } from '../backend/dedicated-pool.ts';
+import { createPeerEndpoint, createServerEndpoint } from './endpoints.ts';
+import type { PortContexts } from './port-contexts.ts';
+import type { BackendCredentials } from '../backend/backend-handshake.ts';
+import { renewLogin } from '../backend/log-in.ts';
+import type { ServingLoopParts } from './create-context.ts';
+import type { ConnectionCountOptions } from '../event-loop/connection-count.ts';
+
+/** The connections of one event loop to Redis servers and other proxies, and the gates that hold back their replies. */
+export class LoopBackends {
+  readonly gates: ServerGates;
+  /** The connections that clients share. */
+  readonly pool: BackendPool;
+  readonly dedicated: DedicatedPool;
+  /** This event loop's share of the shared connections to each server. */
+  readonly lanes: ConnectionCountOptions;
+  /** The options for opening any further connection. */
+  readonly options: ConnectionOptions & { readonly gates: ServerGates };
+
+  /** @param getContexts Called whenever a connection is opened, but not by the constructor. */
+  constructor(parts: ServingLoopParts, getContexts: () => PortContexts) {
+    const { options, loop, loopCount, counters, logger } = parts;
+    const connection = createConnectionOptions(parts, getContexts);
+    this.gates = new ServerGates(loop, (address) => ({
+      address,
+      timeoutMs: options.replicaAckTimeoutMs,
+      counters,
+      logger,
+      ping: (callback) => sendTextCommand(this.dedicated.urgent(address), ['PING'], callback),
+      connect: (probe) =>
+        new BackendConnection(loop, {
+          ...connection,
+          ...connection.getEndpoint(address),
+          ...probe,
+          address,
+        }),
+    }));
+    this.options = { ...connection, gates: this.gates };
+    this.lanes = {
+      usual: divideAmongLoops(options.backendConnNum, loopCount),
+      large: divideAmongLoops(options.backendConnNumLarge, loopCount),
+    };
+    const connectionsPerNode = Math.max(this.lanes.usual, this.lanes.large);
+    this.pool = new BackendPool(loop, { ...this.options, connectionsPerNode });
+    this.dedicated = new DedicatedPool(loop, {
+      ...this.options,
+      shared: this.pool,
+      limits: options,
+      hasOtherLoops: loopCount > 1,
+      idleMs: options.dedicatedIdleMs,
+    });
+  }
+
+  /** Returns the shared and dedicated connections to a server. */
+  listConnections(server: NodeAddress): readonly BackendConnection[] {
+    return [...this.pool.connectionsTo(server), ...this.dedicated.connectionsTo(server)];
+  }
+
+  /** Logs in again on every open connection. */
+  renewLogins(login: BackendCredentials): void {
+    const shared = this.pool.groups().flatMap((group) => group.connections());
+    for (const connection of [...shared, ...this.dedicated.connections()]) {
+      if (connection.state !== 'idle') renewLogin(connection, login);
+    }
+  }
+
+  tick(): void {
+    this.gates.tick();
+    this.dedicated.tick(this.pool.tick());
+  }
+
+  destroy(): void {
+    this.pool.destroy();
+    this.dedicated.destroy();
+    this.gates.destroy();
+  }
+}
+
+type ConnectionOptions = ReturnType<typeof createConnectionOptions>;
+
+function createConnectionOptions(parts: ServingLoopParts, getContexts: () => PortContexts) {
+  const { options, counters, logger } = parts;
+  const getExpectedRunId = (address: NodeAddress) => getContexts().cluster.owners.runs.get(address);
+    return {
+      getEndpoint: (address: NodeAddress) =>
+        getContexts().peers.has(address)
+          ? createPeerEndpoint(parts)
+          : {
+              ...createServerEndpoint(parts, address, getContexts().serverKind),
+              getExpectedRunId,
+            },
+      connectTimeoutMs: options.backendConnectTimeoutMs,
+      replyTimeout: { ms: options.backendTimeoutMs },
+      retryDelayMs: options.backendRetryDelayMs,
+      waitMs: options.backendWaitMs,
+      resendBytesMax: options.backendResendBytesMax,
+      redirectBytesMax: options.redirectBytesMax,
+      queuedBytesMax: options.backendQueuedBytesMax,
+      readerWaitMs: options.outputWaitMs,
+      pendingMax: options.backendPendingMax,
+      counters,
+      logger,
+    };
+}
+
+/** Returns one event loop's equal share of a limit, at least 1. */
+function divideAmongLoops(count: number, loopCount: number): number {
+  return Math.max(1, Math.floor(count / loopCount));
+}
