@@ -257,6 +257,16 @@ test('fails the entire command when one part fails', async () => {
   ).toEqual(keys.filter((key) => stringKeySlot(key) < 8192).map((key) => `value of ${key}`));
 });
 
+test.each([0, 1, 2])('fails MSET when server %i is out of memory', async (index) => {
+  await open(ON);
+  const client = await connect();
+  await using direct = await RawClient.connect(servers[index]!.address);
+  await direct.command('CONFIG', 'SET', 'maxmemory', '1');
+  const reply = await client.command('MSET', ...pairs);
+  await direct.command('CONFIG', 'SET', 'maxmemory', '0');
+  expect(replyToString(reply)).toMatch(/^OOM /);
+});
+
 test('uses the shared output memory for an oversized merged reply', async () => {
   await open(ON, { outputBytesMax: 200_000, outputSharedBytesMax: 500_000 });
   const client = await connect();

@@ -60,6 +60,7 @@ test.for([
   ['DEL a b', [':1', '-ERR b'], '-ERR b'],
   ['MSET a 1 b 2', ['+OK', '+OK'], '+OK'],
   ['MSET a 1 b 2', ['-OOM a', '+OK'], '-OOM a'],
+  ['MSET a 1 b 2', ['+OK', '-OOM b'], '-OOM b'],
   ['MGET a b', ['-ERR a', '-ERR b'], '-ERR a'],
   ['MGET a b', ['*1\r\n_', '*0'], '-ERR a server sent an unexpected reply'],
   ['MGET a b', ['*-1', '*1\r\n_'], '-ERR a server sent an unexpected reply'],
