@@ -1,5 +1,6 @@
 import { Buffer } from 'node:buffer';
 import {
+  argumentIs,
   copyArgs,
   COMMAND_ID,
   commandName,
@@ -17,9 +18,11 @@ import { isForOneDatabase, usesDatabaseScript } from '../commands/fan-out/server
 import type { BackendGroup } from '../backend/backend-pool.ts';
 import { findScriptSource } from '../commands/scripts/script-source.ts';
 import { encodeWrappedCall, wrapSource } from '../commands/scripts/wrap-call.ts';
+import { findDiscoveredCommand } from '../forwarding/discovered-lookup.ts';
 import { hasOnlyPlainKeys, prefixCommand, prefixKeys } from './prefix-command.ts';
 import { encodeNamespaceArgument, isDatabase } from '../protocol/key-namespace.ts';
 import {
+  type KeysInReply,
   locateKeysInReply,
   stripExecReplyPrefix,
   stripReplyPrefix,
@@ -158,12 +161,24 @@ export function getReplyTransform(
     const { repliesWithKeys: keyed } = transaction;
     return keyed.size === 0 ? null : (reply) => stripExecReplyPrefix(reply, keyed, prefix);
   }
-  const isRaw = id < 0 || (prefix === '' && seesInternalKeys(client));
-  const where = isRaw ? null : locateKeysInReply(id, prefix);
+  if (prefix === '' && (id < 0 || seesInternalKeys(client))) return null;
+  const where =
+    id < 0 ? locateKeysInDiscoveredReply(client, scanner, bytes) : locateKeysInReply(id, prefix);
   if (where === null) return null;
   if (transaction === null) return (reply) => stripReplyPrefix(reply, where, prefix);
   transaction.repliesWithKeys.set(transaction.count, where);
   return null;
+}
+
+/** Of the commands that are newer than the command table, XNACK names its key in errors. */
+function locateKeysInDiscoveredReply(
+  { context }: Client,
+  scanner: RequestScanner,
+  bytes: Buffer,
+): KeysInReply | null {
+  if (!argumentIs('XNACK', bytes, scanner, 0)) return null;
+  // A command that has yet to be discovered is dispatched again. Waiting for a transform would take it past the gate.
+  return findDiscoveredCommand(context, 'xnack', scanner, bytes) ? 'error' : null;
 }
 
 const OTHER_SELECT =

@@ -361,6 +361,24 @@ test.skipIf(redis8 === null)(
   },
 );
 
+test.skipIf(redis8 === null)('the errors of XNACK name keys without the prefix', async () => {
+  const redis = await startRedis({ engine: redis8 ?? '' });
+  onTestFinished(() => redis.stop());
+  await using proxy = await startUpstreamProxy(redis);
+  const a = await connect(proxy.address, { ...A, rules: '+@all ~s' });
+  const [denied, allowed] = ['XNACK other g FAIL IDS 1 1-1', 'XNACK s g FAIL IDS 1 1-1'];
+  const error = "NOGROUP No such key 's' or consumer group 'g'";
+  // The first XNACK has to be discovered while a reply is pending.
+  expect(await pipeline(a, 'GET s', denied, allowed, 'MULTI', allowed, 'EXEC')).toEqual([
+    'null',
+    expect.stringMatching(/^NOPERM/),
+    error,
+    'OK',
+    'QUEUED',
+    `[${error}]`,
+  ]);
+});
+
 describe('mirrored users on an upstream server', () => {
   let redis: RedisServer;
 
