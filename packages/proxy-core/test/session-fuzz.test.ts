@@ -1,26 +1,71 @@
-// Random sessions with transactions, WATCH, blocking commands and suppressed replies, split at random offsets. The
-// proxy must send the same bytes as a Redis server in cluster mode.
+// Random sessions with transactions, WATCH, blocking commands and suppressed replies, split at random offsets. Each
+// runs on a proxy with the fast path, on one without it and on Redis, which must all send the same bytes.
 import process from 'node:process';
+import { FAMILY } from '@undermoon/commands';
 import { encodeCommand } from '@undermoon/resp';
 import {
   chooseSeed,
   getEngineKind,
   RawClient,
   sizeForTier,
+  startRedis,
+  startRedisCluster,
   toRedis7Wording,
 } from '@undermoon/testkit';
-import { afterAll, beforeAll, expect, test } from 'vitest';
-import { startReferencePair, type ReferencePair } from './reference.ts';
+import { expect, test, type TestContext, vi } from 'vitest';
+import { FAMILIES } from '../src/dispatch/command-families.ts';
+import type { ProxyServerOptions } from '../src/index.ts';
+import { ALL_SLOTS, startFixture } from './fixture.ts';
 import { PRODUCTION_DEFAULTS } from './program-proxy.ts';
 
-const ROUNDS = Number(process.env['PROXY_ROUNDS'] ?? sizeForTier({ full: 25, long: 500 }));
+/** Number of sessions for each kind of user. */
+const ROUNDS = Number(process.env['PROXY_ROUNDS'] ?? sizeForTier({ full: 12, long: 500 }));
 const seed = chooseSeed(process.env['PROXY_SEED']);
 
-let twins: ReferencePair;
-beforeAll(async () => {
-  twins = await startReferencePair(PRODUCTION_DEFAULTS);
-});
-afterAll(() => twins.stop());
+/** The rules of the ACL user and the tenant. The key R is read-only, and X is not accessible. */
+const RULES = '+@all -strlen -client|unblock ~[KNLSq]* %R~R*';
+const LOGIN = 'AUTH app secret';
+
+const USERS = ['the default user', 'an ACL user', 'a tenant'] as const;
+type UserKind = (typeof USERS)[number];
+
+async function createUser(address: string): Promise<void> {
+  await using client = await RawClient.connect(address);
+  const reply = await client.command(...`ACL SETUSER app on >secret ${RULES}`.split(' '));
+  expect(reply).toMatchObject({ value: 'OK' });
+}
+
+/** Returns the address of the standalone port for a tenant, and otherwise that of the cluster port. */
+async function startProxy(
+  { onTestFinished }: TestContext,
+  user: UserKind,
+  forcesSlowPath: boolean,
+): Promise<string> {
+  const tenants: ProxyServerOptions = {
+    standaloneAddress: '127.0.0.1:0',
+    controlPassword: 'control-secret',
+    authenticate: () => ({ keyPrefix: 'acme:', rules: RULES }),
+  };
+  const options = {
+    ...PRODUCTION_DEFAULTS,
+    ...(user === 'a tenant' ? tenants : {}),
+    forcesSlowPath,
+  };
+  const fixture = await startFixture([ALL_SLOTS], options);
+  onTestFinished(() => fixture.stop());
+  if (user === 'an ACL user') await createUser(fixture.proxy.address);
+  return fixture.proxy.standaloneAddress ?? fixture.proxy.address;
+}
+
+async function startReference({ onTestFinished }: TestContext, user: UserKind): Promise<string> {
+  const redis =
+    user === 'a tenant'
+      ? await startRedis()
+      : (await startRedisCluster({ args: ['--cluster-announce-ip', '127.0.0.1'] })).nodes[0];
+  onTestFinished(() => redis.stop());
+  await createUser(redis.address);
+  return redis.address;
+}
 
 /** A seeded generator (mulberry32). */
 function createRandom(start: number): () => number {
@@ -43,6 +88,12 @@ const COMMON = [
   'SET Q 1',
   'MGET K N',
   'MGET K Q',
+  'GET R',
+  'SET R v',
+  'GET X',
+  'MGET K X',
+  'MSET K v R v',
+  'STRLEN K',
   'PING',
   'ECHO hi',
   'nosuch K',
@@ -56,7 +107,7 @@ const COMMON = [
   'WATCH K Q',
   'UNWATCH',
   'BLPOP L 0.01',
-  'BLPOP L Q 1',
+  'BLPOP L Q 0.01',
   'BLMOVE L L LEFT RIGHT 0.01',
   'XREAD BLOCK 5 STREAMS S 0',
   'BLPOP K x',
@@ -86,7 +137,7 @@ function generateSession(random: () => number, round: number): string[] {
     // Valkey aborts the transaction after these. The proxy continues it, like Redis.
     if (isInTransaction && /^(?:MULTI|WATCH)/.test(line) && getEngineKind() === 'valkey') continue;
     if (!isInTransaction) slots.clear();
-    else if (/\b[KNLSQ]\b/.test(line) && !line.startsWith('WATCH')) {
+    else if (/\b[KNLSQRX]\b/.test(line) && !line.startsWith('WATCH')) {
       const isQ = line.includes('Q');
       // Once a watched key has changed, Redis stops queueing and so never notices a second slot. The proxy
       // answers CROSSSLOT instead of null. Neither runs the transaction.
@@ -97,7 +148,7 @@ function generateSession(random: () => number, round: number): string[] {
     if (line === 'MULTI') isInTransaction = true;
     if (line === 'EXEC' || line === 'DISCARD' || line === 'RESET') isInTransaction = false;
     lines.push(
-      line.replaceAll(/\b[KNLSQ]\b/g, (key) => (key === 'Q' ? `q${round}` : `${key}{${round}}`)),
+      line.replaceAll(/\b[KNLSQRX]\b/g, (key) => (key === 'Q' ? `q${round}` : `${key}{${round}}`)),
     );
   }
   return [...lines, 'DISCARD', 'CLIENT REPLY ON', 'CLIENT REPLY ON', 'ECHO the-end'];
@@ -117,26 +168,62 @@ async function runSession(
   }
   while (!client.receivedBytes.includes('the-end\r\n')) await client.reply();
   const text = toRedis7Wording(client.receivedBytes.toString('latin1'));
-  // Mask the server version and the client ID.
-  return text.replaceAll(/\$\d\r\n7\.\d\.\d+/g, '_').replaceAll(/id\r\n:\d+/g, 'id');
+  // Mask the server version, the client ID, and the wording of denials, which Redis 7.2 changed.
+  return text
+    .replaceAll(/NOPERM [^\r]*(key|command)[^\r]*/g, 'NOPERM $1')
+    .replaceAll(/\$\d\r\n7\.\d\.\d+/g, '_')
+    .replaceAll(/id\r\n:\d+/g, 'id');
 }
 
-test(
-  `matches Redis in ${ROUNDS} random sessions (PROXY_SEED=${seed})`,
+test.concurrent.for(USERS)(
+  `both paths match Redis in ${ROUNDS} random sessions of %s (PROXY_SEED=${seed})`,
   { timeout: 120_000 },
-  async () => {
-    const random = createRandom(seed);
+  async (user, context) => {
+    const [fast, slow, reference] = await Promise.all([
+      startProxy(context, user, false),
+      startProxy(context, user, true),
+      startReference(context, user),
+    ]);
+    const login = user === 'the default user' ? [] : [LOGIN];
+    const random = createRandom(seed + USERS.indexOf(user));
     for (let round = 0; round < ROUNDS; round++) {
-      const lines = generateSession(random, round);
+      // RESET logs the client out.
+      const session = generateSession(random, round);
+      const lines = [
+        ...login,
+        ...session.flatMap((line) => (line === 'RESET' ? [line, ...login] : line)),
+      ];
       const cuts = Array.from({ length: Math.floor(random() * 4) }, random).toSorted(
         (a, b) => a - b,
       );
-      const [ours, theirs] = await Promise.all([
-        runSession(twins.fixture.proxy.address, lines, cuts),
+      const [fastPath, slowPath, theirs] = await Promise.all([
+        runSession(fast, lines, cuts),
+        runSession(slow, lines, cuts),
         // Valkey 9.1 stalls if the rest of a split command arrives while the client is blocked.
-        runSession(twins.reference.address, lines, getEngineKind() === 'valkey' ? [] : cuts),
+        runSession(reference, lines, getEngineKind() === 'valkey' ? [] : cuts),
       ]);
-      expect({ round, lines, bytes: ours }).toEqual({ round, lines, bytes: theirs });
+      expect({ round, lines, fastPath, slowPath }).toEqual({
+        round,
+        lines,
+        fastPath: theirs,
+        slowPath: theirs,
+      });
     }
+  },
+);
+
+test.for([
+  ['an ACL user', false, 0],
+  ['an ACL user', true, 4],
+  ['a tenant', false, 0],
+  ['a tenant', true, 4],
+] as const)(
+  'for %s with forcesSlowPath %s, %i key commands take the slow path',
+  async ([user, isForced, count], context) => {
+    const address = await startProxy(context, user, isForced);
+    using runAtServer = vi.spyOn(FAMILIES, FAMILY.KEYS);
+    const lines = [LOGIN, 'GET K', 'GET K', 'MGET K K', 'MULTI', 'GET K', 'EXEC', 'ECHO the-end'];
+    await runSession(address, lines, []);
+    expect(runAtServer).toHaveBeenCalledTimes(count);
   },
 );

@@ -119,6 +119,8 @@ export interface ProxyServerOptions<Data = unknown>
    * all must be modules, and each thread imports its own copy. Default: none.
    */
   plugins?: readonly (ProxyPlugin<NoInfer<Data>> | string | URL)[] | undefined;
+  /** Sends every command through the slow path, for tests that compare it with the fast path. @internal */
+  forcesSlowPath?: boolean | undefined;
   /** Overrides limits, for tests. @internal */
   internalLimits?: Partial<typeof INTERNAL_LIMITS> | undefined;
 }
@@ -130,6 +132,7 @@ const OTHER_OPTIONS = {
   authenticateTimeoutMs: 0,
   backendRetryDelayMs: 0,
   clock: 0,
+  forcesSlowPath: 0,
   internalLimits: 0,
   limits: 0,
   logger: 0,
@@ -157,6 +160,7 @@ export type ProxyOptions = Omit<TableOptions, 'backendConnNumLarge' | keyof Data
   ResolvedLoginOptions & {
     /** False if the `address` option is `null`. `address` is then only the name that the proxy gives itself. */
     readonly hasMainPort: boolean;
+    readonly forcesSlowPath: boolean;
     readonly backendConnNumLarge: number;
     /** The ACL users of this thread. */
     readonly users: UserTable;
@@ -225,6 +229,7 @@ export function resolveOptions<Data>(input: ProxyServerOptions<Data>): ProxyOpti
     ...logins,
     ...resolveDatabases(table),
     hasMainPort: input.address !== null,
+    forcesSlowPath: input.forcesSlowPath === true,
     backendConnNumLarge: backendConnNumLarge ?? 6 * backendConnNum,
     backendRetryDelayMs,
     loopHoldTimeoutMs,

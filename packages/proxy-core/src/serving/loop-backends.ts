@@ -86,26 +86,26 @@ type ConnectionOptions = ReturnType<typeof createConnectionOptions>;
 function createConnectionOptions(parts: ServingLoopParts, getContexts: () => PortContexts) {
   const { options, counters, logger } = parts;
   const getExpectedRunId = (address: NodeAddress) => getContexts().cluster.owners.runs.get(address);
-    return {
-      getEndpoint: (address: NodeAddress) =>
-        getContexts().peers.has(address)
-          ? createPeerEndpoint(parts)
-          : {
-              ...createServerEndpoint(parts, address, getContexts().serverKind),
-              getExpectedRunId,
-            },
-      connectTimeoutMs: options.backendConnectTimeoutMs,
-      replyTimeout: { ms: options.backendTimeoutMs },
-      retryDelayMs: options.backendRetryDelayMs,
-      waitMs: options.backendWaitMs,
-      resendBytesMax: options.backendResendBytesMax,
-      redirectBytesMax: options.redirectBytesMax,
-      queuedBytesMax: options.backendQueuedBytesMax,
-      readerWaitMs: options.outputWaitMs,
-      pendingMax: options.backendPendingMax,
-      counters,
-      logger,
-    };
+  return {
+    getEndpoint: (address: NodeAddress) =>
+      getContexts().peers.has(address)
+        ? createPeerEndpoint(parts)
+        : {
+            ...createServerEndpoint(parts, address, getContexts().serverKind),
+            getExpectedRunId,
+          },
+    connectTimeoutMs: options.backendConnectTimeoutMs,
+    replyTimeout: { ms: options.backendTimeoutMs },
+    retryDelayMs: options.backendRetryDelayMs,
+    waitMs: options.backendWaitMs,
+    resendBytesMax: options.backendResendBytesMax,
+    redirectBytesMax: options.redirectBytesMax,
+    queuedBytesMax: options.backendQueuedBytesMax,
+    readerWaitMs: options.outputWaitMs,
+    pendingMax: options.backendPendingMax,
+    counters,
+    logger,
+  };
 }
 
 /** Returns one event loop's equal share of a limit, at least 1. */

@@ -44,6 +44,8 @@ export const SLOW_PATH = {
   PLUGIN: 1024,
   /** The client is another proxy that has been redirected since its last fence. See `sticky-redirects.ts`. */
   REDIRECTED: 2048,
+  /** The internal option `forcesSlowPath` is set. */
+  FORCED: 4096,
   /** Multi-key commands may be in flight to a Redis Cluster node. See `command-order.ts`. */
   KEY_ORDER: 65_536,
   /** Reads may go to the replicas of an upstream. See `replica-reads.ts`. */
