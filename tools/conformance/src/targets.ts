@@ -1,4 +1,8 @@
-import { createProxyServer, type ProxyServerOptions } from '@undermoon/proxy-core';
+import {
+  createProxyServer,
+  type ProxyServer,
+  type ProxyServerOptions,
+} from '@undermoon/proxy-core';
 import { RawClient, startRedis, startRedisCluster } from '@undermoon/testkit';
 import { getReplyText } from '@undermoon/resp';
 
@@ -34,11 +38,11 @@ export async function startClusterRedis(): Promise<Target> {
 }
 
 /** Starts a proxy with one backend that owns all slots, and returns its cluster port. */
-export async function startClusterPort(): Promise<Target> {
+export async function startClusterPort(options: ProxyServerOptions = {}): Promise<Target> {
   const redis = await startRedis({ args: DEBUG_ARGS });
-  const proxy = createProxyServer(PROXY_OPTIONS);
+  const proxy = createProxyServer({ ...PROXY_OPTIONS, ...options });
   await proxy.listen();
-  await sendMetadata(proxy.address, [redis.address, '1', `0-${LAST_SLOT}`]);
+  await sendMetadata(proxy, options, [redis.address, '1', `0-${LAST_SLOT}`]);
   return {
     address: proxy.address,
     redisAddresses: [redis.address],
@@ -60,7 +64,7 @@ export async function startStandalonePort(options: ProxyServerOptions = {}): Pro
     const own = servers[i]?.address ?? '';
     const peer = proxies[1 - i]?.address ?? '';
     const peerSlots = ['PEER', peer, '1', HALVES[1 - i] ?? ''];
-    await sendMetadata(proxy.address, [own, '1', HALVES[i] ?? '', ...peerSlots]);
+    await sendMetadata(proxy, options, [own, '1', HALVES[i] ?? '', ...peerSlots]);
   }
   return {
     address: proxies[0]?.standaloneAddress ?? '',
@@ -89,8 +93,14 @@ export async function startUpstreamProxy(): Promise<Target> {
 }
 
 /** Sends metadata to a proxy. `slots` starts with the address of its backend. */
-async function sendMetadata(proxyAddress: string, slots: readonly string[]): Promise<void> {
-  await using client = await RawClient.connect(proxyAddress);
+async function sendMetadata(
+  proxy: ProxyServer,
+  { controlPassword }: ProxyServerOptions,
+  slots: readonly string[],
+): Promise<void> {
+  await using client = await RawClient.connect(proxy.controlAddress ?? proxy.address);
+  if (typeof controlPassword === 'string')
+    await expectOk(client, 'AUTH', 'undermoon', controlPassword);
   const [redis = ''] = slots;
   await expectOk(client, 'UMCTL', 'SETREPL', '1', 'NOFLAG', 'master', 'test', redis, '0');
   await expectOk(client, 'UMCTL', 'SETCLUSTER', 'v2', '1', 'NOFLAG', 'test', ...slots);

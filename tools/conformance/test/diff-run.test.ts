@@ -1,8 +1,12 @@
 import { encodeCommand } from '@undermoon/resp';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { type DiffResult, runDiff, formatDifference } from '../src/diff/diff-run.ts';
-import { findKnownDifference, getKnownDifferences } from '../src/diff/known-differences.ts';
-import type { Port } from '../src/diff/port.ts';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { runDiff, formatDifference } from '../src/diff/diff-run.ts';
+import {
+  findKnownDifference,
+  getKnownDifferences,
+  getUserDifferences,
+  type KnownDifference,
+} from '../src/diff/known-differences.ts';
 import { ReplyConnection } from '../src/diff/reply-connection.ts';
 import { createSingleUnit, createRequest } from '../src/diff/program.ts';
 import { Runner } from '../src/diff/runner.ts';
@@ -10,38 +14,51 @@ import { type Servers, startServers } from '../src/diff/servers.ts';
 
 /** The long tier runs `pnpm conformance diff` with a new seed every time. */
 const SEED = Number(process.env['DIFF_SEED'] ?? 1);
-const REQUESTS = 4000;
+/** Number of requests for each combination of port, user and path. */
+const REQUESTS = 1000;
 const COVERED_MIN = 0.95;
 
-function run(seed: number, port: Port): Promise<DiffResult> {
-  return runDiff({
-    seed,
-    port,
-    hasMore: (requests) => requests < REQUESTS,
-    differencesMax: 3,
-    note: () => undefined,
-  });
-}
-
 describe.each([
-  ['the proxy answers as Redis Cluster with one shard', 'cluster'] as const,
+  ['the proxy answers as Redis Cluster with one shard', 'cluster', 'acl'],
   [
     'the standalone port before two shards answers as Redis without cluster mode',
     'standalone',
-  ] as const,
-])('%s', (_title, port) => {
+    'tenant',
+  ],
+] as const)('%s', (_title, port, restricted) => {
+  const variants = (['default', restricted] as const).flatMap((user) =>
+    [false, true].map((forcesSlowPath) => ({ user, forcesSlowPath })),
+  );
   // A failing run takes longer, because it shrinks the program.
-  test(`random commands, seed ${SEED}`, { timeout: 240_000 }, async () => {
-    const { differences, coverage } = await run(SEED, port);
-    expect(differences.map(formatDifference).join('\n')).toBe('');
-    expect(coverage.covered / coverage.supported).toBeGreaterThan(COVERED_MIN);
+  test(`random commands on both paths, seed ${SEED}`, { timeout: 240_000 }, async () => {
+    const results = await Promise.all(
+      variants.map((variant, i) =>
+        runDiff({
+          ...variant,
+          seed: SEED + i,
+          port,
+          hasMore: (requests) => requests < REQUESTS,
+          differencesMax: 1,
+          note: () => undefined,
+        }),
+      ),
+    );
+    const report = results.flatMap(({ differences }, i) =>
+      differences.map((found) => `${JSON.stringify(variants[i])}, ${formatDifference(found)}`),
+    );
+    expect(report.join('\n')).toBe('');
+    const { supported, missing } = results[0]!.coverage;
+    const uncovered = missing.filter((name) =>
+      results.every(({ coverage }) => coverage.missing.includes(name)),
+    );
+    expect(1 - uncovered.length / supported).toBeGreaterThan(COVERED_MIN);
   });
 });
 
 describe.each(['cluster', 'standalone'] as const)('on the %s port', (port) => {
   let servers: Servers;
   beforeAll(async () => {
-    servers = await startServers(port);
+    servers = await startServers({ port });
   });
   afterAll(() => servers.stop());
 
@@ -70,14 +87,33 @@ describe.each(['cluster', 'standalone'] as const)('on the %s port', (port) => {
 
   const list = getKnownDifferences(port);
   test.each(list)('still reproduces the known difference: $name', async (known) => {
-    const [ours, theirs] = await Promise.all(
-      [servers.ours, servers.theirs].map((side) => lastReply(side.address, known.example)),
-    );
-    const text = `[0] ${known.example.at(-1)?.join(' ')}`;
-    expect(findKnownDifference(list, text, ours ?? Buffer.of(), theirs ?? Buffer.of())).toBe(known);
-    expect(ours?.toString()).not.toBe(theirs?.toString());
+    expect(await reproduce(servers, list, known)).toBe(known);
   });
 });
+
+test.each(['acl', 'tenant'] as const)(
+  'still reproduces the known differences for --user %s',
+  async (user) => {
+    const servers = await startServers({ port: 'standalone', user });
+    onTestFinished(() => servers.stop());
+    const list = getUserDifferences(user);
+    for (const known of list) expect(await reproduce(servers, list, known)).toBe(known);
+  },
+);
+
+/** Runs the example of `known`, and returns the entry of `list` that explains the replies if they differ. */
+async function reproduce(
+  servers: Servers,
+  list: readonly KnownDifference[],
+  known: KnownDifference,
+): Promise<KnownDifference | null> {
+  const [ours, theirs] = await Promise.all(
+    [servers.ours, servers.theirs].map((side) => lastReply(side.address, known.example)),
+  );
+  const text = known.example.map((args) => `[0] ${args.join(' ')}`).join('; ');
+  if (ours?.toString() === theirs?.toString()) return null;
+  return findKnownDifference(list, text, ours ?? Buffer.of(), theirs ?? Buffer.of());
+}
 
 async function lastReply(
   address: string,

@@ -1,9 +1,10 @@
 import { parseArgs } from 'node:util';
 import { chooseSeed, numberArgument, parseToolArguments, exitWithUsage } from '@undermoon/testkit';
 import { type DiffResult, runDiff } from './diff-run.ts';
+import { USERS } from './users.ts';
 
 const USAGE =
-  'usage: pnpm conformance diff [--seed N] [--minutes M | --commands N] [--differences N] [--standalone | --database N] [--json]';
+  'usage: pnpm conformance diff [--seed N] [--minutes M | --commands N] [--differences N] [--standalone | --database N] [--user default|acl|tenant] [--slow-path] [--json]';
 
 const { values } = parseToolArguments(USAGE, (args) =>
   parseArgs({
@@ -15,6 +16,8 @@ const { values } = parseToolArguments(USAGE, (args) =>
       differences: { type: 'string', default: '5' },
       standalone: { type: 'boolean', default: false },
       database: { type: 'string' },
+      user: { type: 'string', default: 'default' },
+      'slow-path': { type: 'boolean', default: false },
       json: { type: 'boolean', default: false },
     },
   }),
@@ -32,13 +35,18 @@ const commands =
 const differencesMax = number('differences', values.differences);
 
 const database = values.database === undefined ? 0 : number('database', values.database);
+const user =
+  USERS.find((name) => name === values.user) ??
+  exitWithUsage(USAGE, `--user must be one of ${USERS.join(', ')}`);
 
 const startedAt = performance.now();
 const hasTimeLeft = (): boolean => performance.now() - startedAt < minutes * 60_000;
 const result = await runDiff({
   seed,
-  port: values.standalone || database > 0 ? 'standalone' : 'cluster',
+  port: values.standalone || database > 0 || user === 'tenant' ? 'standalone' : 'cluster',
   database,
+  user,
+  forcesSlowPath: values['slow-path'],
   hasMore: (requests) => (values.commands === undefined ? hasTimeLeft() : requests < commands),
   differencesMax,
   note: (line) => console.error(line),

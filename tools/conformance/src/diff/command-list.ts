@@ -18,12 +18,16 @@ export interface CommandList {
   readonly unknownToServer: ReadonlySet<string>;
   /** Commands whose arity changed after that version. */
   readonly changedArity: ReadonlySet<string>;
+  /** Commands that are not generated inside a transaction. */
+  readonly notInTransaction?: ReadonlySet<string>;
   /** Arity by command, including the command name. A negative value is a minimum. */
   readonly arities: ReadonlyMap<string, number>;
   /** The forms of the commands that only the server knows. */
   readonly serverForms: readonly Form[];
   /** True if the reference is Valkey. Some requests have another effect there than on Redis, and are left out. */
   readonly isValkey: boolean;
+  /** True if the reference may not process the input behind a blocked command until it receives more. */
+  readonly mayStall: boolean;
 }
 
 const DATA = new URL('../../../codegen/data/', import.meta.url);
@@ -63,6 +67,7 @@ export function readCommandList(): CommandList {
     supported,
     serverForms: [],
     isValkey: false,
+    mayStall: false,
     conditional: new Set(Object.keys(objectAt(policy, 'conditions'))),
     unknownToServer: new Set(Object.keys(added)),
     changedArity: new Set(

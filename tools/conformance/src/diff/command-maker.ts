@@ -83,11 +83,12 @@ export class CommandMaker {
 
   /** Commands for which the proxy and the reference accept the same forms. */
   get comparableNames(): readonly string[] {
-    const { unknownToServer, changedArity } = this.#list;
+    const { unknownToServer, changedArity, notInTransaction } = this.#list;
     return this.#names.filter(
       (name) =>
         !unknownToServer.has(name) &&
         !changedArity.has(name) &&
+        notInTransaction?.has(name) !== true &&
         !(this.#port === 'standalone' && NOT_IN_STANDALONE_TRANSACTION.test(name)),
     );
   }

@@ -1,20 +1,17 @@
 import { readCommandList } from './command-list.ts';
 import { type Coverage, CoverageCounter } from './coverage.ts';
 import { ProgramGenerator } from './generator.ts';
-import { getKnownDifferences } from './known-differences.ts';
-import type { Port } from './port.ts';
+import { getKnownDifferences, getUserDifferences } from './known-differences.ts';
 import { type Batch, formatProgram } from './program.ts';
 import { type Difference, Runner } from './runner.ts';
 import { addServerCommands } from './server-commands.ts';
-import { startServers } from './servers.ts';
+import { type ServerOptions, startServers } from './servers.ts';
 import { shrink } from './shrink.ts';
+import { listExcludedCommands, TENANT_SCANS } from './users.ts';
 
 /** Options of a differential test run. */
-export interface DiffRunOptions {
+export interface DiffRunOptions extends ServerOptions {
   readonly seed: number;
-  readonly port: Port;
-  /** The database that all connections select. Default: 0. */
-  readonly database?: number;
   readonly hasMore: (requests: number) => boolean;
   /** The run stops after this many differences. */
   readonly differencesMax: number;
@@ -46,14 +43,21 @@ const SHRINK_TRIES_MAX = 200;
 
 /** Runs random programs on both sides until `hasMore` returns `false`. */
 export async function runDiff(options: DiffRunOptions): Promise<DiffResult> {
-  const { database = 0 } = options;
-  const servers = await startServers(options.port, database);
+  const { database = 0, user = 'default' } = options;
+  const servers = await startServers(options);
   const all = await addServerCommands(readCommandList(), servers.theirs.address, options.port);
   // Two of these would leave the database. DBSIZE omits expired keys there, so it is only checked after a sweep.
-  const excluded = database === 0 ? [] : ['select', 'reset', 'dbsize'];
-  const list = { ...all, supported: all.supported.filter(({ name }) => !excluded.includes(name)) };
-  const runner = new Runner(servers.ours, servers.theirs, getKnownDifferences(options.port));
-  const coverage = new CoverageCounter(list);
+  const excluded = [
+    ...(database === 0 ? [] : ['select', 'reset', 'dbsize']),
+    ...listExcludedCommands(user),
+  ];
+  const supported = all.supported.filter(({ name }) => !excluded.includes(name));
+  const list = { ...all, supported, ...(user === 'tenant' && { notInTransaction: TENANT_SCANS }) };
+  const runner = new Runner(servers.ours, servers.theirs, [
+    ...getKnownDifferences(options.port),
+    ...getUserDifferences(user),
+  ]);
+  const coverage = new CoverageCounter(all);
   const known: Record<string, number> = {};
   const differences: FoundDifference[] = [];
   let rounds = 0;

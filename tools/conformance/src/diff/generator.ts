@@ -29,11 +29,13 @@ export class ProgramGenerator {
   readonly #maker: CommandMaker;
   readonly #names: ReadonlySet<string>;
   readonly #isValkey: boolean;
+  readonly #referenceMayStall: boolean;
   #logins = 0;
 
   constructor(seed: number, list: CommandList, port: Port = 'cluster') {
     this.#random = seededRandom(seed);
     this.#isValkey = list.isValkey;
+    this.#referenceMayStall = list.mayStall;
     this.#maker = new CommandMaker(this.#random.fork('commands'), list, port);
     this.#names = new Set(list.supported.map(({ name }) => name));
   }
@@ -51,9 +53,12 @@ export class ProgramGenerator {
     return { units, cutSeed: random.int(2 ** 31) };
   }
 
-  /** Valkey 9.1 does not run a large command that arrived behind a blocked one until it receives more input. */
+  /**
+   * Valkey 9.1 does not run a large command that arrived behind a blocked one until it receives more input, and Redis 8.8
+   * does not report a protocol error there.
+   */
   #mayStall({ names }: Unit): boolean {
-    return this.#isValkey && names.some((name) => BLOCKING_COMMAND.test(name));
+    return this.#referenceMayStall && names.some((name) => BLOCKING_COMMAND.test(name));
   }
 
   #singleCommand(connection: number): Unit {

@@ -1,5 +1,6 @@
 import { type EngineKind, getEngineKind } from '@undermoon/testkit';
 import type { Port } from './port.ts';
+import { LOGIN, type User } from './users.ts';
 
 /** An intentional difference from the reference server. */
 export interface KnownDifference {
@@ -95,6 +96,16 @@ const COMMON_DIFFERENCES: readonly KnownDifference[] = [
   },
 ];
 
+const SCRIPT_NAME: KnownDifference = {
+  name: 'the name of a script in its errors',
+  reason: 'A script that may access undeclared keys is wrapped in a guard, which changes its SHA1.',
+  request: /eval/i,
+  servers: ['redis7', 'redis8'],
+  ours: /script: [0-9a-f]{40}, on @user_script/,
+  theirs: /script: [0-9a-f]{40}, on @user_script/,
+  example: [['EVAL', "return redis.call('GET')", '0']],
+};
+
 const CLUSTER_DIFFERENCES: readonly KnownDifference[] = [
   ...COMMON_DIFFERENCES,
   {
@@ -168,16 +179,7 @@ const STANDALONE_DIFFERENCES: readonly KnownDifference[] = [
     theirs: /^(?!-CROSSSLOT)/,
     example: [['EVAL', 'return 1', '2', 'a', 'b']],
   },
-  {
-    name: 'the name of a script in its errors',
-    reason:
-      'A script that may access undeclared keys is wrapped in a guard, which changes its SHA1.',
-    request: /eval/i,
-    servers: ['redis7', 'redis8'],
-    ours: /script: [0-9a-f]{40}, on @user_script/,
-    theirs: /script: [0-9a-f]{40}, on @user_script/,
-    example: [['EVAL', "return redis.call('GET')", '0']],
-  },
+  SCRIPT_NAME,
   {
     name: 'a script that uses keys of several servers',
     reason:
@@ -189,11 +191,70 @@ const STANDALONE_DIFFERENCES: readonly KnownDifference[] = [
   },
 ];
 
+const DENIAL_WORDING: KnownDifference = {
+  name: 'the wording of a denial',
+  reason: 'The proxy uses the wording of Redis 7.0, whichever servers it has.',
+  servers: ['redis8', 'valkey'],
+  request: /./,
+  ours: /^-NOPERM this user has no permissions/,
+  theirs: /^-NOPERM /,
+  example: [LOGIN, ['STRLEN', 'a']],
+};
+
+const NOSCRIPT_WORDING: KnownDifference = {
+  name: "a restricted user's unknown script",
+  reason: LIKE_REDIS_7,
+  servers: ['valkey'],
+  request: /evalsha/i,
+  ours: /-NOSCRIPT No matching script\. Please use EVAL/,
+  theirs: /-NOSCRIPT No matching script\.\r/,
+  example: [LOGIN, ['EVALSHA', '0'.repeat(40), '1', 'b']],
+};
+
+const USER_DIFFERENCES: Readonly<Record<User, readonly KnownDifference[]>> = {
+  default: [],
+  // The scripts of a restricted user are wrapped on the cluster port too.
+  acl: [
+    DENIAL_WORDING,
+    NOSCRIPT_WORDING,
+    { ...SCRIPT_NAME, example: [LOGIN, ...SCRIPT_NAME.example] },
+  ],
+  tenant: [
+    DENIAL_WORDING,
+    NOSCRIPT_WORDING,
+    {
+      name: 'a denied command that a transaction cannot contain',
+      reason: 'The proxy checks permissions first. Both errors abort the transaction.',
+      request: /multi/i,
+      ours: /^-NOPERM this user has no permissions to run/,
+      theirs: /^-ERR Command (?:'.+' )?not allowed inside a transaction/,
+      example: [LOGIN, ['MULTI'], ['SAVE']],
+    },
+    {
+      name: "an unknown command in a tenant's script",
+      reason: 'The proxy cannot prefix the keys of a command that it does not know.',
+      request: /eval/i,
+      ours: /ERR 'NOSUCHCOMMAND' in a script is not available to tenants/,
+      theirs: /Unknown (?:Redis )?command called from script/,
+      example: [LOGIN, ['EVAL', "return redis.pcall('NOSUCHCOMMAND').err", '0']],
+    },
+  ],
+};
+
 /** Returns the differences allowed on a port, with the server that the tests use. */
 export function getKnownDifferences(port: Port): readonly KnownDifference[] {
-  const kind = getEngineKind();
-  const list = port === 'standalone' ? STANDALONE_DIFFERENCES : CLUSTER_DIFFERENCES;
-  return list.filter(({ servers }) => servers?.includes(kind) ?? true);
+  return (port === 'standalone' ? STANDALONE_DIFFERENCES : CLUSTER_DIFFERENCES).filter(
+    appliesToServer,
+  );
+}
+
+/** Returns the further differences allowed for a user. */
+export function getUserDifferences(user: User): readonly KnownDifference[] {
+  return USER_DIFFERENCES[user].filter(appliesToServer);
+}
+
+function appliesToServer({ servers }: KnownDifference): boolean {
+  return servers?.includes(getEngineKind()) ?? true;
 }
 
 /** Returns the known difference that explains two replies to a request, or `null` if there is none. */

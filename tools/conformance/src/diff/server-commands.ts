@@ -57,7 +57,13 @@ export async function addServerCommands(
     ...list.supported.filter(({ name }) => name !== 'auth' || !dropsAuthReply),
     ...forms.map(({ command }) => ({ name: command, verdict: 'discovered' })),
   ];
-  return { ...list, supported, serverForms: forms, isValkey };
+  return {
+    ...list,
+    supported,
+    serverForms: forms,
+    isValkey,
+    mayStall: getEngineKind() !== 'redis7',
+  };
 }
 
 function createForm(command: string, doc: unknown): Form | null {

@@ -6,6 +6,18 @@ import {
   startStandalonePort,
   startPlainRedis,
 } from '../targets.ts';
+import { TENANT_OPTIONS, type User } from './users.ts';
+
+/** The setup of both sides. */
+export interface ServerOptions {
+  readonly port: Port;
+  /** The database that all connections select. Default: 0. */
+  readonly database?: number;
+  /** A tenant needs the standalone port. Default: 'default'. */
+  readonly user?: User;
+  /** Sends every command through the proxy's slow path. Default: `false`. */
+  readonly forcesSlowPath?: boolean;
+}
 
 /** The servers of a run. */
 export interface Servers {
@@ -15,15 +27,17 @@ export interface Servers {
 }
 
 /** Starts a proxy and the matching reference server. */
-export async function startServers(port: Port, database = 0): Promise<Servers> {
+export async function startServers(options: ServerOptions): Promise<Servers> {
+  const { port, database = 0, user = 'default', forcesSlowPath } = options;
+  const proxyOptions = { ...(user === 'tenant' ? TENANT_OPTIONS : {}), forcesSlowPath };
   const targets = await Promise.all(
     port === 'standalone'
-      ? [startStandalonePort(), startPlainRedis()]
-      : [startClusterPort(), startClusterRedis()],
+      ? [startStandalonePort(proxyOptions), startPlainRedis()]
+      : [startClusterPort(proxyOptions), startClusterRedis()],
   );
   const [ours, theirs] = await Promise.all([
-    Side.open(targets[0], database),
-    Side.open(targets[1], database),
+    Side.open(targets[0], database, user),
+    Side.open(targets[1], database, user),
   ]);
   return {
     ours,

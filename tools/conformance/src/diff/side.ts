@@ -5,8 +5,9 @@ import type { Target } from '../targets.ts';
 import { CONNECTIONS } from './program.ts';
 import { ReplyConnection } from './reply-connection.ts';
 import { LIBRARY } from './scripts.ts';
+import { ADMIN_LOGIN, buildSetUser, LOGIN, TENANT_PREFIX, type User } from './users.ts';
 
-const SELECT_TIMEOUT_MS = 30_000;
+const SETUP_TIMEOUT_MS = 30_000;
 
 /** The properties by which a key is compared. */
 export interface KeyInfo {
@@ -21,30 +22,46 @@ export class Side {
   readonly address: string;
   /** Direct connections to the servers that hold the data. */
   readonly #stores: readonly RawClient[];
-  readonly #database: string;
-  /** What the servers put in front of the keys of that database. */
+  /** The commands that log a new connection in and select its database. */
+  readonly #setup: readonly (readonly string[])[];
+  /** What the servers put in front of the keys of that user and database. */
   readonly #keyPrefix: string;
   #connections: ReplyConnection[] = [];
 
   /** @param database The database that all connections select. */
-  static async open({ address, redisAddresses }: Target, database: number): Promise<Side> {
+  static async open(
+    { address, redisAddresses }: Target,
+    database: number,
+    user: User,
+  ): Promise<Side> {
     const stores = await Promise.all(redisAddresses.map((redis) => RawClient.connect(redis)));
     // DBSIZE counts expired keys until they are removed. Lazy expiry depends only on the commands, whereas active
     // expiry depends on timing.
     await Promise.all(stores.map((store) => sendCommand(store, 'DEBUG', 'SET-ACTIVE-EXPIRE', '0')));
-    const isEmulated = database > 0 && !redisAddresses.includes(address);
+    const isProxy = !redisAddresses.includes(address);
+    const isEmulated = database > 0 && isProxy;
     if (!isEmulated)
       await Promise.all(stores.map((store) => sendCommand(store, 'SELECT', `${database}`)));
-    return new Side(address, stores, database, isEmulated ? `undermoon:db:{${database}}:` : '');
+    const isTenant = user === 'tenant' && isProxy;
+    if (user !== 'default' && !isTenant) {
+      await using client = await RawClient.connect(address);
+      await sendCommand(client, ...buildSetUser(user));
+    }
+    const setup = [
+      ...(user === 'default' ? [] : [LOGIN]),
+      ...(database === 0 ? [] : [['SELECT', `${database}`]]),
+    ];
+    const databasePrefix = isEmulated ? `undermoon:db:{${database}}:` : '';
+    return new Side(address, stores, setup, databasePrefix + (isTenant ? TENANT_PREFIX : ''));
   }
 
   private constructor(
     address: string,
     stores: readonly RawClient[],
-    database: number,
+    setup: readonly (readonly string[])[],
     keyPrefix: string,
   ) {
-    this.#database = `${database}`;
+    this.#setup = setup;
     this.#keyPrefix = keyPrefix;
     this.address = address;
     this.#stores = stores;
@@ -57,6 +74,7 @@ export class Side {
     // Go through the proxy, because it caches scripts.
     await using client = await RawClient.connect(this.address);
     for (const args of [
+      ADMIN_LOGIN,
       ['SCRIPT', 'FLUSH'],
       ['FUNCTION', 'FLUSH'],
       ['FUNCTION', 'LOAD', LIBRARY],
@@ -100,10 +118,10 @@ export class Side {
     return new Map(maps.flatMap((map) => [...map]));
   }
 
-  /** Scans all keys through the client port, in small pages. Throws if the DBSIZE of an emulated database disagrees. */
+  /** Scans all keys through the client port, in small pages. Throws if the DBSIZE of a tenant or an emulated database disagrees. */
   async scanned(): Promise<string[]> {
     await using client = await RawClient.connect(this.address);
-    await sendCommand(client, 'SELECT', this.#database);
+    for (const args of this.#setup) await sendCommand(client, ...args);
     const keys = await scanAll(client, '7');
     if (this.#keyPrefix === '') return keys;
     const size = await sendCommand(client, 'DBSIZE');
@@ -122,10 +140,11 @@ export class Side {
 
   async #connect(): Promise<ReplyConnection> {
     const connection = await ReplyConnection.open(this.address);
-    if (this.#database === '0') return connection;
-    await connection.send(encodeCommand(['SELECT', this.#database]));
-    const reply = String(await connection.take(1, SELECT_TIMEOUT_MS));
-    if (reply !== '+OK\r\n') throw new Error(`SELECT: ${reply}`);
+    for (const args of this.#setup) {
+      await connection.send(encodeCommand(args));
+      const reply = String(await connection.take(1, SETUP_TIMEOUT_MS));
+      if (reply !== '+OK\r\n') throw new Error(`${args[0]}: ${reply}`);
+    }
     return connection;
   }
 
