@@ -120,11 +120,13 @@ export const LONG_STEPS = {
     args: ['run', 'e2e', 'faults', 'proxy'],
     ...limitMinutes(0.5, 10),
   },
-  differential: {
-    title: 'differential test',
-    args: ['run', 'conformance', 'diff'],
-    ...limitMinutes(0.5, 10),
-  },
+  differential: ['default', 'acl', 'tenant'].flatMap((user) =>
+    [[], ['--slow-path']].map((flags) => ({
+      title: ['differential test --user', user, ...flags].join(' '),
+      args: ['run', 'conformance', 'diff', '--user', user, ...flags],
+      ...limitMinutes(0.15, 3),
+    })),
+  ),
   database1: [
     {
       title: 'differential test in database 1',
