@@ -1,6 +1,6 @@
 import { fileURLToPath } from 'node:url';
 import { CheckedWriter, RawClient, type RedisServer, startProgram } from '@undermoon/testkit';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import { query, useReplicated } from '../use-replicated.ts';
 import { ManagedShard, POLL, type Side } from './managed-shard.ts';
 
@@ -8,7 +8,7 @@ const PROCESS = fileURLToPath(new URL('proxy-process.ts', import.meta.url));
 /** Much longer than an immediate takeover, even on a loaded machine. */
 const LONG_LEASE_MS = 60_000;
 
-const { servers, startProxy } = useReplicated();
+const { servers, startProxy, keep } = useReplicated();
 
 function serverAt(index: number): RedisServer {
   const server = servers[index];
@@ -45,21 +45,106 @@ test.each([{ threads: 1 }, { threads: 3 }])(
   },
 );
 
-describe('a replica is promoted', { timeout: 60_000 }, () => {
-  /** Returns a shard whose replica has 100 increments. */
-  async function startShard(leaseMs: number, proxy?: string): Promise<ManagedShard> {
-    const first = { proxy: proxy ?? (await startProxy()).address, server: serverAt(0).address };
-    const second = { proxy: (await startProxy()).address, server: serverAt(1).address };
-    const shard = await ManagedShard.start(first, second, { leaseMs });
-    await using client = await RawClient.connect(first.proxy);
-    // On a busy machine, the lease can lapse for a moment.
-    await expect.poll(() => query(client, 'SET count 100'), POLL).toBe('OK');
-    // Writes that have not been replicated are lost with the master.
-    await using replicaClient = await RawClient.connect(second.server);
-    await expect.poll(() => query(replicaClient, 'GET count'), POLL).toBe('100');
-    return shard;
+/** Returns a shard whose replica has 100 increments. */
+async function startShard(leaseMs: number, proxy?: string): Promise<ManagedShard> {
+  const first = { proxy: proxy ?? (await startProxy()).address, server: serverAt(0).address };
+  const second = { proxy: (await startProxy()).address, server: serverAt(1).address };
+  const shard = await ManagedShard.start(first, second, { leaseMs });
+  await using client = await RawClient.connect(first.proxy);
+  // On a busy machine, the lease can lapse for a moment.
+  await expect.poll(() => query(client, 'SET count 100'), POLL).toBe('OK');
+  // Writes that have not been replicated are lost with the master.
+  await using replicaClient = await RawClient.connect(second.server);
+  await expect.poll(() => query(replicaClient, 'GET count'), POLL).toBe('100');
+  return shard;
+}
+
+describe('a master that has yielded', { timeout: 60_000 }, () => {
+  /** Connects to the first master, and resets its statistics. Its ACL rules and memory limit are restored after the test. */
+  async function connectOldMaster(): Promise<RawClient> {
+    const old = await RawClient.connect(serverAt(0).address);
+    onTestFinished(async () => {
+      await query(old, 'ACL SETUSER default +@all');
+      await query(old, 'CONFIG SET maxmemory 0 maxmemory-policy noeviction');
+      await old.close();
+    });
+    await query(old, 'CONFIG RESETSTAT');
+    return old;
   }
 
+  /** Yields the master for the next epoch, and starts a write that the pause blocks. */
+  async function blockWrite(
+    shard: ManagedShard,
+    old: RawClient,
+  ): Promise<{ reply: Promise<string> }> {
+    shard.pause();
+    const args = ['UMCTL', 'YIELD', `${shard.epoch + 1}`, shard.master.server];
+    await expect
+      .poll(() => shard.call(shard.master, ...args), POLL)
+      .toMatchObject({ type: 'array' });
+    const reply = query(keep(await RawClient.connect(shard.master.server)), 'INCR count');
+    await expect.poll(() => query(old, 'INFO clients'), POLL).toContain('blocked_clients:1');
+    return { reply };
+  }
+
+  test('expires and evicts no keys, and therefore follows its successor without a full sync', async () => {
+    const shard = await startShard(1000);
+    const old = await connectOldMaster();
+    await using successor = await RawClient.connect(shard.replica.server);
+    await query(successor, 'CONFIG RESETSTAT');
+    await query(old, 'SET session 1 PX 500');
+    shard.unreachable.add(shard.master.proxy);
+    shard.promote();
+    await expect.poll(() => fetchCount(shard.master), POLL).toBe('100');
+    // A read deletes an expired key, unless writes are paused.
+    await expect.poll(() => query(old, 'EXISTS session'), POLL).toBe('0');
+    expect(await query(old, 'CONFIG SET maxmemory 1 maxmemory-policy allkeys-random')).toBe('OK');
+    expect(await query(old, 'GET count')).toBe('100');
+    await query(old, 'CONFIG SET maxmemory 0');
+    // The pause is renewed for as long as the demotion is delayed.
+    const countPauses = async (): Promise<number> =>
+      Number(/client\|pause:calls=(\d+)/.exec(await query(old, 'INFO commandstats'))?.[1] ?? 0);
+    const pauseCount = await countPauses();
+    await expect.poll(countPauses, POLL).toBeGreaterThan(pauseCount);
+    shard.resume();
+    await shard.waitFor('in-sync');
+    expect(await query(successor, 'INFO stats')).toContain('sync_full:0');
+    expect(await query(old, 'INFO commandstats')).toContain('client|unpause:calls=1,');
+  });
+
+  test('accepts writes again when the switchover is reversed', async () => {
+    const shard = await startShard(1000);
+    const old = await connectOldMaster();
+    const { reply } = await blockWrite(shard, old);
+    shard.promote();
+    shard.promote();
+    shard.resume();
+    expect(await reply).toBe('101');
+    expect(await query(old, 'INFO commandstats')).toContain('client|unpause:calls=1,');
+  });
+
+  test('accepts writes again after its proxy has died', async () => {
+    const proxy = await startProxy();
+    const shard = await startShard(1000, proxy.address);
+    const { reply } = await blockWrite(shard, await connectOldMaster());
+    proxy.destroy();
+    expect(await reply).toBe('101');
+  });
+
+  test('is replaced although it rejects CLIENT PAUSE', async () => {
+    const shard = await startShard(LONG_LEASE_MS);
+    const old = await connectOldMaster();
+    await query(old, 'ACL SETUSER default -client|pause');
+    shard.promote();
+    await shard.waitFor('in-sync');
+    expect(await fetchCount(shard.master)).toBe('100');
+    const stats = await query(old, 'INFO commandstats');
+    expect(stats).toMatch(/client\|pause:calls=0,.*rejected_calls=1,/);
+    expect(stats).not.toContain('client|unpause');
+  });
+});
+
+describe('a replica is promoted', { timeout: 60_000 }, () => {
   test.each([
     { backlog: '1mb', resync: 'a full resync', state: 'is demoted' },
     { backlog: '200mb', resync: 'a partial resync', state: 'has old metadata' },

@@ -7,7 +7,8 @@ export interface YieldedMastersOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly queryLoops: QueryLoops;
-  readonly fetchPosition: (master: NodeAddress) => Promise<MasterPosition>;
+  /** Called once the master has no more commands in flight. */
+  readonly fetchPosition: (master: NodeAddress, epoch: Epoch) => Promise<MasterPosition>;
   /** Called whenever a master has been yielded. */
   readonly onChange: () => void;
 }
@@ -65,7 +66,7 @@ export class YieldedMasters {
     const late = new Promise<'busy'>((resolve) => {
       clock.after(REPLY_TIMEOUT_MS, () => resolve('busy'));
     });
-    return Promise.race([settled.then(() => fetchPosition(master)), late]);
+    return Promise.race([settled.then(() => fetchPosition(master, epoch)), late]);
   }
 
   async #settle(master: NodeAddress, epoch: Epoch): Promise<void> {

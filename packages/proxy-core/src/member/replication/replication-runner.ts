@@ -198,9 +198,9 @@ export class ReplicationRunner {
     return [...this.#workers].filter(([, worker]) => worker.isAwaited).map(([address]) => address);
   }
 
-  /** Reads the replication position that this master's successor must reach. */
-  async readPosition(master: NodeAddress): Promise<MasterPosition> {
-    return (await this.#workers.get(master)?.readPosition()) ?? null;
+  /** See `NodeWorker.fetchFinalPosition`. */
+  async fetchFinalPosition(master: NodeAddress, epoch: Epoch): Promise<MasterPosition> {
+    return (await this.#workers.get(master)?.fetchFinalPosition(epoch)) ?? null;
   }
 
   /**
