@@ -106,8 +106,11 @@ export class RateController {
       const bytes = this.#bytes;
       const busy = await this.#measure(WORK_MS);
       const bytesPerSecond = ((this.#bytes - bytes) / WORK_MS) * 1000;
-      if (areIdle(busy)) this.#pace = UNLIMITED_PACE;
-      else if (bytesPerSecond > 0 && this.#fixed === 0) {
+      const isAdapting = bytesPerSecond > 0 && this.#fixed === 0;
+      // Clients that wait for each reply may only seem idle because the transfer slows them down.
+      const needsBaseline = isAdapting && this.#pace.bytesPerSecond !== null;
+      if (areIdle(busy) && !needsBaseline) this.#pace = UNLIMITED_PACE;
+      else if (isAdapting) {
         const baseline = await this.#measureBaseline();
         this.#pace = computeNextPace(this.#pace, { busy, baseline, bytesPerSecond });
       }

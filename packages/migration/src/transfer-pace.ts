@@ -65,6 +65,7 @@ export interface PaceRound {
 
 /** Computes the pace for the next round. */
 export function computeNextPace(pace: Pace, { busy, baseline, bytesPerSecond }: PaceRound): Pace {
+  if (areIdle(busy) && areIdle(baseline)) return UNLIMITED_PACE;
   const shares = baseline.map((serverStats, index) =>
     computeRetainedShare(busy[index] ?? serverStats, serverStats),
   );

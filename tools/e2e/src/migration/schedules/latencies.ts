@@ -12,6 +12,11 @@ const COMMAND_MS_MAX = 10;
 const P99_MS_MAX = 50;
 const GROWTH_MAX = 4;
 const SAMPLES_MIN = 500;
+/**
+ * Commands per sample. A transfer spares clients only above 500 commands per second, which one command per
+ * millisecond of sleep reaches on some machines and misses on others.
+ */
+const PIPELINE_LENGTH = 8;
 
 /** A migration must not slow down other slots, and its pause must be bounded. */
 export const LATENCIES: readonly Schedule[] = [
@@ -71,6 +76,11 @@ export const LATENCIES: readonly Schedule[] = [
         await testbed.plan(LAST_QUARTER, 1);
         await testbed.settle();
       });
+      // Without clients the transfer uses larger batches, which must not block the server either.
+      await testbed.queryServer(0, 'CONFIG', 'RESETSTAT');
+      await testbed.plan(LAST_QUARTER - 1, 1);
+      await testbed.settle();
+      await assertShortCommands(testbed);
     },
   },
 ];
@@ -93,14 +103,17 @@ async function compareLatency(testbed: MigrationTestbed, work: () => Promise<voi
     const samples: number[] = [];
     while (!isOver() || samples.length < SAMPLES_MIN) {
       const since = performance.now();
-      await client.sendWithRetry('GET', key);
+      await Promise.all(
+        Array.from({ length: PIPELINE_LENGTH }, () => client.sendWithRetry('GET', key)),
+      );
       samples.push(performance.now() - since);
       await wait(1);
     }
     return samples.toSorted((a, b) => a - b)[Math.floor(samples.length * 0.99)] ?? 0;
   };
-  const before = await measure(() => true);
+  // This goes first, because it also resets the command rate from which a transfer learns that there are clients.
   await testbed.queryServer(0, 'CONFIG', 'RESETSTAT');
+  const before = await measure(() => true);
   const end = new AbortController();
   const ending = work().finally(() => end.abort());
   const [during] = await Promise.all([measure(() => end.signal.aborted), ending]);
