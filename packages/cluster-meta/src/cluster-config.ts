@@ -23,8 +23,8 @@ export interface ClusterConfig {
   /** Encoded only if it is not `async`, for the same reason. */
   readonly durability: Durability;
   /**
-   * How many seconds a replica may fall behind and still be promoted, with `async` and `replicated_strict`. With 0, it
-   * must be in sync. Encoded only if it is not the default, 30.
+   * How many seconds a replica may fall behind and still be promoted with `async`. `replicated_strict` has no such
+   * limit. With 0, the replica must be in sync in every mode. Encoded only if it is not the default, 30.
    */
   readonly failoverMaxLoss: number;
   /** Bandwidth limit per proxy for slot migration. 0 (not encoded) means no limit besides adaptive throttling. */

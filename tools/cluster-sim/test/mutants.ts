@@ -46,6 +46,14 @@ export const STALL: LinkFault = {
   direction: 'out',
   fault: { mode: 'drop', isReplicationOnly: true },
 };
+/** Comes before the master notices `STALL`, so the record is still in sync although the replica lacks `async` writes. */
+export const STRICT_AFTER_STALL: Fault = {
+  kind: 'configure',
+  field: 'durability',
+  value: 'replicated_strict',
+  at: 300,
+  forMs: 20_000,
+};
 /** Cuts off the first master's host in a way that coordinators notice quickly. */
 export const ISOLATE: LinkFault = { ...LINK, from: 'all', fault: { mode: 'reject' } };
 export const HOST_LOSS: Extract<Fault, { kind: 'host-down' }> = {
@@ -265,6 +273,19 @@ export const MUTANTS: readonly Mutant[] = [
       { ...STALL, forMs: 20_000 },
       { ...ISOLATE, at: 10_000 },
     ],
+  },
+  {
+    name: 'replicated_strict has no window although the replica lacks async writes',
+    patches: [
+      {
+        file: BROKER_LEASE,
+        from: 'reachedAt >= state.strictSince + getLeaseMs(state)',
+        to: 'reachedAt > -Infinity && state.strictSince < Infinity',
+      },
+    ],
+    violates: 'durability',
+    setup: { ...ASYNC, maxLoss: 2 },
+    faults: [{ ...STALL, forMs: 20_000 }, STRICT_AFTER_STALL],
   },
   {
     name: 'a record that the broker has reset rules out a broker lease',

@@ -10,7 +10,16 @@ import { SeededRandom } from '../src/engine/index.ts';
 import { planDegradedHost, planScenario } from '../src/faults/plan.ts';
 import type { run, RunResult } from '../src/run.ts';
 import type { Fault, Scenario } from '../src/scenario.ts';
-import { HOST_LOSS, ISOLATE, LINK, MASTER, MUTANTS, type Patch, STALL } from './mutants.ts';
+import {
+  HOST_LOSS,
+  ISOLATE,
+  LINK,
+  MASTER,
+  MUTANTS,
+  type Patch,
+  STALL,
+  STRICT_AFTER_STALL,
+} from './mutants.ts';
 
 const SETUP: Omit<Scenario, 'incidents'> = {
   seed: 1,
@@ -157,10 +166,20 @@ describe('a lagging replica', { timeout: 60_000 }, () => {
     expect(strict.counts).toMatchObject({ laggingPromotions: 1, lost: 0, destroyed: 0 });
   });
 
+  it('is promoted after the window with replicated_strict', () => {
+    const faults = [
+      { ...LONG_STALL, at: 2000 },
+      { ...LOSS, at: 12_000 },
+    ];
+    const { counts } = simulate(faults, { durability: 'replicated_strict', maxLoss: 2 });
+    expect(counts).toMatchObject({ laggingPromotions: 1, lost: 0, destroyed: 0 });
+  });
+
   it.each<[string, Partial<Scenario>, readonly Fault[]]>([
     ['with replicated', { durability: 'replicated' }, []],
     ['if failover_max_loss is 0', { maxLoss: 0 }, []],
     ['after the window', { maxLoss: 3 }, []],
+    ['after the window if it lacks async writes', { maxLoss: 3 }, [STRICT_AFTER_STALL]],
     [
       'once failover_max_loss is lowered',
       {},

@@ -303,8 +303,7 @@ function findServerProblem(
     const loss = seconds === 0 ? 'no acknowledged write' : `up to ${seconds} s of writes`;
     return createProblem('REPLICA_LAGGING', 'warning', address, {
       message: `${message}; a failover would lose ${loss}`,
-      remediation:
-        'It is catching up, and can be promoted until it is more than failover_max_loss behind',
+      remediation: `It is catching up, and can be promoted until it ${seconds === 0 ? 'restarts or needs a full sync' : 'is more than failover_max_loss behind'}`,
       fix: `If this lasts, check its load and its connection to ${peer}`,
     });
   }

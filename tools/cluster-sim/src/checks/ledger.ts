@@ -13,6 +13,11 @@ interface Acknowledged {
   isDestroyed: boolean;
 }
 
+interface Copy {
+  readonly address: string;
+  readonly data: { readonly values: readonly Value[] };
+}
+
 export interface LedgerOptions {
   /** Lists the values of a key on the servers that the broker assigns it to. */
   readonly listCopies: (key: number) => readonly Value[];
@@ -73,6 +78,20 @@ export class Ledger {
     this.#options.onViolation(
       `${server} serves key ${key} without ${lost.length} writes that ${first.server} acknowledged over ${Math.round(lossMs)} ms`,
     );
+  }
+
+  /** Checks that a lagging replica has the writes that its master acknowledged before a time, and still has. */
+  verifyLagging(master: Copy, replica: Copy, before: number): void {
+    for (const key of KEYS) {
+      const old = this.#listMissing(key, [replica.data.values[key] ?? null]).find(
+        ({ server, at, write }) =>
+          server === master.address && at < before && containsWrite(master.data.values[key], write),
+      );
+      if (old === undefined) continue;
+      this.#options.onViolation(
+        `${replica.address} stays promotable without a write to key ${key} that is older than failover_max_loss`,
+      );
+    }
   }
 
   #listMissing(key: number, values: readonly Value[]): readonly Acknowledged[] {

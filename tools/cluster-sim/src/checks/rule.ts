@@ -4,7 +4,8 @@ export type Rule =
   | 'single-master'
   /**
    * A master has every acknowledged write, unless a crash destroyed its last copy. With `async`, it may also lack
-   * those of the last 2.5 leases, or under a broker lease those of `failover_max_loss` plus that lease.
+   * those of the last 2.5 leases, or under a broker lease those of `failover_max_loss` plus that lease. In every
+   * mode, a replica stays lagging only while it has the writes that are older than `failover_max_loss`.
    */
   | 'durability'
   /** A shard is served again soon, as long as its in-sync or lagging replica, a coordinator and the broker reach each other. */

@@ -5,22 +5,46 @@
 // Lease     Every grant is a compare-and-swap on the shard's record, so it cannot follow a promotion. The master
 //           accepts only the confirmation of its latest request, and counts from when it made that request.
 // Window    The master asks only while the replica is at most `failover_max_loss` behind. Then it marks the replica out of sync.
+//           `replicated_strict` has no writes to lose, so it needs no window once the replica has those of earlier modes.
 // Return    It gives up the lease before it requests mark-in-sync, because the promotion of an in-sync replica waits
 //           only for the leases that the replica's proxy has granted.
 
 import { BROKER_LEASE_MS, type ShardSync } from '@undermoon/cluster-meta';
-import type { ServerSample, ShardState } from './shard-state.ts';
+import {
+  getLeaseMs,
+  type ServerSample,
+  type ShardAssignment,
+  type ShardState,
+} from './shard-state.ts';
 
 const RENEWAL_MS = 1000;
 
 /** Checks whether a master without a lease from its replica may ask the broker for one. */
-export function mayLag({ assignment, server, replica }: ShardState, at: number): boolean {
+export function mayLag(state: ShardState, at: number): boolean {
+  const { assignment, server, replica } = state;
   const { sync, durability, maxLossMs } = assignment;
   // `replicated` acknowledges writes without the replica only if that can no longer be promoted.
-  if (durability === 'replicated') return false;
+  if (durability === 'replicated' || maxLossMs === 0) return false;
   if (sync.state !== 'in-sync' && sync.state !== 'lagging') return false;
   if (sync.masterRunId !== server?.runId || sync.replicaRunId !== replica.intactRunId) return false;
-  return at < replica.backlog.reachedAt + maxLossMs;
+  return hasEveryWrite(state) || at < replica.backlog.reachedAt + maxLossMs;
+}
+
+/**
+ * Checks whether the replica has every acknowledged write, however far it falls behind from now on. The event loops
+ * adopt a new durability later than this state machine, with commands in flight, so they are given one lease.
+ */
+function hasEveryWrite(state: ShardState): boolean {
+  return state.replica.backlog.reachedAt >= state.strictSince + getLeaseMs(state);
+}
+
+/** Returns the value of `strictSince` once this assignment has arrived. */
+export function getStrictSince(
+  before: number,
+  { durability }: ShardAssignment,
+  at: number,
+): number {
+  return durability === 'replicated_strict' ? Math.min(before, at) : Infinity;
 }
 
 export function isRenewalDue({ brokerLeaseUntil }: ShardState, at: number): boolean {

@@ -111,6 +111,8 @@ export interface ShardState {
   readonly leaseUntil: number;
   readonly brokerLeaseUntil: number;
   readonly isSolo: boolean;
+  /** Since when the durability has been `replicated_strict`, or `Infinity` if it is not. */
+  readonly strictSince: number;
   readonly replica: ReplicaProgress;
   /** The last takeover. It is kept until the broker has heard from the new master. */
   readonly takeover: Takeover | null;

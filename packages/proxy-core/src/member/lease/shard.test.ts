@@ -269,6 +269,28 @@ describe('a master whose replica is lagging', () => {
     expect(master.state.assignment.sync.version).toBeGreaterThan(25);
   });
 
+  it.each([
+    ['has caught up since replicated_strict was set', 2000, 30_000, 'lagging'],
+    ['may lack writes from before replicated_strict was set', 500, 30_000, 'out-of-sync'],
+    ['must be in sync, because failover_max_loss is 0', 2000, 0, 'out-of-sync'],
+  ])('handles a long absence of a replica that %s', (_, strictMs, maxLossMs, expected) => {
+    const master = startMaster();
+    const { assignment } = master.state;
+    const durability = 'replicated_strict';
+    // An earlier period in that mode does not count.
+    master.send({ kind: 'assigned', assignment: { ...assignment, durability } });
+    master
+      .wait(2000)
+      .send({ kind: 'assigned', assignment: { ...assignment, durability: 'async' } });
+    master.send({ kind: 'assigned', assignment: { ...assignment, durability, maxLossMs } });
+    master.wait(strictMs).replica = null;
+    for (const end = master.at + 60_000; master.at < end; master.wait(100)) {
+      if (master.request?.kind === 'lease') confirmLease(master);
+      else if (master.request !== null) master.confirmOutOfSync();
+    }
+    expect(master.state.assignment.sync.state).toBe(expected);
+  });
+
   it('does not request mark-in-sync when its own Redis dies', () => {
     const master = loseReplica();
     confirmLease(master);

@@ -4,7 +4,7 @@
 // Serving   A master serves while it holds a lease from its replica's proxy or the broker, or while it is solo.
 // Lease     It counts from when the master sent the request, but for the grantor from when it replied, so it always
 //           expires at the master first. The master accepts it only while the replication lag is below one lease.
-// Lagging   A master that gets no lease may ask the broker for one, for a limited time. See broker-lease.ts.
+// Lagging   A master that gets no lease may ask the broker for one. See broker-lease.ts.
 // Solo      Otherwise it asks the broker to mark the replica out of sync. It is solo once metadata
 //           arrives with the ID of that very request, and never because of a timeout.
 // In sync   The master leaves solo mode, waits for the replica to catch up, and only then asks the broker to mark it
@@ -22,7 +22,13 @@ import {
   type SyncRequest,
 } from '@undermoon/cluster-meta';
 import { type Step, unreachable, type Variants } from '@undermoon/runtime';
-import { getBrokerLeaseUntil, isRenewalDue, mayHaveBrokerLease, mayLag } from './broker-lease.ts';
+import {
+  getBrokerLeaseUntil,
+  getStrictSince,
+  isRenewalDue,
+  mayHaveBrokerLease,
+  mayLag,
+} from './broker-lease.ts';
 import { hasReached } from './position.ts';
 import { addPosition, dropReached } from './replica-lag.ts';
 import {
@@ -107,6 +113,7 @@ export function createShard(
     leaseUntil: -Infinity,
     brokerLeaseUntil: -Infinity,
     isSolo: false,
+    strictSince: getStrictSince(Infinity, assignment, at),
     replica: NO_PROGRESS,
     takeover: null,
     request: null,
@@ -173,8 +180,10 @@ export function isTakingOver(state: ShardState, at: number): boolean {
 
 function applyEvent(state: ShardState, event: ShardEvent, at: number): ShardState {
   switch (event.kind) {
-    case 'assigned':
-      return onAssigned(state, event.assignment, at);
+    case 'assigned': {
+      const strictSince = getStrictSince(state.strictSince, event.assignment, at);
+      return onAssigned({ ...state, strictSince }, event.assignment, at);
+    }
     case 'sampled':
       if (event.id !== state.calls.sample.id) return state;
       return onSample(endCall(state, 'sample'), event.sample, at);
