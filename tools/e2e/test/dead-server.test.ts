@@ -1,7 +1,7 @@
 // A Redis server fails while its proxy keeps running. Only its own shard is failed over, with all its data, and the
 // server becomes a replica when it returns.
 import type { LocalProcess } from '@undermoon/local-cluster';
-import { slotTags, until } from '@undermoon/testkit';
+import { RawClient, slotTags, until } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
 import { requestBroker, clusterDocument, failedProxies } from '../src/broker-http.ts';
 import { servingAddresses, untilHealthy } from '../src/cluster-state.ts';
@@ -45,7 +45,10 @@ async function prepareVictim(): Promise<Victim> {
   const tag = slotTags()[node.slots[0]?.range_list[0]?.[0] ?? 0] ?? '';
   const keys = Array.from({ length: KEYS }, (_, n) => `{${tag}}${node.address}:${n}`);
   for (const key of keys) expect(await queryText(node.proxy_address, 'SET', key, 'v')).toBe('OK');
-  expect(await queryText(node.address, 'WAIT', '1', '10000')).toBe('1');
+  // WAIT covers only the writes of its own connection. Without it, `async` may lose the last ones.
+  await using master = await RawClient.connect(node.address);
+  await master.command('SET', `{${tag}}marker`, '');
+  expect(await master.command('WAIT', '1', `${HEALTHY_MS}`)).toMatchObject({ value: 1 });
   return {
     proxy: node.proxy_address,
     other: peer.proxy_address,
@@ -111,7 +114,12 @@ it('fails over only the shard of a dead server, and keeps its proxy in service',
     expect(servingAddresses(await untilHealthy(running(), HEALTHY_MS))).toHaveLength(1);
   }
   const victim = await prepareVictim();
-  expect(await failMaster(victim, killAll)).toBeLessThan(10 * DOWN_MS);
+  await failMaster(victim, killAll);
+  // A server that is `unresponsive` instead is given ten times as long.
+  const heartbeat = await queryText(victim.proxy, 'UMCTL', 'HEARTBEAT');
+  expect((JSON.parse(heartbeat) as { servers: unknown[] }).servers).toContainEqual(
+    expect.objectContaining({ node: victim.master.address, problem: 'down' }),
+  );
   expect(await queryNode(victim.proxy, 'GET', victim.keys[0]!)).toMatchObject({
     type: 'error',
     value: expect.stringMatching(new RegExp(`^MOVED \\d+ ${victim.other}$`)) as string,

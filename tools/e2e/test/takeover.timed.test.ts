@@ -11,8 +11,10 @@ import type { StockClient } from '../src/stock-client.ts';
 import {
   crashHost,
   getProxy,
+  killAll,
   pauseAll,
   registerAgain,
+  reviveAll,
   startTestCluster,
 } from '../src/test-cluster.ts';
 import { startWriteProbe } from '../src/writers.ts';
@@ -120,6 +122,17 @@ it('writes recover in time after a proxy freezes', async () => {
   frozen.resume();
   await registerAgain(running(), frozen);
   expect(longestMs).toBeLessThanOrEqual(RECOVERY_MS_MAX);
+});
+
+it('writes recover in time after a master crashes while its proxy keeps running', async () => {
+  const { nodes } = await untilHealthy(running(), HEALTHY_MS);
+  const { address } = nodes.find(({ slots }) => slots.length > 0)!;
+  const master = running().processes.filter((process) => process.address === address);
+  const client = await openIoredis({ nodes: startNodes(running()), protocol: 3 });
+  const { longestMs } = await measureOutage([client], () => killAll(master));
+  await reviveAll(master);
+  // A server that hangs is failed over only after that time.
+  expect(longestMs).toBeLessThan(RECOVERY_MS_MAX);
 });
 
 it('writes recover in time after a host crashes, with one coordinator left', async () => {
