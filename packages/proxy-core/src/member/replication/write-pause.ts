@@ -8,7 +8,7 @@
 import type { Epoch } from '@undermoon/cluster-meta';
 import type { RedisControlClient } from '@undermoon/resp/node';
 import type { CancelTimer, Clock, Logger } from '@undermoon/runtime';
-import { isRejected } from './server-queries.ts';
+import { isRejected } from '../../sockets/is-rejected.ts';
 
 export interface WritePauseOptions {
   readonly clock: Clock;
