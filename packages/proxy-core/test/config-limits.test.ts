@@ -66,8 +66,9 @@ test.each([1, 2])('applies backend_timeout on %i event loops', async (threads) =
   ]);
   await redis!.kill('SIGSTOP');
   const timeoutError = `ERR no reply from ${redis!.address} for too long, the command may have been executed`;
-  for (const client of clients)
-    expect(await fetchStrings(client, 'GET', 'a')).toEqual([timeoutError]);
+  // After the first timeout, a new command may fail at once because the server counts as unreachable.
+  const replies = await Promise.all(clients.map((client) => fetchStrings(client, 'GET', 'a')));
+  expect(replies).toEqual(clients.map(() => [timeoutError]));
   await redis!.kill('SIGCONT');
   await Promise.all(clients.map((client) => client.close()));
   await fixture.stop();
