@@ -145,5 +145,9 @@ export const LONG_STEPS = {
   monitoring: { title: 'alerts and dashboard in Prometheus', args: ['run', 'e2e', 'monitoring'] },
   kubernetes: { title: 'Kubernetes scenarios', args: ['run', 'e2e', 'kubernetes'] },
   compose: { title: 'Docker Compose', args: ['run', 'e2e', 'compose'] },
-  machines: { title: 'machines with systemd', args: ['run', 'e2e', 'machines'] },
+  machines: {
+    title: 'machines with systemd',
+    args: ['run', 'e2e', 'machines'],
+    size: ['--only', 'setup,inspect,loss,upgrade,rotation'],
+  },
 };
