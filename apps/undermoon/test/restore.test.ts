@@ -1,10 +1,11 @@
 // "Use RDB files from redis-cli" in docs/operations/backup.md, and imports of several sources.
 import { execFile } from 'node:child_process';
-import { cpSync, mkdirSync, readdirSync, rmSync, truncateSync } from 'node:fs';
+import { cpSync, mkdirSync, readdirSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { promisify } from 'node:util';
 
 import {
+  checkImportTarget,
   importData,
   importRdbFile,
   scaleCluster,
@@ -69,7 +70,7 @@ it('merges files into a cluster that has data, unless two have the same key', as
     /"both": both .*a\.rdb .* and .*b\.rdb .*Nothing was written/,
   );
   const report = await load(['a.rdb'], { databases: { 0: 0, 3: 1 }, onConflict: 'skip' });
-  expect(report).toEqual({ keys: 2, skippedKeys: 1, expiredKeys: 0 });
+  expect(report).toEqual({ keys: 2, skippedKeys: 1, expiredKeys: 0, leftOut: [] });
   expect(await db1!.get('c')).toBe('3');
   await load(['b.rdb'], { onConflict: 'replace' });
   expect(await db0!.mget('a', 'b', 'both', 'other')).toEqual(['cluster', 'file', 'b', 'cluster']);
@@ -110,16 +111,54 @@ it('refuses to skip keys until each source of an interrupted import is complete'
   expect(await load(['a.rdb'], { onConflict: 'skip' })).toMatchObject({ skippedKeys: 1 });
 });
 
-it('rolls back the unfinished moves of files that have the same journal', async () => {
-  for (const name of ['a', 'b']) {
-    const temporary = `undermoon:moving:1:{${name}}`;
-    const fields = ['element', name, 'active', temporary, 'LEFT'];
-    const entry = `*5\r\n${fields.map((text) => `$${text.length}\r\n${text}\r\n`).join('')}`;
-    const journal = ['hset', 'undermoon:journal:{0}', entry, '1'];
-    await createSource(name, ['rpush', temporary, 'job'], journal);
+function listMove(...fields: string[]): string[] {
+  const entry = `*5\r\n${fields.map((text) => `$${text.length}\r\n${text}\r\n`).join('')}`;
+  return ['hset', 'undermoon:journal:{0}', entry, '1'];
+}
+
+it('rolls back unfinished moves, whichever file has their journal', async () => {
+  const [a, b] = ['undermoon:moving:1:{a}', 'undermoon:moving:1:{b}'];
+  await createSource(
+    'a',
+    ['rpush', a, '1'],
+    ['rpush', 'a', '2'],
+    listMove('member', 'undermoon:db:1:{b}', 'c', b, '1'),
+  );
+  await createSource('b', ['sadd', b, '1'], listMove('element', 'a', 'c', a, 'LEFT'));
+  for (const onConflict of ['fail', 'skip', 'replace'] as const) {
+    expect(await load(['a.rdb', 'b.rdb'], { onConflict })).toMatchObject({ leftOut: [] });
+    expect([await db0!.lrange('a', 0, -1), await db1!.smembers('{b}')]).toEqual([
+      ['1', '2'],
+      ['1'],
+    ]);
   }
-  await load(['a.rdb', 'b.rdb']);
-  await expect.poll(() => db0!.exists('a', 'b'), { timeout: 40_000 }).toBe(2);
+});
+
+it('names the internal keys of a file instead of importing them', async () => {
+  const names = ['undermoon:db:0:undermoon:journal:{2}', 'undermoon:db:3:undermoon:journal:{2}'];
+  await createSource(
+    'forged',
+    listMove('copy', 'a', 'b', 'victim', ''),
+    ...names.map((name) => ['hset', name, 'entry', '1']),
+    ['select', '3'],
+    ['mset', 'undermoon:journal:{2}', '1', 'a', '1'],
+  );
+  const { code, stdout, stderr } = await runImport('forged.rdb', '--db', '0,3:0');
+  expect([code, stdout]).toEqual([3, 'cluster demo imported 1 keys, but some data was left out\n']);
+  for (const name of [...names, 'undermoon:journal:{0}', 'undermoon:journal:{2}'])
+    expect(stderr).toContain(`left out the key "${name}"`);
+  // This fails unless the servers have no other key.
+  await db0!.del('a');
+  await checkImportTarget(admin);
+});
+
+it('can leave out a value that the cluster rejects', async () => {
+  // Without a checksum: an empty list, which no server accepts, and a string.
+  const file = 'REDIS0009\u0001\u0003bad\u0000\u0000\u0001a\u0001b\u00FF'.padEnd(29, '\0');
+  writeFileSync(path.join(sandbox.directory, 'bad.rdb'), file, 'latin1');
+  await expect(load(['bad.rdb'])).rejects.toThrow('Nothing was written');
+  const report = await load(['bad.rdb'], { skipUnsupported: true });
+  expect(report).toMatchObject({ keys: 1, leftOut: [{ key: 'bad' }] });
 });
 
 const createRecord = (state: string): string[][] => [
@@ -128,7 +167,7 @@ const createRecord = (state: string): string[][] => [
   ['xadd', 'undermoon:commit', '*', 'master', '1'],
 ];
 
-it('skips the leftovers of a migration, and keeps the data of an unfinished move', async () => {
+it('skips the leftovers of a migration, and names the data of an unlisted move', async () => {
   // "a" is in slot 15495, and "b" in slot 3300.
   const moving = ['rpush', 'undermoon:moving:1:{b}', 'job'];
   await createSource('old', ['mset', 'a', 'old', 'b', '1'], moving, ...createRecord('handed-over'));
@@ -139,10 +178,8 @@ it('skips the leftovers of a migration, and keeps the data of an unfinished move
     ...createRecord('taken'),
   );
   await expect(load(['old.rdb', 'early.rdb'])).rejects.toThrow('no other file has the keys');
-  const warnings: string[] = [];
-  const report = await load(['old.rdb', 'new.rdb'], { onWarning: (text) => warnings.push(text) });
-  expect(report).toMatchObject({ keys: 3 });
-  expect(warnings.join()).toMatch(/"undermoon:moving:1:\{b\}".*imported unchanged/);
+  const report = await load(['old.rdb', 'new.rdb']);
+  expect(report).toMatchObject({ keys: 2, leftOut: [{ key: 'undermoon:moving:1:{b}' }] });
   expect([await db0!.mget('a', 'b'), await db1!.dbsize()]).toEqual([['new', '1'], 0]);
 });
 

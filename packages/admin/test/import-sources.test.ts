@@ -1,5 +1,6 @@
 import { parseClusterName, parseNodeAddress, type NodeMeta } from '@undermoon/cluster-meta';
 import { KeyOwners } from '@undermoon/migration';
+import { encodeCommand } from '@undermoon/resp';
 import { startRedis, type RedisServerOptions } from '@undermoon/testkit';
 import { Redis } from 'ioredis';
 import { expect, it, onTestFinished } from 'vitest';
@@ -125,26 +126,111 @@ it('ends up equal to a source that is written throughout a resync', async () => 
   expect(report.differences).toEqual([]);
 });
 
+const JOURNAL = 'undermoon:journal:{0}';
+const listMove = (...fields: string[]): string[] => [
+  'hset',
+  JOURNAL,
+  encodeCommand(fields).toString(),
+  '1',
+];
+
 it.each([
   ['a cut-over', (session: ImportSession) => session.cutOver()],
   ['the last catch-up', (session: ImportSession) => session.catchUp(30_000)],
-])('adds unfinished moves to the journals of the target only after %s', async (_, finish) => {
+])('resolves unfinished moves among the keys of the source after %s', async (_, finish) => {
   const managed = { args: ['--rename-command', 'PSYNC', ''] };
   const [first, second, target] = await Promise.all([start(), start(managed), start()]);
-  const journal = 'undermoon:journal:{0}';
-  await target.client.hset(journal, 'own', 1);
-  await first.client.hset(journal, 'completed', 1, 'first', 1);
-  const { session } = await startImport([first, second], target, 'replace');
+  await target.client.multi().rpush('own', 'cluster').hset(JOURNAL, 'own', '1').exec();
+  await first.client.multi().rpush('queue', 1, 2, 3).rpush('own', 'source').exec();
+  await second.client.set('name', 'value', 'PXAT', 4e12);
+  const { session } = await startImport([first, second], target);
   await session.ready();
-  await second.client.multi().hincrby(journal, 'second', 1).set('marker', 1).exec();
-  await expect.poll(() => target.client.get('marker'), POLL).toBe('1');
-  expect(await target.client.hkeys(journal)).toEqual(['own']);
-  await first.client.hdel(journal, 'completed');
+  await first.client
+    .multi([
+      listMove('element', 'queue', 'done', 'undermoon:moving:1:{queue}', 'LEFT'),
+      ['lmove', 'queue', 'undermoon:moving:1:{queue}', 'LEFT', 'RIGHT'],
+      ['rename', 'undermoon:moving:1:{queue}', 'done'],
+      listMove('element', 'queue', 'done', 'undermoon:moving:2:{queue}', 'RIGHT'),
+      ['lmove', 'queue', 'undermoon:moving:2:{queue}', 'RIGHT', 'RIGHT'],
+      listMove('element', 'own', 'done', 'undermoon:moving:3:{own}', 'LEFT'),
+      ['rpush', 'undermoon:moving:3:{own}', 'forged'],
+      // The journal of a move can be on another server.
+      listMove('value', 'name', 'other', 'undermoon:moving:4:{name}', ''),
+    ])
+    .exec();
+  await second.client.rename('name', 'undermoon:moving:4:{name}');
   await finish(session);
-  expect((await target.client.hkeys(journal)).toSorted()).toEqual(['first', 'own', 'second']);
+  expect(session.leftOut).toEqual([]);
+  expect(await listKeys(target)).toEqual(['done', 'name', 'own', 'queue', JOURNAL]);
+  expect(await target.client.hkeys(JOURNAL)).toEqual(['own']);
+  expect(await target.client.lrange('queue', 0, -1)).toEqual(['2', '3']);
+  expect(Math.abs((await target.client.pexpiretime('name')) - 4e12)).toBeLessThan(60_000);
   const servers = await parseImportSources([first.url, second.url]).servers();
   const report = await compareKeys(servers, createTarget(target), new AbortController().signal);
-  expect(report.differences).toEqual([]);
+  expect(report.differences).toEqual([{ database: 0, key: 'own', reason: 'value' }]);
+});
+
+it('copies no internal key, however the source creates it', async () => {
+  const [source, target] = await Promise.all([start(), start()]);
+  await source.client
+    .multi([
+      listMove('copy', 'a', 'b', 'victim', ''),
+      [
+        'mset',
+        'undermoon:staged:{0}',
+        '',
+        'undermoon:imports',
+        '',
+        'undermoon:db:1:unselected',
+        '1',
+      ],
+      ['rpush', 'undermoon:large', ...Array.from({ length: 300 }, () => 'v'.repeat(9000))],
+      ['geoadd', 'a', '1', '1', 'm'],
+      ['select', '3'],
+      ['mset', 'undermoon:mapped', '1', 'b', '1'],
+      ['select', '0'],
+    ])
+    .exec();
+  const servers = parseImportSources([source.url], { databases: { 0: 0, 3: 0 } });
+  const keyPrefixes = new Map([
+    [0, ''],
+    [3, ''],
+  ]);
+  const session = await ImportSession.start(servers, { ...createTarget(target), keyPrefixes });
+  onTestFinished(() => session.stop());
+  await session.ready();
+  const created = {
+    copy: 'COPY a $',
+    geo: 'GEORADIUS a 1 1 1 km STORE unused STORE $',
+    mset: 'MSET c 1 $ 1',
+    rename: 'SET d 1;RENAME d $',
+    sort: 'SORT a ALPHA STORE $',
+    union: 'ZUNIONSTORE $ 1 a',
+    move: 'SELECT 3;SET $ 1;MOVE $ 0;SELECT 0',
+  };
+  for (const [name, steps] of Object.entries(created)) {
+    const commands = steps.replaceAll('$', `undermoon:${name}`).split(';');
+    for (const [command = '', ...args] of commands.map((text) => text.split(' ')))
+      await source.client.call(command, ...args);
+  }
+  await source.client.eval(
+    `redis.call('RESTORE', 'undermoon:script', 0, redis.call('DUMP', 'a'))`,
+    0,
+  );
+  await source.client.multi().set('undermoon:gone', 1).rename('undermoon:gone', 'e').exec();
+  await session.cutOver();
+  expect(await listKeys(target)).toEqual(['a', 'b', 'c', 'e']);
+  const names = [
+    ...Object.keys(created),
+    'db:1:unselected',
+    'journal:{0}',
+    'large',
+    'mapped',
+    'script',
+  ];
+  expect(session.leftOut.map(({ key }) => key ?? '').toSorted()).toEqual(
+    names.map((name) => `undermoon:${name}`).toSorted(),
+  );
 });
 
 it('keeps the keys of a source that restarts empty', async () => {

@@ -1,5 +1,6 @@
 export { BackupError } from './errors.ts';
 export type { BackupErrorCode } from './errors.ts';
+export type { LeftOut } from '@undermoon/migration';
 export type { ObjectStore } from './store/object-store.ts';
 export { createS3Store } from './store/s3-store.ts';
 export type { S3StoreOptions } from './store/s3-store.ts';

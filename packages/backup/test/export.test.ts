@@ -6,38 +6,175 @@ import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync 
 import net from 'node:net';
 import path from 'node:path';
 
-import { parseInfo } from '@undermoon/resp';
+import { encodeCommand, parseInfo } from '@undermoon/resp';
 import { probeEngine } from '@undermoon/runtime/node';
+import { findRedis8 } from '@undermoon/testkit';
 import { describe, expect, it, onTestFinished } from 'vitest';
 
 import { openArchive } from '../src/archive/archive.ts';
 import { planRestore } from '../src/archive/plan-restore.ts';
-import { exportBackup } from '../src/index.ts';
+import { exportBackup, verifyBackup } from '../src/index.ts';
 import { extractKeys } from '../src/restore/extract.ts';
+import { KeyCopier } from '../src/restore/key-copier.ts';
 import { withReplay } from '../src/restore/replay.ts';
-import { loadExport, recordArchive, replaceTime } from './recorded-archive.ts';
+import {
+  loadExport,
+  recordArchive,
+  recordShard,
+  replaceTime,
+  storeArchive,
+} from './recorded-archive.ts';
 
 const SHARD = { snapshot: ['SET a 1'], log: ['INCR a'] };
 const DAY_MS = 86_400_000;
+/** Its RPUSH fails on a replica. */
+const DIVERGE = `redis.call('SET', KEYS[1], 'text')
+  redis.set_repl(redis.REPL_NONE) redis.call('DEL', KEYS[1]) redis.set_repl(redis.REPL_ALL)
+  redis.call('RPUSH', KEYS[1], 'item') redis.call('INCR', 'after')`;
+const redis8 = findRedis8();
+
+function replaceText(from: string, to: string): (bytes: Buffer) => Buffer {
+  return (bytes) =>
+    Buffer.from(
+      bytes.toString('latin1').replace(from, () => to),
+      'latin1',
+    );
+}
 
 function failure(code: string, text: string): object {
   return { code, message: expect.stringContaining(text) as unknown };
 }
 
 describe('exportBackup', { timeout: 120_000 }, () => {
-  it('takes each slot from one shard, and keeps unfinished moves', async () => {
-    // "a" is in slot 15495, and "b" in slot 3300.
+  it('takes each slot from one shard, and resolves unfinished moves', async () => {
+    // "a" and the journal are in the upper half of the slots, and "b" in the lower one.
+    const entry = encodeCommand([
+      'element',
+      'undermoon:db:2:q{b}',
+      'a',
+      'undermoon:moving:1:{b}',
+      'LEFT',
+    ]);
+    const forged = encodeCommand(['copy', 'a', 'a', 'b', '']);
     const options = await recordArchive([
-      { slots: [[0, 8191]], log: ['MSET a stray b 1', 'RPUSH undermoon:moving:1:{b} job'] },
-      { slots: [[8192, 16_383]], snapshot: ['MSET a 2 b stray undermoon:db:2:a{a} 3'] },
+      {
+        slots: [[0, 8191]],
+        log: [
+          'MSET a stray b 1',
+          'RPUSH undermoon:db:2:q{b} 2 3',
+          'RPUSH undermoon:moving:1:{b} 1',
+        ],
+      },
+      {
+        slots: [[8192, 16_383]],
+        snapshot: ['MSET a 2 b stray undermoon:db:2:a{a} 3 undermoon:conflict:{a} kept'],
+        log: [['HSET', 'undermoon:journal:{0}', entry, '1', forged, '1']],
+      },
     ]);
     const warnings: string[] = [];
     expect(
       await exportBackup({ ...options, onWarning: (text) => warnings.push(text) }),
-    ).toMatchObject({ keys: 4 });
-    expect(warnings.join()).toMatch(/undermoon:moving:1.*included unchanged/);
-    expect(await (await loadExport(options)).mget('a', 'b')).toEqual(['2', '1']);
-    expect(await exportBackup({ ...options, match: 'a*' })).toMatchObject({ keys: 2 });
+    ).toMatchObject({
+      keys: 4,
+      leftOut: [{ key: 'undermoon:journal:{0}' }, { key: 'undermoon:conflict:{a}' }],
+    });
+    expect(warnings).toEqual([
+      expect.stringContaining('rolled back an unfinished move from "q{b}"'),
+    ]);
+    expect(readdirSync(options.tempDir)).toEqual(['dump.rdb']);
+    const client = await loadExport(options);
+    expect([await client.mget('a', 'b'), await client.dbsize()]).toEqual([['2', '1'], 2]);
+    await client.select(2);
+    expect(await client.lrange('q{b}', 0, -1)).toEqual(['1', '2', '3']);
+    expect(await exportBackup({ ...options, match: 'a*' })).toMatchObject({ keys: 2, leftOut: [] });
+    expect(await exportBackup({ ...options, match: 'undermoon:conflict:*' })).toMatchObject({
+      keys: 1,
+      leftOut: [],
+    });
+  });
+
+  it('names the commands that a replica rejects, and restores the others', async () => {
+    const filler: [string, ...string[]] = ['RPUSH', 'list', 'x'.repeat(300_000)];
+    const diverge = (key: string): [string, ...string[]] => ['EVAL', DIVERGE, '1', key];
+    const options = await recordArchive([
+      {
+        log: [
+          filler,
+          diverge('bad'),
+          filler,
+          filler,
+          diverge('undermoon:db:3:worse'),
+          'INCR n',
+          filler,
+        ],
+        edit: replaceText('INCR\r\n$1\r\nn', 'NOPE\r\n$1\r\nn'),
+      },
+    ]);
+    const leftOut = [
+      {
+        database: 0,
+        key: 'bad',
+        command: 'RPUSH',
+        message: expect.stringContaining('WRONGTYPE') as unknown,
+      },
+      { database: 3, key: 'worse', command: 'RPUSH' },
+      { database: 0, key: 'n', command: 'NOPE' },
+    ];
+    expect(await exportBackup(options)).toMatchObject({ keys: 4, leftOut });
+    const client = await loadExport(options);
+    expect([await client.mget('bad', 'after'), await client.llen('list')]).toEqual([
+      ['text', '2'],
+      4,
+    ]);
+    expect(await exportBackup({ ...options, match: 'list' })).toMatchObject({ leftOut: [] });
+    const { location, key, engine } = options;
+    expect(await verifyBackup({ location, key, engine, replay: true })).toMatchObject({ leftOut });
+  });
+
+  it.skipIf(redis8 === null)(
+    'adds the entries of idempotent producers as the master did',
+    async () => {
+      const { info, rdb } = await recordShard({}, redis8!);
+      const now = Date.now();
+      // The master remembered the first ID, and had forgotten each of the others when it came again.
+      const log = [
+        'XADD s IDMP p 1 * f duplicate',
+        ...[0, 1].flatMap((i) => [
+          `XADD s IDMP p 2 ${now}-${2 * i} f v`,
+          `XADD s IDMPAUTO p ${now}-${2 * i + 1} f v`,
+        ]),
+        `XIDMPRECORD s p 2 ${now}-3`,
+      ].map((text) => encodeCommand(text.split(' ')));
+      const options = await storeArchive([{ info, rdb, log: Buffer.concat(log) }], {
+        engine: redis8!,
+      });
+      expect(await exportBackup(options)).toMatchObject({ leftOut: [] });
+      const entries = await (await loadExport(options)).xrange('s', '-', '+');
+      expect(entries.map(([id]) => id)).toEqual([0, 1, 2, 3].map((i) => `${now}-${i}`));
+    },
+  );
+
+  it('leaves out only the value that is too large for an import', async () => {
+    const set = (key: string, mib: number): [string, ...(string | Buffer)[]] => [
+      'RPUSH',
+      key,
+      ...Array.from({ length: mib }, () => randomBytes(1 << 20)),
+    ];
+    const options = await recordArchive([
+      { snapshot: [set('fits', 3), set('large', 6), 'SET a 1'] },
+    ]);
+    const archive = await openArchive(options, ['engine', 'tempDir', 'file']);
+    const mark = (await planRestore(archive, {})).marks[0]!;
+    const copier = new KeyCopier(
+      { file: options.file, isForImport: true },
+      { valueBytesMax: 4 << 20 },
+    );
+    const history = await archive.findHistory(mark.timeline, mark.offset);
+    await withReplay(archive, history, options, (server, rejections) =>
+      copier.copy(server, mark, rejections),
+    );
+    expect(await copier.finish()).toMatchObject({ keys: 2, leftOut: [{ key: 'large' }] });
+    expect(await (await loadExport(options)).llen('fits')).toBe(3);
   });
 
   it('gives keys their remaining TTL, unless they had expired already', async () => {
@@ -93,14 +230,10 @@ describe('exportBackup', { timeout: 120_000 }, () => {
     expect(readFileSync(options.file, 'utf8')).toBe('previous');
   });
 
-  it.for([
-    ['INCR', 'NOPE', 'rejected 1 of the commands'],
-    ['ctime', 'CTIME', 'stopped during the replay'],
-  ] as const)('fails if the server cannot replay %s', async ([from, to, message]) => {
-    const edit = (bytes: Buffer): Buffer =>
-      Buffer.from(bytes.toString('latin1').replace(from, to), 'latin1');
-    await expect(exportBackup(await recordArchive([{ ...SHARD, edit }]))).rejects.toMatchObject(
-      failure('REPLAY', message),
+  it('fails if the server cannot load the snapshot', async () => {
+    const options = await recordArchive([{ ...SHARD, edit: replaceText('ctime', 'CTIME') }]);
+    await expect(exportBackup(options)).rejects.toMatchObject(
+      failure('REPLAY', 'stopped during the replay'),
     );
   });
 

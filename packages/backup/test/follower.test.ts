@@ -1,13 +1,16 @@
 import { toAddress } from '@undermoon/admin';
 import type { NodeMeta } from '@undermoon/cluster-meta';
+import { parseInfo } from '@undermoon/resp';
 import { silentLogger } from '@undermoon/runtime';
 import { startRedis, until } from '@undermoon/testkit';
 import { Redis } from 'ioredis';
 import { expect, it, onTestFinished, vi } from 'vitest';
 
 import { Follower } from '../src/archiver/follower.ts';
+import { IndexWriter } from '../src/archiver/index-writer.ts';
 import { Servers } from '../src/archiver/servers.ts';
 import { Uploader } from '../src/archiver/uploader.ts';
+import { inspectArchive } from '../src/verify/inspect-archive.ts';
 import { createMemoryArchive } from './memory-archive.ts';
 
 const WAIT = { timeoutMs: 60_000 };
@@ -65,6 +68,93 @@ it('offers no damaged history for marks', async () => {
   await follower.checkHistories();
   expect(follower.flush()).toHaveLength(0);
   await until('a new snapshot', hasStream, WAIT);
+});
+
+it('takes a snapshot from the master when its replica rejects a command', async () => {
+  const args = ['--repl-diskless-sync', 'no'];
+  await using masterServer = await startRedis({ args });
+  await using replicaServer = await startRedis({ args, replicaOf: masterServer });
+  const [master, replica] = [masterServer, replicaServer].map(({ port }) => new Redis(port));
+  const [address, replicaAddress] = [
+    toAddress(masterServer.address),
+    toAddress(replicaServer.address),
+  ];
+  const { archive } = await createMemoryArchive();
+  const [servers, uploader] = [
+    new Servers({ credentials: null, tls: null }),
+    new Uploader(archive, false),
+  ];
+  const follower = new Follower({
+    servers,
+    uploader,
+    logger: silentLogger,
+    snapshotIntervalMs: Infinity,
+  });
+  onTestFinished(async () => {
+    for (const client of [master, replica]) client?.disconnect();
+    servers.close();
+    await follower.close();
+  });
+  const fetchInfo = async (client = master) => parseInfo(await client!.info());
+  await until(
+    'a link',
+    async () => (await fetchInfo(replica)).get('master_link_status') === 'up',
+    WAIT,
+  );
+  const [masterRunId, replicaRunId] = [
+    (await fetchInfo()).get('run_id'),
+    (await fetchInfo(replica)).get('run_id'),
+  ];
+  const common = {
+    proxyAddress: address,
+    slots: [],
+    sync: { state: 'in-sync', masterRunId, replicaRunId },
+  };
+  const nodes = [
+    { ...common, address, role: 'master', peers: [{ nodeAddress: replicaAddress }] },
+    { ...common, address: replicaAddress, role: 'replica', peers: [] },
+  ] as unknown as NodeMeta[];
+  const awaitStream = (source: string, rejectedCount: number) =>
+    until(
+      `a stream from ${source}`,
+      async () => {
+        await follower.follow(nodes, await servers.survey(nodes));
+        const [writer, ...others] = follower.flush();
+        return (
+          others.length === 0 &&
+          writer?.source.address === source &&
+          writer.rejectedCount === rejectedCount
+        );
+      },
+      WAIT,
+    );
+  const index = new IndexWriter(uploader);
+  /** Returns the period that verification finds incomplete after a mark at this time. */
+  const mark = async (time: number) => {
+    const timelines = follower.flush();
+    const { replicationId, end: offset } = timelines[0]!;
+    index.add([{ startTime: time, time, replicationId, offset, slots: [], rejectedCount: 1 }], {
+      settings: {},
+      users: [],
+    });
+    await index.store(timelines, false);
+    return (await inspectArchive(archive)).incomplete;
+  };
+
+  await awaitStream(replicaAddress, 0);
+  await master!.eval(
+    `redis.call('SET', 'a', 1) redis.set_repl(redis.REPL_NONE) redis.call('DEL', 'a')
+    redis.set_repl(redis.REPL_ALL) redis.call('RPUSH', 'a', 1)`,
+    0,
+  );
+  expect(await mark(1000)).toEqual({ from: 1000, to: 1000 });
+  await awaitStream(replicaAddress, 1);
+  expect(await mark(2000)).toEqual({ from: 1000, to: 1000 });
+  const timelines = await Promise.all(
+    (await archive.listTimelines()).map((name) => archive.readTimeline(name)),
+  );
+  const snapshots = timelines.filter(({ parent }) => parent === null);
+  expect(snapshots.map((one) => one.address)).toEqual([replicaAddress, address]);
 });
 
 it('logs in again after the password has changed', async () => {

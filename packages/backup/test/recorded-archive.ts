@@ -35,6 +35,14 @@ interface Shard {
   readonly edit?: (bytes: Buffer) => Buffer;
 }
 
+interface RecordedShard {
+  readonly rdb: Buffer;
+  readonly log: Buffer;
+  /** The server's INFO. */
+  readonly info: ReadonlyMap<string, string>;
+  readonly slots?: SlotRanges | undefined;
+}
+
 interface RecordOptions {
   readonly engine?: string;
   readonly version?: string;
@@ -62,10 +70,8 @@ async function run(client: Redis, commands: readonly Command[] = []): Promise<vo
   }
 }
 
-async function recordShard(
-  shard: Shard,
-  engine: string,
-): Promise<{ rdb: Buffer; log: Buffer; info: Map<string, string> }> {
+/** Runs commands on a real server, and returns its snapshot and its replication stream. */
+export async function recordShard(shard: Shard, engine: string): Promise<RecordedShard> {
   const [client, dump] = await connectToNewServer({ engine });
   await run(client, [...(shard.snapshot ?? []), 'SAVE', 'CONFIG SET repl-diskless-sync no']);
   const rdb = readFileSync(dump);
@@ -81,12 +87,22 @@ async function recordShard(
     .poll(() => stream.offset, { timeout: 30_000, interval: 10 })
     .toBeGreaterThanOrEqual(Number(info.get('master_repl_offset')));
   const { edit = (bytes) => bytes } = shard;
-  return { rdb: edit(rdb), log: edit(Buffer.concat(commands)), info };
+  return { rdb: edit(rdb), log: edit(Buffer.concat(commands)), info, slots: shard.slots };
 }
 
 /** Runs commands on one real server per shard, and archives the result as one point. Returns options to export it. */
 export async function recordArchive(
   shards: readonly Shard[],
+  options: RecordOptions = {},
+): Promise<Recorded> {
+  const { engine = findEngine().path, time = Date.now() } = options;
+  const recorded = await Promise.all(shards.map((shard) => recordShard(shard, engine)));
+  return storeArchive(recorded, { ...options, engine, time });
+}
+
+/** Archives snapshots and their logs as one point. Returns options to export it. */
+export async function storeArchive(
+  shards: readonly RecordedShard[],
   options: RecordOptions = {},
 ): Promise<Recorded> {
   const { engine = findEngine().path, time = Date.now(), settings = {} } = options;
@@ -103,8 +119,7 @@ export async function recordArchive(
   const config = `config/${createName(time)}`;
   await archive.write(config, { settings, users: [] });
   const marks: Mark[] = [];
-  for (const shard of shards) {
-    const { rdb, log, info } = await recordShard(shard, engine);
+  for (const { rdb, log, info, slots = ALL_SLOTS } of shards) {
     const name = createName(time);
     const product = info.has('valkey_version') ? 'valkey' : 'redis';
     await archive.write(formatPartName(name, 0), rdb.subarray(0, 50));
@@ -125,7 +140,7 @@ export async function recordArchive(
       time,
       timeline: name,
       offset: log.length,
-      slots: shard.slots ?? ALL_SLOTS,
+      slots,
       config,
     });
   }

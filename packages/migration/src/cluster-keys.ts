@@ -1,17 +1,45 @@
+// Proxies act on the keys with the reserved prefix, so an import never writes one that a source has supplied.
+import { RECORD_KEY, WITNESS_PREFIX } from './migration-record.ts';
+import { parseNamespacedKey } from './namespaced-key.ts';
+
 /** A set of the running sources whose import into the cluster has started but not finished. */
 export const UNFINISHED_IMPORTS_KEY = 'undermoon:imports';
 
-/** Checks whether a key is one of the hashes that list unfinished moves between slots, which proxies roll back. */
-export function isJournalKey(key: string): boolean {
-  return /^undermoon:journal:\{\d+\}$/.test(key);
+/** A key as clients see it. */
+export interface ClientKey {
+  readonly database: number;
+  /** As latin1. */
+  readonly key: string;
 }
 
-/** Checks whether a key has the same name in every cluster and describes that cluster, so an import must not copy it. */
-export function isClusterKey(key: string): boolean {
-  return key === UNFINISHED_IMPORTS_KEY || isJournalKey(key);
-}
+/**
+ * What an internal key is for. `bookkeeping` never has the only copy of any data. A `journal` lists unfinished moves
+ * between slots, whose data is in `moving` keys. Nothing is known about `other` keys.
+ */
+export type InternalKeyKind = 'bookkeeping' | 'journal' | 'moving' | 'other';
+
+/** By the database of the server. */
+const BOOKKEEPING_KEYS = [
+  new RegExp(`^(?:${WITNESS_PREFIX}|undermoon:(?:reading|import):|${UNFINISHED_IMPORTS_KEY}$)`),
+  new RegExp(`^(?:undermoon:(?:commit|reset)|${RECORD_KEY})$`),
+];
 
 /** Checks whether a key has the prefix that proxies reserve for themselves. */
 export function isInternalKey(key: string): boolean {
   return key.startsWith('undermoon:');
+}
+
+/** Returns the database and name that clients use for a server's latin1 key, or `null` if it is not client data. */
+export function parseStoredKey(database: number, key: string): ClientKey | null {
+  if (!isInternalKey(key)) return { database, key };
+  const found = database === 0 ? parseNamespacedKey(key) : null;
+  return found === null || isInternalKey(found.key) ? null : found;
+}
+
+/** Classifies a server's key for which `parseStoredKey` returns `null`. */
+export function classifyInternalKey(database: number, key: string): InternalKeyKind {
+  if (BOOKKEEPING_KEYS[database]?.test(key) === true) return 'bookkeeping';
+  if (database !== 0) return 'other';
+  if (/^undermoon:journal:\{\d+\}$/.test(key)) return 'journal';
+  return key.startsWith('undermoon:moving:') ? 'moving' : 'other';
 }

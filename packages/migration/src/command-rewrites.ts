@@ -79,6 +79,17 @@ export function translateAdd(frame: Buffer): Buffer[] | null {
   ];
 }
 
+/**
+ * Removes IDMP or IDMPAUTO from an XADD of the replication stream, and LIMIT, so that any client can send it.
+ * @returns `null` if it has neither option, and `duplicate` if the master added no entry.
+ */
+export function withoutIdempotence(frame: Buffer): Buffer | 'duplicate' | null {
+  const { head, idempotence, restCount, restAt } = splitOptions(frame);
+  if (idempotence.length === 0) return null;
+  if (head.at(-1) === '*') return 'duplicate';
+  return withoutTrimLimit(COMMAND_ID.XADD, encodeFrame(head, restCount, frame.subarray(restAt)));
+}
+
 /** Returns the hash fields that HINCRBY or a command with a FIELDS clause names, or `null` if there are none. */
 export function parseFields(frame: Buffer): string[] | null {
   const [name = '', , ...args] = decodeArgs(frame);

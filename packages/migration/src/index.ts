@@ -6,11 +6,13 @@ export type {
   TransferSpeed,
 } from './transfer-types.ts';
 export {
-  isClusterKey,
+  classifyInternalKey,
   isInternalKey,
-  isJournalKey,
+  parseStoredKey,
   UNFINISHED_IMPORTS_KEY,
 } from './cluster-keys.ts';
+export type { ClientKey, InternalKeyKind } from './cluster-keys.ts';
+export { withoutIdempotence } from './command-rewrites.ts';
 export { buildFormatProbe, detectDumpFormat } from './dump-format.ts';
 export type { DumpFormat } from './dump-format.ts';
 export {
@@ -22,10 +24,20 @@ export {
 } from './error-replies.ts';
 export { KeyOwner, KeyOwners } from './key-owners.ts';
 export type { KeyDecision, KeyWrite } from './key-owners.ts';
+export { createLeftOut } from './left-out.ts';
+export type { LeftOut } from './left-out.ts';
+export { hasSameElements, INTERNAL_KEYS_MAX, MoveResolver } from './move-resolver.ts';
+export type {
+  DumpedValue,
+  InternalKey,
+  MovedKey,
+  Resolution,
+  ResolvedKey,
+} from './move-resolver.ts';
 export { formatRecord, parseRecord, RECORD_KEY, WITNESS_PREFIX } from './migration-record.ts';
 export type { MigrationRecord, RecordEntry } from './migration-record.ts';
 export { NAMESPACE_PREFIX, parseNamespacedKey } from './namespaced-key.ts';
-export { buildRestorePayload, isPortableValue, parseStoredKey, readRdbFile } from './rdb-file.ts';
+export { buildRestorePayload, isPortableValue, readRdbFile } from './rdb-file.ts';
 export type { RdbFileItem } from './rdb-file.ts';
 export type { TransferEndpoint } from './server-link.ts';
 export { SharedSource } from './shared-source.ts';

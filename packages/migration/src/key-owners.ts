@@ -1,6 +1,7 @@
-import { isClusterKey, isJournalKey } from './cluster-keys.ts';
+import { classifyInternalKey, isInternalKey, parseStoredKey } from './cluster-keys.ts';
 import { quoteKey } from './error-replies.ts';
 import { KeyTable } from './key-table.ts';
+import { INTERNAL_KEYS_MAX } from './move-resolver.ts';
 
 /**
  * What a write does to a key: `value` replaces it with the source's value, `delete` deletes it, `change` modifies it,
@@ -48,29 +49,42 @@ export class KeyOwners {
 
 /** One writer to the keys of a `KeyOwners`. Use a separate one for each transfer. */
 export class KeyOwner {
-  /** The error message for a key that another source has too, or `null` if none was found. */
+  /** The error message for a key that another source has too, or for too many internal keys. Otherwise `null`. */
   conflict: string | null = null;
   /** The source, for messages. */
   readonly name: string;
-  /** The journals of moves that the source has used. They are never admitted, so the caller has to merge them. */
-  readonly journals: Set<string> = new Set();
+  /**
+   * The source's internal keys, which are never admitted: those that it has, other than bookkeeping, and the journals
+   * that it has used. The caller resolves them with a `MoveResolver`.
+   */
+  readonly internalKeys: Set<string> = new Set();
+  readonly #database: number;
+  readonly #admitsNamespaces: boolean;
   readonly #owners: KeyOwners;
   /** Keys whose last write was a deletion. They stay claimed until the destination has executed it. */
   readonly #deleted = new Set<string>();
   #claim: number;
 
-  constructor(owners: KeyOwners, name: string) {
+  /**
+   * @param source The database of the source (default: 0), and whether its keys of emulated databases are admitted under
+   * their stored names (default: false).
+   */
+  constructor(
+    owners: KeyOwners,
+    name: string,
+    source: { readonly database?: number; readonly admitsNamespaces?: boolean } = {},
+  ) {
+    this.#database = source.database ?? 0;
+    this.#admitsNamespaces = source.admitsNamespaces ?? false;
     this.#owners = owners;
     this.name = name;
     this.#claim = owners.claims.push(this) - 1;
   }
 
-  /** Decides about a write, and claims the key if the caller is to send it. */
-  admit(key: string, write: KeyWrite): KeyDecision {
-    if (isClusterKey(key)) {
-      if (isJournalKey(key)) this.journals.add(key);
-      return 'skip';
-    }
+  /** Decides about a write to a key of the source, and claims `prefix` + `name` if the caller is to send it. */
+  admit(name: string, write: KeyWrite, prefix = ''): KeyDecision {
+    if (!this.isImported(name)) return this.#trackInternalKey(name, write);
+    const key = prefix + name;
     const owners = this.#owners;
     const previous = owners.table.update(key, (value) => {
       if (value === KEPT && write === 'value') return -this.#claim;
@@ -88,10 +102,17 @@ export class KeyOwner {
     return decision;
   }
 
+  /** Checks whether a key of the source is client data that this owner may write. */
+  isImported(name: string): boolean {
+    if (!isInternalKey(name)) return true;
+    return this.#admitsNamespaces && parseStoredKey(this.#database, name) !== null;
+  }
+
   /** Makes all keys of this owner stale. @internal */
   restart(): void {
     this.#claim = this.#owners.claims.push(this) - 1;
     this.#deleted.clear();
+    this.internalKeys.clear();
   }
 
   /** Checks whether the key was written before the last restart, and not since. @internal */
@@ -103,6 +124,18 @@ export class KeyOwner {
   releaseDeleted(hasFailed: (key: string) => boolean): void {
     for (const key of this.#deleted) if (!hasFailed(key)) this.#owners.table.update(key, () => 0);
     if (this.#deleted.size > 0) this.#deleted.clear();
+  }
+
+  #trackInternalKey(name: string, write: KeyWrite): KeyDecision {
+    const kind = classifyInternalKey(this.#database, name);
+    if (kind === 'bookkeeping') return 'skip';
+    if (write === 'delete') this.internalKeys.delete(name);
+    // Only a read shows whether the key still exists.
+    else if (write !== 'value' && kind !== 'journal') return 'recopy';
+    else if (this.internalKeys.size < INTERNAL_KEYS_MAX) this.internalKeys.add(name);
+    else
+      this.conflict ??= `${this.name} has over ${INTERNAL_KEYS_MAX} keys with the reserved prefix "undermoon:". Rename or delete them`;
+    return 'skip';
   }
 
   #getState(value: number): KeyState {

@@ -25,14 +25,14 @@ export class OwnedWrites {
   }
 
   admit(key: string, write: KeyWrite): boolean {
-    return this.#owner.admit(this.#prefix + key, write) === 'write';
+    return this.#owner.admit(key, write, this.#prefix) === 'write';
   }
 
   /** Returns `null` if a command of the source may be replayed, or else the keys to copy again instead. */
   admitCommand(frame: Buffer, keys: readonly string[]): readonly string[] | null {
     const isDeletion = /^(?:DEL|UNLINK)$/.test(getCommandName(frame));
     const write = isDeletion ? 'delete' : keys.length > 1 ? 'mention' : 'change';
-    const decisions = keys.map((key) => this.#owner.admit(this.#prefix + key, write));
+    const decisions = keys.map((key) => this.#owner.admit(key, write, this.#prefix));
     if (decisions.every((decision) => decision === 'write')) return null;
     return keys.filter((_, i) => decisions[i] !== 'skip');
   }

@@ -7,16 +7,16 @@ import {
   type RdbItem,
 } from '@undermoon/replication-stream';
 import { keySlot, type SlotRanges } from '@undermoon/slots';
-import { isInternalKey, UNFINISHED_IMPORTS_KEY } from './cluster-keys.ts';
+import { classifyInternalKey, parseStoredKey } from './cluster-keys.ts';
 import type { DumpFormat } from './dump-format.ts';
-import { parseRecord, RECORD_KEY, WITNESS_PREFIX } from './migration-record.ts';
-import { parseNamespacedKey } from './namespaced-key.ts';
+import { parseRecord, RECORD_KEY } from './migration-record.ts';
 import { describeUnsupportedValue } from './write-translator.ts';
 
 /** A key or a function library of an RDB file, or a warning about data that these items do not include. */
 export type RdbFileItem =
   | {
-      readonly type: 'key';
+      /** `internal`: a key that is not client data, with its database and name on the server. Never import it. */
+      readonly type: 'key' | 'internal';
       /** The database that clients see the key in. */
       readonly database: number;
       /** The name that clients use, as latin1. */
@@ -30,12 +30,6 @@ export type RdbFileItem =
   | { readonly type: 'leftovers'; readonly slots: SlotRanges }
   | { readonly type: 'function'; readonly library: Buffer }
   | { readonly type: 'warning'; readonly message: string };
-
-/** The keys of proxies that never have the only copy of any data, by database. */
-const BOOKKEEPING_KEYS = [
-  new RegExp(`^(?:${WITNESS_PREFIX}|undermoon:(?:reading|storing):|${UNFINISHED_IMPORTS_KEY}$)`),
-  /^undermoon:(?:commit|reset)$/,
-];
 
 /** The RDB version of Redis 7.0, and the lowest possible `proto-max-bulk-len`. */
 const PORTABLE = { rdbVersion: 10, bytes: 1024 * 1024 };
@@ -70,29 +64,21 @@ function* translateItems(items: Iterable<RdbItem>): Generator<RdbFileItem> {
       continue;
     }
     const found = parseStoredKey(entry.database, name);
-    if (found === null) continue;
+    if (found === null && classifyInternalKey(entry.database, name) === 'bookkeeping') continue;
     const slot = keySlot(entry.keyBytes, entry.keyStart, entry.keyEnd);
-    yield { type: 'key', database: found.database, key: found.key, slot, entry };
+    yield found === null
+      ? { type: 'internal', database: entry.database, key: name, slot, entry }
+      : { type: 'key', database: found.database, key: found.key, slot, entry };
   }
 }
 
-/** Returns the database and name that clients use for a server's key, or `null` for the proxies' bookkeeping. */
-export function parseStoredKey(
-  database: number,
-  key: string,
-): { database: number; key: string } | null {
-  if (!isInternalKey(key)) return { database, key };
-  if (BOOKKEEPING_KEYS[database]?.test(key) === true) return null;
-  return (database === 0 ? parseNamespacedKey(key) : null) ?? { database, key };
-}
-
-/** Returns the RESTORE payload for a server of this format, or an error message that names the latin1 key. */
+/** Converts a DUMP payload for a server of this format. On failure, returns an error message that names the latin1 key. */
 export function buildRestorePayload(
   key: string,
-  entry: RdbEntry,
+  payload: Buffer,
   format: DumpFormat,
 ): Buffer | string {
-  const result = convertDump(entry.dump(), format.rdbVersion, format.isListpackPadded);
+  const result = convertDump(payload, format.rdbVersion, format.isListpackPadded);
   return 'payload' in result
     ? result.payload
     : describeUnsupportedValue(Buffer.from(key, 'latin1'), result.unsupported);

@@ -1,6 +1,11 @@
-import { chooseSeed, findRedis8, findValkey, seededRandom } from '@undermoon/testkit';
+import {
+  chooseSeed,
+  findRedis8,
+  findValkey,
+  listDocumentedWrites,
+  seededRandom,
+} from '@undermoon/testkit';
 import { describe, expect, it } from 'vitest';
-import { listDocumentedWrites } from './documented-writes.ts';
 import { TransferFixture, fill } from './transfer-fixture.ts';
 import { ADD, limits, startUnderWrites } from './write-patterns.ts';
 

@@ -19,6 +19,8 @@ export type { ReplicationHandlers, ReplicationLimits } from './core/session-opti
 export type { ReplicationPosition, ReplicationStart } from './core/handshake.ts';
 export { convertDump } from './core/convert-dump.ts';
 export type { DumpConversion } from './core/convert-dump.ts';
+export { buildDump, readDumpElements } from './core/dump-elements.ts';
+export type { DumpElements } from './core/dump-elements.ts';
 export { RdbWriter } from './core/rdb-writer.ts';
 export { readRdb, readRdbBatches } from './core/read-rdb.ts';
 export type { RdbItem } from './core/read-rdb.ts';

@@ -9,7 +9,13 @@ import { getOwnCommand, usage, type Invocation } from '../command-line.ts';
 import { readClusterName, runWithBroker } from '../commands/broker-call.ts';
 import { BROKER_FLAGS } from '../commands/broker-target.ts';
 import { requireConfirmation } from '../commands/confirm.ts';
-import { describeSkipped, readConflictPolicy } from '../commands/import.ts';
+import {
+  describeLeftOut,
+  describeSkipped,
+  INCOMPLETE_EXIT_CODE,
+  readConflictPolicy,
+  reportLeftOut,
+} from '../commands/import.ts';
 import { CommandError } from '../errors.ts';
 import { formatTable } from '../output/status-table.ts';
 import { formatAmount } from '../output/units.ts';
@@ -26,7 +32,8 @@ interface Archive {
   readonly signal: AbortSignal;
 }
 
-type Task<Options> = (options: Options, output: BackupOutput) => Promise<void>;
+/** Resolves with the exit code, which defaults to 0. */
+type Task<Options> = (options: Options, output: BackupOutput) => Promise<number | void>;
 
 /** `undermoon backup init`. */
 export function init(invocation: Invocation): Promise<number> {
@@ -179,7 +186,7 @@ export async function restore(invocation: Invocation): Promise<number> {
     runWithArchive(invocation, async (archive, output) => {
       const callbacks = { onProgress: output.onProgress, onWarning: output.onWarning };
       const report = await backup.restoreBackup({ ...admin, ...archive, ...options, ...callbacks });
-      const text = `cluster ${cluster} restored ${describeKeys(report)}${describeSkipped(report.skippedKeys)}`;
+      const text = `cluster ${cluster} restored ${describeKeys(report)}${describeSkipped(report.skippedKeys)}${describeLeftOut(report.leftOut)}`;
       output.print({ cluster, ...report }, text);
       if (report.keys === 0 && at === undefined)
         output.explain(
@@ -188,6 +195,7 @@ export async function restore(invocation: Invocation): Promise<number> {
       if (options.settings)
         output.explain(`changed settings: ${report.settings.join(', ') || 'none'}`);
       if (options.users) output.explain(`restored users: ${report.users.join(', ') || 'none'}`);
+      return reportLeftOut(report.leftOut);
     }),
   );
 }
@@ -199,8 +207,9 @@ export function exportFile(invocation: Invocation): Promise<number> {
   return runWithArchive(invocation, async (archive, output) => {
     const { onProgress, onWarning } = output;
     const report = await backup.exportBackup({ ...archive, ...options, onProgress, onWarning });
-    const text = `wrote ${file} (${formatBytes(report.bytes)}) with ${describeKeys(report)}`;
+    const text = `wrote ${file} (${formatBytes(report.bytes)}) with ${describeKeys(report)}${describeLeftOut(report.leftOut)}`;
     output.print({ file, ...report }, text);
+    return reportLeftOut(report.leftOut);
   });
 }
 
@@ -227,8 +236,21 @@ export function verify(invocation: Invocation): Promise<number> {
     if (objects === 0) output.explain('no object is readable, so archive.json may be altered');
     // A snapshot would not help: an archiver keeps adding newer points that need the altered objects.
     const damage = `${archive.location} has ${formatAmount(problems.length, 'problem')}. If objects or keys are lost, start a new archive with "undermoon backup init <name> <new location> --force", and back up to that`;
+    const { incomplete, leftOut } = report;
+    reportLeftOut(leftOut);
+    if (incomplete !== null) {
+      const period = `from ${formatTime(incomplete.from)} to ${formatTime(incomplete.to)}`;
+      const advice = options.replay ? '' : '. "undermoon backup verify --replay" names them';
+      output.onWarning(`points ${period} can lack writes that a replica rejected${advice}`);
+    }
     if (problems.length > 0) throw new CommandError('FAILED', damage);
-    output.explain(`${archive.location} is intact`);
+    if (incomplete !== null || leftOut.length > 0) return INCOMPLETE_EXIT_CODE;
+    output.explain(
+      options.replay
+        ? `${archive.location} is intact`
+        : `every object in ${archive.location} is intact; --replay also checks that the logs can be replayed`,
+    );
+    return 0;
   });
 }
 
@@ -252,12 +274,12 @@ async function runWithArchive(invocation: Invocation, task: Task<Archive>): Prom
       'backups are encrypted: pass --key-file <path>, or set UNDERMOON_BACKUP_KEY_FILE. "backup init" generates the file',
     );
   const output = new BackupOutput(invocation.has('json'));
-  await withStopSignals(({ signal, forceSignal }) => {
+  const exitCode = await withStopSignals(({ signal, forceSignal }) => {
     forceSignal.addEventListener('abort', () => process.exit(1));
     const running = task({ location: invocation.args[0] ?? '', key: { file }, signal }, output);
     return running.catch(explainBackupError).finally(() => output.clearProgress());
   });
-  return 0;
+  return exitCode ?? 0;
 }
 
 /** The minimum rejects `6m` from someone who means months. */

@@ -37,6 +37,8 @@ const SCRATCH_FLAGS: readonly Flag[] = [
   { name: 'temp-dir', value: 'path', doc: 'Directory for unencrypted temporary files' },
 ];
 
+const LEFT_OUT_DETAILS = 'If a write or a value is left out, it is named and the exit code is 3.';
+
 /** Loads the backup library only when a command runs, not for help or completion. */
 function runLazily(action: keyof typeof Actions): Command['run'] {
   return async (invocation) => (await import('../backup/actions.ts'))[action](invocation);
@@ -118,7 +120,8 @@ export const BACKUP_COMMANDS: readonly Command[] = [
     args: ['location', 'name'],
     summary: 'Restore a point in time into a cluster of any size.',
     details:
-      'The cluster must be empty unless you pass --on-conflict. A restore never deletes keys.',
+      'The cluster must be empty unless you pass --on-conflict. A restore never deletes keys.\n' +
+      LEFT_OUT_DETAILS,
     flags: [
       ...POINT_FLAGS,
       { name: 'on-conflict', value: 'policy', doc: '"skip" or "replace" the keys that exist' },
@@ -139,6 +142,7 @@ export const BACKUP_COMMANDS: readonly Command[] = [
     name: 'backup export',
     args: ['location', 'file'],
     summary: 'Write a point in time to one RDB file.',
+    details: LEFT_OUT_DETAILS,
     flags: [
       ...POINT_FLAGS,
       { name: 'raw', doc: 'Accept values that the proxies have compressed' },
@@ -153,7 +157,8 @@ export const BACKUP_COMMANDS: readonly Command[] = [
     name: 'backup verify',
     args: ['location'],
     summary: 'Check an archive for missing or altered objects.',
-    details: 'Exits with code 1 if the archive is damaged or has nothing to restore.',
+    details:
+      'Exits with code 1 if the archive is damaged or has nothing to restore, and with code 3 if some points lack writes.',
     flags: [
       { name: 'replay', doc: 'Also replay the logs, and compare them with later snapshots' },
       ...SCRATCH_FLAGS,

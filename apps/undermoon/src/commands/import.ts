@@ -9,13 +9,14 @@ import {
   type ImportProgress,
   type ImportReport,
   type KeyDifference,
+  type LeftOut,
   type VerifyOptions,
 } from '@undermoon/admin';
 
 import { usage, type Command, type Invocation } from '../command-line.ts';
 import { CommandError } from '../errors.ts';
 import { LiveScreen } from '../output/live-screen.ts';
-import { printJson, printText } from '../output/print.ts';
+import { printJson, printText, toPrintable } from '../output/print.ts';
 import { formatTable } from '../output/status-table.ts';
 import { formatAmount } from '../output/units.ts';
 import { withStopSignals } from '../stop-signals.ts';
@@ -23,6 +24,9 @@ import { readClusterName, runWithBroker, type Call } from './broker-call.ts';
 import { BROKER_FLAGS } from './broker-target.ts';
 import { readSecret } from './cluster-login.ts';
 import { readBytesPerSecond } from './scale.ts';
+
+/** The command did all that it could, but the result lacks data. */
+export const INCOMPLETE_EXIT_CODE = 3;
 
 const HEAD = ['FROM', 'TO', 'DB', 'STATE', 'DONE', 'KEYS', 'MB', 'LAG'] as const;
 
@@ -36,6 +40,7 @@ export const IMPORT_COMMAND: Command = {
     'A source is a server or any node of a Redis Cluster (redis[s]://host:port), a master behind Sentinel ' +
     '(redis+sentinel://host:port/name), an undermoon cluster (http[s]://broker:port/name), an RDB file or a backup directory.\n' +
     'Several sources are merged; a key that two of them have is an error. Do not scale either side during the import.\n' +
+    'Keys that start with "undermoon:" are never copied. If one may have data, it is named and the exit code is 3.\n' +
     'For logins, set UNDERMOON_SOURCE_PASSWORD, UNDERMOON_SENTINEL_PASSWORD or UNDERMOON_SOURCE_TOKEN (broker).\n' +
     'With rediss:// and a private CA, set NODE_EXTRA_CA_CERTS.\n' +
     'Writes are replicated until you press Ctrl-C. With --cut-over, the command exits once the cluster has all data.\n' +
@@ -77,7 +82,7 @@ export const IMPORT_COMMAND: Command = {
   run: (invocation) => runWithBroker(invocation, runImport),
 };
 
-async function runImport(call: Call): Promise<void> {
+async function runImport(call: Call): Promise<number | void> {
   const { invocation } = call;
   const source = invocation.args.slice(1);
   const common = {
@@ -131,19 +136,32 @@ async function runFileImport(
   { invocation }: Call,
   options: CommonImportOptions,
   path: readonly string[],
-): Promise<void> {
+): Promise<number> {
   const flag = ['cut-over', 'verify', 'speed'].find((name) => invocation.has(name));
   if (flag !== undefined)
     throw new CommandError('USAGE', `--${flag} needs a running source, not an RDB file`);
   const { cluster } = options;
-  const { keys, expiredKeys, skippedKeys } = await withStopSignals(({ signal }) =>
+  const { keys, expiredKeys, skippedKeys, leftOut } = await withStopSignals(({ signal }) =>
     importRdbFile({ ...options, signal, path, onWarning: printWarning }),
   );
   const expired = expiredKeys === 0 ? '' : ` (${expiredKeys} more had expired)`;
-  if (invocation.has('json'))
-    printJson({ event: 'loaded', cluster, keys, expired: expiredKeys, skipped: skippedKeys });
-  else
-    printText(`cluster ${cluster} imported ${keys} keys${expired}${describeSkipped(skippedKeys)}`);
+  const exceptions = expired + describeSkipped(skippedKeys) + describeLeftOut(leftOut);
+  if (invocation.has('json')) {
+    const counts = { keys, expired: expiredKeys, skipped: skippedKeys };
+    printJson({ event: 'loaded', cluster, ...counts, leftOut });
+  } else printText(`cluster ${cluster} imported ${keys} keys${exceptions}`);
+  return reportLeftOut(leftOut);
+}
+
+/** Names what an import or a restore has left out, and returns the exit code. */
+export function reportLeftOut(leftOut: readonly LeftOut[]): number {
+  for (const { message } of leftOut) printWarning(toPrintable(message));
+  return leftOut.length === 0 ? 0 : INCOMPLETE_EXIT_CODE;
+}
+
+/** Returns the end of a sentence about a result, or nothing if it is complete. */
+export function describeLeftOut({ length }: readonly LeftOut[]): string {
+  return length === 0 ? '' : ', but some data was left out';
 }
 
 function printWarning(message: string): void {
@@ -180,21 +198,22 @@ async function runVerify({ invocation }: Call, options: VerifyOptions): Promise<
   );
 }
 
-async function runLiveImport(call: Call, options: VerifyOptions): Promise<void> {
+async function runLiveImport(call: Call, options: VerifyOptions): Promise<number> {
   const { invocation } = call;
   const cluster = readClusterName(invocation);
   const isJson = invocation.has('json');
   const cutOver = invocation.has('cut-over');
   const screen = process.stdout.isTTY && !isJson ? new LiveScreen(process.stdout) : null;
-  const print = (event: Milestone, { evictedKeys, skippedKeys, transfers }: ImportReport): void => {
+  const print = (event: Milestone, report: ImportReport): void => {
+    const { evictedKeys, skippedKeys, transfers, leftOut } = report;
     if (isJson)
-      printJson({ event, cluster, evicted: evictedKeys, skipped: skippedKeys, transfers });
+      printJson({ event, cluster, evicted: evictedKeys, skipped: skippedKeys, leftOut, transfers });
     else {
       const deferred = transfers.reduce((sum, { deferredValues }) => sum + deferredValues, 0);
       printText(
         MESSAGES[event](
           cluster,
-          describeEvictions(evictedKeys) + describeSkipped(skippedKeys),
+          describeEvictions(evictedKeys) + describeSkipped(skippedKeys) + describeLeftOut(leftOut),
           deferred,
         ),
       );
@@ -210,11 +229,13 @@ async function runLiveImport(call: Call, options: VerifyOptions): Promise<void> 
   const report = await withStopSignals((signals) =>
     importData({ ...options, ...signals, cutOver, bytesPerSecond, onProgress }),
   );
+  const exitCode = reportLeftOut(report.leftOut);
   if (invocation.has('verify')) {
     print('verifying', report);
     await runVerify(call, options);
   }
   print(cutOver ? 'cut-over' : 'stopped', report);
+  return exitCode;
 }
 
 type Milestone = 'in-sync' | 'stopping' | 'stopped' | 'verifying' | 'cut-over';

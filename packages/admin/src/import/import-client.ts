@@ -1,6 +1,12 @@
 import { setTimeout as wait } from 'node:timers/promises';
 
-import { describeError, TRANSIENT_ERROR } from '@undermoon/migration';
+import {
+  buildFormatProbe,
+  describeError,
+  detectDumpFormat,
+  TRANSIENT_ERROR,
+  type DumpFormat,
+} from '@undermoon/migration';
 import { getReplyText } from '@undermoon/resp';
 import { RedisControlClient, type ControlResult } from '@undermoon/resp/node';
 
@@ -97,6 +103,20 @@ export class ImportClient {
   close(): void {
     this.#client.destroy();
   }
+}
+
+/** Finds out which RESTORE payloads a server accepts. The probe is replicated, so use an internal key. */
+export async function fetchDumpFormat(
+  client: ImportClient,
+  scratchKey: string,
+): Promise<DumpFormat> {
+  let sample;
+  for (const command of buildFormatProbe(scratchKey)) {
+    const reply = await client.call(...command);
+    if (reply.type === 'array') sample = reply.items[1];
+  }
+  if (sample?.type === 'bulk') return detectDumpFormat(sample.value);
+  throw new AdminError('IMPORT', `${client.address} sent an unexpected reply to DUMP`);
 }
 
 function isTransient(result: ControlResult | undefined): boolean {

@@ -1,5 +1,5 @@
 import type { ClusterName, NodeMeta } from '@undermoon/cluster-meta';
-import { KeyOwners } from '@undermoon/migration';
+import { KeyOwners, type LeftOut } from '@undermoon/migration';
 
 import { throwIfAborted, unlessAborted } from '../abort.ts';
 import { checkNonNegative, runOperation, toClusterName, type Context } from '../context.ts';
@@ -28,6 +28,8 @@ export interface ImportReport {
   readonly evictedKeys: number | null;
   /** Keys that were not imported because the cluster had them, with `onConflict: 'skip'`. */
   readonly skippedKeys: number;
+  /** The source's keys that were not imported, such as those with a reserved name. Empty until the import has ended. */
+  readonly leftOut: readonly LeftOut[];
 }
 
 /** Progress of `importData`. */
@@ -36,7 +38,7 @@ export type ImportEvent =
   | { readonly type: 'progress'; readonly transfers: readonly ImportProgress[] }
   /** `in-sync`: every key was copied or deferred, and writes are being replicated. `stopping`: the last writes are awaited. */
   | ({ readonly type: 'in-sync' | 'stopping' } & ImportReport)
-  /** A source is being synced again. Or rolling back a failed cut-over is taking longer, or has succeeded after all. Or the end of the import could not be recorded. */
+  /** A source is being synced again, or its unfinished move between shards was resolved. Or rolling back a failed cut-over is taking longer, or has succeeded after all. Or the end of the import could not be recorded. */
   | { readonly type: 'warning'; readonly message: string };
 
 /** Options of `importData`. */
@@ -89,7 +91,7 @@ export const SOURCE_OPTIONS: readonly (keyof Omit<ImportOptions, LiveOption>)[] 
 /**
  * Copies running Redis servers or clusters into a cluster and replicates their writes. A source whose replication
  * stream is lost is synced again. Only keys that the same source has written are ever deleted, and a key that two
- * sources have is an error.
+ * sources have is an error. Internal keys are never copied: see `ImportReport.leftOut`.
  * @throws AdminError IMPORT, SOURCE_SLOW, BROKER or INTERRUPTED
  */
 export function importData(options: ImportOptions): Promise<ImportReport> {
@@ -126,7 +128,8 @@ export function importData(options: ImportOptions): Promise<ImportReport> {
       const evicted = await countEvicted();
       const evictedKeys =
         evicted === null || evictedBefore === null ? null : evicted - evictedBefore;
-      return { transfers: session.progress, evictedKeys, skippedKeys: owners.skippedCount };
+      const { progress: transfers, leftOut } = session;
+      return { transfers, evictedKeys, skippedKeys: owners.skippedCount, leftOut };
     };
     const reportProgress = (): void => {
       if (!signal.aborted) emit({ type: 'progress', transfers: session.progress });

@@ -1,3 +1,5 @@
+import { MoveResolver, type LeftOut } from '@undermoon/migration';
+
 import { runOperation } from '../context.ts';
 import { AdminError } from '../errors.ts';
 import { countEvictedKeys } from '../key-counts.ts';
@@ -19,40 +21,63 @@ export interface RdbImportOptions extends CommonImportOptions {
    * writes. A file is read three times, so it cannot be a pipe.
    */
   readonly path: string | readonly string[];
-  /** Called, before anything is written, if a file has or implies data that is not imported or that clients cannot see. */
+  /**
+   * Called, before anything is written, if a file has or implies data that is not imported, and for each
+   * unfinished move between shards that is resolved.
+   */
   readonly onWarning?: ((message: string) => void) | undefined;
+  /** Leaves out the values that the cluster cannot read, and lists them in `leftOut`, instead of failing. Default: false. */
+  readonly skipUnsupported?: boolean | undefined;
   /** Called while keys are written, with the size of the values. */
   readonly onProgress?: ((progress: { doneBytes: number; totalBytes: number }) => void) | undefined;
   /**
-   * Describes a single file that the caller has just written from a server's data, with no key twice. The file is then
+   * Describes a single file that the caller has just written from a server's data, with no key twice and no
+   * internal key. The file is then
    * not checked in advance, and the dry run covers only values that are not portable. Default: none.
    */
   readonly summary?: RdbSummary | undefined;
 }
 
-const OPTIONS = [...COMMON_IMPORT_OPTIONS, 'path', 'onWarning', 'onProgress', 'summary'] as const;
+const OPTIONS = [
+  ...COMMON_IMPORT_OPTIONS,
+  'path',
+  'onWarning',
+  'onProgress',
+  'skipUnsupported',
+  'summary',
+] as const;
 const NOTHING_WRITTEN = 'Nothing was written.';
 
 /**
  * Loads the keys and function libraries of RDB files into a cluster, including the files of an undermoon cluster of
  * any size. Nothing is written unless all files are intact, no two have the same key, and the cluster accepts each
- * value. No key is ever deleted, so a failed call can be repeated with `onConflict`.
+ * value. Internal keys are never copied: see `RdbImportReport.leftOut`. No key is ever deleted, so a failed call can be repeated with `onConflict`.
  * @throws AdminError IMPORT, also if the cluster evicts keys meanwhile; INVALID_ARGUMENT, BROKER or INTERRUPTED
  */
 export function importRdbFile(options: RdbImportOptions): Promise<RdbImportReport> {
   return runOperation(options, OPTIONS, async (context) => {
     const { signal, access } = context;
-    const { onConflict = 'fail', summary, onProgress } = options;
+    const { onConflict = 'fail', summary, onProgress, onWarning } = options;
     const paths = checkImportOptions(options, 'path', options.path);
     const target = await resolveWritableTarget(context, options);
     const isTrusted = summary !== undefined;
     const files = isTrusted
       ? [trustFile(paths, summary, options.databases)]
       : await addOutcome(checkFiles(paths, { ...options, signal }), NOTHING_WRITTEN);
-    const databases = [...new Set(files.flatMap((file) => [...file.databases]))];
+    const isSelected = ({ database }: { database: number }): boolean =>
+      options.databases === undefined || database in options.databases;
+    const internalKeys = files.flatMap((file) => file.internalKeys);
+    const createResolver = (): MoveResolver => new MoveResolver(internalKeys, isSelected);
+    // The data of a move can be all that a database has.
+    const moved = createResolver()
+      .neededKeys.filter(isSelected)
+      .map(({ database }) => database);
+    const databases = [...new Set([...files.flatMap((file) => [...file.databases]), ...moved])];
     const prefixes = await fetchKeyPrefixes(target, access.proxies, databases, options.databases);
+    const rejected = options.skipUnsupported === true ? new Map<string, LeftOut>() : null;
+    const common = { prefixes, onConflict, signal, isTrusted, rejected, onProgress, onWarning };
     const restore = async (isDryRun: boolean): Promise<RdbImportReport> => {
-      const pass = { prefixes, onConflict, signal, isDryRun, isTrusted, onProgress };
+      const pass = { ...common, isDryRun, resolver: createResolver() };
       const report = await new RdbLoader(pass).load(files, target);
       await checkTargetOwners(target);
       return report;

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
-import type { Buffer } from 'node:buffer';
-import { randomBytes } from 'node:crypto';
+import { randomBytes, randomUUID } from 'node:crypto';
 import { setTimeout as wait } from 'node:timers/promises';
 
 import { BrokerClientError } from '@undermoon/broker-api/client';
@@ -11,23 +10,32 @@ import {
   type NodeMeta,
 } from '@undermoon/cluster-meta';
 import {
-  KeyOwner,
+  buildRestorePayload,
+  createLeftOut,
   KeyOwners,
   SharedSource,
   startSlotTransfer,
+  type KeyOwner,
+  type LeftOut,
+  type ResolvedKey,
   type SlotTransfer,
 } from '@undermoon/migration';
 import { silentLogger } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
-import { intersectRanges } from '@undermoon/slots';
+import { hasSlot, intersectRanges, latin1KeySlot } from '@undermoon/slots';
 
 import { AdminError, type AdminErrorCode } from '../errors.ts';
 import type { NodeAccess } from '../node-probe.ts';
 import { unlessAborted } from '../abort.ts';
 import { getSlotRanges, type ImportSource } from './import-source.ts';
-import { withClient } from './import-client.ts';
-import { addEntries, fetchEntries } from './move-journals.ts';
-import { listDatabases, retryWhileStalled, type SourceServer } from './source-server.ts';
+import { fetchDumpFormat, withClient } from './import-client.ts';
+import { resolveSourceMoves, toKeyBytes } from './source-moves.ts';
+import {
+  createOwner,
+  listDatabases,
+  retryWhileStalled,
+  type SourceServer,
+} from './source-server.ts';
 import { SourceWrites } from './source-writes.ts';
 
 /** The cluster to import into. */
@@ -38,7 +46,7 @@ export interface ImportTarget {
   readonly access: NodeAccess;
   /** The keys that the cluster already has. Default: it is empty. */
   readonly owners?: KeyOwners;
-  /** Called when a source is synced again. */
+  /** Called when a source is synced again, and for each unfinished move that is resolved. */
   readonly onWarning?: (message: string) => void;
   /** The key prefix for each source database that is imported. Default: there is only database 0. */
   readonly keyPrefixes?: ReadonlyMap<number, string>;
@@ -83,13 +91,6 @@ interface Transfer {
   readonly owner: KeyOwner;
 }
 
-/** The entries of a source's journal, and the master that has the journal of the same name. */
-interface Journal {
-  readonly to: NodeAddress;
-  readonly key: string;
-  readonly entries: readonly Buffer[];
-}
-
 /** The advice after an import has failed partway. */
 const INCOMPLETE_TARGET =
   'The cluster may be incomplete, so do not switch clients. To try again, flush it if it had no data of its own, or else repeat the import with --on-conflict replace. That overwrites every key that the source has, and keeps those that it has deleted meanwhile.';
@@ -109,6 +110,9 @@ const DEFAULT_CUT_OVER_OPTIONS: CutOverOptions = {
 
 /** Transfers the source's keys to the masters that own their slots, and replicates later writes. */
 export class ImportSession {
+  /** The keys of the source that were not imported. It is set by `catchUp` and `cutOver`. */
+  leftOut: readonly LeftOut[] = [];
+  readonly #owners: KeyOwners;
   readonly #source: ImportSource;
   readonly #target: ImportTarget;
   readonly #servers: readonly SourceServer[];
@@ -127,6 +131,7 @@ export class ImportSession {
     this.#servers = servers;
     const taskId = `import-${randomBytes(4).toString('hex')}`;
     const { owners = new KeyOwners(), keyPrefixes, onWarning } = target;
+    this.#owners = owners;
     const databases = servers.flatMap((server) =>
       listDatabases([server]).map((database) => ({ server, database })),
     );
@@ -134,7 +139,6 @@ export class ImportSession {
       const keyPrefix = keyPrefixes?.get(database) ?? (database === 0 ? '' : undefined);
       assert(keyPrefix !== undefined);
       const { address, credentials, tls, runId } = server;
-      const name = database === 0 ? address : `database ${database} of ${address}`;
       // The prefix changes the slot, so any master can get keys from this server.
       const shares = target.nodes
         .map((node) => ({
@@ -147,7 +151,7 @@ export class ImportSession {
         .filter(({ slots }) => slots.length > 0);
       const shared = new SharedSource(() => shares.length);
       return shares.map(({ node, slots }) => {
-        const owner = new KeyOwner(owners, name);
+        const owner = createOwner(owners, server, database);
         const copy = startSlotTransfer({
           source: { address, credentials, tls, runId },
           shared,
@@ -163,7 +167,8 @@ export class ImportSession {
           clock: systemClock,
           logger: silentLogger,
           owner,
-          onRestart: (reason) => onWarning?.(`syncing ${name} to ${node.address} again: ${reason}`),
+          onRestart: (reason) =>
+            onWarning?.(`syncing ${owner.name} to ${node.address} again: ${reason}`),
           // Only the same process is synced again. One that restarted empty would get its only copy deleted.
           limits: runId === undefined ? { restartsMax: 0 } : {},
         });
@@ -251,31 +256,55 @@ export class ImportSession {
    * @throws AdminError SOURCE_SLOW on timeout, or IMPORT if another server may have accepted writes
    */
   async catchUp(timeoutMs: number): Promise<void> {
-    // The source's proxies can still end a move after the transfers have finished, so the journals are read twice.
-    const earlier = await this.#readJournals();
     await this.#finish(timeoutMs);
-    await this.#mergeJournals([...earlier, ...(await this.#readJournals())]);
     // A check that fails does not prove that no other server took writes, so its error is not ignored here.
     await retryWhileStalled(() => this.#checkTopology());
+    await this.#resolveMoves();
   }
 
-  /** Reads the unfinished moves of the sources. See `move-journals.ts`. */
-  #readJournals(): Promise<readonly Journal[]> {
-    const reads = this.#transfers.flatMap(({ server, to, owner }) =>
-      Array.from(owner.journals, (key) =>
-        withClient(server.address, server, async (client) => ({
-          to,
-          key,
-          entries: await fetchEntries(client, key),
-        })),
-      ),
+  /** Writes the result of the sources' unfinished moves. The transfers must have finished, and cannot be resumed. */
+  async #resolveMoves(): Promise<void> {
+    const found = this.#transfers.flatMap(({ from, database, owner }) =>
+      Array.from(owner.internalKeys, (key) => ({ origin: from, database, key })),
     );
-    return Promise.all(reads);
+    const { keys, warnings, leftOut } = await resolveSourceMoves(this.#servers, found);
+    const rejected: LeftOut[] = [];
+    for (const key of keys) {
+      const reason = await this.#writeResolved(key);
+      if (reason !== null) rejected.push(createLeftOut(key, reason));
+    }
+    this.leftOut = [...leftOut, ...rejected];
+    for (const warning of warnings) this.#target.onWarning?.(warning);
   }
 
-  async #mergeJournals(journals: readonly Journal[]): Promise<void> {
-    for (const { to, key, entries } of journals)
-      await withClient(to, this.#target.access, (client) => addEntries(client, key, entries));
+  /** Returns the reason if the key cannot be written. */
+  async #writeResolved({
+    origin,
+    stored,
+    payload,
+    expiresAt,
+  }: ResolvedKey): Promise<string | null> {
+    const { nodes, access, keyPrefixes } = this.#target;
+    const prefix = keyPrefixes?.get(0) ?? '';
+    const slot = latin1KeySlot(prefix + stored);
+    const node = nodes.find((one) => hasSlot(getSlotRanges(one), slot));
+    const server = this.#servers.find(({ address }) => address === origin);
+    assert(node !== undefined && server !== undefined);
+    const owner =
+      this.#transfers.find(
+        ({ from, to, database }) => from === origin && to === node.address && database === 0,
+      )?.owner ?? createOwner(this.#owners, server, 0);
+    if (!owner.isImported(stored)) return 'its database is not imported';
+    const decision = owner.admit(stored, 'value', prefix);
+    if (decision !== 'write') return decision === 'skip' ? null : 'another source has this key';
+    return withClient(node.address, access, async (client) => {
+      const format = await fetchDumpFormat(client, `undermoon:import:${randomUUID()}`);
+      const converted = buildRestorePayload(stored, payload, format);
+      if (typeof converted === 'string') return converted;
+      const [name, time] = [toKeyBytes(prefix + stored), `${Math.max(0, expiresAt)}`];
+      await client.call('RESTORE', name, time, converted, 'ABSTTL', 'REPLACE');
+      return null;
+    });
   }
 
   async #finish(timeoutMs: number): Promise<void> {
@@ -323,8 +352,7 @@ export class ImportSession {
       // CLIENT PAUSE may have expired before writes were disabled, so catch up once more.
       for (const { copy } of this.#transfers) copy.resume();
       await catchUp();
-      const journals = await unlessAborted(options.signal, INTERRUPTED, () => this.#readJournals());
-      await this.#mergeJournals(journals);
+      await this.#resolveMoves();
     } catch (error) {
       for (const { copy } of this.#transfers) copy.resume();
       await rollBack(writes, options, error);

@@ -114,7 +114,9 @@ function createServerSource(url: URL, settings: SourceSettings): ImportSource | 
       masters === null ||
       [...listDatabases(found), ...(selected ?? [])].every((one) => one === 0)
     )
-      return selected ? found.map((one) => Object.assign(one, { databases: selected })) : found;
+      return selected
+        ? found.map((one) => Object.assign(one, { databases: selected, hasSelection: true }))
+        : found;
     throw new AdminError(
       'IMPORT',
       `the source ${address} is in cluster mode, so only database 0 can be imported, and its other databases must be empty`,

@@ -1,7 +1,14 @@
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 
-import { isInternalKey, quoteKey, readRdbFile, type RdbFileItem } from '@undermoon/migration';
+import {
+  classifyInternalKey,
+  INTERNAL_KEYS_MAX,
+  readRdbFile,
+  type DumpedValue,
+  type InternalKey,
+  type RdbFileItem,
+} from '@undermoon/migration';
 import { listSlots, SLOT_COUNT, type SlotRanges } from '@undermoon/slots';
 import { getErrorMessage } from '@undermoon/runtime';
 
@@ -10,7 +17,7 @@ import { AdminError } from '../errors.ts';
 import type { DatabaseMap } from './import-options.ts';
 import { LibraryVersions } from './preflight.ts';
 
-export type RdbKey = Extract<RdbFileItem, { type: 'key' }>;
+export type RdbKey = Extract<RdbFileItem, { entry: unknown }>;
 
 /** What an import must know about an RDB file before it writes. */
 export interface RdbSummary {
@@ -29,6 +36,8 @@ export interface CheckedFile extends RdbSummary {
   readonly leftovers: readonly SlotRanges[];
   /** The slots that have keys. */
   readonly slots: ReadonlySet<number>;
+  /** Its keys that are not client data. They are never imported. */
+  readonly internalKeys: readonly InternalKey[];
   /** Checks whether a key is imported, unless it has expired. */
   includes(key: RdbKey): boolean;
 }
@@ -90,7 +99,14 @@ export function trustFile(
 ): CheckedFile {
   if (path === undefined || others.length > 0 || selected !== undefined)
     throw new AdminError('INVALID_ARGUMENT', 'summary: expected one path and no databases');
-  return { ...summary, path, leftovers: [], slots: new Set(), includes: () => true };
+  return {
+    ...summary,
+    path,
+    leftovers: [],
+    slots: new Set(),
+    internalKeys: [],
+    includes: () => true,
+  };
 }
 
 async function listFiles(path: string): Promise<readonly string[]> {
@@ -125,6 +141,7 @@ async function checkFile(
   const isLeftover = new Uint8Array(SLOT_COUNT);
   const includes = ({ database, slot }: RdbKey): boolean =>
     isLeftover[slot] === 0 && (selected === undefined || database in selected);
+  const internal: { slot: number; key: InternalKey }[] = [];
   let valueBytes = 0;
   await visitItems(path, signal, (item) => {
     if (item.type === 'warning') onWarning?.(`${path}: ${item.message}`);
@@ -133,19 +150,26 @@ async function checkFile(
       const code = item.library.toString('latin1');
       libraries.add(path, /name=(\S+)/i.exec(code)?.[1] ?? code, code);
     }
+    if (item.type === 'internal' && !hasExpired(item)) {
+      const { database, key, slot } = item;
+      const value = classifyInternalKey(database, key) === 'other' ? null : copyValue(item);
+      if (
+        internal.push({ slot, key: { origin: path, database, key, value } }) > INTERNAL_KEYS_MAX
+      ) {
+        const message = `${path} has over ${INTERNAL_KEYS_MAX} keys with the reserved prefix "undermoon:". Rename or delete them`;
+        throw new AdminError('IMPORT', message);
+      }
+    }
     if (item.type !== 'key') return;
     valueBytes += item.entry.valueEnd - item.entry.valueStart;
     if (hasExpired(item)) return;
     slots.add(item.slot);
     if (includes(item)) databases.add(item.database);
-    if (!isInternalKey(item.key)) return;
-    const outcome = includes(item) ? 'imported unchanged' : 'not imported';
-    onWarning?.(
-      `${path}: the internal key ${quoteKey(item.key)} may hold data of an unfinished command, such as a move between shards. It is ${outcome}`,
-    );
   });
   for (const slot of leftovers.flatMap(listSlots)) isLeftover[slot] = 1;
-  return { path, databases, leftovers, slots, includes, valueBytes, isPortable: false };
+  const internalKeys = internal.filter(({ slot }) => isLeftover[slot] === 0).map(({ key }) => key);
+  const contents = { databases, leftovers, slots, internalKeys, valueBytes };
+  return { ...contents, path, includes, isPortable: false };
 }
 
 /** Calls `onItem` for each item of a file, and waits for `afterBatch` after every few hundred kilobytes. */
@@ -166,6 +190,11 @@ export async function visitItems(
     const isFileError = error instanceof Error && 'syscall' in error;
     throw wrapError(`Cannot read ${path}`, error, isFileError ? '' : `. ${OTHER_WAY}`);
   }
+}
+
+/** Returns a value that outlives its item. */
+export function copyValue({ entry }: RdbKey): DumpedValue {
+  return { payload: entry.dump(), expiresAt: entry.expiresAt };
 }
 
 export function hasExpired({ entry: { expiresAt } }: RdbKey): boolean {

@@ -2,24 +2,34 @@ import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
 
 import {
+  createLeftOut,
   describeError,
-  isJournalKey,
   isPortableValue,
   KeyOwner,
   KeyOwners,
   quoteKey,
+  type ClientKey,
+  type LeftOut,
+  type MoveResolver,
   type RdbFileItem,
+  type ResolvedKey,
 } from '@undermoon/migration';
 import { latin1KeySlot, listSlots, SLOT_COUNT } from '@undermoon/slots';
 
 import { AdminError } from '../errors.ts';
-import { ImportClient } from './import-client.ts';
+import { fetchDumpFormat, ImportClient } from './import-client.ts';
 import type { ConflictPolicy } from './import-options.ts';
 import type { ImportTarget } from './import-session.ts';
 import { getSlotRanges } from './import-source.ts';
-import { addDumpedEntries } from './move-journals.ts';
-import { hasExpired, visitItems, wrapError, type CheckedFile, type RdbKey } from './rdb-files.ts';
-import { fetchDumpFormat, RestorePipeline } from './restore-pipeline.ts';
+import {
+  copyValue,
+  hasExpired,
+  visitItems,
+  wrapError,
+  type CheckedFile,
+  type RdbKey,
+} from './rdb-files.ts';
+import { RestorePipeline } from './restore-pipeline.ts';
 
 /** The result of `importRdbFile`. */
 export interface RdbImportReport {
@@ -29,6 +39,8 @@ export interface RdbImportReport {
   readonly expiredKeys: number;
   /** Number of keys that were skipped because the cluster had them, with `onConflict: 'skip'`. */
   readonly skippedKeys: number;
+  /** The keys that were not imported for any other reason, such as a reserved name. */
+  readonly leftOut: readonly LeftOut[];
 }
 
 interface LoadOptions {
@@ -42,11 +54,21 @@ interface LoadOptions {
    */
   readonly isDryRun: boolean;
   readonly isTrusted: boolean;
+  /** An unused resolver for the internal keys of all files. */
+  readonly resolver: MoveResolver;
+  /**
+   * The values that the cluster rejects, by their name in it. The dry run adds them, and the next pass skips them. With
+   * `null`, such a value is an error.
+   */
+  readonly rejected: Map<string, LeftOut> | null;
+  /** Called by the dry run. */
+  readonly onWarning: ((message: string) => void) | undefined;
   readonly onProgress: ((progress: { doneBytes: number; totalBytes: number }) => void) | undefined;
 }
 
 const ONE_BY_ONE = 'To choose a value, import the sources one at a time with --on-conflict.';
 const EXISTS_ERROR = /BUSYKEY |ERR Library '.*' already exists/;
+const VALUE_ERROR = /^ERR (?:Bad data format|DUMP payload version)/;
 
 /** One pass over RDB files that sends their contents to the masters of a cluster. */
 export class RdbLoader {
@@ -56,7 +78,6 @@ export class RdbLoader {
   readonly #bySlot = Array.from<RestorePipeline | undefined>({ length: SLOT_COUNT });
   readonly #owners = new KeyOwners();
   readonly #scratchKey = `undermoon:import:${randomUUID()}`;
-  readonly #journals: (() => Promise<void>)[] = [];
   #doneBytes = 0;
 
   constructor(options: LoadOptions) {
@@ -65,7 +86,7 @@ export class RdbLoader {
 
   /** @throws AdminError IMPORT or INTERRUPTED */
   async load(files: readonly CheckedFile[], target: ImportTarget): Promise<RdbImportReport> {
-    const { isDryRun } = this.#options;
+    const { isDryRun, resolver, rejected, onWarning } = this.#options;
     const totalBytes = files.reduce((sum, file) => sum + file.valueBytes, 0);
     const clients = new Map(
       target.nodes.map((node) => [node, new ImportClient(node.address, target.access)]),
@@ -79,16 +100,18 @@ export class RdbLoader {
       }
       for (const file of files)
         if (!(isDryRun && file.isPortable)) await this.#loadFile(file, totalBytes);
-      await Promise.all(this.#journals.map((send) => send()));
+      const resolution = resolver.finish();
+      for (const key of resolution.keys) await this.#loadResolved(key);
       await Promise.all(this.#pipelines.map((pipeline) => pipeline.waitForReplica()));
-      return this.#counts;
+      if (isDryRun) for (const warning of resolution.warnings) onWarning?.(warning);
+      return { ...this.#counts, leftOut: [...resolution.leftOut, ...(rejected?.values() ?? [])] };
     } finally {
       for (const client of clients.values()) client.close();
     }
   }
 
   async #loadFile(file: CheckedFile, totalBytes: number): Promise<void> {
-    const { signal, isDryRun, onProgress } = this.#options;
+    const { signal, isDryRun, resolver, onProgress } = this.#options;
     const owners: KeyOwner[] = [];
     const libraries: Uint8Array[] = [];
     const onItem = (item: RdbFileItem): void => {
@@ -101,7 +124,7 @@ export class RdbLoader {
         `${file.path} (database ${item.database})`,
       ));
       if (hasExpired(item)) this.#counts.expiredKeys += 1;
-      else this.#addKey(item, owner);
+      else if (!resolver.hold(file.path, item, () => copyValue(item))) this.#addKey(item, owner);
     };
     // The servers execute one batch while the next is being read.
     let inFlight: Promise<unknown> = Promise.resolve();
@@ -115,40 +138,66 @@ export class RdbLoader {
     await inFlight;
   }
 
-  #addKey(item: RdbKey, owner: KeyOwner): void {
-    const { prefixes, onConflict, isDryRun, isTrusted } = this.#options;
-    const prefix = prefixes.get(item.database);
-    assert(prefix !== undefined);
+  async #loadResolved(key: ResolvedKey): Promise<void> {
+    if (key.expiresAt !== -1 && key.expiresAt <= Date.now()) this.#counts.expiredKeys += 1;
+    else await this.#flush(this.#addKey(key, new KeyOwner(this.#owners, key.origin)), key.origin);
+  }
+
+  /** Returns the pipeline of the key's master. */
+  #addKey(item: RdbKey | ResolvedKey, owner: KeyOwner): RestorePipeline {
+    const { onConflict, isDryRun, isTrusted, rejected } = this.#options;
+    const prefix = this.#getPrefix(item);
     const name = prefix + item.key;
-    const isRenamed = prefix !== '' || item.database !== item.entry.database;
-    const pipeline = this.#bySlot[isRenamed ? latin1KeySlot(name) : item.slot];
+    const isRead = 'entry' in item;
+    const hasSameName = isRead && prefix === '' && item.database === item.entry.database;
+    const pipeline = this.#bySlot[hasSameName ? item.slot : latin1KeySlot(name)];
     assert(pipeline !== undefined);
+    let problem: string | null = null;
     if (isDryRun) {
-      if (!isTrusted) owner.admit(name, 'value');
+      if (!isTrusted) owner.admit(item.key, 'value', prefix);
       if (owner.conflict !== null)
         throw new AdminError('IMPORT', `${owner.conflict}. ${ONE_BY_ONE}`);
-      if (!isTrusted || !isPortableValue(item.entry))
-        pipeline.addRestore(item, this.#scratchKey, 1, false);
-    } else if (isJournalKey(name)) {
-      const payload = pipeline.buildPayload(item);
-      this.#journals.push(() => addDumpedEntries(pipeline.client, name, payload));
-    } else {
+      if (isTrusted && isRead && isPortableValue(item.entry)) return pipeline;
+      const payload = isRead ? item.entry.dump() : item.payload;
+      problem = pipeline.addRestore(item, payload, this.#scratchKey, 1, false);
+    } else if (rejected === null || rejected.size === 0 || !rejected.has(name)) {
       // Without REPLACE, a key that a client has written, or that is in a file twice, is an error.
-      pipeline.add(item, name, Math.max(0, item.entry.expiresAt), onConflict === 'replace');
+      const isReplacing = onConflict === 'replace';
+      problem = isRead
+        ? pipeline.add(item, name, Math.max(0, item.entry.expiresAt), isReplacing)
+        : pipeline.addRestore(item, item.payload, name, Math.max(0, item.expiresAt), isReplacing);
     }
+    if (problem !== null && !this.#leaveOut(item, problem)) throw new AdminError('IMPORT', problem);
+    return pipeline;
+  }
+
+  #getPrefix({ database }: ClientKey): string {
+    const prefix = this.#options.prefixes.get(database);
+    assert(prefix !== undefined);
+    return prefix;
+  }
+
+  /** Returns `false` if a value that the cluster rejects is an error. */
+  #leaveOut(item: ClientKey, reason: string): boolean {
+    const { rejected } = this.#options;
+    rejected?.set(this.#getPrefix(item) + item.key, createLeftOut(item, reason));
+    return rejected !== null;
   }
 
   async #flush(pipeline: RestorePipeline, path: string): Promise<void> {
     const { isDryRun } = this.#options;
-    const written = await pipeline.flush((key, error) => {
-      this.#counts.skippedKeys += 1;
-      if (this.#isSkipped(error)) return;
+    const written = await pipeline.flush((item, error) => {
+      if (this.#isSkipped(error)) {
+        this.#counts.skippedKeys += 1;
+        return;
+      }
       const reason = describeError(
         isDryRun ? 'RESTORE' : 'the write',
         pipeline.client.address,
         error,
       );
-      throw new AdminError('IMPORT', `Cannot import ${quoteKey(key)} of ${path}: ${reason}`);
+      if (VALUE_ERROR.test(error) && this.#leaveOut(item, reason)) return;
+      throw new AdminError('IMPORT', `Cannot import ${quoteKey(item.key)} of ${path}: ${reason}`);
     });
     this.#counts.keys += written;
   }

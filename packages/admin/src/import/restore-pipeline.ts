@@ -1,14 +1,8 @@
 import { Buffer } from 'node:buffer';
 
 import type { NodeMeta } from '@undermoon/cluster-meta';
-import {
-  buildFormatProbe,
-  buildRestorePayload,
-  detectDumpFormat,
-  type DumpFormat,
-} from '@undermoon/migration';
+import { buildRestorePayload, type ClientKey, type DumpFormat } from '@undermoon/migration';
 
-import { AdminError } from '../errors.ts';
 import type { ImportClient } from './import-client.ts';
 import type { RdbKey } from './rdb-files.ts';
 
@@ -21,20 +15,6 @@ const FRAMING_BYTES_MAX = 256;
 /** What RESTORE replies where SET NX replies null. */
 const KEY_EXISTS = 'BUSYKEY Target key name already exists.';
 
-/** Finds out which RESTORE payloads a server accepts. The probe is replicated, so use an internal key. */
-export async function fetchDumpFormat(
-  client: ImportClient,
-  scratchKey: string,
-): Promise<DumpFormat> {
-  let sample;
-  for (const command of buildFormatProbe(scratchKey)) {
-    const reply = await client.call(...command);
-    if (reply.type === 'array') sample = reply.items[1];
-  }
-  if (sample?.type === 'bulk') return detectDumpFormat(sample.value);
-  throw new AdminError('IMPORT', `${client.address} sent an unexpected reply to DUMP`);
-}
-
 /** Collects the writes for one master in a buffer, and sends them with one write. */
 export class RestorePipeline {
   readonly client: ImportClient;
@@ -45,7 +25,7 @@ export class RestorePipeline {
   #start = 0;
   #end = 0;
   /** The key of each unsent command, and its end relative to `#start`. */
-  #keys: string[] = [];
+  #keys: ClientKey[] = [];
   #ends: number[] = [];
   #unreplicatedBytes = 0;
 
@@ -55,47 +35,53 @@ export class RestorePipeline {
     this.#hasReplica = node.sync?.state === 'in-sync';
   }
 
-  /** @throws AdminError IMPORT if the server cannot represent the value */
-  buildPayload({ key, entry }: RdbKey): Buffer {
-    const payload = buildRestorePayload(key, entry, this.#format);
-    if (typeof payload === 'string') throw new AdminError('IMPORT', payload);
-    return payload;
-  }
-
-  /** Adds a command that stores the item's value under a latin1 name. `expiresAt` is Unix milliseconds, or 0. */
-  add(item: RdbKey, name: string, expiresAt: number, isReplacing: boolean): void {
+  /**
+   * Adds a command that stores the item's value under a latin1 name. `expiresAt` is Unix milliseconds, or 0.
+   * @returns An error message if the server cannot represent the value, or else `null`.
+   */
+  add(item: RdbKey, name: string, expiresAt: number, isReplacing: boolean): string | null {
     const { valueBytes, plainStringStart: start, valueEnd } = item.entry;
-    if (start === -1) return this.addRestore(item, name, expiresAt, isReplacing);
+    if (start === -1) return this.addRestore(item, item.entry.dump(), name, expiresAt, isReplacing);
     // SET saves a checksum and a copy here, on the master and on its replica.
     this.#begin('SET', 3 + (expiresAt > 0 ? 2 : 0) + (isReplacing ? 0 : 1), name, valueEnd - start);
     this.#writeBytes(valueBytes, start, valueEnd);
     if (expiresAt > 0) this.#writeBulk('PXAT').#writeBulk(`${expiresAt}`);
     if (!isReplacing) this.#writeBulk('NX');
-    this.#finish(item.key);
+    this.#finish(item);
+    return null;
   }
 
-  /** Like `add`, but always with RESTORE. */
-  addRestore(item: RdbKey, name: string, expiresAt: number, isReplacing: boolean): void {
-    const payload = this.buildPayload(item);
+  /** Like `add`, for a DUMP payload. */
+  addRestore(
+    item: ClientKey,
+    dump: Buffer,
+    name: string,
+    expiresAt: number,
+    isReplacing: boolean,
+  ): string | null {
+    const payload = buildRestorePayload(item.key, dump, this.#format);
+    if (typeof payload === 'string') return payload;
     this.#begin('RESTORE', isReplacing ? 6 : 5, name, payload.length);
     this.#writeBulk(`${expiresAt}`).#writeBytes(payload, 0, payload.length).#writeBulk('ABSTTL');
     if (isReplacing) this.#writeBulk('REPLACE');
-    this.#finish(item.key);
+    this.#finish(item);
+    return null;
   }
 
   /**
    * Sends the added commands. More can be added while they are in flight.
    * @returns The number of commands that succeeded. `onError` is called for the others.
    */
-  async flush(onError: (key: string, error: string) => void): Promise<number> {
+  async flush(onError: (key: ClientKey, error: string) => void): Promise<number> {
     const [keys, ends] = [this.#keys, this.#ends];
     [this.#keys, this.#ends] = [[], []];
     const bytes = this.#bytes.subarray(this.#start, this.#end);
     this.#start = this.#end;
     let count = 0;
     (await this.client.tryCallAll(bytes, ends)).forEach((result, i) => {
+      const key = keys[i];
       if (result.ok && result.value.type !== 'null') count += 1;
-      else onError(keys[i] ?? '', result.ok ? KEY_EXISTS : result.message);
+      else if (key !== undefined) onError(key, result.ok ? KEY_EXISTS : result.message);
     });
     this.#unreplicatedBytes += bytes.length;
     if (this.#unreplicatedBytes > UNREPLICATED_BYTES_MAX) await this.waitForReplica();
@@ -118,7 +104,7 @@ export class RestorePipeline {
     this.#writeHeader('*', argc).#writeBulk(command).#writeBulk(name);
   }
 
-  #finish(key: string): void {
+  #finish(key: ClientKey): void {
     this.#keys.push(key);
     this.#ends.push(this.#end - this.#start);
   }

@@ -2,7 +2,7 @@ import { setTimeout as wait } from 'node:timers/promises';
 import type { ConnectionOptions } from 'node:tls';
 
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import { describeError, TRANSIENT_ERROR } from '@undermoon/migration';
+import { describeError, KeyOwner, TRANSIENT_ERROR, type KeyOwners } from '@undermoon/migration';
 import { getReplyText, parseInfo, type RespValue } from '@undermoon/resp';
 import type { SlotRanges } from '@undermoon/slots';
 
@@ -18,6 +18,8 @@ export interface SourceServer {
   readonly slots: SlotRanges;
   /** The databases to import. Default: only database 0. */
   readonly databases?: readonly number[];
+  /** True if the user chose the databases. The keys of emulated databases in database 0 are then not imported. */
+  readonly hasSelection?: boolean;
   /** Identifies the server process. It is missing if the server reports none. */
   readonly runId?: string | undefined;
 }
@@ -109,6 +111,13 @@ export async function checkSourceServer(server: SourceServer): Promise<SourceSer
   const others = info.matchAll(/^db([1-9]\d*):keys=[1-9]/gm);
   const databases = [0, ...Array.from(others, ([, database]) => Number(database))];
   return { ...server, databases, runId: parseInfo(info).get('run_id') };
+}
+
+/** Creates a writer for the keys of one database of a server. */
+export function createOwner(owners: KeyOwners, server: SourceServer, database: number): KeyOwner {
+  const { address, hasSelection = false } = server;
+  const name = database === 0 ? address : `database ${database} of ${address}`;
+  return new KeyOwner(owners, name, { database, admitsNamespaces: !hasSelection });
 }
 
 /** Returns the databases to import from any of the servers. */

@@ -1,6 +1,13 @@
 import { Buffer } from 'node:buffer';
 
-import { isClusterKey } from '@undermoon/migration';
+import {
+  classifyInternalKey,
+  hasSameElements,
+  INTERNAL_KEYS_MAX,
+  KeyOwners,
+  type KeyOwner,
+  type ResolvedKey,
+} from '@undermoon/migration';
 import { keySlot } from '@undermoon/slots';
 
 import { throwIfAborted } from '../abort.ts';
@@ -9,7 +16,13 @@ import { ImportClient } from './import-client.ts';
 import { resolveSource, resolveTarget, SOURCE_OPTIONS, type ImportOptions } from './import-data.ts';
 import { checkTargetOwners, type ImportTarget } from './import-session.ts';
 import { digestKey, fetchLibraries, scanPages, type DigestFeatures } from './key-digest.ts';
-import { listDatabases, retryWhileStalled, type SourceServer } from './source-server.ts';
+import { fetchValue, resolveSourceMoves, toKeyBytes, type FoundKey } from './source-moves.ts';
+import {
+  createOwner,
+  listDatabases,
+  retryWhileStalled,
+  type SourceServer,
+} from './source-server.ts';
 import { formatKey, TargetClients } from './target-clients.ts';
 import { fetchKeyPrefixes } from './target-databases.ts';
 
@@ -47,7 +60,8 @@ const CONCURRENT_KEYS_MAX = 64;
 /**
  * Compares the type, value and expiry of every key in a source and a cluster, as well as the source's function libraries, and changes neither. A key that is
  * written meanwhile can be reported as different. With `onConflict: 'skip'` or `'replace'`, keys that only the
- * cluster has are ignored; keys that were skipped are still compared.
+ * cluster has are ignored; keys that were skipped are still compared. A key that an import leaves out is `missing`. Of a
+ * key that gets the data of an unfinished move, only the existence and the elements of a list or set are compared.
  * @throws AdminError IMPORT, SOURCE_SLOW, BROKER or INTERRUPTED if the comparison could not be completed
  */
 export function verifyImport(options: VerifyOptions): Promise<VerifyReport> {
@@ -83,15 +97,19 @@ export async function compareKeys(
 ): Promise<VerifyReport> {
   const prefixes = new Map([[0, ''], ...(target.keyPrefixes ?? [])]);
   const comparison = new Comparison(new TargetClients(target, prefixes), signal);
+  const owners = new KeyOwners();
   const sources = servers.flatMap((server) =>
     listDatabases([server]).map((database) => {
       const client = new ImportClient(server.address, server);
-      return { client, server, database, prefix: prefixes.get(database) ?? '' };
+      const owner = createOwner(owners, server, database);
+      return { client, server, database, owner, prefix: prefixes.get(database) ?? '' };
     }),
   );
   try {
+    for (const { client, database } of sources)
+      if (database !== 0) await client.call('SELECT', `${database}`);
+    await comparison.findUnresolved(servers, sources);
     for (const source of sources) {
-      if (source.database !== 0) await source.client.call('SELECT', `${source.database}`);
       await comparison.findChangedLibraries(source.client);
       await comparison.findChanged(source);
     }
@@ -108,6 +126,8 @@ interface SourceDatabase {
   readonly client: ImportClient;
   readonly server: SourceServer;
   readonly database: number;
+  /** Decides which of its keys an import copies. */
+  readonly owner: KeyOwner;
   /** The prefix of its keys in the target. */
   readonly prefix: string;
 }
@@ -118,6 +138,8 @@ class Comparison {
   readonly #signal: AbortSignal;
   readonly #features = new Map<string, Promise<DigestFeatures>>();
   readonly #comparedLibraries = new Set<string>();
+  /** The keys of database 0 that differ from the source because the import resolved a move. */
+  readonly #resolved = new Set<string>();
 
   constructor(target: TargetClients, signal: AbortSignal) {
     this.target = target;
@@ -134,10 +156,52 @@ class Comparison {
     }
   }
 
+  /** Compares the results of the sources' unfinished moves, and reports the internal keys that an import leaves out. */
+  async findUnresolved(
+    servers: readonly SourceServer[],
+    sources: readonly SourceDatabase[],
+  ): Promise<void> {
+    const found: FoundKey[] = [];
+    for (const { client, server, database, owner } of sources) {
+      const names = new Set<string>();
+      for await (const page of scanPages(client, 'SCAN')) {
+        throwIfAborted(this.#signal);
+        for (const bytes of page) {
+          const key = bytes.toString('latin1');
+          if (owner.isImported(key) || !ownsKey(server, bytes)) continue;
+          const isKept = classifyInternalKey(database, key) !== 'bookkeeping';
+          if (isKept && names.size < INTERNAL_KEYS_MAX) names.add(key);
+        }
+      }
+      for (const key of names) found.push({ origin: server.address, database, key });
+    }
+    const { keys, leftOut } = await resolveSourceMoves(servers, found);
+    for (const { database, key } of leftOut)
+      this.#add(database ?? 0, Buffer.from(key ?? ''), 'missing');
+    for (const key of keys) await this.#compareResolved(key);
+  }
+
+  async #compareResolved({ stored, payload }: ResolvedKey): Promise<void> {
+    this.#resolved.add(stored);
+    this.report.keys += 1;
+    const { client, key } = this.target.locate(0, toKeyBytes(stored));
+    const actual = await fetchValue(client, key);
+    if (actual === null || !hasSameElements(payload, actual.payload))
+      this.#add(0, toKeyBytes(stored), actual === null ? 'missing' : 'value');
+  }
+
+  /** Checks whether the target should have a key exactly as the source has it. */
+  #isCopied({ server, database, owner }: SourceDatabase, key: Buffer): boolean {
+    const name = key.toString('latin1');
+    if (database === 0 && this.#resolved.has(name)) return false;
+    return owner.isImported(name) && ownsKey(server, key);
+  }
+
   /** Compares each key of a source database with the target. */
-  async findChanged({ client: source, server, database }: SourceDatabase): Promise<void> {
+  async findChanged(from: SourceDatabase): Promise<void> {
+    const { client: source, database } = from;
     await this.#forEachKey(source, async (key) => {
-      if (!ownsKey(server, key)) return;
+      if (!this.#isCopied(from, key)) return;
       this.report.keys += 1;
       const compare = (): Promise<KeyDifference['reason'] | null> =>
         this.#compare(source, database, key);
@@ -156,7 +220,7 @@ class Comparison {
           sources.find(({ prefix }) => prefix !== '' && text.startsWith(prefix))?.prefix ?? '';
         const key = stored.subarray(head.length);
         const candidates = sources.filter(
-          ({ prefix, server }) => prefix === head && ownsKey(server, key),
+          (source) => source.prefix === head && this.#isCopied(source, key),
         );
         const types = await Promise.all(
           candidates.map(({ client }) => client.callText('TYPE', key)),
@@ -199,9 +263,8 @@ class Comparison {
   }
 
   async #forEachKey(client: ImportClient, callback: (key: Buffer) => Promise<void>): Promise<void> {
-    for await (const page of scanPages(client, 'SCAN')) {
+    for await (const keys of scanPages(client, 'SCAN')) {
       throwIfAborted(this.#signal);
-      const keys = page.filter((key) => !isClusterKey(key.toString('latin1')));
       while (keys.length > 0) await Promise.all(keys.splice(0, CONCURRENT_KEYS_MAX).map(callback));
     }
   }

@@ -10,7 +10,7 @@ import { MANIFEST_NAME, type ArchivedConfig } from '../archive/layout.ts';
 import { mergePeriods, readPeriods, type Period } from '../archive/periods.ts';
 import { BackupError } from '../errors.ts';
 import { checkArchiveId, getCluster } from './cluster-archive.ts';
-import { findOwnedSlots } from './decisions.ts';
+import { countRejected, findOwnedSlots } from './decisions.ts';
 import { Follower } from './follower.ts';
 import { IndexWriter, type PendingMark } from './index-writer.ts';
 import { deleteExpired } from './retention.ts';
@@ -167,15 +167,17 @@ function createMarks(cluster: ClusterMeta, { samples }: Survey, startTime: numbe
   const owners = cluster.nodes.flatMap((node) => {
     const sample = samples.get(node.address);
     const slots = findOwnedSlots(node, samples);
-    return sample !== undefined && slots.length > 0 ? { ...sample, slots } : [];
+    const rejectedCount = countRejected(node, samples) ?? 0;
+    return sample !== undefined && slots.length > 0 ? { ...sample, slots, rejectedCount } : [];
   });
   // Rounded up, so that a mark never contains a write that happened after its time.
   const time = Math.max(...owners.map(({ repliedAt }) => repliedAt)) + 1;
-  return owners.map(({ info, slots }) => ({
+  return owners.map(({ info, slots, rejectedCount }) => ({
     startTime,
     time,
     replicationId: info.get('master_replid') ?? '',
     offset: Number(info.get('master_repl_offset')),
     slots,
+    rejectedCount,
   }));
 }

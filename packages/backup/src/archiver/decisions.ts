@@ -22,6 +22,8 @@ export interface Extent {
   readonly end: number;
   /** When the snapshot that it descends from was taken. */
   readonly snapshotTime: number;
+  /** The number of commands that the shard's replica had rejected by then. Default: 0. */
+  readonly rejectedCount?: number;
 }
 
 /**
@@ -74,6 +76,18 @@ export function isSnapshotContended({ info }: Pick<Sample, 'info'>): boolean {
       !value.includes('state=online') &&
       !value.startsWith(`ip=${ANNOUNCED_HOST},`),
   );
+}
+
+/**
+ * Returns the number of the master's commands that its replica has rejected since it started, or `null` if it was not
+ * sampled. Such a replica has other data than its master, as when a script has kept writes from it with `redis.set_repl`.
+ */
+export function countRejected(
+  master: NodeMeta,
+  samples: ReadonlyMap<string, Sample>,
+): number | null {
+  const replica = samples.get(master.peers[0]?.nodeAddress ?? '');
+  return replica === undefined ? null : Number(replica.info.get('unexpected_error_replies') ?? 0);
 }
 
 /** A server that is shutting down pauses writes until its replicas acknowledge, which the archiver never does. */

@@ -4,7 +4,13 @@ import type { Logger } from '@undermoon/runtime';
 import { isUnreadable } from '../archive/archive.ts';
 import { parseNameTime } from '../archive/layout.ts';
 import type { Progress } from '../progress.ts';
-import { findResumePoint, isShuttingDown, isSnapshotContended, type Sample } from './decisions.ts';
+import {
+  countRejected,
+  findResumePoint,
+  isShuttingDown,
+  isSnapshotContended,
+  type Sample,
+} from './decisions.ts';
 import type { Servers, Survey } from './servers.ts';
 import { TimelineWriter, type Parent } from './timeline-writer.ts';
 import type { Uploader } from './uploader.ts';
@@ -17,6 +23,8 @@ const BACKOFF_MAX_MS = 300_000;
 const SILENCE_MAX_MS = 3000;
 /** Older timelines are unlikely to be within any backlog. */
 const PARENTS_MAX = 1024;
+/** The time between snapshots for rejected commands doubles within these limits, because any script can cause one. */
+const REPAIR_DELAY_MS = { min: 5000, max: 3_600_000 };
 /** The `snapshotTime` of a history that has lost an object. Its children inherit it. */
 const DAMAGED = -Infinity;
 
@@ -25,6 +33,16 @@ interface FollowerOptions {
   readonly uploader: Uploader;
   readonly logger: Logger;
   readonly snapshotIntervalMs: number;
+}
+
+/** The servers of a shard that can be read. */
+interface Shard {
+  /** The server to follow. */
+  readonly sample: Sample;
+  /** The server to take snapshots from, if it was sampled. */
+  readonly snapshotSample: Sample | undefined;
+  /** See `countRejected`. */
+  readonly rejectedCount: number;
 }
 
 /** Keeps one replication stream per shard, and a second one during a periodic snapshot. */
@@ -39,6 +57,8 @@ export class Follower {
   readonly #failures = new Map<string, string>();
   /** By run ID. Each snapshot forks the server. */
   readonly #backoffs = new Map<string | undefined, { count: number; retryAt: number }>();
+  /** By the master's address, the last snapshot for rejected commands. */
+  readonly #repairs = new Map<string, { startedAt: number; delayMs: number }>();
   readonly #sampledAt = new Map<string, number>();
 
   constructor(options: FollowerOptions) {
@@ -143,18 +163,38 @@ export class Follower {
       }
     }
     if (sample === undefined || isShuttingDown(sample)) return;
-    if (current === undefined) return await this.#open(sample, 'resume');
+    const rejected = countRejected(master, samples);
+    // The counter starts again when the replica restarts or is replaced.
+    if (current !== undefined && rejected !== null && rejected < current.rejectedCount)
+      current.rejectedCount = rejected;
+    const rejectedCount = rejected ?? current?.rejectedCount ?? 0;
+    // A replica that has rejected commands passes on its master's stream unchanged, but its own data is wrong.
+    const snapshotSample = rejectedCount > 0 ? samples.get(master.address) : sample;
+    const shard = { sample, snapshotSample, rejectedCount };
+    if (current === undefined) return void (await this.#open(shard, 'resume'));
     if (current.source.address !== sample.address && this.#shouldSwitch(current, sample, master)) {
       current.close();
       next?.close();
       this.#retire();
-      return await this.#open(sample, 'resume');
+      return void (await this.#open(shard, 'resume'));
     }
     if (next !== undefined || !current.isEstablished) return;
     // The clock may have been set back.
     const isDue = Math.abs(Date.now() - current.snapshotTime) >= this.#options.snapshotIntervalMs;
-    if (isDue) return await this.#open(sample, 'refresh');
+    if (isDue) return void (await this.#open(shard, 'refresh'));
+    if (rejectedCount > current.rejectedCount) return await this.#repair(shard, master.address);
     for (const address of [master.address, replica]) this.#failures.delete(address);
+  }
+
+  /** Takes a snapshot, so that later points do not depend on the commands that the replica has rejected. */
+  async #repair(shard: Shard, address: string): Promise<void> {
+    const { startedAt = -Infinity, delayMs = 0 } = this.#repairs.get(address) ?? {};
+    const elapsedMs = performance.now() - startedAt;
+    if (elapsedMs < delayMs || !(await this.#open(shard, 'refresh'))) return;
+    const { min, max } = REPAIR_DELAY_MS;
+    const nextDelayMs = elapsedMs > 2 * max ? min : Math.min(2 * delayMs, max);
+    this.#repairs.set(address, { startedAt: performance.now(), delayMs: nextDelayMs });
+    this.#options.logger.warn({ address }, 'the replica of this master has rejected commands');
   }
 
   /** A snapshot that still runs, or a stream from the master, is not worth giving up for a new snapshot. */
@@ -166,32 +206,45 @@ export class Follower {
     return findResumePoint([current], to) !== null;
   }
 
-  async #open(sample: Sample, purpose: 'resume' | 'refresh'): Promise<void> {
+  /** Returns `false` if the stream has to wait. */
+  async #open(shard: Shard, purpose: 'resume' | 'refresh'): Promise<boolean> {
     const { servers, uploader, logger } = this.#options;
+    const from = purpose === 'resume' ? findResumePoint(this.#parents, shard.sample) : null;
+    const sample = from === null ? shard.snapshotSample : shard.sample;
+    if (sample === undefined || isShuttingDown(sample) || uploader.isFull) return false;
     const { address, info } = sample;
-    const from = purpose === 'resume' ? findResumePoint(this.#parents, sample) : null;
-    if (uploader.isFull) return;
     if (from === null) {
       const isBackingOff =
         performance.now() < (this.#backoffs.get(info.get('run_id'))?.retryAt ?? 0);
-      if (isBackingOff || uploader.error !== null || isSnapshotContended(sample)) return;
-      if (this.#countSnapshots() >= (purpose === 'resume' ? SNAPSHOTS_MAX : 1)) return;
+      if (isBackingOff || uploader.error !== null || isSnapshotContended(sample)) return false;
+      if (this.#countSnapshots() >= (purpose === 'resume' ? SNAPSHOTS_MAX : 1)) return false;
     }
     const encodings = await servers.readEncodings(address);
-    if (encodings === null) return;
+    if (encodings === null) return false;
     logger.info({ address }, from === null ? 'taking a snapshot' : 'resuming from the backlog');
-    const source = { sample, access: servers.access, encodings, from };
+    const { rejectedCount } = shard;
+    const source = { sample, access: servers.access, encodings, rejectedCount, from };
     this.#writers.push(new TimelineWriter(uploader, source));
+    return true;
   }
 
   #retire(): void {
     for (const writer of this.#writers.filter(({ isClosed }) => isClosed)) {
-      const { name, replicationId, start, end, snapshotTime, uploads, error } = writer;
+      const { name, replicationId, start, end, snapshotTime, rejectedCount, uploads, error } =
+        writer;
       const { address } = writer.source;
       if (error !== null) this.#options.logger.warn({ address, error }, 'replication stream ended');
       if (writer.isEstablished) {
         this.#retired.push(writer);
-        this.#parents.push({ name, replicationId, start, end, snapshotTime, uploads });
+        this.#parents.push({
+          name,
+          replicationId,
+          start,
+          end,
+          snapshotTime,
+          rejectedCount,
+          uploads,
+        });
       } else if (error !== null) {
         this.#failures.set(address, `cannot archive Redis server ${address}: ${error}`);
       }

@@ -13,8 +13,10 @@ const PENDING_MAX = 100_000;
 export const CONFIG_AGE_MAX_MS = 3_600_000;
 
 /** A mark whose bytes may not have arrived yet. */
-export interface PendingMark extends Omit<Mark, 'timeline' | 'config'> {
+export interface PendingMark extends Omit<Mark, 'timeline' | 'config' | 'hasRejections'> {
   readonly replicationId: string;
+  /** The number of commands that the shard's replica had rejected. Default: 0. */
+  readonly rejectedCount?: number;
 }
 
 interface Config {
@@ -60,7 +62,7 @@ export class IndexWriter {
     const configs = new Set<Config>();
     this.#pending = [];
     for (const { mark, timeline } of matched) {
-      const { startTime, time, offset, slots, config } = mark;
+      const { startTime, time, offset, slots, config, rejectedCount = 0 } = mark;
       if (timeline !== undefined && time !== waiting?.mark.time) {
         marks.push({
           startTime,
@@ -69,6 +71,7 @@ export class IndexWriter {
           offset,
           slots,
           config: config.name,
+          ...(rejectedCount > (timeline.rejectedCount ?? 0) && { hasRejections: true }),
         });
         if (!config.isStored) configs.add(config);
       } else if (isSnapshotRunning || now - time < PENDING_MAX_MS) this.#pending.push(mark);

@@ -82,7 +82,7 @@ export class Servers {
     const [selected, recordReply, infoReply] = await Promise.all([
       client.call(['SELECT', '1']),
       client.call(['GET', RECORD_KEY]),
-      client.call(['INFO', 'server', 'replication', 'memory']),
+      client.call(['INFO', 'server', 'replication', 'memory', 'stats']),
     ]);
     if (!selected.ok) return selected.message;
     if (!recordReply.ok) return recordReply.message;

@@ -25,6 +25,8 @@ interface TimelineSource {
   readonly sample: Sample;
   readonly access: NodeAccess;
   readonly encodings: Timeline['encodings'];
+  /** The number of commands that the shard's replica has rejected. */
+  readonly rejectedCount: number;
   /** `null` takes a snapshot. */
   readonly from: { readonly parent: Parent; readonly offset: number } | null;
 }
@@ -39,6 +41,7 @@ export class TimelineWriter implements Parent {
   readonly snapshot = { parts: 0, bytes: 0 };
   readonly isRoot: boolean;
   snapshotTime: number;
+  rejectedCount: number;
   replicationId = '';
   start = 0;
   /** The offset up to which the log has been handed to `uploads`. */
@@ -57,11 +60,13 @@ export class TimelineWriter implements Parent {
   /** Log that was read in this turn of the event loop. */
   #batchBytes = 0;
 
-  constructor(uploader: Uploader, { sample, access, encodings, from }: TimelineSource) {
+  constructor(uploader: Uploader, source: TimelineSource) {
+    const { sample, access, encodings, from } = source;
     this.#uploader = uploader;
     this.source = sample;
     this.isRoot = from === null;
     this.snapshotTime = from?.parent.snapshotTime ?? Date.now();
+    this.rejectedCount = from === null ? source.rejectedCount : (from.parent.rejectedCount ?? 0);
     this.uploads = from?.parent.uploads ?? Promise.resolve();
     const parent = from?.parent.name ?? null;
     const { credentials, tls } = access;
@@ -165,11 +170,20 @@ export class TimelineWriter implements Parent {
   }
 
   #establish(fields: Pick<Timeline, 'parent' | 'encodings'>): void {
-    const { name, replicationId, start, snapshot } = this;
+    const { name, replicationId, start, snapshot, rejectedCount } = this;
     const { address, info } = this.source;
     const product = info.has('valkey_version') ? 'valkey' : 'redis';
     const engine = { name: product, version: info.get(`${product}_version`) ?? '' };
-    const header = { name, replicationId, start, snapshot, address, engine, ...fields };
+    const header = {
+      name,
+      replicationId,
+      start,
+      snapshot,
+      address,
+      engine,
+      rejectedCount,
+      ...fields,
+    };
     this.establishedAt = performance.now();
     this.#enqueue(() => this.#uploader.write(`timelines/${name}`, header));
   }

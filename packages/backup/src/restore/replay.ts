@@ -1,14 +1,20 @@
-// This process acts as the master of the scratch server. A replica expires nothing and accepts every command of its
-// master, so it ends up with exactly the data that the archived server had.
+// This process acts as the master of the scratch server. A replica expires nothing and skips the commands that
+// fail, so it ends up with the data that a replica of the archived server had.
 import assert from 'node:assert/strict';
 import { Buffer } from 'node:buffer';
 import { randomBytes, timingSafeEqual } from 'node:crypto';
 import { once } from 'node:events';
 import net from 'node:net';
 
-import { encodeCommand, parseInfo, readCommands, type Command } from '@undermoon/resp';
+import { encodeCommand, readCommands, type Command } from '@undermoon/resp';
 
 import type { Archive, History } from '../archive/archive.ts';
+import {
+  RejectionSampler,
+  type LogLink,
+  type LogSender,
+  type Rejections,
+} from './rejected-commands.ts';
 import { rewriteLog } from './rewrite-log.ts';
 import {
   ScratchError,
@@ -41,17 +47,42 @@ const SETTINGS = {
 };
 const CONNECT_TIMEOUT_MS = 60_000;
 const HANDSHAKE_BYTES_MAX = 4096;
+const GET_ACK = encodeCommand(['REPLCONF', 'GETACK', '*']);
 const STOPPED =
   "stopped during the replay. Check that it has the memory for one shard, and the cluster's modules";
 
 /**
- * Replays a history on a scratch server, and runs `work` while that has the result. The archive's signal aborts it.
+ * Replays a history on a scratch server, and runs `work` while that has the result. If the server rejects commands, the
+ * history is replayed twice. The archive's signal aborts it.
  * @throws BackupError REPLAY, FILE, INTERRUPTED, or an error of `Archive.read`
  */
 export async function withReplay<T>(
   archive: Archive,
   history: History,
   options: ReplayOptions,
+  work: (server: ScratchServer, rejections: Rejections) => Promise<T>,
+): Promise<T> {
+  const sampler = new RejectionSampler();
+  const first = await replay(archive, history, { ...options, sender: sampler }, async (server) => {
+    await sampler.sample(server);
+    return sampler.count === 0
+      ? { result: await work(server, { named: [], unnamedCount: 0 }) }
+      : { finder: await sampler.createFinder(server) };
+  });
+  if (first.finder === undefined) return first.result;
+  const { finder } = first;
+  return replay(
+    archive,
+    history,
+    { ...options, sender: finder, onBytes: undefined },
+    async (server) => work(server, await finder.finish(server)),
+  );
+}
+
+async function replay<T>(
+  archive: Archive,
+  history: History,
+  options: ReplayOptions & { readonly sender: LogSender },
   work: (server: ScratchServer) => Promise<T>,
 ): Promise<T> {
   const { histories = [history] } = options;
@@ -75,8 +106,7 @@ export async function withReplay<T>(
         await server.call('CONFIG', 'SET', ...setting);
       try {
         const link = await connectReplica(master, server, archive.signal);
-        await sendHistory(link, archive, history, options);
-        await checkForErrors(server, history);
+        await sendHistory(link, archive, history, { ...options, server });
         return await work(server);
       } finally {
         disconnect();
@@ -125,7 +155,7 @@ async function sendHistory(
   link: Link,
   archive: Archive,
   { root, segments }: History,
-  { onBytes }: ReplayOptions,
+  { onBytes, sender, server }: ReplayOptions & { sender: LogSender; server: ScratchServer },
 ): Promise<void> {
   const send = (bytes: string | Buffer): Promise<void> =>
     new Promise((resolve, reject) => {
@@ -141,14 +171,22 @@ async function sendHistory(
   // A replica discards what it reads beyond the end of the snapshot.
   await waitForAck(link, 0);
   let offset = 0;
+  const log: LogLink = {
+    send(commands) {
+      offset += commands.length;
+      return send(commands);
+    },
+    async drain() {
+      const awaited = offset;
+      await log.send(GET_ACK);
+      await waitForAck(link, awaited);
+    },
+  };
   for await (const segment of archive.readLog(segments)) {
-    const commands = rewriteLog(segment);
-    await send(commands);
-    offset += commands.length;
+    await sender.send(rewriteLog(segment), log, server);
     onBytes?.(segment.length);
   }
-  await send(encodeCommand(['REPLCONF', 'GETACK', '*']));
-  await waitForAck(link, offset);
+  await log.drain();
 }
 
 async function waitForAck({ commands }: Link, offset: number): Promise<void> {
@@ -158,13 +196,4 @@ async function waitForAck({ commands }: Link, offset: number): Promise<void> {
     const [option, value] = next.value.args.map(String);
     if (option === 'ACK' && Number(value) >= offset) return;
   }
-}
-
-/** A replica only logs a command that fails, and continues. */
-async function checkForErrors(server: ScratchServer, { timeline }: History): Promise<void> {
-  const count = parseInfo(await server.call('INFO', 'stats')).get('unexpected_error_replies');
-  if (count === '0') return;
-  throw new ScratchError(
-    `rejected ${count} of the commands that lead to timeline ${timeline.name}. Use a server with the cluster's version and modules`,
-  );
 }

@@ -55,7 +55,8 @@ const OWN_OPTIONS = ['location', 'key', 'cluster', 'onConflict', 'settings', 'us
 
 /**
  * Restores one point in time into a cluster of any size. The cluster is not changed until all of the data has been
- * authenticated and replayed, so `tempDir` needs room for the selected keys, uncompressed. After a later failure, repeat
+ * authenticated and replayed, so `tempDir` needs room for the selected keys, uncompressed, and twice that if a
+ * move between shards was unfinished. Check `leftOut` of the result for data that could not be restored. After a later failure, repeat
  * the call with the same `at` and with `onConflict`.
  * @throws BackupError as `exportBackup` does; AdminError IMPORT if the cluster is not empty, is migrating slots or
  * rejects a write, and AdminError INTERRUPTED
@@ -87,6 +88,7 @@ export function restoreBackup(options: RestoreOptions): Promise<RestoreReport> {
         path: output.file,
         onConflict,
         summary,
+        skipUnsupported: true,
         onProgress: (progress) => options.onProgress?.({ phase: 'import', ...progress }),
       }).catch((cause: unknown) => {
         if (!(cause instanceof AdminError)) throw cause;
@@ -100,6 +102,7 @@ export function restoreBackup(options: RestoreOptions): Promise<RestoreReport> {
         ...extracted,
         ...imported,
         expiredKeys: extracted.expiredKeys + imported.expiredKeys,
+        leftOut: [...extracted.leftOut, ...imported.leftOut],
         settings: Object.keys(settings),
         users: users.map(({ name }) => name),
       };

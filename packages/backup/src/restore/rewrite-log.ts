@@ -1,42 +1,89 @@
 import assert from 'node:assert/strict';
 import { Buffer } from 'node:buffer';
 
+import { argumentIs } from '@undermoon/commands';
+import { withoutIdempotence } from '@undermoon/migration';
 import { encodeCommand, PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
 
 /** The year 3084, which is within the range that Redis allows for a field. */
 const DISTANT_TIME = `${2 ** 45}`;
-/** The length of both names, which rules out most commands without decoding them. */
-const NAME_BYTES = 8;
+/** An error inside a script's `pcall` does not count as a rejected command. */
+const TRY_SCRIPT = 'redis.pcall(unpack(ARGV))';
+/** Lua cannot unpack many more. */
+const SCRIPT_ARGS_MAX = 7000;
+
+type Rewrite = (command: Buffer) => readonly Buffer[] | null;
+
+const drop: Rewrite = () => [];
+
+/** Each returns the commands that replace one, or `null` to keep it. */
+const REWRITES: readonly (readonly [name: string, rewrite: Rewrite])[] = [
+  // Each WAIT leaves one, and the server would have to buffer its replies to all of them.
+  ['REPLCONF', drop],
+  // One rejected command would discard its entire transaction. Nothing reads the data before the replay ends.
+  ['MULTI', drop],
+  ['EXEC', drop],
+  ['HPERSIST', extendFirst],
+  ['XADD', addExactlyOnce],
+  // The server may still have a record that had expired on the master.
+  ['XIDMPRECORD', (command) => [ignoreFailure(splitArgs(command))]],
+];
 
 /**
- * Adapts whole commands of a replication stream to a late replay.
- *
- * - Redis 8 ignores HPERSIST once a field's TTL has passed by its own clock, so the TTL is extended first.
- *   `HGETEX … PERSIST` is replicated as HPERSIST too.
- * - REPLCONF is dropped. Each WAIT leaves one, and the server would have to buffer its answers to all of them.
+ * Adapts whole commands of a replication stream to a replay that is later and faster than the original, so that timers
+ * on the scratch server do not change the result.
  */
 export function rewriteLog(log: Buffer): Buffer {
   const scanner = new RequestScanner(PASS_THROUGH_LIMITS);
-  const getArg = (i: number): Buffer => log.subarray(scanner.argStart[i], scanner.argEnd[i]);
   const parts: Buffer[] = [];
   let unchangedFrom = 0;
   for (let at = 0, end = 0; at < log.length; at = end) {
     end = scanner.scan(log, at, log.length);
     assert(end > at, 'a log segment ends within a command');
-    if (scanner.argc === 0 || (scanner.argEnd[0] ?? 0) - (scanner.argStart[0] ?? 0) !== NAME_BYTES)
-      continue;
-    const name = getArg(0).toString().toUpperCase();
-    if (name === 'REPLCONF') {
-      parts.push(log.subarray(unchangedFrom, at));
-      unchangedFrom = end;
-    } else if (name === 'HPERSIST') {
-      const fields = Array.from({ length: scanner.argc - 2 }, (_, i) => getArg(i + 2));
-      parts.push(
-        log.subarray(unchangedFrom, at),
-        encodeCommand(['HPEXPIREAT', getArg(1), DISTANT_TIME, ...fields]),
-      );
-      unchangedFrom = at;
-    }
+    const replaced = findRewrite(log, scanner)?.(log.subarray(at, end)) ?? null;
+    if (replaced === null) continue;
+    parts.push(log.subarray(unchangedFrom, at), ...replaced);
+    unchangedFrom = end;
   }
   return parts.length === 0 ? log : Buffer.concat([...parts, log.subarray(unchangedFrom)]);
+}
+
+function findRewrite(log: Buffer, scanner: RequestScanner): Rewrite | undefined {
+  if (scanner.argc === 0) return undefined;
+  for (const entry of REWRITES) if (argumentIs(entry[0], log, scanner, 0)) return entry[1];
+  return undefined;
+}
+
+/**
+ * Redis 8 ignores HPERSIST once a field's TTL has passed by its own clock, so the TTL is extended first.
+ * `HGETEX … PERSIST` is replicated as HPERSIST too.
+ */
+function extendFirst(command: Buffer): readonly Buffer[] {
+  const [, key = '', ...fields] = splitArgs(command);
+  return [encodeCommand(['HPEXPIREAT', key, DISTANT_TIME, ...fields]), command];
+}
+
+/**
+ * With IDMP or IDMPAUTO, each server decides by its own clock whether an entry is a duplicate. The master's decision
+ * shows in the ID, which is still `*` for a duplicate. Any other entry is added again without the option, which fails
+ * unless the server has taken it for a duplicate.
+ */
+function addExactlyOnce(command: Buffer): readonly Buffer[] | null {
+  const plain = withoutIdempotence(command);
+  if (plain === null) return null;
+  if (plain === 'duplicate') return [];
+  const args = splitArgs(plain);
+  return args.length > SCRIPT_ARGS_MAX ? [plain] : [command, ignoreFailure(args)];
+}
+
+function ignoreFailure(args: readonly Buffer[]): Buffer {
+  return encodeCommand(['EVAL', TRY_SCRIPT, '0', ...args]);
+}
+
+function splitArgs(command: Buffer): Buffer[] {
+  const scanner = new RequestScanner(PASS_THROUGH_LIMITS);
+  scanner.scan(command, 0, command.length);
+  return Array.from({ length: scanner.argc }, (_, i) =>
+    command.subarray(scanner.argStart[i], scanner.argEnd[i]),
+  );
 }

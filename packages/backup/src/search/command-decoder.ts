@@ -80,7 +80,7 @@ export class CommandDecoder {
   }
 
   *#decodeCommand(command: string, { clientSlots }: Shard): Generator<LoggedCommand> {
-    const indexes = this.#findKeyIndexes();
+    const indexes = findKeyIndexes(this.#bytes, this.#scanner, this.#positions);
     if (indexes.length === 0 && KEYLESS_WRITES.has(command)) {
       if (command === 'FUNCTION' && this.#pattern !== null) return;
       yield {
@@ -108,14 +108,6 @@ export class CommandDecoder {
     if (keys.length > 0) yield { command, database, keys, ...this.#copyArgs(indexes) };
   }
 
-  #findKeyIndexes(): number[] {
-    const id = resolveCommand(this.#bytes, this.#scanner);
-    // Writes of modules and newer servers nearly always start with their key.
-    if (id < 0) return this.#scanner.argc > 1 ? [1] : [];
-    locateKeys(id, this.#bytes, this.#scanner, this.#positions);
-    return [...this.#positions.indexes.subarray(0, this.#positions.count)];
-  }
-
   #copyArgs(keyIndexes: readonly number[]): Pick<LoggedCommand, 'args'> {
     if (!this.#hasValues) return {};
     const args = Array.from({ length: this.#scanner.argc }, (_, i) => this.#readArg(i));
@@ -131,6 +123,20 @@ export class CommandDecoder {
       this.#scanner.argEnd[index],
     );
   }
+}
+
+/** Returns the indexes of the keys among the arguments of the scanned command. */
+export function findKeyIndexes(
+  bytes: Buffer,
+  scanner: RequestScanner,
+  positions: KeyPositions,
+): number[] {
+  const id = resolveCommand(bytes, scanner);
+  // Writes of modules and newer servers nearly always start with their key.
+  if (id < 0) return scanner.argc > 1 ? [1] : [];
+  positions.count = 0;
+  locateKeys(id, bytes, scanner, positions);
+  return [...positions.indexes.subarray(0, positions.count)];
 }
 
 /** The migration record is replicated too, so it shows exactly where the copying ends and clients take over. */

@@ -14,7 +14,7 @@ import {
   type Index,
   type Timeline,
 } from '../archive/layout.ts';
-import { Rounds } from '../archive/periods.ts';
+import { Rounds, type Period } from '../archive/periods.ts';
 import type { Progress } from '../progress.ts';
 
 /** The result of reading every object of an archive. */
@@ -24,6 +24,8 @@ export interface Inspection {
   readonly problems: Map<string, string>;
   /** The timelines that marks depend on, with the offset up to which their logs are stored. */
   readonly timelines: (Timeline & { readonly end: number })[];
+  /** The times of the first and the last mark that has rejected commands, or `null`. */
+  readonly incomplete: Period | null;
   /** Returns the newest point that needs none of the missing or unreadable objects. */
   findNewestIntactTime(): Promise<number | null>;
 }
@@ -51,6 +53,7 @@ class Inspector implements Inspection {
   readonly counts = { objects: 0, bytes: 0, marks: 0 };
   readonly problems = new Map<string, string>();
   readonly timelines: Inspection['timelines'] = [];
+  incomplete: Period | null = null;
   readonly #archive: Archive;
   readonly #headers = new Map<string, Timeline>();
   readonly #references = new Map<string, Reference>();
@@ -160,7 +163,11 @@ class Inspector implements Inspection {
     const entry = parseIndexName(previous ?? '');
     if (entry !== null) this.#addReference(entry.name, 0, entry.first);
     this.counts.marks += marks.length;
-    for (const { config, timeline, offset } of marks) {
+    for (const { config, timeline, offset, hasRejections, time: at } of marks) {
+      if (hasRejections) {
+        const { from = at, to = at } = this.incomplete ?? {};
+        this.incomplete = { from: Math.min(from, at), to: Math.max(to, at) };
+      }
       this.#addReference(config, 0, time);
       this.#addReference(`timelines/${timeline}`, offset, time);
     }

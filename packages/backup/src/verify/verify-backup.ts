@@ -1,3 +1,5 @@
+import type { LeftOut } from '@undermoon/migration';
+
 import {
   countHistoryBytes,
   isDamage,
@@ -6,10 +8,11 @@ import {
   type ArchiveOptions,
   type History,
 } from '../archive/archive.ts';
-import { findNewestTime } from '../archive/periods.ts';
+import { findNewestTime, type Period } from '../archive/periods.ts';
 import { planRestore } from '../archive/plan-restore.ts';
 import { BackupError } from '../errors.ts';
 import type { Progress } from '../progress.ts';
+import { describeRejections } from '../restore/rejected-commands.ts';
 import { withReplay } from '../restore/replay.ts';
 import { SCRATCH_OPTIONS, type ScratchOptions } from '../restore/scratch-server.ts';
 import { inspectArchive, type Inspection } from './inspect-archive.ts';
@@ -47,8 +50,12 @@ export interface VerifyReport {
   readonly comparisons: number;
   /** The newest `at` that needs no missing or unreadable object, in milliseconds since the Unix epoch, or `null`. */
   readonly newestIntactTime: number | null;
-  /** Empty if the archive is intact. */
+  /** Empty if all objects are intact. */
   readonly problems: readonly VerifyProblem[];
+  /** The commands that the replays rejected, and that a restore would therefore leave out. Empty without `replay`. */
+  readonly leftOut: readonly LeftOut[];
+  /** From the first to the last point at which the archiver saw that a replica had rejected commands, or `null`. */
+  readonly incomplete: Period | null;
 }
 
 /**
@@ -68,7 +75,7 @@ export async function verifyBackup(options: VerifyOptions): Promise<VerifyReport
   }
   await archive.checkKey();
   const inspection = await inspectArchive(archive, options.onProgress);
-  let replayed = { replays: 0, comparisons: 0 };
+  let replayed: Replayed = { replays: 0, comparisons: 0, leftOut: [] };
   if (inspection.problems.size === 0) {
     const at = (await findNewestTime(archive, await archive.listIndexes())) ?? undefined;
     const { marks } = await planRestore(archive, { at });
@@ -81,15 +88,18 @@ export async function verifyBackup(options: VerifyOptions): Promise<VerifyReport
   }
   const newestIntactTime = await inspection.findNewestIntactTime();
   const problems = Array.from(inspection.problems, ([object, message]) => ({ object, message }));
-  return { ...inspection.counts, ...replayed, newestIntactTime, problems };
+  const { counts, incomplete } = inspection;
+  return { ...counts, ...replayed, newestIntactTime, problems, incomplete };
 }
+
+type Replayed = Pick<VerifyReport, 'replays' | 'comparisons' | 'leftOut'>;
 
 async function replayAll(
   archive: Archive,
   newest: readonly History[],
   { timelines, problems }: Inspection,
   options: VerifyOptions,
-): Promise<Pick<VerifyReport, 'replays' | 'comparisons'>> {
+): Promise<Replayed> {
   const pairs = await findPairs(archive, timelines);
   const histories = [...newest, ...pairs.flat()];
   const totalBytes = countHistoryBytes(histories);
@@ -99,13 +109,24 @@ async function replayAll(
     options.onProgress?.({ phase: 'replay', doneBytes, totalBytes });
   };
   const replayOptions = { ...options, histories, onBytes };
-  const computeDigest = (history: History): Promise<string> =>
-    withReplay(archive, history, replayOptions, (server) => server.call('DEBUG', 'DIGEST'));
-  for (const history of newest) await withReplay(archive, history, replayOptions, async () => null);
-  let comparisons = 0;
+  // By message, because histories overlap.
+  const leftOut = new Map<string, LeftOut>();
+  const replay = (history: History, isDigested: boolean): Promise<string | null> =>
+    withReplay(archive, history, replayOptions, async (server, rejections) => {
+      const found = describeRejections(rejections, () => true);
+      for (const one of found) leftOut.set(one.message, one);
+      return isDigested && found.length === 0 ? server.call('DEBUG', 'DIGEST') : null;
+    });
+  for (const history of newest) await replay(history, false);
+  let [replays, comparisons] = [newest.length, 0];
   for (const [log, snapshot] of pairs) {
     try {
-      const isEqual = (await computeDigest(log)) === (await computeDigest(snapshot));
+      const digest = await replay(log, true);
+      replays++;
+      // Rejected commands explain a difference.
+      if (digest === null) continue;
+      const isEqual = digest === (await replay(snapshot, true));
+      replays++;
       comparisons++;
       if (isEqual) continue;
       const name = `snapshots/${snapshot.root.name}`;
@@ -117,7 +138,7 @@ async function replayAll(
       await ignoreExpiry(archive, log.timeline.name, error);
     }
   }
-  return { replays: newest.length + 2 * comparisons, comparisons };
+  return { replays, comparisons, leftOut: [...leftOut.values()] };
 }
 
 /** Pairs each snapshot with the log that leads to it from an earlier snapshot, if that was archived. */

@@ -26,7 +26,7 @@ const STREAM_TYPES: readonly number[] = [15, 19, 21, 26, 27];
 /** The RDB types whose value is one listpack. */
 const LISTPACK_TYPES: readonly number[] = [16, 17, 20, 23, 25];
 /** The other kind of list node is a single large element. */
-const PACKED_NODE = 2;
+export const PACKED_NODE = 2;
 const PADDED_SIZE_MIN = 2 ** 14 - 1;
 /** Redis stores field TTLs in 48 bits. */
 const FIELD_EXPIRY_MAX = 2n ** 48n - 1n;
@@ -226,7 +226,11 @@ function convertStream(reader: ValueReader, format: number, rdbVersion: number):
   return buildPayload(type, parts, Math.min(rdbVersion, VERSION.shared));
 }
 
-function buildPayload(type: number, parts: readonly Buffer[], version: number): DumpConversion {
+export function buildPayload(
+  type: number,
+  parts: readonly Buffer[],
+  version: number,
+): { payload: Buffer } {
   const payload = Buffer.concat([Buffer.of(type), ...parts, Buffer.alloc(FOOTER_BYTES)]);
   const sumAt = payload.writeUInt16LE(version, payload.length - FOOTER_BYTES);
   const sum = new Crc64();
@@ -235,14 +239,14 @@ function buildPayload(type: number, parts: readonly Buffer[], version: number): 
   return { payload };
 }
 
-function encodeLength(length: number): Buffer {
+export function encodeLength(length: number): Buffer {
   if (length < 0x40) return Buffer.of(length);
   const bytes = Buffer.alloc(9, 0x81);
   bytes.writeBigUInt64BE(BigInt(length), 1);
   return bytes;
 }
 
-function encodeString(text: Buffer): Buffer {
+export function encodeString(text: Buffer): Buffer {
   return Buffer.concat([encodeLength(text.length), text]);
 }
 
@@ -253,7 +257,7 @@ function encodeTime(time: bigint): Buffer {
 }
 
 /** Reads a complete RDB value sequentially. `fixed`, `lengths` and `strings` return the bytes as they are encoded. */
-class ValueReader {
+export class ValueReader {
   readonly #bytes: Buffer;
   #at = 0;
 
@@ -297,7 +301,7 @@ class ValueReader {
   }
 }
 
-function decodeString(encoded: Buffer): Buffer {
+export function decodeString(encoded: Buffer): Buffer {
   const bytes = copyString(encoded, 0);
   if (bytes === null) throw malformed();
   return bytes;

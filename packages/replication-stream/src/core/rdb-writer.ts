@@ -35,7 +35,7 @@ export class RdbWriter {
   }
 
   /** Starts a key with the type of `entry`. `key` is latin1, and `expiresAt` is Unix milliseconds or -1. */
-  writeKey(entry: RdbEntry, database: number, key: string, expiresAt: number): void {
+  writeKey(entry: Pick<RdbEntry, 'type'>, database: number, key: string, expiresAt: number): void {
     this.#reserve(HEAD_BYTES_MAX + key.length);
     if (database !== this.#database) this.#writeItem(ITEM.database, database);
     this.#database = database;
@@ -52,7 +52,11 @@ export class RdbWriter {
   }
 
   /** Adds the value of the last key, or its next part. */
-  writeValue({ valueBytes, valueStart, valueEnd }: RdbEntry): void {
+  writeValue({
+    valueBytes,
+    valueStart,
+    valueEnd,
+  }: Pick<RdbEntry, 'valueBytes' | 'valueStart' | 'valueEnd'>): void {
     this.#reserve(valueEnd - valueStart);
     this.#end += valueBytes.copy(this.#bytes, this.#end, valueStart, valueEnd);
   }

@@ -1,13 +1,17 @@
 import { getReplyText, type RespValue } from '@undermoon/resp';
-import type { RawClient, SeededRandom } from '@undermoon/testkit';
+import type { RawClient } from './raw-client.ts';
+import type { SeededRandom } from './seeded-random.ts';
 
 /** A write command, as the server describes it in COMMAND DOCS. */
 export interface DocumentedWrite {
   readonly name: string;
   readonly group: string;
   /** Generates a call with random options. It is not always valid. */
-  generate(random: SeededRandom, keys: readonly string[]): string[];
+  generate(random: SeededRandom, keys: readonly string[], chooseValue?: ValueChooser): string[];
 }
+
+/** Returns the value of an argument, given its documented type and name, or `undefined` for the default. */
+export type ValueChooser = (type: string, name: string) => string | undefined;
 
 type Fields = ReadonlyMap<string, RespValue>;
 
@@ -29,25 +33,34 @@ export async function listDocumentedWrites(client: RawClient): Promise<Documente
       const hasKey = args.some((arg) => getText(arg.get('type')) === 'key');
       if (!hasKey || SKIPPED.test(name) || !(included.includes(name) || group === 'module'))
         return [];
-      const generate: DocumentedWrite['generate'] = (random, keys) => [
+      const generate: DocumentedWrite['generate'] = (random, keys, chooseValue) => [
         ...name.split('|'),
-        ...args.flatMap((arg) => generateArgument(arg, random, keys)),
+        ...args.flatMap((arg) => generateArgument(arg, random, keys, chooseValue)),
       ];
       return [{ name, group, generate }];
     });
 }
 
-function generateArgument(arg: Fields, random: SeededRandom, keys: readonly string[]): string[] {
+function generateArgument(
+  arg: Fields,
+  random: SeededRandom,
+  keys: readonly string[],
+  chooseValue?: ValueChooser,
+): string[] {
   if (getItems(arg.get('flags')).map(getText).includes('optional') && random.chance(0.7)) return [];
   const token = arg.has('token') ? [getText(arg.get('token'))] : [];
   const children = getItems(arg.get('arguments')).map(toFields);
   const type = getText(arg.get('type'));
   if (type === 'pure-token') return token;
   if (type === 'key') return [...token, random.pick(keys)];
+  const name = getText(arg.get('name'));
   if (children.length === 0)
-    return [...token, generateValue(type, getText(arg.get('name')), random)];
+    return [...token, chooseValue?.(type, name) ?? generateValue(type, name, random)];
   const chosen = type === 'oneof' ? [random.pick(children)] : children;
-  return [...token, ...chosen.flatMap((child) => generateArgument(child, random, keys))];
+  return [
+    ...token,
+    ...chosen.flatMap((child) => generateArgument(child, random, keys, chooseValue)),
+  ];
 }
 
 function generateValue(type: string, name: string, random: SeededRandom): string {

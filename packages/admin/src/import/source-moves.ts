@@ -1,0 +1,62 @@
+import { Buffer } from 'node:buffer';
+
+import {
+  classifyInternalKey,
+  MoveResolver,
+  type DumpedValue,
+  type InternalKey,
+  type Resolution,
+} from '@undermoon/migration';
+import { hasSlot, latin1KeySlot } from '@undermoon/slots';
+
+import { ImportClient } from './import-client.ts';
+import type { SourceServer } from './source-server.ts';
+
+/** An internal key that a running source had. Its origin is the server's address. */
+export type FoundKey = Omit<InternalKey, 'value'>;
+
+/** Resolves the unfinished moves of running sources, without changing them. */
+export async function resolveSourceMoves(
+  servers: readonly SourceServer[],
+  found: readonly FoundKey[],
+): Promise<Resolution> {
+  const clients = new Map<string, ImportClient>(
+    servers.map((server) => [server.address, new ImportClient(server.address, server)]),
+  );
+  const fetch = async (origin: string, key: string): Promise<DumpedValue | null> => {
+    const client = clients.get(origin);
+    return client === undefined ? null : fetchValue(client, toKeyBytes(key));
+  };
+  try {
+    const internalKeys: InternalKey[] = [];
+    for (const one of found) {
+      const kind = classifyInternalKey(one.database, one.key);
+      const value = kind === 'other' ? null : await fetch(one.origin, one.key);
+      // A journal exists only while it has entries.
+      if (kind !== 'journal' || value !== null) internalKeys.push({ ...one, value });
+    }
+    const resolver = new MoveResolver(internalKeys, () => true);
+    for (const key of resolver.neededKeys) {
+      for (const { address, slots } of servers) {
+        const isOwner = hasSlot(slots, latin1KeySlot(key.stored));
+        const value = isOwner ? await fetch(address, key.stored) : null;
+        if (value !== null) resolver.hold(address, key, () => value);
+      }
+    }
+    return resolver.finish();
+  } finally {
+    for (const client of clients.values()) client.close();
+  }
+}
+
+/** Returns the bytes of a latin1 key. */
+export function toKeyBytes(key: string): Buffer {
+  return Buffer.from(key, 'latin1');
+}
+
+/** Returns `null` if the key does not exist. */
+export async function fetchValue(client: ImportClient, key: Buffer): Promise<DumpedValue | null> {
+  const [ttl, dump] = await Promise.all([client.callText('PTTL', key), client.call('DUMP', key)]);
+  if (dump.type !== 'bulk') return null;
+  return { payload: dump.value, expiresAt: Number(ttl) < 0 ? -1 : Date.now() + Number(ttl) };
+}

@@ -1,0 +1,251 @@
+import assert from 'node:assert/strict';
+import { Buffer } from 'node:buffer';
+import { rename, rm } from 'node:fs/promises';
+
+import { matchesGlob } from '@undermoon/acl';
+import {
+  classifyInternalKey,
+  createLeftOut,
+  isInternalKey,
+  isPortableValue,
+  MoveResolver,
+  parseStoredKey,
+  readRdbFile,
+  type ClientKey,
+  type InternalKey,
+  type LeftOut,
+  type MovedKey,
+  type ResolvedKey,
+} from '@undermoon/migration';
+import { openReplicationStream, type RdbEntry } from '@undermoon/replication-stream';
+import { hasSlot, keySlot, latin1KeySlot } from '@undermoon/slots';
+
+import type { Mark } from '../archive/layout.ts';
+import { BackupError } from '../errors.ts';
+import { KeyFile, type Output } from './key-file.ts';
+import { createFileError } from './private-directory.ts';
+import { describeRejections, type Rejections } from './rejected-commands.ts';
+import { ScratchError, type ScratchServer } from './scratch-server.ts';
+
+interface CopyOptions {
+  readonly match?: string | undefined;
+  readonly ttl?: 'absolute' | 'remaining' | undefined;
+  readonly signal?: AbortSignal | undefined;
+  readonly onWarning?: ((message: string) => void) | undefined;
+  /** Larger values cannot be imported. Default: 512 MiB, which is the servers' limit. */
+  readonly valueBytesMax?: number;
+}
+
+/** A key of the scratch server whose value is being read. */
+interface CurrentKey extends MovedKey {
+  readonly expiresAt: number;
+  readonly isInternal: boolean;
+  /** The value so far, if it cannot be written before it is complete. */
+  readonly parts: Buffer[] | null;
+  bytes: number;
+}
+
+const RESTORE_BYTES_MAX = 512 * 1024 * 1024;
+const DUMP_FOOTER_BYTES = 10;
+/** A move has its source key in the same shard, and no slot is taken from two. */
+const ORIGIN = 'backup';
+
+/** Copies keys from scratch servers to a file. It reads them as a replica, so the servers write nothing to disk. */
+export class KeyCopier {
+  readonly summary = { databases: new Set<number>(), valueBytes: 0, isPortable: true };
+  readonly #output: Output;
+  readonly #options: CopyOptions;
+  readonly #pattern: Buffer | null;
+  /** A pattern for internal keys exports them unchanged, so that an administrator can get at their data. */
+  readonly #includesInternalKeys: boolean;
+  readonly #counts = { keys: 0, expiredKeys: 0 };
+  readonly #internalKeys: InternalKey[] = [];
+  readonly #leftOut: LeftOut[] = [];
+  #hasOversizedValue = false;
+  #file: KeyFile | null = null;
+
+  constructor(output: Output, options: CopyOptions) {
+    this.#output = output;
+    this.#options = options;
+    this.#pattern = options.match === undefined ? null : Buffer.from(options.match);
+    this.#includesInternalKeys = !output.isForImport && isInternalKey(options.match ?? '');
+  }
+
+  /** Adds the keys of a mark from the server that has replayed it. */
+  async copy(server: ScratchServer, mark: Mark, rejections: Rejections): Promise<void> {
+    const isAffected = (key: ClientKey, stored: string): boolean =>
+      hasSlot(mark.slots, latin1KeySlot(stored)) && this.#isMatch(key);
+    this.#leftOut.push(...describeRejections(rejections, isAffected));
+    const file = (this.#file ??= new KeyFile(this.#output, await server.fetchRdbVersion()));
+    await server.call('CONFIG', 'SET', 'rdbcompression', this.#output.isForImport ? 'no' : 'yes');
+    const now = Date.now();
+    let current: CurrentKey | null = null;
+    let isComplete = false;
+    const onEntry = (entry: RdbEntry): void => {
+      if (entry.isFirst) {
+        this.#options.signal?.throwIfAborted();
+        current = this.#selectKey(entry, mark, now);
+      }
+      if (current !== null) this.#copyPart(file, current, entry);
+    };
+    const stream = openReplicationStream({
+      path: server.socketPath,
+      onEntry,
+      onPart: onEntry,
+      onFunction: (library) => {
+        if (this.#pattern === null && hasSlot(mark.slots, 0)) file.writer.writeFunction(library);
+      },
+      onSnapshotEnd: () => {
+        isComplete = true;
+        stream.destroy();
+      },
+    });
+    file.source = stream;
+    void file.closed.then((error) => error && stream.destroy(error));
+    const { cause, message } = await stream.ended;
+    if (isComplete) return;
+    throw cause instanceof BackupError
+      ? cause
+      : new ScratchError(`did not return its data: ${message}`);
+  }
+
+  /** Completes the file, and resolves the unfinished moves in it. */
+  async finish(): Promise<{ keys: number; expiredKeys: number; leftOut: readonly LeftOut[] }> {
+    assert(this.#file !== null);
+    await this.#file.finish();
+    // A file with an oversized value cannot be read again. Without the journals, the moves are reported as left out.
+    const internalKeys = this.#internalKeys.filter(
+      ({ key }) => !this.#hasOversizedValue || classifyInternalKey(0, key) !== 'journal',
+    );
+    const resolver = new MoveResolver(internalKeys, (key) => this.#isMatch(key));
+    const file = resolver.neededKeys.length > 0 ? await this.#copyAgain(resolver) : null;
+    const { keys, warnings, leftOut } = resolver.finish();
+    if (file !== null) {
+      for (const key of keys) this.#writeResolved(file, key);
+      await file.finish();
+    }
+    for (const warning of warnings) this.#options.onWarning?.(warning);
+    return { ...this.#counts, leftOut: [...this.#leftOut, ...leftOut] };
+  }
+
+  async close(): Promise<void> {
+    await this.#file?.close();
+  }
+
+  #isMatch({ key }: ClientKey): boolean {
+    if (this.#pattern === null) return true;
+    return matchesGlob(this.#pattern, Buffer.from(key, 'latin1'), 0, key.length);
+  }
+
+  /** Returns `null` unless the key belongs in the file, or is needed to resolve moves. */
+  #selectKey(entry: RdbEntry, mark: Mark, now: number): CurrentKey | null {
+    const { keyBytes, keyStart, keyEnd } = entry;
+    let { expiresAt } = entry;
+    if (entry.database !== 0 || (expiresAt !== -1 && expiresAt <= mark.time)) return null;
+    if (!hasSlot(mark.slots, keySlot(keyBytes, keyStart, keyEnd))) return null;
+    const stored = keyBytes.toString('latin1', keyStart, keyEnd);
+    const found = parseStoredKey(0, stored);
+    if (found === null && classifyInternalKey(0, stored) === 'bookkeeping') return null;
+    const { database, key } = found ?? { database: 0, key: stored };
+    const isInternal = found === null && !this.#includesInternalKeys;
+    const isMatch =
+      this.#pattern === null || matchesGlob(this.#pattern, keyBytes, keyEnd - key.length, keyEnd);
+    if (!isInternal && !isMatch) return null;
+    if (expiresAt !== -1 && this.#options.ttl === 'remaining') expiresAt += now - mark.time;
+    if (expiresAt !== -1 && expiresAt <= now) {
+      if (isMatch) this.#counts.expiredKeys += 1;
+      return null;
+    }
+    const isBuffered = isInternal || (this.#output.isForImport && !entry.isLast);
+    return {
+      database,
+      key,
+      stored,
+      expiresAt,
+      isInternal,
+      parts: isBuffered ? [] : null,
+      bytes: 0,
+    };
+  }
+
+  #copyPart(file: KeyFile, current: CurrentKey, entry: RdbEntry): void {
+    const { parts, expiresAt } = current;
+    current.bytes += entry.valueEnd - entry.valueStart;
+    const isOversized = current.bytes > (this.#options.valueBytesMax ?? RESTORE_BYTES_MAX);
+    if (parts === null) {
+      if (entry.isFirst) file.writeKey(entry, current, expiresAt);
+      file.writer.writeValue(entry);
+      this.#hasOversizedValue ||= isOversized;
+      if (entry.isLast)
+        this.#count(current, current.bytes, isPortableValue(entry) && entry.isFirst);
+      return;
+    }
+    if (isOversized) parts.length = 0;
+    else parts.push(Buffer.from(entry.valueBytes.subarray(entry.valueStart, entry.valueEnd)));
+    if (!entry.isLast) return;
+    if (current.isInternal) {
+      // Only the type and the value of this payload are read, so its footer can stay empty.
+      const payload = Buffer.concat([
+        Buffer.of(entry.type),
+        ...parts,
+        Buffer.alloc(DUMP_FOOTER_BYTES),
+      ]);
+      const value = isOversized ? null : { payload, expiresAt };
+      this.#internalKeys.push({ origin: ORIGIN, database: 0, key: current.stored, value });
+    } else if (isOversized) {
+      const reason =
+        'its value exceeds 512 MiB. Export it, load the file into a Redis server, and copy it from there with "undermoon import"';
+      this.#leftOut.push(createLeftOut(current, reason));
+    } else {
+      file.writeKey(entry, current, expiresAt);
+      for (const part of parts) file.writeBytes(part);
+      this.#count(current, current.bytes, false);
+    }
+  }
+
+  #count({ database }: ClientKey, bytes: number, isPortable: boolean): void {
+    this.#counts.keys += 1;
+    this.summary.databases.add(database);
+    this.summary.valueBytes += bytes;
+    this.summary.isPortable &&= isPortable;
+  }
+
+  /** Starts the file again, without the keys that the resolver takes. A journal can be in a later shard than those. */
+  async #copyAgain(resolver: MoveResolver): Promise<KeyFile> {
+    const earlier = `${this.#output.file}.unresolved`;
+    assert(this.#file !== null);
+    try {
+      await rename(this.#output.file, earlier);
+      const file = (this.#file = new KeyFile(this.#output, this.#file.version));
+      for await (const items of readRdbFile(earlier)) {
+        if (this.#options.signal?.aborted)
+          throw new BackupError('INTERRUPTED', 'the operation was aborted');
+        for (const item of items) {
+          if (item.type === 'function') file.writer.writeFunction(item.library);
+          if (item.type !== 'key') continue;
+          const { entry } = item;
+          const { expiresAt } = entry;
+          if (resolver.hold(ORIGIN, item, () => ({ payload: entry.dump(), expiresAt }))) {
+            this.#counts.keys -= 1;
+            this.summary.valueBytes -= entry.valueEnd - entry.valueStart;
+            continue;
+          }
+          file.writer.writeKey(entry, entry.database, entry.key().toString('latin1'), expiresAt);
+          file.writer.writeValue(entry);
+        }
+        await file.drain();
+      }
+      await rm(earlier);
+      return file;
+    } catch (cause) {
+      throw cause instanceof BackupError ? cause : createFileError(earlier, cause);
+    }
+  }
+
+  #writeResolved(file: KeyFile, key: ResolvedKey): void {
+    const value = key.payload.subarray(1, -DUMP_FOOTER_BYTES);
+    file.writeKey({ type: key.payload.readUInt8() }, key, key.expiresAt);
+    file.writeBytes(value);
+    this.#count(key, value.length, false);
+  }
+}
