@@ -734,6 +734,13 @@ importers:
       undici:
         specifier: 'catalog:'
         version: 7.30.2
+    devDependencies:
+      '@undermoon/cluster-meta':
+        specifier: workspace:*
+        version: link:../cluster-meta
+      '@undermoon/testkit':
+        specifier: workspace:*
+        version: link:../../tools/testkit
 
   packages/migration:
     dependencies:

@@ -1,10 +1,7 @@
 // etcd's membership changes only on an operator's command, one member at a time, and new members start as learners.
 // etcd admits one learner at a time, which serializes concurrent joins.
-import { existsSync } from 'node:fs';
 import { recoverMetadata } from '@undermoon/admin';
 import { getErrorMessage } from '@undermoon/runtime';
-import { TlsContext } from '@undermoon/runtime/node';
-import { Agent, request } from 'undici';
 
 import { getPeerUrl } from './config-files.ts';
 import { refuse } from './errors.ts';
@@ -20,7 +17,7 @@ export async function startControlPlane(machine: Machine): Promise<void> {
     await machine.configure({ bootstrapsEtcd: undefined });
   } else {
     // The others may need this member for their quorum.
-    if (existsSync(PATHS.etcdData)) await host.systemctl('start', 'undermoon-etcd');
+    if (host.exists(PATHS.etcdData)) await host.systemctl('start', 'undermoon-etcd');
     await host.retry('check whether etcd needs another member', () => addLearner(machine));
     const { address, controlMachines } = machine.state;
     const etcdPeers = [...new Set([...controlMachines, address])];
@@ -38,7 +35,7 @@ async function addLearner(machine: Machine): Promise<string | null> {
   const members = await machine.listMembers();
   const { address, controlMachines } = machine.state;
   const own = members.find((member) => member.address === address);
-  const hasData = existsSync(PATHS.etcdData);
+  const hasData = machine.host.exists(PATHS.etcdData);
   if (own === undefined && hasData) {
     refuse(
       'this machine was removed from the cluster. Run "undermoon machine reset", then join with a new token',
@@ -97,11 +94,11 @@ export interface ConfirmOptions extends MachineOptions {
 export function recoverMachine(options: ConfirmOptions = {}): Promise<readonly string[]> {
   return runOnHost(options, ['confirm'], async (host) => {
     const machine = await openMachine(host, { lock: true });
-    if (!existsSync(PATHS.etcdData))
+    if (!host.exists(PATHS.etcdData))
       refuse('this machine has no etcd data. Run the command on the surviving control machine');
     const hasQuorum = await succeeds(machine.listMembers());
     const { address, controlMachines } = machine.state;
-    const members = hasQuorum ? controlMachines : await listKnownMembers(address);
+    const members = hasQuorum ? controlMachines : await listKnownMembers(machine);
     for (const other of members.filter((each) => each !== address)) {
       if (!hasQuorum && !(await succeeds(machine.withEtcd((etcd) => etcd.getStatus(), [other]))))
         continue;
@@ -127,19 +124,12 @@ export function recoverMachine(options: ConfirmOptions = {}): Promise<readonly s
 }
 
 /** The stored list may lack machines that joined minutes ago. Unlike its client port, etcd's peer port needs no quorum. */
-async function listKnownMembers(address: string): Promise<string[]> {
-  const { secureContext } = new TlsContext(ETCD_TLS).connectOptions;
-  const dispatcher = new Agent({ connect: { secureContext } });
-  try {
-    const { body } = await request(`${getPeerUrl(address)}/members`, { dispatcher });
-    const members = (await body.text()).match(/(?<="peerURLs":\["https:\/\/)[\d.]+/g);
-    if (members === null) throw new Error('it lists no members');
-    return members;
-  } catch (error) {
-    return refuse(
-      `cannot ask this machine's etcd for the other members: ${getErrorMessage(error)}. Run "systemctl start undermoon-etcd" first`,
+function listKnownMembers({ host, state }: Machine): Promise<string[]> {
+  return host.system
+    .fetchEtcdPeers(getPeerUrl(state.address), ETCD_TLS)
+    .catch((error: unknown) =>
+      refuse(
+        `cannot ask this machine's etcd for the other members: ${getErrorMessage(error)}. Run "systemctl start undermoon-etcd" first`,
+      ),
     );
-  } finally {
-    await dispatcher.destroy();
-  }
 }

@@ -1,13 +1,12 @@
 import { Buffer } from 'node:buffer';
-import { execFile, spawnSync } from 'node:child_process';
-import { chmod, open, rm, type FileHandle } from 'node:fs/promises';
+import { existsSync, readdirSync } from 'node:fs';
+import { chmod, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { setTimeout as delay } from 'node:timers/promises';
-import { promisify } from 'node:util';
 import { getErrorMessage } from '@undermoon/runtime';
-import { FILE_MODE, readIfExists, replaceFile } from '@undermoon/runtime/node';
+import { readIfExists, replaceFile } from '@undermoon/runtime/node';
 
 import { MachineError } from './errors.ts';
+import { localSystem, type System } from './system.ts';
 
 const LOCK_FILE = '/run/undermoon-machine.lock';
 const POLL_MS = 400;
@@ -31,6 +30,8 @@ export interface MachineOptions {
   readonly dryRun?: boolean | undefined;
   /** Called before each action, and while one is waiting. */
   readonly onProgress?: ((event: MachineEvent) => void) | undefined;
+  /** Replaces the machine, its clock and its network, for tests. @internal */
+  readonly system?: System | undefined;
 }
 
 export interface ManagedFile {
@@ -47,11 +48,17 @@ export type Condition = () => Promise<string | null>;
 export class Host {
   readonly isDryRun: boolean;
   readonly report: (event: MachineEvent) => void;
+  readonly system: System;
   /** What a dry run has pretended to write. */
   readonly #planned = new Map<string, string>();
-  #lock: FileHandle | null = null;
+  #unlock: (() => Promise<void>) | null = null;
 
-  constructor({ dryRun = false, onProgress = () => undefined }: MachineOptions) {
+  constructor({
+    dryRun = false,
+    onProgress = () => undefined,
+    system = localSystem,
+  }: MachineOptions) {
+    this.system = system;
     this.isDryRun = dryRun;
     this.report = onProgress;
   }
@@ -73,7 +80,7 @@ export class Host {
   /** A step that repeats until its condition holds. Errors other than `MachineError` count as transient. */
   retry(text: string, condition: Condition, timeoutMs: number = WAIT_MS): Promise<void> {
     return this.step(text, async () => {
-      const startedAt = performance.now();
+      const startedAt = this.system.monotonicMs();
       let reported = { text: '', at: startedAt };
       for (;;) {
         const problem = await condition().catch((error: unknown) => {
@@ -81,23 +88,47 @@ export class Host {
           return getErrorMessage(error);
         });
         if (problem === null) return;
-        const now = performance.now();
+        const now = this.system.monotonicMs();
         if (now - startedAt > timeoutMs) throw new Error(`timed out: ${problem}`);
         if (problem !== reported.text && now - reported.at > REPORT_INTERVAL_MS) {
           reported = { text: problem, at: now };
           this.report({ type: 'waiting', text: problem });
         }
-        await delay(now - startedAt > REPORT_INTERVAL_MS ? 3 * POLL_MS : POLL_MS);
+        await this.system.sleep(now - startedAt > REPORT_INTERVAL_MS ? 3 * POLL_MS : POLL_MS);
       }
     });
   }
 
   systemctl(...args: readonly string[]): Promise<void> {
-    return this.step(`run systemctl ${args.join(' ')}`, () => run('systemctl', ...args));
+    return this.step(`run systemctl ${args.join(' ')}`, () => this.run('systemctl', ...args));
+  }
+
+  /** Rejects, with the program's stderr in the message, unless it exits with 0. */
+  async run(file: string, ...args: readonly string[]): Promise<void> {
+    await this.system.run(file, args);
+  }
+
+  /** Converts a path on the machine to one for `node:fs`. */
+  locate(path: string): string {
+    return this.system.rootDirectory + path;
+  }
+
+  exists(path: string): boolean {
+    return existsSync(this.locate(path));
+  }
+
+  /** Returns no names if the directory does not exist. */
+  listDirectory(path: string): string[] {
+    return this.exists(path) ? readdirSync(this.locate(path)) : [];
+  }
+
+  /** Deletes a file or a directory, if it exists. */
+  delete(path: string): Promise<void> {
+    return rm(this.locate(path), { recursive: true, force: true });
   }
 
   async read(path: string): Promise<string | undefined> {
-    return this.#planned.get(path) ?? (await readIfExists(path))?.toString();
+    return this.#planned.get(path) ?? (await readIfExists(this.locate(path)))?.toString();
   }
 
   /** Replaces the files that have changed, in order, and each atomically. */
@@ -106,7 +137,7 @@ export class Host {
     const changed = files.filter(({ text }, index) => text !== current[index]);
     if (changed.length === 0) return;
     await this.step(`write ${what}`, async () => {
-      for (const file of changed) await writeFile(file);
+      for (const file of changed) await this.#writeFile(file);
     });
     for (const { path, text, group } of this.isDryRun ? changed : []) {
       this.#planned.set(path, text);
@@ -117,11 +148,8 @@ export class Host {
   /** Excludes other commands that change this machine's files. The kernel releases the lock if the process dies. */
   async tryLock(): Promise<boolean> {
     if (this.isDryRun) return true;
-    this.#lock ??= await open(LOCK_FILE, 'w', FILE_MODE);
-    // The lock belongs to the open file, so it outlives the child.
-    const { status, error } = spawnSync('flock', ['--nonblock', '0'], { stdio: [this.#lock.fd] });
-    if (error !== undefined) throw error;
-    return status === 0;
+    this.#unlock ??= await this.system.tryLock(LOCK_FILE);
+    return this.#unlock !== null;
   }
 
   async lock(): Promise<void> {
@@ -132,34 +160,24 @@ export class Host {
   }
 
   async unlock(): Promise<void> {
-    await this.#lock?.close();
-    this.#lock = null;
+    await this.#unlock?.();
+    this.#unlock = null;
   }
-}
 
-/** Runs a program and returns its output. Rejects, with its stderr in the message, unless it exits with 0. */
-export async function run(file: string, ...args: readonly string[]): Promise<string> {
-  return (await promisify(execFile)(file, args, { env: { PATH: getSearchPath() } })).stdout;
-}
-
-/** `su` and cron leave the sbin directories out of `PATH`. */
-export function getSearchPath(): string {
-  // oxlint-disable-next-line node/no-process-env -- programs are found as the operator's shell would find them
-  return `${process.env['PATH'] ?? '/usr/bin:/bin'}:/usr/sbin:/sbin`;
+  async #writeFile({ path, text, group }: ManagedFile): Promise<void> {
+    const target = this.locate(path);
+    const temporary = `${target}.new`;
+    await this.run('install', '--directory', '--mode=755', dirname(target));
+    await rm(temporary, { force: true });
+    await replaceFile(target, temporary, Buffer.from(text), async () => {
+      if (group === 'root') return;
+      if (group !== undefined) await this.run('chgrp', group, temporary);
+      await chmod(temporary, group === undefined ? 0o644 : 0o640);
+    });
+  }
 }
 
 export async function succeeds(attempt: Promise<unknown>): Promise<boolean> {
   const [{ status }] = await Promise.allSettled([attempt]);
   return status === 'fulfilled';
-}
-
-async function writeFile({ path, text, group }: ManagedFile): Promise<void> {
-  const temporary = `${path}.new`;
-  await run('install', '--directory', '--mode=755', dirname(path));
-  await rm(temporary, { force: true });
-  await replaceFile(path, temporary, Buffer.from(text), async () => {
-    if (group === 'root') return;
-    if (group !== undefined) await run('chgrp', group, temporary);
-    await chmod(temporary, group === undefined ? 0o644 : 0o640);
-  });
 }

@@ -15,33 +15,15 @@ import { getErrorMessage } from '@undermoon/runtime';
 import { getMemorySettings, listBrokers } from './config-files.ts';
 import { startControlPlane } from './control-plane.ts';
 import { MachineError, refuse } from './errors.ts';
-import { LONG_WAIT_MS, run, succeeds, type Host, type MachineOptions } from './host.ts';
-import {
-  createJoinToken,
-  fetchPayload,
-  getBearer,
-  namesAuthority,
-  type JoinPayload,
-} from './join-token.ts';
+import { LONG_WAIT_MS, succeeds, type Host, type MachineOptions } from './host.ts';
+import { createJoinToken, getBearer, namesAuthority, type JoinPayload } from './join-token.ts';
 import { DATA_UNITS, REDIS_PORTS } from './layout.ts';
-import { Machine, openMachine, runOnHost } from './machine.ts';
+import { Machine, openMachine, readState, runOnHost } from './machine.ts';
 import { installRelease } from './release.ts';
-import {
-  checkNewMachine,
-  getMemoryBytes,
-  isRoot,
-  requirePrograms,
-  type ProgramOptions,
-} from './requirements.ts';
+import { checkNewMachine, requirePrograms, type ProgramOptions } from './requirements.ts';
 import { deleteProgress, refuseDuringRotation } from './rotate.ts';
 import { seal } from './seal.ts';
-import {
-  generateCredentials,
-  generateSecret,
-  listAccepted,
-  readState,
-  type MachineState,
-} from './state.ts';
+import { generateCredentials, generateSecret, listAccepted, type MachineState } from './state.ts';
 
 const MIB = 2 ** 20;
 const MAX_MEMORY_BYTES_MIN = 16 * MIB;
@@ -90,7 +72,7 @@ export function initMachine(options: InitOptions): Promise<void> {
     ['cluster', 'address', 'maxMemoryBytes', 'engine', 'etcd'],
     async (host) => {
       const cluster = toClusterName(options.cluster);
-      const { maxMemoryBytes = Math.floor(getMemoryBytes() / 3 / MIB) * MIB } = options;
+      const { maxMemoryBytes = Math.floor(host.system.getMemoryBytes() / 3 / MIB) * MIB } = options;
       if (!Number.isSafeInteger(maxMemoryBytes) || maxMemoryBytes < MAX_MEMORY_BYTES_MIN) {
         throw new MachineError(
           'INVALID_OPTION',
@@ -98,8 +80,10 @@ export function initMachine(options: InitOptions): Promise<void> {
         );
       }
       if (await resume(host, options, ({ bundle }) => bundle.cluster === cluster)) return;
-      const { address, problems } = await checkNewMachine(options.address, { maxMemoryBytes });
-      const { programs, release } = await requirePrograms(options, problems);
+      const { address, problems } = await checkNewMachine(host, options.address, {
+        maxMemoryBytes,
+      });
+      const { programs, release } = await requirePrograms(host, options, problems);
       await installRelease(host, release);
       const secrets = { password: generateSecret(), backupKey: generateSecret(32) };
       await setUp(host, {
@@ -126,14 +110,19 @@ export function joinMachine(options: JoinOptions = {}): Promise<void> {
     const isOwn = (state: MachineState): boolean =>
       token === '' || namesAuthority(token, listAccepted(state, 'authorities')[0].ca.cert);
     if (await resume(host, options, isOwn)) return;
-    const payload = await fetchPayload(token).catch(async (error: unknown) => {
-      await requirePrograms(options, [getErrorMessage(error)]);
+    const payload = await host.system.fetchJoinPayload(token).catch(async (error: unknown) => {
+      await requirePrograms(host, options, [getErrorMessage(error)]);
       throw error;
     });
     const { bundle, controlMachines, createsCluster, clockOffsetMs } = payload;
     const wanted = options.address ?? payload.localAddress;
-    const { address, problems } = await checkNewMachine(wanted, { ...bundle, clockOffsetMs });
-    const { programs, release } = await requirePrograms(options, problems, payload.engineVersion);
+    const { address, problems } = await checkNewMachine(host, wanted, { ...bundle, clockOffsetMs });
+    const { programs, release } = await requirePrograms(
+      host,
+      options,
+      problems,
+      payload.engineVersion,
+    );
     await installRelease(host, release);
     await setUp(host, {
       ...programs,
@@ -170,7 +159,7 @@ export function inviteMachine(options: InviteOptions = {}): Promise<Invitation> 
     } satisfies JoinPayload);
     const hash = createHash('sha256').update(getBearer(token)).digest('hex');
     const name = `join-${generateSecret(4)}`;
-    const expiresAt = Math.ceil((Date.now() + (options.ttlMs ?? 3_600_000)) / 1000);
+    const expiresAt = Math.ceil((host.system.now() + (options.ttlMs ?? 3_600_000)) / 1000);
     await host.step('create a join token', () =>
       machine.withBroker((broker) =>
         broker.createToken(name, { role: 'join', expiresAt, hash, payload }),
@@ -186,9 +175,9 @@ async function resume(
   options: Pick<InitOptions, 'address' | 'maxMemoryBytes'>,
   isOwn: (state: MachineState) => boolean,
 ): Promise<boolean> {
-  if (!isRoot()) return false;
+  if (!host.system.isRoot()) return false;
   await host.lock();
-  const state = await readState();
+  const state = await readState(host);
   if (state === null) return false;
   if (!isOwn(state) || (options.address ?? state.address) !== state.address) {
     refuse(
@@ -208,13 +197,13 @@ async function resume(
 async function setUp(host: Host, state: MachineState): Promise<void> {
   const machine = new Machine(host, state);
   await host.step('create the groups undermoon and undermoon-control', async () => {
-    await run('groupadd', '--system', '--force', 'undermoon');
-    await run('groupadd', '--system', '--force', 'undermoon-control');
+    await host.run('groupadd', '--system', '--force', 'undermoon');
+    await host.run('groupadd', '--system', '--force', 'undermoon-control');
   });
   await machine.configure();
   // In a container it is read-only, and Redis logs a warning.
   await host.step('set vm.overcommit_memory to 1', () =>
-    succeeds(writeFile('/proc/sys/vm/overcommit_memory', '1')),
+    succeeds(writeFile(host.locate('/proc/sys/vm/overcommit_memory'), '1')),
   );
   await host.systemctl('enable', 'undermoon-sync.service');
   await host.systemctl('enable', '--now', 'undermoon-sync.timer');

@@ -1,7 +1,9 @@
 import { findMargin, getProxyHealth, getStatus } from '@undermoon/admin';
 
+import type { MachineOptions } from './host.ts';
 import { CONTROL_MACHINES, CONTROL_SERVICES, PORTS } from './layout.ts';
 import { openMachine, runOnHost } from './machine.ts';
+import { findPendingRotation, type PendingRotation } from './rotate.ts';
 
 /** A machine of the cluster. What its proxy reports is `null` if that does not reply. */
 export interface MachineInfo {
@@ -24,19 +26,24 @@ export interface MachineList {
   readonly machines: readonly MachineInfo[];
   /** Why the loss of one machine could cause an outage, or `null` if any one may fail. */
   readonly risk: string | null;
+  /** `null` unless a rotation of the credentials has begun and not finished. */
+  readonly rotation: PendingRotation | null;
 }
 
 /**
  * Lists the machines, and checks each of their services.
  * @throws MachineError FAILED if etcd has no quorum or no broker responds
  */
-export function listMachines(): Promise<MachineList> {
-  return runOnHost({}, [], async (host) => {
+export function listMachines(
+  options: Omit<MachineOptions, 'dryRun' | 'onProgress'> = {},
+): Promise<MachineList> {
+  return runOnHost(options, [], async (host) => {
     const machine = await openMachine(host);
     const addresses = await machine.listAddresses();
     const { controlMachines, address: self } = machine.state;
-    const [{ snapshot }, ...controlProblems] = await Promise.all([
+    const [{ snapshot }, rotation, ...controlProblems] = await Promise.all([
       getStatus(machine.admin),
+      findPendingRotation(machine, addresses),
       ...controlMachines.map((address) => machine.checkControl([address])),
     ]);
     const machines = addresses.map((address) => {
@@ -55,9 +62,9 @@ export function listMachines(): Promise<MachineList> {
     const { risk } = findMargin({ ...snapshot, controlPlane }) ?? {
       risk: 'see "undermoon status"',
     };
-    if (controlMachines.length >= CONTROL_MACHINES) return { self, machines, risk };
+    if (controlMachines.length >= CONTROL_MACHINES) return { self, machines, risk, rotation };
     const candidate = machines.find(({ isControl, problem }) => !isControl && problem === null);
     const fix = candidate ? `Run "undermoon join" on ${candidate.address}` : 'Join another machine';
-    return { self, machines, risk: `${risk}. ${fix}` };
+    return { self, machines, risk: `${risk}. ${fix}`, rotation };
   });
 }

@@ -1,5 +1,4 @@
 import { X509Certificate } from 'node:crypto';
-import { existsSync } from 'node:fs';
 import {
   createClusterAccess,
   listProxies,
@@ -9,8 +8,7 @@ import {
   type AdminOptions,
 } from '@undermoon/admin';
 import type { BrokerClient } from '@undermoon/broker-api/client';
-import { EtcdClient, type EtcdMember } from '@undermoon/broker-core/etcd';
-import { RedisControlClient, type RedisControlClientOptions } from '@undermoon/resp/node';
+import type { EtcdMember } from '@undermoon/broker-core/etcd';
 import { findUnknownOption, getErrorMessage, type TlsOptions } from '@undermoon/runtime';
 
 import { issueCertificate, type Certificate } from './certificates.ts';
@@ -18,8 +16,8 @@ import { listBrokers, renderConfigs, renderCredentials } from './config-files.ts
 import { MachineError, refuse } from './errors.ts';
 import { Host, succeeds, type MachineOptions } from './host.ts';
 import { CONTROL_SERVICES, PATHS, PORTS, REDIS_PORTS, type ControlService } from './layout.ts';
-import { isRoot } from './requirements.ts';
-import { listAccepted, readState, type MachineState } from './state.ts';
+import { listAccepted, type MachineState } from './state.ts';
+import type { Etcd } from './system.ts';
 import { renderUnits } from './unit-files.ts';
 
 const CERTIFICATE_DAYS = 90;
@@ -30,11 +28,8 @@ export const ETCD_TLS: TlsOptions = {
   certFile: PATHS.etcdCertificate,
   keyFile: PATHS.etcdCertificate,
 };
-const ETCD_TIMEOUT_MS = 2000;
-const HEALTH_TIMEOUT_MS = 10_000;
 const QUORUM_FIX =
   'A majority of the control machines must be reachable and run undermoon-etcd. If all but one are lost for good, run "undermoon machine recover" on that one';
-const REDIS_TIMEOUTS = { connectTimeoutMs: 5000, commandTimeoutMs: 10_000 };
 
 /** The etcd keys of this package. The brokers' keys have another prefix. */
 export const ETCD_PREFIX = '/undermoon-machines/';
@@ -49,7 +44,7 @@ export async function runOnHost<Options extends MachineOptions, Result>(
   ownOptions: readonly (keyof Options & string)[],
   operation: (host: Host) => Promise<Result>,
 ): Promise<Result> {
-  const unknown = findUnknownOption(options, ['dryRun', 'onProgress', ...ownOptions]);
+  const unknown = findUnknownOption(options, ['dryRun', 'onProgress', 'system', ...ownOptions]);
   if (unknown !== null) throw new MachineError('INVALID_OPTION', unknown);
   const host = new Host(options);
   try {
@@ -62,14 +57,21 @@ export async function runOnHost<Options extends MachineOptions, Result>(
   }
 }
 
+/** Returns `null` if the machine has not been set up. */
+export async function readState(host: Host): Promise<MachineState | null> {
+  const text = await host.read(PATHS.state);
+  // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- only this package writes the file
+  return text === undefined ? null : (JSON.parse(text) as MachineState);
+}
+
 /** Loads the state. To change it, an operation must hold the lock. */
 export async function openMachine(
   host: Host,
   { lock = false }: { lock?: boolean } = {},
 ): Promise<Machine> {
-  if (!isRoot()) refuse('the command must run as root. Repeat it with sudo');
+  if (!host.system.isRoot()) refuse('the command must run as root. Repeat it with sudo');
   if (lock) await host.lock();
-  const state = await readState();
+  const state = await readState(host);
   if (state === null)
     refuse(
       'this machine belongs to no cluster. Run "undermoon init <name>" or "undermoon join <token>"',
@@ -106,6 +108,7 @@ export class Machine {
           .join(''),
       },
       backendTls: true,
+      ...this.host.system.adminOptions,
     };
   }
 
@@ -146,9 +149,10 @@ export class Machine {
       const address = `${this.state.address}:${port}`;
       const socketPath = `/run/undermoon-redis-${port}/redis.sock`;
       // A stopped server reads the files when it starts.
-      if (!existsSync(socketPath)) return;
+      if (!this.host.exists(socketPath)) return;
       const credentials = this.admin.credentials?.servers;
-      for (const args of commands) await send({ address, socketPath, credentials }, args);
+      for (const args of commands)
+        await this.host.system.sendCommand({ address, socketPath, credentials }, args);
     };
     return this.host.step('reload the credentials in Redis', () =>
       Promise.all(REDIS_PORTS.map(reload)),
@@ -161,11 +165,11 @@ export class Machine {
   }
 
   async withEtcd<T>(
-    request: (etcd: EtcdClient) => Promise<T>,
+    request: (etcd: Etcd) => Promise<T>,
     addresses: readonly string[] = this.state.controlMachines,
   ): Promise<T> {
     const endpoints = addresses.map((address) => `https://${address}:${PORTS.etcd}`);
-    const etcd = new EtcdClient({ endpoints, tls: ETCD_TLS, timeoutMs: ETCD_TIMEOUT_MS });
+    const etcd = this.host.system.connectEtcd(endpoints, ETCD_TLS);
     try {
       return await request(etcd);
     } finally {
@@ -206,7 +210,7 @@ export class Machine {
     const probes = {
       etcd: () => this.withEtcd((etcd) => etcd.getPrefix(ETCD_PREFIX), [address]),
       broker: () => this.withBroker((broker) => broker.epoch(), address),
-      coordinator: () => checkHealth(`${address}:${PORTS.coordinatorMetrics}`),
+      coordinator: () => this.host.system.checkHealth(`${address}:${PORTS.coordinatorMetrics}`),
     };
     if (await succeeds(probes[service]())) return null;
     return describeUnresponsive(service, address);
@@ -243,7 +247,7 @@ export class Machine {
 
   async #renew(path: string, authority: Certificate, chain: string): Promise<string> {
     const current = (await this.host.read(path)) ?? '';
-    if (!needsRenewal(current, authority, Date.now())) return current;
+    if (!needsRenewal(current, authority, this.host.system.now())) return current;
     const { address } = this.state;
     const request = { commonName: address, hosts: [address], days: CERTIFICATE_DAYS };
     const { cert, key } = await issueCertificate(authority, request);
@@ -254,23 +258,6 @@ export class Machine {
 
 function describeUnresponsive(service: string, address: string): string {
   return `undermoon-${service} on ${address} does not respond. See "journalctl -u undermoon-${service}" there`;
-}
-
-async function checkHealth(address: string): Promise<void> {
-  const signal = AbortSignal.timeout(HEALTH_TIMEOUT_MS);
-  const response = await fetch(`http://${address}/health`, { signal });
-  const body = await response.text();
-  if (!response.ok) throw new Error(`${address}: ${body}`);
-}
-
-async function send(
-  target: Omit<RedisControlClientOptions, keyof typeof REDIS_TIMEOUTS>,
-  args: readonly string[],
-): Promise<void> {
-  const client = new RedisControlClient({ ...REDIS_TIMEOUTS, ...target });
-  const reply = await client.call(args);
-  client.destroy();
-  if (!reply.ok) throw new Error(`${target.address}: ${reply.message}`);
 }
 
 export function needsRenewal(pem: string, authority: Certificate, now: number): boolean {

@@ -1,5 +1,3 @@
-import { existsSync } from 'node:fs';
-import { rm } from 'node:fs/promises';
 import { basename } from 'node:path';
 import {
   drainProxy,
@@ -20,7 +18,7 @@ import { getErrorMessage } from '@undermoon/runtime';
 import { renderConfigs, renderCredentials } from './config-files.ts';
 import type { ConfirmOptions } from './control-plane.ts';
 import { refuse } from './errors.ts';
-import { LONG_WAIT_MS, run, succeeds } from './host.ts';
+import { LONG_WAIT_MS, succeeds } from './host.ts';
 import { DATA_DIRECTORIES, PATHS, PORTS, REDIS_UNITS } from './layout.ts';
 import { openMachine, runOnHost, type Machine } from './machine.ts';
 import { deleteReleases } from './release.ts';
@@ -106,13 +104,12 @@ async function requireQuorumWithout(machine: Machine, address: string): Promise<
 }
 
 async function releaseProxy(
-  { host, admin }: Machine,
-  { address, cluster, epoch }: ProxyStatus,
+  machine: Machine,
+  { address, cluster, epoch, nodes }: ProxyStatus,
 ): Promise<void> {
+  const { host, admin } = machine;
   const options = { ...admin, address };
   if (cluster !== null) {
-    const findProblem = async (): Promise<string | null> =>
-      findAvailabilityProblems((await getStatus(admin)).snapshot, cluster)[0]?.message ?? null;
     if (epoch !== null)
       await host.step('drain the proxy', () => drainProxy({ ...options, waitMs: DRAIN_WAIT_MS }));
     await host.retry('replace the proxy with a spare', async () => {
@@ -123,9 +120,30 @@ async function releaseProxy(
       const current = (await listProxies(admin)).find((each) => each.address === address);
       return current?.cluster ? 'no spare is suitable. See "undermoon status"' : null;
     });
+  }
+  // An interrupted command may have replaced it already, and a running machine has the only other copy until then.
+  const syncing =
+    cluster ?? (epoch === null ? null : await findUnfinishedReplacement(machine, nodes));
+  if (syncing !== null) {
+    const findProblem = async (): Promise<string | null> =>
+      findAvailabilityProblems((await getStatus(admin)).snapshot, syncing)[0]?.message ?? null;
     await host.retry('wait until the spare is in sync', findProblem, LONG_WAIT_MS);
   }
   await host.step('unregister the proxy', () => removeProxy(options));
+}
+
+/** Returns the cluster in which the successor of one of these servers has not synced yet, or `null`. */
+async function findUnfinishedReplacement(
+  machine: Machine,
+  nodes: ProxyStatus['nodes'],
+): Promise<ProxyStatus['cluster']> {
+  const { clusters } = await machine.withBroker((broker) => broker.topology());
+  const unfinished = [...clusters.values()].find(({ chunks }) =>
+    chunks
+      .flatMap(({ shards }) => shards)
+      .some(({ formerReplica }) => nodes.some(({ address }) => address === formerReplica)),
+  );
+  return unfinished?.name ?? null;
 }
 
 /**
@@ -155,29 +173,27 @@ export function resetMachine(options: ResetOptions = {}): Promise<void> {
     // The pattern also matches if the unit is gone. A rotation may hold the lock.
     if (rotation !== undefined) await host.systemctl('stop', 'undermoon-rotate.*');
     const { state } = await openMachine(host, { lock: true });
-    const units = renderUnits(state).filter(({ path }) => existsSync(path));
+    const units = renderUnits(state).filter(({ path }) => host.exists(path));
     const names = units.flatMap(({ path }) => (path.includes('@') ? REDIS_UNITS : basename(path)));
     if (names.length > 0) await host.systemctl('disable', '--now', ...names);
-    const files = [...units, ...renderConfigs(state), ...renderCredentials(state)].map(
-      ({ path }) => path,
-    );
-    await host.step(`delete the releases in ${PATHS.releases}`, () => deleteReleases([]));
-    // The state goes last, so that an interrupted reset can be repeated.
-    const paths = [
-      ...DATA_DIRECTORIES,
-      ...files,
+    await host.step(`delete the releases in ${PATHS.releases}`, () => deleteReleases(host, []));
+    const deletePaths = (what: string, paths: readonly string[]): Promise<void> =>
+      host.step(`delete ${host.isDryRun ? paths.join(' ') : what}`, async () => {
+        for (const path of paths) await host.delete(path);
+      });
+    const generated = [...units, ...renderConfigs(state)].map(({ path }) => path);
+    await deletePaths('the data and units', [...DATA_DIRECTORIES, ...generated]);
+    await host.step('run systemctl daemon-reload', async () => {
+      await host.run('systemctl', 'daemon-reload');
+      await succeeds(host.run('systemctl', 'reset-failed', 'undermoon-*'));
+    });
+    // A repeated command needs the state, and the credentials to check the membership.
+    await deletePaths('the credentials and the state', [
       PATHS.backupKey,
       PATHS.certificate,
+      ...renderCredentials(state).map(({ path }) => path),
       PATHS.etcdCertificate,
       PATHS.state,
-    ];
-    await host.step(
-      host.isDryRun ? `delete ${paths.join(' ')}` : 'delete the data, units and credentials',
-      async () => {
-        for (const path of paths) await rm(path, { recursive: true, force: true });
-        await run('systemctl', 'daemon-reload');
-        await succeeds(run('systemctl', 'reset-failed', 'undermoon-*'));
-      },
-    );
+    ]);
   });
 }

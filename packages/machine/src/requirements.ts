@@ -1,21 +1,15 @@
-import { spawnSync } from 'node:child_process';
-import { once } from 'node:events';
-import { existsSync, readdirSync } from 'node:fs';
-import { createServer } from 'node:net';
-import { networkInterfaces, totalmem } from 'node:os';
 import path from 'node:path';
 import { formatBytes } from '@undermoon/runtime';
-import { listEngines, probeEngine, type Engine } from '@undermoon/runtime/node';
+import type { Engine } from '@undermoon/runtime/node';
 
 import { MachineError } from './errors.ts';
-import { getSearchPath, succeeds, type MachineOptions } from './host.ts';
+import type { Release } from './find-release.ts';
+import type { Host, MachineOptions } from './host.ts';
 import { DATA_DIRECTORIES, PATHS, PORTS } from './layout.ts';
-import { findRelease, type Release } from './release.ts';
 import type { Programs } from './state.ts';
+import { getSearchPath } from './system.ts';
 
 const CLOCK_OFFSET_MS_MAX = 30_000;
-const PROBE_TIMEOUT_MS = 30_000;
-const NOBODY = 65_534;
 
 /** Options of the operations that choose the programs which a machine runs. */
 export interface ProgramOptions extends MachineOptions {
@@ -25,33 +19,27 @@ export interface ProgramOptions extends MachineOptions {
   readonly etcd?: string | undefined;
 }
 
-export const isRoot = (): boolean => process.getuid?.() === 0;
-
-/** The memory of the machine, or of its container. */
-export function getMemoryBytes(): number {
-  return Math.min(totalmem(), process.constrainedMemory() || Infinity);
-}
-
 /**
  * Finds the programs, and throws REQUIREMENTS if one is unusable or there are other problems.
  * @param otherProblems Reported in the same error, so that everything can be fixed in one go.
  */
 export async function requirePrograms(
+  host: Host,
   options: Pick<ProgramOptions, 'engine' | 'etcd'>,
   otherProblems: readonly string[] = [],
   clusterEngine?: string,
 ): Promise<{ programs: Programs; release: Release }> {
   const problems: string[] = [];
-  if (!isRoot()) problems.push('the command must run as root. Repeat it with sudo');
-  if (!existsSync('/run/systemd/system')) {
+  if (!host.system.isRoot()) problems.push('the command must run as root. Repeat it with sudo');
+  if (!host.exists('/run/systemd/system')) {
     problems.push(
       'systemd is not running. Set the services up manually, or try a cluster with "undermoon up"',
     );
   }
-  const release = findRelease();
+  const release = host.system.findRelease();
   if (release === null)
     problems.push('the package "undermoon" is missing. Install it next to @undermoon/machine');
-  const engine = await findEngine(options.engine);
+  const engine = await host.system.findEngine(options.engine);
   const candidates =
     options.etcd === undefined
       ? getSearchPath()
@@ -59,9 +47,13 @@ export async function requirePrograms(
           .map((each) => `${each}/etcd`)
       : [options.etcd];
   const etcd = path.resolve(
-    candidates.find((file) => existsSync(file)) ?? options.etcd ?? '/usr/bin/etcd',
+    candidates.find((file) => host.exists(file)) ?? options.etcd ?? '/usr/bin/etcd',
   );
-  problems.push(...checkEngine(engine, clusterEngine), ...checkEtcd(etcd), ...otherProblems);
+  problems.push(
+    ...checkEngine(host, engine, clusterEngine),
+    ...checkEtcd(host, etcd),
+    ...otherProblems,
+  );
   if (problems.length > 0 || release === null || engine === null) {
     const list = problems.map((problem) => `\n  * ${problem}`).join('');
     throw new MachineError(
@@ -72,18 +64,16 @@ export async function requirePrograms(
   return { programs: { release: release.directory, engine, etcd }, release };
 }
 
-async function findEngine(file: string | undefined): Promise<Engine | null> {
-  if (file !== undefined) return probeEngine(path.resolve(file));
-  for await (const engine of listEngines(getSearchPath())) return engine;
-  return null;
-}
-
-function checkEngine(engine: Engine | null, clusterEngine: string | undefined): string[] {
+function checkEngine(
+  host: Host,
+  engine: Engine | null,
+  clusterEngine: string | undefined,
+): string[] {
   const fix = 'Run "apt install redis-tools" or "dnf install valkey", or pass --engine <path>';
   if (engine === null) return [`no Redis or Valkey server was found. ${fix}`];
   const { file, version, argv0 } = engine;
   // It exits before it listens, for lack of a certificate.
-  const output = runAsService(file, ['--port', '0', '--tls-port', '1'], argv0);
+  const output = host.system.runAsService(file, ['--port', '0', '--tls-port', '1'], argv0);
   if (output === null) return [describeInaccessible(file)];
   if (/ [0-6]\./.test(version))
     return [`${file} is ${version}, but version 7 or later is required. ${fix}`];
@@ -95,28 +85,13 @@ function checkEngine(engine: Engine | null, clusterEngine: string | undefined): 
   ];
 }
 
-function checkEtcd(file: string): string[] {
-  const output = existsSync(file) ? runAsService(file, ['--version']) : '';
+function checkEtcd(host: Host, file: string): string[] {
+  const output = host.exists(file) ? host.system.runAsService(file, ['--version']) : '';
   if (output === null) return [describeInaccessible(file)];
   if (/^etcd Version: (?!2\.|3\.[0-3]\.)/m.test(output)) return [];
   return [
     'etcd 3.4 or later was not found. Run "apt install etcd-server && systemctl disable --now etcd" or "dnf install etcd", or pass --etcd <path>',
   ];
-}
-
-/** Returns `null` if a service, which is unprivileged and has its own /tmp, could not start the program. */
-function runAsService(file: string, args: readonly string[], argv0 = file): string | null {
-  if (/^(?:\/var)?\/tmp\//.test(file)) return null;
-  const user = isRoot() ? { uid: NOBODY, gid: NOBODY } : {};
-  const options = {
-    ...user,
-    argv0,
-    cwd: '/',
-    timeout: PROBE_TIMEOUT_MS,
-    encoding: 'utf8',
-  } as const;
-  const { error, stdout } = spawnSync(file, args, options);
-  return error === undefined ? stdout : null;
 }
 
 function describeInaccessible(file: string): string {
@@ -125,37 +100,34 @@ function describeInaccessible(file: string): string {
 
 /** Checks a machine that has no state yet. Without `wanted`, it must have exactly one address. */
 export async function checkNewMachine(
+  host: Host,
   wanted: string | undefined,
   {
     maxMemoryBytes = 0,
     clockOffsetMs = 0,
   }: { maxMemoryBytes?: number | undefined; clockOffsetMs?: number | undefined },
 ): Promise<{ address: string; problems: string[] }> {
-  const own = Object.values(networkInterfaces())
-    .flatMap((entries = []) =>
-      entries.filter(({ family, internal }) => family === 'IPv4' && !internal),
-    )
-    .map(({ address }) => address);
+  const own = host.system.listAddresses();
   const address = wanted ?? own.join();
   const problems: string[] = [];
-  if (own.includes(address)) problems.push(...(await findBusyPorts(address)));
+  if (own.includes(address)) problems.push(...(await findBusyPorts(host, address)));
   else
     problems.push(
       `--address must be the IPv4 address at which other machines reach this one. It has: ${own.join(', ') || 'none'}`,
     );
   const leftovers = [
     ...[PATHS.password, PATHS.backupKey, `${PATHS.units}/undermoon-broker.service`].filter((file) =>
-      existsSync(file),
+      host.exists(file),
     ),
     ...DATA_DIRECTORIES.filter(
-      (each) => isRoot() && existsSync(each) && readdirSync(each).length > 0,
+      (each) => host.system.isRoot() && host.listDirectory(each).length > 0,
     ),
   ];
   if (leftovers.length > 0)
     problems.push(`another installation has left files. Move them away: ${leftovers.join(' ')}`);
-  if (2 * maxMemoryBytes > getMemoryBytes()) {
+  if (2 * maxMemoryBytes > host.system.getMemoryBytes()) {
     problems.push(
-      `two Redis servers of ${formatBytes(maxMemoryBytes)} do not fit into ${formatBytes(getMemoryBytes())} of memory. Add memory, or lower maxmemory`,
+      `two Redis servers of ${formatBytes(maxMemoryBytes)} do not fit into ${formatBytes(host.system.getMemoryBytes())} of memory. Add memory, or lower maxmemory`,
     );
   }
   if (Math.abs(clockOffsetMs) > CLOCK_OFFSET_MS_MAX) {
@@ -166,15 +138,13 @@ export async function checkNewMachine(
   return { address, problems };
 }
 
-async function findBusyPorts(address: string): Promise<string[]> {
+async function findBusyPorts({ system }: Host, address: string): Promise<string[]> {
   const problems: string[] = [];
   for (const port of Object.values(PORTS)) {
-    const server = createServer().listen(port, address);
-    if (await succeeds(once(server, 'listening'))) server.close();
-    else
-      problems.push(
-        `port ${port} is in use. Stop the program that "ss -ltnp sport = :${port}" shows`,
-      );
+    if (await system.isPortFree(address, port)) continue;
+    problems.push(
+      `port ${port} is in use. Stop the program that "ss -ltnp sport = :${port}" shows`,
+    );
   }
   return problems;
 }

@@ -4,8 +4,6 @@
 // Invariant: a machine enters a phase only when every machine has recorded the previous one in etcd, and machines in
 // adjacent phases accept each other. The CAs go first: while the old one is trusted, its holder could pose as a
 // server and be sent the new passwords.
-import { setTimeout as delay } from 'node:timers/promises';
-
 import { MachineError, refuse } from './errors.ts';
 import type { Host, MachineOptions } from './host.ts';
 import { ETCD_PREFIX, openMachine, runOnHost, type Machine } from './machine.ts';
@@ -41,6 +39,18 @@ export interface RotationResult {
   readonly token: string;
   /** The machines that still need the token. If there are none, the rotation has finished. */
   readonly pending: readonly string[];
+}
+
+/** A rotation that has not finished. */
+export interface PendingRotation {
+  /** What every machine must do before the rotation continues, such as `trust the new CAs`. */
+  readonly goal: string;
+  /** The addresses of the machines that have not done that yet. */
+  readonly waitingFor: readonly string[];
+  /** What to run on each of them. It never contains the token, which is secret. */
+  readonly command: string;
+  /** If `command` needs the token, the address of a machine on which `undermoon machine rotate` prints it. */
+  readonly tokenHolder: string | null;
 }
 
 interface Progress {
@@ -112,7 +122,7 @@ async function fetchCredentials(machine: Machine, token: string): Promise<Creden
 }
 
 /** Takes this machine through the remaining phases of its rotation. The service `undermoon-rotate` calls this. */
-export function runRotation(options: Pick<MachineOptions, 'onProgress'> = {}): Promise<void> {
+export function runRotation(options: Omit<MachineOptions, 'dryRun'> = {}): Promise<void> {
   return runOnHost(options, [], async (host) => {
     for (let reached = 0; reached <= LAST_PHASE;) {
       // The lock is free while it waits, so that certificates are renewed however long that takes.
@@ -146,7 +156,10 @@ async function completePhase(machine: Machine, rotation: Rotation): Promise<void
   if (phase === 0 || phase !== machine.state.rotation?.phase)
     await host.retry('revoke the join tokens', () => revokeJoinTokens(machine));
   await machine.save({ rotation });
-  if (phase > 0) await Promise.all([machine.reloadRedis(), delay(RELOAD_MS)]);
+  if (phase > 0) {
+    await machine.reloadRedis();
+    await host.system.sleep(RELOAD_MS);
+  }
   if (restart !== undefined) await restartMachine(machine, restart);
   await host.retry(`record phase ${phase} in etcd`, async () => {
     const { address } = machine.state;
@@ -177,19 +190,52 @@ function waitForPhase(host: Host, token: string, phase: number): Promise<void> {
 }
 
 async function listBehind(machine: Machine, token: string, phase: number): Promise<string[]> {
-  const all = await readProgress(machine);
-  return all.flatMap((each) =>
-    each.proof === signProgress(token, each.address, each.phase) && each.phase >= phase
-      ? []
-      : each.address,
-  );
+  const all = await readMemberProgress(machine);
+  return all.flatMap((each) => (getCompletedPhase(each, token) >= phase ? [] : each.address));
+}
+
+/** Returns -1 unless the record belongs to the rotation with this token. */
+function getCompletedPhase({ address, proof, phase }: Progress, token: string): number {
+  return proof === signProgress(token, address, phase) ? phase : -1;
+}
+
+/** Returns `null` unless a rotation is in progress. */
+export async function findPendingRotation(
+  machine: Machine,
+  addresses: readonly string[],
+): Promise<PendingRotation | null> {
+  const all = await readProgress(machine, addresses);
+  const { address } = machine.state;
+  // A removed machine may have been left in a rotation that the others have finished.
+  const rotation = addresses.includes(address) ? machine.state.rotation : undefined;
+  const active = all.filter(({ phase }) => phase < LAST_PHASE);
+  const holder = rotation === undefined ? active[0]?.address : address;
+  if (holder === undefined) return null;
+  // Without the token, a finished record is taken for one of an earlier rotation, unless the others are about to finish.
+  const isEnding = active.every(({ phase }) => phase === LAST_PHASE - 1);
+  const phases = all.map((each) => {
+    if (rotation !== undefined) return getCompletedPhase(each, rotation.token);
+    return each.phase < LAST_PHASE || isEnding ? each.phase : -1;
+  });
+  const lowest = Math.min(...phases);
+  const goal = PHASES[lowest + 1]?.goal;
+  if (goal === undefined) return null;
+  const waitingFor = all.flatMap((each, index) => (phases[index] === lowest ? each.address : []));
+  // Once the rotation has finished, `machine rotate` without a token would start another.
+  return lowest === -1
+    ? { goal, waitingFor, command: 'undermoon machine rotate <token>', tokenHolder: holder }
+    : { goal, waitingFor, command: 'systemctl start undermoon-rotate', tokenHolder: null };
 }
 
 /** Covers the current machines, so that removing a lost one lets the rotation continue. */
-async function readProgress(machine: Machine): Promise<Progress[]> {
+async function readMemberProgress(machine: Machine): Promise<Progress[]> {
   const addresses = await machine.listAddresses();
   if (!addresses.includes(machine.state.address))
     refuse('this machine is not a member of the cluster. See "undermoon machine list"');
+  return readProgress(machine, addresses);
+}
+
+async function readProgress(machine: Machine, addresses: readonly string[]): Promise<Progress[]> {
   const stored = await machine.withEtcd((etcd) => etcd.getPrefix(`${PAYLOAD_KEY}/`));
   return addresses.map((address) => {
     const [proof = '', phase = LAST_PHASE] =
@@ -204,12 +250,9 @@ export async function deleteProgress(machine: Machine): Promise<void> {
 }
 
 export async function refuseDuringRotation(machine: Machine): Promise<void> {
-  const other = (await readProgress(machine)).find(({ phase }) => phase < LAST_PHASE);
-  const address = machine.state.rotation === undefined ? other?.address : machine.state.address;
-  if (address === undefined) return;
-  refuse(
-    `a rotation is in progress. Run "undermoon machine rotate" on ${address} to see what it needs`,
-  );
+  const all = await readMemberProgress(machine);
+  if (machine.state.rotation !== undefined || all.some(({ phase }) => phase < LAST_PHASE))
+    refuse('a rotation is in progress. Run "undermoon machine list" to see what it needs');
 }
 
 /** A removed machine can write to etcd. With a forged record, a machine would skip the restart that locks it out. */

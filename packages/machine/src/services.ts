@@ -1,12 +1,9 @@
-import { execFile } from 'node:child_process';
-import { promisify } from 'node:util';
 import { getStatus } from '@undermoon/admin';
 
 import { MachineError } from './errors.ts';
-import { LONG_WAIT_MS, run, succeeds, type MachineOptions } from './host.ts';
+import { LONG_WAIT_MS, succeeds, type MachineOptions } from './host.ts';
 import { openMachine, runOnHost } from './machine.ts';
 import { getCommand } from './release.ts';
-import { isRoot } from './requirements.ts';
 import type { BackupService } from './state.ts';
 
 /** Options of `installBackupService`. */
@@ -22,12 +19,12 @@ export interface BackupServiceOptions extends MachineOptions, BackupService {
 export function syncMachine(options: MachineOptions = {}): Promise<void> {
   return runOnHost(options, [], async (host) => {
     // Services start after this one, so waiting for a command that starts them would deadlock. It renews them too.
-    if (isRoot() && !(await host.tryLock())) return;
+    if (host.system.isRoot() && !(await host.tryLock())) return;
     const machine = await openMachine(host);
     await machine.save();
     await machine.reloadRedis();
     // At boot, etcd is waiting for this command.
-    if (!(await succeeds(run('systemctl', 'is-active', 'undermoon-proxy')))) return;
+    if (!(await succeeds(host.run('systemctl', 'is-active', 'undermoon-proxy')))) return;
     if (await succeeds(machine.listMembers())) await machine.save();
   });
 }
@@ -56,16 +53,13 @@ export function installBackupService(options: BackupServiceOptions): Promise<voi
     const kept = variables.length > 0 ? env : (backup?.env ?? {});
     // In the service's environment, so that what succeeds here also works there.
     await host.step(`create the archive ${location}`, () =>
-      promisify(execFile)(node, [script, 'backup', 'init', bundle.cluster, location, ...flags], {
-        env: kept,
-        cwd: '/',
-      }),
+      host.system.run(node, [script, 'backup', 'init', bundle.cluster, location, ...flags], kept),
     );
     await machine.configure({ backup: { location, keep, env: kept } });
     await host.systemctl('enable', 'undermoon-backup');
     await host.systemctl('restart', 'undermoon-backup');
     await host.unlock();
-    const startedAt = Date.now();
+    const startedAt = host.system.now();
     const findProblem = async (): Promise<string | null> => {
       const { clusters } = await getStatus(machine.admin);
       const report = clusters.find(({ name }) => name === bundle.cluster)?.backup?.report;

@@ -1,8 +1,7 @@
 import { randomBytes } from 'node:crypto';
-import { readIfExists, type Engine } from '@undermoon/runtime/node';
+import type { Engine } from '@undermoon/runtime/node';
 
 import { createAuthority, crossSign, type Certificate } from './certificates.ts';
-import { PATHS } from './layout.ts';
 
 /** Each one is part of every TLS handshake and of a join token's payload, which is limited to 16 KiB. */
 const CROSS_CERTIFICATES_MAX = 4;
@@ -62,6 +61,8 @@ export interface MachineState extends Programs {
   readonly joining?: { readonly createsCluster: boolean } | undefined;
   /** A rolling restart has begun here and not finished, so this machine may be why the cluster is unhealthy. */
   readonly isRestarting?: boolean | undefined;
+  /** The release that ran before the last upgrade to another. It is kept, and older ones are deleted. */
+  readonly previousRelease?: string | undefined;
   readonly backup?: BackupService | undefined;
   readonly rotation?: Rotation | undefined;
 }
@@ -71,13 +72,6 @@ export interface Rotation {
   readonly next: Credentials;
   /** An index into the phases in rotate.ts. */
   readonly phase: number;
-}
-
-/** Returns `null` if the machine has not been set up. */
-export async function readState(): Promise<MachineState | null> {
-  const bytes = await readIfExists(PATHS.state);
-  // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- only this package writes the file
-  return bytes && (JSON.parse(bytes.toString()) as MachineState);
 }
 
 export function generateSecret(bytes = 24): string {

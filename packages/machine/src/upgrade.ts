@@ -13,7 +13,7 @@ import { CONTROL_SERVICES, DATA_UNITS } from './layout.ts';
 import { ETCD_PREFIX, openMachine, runOnHost, type Machine } from './machine.ts';
 import { deleteReleases, installRelease } from './release.ts';
 import { requirePrograms, type ProgramOptions } from './requirements.ts';
-import type { Programs } from './state.ts';
+import type { MachineState, Programs } from './state.ts';
 
 const LOCK_KEY = `${ETCD_PREFIX}restart`;
 const LOCK_TTL_SECONDS = 30;
@@ -37,13 +37,16 @@ export function upgradeMachine(options: ProgramOptions = {}): Promise<void> {
     if (previous.joining !== undefined)
       refuse('this machine has not finished joining. Run "undermoon join"');
     const { engine = previous.engine.file, etcd = previous.etcd } = options;
-    const { programs, release } = await requirePrograms({ engine, etcd });
+    const { programs, release } = await requirePrograms(host, { engine, etcd });
     await installRelease(host, release);
-    await restartMachine(machine, 'all', programs);
+    // Stored with the new release, so that a repeated command still knows it.
+    const previousRelease =
+      previous.release === programs.release ? previous.previousRelease : previous.release;
+    await restartMachine(machine, 'all', { ...programs, previousRelease });
     if (previous.rotation !== undefined) await host.systemctl('try-restart', 'undermoon-rotate');
-    if (previous.release === programs.release) return;
+    if (previousRelease === undefined) return;
     await host.step('delete all but the last two releases', () =>
-      deleteReleases([previous.release, programs.release]),
+      deleteReleases(host, [previousRelease, programs.release]),
     );
   });
 }
@@ -52,7 +55,7 @@ export function upgradeMachine(options: ProgramOptions = {}): Promise<void> {
 export async function restartMachine(
   machine: Machine,
   scope: 'control' | 'all',
-  programs?: Programs,
+  programs?: Programs & Pick<MachineState, 'previousRelease'>,
 ): Promise<void> {
   const { host } = machine;
   if (scope === 'control' && machine.state.etcdPeers === undefined) return;
@@ -124,7 +127,7 @@ async function findRestartBlocker(machine: Machine): Promise<string | null> {
 class RestartLock {
   readonly #machine: Machine;
   #lease: string | null = null;
-  #timer: NodeJS.Timeout | undefined;
+  #stopRenewing: (() => void) | undefined;
 
   constructor(machine: Machine) {
     this.#machine = machine;
@@ -138,7 +141,7 @@ class RestartLock {
     await machine.listMembers();
     const lease = await machine.withEtcd((etcd) => etcd.grantLease(LOCK_TTL_SECONDS));
     this.#lease = lease;
-    this.#timer = setInterval(() => void this.#renew(), LOCK_RENEWAL_MS);
+    this.#stopRenewing = machine.host.system.repeat(LOCK_RENEWAL_MS, () => void this.#renew());
     const holder = await machine.withEtcd((etcd) => etcd.claim(LOCK_KEY, address, lease));
     const blocker =
       holder === address
@@ -158,7 +161,7 @@ class RestartLock {
   async release(): Promise<void> {
     const lease = this.#lease;
     this.#lease = null;
-    clearInterval(this.#timer);
+    this.#stopRenewing?.();
     if (lease !== null) await succeeds(this.#machine.withEtcd((etcd) => etcd.revokeLease(lease)));
   }
 

@@ -53,6 +53,11 @@ it.each([
   expect(received).toEqual([]);
 });
 
+it.each(['', 'umr1.00', createJoinToken(first.ca.cert, ['10.0.0.1:7799']).slice(0, -8)])(
+  'rejects malformed token %#',
+  (token) => expect(fetchPayload(token)).rejects.toThrow('the token is incomplete'),
+);
+
 it('is trusted by clients with any earlier CA', async () => {
   const { port } = await startBroker(third.ca, third.ca, third.crossCertificates);
   for (const { ca } of [first, second, third]) {

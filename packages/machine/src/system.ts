@@ -1,0 +1,171 @@
+// The edge of the package: every effect and every observation outside this process. Tests replace it.
+import { execFile, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import { open } from 'node:fs/promises';
+import { createServer } from 'node:net';
+import { networkInterfaces, totalmem } from 'node:os';
+import { resolve } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import { promisify } from 'node:util';
+import type { AdminOptions } from '@undermoon/admin';
+import { EtcdClient } from '@undermoon/broker-core/etcd';
+import { RedisControlClient, type RedisControlClientOptions } from '@undermoon/resp/node';
+import type { TlsOptions } from '@undermoon/runtime';
+import { FILE_MODE, listEngines, probeEngine, TlsContext } from '@undermoon/runtime/node';
+import type { Engine } from '@undermoon/runtime/node';
+import { Agent, request } from 'undici';
+
+import { findRelease, type Release } from './find-release.ts';
+import { fetchPayload, type FetchedPayload } from './join-token.ts';
+
+const ETCD_TIMEOUT_MS = 2000;
+const REDIS_TIMEOUTS = { connectTimeoutMs: 5000, commandTimeoutMs: 10_000 };
+const HEALTH_TIMEOUT_MS = 10_000;
+const PROBE_TIMEOUT_MS = 30_000;
+const NOBODY = 65_534;
+
+export type Etcd = Pick<
+  EtcdClient,
+  | 'getPrefix'
+  | 'put'
+  | 'delete'
+  | 'claim'
+  | 'grantLease'
+  | 'keepAlive'
+  | 'revokeLease'
+  | 'getStatus'
+  | 'listMembers'
+  | 'addLearner'
+  | 'promoteMember'
+  | 'removeMember'
+  | 'close'
+>;
+
+export type RedisTarget = Omit<RedisControlClientOptions, keyof typeof REDIS_TIMEOUTS>;
+
+export interface System {
+  /** Precedes the path of every file that is read or written. It is empty on a real machine. */
+  readonly rootDirectory: string;
+  /** Overrides how the admin library connects. Absent on a real machine. */
+  readonly adminOptions?: Pick<AdminOptions, 'dispatcher' | 'tls'>;
+
+  /** Unix milliseconds. */
+  now(): number;
+  monotonicMs(): number;
+  sleep(delayMs: number): Promise<void>;
+  /** Calls `callback` at every interval, until the returned function is called. */
+  repeat(intervalMs: number, callback: () => void): () => void;
+
+  isRoot(): boolean;
+  /** The memory of the machine, or of its container. */
+  getMemoryBytes(): number;
+  /** The machine's IPv4 addresses, without loopback. */
+  listAddresses(): string[];
+  isPortFree(address: string, port: number): Promise<boolean>;
+  /** Returns the function that unlocks, or `null` if the file is locked. The lock also ends with the process. */
+  tryLock(file: string): Promise<(() => Promise<void>) | null>;
+
+  /** Runs a program in `/`, by default with only `PATH` set. Rejects, with its stderr in the message, unless it exits with 0. */
+  run(file: string, args: readonly string[], env?: Record<string, string>): Promise<unknown>;
+  /** Returns a program's output, or `null` if a service, which is unprivileged and has its own /tmp, could not start it. */
+  runAsService(file: string, args: readonly string[], argv0?: string): string | null;
+  /** Identifies the Redis or Valkey server at `file`, or else the first in `PATH`. */
+  findEngine(file: string | undefined): Promise<Engine | null>;
+  findRelease(): Release | null;
+
+  connectEtcd(endpoints: readonly string[], tls: TlsOptions): Etcd;
+  /** Returns the addresses of all members from etcd's peer port, which needs no quorum. */
+  fetchEtcdPeers(peerUrl: string, tls: TlsOptions): Promise<string[]>;
+  fetchJoinPayload(token: string): Promise<FetchedPayload>;
+  /** Requests `/health` at `host:port`, and rejects unless it succeeds. */
+  checkHealth(address: string): Promise<void>;
+  /** Sends one command on a new connection, and rejects unless it succeeds. */
+  sendCommand(target: RedisTarget, args: readonly string[]): Promise<void>;
+}
+
+/** The machine that this process runs on. */
+export const localSystem: System = {
+  rootDirectory: '',
+  now: () => Date.now(),
+  monotonicMs: () => performance.now(),
+  sleep: (delayMs) => delay(delayMs),
+  repeat(intervalMs, callback) {
+    const timer = setInterval(callback, intervalMs);
+    return () => clearInterval(timer);
+  },
+
+  isRoot: () => process.getuid?.() === 0,
+  getMemoryBytes: () => Math.min(totalmem(), process.constrainedMemory() || Infinity),
+  listAddresses: () =>
+    Object.values(networkInterfaces())
+      .flatMap((entries = []) => entries)
+      .flatMap(({ family, internal, address }) => (family === 'IPv4' && !internal ? address : [])),
+  async isPortFree(address, port) {
+    const server = createServer().listen(port, address);
+    const [{ status }] = await Promise.allSettled([once(server, 'listening')]);
+    server.close();
+    return status === 'fulfilled';
+  },
+  async tryLock(file) {
+    const handle = await open(file, 'w', FILE_MODE);
+    // The lock belongs to the open file, so it outlives the child.
+    const { status, error } = spawnSync('flock', ['--nonblock', '0'], { stdio: [handle.fd] });
+    if (status === 0) return () => handle.close();
+    await handle.close();
+    if (error !== undefined) throw error;
+    return null;
+  },
+
+  run: (file, args, env = { PATH: getSearchPath() }) =>
+    promisify(execFile)(file, args, { env, cwd: '/' }),
+  runAsService(file, args, argv0 = file) {
+    if (/^(?:\/var)?\/tmp\//.test(file)) return null;
+    const { error, stdout } = spawnSync(file, args, {
+      ...(localSystem.isRoot() && { uid: NOBODY, gid: NOBODY }),
+      argv0,
+      cwd: '/',
+      timeout: PROBE_TIMEOUT_MS,
+      encoding: 'utf8',
+    });
+    return error === undefined ? stdout : null;
+  },
+  async findEngine(file) {
+    if (file !== undefined) return probeEngine(resolve(file));
+    for await (const engine of listEngines(getSearchPath())) return engine;
+    return null;
+  },
+  findRelease: () => findRelease(import.meta.dirname),
+
+  connectEtcd: (endpoints, tls) => new EtcdClient({ endpoints, tls, timeoutMs: ETCD_TIMEOUT_MS }),
+  async fetchEtcdPeers(peerUrl, tls) {
+    const { secureContext } = new TlsContext(tls).connectOptions;
+    const dispatcher = new Agent({ connect: { secureContext } });
+    try {
+      const { body } = await request(`${peerUrl}/members`, { dispatcher });
+      const members = (await body.text()).match(/(?<="peerURLs":\["https:\/\/)[\d.]+/g);
+      if (members === null) throw new Error('it lists no members');
+      return members;
+    } finally {
+      await dispatcher.destroy();
+    }
+  },
+  fetchJoinPayload: fetchPayload,
+  async checkHealth(address) {
+    const signal = AbortSignal.timeout(HEALTH_TIMEOUT_MS);
+    const response = await fetch(`http://${address}/health`, { signal });
+    const body = await response.text();
+    if (!response.ok) throw new Error(`${address}: ${body}`);
+  },
+  async sendCommand(target, args) {
+    const client = new RedisControlClient({ ...REDIS_TIMEOUTS, ...target });
+    const reply = await client.call(args);
+    client.destroy();
+    if (!reply.ok) throw new Error(`${target.address}: ${reply.message}`);
+  },
+};
+
+/** `su` and cron leave the sbin directories out of `PATH`. */
+export function getSearchPath(): string {
+  // oxlint-disable-next-line node/no-process-env -- programs are found as the operator's shell would find them
+  return `${process.env['PATH'] ?? '/usr/bin:/bin'}:/usr/sbin:/sbin`;
+}

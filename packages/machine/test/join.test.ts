@@ -1,0 +1,127 @@
+import { expect, it } from 'vitest';
+
+import { initMachine, inviteMachine, joinMachine, PATHS } from '../src/index.ts';
+import { rotateMachine, upgradeMachine, type InitOptions } from '../src/index.ts';
+import type { System } from '../src/system.ts';
+import { getProgressKey } from './fake/invariants.ts';
+import { createSite, type Operation } from './fake/site.ts';
+import { interruptSetup } from './scenarios.ts';
+
+/** @param changes How the machine differs from one that meets all requirements. */
+const init =
+  (own: Partial<InitOptions> = {}, changes: Partial<System> = {}): Operation<void> =>
+  (options) =>
+    initMachine({ ...options, system: { ...options.system, ...changes }, cluster: 'demo', ...own });
+
+// oxlint-disable-next-line vitest/expect-expect -- the scenario has the assertions
+it('sets up a cluster although init and join are killed at every step', () =>
+  interruptSetup(['10.0.0.1', '10.0.0.2']));
+
+it('admits three control machines when several join at once, and a successor at a used address', async () => {
+  const site = await createSite();
+  const first = site.boot();
+  await site.run(first, init());
+  const { token } = await site.run(first, inviteMachine);
+  const slow = site.boot();
+  // The first learner takes a while to start.
+  site.shouldInterrupt = (machine, change) => {
+    if (machine === slow && change.endsWith('--now undermoon-etcd')) slow.powerOff();
+    return false;
+  };
+  await expect(site.join(token, slow)).rejects.toThrow('killed');
+  site.shouldInterrupt = () => false;
+  for (const operation of [upgradeMachine, rotateMachine])
+    await expect(site.run<unknown>(slow, operation)).rejects.toThrow('has not finished joining');
+  const others = [site.boot(), site.boot()].map((machine) =>
+    site.start(machine, (options) => joinMachine({ ...options, token })),
+  );
+  await site.scheduler.runFor(7000);
+  expect(others[0]!.events.at(-1)).toEqual({
+    type: 'waiting',
+    text: '10.0.0.2 is joining. If it has given up, run "undermoon machine remove 10.0.0.2"',
+  });
+  await site.powerOn(slow);
+  await site.run(slow, joinMachine);
+  for (const command of others) await site.finish(command);
+  expect(site.etcd.voters).toEqual(['10.0.0.1', '10.0.0.2', '10.0.0.3']);
+  expect(site.etcd.members.size).toBe(3);
+  expect(site.cluster.registered).toHaveLength(4);
+
+  // A new machine inherits nothing from an earlier one with its address, and keeps the cluster's settings.
+  const { client } = site.cluster.broker;
+  site.machines.get('10.0.0.4')!.powerOff();
+  await client.drainProxy('10.0.0.4:6001');
+  site.etcd.put(getProgressKey('10.0.0.4'), 'proof 3');
+  await client.changeClusterConfig('demo', [['redis.maxmemory-policy', 'allkeys-lru']]);
+  await site.join(token, site.boot('10.0.0.4'));
+  expect(await client.drainedProxies()).toEqual([]);
+  expect(site.etcd.get(getProgressKey('10.0.0.4'))).toBeUndefined();
+  expect((await client.cluster('demo'))?.config.redis?.['maxmemory-policy']).toBe('allkeys-lru');
+});
+
+it('refuses servers with data, a changed setup and a machine that does not fit', async () => {
+  const site = await createSite();
+  const first = site.boot();
+  await site.run(first, init());
+  const { token } = await site.run(first, inviteMachine);
+  site.cluster.keyCounts.set(first.address, 1);
+  const second = site.boot();
+  const joining = site.start(second, (options) => joinMachine({ ...options, token }));
+  await site.scheduler.runFor(7000);
+  expect(joining.events.at(-1)).toHaveProperty('text', expect.stringMatching(/may have data/));
+  expect(site.cluster.broker.state().clusters.size).toBe(0);
+  site.cluster.keyCounts.clear();
+  await site.finish(joining);
+
+  for (const own of [{ cluster: 'other' }, { address: '10.0.0.9' }, { maxMemoryBytes: 2 ** 30 }])
+    await expect(site.run(first, init(own))).rejects.toMatchObject({ code: 'REFUSED' });
+
+  // All problems are reported at once.
+  const machine = site.boot();
+  machine.write('/var/lib/private/undermoon-redis-7001/dump.rdb', '');
+  const unready = site.run(machine, ({ system }) => {
+    const fetchJoinPayload: System['fetchJoinPayload'] = async () => {
+      return { ...(await system.fetchJoinPayload(token)), clockOffsetMs: -31_000 };
+    };
+    const findEngine = engine('Redis 7.2.4');
+    return joinMachine({ token, system: { ...system, fetchJoinPayload, findEngine } });
+  });
+  await expect(unready).rejects.toThrow(/cluster runs Redis 7.0\b.*has left files.*clock differs/s);
+  expect(machine.list('/etc')).toEqual([]);
+});
+
+it('changes nothing in a dry run, and shows no secret', async () => {
+  const site = await createSite();
+  const machine = site.boot();
+  const command = site.start(machine, init({ dryRun: true }));
+  await site.finish(command);
+  expect([site.changes, machine.list('/etc'), machine.list('/opt')]).toEqual([[], [], []]);
+  expect(command.events).toContainEqual({ type: 'file', path: PATHS.state, text: null });
+  expect(JSON.stringify(command.events)).toContain('ExecStart=');
+  expect(JSON.stringify(command.events)).not.toContain('PRIVATE KEY');
+});
+
+const engine = (version: string) => async () => ({ file: '/bin/r', argv0: 'r', version });
+
+const UNMET: [string, Partial<System>, Partial<InitOptions>?][] = [
+  ['must run as root', { isRoot: () => false }],
+  ['"undermoon" is missing', { findRelease: () => null }],
+  ['no Redis or Valkey server', { findEngine: async () => null }],
+  ['version 7 or later', { findEngine: engine('Redis 6.2.14') }],
+  ['built without TLS', { runAsService: () => 'etcd Version: 3.4.0' }],
+  ['etcd 3.4 or later', { runAsService: () => 'tls-cert-file\netcd Version: 3.3.25' }],
+  ['cannot run /usr/bin/etcd', { runAsService: () => null }],
+  ['It has: 10.0.0.1, 10.1.0.1', { listAddresses: () => ['10.0.0.1', '10.1.0.1'] }],
+  ['port 7799 is in use', { isPortFree: async (_, port) => port !== 7799 }],
+  ['do not fit into', {}, { maxMemoryBytes: 4 * 2 ** 30 }],
+  ['at least 16mb', {}, { maxMemoryBytes: NaN }],
+];
+
+it('reports each unmet requirement, and changes nothing', async () => {
+  const site = await createSite();
+  const machine = site.boot();
+  for (const [problem, changes, own] of UNMET)
+    await expect(site.run(machine, init(own, changes))).rejects.toThrow(problem);
+  await expect(site.run(machine, inviteMachine)).rejects.toThrow('belongs to no cluster');
+  expect(site.changes).toEqual([]);
+});

@@ -1,0 +1,42 @@
+import { expect, it } from 'vitest';
+
+import { upgradeMachine } from '../src/index.ts';
+import { createCluster } from './fake/site.ts';
+import { interruptUpgrade } from './scenarios.ts';
+
+// oxlint-disable-next-line vitest/expect-expect -- the scenario has the assertions
+it('upgrades all machines in turn although one is killed at every step', () =>
+  interruptUpgrade(['10.0.0.2']));
+
+it('holds back the other machines after one has failed halfway, and notices a lost lock', async () => {
+  const [site, first, , spare] = await createCluster();
+  const failing = site.start(first, upgradeMachine);
+  await site.scheduler.runUntil(() => !first.services.has('broker'));
+  failing.process.kill();
+  const waiting = site.start(spare, upgradeMachine);
+  const waitFor = (text: string): Promise<void> =>
+    site.scheduler.runUntil(() => JSON.stringify(waiting.events.at(-1) ?? '').includes(text));
+  await waitFor('10.0.0.1 is restarting');
+  // Its lease expires.
+  await waitFor('undermoon-broker on 10.0.0.1 does not respond');
+
+  const again = site.start(first, upgradeMachine);
+  await site.scheduler.runUntil(() => !first.services.has('proxy'));
+  again.process.kill();
+  await waitFor('proxy 10.0.0.1:6001 is drained');
+
+  await site.run(first, upgradeMachine);
+  await site.finish(waiting);
+  expect(await site.cluster.broker.client.drainedProxies()).toEqual([]);
+
+  const suspended = site.start(first, upgradeMachine);
+  // It is suspended for longer than its lease, while systemd completes the restart of etcd.
+  await site.scheduler.runUntil(() => !first.services.has('etcd'));
+  site.scheduler.suspend(suspended.process, 31_700);
+  first.start('etcd');
+  first.isRestarting = false;
+  await site.scheduler.runFor(31_000);
+  await site.run(spare, upgradeMachine);
+  await site.finish(suspended);
+  expect(suspended.events).toContainEqual({ type: 'step', text: 'take the restart lock again' });
+});
