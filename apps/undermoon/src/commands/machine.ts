@@ -73,6 +73,7 @@ export const MACHINE_COMMANDS: readonly Command[] = [
     name: 'machine list',
     args: [],
     summary: 'Show the role, version and health of each machine.',
+    details: 'It also shows which machines a pending rotation waits for.',
     flags: [JSON_FLAG],
     examples: ['undermoon machine list'],
     run: runLazily('list'),

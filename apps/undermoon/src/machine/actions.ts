@@ -9,8 +9,8 @@ import { readClusterName } from '../commands/broker-call.ts';
 import { requireConfirmation } from '../commands/confirm.ts';
 import { CommandError } from '../errors.ts';
 import { printText, toPrintable } from '../output/print.ts';
-import { formatTable } from '../output/status-table.ts';
 import { readDuration } from '../time-flags.ts';
+import { formatMachineList, formatRisk, formatTime } from './format.ts';
 
 /** Returns the text to print, unless it was a dry run. */
 type Action = (invocation: Invocation, options: MachineOptions) => Promise<string>;
@@ -60,17 +60,7 @@ export const invite: Action = async (invocation) => {
 
 export const list: Action = async (invocation) => {
   const result = await machine.listMachines();
-  if (invocation.has('json')) return JSON.stringify(result);
-  const rows = result.machines.map((each) => [
-    each.address,
-    each.isControl ? 'control, data' : 'data',
-    each.cluster ?? '(spare)',
-    each.version ?? '-',
-    each.certificateExpiresAt === null ? '-' : formatTime(each.certificateExpiresAt).slice(0, 10),
-    each.problem ?? 'ok',
-  ]);
-  const head = ['ADDRESS', 'ROLE', 'CLUSTER', 'VERSION', 'CERTIFICATE UNTIL', 'HEALTH'];
-  return `${formatTable(head, rows)}\n\n${formatRisk(result)}`;
+  return invocation.has('json') ? JSON.stringify(result) : formatMachineList(result);
 };
 
 export const upgrade: Action = async (invocation, options) => {
@@ -182,10 +172,6 @@ ${formatRisk(result)}
   firewall         ${PORTS.proxy} and ${PORTS.standalone} for clients; between machines also ${internal.join(', ')}, ${PORTS.broker} and ${PORTS.proxyControl}`;
 }
 
-function formatRisk({ risk }: machine.MachineList): string {
-  return risk === null ? 'Any one machine can fail.' : `Not every machine may fail now: ${risk}.`;
-}
-
 function formatInvitation({ name, token, expiresAt }: machine.Invitation): string {
   return `Run this as root on each new machine. The token (${name}) is secret, and valid until ${formatTime(expiresAt)}:\n\n  undermoon join ${token}`;
 }
@@ -195,10 +181,6 @@ function formatEvent(event: machine.MachineEvent): string {
   if (event.type === 'waiting') return `  waiting: ${event.text}`;
   if (event.text === null) return `  ${event.path} (secret)`;
   return `  ${event.path}\n${event.text.trimEnd().replaceAll(/^/gm, '    | ')}`;
-}
-
-function formatTime(seconds: number): string {
-  return new Date(seconds * 1000).toISOString().replace('.000', '');
 }
 
 function readPrograms(invocation: Invocation): machine.ProgramOptions {
