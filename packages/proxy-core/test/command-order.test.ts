@@ -1,6 +1,7 @@
 // A client's commands for one key run in the order in which it sent them, whichever of them are redirected.
 import { stringKeySlot } from '@undermoon/slots';
 import {
+  freePort,
   type Interceptor,
   RawClient,
   startFaultRelay,
@@ -10,6 +11,7 @@ import {
 import { describe, expect, onTestFinished, test } from 'vitest';
 import type { ProxyServer, ProxyServerOptions } from '../src/index.ts';
 import { ALL_SLOTS, RELAXED_TIMEOUTS, setCluster } from './fixture.ts';
+import { MigrationFixture } from './migration/migration-fixture.ts';
 import { high, low } from './moving-slots.ts';
 import { createProxyServer } from './program-proxy.ts';
 import { HALVES, replyToString, replyToStrings } from './standalone-fixture.ts';
@@ -71,13 +73,13 @@ async function startRelay(proxy: ProxyServer) {
   onTestFinished(() => relay.close());
   const untilReplied = (argument: string) =>
     until(`${argument} has a reply`, () => answered.includes(`\n${argument}\r`), POLLING);
-  return { relay, untilReplied };
+  return { relay, untilReplied, countFences: () => answered.split('\nFENCE\r').length - 1 };
 }
 
 /** The sender routes the upper half to the receiver, through a relay. The receiver still routes it to the sender. */
 async function startSwitchover(options: ProxyServerOptions = {}) {
   const [sender, receiver] = await Promise.all([startProxy(options), startProxy(options)]);
-  const { relay, untilReplied } = await startRelay(receiver);
+  const { relay, untilReplied, countFences } = await startRelay(receiver);
   const [own = '', remote = '', idle = ''] = servers.map(({ address }) => address);
   const probeRange = `${stringKeySlot(neighbor)}-${stringKeySlot(neighbor)}`;
   await setCluster(sender, [[own, HALVES[0]]], { peers: [[relay.address, HALVES[1]]] });
@@ -90,6 +92,7 @@ async function startSwitchover(options: ProxyServerOptions = {}) {
   return {
     relay,
     untilReplied,
+    countFences,
     client,
     other,
     promoteReceiver: () =>
@@ -98,6 +101,13 @@ async function startSwitchover(options: ProxyServerOptions = {}) {
         epoch: 2,
       }),
     promoteSender: () => setCluster(sender, [[own, ALL_SLOTS]], { epoch: 2 }),
+    /** Makes the sender route the upper half to a server of its own that is down. */
+    assignToStoppedServer: async () => {
+      const stopped = [`127.0.0.1:${await freePort()}`, HALVES[1]] as const;
+      await setCluster(sender, [[own, HALVES[0]], stopped], { epoch: 2 });
+    },
+    assignToReceiver: () =>
+      setCluster(sender, [[own, HALVES[0]]], { peers: [[relay.address, HALVES[1]]], epoch: 3 }),
     /** Waits until the sender has read what other clients have sent so far, and has forwarded it if it may. */
     untilForwarded: async () => {
       for (let i = 0; i < 2; i++) await send(bystander, `GET ${localKey}`);
@@ -168,6 +178,79 @@ describe('a receiver that gains a slot between two commands', () => {
     await Promise.all([earlier, later]);
     expect(replyToStrings(await client.command('LRANGE', list, '0', '-1'))).toEqual(values);
   });
+});
+
+test('keeps the order if a slot handover ends between two commands', async () => {
+  const fixture = await MigrationFixture.start(2);
+  onTestFinished(() => fixture.stop());
+  const [source, destination] = fixture.proxies;
+  await fixture.sendMetadata([ALL_SLOTS, null]);
+  const migration = { range: HALVES[1], from: 0, to: 1, epoch: 2 };
+  await fixture.sendMetadata([HALVES[0], null], [migration], [1]);
+  const sender = await startProxy();
+  const { relay, untilReplied } = await startRelay(destination!);
+  const peers = [[source!.address, HALVES[0]] as const, [relay.address, HALVES[1]] as const];
+  await setCluster(sender, [], { peers });
+  const client = await connect(sender.standaloneAddress);
+  // The destination redirects this to the source, which has not started the migration yet.
+  expect(await send(client, `RPUSH ${key} before`)).toEqual(['1']);
+  relay.freeze(['down']);
+  const first = send(client, `RPUSH ${key} first`);
+  await untilReplied('first');
+  await fixture.sendMetadata([HALVES[0], null], [migration], [0]);
+  await until('the handover', async () => (await fixture.finished(1)).length > 0, POLLING);
+  const second = send(client, `RPUSH ${key} second`);
+  await untilReplied('second');
+  relay.thaw();
+  expect([await first, await second]).toEqual([['2'], ['3']]);
+});
+
+describe('a transaction that waits for a local server, and is resent to a receiver that is behind', () => {
+  /** Returns the replies to `commands`, which must use `key`. */
+  async function sendDuringFailover(commands: string): Promise<string[]> {
+    const cluster = await startSwitchover({ backendWaitMs: 60_000 });
+    await cluster.assignToStoppedServer();
+    const replies = commands.split(';').map((text) => cluster.client.command(...text.split(' ')));
+    await cluster.untilForwarded();
+    await cluster.assignToReceiver();
+    await cluster.untilReplied(key);
+    await cluster.promoteReceiver();
+    return (await Promise.all(replies)).map((reply) =>
+      reply.type === 'array' ? `[${String(replyToStrings(reply))}]` : replyToString(reply),
+    );
+  }
+
+  test('keeps its place among the replies', async () => {
+    const replies = await sendDuringFailover(`SET ${key} a;MULTI;GET ${neighbor};EXEC`);
+    expect(replies).toEqual(['OK', 'OK', 'QUEUED', '[x]']);
+  });
+
+  test('is redirected in order', async () => {
+    const commands = `SET ${key} a;MULTI;SET ${key} b GET;PING;EXEC;GET ${key}`;
+    const replies = await sendDuringFailover(commands);
+    expect(replies).toEqual(['OK', 'OK', 'QUEUED', 'QUEUED', '[a,PONG]', 'b']);
+  });
+
+  test('with several slots, is redirected only if no other command is in flight', async () => {
+    const transaction = `MULTI;SET ${key} b;SET ${neighbor} b;EXEC`;
+    expect((await sendDuringFailover(transaction)).at(-1)).toBe('[OK,OK]');
+    const replies = await sendDuringFailover(`SET ${key} a;${transaction};GET ${key}`);
+    const discarded: unknown = expect.stringMatching(/^EXECABORT .* being migrated/);
+    expect(replies).toEqual(['OK', 'OK', 'QUEUED', 'QUEUED', discarded, 'a']);
+  });
+});
+
+test('sends a fence only after a redirect', async () => {
+  const { untilReplied, countFences, client, promoteReceiver } = await startSwitchover();
+  for (const code of ['CONFLICT', 'MISSING', 'CLUSTERDOWN'])
+    await send(client, `EVAL return(redis.error_reply('${code}\\32x')) 1 ${neighbor}`);
+  await send(client, `GET ${neighbor}`);
+  expect(countFences()).toBe(0);
+  const write = send(client, WRITES.command('new'));
+  await untilReplied('new');
+  await promoteReceiver();
+  await write;
+  expect(countFences()).toBeGreaterThan(0);
 });
 
 test('a sender that takes over all slots waits for its commands to the former owner', async () => {

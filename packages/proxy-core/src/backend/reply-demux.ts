@@ -1,11 +1,11 @@
 import { MALFORMED, ReplyStream, scanReply } from '@undermoon/resp';
+import { REPLY_SLOT_DOWN } from '../protocol/replies.ts';
 import { PUSH_MARKER, type PushFrames } from './push-frames.ts';
 import { RunQueue } from './run-queue.ts';
 import { ScriptFences } from './script-fences.ts';
 
 const ERROR_MARKER = 0x2d;
-const LETTER_C = 0x43;
-const LETTER_M = 0x4d;
+const MOVED_PREFIX = Buffer.from('-MOVED ');
 
 /** Receives reply bytes, which are valid only during the call. */
 export interface ReplyReceiver<Source> {
@@ -31,7 +31,7 @@ export class ReplyDemux<Source, Receiver extends ReplyReceiver<Source>> {
   repliedCount = 0;
   /** Number of error replies delivered since the caller last reset it. */
   errorCount = 0;
-  /** True if an error that may be MOVED or CLUSTERDOWN has been delivered since the caller last reset it. */
+  /** True if an error that may be a proxy's redirect has been delivered since the caller last reset it. */
   mayHaveRedirect = false;
   readonly #stream = new ReplyStream();
 
@@ -169,7 +169,16 @@ export class ReplyDemux<Source, Receiver extends ReplyReceiver<Source>> {
   }
 }
 
-/** Judges the error at `start` by its first letter, which may not have arrived yet. */
+/** Judges the error at `start` by the part that has arrived. */
 function mayBeRedirect(buffer: Buffer, start: number, length: number): boolean {
-  return start + 1 === length || buffer[start + 1] === LETTER_M || buffer[start + 1] === LETTER_C;
+  return (
+    mayStartWith(MOVED_PREFIX, buffer, start, length) ||
+    mayStartWith(REPLY_SLOT_DOWN, buffer, start, length)
+  );
+}
+
+function mayStartWith(prefix: Buffer, buffer: Buffer, start: number, length: number): boolean {
+  const count = Math.min(prefix.length, length - start);
+  for (let i = 0; i < count; i++) if (buffer[start + i] !== prefix[i]) return false;
+  return true;
 }

@@ -25,8 +25,8 @@ const ERROR_MARKER = 0x2d;
 const INTEGER_MARKER = 0x3a;
 const LINE_END = 0x0a;
 const ERROR_BYTES_MAX = 1024;
-/** Sent on the standalone port when the proxies kept redirecting a transaction until its deadline. */
-const REPLY_MOVING = errorReply(
+/** The reply to a redirected transaction that is not retried. */
+export const REPLY_MOVING: Buffer = errorReply(
   'EXECABORT Transaction discarded because its slots are being migrated.',
 );
 const REPLY_TOO_LARGE = errorReply(
@@ -56,7 +56,7 @@ export class ExecCall implements ReplySink {
   readonly unitSize: number;
   readonly #client: Client;
   readonly #transaction: Transaction;
-  readonly #owner: ExecOwner | null;
+  readonly #owner: ExecOwner;
   readonly #form: ExecForm;
   /** The number of replies still expected before that of EXEC. */
   #queuedLeft: number;
@@ -72,12 +72,7 @@ export class ExecCall implements ReplySink {
   readonly #buffered: Buffer[] = [];
   readonly #timed: TimedCall | null;
 
-  constructor(
-    client: Client,
-    transaction: Transaction,
-    form: ExecForm,
-    owner: ExecOwner | null = null,
-  ) {
+  constructor(client: Client, transaction: Transaction, form: ExecForm, owner: ExecOwner) {
     this.#client = client;
     this.#form = form;
     this.owner = client.owner;
@@ -89,11 +84,11 @@ export class ExecCall implements ReplySink {
   }
 
   replan(): boolean {
-    return this.#owner?.onUnsent() === true;
+    return this.#owner.onUnsent();
   }
 
   sendPacked(peer: BackendConnection): boolean {
-    const call = new ExecCall(this.#client, this.#transaction, 'packed');
+    const call = new ExecCall(this.#client, this.#transaction, 'packed', this.#owner);
     const { packed } = this.#transaction;
     return peer.request(call, 1, false, packed, 0, packed.length);
   }
@@ -115,11 +110,10 @@ export class ExecCall implements ReplySink {
       const isError = bytes[start] === ERROR_MARKER;
       const { locals, published, compressedReplies: stored } = this.#transaction;
       const isComposed = locals.length + published.length + stored.size > 0;
-      const isReadError = this.#errorLine >= 0 || this.#owner !== null || this.#form === 'packed';
-      this.#isBuffering = isError ? isReadError : isComposed;
+      this.#isBuffering = isError || isComposed;
     }
     if (!this.#isBuffering) {
-      (this.#owner ?? this.#client).onReplyBytes(source, bytes, start, end, completed);
+      this.#owner.onReplyBytes(source, bytes, start, end, completed);
       if (completed > 0) this.#timed?.end();
     } else {
       this.#buffered.push(Buffer.from(bytes.subarray(start, end)));
@@ -132,7 +126,7 @@ export class ExecCall implements ReplySink {
     this.#queuedLeft -= queued;
     if (queued === count) return;
     const isPartlyForwarded = isCut && this.#isStarted && !this.#isBuffering;
-    (this.#owner ?? this.#client).onReplyLoss(source, 1, loss, isPartlyForwarded);
+    this.#owner.onReplyLoss(source, 1, loss, isPartlyForwarded);
     this.#timed?.end();
   }
 
@@ -158,7 +152,7 @@ export class ExecCall implements ReplySink {
     const reply = Buffer.concat(this.#buffered);
     if (reply[0] !== ARRAY_MARKER || reply[1] === ERROR_MARKER) {
       const redirection = this.#findRedirection(source, reply);
-      if (redirection !== null) this.#owner?.onRedirected(source, redirection);
+      if (redirection !== null) this.#owner.onRedirected(source, redirection);
       else if (this.#form === 'packed') this.#forward(source, translatePackedError(source, reply));
       else this.#forward(source, this.#toClientError(reply));
       return;
@@ -175,15 +169,14 @@ export class ExecCall implements ReplySink {
   }
 
   #forward(source: BackendConnection, reply: Buffer): void {
-    (this.#owner ?? this.#client).onReplyBytes(source, reply, 0, reply.length, 1);
+    this.#owner.onReplyBytes(source, reply, 0, reply.length, 1);
     this.#timed?.end();
   }
 
   /** Finds a redirect in the reply to EXEC, or in the error that aborted the transaction. */
   #findRedirection({ options }: BackendConnection, reply: Buffer): Redirection | null {
     // If MULTI itself was rejected, some of the commands may have run.
-    if (this.#owner === null || (this.#errorLine === 0 && options.kind.redirectsPerCommand))
-      return null;
+    if (this.#errorLine === 0 && options.kind.redirectsPerCommand) return null;
     return parseRedirection(reply, options.kind) ?? this.#errorRedirection(options.kind);
   }
 

@@ -6,7 +6,7 @@ import type { Transaction } from '../../session/transaction.ts';
 import type { BackendConnection, ReplySink } from '../../backend/backend-connection.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
 import { encodeForServer } from '../fan-out/server-commands.ts';
-import { ExecCall, type ExecOwner } from './exec-call.ts';
+import { ExecCall, type ExecOwner, REPLY_MOVING } from './exec-call.ts';
 import type { Client } from '../../request/context.ts';
 import type {
   FollowingSink,
@@ -37,7 +37,7 @@ export function sendTransaction(
   group: BackendGroup,
   backend: BackendConnection,
 ): boolean {
-  const owner = backend.options.kind.redirects ? new PeerExec(client, transaction, backend) : null;
+  const owner = new FollowedExec(client, transaction, backend);
   const isAsking = client.watching?.isAsking === true;
   if (!send(client, transaction, { group, backend, owner, isAsking })) return false;
   client.expectReplies(backend);
@@ -58,7 +58,7 @@ export function canPipeline(client: Client, transaction: Transaction, kind: Back
 interface Route {
   readonly group: BackendGroup;
   readonly backend: BackendConnection;
-  readonly owner: ExecOwner | null;
+  readonly owner: ExecOwner;
   readonly isAsking: boolean;
 }
 
@@ -143,13 +143,11 @@ function request(
 }
 
 /**
- * A transaction forwarded to a backend that redirects, which runs either all of it or, if it redirects any command, none of
- * it.
+ * Delivers the reply to a transaction and follows its redirects. A backend runs either all of it or, if it redirects any
+ * command, none of it. A transaction for a local server can be redirected too, once it has been resent to another proxy.
  */
-class PeerExec implements Redirected<Client>, ExecOwner {
+class FollowedExec implements Redirected<Client>, ExecOwner {
   readonly client: Client;
-  readonly slots: Iterable<number>;
-  retryBudget: RetryBudget;
   /** The connection on which the client expects the reply. */
   readonly #replyConnection: BackendConnection;
   readonly #transaction: Transaction;
@@ -157,14 +155,22 @@ class PeerExec implements Redirected<Client>, ExecOwner {
   #output: ReplySink | null;
   /** Same as `#output` if the transaction was pipelined and has been redirected. */
   #reserved: ReservedSink | null = null;
+  #retryBudget: RetryBudget | null = null;
 
   constructor(client: Client, transaction: Transaction, replyConnection: BackendConnection) {
     this.client = client;
-    this.slots = transaction.slots;
-    this.retryBudget = client.context.redirects.createRetryBudget(client);
     this.#replyConnection = replyConnection;
     this.#transaction = transaction;
-    this.#output = canPipeline(client, transaction, replyConnection.options.kind) ? null : client;
+    const { kind } = replyConnection.options;
+    this.#output = kind.redirects && !canPipeline(client, transaction, kind) ? client : null;
+  }
+
+  get slots(): Iterable<number> {
+    return this.#transaction.slots;
+  }
+
+  get retryBudget(): RetryBudget {
+    return (this.#retryBudget ??= this.client.context.redirects.createRetryBudget(this.client));
   }
 
   onReplyBytes(
@@ -174,9 +180,11 @@ class PeerExec implements Redirected<Client>, ExecOwner {
     end: number,
     completed: number,
   ): void {
-    if (this.#output === null)
+    if (this.#output !== null)
+      this.#output.onReplyBytes(this.#replyConnection, bytes, start, end, completed);
+    else if (source.options.kind.redirects)
       this.#getSink(source).relay(source, bytes, start, end, completed, this.#transaction.slot);
-    else this.#output.onReplyBytes(this.#replyConnection, bytes, start, end, completed);
+    else this.client.onReplyBytes(source, bytes, start, end, completed);
   }
 
   onReplyLoss(source: BackendConnection, count: number, loss: BackendLoss, isCut: boolean): void {
@@ -200,10 +208,12 @@ class PeerExec implements Redirected<Client>, ExecOwner {
     const { client } = this;
     if (client.isClosed) return;
     const { redirects } = client.context;
+    // Retries are ordered per slot, so one with several slots could pass the client's other retries, or fall behind them.
+    const mayReorder = this.#transaction.hasSeveralSlots && client.pendingReplies > 1;
     const start = (output: ReservedSink, usesTable: boolean): void => {
       this.#output = this.#reserved = output;
-      this.retryBudget = redirects.createRetryBudget(client);
-      if (usesTable) redirects.again(this);
+      if (mayReorder) this.#fail(REPLY_MOVING);
+      else if (usesTable) redirects.again(this);
       else redirects.follow(this, source.options, redirection);
     };
     this.#getSink(source).reserve(source, this.#transaction.slot, redirection, start);
@@ -214,7 +224,7 @@ class PeerExec implements Redirected<Client>, ExecOwner {
     const { client } = this;
     const { redirects } = client.context;
     // Restart the redirect deadline: time spent waiting for a server does not count against it.
-    this.retryBudget = redirects.createRetryBudget(client);
+    this.#retryBudget = null;
     if (this.#isWatched) this.reject(encodeClientReply(client, (writer) => writer.nullArray()));
     else redirects.again(this);
     return true;
