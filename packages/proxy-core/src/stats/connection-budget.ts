@@ -1,5 +1,5 @@
 // How many more connections of each kind a proxy may open or accept. The limits apply to all event loops together,
-// because idle clients usually stay on the first one. Loops that decide at the same moment can exceed a limit slightly.
+// because their clients can differ in what they need. Loops that decide at the same moment can exceed a limit slightly.
 //
 // Clients, peers and dedicated connections draw on the same file descriptors, so that none are set aside for a kind
 // that a workload does not use. Dedicated connections are refused first, which leaves room for clients that do not block.
