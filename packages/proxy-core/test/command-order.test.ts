@@ -298,6 +298,7 @@ describe('a backend without fences that gains a slot between two commands', () =
         const text = request.join(' ');
         if (text.startsWith('AUTH ')) return '-ERR no password is set\r\n';
         if (text === 'HELLO 2') return '*2\r\n+mode\r\n+cluster\r\n';
+        if (text.startsWith('COMMAND GETKEYS ')) return '+keys\r\n';
         if (text === 'CLUSTER NODES')
           return `+a :${peer.port}@1 myself,master - 0 0 1 connected 0-16383\r\n`;
         return rejected.delete(text) ? `-${code} ${slot} 127.0.0.1:1\r\n` : '+OK\r\n';
@@ -338,5 +339,13 @@ describe('a backend without fences that gains a slot between two commands', () =
     const values = peer.requests.filter(([name]) => name === 'SET').map((args) => args[2]);
     expect(values).toEqual(['1', '2', '3', '4', '3']);
     expect(peer.requests).not.toContainEqual(['UMCTL', 'FENCE']);
+  });
+
+  test('keeps the reply to a forwarded COMMAND query behind that of a redirected command', async () => {
+    const peer = await startBackend('MOVED');
+    const client = await connectThrough('Redis Cluster', peer.address);
+    const replies = client.replies(2);
+    await client.send(Buffer.from(`SET ${key} 1\r\nCOMMAND GETKEYS module.get ${key}\r\n`));
+    expect((await replies).map(replyToString)).toEqual(['OK', 'keys']);
   });
 });

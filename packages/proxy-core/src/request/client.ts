@@ -93,7 +93,7 @@ export interface ClientBase extends Waiting, ReplySink {
   getBackend(group: BackendGroup): BackendConnection;
   /**
    * Sends the `count` commands in `bytes[start, end)` to a server. Returns `false` if it is known to be
-   * unreachable.
+   * unreachable. Only for `forwardOver`: the replies would pass those that wait for a redirected command.
    */
   forward(
     backend: BackendConnection,

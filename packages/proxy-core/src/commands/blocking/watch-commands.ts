@@ -25,6 +25,7 @@ import {
 import type { Span, Watching } from '../../request/client.ts';
 import type { Client } from '../../request/context.ts';
 import { sendAsking, sendTextCommand } from '../../backend/reply-text.ts';
+import { forwardOver } from '../../forwarding/forward-over.ts';
 import { areTogether } from '../../forwarding/shard-slots.ts';
 import { checkSlotServed } from '../../forwarding/moved-reply.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
@@ -145,7 +146,7 @@ class Watch implements Watching, DedicatedConnectionHolder {
       this.#addAtPeer(connection, slots.size > 1 ? groupKeysBySlot(keys) : [keys]);
     else {
       const command = encodeCommand(['WATCH', ...keys]);
-      this.#client.forward(connection, 1, command, 0, command.length);
+      forwardOver(this.#client, connection, command, 0, command.length, 1, false);
     }
   }
 
