@@ -517,7 +517,7 @@ export const PROBLEM_KINDS = {
     check: 'security',
     text: 'Replaces `NO_PASSWORD`, `NO_CONTROL_PASSWORD`, `NO_BACKEND_PASSWORD` and `NO_TLS` on loopback addresses.',
   },
-} as const satisfies Record<string, ProblemKind>;
+} as const;
 
 /** Identifies a kind of problem, such as `FAILOVER_BLOCKED`. See `docs/reference/problems.md`. */
 export type ProblemCode = keyof typeof PROBLEM_KINDS;
