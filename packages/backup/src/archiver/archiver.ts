@@ -10,7 +10,7 @@ import { MANIFEST_NAME, type ArchivedConfig } from '../archive/layout.ts';
 import { mergePeriods, readPeriods, type Period } from '../archive/periods.ts';
 import { BackupError } from '../errors.ts';
 import { checkArchiveId, getCluster } from './cluster-archive.ts';
-import { countRejected, findOwnedSlots } from './decisions.ts';
+import { countRejected, findOwnedSlots, mayHaveMovedData } from './decisions.ts';
 import { Follower } from './follower.ts';
 import { IndexWriter, type PendingMark } from './index-writer.ts';
 import { deleteExpired } from './retention.ts';
@@ -84,9 +84,8 @@ export class Archiver {
       const cluster = await this.#readCluster();
       const startTime = Date.now();
       const survey = await this.#servers.survey(cluster.nodes);
-      // With a new epoch, a master may have been replaced, or may have deleted the keys of migrated slots.
       const after = await getCluster(this.#options.broker, cluster.name);
-      if (after.epoch !== cluster.epoch) return;
+      if (mayHaveMovedData(cluster, after)) return;
       this.#index.add(createMarks(cluster, survey, startTime), this.#config);
       const { failures } = survey;
       const failed = cluster.nodes.find((n) => n.slots.length > 0 && failures.has(n.address));

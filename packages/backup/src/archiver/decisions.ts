@@ -1,5 +1,7 @@
 // The archiver's decisions, as pure functions of the metadata and of what the servers reported.
-import type { NodeMeta } from '@undermoon/cluster-meta';
+import { isDeepStrictEqual } from 'node:util';
+
+import type { ClusterMeta, NodeMeta } from '@undermoon/cluster-meta';
 import { subtractRanges, unionRanges, type SlotRanges } from '@undermoon/slots';
 
 /** How archivers appear in a server's `INFO replication`. */
@@ -24,6 +26,22 @@ export interface Extent {
   readonly snapshotTime: number;
   /** The number of commands that the shard's replica had rejected by then. Default: 0. */
   readonly rejectedCount?: number;
+}
+
+/**
+ * Checks whether a master may have been replaced, or may have deleted the keys of migrated slots, between two reads of
+ * the metadata. Renewals of a broker lease do not count: they raise the epoch every second for as long as a replica
+ * lags, and a round that waits for an unreachable replica takes that long.
+ */
+export function mayHaveMovedData(before: ClusterMeta, after: ClusterMeta): boolean {
+  if (after.epoch === before.epoch) return false;
+  if (!before.nodes.some(({ sync }) => sync?.state === 'lagging')) return true;
+  return !isDeepStrictEqual(before.nodes.map(withoutRenewal), after.nodes.map(withoutRenewal));
+}
+
+function withoutRenewal(node: NodeMeta): object {
+  if (node.sync?.state !== 'lagging') return node;
+  return { ...node, sync: { ...node.sync, version: null, requestId: null } };
 }
 
 /**

@@ -1,0 +1,73 @@
+import { toAddress, type Context } from '@undermoon/admin';
+import { DEFAULT_CLUSTER_CONFIG, type NodeMeta } from '@undermoon/cluster-meta';
+import { parseInfo } from '@undermoon/resp';
+import { silentLogger } from '@undermoon/runtime';
+import { startRedis } from '@undermoon/testkit';
+import { Redis } from 'ioredis';
+import { expect, it, onTestFinished } from 'vitest';
+
+import { ALL_SLOTS } from '../src/archive/periods.ts';
+import { Archiver } from '../src/archiver/archiver.ts';
+import { createMemoryArchive } from './memory-archive.ts';
+
+/** Archives one master. Its broker has a new epoch for each request, and changes the shard's record as given. */
+async function startArchiver(change: (epoch: number) => object): Promise<Archiver> {
+  const server = await startRedis({ args: ['--repl-diskless-sync', 'no'] });
+  const client = new Redis(server.port, server.host);
+  const masterRunId = parseInfo(await client.info()).get('run_id');
+  client.disconnect();
+  const { archive } = await createMemoryArchive();
+  const config = { ...DEFAULT_CLUSTER_CONFIG, backupArchiveId: archive.manifest.id };
+  const address = toAddress(server.address);
+  const slots = [{ ranges: ALL_SLOTS, tag: { kind: 'none' } }] as const;
+  const node: NodeMeta = { address, proxyAddress: address, role: 'master', slots, peers: [] };
+  let epoch = 0;
+  const broker = {
+    users: () => Promise.resolve({ users: [] }),
+    cluster: () => {
+      epoch += 1;
+      const sync = { version: epoch, requestId: `${epoch}`, masterRunId, ...change(epoch) };
+      return Promise.resolve({ name: 'demo', epoch, config, nodes: [{ ...node, sync }] });
+    },
+  };
+  const access = { servers: { credentials: null, tls: null } };
+  const archiver = new Archiver({
+    ...({ broker, access } as unknown as Context),
+    mode: 'snapshot',
+    archive,
+    cluster: 'demo',
+    logger: silentLogger,
+    snapshotIntervalMs: Infinity,
+    keepMs: Infinity,
+  });
+  onTestFinished(async () => {
+    await archiver.close();
+    await server.stop();
+  });
+  return archiver;
+}
+
+it('keeps archiving while a lagging shard renews its broker lease in every round', async () => {
+  const archiver = await startArchiver(() => ({ state: 'lagging' }));
+  await archiver.mark();
+  expect(archiver.follower.progress).not.toBeNull();
+  const runRound = async (): Promise<number | null> => {
+    await archiver.mark();
+    await archiver.upload();
+    return archiver.newestTime;
+  };
+  await expect.poll(runRound, { timeout: 30_000 }).not.toBeNull();
+}, 60_000);
+
+it.for<[string, (epoch: number) => object]>([
+  ['is promoted', (epoch) => ({ state: epoch === 1 ? 'lagging' : 'promoting' })],
+  [
+    'lags with another master',
+    (epoch) => ({ state: 'lagging', ...(epoch > 1 && { masterRunId: 'new' }) }),
+  ],
+  ['has left sync and returned', () => ({ state: 'in-sync' })],
+])('discards a round in which a shard %s', async ([, change]) => {
+  const archiver = await startArchiver(change);
+  await archiver.mark();
+  expect(archiver.follower.progress).toBeNull();
+});
