@@ -8,7 +8,7 @@ import path from 'node:path';
 
 import { encodeCommand, parseInfo } from '@undermoon/resp';
 import { probeEngine } from '@undermoon/runtime/node';
-import { findRedis8 } from '@undermoon/testkit';
+import { findEngine, findRedis8 } from '@undermoon/testkit';
 import { describe, expect, it, onTestFinished } from 'vitest';
 
 import { openArchive } from '../src/archive/archive.ts';
@@ -129,6 +129,23 @@ describe('exportBackup', { timeout: 120_000 }, () => {
     expect(await exportBackup({ ...options, match: 'list' })).toMatchObject({ leftOut: [] });
     const { location, key, engine } = options;
     expect(await verifyBackup({ location, key, engine, replay: true })).toMatchObject({ leftOut });
+  });
+
+  it('does not list the keys of a rejected command that has very many', async () => {
+    const keys = Array.from({ length: 200_000 }, (_, i) => `${i}`);
+    const { info, rdb } = await recordShard({ snapshot: ['SET bad text'] }, findEngine().path);
+    const log = encodeCommand(['SUNIONSTORE', 'union', 'bad', ...keys]);
+    const { keys: keyCount, leftOut } = await exportBackup(
+      await storeArchive([{ info, rdb, log }]),
+    );
+    expect([keyCount, leftOut.length]).toEqual([1, 1]);
+    expect(leftOut).toMatchObject([{ key: null, command: 'SUNIONSTORE' }]);
+  });
+
+  it('leaves out a key of a database that no proxy can have', async () => {
+    const key = 'undermoon:db:10000:a';
+    const options = await recordArchive([{ log: [`MSET ${key} 1 undermoon:db:9999:a 1`] }]);
+    expect(await exportBackup(options)).toMatchObject({ keys: 1, leftOut: [{ key }] });
   });
 
   it.skipIf(redis8 === null)(

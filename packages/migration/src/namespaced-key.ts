@@ -1,7 +1,9 @@
 /** The common prefix of the keys that proxies store for databases other than 0. */
 export const NAMESPACE_PREFIX = 'undermoon:db:';
 
-const DATABASE_PREFIX = new RegExp(String.raw`^${NAMESPACE_PREFIX}(?:([1-9]\d*)|\{([1-9]\d*)\}):`);
+/** Proxies have at most 10,000 databases. */
+const NUMBER = String.raw`([1-9]\d{0,3})`;
+const DATABASE_PREFIX = new RegExp(String.raw`^${NAMESPACE_PREFIX}(?:${NUMBER}|\{${NUMBER}\}):`);
 
 /** Splits a stored key into its database and the name that clients use. Returns `null` if it has no database prefix. */
 export function parseNamespacedKey(stored: string): { database: number; key: string } | null {

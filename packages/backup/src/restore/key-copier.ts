@@ -156,6 +156,10 @@ export class KeyCopier {
       if (isMatch) this.#counts.expiredKeys += 1;
       return null;
     }
+    if (isInternal && classifyInternalKey(0, stored) === 'other') {
+      this.#internalKeys.push({ origin: ORIGIN, database: 0, key: stored, value: null });
+      return null;
+    }
     const isBuffered = isInternal || (this.#output.isForImport && !entry.isLast);
     return {
       database,

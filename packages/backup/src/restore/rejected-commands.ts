@@ -12,7 +12,7 @@ import type { ScratchServer } from './scratch-server.ts';
 
 /** The commands of a log that the scratch server rejected. */
 export interface Rejections {
-  /** Keys are latin1, as the server stores them. */
+  /** Keys are latin1, as the server stores them. There are none if they are unknown or too many. */
   readonly named: readonly { command: string; keys: readonly string[]; error: string }[];
   /** The number of further ones, which a limit kept from being identified. */
   readonly unnamedCount: number;
@@ -34,6 +34,8 @@ const SAMPLE_BYTES = 256 * 1024;
 /** Each step takes two round trips, so these bound the time of the second replay. */
 const STEPS_MAX = 200_000;
 const NAMED_MAX = 1000;
+/** Each key of a command becomes an entry of the report. */
+const COMMAND_KEYS_MAX = 16;
 
 /** Finds the parts of a log that have rejected commands, without waiting for the server to catch up. */
 export class RejectionSampler implements LogSender {
@@ -101,7 +103,8 @@ class RejectionFinder implements LogSender {
       sentTo = at;
       const error = await this.#fetchNewError(server);
       if (error === null) continue;
-      const keys = findKeyIndexes(commands, scanner, this.#positions).map(readArg);
+      const indexes = findKeyIndexes(commands, scanner, this.#positions);
+      const keys = indexes.length > COMMAND_KEYS_MAX ? [] : indexes.map(readArg);
       this.#named.push({ command, keys, error });
     }
     await link.send(commands.subarray(sentTo));
