@@ -12,20 +12,24 @@ import {
   verifyImport,
   type RdbImportOptions,
 } from '@undermoon/admin';
-import { findProgram, freeClusterPort, startRedis } from '@undermoon/testkit';
+import { initBackup, runBackup } from '@undermoon/backup';
+import type { LocalCluster } from '@undermoon/local-cluster';
+import { findEngine, findProgram, freeClusterPort, startRedis } from '@undermoon/testkit';
 import { Redis } from 'ioredis';
 import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from 'vitest';
 
-import { Sandbox } from './running-up.ts';
+import { runCommand } from './in-process.ts';
+import { Sandbox, until } from './running-up.ts';
 
 const redisCli = findProgram('redis-cli');
 const sandbox = new Sandbox(await freeClusterPort());
+let cluster: LocalCluster;
 /** Clients of the standalone port, by database. */
 let [db0, db1]: Redis[] = [];
 
 beforeAll(async () => {
-  const { proxies } = await sandbox.startCluster({ spareProxies: 2 });
-  const { standaloneAddress } = proxies.find(({ address }) =>
+  cluster = await sandbox.startCluster({ spareProxies: 2 });
+  const { standaloneAddress } = cluster.proxies.find(({ address }) =>
     address.endsWith(`:${sandbox.port}`),
   )!;
   [db0, db1] = [0, 1].map((db) => new Redis(`redis://${standaloneAddress}/${db}`));
@@ -150,6 +154,70 @@ it('names the internal keys of a file instead of importing them', async () => {
   // This fails unless the servers have no other key.
   await db0!.del('a');
   await checkImportTarget(admin);
+});
+
+it('copies an emulated database of a running server only if the cluster stores it alike', async () => {
+  const importKey = async (key: string): Promise<unknown> => {
+    const source = await createSource('a', ['set', key, '1']);
+    return importData({ ...admin, source, cutOver: true, onConflict: 'replace' });
+  };
+  // No client could read these keys, and they could make every later restore fail.
+  for (const key of ['undermoon:db:1:a', 'undermoon:db:77:a'])
+    await expect(importKey(key)).rejects.toThrow(new RegExp(`"${key}".*"databases_in_one_slot"`));
+  await checkImportTarget(admin);
+  expect(await importKey('undermoon:db:{1}:a')).toMatchObject({ leftOut: [] });
+  expect(await db1!.get('a')).toBe('1');
+});
+
+it('exits with code 3 if a backup lacks data', async () => {
+  const locate = (name: string): string => path.join(sandbox.directory, name);
+  const [location, file] = [locate('archive'), locate('key')];
+  const options = { ...admin, location, key: { file } };
+  await initBackup(options);
+  const stop = new AbortController();
+  onTestFinished(() => stop.abort());
+  let newest = 0;
+  const archiving = runBackup({
+    ...options,
+    markIntervalMs: 100,
+    uploadIntervalMs: 100,
+    signal: stop.signal,
+    onRestorable: (time) => (newest = time),
+  });
+  await until('the first point', () => newest > 0);
+  // Proxies deny this name. A backup takes it only from the owner of its slot.
+  for (const { address, role } of (await cluster.brokerClient.cluster('demo'))!.nodes) {
+    if (role !== 'master') continue;
+    const server = new Redis(`redis://${address}`);
+    await server.set('undermoon:conflict:{bad}', 'data').finally(() => server.disconnect());
+  }
+  await db0!.eval(
+    `redis.call('SET', KEYS[1], 'text')
+    redis.set_repl(redis.REPL_NONE) redis.call('DEL', KEYS[1]) redis.set_repl(redis.REPL_ALL)
+    redis.call('RPUSH', KEYS[1], 'item')`,
+    1,
+    'bad',
+  );
+  // The round of the next point may have started before the script.
+  for (const point of ['the next point', 'a later point']) {
+    const time = Date.now();
+    await until(point, () => newest > time);
+  }
+  stop.abort();
+  await archiving;
+  await db0!.flushall();
+  for (const [missing, action, ...args] of [
+    ['RPUSH on "bad"', 'verify', '--replay'],
+    ['the key "undermoon:conflict:{bad}"', 'export', locate('export.rdb')],
+    ['the key "undermoon:conflict:{bad}"', 'restore', 'demo', '--broker', sandbox.broker],
+  ] as const) {
+    const flags = ['--key-file', file, '--engine', findEngine().path];
+    expect(await runCommand(['backup', action, location, ...args, ...flags])).toMatchObject({
+      code: 3,
+      stderr: expect.stringContaining(`left out ${missing}`) as unknown,
+    });
+  }
+  expect(await countKeys()).toEqual([1, 0]);
 });
 
 it('can leave out a value that the cluster rejects', async () => {

@@ -41,6 +41,12 @@ export class KeyOwners {
   /** The owner of each claim. An owner gets a new claim at each restart. @internal */
   readonly claims: (KeyOwner | null)[] = Array.from({ length: KEPT + 1 }, () => null);
 
+  /**
+   * Takes the prefix of a key of an emulated database, as a source stores it. Returns why the destination cannot take
+   * that key, or `null` if it can. Default: it takes all.
+   */
+  checkNamespace: (prefix: string) => string | null = () => null;
+
   /** Registers a key that the destination already has, and whether a source's value may replace it. Call it first. */
   addExisting(key: string, isReplaceable: boolean): void {
     this.table.update(key, () => (isReplaceable ? REPLACEABLE : KEPT));
@@ -49,7 +55,7 @@ export class KeyOwners {
 
 /** One writer to the keys of a `KeyOwners`. Use a separate one for each transfer. */
 export class KeyOwner {
-  /** The error message for a key that another source has too, or for too many internal keys. Otherwise `null`. */
+  /** The error message for a key that another source has too or that fails `checkNamespace`, or for too many internal keys. Otherwise `null`. */
   conflict: string | null = null;
   /** The source, for messages. */
   readonly name: string;
@@ -84,6 +90,7 @@ export class KeyOwner {
   /** Decides about a write to a key of the source, and claims `prefix` + `name` if the caller is to send it. */
   admit(name: string, write: KeyWrite, prefix = ''): KeyDecision {
     if (!this.isImported(name)) return this.#trackInternalKey(name, write);
+    if (isInternalKey(name) && this.#rejectNamespace(name, write)) return 'conflict';
     const key = prefix + name;
     const owners = this.#owners;
     const previous = owners.table.update(key, (value) => {
@@ -124,6 +131,15 @@ export class KeyOwner {
   releaseDeleted(hasFailed: (key: string) => boolean): void {
     for (const key of this.#deleted) if (!hasFailed(key)) this.#owners.table.update(key, () => 0);
     if (this.#deleted.size > 0) this.#deleted.clear();
+  }
+
+  /** Sets `conflict` if the write would create a key that the destination's clients cannot reach. */
+  #rejectNamespace(name: string, write: KeyWrite): boolean {
+    if (write === 'delete' || write === 'mention') return false;
+    const { key = name } = parseStoredKey(this.#database, name) ?? {};
+    const problem = this.#owners.checkNamespace(name.slice(0, name.length - key.length));
+    if (problem !== null) this.conflict ??= `Cannot copy ${quoteKey(name)}: ${problem}`;
+    return problem !== null;
   }
 
   #trackInternalKey(name: string, write: KeyWrite): KeyDecision {

@@ -17,7 +17,7 @@ import { parseImportSource, parseImportSources, type ImportSource } from './impo
 import { scanPages } from './key-digest.ts';
 import { checkLibraries, checkSource, checkTargets } from './preflight.ts';
 import { listDatabases, type SourceServer } from './source-server.ts';
-import { fetchKeyPrefixes } from './target-databases.ts';
+import { fetchKeyPrefixes, fetchNamespaceCheck } from './target-databases.ts';
 import { checkMaySkip, listUnfinished, updateUnfinished } from './unfinished-imports.ts';
 
 /** The state of an import. */
@@ -117,6 +117,7 @@ export function importData(options: ImportOptions): Promise<ImportReport> {
         listDatabases(servers),
         options.databases,
       );
+      owners.checkNamespace = await fetchNamespaceCheck(target, context.access.proxies);
       await checkLibraries(servers, onConflict === 'skip' ? target : null);
       if (onConflict !== 'fail')
         await addExistingKeys(target, owners, onConflict === 'replace', signal);

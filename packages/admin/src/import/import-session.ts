@@ -296,7 +296,9 @@ export class ImportSession {
       )?.owner ?? createOwner(this.#owners, server, 0);
     if (!owner.isImported(stored)) return 'its database is not imported';
     const decision = owner.admit(stored, 'value', prefix);
-    if (decision !== 'write') return decision === 'skip' ? null : 'another source has this key';
+    if (decision === 'skip') return null;
+    if (decision !== 'write')
+      return 'another source has this key, or the cluster lacks its database';
     return withClient(node.address, access, async (client) => {
       const format = await fetchDumpFormat(client, `undermoon:import:${randomUUID()}`);
       const converted = buildRestorePayload(stored, payload, format);

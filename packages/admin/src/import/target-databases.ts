@@ -1,3 +1,5 @@
+import type { KeyOwners } from '@undermoon/migration';
+
 import { AdminError } from '../errors.ts';
 import type { NodeAccess } from '../node-probe.ts';
 import { withClient } from './import-client.ts';
@@ -21,6 +23,31 @@ export async function fetchKeyPrefixes(
     databases.map((from) => map[from] ?? from),
   );
   return new Map(databases.map((from) => [from, prefixes.get(map[from] ?? from) ?? '']));
+}
+
+/**
+ * Fetches the prefixes under which the cluster stores its databases, for sources that have keys of emulated databases.
+ * Most have none and need no access to the proxies, so a failed query is reported only for such a key.
+ */
+export async function fetchNamespaceCheck(
+  { name, nodes }: ImportTarget,
+  access: NodeAccess,
+): Promise<KeyOwners['checkNamespace']> {
+  const prefixes = new Set<string>();
+  try {
+    await withClient(nodes[0]?.proxyAddress ?? '', access, async (proxy) => {
+      for (let database = 1; ; database++) {
+        const reply = await proxy.call('UMCTL', 'DBPREFIX', `${database}`);
+        if (reply.type !== 'bulk') return;
+        prefixes.add(reply.value.toString('latin1'));
+      }
+    });
+  } catch (error) {
+    if (!(error instanceof AdminError)) throw error;
+    return () => `the databases of "${name}" are unknown: ${error.message}`;
+  }
+  const problem = `"${name}" has no database with this prefix. Give its proxies the "databases" and "databases_in_one_slot" of the source, or pass --db to leave out such keys`;
+  return (prefix) => (prefixes.has(prefix) ? null : problem);
 }
 
 async function queryProxies(
