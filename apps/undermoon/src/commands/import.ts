@@ -40,8 +40,8 @@ export const IMPORT_COMMAND: Command = {
     'A source is a server or any node of a Redis Cluster (redis[s]://host:port), a master behind Sentinel ' +
     '(redis+sentinel://host:port/name), an undermoon cluster (http[s]://broker:port/name), an RDB file or a backup directory.\n' +
     'Several sources are merged; a key that two of them have is an error. Do not scale either side during the import.\n' +
-    'Keys that start with "undermoon:" are never copied. If one may have data, it is named and the exit code is 3.\n' +
-    'For logins, set UNDERMOON_SOURCE_PASSWORD, UNDERMOON_SENTINEL_PASSWORD or UNDERMOON_SOURCE_TOKEN (broker).\n' +
+    'Keys named undermoon:* are never copied. If one may have data, it is named and the exit code is 3.\n' +
+    'For logins, set UNDERMOON_SOURCE_PASSWORD, UNDERMOON_SENTINEL_PASSWORD or UNDERMOON_SOURCE_TOKEN (broker). ' +
     'With rediss:// and a private CA, set NODE_EXTRA_CA_CERTS.\n' +
     'Writes are replicated until you press Ctrl-C. With --cut-over, the command exits once the cluster has all data.\n' +
     'The source then rejects writes, and you can switch clients to the cluster.',
