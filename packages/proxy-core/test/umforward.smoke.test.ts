@@ -92,8 +92,9 @@ test('blocks a forwarded command during CLIENT PAUSE and keeps its hop limit', a
 });
 
 test('stops at the hop limit when proxies disagree about the owner', async () => {
+  // Each hop needs a connection of its own: on a shared one, its reply would wait for that of the hop before it.
   const both = [0, 1].map(() =>
-    createProxyServer({ address: '127.0.0.1:0', activeRedirection: true }),
+    createProxyServer({ address: '127.0.0.1:0', activeRedirection: true, backendConnNum: 8 }),
   );
   await Promise.all(both.map((proxy) => proxy.listen()));
   for (const [i, proxy] of both.entries()) {
