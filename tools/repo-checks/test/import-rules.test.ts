@@ -131,9 +131,13 @@ function findViolations(rule: string, from: string): string[] {
     .toSorted();
 }
 
-function allowedFor(member: string, isClientOnly: boolean): Set<string> {
+function getRow(member: string) {
   const [folder = '', name = ''] = member.split('/');
-  const row = table[folder as (typeof folders)[number]][name];
+  return table[folder as (typeof folders)[number]][name];
+}
+
+function allowedFor(member: string, isClientOnly: boolean): Set<string> {
+  const row = getRow(member);
   const allowed = new Set<string>();
   for (const entry of row?.imports ?? []) {
     if (entry === '*')
@@ -164,6 +168,7 @@ describe.each(members)('%s', (member) => {
       (name) => `packages/${name}` === member,
     );
     if (!isUnderTestkit) allowed.add('tools/testkit');
+    for (const name of getRow(member)?.testImports ?? []) allowed.add(`packages/${name}`);
     expect(findViolations(`${member} tests`, `${member}/src/all.test.ts`)).toEqual(
       others.filter((other) => !allowed.has(other)).toSorted(),
     );
@@ -199,6 +204,7 @@ describe('global rules', () => {
     ['no-circular', 'packages/slots/src/shell/b.ts', 'packages/slots/src/shell/c.ts'],
     ['no-relative-cross-package', 'packages/slots/src/core/a.ts', 'packages/resp/src/index.ts'],
     ['core-only-core', 'packages/slots/src/core/a.ts', 'packages/slots/src/shell/b.ts'],
+    ['control-planes', fileIn('proxy-core', 'member'), fileIn('proxy-core', 'upstream')],
     ['src-not-test', 'packages/slots/src/shell/b.ts', 'packages/slots/src/all.test.ts'],
     ['not-to-unresolvable', 'packages/slots/src/core/a.ts', '../missing.ts'],
   ])('%s', (rule, from, to) => {
