@@ -92,15 +92,16 @@ async function compare(
   return deniedCount;
 }
 
+const KEYS_AND_CHANNELS = { kind: 'keys and channels', ruleSets: KEY_RULES, isMutated: true };
+const CATEGORIES = { kind: 'categories', ruleSets: CATEGORY_RULES, isMutated: false };
+
+// The rules for keys take ten times as long. The long tier checks them with each server as UNDERMOON_ENGINE.
 describe.each([
-  { name: 'Redis', engine: undefined },
-  { name: 'Redis 8', engine: findRedis8() },
-  { name: 'Valkey', engine: findValkey() },
-])('$name', ({ engine }) => {
-  test.skipIf(engine === null).each([
-    { kind: 'keys and channels', ruleSets: KEY_RULES, isMutated: true },
-    { kind: 'categories', ruleSets: CATEGORY_RULES, isMutated: false },
-  ])(
+  { name: 'the default server', engine: undefined, cases: [KEYS_AND_CHANNELS, CATEGORIES] },
+  { name: 'Redis 8', engine: findRedis8(), cases: [CATEGORIES] },
+  { name: 'Valkey', engine: findValkey(), cases: [CATEGORIES] },
+])('$name', ({ engine, cases }) => {
+  test.skipIf(engine === null).each(cases)(
     'a script cannot do what rules for $kind deny',
     async ({ ruleSets, isMutated }) => {
       const redis = await startRedis(typeof engine === 'string' ? { engine } : {});
