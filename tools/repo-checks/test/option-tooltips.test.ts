@@ -61,7 +61,7 @@ test.each([
     'failover',
     'createCoordinator',
     'reporterId',
-    'Name used in failure reports. Must be unique per coordinator, and should stay the same across restarts. Default: the host name, with `@` and `metrics_address` if that is set.',
+    'Name used in failure reports. Must be unique per coordinator, and should stay the same across restarts. Default: the host name, with `@` and `metricsAddress` if that is set.',
   ],
 ])('every option of the built %s has a tooltip', (name, create, option, expected) => {
   const tooltips = readTooltips(name, create);
