@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 
-import { startProgram } from '@undermoon/testkit';
+import { isCoverageRun, startProgram } from '@undermoon/testkit';
 import { expect, it, onTestFinished } from 'vitest';
 
 // The build, because the bundler decides which code shares a file with the entry point.
@@ -20,14 +20,14 @@ async function listLoadedFiles(argv: string[]): Promise<string[]> {
   return result.map(({ url }) => url).filter((url) => url.startsWith('file:'));
 }
 
-it('loads only the parts of zod that a cluster command needs', async () => {
+it.skipIf(isCoverageRun())('loads only the parts of zod that a cluster command needs', async () => {
   const files = await listLoadedFiles(['cluster', 'rebalance', '--help']);
   expect(files.filter((url) => url.includes('/zod/'))).toEqual([]);
   const sources = files.map((url) => readFileSync(new URL(url), 'utf8')).join('');
   expect(sources.match(/zod\/v4\/locales\/\w+/g)).toEqual(['zod/v4/locales/en']);
 });
 
-it('loads no command and no dependency for --version', async () => {
+it.skipIf(isCoverageRun())('loads no command and no dependency for --version', async () => {
   const files = await listLoadedFiles(['--version']);
   expect(files.filter((url) => url.includes('/node_modules/'))).toEqual([]);
   expect(files.map((url) => fileURLToPath(url))).toContain(CLI);

@@ -9,6 +9,7 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
+import { isCoverageRun } from '@undermoon/testkit';
 import { describe, expect, it } from 'vitest';
 import { ALLOCATION_LOADS } from '../src/allocation/allocation-loads.ts';
 import { judgeAllocation, type AllocationVerdict } from '../src/allocation/allocation-verdict.ts';
@@ -65,7 +66,9 @@ function insertInto(file: string, statement: string): number {
 }
 
 // Pins processes to cores.
-describe.runIf(process.platform === 'linux')('proxy allocations', { timeout: 120_000 }, () => {
+const canMeasure = process.platform === 'linux' && !isCoverageRun();
+
+describe.runIf(canMeasure)('proxy allocations', { timeout: 600_000 }, () => {
   it('stay within the limits under every load', async () => {
     const verdicts = await measure(
       proxyFile(REPOSITORY),

@@ -14,3 +14,8 @@ export function sizeForTier(sizes: { readonly full: number; readonly long: numbe
   if (process.env['UNDERMOON_TEST_CAMPAIGN'] !== undefined) return sizes.long;
   return isLongTier() ? Math.min(sizes.long, sizes.full * LONG_TIER_FACTOR) : sizes.full;
 }
+
+/** Checks whether `npm run coverage` is running. The commands then have source maps and count what they execute. */
+export function isCoverageRun(): boolean {
+  return process.env['UNDERMOON_COVERAGE_DIR'] !== undefined;
+}
