@@ -289,13 +289,14 @@ describe('a backend without fences that gains a slot between two commands', () =
   const slot = stringKeySlot(key);
   const OVERTAKEN: unknown = expect.stringMatching(/^TRYAGAIN the command was not executed/);
 
-  /** Starts a peer that redirects the writes of 1 and 3 once, and knows no system users. */
+  /** Starts a peer that redirects the writes of 1 and 3 once, disconnects at that of "last", and knows no system users. */
   async function startBackend(code: string) {
     const rejected = new Set([`SET ${key} 1`, `SET ${key} 3`]);
     const peer = await startScriptedPeer({
-      connections: Array.from({ length: 100 }, () => []),
-      always: (request): string => {
+      connections: Array.from({ length: 100 }, () => [{ expect: () => true, connection: 'end' }]),
+      always: (request): string | null => {
         const text = request.join(' ');
+        if (text === `SET ${key} last`) return null;
         if (text.startsWith('AUTH ')) return '-ERR no password is set\r\n';
         if (text === 'HELLO 2') return '*2\r\n+mode\r\n+cluster\r\n';
         if (text.startsWith('COMMAND GETKEYS ')) return '+keys\r\n';
@@ -348,4 +349,17 @@ describe('a backend without fences that gains a slot between two commands', () =
     await client.send(Buffer.from(`SET ${key} 1\r\nCOMMAND GETKEYS module.get ${key}\r\n`));
     expect((await replies).map(replyToString)).toEqual(['OK', 'keys']);
   });
+
+  test.each(['undermoon 0.6', 'Redis Cluster'])(
+    'does not retry a redirected command if a later one may have run: %s',
+    async (kind) => {
+      const peer = await startBackend('MOVED');
+      const client = await connectThrough(kind, peer.address);
+      const replies = client.replies(2);
+      await client.send(Buffer.from(`SET ${key} 1\r\nSET ${key} last\r\n`));
+      expect((await replies).map(({ type }) => type)).toEqual(['error', 'error']);
+      const values = peer.requests.filter(([name]) => name === 'SET').map((args) => args[2]);
+      expect(values).toEqual(['1', 'last']);
+    },
+  );
 });

@@ -208,6 +208,23 @@ describe.concurrent('an interrupted move', { timeout: 120_000 }, () => {
     },
   );
 
+  test('RENAMENX keeps a destination that is created after its check', async (context) => {
+    const { expect } = context;
+    const bed = new Testbed(context);
+    const servers = await bed.startServers();
+    const relay = await bed.startRelay(servers[1]!);
+    const client = await bed.connect(await bed.startShardsProxy([servers[0]!, relay]));
+    const direct = await bed.connect(servers[1]!);
+    await client.query('SET {b} old');
+    bed.judge = (request) => (request.includes('RESTORE') ? 'hold' : 'pass');
+    const renamed = client.query('RENAMENX {b} {a}');
+    await until('RESTORE is in flight', () => relay.isFrozen.up, PATIENT);
+    await direct.query('SET {a} new');
+    relay.thaw();
+    expect(await renamed).toEqual(['0']);
+    expect(await client.query('MGET {b} {a}')).toEqual(['[old new]']);
+  });
+
   test('never overwrites a newer write', async (context) => {
     const { expect } = context;
     const bed = new Testbed(context);

@@ -37,6 +37,8 @@ class Shard {
   /** `null` while the peer grants no leases. */
   replica: { runId: string; offset: number } | null = { runId: 'b1', offset: 0 };
   yieldReply: YieldReply = { kind: 'unavailable' };
+  /** While set, it collects the replies of the local Redis, which are then not delivered. */
+  delayedSamples: ShardEvent[] | null = null;
 
   constructor(role: ShardAssignment['role']) {
     const isReplica = role === 'replica';
@@ -71,7 +73,11 @@ class Shard {
     const { state, effects } = stepShard(this.state, event, this.at);
     this.state = state;
     for (const { kind, id } of effects) {
-      if (kind === 'sample') this.send({ kind: 'sampled', id, sample: this.server });
+      if (kind === 'sample') {
+        const reply = { kind: 'sampled', id, sample: this.server } as const;
+        if (this.delayedSamples === null) this.send(reply);
+        else this.delayedSamples.push(reply);
+      }
       if (kind === 'yield') this.send({ kind: 'yield-replied', id, reply: this.yieldReply });
       if (kind !== 'lease') continue;
       const grant = this.replica && {
@@ -181,6 +187,20 @@ describe('a master', () => {
     master.wait(250).advanceTo(10);
     master.replica = { runId: 'b1', offset: 0 };
     expect(master.wait(250)).toMatchObject({ mode: 'lease', request: null });
+    master.replica.offset = 10;
+    expect(master.wait(200).request).toMatchObject({ kind: 'mark-in-sync', replicaRunId: 'b1' });
+  });
+
+  it('ignores a sample from before its last solo write that arrives after solo mode', () => {
+    const master = startSoloMaster();
+    const delayed: ShardEvent[] = [];
+    master.delayedSamples = delayed;
+    master.wait(200).advanceTo(10);
+    master.replica = { runId: 'b1', offset: 0 };
+    expect(master.wait(200).mode).toBe('lease');
+    master.delayedSamples = null;
+    for (const event of delayed) master.send(event);
+    expect(master.wait(100).request).toBeNull();
     master.replica.offset = 10;
     expect(master.wait(200).request).toMatchObject({ kind: 'mark-in-sync', replicaRunId: 'b1' });
   });
