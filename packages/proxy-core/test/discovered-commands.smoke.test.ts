@@ -199,12 +199,53 @@ describe('a server with renamed commands', () => {
     expect(await query(`my.set {${KEY}}x 1`)).toMatch(/OK|MOVED/);
   });
 
-  test('does not call a command unknown while no server can be asked', async () => {
-    const alone = await startProxy({ backendWaitMs: 100 });
-    await setCluster(alone, [['127.0.0.1:1', '0-16383']], { roles: false });
-    await using other = await RawClient.connect(alone.address);
-    expect(await query('my.get k', other)).toMatch(/^CLUSTERDOWN/);
-    alone.destroy();
+  test.each([
+    ['without', []],
+    ['with', [{ name: 'any', onCommand: () => undefined }]],
+  ])(
+    'does not call a command unknown while no server can be asked, %s plugins',
+    async (_, plugins) => {
+      await using alone = await startProxy({ plugins, controlPassword: 'control-secret' });
+      await setCluster(alone, [['127.0.0.1:1', '0-16383']], { roles: false });
+      await using other = await RawClient.connect(alone.address);
+      expect(await query('my.get k', other)).toMatch(/^CLUSTERDOWN/);
+    },
+  );
+
+  test('does not call a command unknown while a script blocks the server', async () => {
+    const args = ['--rename-command', 'get', 'my.get', '--busy-reply-threshold', '1'];
+    await using redis = await startRedis({ args });
+    await using fresh = await startProxy();
+    await setCluster(fresh, [[redis.address, '0-16383']], { roles: false });
+    await using other = await RawClient.connect(fresh.address);
+    await using script = await RawClient.connect(redis.address);
+    await using direct = await RawClient.connect(redis.address);
+    // This opens the connection that the proxy uses for lookups.
+    await query('nosuch', other);
+    const killed = script.command('EVAL', 'while true do end', '0');
+    await expect.poll(() => query('PING', direct)).toMatch(/^BUSY/);
+    const reply = await query('my.get k', other);
+    await query('SCRIPT KILL', direct);
+    await killed;
+    expect(reply).toMatch(/^CLUSTERDOWN/);
+    await expect.poll(() => query('my.get k', other)).toBe('null');
+  });
+
+  test('rejects a command whose keys cannot be prefixed, for a tenant and in another database', async () => {
+    await using fresh = await startProxy({
+      standaloneAddress: '127.0.0.1:0',
+      controlPassword: 'control-secret',
+      authenticate: () => ({ rules: '~* +@all', keyPrefix: 'a:' }),
+    });
+    await setCluster(fresh, [[servers[0]!.address, '0-16383']], { roles: false });
+    await using other = await RawClient.connect(fresh.standaloneAddress!);
+    expect(await query('AUTH a pw', other)).toBe('OK');
+    expect(await query('my.xread STREAMS s 0', other)).toMatch(/limited to the tenant's keys$/);
+    await using open = await startProxy({ standaloneAddress: '127.0.0.1:0' });
+    await setCluster(open, [[servers[0]!.address, '0-16383']], { roles: false });
+    await using selecting = await RawClient.connect(open.standaloneAddress!);
+    expect(await query('SELECT 1', selecting)).toBe('OK');
+    expect(await query('my.xread STREAMS s 0', selecting)).toMatch(/only in database 0$/);
   });
 
   test('discovers at most discoveredCommandsMax commands, and none if it is 0', async () => {
@@ -275,11 +316,23 @@ describe('a server with a module', () => {
     started.destroy();
   });
 
-  test('reports an unknown command when no server can be queried', async () => {
-    const started = await startProxy({ backendConnectTimeoutMs: 200 });
-    await setCluster(started, [['127.0.0.1:1', '0-16383']], { roles: false });
+  test.each([
+    ['an error', '-BUSY Redis is busy\r\n'],
+    ['malformed', '*1\r\n:x\r\n'],
+    ['nested too deeply', `${'*1\r\n'.repeat(2000)}:1\r\n`],
+  ])('caches nothing while the reply to a lookup is %s', async (_, failure) => {
+    let isFailing = true;
+    await using peer = await startScriptedPeer({
+      connections: Array.from({ length: 12 }, () => []),
+      always: (args) => (isFailing && String(args[0]) === 'COMMAND' ? failure : answerOf(args)),
+    });
+    await using started = await startProxy();
+    await setCluster(started, [[peer.address, '0-16383']], { roles: false });
     await using other = await RawClient.connect(started.address);
-    expect(await query('JSON.SET doc $ 1', other)).toMatch(/^ERR unknown command|^CLUSTERDOWN/);
-    started.destroy();
+    expect(await query('COMMAND LIST', other)).not.toContain('json.set');
+    expect(await query('JSON.SET doc $ 1', other)).toMatch(/^CLUSTERDOWN/);
+    isFailing = false;
+    await expect.poll(() => query('COMMAND LIST', other)).toContain('ft._list');
+    expect(await query('JSON.SET doc $ 1', other)).toBe('OK');
   });
 });

@@ -62,6 +62,7 @@ The proxy handles each Redis 7.2 command in one of five ways:
 
 The proxy discovers commands that are not on this page, and new subcommands of \`OBJECT\`, \`XINFO\`, \`XGROUP\` and \`MEMORY\`,
 by sending \`COMMAND INFO\` to its servers on first use. If that does not locate the keys, it sends \`COMMAND GETKEYS\` for each call.
+While no server can reply to the first query, for example because a script blocks it, the command fails with \`CLUSTERDOWN\`.
 
 - Discovered commands are routed like any other, including \`MOVED\`, \`CROSSSLOT\` and \`MULTI\`. Blocking commands get a dedicated
   connection.

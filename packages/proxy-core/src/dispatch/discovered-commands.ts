@@ -1,7 +1,7 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { lookupCommand } from '@undermoon/commands';
 import { encodeCommand, RespProtocolError, type RespValue } from '@undermoon/resp';
-import type { Logger } from '@undermoon/runtime';
+import { err, type Logger } from '@undermoon/runtime';
 import { HIDDEN_WITH_UPSTREAM } from '../protocol/command-names.ts';
 import { renderCommandList } from '../protocol/command-reply.ts';
 import {
@@ -17,9 +17,12 @@ import type { Client, ProxyContext, ServerCommands } from '../request/context.ts
 import type { Routes } from '../request/routes.ts';
 import { ReplyText } from '../backend/reply-text.ts';
 import { decodeValue } from '../protocol/decode-value.ts';
+import { isRejected } from '../sockets/is-rejected.ts';
 
 /** How long an unknown name stays cached. A server may load a module that provides it later. */
 const UNKNOWN_TTL_MS = 10_000;
+/** The pause after two failed lookups in a row. It makes a waiting command fail instead of starting another one. */
+const RETRY_MS = 100;
 const LIST = encodeCommand(['COMMAND', 'LIST']);
 
 /**
@@ -41,6 +44,9 @@ export class DiscoveredCommands implements ServerCommands {
   readonly #replies = new WeakMap<Client, { request: Buffer; reply: RespValue | null }>();
   #isComplete = false;
   #hasLoggedFull = false;
+  /** True if the last lookup got no usable reply. */
+  #hasFailed = false;
+  #retryAtMs = -Infinity;
 
   constructor(
     options: ProxyContext['options'],
@@ -74,7 +80,7 @@ export class DiscoveredCommands implements ServerCommands {
     const missing = names.filter((name) => this.find(name, context.loop.nowMs) === undefined);
     if (missing.length === 0) return false;
     const command = encodeCommand(['COMMAND', 'INFO', ...missing]);
-    return this.#queryServers(context, command, done, (reply) => {
+    return this.#lookUp(context, command, done, (reply) => {
       const found = parseCommandInfo(reply);
       missing.forEach((name, i) => this.#store(name, found[i] ?? null, context.loop.nowMs));
     });
@@ -87,7 +93,7 @@ export class DiscoveredCommands implements ServerCommands {
     const discoverNames = (): void => {
       if (!this.discover(context, [...names], done)) done();
     };
-    return this.#queryServers(context, LIST, discoverNames, (reply) => {
+    return this.#lookUp(context, LIST, discoverNames, (reply) => {
       this.#isComplete = true;
       for (const item of reply.type === 'array' ? reply.items : []) {
         const name = item.type === 'bulk' ? item.value.toString('latin1').toLowerCase() : '';
@@ -138,6 +144,29 @@ export class DiscoveredCommands implements ServerCommands {
     if (this.#known.has(name)) return;
     if (this.#unknown.size >= this.#max) this.#unknown.clear();
     this.#unknown.set(name, nowMs + UNKNOWN_TTL_MS);
+  }
+
+  /** Like `#queryServers`, but an error such as BUSY counts as no reply, because it must not be cached. */
+  #lookUp(
+    context: ProxyContext,
+    command: Buffer,
+    done: () => void,
+    onReply: (reply: RespValue) => void,
+  ): boolean {
+    if (context.loop.runningMs < this.#retryAtMs) return false;
+    const isRetry = this.#hasFailed;
+    let hasReply = false;
+    const finish = (): void => {
+      this.#hasFailed = !hasReply;
+      this.#isComplete &&= hasReply;
+      if (!hasReply && isRetry) this.#retryAtMs = context.loop.runningMs + RETRY_MS;
+      done();
+    };
+    return this.#queryServers(context, command, finish, (reply) => {
+      if (reply.type === 'error' && !isRejected(err('ERROR_REPLY', reply.value))) return;
+      hasReply = true;
+      onReply(reply);
+    });
   }
 
   #queryServers(

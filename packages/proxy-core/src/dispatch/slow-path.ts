@@ -14,9 +14,8 @@ import type { CommandRunner } from '../commands/transactions/peer-transaction.ts
 import type { RequestScanner } from '@undermoon/resp';
 import { SLOW_PATH } from '../session/session.ts';
 import { runDiscoveredCommand, lookupDiscoveredCommand } from './discovered-path.ts';
-import { isUnservedName, needsLookup } from '../forwarding/discovered-lookup.ts';
+import { isUnservedName } from '../forwarding/discovered-lookup.ts';
 import { endSkipAfterReplies } from '../forwarding/paused-commands.ts';
-import { REPLY_SLOT_DOWN } from '../protocol/replies.ts';
 import { seesInternalKeys } from '../request/internal-keys.ts';
 import { sendDeferredNotifications, stopForwarding } from '../request/maintenance-notifications.ts';
 import type { Progress, Span } from '../request/client.ts';
@@ -113,11 +112,6 @@ function run(client: Client, scanner: RequestScanner, span: Span): Progress {
     if (discovered === 'waits') return 'parked';
     if (discovered !== null) return runDiscoveredCommand(client, scanner, span, discovered, rerun);
     if (isUnservedName(client, scanner, bytes, container) && waitsForTable(client)) return 'parked';
-    // The servers are unreachable. A client would take "unknown command" as final.
-    if (client.context.servers.length > 0 && needsLookup(client, scanner, bytes, container)) {
-      rejectCommand(client, id, REPLY_SLOT_DOWN);
-      return 'done';
-    }
   } else if (client.session.wantsMigrationNotifications && isFannedOut(id)) stopForwarding(client);
   const error = validateCommand(client, scanner, bytes, container, id);
   if (error !== null) {

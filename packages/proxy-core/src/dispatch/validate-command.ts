@@ -21,7 +21,7 @@ import {
   unknownCommandReply,
   unknownSubcommandReply,
 } from '../protocol/replies.ts';
-import { isUnservedName } from '../forwarding/discovered-lookup.ts';
+import { needsLookup } from '../forwarding/discovered-lookup.ts';
 import type { Client } from '../request/context.ts';
 import { isInCluster } from '../request/routes.ts';
 import { abandon, maySplit } from '../commands/transactions/transaction-commands.ts';
@@ -65,7 +65,10 @@ export function validateCommand(
   id: number,
 ): Buffer | null {
   if (id < 0) {
-    if (isUnservedName(client, scanner, bytes, container)) return REPLY_SLOT_DOWN;
+    // No server has said whether it has the command. A client would take "unknown command" as final.
+    const { table, servers } = client.context;
+    const mayExist = table.clusterName === null || servers.length > 0;
+    if (mayExist && needsLookup(client, scanner, bytes, container)) return REPLY_SLOT_DOWN;
     const args = copyArgs(scanner, bytes);
     return id === UNKNOWN_SUBCOMMAND ? unknownSubcommandReply(args) : unknownCommandReply(args);
   }
