@@ -214,6 +214,15 @@ describe('singleKeyIndex', () => {
     }
   });
 
+  test('finds a key for every forwarded command, because the proxy routes by it', () => {
+    const isContainer = (name: string) =>
+      COMMAND_NAMES.some((other) => other.startsWith(`${name}|`));
+    const keyless = COMMAND_NAMES.filter(
+      (name, id) => isForwarded(id) && singleKeyIndex(id) === 0 && !isContainer(name),
+    );
+    expect(keyless).toEqual([]);
+  });
+
   test('returns 0 without keys and -1 if the keys depend on the arguments', () => {
     expect(singleKeyIndex(COMMAND_ID.PING)).toBe(0);
     expect(singleKeyIndex(COMMAND_ID.GET)).toBe(1);

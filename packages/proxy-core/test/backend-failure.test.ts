@@ -3,7 +3,8 @@ import { RawClient, startRedis, startScriptedPeer } from '@undermoon/testkit';
 import { expect, test } from 'vitest';
 import { createProxyServer } from './program-proxy.ts';
 import { RELAXED_TIMEOUTS, setCluster, startFixture } from './fixture.ts';
-import { replyToStrings } from './standalone-fixture.ts';
+import { TextClient } from './shards.ts';
+import { HALVES, replyToStrings } from './standalone-fixture.ts';
 
 const SLEEP_SCRIPT =
   "local t=redis.call('TIME'); local e=t[1]*1000+t[2]/1000+tonumber(ARGV[1]); repeat t=redis.call('TIME') until t[1]*1000+t[2]/1000>e return 'woke'";
@@ -34,6 +35,29 @@ test('fails in-flight commands when a server is killed and recovers after its re
     .toBe('simple');
   await Promise.all([client.close(), other.close()]);
   await fixture.stop();
+});
+
+test.each([
+  ['a compressed value', ['GET {b}']],
+  ['a forwarded command', ['UMFORWARD 1 GET {a}']],
+  // The unknown command breaks the connection that a queued write is probed on.
+  ['a transaction', ['nosuch', 'MULTI', 'LPUSH {b} 1', 'EXEC']],
+])('fails %s between two attempts to reconnect', async (_, commands) => {
+  await using proxy = await createProxyServer({
+    address: '127.0.0.1:0',
+    activeRedirection: true,
+    backendWaitMs: 0,
+    backendRetryDelayMs: 60_000,
+  }).listen();
+  await setCluster(proxy, [['127.0.0.1:1', HALVES[0]]], {
+    peers: [['127.0.0.1:2', HALVES[1]]],
+    roles: false,
+    config: [['compression_strategy', 'allow_all']],
+  });
+  await using client = await RawClient.connect(proxy.address);
+  for (let attempt = 0; attempt < 2; attempt++) {
+    expect((await new TextClient(client).query(...commands)).at(-1)).toMatch(/CLUSTERDOWN/);
+  }
 });
 
 test('fails commands with a timeout error when a server is frozen', async () => {

@@ -1,6 +1,6 @@
 // Server-wide commands that are sent to all servers behind a port.
 import { RawClient, startRedis } from '@undermoon/testkit';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { TextClient, keysIn, Shards, TWO_EACH } from './shards.ts';
 
 let shards: Shards;
@@ -29,6 +29,27 @@ test('combines DEBUG DIGEST to match a single server with all keys', async () =>
   await query('DEBUG OBJECT none', 'DEBUG NOSUCH');
   expect(seen[0]).toEqual(seen[1]);
   expect(seen[0]?.at(-2)).toBe('ERR no such key');
+});
+
+test('inspects the keys of the selected database with DEBUG', async () => {
+  const other = await shards.connect();
+  const [digests] = (await other.query('MSET x 1 y 2', 'DEBUG DIGEST-VALUE x y')).slice(1);
+  await other.query('DEL x y', 'SELECT 2', 'MSET x 1 y 2');
+  expect(await other.query('DEBUG DIGEST-VALUE x y', 'DEBUG OBJECT x')).toEqual([
+    digests,
+    expect.stringContaining('encoding:int'),
+  ]);
+});
+
+test('rejects a command for all servers in MULTI if transactions are not split', async () => {
+  const unsplit = await Shards.startProxies(shards.redis, { splitTransactions: false });
+  onTestFinished(() => unsplit.proxies.forEach((proxy) => proxy.destroy()));
+  await unsplit.sendMetadata(TWO_EACH);
+  expect(await (await unsplit.connect()).query('MULTI', 'FLUSHALL', 'EXEC')).toEqual([
+    'OK',
+    expect.stringMatching(/^ERR 'flushall in MULTI' .* it runs on all servers$/),
+    expect.stringMatching(/^EXECABORT/),
+  ]);
 });
 
 test('saves a snapshot on every server and reports the oldest save in LASTSAVE', async () => {

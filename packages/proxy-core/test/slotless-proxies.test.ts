@@ -7,7 +7,7 @@ import { Cluster, Redis } from 'ioredis';
 import { createCluster } from 'redis';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import type { ProxyServer } from '../src/index.ts';
-import { RELAXED_TIMEOUTS } from './fixture.ts';
+import { RELAXED_TIMEOUTS, setCluster } from './fixture.ts';
 import { createProxyServer } from './program-proxy.ts';
 import { TextClient } from './shards.ts';
 
@@ -195,4 +195,13 @@ test('counts the clients of proxies without slots on every standalone port', asy
   member.destroy();
   const client = await connect(owner.standaloneAddress);
   await expect.poll(() => client.query('PUBSUB NUMSUB news'), SOON).toEqual(['[news 1]']);
+});
+
+test('redirects to defaultRedirectionAddress until the proxy belongs to a cluster', async () => {
+  const options = { address: '127.0.0.1:0', defaultRedirectionAddress: '10.0.0.1:6000' };
+  await using proxy = await createProxyServer(options).listen();
+  await using client = await RawClient.connect(proxy.address);
+  expect(await client.command('GET', 'a')).toMatchObject({ value: 'MOVED 15495 10.0.0.1:6000' });
+  await setCluster(proxy, [], { peers: [['10.0.0.2:6000', '0-16383']] });
+  expect(await client.command('GET', 'a')).toMatchObject({ value: 'MOVED 15495 10.0.0.2:6000' });
 });

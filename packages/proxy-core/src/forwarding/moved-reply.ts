@@ -1,5 +1,5 @@
 import { getAddressPort } from '@undermoon/cluster-meta';
-import { commandName, isDedicated, isScript, SLOT_NONE, SLOTS_DIFFER } from '@undermoon/commands';
+import { isScript, SLOT_NONE, SLOTS_DIFFER } from '@undermoon/commands';
 import { parseDatabaseList } from '../protocol/key-namespace.ts';
 import {
   movedReply,
@@ -77,10 +77,8 @@ export function checkKeysServed(
     if (isForShard(client, id)) return REPLY_CROSS_SHARD_TRANSACTION;
     return client.context.isStandalone ? getCrossSlotHint(client, id) : REPLY_CROSSSLOT;
   }
-  if (slot === SLOT_NONE) {
-    if (isDedicated(id)) return null;
-    return errorReply(`ERR '${commandName(id)}' without a key is not available through this proxy`);
-  }
+  // Only WAIT and WAITAOF get here without a key.
+  if (slot === SLOT_NONE) return null;
   return checkCommandSlot(client, slot, isForMaster) ?? checkSameShard(client, id, slot);
 }
 

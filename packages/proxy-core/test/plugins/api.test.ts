@@ -110,6 +110,13 @@ describe('hooks', () => {
     );
   });
 
+  test('cannot rewrite a command beyond the protocol limits', async () => {
+    const rewrite = ['SET', 'a', 'v'.repeat(2000)];
+    const plugins = [{ name: 'a', match: ['get'], onCommand: () => ({ rewrite }) }];
+    const { client } = await startProxy(servers, { plugins, limits: { bulkBytesMax: 1000 } });
+    expect(await run(client, 'get a', 'exists a')).toEqual([like(/protocol limits$/), '0']);
+  });
+
   test('replace the reply with an error if onReply is async', async () => {
     const onReply = (() => Promise.reject(new Error('x'))) as unknown as () => undefined;
     const { client } = await start({ name: 'bad', match: ['get'], onReply });
@@ -197,6 +204,12 @@ describe('custom commands', () => {
       like(/^\[\[app.twice 2 \[write\] 1 1 1 \[@write\]/),
       like(/app\.whoami/),
     ]);
+  });
+
+  test('are rejected in subscriber mode', async () => {
+    const { client } = await start(app);
+    const replies = await run(client, 'subscribe c', 'app.whoami');
+    expect(replies[1]).toBe("ERR Can't execute 'app.whoami' in subscriber mode");
   });
 
   test('are subject to ACL rules, as are their calls', async () => {
@@ -310,6 +323,20 @@ test('the channels report every command once, without passwords', async () => {
     ['blpop l 0', 'connection closed', undefined],
   ]);
   expect(ended.every((trace) => started.has(trace) && trace.durationMs! >= 0)).toBe(true);
+});
+
+test("the channels report a plugin's error that the client does not get", async () => {
+  const { client } = await start(denyCommands(['del']));
+  const errors: unknown[] = [];
+  const listener = (trace: unknown): void => {
+    const { command, error } = trace as CommandTrace;
+    if (command.name === 'del') errors.push(error);
+  };
+  subscribe('undermoon:command:end', listener);
+  onTestFinished(() => void unsubscribe('undermoon:command:end', listener));
+  await client.send(encodeLines(['client reply skip', 'del a', 'ping']));
+  expect(await read(client, 1)).toEqual(['PONG']);
+  expect(errors).toEqual([like(/^NOPERM the 'del'.*\S$/)]);
 });
 
 test.each<[unknown, string, ProxyServerOptions?]>([

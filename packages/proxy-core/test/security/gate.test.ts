@@ -416,6 +416,30 @@ describe('single commands', () => {
     ]);
   });
 
+  test.each(['POST / HTTP/1.1', 'GET / HTTP/1.1\r\nHost: localhost'])(
+    'the body of the HTTP request %j does not run',
+    async (head) => {
+      await using client = await RawClient.connect(proxy.address);
+      await client.send(`${head}\r\n\r\nAUTH client\r\nSET from-browser 1\r\nQUIT\r\n`);
+      await client.closed;
+      expect(await converse(proxy.address, 'AUTH client', 'EXISTS from-browser')).toEqual([
+        'OK',
+        '0',
+      ]);
+    },
+  );
+
+  test("the default user's rules apply inside a peer transaction, which it may send without a control password", async () => {
+    await using open = await createProxyServer({ address: '127.0.0.1:0' }).listen();
+    const users = [createUser('default', 'on nopass ~mine +@all')];
+    await setCluster(open, [[redis.address, ALL_SLOTS]], { users, roles: false });
+    await using client = await RawClient.connect(open.address);
+    const read = async (key: string) =>
+      formatReply(await client.command('UMCTL', 'TRANSACTION', encodeCommand(['GET', key])));
+    expect(await read('mine')).toBe('[null]');
+    expect(await read('other')).toMatch(/^EXECABORT .*NOPERM/);
+  });
+
   test('wrapped commands cannot leave the selected database', async () => {
     const wrapped = ['UMFORWARD 1 GET k', 'UMCTL TRANSACTION x'];
     // Without passwords, every client may send them.

@@ -112,6 +112,8 @@ test("uses the URL's login and database, with a user that lacks admin commands",
     expect(String(await send(...query.split(' ')))).not.toMatch(/^-|umctl|umforward/);
   }
   expect(await send('COPY', 'a', 'b', 'DB', '0')).toMatch(/^-ERR .*omit DB/);
+  await send('COPY', 'a', 'b', 'REPLACE');
+  expect(await direct('GET', 'b')).toBe('three');
   expect(await send('SYNC')).toMatch(/^-ERR 'sync' is not available/);
   const shown = String([await send('INFO', 'all'), await send('CONFIG', 'GET', '*')]);
   expect(shown).toContain('upstream_kind:server');
