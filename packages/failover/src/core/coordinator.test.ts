@@ -438,6 +438,22 @@ describe('migrations', () => {
     expect(story.state.migrations.tasks.size).toBe(0);
   });
 
+  test('commits nothing while the broker has older metadata than the cluster', () => {
+    const story = settled();
+    for (let round = 0; round < 3; round++) {
+      passSecond(story, [], 90);
+      giveInventory(story, 5);
+    }
+    story.pass(1200, () => replyToProbes(story));
+    finish(story, A, 'migrating');
+    expect(story.take('commit')).toEqual([]);
+    for (let round = 0; round < 3; round++) {
+      giveInventory(story, 92);
+      passSecond(story, [], 90);
+    }
+    expect(story.one('commit').task).toEqual(TASK);
+  });
+
   test('limits the number of tracked tasks', () => {
     const story = settled({ migrationsMax: 3 });
     story.pass(1200, () => replyToProbes(story));
