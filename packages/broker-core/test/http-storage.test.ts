@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict';
+import { routePath } from '@undermoon/broker-api';
 import type { LogFields } from '@undermoon/runtime';
 import { silentLogger } from '@undermoon/runtime';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { createBroker, type BrokerOptions } from '../src/index.ts';
 import { ContractStore } from './contract-store.ts';
-import { addProxies, startBroker, type RunningBroker } from './http-fixture.ts';
+import { addProxies, bearer, startBroker, type RunningBroker } from './http-fixture.ts';
 import { address, DEMO, EXPANDING_DUMP } from './store-fixture.ts';
 
 let store: ContractStore;
@@ -190,6 +191,18 @@ describe('faults', () => {
     expect(await client.epoch()).toBe(1);
     await store.close();
     expect((await ask('GET', '/api/v3/epoch')).json).toMatchObject({ error: 'EXTERNAL' });
+  });
+
+  test('accepts the last known tokens only for metrics and problems while the store is down', async () => {
+    const { client, ask } = await start({ token: 'bootstrap secret' });
+    const headers = bearer(await client.createToken('a', { role: 'admin', clusters: null }));
+    store.fault = () => 500;
+    const getStatus = async (path: string): Promise<number> =>
+      (await ask('GET', path, undefined, headers)).status;
+    expect(await getStatus('/metrics')).toBe(200);
+    expect(await getStatus(routePath('problems'))).toBe(200);
+    // This route does not need the store, but the token may have been revoked.
+    expect(await getStatus(routePath('config'))).toBe(500);
   });
 
   test('serves reads from memory within readAgeMsMax, except documents for coordinators', async () => {

@@ -1,12 +1,14 @@
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
-import { metaStoreToJson } from '@undermoon/broker-api';
+import { metaStoreToJson, routePath } from '@undermoon/broker-api';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { afterEach, expect, test } from 'vitest';
 import type { ReportedRoles } from '../src/core/state/reported-roles.ts';
 import type { StoreState } from '../src/core/state/model.ts';
 import { listShards } from '../src/core/state/shard.ts';
+import { HIDDEN_CONFLICTS } from '../src/http/failure-routes.ts';
+import type { BrokerOptions } from '../src/index.ts';
 import { addProxies, startBroker, type RunningBroker } from './http-fixture.ts';
 import {
   addProxyCommand,
@@ -34,6 +36,7 @@ function proxiesWith(state: StoreState, unreachable: ReadonlySet<NodeAddress> = 
 /** Starts a broker from a backup that predates the replacement of proxy 1 by proxy 3. */
 async function restoredBroker(
   unreachable: ReadonlySet<NodeAddress> = new Set(),
+  options: BrokerOptions = {},
 ): Promise<RunningBroker & { readonly now: StoreState }> {
   const store = storeWithCluster(3, 4);
   const backup = store.state;
@@ -45,7 +48,11 @@ async function restoredBroker(
   const first = await startBroker({ storage });
   await first.client.restoreMetadata(metaStoreToJson(backup));
   await first.broker.close({ drainTimeoutMs: 0 });
-  const running = await startBroker({ storage, ...proxiesWith(store.state, unreachable) });
+  const running = await startBroker({
+    ...options,
+    storage,
+    ...proxiesWith(store.state, unreachable),
+  });
   return { ...running, now: store.state };
 }
 
@@ -82,6 +89,16 @@ test.each([
     expect(broker.state().globalEpoch).toBe(store.state.globalEpoch + addedEpochs);
   },
 );
+
+test('hides the conflicts from a caller that is limited to clusters', async () => {
+  const { ask } = await restoredBroker(new Set([proxyAt(2), proxyAt(3)]), {
+    authorize: () => ({ name: 'team', role: 'admin', clusters: [DEMO] }),
+  });
+  const rejected = await ask('DELETE', routePath('deleteCluster', { name: DEMO }));
+  expect(rejected.json).toEqual({ error: 'ROLES_DIFFER', message: HIDDEN_CONFLICTS });
+  const failovers = await ask('GET', routePath('failovers'));
+  expect(failovers.json).toMatchObject({ differences: [HIDDEN_CONFLICTS] });
+});
 
 test('rejects changes and reports the conflicts until they are resolved or forced', async () => {
   const unreachable = new Set([proxyAt(2), proxyAt(3)]);
