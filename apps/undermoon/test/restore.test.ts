@@ -5,14 +5,16 @@ import path from 'node:path';
 import { promisify } from 'node:util';
 
 import {
+  changeSettings,
   checkImportTarget,
   importData,
   importRdbFile,
   scaleCluster,
+  setUser,
   verifyImport,
   type RdbImportOptions,
 } from '@undermoon/admin';
-import { initBackup, runBackup } from '@undermoon/backup';
+import { initBackup, restoreBackup, runBackup, takeSnapshot } from '@undermoon/backup';
 import type { LocalCluster } from '@undermoon/local-cluster';
 import { findEngine, findProgram, freeClusterPort, startRedis } from '@undermoon/testkit';
 import { Redis } from 'ioredis';
@@ -218,6 +220,40 @@ it('exits with code 3 if a backup lacks data', async () => {
     });
   }
   expect(await countKeys()).toEqual([1, 0]);
+});
+
+it('restores settings and users, and never mixes compression strategies', async () => {
+  const location = path.join(sandbox.directory, 'configured');
+  const options = { ...admin, location, key: 'ab'.repeat(32) };
+  const restore = { ...options, engine: findEngine().path };
+  const configure = (strategy: string | null, entries: string | null): Promise<unknown> =>
+    changeSettings({
+      ...admin,
+      settings: { compression_strategy: strategy, 'hash-max-listpack-entries': entries },
+    });
+  const rules = ['on', '>old', '~cart:*', '+get', '(~x +set)'];
+  const { user } = await setUser({ ...admin, user: 'app', rules, maxConnections: 5 });
+  await configure(null, '7');
+  await db0!.set('a', '1');
+  await initBackup({ ...options, force: true });
+  await takeSnapshot(options);
+
+  await db0!.flushall();
+  await configure('allow_all', null);
+  await setUser({ ...admin, user: 'app', rules: ['>new', '~*', '&*', '+@all', '(~y +del)'] });
+  await cluster.brokerClient.changeClusterConfig('demo', [['backup_archive_id', 'other']]);
+  for (const more of [{}, { settings: true, onConflict: 'skip' }] as const)
+    await expect(restoreBackup({ ...restore, ...more })).rejects.toThrow('compression_strategy');
+  expect(await restoreBackup({ ...restore, settings: true, users: true })).toMatchObject({
+    settings: ['compression_strategy', 'hash-max-listpack-entries'],
+    users: ['app'],
+  });
+  expect(await db0!.get('a')).toBe('1');
+  expect((await cluster.brokerClient.user('demo', 'app')).user).toEqual(user);
+  expect((await cluster.brokerClient.cluster('demo'))?.config).toMatchObject({
+    compressionStrategy: 'disabled',
+    backupArchiveId: 'other',
+  });
 });
 
 it('can leave out a value that the cluster rejects', async () => {

@@ -1,10 +1,11 @@
 import { toAddress, type Context } from '@undermoon/admin';
+import { BrokerClientError } from '@undermoon/broker-api/client';
 import { DEFAULT_CLUSTER_CONFIG, type NodeMeta } from '@undermoon/cluster-meta';
 import { parseInfo } from '@undermoon/resp';
 import { silentLogger } from '@undermoon/runtime';
 import { startRedis } from '@undermoon/testkit';
 import { Redis } from 'ioredis';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 
 import { ALL_SLOTS } from '../src/archive/periods.ts';
 import { Archiver } from '../src/archiver/archiver.ts';
@@ -70,4 +71,21 @@ it.for<[string, (epoch: number) => object]>([
   const archiver = await startArchiver(change);
   await archiver.mark();
   expect(archiver.follower.progress).toBeNull();
+});
+
+it('reports a failure of the broker or the store until it ends', async () => {
+  let isDown = true;
+  const archiver = await startArchiver(() => {
+    if (isDown) throw new BrokerClientError('NOT_RUNNING', 'the broker is down');
+    return { state: 'lagging' };
+  });
+  await archiver.mark();
+  expect(archiver.error).toBe('the broker is down');
+  isDown = false;
+  await archiver.mark();
+  vi.spyOn(archiver.uploader.archive.store, 'list').mockRejectedValueOnce(new Error('no access'));
+  await archiver.maintain();
+  expect(archiver.error).toBe('no access');
+  await archiver.maintain();
+  expect(archiver.error).toBeNull();
 });

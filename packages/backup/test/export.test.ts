@@ -2,14 +2,22 @@ import { Buffer } from 'node:buffer';
 import { spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import net from 'node:net';
 import path from 'node:path';
 
 import { encodeCommand, parseInfo } from '@undermoon/resp';
 import { probeEngine } from '@undermoon/runtime/node';
-import { findEngine, findRedis8 } from '@undermoon/testkit';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { findEngine, findRedis8, startRedis } from '@undermoon/testkit';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 
 import { openArchive } from '../src/archive/archive.ts';
 import { planRestore } from '../src/archive/plan-restore.ts';
@@ -210,6 +218,40 @@ describe('exportBackup', { timeout: 120_000 }, () => {
     const start = (await (await loadExport(options)).pexpiretime('a')) - DAY_MS;
     expect(start).toBeGreaterThanOrEqual(before);
     expect(start).toBeLessThanOrEqual(Date.now());
+  });
+
+  it('includes the function libraries once, unless keys are selected', async () => {
+    const library = "#!lua name=shop\nredis.register_function('answer', function() return 42 end)";
+    const shard = { snapshot: [['FUNCTION', 'LOAD', library] as [string, ...string[]]] };
+    const options = await recordArchive([
+      { ...shard, slots: [[0, 8191]] },
+      { ...shard, slots: [[8192, 16_383]] },
+    ]);
+    await exportBackup(options);
+    expect(await (await loadExport(options)).fcall('answer', 0)).toBe(42);
+    await exportBackup({ ...options, match: '*' });
+    expect(await (await loadExport(options)).function('LIST')).toEqual([]);
+  });
+
+  it('finds a server in PATH, and names a path or sidecar that it cannot use', async () => {
+    const { engine, ...options } = await recordArchive([SHARD]);
+    const { tempDir } = options;
+    vi.stubEnv('UNDERMOON_ENGINE', '');
+    vi.stubEnv('PATH', tempDir);
+    await expect(exportBackup(options)).rejects.toThrow('none in PATH');
+    symlinkSync(engine, path.join(tempDir, 'redis-server'));
+    expect(await exportBackup(options)).toMatchObject({ keys: 1 });
+    vi.unstubAllEnvs();
+
+    await expect(exportBackup({ ...options, file: tempDir })).rejects.toThrow('a regular file');
+    await expect(exportBackup({ ...options, file: '/missing/a' })).rejects.toMatchObject(
+      failure('FILE', '/missing'),
+    );
+    // Its data would be deleted, and any client could read the backup.
+    await using _ = await startRedis({
+      args: ['--unixsocket', path.join(tempDir, 'scratch.sock')],
+    });
+    await expect(exportBackup({ ...options, scratch: tempDir })).rejects.toThrow('a TCP port');
   });
 
   it('names a missing, truncated or altered object, and keeps the previous file', async () => {

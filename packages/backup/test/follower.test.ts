@@ -51,7 +51,7 @@ async function startFollower() {
     await client.call('CLIENT', 'KILL', 'TYPE', 'replica');
     await until('the stream ends', () => follower.flush().every(({ isClosed }) => isClosed), WAIT);
   };
-  return { client, credentials, objects, follower, follow, hasStream, disconnect };
+  return { client, credentials, objects, uploader, follower, follow, hasStream, disconnect };
 }
 
 it('does not fork again at once when a stream ends soon after its snapshot', async () => {
@@ -60,6 +60,14 @@ it('does not fork again at once when a stream ends soon after its snapshot', asy
   vi.spyOn(performance, 'now').mockReturnValue(performance.now());
   await follow();
   expect(follower.progress).toBeNull();
+});
+
+it('disconnects instead of buffering more log than the limit', async () => {
+  const { client, uploader, follower } = await startFollower();
+  const [writer] = follower.flush();
+  uploader.bufferedBytes = Infinity;
+  await client.setrange('large', 0, Buffer.alloc(5 << 20));
+  await expect.poll(() => writer?.error).toBe('the store does not keep up with the writes');
 });
 
 it('offers no damaged history for marks', async () => {

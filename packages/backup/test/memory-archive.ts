@@ -13,12 +13,9 @@ export const LOW: SlotRanges = [[0, 8191]];
 export const HIGH: SlotRanges = [[8192, 16_383]];
 export const CONFIG = { settings: {}, users: [] } as const;
 
-/** Returns an empty archive, and its objects for a test to inspect or damage. */
-export async function createMemoryArchive(
-  id = 'archive-1',
-): Promise<{ archive: Archive; objects: Map<string, Buffer> }> {
-  const manifest = JSON.stringify({ format: 1, id, cluster: 'demo' });
-  const objects = new Map<string, Buffer>([['archive.json', Buffer.from(manifest)]]);
+/** Returns an empty store, and its objects for a test to inspect or damage. */
+export function createMemoryStore(): { location: ObjectStore; objects: Map<string, Buffer> } {
+  const objects = new Map<string, Buffer>();
   const location: ObjectStore = {
     location: 'memory',
     put: (name, bytes) => Promise.resolve(void objects.set(name, Buffer.from(bytes))),
@@ -27,6 +24,15 @@ export async function createMemoryArchive(
       Promise.resolve([...objects.keys()].filter((name) => name.startsWith(folder)).toSorted()),
     delete: (name) => Promise.resolve(void objects.delete(name)),
   };
+  return { location, objects };
+}
+
+/** Returns an empty archive in a store from `createMemoryStore`. */
+export async function createMemoryArchive(
+  id = 'archive-1',
+): Promise<{ archive: Archive; objects: Map<string, Buffer> }> {
+  const { location, objects } = createMemoryStore();
+  objects.set('archive.json', Buffer.from(JSON.stringify({ format: 1, id, cluster: 'demo' })));
   return { archive: await openArchive({ location, key: KEY }), objects };
 }
 

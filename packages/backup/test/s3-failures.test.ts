@@ -38,6 +38,24 @@ it('retries throttling and a truncated response', async () => {
   expect(String(await store.get('a'))).toBe('data');
 });
 
+it('fails a write or deletion that is denied, but not the deletion of a missing object', async () => {
+  const steps = [reply(403), reply(200), reply(403), reply(404, '<Code>NoSuchKey</Code>')];
+  const { store, requests } = await serve(steps, { prefix: 'demo' });
+  await expect(store.put('a', Buffer.from('data'))).rejects.toThrow('Cannot write a');
+  await store.put('a', Buffer.from('data'));
+  await expect(store.delete('a')).rejects.toThrow('Cannot delete a');
+  await store.delete('a');
+  expect(requests.map(({ method, url }) => `${method} ${url}`).slice(1, 3)).toEqual([
+    'PUT /b/demo/a',
+    'DELETE /b/demo/a',
+  ]);
+  expect(requests[1]?.headers['content-md5']).toBe('jXd/OF09/siBXSD3SWAm3A==');
+});
+
+it('rejects a prefix that leaves its folder', () => {
+  expect(() => createS3Store({ bucket: 'b', prefix: 'a/../b' })).toThrow('Invalid S3 prefix');
+});
+
 it('gives up on a server that does not respond', async () => {
   const { store } = await serve([], { timeoutMs: 5 });
   await expect(store.get('a')).rejects.toThrow(

@@ -1,10 +1,13 @@
+import { rmSync } from 'node:fs';
+import path from 'node:path';
+
 import { expect, it } from 'vitest';
 
 import { listParts, openArchive } from '../src/archive/archive.ts';
 import { createIndexName, createName } from '../src/archive/layout.ts';
 import { planRestore } from '../src/archive/plan-restore.ts';
 import { deleteExpired } from '../src/archiver/retention.ts';
-import { verifyBackup } from '../src/index.ts';
+import { verifyBackup, type Progress } from '../src/index.ts';
 import { recordArchive } from './recorded-archive.ts';
 import { ScriptedArchive } from './scripted-archive.ts';
 
@@ -124,4 +127,17 @@ it('replays a single snapshot, and finds a later one that differs from the log',
     comparisons: 1,
     problems: [{ object: `snapshots/${forged.name}` }],
   });
+
+  // The old snapshot disappears during the check. That is damage, unless its index has expired too.
+  const verifyWithout = (names: string[]) => {
+    const onProgress = ({ phase }: Progress): void => {
+      for (const name of phase === 'replay' ? names : [])
+        rmSync(path.join(location, name), { force: true });
+    };
+    return verifyBackup({ ...options, onProgress });
+  };
+  const [part, index] = [listParts(original)[0]!, (await archive.listIndexes())[0]!.name];
+  await expect(verifyWithout([part])).rejects.toMatchObject({ code: 'DAMAGED' });
+  await archive.write(part, parts[0]!);
+  expect(await verifyWithout([index, part])).toMatchObject({ comparisons: 0, problems: [] });
 });

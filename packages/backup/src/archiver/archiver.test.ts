@@ -1,15 +1,18 @@
 import { Buffer } from 'node:buffer';
+import type { NodeMeta } from '@undermoon/cluster-meta';
 import { describe, expect, it } from 'vitest';
 
 import {
   CONFIG,
   createMemoryArchive,
+  HIGH,
+  LOW,
   writeIndexes,
   writeTimeline,
 } from '../../test/memory-archive.ts';
 import { createName, formatPartName, formatSegmentName } from '../archive/layout.ts';
 import { ALL_SLOTS } from '../archive/periods.ts';
-import { findResumePoint, isSnapshotContended } from './decisions.ts';
+import { findOwnedSlots, findResumePoint, isSnapshotContended } from './decisions.ts';
 import { IndexWriter } from './index-writer.ts';
 import { deleteExpired } from './retention.ts';
 import { Uploader } from './uploader.ts';
@@ -48,6 +51,23 @@ it.for([
   expect(isSnapshotContended({ info: new Map([['slave0', line]]) })).toBe(expected);
 });
 
+it.for([
+  ['the source before the handover', [], [ALL_SLOTS, []]],
+  ['the destination after the handover', HIGH, [LOW, HIGH]],
+  ['the source if another range was handed over', [[8192, 9000]], [ALL_SLOTS, []]],
+  ['neither end if the destination does not reply', null, [LOW, []]],
+] as const)('a migrating range belongs to %s', ([, taken, expected]) => {
+  const meta = { dstNodeAddress: 'destination' };
+  const stable = { ranges: LOW, tag: { kind: 'none' } };
+  const nodes = [
+    { slots: [stable, { ranges: HIGH, tag: { kind: 'migrating', meta } }] },
+    { slots: [{ ranges: HIGH, tag: { kind: 'importing', meta } }] },
+  ] as unknown as NodeMeta[];
+  const sample = taken && { address: 'destination', info: new Map(), taken, repliedAt: 0 };
+  const samples = new Map(sample === null ? [] : [[sample.address, sample]]);
+  expect(nodes.map((node) => findOwnedSlots(node, samples))).toEqual(expected);
+});
+
 describe('a mark', () => {
   const time = Date.now();
   const mark = { startTime: time, time, replicationId: 'new', offset: 100, slots: ALL_SLOTS };
@@ -78,7 +98,8 @@ describe('retention', () => {
   it('keeps the last days of a stalled backup, and their ancestors', async () => {
     const { archive } = await createMemoryArchive();
     await writeTimeline(archive, DAY, ['expired']);
-    const parent = await writeTimeline(archive, 2 * DAY, ['ab']);
+    const root = await writeTimeline(archive, 2 * DAY, ['a']);
+    const parent = await writeTimeline(archive, 3 * DAY, ['b'], { parent: root, start: 1 });
     const child = await writeTimeline(archive, 10 * DAY, ['c'], { parent, start: 2 });
     const [abandoned, running] = [DAY, 8.5 * DAY].map((t) => formatPartName(createName(t), 0));
     const [oldConfig, config] = [DAY, 9 * DAY].map((time) => `config/${createName(time)}`);
@@ -90,10 +111,10 @@ describe('retention', () => {
     expect(await deleteExpired(archive, Infinity)).toBe(0);
     await deleteExpired(archive, DAY);
     expect((await archive.listIndexes()).map(({ last }) => last / DAY)).toEqual([9, 10]);
-    expect(await archive.listTimelines()).toEqual([parent, child]);
-    expect(await archive.list('snapshots/')).toEqual([formatPartName(parent, 0), running]);
+    expect(await archive.listTimelines()).toEqual([root, parent, child]);
+    expect(await archive.list('snapshots/')).toEqual([formatPartName(root, 0), running]);
     expect((await archive.list('config/'))[0]).toBe(config);
-    expect((await archive.findHistory(child, 3)).segments).toHaveLength(2);
+    expect((await archive.findHistory(child, 3)).segments).toHaveLength(3);
   });
 
   it('keeps the last point before a long gap', async () => {
@@ -106,6 +127,14 @@ describe('retention', () => {
     await deleteExpired(archive, 7 * DAY);
     expect((await archive.listIndexes()).map(({ last }) => last / DAY)).toEqual([2, 30]);
     expect(await archive.listTimelines()).toEqual([name]);
+  });
+
+  it('is not stopped by an expired index that is unreadable', async () => {
+    const { archive, objects } = await createMemoryArchive();
+    await writeIndexes(archive, [[DAY, LOW]], [[9 * DAY, ALL_SLOTS]]);
+    objects.set((await archive.listIndexes())[0]!.name, Buffer.alloc(0));
+    await deleteExpired(archive, DAY);
+    expect((await archive.listIndexes()).map(({ last }) => last / DAY)).toEqual([9]);
   });
 
   it('deletes only objects of the archive', async () => {
