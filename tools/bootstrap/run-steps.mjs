@@ -25,6 +25,7 @@ import { SKIPPED_EXIT_CODE } from './tiers.mjs';
 
 /** The lines in which a suite says what it cannot run: `skipped: reason` or `name: skipped, reason`. */
 const SKIP_LINE = /^(?:[\w -]+:? )?skipped[:,] .+/gim;
+const SKIPS_MAX = 3;
 /** A process that a step leaves behind can keep its output open. */
 const OUTPUT_DRAIN_MS = 1000;
 
@@ -102,7 +103,10 @@ async function runStep({ title, args, tier, server }, { root, env, note }, mode)
     const detail = `to rerun: ${[...assignments, 'pnpm', ...args].join(' ')}`;
     return { title, outcome: 'failed', seconds, detail };
   }
-  const detail = (stripVTControlCharacters(output).match(SKIP_LINE) ?? []).join('; ');
+  // A suite that skips many scenarios sums them up last.
+  const skips = stripVTControlCharacters(output).match(SKIP_LINE) ?? [];
+  const omitted = skips.length > SKIPS_MAX ? [`${skips.length - SKIPS_MAX} more in the log`] : [];
+  const detail = [...skips.slice(-SKIPS_MAX), ...omitted].join('; ');
   return { title, outcome: code === 0 ? 'passed' : 'skipped', seconds, detail };
 }
 
