@@ -1,4 +1,4 @@
-import { getReplyText, type RespValue } from '@undermoon/resp';
+import { getReplyItems, getReplyText, type RespValue } from '@undermoon/resp';
 import type { RawClient } from './raw-client.ts';
 import type { SeededRandom } from './seeded-random.ts';
 
@@ -22,14 +22,14 @@ const COUNT = /^num-?(?:keys|fields|ids)$/;
 /** Lists the write commands of a server that take a key. */
 export async function listDocumentedWrites(client: RawClient): Promise<DocumentedWrite[]> {
   const names = await client.command('COMMAND', 'LIST', 'FILTERBY', 'ACLCAT', 'write');
-  const included = getItems(names).map(getText);
+  const included = getReplyItems(names).map(getText);
   // Module commands have no ACL categories.
   return [...toFields(await client.command('COMMAND', 'DOCS'))]
     .flatMap((entry) => [entry, ...toFields(toFields(entry[1]).get('subcommands'))])
     .flatMap(([name, value]) => {
       const docs = toFields(value);
       const group = getText(docs.get('group'));
-      const args = getItems(docs.get('arguments')).map(toFields);
+      const args = getReplyItems(docs.get('arguments')).map(toFields);
       const hasKey = args.some((arg) => getText(arg.get('type')) === 'key');
       if (!hasKey || SKIPPED.test(name) || !(included.includes(name) || group === 'module'))
         return [];
@@ -47,9 +47,10 @@ function generateArgument(
   keys: readonly string[],
   chooseValue?: ValueChooser,
 ): string[] {
-  if (getItems(arg.get('flags')).map(getText).includes('optional') && random.chance(0.7)) return [];
+  if (getReplyItems(arg.get('flags')).map(getText).includes('optional') && random.chance(0.7))
+    return [];
   const token = arg.has('token') ? [getText(arg.get('token'))] : [];
-  const children = getItems(arg.get('arguments')).map(toFields);
+  const children = getReplyItems(arg.get('arguments')).map(toFields);
   const type = getText(arg.get('type'));
   if (type === 'pure-token') return token;
   if (type === 'key') return [...token, random.pick(keys)];
@@ -77,12 +78,8 @@ function generateValue(type: string, name: string, random: SeededRandom): string
 }
 
 function toFields(value: RespValue | undefined): Fields {
-  const items = getItems(value);
+  const items = getReplyItems(value);
   return new Map(items.flatMap((item, i) => (i % 2 === 0 ? [] : [[getText(items[i - 1]), item]])));
-}
-
-function getItems(value: RespValue | undefined): readonly RespValue[] {
-  return value?.type === 'array' ? value.items : [];
 }
 
 function getText(value: RespValue | undefined): string {
