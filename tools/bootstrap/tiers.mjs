@@ -39,7 +39,7 @@ export const STATIC_CHECKS = [
 /** The rest of `npm run test:full`: at most 20 minutes on two cores in total. @type {Step[]} */
 export const FULL_STEPS = [
   vitestStep('full'),
-  { ...vitestStep('timed'), args: ['exec', 'vitest', 'run', '--maxWorkers=1'] },
+  { ...vitestStep('timed'), args: ['exec', 'vitest', 'run', '--no-file-parallelism'] },
 ];
 
 /** `npm run coverage`: the tests of CI, except those that assert a latency. @param {string[]} filters @returns {Step[]} */
@@ -86,7 +86,7 @@ const listServerSteps = (server) => [
 /** `npm run test:long [-- NAME...]`. The nightly workflow has one job for each name. @type {Record<string, Step | Step[]>} */
 export const LONG_STEPS = {
   tests: vitestStep('long'),
-  drill: { ...vitestStep('drill'), args: ['exec', 'vitest', 'run', '--maxWorkers=1'] },
+  drill: { ...vitestStep('drill'), args: ['exec', 'vitest', 'run', '--no-file-parallelism'] },
   packages: { title: 'package contents and types', args: ['run', 'check:packages'] },
   guard: { title: 'performance regression guard', args: ['run', 'bench', 'guard'] },
   simulation: {
