@@ -3,7 +3,7 @@
 import { mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
-import { findEtcd, findProgram } from '@undermoon/testkit';
+import { findEngine, findEtcd, findProgram } from '@undermoon/testkit';
 import { expect, it, onTestFinished } from 'vitest';
 import { findLabBlocker } from '../src/chaos/enter-lab.ts';
 import { programFile } from '../src/programs.ts';
@@ -11,9 +11,7 @@ import { runTool } from '../src/run-tool.ts';
 
 const GUIDE = new URL('../../../docs/guides/manual-setup.md', import.meta.url);
 const etcd = findEtcd();
-const hasTools = ['openssl', 'redis-server', 'redis-cli'].every(
-  (name) => findProgram(name) !== null,
-);
+const hasTools = ['openssl', 'redis-cli'].every((name) => findProgram(name) !== null);
 
 function buildScript(root: string): string {
   const text = readFileSync(GUIDE, 'utf8')
@@ -43,6 +41,7 @@ it.skipIf(etcd === null || !hasTools || findLabBlocker() !== null)(
     const root = mkdtempSync(path.join(tmpdir(), 'undermoon-manual-'));
     onTestFinished(() => rmSync(root, { recursive: true }));
     symlinkSync(etcd!, path.join(root, 'etcd'));
+    symlinkSync(findEngine().path, path.join(root, 'redis-server'));
     for (const suffix of ['', '-broker', '-coordinator', '-proxy'] as const)
       symlinkSync(programFile(`undermoon${suffix}`), path.join(root, `undermoon${suffix}`));
     const env = {

@@ -37,8 +37,9 @@ export const CONTROL_PLANE_INCIDENTS: readonly Incident[] = [
       expect(fix).toMatch(/^Restore the broker and its storage/);
       const fixedAt = Date.now();
       await Promise.all(members.map((member) => member.start()));
-      await Promise.all(site.brokers.map((broker) => broker.start()));
       await expectOutage(site, onCall, fixedAt - foundAt);
+      // Only a broker that saw the problem records its start and end, so the restarted one must not win the election.
+      await Promise.all(site.brokers.map((broker) => broker.start()));
     },
   },
   {
