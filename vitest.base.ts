@@ -3,6 +3,7 @@ import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { build } from 'esbuild';
 import { defineConfig, type Plugin, type ViteUserConfig } from 'vitest/config';
+import { isCoverageRun } from './tools/testkit/src/tier-size.ts';
 import { listTestPatterns } from './vitest.tiers.ts';
 
 // Tests import the workspace's packages from src, so they need no build.
@@ -10,11 +11,9 @@ const conditions = ['@undermoon/source', 'module', 'node', 'development|producti
 
 const SEED_PROPERTIES = path.join(import.meta.dirname, 'tools/testkit/src/seed-properties.ts');
 
-const isCoverageRun = process.env['UNDERMOON_COVERAGE_DIR'] !== undefined;
-
 /** Returns the environment that preloads these modules of the testkit into the processes that tests start. */
 function preload(files: readonly string[]): Record<string, string> {
-  const flags = [...files, ...(isCoverageRun ? ['record-coverage.cjs'] : [])].map(
+  const flags = [...files, ...(isCoverageRun() ? ['record-coverage.cjs'] : [])].map(
     (file) =>
       `--require=${JSON.stringify(path.join(import.meta.dirname, 'tools/testkit/src', file))}`,
   );
@@ -102,7 +101,7 @@ async function bundle(entry: string): Promise<string> {
     platform: 'node',
     target: 'node20',
     conditions,
-    ...(isCoverageRun && { sourcemap: 'inline', sourcesContent: false, outdir: BUNDLE_DIR }),
+    ...(isCoverageRun() && { sourcemap: 'inline', sourcesContent: false, outdir: BUNDLE_DIR }),
     external: ['@bokuweb/zstd-wasm'],
   });
   return outputFiles.map(({ text }) => text).join('');

@@ -84,9 +84,12 @@ function installTestTools(env) {
     fetchFromConda(name, setting);
 }
 
-/** Installs and builds everything that the tests beyond `npm test` need. @returns {NodeJS.ProcessEnv} */
-function prepareAllTests() {
-  const env = prepareWithRedis();
+/**
+ * Installs and builds everything that the tests beyond `npm test` need.
+ * @param {NodeJS.ProcessEnv} [variables] Added to the environment. @returns {NodeJS.ProcessEnv}
+ */
+function prepareAllTests(variables) {
+  const env = { ...prepareWithRedis(), ...variables };
   installTestTools(env);
   note('building');
   runQuietly('pnpm', ['run', 'build'], hideExtraCertificates(env), 'the build failed');
@@ -130,12 +133,12 @@ async function testLong(args) {
 
 /** @param {string[]} filters Arguments for vitest, such as the files to run. */
 async function measureCoverage(filters) {
-  const env = hideExtraCertificates(prepareAllTests());
   const directory = path.join(root, 'coverage/processes');
+  // With this variable, the build adds source maps.
+  const env = hideExtraCertificates(prepareAllTests({ UNDERMOON_COVERAGE_DIR: directory }));
   rmSync(directory, { recursive: true, force: true });
   mkdirSync(directory, { recursive: true });
-  const runner = { root, env: { ...env, UNDERMOON_COVERAGE_DIR: directory }, note };
-  report(await runSteps(listCoverageSteps(filters), runner));
+  report(await runSteps(listCoverageSteps(filters), { root, env, note }));
 }
 
 /** @param {string} command @param {string[]} args @param {NodeJS.ProcessEnv} env @returns {number} exit code */

@@ -16,7 +16,7 @@ export const SKIPPED_EXIT_CODE = 77;
 /** @param {string} tier @returns {Step} */
 const vitestStep = (tier) => ({ title: `${tier} tests`, args: ['exec', 'vitest', 'run'], tier });
 
-/** `npm test`: at most 5 minutes on two cores, set-up included. @type {Step[]} */
+/** `npm test`. @type {Step[]} */
 export const QUICK_STEPS = [vitestStep('unit,smoke')];
 
 /**
@@ -36,7 +36,7 @@ export const STATIC_CHECKS = [
   { title: 'format check', args: ['run', 'check:format'] },
 ];
 
-/** The rest of `npm run test:full`: at most 20 minutes on two cores in total. @type {Step[]} */
+/** The rest of `npm run test:full`. @type {Step[]} */
 export const FULL_STEPS = [
   vitestStep('full'),
   { ...vitestStep('timed'), args: ['exec', 'vitest', 'run', '--no-file-parallelism'] },
@@ -44,10 +44,6 @@ export const FULL_STEPS = [
 
 /** `npm run coverage`: the tests of CI, except those that assert a latency. @param {string[]} filters @returns {Step[]} */
 export const listCoverageSteps = (filters) => [
-  {
-    title: 'build with source maps',
-    args: ['exec', 'nx', 'run-many', '-t', 'build', '-p', 'tag:type:app'],
-  },
   { ...vitestStep('unit,smoke,full'), args: ['exec', 'vitest', 'run', '--coverage', ...filters] },
   { title: 'coverage report', args: ['exec', 'node', 'tools/repo-checks/src/coverage-report.mjs'] },
 ];

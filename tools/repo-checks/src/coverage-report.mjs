@@ -6,9 +6,12 @@ import { eachMapping, TraceMap } from '@jridgewell/trace-mapping';
 
 const root = path.join(import.meta.dirname, '../../..');
 const directory = path.join(root, 'coverage');
+const processesDirectory = process.env.UNDERMOON_COVERAGE_DIR ?? '';
+if (processesDirectory === '')
+  throw new Error('UNDERMOON_COVERAGE_DIR is not set: run `npm run coverage`');
 
 /** @param {string} file */
-const readJson = (file) => JSON.parse(readFileSync(path.join(directory, file), 'utf8'));
+const readJson = (file) => JSON.parse(readFileSync(path.resolve(directory, file), 'utf8'));
 
 /** Returns for each source file the lines on which a statement starts, and whether one has run inside vitest. */
 function readVitestLines() {
@@ -29,9 +32,9 @@ function readVitestLines() {
 function readBundles() {
   /** @type {Map<string, { code: string, covered: Uint8Array }>} */
   const bundles = new Map();
-  const names = readdirSync(path.join(directory, 'processes'));
+  const names = readdirSync(processesDirectory);
   for (const name of names.filter((each) => each.endsWith('.json'))) {
-    for (const [file, ranges] of readJson(`processes/${name}`)) {
+    for (const [file, ranges] of readJson(path.join(processesDirectory, name))) {
       if (!bundles.has(file)) {
         const code = readFileSync(file, 'utf8');
         bundles.set(file, { code, covered: new Uint8Array(code.length) });

@@ -5,7 +5,7 @@ const { existsSync, readFileSync, realpathSync, renameSync, writeFileSync } =
 const { fileURLToPath } = process.getBuiltinModule('node:url');
 
 const BUNDLE = /\/apps\/undermoon[\w-]*\/dist\/[\w-]+\.js$|\/\.cache\/proxy-\w+\.mjs$/;
-// Not every test passes its environment on, so this does not come from UNDERMOON_COVERAGE_DIR.
+// Must equal UNDERMOON_COVERAGE_DIR, which a local cluster removes from the environment of its processes.
 const DIRECTORY = `${__dirname}/../../../coverage/processes`;
 const SAVE_INTERVAL_MS = 1000;
 
