@@ -1,21 +1,28 @@
+import path from 'node:path';
 import { defineConfig } from 'vitest/config';
 import { defineTests } from './vitest.base.ts';
-import { listTestPatterns } from './vitest.tiers.ts';
+import { listTestPatterns, UNIT_TESTS } from './vitest.tiers.ts';
 
 /** Packages whose integration tests start whole clusters, and need the settings in their own vitest.config.ts. */
 const CLUSTER_PACKAGES = ['apps/undermoon', 'tools/e2e', 'tools/conformance'];
 
-// All other packages form one project. A project transforms and loads its modules by itself, so one for each package
+// All other tests form one project. A project transforms and loads its modules by itself, so one for each package
 // would load the shared packages thirty times.
 const workspace = defineTests(import.meta.dirname, {
   name: 'workspace',
   include: listTestPatterns().map((pattern) => `{packages,apps,tools}/*/${pattern}`),
-  exclude: CLUSTER_PACKAGES.map((folder) => `${folder}/**`),
+  exclude: CLUSTER_PACKAGES.map((folder) => `${folder}/test/**`),
 });
+
+const clusterProjects = CLUSTER_PACKAGES.map((folder) => ({
+  extends: `${folder}/vitest.config.ts`,
+  root: path.join(import.meta.dirname, folder),
+  test: { name: path.basename(folder), exclude: [UNIT_TESTS] },
+}));
 
 export default defineConfig({
   test: {
-    projects: [workspace, ...CLUSTER_PACKAGES],
+    projects: [workspace, ...clusterProjects],
     // Integration tests mostly wait for timeouts and other processes, so three workers keep two cores busy.
     maxWorkers: 3,
     reporters: ['default', './tools/repo-checks/src/tally-reporter.mjs'],

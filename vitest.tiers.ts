@@ -1,6 +1,7 @@
 // A test file's name decides its tier. See "Tests" in CONTRIBUTING.md.
 
-const UNIT_TESTS = '{src,web}/**/*.test.ts';
+/** The pattern of a package's unit tests. */
+export const UNIT_TESTS = '{src,web}/**/*.test.ts';
 
 const TIER_PATTERNS: Readonly<Record<string, readonly string[]>> = {
   unit: [UNIT_TESTS],
