@@ -31,14 +31,12 @@ export function findEngine(env: NodeJS.ProcessEnv = process.env): Engine {
 /** The servers that tests tell apart. */
 export type EngineKind = 'redis7' | 'redis8' | 'valkey';
 
-const kindsByPath = new Map<string, EngineKind>();
+let engineKind: EngineKind | undefined;
 
-/** Returns the kind of the server that `findEngine` finds. Throws if it cannot be run. */
+/** Returns the kind of the server that `findEngine` finds at the first call. Throws if it cannot be run. */
 export function getEngineKind(): EngineKind {
-  const engine = findEngine();
-  const kind = kindsByPath.get(engine.path) ?? detectKind(engine);
-  kindsByPath.set(engine.path, kind);
-  return kind;
+  engineKind ??= detectKind(findEngine());
+  return engineKind;
 }
 
 function detectKind({ path: file, argv0 }: Engine): EngineKind {
