@@ -6,7 +6,7 @@ import {
 } from '@undermoon/broker-api/client';
 import type { CancelTimer, Millis } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
-import { onTestFinished } from 'vitest';
+import { afterAll, beforeAll, onTestFinished } from 'vitest';
 import type { BrokerOptions } from '../src/options.ts';
 import { createBroker, type Broker } from '../src/broker.ts';
 import { address, buildStatuses } from './store-fixture.ts';
@@ -57,6 +57,31 @@ export interface RunningBroker {
 
 /** Starts a broker, and a client with its token and certificates. Both are closed after the test. */
 export async function startBroker(options: BrokerOptions = {}): Promise<RunningBroker> {
+  const running = await openBroker(options);
+  onTestFinished(() => closeBroker(running));
+  return running;
+}
+
+/** Starts one broker for the tests of the enclosing suite that leave its state as `prepare` has made it. */
+export function useBroker(
+  prepare: (client: BrokerClient) => Promise<unknown>,
+  options: BrokerOptions = {},
+): () => RunningBroker {
+  let running: RunningBroker;
+  beforeAll(async () => {
+    running = await openBroker(options);
+    await prepare(running.client);
+  });
+  afterAll(() => closeBroker(running));
+  return () => running;
+}
+
+async function closeBroker({ broker, client }: RunningBroker): Promise<void> {
+  await client.close();
+  await broker.close({ drainTimeoutMs: 0 });
+}
+
+async function openBroker(options: BrokerOptions): Promise<RunningBroker> {
   const clock = new TestClock();
   const broker: Broker = createBroker({
     address: '127.0.0.1:0',
@@ -91,10 +116,6 @@ export async function startBroker(options: BrokerOptions = {}): Promise<RunningB
     });
     return readResponse(response);
   };
-  onTestFinished(async () => {
-    await client.close();
-    await broker.close({ drainTimeoutMs: 0 });
-  });
   return { broker, client, clock, ask };
 }
 

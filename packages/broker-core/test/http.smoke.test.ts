@@ -1,8 +1,9 @@
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { gunzipSync } from 'node:zlib';
+import type { BrokerClient } from '@undermoon/broker-api/client';
 import { describe, expect, test } from 'vitest';
-import { addProxies, startBroker, type RunningBroker } from './http-fixture.ts';
+import { addProxies, startBroker, useBroker, type RunningBroker } from './http-fixture.ts';
 import { EXPANDING_DUMP, buildStatuses } from './store-fixture.ts';
 
 const PROXY_BODY = {
@@ -27,15 +28,19 @@ const TASK = {
   },
 };
 
-/** Starts a broker with proxies 1 to 3 and the cluster `demo` on the first two. */
+/** Adds proxies 1 to 3 and the cluster `demo` on the first two. */
+async function addCluster(client: BrokerClient): Promise<void> {
+  await addProxies(client, 3);
+  await client.createCluster('demo', 4);
+}
+
 async function startWithCluster(): Promise<RunningBroker> {
   const running = await startBroker();
-  await addProxies(running.client, 3);
-  expect((await running.ask('POST', '/api/v3/clusters/meta/demo', { node_number: 4 })).status).toBe(
-    200,
-  );
+  await addCluster(running.client);
   return running;
 }
+
+const sharedBroker = useBroker(addCluster);
 
 describe('responses', () => {
   test.each([
@@ -59,7 +64,7 @@ describe('responses', () => {
       { name: 'demo', node_number: 4, node_number_with_slots: 4, is_migrating: false },
     ],
   ])('GET %s', async (path, expected) => {
-    const { ask } = await startWithCluster();
+    const { ask } = sharedBroker();
     for (const tolerated of [path, `${path}/`]) {
       const answer = await ask('GET', tolerated);
       expect(answer.status).toBe(200);
@@ -309,6 +314,8 @@ describe('ETags', () => {
 });
 
 describe('paging', () => {
+  const withFiveProxies = useBroker((client) => addProxies(client, 5));
+
   test.each([
     ['', ['1', '2', '3', '4', '5']],
     ['?offset=0&limit=2', ['1', '2']],
@@ -317,8 +324,7 @@ describe('paging', () => {
     ['?limit=0', []],
     ['?offset=1&unknown=x', ['2', '3', '4', '5']],
   ])('%s', async (query, expected) => {
-    const { ask, client } = await startBroker();
-    await addProxies(client, 5);
+    const { ask } = withFiveProxies();
     const { json } = await ask('GET', `/api/v3/proxies/addresses${query}`);
     expect(json).toEqual({ addresses: expected.map((n) => `10.0.0.${n}:6001`) });
   });
@@ -331,7 +337,7 @@ describe('paging', () => {
     'limit=1&limit=2',
     'offset=99999999999999999999',
   ])('rejects %s', async (query) => {
-    const { ask } = await startBroker();
+    const { ask } = sharedBroker();
     for (const path of ['proxies/addresses', 'clusters/names']) {
       const answer = await ask('GET', `/api/v3/${path}?${query}`);
       expect([answer.status, answer.json]).toMatchObject([
@@ -395,7 +401,7 @@ describe('store errors', () => {
     ['PUT', '/api/v3/epoch/9007199254740993', undefined, 400, 'INVALID_REQUEST'],
     ['PUT', '/api/v3/epoch/many', undefined, 400, 'INVALID_REQUEST'],
   ] as const)('%s %s %j: %i %s', async (method, path, body, status, code) => {
-    const { ask, broker } = await startWithCluster();
+    const { ask, broker } = sharedBroker();
     const before = broker.state();
     const answer = await ask(method, path, body);
     expect([answer.status, answer.json]).toMatchObject([status, { error: code }]);
@@ -404,7 +410,7 @@ describe('store errors', () => {
   });
 
   test('an invalid configuration names its field and value', async () => {
-    const { ask } = await startWithCluster();
+    const { ask } = sharedBroker();
     const answer = await ask('PATCH', '/api/v3/clusters/config/demo', {
       migration_scan_count: '0',
     });
@@ -453,7 +459,7 @@ describe('malformed bodies', () => {
     ['PUT', METADATA, { ...EXPANDING_DUMP, clusters: { demo: {} } }, 'clusters.demo.epoch'],
     ['PUT', METADATA, { ...EXPANDING_DUMP, failures: [] }, 'failures'],
   ] as const)('%s %s %j', async (method, path, body, field) => {
-    const { ask, broker } = await startWithCluster();
+    const { ask, broker } = sharedBroker();
     const before = broker.state();
     const answer = await ask(method, path, JSON.stringify(body));
     expect(answer.status).toBe(400);
@@ -463,7 +469,7 @@ describe('malformed bodies', () => {
   });
 
   test('a commit without a tag is an invalid migration task', async () => {
-    const { ask } = await startWithCluster();
+    const { ask } = sharedBroker();
     const body = { ...TASK, slot_range: { range_list: [[0, 1]], tag: 'None' } };
     const answer = await ask('PUT', MIGRATIONS, body);
     expect([answer.status, answer.json]).toMatchObject([
@@ -477,7 +483,7 @@ describe('malformed bodies', () => {
     ['nothing', ''],
     ['bytes that are not UTF-8', Buffer.from([0x22, 0xff, 0x22]).toString('latin1')],
   ])('%s', async (what, text) => {
-    const { broker } = await startBroker();
+    const { broker } = sharedBroker();
     const body = Buffer.from(text, what.includes('UTF-8') ? 'latin1' : 'utf8');
     const response = await fetch(`http://${broker.address}${PROXIES}`, { method: 'POST', body });
     expect([response.status, await response.json()]).toMatchObject([
@@ -551,7 +557,7 @@ describe('paths', () => {
     ['GET', '/api/v3/proxies/meta/%zz', 400, 'INVALID_REQUEST'],
     ['GET', `/api/v3/proxies/meta/${'x'.repeat(600)}`, 400, 'INVALID_REQUEST'],
   ])('%s %s: %i', async (method, path, status, code) => {
-    const { ask } = await startBroker();
+    const { ask } = sharedBroker();
     const answer = await ask(method, path);
     expect([answer.status, answer.json]).toMatchObject([status, { error: code }]);
   });
@@ -559,7 +565,7 @@ describe('paths', () => {
   test.each(['version', 'metadata', 'failures', 'config', 'epoch'])(
     'extra segments after GET %s are ignored',
     async (name) => {
-      const { ask } = await startWithCluster();
+      const { ask } = sharedBroker();
       const exact = await ask('GET', `/api/v3/${name}`);
       for (const more of ['/5', '/a/b/', '/x?y=1']) {
         const answer = await ask('GET', `/api/v3/${name}${more}`);
@@ -569,14 +575,14 @@ describe('paths', () => {
   );
 
   test('a wrong method gets the list of allowed ones', async () => {
-    const { ask } = await startBroker();
+    const { ask } = sharedBroker();
     expect((await ask('PATCH', '/api/v3/metadata')).headers.get('allow')).toBe('GET, PUT');
   });
 });
 
 describe('invalid HTTP', () => {
   test('gets an error response and is disconnected', async () => {
-    const { broker, ask } = await startBroker();
+    const { broker, ask } = sharedBroker();
     const answer = (await exchange(broker.address, '*1\r\n$4\r\nPING\r\n')).toString();
     expect(answer).toMatch(/^HTTP\/1\.1 400 Bad Request\r\n/);
     expect(answer).toContain('"error":"INVALID_REQUEST"');

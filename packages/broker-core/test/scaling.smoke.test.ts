@@ -1,15 +1,20 @@
+import type { BrokerClient } from '@undermoon/broker-api/client';
 import { encodeMigrationTask, type Epoch } from '@undermoon/cluster-meta';
 import { describe, expect, test } from 'vitest';
 import type { BrokerOptions } from '../src/options.ts';
 import type { CancelResult } from '../src/proxies/request-cancel.ts';
-import { addProxies, startBroker, type RunningBroker } from './http-fixture.ts';
+import { addProxies, startBroker, useBroker, type RunningBroker } from './http-fixture.ts';
 import { buildStatuses, clusterName, DEMO, epoch, proxyAt } from './store-fixture.ts';
 
-/** Starts a broker with 8 proxies and the cluster `demo` on two of them. */
+/** Adds 8 proxies and the cluster `demo` on two of them. */
+async function addSmallCluster(client: BrokerClient): Promise<void> {
+  await addProxies(client, 8);
+  await client.createCluster(DEMO, 4);
+}
+
 async function startSmall(): Promise<RunningBroker> {
   const running = await startBroker({ migrationLimit: 0 });
-  await addProxies(running.client, 8);
-  await running.client.createCluster(DEMO, 4);
+  await addSmallCluster(running.client);
   return running;
 }
 
@@ -21,6 +26,8 @@ async function commitAll({ client }: RunningBroker): Promise<void> {
 }
 
 describe('nodes and migrations', () => {
+  const sharedBroker = useBroker(addSmallCluster, { migrationLimit: 0 });
+
   test.each([
     ['reports no run_id', { lacksRunId: true }],
     ['runs undermoon 0.6', { isLegacy: true }],
@@ -113,7 +120,7 @@ describe('nodes and migrations', () => {
     ['POST', '/clusters/migrations/shrink/a.b/4', undefined, 400, 'INVALID_CLUSTER_NAME'],
     ['POST', '/clusters/migrations/expand/demo?dry_run=maybe', undefined, 400, 'INVALID_QUERY'],
   ] as const)('%s %s %j: %i %s', async (method, path, body, status, code) => {
-    const { ask, broker } = await startSmall();
+    const { ask, broker } = sharedBroker();
     const before = broker.state();
     const answer = await ask(method, `/api/v3${path}`, body);
     expect([answer.status, answer.json]).toMatchObject([status, { error: code }]);
