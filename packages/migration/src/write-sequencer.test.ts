@@ -1,4 +1,4 @@
-import { chooseSeed, seededRandom, type SeededRandom } from '@undermoon/testkit';
+import { chooseSeed, seededRandom, type SeededRandom, sizeForTier } from '@undermoon/testkit';
 import { describe, expect, it } from 'vitest';
 import { randomCommand, SimulatedTransfer } from '../test/simulated-transfer.ts';
 
@@ -151,7 +151,7 @@ it.each([
   ['its writes', true],
   ['only modified keys', false],
 ])('is exact for random writes and interleavings when the source reports %s', (_, hasStream) => {
-  const RUNS = 1000;
+  const RUNS = sizeForTier({ full: 350, long: 1000 });
   let recopied = 0;
   for (let run = 0; run < RUNS; run++) recopied += runRandomTransfer(seed + run, hasStream);
   expect(recopied).toBeGreaterThan(RUNS);

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { metaStoreToJson, type StoredCluster } from '@undermoon/broker-api';
 import { encodeMigrationTask, type ClusterName, type MigrationTask } from '@undermoon/cluster-meta';
 import { countSlots } from '@undermoon/slots';
+import { sizeForTier } from '@undermoon/testkit';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
@@ -229,7 +230,7 @@ describe('LIM-12: a running migration', () => {
           }
         },
       ),
-      { numRuns: 150 },
+      { numRuns: sizeForTier({ full: 50, long: 150 }) },
     );
   });
 

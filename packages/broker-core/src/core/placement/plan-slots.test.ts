@@ -7,6 +7,7 @@ import {
   subtractRanges,
   unionRanges,
 } from '@undermoon/slots';
+import { isLongTier, sizeForTier } from '@undermoon/testkit';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
@@ -137,8 +138,10 @@ describe('a resize moves no slot twice and no more than necessary', () => {
     ] as const) {
       expect(resize(evenLayout(2 * from), 2 * to).layout.length).toBe(2 * to);
     }
-    for (let from = 2; from <= CHUNKS_MAX; from++) resize(evenLayout(2 * from), 2 * (from - 1));
-    for (let to = 1; to <= CHUNKS_MAX; to += 7) resize(evenLayout(2 * CHUNKS_MAX), 2 * to);
+    const step = isLongTier() ? 1 : 7;
+    for (let from = 2; from <= CHUNKS_MAX; from += step)
+      resize(evenLayout(2 * from), 2 * (from - 1));
+    for (let to = 1; to <= CHUNKS_MAX; to += 7 * step) resize(evenLayout(2 * CHUNKS_MAX), 2 * to);
   }, 60_000);
 
   test('through a sequence of sizes up to 1024 chunks', () => {
@@ -155,7 +158,7 @@ describe('a resize moves no slot twice and no more than necessary', () => {
           layout = resized.layout;
         }
       }),
-      { numRuns: 60 },
+      { numRuns: sizeForTier({ full: 20, long: 60 }) },
     );
   }, 60_000);
 
