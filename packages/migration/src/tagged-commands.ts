@@ -6,8 +6,10 @@
 export const TAGGED_COMMANDS = {
   /** A client's FLUSHALL, which runs as FLUSHDB. */
   flushAll: 'fLUSHDB',
-  /** A part of a flush that runs key by key, because other databases or tenants share the server. */
+  /** A part of a flush that runs key by key, because other databases share the server. */
   flushKeys: 'uNLINK',
+  /** A part of a tenant's flush. */
+  flushTenantKeys: 'unlINK',
   /** Deletes keys in slots that the server does not own. */
   sweepKeys: 'unLINK',
 } as const;

@@ -114,12 +114,22 @@ test(
     await using gateway = createProxyServer({
       address,
       upstream: cluster.url,
-      authenticate: () => ({ keyPrefix: 'acme:' }),
+      authenticate: ({ username }) => ({ keyPrefix: `${username}:` }),
     });
     await gateway.listen();
-    const tenant = connect(`redis://:token@${address}`);
-    await tenant.set('plan', 'gold');
-    await tenant.flushall();
+    await client.pipeline().select(0).flushdb().exec();
+    await waitForPoint();
+    for (const name of ['other', 'acme']) {
+      const tenant = connect(`redis://${name}:token@${address}`);
+      await tenant.set('plan', 'gold');
+      await tenant.flushall();
+    }
+    const latest = (await search({ command: 'flushall' })).slice(4);
+    expect(latest.map(({ keys }) => keys.join()).toSorted()).toEqual([
+      '',
+      'acme:plan',
+      'other:plan',
+    ]);
     expect((await search({ command: 'flushall', match: 'acme:*' })).at(-1)).toMatchObject({
       command: 'FLUSHDB',
       keys: [Buffer.from('acme:plan')],

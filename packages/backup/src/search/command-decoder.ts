@@ -37,9 +37,15 @@ export interface LoggedCommand {
   readonly args?: readonly Buffer[];
 }
 
+interface DecodedCommand extends LoggedCommand {
+  /** Set for a tenant's flush: the first segment of its prefix. The log does not show how many segments that has. */
+  readonly tenant?: string;
+}
+
 const NAMES_BY_TAG: ReadonlyMap<string, string> = new Map([
   [TAGGED_COMMANDS.flushAll, 'FLUSHALL'],
   [TAGGED_COMMANDS.flushKeys, 'FLUSHDB'],
+  [TAGGED_COMMANDS.flushTenantKeys, 'FLUSHDB'],
 ]);
 const SYNONYMS = [
   ['DEL', 'UNLINK'],
@@ -65,7 +71,7 @@ export class CommandDecoder {
   }
 
   /** Yields the commands that pass the filter, and keeps `shard.clientSlots` up to date. */
-  *decode(bytes: Buffer, shard: Shard): Generator<LoggedCommand> {
+  *decode(bytes: Buffer, shard: Shard): Generator<DecodedCommand> {
     this.#bytes = bytes;
     for (let at = 0; at < bytes.length;) {
       at = this.#scanner.scan(bytes, at, bytes.length);
@@ -79,7 +85,7 @@ export class CommandDecoder {
     }
   }
 
-  *#decodeCommand(command: string, { clientSlots }: Shard): Generator<LoggedCommand> {
+  *#decodeCommand(command: string, { clientSlots }: Shard): Generator<DecodedCommand> {
     const indexes = findKeyIndexes(this.#bytes, this.#scanner, this.#positions);
     if (indexes.length === 0 && KEYLESS_WRITES.has(command)) {
       if (command === 'FUNCTION' && this.#pattern !== null) return;
@@ -101,11 +107,21 @@ export class CommandDecoder {
       if (!hasSlot(clientSlots, latin1KeySlot(stored))) continue;
       database = parsed?.database ?? 0;
       // A tenant's FLUSHALL can delete keys of several databases with one command.
-      if (command === 'FLUSHDB')
-        yield { command, database, keys: [key], ...(this.#hasValues && { args: [] }) };
+      if (command === 'FLUSHDB') yield this.#createFlushPart(database, key);
       else keys.push(key);
     }
     if (keys.length > 0) yield { command, database, keys, ...this.#copyArgs(indexes) };
+  }
+
+  #createFlushPart(database: number, key: Buffer): DecodedCommand {
+    const isTenant = this.#readArg(0) === TAGGED_COMMANDS.flushTenantKeys;
+    return {
+      command: 'FLUSHDB',
+      database,
+      keys: [key],
+      ...(this.#hasValues && { args: [] }),
+      ...(isTenant && { tenant: key.toString('latin1', 0, key.indexOf(':') + 1) }),
+    };
   }
 
   #copyArgs(keyIndexes: readonly number[]): Pick<LoggedCommand, 'args'> {

@@ -39,6 +39,14 @@ interface Interval {
   readonly isRetired: boolean;
 }
 
+/** A command in one shard's log. */
+interface Occurrence {
+  readonly entry: LogEntry;
+  readonly shard: Shard;
+  /** Tells apart the flushes of tenants. Empty for other commands. */
+  readonly tenant: string;
+}
+
 /** A command for all shards, which can reach them between different marks. */
 interface FanOut {
   first: LogEntry;
@@ -73,10 +81,11 @@ export async function* searchLog(options: SearchOptions): AsyncGenerator<LogEntr
   const to = options.to === undefined ? Infinity : toTime(options.to, 'to');
   if (from > to) throw new BackupError('INVALID_ARGUMENT', 'options.from is after options.to');
   const fanOuts = new Map<string, FanOut>();
-  for await (const [entry, shard] of scanArchive(archive, options, from - LOOKBACK_MS, to)) {
+  for await (const occurrence of scanArchive(archive, options, from - LOOKBACK_MS, to)) {
+    const { entry } = occurrence;
     const isInRange = entry.to >= from && entry.from <= to;
     if (entry.keys.length === 0 || entry.command === 'FLUSHDB') {
-      const fanOut = joinFanOut(fanOuts, entry, shard);
+      const fanOut = joinFanOut(fanOuts, occurrence);
       if (isInRange && !fanOut.isReported) yield fanOut.first;
       fanOut.isReported ||= isInRange;
     } else if (isInRange) yield entry;
@@ -84,16 +93,17 @@ export async function* searchLog(options: SearchOptions): AsyncGenerator<LogEntr
 }
 
 /** Only the first part of a flush has a `restoreAt` at which no shard has lost keys yet. */
-function joinFanOut(fanOuts: Map<string, FanOut>, entry: LogEntry, shard: Shard): FanOut {
-  const id = `${entry.command} ${entry.database}`;
+function joinFanOut(fanOuts: Map<string, FanOut>, { entry, shard, tenant }: Occurrence): FanOut {
+  const id = `${entry.command} ${entry.database} ${tenant}`;
   let fanOut = fanOuts.get(id);
   if (fanOut === undefined || entry.from - fanOut.lastSeenAt > FAN_OUT_PAUSE_MAX_MS) {
     fanOut = { first: entry, lastSeenAt: 0, isReported: false, counts: new Map() };
     fanOuts.set(id, fanOut);
   }
   fanOut.lastSeenAt = entry.to;
-  if (entry.keys.length > 0) return fanOut;
-  const count = (fanOut.counts.get(shard) ?? 0) + 1;
+  const earlier = fanOut.counts.get(shard) ?? 0;
+  // A flush that runs key by key has any number of parts on a shard, but no FLUSHDB follows them.
+  const count = entry.keys.length > 0 ? Math.max(1, earlier) : earlier + 1;
   if (count > Math.max(1, ...fanOut.counts.values())) {
     fanOut.first = entry;
     fanOut.isReported = false;
@@ -108,7 +118,7 @@ async function* scanArchive(
   options: SearchOptions,
   from: number,
   to: number,
-): AsyncGenerator<[LogEntry, Shard]> {
+): AsyncGenerator<Occurrence> {
   const [oldest] = (await readPeriods(archive)).periods;
   const start = await planRestore(archive, {
     at: oldest && Math.max(from, oldest.from),
@@ -156,14 +166,15 @@ async function* scanInterval(
   { log, before, mark, isRetired }: Interval,
   decoder: CommandDecoder,
   onBytes: (count: number) => void,
-): AsyncGenerator<[LogEntry, Shard]> {
+): AsyncGenerator<Occurrence> {
   const { shard } = log;
   const times = { from: before.startTime, to: mark.time, restoreAt: before.time };
   for await (const bytes of log.readTo(isRetired ? log.findOffsetAfter(mark.time) : mark.offset)) {
-    for (const command of decoder.decode(bytes, shard)) {
+    for (const { tenant = '', ...command } of decoder.decode(bytes, shard)) {
       // Proxies flush a server that joins or leaves the cluster.
       const isServing = !isRetired && shard.clientSlots.length > 0;
-      if (isServing || command.keys.length > 0) yield [{ ...times, ...command }, shard];
+      if (isServing || command.keys.length > 0)
+        yield { entry: { ...times, ...command }, shard, tenant };
     }
     onBytes(bytes.length);
   }

@@ -175,7 +175,8 @@ async function unlink(client: Client, keys: readonly Buffer[]): Promise<Buffer |
   // Other proxies accept only one slot per command.
   const groups = [...groupBy(keys, (key) => keySlot(key, 0, key.length)).values()];
   const firstKeys = groups.flatMap((group) => group.slice(0, 1));
-  const commands = groups.map((group) => encodeCommand([TAGGED_COMMANDS.flushKeys, ...group]));
+  const name = TAGGED_COMMANDS[client.session.tenant === null ? 'flushKeys' : 'flushTenantKeys'];
+  const commands = groups.map((group) => encodeCommand([name, ...group]));
   for (;;) {
     const replies = await sendEachByKey(client, firstKeys, commands);
     if (replies !== 'blocked') return replies.find((reply) => isError(reply)) ?? null;
