@@ -45,7 +45,7 @@ async function startCluster() {
   } as unknown as BrokerClient;
   const { location, objects } = createMemoryStore();
   const options = { broker, cluster: 'demo', location, key: KEY };
-  return { client, cluster, reports, objects, options };
+  return { server, client, cluster, reports, objects, options };
 }
 
 function startArchiver(options: BackupOptions) {
@@ -99,12 +99,27 @@ it('an archive belongs to one cluster and one key', async () => {
   );
 });
 
+it('a slow or unreachable server is not taken for that of another cluster', async () => {
+  const { server, client, cluster, options } = await startCluster();
+  await initBackup(options);
+  await takeSnapshot(options);
+  cluster.config = { ...DEFAULT_CLUSTER_CONFIG };
+  // Longer than a round of samples waits.
+  await client.call('CLIENT', 'PAUSE', 700);
+  await initBackup(options);
+  cluster.config = { ...DEFAULT_CLUSTER_CONFIG };
+  client.disconnect();
+  await server.stop();
+  await expect(initBackup(options)).rejects.toThrow(/cannot check whether.*ECONNREFUSED/);
+});
+
 it('a restart resumes an intact history, and replaces a damaged one', async () => {
   const { client, objects, options } = await startCluster();
   const { location } = options;
   await initBackup(options);
-  const archiveWrite = async (): Promise<string[]> => {
+  const archiveWrite = async (pauseMs = 0): Promise<string[]> => {
     await client.incr('count');
+    await client.call('CLIENT', 'PAUSE', pauseMs);
     const archiver = startArchiver(options);
     await archiver.reachNow();
     expect(await archiver.stop()).toBeUndefined();
@@ -112,6 +127,8 @@ it('a restart resumes an intact history, and replaces a damaged one', async () =
   };
   const snapshots = await archiveWrite();
   expect(await archiveWrite()).toEqual(snapshots);
+  // The first round of samples times out.
+  expect(await archiveWrite(700)).toEqual(snapshots);
   expect(await verifyBackup({ location, key: KEY })).toMatchObject({ problems: [] });
   for (const name of snapshots) objects.delete(name);
   expect(await archiveWrite()).toHaveLength(1);

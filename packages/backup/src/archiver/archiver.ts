@@ -68,14 +68,14 @@ export class Archiver {
   async start(): Promise<void> {
     const cluster = await this.#readCluster();
     await this.#options.archive.checkKey();
-    const { samples, failures } = await this.#servers.survey(cluster.nodes);
+    const survey = await this.#servers.survey(cluster.nodes);
     const [problem, ...others] = cluster.nodes.map(({ address }) =>
-      explainServerTlsFailure(failures.get(address) ?? '', this.#servers.access),
+      explainServerTlsFailure(survey.failures.get(address) ?? '', this.#servers.access),
     );
     if (problem && !others.includes(null)) {
       throw new BackupError('REFUSED', `cannot connect to any Redis server: ${problem}`);
     }
-    if (this.#options.mode === 'continuous') await this.follower.loadParents([...samples.values()]);
+    if (this.#options.mode === 'continuous') await this.follower.loadParents(survey);
   }
 
   /** Samples the masters, and adjusts the streams. Throws only if waiting cannot help. */

@@ -17,7 +17,7 @@ import { loadKeys } from '../archive/encryption.ts';
 import { createName, FORMAT, formatManifest, MANIFEST_NAME } from '../archive/layout.ts';
 import { BackupError } from '../errors.ts';
 import { openStore } from '../store/open-store.ts';
-import { Servers } from './servers.ts';
+import { readReplicationIds } from './servers.ts';
 
 /** Options of `initBackup`. */
 export interface InitBackupOptions extends ClusterOptions, ArchiveOptions {
@@ -36,7 +36,8 @@ export interface InitBackupResult {
 /**
  * Creates an archive in an empty location and assigns it to a cluster. It can be repeated. The token needs the role
  * `operate`.
- * @throws BackupError REFUSED if the location is not empty or the cluster has another archive, WRONG_ARCHIVE, WRONG_KEY or STORE
+ * @throws BackupError REFUSED if the location is not empty, the cluster has another archive, or a server that could
+ * identify an existing archive cannot be queried; WRONG_ARCHIVE, WRONG_KEY or STORE
  */
 export function initBackup(options: InitBackupOptions): Promise<InitBackupResult> {
   return runOperation(options, ['cluster', 'location', 'key', 'force'], async (context) => {
@@ -115,6 +116,7 @@ async function createKeyFile(key: ArchiveOptions['key']): Promise<boolean> {
 /**
  * Recognizes an archive that is still empty, or whose replication IDs the cluster's servers have. The name alone
  * proves nothing: a new, empty cluster would bury the backups of the one that it replaces.
+ * @throws BackupError REFUSED if that depends on a server that cannot be queried
  */
 async function isArchiveOf(
   archive: Archive,
@@ -125,11 +127,15 @@ async function isArchiveOf(
   const newest = (await archive.listTimelines()).slice(-nodes.length);
   if (newest.length === 0) return true;
   const timelines = await Promise.all(newest.map((timeline) => archive.readTimeline(timeline)));
-  const servers = new Servers(access);
-  const { samples } = await servers.survey(nodes).finally(() => servers.close());
-  const ids = [...samples.values()].flatMap(({ info }) => [
-    info.get('master_replid'),
-    info.get('master_replid2'),
-  ]);
-  return timelines.some(({ replicationId }) => ids.includes(replicationId));
+  const results = await Promise.all(
+    nodes.map(({ address }) => readReplicationIds(address, access)),
+  );
+  const ids = results.filter((result) => typeof result !== 'string').flat();
+  if (timelines.some(({ replicationId }) => ids.includes(replicationId))) return true;
+  const failure = results.find((result) => typeof result === 'string');
+  if (failure === undefined) return false;
+  throw new BackupError(
+    'REFUSED',
+    `cannot check whether ${archive.store.location} is the archive of cluster ${name}: Redis server ${failure}. Make sure that it is reachable and that you pass its backend_password, then try again`,
+  );
 }

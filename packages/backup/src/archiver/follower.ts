@@ -83,7 +83,7 @@ export class Follower {
   }
 
   /** Finds the intact timelines of earlier processes that these servers can resume. */
-  async loadParents(samples: readonly Sample[]): Promise<void> {
+  async loadParents({ samples, failures }: Survey): Promise<void> {
     const { uploader, snapshotIntervalMs } = this.#options;
     const { archive } = uploader;
     const oldest = Date.now() - 2 * snapshotIntervalMs;
@@ -95,9 +95,13 @@ export class Follower {
       const end = (await archive.listSegments(name)).at(-1)?.to ?? timeline.start;
       stored.push({ ...timeline, end, snapshotTime: 0 });
     }
-    for (const parent of new Set(
-      samples.flatMap((s) => findResumePoint(stored, s)?.parent ?? []),
-    )) {
+    const resumable = [...samples.values()].flatMap(
+      (s) => findResumePoint(stored, s)?.parent ?? [],
+    );
+    // A server without a sample may have any replication ID, so the longest timeline of each is kept for it.
+    const unknown = failures.size > 0 ? stored.toSorted((a, b) => a.end - b.end) : [];
+    const longest = new Map(unknown.map((parent) => [parent.replicationId, parent]));
+    for (const parent of new Set([...resumable, ...longest.values()])) {
       const history = await this.#unlessDamaged(archive.findHistory(parent.name, parent.end));
       if (history)
         this.#parents.push({ ...parent, snapshotTime: parseNameTime(history.root.name) });

@@ -10,6 +10,8 @@ import type { Sample } from './decisions.ts';
 
 /** A server that hangs must not delay the marks of the others. */
 const TIMEOUTS = { connectTimeoutMs: 1000, commandTimeoutMs: 500 };
+/** For a query that is not repeated in the next round. */
+const SINGLE_QUERY_TIMEOUTS = { connectTimeoutMs: 10_000, commandTimeoutMs: 10_000 };
 const TOO_OLD = 'backups need Redis 7 or later, or Valkey';
 const ENCODING_SETTINGS = ['*-max-listpack-*', '*-intset-*', 'stream-node-*', 'hll-sparse-*'];
 
@@ -103,14 +105,33 @@ export class Servers {
   }
 
   #getClient(address: string): RedisControlClient {
-    const { credentials } = this.access;
-    // With `logins`, a rejected connection is closed, so that the next round logs in again.
-    const logins = credentials && (() => [credentials]);
-    const client =
-      this.#clients.get(address) ??
-      new RedisControlClient({ ...getConnectOptions(address, this.access), ...TIMEOUTS, logins });
+    const client = this.#clients.get(address) ?? createClient(address, this.access, TIMEOUTS);
     this.#clients.set(address, client);
     if (this.#isClosed) client.destroy();
     return client;
   }
+}
+
+/** Returns a server's current and previous replication ID, or the reason why they are unknown. */
+export async function readReplicationIds(
+  address: string,
+  access: NodeAccess,
+): Promise<string[] | string> {
+  const client = createClient(address, access, SINGLE_QUERY_TIMEOUTS);
+  const reply = await client.call(['INFO', 'replication']);
+  client.destroy();
+  if (!reply.ok) return `${address}: ${reply.message}`;
+  const info = parseInfo(getReplyText(reply.value) ?? '');
+  return ['master_replid', 'master_replid2'].flatMap((name) => info.get(name) ?? []);
+}
+
+function createClient(
+  address: string,
+  access: NodeAccess,
+  timeouts: typeof TIMEOUTS,
+): RedisControlClient {
+  const { credentials } = access;
+  // With `logins`, a rejected connection is closed, so that the next round logs in again.
+  const logins = credentials && (() => [credentials]);
+  return new RedisControlClient({ ...getConnectOptions(address, access), ...timeouts, logins });
 }
