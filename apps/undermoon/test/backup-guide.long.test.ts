@@ -14,7 +14,7 @@ import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 
-import type { BackupList } from '@undermoon/backup';
+import { createS3Store, listBackups, type ArchiveOptions } from '@undermoon/backup';
 import { startCluster, type LocalCluster } from '@undermoon/local-cluster';
 import {
   findEngine,
@@ -78,17 +78,15 @@ class Reader {
     cpSync(envFile, path.join(this.directory, 'env.sh'));
     return this.run(`. ./env.sh\nexport UNDERMOON_ENGINE=${cluster.engine.file}`);
   }
+}
 
-  /** Waits until the archive has all writes so far. */
-  async waitForUpload(location: string): Promise<void> {
-    // The shards of a point are sampled slightly before its time.
-    const time = Date.now() + 1000;
-    const isArchived = async (): Promise<boolean> => {
-      const list = await this.run(`undermoon backup list ${location} --json`);
-      return (JSON.parse(list) as BackupList).periods.some(({ to }) => to > time);
-    };
-    await vi.waitUntil(isArchived, { interval: 2000, timeout: 120_000 });
-  }
+/** Waits until the archive has all writes so far. */
+async function waitForUpload(archive: ArchiveOptions): Promise<void> {
+  // The shards of a point are sampled slightly before its time.
+  const time = Date.now() + 1000;
+  const isArchived = async (): Promise<boolean> =>
+    (await listBackups(archive)).periods.some(({ to }) => to > time);
+  await vi.waitUntil(isArchived, { interval: 250, timeout: 120_000 });
 }
 
 async function createSandbox(): Promise<Sandbox> {
@@ -111,18 +109,22 @@ it.skipIf(findProgram('redis-cli') === null)(
     const sandbox = await createSandbox();
     const reader = new Reader(sandbox, 'Try it', 'Set up');
     const flags = reader.next().split(' ').slice(2);
+    const archive = {
+      location: path.join(sandbox.directory, 'backups/1'),
+      key: { file: path.join(sandbox.directory, 'backups/backup.key') },
+    };
     const first = sandbox.up(...flags);
     expect(await reader.run(await readHints(first))).toMatch(/restorable\nno matching writes/);
     const port = `${sandbox.port + 2600}`;
     let output = '';
     for (const line of reader.next().replaceAll('9601', port).split('\n')) {
-      if (line.startsWith('sleep')) await reader.waitForUpload('backups/1');
+      if (line.startsWith('sleep')) await waitForUpload(archive);
       else output = await reader.run(line);
     }
     expect(output.replaceAll(TIMES, '')).toContain(reader.next().replaceAll(TIMES, ''));
     await reader.run(/undermoon backup restore .*/.exec(output)![0]);
     expect(await reader.run(`redis-cli -p ${port} get greeting`)).toBe('hello\n');
-    await reader.waitForUpload('backups/1');
+    await waitForUpload(archive);
     first.kill('SIGINT');
     expect(await first.ended).toMatchObject({ code: 0 });
 
@@ -196,6 +198,8 @@ async function setUpArchiver(
   await archiver.firstLine;
   await until('the first restorable point', () => archiver.stdout.includes('is restorable'));
   expect(await reader.run(`undermoon backup list ${LOCATION}`)).toContain('restorable');
+  const list = await reader.run(`undermoon backup list ${LOCATION} --json`);
+  expect(JSON.parse(list)).toMatchObject({ cluster: 'demo' });
   return archiver;
 }
 
@@ -231,6 +235,19 @@ it.skipIf(findSeaweedFs() === null)(
       client.mset([...carts, 'order', 'session'].flatMap((key) => [key, `${key} in ${db}`])),
     );
     const archiver = await setUpArchiver(reader, cluster, s3.env);
+    const credentials = {
+      accessKeyId: s3.env['AWS_ACCESS_KEY_ID']!,
+      secretAccessKey: s3.env['AWS_SECRET_ACCESS_KEY']!,
+    };
+    const archive = {
+      location: createS3Store({
+        bucket: s3.bucket,
+        prefix: 'demo',
+        endpoint: s3.endpoint,
+        credentials,
+      }),
+      key: { file: path.join(reader.directory, 'credentials/backup.key') },
+    };
     await cluster.scale(8);
 
     // A login shell would reset PATH.
@@ -238,25 +255,25 @@ it.skipIf(findSeaweedFs() === null)(
     expect(await reader.run(cronJob, [])).toContain('counts as stale at');
 
     await inDatabases(cluster, (client) => client.set('cart:1', 'after scaling'));
-    await reader.waitForUpload(LOCATION);
+    await waitForUpload(archive);
     await inDatabases(cluster, (client) =>
       Promise.all([client.del('session'), client.set('order', 'new')]),
     );
     const expected = await inDatabases(cluster, readAll);
     await inDatabases(cluster, (client) => client.del(carts));
-    await reader.waitForUpload(LOCATION);
+    await waitForUpload(archive);
     const [undo] = /undermoon backup restore .*/.exec(await reader.run())!;
     expect(undo.replaceAll(TIMES, '')).toBe(reader.next().replaceAll(TIMES, ''));
     expect(await reader.run(undo)).toContain('restored 200 keys');
     expect(await inDatabases(cluster, readAll)).toEqual(expected);
 
-    await reader.waitForUpload(LOCATION);
+    await waitForUpload(archive);
     expect(await reader.run()).toContain('wrote dump.rdb');
     expect(await loadRdbFile(path.join(reader.directory, 'dump.rdb'))).toEqual(expected);
     expect(await reader.run()).toContain('is intact');
 
     await reader.run(`cp credentials/backup.key old.key\n${reader.next()}`);
-    await reader.waitForUpload(LOCATION);
+    await waitForUpload(archive);
     const verifyWithOldKey = () =>
       reader.run(`undermoon backup verify ${LOCATION} --key-file old.key 2>&1 || true`);
     await expect.poll(verifyWithOldKey).toMatch(/encrypted with/);

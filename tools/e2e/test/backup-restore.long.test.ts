@@ -13,9 +13,9 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 
 const LIBRARY = "#!lua name=shop\nredis.register_function('answer', function() return 42 end)";
 
-function connect(cluster: LocalCluster, db = 0): Redis {
+function connect(cluster: LocalCluster, db = 0, onFinished = onTestFinished): Redis {
   const client = new Redis(cluster.url, { ...cluster.clientOptions, db });
-  onTestFinished(() => client.disconnect());
+  onFinished(() => client.disconnect());
   return client.on('error', () => undefined);
 }
 
@@ -133,15 +133,16 @@ describe('restoreBackup', { timeout: 300_000 }, () => {
     expect([await client.dbsize(), readdirSync(options.tempDir)]).toEqual([0, []]);
   });
 
-  it.for([
+  // Concurrent, because each mostly waits for its TTLs.
+  it.concurrent.for([
     ['Redis 8', findRedis8()],
     ['Valkey', findValkey()],
   ] as const)(
     'restores hashes whose fields have expired since, on %s',
-    async ([, engine], { skip }) => {
-      if (engine === null) return skip();
+    async ([, engine], context) => {
+      if (engine === null) return context.skip();
       await using cluster = await startCluster({ preset: 'test', engine });
-      const client = connect(cluster);
+      const client = connect(cluster, 0, context.onTestFinished);
       await client.hset('some', 'kept', '1');
       for (const [key, value] of [
         ['some', '1'],
@@ -150,7 +151,9 @@ describe('restoreBackup', { timeout: 300_000 }, () => {
       ] as const)
         await client.call('HSETEX', key, 'EX', 15, 'FIELDS', 1, 'field', value);
       const options = await backUp(cluster);
-      await expect.poll(() => client.hget('large', 'field'), { timeout: 60_000 }).toBeNull();
+      await context.expect
+        .poll(() => client.hget('large', 'field'), { timeout: 60_000 })
+        .toBeNull();
       await client.flushall();
       await restoreBackup(options);
       expect(await Promise.all(['some', 'all', 'large'].map((key) => client.hgetall(key)))).toEqual(
