@@ -18,7 +18,7 @@ const WAIT = { timeoutMs: 60_000, intervalMs: 100 };
 /** Local clusters start only Redis and Valkey, so this passes for Redis and drops the flags that Kvrocks rejects. */
 const WRAPPER = `#!/usr/bin/env bash
 [ "$1" = --version ] && echo 'Redis server v=0' && exit
-flags=()
+flags=(--use-rsid-psync yes)
 while [ $# -gt 1 ]; do
   case $1 in --port | --bind | --dir) flags+=("$1" "$2") ;; esac
   shift 2

@@ -279,6 +279,13 @@ function findServerProblem(
 ): Problem | null {
   const { address, role, peer, replication } = node;
   const label = `Redis server ${address}`;
+  const reported = proxy.report?.servers.find((server) => server.address === address);
+  if (reported?.state === 'unsafe-replication') {
+    return createProblem('REPLICATION_UNSAFE', 'warning', address, {
+      message: `Redis replica ${address} is not used: ${reported.reason}`,
+      fix: 'Configure both servers of the shard as described in docs/reference/compatibility.md',
+    });
+  }
   const denied = findAccessProblem(node, label, 'UNDERMOON_BACKEND_PASSWORD');
   const problem = findReplicationProblem(node);
   if (denied !== null || problem === null) return denied;

@@ -210,6 +210,12 @@ export const PROBLEM_KINDS = {
     check: 'health',
     text: 'A replica keeps failing its full sync. The message names the cause if it can be inferred.',
   },
+  REPLICATION_UNSAFE: {
+    group: 'cluster',
+    severities: ['warning'],
+    check: 'health',
+    text: 'A [Kvrocks](compatibility.md#kvrocks) replica is not used, because it could skip writes.',
+  },
   WRONG_ROLE: {
     group: 'cluster',
     severities: ['critical', 'warning'],

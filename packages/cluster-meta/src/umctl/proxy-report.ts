@@ -110,7 +110,7 @@ export interface ServerState {
   readonly link: string;
   /** `ok` if the server has its assigned role and master, otherwise the problem, such as `link-down` or `data-loss`. */
   readonly state: string;
-  /** Why the proxy does not use the server, in the states `data-loss` and `not-reset`. */
+  /** Why the proxy does not use the server, in the states `data-loss`, `not-reset` and `unsafe-replication`. */
   readonly reason?: string | undefined;
   /** How long the server has been unreachable, or running after data loss; 0 if it is up. */
   readonly downForMs: number;

@@ -43,7 +43,9 @@ export type ReplicationHealth =
    */
   | 'data-loss'
   /** The server may still have the data of an earlier use. `getHealth` never returns this either. */
-  | 'not-reset';
+  | 'not-reset'
+  /** The replica could skip writes of its master. See `KvrocksGuard`; `getHealth` never returns this. */
+  | 'unsafe-replication';
 
 export const NOT_OBSERVED: ObservedRole = { kind: 'unknown', reason: 'not checked yet' };
 
@@ -102,6 +104,7 @@ export function nextAction(desired: ReplEntry, observed: ObservedRole): Replicat
     case 'link-down':
     case 'data-loss':
     case 'not-reset':
+    case 'unsafe-replication':
     case 'unreachable':
     case 'no-master-named':
       return { kind: 'none' };
