@@ -1,10 +1,13 @@
+import { setFlagsFromString } from 'node:v8';
 import { defineConfig, type Options } from 'tsup';
 
+// esbuild already removes unused code. `treeshake` adds a pass of Rollup, which takes up to ten times as long.
 const shared: Options = {
   target: 'node20',
   platform: 'node',
   clean: true,
-  treeshake: true,
+  // With tsconfig.json, each build would list all the files of the workspace.
+  tsconfig: '../../tsconfig.api.json',
 };
 
 // With `isolatedDeclarations`, the declarations of a file follow from its syntax alone, so the compiler need not load
@@ -23,14 +26,17 @@ const compilerOptions = {
 export const lib = (
   options: Options = {},
   dtsEntry?: string[] | Record<string, string>,
-): ReturnType<typeof defineConfig> =>
-  defineConfig({
+): ReturnType<typeof defineConfig> => {
+  // Without the type checker, a build ends before V8's optimizing compiler has paid for itself.
+  if (options.dts === undefined) setFlagsFromString('--no-opt');
+  return defineConfig({
     ...shared,
     entry: ['src/index.ts'],
     format: ['esm'],
     dts: { compilerOptions, ...(dtsEntry && { entry: dtsEntry }) },
     ...options,
   });
+};
 
 /**
  * Builds a CLI as one file that bundles the workspace packages, so that its tarball is self-contained. They are

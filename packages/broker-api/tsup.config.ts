@@ -1,4 +1,7 @@
 import { lib } from '../../tsup.base.ts';
 
 // The types are inferred from zod schemas, so the declarations need the type checker.
-export default lib({ entry: ['src/index.ts', 'src/client/index.ts'], dts: true });
+export default lib({
+  entry: ['src/index.ts', 'src/client/index.ts'],
+  dts: { compilerOptions: { noCheck: true } },
+});
