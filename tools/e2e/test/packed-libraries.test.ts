@@ -28,6 +28,7 @@ const TSCONFIG = {
     target: 'es2023',
     noUncheckedIndexedAccess: true,
     exactOptionalPropertyTypes: true,
+    skipDefaultLibCheck: true,
     outDir: 'out',
     types: ['node'],
   },
@@ -76,7 +77,9 @@ it('examples of all READMEs compile and run with the packed libraries', async ()
   await writeFile(path.join(directory, 'package.json'), '{ "private": true, "type": "module" }\n');
   await writeFile(path.join(directory, 'tsconfig.json'), JSON.stringify(TSCONFIG));
   const compiler = path.join(ROOT, 'node_modules/typescript-native/bin/tsc');
-  const { stdout } = await run(process.execPath, [compiler, '-p', '.'], { cwd: directory });
+  // Each further checker would evaluate the shared types again.
+  const args = [compiler, '--checkers', '1'];
+  const { stdout } = await run(process.execPath, args, { cwd: directory });
   expect(stdout).toBe('');
 
   await using redis = await startRedis();
