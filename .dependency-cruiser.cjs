@@ -1,5 +1,5 @@
 // One rule per row of the import table (tools/repo-checks/src/import-table.json, explained in
-// docs/architecture.md), and the rules that hold for all rows.
+// docs/architecture.md), and the rules that hold for all rows. oxlint finds import cycles, much faster.
 const table = require('./tools/repo-checks/src/import-table.json');
 
 const WORKSPACE = '^(packages|apps|tools)/';
@@ -89,15 +89,6 @@ module.exports = {
       to: { path: '(^|/)node_modules/', pathNot: known },
     },
     {
-      name: 'no-circular',
-      comment:
-        'import cycles, including type-only ones, are forbidden because they make load order matter',
-      severity: 'error',
-      // Simulated components refer to each other's types. oxlint still forbids runtime cycles there.
-      from: { pathNot: '^tools/cluster-sim/src/' },
-      to: { circular: true },
-    },
-    {
       name: 'no-relative-cross-package',
       comment: 'import other packages by name, through their published entry points',
       severity: 'error',
@@ -153,6 +144,7 @@ module.exports = {
     exclude: { path: '(^|/)dist/|/frameworks/checks/' },
     tsConfig: { fileName: 'tsconfig.base.json' },
     tsPreCompilationDeps: true,
+    skipAnalysisNotInRules: true,
     enhancedResolveOptions: {
       exportsFields: ['exports'],
       conditionNames: ['@undermoon/source', 'import', 'node', 'default', 'types'],

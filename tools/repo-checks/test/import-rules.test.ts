@@ -101,8 +101,7 @@ beforeAll(() => {
     'packages/slots/src/core/a.ts',
     imports(['../shell/b.ts', '../missing.ts', '../../../resp/src/index.ts']),
   );
-  write('packages/slots/src/shell/b.ts', imports(['./c.ts', '../all.test.ts']));
-  write('packages/slots/src/shell/c.ts', imports(['./b.ts']));
+  write('packages/slots/src/shell/b.ts', imports(['../all.test.ts']));
 
   const run = spawnSync(
     path.join(repository, 'node_modules/.bin/depcruise'),
@@ -201,7 +200,6 @@ describe.each(externals)('external package %s', (name) => {
 describe('global rules', () => {
   it.each([
     ['external unlisted', 'packages/resp/src/all.ts', 'node_modules/left-pad/index.js'],
-    ['no-circular', 'packages/slots/src/shell/b.ts', 'packages/slots/src/shell/c.ts'],
     ['no-relative-cross-package', 'packages/slots/src/core/a.ts', 'packages/resp/src/index.ts'],
     ['core-only-core', 'packages/slots/src/core/a.ts', 'packages/slots/src/shell/b.ts'],
     ['control-planes', fileIn('proxy-core', 'member'), fileIn('proxy-core', 'upstream')],
