@@ -24,13 +24,13 @@ export const QUICK_STEPS = [vitestStep('unit,smoke')];
  * slowest are listed first. @type {Step[]}
  */
 export const STATIC_CHECKS = [
-  { title: 'lint, import rules and repository checks', args: ['run', 'lint'] },
-  { title: 'type check', args: ['run', 'typecheck'] },
-  { title: 'documentation site', args: ['run', 'docs:build'] },
+  { title: 'lint, types, import rules and repository checks', args: ['run', 'lint'] },
+  // The repository checks find dead links in the other pages. The long tier renders the site.
+  { title: 'API reference', args: ['run', 'docs:api'] },
   // packed-libraries.test.ts compiles examples with the packed types. The long tier and a release also run attw.
   {
     title: 'package contents',
-    args: ['run', 'check:packages', '--excludeTaskDependencies', '--skip-types'],
+    args: ['run', 'check:packages', '--skip-types'],
   },
   { title: 'unused files, exports and dependencies', args: ['run', 'check:unused'] },
   { title: 'format check', args: ['run', 'check:format'] },
@@ -84,6 +84,7 @@ export const LONG_STEPS = {
   tests: vitestStep('long'),
   drill: { ...vitestStep('drill'), args: ['exec', 'vitest', 'run', '--no-file-parallelism'] },
   packages: { title: 'package contents and types', args: ['run', 'check:packages'] },
+  docs: { title: 'documentation site', args: ['run', 'docs:build'] },
   guard: { title: 'performance regression guard', args: ['run', 'bench', 'guard'] },
   simulation: {
     title: 'cluster simulation',

@@ -16,7 +16,7 @@ export async function runReadmeExample(packageDir: string, index = 0): Promise<v
   const source = typeScriptBlock(await readFile(readmePath, 'utf8'), index);
   if (source === null) throw new Error(`${readmePath} has no \`\`\`ts block ${index}`);
 
-  // A leading dot keeps the file out of `include` of the package's tsconfig.json.
+  // A leading dot keeps the file out of `include` of tsconfig.json.
   const testDir = path.join(directory, 'test');
   const modulePath = path.join(testDir, `.readme-example-${randomUUID()}.ts`);
   await mkdir(testDir, { recursive: true });
