@@ -365,6 +365,8 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
     const cache = new DocumentCache(options.migrationLimit, options.cacheBytesMax);
     const scaleJobs = new ScaleJobs({ ...options, runner });
     const servers = [{ url: options.basePath || '/' }];
+    // Built on first use, because that would take a tenth of the start-up time.
+    let apiDocument: JsonDocument | undefined;
     const context = {
       options,
       runner,
@@ -377,7 +379,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
       recovery,
       metrics,
       audit,
-      apiDocument: new JsonDocument({ ...openApiDocument(), servers }),
+      getApiDocument: () => (apiDocument ??= new JsonDocument({ ...openApiDocument(), servers })),
       handler: this.handler,
       applyContext,
       onMutation,

@@ -32,7 +32,7 @@ export const BROKER_HANDLERS: RouteHandlers<'broker'> = {
   ready: readiness,
   version: () => ok(API_COMPATIBILITY_VERSION),
   brokers: async (context) => ok({ brokers: await listBrokers(context) }),
-  openApi: ({ apiDocument }) => ok(apiDocument),
+  openApi: ({ getApiDocument }) => ok(getApiDocument()),
   audit: ({ audit }, { query }) => ok({ entries: audit.list(query) }),
   config: ({ replicator }) => ok({ replicaAddresses: replicator.replicas }),
   epoch: ({ runner }) => ok(runner.state.globalEpoch),

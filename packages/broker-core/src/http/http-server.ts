@@ -69,6 +69,10 @@ export function createHttpServer(context: ServerContext, hub: WatchHub): Fastify
     },
     forceCloseConnections: 'idle',
     return503OnClosing: false,
+    // The contract validates requests. Without these, Fastify would load its own schema compilers at every start.
+    schemaController: {
+      compilersFactory: { buildValidator: rejectSchema, buildSerializer: rejectSchema },
+    },
   });
   acceptTls(app, options.tls);
   const limit = addAdmission(app, options.connectionsMax);
@@ -203,4 +207,8 @@ function handleError(
     logger.error({ requestId, method, path: getLoggedPath(request), error }, 'request failed');
   }
   return sendError(reply, apiError);
+}
+
+function rejectSchema(): never {
+  throw new Error('a broker route must not have a Fastify schema');
 }

@@ -43,7 +43,7 @@ export interface ServerContext {
   /** Serves the requests of in-process clients. */
   readonly handler: RequestListener;
   /** The rendered OpenAPI document. */
-  readonly apiDocument: JsonDocument;
+  readonly getApiDocument: () => JsonDocument;
   /** Returns the URL at which other brokers reach this one, or `null` if it is mounted and advertises none. */
   readonly getAdvertisedUrl: () => string | null;
   /** Returns true once shutdown has started. */
