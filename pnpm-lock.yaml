@@ -284,9 +284,6 @@ importers:
       undici:
         specifier: 'catalog:'
         version: 7.30.2
-      zod:
-        specifier: 'catalog:'
-        version: 4.6.7
     devDependencies:
       '@undermoon/admin':
         specifier: workspace:*
@@ -303,6 +300,9 @@ importers:
       '@undermoon/testkit':
         specifier: workspace:*
         version: link:../../tools/testkit
+      zod:
+        specifier: 'catalog:'
+        version: 4.6.7
 
   apps/undermoon-coordinator:
     dependencies:
@@ -321,9 +321,6 @@ importers:
       undici:
         specifier: 'catalog:'
         version: 7.30.2
-      zod:
-        specifier: 'catalog:'
-        version: 4.6.7
     devDependencies:
       '@undermoon/failover':
         specifier: workspace:*
@@ -334,6 +331,9 @@ importers:
       '@undermoon/testkit':
         specifier: workspace:*
         version: link:../../tools/testkit
+      zod:
+        specifier: 'catalog:'
+        version: 4.6.7
 
   apps/undermoon-operator:
     dependencies:

@@ -1,3 +1,4 @@
+import { copyFile } from 'node:fs/promises';
 import { setFlagsFromString } from 'node:v8';
 import { defineConfig, type Options } from 'tsup';
 
@@ -56,4 +57,14 @@ export const cli = (options: Options = {}): ReturnType<typeof defineConfig> =>
       esbuild.conditions = ['@undermoon/source', 'module'];
     },
     ...options,
+  });
+
+/** Builds a CLI that also bundles zod. Loading its many modules, most of them unused locales, would take 0.1 s. */
+export const cliWithZod = (onSuccess?: () => Promise<void>): ReturnType<typeof defineConfig> =>
+  cli({
+    noExternal: [/^@undermoon\//, 'zod'],
+    onSuccess: async () => {
+      await copyFile('node_modules/zod/LICENSE', 'dist/zod-license.txt');
+      await onSuccess?.();
+    },
   });

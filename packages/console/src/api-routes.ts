@@ -14,7 +14,7 @@ import {
   type RouteAccess,
 } from '@undermoon/broker-api';
 import { parseClusterName, parseNodeAddress } from '@undermoon/cluster-meta';
-import { z } from 'zod';
+import * as z from 'zod';
 
 import type { ActionKind, ConsoleRoutes, Session, Timeline } from './api-types.ts';
 import { Collector, type ClusterFrame, type Frame } from './collector.ts';

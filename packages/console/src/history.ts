@@ -2,7 +2,7 @@ import { deflateSync, inflateSync } from 'node:zlib';
 
 import type { ClusterView as MonitoredCluster, Traffic } from '@undermoon/admin';
 import { groupBy } from '@undermoon/runtime';
-import { z } from 'zod';
+import * as z from 'zod';
 
 import type { History, HistoryRange, Series } from './api-types.ts';
 import { round } from './round.ts';

@@ -1,6 +1,6 @@
 import { getErrorMessage, rejectUnknownOptions, tryParseJson } from '@undermoon/runtime';
 import { Agent, request } from 'undici';
-import { z } from 'zod';
+import * as z from 'zod';
 import type { KubernetesConnection } from './connection.ts';
 import { KubernetesError } from './errors.ts';
 import type { Kind } from './kinds.ts';

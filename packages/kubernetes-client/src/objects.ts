@@ -1,4 +1,4 @@
-import { z } from 'zod';
+import * as z from 'zod';
 
 /** Refers to the owner of an object, for garbage collection. */
 export interface OwnerReference {
