@@ -20,12 +20,8 @@ function preload(files: readonly string[]): Record<string, string> {
   return flags.length === 0 ? {} : { NODE_OPTIONS: flags.join(' ') };
 }
 
-/** The environment of tests that start whole clusters. The timed and long tiers run the programs as users do. */
-export const CLUSTER_TEST_ENV: Record<string, string> = preload(
-  /timed|long|drill/.test(process.env['UNDERMOON_TEST_TIERS'] ?? 'long')
-    ? []
-    : ['no-optimizer.cjs'],
-);
+/** The timed and long tiers run the programs as users do. */
+const tunesPrograms = !/timed|long|drill/.test(process.env['UNDERMOON_TEST_TIERS'] ?? 'long');
 
 /**
  * Creates the vitest configuration of one package, or of the workspace.
@@ -41,7 +37,7 @@ export function defineTests(projectDir: string, test: ViteUserConfig['test'] = {
     test: {
       include: listTestPatterns(),
       setupFiles: process.env['UNDERMOON_TEST_TIERS'] && hasProperties ? [SEED_PROPERTIES] : [],
-      env: preload([]),
+      env: preload(tunesPrograms ? ['no-optimizer.cjs'] : []),
       pool: 'forks',
       // The files of a package share processes, so modules are loaded and optimized once instead of once per file.
       isolate: false,

@@ -1,3 +1,3 @@
-import { CLUSTER_TEST_ENV, defineTests } from '../../vitest.base.ts';
+import { defineTests } from '../../vitest.base.ts';
 
-export default defineTests(import.meta.dirname, { env: CLUSTER_TEST_ENV });
+export default defineTests(import.meta.dirname);
