@@ -28,7 +28,7 @@ describe('undermoon up', () => {
     const end = await program.ended;
     expect(end).toMatchObject({ code: 0, stderr: '' });
     expect(filterRunning(pids)).toEqual([]);
-    expect(end.stdout).toContain('writing and reading 10000 keys\n');
+    expect(end.stdout).toContain('writing and reading 1000 keys\n');
     expect(end.stdout).toMatch(/Cluster mine is ready \(started in \d+\.\d s\)\.\n/);
     expect(end.stdout).toContain(`  standalone    redis://127.0.0.1:${PORT + 2601} `);
     expect(end.stdout).toContain(`  proxies       ${PROXIES}\n`);

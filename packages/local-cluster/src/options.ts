@@ -62,7 +62,7 @@ export interface LocalClusterOptions {
   readonly engine?: string | undefined;
   /** Environment of the processes, from which `UNDERMOON_*` variables are removed. Default: `process.env`. */
   readonly env?: Readonly<Record<string, string | undefined>> | undefined;
-  /** Writes, reads and deletes 10,000 keys through a cluster client before resolving. Default: false. */
+  /** Writes, reads and deletes 1,000 keys through a cluster client before resolving. Default: false. */
   readonly smokeTest?: boolean | undefined;
   /** Time limit for the start. Default: 60,000. */
   readonly timeoutMs?: number | undefined;

@@ -53,6 +53,8 @@ export interface ClusterResources extends Pick<
 
 /** Default time limit for starting a cluster, and for each method that waits. */
 export const DEFAULT_TIMEOUT_MS = 60_000;
+/** Most checks query every process, and take CPU time from those that they wait for. */
+const POLL_INTERVAL_MS = 100;
 
 /** The implementation of `LocalCluster`. */
 export class RunningCluster implements LocalCluster {
@@ -304,6 +306,7 @@ export class RunningCluster implements LocalCluster {
   #poll(deadline: Deadline, check: () => Promise<readonly string[]>): Promise<void> {
     return waitUntilReady({
       deadline,
+      intervalMs: POLL_INTERVAL_MS,
       check: async () => {
         try {
           const problems = await check();

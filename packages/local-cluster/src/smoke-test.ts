@@ -4,9 +4,8 @@ import { LocalClusterError } from './errors.ts';
 import type { LocalCluster } from './local-cluster.ts';
 
 /** Number of keys that `runSmokeTest` writes. */
-export const SMOKE_TEST_KEY_COUNT = 10_000;
+export const SMOKE_TEST_KEY_COUNT = 1000;
 
-const BATCH_SIZE = 1000;
 const COMMAND_TIMEOUT_MS = 10_000;
 
 /**
@@ -43,12 +42,11 @@ async function checkCommands(client: Cluster): Promise<void> {
 }
 
 async function forEachKey(run: (key: string, value: string) => Promise<void>): Promise<void> {
-  for (let start = 0; start < SMOKE_TEST_KEY_COUNT; start += BATCH_SIZE) {
-    const indexes = Array.from({ length: BATCH_SIZE }, (_, offset) => start + offset);
-    await Promise.all(
-      indexes.map((index) => run(`undermoon-smoke-test:${index}`, `value ${index}`)),
-    );
-  }
+  await Promise.all(
+    Array.from({ length: SMOKE_TEST_KEY_COUNT }, (_, index) =>
+      run(`undermoon-smoke-test:${index}`, `value ${index}`),
+    ),
+  );
 }
 
 function expectReply(key: string, reply: string | number | null, expected: string | number): void {

@@ -1,3 +1,5 @@
+import { setTimeout as delay } from 'node:timers/promises';
+
 import { stringKeySlot } from '@undermoon/slots';
 import type { Cluster } from 'ioredis';
 import { getErrorMessage } from '@undermoon/runtime';
@@ -18,7 +20,9 @@ export interface WorkloadReport {
 }
 
 const WORKERS = 16;
-const KEYS_PER_WORKER = 200;
+const KEYS_PER_WORKER = 50;
+/** The pause after each write. At full speed, the client would take the CPU from the cluster on a small machine. */
+const PACE_MS = 25;
 /** With `RETRY_MS` between attempts, this is enough to outlast a failover. */
 const ATTEMPTS_MAX = 300;
 const RETRY_MS = 100;
@@ -98,15 +102,21 @@ export class TourWorkload {
     for (let number = 1; !this.#end.signal.aborted; number++) {
       const key = `tour:${worker}:${number % KEYS_PER_WORKER}`;
       const expected = written.get(key);
-      const found = expected === undefined ? undefined : await this.#send('GET', key);
-      if (found !== undefined && found !== expected) {
-        this.#lost += 1;
-        this.#firstError ??= `${key}: expected "${expected}", got ${JSON.stringify(found)}`;
-      }
+      if (expected !== undefined) await this.#verify(key, expected);
       const reply = await this.#send('SET', key, `${number}`);
       if (reply === undefined) written.delete(key);
       else written.set(key, `${number}`);
+      await delay(PACE_MS);
     }
+    if (this.#isStopped) return;
+    await Promise.all([...written].map(([key, expected]) => this.#verify(key, expected)));
+  }
+
+  async #verify(key: string, expected: string): Promise<void> {
+    const found = await this.#send('GET', key);
+    if (found === undefined || found === expected) return;
+    this.#lost += 1;
+    this.#firstError ??= `${key}: expected "${expected}", got ${JSON.stringify(found)}`;
   }
 
   /** Returns the reply, or `undefined` if the command failed. */

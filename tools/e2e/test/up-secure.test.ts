@@ -197,6 +197,6 @@ describe.skipIf(findOpenssl() === null)('undermoon up --secure', { timeout: 2 * 
     const texts = [VALUE, SOURCE_PASSWORD, ...secrets, 'undermoon-smoke-test', ...protocols];
     expect(texts.filter((text) => packets.includes(text))).toEqual([]);
     // The smoke test of `up` alone sends more than this.
-    expect(packets.length).toBeGreaterThan(1_000_000);
+    expect(packets.length).toBeGreaterThan(100_000);
   });
 });
