@@ -75,13 +75,15 @@ export class SourceTail {
     const helper = new BacklogInitializer(this.#streamOptions());
     try {
       for (let attempt = 1; ; attempt++) {
+        // A request can create the backlog and then fail, so look once more after a failure.
+        const isLastAttempt = attempt === BACKLOG_ATTEMPTS_MAX || helper.hasFailed;
         const result = await this.#attach('now');
         if (typeof result === 'number') {
           // The marker never arrives if the tail is closed meanwhile.
           helper.stop();
           return ok(publish === null ? result : await this.#awaitMark(publish));
         }
-        if (result.code !== 'NO_BACKLOG' || attempt === BACKLOG_ATTEMPTS_MAX || this.#isClosed) {
+        if (result.code !== 'NO_BACKLOG' || isLastAttempt || this.#isClosed) {
           const code = TRANSIENT_CODES.has(result.code) ? 'SOURCE_LOST' : 'SOURCE_REFUSED';
           return err(code, `replication stream error: ${result.message}`);
         }
@@ -216,6 +218,8 @@ export class SourceTail {
  * Disconnects before much of the snapshot has been written.
  */
 class BacklogInitializer {
+  /** The request has failed and is not repeated, for example because the source does not allow PSYNC. */
+  hasFailed = false;
   readonly #options: ReplicationStreamOptions;
   #stream: ReplicationStream | null = null;
 
@@ -229,6 +233,7 @@ class BacklogInitializer {
     // A busy server rejects the request, so let the next call retry.
     this.#stream.started.catch(({ code }: ReplicationError) => {
       if (code === 'BUSY') this.#stream = null;
+      else this.hasFailed = true;
     });
   }
 

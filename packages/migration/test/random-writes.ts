@@ -1,5 +1,9 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import { encodeCommand } from '@undermoon/resp';
-import { RawClient, type SeededRandom } from '@undermoon/testkit';
+import { isLongTier, RawClient, type SeededRandom } from '@undermoon/testkit';
+
+/** Between batches. Without it, the writers take most of the CPU and slow the transfer down. */
+const PAUSE_MS = 4;
 
 const SCRIPT = `
 redis.call('INCR', KEYS[1])
@@ -136,6 +140,7 @@ export class RandomWriter {
       await replies;
       client.forgetReceived();
       this.writes += commands.length;
+      if (!isLongTier()) await sleep(PAUSE_MS);
     }
   }
 }

@@ -3,6 +3,7 @@ import {
   chooseSeed,
   RawClient,
   seededRandom,
+  sizeForTier,
   startRedis,
   type RedisServer,
 } from '@undermoon/testkit';
@@ -79,7 +80,7 @@ it('two transfers share one replication stream and one scan', async () => {
 it('both transfers are exact under random writes, even while one is finished for a handover', async () => {
   const random = seededRandom(seed);
   const next = (): string[] => randomWrite(random, 2000, false);
-  await fill(fixture.source, 30_000, next);
+  await fill(fixture.source, sizeForTier({ full: 10_000, long: 30_000 }), next);
   const writer = new RandomWriter(fixture.sourceServer.address, next);
   const [first, second] = startBoth();
   await Promise.all([first.ready, second.ready]);

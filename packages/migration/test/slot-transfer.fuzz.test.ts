@@ -1,3 +1,4 @@
+import { getReplyText } from '@undermoon/resp';
 import { silentLogger } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
 import { SLOT_COUNT } from '@undermoon/slots';
@@ -23,7 +24,7 @@ const seed = chooseSeed(process.env['TRANSFER_SEED']);
 console.log(`slot-transfer.fuzz.test.ts: TRANSFER_SEED=${seed}`);
 
 /** Multiplies the number of random writes that fill the source. */
-const SCALE = sizeForTier({ full: 1, long: 4 });
+const SCALE = sizeForTier({ full: 1, long: 10 });
 
 const transferredKey = Array.from({ length: 100 }, (_, i) => `key:${i}`).find(isMoving) ?? '';
 
@@ -47,7 +48,7 @@ async function transferUnderWrites(
   await vi.waitUntil(() => transfer.progress.phase === 'following', { timeout: 40_000 });
   // With client tracking, a large value cannot be completed until the writes to it stop.
   if (transfer.progress.follows === 'writes' || limits.valueBytesMax === undefined) await isReady;
-  while (writers.some(({ writes }) => writes < 1000)) await fixture.source.command('PING');
+  await expect.poll(() => writers.every(({ writes }) => writes >= 1000)).toBe(true);
   await Promise.all(writers.map((writer) => writer.stop()));
   await isReady;
   expect(await transfer.finish({ timeoutMs: 50_000 })).toEqual({ ok: true, value: undefined });
@@ -62,23 +63,18 @@ describe('a transfer with two concurrent writers', () => {
     // With `replicated` durability, proxies send this before WAIT.
     const request = ['SWAPDB', '0', '0'];
     const next = (random: SeededRandom): string[] =>
-      random.chance(0.02) ? request : randomWrite(random, 10_000, false);
-    const transfer = await transferUnderWrites(fixture, 50_000 * SCALE, next);
+      random.chance(0.02) ? request : randomWrite(random, 4000, false);
+    const transfer = await transferUnderWrites(fixture, 20_000 * SCALE, next);
     expect(transfer.progress).toMatchObject({ phase: 'following', restarts: 0 });
     expect(transfer.progress.recopies).toBeGreaterThan(0);
   }, 60_000);
 
   it.each([
-    [
-      'of all types',
-      10_000 * SCALE,
-      {},
-      (random: SeededRandom) => randomWrite(random, 3000, false),
-    ],
+    ['of all types', 4000 * SCALE, {}, (random: SeededRandom) => randomWrite(random, 3000, false)],
     [
       'in parts',
-      5000 * SCALE,
-      { valueBytesMax: 10_000 },
+      2000 * SCALE,
+      { valueBytesMax: 4000 },
       (random: SeededRandom) => randomLargeWrite(random, 12),
     ],
   ])('is exact from a source at maxmemory, with values %s', async (_, prepared, limits, next) => {
@@ -109,8 +105,8 @@ describe('a transfer with two concurrent writers', () => {
 
   it('is exact with large values that are copied in parts', async () => {
     const next = (random: SeededRandom): string[] => randomLargeWrite(random, 12);
-    const transfer = await transferUnderWrites(fixture, 5000 * SCALE, next, {
-      valueBytesMax: 10_000,
+    const transfer = await transferUnderWrites(fixture, 2000 * SCALE, next, {
+      valueBytesMax: 4000,
     });
     expect(transfer.progress.largeValues).toBeGreaterThan(10);
   }, 60_000);
@@ -121,7 +117,7 @@ describe('a transfer from a Redis Cluster node', () => {
 
   it('is exact under random writes', async () => {
     const next = (random: SeededRandom): string[] => randomWrite(random, 2000, false);
-    const transfer = await transferUnderWrites(fixture, 12_500 * SCALE, next);
+    const transfer = await transferUnderWrites(fixture, 5000 * SCALE, next);
     expect(transfer.progress.restarts).toBe(0);
   }, 60_000);
 });
@@ -130,16 +126,23 @@ describe('a transfer that falls back to client tracking', () => {
   const fixture = new TransferFixture({ sourceArgs: ['--rename-command', 'PSYNC', ''] });
 
   it('is exact under random writes', async () => {
-    const next = (random: SeededRandom): string[] => randomWrite(random, 10_000, false);
-    const transfer = await transferUnderWrites(fixture, 25_000 * SCALE, next);
+    const next = (random: SeededRandom): string[] => randomWrite(random, 4000, false);
+    const transfer = await transferUnderWrites(fixture, 10_000 * SCALE, next);
     expect(transfer.progress).toMatchObject({ follows: 'keys', restarts: 0 });
   }, 60_000);
 
   it('is exact with large values that are copied in parts', async () => {
     const next = (random: SeededRandom): string[] => randomLargeWrite(random, 12);
-    const transfer = await transferUnderWrites(fixture, 5000, next, { valueBytesMax: 10_000 });
+    const transfer = await transferUnderWrites(fixture, 2000, next, { valueBytesMax: 4000 });
     expect(transfer.progress.largeValues).toBeGreaterThan(0);
   }, 60_000);
+
+  it('does not wait for a backlog that the source has refused to create', async () => {
+    expect(await fixture.startTransfer().ready).toMatchObject({ ok: true });
+    // Each look at the backlog is a connection, and the limit is 100.
+    const stats = getReplyText(await fixture.source.command('INFO', 'stats')) ?? '';
+    expect(Number(/total_connections_received:(\d+)/.exec(stats)?.[1])).toBeLessThan(100);
+  });
 
   it('restarts when the source is flushed', async () => {
     const { source } = fixture;
@@ -204,17 +207,18 @@ describe.skipIf(valkey === null)('a transfer between Valkey servers', () => {
 
   it('is exact when hash fields expire', async () => {
     const next = (random: SeededRandom): string[] => randomWrite(random, 1000, true);
-    const transfer = await transferUnderWrites(fixture, 12_500 * SCALE, next);
+    const transfer = await transferUnderWrites(fixture, 5000 * SCALE, next);
     expect(transfer.progress.restarts).toBe(0);
   }, 60_000);
 
   it('finds all keys in a partitioned scan while the hash table grows', async () => {
     const { source } = fixture;
-    await fill(source, 28_000, (index) => ['SET', `old:${index}`, `${index}`]);
+    await source.command('DEBUG', 'POPULATE', '28000', 'old');
     const transfer = fixture.startTransfer();
     transfer.setSpeed({ limit: 1000 });
     await vi.waitUntil(() => transfer.progress.keysCopied > 0, { interval: 1, timeout: 50_000 });
-    await fill(source, 30_000, (index) => ['SET', `new:{a}${index}`, 'of a slot that stays']);
+    // These belong to a slot that stays.
+    await source.command('DEBUG', 'POPULATE', '30000', 'new:{a}');
     expect(transfer.progress.keysListed).toBeLessThan(28_000);
     transfer.setSpeed({});
     expect(await transfer.ready).toMatchObject({ ok: true });
