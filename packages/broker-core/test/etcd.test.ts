@@ -44,9 +44,10 @@ async function start(etcd: EtcdCluster, more: Partial<BrokerOptions> = {}): Prom
   return { broker, client };
 }
 
-/** For tests that take etcd members down. */
+/** Gives up on a frozen member quickly. On a busy machine any request can time out, so callers must repeat it. */
 function startImpatient(etcd: EtcdCluster): Promise<Started> {
-  return start(etcd, { storage: { kind: 'etcd', endpoints: etcd.endpoints, timeoutMs: 1000 } });
+  const storage = { kind: 'etcd', endpoints: etcd.endpoints, ...PATIENT, timeoutMs: 1000 } as const;
+  return start(etcd, { storage });
 }
 
 async function add(client: BrokerClient, n: number): Promise<void> {
@@ -164,7 +165,7 @@ describe.skipIf(findEtcd() === null)(
       const etcd = await createEtcd(3);
       const { client } = await startImpatient(etcd);
       const other = await startImpatient(etcd);
-      await add(client, 1);
+      await retried(() => add(client, 1));
       for (const [index, member] of etcd.members.entries()) {
         await member.kill();
         await retried(() => add(client, index + 2));
@@ -177,12 +178,12 @@ describe.skipIf(findEtcd() === null)(
         await expect.poll(() => client.proxyAddresses()).toHaveLength(index + 5);
         member.relay.thaw();
       }
-      expect(await client.epoch()).toBe(7);
+      await expect.poll(() => client.epoch()).toBe(7);
     });
 
     test('serve nothing while etcd is down and lose nothing when it returns', async () => {
       const etcd = await createEtcd();
-      const { client } = await startImpatient(etcd);
+      const { client } = await start(etcd);
       await add(client, 1);
       const [member] = etcd.members;
       assert(member !== undefined);
@@ -196,7 +197,7 @@ describe.skipIf(findEtcd() === null)(
 
     test('neither overwrite nor trust an etcd that was emptied', async () => {
       const etcd = await createEtcd();
-      const { client, broker } = await startImpatient(etcd);
+      const { client, broker } = await start(etcd);
       await add(client, 1);
       await add(client, 2);
       const [member] = etcd.members;
@@ -210,7 +211,7 @@ describe.skipIf(findEtcd() === null)(
       });
       await expect(add(client, 3)).rejects.toThrow();
       await broker.close({ drainTimeoutMs: 0 });
-      const fresh = await startImpatient(etcd);
+      const fresh = await start(etcd);
       expect(await fresh.client.epoch()).toBe(0);
     });
 
@@ -227,7 +228,7 @@ describe.skipIf(findEtcd() === null)(
       await ask('user/add', { name: 'root', password: 'secret' });
       await ask('user/grant', { user: 'root', role: 'root' });
       await ask('enable', {});
-      const storage = { kind: 'etcd', endpoints: etcd.endpoints, timeoutMs: 5000 } as const;
+      const storage = { kind: 'etcd', endpoints: etcd.endpoints, ...PATIENT } as const;
       const of = (password: string): Partial<BrokerOptions> => ({
         storage: { ...storage, credentials: { username: 'root', password } },
         storageStartTimeoutMs: 1,

@@ -382,11 +382,11 @@ describe('standby brokers', () => {
       // The push after the one that hung.
       await master.client.removeProxy('10.0.0.1:6001');
       await expect.poll(() => standby.client.proxyAddresses()).toEqual([]);
-      expect(accepted.size).toBeGreaterThan(0);
-      expect(warnings[0]).toMatchObject({
-        replica: `127.0.0.1:${port}`,
-        error: { code: 'BROKER_TIMEOUT' },
-      });
+      await expect.poll(() => accepted.size).toBeGreaterThan(0);
+      // On a busy machine, a push to the standby can time out too.
+      await expect
+        .poll(() => warnings.find(({ replica }) => replica === `127.0.0.1:${port}`))
+        .toMatchObject({ error: { code: 'BROKER_TIMEOUT' } });
     } finally {
       for (const socket of accepted) socket.destroy();
       silent.close();

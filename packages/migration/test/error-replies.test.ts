@@ -2,7 +2,7 @@ import { encodeCommand, getReplyText } from '@undermoon/resp';
 import { findRedis8, RawClient, startFaultRelay, type RedisServer } from '@undermoon/testkit';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { SlotTransfer } from '../src/slot-transfer.ts';
-import { TransferFixture, fill, getAddress } from './transfer-fixture.ts';
+import { CLOCK_WITHOUT_WATCHDOG, TransferFixture, fill, getAddress } from './transfer-fixture.ts';
 
 /** A key in one of the transferred slots. */
 const KEY = '{b}key';
@@ -116,8 +116,8 @@ describe('a slow script', () => {
 
   it('fails the transfer if it outlasts the timeout', async () => {
     const endScript = await startSlowScript(fixture.sourceServer, fixture.source);
-    const ready = await fixture.startTransfer({ limits: { restartsMax: 0, replyTimeoutMs: 1000 } })
-      .ready;
+    const limits = { restartsMax: 0, replyTimeoutMs: 300 };
+    const ready = await fixture.startTransfer({ limits, clock: CLOCK_WITHOUT_WATCHDOG }).ready;
     await endScript();
     const message = expect.stringMatching(/BUSY .* Wait for the script/) as string;
     expect(ready).toEqual({ ok: false, code: 'SOURCE_LOST', message });

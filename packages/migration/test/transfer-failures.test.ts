@@ -4,14 +4,20 @@ import { getReplyText } from '@undermoon/resp';
 import { type Interceptor, jumpingClock, RawClient, startFaultRelay } from '@undermoon/testkit';
 import { describe, expect, it, vi } from 'vitest';
 import type { SlotTransfer, SlotTransferOptions } from '../src/slot-transfer.ts';
-import { getAddress, TransferFixture, fill, isMoving } from './transfer-fixture.ts';
+import {
+  CLOCK_WITHOUT_WATCHDOG,
+  getAddress,
+  TransferFixture,
+  fill,
+  isMoving,
+} from './transfer-fixture.ts';
 
 const KEYS = 20_000;
 const DONE = { ok: true, value: undefined };
 const fixture = new TransferFixture();
 
-const fillSource = (): Promise<void> =>
-  fill(fixture.source, KEYS, (index) => ['SET', `key:${index}`, `value ${index}`.repeat(20)]);
+const fillSource = (): Promise<unknown> =>
+  fixture.source.command('DEBUG', 'POPULATE', `${KEYS}`, 'key', '200');
 
 /** One key inside the transferred slots and one outside. */
 const [moving = '', staying = ''] = [true, false].map((expected) =>
@@ -131,9 +137,7 @@ describe('a transfer restarts or resumes', () => {
     expect(await transfer.ready).toEqual(DONE);
     await fixture.source.command('FLUSHALL');
     await fixture.source.command('SET', moving, 'new');
-    while (transfer.progress.restarts === 0 || transfer.progress.phase !== 'following') {
-      await fixture.source.command('PING');
-    }
+    await expect.poll(() => transfer.progress).toMatchObject({ restarts: 1, phase: 'following' });
     await finish(transfer);
     expect(await fixture.findMismatches()).toEqual([]);
     expect(await valueAt(moving)).toBe('new');
@@ -211,7 +215,8 @@ describe("a transfer fails with the server's error", () => {
       intercept: () => shiftOffsets,
     });
     const limits = { restartsMax: 0, replyTimeoutMs: 1000 };
-    const ready = await fixture.startTransfer({ source: { address: getAddress(relay) }, limits })
+    const source = { address: getAddress(relay) };
+    const ready = await fixture.startTransfer({ source, limits, clock: CLOCK_WITHOUT_WATCHDOG })
       .ready;
     expect(ready).toMatchObject({ ok: false, code });
     expect(JSON.stringify(ready)).toContain('offset');

@@ -1,6 +1,6 @@
 import { parseNodeAddress, type NodeAddress } from '@undermoon/cluster-meta';
 import { encodeCommand } from '@undermoon/resp';
-import { silentLogger } from '@undermoon/runtime';
+import { type Clock, silentLogger } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
 import { stringKeySlot } from '@undermoon/slots';
 import { RawClient, type RedisServer, startRedis, startRedisCluster } from '@undermoon/testkit';
@@ -114,6 +114,16 @@ export async function fill(
     client.forgetReceived();
   }
 }
+
+/**
+ * A clock without the timers of a second or more, which detect servers that do not reply. With it, a short
+ * `replyTimeoutMs` limits only the wait for a busy server or a stalled stream, however slow the machine is.
+ */
+export const CLOCK_WITHOUT_WATCHDOG: Clock = {
+  ...systemClock,
+  after: (delayMs, callback) =>
+    delayMs < 1000 ? systemClock.after(delayMs, callback) : () => undefined,
+};
 
 export function getAddress({ address }: Pick<RedisServer, 'address'>): NodeAddress {
   return assertPresent(parseNodeAddress(address));
