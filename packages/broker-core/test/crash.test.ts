@@ -4,19 +4,17 @@ import { once } from 'node:events';
 import { mkdtemp, readdir, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { BrokerClientError, createBrokerClient } from '@undermoon/broker-api/client';
-import { sizeForTier } from '@undermoon/testkit';
+import { bundleProgram, sizeForTier } from '@undermoon/testkit';
 import { expect, test } from 'vitest';
 import { address } from './store-fixture.ts';
 
-const CHILD = fileURLToPath(new URL('crash-child.ts', import.meta.url));
+const CHILD = await bundleProgram(new URL('crash-child.ts', import.meta.url));
 const ROUNDS = sizeForTier({ full: 1, long: 3 });
 const WRITERS = 6;
 
 async function startChild(path: string): Promise<{ child: ChildProcess; at: string }> {
-  const options = ['--import', 'tsx', '--conditions', '@undermoon/source', CHILD, path];
-  const child = spawn(process.execPath, options, { stdio: ['ignore', 'pipe', 'inherit'] });
+  const child = spawn(process.execPath, [CHILD, path], { stdio: ['ignore', 'pipe', 'inherit'] });
   assert(child.stdout !== null);
   const [line] = (await once(child.stdout, 'data')) as [Buffer];
   return { child, at: line.toString().trim() };

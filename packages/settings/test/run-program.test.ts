@@ -1,11 +1,10 @@
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
-import { fileURLToPath } from 'node:url';
 
-import { ProgramGroup, type RunningProgram, takePort } from '@undermoon/testkit';
+import { bundleProgram, ProgramGroup, type RunningProgram, takePort } from '@undermoon/testkit';
 import { afterEach, describe, expect, it } from 'vitest';
 
-const PROGRAM = fileURLToPath(new URL('echo-program.ts', import.meta.url));
+const PROGRAM = await bundleProgram(new URL('echo-program.ts', import.meta.url));
 
 const programs = new ProgramGroup(PROGRAM);
 afterEach(async () => {
