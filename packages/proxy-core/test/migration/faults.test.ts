@@ -209,6 +209,7 @@ test('restarts the transfer when the destination is flushed', async () => {
   await from.command('EVAL', fill, '0');
   const countAt = async (server: RawClient): Promise<number> =>
     Number(getReplyValue(await server.command('DBSIZE')));
+  fixture.config = ['migration_bytes_per_second', '100000'];
   await fixture.sendMetadata(['0-8191', null], [MOVE]);
   await pollUntil(async () => (await countAt(to)) > 1000);
   expect(await fixture.finished(1)).toEqual([]);
@@ -218,6 +219,8 @@ test('restarts the transfer when the destination is flushed', async () => {
   const page = await fixture.query(1, 'SCAN', '0');
   expect(page.type === 'array' && page.items[1]).toEqual({ type: 'array', items: [] });
   await to.command('FLUSHDB');
+  fixture.config = [];
+  await fixture.sendMetadata(['0-8191', null], [MOVE]);
   await pollUntil(async () => (await fixture.finished(1)).length > 0);
   expect(await countAt(to)).toBe(30_001);
   // Neither are keys that await cleanup.
