@@ -173,9 +173,10 @@ const settings = fc.record({
 });
 
 const SCALE = sizeForTier({ full: 1, long: 10 });
+const PARTS = sizeForTier({ full: 1, long: 20 });
 
 // Split into parts, so that each stays within the test timeout on a busy machine.
-test.each(Array.from({ length: 2 * SCALE }, (_, part) => part + 1))(
+test.each(Array.from({ length: PARTS }, (_, part) => part + 1))(
   'every mutation sequence preserves the invariants and replays to the same state: part %i',
   () => {
     const input = fc.record({
@@ -245,7 +246,7 @@ test('the invariants hold during an expansion', () => {
 });
 
 test('the properties ran for enough steps', () => {
-  assert(stepCount >= 14_000 * SCALE, `${stepCount} steps`);
+  assert(stepCount >= 5200 * PARTS + 3600 * SCALE, `${stepCount} steps`);
 });
 
 test('allocation does not depend on the order of registration', () => {

@@ -184,6 +184,7 @@ test('pauses and then closes a client that does not read, without affecting othe
     outputPauseBytes: 256 * 1024,
     outputBytesMax: 4 * 1024 * 1024,
     outputSharedBytesMax: 0,
+    outputWaitMs: 300,
   });
   const greedy = await fixture.connect();
   const neighbour = await fixture.connect();

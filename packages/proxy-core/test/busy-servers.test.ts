@@ -33,7 +33,9 @@ test('completes a long script and the commands queued behind it', async () => {
   const clients = async (): Promise<string> =>
     replyToString(await server.command('INFO', 'clients'));
   await expect.poll(clients).toContain('blocked_clients:1\r\n');
-  const replies = [near, far].map((client) => client.command('EVAL', SCRIPT, '1', 'b'));
+  // The script that arrives second is quick, but it waits for the first.
+  const script = `if redis.call('INCR', KEYS[1]) > 1 then return 'done' end ${SCRIPT}`;
+  const replies = [near, far].map((client) => client.command('EVAL', script, '1', 'runs{b}'));
   const value = behind.command('GET', 'b');
   expect((await Promise.all(replies)).map(replyToString)).toEqual(['done', 'done']);
   expect(replyToString(await value)).toBe('v');

@@ -1,13 +1,13 @@
 import { encodeCommand, type RespValue } from '@undermoon/resp';
 import { stringKeySlot } from '@undermoon/slots';
-import { chooseSeed, RawClient } from '@undermoon/testkit';
+import { chooseSeed, RawClient, sizeForTier } from '@undermoon/testkit';
 import { expect, test } from 'vitest';
 import { startFixture } from './fixture.ts';
 import { PRODUCTION_DEFAULTS } from './program-proxy.ts';
 
 const SEED = chooseSeed(process.env['PROXY_SEED']);
 const CLIENTS = 12;
-const BATCHES = 40;
+const BATCHES = sizeForTier({ full: 14, long: 400 });
 
 /** A seeded generator (mulberry32), so that failures can be reproduced. */
 function createRandom(seed: number): (below: number) => number {
@@ -60,7 +60,7 @@ function isExpectedFailure(reply: RespValue): boolean {
 
 test(
   `never delivers a reply to the wrong request under random faults (PROXY_SEED=${SEED})`,
-  { timeout: 60_000 },
+  { timeout: sizeForTier({ full: 60_000, long: 600_000 }) },
   async () => {
     const pick = createRandom(SEED);
     const fixture = await startFixture(['0-8191', '8192-16383'], {

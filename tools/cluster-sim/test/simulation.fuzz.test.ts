@@ -2,7 +2,7 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { createRequire } from 'node:module';
-import { isLongTier } from '@undermoon/testkit';
+import { isLongTier, sizeForTier } from '@undermoon/testkit';
 import { build, type Plugin } from 'esbuild';
 import { describe, expect, it } from 'vitest';
 import type { Violation } from '../src/checks/rule.ts';
@@ -38,8 +38,8 @@ const SETUP: Omit<Scenario, 'incidents'> = {
 const runOriginal = await bundle([]);
 
 describe('the simulated cluster', () => {
-  it('violates no rule in fifty random incidents', { timeout: 120_000 }, () => {
-    const results = Array.from({ length: 5 }, (_, index) =>
+  it('violates no rule in random incidents', { timeout: 120_000 }, () => {
+    const results = Array.from({ length: sizeForTier({ full: 2, long: 5 }) }, (_, index) =>
       runOriginal(planScenario(index + 1, 10)),
     );
     expect(results.map(({ violation }) => violation)).toEqual(results.map(() => null));

@@ -33,6 +33,7 @@ test.each([{ threads: 1 }, { threads: 3 }])(
       clients: { seeds: [first.proxy], retry: { errors: /^MOVED/, forMs: POLL.timeout } },
       prefix: 'takeover',
       workers: 8,
+      paceMs: 2,
       commands: ['INCR'],
     });
     for (let round = 0; round < 4; round++) {

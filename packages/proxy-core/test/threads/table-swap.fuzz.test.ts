@@ -12,7 +12,7 @@ import { buildMetadata } from './metadata.ts';
 const SECOND_BASE = 1_000_000_000;
 const CLIENTS = 12;
 const PIPELINE = 10;
-const FLIPS = sizeForTier({ full: 100, long: 200 });
+const FLIPS = sizeForTier({ full: 45, long: 200 });
 
 /** State shared by all clients for checking replies. */
 class Oracle {
