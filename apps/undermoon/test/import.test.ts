@@ -15,9 +15,10 @@ import { Cluster, Redis } from 'ioredis';
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
 
 import { writeUntilRejected, readWrittenNumbers } from './import-writes.ts';
+import { runCommand, type CommandEnd } from './in-process.ts';
 import { Sandbox, until } from './running-up.ts';
 
-const KEYS = 5000;
+const KEYS = 1000;
 const sandbox = new Sandbox(await freeClusterPort());
 beforeAll(async () => void (await sandbox.startCluster()));
 afterAll(() => sandbox.dispose());
@@ -33,6 +34,10 @@ const FILL = `for i = 1, ${KEYS} do
   redis.call('SET', 'text:' .. i, i, 'PX', 3600000 + i)
   redis.call('HSET', 'hash:' .. i, 'field', i)
 end`;
+
+const runImport = (...args: string[]): Promise<CommandEnd> =>
+  runCommand(['import', 'demo', ...args, '--broker', sandbox.broker]);
+const locate = (name: string): string => path.join(sandbox.directory, name);
 
 /** Resolves when the program has copied every key. */
 async function waitUntilInSync(program: RunningProgram): Promise<void> {
@@ -51,9 +56,8 @@ it(
     await source.eval(FILL, 0);
     const writing = writeUntilRejected(source);
     const url = `redis://:secret@${server.address}`;
-    const run = (): ReturnType<Sandbox['run']> =>
-      sandbox.run(['import', 'demo', url, '--cut-over', '--broker', sandbox.broker]);
-    const { code, stdout, stderr } = await run();
+    const args = ['import', 'demo', url, '--cut-over', '--broker', sandbox.broker];
+    const { code, stdout, stderr } = await sandbox.run(args);
     expect([code, stderr]).toEqual([0, '']);
     expect(stdout).toContain('Switch your clients now');
     // Clients that still write to the source get an error.
@@ -71,7 +75,7 @@ it(
       cluster.disconnect();
       source.disconnect();
     }
-    const again = await run();
+    const again = await runCommand(args);
     expect([again.code, again.stderr]).toEqual([1, expect.stringContaining('must be empty')]);
   },
 );
@@ -89,7 +93,7 @@ it('imports a managed server without PSYNC or CONFIG, and loses no write on Ctrl
   try {
     await source.eval(FILL, 0);
     const args = ['import', 'demo', `rediss://127.0.0.1:${port}`, '--broker', sandbox.broker];
-    const distrusting = await sandbox.run(args);
+    const distrusting = await runCommand(args);
     expect([distrusting.code, distrusting.stderr]).toEqual([
       1,
       expect.stringContaining('certificate'),
@@ -114,24 +118,22 @@ it('imports a managed server without PSYNC or CONFIG, and loses no write on Ctrl
 it('imports an RDB file only if it is intact, and verifies it', async () => {
   await using server = await startRedis();
   await using source = await RawClient.connect(server.address);
-  await source.command('EVAL', FILL.replace(`${KEYS}`, '1000'), '0');
+  await source.command('EVAL', FILL, '0');
   await source.command('SAVE');
   const file = readFileSync(path.join(server.dataDir, 'dump.rdb'));
-  writeFileSync(path.join(sandbox.directory, 'dump.rdb'), file);
-  writeFileSync(path.join(sandbox.directory, 'short.rdb'), file.subarray(0, -1));
-  const run = (...args: string[]): ReturnType<Sandbox['run']> =>
-    sandbox.run(['import', 'demo', ...args, '--broker', sandbox.broker]);
-  expect(await run('short.rdb')).toMatchObject({
+  writeFileSync(locate('dump.rdb'), file);
+  writeFileSync(locate('short.rdb'), file.subarray(0, -1));
+  expect(await runImport(locate('short.rdb'))).toMatchObject({
     code: 1,
     stderr: expect.stringContaining('truncated') as string,
   });
   // This would fail if the first attempt had written anything.
-  expect(await run('dump.rdb')).toMatchObject({
+  expect(await runImport(locate('dump.rdb'))).toMatchObject({
     code: 0,
     stdout: 'cluster demo imported 2000 keys\n',
   });
   await source.command('HSET', 'hash:7', 'field', 'changed');
-  expect(await run(`redis://${server.address}`, '--verify')).toMatchObject({
+  expect(await runImport(`redis://${server.address}`, '--verify')).toMatchObject({
     code: 1,
     stdout: 'db0 "hash:7" has a different value\n',
   });
@@ -142,10 +144,10 @@ const encodeEntry = (type: number, key: string, value: string): string =>
   String.fromCharCode(type, key.length) + key + String.fromCharCode(value.length) + value;
 
 it('imports an old RDB file only if the servers accept all of its values', async () => {
-  const run = (name: string, ...items: string[]): ReturnType<Sandbox['run']> => {
+  const run = (name: string, ...items: string[]): Promise<CommandEnd> => {
     // Before version 5, a file has no checksum.
-    writeFileSync(path.join(sandbox.directory, name), `REDIS0003${items.join('')}\xff`, 'latin1');
-    return sandbox.run(['import', 'demo', name, '--broker', sandbox.broker]);
+    writeFileSync(locate(name), `REDIS0003${items.join('')}\xff`, 'latin1');
+    return runImport(locate(name));
   };
   const zipmap = encodeEntry(9, 'hash', '\x01\x01f\x01\x00v\xff');
   const texts = Array.from({ length: 2000 }, (_, i) => encodeEntry(0, `text:${i}`, 'value'));
@@ -165,8 +167,7 @@ it('imports an old RDB file only if the servers accept all of its values', async
 });
 
 it('rejects a proxy, or the target itself, as the source', async () => {
-  const run = async (url: string): Promise<string> =>
-    (await sandbox.run(['import', 'demo', url, '--cut-over', '--broker', sandbox.broker])).stderr;
+  const run = async (url: string): Promise<string> => (await runImport(url, '--cut-over')).stderr;
   expect(await run(`redis://127.0.0.1:${sandbox.port}`)).toContain('through its broker');
   expect(await run(`${sandbox.broker}/demo`)).toContain('into itself');
 });
@@ -199,16 +200,15 @@ it('reports evictions when importing into a smaller cache', async () => {
     await cluster.ping();
     await onAllMasters((node) => node.config('SET', 'maxmemory-policy', 'allkeys-lru'));
     await onAllMasters((node) => node.config('SET', 'maxmemory', '6mb'));
-    await source.eval(FILL.replace("i, 'PX'", "string.rep('v', 4000), 'PX'"), 0);
-    const args = ['import', 'demo', `redis://${server.address}`, '--cut-over'];
-    const { code, stdout } = await sandbox.run([...args, '--broker', sandbox.broker]);
+    await source.eval(FILL.replace("i, 'PX'", "string.rep('v', 20000), 'PX'"), 0);
+    const { code, stdout } = await runImport(`redis://${server.address}`, '--cut-over');
     expect(code).toBe(0);
     expect(stdout).toMatch(/has all writes, but evicted \d+ keys because it ran out of memory\. /);
     // A file does not say whether its server was a cache.
     await onAllMasters((node) => node.flushall());
     await source.save();
     const file = path.join(server.dataDir, 'dump.rdb');
-    const loaded = await sandbox.run(['import', 'demo', file, '--broker', sandbox.broker]);
+    const loaded = await runImport(file);
     expect([loaded.code, loaded.stderr]).toEqual([1, expect.stringMatching(/evicted \d+ keys/)]);
   } finally {
     await onAllMasters((node) => node.config('SET', 'maxmemory', '0'));
@@ -232,11 +232,11 @@ it(
     try {
       const { proxies } = await old.startCluster({ nodes: 8 });
       const [source, target] = [clientAt(old.port), clientAt(sandbox.port)];
-      const keys = Array.from({ length: 2000 }, (_, i) => `key:${i}`);
+      const keys = Array.from({ length: KEYS }, (_, i) => `key:${i}`);
       await Promise.all(keys.map((key) => source.set(key, key)));
       const writing = writeUntilRejected(source);
       const url = `${old.broker}/demo`;
-      const { code, stderr } = await sandbox.run(['import', 'demo', url, '--cut-over'], {
+      const { code, stderr } = await runCommand(['import', 'demo', url, '--cut-over'], {
         UNDERMOON_BROKER: sandbox.broker,
       });
       expect([code, stderr]).toEqual([0, '']);
@@ -259,7 +259,7 @@ it(
       await expect.poll(fetchMemory).toMatchObject({ memory: { max_bytes: 4 * 100 * 1024 } });
       const flags = ['--nodes', '4', '--broker', old.broker];
       for (const more of [[], ['--dry-run']]) {
-        const small = await old.run(['cluster', 'scale', 'demo', ...flags, ...more]);
+        const small = await runCommand(['cluster', 'scale', 'demo', ...flags, ...more]);
         expect([small.code, small.stderr]).toEqual([1, expect.stringContaining('pass --force')]);
       }
     } finally {

@@ -21,6 +21,8 @@ export interface FaultDrillOptions {
   readonly client: StockClient;
   readonly seed: number;
   readonly label: string;
+  /** See `WorkloadOptions`. */
+  readonly paceMs?: number;
 }
 
 /** The impact of one fault. */
@@ -50,10 +52,10 @@ export class FaultDrill {
   readonly #cluster: LocalCluster;
   readonly #probe: CheckedWriter;
 
-  constructor({ cluster, client, seed, label }: FaultDrillOptions) {
+  constructor({ cluster, ...workload }: FaultDrillOptions) {
     this.#cluster = cluster;
-    this.workload = new Workload({ client, seed, label });
-    this.#probe = startWriteProbe(client, label);
+    this.workload = new Workload(workload);
+    this.#probe = startWriteProbe(workload.client, workload.label);
     this.workload.start();
   }
 

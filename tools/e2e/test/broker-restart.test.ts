@@ -11,6 +11,7 @@ const running = useCluster(() =>
   // With one coordinator, the broker's request counts are those of that coordinator.
   startIdleCluster({
     coordinators: 1,
+    spareProxies: 1,
     settings: { coordinator: { tick_ms: TICK_MS } },
   }),
 );

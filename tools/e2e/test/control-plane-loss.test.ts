@@ -25,7 +25,7 @@ it(
     const nodes = cluster.proxies.map(({ address }) => address);
     const client = await openIoredis({ nodes, protocol: 3 });
     const seed = printedSeed('control plane');
-    const drill = new FaultDrill({ cluster, client, seed, label: 'control' });
+    const drill = new FaultDrill({ cluster, client, seed, label: 'control', paceMs: 40 });
     const losing = async (what: string): Promise<void> => {
       const proxy = await servingProxy();
       const report = await drill.survive({

@@ -56,10 +56,11 @@ describe('undermoon up', { timeout: 90_000 }, () => {
     await until('nothing is left', () => !pids.some(isAlive), { timeoutMs: 30_000 });
     expect(await ownProcesses()).toEqual([]);
     const next = cluster.launch();
-    await next.firstLine;
-    expect(next.stderr).toContain(
-      `cleaning up: the previous run (pid ${killedPid}) was killed; none of its processes are still running\n`,
-    );
+    await expect
+      .poll(() => next.stderr)
+      .toContain(
+        `cleaning up: the previous run (pid ${killedPid}) was killed; none of its processes are still running\n`,
+      );
     await cluster.end('SIGINT');
     expect(await ownProcesses()).toEqual([]);
   });
