@@ -15,10 +15,10 @@ import {
   delayCommit,
   fetchMasters,
   loseArchivedWrites,
+  overflowBacklogs,
   restartEmpty,
   scale,
 } from '../src/backup/faults.ts';
-import { writeStaticKeys } from '../src/backup/fixed-data.ts';
 import { MemoryArchive } from '../src/backup/memory-archive.ts';
 import { GROUPS, type Span, TTL_MS_MAX } from '../src/backup/recorded-writes.ts';
 import { withClient } from '../src/chaos/contents.ts';
@@ -46,9 +46,9 @@ const PHASES = {
     archivers.start({ snapshotIntervalMs: 2000 });
     await until('both shards have two', () => archivers.countSnapshots() >= count + 4, WAIT);
   },
-  'backlog overflow': async ({ archivers, cluster }) => {
+  'backlog overflow': async ({ archivers }) => {
     archivers.crash();
-    for (let pass = 0; pass < 2; pass++) await withClient(cluster.url, writeStaticKeys);
+    await overflowBacklogs(testbed);
     archivers.start();
   },
   'store outage': async ({ archivers, writes }) => {

@@ -1,9 +1,10 @@
 import { until } from '@undermoon/testkit';
 import { clusterDocument, type NodeDocument } from '../broker-http.ts';
 import { withClient } from '../chaos/contents.ts';
-import { queryText } from '../query-node.ts';
+import { queryFields, queryText } from '../query-node.ts';
 import { crashHost, getProxy } from '../test-cluster.ts';
 import { archiveNewWrites, type BackupTestbed, WAIT } from './backup-testbed.ts';
+import { writeStaticKeys } from './fixed-data.ts';
 
 /** Fetches the masters that have slots. */
 export async function fetchMasters({
@@ -13,6 +14,25 @@ export async function fetchMasters({
   const [first, ...rest] = nodes.filter(({ slots }) => slots.length > 0);
   if (first === undefined) throw new Error('no master has slots');
   return [first, ...rest];
+}
+
+/** Writes until no server can resume a replication stream from before this call. */
+export async function overflowBacklogs(testbed: BackupTestbed): Promise<void> {
+  const readOffset = async (address: string, name: string): Promise<number> =>
+    Number((await queryFields(address, 'INFO', 'replication')).get(name));
+  const servers: { address: string; offset: number }[] = [];
+  for (const master of await fetchMasters(testbed)) {
+    const offset = await readOffset(master.address, 'master_repl_offset');
+    const replicas = master.repl.peers.map((peer) => peer.node_address);
+    servers.push(...[master.address, ...replicas].map((address) => ({ address, offset })));
+  }
+  for (let pass = 0; pass < 2; pass++) await withClient(testbed.cluster.url, writeStaticKeys);
+  // A replica may not have the writes yet, and a backlog keeps what a connected reader has not received.
+  for (const { address, offset } of servers) {
+    const isTrimmed = async (): Promise<boolean> =>
+      (await readOffset(address, 'repl_backlog_first_byte_offset')) > offset + 1;
+    await until(`the backlog of ${address} overflows`, isTrimmed, WAIT);
+  }
 }
 
 /** Kills a host whose last writes are archived but not replicated. Returns a point that has those writes. */
