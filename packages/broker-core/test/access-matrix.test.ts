@@ -310,11 +310,7 @@ test.skipIf(findEtcd() === null)(
     const follower = await startBroker({ ...OPTIONS, storage });
     await follower.client.reportBackup(DEMO, BACKUP_REPORT);
     expect(await follower.client.backups()).toMatchObject([{ report: BACKUP_REPORT }]);
-    // Each request reads from etcd, so this takes one caller of each kind. The first test covers all roles.
-    const names = ['anonymous', 'bootstrap', 'join', 'read', 'operate-demo'];
-    const sample = callers.filter(({ name }) => names.includes(name));
-    expect(sample).toHaveLength(names.length);
-    expect(await findViolations(follower, sample)).toEqual([]);
+    expect(await findViolations(follower, callers)).toEqual([]);
 
     const audit = await leader.ask('GET', '/api/v3/audit?command=drain', undefined, bearer(TOKEN));
     expect(audit.text).toContain('"actor":"token:operate-demo"');

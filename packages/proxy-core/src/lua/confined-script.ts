@@ -62,7 +62,7 @@ const PRIVATE_GLOBALS = {
  * A mirror is recognized by its permission to MOVE a single key, which is named after the user tag. Any other mirror
  * may not move that key, and the proxy's own user, if it may, may also move similar keys.
  *
- * `check` covers what the gate denies but a server would allow (`script-gate.fuzz.test.ts` compares the two):
+ * `check` covers what the gate denies but a server would allow (`script-gate.test.ts` compares the two):
  * - If the keyword in front of a key occurs twice, the server checks one key and uses another. Servers compare keywords
  *   only up to a NUL byte.
  * - Some servers find no key in PFMERGE without sources, or do not count a comparison as a read. `probe` tests a form of

@@ -1,4 +1,4 @@
-// Commands that a server's own check would let a script run. `script-gate.fuzz.test.ts` searches for more.
+// Commands that a server's own check would let a script run. `script-gate.test.ts` searches for more in the long tier.
 import { findRedis8, findValkey, startRedis } from '@undermoon/testkit';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { createProxyServer } from '../../src/index.ts';

@@ -2,8 +2,8 @@
 // and categories that they find. So every command of each server, with arguments that are generated from its COMMAND DOCS,
 // must fail in a script if the gate denies it.
 import { ACL_CATEGORY_NAMES } from '@undermoon/commands';
-import { decodeReply, encodeCommand } from '@undermoon/resp';
-import { findRedis8, findValkey, isLongTier, type RawClient, startRedis } from '@undermoon/testkit';
+import { decodeReply } from '@undermoon/resp';
+import { findRedis8, findValkey, type RawClient, startRedis } from '@undermoon/testkit';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { createProxyServer } from '../../src/index.ts';
 import { expandArguments, getField, toText } from '../command-forms.ts';
@@ -27,8 +27,6 @@ const HARMLESS = /^(?:command getkeys|hotkeys help|commandlog help)/;
 /** Errors that depend on the data, and so show that the command has passed the server's check. */
 const DATA_ERROR = /^(?:WRONGTYPE|NOGROUP|BUSY)|no such key|requires the key|not exist/i;
 const BATCH_SIZE = 500;
-/** A few commands have thousands of mutations. The long tier, and a run on a chosen server, try all of them. */
-const MUTATIONS_MAX = isLongTier() || process.env['UNDERMOON_ENGINE'] ? Infinity : 40;
 
 type Command = readonly string[];
 
@@ -59,13 +57,6 @@ function mutate(forms: readonly Command[]): Command[] {
   });
 }
 
-/** Returns the forms of one command, and an evenly spaced sample of their mutations. */
-function addMutations(forms: readonly Command[]): Command[] {
-  const mutations = removeDuplicates(mutate(forms));
-  const step = Math.max(1, Math.ceil(mutations.length / MUTATIONS_MAX));
-  return [...forms, ...mutations.filter((_, i) => i % step === 0)];
-}
-
 /** Gives each key in turn every kind of access, while the other keys have the same kind. */
 function assignKeys(form: Command): Command[] {
   const positions = form.flatMap((arg, i) => (arg === KEY ? [i] : []));
@@ -91,8 +82,7 @@ async function compare(
     const batch = commands.slice(start, start + BATCH_SIZE);
     const verdicts = await pipeline(admin, ...batch.map((args) => ['ACL', 'DRYRUN', 'u', ...args]));
     const denied = batch.filter((_, i) => verdicts[i]?.startsWith('This user has no') === true);
-    await user.send(Buffer.concat(denied.map((args) => encodeCommand([...CALL, ...args]))));
-    const replies = await user.replies(denied.length);
+    const replies = await Promise.all(denied.map((args) => user.command(...CALL, ...args)));
     for (const [i, reply] of replies.entries()) {
       if (reply.type !== 'error' || DATA_ERROR.test(reply.value)) escaped(denied[i] ?? []);
     }
@@ -123,7 +113,7 @@ describe.each([
       const forms = listForms(decodeReply(server.receivedBytes));
       const commands = removeDuplicates(
         isMutated
-          ? removeDuplicates(forms.flatMap(addMutations)).flatMap(assignKeys)
+          ? removeDuplicates(forms.flatMap(mutate)).flatMap(assignKeys)
           : forms.flatMap((each) => each.slice(0, 1)),
       ).filter((args) => !HARMLESS.test(args.join(' ')));
       await using proxy = await createProxyServer({
