@@ -1,6 +1,6 @@
 // Finds the slots that leave this proxy, through a slot migration or because a replica on another proxy takes over.
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import type { SlotRange, SlotRanges } from '@undermoon/slots';
+import { type SlotRange, type SlotRanges, unionRanges } from '@undermoon/slots';
 import { type RoutingTable, SLOT_UNCOVERED, toPeerIndex } from './routing-table.ts';
 import { getSlotRuns } from './slot-runs.ts';
 
@@ -13,8 +13,34 @@ export interface Departure {
 /** Lists the slots that `before` serves locally and `after` assigns to other proxies, with one entry per proxy. */
 export function findDepartures(before: RoutingTable, after: RoutingTable): readonly Departure[] {
   if (before.slots === after.slots || before.clusterName !== after.clusterName) return [];
+  return groupByPeer(findLocalRanges(before), after);
+}
+
+/**
+ * Lists the slots that `after` redirects to a different proxy than before, and that other proxies may still expect here.
+ * After a slot handover, those are the local slots of both the previous `metadata` and the `table` that was in use.
+ */
+export function findNewDepartures(
+  { metadata, table }: { readonly metadata: RoutingTable; readonly table: RoutingTable },
+  after: RoutingTable,
+): readonly Departure[] {
+  if (metadata.clusterName !== after.clusterName) return [];
+  const served = unionRanges(findLocalRanges(metadata), findLocalRanges(table));
+  return groupByPeer(served, after).filter((departure) => !isRoutedAs(table, departure));
+}
+
+/** Checks whether a table redirects all slots of a departure to its proxy. */
+export function isRoutedAs(table: RoutingTable, { ranges, to }: Departure): boolean {
+  const index = table.peers.findIndex(({ address }) => address === to);
+  const isElsewhere = (value: number): boolean => toPeerIndex(value) !== index;
+  return (
+    index >= 0 &&
+    !ranges.some(([start, end]) => table.slots.subarray(start, end + 1).some(isElsewhere))
+  );
+}
+
+function groupByPeer(served: SlotRanges, after: RoutingTable): readonly Departure[] {
   const byPeer = new Map<NodeAddress, SlotRange[]>();
-  const served = findLocalRanges(before);
   for (const { start, end, value } of getSlotRuns(after.slots)) {
     const to = value < SLOT_UNCOVERED ? after.peers[toPeerIndex(value)]?.address : undefined;
     if (to === undefined) continue;

@@ -27,7 +27,7 @@ export function withMovedSlots(table: RoutingTable, moved: readonly MovedSlots[]
   let handedOver: Uint8Array | null = null;
   for (const { ranges, owner } of moved) {
     if (owner.kind === 'open') {
-      handedOver ??= new Uint8Array(SLOT_COUNT);
+      handedOver ??= table.handoverSlots?.slice() ?? new Uint8Array(SLOT_COUNT);
       for (const [start, end] of ranges) handedOver.fill(1, start, end + 1);
     } else if (owner.kind === 'unknown') route(ranges, SLOT_UNCOVERED);
     else if (owner.kind === 'server') route(ranges, findOrAppend(localNodes, owner.address));
@@ -43,7 +43,7 @@ export function withMovedSlots(table: RoutingTable, moved: readonly MovedSlots[]
     localNodes,
     peerStart: localNodes.length,
     peers,
-    handoverSlots: handedOver,
+    handoverSlots: handedOver ?? table.handoverSlots,
   };
 }
 

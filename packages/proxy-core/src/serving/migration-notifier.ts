@@ -1,5 +1,5 @@
 import { getAddressHost, getAddressPort, type NodeAddress } from '@undermoon/cluster-meta';
-import { SLOT_COUNT, type SlotRanges } from '@undermoon/slots';
+import { SLOT_COUNT, type SlotRanges, unionRanges } from '@undermoon/slots';
 import { encodeMigratedPush, encodeMigratingPush } from '../protocol/maintenance-pushes.ts';
 import { type Departure, findDepartures, findLeavingSlots } from '../routing/departures.ts';
 import { EMPTY_TABLE, type RoutingTable, toPeerIndex } from '../routing/routing-table.ts';
@@ -42,7 +42,12 @@ export class MigrationNotifier {
     this.#established = [...localNodes.filter((node) => !awaitedMasters.has(node)), ...yielding];
     this.#leaving = findLeavingSlots(table, yielding);
     this.#departures = findDepartures(this.#table, table);
-    this.#table = table;
+    const departing = this.#departures.flatMap(({ ranges }) => ranges);
+    // The new owner is not ready while the slots are blocked, so they are announced with a later table.
+    if (departing.some(([start]) => table.handoverSlots?.[start] === 1)) {
+      this.#leaving = unionRanges(this.#leaving, departing);
+      this.#departures = [];
+    } else this.#table = table;
     if (this.#departures.length === 0) return;
     this.#untilMs = nowMs + GRACE_PERIOD_MS;
     this.#contexts().isForwarding = true;

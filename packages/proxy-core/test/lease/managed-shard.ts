@@ -59,6 +59,8 @@ export class ManagedShard {
   epoch = 1;
   /** The proxies that the control plane cannot reach. */
   readonly unreachable: Set<string> = new Set();
+  /** The proxies that get their roles, but no routing metadata. */
+  readonly withoutRouting: Set<string> = new Set();
   #options: ManagedShardOptions;
   readonly #clients = new Map<string, RedisControlClient>();
   #isStopped = false;
@@ -90,6 +92,7 @@ export class ManagedShard {
 
   resume(): void {
     this.unreachable.clear();
+    this.withoutRouting.clear();
   }
 
   /** Swaps the roles. If the replica is out of sync, this is a forced failover. */
@@ -170,6 +173,7 @@ export class ManagedShard {
       const roles = encodeSetRepl(buildSetRepl(meta, options));
       const routing = encodeSetCluster(buildSetCluster(meta, options), { compress: false });
       if ((await this.call({ proxy }, 'UMCTL', 'SETREPL', ...roles)) === null) continue;
+      if (this.withoutRouting.has(proxy)) continue;
       if ((await this.call({ proxy }, 'UMCTL', 'SETCLUSTER', ...routing)) === null) continue;
       pushed = `${bootId} ${meta.epoch}`;
     }

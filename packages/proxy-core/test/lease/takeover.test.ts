@@ -1,7 +1,7 @@
 import { fileURLToPath } from 'node:url';
 import { CheckedWriter, RawClient, type RedisServer, startProgram } from '@undermoon/testkit';
-import { describe, expect, onTestFinished, test } from 'vitest';
-import { query, useReplicated } from '../use-replicated.ts';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { formatReply, query, useReplicated } from '../use-replicated.ts';
 import { ManagedShard, POLL, type Side } from './managed-shard.ts';
 
 const PROCESS = fileURLToPath(new URL('proxy-process.ts', import.meta.url));
@@ -142,6 +142,88 @@ describe('a master that has yielded', { timeout: 60_000 }, () => {
     const stats = await query(old, 'INFO commandstats');
     expect(stats).toMatch(/client\|pause:calls=0,.*rejected_calls=1,/);
     expect(stats).not.toContain('client|unpause');
+  });
+});
+
+describe('an old master that has the new metadata first', { timeout: 60_000 }, () => {
+  /** Connects a client that gets maintenance notifications at once. */
+  async function connectListener({ proxy }: Side): Promise<RawClient> {
+    const client = keep(await RawClient.connect(proxy));
+    await client.command('HELLO', '3');
+    await query(client, 'CLIENT SETINFO LIB-NAME node-redis');
+    await query(client, 'CLIENT MAINT_NOTIFICATIONS ON');
+    return client;
+  }
+
+  /** Swaps the roles, and waits until the old master's proxy knows it. */
+  async function demote(shard: ManagedShard): Promise<void> {
+    shard.promote();
+    const { epoch, replica } = shard;
+    await using client = await RawClient.connect(replica.proxy);
+    const fetchEpoch = async (): Promise<number> => Number(await query(client, 'UMCTL GETEPOCH'));
+    await expect.poll(fetchEpoch, POLL).toBeGreaterThanOrEqual(epoch);
+  }
+
+  /** Sends an increment, and returns once the proxy has read it. */
+  async function increment({ proxy }: Side): Promise<{ reply: Promise<string> }> {
+    const client = keep(await RawClient.connect(proxy));
+    await client.send('PING\r\nINCR count\r\n');
+    await client.reply();
+    return { reply: client.reply().then(formatReply) };
+  }
+
+  const getRedirect = ({ proxy }: Side): string => `MOVED 8188 ${proxy}`;
+
+  test.each([
+    { delayed: 'unreachable', threads: 1 },
+    { delayed: 'withoutRouting', threads: 2 },
+  ] as const)(
+    'sends no client to a successor that would send it back ($delayed, $threads event loops)',
+    async ({ delayed, threads }) => {
+      const shard = await startShard(LONG_LEASE_MS, (await startProxy({ threads })).address);
+      const { master: first, replica: second } = shard;
+      const listener = await connectListener(first);
+      shard[delayed].add(second.proxy);
+      await demote(shard);
+      const { reply } = await increment(first);
+      const onReply = vi.fn<() => void>();
+      void reply.then(onReply);
+      expect(await fetchCount(second)).toBe(getRedirect(first));
+      expect(onReply).not.toHaveBeenCalled();
+      expect(await listener.reply()).toHaveProperty('items.0.value', Buffer.from('SMIGRATING'));
+      expect(await query(listener, 'PING')).toBe('PONG');
+      shard.resume();
+      expect(await reply).toBe(getRedirect(second));
+      expect(await fetchCount(second)).toBe('100');
+      expect(await listener.reply()).toHaveProperty('items.0.value', Buffer.from('SMIGRATED'));
+    },
+  );
+
+  test('serves the waiting clients itself if the switchover is reversed', async () => {
+    const shard = await startShard(LONG_LEASE_MS);
+    shard.unreachable.add(shard.replica.proxy);
+    await demote(shard);
+    const { reply } = await increment(shard.replica);
+    shard.promote();
+    expect(await reply).toBe('101');
+  });
+
+  test('redirects after a time limit', async () => {
+    const shard = await startShard(500, (await startProxy({ backendWaitMs: 0 })).address);
+    shard.unreachable.add(shard.replica.proxy);
+    await demote(shard);
+    expect(await fetchCount(shard.replica)).toBe(getRedirect(shard.master));
+  });
+
+  test('redirects without waiting if its server has failed', async () => {
+    const shard = await startShard(LONG_LEASE_MS);
+    await serverAt(0).kill();
+    await expect
+      .poll(() => shard.fetchHeartbeat(shard.master), POLL)
+      .toMatchObject({ servers: [{ problem: 'down' }] });
+    shard.unreachable.add(shard.replica.proxy);
+    await demote(shard);
+    expect(await fetchCount(shard.replica)).toBe(getRedirect(shard.master));
   });
 });
 
