@@ -397,7 +397,9 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
   #notify(event: TimelineEvent): void {
     const { logger } = this.#options;
     for (const listener of this.rawListeners(event.kind)) {
-      new Promise((resolve) => resolve(Reflect.apply(listener, this, [event]))).catch(
+      // The original is part of the state, so a change to it would be saved.
+      const copy = structuredClone(event);
+      new Promise((resolve) => resolve(Reflect.apply(listener, this, [copy]))).catch(
         (error: unknown) => logger.error({ event: event.kind, error }, 'event listener failed'),
       );
     }

@@ -103,6 +103,19 @@ describe('events', () => {
     await addProxies(broker.client, 2);
     expect(steps).toEqual(['save', 'save', 'event', 'save']);
   });
+
+  test('are copies, so a listener that modifies one cannot damage the store', async () => {
+    let stored: string | null = null;
+    const storage = () =>
+      createJsonStorage({ load: () => stored, save: (json) => void (stored = json) });
+    const broker = await start({ storage: storage() });
+    broker.on('proxy-added', (event) => Object.assign(event, { time: new Date(event.time) }));
+    const events = record(broker, 'proxy-added');
+    await addProxies(broker.client, 2);
+    await broker.close();
+    const restarted = await start({ storage: storage() });
+    expect((await restarted.client.events()).events).toEqual(events);
+  });
 });
 
 test('each broker adds its metrics to its own registry while it runs', async () => {
