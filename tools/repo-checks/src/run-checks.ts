@@ -11,6 +11,7 @@ import {
 } from './package-graph.ts';
 import type { Problem } from './problem.ts';
 import { checkProxyConnections } from './proxy-connections.ts';
+import { checkTestName } from './test-names.ts';
 import { checkTestRejections } from './test-rejections.ts';
 import { checkTestSleeps } from './test-sleeps.ts';
 import { isSource, type Repository } from './repository.ts';
@@ -25,6 +26,7 @@ export function checkRepository(repository: Repository): Problem[] {
   const table = JSON.parse(repository.read(IMPORT_TABLE)) as ImportTable;
   const members = readMembers(repository);
   return [
+    ...repository.files.filter(isCode).flatMap(checkTestName),
     ...repository.files
       .filter((file) => isCode(file) && file.endsWith('.test.ts'))
       .flatMap((file) => checkTest(file, repository.read(file))),

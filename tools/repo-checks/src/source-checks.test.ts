@@ -3,6 +3,7 @@ import { checkHotFile, checkHotFileList } from './hot-files.ts';
 import { checkLockfile } from './lockfile.ts';
 import { checkMarkdownLinks } from './markdown-links.ts';
 import { renderProblem } from './problem.ts';
+import { checkTestName } from './test-names.ts';
 import { checkTestRejections } from './test-rejections.ts';
 import { checkTestSleeps } from './test-sleeps.ts';
 import { checkProxyConnections } from './proxy-connections.ts';
@@ -86,6 +87,28 @@ describe('checkMarkdownLinks', () => {
     expect(checkMarkdownLinks('docs/b.md', source, repository).map(renderProblem)).toEqual([
       'docs/b.md:5: links to ../docs/gone.md, which does not exist',
     ]);
+  });
+});
+
+describe('checkTestName', () => {
+  it.each([
+    'packages/a/b.test.ts',
+    'packages/a/bench/b.test.ts',
+    'packages/a/src/b.long.test.ts',
+    'packages/a/test/b.spec.ts',
+    'packages/a/web/b.test.tsx',
+    'tools/a/test/b.test.mjs',
+  ])('finds %s', (path) => {
+    expect(checkTestName(path)).toHaveLength(1);
+  });
+
+  it.each([
+    'packages/a/src/b.ts',
+    'packages/a/src/core/b.test.ts',
+    'packages/a/web/b.test.ts',
+    'tools/a/test/b/c.long.test.ts',
+  ])('allows %s', (path) => {
+    expect(checkTestName(path)).toEqual([]);
   });
 });
 
