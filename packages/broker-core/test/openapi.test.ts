@@ -1,4 +1,4 @@
-// The files in snapshots/ record the wire format. After an intended change, update them with `vitest run -u openapi`.
+// The files in snapshots/ record the wire format. After an intended change, update them with `vitest run openapi -u`.
 import { Validator } from '@seriousme/openapi-schema-validator';
 import {
   BROKER_ROUTES,

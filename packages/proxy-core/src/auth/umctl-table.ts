@@ -3,7 +3,7 @@ import { PERMISSION } from './principal.ts';
 
 /**
  * `permission` names a `PERMISSION`. A subcommand runs on the `loop` of its connection (dispatch/umctl.ts) or on the
- * `control` plane (control/umctl-command.ts), and does not compile without a handler there.
+ * `control` plane (member/umctl-command.ts), and does not compile without a handler there.
  */
 const SUBCOMMANDS = {
   DBPREFIX: { permission: 'STATUS', runsOn: 'control' },
