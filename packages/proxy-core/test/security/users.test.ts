@@ -493,7 +493,8 @@ test('the slow log names the caller and its own command on every route', async (
     );
     return parsed.ok ? parsed.value : expect.fail(parsed.message);
   };
-  const script = `local function now() local t = redis.call('TIME') return t[1] * 1e6 + t[2] end local e = now() + 12000 while now() < e do end`;
+  // Takes well over the servers' threshold of 10 ms. It cannot watch TIME, which newer servers freeze during a script.
+  const script = 'for i = 1, 2e7 do end';
   const routes = [
     [proxy.address, 'app', 0, LOW],
     [proxy.standaloneAddress, 'app', 0, HIGH],
