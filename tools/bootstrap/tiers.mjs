@@ -57,6 +57,18 @@ const limitMinutes = (size, campaign) => ({
 /** The packages whose behavior depends on the server's version. */
 const SERVER_PACKAGES = ['proxy-core', 'migration', 'replication-stream'];
 
+/** The files of Redis' test suite that depend most on the database. The others spend most of their time on encodings. */
+const DATABASE_UNITS = [
+  'unit/scripting',
+  'unit/type/list',
+  'unit/type/stream-cgroups',
+  'unit/keyspace',
+  'unit/multi',
+  'unit/functions',
+  'unit/pubsub',
+  'unit/tracking',
+];
+
 /** Runs the integration, backup and differential tests on a newer server. @param {'redis8' | 'valkey'} server @returns {Step[]} */
 const listServerSteps = (server) => [
   {
@@ -133,6 +145,9 @@ export const LONG_STEPS = {
     {
       title: "Redis' test suite in database 1",
       args: ['run', 'conformance', 'redis-suite', '--port', 'database1', '--jobs', '4'],
+      // The limits are the known differences, which docs/reference/compatibility.md lists.
+      size: [...DATABASE_UNITS.flatMap((unit) => ['--unit', unit]), '--failures-max', '39'],
+      campaign: ['--failures-max', '60'],
     },
   ],
   redis8: listServerSteps('redis8'),

@@ -16,7 +16,7 @@ import { SKIPPED_AT_STANDALONE_PORT, SKIPPED_TAGS, SKIPPED_TESTS } from './skipp
 import { countShared, findMissing, type UnitReport } from './unit-report.ts';
 
 const USAGE =
-  'usage: pnpm conformance redis-suite [--port cluster|standalone|database1|databases|upstream] [--unit unit/type/list …] [--test NAME …] [--unit-seconds N] [--jobs N] [--source DIR] [--json]';
+  'usage: pnpm conformance redis-suite [--port cluster|standalone|database1|databases|upstream] [--unit unit/type/list …] [--test NAME …] [--unit-seconds N] [--jobs N] [--failures-max N] [--source DIR] [--json]';
 
 /** Every test finishes sooner than this on Redis, even on a busy machine. */
 const REDIS_STALL_SECONDS = 300;
@@ -83,6 +83,7 @@ const { values } = parseToolArguments(USAGE, (args) =>
       test: { type: 'string', multiple: true, default: [] },
       'unit-seconds': { type: 'string', default: '600' },
       jobs: { type: 'string', default: '1' },
+      'failures-max': { type: 'string' },
       source: { type: 'string' },
       json: { type: 'boolean', default: false },
     },
@@ -93,6 +94,10 @@ const unitSeconds = numberArgument(USAGE, 'unit-seconds', values['unit-seconds']
   min: 1,
 });
 const jobs = numberArgument(USAGE, 'jobs', values.jobs, { isInteger: true, min: 1 });
+const failuresMax =
+  values['failures-max'] === undefined
+    ? Infinity
+    : numberArgument(USAGE, 'failures-max', values['failures-max'], { isInteger: true, min: 0 });
 const suite = values.source ?? fetchSuite((line) => console.error(line));
 const units = values.unit ?? listUnits();
 
@@ -129,6 +134,12 @@ for (const port of values.port) {
 console.info(
   values.json ? JSON.stringify(results, null, 2) : results.map(formatSummary).join('\n\n'),
 );
+for (const { port, redis, passed } of results) {
+  if (redis > 0 && redis - passed <= failuresMax) continue;
+  const reason = `${redis - passed} tests failed, but --failures-max is ${failuresMax}`;
+  console.error(`${port} port: ${redis === 0 ? 'no test ran' : reason}`);
+  process.exitCode = 1;
+}
 
 /** A test file and the index of the worker that runs it. */
 interface Job {
