@@ -39,7 +39,7 @@ jobs:
   full:
     name: npm run test:full
     runs-on: ubuntu-latest
-    timeout-minutes: 30
+    timeout-minutes: 45
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-node@v4
