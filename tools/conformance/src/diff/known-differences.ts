@@ -231,6 +231,14 @@ const USER_DIFFERENCES: Readonly<Record<User, readonly KnownDifference[]>> = {
       example: [LOGIN, ['MULTI'], ['SAVE']],
     },
     {
+      name: 'a transaction with a script and a command that scripts cannot call',
+      reason: "The whole transaction runs with the script's permissions.",
+      request: /multi[^]*(?:eval|fcall)/i,
+      ours: /(?:-EXECABORT|rejected its part:) .*no permissions to run the '(?:scan|keys|sort|sort_ro|copy)' command/,
+      theirs: /^\*\d/,
+      example: [LOGIN, ['MULTI'], ['SCAN', '0'], ['EVAL', 'return 1', '1', 'a'], ['EXEC']],
+    },
+    {
       name: "an unknown command in a tenant's script",
       reason: 'The proxy cannot prefix the keys of a command that it does not know.',
       request: /eval/i,
