@@ -187,12 +187,19 @@ it('exits with code 3 if a backup lacks data', async () => {
     onRestorable: (time) => (newest = time),
   });
   await until('the first point', () => newest > 0);
+  const masters = (await cluster.brokerClient.cluster('demo'))!.nodes
+    .filter(({ role }) => role === 'master')
+    .map(({ address }) => new Redis(`redis://${address}`));
+  const delaySnapshots = (seconds: number): Promise<unknown> =>
+    Promise.all(masters.map((server) => server.config('SET', 'repl-diskless-sync-delay', seconds)));
+  onTestFinished(async () => {
+    await delaySnapshots(0);
+    for (const server of masters) server.disconnect();
+  });
+  // The archiver repairs its history with a snapshot. If that finished at once, no point would lack data.
+  await delaySnapshots(600);
   // Proxies deny this name. A backup takes it only from the owner of its slot.
-  for (const { address, role } of (await cluster.brokerClient.cluster('demo'))!.nodes) {
-    if (role !== 'master') continue;
-    const server = new Redis(`redis://${address}`);
-    await server.set('undermoon:conflict:{bad}', 'data').finally(() => server.disconnect());
-  }
+  for (const server of masters) await server.set('undermoon:conflict:{bad}', 'data');
   await db0!.eval(
     `redis.call('SET', KEYS[1], 'text')
     redis.set_repl(redis.REPL_NONE) redis.call('DEL', KEYS[1]) redis.set_repl(redis.REPL_ALL)
