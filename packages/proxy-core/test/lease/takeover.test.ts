@@ -60,6 +60,14 @@ async function startShard(leaseMs: number, proxy?: string): Promise<ManagedShard
   return shard;
 }
 
+/** Kills the master's server, and waits until its proxy reports that. */
+async function killMaster(shard: ManagedShard): Promise<void> {
+  await serverAt(0).kill();
+  await expect
+    .poll(() => shard.fetchHeartbeat(shard.master), POLL)
+    .toMatchObject({ servers: [{ problem: 'down' }] });
+}
+
 describe('a master that has yielded', { timeout: 60_000 }, () => {
   /** Connects to the first master, and resets its statistics. Its ACL rules and memory limit are restored after the test. */
   async function connectOldMaster(): Promise<RawClient> {
@@ -217,10 +225,7 @@ describe('an old master that has the new metadata first', { timeout: 60_000 }, (
 
   test('redirects without waiting if its server has failed', async () => {
     const shard = await startShard(LONG_LEASE_MS);
-    await serverAt(0).kill();
-    await expect
-      .poll(() => shard.fetchHeartbeat(shard.master), POLL)
-      .toMatchObject({ servers: [{ problem: 'down' }] });
+    await killMaster(shard);
     shard.unreachable.add(shard.replica.proxy);
     await demote(shard);
     expect(await fetchCount(shard.replica)).toBe(getRedirect(shard.master));
@@ -276,10 +281,7 @@ describe('a replica is promoted', { timeout: 60_000 }, () => {
 
   test('without waiting for the lease when the old proxy confirms that its master is down', async () => {
     const shard = await startShard(LONG_LEASE_MS);
-    await serverAt(0).kill();
-    await expect
-      .poll(() => shard.fetchHeartbeat(shard.master), POLL)
-      .toMatchObject({ servers: [{ problem: 'down' }] });
+    await killMaster(shard);
     shard.promote();
     await expect.poll(() => fetchCount(shard.master), POLL).toBe('100');
   });
