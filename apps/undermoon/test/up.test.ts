@@ -192,8 +192,8 @@ describe('a running cluster', () => {
             isHealthy: true,
             problems: [],
             shards: [
-              { number: 1, master: at(1000), replica: at(1003), slots: '0-8191' },
-              { number: 2, master: at(1002), replica: at(1001) },
+              { id: 1, master: at(1000), replica: at(1003), slots: '0-8191' },
+              { id: 2, master: at(1002), replica: at(1001) },
             ],
           },
         ],

@@ -5,7 +5,6 @@ import { createReport, RUN_ID, type ReportChange } from '@undermoon/testkit/repo
 import { buildSnapshot } from '../src/status/build-snapshot.ts';
 import type { Assignment, Failures, Layout } from '../src/status/metadata.ts';
 import { toObservation } from '../src/status/observe.ts';
-import { numberShards } from '../src/status/shards.ts';
 import type { Snapshot } from '../src/status/snapshot.ts';
 import { address, DEMO } from './snapshots.ts';
 
@@ -27,6 +26,7 @@ export function createLayout(proxyCount: number, network = '10.0.0'): Layout {
     const createNode = (port: number, peerPort: number) => ({
       address: at(index, port),
       proxyAddress: at(index, 6001),
+      shard: (port === 7001 ? index : index ^ 1) + 1,
       peers: [{ nodeAddress: at(index ^ 1, peerPort), proxyAddress: at(index ^ 1, 6001) }],
       sync: { ...UNTRACKED, state: 'in-sync', replicaRunId: RUN_ID } as const,
     });
@@ -50,7 +50,7 @@ export function createLayout(proxyCount: number, network = '10.0.0'): Layout {
     epoch: 5,
     clusters: new Map([[DEMO, { config: {} } as ClusterMeta]]),
     proxies,
-    shards: numberShards(proxies.flatMap(({ nodes }) => nodes)),
+    shards: new Map(),
   };
 }
 

@@ -28,26 +28,19 @@ export type {
   SuspendedReporter,
 } from './contract/failures.ts';
 export {
+  chooseMetaStoreVersion,
   DEFAULT_WEIGHT,
   getMetaStoreVersion,
-  META_STORE_VERSION,
+  META_STORE_VERSIONS,
   metaStoreSchema,
   metaStoreToJson,
   redactMetaStore,
-  UNTRACKED_SHARDS,
 } from './contract/meta-store.ts';
 export type {
-  Chunk,
-  ChunkPart,
   MetaSnapshot,
   MetaStore,
   ReportedFailure,
-  RolePosition,
-  StoredCluster,
-  StoredMigration,
-  StoredMigrationMeta,
   StoredProxy,
-  StoredShard,
 } from './contract/meta-store.ts';
 export type {
   EpochRecovery,
@@ -78,6 +71,22 @@ export type {
   RouteTag,
   TokenRole,
 } from './contract/route.ts';
+export {
+  getMaster,
+  isIdle,
+  listIdleProxies,
+  PROXY_SERVERS_MAX,
+  REPLICAS_MAX,
+  SHARD_SERVERS_MAX,
+  UNTRACKED_RECORD,
+} from './contract/stored-cluster.ts';
+export type {
+  ShardRecord,
+  ShardServer,
+  StoredCluster,
+  StoredMigration,
+  StoredShard,
+} from './contract/stored-cluster.ts';
 export type { BrokerMonitor, MonitorHost, ProblemEvent } from './monitor.ts';
 export { TIMELINE_EVENT_KINDS, TIMELINE_EVENTS_MAX } from './contract/timeline.ts';
 export type {

@@ -220,7 +220,7 @@ export function toCommand(action: StoreAction, state: StoreState): StoreCommand 
     return { kind: 'balance', name: action.name, ...toInput(action, state) };
   }
   if (action.kind === 'sync-some' || action.kind === 'fail-over-shard') {
-    const shards = [...state.clusters.values()].flatMap(({ chunks }) => chunks.flatMap(listShards));
+    const shards = [...state.clusters.values()].flatMap(listShards);
     const shard = shards[action.choice % Math.max(1, shards.length)];
     if (shard === undefined) return null;
     return action.kind === 'sync-some'

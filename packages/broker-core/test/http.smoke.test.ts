@@ -144,7 +144,7 @@ describe('responses', () => {
     ]);
     const foreign = await ask('PUT', '/api/v3/metadata', {
       ...EXPANDING_DUMP,
-      version: 'mem-broker-0.3',
+      version: 'mem-broker-0.4',
     });
     expect([foreign.status, foreign.json]).toMatchObject([409, { error: 'INVALID_META_VERSION' }]);
   });
@@ -437,8 +437,13 @@ describe('malformed bodies', () => {
     ['POST', PROXIES, { ...PROXY_BODY, proxy_address: 5 }, 'proxy_address'],
     ['POST', PROXIES, { ...PROXY_BODY, nodes: undefined }, 'nodes'],
     ['POST', PROXIES, { ...PROXY_BODY, nodes: {} }, 'nodes'],
-    ['POST', PROXIES, { ...PROXY_BODY, nodes: ['a:1'] }, 'nodes'],
-    ['POST', PROXIES, { ...PROXY_BODY, nodes: ['a:1', 'b:2', 'c:3'] }, 'nodes'],
+    ['POST', PROXIES, { ...PROXY_BODY, nodes: [] }, 'nodes'],
+    [
+      'POST',
+      PROXIES,
+      { ...PROXY_BODY, nodes: Array.from({ length: 65 }, (_, n) => `a:${n + 1}`) },
+      'nodes',
+    ],
     ['POST', PROXIES, { ...PROXY_BODY, nodes: ['a', 'b:2'] }, 'nodes[0]'],
     ['POST', PROXIES, { ...PROXY_BODY, nodes: ['a:1', 2] }, 'nodes[1]'],
     ['POST', PROXIES, { ...PROXY_BODY, nodes: ['a:1', 'a:1'] }, 'nodes[1]'],

@@ -100,7 +100,7 @@ describe.each(Object.entries(HOSTS))('in %s', (_name, createHost) => {
     await broker.start();
     await addProxies(client, 2);
     await client.createCluster('demo', 4);
-    expect(broker.state().clusters.get('demo')?.chunks).toHaveLength(1);
+    expect(broker.state().clusters.get('demo')?.shards).toHaveLength(2);
     await expect(connect(url, {}).epoch()).rejects.toMatchObject({ code: 'UNAUTHORIZED' });
     await broker.close();
     await expect(client.epoch()).rejects.toMatchObject({ code: 'NOT_RUNNING', status: 503 });

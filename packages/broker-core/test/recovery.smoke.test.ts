@@ -6,7 +6,6 @@ import type { NodeAddress } from '@undermoon/cluster-meta';
 import { afterEach, expect, test } from 'vitest';
 import type { ReportedRoles } from '../src/core/state/reported-roles.ts';
 import type { StoreState } from '../src/core/state/model.ts';
-import { listShards } from '../src/core/state/shard.ts';
 import { HIDDEN_CONFLICTS } from '../src/http/failure-routes.ts';
 import type { BrokerOptions } from '../src/index.ts';
 import { addProxies, startBroker, type RunningBroker } from './http-fixture.ts';
@@ -19,6 +18,7 @@ import {
   buildRoleReports,
   buildSyncRequest,
   forceFailover,
+  listDemoShards,
 } from './store-fixture.ts';
 
 const directory = mkdtempSync(path.join(tmpdir(), 'undermoon-recovery-'));
@@ -58,7 +58,7 @@ async function restoredBroker(
 
 test("a broker restored from a backup adopts its proxies' roles and settings before serving", async () => {
   const { broker, client, now } = await restoredBroker();
-  expect(broker.state().clusters.get(DEMO)?.chunks).toEqual(now.clusters.get(DEMO)?.chunks);
+  expect(broker.state().clusters.get(DEMO)?.shards).toEqual(now.clusters.get(DEMO)?.shards);
   expect(broker.state().clusters.get(DEMO)?.config.durability).toBe('replicated');
   expect(await client.epoch()).toBe(now.globalEpoch + 2);
   await client.drainProxy(proxyAt(1));
@@ -71,12 +71,12 @@ test.each([
   'no replica of a dump file counts as in sync, and $when',
   async ({ unreachable, addedEpochs }) => {
     const store = storeWithCluster(2, 4);
-    const requests = listShards(store.chunk()).map((shard) =>
+    const requests = listDemoShards(store.state).map((shard) =>
       buildSyncRequest(shard, 'mark-in-sync'),
     );
     store.must({ kind: 'sync-shards', requests });
     const listStates = ({ clusters }: StoreState) =>
-      clusters.get(DEMO)?.chunks[0]?.shards.map(({ sync }) => sync.state);
+      clusters.get(DEMO)?.shards.map(({ sync }) => sync.state);
     expect(listStates(store.state)).toEqual(['in-sync', 'in-sync']);
     const storage = { kind: 'file', path: path.join(directory, 'metadata') } as const;
     mkdirSync(directory, { recursive: true });
@@ -124,7 +124,7 @@ test('rejects changes and reports the conflicts until they are resolved or force
   expect(await client.recoverEpochs({ isForced: true })).toEqual({
     failedAddresses: [proxyAt(2), proxyAt(3)],
   });
-  expect(broker.state().clusters.get(DEMO)?.chunks).toEqual(state.clusters.get(DEMO)?.chunks);
+  expect(broker.state().clusters.get(DEMO)?.shards).toEqual(state.clusters.get(DEMO)?.shards);
   await client.deleteCluster(DEMO);
 });
 
@@ -140,7 +140,7 @@ test('a broker that lost its file rebuilds the cluster as its proxies register',
   expect(await client.proxy(proxyAt(1))).toBeNull();
   await expect(client.createCluster(DEMO, 4)).rejects.toMatchObject({ code: 'ROLES_DIFFER' });
   await client.addProxy(createRegistration(2));
-  expect(broker.state().clusters.get(DEMO)?.chunks).toEqual(now.clusters.get(DEMO)?.chunks);
+  expect(broker.state().clusters.get(DEMO)?.shards).toEqual(now.clusters.get(DEMO)?.shards);
   expect((await client.proxy(proxyAt(1)))?.clusterName).toBe(DEMO);
 });
 
@@ -159,7 +159,7 @@ test('recovery resumes after a broker restart', async () => {
     `"undermoon proxy add ${proxyAt(2)} --redis`,
   );
   await client.addProxy(createRegistration(2));
-  expect(broker.state().clusters.get(DEMO)?.chunks).toEqual(now.clusters.get(DEMO)?.chunks);
+  expect(broker.state().clusters.get(DEMO)?.shards).toEqual(now.clusters.get(DEMO)?.shards);
   expect((await client.failovers()).differences).toEqual([]);
   await client.deleteCluster(DEMO);
 });

@@ -12,10 +12,13 @@ export function checkShardRecords(
   for (const [name, cluster] of after.clusters) {
     const old = before.clusters.get(name);
     if (old === undefined || old === cluster) continue;
-    const shards = cluster.chunks.flatMap(listShards);
-    for (const was of old.chunks.flatMap(listShards).filter(({ hasSlots }) => hasSlots)) {
-      const now = shards.find(({ master }) => master === was.master || master === was.replica);
-      assert(now !== undefined, `the shard of ${was.master} has lost both servers`);
+    const shards = listShards(cluster);
+    for (const was of listShards(old).filter(({ hasSlots }) => hasSlots)) {
+      const now = shards.find(({ id }) => id === was.id);
+      assert(
+        now !== undefined && was.servers.some(({ address }) => address === now.master),
+        `the shard of ${was.master} has lost both servers`,
+      );
       checkShard(was, now, action);
     }
   }
@@ -30,7 +33,8 @@ function checkShard(was: Shard, now: Shard, action: StoreAction): void {
     assert(scenario !== null && allowsPromotion(scenario), `promoted: ${where}`);
     assert(scenario === 'by 0.6' || was.sync.state !== 'out-of-sync', `out of sync: ${where}`);
   }
-  const isReplaced = now.replica !== (isPromoted ? was.master : was.replica);
+  const isReplaced =
+    now.replicas[0]?.address !== (isPromoted ? was.master : was.replicas[0]?.address);
   if (isReplaced) {
     assert(['out-of-sync', 'untracked'].includes(now.sync.state), `empty replica: ${where}`);
     const isKept = was.sync.state === 'promoting' && !isPromoted && !isForced;

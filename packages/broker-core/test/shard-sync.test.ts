@@ -1,12 +1,17 @@
 import assert from 'node:assert/strict';
 import { expect, test } from 'vitest';
 import type { BrokerOptions } from '../src/options.ts';
-import { listShards } from '../src/core/state/shard.ts';
 import { addProxies, startBroker, type RunningBroker } from './http-fixture.ts';
-import { buildRoleReports, buildSyncRequest, DEMO, proxyAt } from './store-fixture.ts';
+import {
+  buildRoleReports,
+  buildSyncRequest,
+  DEMO,
+  proxyAt,
+  listDemoShards,
+} from './store-fixture.ts';
 
 function getShard({ broker }: RunningBroker) {
-  const [shard] = broker.state().clusters.get(DEMO)?.chunks.flatMap(listShards) ?? [];
+  const [shard] = listDemoShards(broker.state());
   assert(shard !== undefined);
   return shard;
 }

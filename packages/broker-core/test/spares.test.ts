@@ -1,7 +1,6 @@
 import { findMisfit, type NodeAddress } from '@undermoon/cluster-meta';
 import { systemClock } from '@undermoon/runtime/node';
 import { expect, test } from 'vitest';
-import { listShards } from '../src/core/state/shard.ts';
 import type { ServerProfile } from '../src/index.ts';
 import { SpareSurvey } from '../src/store/spare-survey.ts';
 import { addProxies, startBroker, type RunningBroker } from './http-fixture.ts';
@@ -12,6 +11,8 @@ import {
   DEMO,
   proxyAt,
   storeWithCluster,
+  CheckedStore,
+  listDemoShards,
 } from './store-fixture.ts';
 
 function createServers(release: string, fields: Partial<ServerProfile> = {}): ServerProfile[] {
@@ -59,8 +60,8 @@ function start(releases: readonly (string | null)[]): Promise<RunningBroker> {
 }
 
 function listMembers({ broker }: RunningBroker): NodeAddress[][] {
-  const chunks = broker.state().clusters.get(DEMO)?.chunks ?? [];
-  return chunks.map(({ proxyAddresses }) => proxyAddresses.toSorted());
+  const firstShards = listDemoShards(broker.state()).filter((_, index) => index % 2 === 0);
+  return firstShards.map(({ servers }) => servers.map(({ proxy }) => proxy).toSorted());
 }
 
 test('a failover passes over a spare that cannot load the data', async () => {
@@ -94,7 +95,7 @@ test('a pending replacement waits until a spare is known to fit', async () => {
 test('a running proxy is replaced if its promotion ends while the failover is queued', async () => {
   const store = storeWithCluster(3, 4);
   const sync = (kind: 'mark-in-sync' | 'mark-out-of-sync'): void => {
-    const requests = listShards(store.chunk()).map((shard) => buildSyncRequest(shard, kind));
+    const requests = listDemoShards(store.state).map((shard) => buildSyncRequest(shard, kind));
     store.must({ kind: 'sync-shards', requests });
   };
   const failover = { kind: 'failover', address: proxyAt(1), node: null, isForced: false } as const;
@@ -137,7 +138,7 @@ test('a failover prefers a spare with an equal release', async () => {
 test('masters are not balanced onto a release that their replicas cannot follow', async () => {
   const releases = ['redis 7.0.1', 'redis 7.0.1'];
   const { client, broker } = await start(releases);
-  const getPosition = () => broker.state().clusters.get(DEMO)?.chunks[0]?.rolePosition;
+  const getPosition = () => new CheckedStore(broker.state()).chunk().rolePosition;
   await addProxies(client, 2);
   await client.createCluster(DEMO, 4);
   await client.drainProxy(proxyAt(1));

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import type { Chunk, RolePosition } from '@undermoon/broker-api';
+import { metaStoreToJson, type StoredCluster } from '@undermoon/broker-api';
 import {
   clusterConfigFields,
   DEFAULT_CLUSTER_CONFIG,
@@ -21,19 +21,11 @@ import type {
 } from '../src/core/state/command.ts';
 import { storeViolations, transitionViolations } from '../src/core/state/invariants.ts';
 import type { ReportedRoles, RoleReport } from '../src/core/state/reported-roles.ts';
-import type { Shard } from '../src/core/state/shard.ts';
-import { proxyView } from '../src/core/state/query.ts';
+import { getRecordedReplica } from '../src/core/state/shard-record.ts';
+import { listShards, type Shard } from '../src/core/state/shard.ts';
+import { clusterView, proxyView } from '../src/core/state/query.ts';
 import type { ProxyStatus, BackendStatus } from '../src/core/state/proxy-status.ts';
-import {
-  CHUNK_PARTS,
-  emptyStore,
-  getHalf,
-  NODE_INDEXES,
-  partMasteredBy,
-  getPeerIndex,
-  withCluster,
-  type StoreState,
-} from '../src/core/state/model.ts';
+import { emptyStore, withCluster, type StoreState } from '../src/core/state/model.ts';
 
 export const CONTEXT: ApplyContext = {
   nowSeconds: 1_000_000,
@@ -108,7 +100,9 @@ export function getRunId(node: NodeAddress): string {
 
 /** Builds the request that the master of a shard would send for its current record. */
 export function buildSyncRequest(shard: Shard, kind: SyncRequest['kind']): SyncRequest {
-  const { masterProxy: proxy, master, replica } = shard;
+  const { masterProxy: proxy, master } = shard;
+  const replica = getRecordedReplica(shard)?.address;
+  assert(replica !== undefined, `shard ${shard.id} has no replica`);
   const { version } = shard.sync;
   return {
     id: `${kind}-${version}`,
@@ -130,32 +124,32 @@ export function buildStatuses(
   state: StoreState,
   change: (status: BackendStatus) => Partial<BackendStatus> | null = () => ({}),
 ): readonly ProxyStatus[] {
-  return [...state.clusters.values()].flatMap(({ chunks }) =>
-    chunks.flatMap((chunk) =>
-      CHUNK_PARTS.map((half): ProxyStatus => {
-        const servers = NODE_INDEXES.filter((node) => getHalf(node) === half).map((node) => {
-          const isMaster = partMasteredBy(chunk.rolePosition, node) !== null;
+  return [...state.clusters.values()].flatMap((cluster) => {
+    const { nodes } = clusterView(state, cluster, 0);
+    return cluster.proxies.map((proxy): ProxyStatus => {
+      const servers = nodes
+        .filter(({ proxyAddress }) => proxyAddress === proxy)
+        .map(({ address: node, role, peers }) => {
+          const isReplica = role === 'replica';
           const status: BackendStatus = {
-            node: chunk.nodeAddresses[node],
-            master: isMaster ? null : chunk.nodeAddresses[getPeerIndex(node)],
+            node,
+            master: isReplica ? (peers[0]?.nodeAddress ?? null) : null,
             isManaged: true,
             isUp: true,
-            runId: getRunId(chunk.nodeAddresses[node]),
-            hasSynced: !isMaster,
-            isLinked: !isMaster,
+            runId: getRunId(node),
+            hasSynced: isReplica,
+            isLinked: isReplica,
             keyCount: null,
           };
           const changed = change(status);
           return changed === null ? null : { ...status, ...changed };
         });
-        const isUnreachable = servers.includes(null);
-        return {
-          proxy: chunk.proxyAddresses[half],
-          servers: isUnreachable ? null : servers.filter((server) => server !== null),
-        };
-      }),
-    ),
-  );
+      return {
+        proxy,
+        servers: servers.includes(null) ? null : servers.filter((each) => each !== null),
+      };
+    });
+  });
 }
 
 /**
@@ -180,13 +174,13 @@ export function buildRoleReports(
           .filter(({ tag }) => tag.kind !== 'none')
           .map((slots) => ({ clusterName: view.clusterName ?? DEMO, slots })),
       ),
-      servers: view.nodes.map(({ address: node, role, peers, slots, sync }) => {
-        const [peer] = peers;
+      servers: view.nodes.map(({ address: node, role, peers, shard, slots, sync }) => {
         return {
           node,
           role,
           isManaged: sync !== undefined,
-          peer: peer === undefined ? null : { node: peer.nodeAddress, proxy: peer.proxyAddress },
+          peers,
+          shard,
           slots: slots
             .filter(({ tag }) => tag.kind !== 'importing')
             .reduce<SlotRanges>((all, { ranges }) => unionRanges(all, ranges), []),
@@ -197,6 +191,21 @@ export function buildRoleReports(
     const changed = change(metadata, proxy);
     return { proxy, metadata: changed === null ? null : { ...metadata, ...changed }, isNew: false };
   });
+}
+
+type RolePosition = 'Normal' | 'FirstChunkMaster' | 'SecondChunkMaster' | 'Swapped';
+
+interface DumpedChunk {
+  readonly role_position: RolePosition;
+  readonly proxy_addresses: readonly [NodeAddress, NodeAddress];
+  readonly hosts: readonly [string, string];
+  readonly node_addresses: readonly [NodeAddress, ...NodeAddress[]];
+}
+
+/** Lists the shards of the cluster `demo`. */
+export function listDemoShards({ clusters }: StoreState): Shard[] {
+  const cluster = clusters.get(DEMO);
+  return cluster === undefined ? [] : listShards(cluster);
 }
 
 /** A store that checks all invariants after every mutation. */
@@ -245,10 +254,25 @@ export class CheckedStore {
     this.must({ kind: 'report-failure', address: proxyAt(n), reporterId });
   }
 
-  chunk(index = 0): Chunk {
-    const chunk = this.state.clusters.get(DEMO)?.chunks[index];
+  /** The cluster `demo`. */
+  get cluster(): StoredCluster {
+    const cluster = this.state.clusters.get(DEMO);
+    assert(cluster !== undefined);
+    return cluster;
+  }
+
+  /** Returns a chunk of `demo` as the dump has it. */
+  chunk(index = 0) {
+    const dump = metaStoreToJson(this.state) as { clusters: { demo: { chunks: DumpedChunk[] } } };
+    const chunk = dump.clusters.demo.chunks[index];
     assert(chunk !== undefined);
-    return chunk;
+    const { role_position: rolePosition, proxy_addresses: proxyAddresses } = chunk;
+    return {
+      rolePosition,
+      proxyAddresses,
+      hosts: chunk.hosts,
+      nodeAddresses: chunk.node_addresses,
+    };
   }
 
   get epochs(): readonly [global: number, cluster: number | null] {
@@ -296,10 +320,14 @@ export function withRoles(
 ): StoreState {
   const cluster = state.clusters.get(DEMO);
   assert(cluster !== undefined);
-  const chunks = cluster.chunks.map((chunk, i) =>
-    i === index ? { ...chunk, rolePosition } : chunk,
-  );
-  return withCluster(state, DEMO, { ...cluster, chunks });
+  const moved = { Normal: [], FirstChunkMaster: [1], SecondChunkMaster: [0], Swapped: [0, 1] }[
+    rolePosition
+  ];
+  const shards = cluster.shards.map((shard, i) => {
+    const master = shard.servers[moved.some((part) => part === i % 2) ? 1 : 0]!.address;
+    return i >> 1 === index ? { ...shard, master } : shard;
+  });
+  return withCluster(state, DEMO, { ...cluster, shards });
 }
 
 /** Creates a store with `counts[i]` proxies on host i. Proxies are numbered from 1 and hosts are named a, b, c, …. */

@@ -10,10 +10,10 @@ import { apply } from '../src/core/operations/apply.ts';
 import type { ApplyContext, StoreCommand } from '../src/core/state/command.ts';
 import { isReported } from '../src/core/state/failure-reports.ts';
 import { placementViolations, storeViolations } from '../src/core/state/invariants.ts';
-import { emptyStore, findMember, hostsMaster, type StoreState } from '../src/core/state/model.ts';
+import { emptyStore, type StoreState } from '../src/core/state/model.ts';
+import { findMember, hostsMaster } from '../src/core/state/shard.ts';
 import { clusterView } from '../src/core/state/query.ts';
 import { parseDump } from '../src/core/state/restore.ts';
-import { isFree } from '../src/core/operations/scale-ops.ts';
 import { metaStoreToJson } from '@undermoon/broker-api';
 import { toCommand, HOSTS, PROXIES, storeAction, type StoreAction } from './command-arbitrary.ts';
 import {
@@ -27,11 +27,8 @@ import { checkShardRecords } from './shard-properties.ts';
 
 function listMembers(state: StoreState): Map<NodeAddress, string> {
   const members = new Map<NodeAddress, string>();
-  for (const [cluster, { chunks }] of state.clusters) {
-    for (const [index, chunk] of chunks.entries()) {
-      for (const half of [0, 1] as const)
-        members.set(chunk.proxyAddresses[half], `${cluster} ${index} ${half}`);
-    }
+  for (const [cluster, { proxies }] of state.clusters) {
+    for (const [index, proxy] of proxies.entries()) members.set(proxy, `${cluster} ${index}`);
   }
   return members;
 }
@@ -46,8 +43,8 @@ function checkReplacements(before: StoreState, store: CheckedStore): void {
     assert(!store.state.failedProxies.has(proxy), `${proxy} is failed and was taken`);
     assert(!store.state.failures.has(proxy), `${proxy} is reported and was taken`);
     const from = before.proxies.get(proxy)?.cluster ?? null;
-    const chunk = findMember(before, proxy)?.chunk;
-    const wasFreed = from === null || !store.state.clusters.has(from) || (chunk && isFree(chunk));
+    const isIdle = findMember(before, proxy)?.shards.every(({ hasSlots }) => !hasSlots);
+    const wasFreed = from === null || !store.state.clusters.has(from) || isIdle;
     assert(wasFreed, `${proxy} was taken from the cluster ${from}`);
   }
 }
@@ -101,15 +98,16 @@ function checkPendingReplacements(store: CheckedStore): void {
   for (const failed of state.failedProxies) {
     const place = findMember(state, failed);
     if (place === null) continue;
-    const survivor = place.chunk.proxyAddresses[place.half === 0 ? 1 : 0];
+    const survivor = place.shards[0]!.masterProxy;
     if (state.failedProxies.has(survivor) || isReported(state, survivor, store.context)) continue;
-    if (place.chunk.shards.some(({ sync }) => sync.state === 'promoting')) continue;
-    const survivorHost = place.chunk.hosts[place.half === 0 ? 1 : 0];
+    if (place.shards.some(({ sync }) => sync.state === 'promoting')) continue;
+    const survivorHost = state.proxies.get(survivor)?.host;
     // A former replica is reserved for its own chunk, and is kept even from that while a failover is blocked.
     const isBlocked = (state.failures.get(survivor)?.blocked.length ?? 0) > 0;
     const reserved = [...state.clusters.values()]
-      .flatMap(({ chunks }) => chunks.filter((chunk) => isBlocked || chunk !== place.chunk))
-      .flatMap(({ shards }) => shards.map(({ formerReplica }) => formerReplica));
+      .flatMap(({ shards }) => shards)
+      .filter(({ servers }) => isBlocked || servers.every(({ proxy }) => proxy !== failed))
+      .map(({ formerReplica }) => formerReplica);
     const fitting = [...state.proxies.values()].filter(
       (proxy) =>
         proxy.cluster === null &&

@@ -7,10 +7,15 @@ import { createBrokerClient, type BrokerClient } from '@undermoon/broker-api/cli
 import { startKubernetesStub } from '@undermoon/testkit';
 import { expect, onTestFinished, test } from 'vitest';
 import { emptyStore } from '../src/core/state/model.ts';
-import { listShards } from '../src/core/state/shard.ts';
 import { ConfigMapStore } from '../src/persistence/kubernetes/config-map-store.ts';
 import { addProxies, bearer, startBroker, type RunningBroker } from './http-fixture.ts';
-import { buildSyncRequest, DEMO, EXPANDING_DUMP, proxyAt } from './store-fixture.ts';
+import {
+  buildSyncRequest,
+  DEMO,
+  EXPANDING_DUMP,
+  proxyAt,
+  listDemoShards,
+} from './store-fixture.ts';
 
 const POLL = { timeout: 20_000, interval: 10 };
 
@@ -50,7 +55,7 @@ async function startSyncedCluster(size: {
 }
 
 function getShards({ broker }: RunningBroker) {
-  return broker.state().clusters.get(DEMO)?.chunks.flatMap(listShards) ?? [];
+  return listDemoShards(broker.state());
 }
 
 async function scrape({ broker }: RunningBroker): Promise<string> {

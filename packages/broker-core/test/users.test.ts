@@ -2,7 +2,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, cpSync } from 'node:fs'
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { hashPassword } from '@undermoon/acl';
-import { META_STORE_VERSION, metaStoreToJson } from '@undermoon/broker-api';
+import { META_STORE_VERSIONS, metaStoreToJson } from '@undermoon/broker-api';
 import { createBrokerClient } from '@undermoon/broker-api/client';
 import {
   NO_USERS,
@@ -142,7 +142,7 @@ test('shows hashes only to an administrator, and does not restore a redacted dum
   }
   const dump = (await ask('GET', '/api/v3/topology', undefined, reader)).json;
   await expect(
-    client.restoreMetadata({ ...(dump as object), version: META_STORE_VERSION }),
+    client.restoreMetadata({ ...(dump as object), version: META_STORE_VERSIONS[0] }),
   ).rejects.toThrow(/users are redacted/);
 });
 

@@ -6,14 +6,14 @@ import type { NodeAddress } from './node-address.ts';
 import type { NodeMeta } from './node.ts';
 import type { DocumentUsers } from './users.ts';
 
-/** The metadata of a cluster. Nodes are in chunk order, four per chunk. */
+/** The metadata of a cluster. It lists all servers of its proxies, proxy by proxy, including those in no shard. */
 export interface ClusterMeta {
   readonly name: ClusterName;
   readonly epoch: Epoch;
   readonly nodes: readonly NodeMeta[];
   /** The addresses advertised to clients as replicas. */
   readonly replicas: readonly ListedReplica[];
-  /** The proxies registered with a replica address, in chunk order. Only these receive `replicas`. */
+  /** The proxies registered with a replica address. Only these receive `replicas`. */
   readonly replicaAddresses: readonly ReplicaAddress[];
   readonly config: ClusterConfig;
   readonly users?: DocumentUsers;
@@ -41,7 +41,7 @@ export interface ListedReplica {
 
 /**
  * The metadata of one proxy. For a cluster member, `epoch` is the cluster's epoch. A free proxy has no cluster,
- * peers or config, two masters without slots, and the broker's global epoch.
+ * peers or config, only masters without slots, and the broker's global epoch.
  */
 export interface ProxyMeta {
   readonly address: NodeAddress;

@@ -36,6 +36,7 @@ export { NO_TAG } from './migration.ts';
 export type { MigrationMeta, MigrationTag, MigrationTask, TaggedSlots } from './migration.ts';
 export { getAddressHost, joinHostPort, parseNodeAddress, getAddressPort } from './node-address.ts';
 export type { NodeAddress } from './node-address.ts';
+export { isShardMaster, SHARD_ID_MAX } from './node.ts';
 export type { NodeMeta, ReplPeer, Role } from './node.ts';
 export {
   findLockReason,
@@ -89,7 +90,12 @@ export type {
   ServerState,
   ServerUsage,
 } from './umctl/proxy-report.ts';
-export { findMisfit, getReleaseKey, type ServerProfile } from './umctl/server-fit.ts';
+export {
+  findMisfit,
+  findServerMisfit,
+  getReleaseKey,
+  type ServerProfile,
+} from './umctl/server-fit.ts';
 export { formatRelease, parseServerUsage } from './umctl/server-usage.ts';
 export { buildSetCluster, buildSetRepl } from './umctl/build-commands.ts';
 export type { CommandOptions } from './umctl/build-commands.ts';

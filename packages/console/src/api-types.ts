@@ -151,7 +151,7 @@ export interface Overview {
 export interface ServerView extends Usage {
   readonly address: string;
   readonly role: 'master' | 'replica';
-  /** From 1 in slot order; `null` outside a cluster. */
+  /** The permanent ID of its shard, or `null` if it is in none. */
   readonly shard: number | null;
   /** `syncing`: a replica that cannot be promoted yet. `lagging`: one that is behind, but can be. `waiting`: a master that is not serving. `busy`, `loading` and `write-error`: it replies BUSY, LOADING or MISCONF. */
   readonly state:

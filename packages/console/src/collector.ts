@@ -76,7 +76,7 @@ export class Collector {
     );
     const clusters = new Map<string, ClusterFrame>();
     for (const [index, monitored] of view.clusters.entries()) {
-      const { name: cluster, migrations, shards } = monitored;
+      const { name: cluster, migrations } = monitored;
       const namesake = this.#frame?.clusters.get(cluster);
       const createdAt = creations.get(cluster) ?? namesake?.createdAt ?? 0;
       const previous = namesake?.createdAt === createdAt ? namesake : undefined;
@@ -89,8 +89,7 @@ export class Collector {
       const history = previous?.history ?? new ClusterHistory();
       const sampler = previous?.sampler ?? new KeySampler(options, this.#host.clock);
       history.record(view.time, monitored);
-      // A chunk has two shards and two proxies.
-      sampler.proxyCount = shards.length;
+      sampler.proxyCount = this.#host.state().clusters.get(cluster)?.proxies.length ?? 0;
       const [plan = null, last = null] = [plans[index], previous?.migration];
       const migration = plan === null ? last : trackMigrations(last, view, plan, migrations);
       clusters.set(cluster, { monitored, createdAt, migration, history, sampler });
@@ -104,10 +103,7 @@ export class Collector {
   /** Returns `null` if the broker cannot be queried. */
   async #fetchPlan(name: string): Promise<Omit<ClusterMigrations, 'clusterName'> | null> {
     const stored = this.#host.state().clusters.get(name);
-    const isMigrating = stored?.chunks.some(
-      ({ migratingSlots }) => migratingSlots.flat().length > 0,
-    );
-    if (stored === undefined || isMigrating !== true) return NO_MIGRATIONS;
+    if (stored === undefined || stored.migrations.length === 0) return NO_MIGRATIONS;
     try {
       const plan = this.#plans.get(stored) ?? (await this.#host.client.migrations(name));
       this.#plans.set(stored, plan);

@@ -16,7 +16,7 @@ function createCluster(...shards: readonly (readonly [string, string, number])[]
     traffic: toTraffic(shards.reduce((sum, [, , ops]) => sum + ops, 0)),
     memoryBytes: null,
     shards: shards.map(([master, replica, ops], index) => ({
-      number: index + 1,
+      id: index + 1,
       master: { address: master, memoryBytes: null },
       replica: { address: replica },
       traffic: toTraffic(ops),
@@ -40,14 +40,14 @@ it('keeps five minutes by the second, and an hour with averages and peaks', () =
   expect(new Set(total.memoryBytes)).toEqual(new Set([null]));
 });
 
-it('follows a shard through a failover and a new number', () => {
+it('follows a shard through a failover and a scale-out', () => {
   const history = new ClusterHistory();
   history.record(1000, createCluster(['a', 'b', 1], ['c', 'd', 2]));
-  history.record(2000, createCluster(['b', 'spare', 3], ['e', 'f', 4], ['c', 'd', 5]));
+  history.record(2000, createCluster(['b', 'spare', 3], ['c', 'd', 5], ['e', 'f', 4]));
   expect(history.read('5m').shards.map(({ opsPerSecond }) => opsPerSecond)).toEqual([
     [1, 3],
-    [null, 4],
     [2, 5],
+    [null, 4],
   ]);
 });
 

@@ -1,7 +1,6 @@
 import { deflateSync, inflateSync } from 'node:zlib';
 
 import type { ClusterView as MonitoredCluster, Traffic } from '@undermoon/admin';
-import { groupBy } from '@undermoon/runtime';
 import * as z from 'zod';
 
 import type { History, HistoryRange, Series } from './api-types.ts';
@@ -24,9 +23,7 @@ const timesSchema = z.array(z.number()).max(POINT_COUNT);
 const savedSchema = z.object({
   times: z.object({ '5m': timesSchema, '1h': timesSchema }),
   total: z.string().transform(decodeTrack),
-  shards: z
-    .array(z.tuple([z.array(z.string()), z.string().transform(decodeTrack)]))
-    .max(SAVED_SHARDS_MAX),
+  shards: z.array(z.tuple([z.number(), z.string().transform(decodeTrack)])).max(SAVED_SHARDS_MAX),
 });
 
 /** The points of one shard, or of the whole cluster, in both tiers: 13 kB. NaN is a gap. */
@@ -110,8 +107,6 @@ class Ring {
 export class ClusterHistory {
   readonly #rings = { '5m': new Ring('5m'), '1h': new Ring('1h') };
   readonly #total = createTrack();
-  /** By server address, because a shard's number changes when the cluster is scaled, and its master in a failover. */
-  #tracks = new Map<string, Track>();
   #shards: readonly { readonly shard: number; readonly ops: number; readonly track: Track }[] = [];
 
   record(time: number, cluster: MonitoredCluster): void {
@@ -125,15 +120,11 @@ export class ClusterHistory {
     };
     for (const ring of rings) ring.advance(time);
     write(this.#total, cluster.traffic, cluster.memoryBytes);
-    const previous = this.#tracks;
-    this.#tracks = new Map();
-    this.#shards = cluster.shards.map(({ number, master, replica, traffic }) => {
-      const track =
-        previous.get(master.address) ?? previous.get(replica?.address ?? '') ?? createTrack();
-      this.#tracks.set(master.address, track);
-      if (replica !== null) this.#tracks.set(replica.address, track);
+    const tracks = new Map(this.#shards.map(({ shard, track }) => [shard, track]));
+    this.#shards = cluster.shards.map(({ id, master, traffic }) => {
+      const track = tracks.get(id) ?? createTrack();
       write(track, traffic, master.memoryBytes);
-      return { shard: number, ops: traffic?.opsPerSecond ?? 0, track };
+      return { shard: id, ops: traffic?.opsPerSecond ?? 0, track };
     });
   }
 
@@ -161,11 +152,10 @@ export class ClusterHistory {
 
   /** Encodes the totals and the busiest shards for `restore`. */
   save(): string {
-    const addresses = groupBy([...this.#tracks.keys()], (address) => this.#tracks.get(address));
     const shards = this.#shards
       .toSorted((a, b) => b.ops - a.ops)
       .slice(0, SAVED_SHARDS_MAX)
-      .map(({ track }) => [addresses.get(track), encodeTrack(track)]);
+      .map(({ shard, track }) => [shard, encodeTrack(track)]);
     return JSON.stringify({ times: this.#rings, total: encodeTrack(this.#total), shards });
   }
 
@@ -176,8 +166,8 @@ export class ClusterHistory {
       .toSorted((a, b) => Math.max(...b.times['5m']) - Math.max(...a.times['5m']));
     for (const { times, total, shards } of histories) {
       const tracks = new Map<Track, Track | undefined>([[this.#total, total]]);
-      for (const [address, track] of this.#tracks) {
-        const saved = shards.find(([addresses]) => addresses.includes(address));
+      for (const { shard, track } of this.#shards) {
+        const saved = shards.find(([id]) => id === shard);
         tracks.set(track, saved?.[1] ?? tracks.get(track));
       }
       for (const range of ['5m', '1h'] as const)

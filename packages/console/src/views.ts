@@ -111,7 +111,7 @@ export function buildClusterView(frame: Frame, cluster: ClusterFrame): Api.Clust
       const { keys, memoryBytes, maxMemoryBytes } = master;
       const health = master.state === 'ok' && replica?.state === 'ok' ? 'ok' : 'warning';
       return {
-        shard: shard.number,
+        shard: shard.id,
         slots,
         slotCount,
         health: slotCount > 0 && isFailing(master.state) ? 'critical' : health,
@@ -207,7 +207,7 @@ function joinUsage(
 
 function listOwners({ monitored }: ClusterFrame): Api.SlotHeat['owners'] {
   return monitored.shards
-    .flatMap(({ number: shard, master }) =>
+    .flatMap(({ id: shard, master }) =>
       [...master.slots.matchAll(/(\d+)(?:-(\d+))?/g)].map(([, start, end = start]) => ({
         start: Number(start),
         end: Number(end),

@@ -138,10 +138,8 @@ async function findUnfinishedReplacement(
   nodes: ProxyStatus['nodes'],
 ): Promise<ProxyStatus['cluster']> {
   const { clusters } = await machine.withBroker((broker) => broker.topology());
-  const unfinished = [...clusters.values()].find(({ chunks }) =>
-    chunks
-      .flatMap(({ shards }) => shards)
-      .some(({ formerReplica }) => nodes.some(({ address }) => address === formerReplica)),
+  const unfinished = [...clusters.values()].find(({ shards }) =>
+    shards.some(({ formerReplica }) => nodes.some(({ address }) => address === formerReplica)),
   );
   return unfinished?.name ?? null;
 }

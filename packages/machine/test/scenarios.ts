@@ -86,8 +86,10 @@ export async function interruptUpgrade(only?: readonly string[]): Promise<void> 
   const kept = before.filter(([name, service]) => name !== 'sync.timer' && after.includes(service));
   expect(kept).toEqual([]);
   expect(await site.cluster.broker.client.drainedProxies()).toEqual([]);
-  expect(site.cluster.broker.state().clusters.get('demo')?.chunks).toMatchObject([
-    { rolePosition: 'Normal' },
+  const shards = site.cluster.broker.state().clusters.get('demo')?.shards;
+  expect(shards?.map(({ servers, master }) => servers[0]?.address === master)).toEqual([
+    true,
+    true,
   ]);
 }
 

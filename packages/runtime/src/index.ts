@@ -31,3 +31,4 @@ export { findNearest, findUnknownOption, rejectUnknownOptions, suggestion } from
 export { formatMetrics, Histogram, METRICS_CONTENT_TYPE } from './metrics.ts';
 export type { HistogramValue, MetricDefinition, MetricSample } from './metrics.ts';
 export { formatBytes, formatDuration, formatScaled } from './units.ts';
+export { requireDefined } from './require-defined.ts';

@@ -4,8 +4,8 @@ import type { Persistence } from './model/redis-server.ts';
 
 /** Selects a server, and with it a host, by its role when the fault starts. */
 export type Target =
-  | { readonly chunk: number; readonly part: 0 | 1; readonly role: 'master' | 'replica' }
-  | { readonly spare: number };
+  /** `shard` is an index into the cluster's current shards. */
+  { readonly shard: number; readonly role: 'master' | 'replica' } | { readonly spare: number };
 
 /** A step of the protocol, on any shard, that can trigger a fault. */
 export type Transition =

@@ -28,8 +28,8 @@ const SHARD_STATE = 'member/lease/shard-state.ts';
 const BROKER_LEASE = 'member/lease/broker-lease.ts';
 const SYNC_OPS = 'operations/sync-ops.ts';
 const ASYNC = { durability: 'async' } as const;
-export const MASTER = { chunk: 0, part: 0, role: 'master' } as const;
-const REPLICA: Target = { chunk: 0, part: 0, role: 'replica' };
+export const MASTER = { shard: 0, role: 'master' } as const;
+const REPLICA: Target = { shard: 0, role: 'replica' };
 export const LINK: Omit<LinkFault, 'from'> = {
   kind: 'link',
   target: MASTER,
@@ -172,12 +172,12 @@ export const MUTANTS: readonly Mutant[] = [
     // Metadata from before the failover is delayed until the new master's proxy has restarted.
     faults: [
       { ...LINK, target: REPLICA, from: 'first-coordinator', at: 300, forMs: 6800 },
-      { kind: 'redis-down', target: { chunk: 0, part: 1, role: 'replica' }, at: 0, forMs: 1000 },
+      { kind: 'redis-down', target: { shard: 1, role: 'replica' }, at: 0, forMs: 1000 },
       { kind: 'coordinator-stale', index: 0, at: 1400, forMs: 12_000 },
       { ...LINK, from: 'control', at: 1500, forMs: 12_000 },
       { ...LINK, from: 'partner', at: 1500, forMs: 5600 },
       { kind: 'broker-down', at: 6900, forMs: 6000 },
-      { kind: 'proxy-down', target: { chunk: 0, part: 0, role: 'master' }, at: 7000, forMs: 20 },
+      { kind: 'proxy-down', target: { shard: 0, role: 'master' }, at: 7000, forMs: 20 },
     ],
   },
   {

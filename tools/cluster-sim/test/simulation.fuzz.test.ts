@@ -66,7 +66,7 @@ describe('the simulated cluster', () => {
     'keeps the keys at the source if the solo destination of a migration loses the slots',
     { timeout: 60_000 },
     () => {
-      const target = { chunk: 1, part: 0, role: 'master' } as const;
+      const target = { shard: 2, role: 'master' } as const;
       const fault = { mode: 'reject', isReplicationOnly: true } as const;
       const faults: Fault[] = [
         { kind: 'scale', at: 0, forMs: 0 },
@@ -231,7 +231,7 @@ describe('a lagging replica', { timeout: 60_000 }, () => {
 
   it('is promoted at the destination of a migration, but not at a source that has handed over', () => {
     const countPromotions = (chunk: number, others: readonly Fault[]): number => {
-      const target = { ...MASTER, chunk };
+      const target = { ...MASTER, shard: 2 * chunk };
       const faults: Fault[] = [
         { kind: 'scale', at: 0, forMs: 0 },
         { ...STALL, target, at: 1000, forMs: 20_000 },
@@ -242,7 +242,7 @@ describe('a lagging replica', { timeout: 60_000 }, () => {
     };
     expect(countPromotions(1, [])).toBe(1);
     // The migration waits for the destination's replica, and by then the source's is lagging.
-    const target = { ...MASTER, chunk: 1 };
+    const target = { ...MASTER, shard: 2 };
     expect(countPromotions(0, [{ ...STALL, target, direction: 'both', at: 1, forMs: 4000 }])).toBe(
       0,
     );

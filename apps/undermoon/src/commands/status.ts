@@ -89,10 +89,10 @@ async function showStatus(call: Call): Promise<number> {
 
 /** Converts a cluster for `--json`. A shard names its servers instead of containing them. */
 export function toClusterJson(cluster: ClusterSummary): unknown {
-  const shards = cluster.shards.map(({ number, master, replica, traffic }) => {
+  const shards = cluster.shards.map(({ id, master, replica, traffic }) => {
     const { address, slots, keyCount, memoryBytes, maxMemoryBytes, lagMs } = master;
     const servers = { master: address, replica: replica?.address ?? null };
-    return { number, slots, ...servers, keyCount, memoryBytes, maxMemoryBytes, lagMs, traffic };
+    return { id, slots, ...servers, keyCount, memoryBytes, maxMemoryBytes, lagMs, traffic };
   });
   return { ...cluster, shards };
 }

@@ -21,7 +21,7 @@ interface Column<Row> {
 const SLOTS_WIDTH_MAX = 13;
 
 const SHARD_COLUMNS = {
-  SHARD: { format: ({ number }) => `${number}` },
+  SHARD: { format: ({ id }) => `${id}` },
   SLOTS: { format: ({ master }) => formatSlotRanges(master) },
   MASTER: { format: ({ master }, style) => formatServer(master, style) },
   REPLICA: { format: ({ replica }, style) => formatServer(replica, style) },

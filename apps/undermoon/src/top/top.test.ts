@@ -17,7 +17,7 @@ function createShard(number: number, isReplicaDown = false): ShardView {
     replication: { isLinkUp: true },
   } as ShardMember;
   return {
-    number,
+    id: number,
     master: server,
     replica: isReplicaDown ? { ...server, replication: null } : server,
     traffic: { opsPerSecond: number * 1000, errorsPerSecond: 0, p50Ms: 0.25, p99Ms: 12.3 },

@@ -12,7 +12,7 @@ import { listIrreplaceable } from '../status/margin.ts';
 import { sum } from '../status/rates.ts';
 import type { CheckName, ProblemCode, SeverityOf, WarningCode } from '../status/problem-codes.ts';
 import { createProblem, nameFirst, type Problem } from '../status/problem.ts';
-import { isDevelopmentSetup, listChunks } from '../status/redundancy.ts';
+import { isDevelopmentSetup, listProxyPairs } from '../status/redundancy.ts';
 import { getProxyHealth, isSpare, type ProxyStatus, type Snapshot } from '../status/snapshot.ts';
 
 interface Located {
@@ -273,7 +273,7 @@ function checkCapacity({ snapshot }: Evidence): Outcome {
 }
 
 function checkPlacement({ snapshot }: Evidence): Outcome {
-  const chunks = listChunks(snapshot);
+  const chunks = listProxyPairs(snapshot);
   const sharesHost = ([a, b]: readonly [ProxyStatus, ProxyStatus]): boolean =>
     a.host === b.host || getAddressHost(a.address) === getAddressHost(b.address);
   const colocated = isDevelopmentSetup(snapshot) ? [] : chunks.filter(sharesHost).map(([a]) => a);

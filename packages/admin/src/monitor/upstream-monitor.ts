@@ -7,7 +7,6 @@ import { buildProxy } from '../status/build-snapshot.ts';
 import { toObservation } from '../status/observe.ts';
 import { createProblem } from '../status/problem.ts';
 import { computeRates } from '../status/rates.ts';
-import { numberShards } from '../status/shards.ts';
 import { summarizeCluster } from '../status/summarize.ts';
 import type { ClusterView } from '../status/view.ts';
 import {
@@ -56,7 +55,10 @@ function summarize(
   const placement = { host: address, zone: null, replicaAddress: null, isDrained: false };
   const assignment = { ...placement, address, cluster, nodes, desiredEpoch: report.epoch };
   const proxy = buildProxy(assignment, {
-    layout: { clusters: new Map(), shards: numberShards(nodes) },
+    layout: {
+      clusters: new Map(),
+      shards: new Map(nodes.map((node, index) => [node.address, index + 1])),
+    },
     failures: { failed: new Set(), reported: new Set() },
     proxies: new Map([[address, toObservation(report)]]),
   });

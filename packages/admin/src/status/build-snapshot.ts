@@ -107,7 +107,7 @@ function buildNode(
     address,
     role,
     peer: peer?.nodeAddress ?? null,
-    shard: sources.layout.shards.get(address) ?? null,
+    shard: node.shard ?? sources.layout.shards.get(address) ?? null,
     slots: formatSlots(owned),
     slotCount: countTaggedSlots(owned),
     migrations: getNodeMigrations(node.slots),

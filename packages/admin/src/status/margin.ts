@@ -3,7 +3,7 @@ import { findMisfit, getAddressHost, type ServerUsage } from '@undermoon/cluster
 import { groupBy } from '@undermoon/runtime';
 
 import { createProblem, nameFirst, type Problem } from './problem.ts';
-import { listChunks } from './redundancy.ts';
+import { listProxyPairs } from './redundancy.ts';
 import { findReplicationProblem, isSpare, type ProxyStatus, type Snapshot } from './snapshot.ts';
 
 /** The redundancy of one kind of component. */
@@ -147,7 +147,7 @@ function assessSpares(snapshot: Snapshot): ComponentMargin {
 export function listIrreplaceable(snapshot: Snapshot): ProxyStatus[] {
   if (snapshot.controlPlane?.usesSpares !== true) return [];
   const spares = snapshot.proxies.filter(isSpare);
-  const halves = listChunks(snapshot).flatMap(([a, b]) => [[a, b] as const, [b, a] as const]);
+  const halves = listProxyPairs(snapshot).flatMap(([a, b]) => [[a, b] as const, [b, a] as const]);
   return [...groupBy(halves, ([{ host }]) => host)].flatMap(([host, own]) =>
     own.flatMap(([proxy, survivor]) => {
       let missing = own.length;

@@ -7,7 +7,6 @@ import type { ClusterMeta, ClusterName, NodeAddress, NodeMeta } from '@undermoon
 import { groupBy } from '@undermoon/runtime';
 
 import { DATA_LOSS_WINDOW_MS, listDataLosses } from './data-loss.ts';
-import { numberShards } from './shards.ts';
 import type { Deployment, ProxyStatus, Snapshot } from './snapshot.ts';
 
 /** What the broker has assigned to a proxy. */
@@ -24,7 +23,7 @@ export interface Layout extends Pick<Snapshot, 'dataLosses'> {
   readonly clusters: ReadonlyMap<ClusterName, ClusterMeta>;
   /** Sorted by address. */
   readonly proxies: readonly Assignment[];
-  /** The shard number of every Redis server in a cluster. */
+  /** The shard IDs by server, for the documents of a 0.6.2 broker, which lack them. */
   readonly shards: ReadonlyMap<NodeAddress, number>;
 }
 
@@ -83,7 +82,11 @@ export async function fetchLayout(
     epoch: store.globalEpoch,
     clusters: new Map(clusters.map((cluster) => [cluster.name, cluster])),
     proxies: proxies.toSorted((a, b) => collator.compare(a.address, b.address)),
-    shards: new Map(clusters.flatMap(({ nodes }) => [...numberShards(nodes)])),
+    shards: new Map(
+      [...store.clusters.values()].flatMap(({ shards }) =>
+        shards.flatMap(({ id, servers }) => servers.map(({ address }) => [address, id])),
+      ),
+    ),
     dataLosses: clusters.flatMap((cluster) => listDataLosses(timeline?.events ?? [], cluster)),
   };
 }

@@ -65,12 +65,12 @@ export function findLeaseWarnings({ proxies }: Snapshot): Problem[] {
 }
 
 /** Lists the pairs of proxies whose Redis servers replicate each other. */
-export function listChunks({ proxies }: Snapshot): (readonly [ProxyStatus, ProxyStatus])[] {
+export function listProxyPairs({ proxies }: Snapshot): (readonly [ProxyStatus, ProxyStatus])[] {
   const seen = new Map<string | null, ProxyStatus>();
   return proxies.flatMap((proxy) => {
-    const partner = seen.get(proxy.nodes[0]?.peer ?? null);
+    const peers = new Set(proxy.nodes.flatMap(({ peer }) => seen.get(peer) ?? []));
     for (const { address } of proxy.nodes) seen.set(address, proxy);
-    return partner === undefined ? [] : [[partner, proxy] as const];
+    return [...peers].map((peer) => [peer, proxy] as const);
   });
 }
 
@@ -96,7 +96,7 @@ function findBrokerWarnings(brokers: readonly RunningBroker[]): Problem[] {
 
 /** Returns one warning per cluster and zone, so that a large cluster in a single zone does not flood the output. */
 function findZoneWarnings(snapshot: Snapshot): Problem[] {
-  const chunks = listChunks(snapshot).filter(([a, b]) => a.zone !== null && a.zone === b.zone);
+  const chunks = listProxyPairs(snapshot).filter(([a, b]) => a.zone !== null && a.zone === b.zone);
   return [...groupBy(chunks, ([{ cluster, zone }]) => `${cluster} ${zone}`).values()].map(
     (pairs) => {
       const [[{ address, cluster, zone }]] = pairs;

@@ -34,7 +34,7 @@ export interface NodeStatus {
   readonly role: Role;
   /** Its replica if it is a master, or its master if it is a replica. */
   readonly peer: NodeAddress | null;
-  /** The shard number, from 1 in slot order; `null` outside a cluster. */
+  /** The permanent ID of its shard, or `null` if it is in none. */
   readonly shard: number | null;
   /** Slot ranges, such as `0-8191`. */
   readonly slots: string;

@@ -16,13 +16,16 @@ export function summarizeCluster(
       nodes.map((node) => [node.address, { proxy, host, zone, ...node }] as const),
     ),
   );
-  const masters = [...servers.values()].filter(({ role }) => role === 'master');
+  const masters = [...servers.values()].filter(
+    ({ role, shard, peer, slotCount }) =>
+      role === 'master' && (shard !== null || peer !== null || slotCount > 0),
+  );
   const shards = masters.map((master): ShardView => {
     const replica = (master.peer === null ? null : servers.get(master.peer)) ?? null;
     const rates = [master, replica].map(
       (server) => server && getRates(server.proxy)?.servers.get(server.address),
     );
-    return { number: master.shard ?? 0, master, replica, traffic: toTraffic(rates) };
+    return { id: master.shard ?? 0, master, replica, traffic: toTraffic(rates) };
   });
   const commands = new Map<string, number>();
   for (const [command, rate] of proxies.flatMap(({ address }) => getRates(address)?.commands ?? []))
@@ -37,7 +40,7 @@ export function summarizeCluster(
     memoryBytes: sumIfKnown(masters.map(({ memoryBytes }) => memoryBytes)),
     keyCount: sumIfKnown(masters.map(({ keyCount }) => keyCount)),
     clientCount: sum(proxies.map(({ clientCount }) => clientCount)),
-    shards: shards.toSorted((a, b) => a.number - b.number),
+    shards: shards.toSorted((a, b) => a.id - b.id),
   };
 }
 

@@ -21,6 +21,8 @@ export interface SurveyedServer {
   readonly role: Role;
   /** Its replica if it is a master, or its master if it is a replica. */
   readonly peer: NodeAddress | null;
+  /** The permanent ID of its shard, if the proxy has received it. */
+  readonly shard?: number;
   /** Slot ranges, such as `0-8191`. Slots that are being migrated are listed at their source until the handover. */
   readonly slots: string;
   /** `ok`, a problem such as `down for 12 s`, `no lease` or `link-down`, or `unknown` for a proxy of undermoon 0.6. */
@@ -111,14 +113,16 @@ function visit(address: NodeAddress, access: NodeAccess): Promise<Visit> {
     const health = cluster === null ? 'no cluster' : serving;
     const nodes = servers.map(({ address: node, role, peer, slotRanges: ranges }, index) => {
       const state = describeState(report?.servers[index]);
-      return { address: node, role, peer, slots: formatSlots([{ ranges }]), state };
+      const shard = report?.servers[index]?.shard;
+      const slots = formatSlots([{ ranges }]);
+      return { address: node, role, peer, ...(shard && { shard }), slots, state };
     });
-    const slots = {
+    const counts = {
       slotCount: servers.reduce((sum, { slotRanges }) => sum + countSlots(slotRanges), 0),
       unavailableSlots,
     };
     return {
-      proxy: { address, health, cluster, epoch, ...slots, nodes: sortByAddress(nodes) },
+      proxy: { address, health, cluster, epoch, ...counts, nodes: sortByAddress(nodes) },
       peers,
     };
   });

@@ -32,8 +32,8 @@ export interface ShardMember extends NodeStatus {
 
 /** A master and its replica. */
 export interface ShardView {
-  /** From 1, in slot order. */
-  readonly number: number;
+  /** A positive integer that never changes, and that the cluster never uses again. */
+  readonly id: number;
   /** It has the shard's slots, memory, key count and replication lag. */
   readonly master: ShardMember;
   readonly replica: ShardMember | null;

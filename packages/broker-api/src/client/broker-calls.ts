@@ -154,7 +154,7 @@ export interface ClusterCalls {
    */
   reportBackup(name: string, report: BackupReport): Promise<void>;
   /**
-   * Restores one master per chunk half. Unless `isForced`, it skips chunks and rejects with PROXY_NOT_SYNC if a replica
+   * Moves masters back to their preferred servers. Unless `isForced`, it skips shards and rejects with PROXY_NOT_SYNC if a replica
    * is not in sync, or with VERSIONS_DIFFER if a master could not load the data of its successor.
    */
   balanceCluster(name: string, options?: ForceOptions): Promise<void>;
@@ -246,8 +246,8 @@ export interface ProxyCalls {
   /** Unregisters a proxy. Rejects with IN_USE if it belongs to a cluster. */
   removeProxy(address: string): Promise<void>;
   /**
-   * Moves all masters of a proxy to its partner and assigns it none until `undrainProxy`. Rejects without changes
-   * with PROXY_NOT_SYNC if a replica is not in sync, or NO_AVAILABLE_RESOURCE if the partner is unavailable.
+   * Moves all masters of a proxy to their replicas and assigns it none until `undrainProxy`. Rejects without changes
+   * with PROXY_NOT_SYNC if a replica is not in sync, or NO_AVAILABLE_RESOURCE if a master has no available replica.
    */
   drainProxy(address: string): Promise<void>;
   /** Lets a drained proxy host masters again. */

@@ -7,7 +7,7 @@ import { defineRoutes } from './route.ts';
 
 const clusterInfoSchema = wireObject({
   name: clusterNameSchema,
-  /** Total number of nodes, four per chunk. */
+  /** The number of Redis servers in its shards, which is four per chunk. */
   nodeNumber: countSchema,
   /** Number of masters that own slots, plus their replicas. */
   nodeNumberWithSlots: countSchema,
@@ -142,7 +142,7 @@ export const CLUSTER_ROUTES = defineRoutes('clusters', {
     path: '/api/v3/clusters/balance/:name',
     role: 'operate',
     scope: 'cluster',
-    summary: 'Restores one master per proxy in every healthy chunk whose replicas are in sync.',
+    summary: 'Moves each master back to its preferred server, if that is healthy and in sync.',
     query: forceSchema,
     codes: [...CLUSTER_CODES, 'PROXY_NOT_SYNC', 'VERSIONS_DIFFER'],
   },

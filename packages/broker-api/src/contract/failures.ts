@@ -21,7 +21,7 @@ import { defineRoutes } from './route.ts';
  *
  * Reasons why a proxy without masters is not replaced, which `GET /failovers` does not list:
  * - `DRAINED`: the proxy was drained for maintenance.
- * - `ONLY_COPY`: a master on its partner is not known to be up, so this proxy may have the only copy of that data.
+ * - `ONLY_COPY`: the master of one of its replicas is not known to be up, so this proxy may have the only copy of that data.
  */
 export const BLOCKED_REASONS = [
   'PARTNER_DOWN',
@@ -105,8 +105,8 @@ const hostRiskSchema = wireObject({
 
 /**
  * A host whose failure could not currently be tolerated.
- * - `NO_REPLACEMENT`: there may be no free proxy to replace a chunk half on this host.
- * - `LAST_COPY`: the other half is down or on the same host, so data would be lost.
+ * - `NO_REPLACEMENT`: there may be no free proxy to replace a proxy on this host.
+ * - `LAST_COPY`: a shard has no server that is up on another host, so data would be lost.
  */
 export interface HostRisk extends z.output<typeof hostRiskSchema> {}
 

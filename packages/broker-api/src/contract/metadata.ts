@@ -9,15 +9,13 @@ import {
   nodeAddressSchema,
 } from '../payloads/primitives.ts';
 import { wireObject, type RequestValue } from '../payloads/wire-object.ts';
-import { META_STORE_VERSION, metaStoreSchema } from './meta-store.ts';
+import { META_STORE_VERSIONS, metaStoreSchema } from './meta-store.ts';
 import { defineRoutes } from './route.ts';
 
 // A dump passes through unchanged, because it may be of another version. The broker checks it when it restores it.
 const rawDumpSchema = z.unknown().meta({
   get allOf() {
-    return [z.object({ version: z.literal(META_STORE_VERSION) }), metaStoreSchema].map(
-      toJsonSchema,
-    );
+    return [z.object({ version: z.enum(META_STORE_VERSIONS) }), metaStoreSchema].map(toJsonSchema);
   },
 });
 

@@ -31,7 +31,7 @@ const clusterPlanSchema = wireObject({
   clusterName: clusterNameSchema,
   /** Number of nodes after the change. */
   nodeNumber: countSchema,
-  /** Proxies that would join, in chunk order. */
+  /** Proxies that would join, in order. */
   addedProxies: z.array(nodeAddressSchema),
   /** Proxies that would become free. */
   removedProxies: z.array(nodeAddressSchema),

@@ -1,14 +1,6 @@
 import { PROXY_CODEC } from '@undermoon/cluster-meta';
 import * as z from 'zod';
-import {
-  convert,
-  fromJsonCodec,
-  listOf,
-  omitNull,
-  orNull,
-  pairOf,
-  typed,
-} from '../payloads/codecs.ts';
+import { convert, fromJsonCodec, listOf, omitNull, orNull, typed } from '../payloads/codecs.ts';
 import {
   addressesSchema,
   countSchema,
@@ -19,6 +11,7 @@ import {
 } from '../payloads/primitives.ts';
 import { wireObject, type RequestValue } from '../payloads/wire-object.ts';
 import { defineRoutes } from './route.ts';
+import { PROXY_SERVERS_MAX } from './stored-cluster.ts';
 
 /** A proxy's metadata. `proxy` is `null` if it is not registered or a failover replaced nothing. */
 export const proxySchema = wireObject({ proxy: orNull(fromJsonCodec(PROXY_CODEC).nullable()) });
@@ -26,21 +19,33 @@ export const proxySchema = wireObject({ proxy: orNull(fromJsonCodec(PROXY_CODEC)
 const addProxySchema = wireObject({
   /** Not validated here, so that the broker can respond with INVALID_PROXY_ADDRESS. */
   proxyAddress: z.string(),
-  nodes: pairOf(nodeAddressSchema).refine(([first, second]) => first !== second, {
-    path: [1],
-    message: 'expected two different Redis servers',
-  }),
+  /** Its Redis servers, from 1 to 64. Chunks use only proxies with two, and brokers of 0.6.2 accept no others. */
+  nodes: z
+    .array(nodeAddressSchema)
+    .min(1)
+    .max(PROXY_SERVERS_MAX)
+    .superRefine((nodes, context) => {
+      const index = nodes
+        .slice(0, PROXY_SERVERS_MAX)
+        .findIndex((node, at) => nodes.indexOf(node) < at);
+      if (index === -1) return;
+      context.addIssue({
+        code: 'custom',
+        path: [index],
+        message: 'expected different Redis servers',
+      });
+    }),
   /** Failure domain. Defaults to the host part of the address. */
   host: orNull(z.string().min(1).max(255).nullable()),
   /** Ordinal of the proxy. Required in ordered mode and ignored otherwise. */
   index: orNull(countSchema.nullable()),
   /**
-   * Availability zone or rack. The halves of a chunk are placed in different zones, and all proxies of a host share
+   * Availability zone or rack. The servers of a shard are placed in different zones, and all proxies of a host share
    * one. Registering again updates it. Older brokers ignore it.
    */
   zone: omitNull(zoneSchema.nullable()),
   /**
-   * Relative share of the slots, from 1 to 1,000. Defaults to 100. A chunk uses the lower weight of its two
+   * Relative share of the slots, from 1 to 1,000. Defaults to 100. A shard uses the lowest weight of its
    * proxies. Registering again updates it. Older brokers ignore it.
    */
   weight: omitNull(weightSchema.nullable()),
@@ -171,7 +176,7 @@ export const PROXY_ROUTES = defineRoutes('proxies', {
     role: 'operate',
     scope: 'proxy',
     summary:
-      'Drains a proxy: moves its masters to its partner if the replicas are in sync, and assigns it no new ones.',
+      'Drains a proxy: promotes the replicas of its masters if they are in sync, and assigns it no new ones.',
     codes: ['PROXY_NOT_FOUND', 'NO_AVAILABLE_RESOURCE', 'PROXY_NOT_SYNC'],
   },
   undrainProxy: {

@@ -99,6 +99,8 @@ export const timelineEventSchema = wireObject({
    * `failover-unblocked`, `master-restarted` and the `replica-*` kinds, unless one event summarizes many replicas.
    */
   master: z.string().optional(),
+  /** The permanent ID of the shard, as in `undermoon status` and the metrics. Present together with `master`. */
+  shard: countSchema.optional(),
   /** The `host:port` of the replica that a `failover` promoted, or that a `replica-*` event with a `master` is about. */
   replica: z.string().optional(),
   /** For `failover-blocked`, a `BlockedReasonCode`. */

@@ -274,7 +274,7 @@ test('rejects a proxy whose two Redis addresses are the same', () => {
     parsePayload(BROKER_ROUTES.addProxy.body, { proxy_address: 'a', nodes: ['a:1', 'a:1'] }),
   ).toMatchObject({
     field: 'nodes[1]',
-    message: 'nodes[1]: expected two different Redis servers',
+    message: 'nodes[1]: expected different Redis servers',
   });
 });
 

@@ -1,8 +1,6 @@
 import { ok } from '@undermoon/runtime';
-import {
-  listBlockedFailovers,
-  listProxiesToCheckForFailover,
-} from '../core/operations/failover-ops.ts';
+import { listBlockedFailovers } from '../core/operations/blocked-failover.ts';
+import { listProxiesToCheckForFailover } from '../core/operations/failover-ops.ts';
 import { checkResources } from '../core/placement/resource-check.ts';
 import { hasExpiredReports, reportedProxies } from '../core/state/failure-reports.ts';
 import { proxyView, redactUsers } from '../core/state/query.ts';

@@ -8,7 +8,6 @@ import { planBetween } from '../core/placement/preview.ts';
 import type { StoreCommand, StoreError } from '../core/state/command.ts';
 import { isMigrating } from '../core/state/model.ts';
 import { clusterMigrations } from '../core/state/query.ts';
-import { listShards } from '../core/state/shard.ts';
 import { mapInBatches } from '../proxies/proxy-command.ts';
 import { sampleCluster } from '../proxies/sample-cluster.ts';
 import { checkServersCanMigrate } from '../store/migration-support.ts';
@@ -113,8 +112,8 @@ export const MIGRATION_HANDLERS: RouteHandlers<'migrations'> = {
   commitMigration: (context, { body }) => mutate(context, { kind: 'commit-migration', task: body }),
 };
 
-function getLayout({ chunks }: StoredCluster): unknown {
-  return chunks.map((chunk) => [listShards(chunk).map(({ master }) => master), chunk.stableSlots]);
+function getLayout({ shards }: StoredCluster): unknown {
+  return shards.map(({ id, master, slots }) => [id, master, slots]);
 }
 
 export type ClusterCommand = Extract<StoreCommand, { name: ClusterName }>;

@@ -1,7 +1,8 @@
 import { getAddressHost, parseNodeAddress } from '@undermoon/cluster-meta';
 import { ok } from '@undermoon/runtime';
 import { drainedProxies, listProxiesToCheckForDrain } from '../core/operations/drain-ops.ts';
-import { findProxyCluster, paginate } from '../core/state/query.ts';
+import { findProxyCluster } from '../core/state/model.ts';
+import { paginate } from '../core/state/query.ts';
 import { listScrapeTargets } from '../core/state/scrape-targets.ts';
 import { collectStatuses } from '../proxies/fetch-status.ts';
 import { canSeeProxy, getVisibleState } from './access-policy.ts';

@@ -5,7 +5,6 @@ import type { ProxyUserStatus, StoredCluster, UserUpdate } from '@undermoon/brok
 import type { ClusterName, ClusterUser, NodeAddress } from '@undermoon/cluster-meta';
 import { ok } from '@undermoon/runtime';
 import { findUser, getUsers } from '../core/operations/user-ops.ts';
-import { listProxies } from '../core/placement/allocate.ts';
 import type { StoreState } from '../core/state/model.ts';
 import { BrokerError } from '../errors.ts';
 import { mapInBatches } from '../proxies/proxy-command.ts';
@@ -57,7 +56,7 @@ export const USER_HANDLERS: RouteHandlers<'users'> = {
   async userStatus(context, { params }) {
     const cluster = requireCluster(context, params.name);
     const { version, users } = getUsers(cluster);
-    const proxies = await mapInBatches([...listProxies(cluster.chunks)], (address) =>
+    const proxies = await mapInBatches(cluster.proxies, (address) =>
       fetchProxyStatus(cluster, address, context.options.proxyGateway.fetchUsersInfo),
     );
     return ok({ version, userCount: users.length, proxies });

@@ -1,6 +1,5 @@
 import type { ClusterMemory, StoredCluster } from '@undermoon/broker-api';
 import type { NodeAddress, ServerUsage } from '@undermoon/cluster-meta';
-import { isFree } from '../core/operations/scale-ops.ts';
 import { listShards } from '../core/state/shard.ts';
 import { fetchReport } from './fetch-report.ts';
 import { mapInBatches, type ProxyAccess } from './proxy-command.ts';
@@ -26,13 +25,11 @@ function toMemory(usage: ServerUsage): ClusterMemory {
 
 /** Sums the memory of all masters of a cluster. Returns `null` if any of them does not report it. */
 export async function fetchClusterMemory(
-  { chunks }: StoredCluster,
+  cluster: StoredCluster,
   fetchOne: (proxy: NodeAddress) => Promise<ClusterMemory | null>,
 ): Promise<ClusterMemory | null> {
-  const used = chunks.filter((chunk) => !isFree(chunk));
-  const proxies = used.flatMap((chunk) => [
-    ...new Set(listShards(chunk).map(({ masterProxy }) => masterProxy)),
-  ]);
+  const used = listShards(cluster).filter(({ hasSlots }) => hasSlots);
+  const proxies = [...new Set(used.map(({ masterProxy }) => masterProxy))];
   return sumMemory(await mapInBatches(proxies, fetchOne));
 }
 

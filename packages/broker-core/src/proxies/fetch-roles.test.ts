@@ -46,13 +46,18 @@ test('reads the roles, slots and migrations of a proxy', async () => {
       {
         node: 'a:1',
         role: 'master',
-        peer: { node: 'b:2', proxy: 'b:9' },
+        peers: [{ nodeAddress: 'b:2', proxyAddress: 'b:9' }],
         slots: [
           [0, 99],
           [200, 200],
         ],
       },
-      { node: 'a:2', role: 'replica', peer: { node: 'b:1', proxy: 'b:9' }, slots: [] },
+      {
+        node: 'a:2',
+        role: 'replica',
+        peers: [{ nodeAddress: 'b:1', proxyAddress: 'b:9' }],
+        slots: [],
+      },
     ],
     config: [['durability', 'replicated']],
   });

@@ -58,10 +58,10 @@ export async function collectRoleReports(
 }
 
 function toReportedServer(
-  { nodeAddress: node, role, peers: [first], status }: BackendInfo,
+  { nodeAddress: node, role, peers, shard, status }: BackendInfo,
   served: NodeSlotsReply['nodes'] | null,
 ): ReportedServer {
-  const peer = first === undefined ? null : { node: first.nodeAddress, proxy: first.proxyAddress };
   const isManaged = status !== null && status.mode !== 'unmanaged';
-  return { node, role, isManaged, peer, slots: served === null ? null : (served.get(node) ?? []) };
+  const slots = served === null ? null : (served.get(node) ?? []);
+  return { node, role, isManaged, peers, shard, slots };
 }

@@ -49,16 +49,16 @@ export async function fetchSlotStats(
  * like an idle master, so any failure throws STATS_UNAVAILABLE.
  */
 export async function sampleCluster(
-  { chunks }: StoredCluster,
+  cluster: StoredCluster,
   given: SampleOptions,
 ): Promise<ClusterSample> {
   let isOver = false;
   const options = { ...given, isCancelled: () => isOver || given.isCancelled() };
-  const shards = chunks.flatMap(listShards);
+  const shards = listShards(cluster);
   const masterProxies = new Set(shards.map(({ masterProxy }) => masterProxy));
-  const proxies = chunks
-    .flatMap(({ proxyAddresses }) => proxyAddresses)
-    .filter((proxy) => masterProxies.has(proxy) || !options.failedProxies.has(proxy));
+  const proxies = cluster.proxies.filter(
+    (proxy) => masterProxies.has(proxy) || !options.failedProxies.has(proxy),
+  );
   try {
     const [memory, traffic] = await Promise.all([
       Promise.all(shards.map((shard) => scanMaster(shard, options))),

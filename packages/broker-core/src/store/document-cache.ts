@@ -1,14 +1,8 @@
 import { BROKER_ROUTES, encodePayload, type StoredCluster } from '@undermoon/broker-api';
 import type { ClusterMeta, NodeAddress } from '@undermoon/cluster-meta';
 import { getOrCreate } from '@undermoon/runtime';
-import type { StoreState } from '../core/state/model.ts';
-import {
-  clusterView,
-  findProxyCluster,
-  freeProxyView,
-  memberView,
-  redactUsers,
-} from '../core/state/query.ts';
+import { findProxyCluster, type StoreState } from '../core/state/model.ts';
+import { clusterView, freeProxyView, memberView, redactUsers } from '../core/state/query.ts';
 import { JsonDocument } from './document.ts';
 
 const clusterSchema = BROKER_ROUTES.cluster.response;

@@ -1,9 +1,10 @@
-import type { Chunk, ControlMember, StoredCluster } from '@undermoon/broker-api';
+import type { ControlMember, ShardServer, StoredCluster } from '@undermoon/broker-api';
 import type { MetricDefinition, MetricSample } from '@undermoon/runtime';
 import { listBackups } from '../core/operations/backup-ops.ts';
-import { listBlockedFailovers } from '../core/operations/failover-ops.ts';
-import { countMigrations, countProxies, countShards } from '../core/state/counts.ts';
+import { listBlockedFailovers } from '../core/operations/blocked-failover.ts';
+import { countProxies, countShards } from '../core/state/counts.ts';
 import type { StoreState } from '../core/state/model.ts';
+import { getReplicaState } from '../core/state/shard-record.ts';
 import { listShards, type Shard } from '../core/state/shard.ts';
 
 /** The values that a broker's gauges are read from. */
@@ -83,7 +84,7 @@ export const BROKER_GAUGES: readonly Gauge[] = [
     'migrations',
     ['cluster'],
     'Number of queued and running slot migrations.',
-    perCluster(countMigrations),
+    perCluster(({ migrations }) => migrations.length),
   ),
   leaderGauge(
     'migrations_paused',
@@ -181,29 +182,21 @@ export const BROKER_GAUGES: readonly Gauge[] = [
   ),
 ];
 
-// Shards are numbered from 1 in slot order, as in `undermoon status`.
-function listReplicas(state: StoreState, { name, chunks }: StoredCluster): MetricSample[] {
-  return chunks
-    .flatMap((chunk) =>
-      listShards(chunk).map((shard) => ({ shard, slot: getFirstSlot(chunk, shard) })),
-    )
-    .filter(({ shard }) => shard.hasSlots)
-    .toSorted((left, right) => left.slot - right.slot)
-    .map(({ shard }, index) => [[name, String(index + 1), getReplicaState(state, shard)], 1]);
+function listReplicas(state: StoreState, cluster: StoredCluster): MetricSample[] {
+  return listShards(cluster)
+    .filter(({ hasSlots }) => hasSlots)
+    .flatMap((shard) => {
+      const states = new Set(shard.replicas.map((each) => describeReplica(state, shard, each)));
+      if (shard.replicas.length < cluster.replicas) states.add('missing');
+      return [...states].map((each): MetricSample => [[cluster.name, String(shard.id), each], 1]);
+    });
 }
 
-function getFirstSlot({ stableSlots, migratingSlots }: Chunk, { part }: Shard): number {
-  const leaving = migratingSlots[part].flatMap(({ isMigrating, ranges }) =>
-    isMigrating ? ranges : [],
-  );
-  const starts = [...(stableSlots[part] ?? []), ...leaving].map(([start]) => start);
-  return Math.min(Number.MAX_SAFE_INTEGER, ...starts);
-}
-
-function getReplicaState(state: StoreState, { sync, replicaProxy }: Shard): string {
-  if (state.failedProxies.has(replicaProxy)) return 'missing';
-  // A failure report can be about the other Redis server of the proxy, so it alone says nothing about this replica.
-  if (sync.state === 'in-sync') return sync.state;
-  if (state.proxies.get(replicaProxy)?.isDrained === true) return 'drained';
-  return state.failures.has(replicaProxy) ? 'missing' : sync.state;
+function describeReplica(state: StoreState, shard: Shard, replica: ShardServer): string {
+  if (state.failedProxies.has(replica.proxy)) return 'missing';
+  const recorded = getReplicaState(shard, replica);
+  // A failure report can be about another Redis server of the proxy, so it alone says nothing about this replica.
+  if (recorded === 'in-sync') return recorded;
+  if (state.proxies.get(replica.proxy)?.isDrained === true) return 'drained';
+  return state.failures.has(replica.proxy) ? 'missing' : recorded;
 }

@@ -1,5 +1,4 @@
 import type { StoredCluster } from '@undermoon/broker-api';
-import { listProxies } from '../core/placement/allocate.ts';
 import type { StoreError, StoreStep } from '../core/state/command.ts';
 import type { ProxyStatus } from '../core/state/proxy-status.ts';
 import type { StoreState } from '../core/state/model.ts';
@@ -28,7 +27,7 @@ export async function checkServersCanMigrate(
   cluster: StoredCluster,
   gateway: ProxyGateway,
 ): Promise<StoreError | null> {
-  const proxies = listProxies(cluster.chunks).filter((proxy) => !failedProxies.has(proxy));
+  const proxies = cluster.proxies.filter((proxy) => !failedProxies.has(proxy));
   const blocker = findBlocker(await collectStatuses(proxies, gateway.fetchStatus));
   if (blocker === null) return null;
   const message = `cannot migrate the slots of cluster ${cluster.name}: ${blocker}`;

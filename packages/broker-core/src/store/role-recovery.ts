@@ -1,7 +1,7 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { CancelTimer, Clock, Logger } from '@undermoon/runtime';
 import { isAllowedWhileBehind, isInconclusive } from '../core/operations/adopt-roles.ts';
-import { isAhead } from '../core/placement/reported-pairs.ts';
+import { isAhead } from '../core/placement/reported-shards.ts';
 import type { StoreCommand, StoreOutcome } from '../core/state/command.ts';
 import { countShards } from '../core/state/counts.ts';
 import type { RoleReport } from '../core/state/reported-roles.ts';

@@ -1,10 +1,9 @@
 import { setMaxListeners } from 'node:events';
 import type { ClusterName, NodeAddress } from '@undermoon/cluster-meta';
 import { sleep, type Clock } from '@undermoon/runtime';
-import { listProxies } from '../core/placement/allocate.ts';
 import type { StoreError } from '../core/state/command.ts';
 import { isMigrating } from '../core/state/model.ts';
-import { hasIdleMaster } from '../core/operations/scale-ops.ts';
+import { hasIdleShard } from '../core/operations/scale-ops.ts';
 import type { ProxyGateway } from '../proxies/proxy-gateway.ts';
 import { BATCH_SIZE } from '../proxies/proxy-command.ts';
 import type { Origin } from './mutation.ts';
@@ -79,8 +78,7 @@ export class ScaleJobs {
     if (!step.outcome.ok) return step.outcome;
     const scaled = step.state.clusters.get(name);
     // A scale-in is already fully planned, and its masters without slots are about to be removed.
-    if (scaled === undefined || isMigrating(scaled) || !scaled.chunks.some(hasIdleMaster))
-      return { ok: true };
+    if (scaled === undefined || isMigrating(scaled) || !hasIdleShard(scaled)) return { ok: true };
     const synced = await this.#waitForProxies(name);
     if (!synced.ok) return synced;
     const { outcome } = await runner.run({ kind: 'expand', name }, origin);
@@ -100,7 +98,7 @@ export class ScaleJobs {
       if (cluster === undefined) {
         return { ok: false, code: 'CLUSTER_NOT_FOUND', message: `cluster ${name} does not exist` };
       }
-      const pending = listProxies(cluster.chunks).filter(
+      const pending = cluster.proxies.filter(
         (address) => !upToDate.has(address) && !failedProxies.has(address),
       );
       if (pending.length === 0) return { ok: true };

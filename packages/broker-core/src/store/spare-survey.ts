@@ -2,11 +2,13 @@ import type { StoredProxy } from '@undermoon/broker-api';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { Clock } from '@undermoon/runtime';
 import { apply } from '../core/operations/apply.ts';
+import { listReturns } from '../core/operations/drain-ops.ts';
 import { isSpare } from '../core/placement/allocate.ts';
 import type { ServerProfiles } from '../core/state/proxy-status.ts';
 import type { ApplyContext, StoreCommand, StoreStep } from '../core/state/command.ts';
 import { isDown } from '../core/state/failure-reports.ts';
-import { findMember, getPartner, hostsMaster, type StoreState } from '../core/state/model.ts';
+import type { StoreState } from '../core/state/model.ts';
+import { findMember, hostsMaster, listPeerProxies } from '../core/state/shard.ts';
 import type { ProxyGateway } from '../proxies/proxy-gateway.ts';
 import { mapInBatches } from '../proxies/proxy-command.ts';
 
@@ -57,20 +59,20 @@ export class SpareSurvey {
     });
     if (!step.events.some(({ kind }) => PLACEMENTS.has(kind))) return null;
     const balanced = command.kind === 'balance' ? state.clusters.get(command.name) : undefined;
+    const returns = balanced === undefined ? [] : listReturns(state, balanced);
     const proxies = new Set<NodeAddress>(
-      balanced?.chunks.flatMap((chunk) =>
-        chunk.rolePosition === 'Normal' ? [] : chunk.proxyAddresses,
-      ),
+      returns.flatMap(({ shard, replica }) => [shard.masterProxy, replica.proxy]),
     );
     for (const proxy of step.state.proxies.values()) {
       const { proxyAddress: address, cluster } = proxy;
       const hasJoined = cluster !== null && cluster !== state.proxies.get(address)?.cluster;
       if (hasJoined || isSpare(step.state, proxy)) proxies.add(address);
-      // A spare that does not fit one chunk is offered to the next.
+      // A spare that does not fit one member is offered to the next.
       const member =
         hasJoined || step.state.failedProxies.has(address) ? findMember(step.state, address) : null;
-      if (member !== null && !isDown(step.state, getPartner(member), context))
-        proxies.add(getPartner(member));
+      for (const peer of member === null ? [] : listPeerProxies(member)) {
+        if (!isDown(step.state, peer, context)) proxies.add(peer);
+      }
     }
     return this.#fetch(
       [...proxies].flatMap((address) => step.state.proxies.get(address) ?? []),

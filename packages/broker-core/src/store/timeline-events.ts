@@ -10,11 +10,11 @@ import type {
 } from '@undermoon/broker-api';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { groupBy } from '@undermoon/runtime';
-import { listBlockedFailovers } from '../core/operations/failover-ops.ts';
+import { listBlockedFailovers } from '../core/operations/blocked-failover.ts';
 import { describeLaggingLoss } from '../core/placement/promotion.ts';
 import type { ShardEvent, StoreCommand, StoreEvent, StoreStep } from '../core/state/command.ts';
-import { findMember, isMigrating, type StoreState } from '../core/state/model.ts';
-import { listMasterShards, type Shard } from '../core/state/shard.ts';
+import { isMigrating, type StoreState } from '../core/state/model.ts';
+import { findShard } from '../core/state/shard.ts';
 import { getLastEventId, selectNewProblems } from '../core/state/timeline.ts';
 import { isStandbyPush, type Origin } from './mutation.ts';
 
@@ -26,7 +26,10 @@ export interface PendingChange {
   readonly step: StoreStep;
 }
 
-interface Draft extends Pick<TimelineEvent, 'master' | 'replica' | 'reason' | 'loss' | 'problem'> {
+interface Draft extends Pick<
+  TimelineEvent,
+  'master' | 'shard' | 'replica' | 'reason' | 'loss' | 'problem'
+> {
   readonly kind: TimelineEventKind;
   readonly message: string;
   /** Defaults to `info`. */
@@ -62,6 +65,7 @@ export function describeChange(change: PendingChange, nowMs: number): TimelineEv
       actor: actor === null ? null : sanitize(actor, ACTOR_LENGTH_MAX),
       epoch: step.state.globalEpoch,
       ...(draft.master && { master: draft.master }),
+      ...(draft.shard !== undefined && { shard: draft.shard }),
       ...(draft.replica && { replica: draft.replica }),
       ...(draft.reason && { reason: draft.reason }),
       ...(draft.loss && { loss: draft.loss }),
@@ -104,7 +108,10 @@ function isForced(command: StoreCommand): boolean {
 }
 
 function describeEvent(event: StoreEvent, change: PendingChange): Draft | null {
-  if ('master' in event) return describeShardEvent(event, change);
+  if ('master' in event) {
+    const draft = describeShardEvent(event, change);
+    return draft && { ...draft, shard: event.shard };
+  }
   if ('address' in event) {
     const draft = describeProxyEvent(event, change);
     return draft && { ...draft, proxy: event.address };
@@ -155,7 +162,8 @@ function describeShardEvent(
     previous === 'promoting'
       ? `Former master ${replica}, now the replica of ${master} in cluster ${cluster},`
       : `Replica ${replica} of master ${master} in cluster ${cluster}`;
-  const base = { kind, cluster, proxy: shard?.replicaProxy ?? proxy, master, replica, actor: null };
+  const replicaProxy = shard?.replicas.find(({ address }) => address === replica)?.proxy;
+  const base = { kind, cluster, proxy: replicaProxy ?? proxy, master, replica, actor: null };
   if (kind === 'replica-in-sync') return { ...base, message: `${subject} is in sync.` };
   if (kind === 'replica-lagging') {
     const message = `${subject} is lagging, and can still be promoted.`;
@@ -169,7 +177,7 @@ function describeShardEvent(
 // A restarted master reports its new run ID unless an intact replica takes over.
 function describeRestart(event: StoreEvent, { before, step }: PendingChange): Draft | null {
   if (event.kind !== 'replica-in-sync' && event.kind !== 'replica-out-of-sync') return null;
-  const { name: cluster, address: proxy, master } = event;
+  const { name: cluster, shard, address: proxy, master } = event;
   const [previous = null, current] = [before, step.state].map(
     (state) => findShard(state, proxy, master)?.sync.masterRunId,
   );
@@ -181,14 +189,10 @@ function describeRestart(event: StoreEvent, { before, step }: PendingChange): Dr
     cluster,
     proxy,
     master,
+    shard,
     message,
     actor: null,
   };
-}
-
-function findShard(state: StoreState, proxy: NodeAddress, master: NodeAddress): Shard | undefined {
-  const member = findMember(state, proxy);
-  return member ? listMasterShards(member).find((each) => each.master === master) : undefined;
 }
 
 function describeProxyEvent(
@@ -350,6 +354,7 @@ function describeBlockedFailovers({ before, step }: PendingChange): Draft[] {
       severity: 'critical',
       proxy,
       master: node,
+      shard: findShard(step.state, proxy, node)?.id,
       reason,
       message,
       actor: null,
@@ -358,7 +363,8 @@ function describeBlockedFailovers({ before, step }: PendingChange): Draft[] {
   for (const { node, cluster, address: proxy } of previous.values()) {
     if (current.has(node)) continue;
     const message = `Failover of master ${node} in cluster ${cluster} is no longer blocked.`;
-    drafts.push({ kind: 'failover-unblocked', proxy, master: node, message, actor: null });
+    const shard = findShard(before, proxy, node)?.id;
+    drafts.push({ kind: 'failover-unblocked', proxy, master: node, shard, message, actor: null });
   }
   return drafts;
 }
@@ -375,7 +381,7 @@ function summarize(drafts: readonly Draft[]): Draft[] {
   return [...groups.values()].flatMap((group) => {
     const [first] = group;
     if (group.length <= REPEATS_MAX) return group;
-    const { proxy: _proxy, master: _master, replica: _replica, ...shared } = first;
+    const { proxy: _proxy, master: _master, shard: _shard, replica: _replica, ...shared } = first;
     const state = first.kind.slice('replica-'.length).replaceAll('-', ' ');
     return {
       ...shared,

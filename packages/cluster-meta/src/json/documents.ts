@@ -12,6 +12,7 @@ import { CLUSTER_CONFIG_CODEC } from './cluster-config.ts';
 import {
   ADDRESS,
   arrayOf,
+  BOOLEAN,
   CLUSTER_NAME,
   described,
   EPOCH,
@@ -25,6 +26,7 @@ import {
   optionalArrayOf,
   readJson,
   scalar,
+  SHARD_ID,
   type JsonCodec,
   type JsonOutcome,
 } from './form.ts';
@@ -57,7 +59,7 @@ const ROLE = scalar(
   { type: 'string', enum: ['master', 'replica'] },
 );
 
-type Replication = Pick<NodeMeta, 'role' | 'peers' | 'sync'>;
+type Replication = Pick<NodeMeta, 'role' | 'peers' | 'shard' | 'isDisplaced' | 'sync'>;
 
 const NODE_WITH_REPL = objectOf<Omit<NodeMeta, keyof Replication> & { readonly repl: Replication }>(
   {
@@ -76,6 +78,11 @@ const NODE_WITH_REPL = objectOf<Omit<NodeMeta, keyof Replication> & { readonly r
               proxyAddress: ['proxy_address', ADDRESS],
             }),
           ),
+        ],
+        shard: ['shard', described('The permanent ID of its shard.', omissible(SHARD_ID))],
+        isDisplaced: [
+          'displaced',
+          described('Set on a master that is not the preferred one.', omissible(BOOLEAN)),
         ],
         sync: ['sync', omissible(SHARD_SYNC_CODEC)],
       }),
@@ -101,7 +108,7 @@ const REPLICA_ADDRESS = objectOf<ReplicaAddress>({
 const CLUSTER_MEMBERS = namedObject<ClusterMeta>('Cluster', {
   name: ['name', CLUSTER_NAME],
   epoch: ['epoch', EPOCH],
-  nodes: ['nodes', described('In chunk order, four per chunk.', arrayOf(NODE_CODEC))],
+  nodes: ['nodes', described('All servers of its proxies, proxy by proxy.', arrayOf(NODE_CODEC))],
   replicas: [
     'replicas',
     described(
@@ -111,7 +118,7 @@ const CLUSTER_MEMBERS = namedObject<ClusterMeta>('Cluster', {
   ],
   replicaAddresses: [
     'replica_addresses',
-    described('As registered, in chunk order. Omitted if empty.', optionalArrayOf(REPLICA_ADDRESS)),
+    described('As registered. Omitted if empty.', optionalArrayOf(REPLICA_ADDRESS)),
   ],
   config: [
     'config',

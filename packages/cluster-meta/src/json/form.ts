@@ -2,6 +2,7 @@ import { err, ok, tryParseJson, type Outcome } from '@undermoon/runtime';
 import { parseClusterName, type ClusterName } from '../cluster-name.ts';
 import { parseEpoch, type Epoch } from '../epoch.ts';
 import { parseNodeAddress, type NodeAddress } from '../node-address.ts';
+import { parseShardId, SHARD_ID_MAX } from '../node.ts';
 
 /** The result of parsing a JSON value. An error message starts with the path of the invalid field. */
 export type JsonOutcome<T> = Outcome<T, 'INVALID_JSON_FIELD'>;
@@ -215,6 +216,12 @@ export const EPOCH: JsonCodec<Epoch> = scalar(
   (value) => (typeof value === 'number' ? parseEpoch(value) : null),
   `an integer from 0 to ${Number.MAX_SAFE_INTEGER}`,
   JSON_SCHEMAS.count,
+);
+
+export const SHARD_ID: JsonCodec<number> = scalar(
+  (value) => (typeof value === 'number' ? parseShardId(value) : null),
+  `an integer from 1 to ${SHARD_ID_MAX}`,
+  { type: 'integer', minimum: 1, maximum: SHARD_ID_MAX },
 );
 
 export const ADDRESS: JsonCodec<NodeAddress> = scalar(

@@ -10,7 +10,7 @@ import type { ReplEntry, SetCluster, SetRepl } from './commands.ts';
 export interface CommandOptions {
   /** Makes the proxy accept metadata that is not newer than its own. Default: false. */
   readonly force?: boolean;
-  /** See `SetRepl`. Neither may be sent to a proxy of undermoon 0.6.2. */
+  /** See `SetRepl`. Neither may be sent to a proxy of undermoon 0.6.2. With either, the roles include the shard IDs. */
   readonly bootId?: string | undefined;
   readonly leaseMs?: number | undefined;
 }
@@ -44,11 +44,18 @@ export function buildSetCluster(meta: ProxyMeta, options: CommandOptions = {}): 
 /** Builds the roles to push to a proxy, masters first. The nodes of a free proxy become standalone masters. */
 export function buildSetRepl(meta: ProxyMeta, options: CommandOptions = {}): SetRepl {
   const { clusterName } = meta;
-  const entry = (node: NodeMeta): ReplEntry =>
-    clusterName === null
-      ? { role: 'master', clusterName, nodeAddress: node.address, peers: [] }
-      : { role: node.role, clusterName, nodeAddress: node.address, peers: node.peers };
   const { bootId, leaseMs } = options;
+  const isExtended = bootId !== undefined || leaseMs !== undefined;
+  const entry = ({ role, address: nodeAddress, peers, shard }: NodeMeta): ReplEntry =>
+    clusterName === null
+      ? { role: 'master', clusterName, nodeAddress, peers: [] }
+      : {
+          role,
+          clusterName,
+          nodeAddress,
+          peers,
+          ...(isExtended && shard !== undefined && { shard }),
+        };
   const entries = meta.nodes.map((node) =>
     leaseMs === undefined ? entry(node) : { ...entry(node), sync: node.sync ?? UNTRACKED },
   );

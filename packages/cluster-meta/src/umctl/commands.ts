@@ -48,6 +48,8 @@ export interface ReplEntry {
   readonly clusterName: ClusterName | null;
   readonly nodeAddress: NodeAddress;
   readonly peers: readonly ReplPeer[];
+  /** The permanent ID of the server's shard. Absent if it is in none, or if the sender did not say. */
+  readonly shard?: number | undefined;
   /** The record of the server's shard. Present if and only if the command has `leaseMs`. */
   readonly sync?: ShardSync | undefined;
 }

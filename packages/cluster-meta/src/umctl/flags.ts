@@ -9,17 +9,20 @@ export interface CommandFlags {
   /** See `SetRepl`. */
   readonly bootId?: string | undefined;
   readonly leaseMs?: number | undefined;
+  /** For SETREPL, the shard ID of each entry, separated by colons. It is empty for a server that is in no shard. */
+  readonly shards?: string | undefined;
 }
 
-/** `NOFLAG`, or a list of `FORCE`, `COMPRESS`, `TO=<address>`, `BOOT=<id>` and `LEASE=<ms>`. */
+/** `NOFLAG`, or a list of `FORCE`, `COMPRESS`, `TO=<address>`, `BOOT=<id>`, `LEASE=<ms>` and `SHARDS=<ids>`. */
 export function encodeFlags(command: CommandFlags): string {
-  const { force, compress, recipient, bootId, leaseMs } = command;
+  const { force, compress, recipient, bootId, leaseMs, shards } = command;
   const flags = [
     ...(force ? ['FORCE'] : []),
     ...(compress ? ['COMPRESS'] : []),
     ...(recipient === undefined ? [] : [`TO=${recipient}`]),
     ...(bootId === undefined ? [] : [`BOOT=${bootId}`]),
     ...(leaseMs === undefined ? [] : [`LEASE=${leaseMs}`]),
+    ...(shards === undefined ? [] : [`SHARDS=${shards}`]),
   ];
   return flags.length === 0 ? 'NOFLAG' : flags.join(',');
 }
@@ -35,5 +38,6 @@ export function parseFlags(arg: string): CommandFlags {
     recipient: parseNodeAddress(address) ?? undefined,
     bootId: /(?:^|,)boot=([^,]+)/i.exec(arg)?.[1],
     leaseMs: leaseMs === undefined ? undefined : Number(leaseMs),
+    shards: /(?:^|,)shards=([^,]+)/i.exec(arg)?.[1],
   };
 }

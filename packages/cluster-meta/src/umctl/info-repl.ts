@@ -2,7 +2,7 @@ import { getReplyText, type RespValue, type RespWriter } from '@undermoon/resp';
 import { ok, err, type Outcome } from '@undermoon/runtime';
 import { parseClusterName } from '../cluster-name.ts';
 import { parseNodeAddress, type NodeAddress } from '../node-address.ts';
-import type { ReplPeer } from '../node.ts';
+import { parseShardId, type ReplPeer } from '../node.ts';
 import { quote } from '../quote.ts';
 import type { ReplEntry } from './commands.ts';
 
@@ -95,13 +95,14 @@ const MARKER = /^(\d{1,15})-(\d{1,15}):(\d{1,15})@(.+)$/;
 /** Writes the reply to `UMCTL INFOREPL`. The lines of undermoon 0.6.2 come first, unchanged. */
 export function writeInfoRepl(writer: RespWriter, backends: readonly BackendInfo[]): RespWriter {
   writer.array(backends.length);
-  for (const { clusterName, role, nodeAddress, peers, status } of backends) {
+  for (const { clusterName, role, nodeAddress, peers, shard, status } of backends) {
     const lines = [
       `cluster:${clusterName ?? ''}`,
       `role:${role}`,
       `node_address:${nodeAddress}`,
       ...peers.map((peer) => `${PEER_FIELD[role]}:${peer.nodeAddress}@${peer.proxyAddress}`),
       ...(status === null ? [] : formatStatus(status)),
+      ...(shard === undefined ? [] : [`shard:${shard}`]),
     ];
     writer.array(lines.length);
     for (const line of lines) writer.bulk(`${line}\n`);
@@ -166,7 +167,7 @@ function parseBackend(value: RespValue): BackendInfo {
   const get = (name: string): string | undefined => getAll(name)[0];
   const role = get('role');
   if (role !== 'master' && role !== 'replica') return invalid('role', role);
-  const address = get('node_address');
+  const [address, shard] = [get('node_address'), get('shard')];
   return {
     clusterName: parseClusterName(get('cluster')),
     role,
@@ -174,6 +175,7 @@ function parseBackend(value: RespValue): BackendInfo {
     peers: getAll(PEER_FIELD[role]).map(
       (peer) => parsePeer(peer) ?? invalid(PEER_FIELD[role], peer),
     ),
+    ...(shard !== undefined && { shard: parseShardId(shard) ?? invalid('shard', shard) }),
     status: get('down_for_ms') === undefined ? null : parseStatus(get),
   };
 }

@@ -19,6 +19,7 @@ import {
   oneOf,
   readJsonText,
   scalar,
+  SHARD_ID,
 } from '../json/form.ts';
 import { SYNC_STATE } from '../json/shard-sync.ts';
 import { SLOT_RANGES } from '../json/tagged-slots.ts';
@@ -102,6 +103,8 @@ export interface ServerState {
   readonly role: Role;
   /** The other server of its shard. */
   readonly peer: NodeAddress | null;
+  /** The permanent ID of its shard. Absent if it is in none, or if the proxy has not received the ID. */
+  readonly shard?: number | undefined;
   /** The number of slots that it serves as a master. */
   readonly slotCount: number;
   /** `master`, `replica`, `unreachable` or `unknown`. */
@@ -297,6 +300,7 @@ const SERVER = objectOf<ServerReport>({
   address: ['address', ADDRESS],
   role: ['role', oneOf(['master', 'replica'])],
   peer: ['peer', nullable(ADDRESS)],
+  shard: ['shard', omissible(SHARD_ID)],
   slotCount: ['slots', AMOUNT],
   slotRanges: ['slot_ranges', SLOT_RANGES],
   observedRole: ['observed_role', TEXT],

@@ -13,30 +13,37 @@ export type ServerProfile = Pick<
 const FORK_RELEASE = 7002;
 
 /**
- * Returns the reason why a proxy's servers cannot replicate those of its partner, or `null` if they can.
+ * Returns the reason why a server cannot replicate a master, or `null` if it can.
  * @param setsMaxmemory True if the cluster's settings will replace the servers' own `maxmemory`.
  */
+export function findServerMisfit(
+  replica: ServerProfile,
+  master: ServerProfile,
+  setsMaxmemory: boolean,
+): string | null {
+  const getLimit = ({ maxBytes, systemBytes }: ServerProfile): number =>
+    Math.min((!setsMaxmemory && maxBytes) || Infinity, systemBytes || Infinity);
+  const isSameFamily =
+    replica.engine === master.engine ||
+    (replica.engine === 'valkey' && master.engine === 'redis' && toRelease(master) <= FORK_RELEASE);
+  if (!isSameFamily || toRelease(replica) < toRelease(master))
+    return `${replica.engine} ${replica.version} cannot load the data of ${master.engine} ${master.version}`;
+  // A full cache can be slightly above its limit, and still fits on an equal server.
+  if (getLimit(replica) < Math.min(master.usedBytes, getLimit(master)))
+    return `${getLimit(replica)} bytes of memory cannot hold ${master.usedBytes} bytes of data`;
+  return null;
+}
+
+/** Like `findServerMisfit`, for the two proxies of a chunk. The first server of each is paired with the second of the other. */
 export function findMisfit(
   replicas: readonly ServerProfile[],
   masters: readonly ServerProfile[],
   setsMaxmemory: boolean,
 ): string | null {
-  const getLimit = ({ maxBytes, systemBytes }: ServerProfile): number =>
-    Math.min((!setsMaxmemory && maxBytes) || Infinity, systemBytes || Infinity);
   for (const [index, replica] of replicas.entries()) {
-    // The first server of each proxy is paired with the second of the other.
     const master = masters[1 - index];
-    if (master === undefined) continue;
-    const isSameFamily =
-      replica.engine === master.engine ||
-      (replica.engine === 'valkey' &&
-        master.engine === 'redis' &&
-        toRelease(master) <= FORK_RELEASE);
-    if (!isSameFamily || toRelease(replica) < toRelease(master))
-      return `${replica.engine} ${replica.version} cannot load the data of ${master.engine} ${master.version}`;
-    // A full cache can be slightly above its limit, and still fits on an equal server.
-    if (getLimit(replica) < Math.min(master.usedBytes, getLimit(master)))
-      return `${getLimit(replica)} bytes of memory cannot hold ${master.usedBytes} bytes of data`;
+    const misfit = master && findServerMisfit(replica, master, setsMaxmemory);
+    if (misfit) return misfit;
   }
   return null;
 }

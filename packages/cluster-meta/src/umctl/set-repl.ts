@@ -2,7 +2,7 @@ import type { Outcome } from '@undermoon/runtime';
 import { readJsonText } from '../json/form.ts';
 import { SHARD_SYNC_CODEC } from '../json/shard-sync.ts';
 import type { NodeAddress } from '../node-address.ts';
-import type { Role } from '../node.ts';
+import { parseShardId, type Role } from '../node.ts';
 import { quote } from '../quote.ts';
 import { type ShardSync, UNTRACKED } from '../shard-sync.ts';
 import type { ReplEntry, SetRepl } from './commands.ts';
@@ -12,7 +12,9 @@ import { catchArgsError, within, ArgCursor, ArgsError, type UmctlErrorCode } fro
 
 /** Encodes the arguments after `UMCTL SETREPL`, preserving the order of entries. With a lease, each entry ends with its shard's record as JSON. */
 export function encodeSetRepl(command: SetRepl): string[] {
-  const args = [String(command.epoch), encodeFlags({ ...command, compress: false })];
+  const ids = command.entries.map(({ shard }) => shard);
+  const shards = ids.some((id) => id !== undefined) ? ids.join(':') : undefined;
+  const args = [String(command.epoch), encodeFlags({ ...command, compress: false, shards })];
   for (const { role, clusterName, nodeAddress, peers, sync = UNTRACKED } of command.entries) {
     args.push(role, clusterName ?? '', nodeAddress, String(peers.length));
     for (const peer of peers) args.push(peer.nodeAddress, peer.proxyAddress);
@@ -33,8 +35,9 @@ export function parseSetRepl(
   return catchArgsError(() => {
     const cursor = new ArgCursor(args, argsMax);
     const epoch = cursor.epoch();
-    const { force, recipient, bootId, leaseMs } = parseFlags(cursor.required('flags'));
-    const entries = readEntries(cursor, nodesMax, leaseMs !== undefined);
+    const { force, recipient, bootId, leaseMs, shards } = parseFlags(cursor.required('flags'));
+    const roles = readEntries(cursor, nodesMax, leaseMs !== undefined);
+    const entries = shards === undefined ? roles : withShardIds(roles, shards);
     return { epoch, force, recipient, bootId, leaseMs, entries };
   });
 }
@@ -52,6 +55,18 @@ function readEntries(cursor: ArgCursor, nodesMax: number, hasSync: boolean): rea
     });
   }
   return [...entries.values()];
+}
+
+function withShardIds(entries: readonly ReplEntry[], flag: string): readonly ReplEntry[] {
+  const ids = flag.split(':', entries.length + 1);
+  if (ids.length !== entries.length) throw new ArgsError('SHARDS: not one ID per entry');
+  return entries.map((entry, index) => {
+    const text = ids[index] ?? '';
+    if (text === '') return entry;
+    const shard = parseShardId(text);
+    if (shard === null) throw new ArgsError(`SHARDS: ${quote(text)} is not a shard ID`);
+    return { ...entry, shard };
+  });
 }
 
 function readEntry(cursor: ArgCursor, peersMax: number): ReplEntry {

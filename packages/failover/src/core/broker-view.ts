@@ -38,8 +38,8 @@ export interface BrokerView {
   readonly clusters: ReadonlyMap<ClusterName, ClusterMeta>;
   readonly members: ReadonlyMap<ClusterName, readonly NodeAddress[]>;
   readonly clusterByProxy: ReadonlyMap<NodeAddress, ClusterName>;
-  /** The other proxy of each member's chunk. */
-  readonly partnerByProxy: ReadonlyMap<NodeAddress, NodeAddress>;
+  /** For each member, the proxies that have the masters of its replicas or the replicas of its masters. */
+  readonly peersByProxy: ReadonlyMap<NodeAddress, ReadonlySet<NodeAddress>>;
   readonly nextId: number;
 }
 
@@ -85,7 +85,7 @@ export function newBrokerView(): BrokerView {
     clusters: new Map(),
     members: new Map(),
     clusterByProxy: new Map(),
-    partnerByProxy: new Map(),
+    peersByProxy: new Map(),
     nextId: 1,
   };
 }
@@ -351,14 +351,16 @@ function withClusters(
 ): BrokerView {
   const members = new Map<ClusterName, readonly NodeAddress[]>();
   const clusterByProxy = new Map<NodeAddress, ClusterName>();
-  const partnerByProxy = new Map<NodeAddress, NodeAddress>();
+  const peersByProxy = new Map<NodeAddress, Set<NodeAddress>>();
   for (const [name, cluster] of clusters) {
     const addresses = listMembers(cluster);
     members.set(name, addresses);
     for (const address of addresses) clusterByProxy.set(address, name);
     for (const { proxyAddress, peers } of cluster.nodes) {
-      for (const peer of peers) partnerByProxy.set(proxyAddress, peer.proxyAddress);
+      const known = peersByProxy.get(proxyAddress) ?? new Set();
+      peersByProxy.set(proxyAddress, known);
+      for (const peer of peers) known.add(peer.proxyAddress);
     }
   }
-  return { ...view, clusters, members, clusterByProxy, partnerByProxy };
+  return { ...view, clusters, members, clusterByProxy, peersByProxy };
 }

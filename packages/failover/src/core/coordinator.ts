@@ -173,7 +173,7 @@ function onTick(state: CoordinatorState, event: EventOf<'tick'>): CoordinatorSte
       lift(
         from,
         'detector',
-        detector.review(from.detector, settings, from.broker.partnerByProxy, {
+        detector.review(from.detector, settings, from.broker.peersByProxy, {
           at: event.at,
           lateMs,
         }),
@@ -335,8 +335,7 @@ function onFailureResult(state: CoordinatorState, event: failures.FailureResult)
   const isRejected = event.kind === 'failover-failed' && state.broker.reach === 'reachable';
   if (event.kind !== 'failover-done' && !isRejected) return planned;
   const name = state.broker.clusterByProxy.get(event.address);
-  const partner = state.broker.partnerByProxy.get(event.address);
-  const first = partner === undefined ? [] : [partner];
+  const first = [...(state.broker.peersByProxy.get(event.address) ?? [])];
   const reads: CoordinatorEffect[] =
     name === undefined ? [] : [{ kind: 'read-cluster', name, first }];
   const { broker, watch } = planned.state;

@@ -183,13 +183,13 @@ export function applyProbeResult(
 
 /**
  * Updates the health of proxies that have not replied, and the circuit breaker. Called on every tick.
- * @param partnerByProxy Has an entry for every member of a cluster.
+ * @param peersByProxy Has an entry for every member of a cluster.
  * @param lateMs How long this process was stalled since the last tick. That time does not count against a proxy.
  */
 export function review(
   state: DetectorState,
   settings: CoordinatorSettings,
-  partnerByProxy: ReadonlyMap<NodeAddress, NodeAddress>,
+  peersByProxy: ReadonlyMap<NodeAddress, ReadonlySet<NodeAddress>>,
   { at, lateMs }: { readonly at: number; readonly lateMs: number },
 ): DetectorStep {
   const aged: [NodeAddress, Target][] = [];
@@ -202,14 +202,12 @@ export function review(
     aged.push([address, { ...target, waitingSince, health, suspendedAt }]);
   }
   const next = withTargets(state, aged);
-  const count = countFailing(next, partnerByProxy);
+  const count = countFailing(next, peersByProxy);
   const isOpen = isMassFailure(count, settings);
-  const hasRespondingPartner = (address: NodeAddress): boolean => {
-    const partner = partnerByProxy.get(address);
-    return partner !== undefined && isResponding(next, partner);
-  };
+  const hasRespondingPeer = (address: NodeAddress): boolean =>
+    [...(peersByProxy.get(address) ?? [])].some((peer) => isResponding(next, peer));
   const suspended = (isOpen ? aged : [])
-    .filter(([address]) => !hasRespondingPartner(address))
+    .filter(([address]) => !hasRespondingPeer(address))
     .map(([address, target]): [NodeAddress, Target] => [address, { ...target, suspendedAt: at }]);
   const kind = isOpen ? 'circuit-breaker-opened' : 'circuit-breaker-closed';
   return {
@@ -239,7 +237,7 @@ function isFailing({ health }: Target): boolean {
 /** Leaves out proxies that the broker has already handled, and dead spares unless no proxy responds at all. */
 function countFailing(
   state: DetectorState,
-  partnerByProxy: ReadonlyMap<NodeAddress, NodeAddress>,
+  peersByProxy: ReadonlyMap<NodeAddress, ReadonlySet<NodeAddress>>,
 ): MassFailure {
   let others = 0;
   let members = 0;
@@ -247,7 +245,7 @@ function countFailing(
   for (const [address, target] of state.targets) {
     if (target.isMarkedFailed) continue;
     if (!isFailing(target)) others += 1;
-    else if (partnerByProxy.has(address)) members += 1;
+    else if (peersByProxy.has(address)) members += 1;
     else spares += 1;
   }
   const failing = others === 0 ? members + spares : members;

@@ -1,10 +1,11 @@
-import type {
-  ClusterMeta,
-  NodeAddress,
-  NodeMeta,
-  PeerMeta,
-  ProxyMeta,
-  TaggedSlots,
+import {
+  isShardMaster,
+  type ClusterMeta,
+  type NodeAddress,
+  type NodeMeta,
+  type PeerMeta,
+  type ProxyMeta,
+  type TaggedSlots,
 } from '@undermoon/cluster-meta';
 import { groupBy } from '@undermoon/runtime';
 
@@ -32,7 +33,7 @@ export function buildDocuments(
   const nodesByProxy = groupBy(cluster.nodes, (node) => node.proxyAddress);
   const peers: PeerMeta[] = [];
   for (const [proxyAddress, nodes] of nodesByProxy) {
-    const masters = nodes.filter((node) => node.role === 'master');
+    const masters = nodes.filter(isShardMaster);
     if (masters.length === 0) continue;
     peers.push({ proxyAddress, slots: masters.flatMap((node) => node.slots) });
   }
@@ -59,7 +60,7 @@ export function buildDocuments(
   });
 }
 
-/** The proxies of a cluster, each once, in chunk order. */
+/** The proxies of a cluster, each once, in order. */
 export function listMembers(cluster: ClusterMeta): readonly NodeAddress[] {
   return [...groupBy(cluster.nodes, (node) => node.proxyAddress).keys()];
 }

@@ -1,4 +1,4 @@
-// Moves masters back after a failover, once both proxies of the chunk have been healthy with in-sync replicas for a
+// Moves masters back after a failover, once the proxies of both servers have been healthy with in-sync replicas for a
 // while. The broker decides what moves. If it changes nothing, for example because a proxy is drained, the request is
 // retried with backoff.
 
@@ -31,12 +31,14 @@ export function newBalances(): BalanceState {
   return { uneven: new Map(), nextId: 1 };
 }
 
-/** Finds masters with slots that are the second server of their proxy. In a balanced chunk, both are the first. */
+/** Finds masters with slots that are not on their preferred server. */
 export function findDisplacedMasters({ nodes }: ClusterMeta): readonly NodeMeta[] {
-  return nodes.filter(
-    ({ role, slots, proxyAddress }, index) =>
-      role === 'master' && slots.length > 0 && nodes[index - 1]?.proxyAddress === proxyAddress,
-  );
+  return nodes.filter(({ role, slots, shard, isDisplaced, proxyAddress }, index) => {
+    if (role !== 'master' || slots.length === 0) return false;
+    if (shard !== undefined) return isDisplaced === true;
+    // A 0.6.2 broker does not say, but it prefers the first server of each proxy.
+    return nodes[index - 1]?.proxyAddress === proxyAddress;
+  });
 }
 
 /** Asks the broker to balance clusters that have been ready for long enough. */

@@ -45,6 +45,7 @@ function describeServer(
     address,
     role: desired.role,
     peer: desired.peers[0]?.nodeAddress ?? null,
+    shard: desired.shard,
     slotCount: countSlots(findLocalRanges(table, [address])),
     observedRole,
     link,

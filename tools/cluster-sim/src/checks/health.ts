@@ -1,8 +1,8 @@
 // The liveness rules.
 
-import type { Shard } from '@undermoon/broker-core/core/state/shard';
 import { BROKER_LEASE_MS, type NodeAddress } from '@undermoon/cluster-meta';
 import { KEYS } from '../model/dataset.ts';
+import type { Shard } from '../model/broker.ts';
 import type { World } from '../world.ts';
 
 /** Time to detect a failure, promote the replica and get a confirmed mark-out-of-sync request, in addition to two leases. */

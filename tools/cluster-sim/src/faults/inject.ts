@@ -16,7 +16,7 @@ interface Victim {
   readonly proxy: ProxyModel;
   readonly server: RedisServer;
   readonly partner: ProxyModel | null;
-  /** The masters of its chunk. */
+  /** The masters of the shards on its proxy. */
   readonly masters: readonly RedisServer[];
 }
 
@@ -209,14 +209,16 @@ function findVictim(world: World, target: Target): Victim | null {
     const server = proxy?.servers[0];
     return proxy && server ? { proxy, server, partner: null, masters: [] } : null;
   }
-  const shards = world.broker.listShards().slice(2 * target.chunk, 2 * target.chunk + 2);
-  const shard = shards[target.part];
+  const shards = world.broker.listShards();
+  const shard = shards[target.shard];
   if (shard === undefined) return null;
   const other = target.role === 'master' ? 'replica' : 'master';
   return {
     proxy: world.getProxy(shard[`${target.role}Proxy`]),
     server: world.getServer(shard[target.role]),
     partner: world.getProxy(shard[`${other}Proxy`]),
-    masters: shards.map(({ master }) => world.getServer(master)),
+    masters: shards
+      .filter(({ servers }) => servers.some(({ proxy }) => proxy === shard[`${target.role}Proxy`]))
+      .map(({ master }) => world.getServer(master)),
   };
 }

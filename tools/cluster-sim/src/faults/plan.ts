@@ -48,12 +48,13 @@ export function planScenario(seed: number, length: number): Scenario {
 
 function planIncident(random: SeededRandom, setup: Setup, isScaling: boolean): Incident {
   // Most faults hit one shard, because overlapping faults there are the most likely to expose bugs.
-  const [chunk, part] = [random.below(setup.chunks), random.pick([0, 1] as const)];
+  const pickShard = (): number => 2 * random.below(setup.chunks) + random.pick([0, 1]);
+  const shard = pickShard();
   const pickTarget = (): Target => {
     const role = random.pick(['master', 'replica'] as const);
-    if (random.chance(0.8)) return { chunk, part, role };
+    if (random.chance(0.8)) return { shard, role };
     if (setup.spares > 0 && random.chance(0.3)) return { spare: random.below(setup.spares) };
-    return { chunk: random.below(setup.chunks), part: random.pick([0, 1] as const), role };
+    return { shard: pickShard(), role };
   };
   const hasMigration = isScaling && random.chance(0.5);
   const faults = Array.from({ length: random.pick([1, 2, 3, 3, 4, 5]) }, (_, index): Fault => {
@@ -63,7 +64,7 @@ function planIncident(random: SeededRandom, setup: Setup, isScaling: boolean): I
     const after = hasMigration && random.chance(0.5) ? 'handed-over' : random.pick(TRANSITIONS);
     return { ...details, after, at: random.pick([0, 0, 2, 10, 100, 500]), forMs };
   });
-  if (random.chance(0.2)) faults.push(planDegradedHost(random, { chunk, part, role: 'master' }));
+  if (random.chance(0.2)) faults.push(planDegradedHost(random, { shard, role: 'master' }));
   if (hasMigration) faults.push({ kind: 'scale', at: random.below(1000), forMs: 0 });
   const idleMs = Math.round(random.between(0.5, 1.5) * HOUR_MS);
   return { idleMs, restoresBroker: !isScaling && random.chance(0.1), faults };

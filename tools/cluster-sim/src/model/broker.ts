@@ -10,7 +10,7 @@ import {
   listProxiesToCheckForDrain,
 } from '@undermoon/broker-core/core/operations/drain-ops';
 import { listProxiesToCheckForFailover } from '@undermoon/broker-core/core/operations/failover-ops';
-import { isAhead } from '@undermoon/broker-core/core/placement/reported-pairs';
+import { isAhead } from '@undermoon/broker-core/core/placement/reported-shards';
 import { diffStates, type StoreChanges } from '@undermoon/broker-core/core/state/changes';
 import type {
   ApplyContext,
@@ -26,7 +26,8 @@ import { emptyStore, type StoreState } from '@undermoon/broker-core/core/state/m
 import { type ProxyStatus, toBackendStatus } from '@undermoon/broker-core/core/state/proxy-status';
 import { clusterView, proxyView } from '@undermoon/broker-core/core/state/query';
 import type { RoleReport } from '@undermoon/broker-core/core/state/reported-roles';
-import { listShards, type Shard } from '@undermoon/broker-core/core/state/shard';
+import { getRecordedReplica } from '@undermoon/broker-core/core/state/shard-record';
+import { listShards, type Shard as BrokerShard } from '@undermoon/broker-core/core/state/shard';
 import {
   type ClusterMeta,
   type ClusterName,
@@ -102,7 +103,7 @@ export class BrokerModel {
     );
   }
 
-  /** Lists the shards by chunk and part. */
+  /** Lists the shards in the order of their IDs. */
   listShards(): readonly Shard[] {
     return this.#shards;
   }
@@ -286,7 +287,7 @@ export class BrokerModel {
     const stored = state.clusters.get(CLUSTER);
     if (stored !== this.state.clusters.get(CLUSTER)) {
       this.cluster = stored === undefined ? null : clusterView(state, stored, 1);
-      this.#shards = stored?.chunks.flatMap(listShards) ?? [];
+      this.#shards = stored === undefined ? [] : listShards(stored).map(withReplica);
     }
     this.state = state;
   }
@@ -334,4 +335,16 @@ export class BrokerModel {
       });
     }
   }
+}
+
+/** A shard of the simulation, which has exactly one replica. */
+export interface Shard extends BrokerShard {
+  readonly replica: NodeAddress;
+  readonly replicaProxy: NodeAddress;
+}
+
+function withReplica(shard: BrokerShard): Shard {
+  const replica = getRecordedReplica(shard);
+  if (replica === null) throw new Error(`shard ${shard.id} has no replica`);
+  return { ...shard, replica: replica.address, replicaProxy: replica.proxy };
 }

@@ -2,9 +2,9 @@
 // their reports replace the broker's state, one cluster at a time:
 //
 // - No proxy has newer metadata: the cluster is unchanged.
-// - The reported pairs cover every slot exactly once: they become the cluster's chunks.
+// - The reported shards cover every slot exactly once: they become the cluster's shards.
 // - All members report that they are in no cluster: the cluster is deleted.
-// - Anything else: nothing changes and the result is ROLES_DIFFER. If forced, the broker keeps its own chunks and
+// - Anything else: nothing changes and the result is ROLES_DIFFER. If forced, the broker keeps its own shards and
 //   adopts only the roles that match them.
 //
 // An adopted cluster also gets the ACL users of its proxies, so that a backup does not revive revoked passwords.
@@ -13,7 +13,7 @@
 // again, and all tracked shards become out of sync until their masters mark them in sync. This is skipped while a proxy is unreachable and no other has newer metadata, because raising the epoch
 // could let stale roles overwrite that proxy's newer ones.
 
-import type { Chunk, StoredCluster, StoredShard } from '@undermoon/broker-api';
+import type { StoredCluster } from '@undermoon/broker-api';
 import {
   applyConfigField,
   DEFAULT_CLUSTER_CONFIG,
@@ -35,11 +35,20 @@ import {
 import { recoverEpoch } from '../state/epoch.ts';
 import { inferFormerReplicas } from '../state/former-replica.ts';
 import { storeViolations } from '../state/invariants.ts';
-import { withCluster, withMembership, type StoreState } from '../state/model.ts';
-import { createOutOfSync } from '../state/shard.ts';
-import { listProxies } from '../placement/allocate.ts';
-import { findReportedPairs, isAhead, type ReportedPair } from '../placement/reported-pairs.ts';
-import { rebuildChunks, applyReportedRoles } from '../placement/rebuild-chunks.ts';
+import {
+  createEmptyCluster,
+  withCluster,
+  withMembership,
+  type StoreState,
+} from '../state/model.ts';
+import { createOutOfSync } from '../state/shard-record.ts';
+import { withShards } from '../state/shard.ts';
+import {
+  applyReportedRoles,
+  rebuildShards,
+  type ReportedCluster,
+} from '../placement/rebuild-shards.ts';
+import { findReportedLayout, isAhead } from '../placement/reported-shards.ts';
 
 type AdoptRoles = Extract<StoreCommand, { kind: 'adopt-roles' }>;
 
@@ -53,19 +62,23 @@ export function adoptRoles(
   context: ApplyContext,
 ): StoreStep {
   if (!isForced && isInconclusive(state, reports)) return done(state, []);
-  const pairs = findReportedPairs(reports);
-  const names = new Set([...state.clusters.keys(), ...pairs.map(({ cluster }) => cluster)]);
+  const layout = findReportedLayout(state, reports);
+  const names = new Set([...state.clusters.keys(), ...layout.shards.map(({ cluster }) => cluster)]);
   const events: StoreEvent[] = [];
   const differences: string[] = [];
   let next = state;
   for (const name of names) {
-    const claim = { name, reports, pairs: pairs.filter(({ cluster }) => cluster === name) };
+    const shards = layout.shards.filter(({ cluster }) => cluster === name);
+    const members = [...layout.members].flatMap(([proxy, cluster]) =>
+      cluster === name ? proxy : [],
+    );
+    const claim = { name, reports, shards, members };
     if (!isOutdated(state, claim)) continue;
     const found = rebuildCluster(state, claim, { ...context, isForced });
     const hasConflicts = found.differences.length > 0;
     differences.push(...found.differences.map((text) => `cluster ${name}: ${text}`));
     const cluster = hasConflicts ? withReportedRoles(state, claim) : found.cluster;
-    const users = findNewestUsers(state, claim, listProxies(cluster?.chunks ?? []));
+    const users = findNewestUsers(state, claim, cluster?.proxies ?? []);
     if (users === 'redacted') differences.push(`cluster ${name}: ${UNREADABLE_USERS}`);
     const adopted = users === 'redacted' ? state.clusters.get(name)?.users : users;
     next = replaceCluster(next, name, cluster && withUsers(cluster, adopted));
@@ -112,10 +125,9 @@ export function isInconclusive(state: StoreState, reports: readonly RoleReport[]
 }
 
 /** The metadata of one cluster, as reported by its proxies. */
-interface Claim {
+interface Claim extends ReportedCluster {
   readonly name: ClusterName;
   readonly reports: readonly RoleReport[];
-  readonly pairs: readonly ReportedPair[];
 }
 
 // False if no proxy has newer metadata. That includes a cluster deleted since its proxies were last synced.
@@ -128,30 +140,24 @@ function isOutdated(state: StoreState, { name, reports }: Claim): boolean {
 
 function rebuildCluster(
   state: StoreState,
-  { name, reports, pairs }: Claim,
+  claim: Claim,
   context: ApplyContext & { readonly isForced: boolean },
 ): { readonly cluster: StoredCluster | null; readonly differences: readonly string[] } {
-  const before = state.clusters.get(name) ?? null;
-  if (pairs.length === 0) {
-    const members = before === null ? [] : listProxies(before.chunks);
-    const unreachable = members.filter((address) => !hasMetadata(reports, address));
+  const { name, reports } = claim;
+  const before = state.clusters.get(name) ?? createEmptyCluster(name, context.defaultClusterConfig);
+  if (claim.members.length === 0) {
+    const unreachable = before.proxies.filter((address) => !hasMetadata(reports, address));
     if (unreachable.length === 0) return { cluster: null, differences: [] };
     const text = `no reachable proxy is still a member, and there is no metadata from ${unreachable.join(', ')}`;
     return { cluster: null, differences: [text] };
   }
-  const { chunks, differences } = rebuildChunks(state, before, pairs, context.isForced);
-  const cluster = {
-    name,
-    epoch: before?.epoch ?? EPOCH_ZERO,
-    chunks,
-    config: {
-      ...(getReportedConfig(name, reports) ?? before?.config ?? context.defaultClusterConfig),
-      // Proxies do not get this field.
-      ...(before?.config.backupArchiveId && { backupArchiveId: before.config.backupArchiveId }),
-    },
-    isPaused: before?.isPaused ?? false,
+  const { cluster, differences } = rebuildShards(state, before, claim, context.isForced);
+  const config = {
+    ...(getReportedConfig(name, reports) ?? before.config),
+    // Proxies do not get this field.
+    ...(before.config.backupArchiveId && { backupArchiveId: before.config.backupArchiveId }),
   };
-  return { cluster, differences };
+  return { cluster: { ...cluster, config }, differences };
 }
 
 /** Returns the configuration from the proxy with the highest epoch, or `null` if it reports none. */
@@ -202,11 +208,9 @@ function withUsers(
   return isUnset ? cluster : { ...cluster, users };
 }
 
-function withReportedRoles(state: StoreState, { name, pairs }: Claim): StoredCluster | null {
+function withReportedRoles(state: StoreState, { name, shards }: Claim): StoredCluster | null {
   const before = state.clusters.get(name);
-  return before === undefined
-    ? null
-    : { ...before, chunks: applyReportedRoles(before.chunks, pairs) };
+  return before === undefined ? null : applyReportedRoles(before, shards);
 }
 
 function replaceCluster(
@@ -218,11 +222,7 @@ function replaceCluster(
     .filter((proxy) => proxy.cluster === name)
     .map(({ proxyAddress }) => proxyAddress);
   const freed = withMembership(state, left, null);
-  return withCluster(
-    withMembership(freed, listProxies(cluster?.chunks ?? []), name),
-    name,
-    cluster,
-  );
+  return withCluster(withMembership(freed, cluster?.proxies ?? [], name), name, cluster);
 }
 
 /**
@@ -252,14 +252,12 @@ function trackManagedShards(state: StoreState, reports: readonly RoleReport[]): 
       .map(({ proxy }) => proxy),
   );
   // The version is set when the epochs are raised.
-  const reset = (shard: StoredShard): StoredShard => ({ ...shard, ...createOutOfSync(EPOCH_ZERO) });
-  const track = (chunk: Chunk): Chunk =>
-    chunk.proxyAddresses.some((address) => managed.has(address))
-      ? { ...chunk, shards: [reset(chunk.shards[0]), reset(chunk.shards[1])] }
-      : chunk;
-  const clusters = [...state.clusters].map(
-    ([name, cluster]) => [name, { ...cluster, chunks: cluster.chunks.map(track) }] as const,
-  );
+  const clusters = [...state.clusters].map(([name, cluster]) => {
+    const reset = cluster.shards
+      .filter(({ servers }) => servers.some(({ proxy }) => managed.has(proxy)))
+      .map((shard) => ({ ...shard, ...createOutOfSync(EPOCH_ZERO) }));
+    return [name, withShards(cluster, reset)] as const;
+  });
   return { ...state, clusters: new Map(clusters) };
 }
 

@@ -10,7 +10,7 @@ import {
   proxyAt,
   storeWithCluster,
 } from '../../../test/store-fixture.ts';
-import { NODE_NUMBER_MAX } from '../state/node-number.ts';
+import { NODE_NUMBER_MAX } from '../state/chunks.ts';
 import type { StoreCommand } from '../state/command.ts';
 import { parseDump } from '../state/restore.ts';
 
@@ -27,12 +27,9 @@ describe('createCluster', () => {
     { nodes: 12, first: [[0, 2730]], last: [[13654, 16383]] },
   ])('distributes all slots across $nodes nodes', ({ nodes, first, last }) => {
     const store = storeWithCluster(nodes / 2, nodes);
-    const chunks = store.state.clusters.get(DEMO)?.chunks ?? [];
-    expect(chunks[0]?.stableSlots[0]).toEqual(first);
-    expect(chunks.at(-1)?.stableSlots[1]).toEqual(last);
-    const counts = chunks.flatMap((chunk) =>
-      chunk.stableSlots.map((part) => countSlots(part ?? [])),
-    );
+    const slots = store.cluster.shards.map((shard) => shard.slots);
+    expect([slots[0], slots.at(-1)]).toEqual([first, last]);
+    const counts = slots.map(countSlots);
     expect(Math.max(...counts) - Math.min(...counts)).toBeLessThanOrEqual(1);
     expect(counts.toSorted((left, right) => right - left)).toEqual(counts);
   });

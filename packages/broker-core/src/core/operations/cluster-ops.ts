@@ -1,4 +1,4 @@
-import type { Chunk, ConfigChanges, StoredCluster } from '@undermoon/broker-api';
+import type { ConfigChanges, StoredCluster } from '@undermoon/broker-api';
 import {
   applyConfigField,
   clusterConfigFields,
@@ -9,13 +9,7 @@ import {
   type ClusterName,
 } from '@undermoon/cluster-meta';
 import { err } from '@undermoon/runtime';
-import type { SlotRanges } from '@undermoon/slots';
-import {
-  allocateChunks,
-  allocateOrdered,
-  createChunk,
-  listProxies,
-} from '../placement/allocate.ts';
+import { addChunks, allocateChunks, allocateOrdered } from '../placement/allocate.ts';
 import {
   done,
   rejected,
@@ -24,15 +18,17 @@ import {
   type StoreStep,
 } from '../state/command.ts';
 import { bumpCluster, bumpGlobal, joinCluster } from '../state/epoch.ts';
-import { endLagging } from '../state/shard.ts';
+import { endLagging } from '../state/shard-record.ts';
+import { getShardWeight } from '../state/shard.ts';
 import {
+  createEmptyCluster,
   isMigrating,
   withBackup,
   withCluster,
   withMembership,
   type StoreState,
 } from '../state/model.ts';
-import { toChunkCount, invalidNodeNumber, NODE_NUMBER_MAX } from '../state/node-number.ts';
+import { toChunkCount, invalidNodeNumber, NODE_NUMBER_MAX } from '../state/chunks.ts';
 import { computeSlotQuotas } from '../placement/plan-slots.ts';
 
 /** Creates a cluster from free proxies and distributes all slots across its masters by weight. */
@@ -55,15 +51,10 @@ export function createCluster(
     ? allocateOrdered(state, chunkCount, 0)
     : allocateChunks(state, chunkCount, null, context.servers);
   if (!allocation.ok) return { state, events: [], outcome: allocation };
-  const weights = allocation.pairs.flatMap(([first, second]) => {
-    const weight = Math.min(first.weight, second.weight);
-    return [weight, weight];
-  });
-  const chunks = assignSlots(allocation.pairs.map(createChunk), weights);
   const defaults = context.defaultClusterConfig;
   const config = { ...defaults, durability: durability ?? defaults.durability };
-  const cluster = { name, epoch: state.globalEpoch, chunks, config, isPaused: false };
-  const next = joinCluster(state, cluster, listProxies(chunks));
+  const cluster = addChunks(createEmptyCluster(name, config), allocation.pairs);
+  const next = joinCluster(state, assignSlots(state, cluster), cluster.proxies);
   return done(next, [{ kind: 'cluster-created', name, nodeNumber }]);
 }
 
@@ -71,7 +62,7 @@ export function createCluster(
 export function deleteCluster(state: StoreState, name: ClusterName): StoreStep {
   const cluster = state.clusters.get(name);
   if (cluster === undefined) return clusterNotFound(state, name);
-  const freed = withMembership(state, listProxies(cluster.chunks), null);
+  const freed = withMembership(state, cluster.proxies, null);
   const next = bumpGlobal(withCluster(withBackup(freed, name, null), name, null));
   return done(next, [{ kind: 'cluster-deleted', name }]);
 }
@@ -120,29 +111,29 @@ export function changeConfig(
     config.durability !== cluster.config.durability ||
     config.failoverMaxLoss < cluster.config.failoverMaxLoss;
   const version = nextEpoch(state.globalEpoch);
-  const chunks = cluster.chunks.map((chunk) => (isStricter ? endLagging(chunk, version) : chunk));
+  const updated = isStricter ? endLagging(cluster, version) : cluster;
   const isSameArchive = config.backupArchiveId === cluster.config.backupArchiveId;
   const next = isSameArchive ? state : withBackup(state, name, null);
-  return done(bumpCluster(next, { ...cluster, config, chunks }), [
-    { kind: 'config-changed', name },
-  ]);
+  return done(bumpCluster(next, { ...updated, config }), [{ kind: 'config-changed', name }]);
 }
 
 export function clusterNotFound(state: StoreState, name: ClusterName): StoreStep {
   return rejected(state, 'CLUSTER_NOT_FOUND', `cluster ${name} does not exist`);
 }
 
-// Master `2c + p` is part p of chunk c. Each master gets one contiguous range.
-function assignSlots(chunks: readonly Chunk[], weights: readonly number[]): Chunk[] {
-  let start = 0;
-  const ranges = computeSlotQuotas([], weights).map((quota): SlotRanges => {
-    start += quota;
-    return [[start - quota, start - 1]];
+// Each shard gets one contiguous range.
+function assignSlots(state: StoreState, cluster: StoredCluster): StoredCluster {
+  const quotas = computeSlotQuotas(
+    [],
+    cluster.shards.map((shard) => getShardWeight(state, shard)),
+  );
+  let end = 0;
+  const shards = cluster.shards.map((shard, index) => {
+    const start = end;
+    end += quotas[index] ?? 0;
+    return { ...shard, slots: [[start, end - 1]] as const };
   });
-  return chunks.map((chunk, index) => ({
-    ...chunk,
-    stableSlots: [ranges[2 * index] ?? null, ranges[2 * index + 1] ?? null],
-  }));
+  return { ...cluster, shards };
 }
 
 function isSameConfig(left: StoredCluster['config'], right: StoredCluster['config']): boolean {

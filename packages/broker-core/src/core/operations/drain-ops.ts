@@ -1,8 +1,20 @@
 // Planned switchovers: draining a proxy and balancing a cluster.
 
-import type { Chunk } from '@undermoon/broker-api';
-import { findMisfit, nextEpoch, type ClusterName, type NodeAddress } from '@undermoon/cluster-meta';
-import { canHostMasters, canSwitchOver, promote } from '../placement/promotion.ts';
+import type { StoredCluster } from '@undermoon/broker-api';
+import {
+  findServerMisfit,
+  nextEpoch,
+  type ClusterName,
+  type NodeAddress,
+} from '@undermoon/cluster-meta';
+import { groupBy } from '@undermoon/runtime';
+import {
+  canHostMasters,
+  canSwitchOver,
+  listPromotions,
+  promote,
+  type Promotion,
+} from '../placement/promotion.ts';
 import {
   done,
   rejected,
@@ -12,21 +24,22 @@ import {
   type StoreStep,
 } from '../state/command.ts';
 import { bumpGlobal } from '../state/epoch.ts';
+import { withKey, type StoreState } from '../state/model.ts';
+import type { ServerProfiles } from '../state/proxy-status.ts';
 import {
+  findDisplacedServer,
   findMember,
-  getPartner,
   hostsMaster,
-  withChunk,
-  withKey,
-  type StoreState,
-} from '../state/model.ts';
-import { listMasterShards, listShards, type Shard } from '../state/shard.ts';
+  listMasterShards,
+  listShards,
+} from '../state/shard.ts';
 import { clusterNotFound } from './cluster-ops.ts';
 import { storeRoleChange } from './migration-ops.ts';
+import { toPromotionEvent } from './promotion-ops.ts';
 
 /**
- * Drains a proxy so that it can be stopped: moves its masters to its partner and excludes it from new chunks.
- * Changes nothing unless the partner's replicas are in sync.
+ * Drains a proxy so that it can be stopped: promotes a replica of each of its masters, and excludes it from placement.
+ * Changes nothing unless each master has a replica that is in sync.
  */
 export function drain(
   state: StoreState,
@@ -35,28 +48,33 @@ export function drain(
   if (!state.proxies.has(address)) return unknownProxy(state, address);
   const member = findMember(state, address);
   if (member === null || !hostsMaster(member)) return setDrained(state, address, true);
-  const { cluster, chunk, chunkIndex } = member;
-  const partner = getPartner(member);
-  if (!canHostMasters(state, partner)) {
-    const message = `partner proxy ${partner} is drained or down`;
-    return rejected(state, 'NO_AVAILABLE_RESOURCE', message);
+  const { cluster } = member;
+  const promotions: Promotion[] = [];
+  for (const shard of listMasterShards(member)) {
+    const available = listPromotions(shard).filter(({ replica }) =>
+      canHostMasters(state, replica.proxy),
+    );
+    const [first] = available;
+    if (first === undefined) {
+      const proxies = shard.replicas.map(({ proxy }) => `proxy ${proxy} is drained or down`);
+      const message = `no replica can take over shard ${shard.id}: ${proxies.join(', and ') || 'it has none'}`;
+      return rejected(state, 'NO_AVAILABLE_RESOURCE', message);
+    }
+    promotions.push(available.find((each) => canSwitchOver(each, statuses)) ?? first);
   }
-  const shards = listMasterShards(member);
-  const behind = shards.find((shard) => !canSwitchOver(shard, statuses));
+  const behind = promotions.find((each) => !canSwitchOver(each, statuses));
   if (behind !== undefined) {
-    const message = `the replica ${behind.replica} is not in sync with ${behind.master}`;
+    const message = `the replica ${behind.replica.address} is not in sync with ${behind.shard.master}`;
     return rejected(state, 'PROXY_NOT_SYNC', message);
   }
-  const changed = promote(chunk, shards, statuses, nextEpoch(state.globalEpoch));
-  const moved = storeRoleChange(state, cluster, withChunk(cluster, chunkIndex, changed));
-  const events = shards.map(({ master, replica }): StoreEvent => {
-    return { kind: 'replica-promoted', name: cluster.name, address, master, replica };
-  });
+  const changed = promote(cluster, promotions, statuses, nextEpoch(state.globalEpoch));
+  const moved = storeRoleChange(state, cluster, changed);
+  const events = promotions.map((each) => toPromotionEvent(cluster, each));
   return setDrained(moved, address, true, events);
 }
 
 /**
- * Moves the masters of every healthy chunk back to their original nodes. Chunks with a replica that is not in sync,
+ * Moves masters back to their preferred servers, if both proxies are healthy. Shards where that server is not in sync,
  * or whose master could not follow it, are skipped and named in the returned error; the others are still balanced.
  */
 export function balance(
@@ -68,22 +86,23 @@ export function balance(
   if (cluster === undefined) return clusterNotFound(state, name);
   const behind: NodeAddress[] = [];
   const misfits: string[] = [];
-  const chunks = cluster.chunks.map((chunk): Chunk => {
-    const shards = listShardsToBalance(state, chunk);
-    const blocked = isForced ? [] : shards.filter((shard) => !canSwitchOver(shard, statuses));
-    behind.push(...blocked.map(({ replica }) => replica));
-    // Moving only one of two swapped masters would put both on the same host.
-    if (shards.length === 0 || blocked.length > 0) return chunk;
-    for (const { masterProxy, replicaProxy } of isForced ? [] : shards) {
-      const misfit = findMisfit(servers[masterProxy] ?? [], servers[replicaProxy] ?? [], true);
-      if (misfit === null) continue;
-      misfits.push(`${masterProxy} (${misfit})`);
-      return chunk;
-    }
-    return promote(chunk, shards, statuses, nextEpoch(state.globalEpoch));
+  // Moving only one of two masters that have swapped their proxies would put both on the same host.
+  const groups = groupBy(listReturns(state, cluster), ({ shard, replica }) =>
+    [shard.masterProxy, replica.proxy].toSorted().join(),
+  );
+  const promotions = [...groups.values()].flatMap((group) => {
+    if (isForced) return group;
+    const blocked = group.filter((each) => !canSwitchOver(each, statuses));
+    behind.push(...blocked.map(({ replica }) => replica.address));
+    if (blocked.length > 0) return [];
+    const [misfit] = group.flatMap((each) => describeMisfit(state, each, servers) ?? []);
+    if (misfit === undefined) return group;
+    misfits.push(misfit);
+    return [];
   });
-  const isSame = chunks.every((chunk, index) => chunk === cluster.chunks[index]);
-  const next = isSame ? state : storeRoleChange(state, cluster, { ...cluster, chunks });
+  const isSame = promotions.length === 0;
+  const balanced = promote(cluster, promotions, statuses, nextEpoch(state.globalEpoch));
+  const next = isSame ? state : storeRoleChange(state, cluster, balanced);
   const events: StoreEvent[] = isSame ? [] : [{ kind: 'cluster-balanced', name }];
   if (behind.length === 0 && misfits.length > 0) {
     const message = `masters not moved because their servers could not sync as replicas; upgrade them first: ${misfits.slice(0, 5).join(', ')}`;
@@ -96,16 +115,38 @@ export function balance(
 
 /** Returns the proxies whose status must be fetched before a cluster is balanced. */
 export function listProxiesToCheckForBalance(state: StoreState, name: ClusterName): NodeAddress[] {
-  const chunks = state.clusters.get(name)?.chunks ?? [];
-  const shards = chunks.flatMap((chunk) => listShardsToBalance(state, chunk));
-  return shards.map(({ replicaProxy }) => replicaProxy);
+  const cluster = state.clusters.get(name);
+  return cluster === undefined
+    ? []
+    : listReturns(state, cluster).map(({ replica }) => replica.proxy);
 }
 
-function listShardsToBalance(state: StoreState, chunk: Chunk): Shard[] {
-  if (!chunk.proxyAddresses.every((address) => canHostMasters(state, address))) return [];
-  return listShards(chunk).filter(
-    ({ part, masterProxy }) => masterProxy !== chunk.proxyAddresses[part],
-  );
+/** Lists the promotions that would give shards their preferred masters again, between healthy proxies. */
+export function listReturns(state: StoreState, cluster: StoredCluster): Promotion[] {
+  return listShards(cluster).flatMap((shard) => {
+    const replica = findDisplacedServer(shard);
+    if (replica === null) return [];
+    const isHealthy = [shard.masterProxy, replica.proxy].every((each) =>
+      canHostMasters(state, each),
+    );
+    return isHealthy ? [{ shard, replica }] : [];
+  });
+}
+
+/** Says why the current master could not replicate its successor, or returns `null` if it can. */
+function describeMisfit(
+  state: StoreState,
+  { shard: { master, masterProxy }, replica }: Promotion,
+  profiles: ServerProfiles,
+): string | null {
+  const getProfile = (proxy: NodeAddress, node: NodeAddress) =>
+    profiles[proxy]?.[state.proxies.get(proxy)?.nodeAddresses.indexOf(node) ?? -1];
+  const [demoted, promoted] = [
+    getProfile(masterProxy, master),
+    getProfile(replica.proxy, replica.address),
+  ];
+  const misfit = demoted && promoted && findServerMisfit(demoted, promoted, true);
+  return misfit ? `${masterProxy} (${misfit})` : null;
 }
 
 /** Returns the proxies whose status must be fetched before `address` is drained. */
@@ -114,7 +155,8 @@ export function listProxiesToCheckForDrain(
   address: NodeAddress,
 ): readonly NodeAddress[] {
   const member = findMember(state, address);
-  return member !== null && hostsMaster(member) ? [getPartner(member)] : [];
+  const replicas = member === null ? [] : listMasterShards(member).flatMap((each) => each.replicas);
+  return [...new Set(replicas.map(({ proxy }) => proxy))];
 }
 
 /** Allows a proxy to host masters again. It gets them back when its cluster is balanced. */

@@ -55,13 +55,8 @@ function expandingStore(): CheckedStore {
   return new CheckedStore(parsed.value);
 }
 
-/** Returns the epochs of both migrations. The source and destination entries must agree. */
 function taskEpochs(store: CheckedStore): number[] {
-  const copies = [store.chunk(0), store.chunk(1)].map((chunk) =>
-    chunk.migratingSlots.map((entries) => entries.map((entry) => entry.meta.epoch)),
-  );
-  expect(copies[0]).toEqual(copies[1]);
-  return copies[0]?.flat() ?? [];
+  return store.cluster.migrations.map(({ epoch }) => epoch);
 }
 
 describe('failover of a member', () => {
@@ -245,8 +240,8 @@ describe('LIM-3: pending replacements', () => {
       store.must({ kind: 'create-cluster', name: 'other' as typeof DEMO, nodeNumber: 4 });
       expect(store.code(forcedFailover(11))).toBe('NO_AVAILABLE_RESOURCE');
       happens(store);
-      const chunk = store.state.clusters.get('other' as typeof DEMO)?.chunks[0];
-      expect(chunk?.proxyAddresses).toEqual([proxyAt(1), proxyAt(12)]);
+      const other = store.state.clusters.get('other' as typeof DEMO);
+      expect(other?.proxies).toEqual([proxyAt(1), proxyAt(12)]);
       return;
     }
     expect(store.code(forcedFailover(1))).toBe('NO_AVAILABLE_RESOURCE');

@@ -51,9 +51,7 @@ function commitRunning(store: CheckedStore, name: ClusterName = DEMO): void {
 }
 
 function slotCounts(store: CheckedStore): number[] {
-  return getCluster(store).chunks.flatMap((chunk) =>
-    chunk.stableSlots.map((ranges) => countSlots(ranges ?? [])),
-  );
+  return store.cluster.shards.map(({ slots }) => countSlots(slots));
 }
 
 describe('LIM-12: a paused cluster', () => {
@@ -286,15 +284,15 @@ describe('LIM-12: a running migration', () => {
     if (kind === 'free') store.run({ kind: 'delete-free-nodes', name: DEMO });
   }
 
-  /** Returns the one chunk part that owns the slot or is migrating it away. */
+  /** Returns the one shard that owns the slot or is migrating it away. */
   function findOwner(store: CheckedStore, slot: number): string {
-    const owners = getCluster(store).chunks.flatMap(({ stableSlots, migratingSlots }, index) =>
-      ([0, 1] as const).flatMap((part) => {
-        const given = migratingSlots[part].filter((entry) => entry.isMigrating);
-        const all = [stableSlots[part] ?? [], ...given.map(({ ranges }) => ranges)].flat();
-        return all.some(([start, end]) => start <= slot && slot <= end) ? [`${index}.${part}`] : [];
-      }),
-    );
+    const { shards, migrations } = store.cluster;
+    const has = (ranges: (typeof shards)[number]['slots']) =>
+      ranges.some(([start, end]) => start <= slot && slot <= end);
+    const owners = [
+      ...shards.filter(({ slots }) => has(slots)).map(({ id }) => `${id}`),
+      ...migrations.filter(({ ranges }) => has(ranges)).map(({ from }) => `${from}`),
+    ];
     assert.equal(owners.length, 1, `slot ${slot} is owned by ${owners.join(' and ') || 'nobody'}`);
     return owners[0] ?? '';
   }

@@ -11,9 +11,8 @@
 // Without that confirmation a running migration cannot be cancelled, because its destination may already own the
 // slots.
 
-import type { Chunk, StoredCluster, StoredMigration } from '@undermoon/broker-api';
+import type { StoredCluster, StoredMigration } from '@undermoon/broker-api';
 import type { ClusterName, TaggedSlots } from '@undermoon/cluster-meta';
-import { unionRanges } from '@undermoon/slots';
 import { clusterNotFound } from './cluster-ops.ts';
 import {
   done,
@@ -25,15 +24,13 @@ import {
 } from '../state/command.ts';
 import { bumpCluster } from '../state/epoch.ts';
 import {
-  CHUNK_PARTS,
-  getHalf,
-  isMigrating,
-  getMasterIndex,
-  withEntry,
-  type StoreState,
-} from '../state/model.ts';
-import { findVisibleMigrations, taggedSlots, taskKey } from '../state/query.ts';
-import { sourceKey } from './migration-ops.ts';
+  findVisibleMigrations,
+  getMigrationEnds,
+  listMigrations,
+  removeMigrations,
+  toTaggedSlots,
+} from '../state/migrations.ts';
+import { isMigrating, type StoreState } from '../state/model.ts';
 
 /** Suspends running migrations and starts no new ones. undermoon 0.6 proxies finish their running migrations. */
 export function pauseMigrations(
@@ -45,9 +42,9 @@ export function pauseMigrations(
   if (cluster === undefined) return clusterNotFound(state, name);
   if (!isMigrating(cluster)) return nothingToMigrate(state, name);
   if (cluster.isPaused) return done(state, []);
-  const shown = findVisibleMigrations(cluster.chunks, context.migrationLimit);
+  const shown = findVisibleMigrations(cluster, context.migrationLimit);
   const enqueue = (entry: StoredMigration): StoredMigration =>
-    shown.has(taskKey(entry)) ? entry : { ...entry, isQueued: true };
+    shown.has(entry) ? entry : { ...entry, isQueued: true };
   const paused = { ...mapMigrations(cluster, enqueue), isPaused: true };
   return done(bumpCluster(state, paused), [{ kind: 'migrations-paused', name }]);
 }
@@ -70,38 +67,24 @@ export function cancelMigrations(
   const cluster = state.clusters.get(name);
   if (cluster === undefined) return clusterNotFound(state, name);
   if (!isMigrating(cluster)) return nothingToMigrate(state, name);
-  const shown = findVisibleMigrations(cluster.chunks, context.migrationLimit);
+  const shown = findVisibleMigrations(cluster, context.migrationLimit);
   // A confirmation is valid only for the same addresses and epoch, so it does not cover a task restarted by a
   // failover.
   const confirmed = new Set(
     agreed.filter((task) => task.clusterName === name).map(({ slots }) => taskIdentity(slots)),
   );
   const runs = (entry: StoredMigration): boolean =>
-    shown.has(taskKey(entry)) &&
-    !confirmed.has(taskIdentity(taggedSlots(cluster.chunks, { ...entry, isMigrating: true })));
-  let taskCount = 0;
-  const chunks = cluster.chunks.map((chunk): Chunk => {
-    let left = chunk;
-    for (const part of CHUNK_PARTS) {
-      const entries = chunk.migratingSlots[part];
-      const dropped = entries.filter((entry) => entry.isMigrating && !runs(entry));
-      taskCount += dropped.length;
-      const migrating = withEntry(left.migratingSlots, part, entries.filter(runs));
-      left = { ...left, migratingSlots: migrating };
-      if (dropped.length === 0) continue;
-      const stable = dropped.reduce(
-        (ranges, entry) => unionRanges(ranges, entry.ranges),
-        chunk.stableSlots[part] ?? [],
-      );
-      left = { ...left, stableSlots: withEntry(left.stableSlots, part, stable) };
-    }
-    return left;
-  });
+    shown.has(entry) && !confirmed.has(taskIdentity(toTaggedSlots(cluster, entry, 'migrating')));
+  const dropped = cluster.migrations.filter((entry) => !runs(entry));
+  const taskCount = dropped.length;
   if (taskCount === 0) {
     const message = `all migrations of cluster ${name} are already running, and no source agreed to cancel`;
     return rejected(state, 'MIGRATION_RUNNING', message);
   }
-  const next = bumpCluster(state, { ...cluster, chunks, isPaused: false });
+  const next = bumpCluster(state, {
+    ...removeMigrations(cluster, dropped, 'from'),
+    isPaused: false,
+  });
   return done(next, [{ kind: 'migrations-cancelled', name, taskCount }]);
 }
 
@@ -111,17 +94,17 @@ export function cancelMigrations(
  */
 export function releaseMigrations(state: StoreState, context: ApplyContext): StoreStep {
   const waiting = [...state.clusters.values()].filter(
-    (cluster) => !cluster.isPaused && hasQueued(cluster),
+    (cluster) => !cluster.isPaused && cluster.migrations.some(({ isQueued }) => isQueued),
   );
   if (waiting.length === 0) return done(state, []);
-  const released = waiting.map(() => new Set<string>());
+  const released = waiting.map(() => new Set<StoredMigration>());
   const capacity = new HostCapacity(state, context.hostMigrationLimit);
   for (let isProgress = true; isProgress;) {
     isProgress = false;
     for (const [index, cluster] of waiting.entries()) {
       const next = nextToRelease(cluster, released[index] ?? new Set(), context, capacity);
       if (next === null) continue;
-      released[index]?.add(taskKey(next));
+      released[index]?.add(next);
       capacity.take(cluster, next);
       isProgress = true;
     }
@@ -129,12 +112,12 @@ export function releaseMigrations(state: StoreState, context: ApplyContext): Sto
   let after = state;
   const events: StoreEvent[] = [];
   for (const [index, cluster] of waiting.entries()) {
-    const keys = released[index] ?? new Set();
-    if (keys.size === 0) continue;
+    const started = released[index] ?? new Set();
+    if (started.size === 0) continue;
     const release = (entry: StoredMigration): StoredMigration =>
-      keys.has(taskKey(entry)) ? { ...entry, isQueued: false } : entry;
+      started.has(entry) ? { ...entry, isQueued: false } : entry;
     after = bumpCluster(after, mapMigrations(cluster, release));
-    events.push({ kind: 'migrations-released', name: cluster.name, taskCount: keys.size });
+    events.push({ kind: 'migrations-released', name: cluster.name, taskCount: started.size });
   }
   return done(after, events);
 }
@@ -148,7 +131,7 @@ class HostCapacity {
     this.#limit = limit;
     if (limit === 0) return;
     for (const cluster of state.clusters.values()) {
-      for (const entry of sourceEntries(cluster)) {
+      for (const entry of cluster.migrations) {
         if (!entry.isQueued) this.take(cluster, entry);
       }
     }
@@ -170,59 +153,34 @@ class HostCapacity {
 // running.
 function nextToRelease(
   cluster: StoredCluster,
-  released: ReadonlySet<string>,
+  released: ReadonlySet<StoredMigration>,
   context: ApplyContext,
   capacity: HostCapacity,
 ): StoredMigration | null {
-  const entries = sourceEntries(cluster);
-  const isReleased = (entry: StoredMigration): boolean =>
-    !entry.isQueued || released.has(taskKey(entry));
-  const sources = new Set(entries.map(sourceKey));
-  const isReady = (entry: StoredMigration): boolean =>
-    !isReleased(entry) && !sources.has(`${entry.meta.dstChunkIndex}.${entry.meta.dstChunkPart}`);
+  const entries = listMigrations(cluster);
+  const isReleased = (entry: StoredMigration): boolean => !entry.isQueued || released.has(entry);
+  const sources = new Set(entries.map(({ from }) => from));
+  const isReady = (entry: StoredMigration): boolean => !isReleased(entry) && !sources.has(entry.to);
   if (context.hostMigrationLimit === 0) return entries.find(isReady) ?? null;
   const running = entries.filter(isReleased);
   const { migrationLimit } = context;
   if (migrationLimit > 0 && running.length >= migrationLimit) return null;
-  const busy = new Set(migrationLimit > 0 ? running.map(sourceKey) : []);
+  const busy = new Set(migrationLimit > 0 ? running.map(({ from }) => from) : []);
   const isNext = (entry: StoredMigration): boolean =>
-    isReady(entry) && !busy.has(sourceKey(entry)) && capacity.has(cluster, entry);
+    isReady(entry) && !busy.has(entry.from) && capacity.has(cluster, entry);
   return entries.find(isNext) ?? null;
 }
 
-function hasQueued(cluster: StoredCluster): boolean {
-  return cluster.chunks.some((chunk) =>
-    chunk.migratingSlots.some((entries) => entries.some((entry) => entry.isQueued)),
-  );
-}
-
-function sourceEntries(cluster: StoredCluster): StoredMigration[] {
-  return cluster.chunks.flatMap((chunk) =>
-    chunk.migratingSlots.flatMap((entries) => entries.filter((entry) => entry.isMigrating)),
-  );
-}
-
 // Returns the distinct hosts of the source and destination masters.
-function getHosts(cluster: StoredCluster, { meta }: StoredMigration): readonly string[] {
-  const source = cluster.chunks[meta.srcChunkIndex];
-  const destination = cluster.chunks[meta.dstChunkIndex];
-  if (source === undefined || destination === undefined) return [];
-  const from = source.hosts[getHalf(getMasterIndex(source.rolePosition, meta.srcChunkPart))];
-  const to =
-    destination.hosts[getHalf(getMasterIndex(destination.rolePosition, meta.dstChunkPart))];
-  return from === to ? [from] : [from, to];
+function getHosts(cluster: StoredCluster, entry: StoredMigration): readonly string[] {
+  return [...new Set(getMigrationEnds(cluster, entry).map(({ host }) => host))];
 }
 
 function mapMigrations(
   cluster: StoredCluster,
   map: (entry: StoredMigration) => StoredMigration,
 ): StoredCluster {
-  const chunks = cluster.chunks.map((chunk): Chunk => {
-    const [first, second] = chunk.migratingSlots;
-    if (first.length === 0 && second.length === 0) return chunk;
-    return { ...chunk, migratingSlots: [first.map(map), second.map(map)] };
-  });
-  return { ...cluster, chunks };
+  return { ...cluster, migrations: cluster.migrations.map(map) };
 }
 
 function taskIdentity({ ranges, tag }: TaggedSlots): string {

@@ -44,10 +44,13 @@ describe('commitMigration', () => {
     const store = expandingStore();
     store.must({ kind: 'commit-migration', task: task({ tag }) });
     expect(store.epochs).toEqual([8, 8]);
-    expect(store.chunk(0).migratingSlots.map((entries) => entries.length)).toEqual([0, 1]);
-    expect(store.chunk(1).migratingSlots.map((entries) => entries.length)).toEqual([0, 1]);
-    expect(store.chunk(0).stableSlots[0]).toEqual([[0, 4095]]);
-    expect(store.chunk(1).stableSlots).toEqual([[[4096, 8191]], null]);
+    expect(store.cluster.migrations).toMatchObject([{ from: 2, to: 4 }]);
+    expect(store.cluster.shards.map(({ slots }) => slots)).toEqual([
+      [[0, 4095]],
+      [[8192, 12287]],
+      [[4096, 8191]],
+      [],
+    ]);
     expect(store.code({ kind: 'commit-migration', task: task({ tag }) })).toBe(
       'MIGRATION_TASK_NOT_FOUND',
     );
@@ -57,7 +60,10 @@ describe('commitMigration', () => {
     const store = expandingStore();
     store.must({ kind: 'commit-migration', task: task({ ranges: [[12288, 16383]] }) });
     store.must({ kind: 'commit-migration', task: task() });
-    expect(store.chunk(1).stableSlots).toEqual([[[4096, 8191]], [[12288, 16383]]]);
+    expect(store.cluster.shards.slice(2).map(({ slots }) => slots)).toEqual([
+      [[4096, 8191]],
+      [[12288, 16383]],
+    ]);
     expect(store.epochs).toEqual([9, 9]);
   });
 

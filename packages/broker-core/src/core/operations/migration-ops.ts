@@ -1,20 +1,15 @@
-import type { Chunk, RolePosition, StoredCluster, StoredMigration } from '@undermoon/broker-api';
+import type { StoredCluster, StoredMigration } from '@undermoon/broker-api';
 import { nextEpoch, type Epoch, type MigrationTask } from '@undermoon/cluster-meta';
-import { equalRanges, unionRanges } from '@undermoon/slots';
+import { equalRanges } from '@undermoon/slots';
 import { clusterNotFound } from './cluster-ops.ts';
 import { done, rejected, type StoreStep } from '../state/command.ts';
 import { bumpCluster } from '../state/epoch.ts';
-import {
-  CHUNK_PARTS,
-  isMigrating,
-  getMasterIndex,
-  withEntry,
-  type StoreState,
-} from '../state/model.ts';
-import { endLagging } from '../state/shard.ts';
+import { removeMigrations } from '../state/migrations.ts';
+import { isMigrating, type StoreState } from '../state/model.ts';
+import { endLagging } from '../state/shard-record.ts';
 
 /**
- * Commits a migration: its slots become stable slots of the destination. A task is identified by its slots and
+ * Commits a migration: its slots become those of the destination. A task is identified by its slots and
  * epoch. A duplicate commit, or one for a task that a failover restarted, fails with MIGRATION_TASK_NOT_FOUND.
  */
 export function commitMigration(state: StoreState, task: MigrationTask): StoreStep {
@@ -28,30 +23,16 @@ export function commitMigration(state: StoreState, task: MigrationTask): StoreSt
       'slot_range.tag: expected Migrating or Importing',
     );
   }
-  const isTask = (entry: StoredMigration): boolean =>
-    entry.meta.epoch === tag.meta.epoch && equalRanges(entry.ranges, ranges);
-  const source = findEntry(cluster, (entry) => entry.isMigrating && isTask(entry));
-  const destination = findEntry(cluster, (entry) => !entry.isMigrating && isTask(entry));
-  if (source === null || destination === null) {
+  const migration = cluster.migrations.find(
+    (each) => each.epoch === tag.meta.epoch && equalRanges(each.ranges, ranges),
+  );
+  if (migration === undefined) {
     const message = `cluster ${cluster.name} has no such migration at epoch ${tag.meta.epoch}`;
     return rejected(state, 'MIGRATION_TASK_NOT_FOUND', message);
   }
-  const { srcChunkIndex, srcChunkPart, dstChunkIndex, dstChunkPart } = destination.meta;
-  const isOther = (entry: StoredMigration): boolean => entry !== source && entry !== destination;
-  const chunks = cluster.chunks.map((chunk, index): Chunk => {
-    const [first, second] = chunk.migratingSlots;
-    const rest: Chunk = {
-      // A lagging replica of the source may not know of the handover, and would never delete the keys.
-      ...(index === srcChunkIndex
-        ? endLagging(chunk, nextEpoch(state.globalEpoch), [srcChunkPart])
-        : chunk),
-      migratingSlots: [first.filter(isOther), second.filter(isOther)],
-    };
-    if (index !== dstChunkIndex) return rest;
-    const stable = unionRanges(chunk.stableSlots[dstChunkPart] ?? [], ranges);
-    return { ...rest, stableSlots: withEntry(chunk.stableSlots, dstChunkPart, stable) };
-  });
-  const after = { ...cluster, chunks };
+  const committed = removeMigrations(cluster, [migration], 'to');
+  // A lagging replica of the source may not know of the handover, and would never delete the keys.
+  const after = endLagging(committed, nextEpoch(state.globalEpoch), migration.from);
   const isPaused = cluster.isPaused && isMigrating(after);
   const next = bumpCluster(state, { ...after, isPaused });
   return done(next, [{ kind: 'migration-committed', name: cluster.name }]);
@@ -63,9 +44,10 @@ export function storeRoleChange(
   before: StoredCluster,
   after: StoredCluster,
 ): StoreState {
-  const moved = before.chunks.flatMap((chunk, index) =>
-    entriesOfMovedParts(chunk, after.chunks[index]?.rolePosition ?? chunk.rolePosition),
-  );
+  const masters = new Map(before.shards.map(({ id, master }) => [id, master]));
+  const changed = after.shards.filter(({ id, master }) => masters.get(id) !== master);
+  const ids = new Set(changed.map(({ id }) => id));
+  const moved = after.migrations.filter(({ from, to }) => ids.has(from) || ids.has(to));
   return bumpCluster(state, renewMigrations(after, moved, nextEpoch(state.globalEpoch)));
 }
 
@@ -79,41 +61,8 @@ export function renewMigrations(
   epoch: Epoch,
 ): StoredCluster {
   if (migrations.length === 0) return cluster;
-  const touched = new Set(migrations.flatMap((entry) => [sourceKey(entry), destinationKey(entry)]));
-  const renew = (entry: StoredMigration): StoredMigration =>
-    touched.has(sourceKey(entry)) || touched.has(destinationKey(entry))
-      ? { ...entry, meta: { ...entry.meta, epoch } }
-      : entry;
-  const chunks = cluster.chunks.map((chunk): Chunk => {
-    const [first, second] = chunk.migratingSlots;
-    return { ...chunk, migratingSlots: [first.map(renew), second.map(renew)] };
-  });
-  return { ...cluster, chunks };
-}
-
-// Returns the migrations of the chunk parts whose master differs in the new position.
-function entriesOfMovedParts(chunk: Chunk, position: RolePosition): StoredMigration[] {
-  return CHUNK_PARTS.filter(
-    (part) => getMasterIndex(chunk.rolePosition, part) !== getMasterIndex(position, part),
-  ).flatMap((part) => chunk.migratingSlots[part]);
-}
-
-function findEntry(
-  cluster: StoredCluster,
-  matches: (entry: StoredMigration) => boolean,
-): StoredMigration | null {
-  for (const chunk of cluster.chunks) {
-    const entry = chunk.migratingSlots.flat().find(matches);
-    if (entry !== undefined) return entry;
-  }
-  return null;
-}
-
-/** Identifies the shard that a migration takes its slots from. */
-export function sourceKey({ meta }: StoredMigration): string {
-  return `${meta.srcChunkIndex}.${meta.srcChunkPart}`;
-}
-
-function destinationKey({ meta }: StoredMigration): string {
-  return `${meta.dstChunkIndex}.${meta.dstChunkPart}`;
+  const touched = new Set(migrations.flatMap(({ from, to }) => [from, to]));
+  const renew = (each: StoredMigration): StoredMigration =>
+    touched.has(each.from) || touched.has(each.to) ? { ...each, epoch } : each;
+  return { ...cluster, migrations: cluster.migrations.map(renew) };
 }

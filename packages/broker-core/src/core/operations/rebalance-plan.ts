@@ -16,12 +16,11 @@ import {
 import { planLoad, sumSlots, type LoadBlocker } from '../placement/plan-load.ts';
 import { estimateSlotMemory, type MemorySample } from '../placement/slot-memory.ts';
 import type { StoreState } from '../state/model.ts';
-import { listShards } from '../state/shard.ts';
-import { getChunkWeight } from './scale-ops.ts';
+import { getShardWeight } from '../state/shard.ts';
 
 /** What the proxies of a cluster have measured. */
 export interface ClusterSample {
-  /** One entry per master, in the order of the chunks and their parts. */
+  /** One entry per master, in the order of the shards. */
   readonly memory: readonly MemorySample[];
   /** The key accesses per slot within `seconds`, or `null` to rebalance by memory. */
   readonly traffic: { readonly accesses: Float64Array; readonly seconds: number } | null;
@@ -45,21 +44,19 @@ export function buildRebalancePlan(
   const warnings: RebalanceWarning[] = [];
   // As in a scale-in, a cache makes space by itself. A migration waits if only its destination evicts keys.
   const isCache = memory.every(({ isEvicting, maxBytes }) => isEvicting && maxBytes > 0);
-  const masters = cluster.chunks.flatMap((chunk, index) =>
-    listShards(chunk).map(({ master: address, part }) => {
-      const sample = memory[2 * index + part]!;
-      const ranges = chunk.stableSlots[part] ?? [];
-      const slots = listSlots(ranges);
-      const estimate = estimateSlotMemory(sample, slots);
-      for (const [i, slot] of slots.entries()) bytes[slot] = estimate.bytes[i]!;
-      if (estimate.unlocatedBytes > UNLOCATED_FRACTION_MAX * sample.datasetBytes) {
-        warnings.push(describeIncompleteSample(address, sample, estimate.unlocatedBytes));
-      }
-      const isUnlimited = isCache || sample.maxBytes === 0;
-      const freeBytes = isUnlimited ? Infinity : getFreeBytes(sample.usedBytes, sample.maxBytes);
-      return { address, ranges, weight: getChunkWeight(state, chunk), freeBytes };
-    }),
-  );
+  const masters = cluster.shards.map((shard, index) => {
+    const { master: address, slots: ranges } = shard;
+    const sample = memory[index]!;
+    const slots = listSlots(ranges);
+    const estimate = estimateSlotMemory(sample, slots);
+    for (const [i, slot] of slots.entries()) bytes[slot] = estimate.bytes[i]!;
+    if (estimate.unlocatedBytes > UNLOCATED_FRACTION_MAX * sample.datasetBytes) {
+      warnings.push(describeIncompleteSample(address, sample, estimate.unlocatedBytes));
+    }
+    const isUnlimited = isCache || sample.maxBytes === 0;
+    const freeBytes = isUnlimited ? Infinity : getFreeBytes(sample.usedBytes, sample.maxBytes);
+    return { address, ranges, weight: getShardWeight(state, shard), freeBytes };
+  });
   const loads = traffic?.accesses ?? bytes;
   const total = loads.reduce((sum, load) => sum + load, 0);
   // Arrivals vary by the square root of their number (Poisson), and three standard deviations are rarely chance.

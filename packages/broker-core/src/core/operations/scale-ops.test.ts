@@ -13,11 +13,10 @@ import {
   proxyAt,
   storeWithCluster,
 } from '../../../test/store-fixture.ts';
-import { NODE_NUMBER_MAX } from '../state/node-number.ts';
+import { NODE_NUMBER_MAX } from '../state/chunks.ts';
 import { emptyStore } from '../state/model.ts';
 import { clusterView } from '../state/query.ts';
 import { parseDump } from '../state/restore.ts';
-import { listShards } from '../state/shard.ts';
 
 const addNodes = (nodeNumber: number, name = DEMO) =>
   ({ kind: 'add-nodes', name, nodeNumber }) as const;
@@ -34,9 +33,7 @@ function demo(store: CheckedStore): StoredCluster {
 }
 
 function slotCounts(store: CheckedStore): number[] {
-  return demo(store).chunks.flatMap((chunk) =>
-    chunk.stableSlots.map((ranges) => countSlots(ranges ?? [])),
-  );
+  return store.cluster.shards.map(({ slots }) => countSlots(slots));
 }
 
 function listTasks(store: CheckedStore): MigrationTask[] {
@@ -93,7 +90,7 @@ describe('add-nodes-up-to', () => {
     const upTo = (nodeNumber: number) =>
       ({ kind: 'add-nodes-up-to', name: DEMO, nodeNumber }) as const;
     store.must(upTo(12));
-    expect(demo(store).chunks.length).toBe(3);
+    expect(demo(store).shards.length).toBe(6);
     expect(store.code(upTo(12))).toBe('NODE_NUM_ALREADY_ENOUGH');
     expect(store.code(upTo(0))).toBe('NODE_NUM_ALREADY_ENOUGH');
     expect(store.code(upTo(13))).toBe('INVALID_NODE_NUMBER');
@@ -108,7 +105,7 @@ describe('delete-free-nodes', () => {
     const [before] = store.epochs;
     store.must(DELETE_FREE);
     expect(store.epochs).toEqual([before + 1, before + 1]);
-    expect(demo(store).chunks.length).toBe(1);
+    expect(demo(store).shards.length).toBe(2);
     expect(store.state.proxies.get(proxyAt(6))?.cluster).toBeNull();
     const { state } = store;
     expect(store.code(DELETE_FREE)).toBe('FREE_NODE_NOT_FOUND');
@@ -159,9 +156,10 @@ describe('expand', () => {
     assert(parsed.ok);
     const expected = parsed.value.clusters.get(DEMO);
     expect(store.epochs).toEqual([7, 7]);
-    expect(demo(store).chunks.map((chunk) => [chunk.stableSlots, chunk.migratingSlots])).toEqual(
-      expected?.chunks.map((chunk) => [chunk.stableSlots, chunk.migratingSlots]),
+    expect(demo(store).shards.map(({ slots }) => slots)).toEqual(
+      expected?.shards.map(({ slots }) => slots),
     );
+    expect(demo(store).migrations).toEqual(expected?.migrations);
   });
 
   test('BUG-4: does not bump the epoch when rejected', () => {
@@ -179,9 +177,8 @@ describe('shrink', () => {
     store.must(shrink(4));
     commitAll(store);
     expect(slotCounts(store)).toEqual([8192, 8192, 0, 0, 0, 0]);
-    expect(demo(store).chunks[2]?.stableSlots).toEqual([null, null]);
     store.must(DELETE_FREE);
-    expect(demo(store).chunks.length).toBe(1);
+    expect(demo(store).shards.length).toBe(2);
   });
 
   test.each([0, 2, 12, 16, 4.5])('rejects %d nodes', (nodes) => {
@@ -208,9 +205,7 @@ describe('shrink', () => {
 
 describe('move-slots', () => {
   function moveSlots(store: CheckedStore, ...list: [from: number, to: number, SlotRange][]) {
-    const masters = demo(store)
-      .chunks.flatMap(listShards)
-      .map(({ master }) => master);
+    const masters = demo(store).shards.map(({ master }) => master);
     const moves = list.map(([from, to, range]) => ({
       from: masters[from]!,
       to: masters[to]!,
@@ -267,13 +262,9 @@ describe('rebalance', () => {
     const store = storeWithCluster(4, 8);
     expect(store.code(REBALANCE)).toBe('SLOTS_ALREADY_EVEN');
     const cluster = demo(store);
-    const [first, second] = cluster.chunks;
-    assert(first !== undefined && second !== undefined);
-    const uneven = [
-      { ...first, stableSlots: [[[0, 9999]], [[10_000, 12_287]]] as const },
-      { ...second, stableSlots: [null, [[12_288, 16_383]]] as const },
-    ];
-    const clusters = new Map([[DEMO, { ...cluster, chunks: uneven }]]);
+    const slots = [[[0, 9999]], [[10_000, 12_287]], [], [[12_288, 16_383]]] as const;
+    const uneven = cluster.shards.map((shard, index) => ({ ...shard, slots: slots[index]! }));
+    const clusters = new Map([[DEMO, { ...cluster, shards: uneven }]]);
     const start = new CheckedStore({ ...store.state, clusters });
     start.must(REBALANCE);
     expect(listTasks(start).length).toBe(2);
@@ -296,18 +287,18 @@ describe('scale', () => {
     const store = storeWithCluster(8, 12);
     store.must(addNodes(4));
     store.must(scale(8));
-    expect(demo(store).chunks.length).toBe(3);
+    expect(demo(store).shards.length).toBe(6);
     commitAll(store);
     expect(slotCounts(store)).toEqual([4096, 4096, 4096, 4096, 0, 0]);
     store.must(scale(8));
-    expect(demo(store).chunks.length).toBe(2);
+    expect(demo(store).shards.length).toBe(4);
   });
 
   test('to a size that needs only some of the newly added nodes', () => {
     const store = storeWithCluster(8, 4);
     store.must(addNodes(12));
     store.must(scale(8));
-    expect(demo(store).chunks.length).toBe(2);
+    expect(demo(store).shards.length).toBe(4);
   });
 
   test.each([0, 6, 4.5, NODE_NUMBER_MAX + 4])('rejects %d nodes', (nodes) => {

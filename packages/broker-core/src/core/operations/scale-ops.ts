@@ -1,18 +1,13 @@
 import {
-  DEFAULT_WEIGHT,
-  type Chunk,
-  type ChunkPart,
+  isIdle,
+  listIdleProxies,
   type StoredCluster,
-  type StoredMigration,
+  type StoredShard,
 } from '@undermoon/broker-api';
-import { nextEpoch, type ClusterName, type Epoch } from '@undermoon/cluster-meta';
-import { countSlots, subtractRanges, type SlotRanges } from '@undermoon/slots';
-import {
-  allocateChunks,
-  allocateOrdered,
-  createChunk,
-  listProxies,
-} from '../placement/allocate.ts';
+import { nextEpoch, SHARD_ID_MAX, type ClusterName } from '@undermoon/cluster-meta';
+import { requireDefined } from '@undermoon/runtime';
+import { countSlots, subtractRanges } from '@undermoon/slots';
+import { addChunks, allocateChunks, allocateOrdered } from '../placement/allocate.ts';
 import { clusterNotFound } from './cluster-ops.ts';
 import {
   done,
@@ -24,17 +19,17 @@ import {
 } from '../state/command.ts';
 import { bumpCluster, joinCluster } from '../state/epoch.ts';
 import {
-  CHUNK_PARTS,
-  isIdle,
-  isMigrating,
-  MASTERS_PER_CHUNK,
+  countChunks,
+  invalidNodeNumber,
+  NODE_NUMBER_MAX,
   NODES_PER_CHUNK,
-  PROXIES_PER_CHUNK,
-  withMembership,
-  type StoreState,
-} from '../state/model.ts';
-import { endLagging, listShards } from '../state/shard.ts';
-import { toChunkCount, invalidNodeNumber, NODE_NUMBER_MAX } from '../state/node-number.ts';
+  SHARDS_PER_CHUNK,
+  toChunkCount,
+} from '../state/chunks.ts';
+import { addMigrations } from '../state/migrations.ts';
+import { isMigrating, withMembership, type StoreState } from '../state/model.ts';
+import { endLagging } from '../state/shard-record.ts';
+import { countServers, getShardWeight } from '../state/shard.ts';
 import {
   planMigrations,
   computeSlotQuotas,
@@ -51,19 +46,22 @@ export function addNodes(
 ): StoreStep {
   const cluster = state.clusters.get(name);
   if (cluster === undefined) return clusterNotFound(state, name);
+  if (cluster.layout !== 'chunks') return notChunks(state, name);
   if (isMigrating(cluster)) return migrationRunning(state, name);
-  const current = cluster.chunks.length;
+  const current = countChunks(cluster);
   const number = { nodeNumber, most: NODE_NUMBER_MAX - current * NODES_PER_CHUNK };
   const chunkCount = toChunkCount(number);
   if (chunkCount === null) return invalidNodeNumber(state, number);
   const allocation = state.enableOrderedProxy
-    ? allocateOrdered(state, chunkCount, current * PROXIES_PER_CHUNK)
+    ? allocateOrdered(state, chunkCount, cluster.proxies.length)
     : allocateChunks(state, chunkCount, cluster, context.servers);
   if (!allocation.ok) return { state, events: [], outcome: allocation };
-  const added = allocation.pairs.map(createChunk);
-  const chunks = [...cluster.chunks, ...added];
+  const grown = addChunks(cluster, allocation.pairs);
+  if (grown.nextShardId > SHARD_ID_MAX + 1) {
+    return rejected(state, 'INVALID_NODE_NUMBER', `cluster ${name} has used up its shard IDs`);
+  }
   const event: StoreEvent = { kind: 'nodes-added', name, nodeNumber };
-  return done(joinCluster(state, { ...cluster, chunks }, listProxies(added)), [event]);
+  return done(joinCluster(state, grown, grown.proxies.slice(cluster.proxies.length)), [event]);
 }
 
 /** Adds nodes until the cluster has `nodeNumber` of them. */
@@ -75,7 +73,8 @@ export function addNodesUpTo(
 ): StoreStep {
   const cluster = state.clusters.get(name);
   if (cluster === undefined) return clusterNotFound(state, name);
-  const current = cluster.chunks.length * NODES_PER_CHUNK;
+  if (cluster.layout !== 'chunks') return notChunks(state, name);
+  const current = countChunks(cluster) * NODES_PER_CHUNK;
   if (nodeNumber <= current) {
     return rejected(
       state,
@@ -86,27 +85,31 @@ export function addNodesUpTo(
   return addNodes(state, name, nodeNumber - current, context);
 }
 
-/** Removes the chunks without slots from a cluster and frees their proxies. */
+/** Removes the shards without slots from a cluster, and frees the proxies that held no others. */
 export function deleteFreeNodes(state: StoreState, name: ClusterName): StoreStep {
   const cluster = state.clusters.get(name);
   if (cluster === undefined) return clusterNotFound(state, name);
   if (isMigrating(cluster)) return migrationRunning(state, name);
-  const removed = cluster.chunks.filter(isFree);
+  const removed = listRemovableShards(cluster);
   if (removed.length === 0) {
     return rejected(state, 'FREE_NODE_NOT_FOUND', `all nodes of cluster ${name} have slots`);
   }
-  const chunks = cluster.chunks.filter((chunk) => !isFree(chunk));
-  const freed = withMembership(state, listProxies(removed), null);
-  const nodeNumber = removed.length * NODES_PER_CHUNK;
+  const ids = new Set(removed.map(({ id }) => id));
+  const shards = cluster.shards.filter(({ id }) => !ids.has(id));
+  const affected = new Set(removed.flatMap(({ servers }) => servers.map(({ proxy }) => proxy)));
+  const left = new Set(listIdleProxies(cluster).filter((proxy) => affected.has(proxy)));
+  const proxies = cluster.proxies.filter((proxy) => !left.has(proxy));
+  const freed = withMembership(state, left, null);
+  const nodeNumber = countServers(removed);
   const event: StoreEvent = { kind: 'nodes-removed', name, nodeNumber };
-  return done(bumpCluster(freed, { ...cluster, chunks }), [event]);
+  return done(bumpCluster(freed, { ...cluster, proxies, shards }), [event]);
 }
 
 /** Plans migrations to the masters that have no slots. */
 export function expand(state: StoreState, name: ClusterName, context: ApplyContext): StoreStep {
   return planAll(state, name, {
     context,
-    isDone: (cluster) => !cluster.chunks.some(hasIdleMaster),
+    isDone: (cluster) => !hasIdleShard(cluster),
   });
 }
 
@@ -116,7 +119,7 @@ export function rebalance(state: StoreState, name: ClusterName, context: ApplyCo
 }
 
 /**
- * Plans the given migrations. Either server of a shard identifies it, so that a plan survives a failover. Every source
+ * Plans the given migrations. Any server of a shard identifies it, so that a plan survives a failover. Every source
  * must keep a slot, because a master without slots looks like an unfinished scale-out, which `scale` would complete.
  * Two masters have at most one move, because each migration scans all keys and takes an entry in the servers' records.
  */
@@ -131,12 +134,9 @@ export function moveSlots(
   const invalid = (reason: string): StoreStep =>
     rejected(state, 'INVALID_MIGRATION_TASK', `cannot move slots of cluster ${name}: ${reason}`);
   const indexes = new Map(
-    cluster.chunks.flatMap(listShards).flatMap(({ master, replica }, index) => [
-      [master, index],
-      [replica, index],
-    ]),
+    cluster.shards.flatMap(({ servers }, index) => servers.map(({ address }) => [address, index])),
   );
-  const left = cluster.chunks.flatMap((chunk) => chunk.stableSlots.map((ranges) => ranges ?? []));
+  const left = cluster.shards.map(({ slots }) => slots);
   const planned: SlotMigrationPlan[] = [];
   const pairs = new Set<string>();
   for (const { from, to, ranges } of moves) {
@@ -171,7 +171,8 @@ export function shrink(
 ): StoreStep {
   const cluster = state.clusters.get(name);
   if (cluster === undefined) return clusterNotFound(state, name);
-  if (cluster.chunks.some(isFree)) {
+  if (cluster.layout !== 'chunks') return notChunks(state, name);
+  if (listRemovableShards(cluster).length > 0) {
     return rejected(
       state,
       'FREE_NODE_FOUND',
@@ -179,10 +180,11 @@ export function shrink(
     );
   }
   if (isMigrating(cluster)) return migrationRunning(state, name);
-  const number = { nodeNumber, most: (cluster.chunks.length - 1) * NODES_PER_CHUNK };
+  const number = { nodeNumber, most: (countChunks(cluster) - 1) * NODES_PER_CHUNK };
   const chunkCount = toChunkCount(number);
   if (chunkCount === null) return invalidNodeNumber(state, number);
-  return planEven(state, cluster, { chunkCount, cutEnd: 'low', isQueued: hasHostLimit(context) });
+  const shardCount = chunkCount * SHARDS_PER_CHUNK;
+  return planEven(state, cluster, { shardCount, cutEnd: 'low', isQueued: hasHostLimit(context) });
 }
 
 /**
@@ -197,16 +199,18 @@ export function scale(
 ): StoreStep {
   const cluster = state.clusters.get(name);
   if (cluster === undefined) return clusterNotFound(state, name);
+  if (cluster.layout !== 'chunks') return notChunks(state, name);
   if (isMigrating(cluster)) return migrationRunning(state, name);
   const number = { nodeNumber, most: NODE_NUMBER_MAX };
   const desired = toChunkCount(number);
   if (desired === null) return invalidNodeNumber(state, number);
-  const current = cluster.chunks.length;
+  const current = countChunks(cluster);
   if (desired === current) return done(state, []);
   if (desired > current)
     return addNodes(state, name, nodeNumber - current * NODES_PER_CHUNK, context);
-  const trimmed = cluster.chunks.some(isFree) ? deleteFreeNodes(state, name) : done(state, []);
-  const left = (trimmed.state.clusters.get(name)?.chunks.length ?? 0) * NODES_PER_CHUNK;
+  const trimmed =
+    listRemovableShards(cluster).length > 0 ? deleteFreeNodes(state, name) : done(state, []);
+  const left = countServers(trimmed.state.clusters.get(name)?.shards ?? []);
   if (left === nodeNumber) return trimmed;
   const then =
     left < nodeNumber
@@ -216,14 +220,16 @@ export function scale(
   return { ...then, events: [...trimmed.events, ...then.events] };
 }
 
-/** Checks whether a chunk has no slots and no incoming migrations. */
-export function isFree(chunk: Chunk): boolean {
-  return CHUNK_PARTS.every((part) => isIdle(chunk, part));
+/** Checks whether any shard has no slots and no incoming migrations, as after adding nodes or a cancelled plan. */
+export function hasIdleShard(cluster: StoredCluster): boolean {
+  return cluster.shards.some((shard) => isIdle(cluster, shard));
 }
 
-/** Checks whether either master has no slots and no incoming migrations, as can happen after a cancelled plan. */
-export function hasIdleMaster(chunk: Chunk): boolean {
-  return CHUNK_PARTS.some((part) => isIdle(chunk, part));
+/** Lists the idle shards. Those of a chunk can only be removed together. */
+function listRemovableShards(cluster: StoredCluster): StoredShard[] {
+  if (cluster.layout !== 'chunks') return cluster.shards.filter((shard) => isIdle(cluster, shard));
+  const idle = new Set(listIdleProxies(cluster));
+  return cluster.shards.filter(({ servers }) => servers.every(({ proxy }) => idle.has(proxy)));
 }
 
 interface NodeTarget {
@@ -232,14 +238,14 @@ interface NodeTarget {
 }
 
 interface EvenPlan {
-  /** Number of leading chunks that should own slots. */
-  readonly chunkCount: number;
+  /** Number of leading shards that should own slots. */
+  readonly shardCount: number;
   readonly cutEnd: CutEnd;
   /** True if the migrations must wait for capacity on their hosts. */
   readonly isQueued: boolean;
 }
 
-// Plans migrations across all chunks, unless `isDone` says that none are needed.
+// Plans migrations across all shards, unless `isDone` says that none are needed.
 function planAll(
   state: StoreState,
   name: ClusterName,
@@ -251,16 +257,15 @@ function planAll(
   if (isDone(cluster)) {
     return rejected(state, 'SLOTS_ALREADY_EVEN', `all nodes of cluster ${name} have slots`);
   }
-  const { length: chunkCount } = cluster.chunks;
-  return planEven(state, cluster, { chunkCount, cutEnd: 'high', isQueued: hasHostLimit(context) });
+  const { length: shardCount } = cluster.shards;
+  return planEven(state, cluster, { shardCount, cutEnd: 'high', isQueued: hasHostLimit(context) });
 }
 
 function planEven(state: StoreState, cluster: StoredCluster, plan: EvenPlan): StoreStep {
-  const owned = cluster.chunks.flatMap((chunk) => chunk.stableSlots.map((ranges) => ranges ?? []));
-  const weights = cluster.chunks.flatMap((chunk, index) => {
-    const weight = index < plan.chunkCount ? getChunkWeight(state, chunk) : 0;
-    return [weight, weight];
-  });
+  const owned = cluster.shards.map(({ slots }) => slots);
+  const weights = cluster.shards.map((shard, index) =>
+    index < plan.shardCount ? getShardWeight(state, shard) : 0,
+  );
   const moves = planMigrations(
     owned,
     computeSlotQuotas(owned.map(countSlots), weights),
@@ -284,9 +289,17 @@ function planMoves(
   isQueued: boolean,
 ): StoreStep {
   const epoch = nextEpoch(state.globalEpoch);
+  const sources = new Set(moves.map(({ source }) => source));
+  const migrations = moves.map(({ source, destination, ranges }) => ({
+    from: requireDefined(cluster.shards[source]).id,
+    to: requireDefined(cluster.shards[destination]).id,
+    ranges,
+    // This is the epoch that the cluster is about to receive.
+    epoch,
+    isQueued: isQueued || sources.has(destination),
+  }));
   // A lagging replica may still have the record of an earlier migration, by which it would own the slots.
-  const chunks = cluster.chunks.map((chunk) => endLagging(chunk, epoch));
-  const planned = withMigrations({ ...cluster, chunks }, moves, { epoch, isQueued });
+  const planned = addMigrations(endLagging(cluster, epoch), migrations);
   const { name } = cluster;
   const event: StoreEvent = { kind: 'migrations-planned', name, taskCount: moves.length };
   return done(bumpCluster(state, planned), [event]);
@@ -303,54 +316,9 @@ function hasCycle(moves: readonly SlotMigrationPlan[]): boolean {
   return false;
 }
 
-/** Returns the lower weight of the two proxies, because each of them stores all of the chunk's data. */
-export function getChunkWeight(state: StoreState, { proxyAddresses }: Chunk): number {
-  const weights = proxyAddresses.map((address) => state.proxies.get(address)?.weight);
-  return Math.min(...weights.map((weight) => weight ?? DEFAULT_WEIGHT));
-}
-
-// Tasks carry the epoch that the cluster is about to receive.
-function withMigrations(
-  cluster: StoredCluster,
-  moves: readonly SlotMigrationPlan[],
-  { epoch, isQueued: areAllQueued }: { readonly epoch: Epoch; readonly isQueued: boolean },
-): StoredCluster {
-  const stable = cluster.chunks.flatMap((chunk) => [...chunk.stableSlots]);
-  const tasks = cluster.chunks.flatMap((): StoredMigration[][] => [[], []]);
-  const sources = new Set(moves.map(({ source }) => source));
-  for (const { source, destination, ranges } of moves) {
-    const isQueued = areAllQueued || sources.has(destination);
-    const from = locateMaster(source);
-    const to = locateMaster(destination);
-    const meta = {
-      epoch,
-      srcChunkIndex: from.chunkIndex,
-      srcChunkPart: from.part,
-      dstChunkIndex: to.chunkIndex,
-      dstChunkPart: to.part,
-    };
-    stable[source] = subtractSlots(stable[source] ?? [], ranges);
-    tasks[source]?.push({ ranges, isMigrating: true, isQueued, meta });
-    tasks[destination]?.push({ ranges, isMigrating: false, isQueued, meta });
-  }
-  const chunks = cluster.chunks.map((chunk, index): Chunk => {
-    const first = 2 * index;
-    return {
-      ...chunk,
-      stableSlots: [stable[first] ?? null, stable[first + 1] ?? null],
-      migratingSlots: [tasks[first] ?? [], tasks[first + 1] ?? []],
-    };
-  });
-  return { ...cluster, chunks };
-}
-
-function subtractSlots(ranges: SlotRanges, moved: SlotRanges): SlotRanges | null {
-  const rest = subtractRanges(ranges, moved);
-  return rest.length === 0 ? null : rest;
-}
-
-function locateMaster(master: number): { readonly chunkIndex: number; readonly part: ChunkPart } {
-  return { chunkIndex: Math.floor(master / MASTERS_PER_CHUNK), part: master % 2 === 0 ? 0 : 1 };
+function notChunks(state: StoreState, name: ClusterName): StoreStep {
+  const message = `node_number: cluster ${name} does not consist of chunks`;
+  return rejected(state, 'INVALID_NODE_NUMBER', message);
 }
 
 function hasHostLimit(context: ApplyContext): boolean {

@@ -21,6 +21,7 @@ import {
   epoch,
   proxyAt,
   storeWithCluster,
+  listDemoShards,
 } from '../../../test/store-fixture.ts';
 import { isAllocatable } from '../placement/allocate.ts';
 import type { StoreCommand, StoreOutcome } from '../state/command.ts';
@@ -28,8 +29,8 @@ import { emptyStore } from '../state/model.ts';
 import type { BackendStatus } from '../state/proxy-status.ts';
 import { clusterMigrations, proxyView } from '../state/query.ts';
 import { parseDump } from '../state/restore.ts';
-import { listShards, type Shard } from '../state/shard.ts';
-import { listBlockedFailovers } from './failover-ops.ts';
+import type { Shard } from '../state/shard.ts';
+import { listBlockedFailovers } from './blocked-failover.ts';
 
 const A1 = address('10.0.0.1:7001');
 const A2 = address('10.0.0.2:7002');
@@ -50,7 +51,7 @@ class Scenario {
   }
 
   get shards(): Shard[] {
-    return this.store.state.clusters.get(DEMO)?.chunks.flatMap(listShards) ?? [];
+    return listDemoShards(this.store.state);
   }
 
   /** The master and state of each shard. */
@@ -347,9 +348,9 @@ describe('a host is lost', () => {
     const scenario = startInSync(storeWithCluster(2, 4));
     expect(scenario.store.code(scenario.prepare(1, {}, true))).toBe('NO_AVAILABLE_RESOURCE');
     scenario.store.must(addProxyCommand(3));
-    expect(scenario.shard(A2).replicaProxy).toBe(proxyAt(1));
+    expect(scenario.shard(A2).replicas[0]?.proxy).toBe(proxyAt(1));
     scenario.markOutOfSync(A2);
-    expect(scenario.shard(A2).replicaProxy).toBe(proxyAt(3));
+    expect(scenario.shard(A2).replicas[0]?.proxy).toBe(proxyAt(3));
   });
 
   test('in ordered mode it keeps its place', () => {
@@ -360,7 +361,7 @@ describe('a host is lost', () => {
     scenario.failover(1);
     scenario.markOutOfSync(A2);
     expect(scenario.failover(1)).toEqual(NOT_REPLACED);
-    expect(scenario.shard(A2).replica).toBe(A1);
+    expect(scenario.shard(A2).replicas[0]?.address).toBe(A1);
   });
 
   test('a chunk without slots is failed over and replaced in any state', () => {
@@ -548,7 +549,9 @@ describe('a broker that is restored from a backup', () => {
       [A2, 'out-of-sync'],
       [B2, 'out-of-sync'],
     ]);
-    expect(restored.store.chunk().stableSlots).toEqual(primary.store.chunk().stableSlots);
+    expect(restored.store.cluster.shards.map(({ slots }) => slots)).toEqual(
+      primary.store.cluster.shards.map(({ slots }) => slots),
+    );
   });
 });
 

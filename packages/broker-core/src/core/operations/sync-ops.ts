@@ -1,4 +1,4 @@
-import type { StoredShard } from '@undermoon/broker-api';
+import type { ShardRecord } from '@undermoon/broker-api';
 import {
   type ClusterConfig,
   nextEpoch,
@@ -8,8 +8,9 @@ import {
 import { done, type ApplyContext, type StoreEvent, type StoreStep } from '../state/command.ts';
 import { bumpCluster } from '../state/epoch.ts';
 import { markBlocked } from '../state/failure-reports.ts';
-import { findMember, withChunk, withCluster, withEntry, type StoreState } from '../state/model.ts';
-import { listMasterShards, type Shard } from '../state/shard.ts';
+import { withCluster, type StoreState } from '../state/model.ts';
+import { getRecordedReplica, withRecord } from '../state/shard-record.ts';
+import { findMember, listMasterShards, withShards, type Shard } from '../state/shard.ts';
 import { renewMigrations } from './migration-ops.ts';
 
 type GrantedState = 'in-sync' | 'lagging' | 'out-of-sync';
@@ -31,29 +32,37 @@ export function syncShards(
     const shard = listMasterShards(member).find((each) => matches(each, request));
     // A version from this very batch cannot have reached the master.
     if (shard === undefined || request.version > state.globalEpoch) continue;
-    const { cluster, chunk, chunkIndex } = member;
+    const { cluster } = member;
     const isBumped = cluster.epoch > state.globalEpoch;
     const version = isBumped ? cluster.epoch : nextEpoch(next.globalEpoch);
     const granted = decideState(shard, request, cluster.config);
     const record = createRecord(shard, request, granted, version, context.nowSeconds);
-    const shards = withEntry(chunk.shards, shard.part, record);
-    const updated = withChunk(cluster, chunkIndex, { ...chunk, shards });
+    const updated = withShards(cluster, [withRecord(shard, record)]);
     // A restarted destination may have lost slots that it had taken, and their commit may still be in flight.
     const isRestarted =
       shard.sync.state !== 'untracked' && shard.sync.masterRunId !== request.masterRunId;
-    const imports = chunk.migratingSlots[shard.part].filter(({ isMigrating }) => !isMigrating);
+    const imports = cluster.migrations.filter(({ to }) => to === shard.id);
     const changed = isRestarted ? renewMigrations(updated, imports, version) : updated;
     next = isBumped ? withCluster(next, cluster.name, changed) : bumpCluster(next, changed);
     const { proxy: address, master, replica } = request;
     // The master is alive, so the reason for which its failover was blocked is outdated.
     next = markBlocked(next, address, master, null);
     if (granted === 'lagging' && shard.sync.state === 'lagging') continue;
-    events.push({ kind: `replica-${granted}`, name: cluster.name, address, master, replica });
+    events.push({
+      kind: `replica-${granted}`,
+      name: cluster.name,
+      shard: shard.id,
+      address,
+      master,
+      replica,
+    });
   }
   return done(next, events);
 }
 
-function matches({ master, replica, sync }: Shard, request: SyncRequest): boolean {
+function matches(shard: Shard, request: SyncRequest): boolean {
+  const { master, sync } = shard;
+  const replica = getRecordedReplica(shard)?.address;
   return (
     master === request.master && replica === request.replica && sync.version === request.version
   );
@@ -77,7 +86,7 @@ function createRecord(
   state: GrantedState,
   version: Epoch,
   nowSeconds: number,
-): StoredShard {
+): ShardRecord {
   const record = { state, version, requestId, masterRunId, replicaRunId };
   if (state === 'in-sync') return { sync: record, leftSyncAt: null };
   const wasInSync = sync.state === 'in-sync' || sync.state === 'promoting';

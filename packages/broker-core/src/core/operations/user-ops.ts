@@ -18,8 +18,7 @@ import {
   type StoreStep,
 } from '../state/command.ts';
 import { bumpCluster } from '../state/epoch.ts';
-import type { StoreState } from '../state/model.ts';
-import { findProxyCluster } from '../state/query.ts';
+import { findProxyCluster, type StoreState } from '../state/model.ts';
 import { changeConfig, clusterNotFound } from './cluster-ops.ts';
 
 type CommandOf<K> = Extract<StoreCommand, { readonly kind: K }>;

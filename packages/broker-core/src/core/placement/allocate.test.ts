@@ -11,7 +11,8 @@ import {
   forceFailover,
 } from '../../../test/store-fixture.ts';
 import { countSlots } from '@undermoon/slots';
-import { allocateChunks, type ProxyPair } from './allocate.ts';
+import type { ProxyPair } from '../state/chunks.ts';
+import { allocateChunks } from './allocate.ts';
 import { LinkTable } from './link-table.ts';
 import { placementViolations } from '../state/invariants.ts';
 import { emptyStore } from '../state/model.ts';
@@ -99,8 +100,9 @@ describe('allocateChunks', () => {
         const chunkCount = Math.max(1, Math.floor(((hosts * perHost) / 2) * share));
         store.must({ kind: 'create-cluster', name: DEMO, nodeNumber: chunkCount * 4 });
         const masters = new Map<string, number>();
-        for (const chunk of store.state.clusters.get(DEMO)?.chunks ?? []) {
-          for (const host of chunk.hosts) masters.set(host, (masters.get(host) ?? 0) + 1);
+        for (const { servers } of store.cluster.shards) {
+          for (const { host } of servers.slice(0, 1))
+            masters.set(host, (masters.get(host) ?? 0) + 1);
         }
         const counts = Array.from(
           { length: hosts },
@@ -187,8 +189,8 @@ describe('uneven pools', () => {
     store.must({ kind: 'create-cluster', name: DEMO, nodeNumber: 12 });
     store.must({ kind: 'add-nodes', name: DEMO, nodeNumber: 12 });
     const masters = new Map<string, number>();
-    for (const chunk of store.state.clusters.get(DEMO)?.chunks ?? []) {
-      for (const host of chunk.hosts) masters.set(host, (masters.get(host) ?? 0) + 1);
+    for (const { servers } of store.cluster.shards) {
+      for (const { host } of servers.slice(0, 1)) masters.set(host, (masters.get(host) ?? 0) + 1);
     }
     expect([...masters.values()]).toEqual([2, 2, 2, 2, 2, 2]);
   });
@@ -223,9 +225,7 @@ describe('uneven pools', () => {
     store.must({ kind: 'create-cluster', name: DEMO, nodeNumber: 8 });
     expect(store.chunk(0).hosts).toEqual(['h0', 'h2']);
     expect(store.chunk(1).hosts).toEqual(['h1', 'h3']);
-    const slots = [0, 1].flatMap((chunk) =>
-      store.chunk(chunk).stableSlots.map((ranges) => countSlots(ranges ?? [])),
-    );
+    const slots = store.cluster.shards.map((shard) => countSlots(shard.slots));
     expect(slots).toEqual([6144, 6144, 2048, 2048]);
     // After a weight changes, a rebalance adjusts the slots.
     store.run(addProxyCommand(2, 'h1', null, { weight: 300 }));

@@ -12,22 +12,16 @@
 // all chunks. The first half comes from the host with the most proxies left. The second comes from the host that
 // shares the fewest chunks with it, so that the load of a failed host is spread over many others.
 
-import {
-  UNTRACKED_SHARDS,
-  type Chunk,
-  type StoredCluster,
-  type StoredProxy,
-} from '@undermoon/broker-api';
-import { getReleaseKey, type NodeAddress } from '@undermoon/cluster-meta';
+import { UNTRACKED_RECORD, type StoredCluster, type StoredProxy } from '@undermoon/broker-api';
+import { getReleaseKey } from '@undermoon/cluster-meta';
+import { requireDefined } from '@undermoon/runtime';
 import type { StoreError } from '../state/command.ts';
 import { HostPool, isInZones, type FreeHost } from './host-pool.ts';
 import { LinkTable } from './link-table.ts';
 import type { ServerProfiles } from '../state/proxy-status.ts';
-import { compareText, PROXIES_PER_CHUNK, type StoreState } from '../state/model.ts';
+import { fitsChunk, listChunkServers, PROXIES_PER_CHUNK, type ProxyPair } from '../state/chunks.ts';
+import { compareText, type StoreState } from '../state/model.ts';
 import { listFormerShards } from '../state/former-replica.ts';
-
-/** Two proxies that form a chunk. The first is half 0. */
-export type ProxyPair = readonly [StoredProxy, StoredProxy];
 
 /** The pairs for the new chunks, or an error if there are not enough suitable proxies. */
 export type Allocation = { readonly ok: true; readonly pairs: readonly ProxyPair[] } | StoreError;
@@ -65,7 +59,7 @@ function allocateFrom(state: StoreState, hosts: FreeHost[], chunkCount: number):
     const total = hosts.reduce((sum, host) => sum + host.proxies.length, 0);
     const needed = chunkCount * PROXIES_PER_CHUNK;
     const reserved = [...state.proxies.values()]
-      .filter((proxy) => isSpare(state, proxy) && !isAllocatable(state, proxy))
+      .filter((proxy) => isSpare(state, proxy) && listFormerShards(state, proxy).length > 0)
       .map(({ proxyAddress }) => `; ${proxyAddress} is reserved until its replacement is in sync`);
     return noResource(
       `need ${needed} proxies on at least two hosts (and two zones, if zones are set); ${total} are free${reserved.slice(0, 3).join('')}`,
@@ -116,27 +110,26 @@ export function allocateOrdered(
   return { ok: true, pairs };
 }
 
-/** Creates a chunk without slots. */
-export function createChunk([first, second]: ProxyPair): Chunk {
+/** Appends chunks without slots to a cluster. Their shards get the next IDs. */
+export function addChunks(cluster: StoredCluster, pairs: readonly ProxyPair[]): StoredCluster {
+  const added = pairs.flatMap(listChunkServers).map((servers, index) => ({
+    id: cluster.nextShardId + index,
+    servers,
+    master: requireDefined(servers[0]).address,
+    slots: [],
+    ...UNTRACKED_RECORD,
+  }));
   return {
-    rolePosition: 'Normal',
-    shards: UNTRACKED_SHARDS,
-    stableSlots: [null, null],
-    migratingSlots: [[], []],
-    proxyAddresses: [first.proxyAddress, second.proxyAddress],
-    hosts: [first.host, second.host],
-    nodeAddresses: [...first.nodeAddresses, ...second.nodeAddresses],
+    ...cluster,
+    proxies: [...cluster.proxies, ...pairs.flat().map(({ proxyAddress }) => proxyAddress)],
+    shards: [...cluster.shards, ...added],
+    nextShardId: cluster.nextShardId + added.length,
   };
 }
 
-/** Lists the proxies of the given chunks, in chunk order. */
-export function listProxies(chunks: readonly Chunk[]): NodeAddress[] {
-  return chunks.flatMap((chunk) => chunk.proxyAddresses);
-}
-
-/** Checks whether a proxy can join any chunk: it must be a spare that is safe to empty. */
+/** Checks whether a proxy can join any chunk: it must be a spare with two servers that is safe to empty. */
 export function isAllocatable(state: StoreState, proxy: StoredProxy): boolean {
-  return isSpare(state, proxy) && listFormerShards(state, proxy).length === 0;
+  return isSpare(state, proxy) && fitsChunk(proxy) && listFormerShards(state, proxy).length === 0;
 }
 
 /** Checks whether a proxy is free and not failed, drained or reported. It may still have a former replica. */
@@ -151,7 +144,7 @@ export function isSpare(state: StoreState, proxy: StoredProxy): boolean {
 
 function freeHosts(free: readonly StoredProxy[], cluster: StoredCluster | null): FreeHost[] {
   const masters = new Map<string, number>();
-  for (const host of cluster?.chunks.flatMap((chunk) => chunk.hosts) ?? []) {
+  for (const { host } of cluster?.shards.flatMap(({ servers }) => servers.slice(0, 1)) ?? []) {
     masters.set(host, (masters.get(host) ?? 0) + 1);
   }
   const hosts = new Map<string, FreeHost>();

@@ -1,3 +1,4 @@
+import { SHARDS_PER_CHUNK } from '../state/chunks.ts';
 import type { StoreState } from '../state/model.ts';
 
 /** Counts the chunks that each pair of hosts shares, which is the failover load they would put on each other. */
@@ -6,9 +7,7 @@ export class LinkTable {
 
   static of(state: StoreState): LinkTable {
     const table = new LinkTable();
-    for (const cluster of state.clusters.values()) {
-      for (const { hosts } of cluster.chunks) table.add(hosts[0], hosts[1]);
-    }
+    for (const [first, second] of listChunkHosts(state)) table.add(first, second);
     return table;
   }
 
@@ -31,13 +30,21 @@ export class LinkTable {
 /** Counts the chunks that one host shares with each other host. */
 export function countHostLinks(state: StoreState, host: string): ReadonlyMap<string, number> {
   const links = new Map<string, number>();
-  for (const cluster of state.clusters.values()) {
-    for (const { hosts } of cluster.chunks) {
-      const [first, second] = hosts;
-      if (first !== host && second !== host) continue;
-      const other = first === host ? second : first;
-      links.set(other, (links.get(other) ?? 0) + 1);
-    }
+  for (const [first, second] of listChunkHosts(state)) {
+    if (first !== host && second !== host) continue;
+    const other = first === host ? second : first;
+    links.set(other, (links.get(other) ?? 0) + 1);
   }
   return links;
+}
+
+/** Yields the two hosts of each chunk, which are those of its first shard. */
+function* listChunkHosts(state: StoreState): Iterable<readonly [string, string]> {
+  for (const { layout, shards } of state.clusters.values()) {
+    if (layout !== 'chunks') continue;
+    for (let index = 0; index < shards.length; index += SHARDS_PER_CHUNK) {
+      const [first, second] = shards[index]?.servers ?? [];
+      if (first && second) yield [first.host, second.host];
+    }
+  }
 }

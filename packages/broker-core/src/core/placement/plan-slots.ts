@@ -17,7 +17,7 @@ import {
   type SlotRanges,
 } from '@undermoon/slots';
 
-/** Slots to migrate from one master to another. Master `2c + p` is part p of chunk c. */
+/** Slots to migrate from one master to another. Both are indexes into the list of masters. */
 export interface SlotMigrationPlan {
   readonly source: number;
   readonly destination: number;

@@ -1,9 +1,9 @@
 import type { ClusterPlan } from '@undermoon/broker-api';
 import type { ClusterName } from '@undermoon/cluster-meta';
 import { countSlots } from '@undermoon/slots';
-import { listProxies } from './allocate.ts';
-import { NODES_PER_CHUNK, type StoreState } from '../state/model.ts';
+import type { StoreState } from '../state/model.ts';
 import { clusterMigrations } from '../state/query.ts';
+import { countServers } from '../state/shard.ts';
 
 /** Describes how a cluster differs between two states. Returns `null` if it does not exist in `after`. */
 export function planBetween(
@@ -14,12 +14,12 @@ export function planBetween(
   const old = before.clusters.get(clusterName);
   const cluster = after.clusters.get(clusterName);
   if (cluster === undefined) return null;
-  const had = new Set(old === undefined ? [] : listProxies(old.chunks));
-  const has = new Set(listProxies(cluster.chunks));
+  const had = new Set(old?.proxies);
+  const has = new Set(cluster.proxies);
   const tasks = clusterMigrations(cluster, 0).migrations.map(({ task }) => task);
   return {
     clusterName,
-    nodeNumber: cluster.chunks.length * NODES_PER_CHUNK,
+    nodeNumber: countServers(cluster.shards),
     addedProxies: [...has].filter((address) => !had.has(address)),
     removedProxies: [...had].filter((address) => !has.has(address)),
     slotCount: tasks.reduce((sum, task) => sum + countSlots(task.slots.ranges), 0),

@@ -6,7 +6,7 @@
 // The record means nothing if no master has reported or the replica's proxy grants no leases. Any replica that has
 // completed a sync is promoted then, without protection against split brain.
 
-import type { BlockedReason, Chunk, StoredShard } from '@undermoon/broker-api';
+import type { BlockedReason, ShardRecord, ShardServer, StoredCluster } from '@undermoon/broker-api';
 import {
   getLaggingLossSeconds,
   type ClusterConfig,
@@ -14,68 +14,96 @@ import {
   type Epoch,
   type NodeAddress,
 } from '@undermoon/cluster-meta';
-import {
-  getMasterHalves,
-  otherHalf,
-  toRolePosition,
-  withEntry,
-  type StoreState,
-} from '../state/model.ts';
+import type { StoreState } from '../state/model.ts';
 import { findBackendStatus, type BackendStatus, type ProxyStatus } from '../state/proxy-status.ts';
-import { createOutOfSync, type Shard } from '../state/shard.ts';
+import {
+  createOutOfSync,
+  getRecordedReplica,
+  getReplicaState,
+  isTracked,
+  withRecord,
+} from '../state/shard-record.ts';
+import { withShards, type Shard } from '../state/shard.ts';
+
+/** A replica that is to become the master of its shard. */
+export interface Promotion {
+  readonly shard: Shard;
+  readonly replica: ShardServer;
+}
 
 /** The reason a replica cannot be promoted, and what forcing it would lose. */
 export type PromotionBlocker = Pick<BlockedReason, 'reason' | 'message' | 'loss'>;
 
+/** Lists the possible promotions of a shard, in order of preference. */
+export function listPromotions(shard: Shard): Promotion[] {
+  return shard.replicas.map((replica) => ({ shard, replica }));
+}
+
+/** Chooses the first replica that may be promoted, or else the first one. Returns `null` if the shard has none. */
+export function chooseSuccessor(shard: Shard, statuses: readonly ProxyStatus[]): Promotion | null {
+  const candidates = listPromotions(shard);
+  return (
+    candidates.find((each) => findPromotionBlocker(each, statuses) === null) ??
+    candidates[0] ??
+    null
+  );
+}
+
 /** Returns the reason a replica must not replace its master, or `null` if it may. */
 export function findPromotionBlocker(
-  shard: Shard,
+  promotion: Promotion,
   statuses: readonly ProxyStatus[],
 ): PromotionBlocker | null {
-  const { master, replica, replicaProxy, sync } = shard;
+  const { shard } = promotion;
+  const { master, sync } = shard;
+  const { address: replica, proxy: replicaProxy } = promotion.replica;
   const status = findBackendStatus(statuses, replicaProxy, replica);
   if (status === undefined) {
     const message = `the replica's proxy ${replicaProxy} is unreachable, rejects the broker's login or has no roles yet`;
-    return { reason: 'PARTNER_DOWN', message, loss: describeUnknownLoss(shard) };
+    return { reason: 'PARTNER_DOWN', message, loss: describeUnknownLoss(promotion) };
   }
-  const isTracked = isRecordValid(shard, status);
-  if (!status.isUp || (isTracked && status.runId === null)) {
+  const hasRecord = isRecordValid(shard, status);
+  if (!status.isUp || (hasRecord && status.runId === null)) {
     const message = `the replica ${replica} is down or still loading its data`;
-    return { reason: 'REPLICA_DOWN', message, loss: describeUnknownLoss(shard) };
+    return { reason: 'REPLICA_DOWN', message, loss: describeUnknownLoss(promotion) };
   }
   if (!shard.hasSlots) return null;
   const keys =
     status.keyCount === null
       ? ''
       : ` (it has ${status.keyCount} ${status.keyCount === 1 ? 'key' : 'keys'})`;
-  const isInSync = isTracked
-    ? sync.state !== 'out-of-sync'
+  const isInSync = hasRecord
+    ? getReplicaState(shard, promotion.replica) !== 'out-of-sync'
     : status.master === master && status.hasSynced;
   if (!isInSync) {
     const message = `the replica ${replica} is not in sync with ${master}${keys}`;
-    return { reason: 'REPLICA_OUT_OF_SYNC', message, loss: describeMissedWrites(shard) };
+    return { reason: 'REPLICA_OUT_OF_SYNC', message, loss: describeMissedWrites(promotion) };
   }
-  if (isTracked && status.runId !== sync.replicaRunId) {
+  if (hasRecord && status.runId !== sync.replicaRunId) {
     const message = `the replica ${replica} has restarted since it was last in sync${keys}`;
-    return { reason: 'REPLICA_RESTARTED', message, loss: describeMissedWrites(shard) };
+    return { reason: 'REPLICA_RESTARTED', message, loss: describeMissedWrites(promotion) };
   }
   return null;
 }
 
 /** Returns the reason a lagging replica must not replace a master that has not been reported as down, or `null`. */
-export function findLaggingBlocker(shard: Shard, config: ClusterConfig): PromotionBlocker | null {
+export function findLaggingBlocker(
+  { shard, replica }: Promotion,
+  config: ClusterConfig,
+): PromotionBlocker | null {
   const loss = shard.sync.state === 'lagging' ? describeLaggingLoss(shard, config) : null;
   if (loss === null || !shard.hasSlots) return null;
-  const message = `the replica ${shard.replica} is lagging, and the coordinators have not reported ${shard.master} as down`;
+  const message = `the replica ${replica.address} is lagging, and the coordinators have not reported ${shard.master} as down`;
   return { reason: 'REPLICA_OUT_OF_SYNC', message, loss };
 }
 
 /** Checks whether a replica can take over from a live master: it must also be replicating that master right now. */
-export function canSwitchOver(shard: Shard, statuses: readonly ProxyStatus[]): boolean {
-  const status = findBackendStatus(statuses, shard.replicaProxy, shard.replica);
-  if (status === undefined || findPromotionBlocker(shard, statuses) !== null) return false;
+export function canSwitchOver(promotion: Promotion, statuses: readonly ProxyStatus[]): boolean {
+  const { shard, replica } = promotion;
+  const status = findBackendStatus(statuses, replica.proxy, replica.address);
+  if (status === undefined || findPromotionBlocker(promotion, statuses) !== null) return false;
   if (!shard.hasSlots) return true;
-  if (isRecordValid(shard, status) && shard.sync.state !== 'in-sync') return false;
+  if (isRecordValid(shard, status) && getReplicaState(shard, replica) !== 'in-sync') return false;
   return status.master === shard.master && status.isLinked;
 }
 
@@ -86,35 +114,32 @@ export function canHostMasters(state: StoreState, address: NodeAddress): boolean
 }
 
 /**
- * Swaps the roles of the given shards of a chunk, whether or not the rule allows it.
- * @param version The epoch with which the chunk will be stored.
+ * Promotes replicas, whether or not the rule allows it. The order of each shard's servers stays the same.
+ * @param version The epoch with which the cluster will be stored.
  */
 export function promote(
-  chunk: Chunk,
-  promoted: readonly Shard[],
+  cluster: StoredCluster,
+  promotions: readonly Promotion[],
   statuses: readonly ProxyStatus[],
   version: Epoch,
-): Chunk {
-  let halves = getMasterHalves(chunk);
-  let { shards } = chunk;
-  for (const shard of promoted) {
-    const { part } = shard;
-    halves = withEntry(halves, part, otherHalf(halves[part]));
-    if (shard.sync.state === 'untracked') continue;
-    shards = withEntry(shards, part, createPromotedRecord(shard, statuses, version));
-  }
-  return { ...chunk, rolePosition: toRolePosition(halves), shards };
+): StoredCluster {
+  const promoted = promotions.map((promotion) => {
+    const { shard, replica } = promotion;
+    const record = isTracked(shard) ? createPromotedRecord(promotion, statuses, version) : shard;
+    return withRecord({ ...shard, master: replica.address }, record);
+  });
+  return withShards(cluster, promoted);
 }
 
 function createPromotedRecord(
-  shard: Shard,
+  { shard, replica }: Promotion,
   statuses: readonly ProxyStatus[],
   version: Epoch,
-): StoredShard {
-  const status = findBackendStatus(statuses, shard.replicaProxy, shard.replica);
+): ShardRecord {
+  const status = findBackendStatus(statuses, replica.proxy, replica.address);
   if (status?.isManaged === false) return { sync: { ...UNTRACKED, version }, leftSyncAt: null };
   // A shard without slots is promoted in any state, so check the rule as if it had some.
-  if (findPromotionBlocker({ ...shard, hasSlots: true }, statuses) !== null) {
+  if (findPromotionBlocker({ shard: { ...shard, hasSlots: true }, replica }, statuses) !== null) {
     // Naming the process makes its proxy serve it, instead of waiting to compare it with the old master.
     return createOutOfSync(version, status?.runId ?? null);
   }
@@ -128,25 +153,28 @@ function createPromotedRecord(
 /** States what promoting the shard's replica may lose because it is lagging, or returns `null` if nothing. */
 export function describeLaggingLoss(shard: Shard, config: ClusterConfig): string | null {
   const seconds = isLagging(shard) ? getLaggingLossSeconds(config) : 0;
-  return seconds === 0 ? null : `up to ${seconds} s of ${describeMissedWrites(shard)}`;
+  const replica = getRecordedReplica(shard);
+  if (seconds === 0 || replica === null) return null;
+  return `up to ${seconds} s of ${describeMissedWrites({ shard, replica })}`;
 }
 
 function isLagging({ sync }: Shard): boolean {
   return sync.state === 'lagging' || sync.wasLagging === true;
 }
 
-function isRecordValid({ sync }: Shard, replica: BackendStatus): boolean {
-  return sync.state !== 'untracked' && replica.isManaged;
+function isRecordValid(shard: Shard, replica: BackendStatus): boolean {
+  return isTracked(shard) && replica.isManaged;
 }
 
-function describeMissedWrites({ master, replica, leftSyncAt }: Shard): string {
-  if (leftSyncAt === null) return `all data of ${master} that ${replica} does not have`;
+function describeMissedWrites({ shard: { master, leftSyncAt }, replica }: Promotion): string {
+  if (leftSyncAt === null) return `all data of ${master} that ${replica.address} does not have`;
   // oxlint-disable-next-line no-restricted-globals -- formats a stored time and does not read the clock
   const time = new Date(leftSyncAt * 1000).toISOString().replace('.000', '');
   return `the writes that ${master} has acknowledged since about ${time}`;
 }
 
-function describeUnknownLoss(shard: Shard): string {
-  const all = `all data of ${shard.master} if ${shard.replica} comes back empty`;
-  return shard.leftSyncAt === null ? all : `${describeMissedWrites(shard)}, or ${all}`;
+function describeUnknownLoss(promotion: Promotion): string {
+  const { shard, replica } = promotion;
+  const all = `all data of ${shard.master} if ${replica.address} comes back empty`;
+  return shard.leftSyncAt === null ? all : `${describeMissedWrites(promotion)}, or ${all}`;
 }

@@ -2,6 +2,7 @@ import type { StoredProxy } from '@undermoon/broker-api';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { isAllocatable, isSpare } from './allocate.ts';
 import { countHostLinks } from './link-table.ts';
+import { fitsChunk } from '../state/chunks.ts';
 import { listFormerShards } from '../state/former-replica.ts';
 import { compareText, type StoreState } from '../state/model.ts';
 
@@ -60,7 +61,7 @@ export function findFormerPartner(
     if (!isSpare(state, proxy) || proxy.host === state.proxies.get(survivor)?.host) continue;
     const shards = listFormerShards(state, proxy);
     const isOwn = shards.length > 0 && shards.every(({ masterProxy }) => masterProxy === survivor);
-    if (isOwn && isSuitable(proxy)) return proxy;
+    if (isOwn && fitsChunk(proxy) && isSuitable(proxy)) return proxy;
   }
   return null;
 }

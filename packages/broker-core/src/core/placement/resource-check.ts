@@ -1,28 +1,28 @@
-// The failure of host F can be tolerated if every chunk half on it has a survivor and is guaranteed a replacement
-// in any failover order. A half whose survivor is on host S needs a free proxy on neither F nor S. With m halves on
+// The failure of host F can be tolerated if every shard on it has a survivor, and every proxy is guaranteed a replacement
+// in any failover order. A proxy whose survivor is on host S needs a free proxy on neither F nor S. With m proxies on
 // F, the others take at most m - 1 of those, so a replacement is guaranteed if
 //
 //     m <= free proxies on neither F nor S
 //
-// Checking this takes one pass over the proxies and one over the chunk halves.
+// Checking this takes one pass over the proxies and one over the shards. Only the proxies of chunks are replaced.
 
 import type { HostRisk, ResourceCheck } from '@undermoon/broker-api';
-import type { ClusterName } from '@undermoon/cluster-meta';
+import type { ClusterName, NodeAddress } from '@undermoon/cluster-meta';
 import { getOrCreate } from '@undermoon/runtime';
 import { isAllocatable } from './allocate.ts';
 import type { ApplyContext } from '../state/command.ts';
 import { isDown } from '../state/failure-reports.ts';
-import { CHUNK_PARTS, compareText, otherHalf, type StoreState } from '../state/model.ts';
+import { compareText, type StoreState } from '../state/model.ts';
 
-/** Lists, per cluster, the hosts whose failure would lose data or leave a chunk half without a replacement. */
+/** Lists, per cluster, the hosts whose failure would lose data or leave a proxy without a replacement. */
 export function checkResources(state: StoreState, context: ApplyContext): ResourceCheck {
   const risks = new RiskList();
-  const halves = halvesByHost(state, context, risks);
+  const members = groupProxiesByHost(state, context, risks);
   // In ordered mode a failed proxy is restarted rather than replaced.
   if (!state.enableOrderedProxy) {
     const free = freeByHost(state);
     const freeTotal = [...free.values()].reduce((sum, count) => sum + count, 0);
-    for (const [host, bySurvivor] of halves) {
+    for (const [host, bySurvivor] of members) {
       const needed = [...bySurvivor.values()].reduce((sum, group) => sum + group.count, 0);
       const elsewhere = freeTotal - (free.get(host) ?? 0);
       for (const [survivorHost, group] of bySurvivor) {
@@ -34,38 +34,40 @@ export function checkResources(state: StoreState, context: ApplyContext): Resour
   return risks.toCheck();
 }
 
-interface HalfGroup {
+interface ProxyGroup {
   count: number;
   readonly clusters: Set<ClusterName>;
 }
 
-/** Groups each host's chunk halves by their survivor's host. Halves without a survivor are added to `risks`. */
-function halvesByHost(
+/** Groups each host's proxies by their survivor's host. Those without a survivor or outside chunks are added to `risks`. */
+function groupProxiesByHost(
   state: StoreState,
   context: ApplyContext,
   risks: RiskList,
-): ReadonlyMap<string, ReadonlyMap<string, HalfGroup>> {
-  const halves = new Map<string, Map<string, HalfGroup>>();
-  for (const [name, { chunks }] of state.clusters) {
-    for (const { hosts, proxyAddresses } of chunks) {
-      for (const half of CHUNK_PARTS) {
-        const host = hosts[half];
-        const survivorHost = hosts[otherHalf(half)];
-        if (host === survivorHost || isDown(state, proxyAddresses[otherHalf(half)], context)) {
-          risks.add(name, host, 'LAST_COPY');
-          continue;
+): ReadonlyMap<string, ReadonlyMap<string, ProxyGroup>> {
+  const members = new Map<string, Map<string, ProxyGroup>>();
+  for (const [name, { layout, shards }] of state.clusters) {
+    const counted = new Set<NodeAddress>();
+    for (const { servers } of shards) {
+      const up = servers.filter(({ proxy }) => !isDown(state, proxy, context));
+      for (const { proxy, host } of servers) {
+        const survivor = up.find((each) => each.host !== host);
+        if (survivor === undefined) risks.add(name, host, 'LAST_COPY');
+        else if (layout !== 'chunks') risks.add(name, host, 'NO_REPLACEMENT');
+        else if (!counted.has(proxy)) {
+          counted.add(proxy);
+          const bySurvivor = getOrCreate(members, host, () => new Map<string, ProxyGroup>());
+          const group = getOrCreate(bySurvivor, survivor.host, () => ({
+            count: 0,
+            clusters: new Set(),
+          }));
+          group.count++;
+          group.clusters.add(name);
         }
-        const bySurvivor = getOrCreate(halves, host, () => new Map<string, HalfGroup>());
-        const group = getOrCreate(bySurvivor, survivorHost, () => ({
-          count: 0,
-          clusters: new Set(),
-        }));
-        group.count++;
-        group.clusters.add(name);
       }
     }
   }
-  return halves;
+  return members;
 }
 
 function freeByHost(state: StoreState): ReadonlyMap<string, number> {

@@ -31,7 +31,7 @@ export type StoreCommand = Variants<StoreCommands>;
 export interface StoreCommands {
   'add-proxy': {
     address: NodeAddress;
-    nodeAddresses: readonly [NodeAddress, NodeAddress];
+    nodeAddresses: readonly NodeAddress[];
     host: string;
     index: number | null;
     /** If `zone` or `weight` is `null`, a registered proxy keeps its current value. */
@@ -163,7 +163,10 @@ export interface StoreEvents {
   /** Renewals of the broker lease have no event. */
   'replica-lagging': ShardEvent;
   'replica-out-of-sync': ShardEvent;
-  'failover-blocked': { name: ClusterName; address: NodeAddress } & Omit<BlockedReason, 'since'>;
+  'failover-blocked': { name: ClusterName; shard: number; address: NodeAddress } & Omit<
+    BlockedReason,
+    'since'
+  >;
   'proxy-replaced': { name: ClusterName; address: NodeAddress; replacement: NodeAddress };
   'replacement-pending': { address: NodeAddress };
   'roles-adopted': { name: ClusterName };
@@ -173,9 +176,11 @@ export interface StoreEvents {
   'token-revoked': { tokenName: string };
 }
 
-/** Identifies a shard by its roles before the event. `address` is the master's proxy. */
+/** Identifies a shard, with its roles before the event. `address` is the master's proxy. */
 export interface ShardEvent {
   name: ClusterName;
+  /** Its permanent ID. */
+  shard: number;
   address: NodeAddress;
   master: NodeAddress;
   replica: NodeAddress;

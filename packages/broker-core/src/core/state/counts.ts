@@ -2,14 +2,6 @@ import type { StoredCluster } from '@undermoon/broker-api';
 import type { SyncState } from '@undermoon/cluster-meta';
 import type { StoreState } from './model.ts';
 
-/** Counts queued and running migrations. */
-export function countMigrations({ chunks }: StoredCluster): number {
-  // Each migration is stored twice; count only the source entry.
-  return chunks
-    .flatMap(({ migratingSlots }) => migratingSlots.flat())
-    .filter((entry) => entry.isMigrating).length;
-}
-
 /** Counts each proxy in one state. A spare with a failure report cannot be used, and counts as failed. */
 export function countProxies(
   state: StoreState,
@@ -29,8 +21,6 @@ export function countShards(
   clusters: Iterable<StoredCluster>,
 ): Readonly<Record<SyncState, number>> {
   const counts = { 'in-sync': 0, lagging: 0, promoting: 0, 'out-of-sync': 0, untracked: 0 };
-  for (const { chunks } of clusters) {
-    for (const { sync } of chunks.flatMap(({ shards }) => shards)) counts[sync.state]++;
-  }
+  for (const { shards } of clusters) for (const { sync } of shards) counts[sync.state]++;
   return counts;
 }

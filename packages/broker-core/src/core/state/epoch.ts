@@ -3,7 +3,7 @@ import { nextEpoch, parseEpoch, type Epoch, type NodeAddress } from '@undermoon/
 import { done, rejected, type StoreStep } from './command.ts';
 import { forgetReusedReplicas } from './former-replica.ts';
 import { withCluster, withMembership, type StoreState } from './model.ts';
-import { createOutOfSync, mapTrackedShards } from './shard.ts';
+import { createOutOfSync, mapTrackedShards } from './shard-record.ts';
 
 /** Upper limit for forced epochs, which leaves ample headroom below `Number.MAX_SAFE_INTEGER`. */
 export const FORCED_EPOCH_MAX: number = 2 ** 52;
@@ -62,13 +62,8 @@ export function recoverEpoch(state: StoreState, proxyEpochMax: Epoch): StoreStep
 function withAllEpochs(state: StoreState, epoch: Epoch): StoreState {
   const record = createOutOfSync(epoch);
   const clusters = [...state.clusters].map(([name, cluster]) => {
-    const chunks = cluster.chunks.map((chunk) =>
-      mapTrackedShards(chunk, ({ formerReplica }) => ({
-        ...record,
-        ...(formerReplica && { formerReplica }),
-      })),
-    );
-    return [name, { ...cluster, epoch, chunks }] as const;
+    const reset = mapTrackedShards(cluster, ({ formerReplica }) => ({ ...record, formerReplica }));
+    return [name, { ...reset, epoch }] as const;
   });
   return { ...state, globalEpoch: epoch, clusters: new Map(clusters) };
 }

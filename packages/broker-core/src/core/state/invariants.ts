@@ -1,9 +1,10 @@
-import type { Chunk, ChunkPart, StoredCluster, StoredMigration } from '@undermoon/broker-api';
-import { EPOCH_ZERO, proxyToJson, type NodeAddress } from '@undermoon/cluster-meta';
-import { countSlots, equalRanges, SLOT_COUNT, type SlotRange } from '@undermoon/slots';
-import { CHUNK_PARTS, type StoreState } from './model.ts';
-import { findProxyCluster, proxyView } from './query.ts';
-import { listShards } from './shard.ts';
+import { SHARD_SERVERS_MAX, type StoredCluster, type StoredShard } from '@undermoon/broker-api';
+import { EPOCH_ZERO, proxyToJson, SHARD_ID_MAX, type NodeAddress } from '@undermoon/cluster-meta';
+import { countSlots, SLOT_COUNT } from '@undermoon/slots';
+import { formsChunks } from './chunks.ts';
+import { findProxyCluster, type StoreState } from './model.ts';
+import { proxyView } from './query.ts';
+import { isTracked } from './shard-record.ts';
 
 /**
  * Returns the invariants that a state violates, as sentences. Such a state is never loaded, because proxies would
@@ -14,6 +15,7 @@ export function storeViolations(state: StoreState): string[] {
     ...epochViolations(state),
     ...membershipViolations(state),
     ...[...state.clusters.values()].flatMap((cluster) => [
+      ...serverViolations(state, cluster),
       ...slotViolations(cluster),
       ...migrationViolations(cluster),
       ...shardViolations(cluster),
@@ -24,12 +26,14 @@ export function storeViolations(state: StoreState): string[] {
   ];
 }
 
-/** Lists chunks with both halves on one host. They are valid, but this broker never creates them. */
+/** Lists shards with two servers on one host. They are valid, but this broker never creates them. */
 export function placementViolations(state: StoreState): string[] {
-  return [...state.clusters.values()].flatMap((cluster) =>
-    cluster.chunks
-      .filter((chunk) => chunk.hosts[0] === chunk.hosts[1])
-      .map((chunk) => `${cluster.name}: both halves of a chunk are on host ${chunk.hosts[0]}`),
+  return [...state.clusters.values()].flatMap(({ name, shards }) =>
+    shards.flatMap(({ id, servers }) =>
+      findRepeated(servers.map(({ host }) => host)).map(
+        (host) => `${name}: shard ${id} has two servers on host ${host}`,
+      ),
+    ),
   );
 }
 
@@ -85,55 +89,70 @@ function membershipViolations(state: StoreState): string[] {
   const homes = new Map<NodeAddress, string>();
   for (const [name, cluster] of state.clusters) {
     if (cluster.name !== name) violations.push(`${name}: stored as ${cluster.name}`);
-    for (const [index, chunk] of cluster.chunks.entries()) {
-      const where = `${name}: chunk ${index}`;
-      for (const half of CHUNK_PARTS) {
-        const address = chunk.proxyAddresses[half];
-        if (homes.has(address))
-          violations.push(`${where}: ${address} appears in more than one chunk half`);
-        homes.set(address, name);
-        const problems = recordViolations(state, cluster, chunk, half);
-        violations.push(...problems.map((problem) => `${where}: ${address} ${problem}`));
-      }
+    for (const address of cluster.proxies) {
+      const where = `${name}: ${address}`;
+      if (homes.has(address)) violations.push(`${where} is a member more than once`);
+      homes.set(address, name);
+      const proxy = state.proxies.get(address);
+      if (proxy === undefined) violations.push(`${where} is not registered`);
+      else if (proxy.cluster !== name) violations.push(`${where} is not registered as a member`);
+      else if (findRepeated(proxy.nodeAddresses).length > 0)
+        violations.push(`${where} has the same server twice`);
     }
   }
   for (const [address, proxy] of state.proxies) {
     if (proxy.proxyAddress !== address) violations.push(`${address}: stored under another address`);
     if (proxy.cluster !== null && homes.get(address) !== proxy.cluster) {
-      violations.push(`${address}: not in any chunk of its cluster ${proxy.cluster}`);
+      violations.push(`${address}: not a member of its cluster ${proxy.cluster}`);
     }
   }
   return violations;
 }
 
-function recordViolations(
+function serverViolations(state: StoreState, cluster: StoredCluster): string[] {
+  const { name, shards, layout } = cluster;
+  const violations = shards.flatMap((shard) =>
+    listServerProblems(state, cluster, shard).map((text) => `${name}: shard ${shard.id}: ${text}`),
+  );
+  const servers = shards.flatMap((shard) => shard.servers);
+  // undermoon 0.6.2 lets two proxies register the same address.
+  const keys = servers.map(({ address, proxy }) =>
+    layout === 'chunks' ? `${address} of ${proxy}` : address,
+  );
+  for (const key of findRepeated(keys)) violations.push(`${name}: ${key} is used more than once`);
+  if (layout === 'chunks' && !formsChunks(state, cluster)) {
+    violations.push(`${name}: its shards do not form chunks of the registered servers`);
+  }
+  return violations;
+}
+
+function listServerProblems(
   state: StoreState,
-  cluster: StoredCluster,
-  chunk: Chunk,
-  half: ChunkPart,
+  { name, layout }: StoredCluster,
+  { servers, master }: StoredShard,
 ): string[] {
-  const proxy = state.proxies.get(chunk.proxyAddresses[half]);
-  if (proxy === undefined) return ['is not registered'];
-  const problems: string[] = [];
-  if (proxy.cluster !== cluster.name) problems.push('is not registered as a member');
-  const nodes = chunk.nodeAddresses.slice(2 * half, 2 * half + 2);
-  if (proxy.nodeAddresses.some((node, i) => node !== nodes[i])) {
-    problems.push('is registered with different nodes');
+  const problems = findRepeated(servers.map(({ proxy }) => proxy)).map(
+    (proxy) => `${proxy} has two of its servers`,
+  );
+  if (servers.length > SHARD_SERVERS_MAX) problems.push(`it has ${servers.length} servers`);
+  if (!servers.some(({ address }) => address === master)) problems.push('it has no master');
+  for (const { address, proxy, host } of servers) {
+    const registered = state.proxies.get(proxy);
+    if (registered?.cluster !== name) problems.push(`${proxy} is not a member`);
+    else if (!registered.nodeAddresses.includes(address))
+      problems.push(`${proxy} is registered with different nodes`);
+    else if (layout === 'shards' && registered.host !== host)
+      problems.push(`${proxy} is registered on another host`);
   }
   return problems;
 }
 
-// Every slot is either stable in exactly one part or at the source of exactly one migration.
+// Every slot is in exactly one shard or migration.
 function slotViolations(cluster: StoredCluster): string[] {
-  const owned: SlotRange[] = [];
-  for (const chunk of cluster.chunks) {
-    for (const part of CHUNK_PARTS) {
-      owned.push(...(chunk.stableSlots[part] ?? []));
-      for (const entry of chunk.migratingSlots[part]) {
-        if (entry.isMigrating) owned.push(...entry.ranges);
-      }
-    }
-  }
+  const owned = [
+    ...cluster.shards.flatMap(({ slots }) => slots),
+    ...cluster.migrations.flatMap(({ ranges }) => ranges),
+  ];
   owned.sort(([left], [right]) => left - right);
   let next = 0;
   for (const [start, end] of owned) {
@@ -145,50 +164,32 @@ function slotViolations(cluster: StoredCluster): string[] {
   return total > SLOT_COUNT ? [`${cluster.name}: ${total - SLOT_COUNT} slots have two owners`] : [];
 }
 
-function shardViolations({ name, epoch, chunks }: StoredCluster): string[] {
-  return chunks.flatMap(listShards).flatMap(({ master, sync }) => {
-    const where = `${name}: the shard of ${master}`;
-    if (sync.version > epoch) return [`${where} has a version above the cluster's epoch`];
-    const isValid = sync.state === 'untracked' || sync.version > EPOCH_ZERO;
-    return isValid ? [] : [`${where} is ${sync.state} but has no version`];
-  });
-}
-
-function migrationViolations(cluster: StoredCluster): string[] {
-  const violations: string[] = [];
-  for (const [index, chunk] of cluster.chunks.entries()) {
-    for (const part of CHUNK_PARTS) {
-      for (const entry of chunk.migratingSlots[part]) {
-        const where = `${cluster.name}: a migration of chunk ${index} part ${part}`;
-        const { srcChunkIndex, srcChunkPart, dstChunkIndex, dstChunkPart } = entry.meta;
-        const home = entry.isMigrating
-          ? srcChunkIndex === index && srcChunkPart === part
-          : dstChunkIndex === index && dstChunkPart === part;
-        if (!home) violations.push(`${where} belongs to another part`);
-        if (countCounterparts(cluster, entry) !== 1)
-          violations.push(`${where} does not have exactly one counterpart`);
-        if (entry.meta.epoch > cluster.epoch) violations.push(`${where} has a later epoch`);
-      }
-    }
+function shardViolations({ name, epoch, shards, nextShardId }: StoredCluster): string[] {
+  const violations = findRepeated(shards.map(({ id }) => id)).map(
+    (id) => `${name}: two shards have the ID ${id}`,
+  );
+  if (nextShardId > SHARD_ID_MAX + 1) violations.push(`${name}: the next shard ID is too high`);
+  for (const shard of shards) {
+    const { id, sync } = shard;
+    const where = `${name}: shard ${id}`;
+    if (id >= nextShardId) violations.push(`${where} is not below the next shard ID`);
+    if (sync.version > epoch) violations.push(`${where} has a version above the cluster's epoch`);
+    if (isTracked(shard) && sync.version === EPOCH_ZERO)
+      violations.push(`${where} is ${sync.state} but has no version`);
   }
   return violations;
 }
 
-function countCounterparts(cluster: StoredCluster, entry: StoredMigration): number {
-  const { meta } = entry;
-  const [index, part] = entry.isMigrating
-    ? [meta.dstChunkIndex, meta.dstChunkPart]
-    : [meta.srcChunkIndex, meta.srcChunkPart];
-  const others = cluster.chunks[index]?.migratingSlots[part] ?? [];
-  return others.filter(
-    (other) =>
-      other.isMigrating !== entry.isMigrating &&
-      other.isQueued === entry.isQueued &&
-      other.meta.epoch === meta.epoch &&
-      other.meta.srcChunkIndex === meta.srcChunkIndex &&
-      other.meta.srcChunkPart === meta.srcChunkPart &&
-      other.meta.dstChunkIndex === meta.dstChunkIndex &&
-      other.meta.dstChunkPart === meta.dstChunkPart &&
-      equalRanges(other.ranges, entry.ranges),
-  ).length;
+function migrationViolations({ name, epoch, shards, migrations }: StoredCluster): string[] {
+  const ids = new Set(shards.map(({ id }) => id));
+  return migrations.flatMap(({ from, to, epoch: planned }) => {
+    const where = `${name}: a migration from shard ${from} to shard ${to}`;
+    if (from === to || !ids.has(from) || !ids.has(to)) return `${where} needs two existing shards`;
+    return planned > epoch ? `${where} has a later epoch` : [];
+  });
+}
+
+function findRepeated<T>(values: readonly T[]): T[] {
+  const first = new Set(values);
+  return first.size === values.length ? [] : values.filter((value) => !first.delete(value));
 }

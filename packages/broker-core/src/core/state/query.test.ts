@@ -46,9 +46,9 @@ describe('the document of a member', () => {
       {"address":"10.0.1.1:7001","proxy_address":"10.0.1.1:6001",
        "slots":[{"range_list":[[0,4095]],"tag":"None"},
                 {"range_list":[[4096,8191]],"tag":{"Migrating":{${meta}}}}],
-       "repl":{"role":"master","peers":[{"node_address":"10.0.1.2:7002","proxy_address":"10.0.1.2:6001"}]}},
+       "repl":{"role":"master","shard":1,"peers":[{"node_address":"10.0.1.2:7002","proxy_address":"10.0.1.2:6001"}]}},
       {"address":"10.0.1.1:7002","proxy_address":"10.0.1.1:6001","slots":[],
-       "repl":{"role":"replica","peers":[{"node_address":"10.0.1.2:7001","proxy_address":"10.0.1.2:6001"}]}}],
+       "repl":{"role":"replica","shard":2,"peers":[{"node_address":"10.0.1.2:7001","proxy_address":"10.0.1.2:6001"}]}}],
      "peers":[
       {"proxy_address":"10.0.1.2:6001","slots":[{"range_list":[[8192,16383]],"tag":"None"}]},
       {"proxy_address":"10.0.1.3:6001","slots":[{"range_list":[[4096,8191]],"tag":{"Importing":{${meta}}}}]},
@@ -137,32 +137,19 @@ const FIVE_TASKS: readonly (readonly [from: number, to: number, ranges: SlotRang
 
 function growingCluster(): StoredCluster {
   const base = getDemo(storeWithCluster(6, 12).state);
-  const entriesOf = (master: number) =>
-    FIVE_TASKS.flatMap(([from, to, ranges]) =>
-      from === master || to === master
-        ? [
-            {
-              ranges,
-              isMigrating: from === master,
-              isQueued: false,
-              meta: {
-                epoch: epoch(1),
-                srcChunkIndex: Math.floor(from / 2),
-                srcChunkPart: (from % 2) as 0 | 1,
-                dstChunkIndex: Math.floor(to / 2),
-                dstChunkPart: (to % 2) as 0 | 1,
-              },
-            },
-          ]
-        : [],
-    );
-  const chunks = base.chunks.map((chunk, i) => ({
-    ...chunk,
-    stableSlots:
-      i === 0 ? ([[[0, 2730]], [[8192, 10922]]] as const) : ([null, null] as readonly [null, null]),
-    migratingSlots: [entriesOf(2 * i), entriesOf(2 * i + 1)] as const,
+  const migrations = FIVE_TASKS.map(([from, to, ranges]) => ({
+    from: from + 1,
+    to: to + 1,
+    ranges,
+    epoch: epoch(1),
+    isQueued: false,
   }));
-  return { ...base, chunks };
+  const slots: SlotRanges[] = [[[0, 2730]], [[8192, 10922]]];
+  return {
+    ...base,
+    shards: base.shards.map((shard, i) => ({ ...shard, slots: slots[i] ?? [] })),
+    migrations,
+  };
 }
 
 describe('the migration limit', () => {
@@ -176,19 +163,9 @@ describe('the migration limit', () => {
       stable: [[[0, 2730]], [[8192, 10922]]],
     },
   ])('$limit', ({ limit, shown, stable }) => {
-    const { chunks } = limitMigrations(growingCluster(), limit);
-    expect(chunks[0]?.stableSlots).toEqual(stable);
-    const tasks = (isMigrating: boolean): string[] =>
-      chunks
-        .flatMap((chunk) => chunk.migratingSlots.flat())
-        .filter((entry) => entry.isMigrating === isMigrating)
-        .map(
-          ({ meta }) =>
-            `${2 * meta.srcChunkIndex + meta.srcChunkPart}>${2 * meta.dstChunkIndex + meta.dstChunkPart}`,
-        )
-        .toSorted();
-    expect(tasks(true)).toEqual(shown);
-    expect(tasks(false)).toEqual(shown);
+    const { shards, migrations } = limitMigrations(growingCluster(), limit);
+    expect(shards.slice(0, 2).map(({ slots }) => slots)).toEqual(stable);
+    expect(migrations.map(({ from, to }) => `${from - 1}>${to - 1}`)).toEqual(shown);
   });
 
   test('is reflected in the summary', () => {

@@ -1,37 +1,26 @@
-import type {
-  Chunk,
-  ClusterInfo,
-  ClusterMigrations,
-  Page,
-  StoredCluster,
-  StoredMigration,
-} from '@undermoon/broker-api';
+import type { ClusterInfo, ClusterMigrations, Page, StoredCluster } from '@undermoon/broker-api';
 import {
   EPOCH_ZERO,
+  isShardMaster,
   type ClusterMeta,
   type DocumentUsers,
-  type MigrationMeta,
   type NodeAddress,
   type NodeMeta,
   type PeerMeta,
   type ProxyMeta,
   type TaggedSlots,
 } from '@undermoon/cluster-meta';
-import { unionRanges } from '@undermoon/slots';
+import { groupBy } from '@undermoon/runtime';
 import {
-  CHUNK_PARTS,
-  getHalf,
-  isMigrating,
-  getMasterIndex,
-  NODE_INDEXES,
-  NODES_PER_CHUNK,
-  partMasteredBy,
-  getPeerIndex,
-  withEntry,
-  type NodeIndex,
-  type StoreState,
-} from './model.ts';
+  findVisibleMigrations,
+  groupByShard,
+  listMigrations,
+  removeMigrations,
+  toTaggedSlots,
+} from './migrations.ts';
+import { findProxyCluster, isMigrating, type StoreState } from './model.ts';
 import { listedReplicas, listReplicaAddresses } from './replica-list.ts';
+import { countServers, findDisplacedServer, listShards } from './shard.ts';
 
 /** Sorts the names and returns one page of them. */
 export function paginate<T extends string>(names: Iterable<T>, page: Page): T[] {
@@ -47,9 +36,14 @@ export function clusterView(
   cluster: StoredCluster,
   migrationLimit: number,
 ): ClusterMeta {
-  const { name, epoch, config, chunks } = limitMigrations(cluster, migrationLimit);
-  const nodes = chunks.flatMap((chunk) =>
-    NODE_INDEXES.map((node) => nodeView(chunks, chunk, node)),
+  const { name, epoch, config } = cluster;
+  const shardNodes = listShardNodes(limitMigrations(cluster, migrationLimit));
+  const byProxy = groupBy(shardNodes, ({ proxyAddress }) => proxyAddress);
+  const nodes = cluster.proxies.flatMap((proxy) =>
+    (state.proxies.get(proxy)?.nodeAddresses ?? []).map(
+      (node) =>
+        byProxy.get(proxy)?.find(({ address }) => address === node) ?? toUnusedNode(node, proxy),
+    ),
   );
   const replicas = listedReplicas(state, cluster);
   return {
@@ -65,14 +59,11 @@ export function clusterView(
 
 /** Summarizes a cluster after applying the migration limit. */
 export function clusterInfo(cluster: StoredCluster, migrationLimit: number): ClusterInfo {
-  const limited = limitMigrations(cluster, migrationLimit);
-  const halvesWithSlots = limited.chunks.flatMap((chunk) =>
-    chunk.stableSlots.filter((ranges) => ranges !== null),
-  );
+  const { shards } = limitMigrations(cluster, migrationLimit);
   return {
     name: cluster.name,
-    nodeNumber: cluster.chunks.length * NODES_PER_CHUNK,
-    nodeNumberWithSlots: halvesWithSlots.length * 2,
+    nodeNumber: countServers(shards),
+    nodeNumberWithSlots: countServers(shards.filter(({ slots }) => slots.length > 0)),
     isMigrating: isMigrating(cluster),
   };
 }
@@ -81,7 +72,7 @@ export function clusterInfo(cluster: StoredCluster, migrationLimit: number): Clu
 export function memberView(cluster: ClusterMeta, address: NodeAddress): ProxyMeta {
   const peers = new Map<NodeAddress, TaggedSlots[]>();
   for (const node of cluster.nodes) {
-    if (node.role !== 'master' || node.proxyAddress === address) continue;
+    if (!isShardMaster(node) || node.proxyAddress === address) continue;
     const slots = peers.get(node.proxyAddress);
     if (slots === undefined) peers.set(node.proxyAddress, [...node.slots]);
     else slots.push(...node.slots);
@@ -103,17 +94,11 @@ export function memberView(cluster: ClusterMeta, address: NodeAddress): ProxyMet
   };
 }
 
-/** Builds the metadata for a free proxy: two standalone masters at the global epoch. */
+/** Builds the metadata for a free proxy: standalone masters at the global epoch. */
 export function freeProxyView(state: StoreState, address: NodeAddress): ProxyMeta | null {
   const proxy = state.proxies.get(address);
   if (proxy === undefined) return null;
-  const nodes = proxy.nodeAddresses.map((node): NodeMeta => ({
-    address: node,
-    proxyAddress: address,
-    slots: [],
-    role: 'master',
-    peers: [],
-  }));
+  const nodes = proxy.nodeAddresses.map((node) => toUnusedNode(node, address));
   return {
     address,
     replicaAddress: proxy.replicaAddress,
@@ -134,12 +119,6 @@ export function redactUsers<T extends { readonly users?: DocumentUsers }>(docume
   return isEmpty ? document : { ...document, users: 'redacted' };
 }
 
-/** Returns the cluster that a proxy belongs to, or `null` if it is free or unknown. */
-export function findProxyCluster(state: StoreState, address: NodeAddress): StoredCluster | null {
-  const name = state.proxies.get(address)?.cluster ?? null;
-  return name === null ? null : (state.clusters.get(name) ?? null);
-}
-
 /** Builds the metadata for any proxy, or returns `null` if it is not registered. */
 export function proxyView(
   state: StoreState,
@@ -152,119 +131,61 @@ export function proxyView(
     : memberView(clusterView(state, cluster, migrationLimit), address);
 }
 
-/**
- * Hides queued migrations and those beyond `limit` (0 for no limit). Migrations are taken in chunk, part and stored
- * order, with at most one per source if there is a limit. A hidden migration appears as if it had never been
- * planned.
- */
+/** Hides the migrations that are not visible under `limit` (0 for no limit), as if they had never been planned. */
 export function limitMigrations(cluster: StoredCluster, limit: number): StoredCluster {
   if (!isMigrating(cluster)) return cluster;
-  const shown = findVisibleMigrations(cluster.chunks, limit);
-  const isShown = (entry: StoredMigration): boolean => shown.has(taskKey(entry));
-  const chunks = cluster.chunks.map((chunk): Chunk => {
-    let limited = chunk;
-    for (const part of CHUNK_PARTS) {
-      const entries = chunk.migratingSlots[part];
-      const hidden = entries.filter((entry) => entry.isMigrating && !isShown(entry));
-      const migrating = withEntry(limited.migratingSlots, part, entries.filter(isShown));
-      limited = { ...limited, migratingSlots: migrating };
-      if (hidden.length === 0) continue;
-      const stable = hidden.reduce(
-        (ranges, entry) => unionRanges(ranges, entry.ranges),
-        chunk.stableSlots[part] ?? [],
-      );
-      limited = { ...limited, stableSlots: withEntry(limited.stableSlots, part, stable) };
-    }
-    return limited;
-  });
-  return { ...cluster, chunks };
-}
-
-/** Returns the keys of the migrations that are visible to proxies. */
-export function findVisibleMigrations(
-  chunks: readonly Chunk[],
-  limit: number,
-): ReadonlySet<string> {
-  const shown = new Set<string>();
-  for (const chunk of chunks) {
-    for (const part of CHUNK_PARTS) {
-      if (limit > 0 && shown.size >= limit) return shown;
-      const ready = chunk.migratingSlots[part].filter(
-        (entry) => entry.isMigrating && !entry.isQueued,
-      );
-      for (const entry of limit === 0 ? ready : ready.slice(0, 1)) shown.add(taskKey(entry));
-    }
-  }
-  return shown;
-}
-
-/** Identifies a migration within its cluster. The source and destination entries have the same key. */
-export function taskKey({ ranges, meta }: StoredMigration): string {
-  const ends = [meta.srcChunkIndex, meta.srcChunkPart, meta.dstChunkIndex, meta.dstChunkPart];
-  return `${meta.epoch} ${ends.join('.')} ${ranges.join(' ')}`;
+  const shown = findVisibleMigrations(cluster, limit);
+  return removeMigrations(
+    cluster,
+    cluster.migrations.filter((each) => !shown.has(each)),
+    'from',
+  );
 }
 
 /** Lists all migrations of a cluster and marks those that run under the limit. */
 export function clusterMigrations(cluster: StoredCluster, limit: number): ClusterMigrations {
-  const shown = findVisibleMigrations(cluster.chunks, limit);
-  const migrations = cluster.chunks.flatMap((chunk) =>
-    chunk.migratingSlots.flatMap((entries) =>
-      entries
-        .filter((entry) => entry.isMigrating)
-        .map((entry) => ({
-          task: { clusterName: cluster.name, slots: taggedSlots(cluster.chunks, entry) },
-          isRunning: shown.has(taskKey(entry)),
-        })),
-    ),
-  );
+  const shown = findVisibleMigrations(cluster, limit);
+  const migrations = listMigrations(cluster).map((migration) => ({
+    task: { clusterName: cluster.name, slots: toTaggedSlots(cluster, migration, 'migrating') },
+    isRunning: shown.has(migration),
+  }));
   return { clusterName: cluster.name, isPaused: cluster.isPaused, migrations };
 }
 
-function nodeView(chunks: readonly Chunk[], chunk: Chunk, node: NodeIndex): NodeMeta {
-  const part = partMasteredBy(chunk.rolePosition, node);
-  const peer = getPeerIndex(node);
-  const { sync } = chunk.shards[node === 0 || peer === 0 ? 0 : 1];
-  const slots: TaggedSlots[] = [];
-  if (part !== null) {
-    const stable = chunk.stableSlots[part];
-    if (stable !== null) slots.push({ ranges: stable, tag: { kind: 'none' } });
-    slots.push(...chunk.migratingSlots[part].map((entry) => taggedSlots(chunks, entry)));
-  }
-  return {
-    address: chunk.nodeAddresses[node],
-    proxyAddress: chunk.proxyAddresses[getHalf(node)],
-    slots,
-    role: part === null ? 'replica' : 'master',
-    peers: [
+function listShardNodes(cluster: StoredCluster): NodeMeta[] {
+  const migrations = groupByShard(cluster.migrations);
+  return listShards(cluster).flatMap((shard): NodeMeta[] => {
+    const { id, master, masterProxy, replicas, sync } = shard;
+    const common = { shard: id, ...(sync.version === EPOCH_ZERO ? {} : { sync }) };
+    const slots = (migrations.get(id) ?? []).map((migration) =>
+      toTaggedSlots(cluster, migration, migration.from === id ? 'migrating' : 'importing'),
+    );
+    if (shard.slots.length > 0) slots.unshift({ ranges: shard.slots, tag: { kind: 'none' } });
+    return [
       {
-        nodeAddress: chunk.nodeAddresses[peer],
-        proxyAddress: chunk.proxyAddresses[getHalf(peer)],
+        address: master,
+        proxyAddress: masterProxy,
+        slots,
+        role: 'master',
+        peers: replicas.map(({ address, proxy }) => ({
+          nodeAddress: address,
+          proxyAddress: proxy,
+        })),
+        ...common,
+        ...(findDisplacedServer(shard) && { isDisplaced: true }),
       },
-    ],
-    ...(sync.version === EPOCH_ZERO ? {} : { sync }),
-  };
+      ...replicas.map(({ address, proxy }): NodeMeta => ({
+        address,
+        proxyAddress: proxy,
+        slots: [],
+        role: 'replica',
+        peers: [{ nodeAddress: master, proxyAddress: masterProxy }],
+        ...common,
+      })),
+    ];
+  });
 }
 
-/** Converts a stored migration to the form that is sent to proxies. */
-export function taggedSlots(chunks: readonly Chunk[], entry: StoredMigration): TaggedSlots {
-  const kind = entry.isMigrating ? 'migrating' : 'importing';
-  return { ranges: entry.ranges, tag: { kind, meta: migrationMeta(chunks, entry) } };
-}
-
-// Positions resolve to the current masters, so a failover redirects a running migration.
-function migrationMeta(chunks: readonly Chunk[], { meta }: StoredMigration): MigrationMeta {
-  const source = chunks[meta.srcChunkIndex];
-  const destination = chunks[meta.dstChunkIndex];
-  if (source === undefined || destination === undefined) {
-    throw new Error('a migration refers to a chunk that does not exist');
-  }
-  const from = getMasterIndex(source.rolePosition, meta.srcChunkPart);
-  const to = getMasterIndex(destination.rolePosition, meta.dstChunkPart);
-  return {
-    epoch: meta.epoch,
-    srcProxyAddress: source.proxyAddresses[getHalf(from)],
-    srcNodeAddress: source.nodeAddresses[from],
-    dstProxyAddress: destination.proxyAddresses[getHalf(to)],
-    dstNodeAddress: destination.nodeAddresses[to],
-  };
+function toUnusedNode(address: NodeAddress, proxyAddress: NodeAddress): NodeMeta {
+  return { address, proxyAddress, slots: [], role: 'master', peers: [] };
 }

@@ -1,41 +1,48 @@
 import type { StoredCluster } from '@undermoon/broker-api';
-import type { ListedReplica, ReplicaAddress } from '@undermoon/cluster-meta';
+import type { ListedReplica, NodeAddress, ReplicaAddress } from '@undermoon/cluster-meta';
+import { getOrCreate, groupBy } from '@undermoon/runtime';
+import { countSlots } from '@undermoon/slots';
 import { diffStates } from './changes.ts';
 import { bumpCluster } from './epoch.ts';
-import { CHUNK_PARTS, hostsMaster, otherHalf, type StoreState } from './model.ts';
+import type { StoreState } from './model.ts';
+import { listShards } from './shard.ts';
 
 /**
- * Lists the addresses announced to clients as replicas: for each half with masters, the partner proxy unless it has
- * failed. Clients keep one role per address, so a partner that also hosts masters is listed under its replica
- * address.
+ * Lists the addresses announced to clients as replicas, leaving out failed proxies. Clients keep one role and one master
+ * per address. So a proxy that also hosts masters is listed under its replica address, and one that replicates several
+ * proxies is listed under the one with which it shares the most slots.
  */
 export function listedReplicas(
   state: StoreState,
-  { chunks }: Pick<StoredCluster, 'chunks'>,
+  cluster: StoredCluster,
 ): readonly ListedReplica[] {
-  return chunks.flatMap((chunk) =>
-    CHUNK_PARTS.flatMap((half) => {
-      const partner = chunk.proxyAddresses[otherHalf(half)];
-      if (!hostsMaster({ chunk, half }) || state.failedProxies.has(partner)) return [];
-      const address = hostsMaster({ chunk, half: otherHalf(half) })
-        ? (state.proxies.get(partner)?.replicaAddress ?? null)
-        : partner;
-      return address === null ? [] : [{ master: chunk.proxyAddresses[half], address }];
-    }),
-  );
+  const masterProxies = new Set<NodeAddress>();
+  const sharedSlots = new Map<NodeAddress, Map<NodeAddress, number>>();
+  for (const { masterProxy, replicas, slots } of listShards(cluster)) {
+    masterProxies.add(masterProxy);
+    for (const { proxy } of replicas) {
+      const counts = getOrCreate(sharedSlots, proxy, () => new Map<NodeAddress, number>());
+      counts.set(masterProxy, (counts.get(masterProxy) ?? 0) + countSlots(slots));
+    }
+  }
+  const listed = [...sharedSlots].flatMap(([proxy, counts]): ListedReplica[] => {
+    const [master] = [...counts].reduce((most, each) => (each[1] > most[1] ? each : most));
+    const address = masterProxies.has(proxy) ? state.proxies.get(proxy)?.replicaAddress : proxy;
+    return address && !state.failedProxies.has(proxy) ? [{ master, address }] : [];
+  });
+  const byMaster = groupBy(listed, ({ master }) => master);
+  return cluster.proxies.flatMap((proxy) => byMaster.get(proxy) ?? []);
 }
 
-/** Lists the replica addresses of a cluster's proxies, in chunk order. */
+/** Lists the replica addresses of a cluster's proxies, in their order. */
 export function listReplicaAddresses(
   state: StoreState,
-  { chunks }: Pick<StoredCluster, 'chunks'>,
+  { proxies }: StoredCluster,
 ): readonly ReplicaAddress[] {
-  return chunks.flatMap(({ proxyAddresses }) =>
-    proxyAddresses.flatMap((proxyAddress) => {
-      const replicaAddress = state.proxies.get(proxyAddress)?.replicaAddress ?? null;
-      return replicaAddress === null ? [] : [{ proxyAddress, replicaAddress }];
-    }),
-  );
+  return proxies.flatMap((proxyAddress) => {
+    const replicaAddress = state.proxies.get(proxyAddress)?.replicaAddress ?? null;
+    return replicaAddress === null ? [] : [{ proxyAddress, replicaAddress }];
+  });
 }
 
 /**

@@ -4,6 +4,7 @@ import type {
   Epoch,
   MigrationTask,
   NodeAddress,
+  ReplPeer,
   Role,
 } from '@undermoon/cluster-meta';
 import type { SlotRanges } from '@undermoon/slots';
@@ -14,8 +15,10 @@ export interface ReportedServer {
   readonly role: Role;
   /** See `BackendStatus.isManaged`. */
   readonly isManaged: boolean;
-  /** The other server of the replication pair, and that server's proxy. */
-  readonly peer: { readonly node: NodeAddress; readonly proxy: NodeAddress } | null;
+  /** The replicas of a master, or the master of a replica. */
+  readonly peers: readonly ReplPeer[];
+  /** The ID of its shard. Absent if it is in none, or if its proxy has not received the ID. */
+  readonly shard?: number | undefined;
   /** The slots it serves, or `null` if the proxy runs undermoon 0.6.2 and does not report them. */
   readonly slots: SlotRanges | null;
 }

@@ -108,7 +108,7 @@ describe('inconsistent dumps', () => {
     { what: /above the global one/, path: ['global_epoch'], value: 6 },
     { what: /stored as other/, path: ['clusters', 'demo', 'name'], value: 'other' },
     {
-      what: /10\.0\.1\.1:6001 appears in more than one chunk half/,
+      what: /10\.0\.1\.1:6001 is a member more than once/,
       path: [...CHUNK, 'proxy_addresses', 1],
       value: '10.0.1.1:6001',
     },
@@ -137,7 +137,7 @@ describe('inconsistent dumps', () => {
     },
     { what: /a later epoch/, path: ['clusters', 'demo', 'epoch'], value: 6 },
     {
-      what: /not in any chunk of its cluster demo/,
+      what: /not a member of its cluster demo/,
       path: ['all_proxies', '10.0.1.9:6001'],
       value: {
         proxy_address: '10.0.1.9:6001',
@@ -166,7 +166,8 @@ test('loads and reports chunks with both halves on one host', () => {
   const parsed = parseDump(changed([...CHUNK, 'hosts'], ['same', 'same']));
   assert(parsed.ok);
   expect(placementViolations(parsed.value)).toEqual([
-    'demo: both halves of a chunk are on host same',
+    'demo: shard 1 has two servers on host same',
+    'demo: shard 2 has two servers on host same',
   ]);
 });
 

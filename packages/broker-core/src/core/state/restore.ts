@@ -1,5 +1,6 @@
 import {
-  META_STORE_VERSION,
+  chooseMetaStoreVersion,
+  META_STORE_VERSIONS,
   metaStoreSchema,
   metaStoreToJson,
   getMetaStoreVersion,
@@ -9,27 +10,33 @@ import { done, rejected, type StoreError, type StoreStep } from './command.ts';
 import { FORCED_EPOCH_MAX } from './epoch.ts';
 import { storeViolations } from './invariants.ts';
 import type { StoreState } from './model.ts';
-import { createOutOfSync, mapTrackedShards } from './shard.ts';
+import { createOutOfSync, mapTrackedShards } from './shard-record.ts';
 
 /** A state parsed from a dump, or the validation error. */
 export type LoadedDump = { readonly ok: true; readonly value: StoreState } | StoreError;
 
 /**
- * Parses a dump from decoded JSON. Returns INVALID_META_VERSION for a different version, and INVALID_BODY for a
+ * Parses a dump from decoded JSON. Returns INVALID_META_VERSION for an unknown version, and INVALID_BODY for a
  * malformed or inconsistent dump.
  */
 export function parseDump(dump: unknown): LoadedDump {
   const version = getMetaStoreVersion(dump);
-  if (version !== null && version !== META_STORE_VERSION) {
-    const message = `version: ${JSON.stringify(version.slice(0, 64))} is not ${META_STORE_VERSION}`;
+  const supported = META_STORE_VERSIONS.join(' or ');
+  if (version !== null && !META_STORE_VERSIONS.some((each) => each === version)) {
+    const message = `version: ${JSON.stringify(version.slice(0, 64))} is not ${supported}`;
     return { ok: false, code: 'INVALID_META_VERSION', message, field: 'version' };
   }
   if (version === null) {
-    const message = `version: expected ${META_STORE_VERSION}`;
+    const message = `version: expected ${supported}`;
     return { ok: false, code: 'INVALID_BODY', message, field: 'version' };
   }
   const parsed = parsePayload(metaStoreSchema, dump);
   if (!parsed.ok) return parsed;
+  const needed = chooseMetaStoreVersion(parsed.value);
+  if (version === META_STORE_VERSIONS[0] && version !== needed) {
+    const message = `version: expected ${needed}, because ${version} has only chunks and proxies with two servers`;
+    return { ok: false, code: 'INVALID_BODY', message, field: 'version' };
+  }
   if (parsed.value.globalEpoch > FORCED_EPOCH_MAX) {
     const message = `global_epoch: exceeds the maximum of ${FORCED_EPOCH_MAX}`;
     return { ok: false, code: 'INVALID_BODY', message, field: 'global_epoch' };
@@ -70,12 +77,10 @@ export function restore(state: StoreState, dump: StoreState, withTokens = false)
 /** Marks every replica of an older state as out of sync, because its master may have gone solo since. */
 export function withoutInSyncReplicas(state: StoreState): StoreState {
   const clusters = [...state.clusters].map(([name, cluster]) => {
-    const chunks = cluster.chunks.map((chunk) =>
-      mapTrackedShards(chunk, ({ sync, part }) =>
-        sync.state === 'out-of-sync' ? chunk.shards[part] : createOutOfSync(sync.version),
-      ),
+    const reset = mapTrackedShards(cluster, (shard) =>
+      shard.sync.state === 'out-of-sync' ? shard : createOutOfSync(shard.sync.version),
     );
-    return [name, { ...cluster, chunks }] as const;
+    return [name, reset] as const;
   });
   return { ...state, clusters: new Map(clusters) };
 }

@@ -1,74 +1,104 @@
-import type { Chunk, ChunkPart, StoredShard } from '@undermoon/broker-api';
-import { UNTRACKED, type Epoch, type NodeAddress } from '@undermoon/cluster-meta';
 import {
-  CHUNK_PARTS,
-  getHalf,
-  getMasterIndex,
-  getPeerIndex,
+  DEFAULT_WEIGHT,
+  getMaster,
   isIdle,
-  type MemberPosition,
-  withEntry,
-} from './model.ts';
+  type ShardServer,
+  type StoredCluster,
+  type StoredShard,
+} from '@undermoon/broker-api';
+import type { NodeAddress } from '@undermoon/cluster-meta';
+import { findProxyCluster, type StoreState } from './model.ts';
 
-/** A master and its replica, which serve one part of a chunk, together with their record. */
+/** A stored shard with what follows from its roles and its cluster. */
 export interface Shard extends StoredShard {
-  readonly part: ChunkPart;
-  readonly master: NodeAddress;
   readonly masterProxy: NodeAddress;
-  readonly replica: NodeAddress;
-  readonly replicaProxy: NodeAddress;
-  /** False if the shard has no slots and no incoming migrations, and therefore no data to lose. */
+  /** The servers other than the master, in order of preference. */
+  readonly replicas: readonly ShardServer[];
+  /** False if the shard has no slots and no migrations, and therefore no data to lose. */
   readonly hasSlots: boolean;
 }
 
-export function listShards(chunk: Chunk): Shard[] {
-  const { rolePosition, nodeAddresses, proxyAddresses } = chunk;
-  return CHUNK_PARTS.map((part) => {
-    const master = getMasterIndex(rolePosition, part);
-    const replica = getPeerIndex(master);
-    return {
-      ...chunk.shards[part],
-      part,
-      master: nodeAddresses[master],
-      masterProxy: proxyAddresses[getHalf(master)],
-      replica: nodeAddresses[replica],
-      replicaProxy: proxyAddresses[getHalf(replica)],
-      hasSlots: !isIdle(chunk, part),
-    };
-  });
+/** A proxy that belongs to a cluster. */
+export interface Member {
+  readonly address: NodeAddress;
+  readonly cluster: StoredCluster;
+  /** The shards that have a server on it. There are none if all its servers are spares. */
+  readonly shards: readonly Shard[];
+}
+
+export function listShards(cluster: StoredCluster): Shard[] {
+  return cluster.shards.map((shard) => toShard(cluster, shard));
+}
+
+/** Returns `null` if the proxy is unknown or free. */
+export function findMember(state: StoreState, address: NodeAddress): Member | null {
+  const cluster = findProxyCluster(state, address);
+  if (cluster === null) return null;
+  const own = cluster.shards.filter(({ servers }) =>
+    servers.some(({ proxy }) => proxy === address),
+  );
+  return { address, cluster, shards: own.map((shard) => toShard(cluster, shard)) };
 }
 
 /** Lists the shards whose master is on the given member. */
-export function listMasterShards({ chunk, half }: MemberPosition): Shard[] {
-  return listShards(chunk).filter(({ masterProxy }) => masterProxy === chunk.proxyAddresses[half]);
+export function listMasterShards({ address, shards }: Member): Shard[] {
+  return shards.filter(({ masterProxy }) => masterProxy === address);
 }
 
-/** Creates the record of a shard whose replica may lack any amount of data. */
-export function createOutOfSync(version: Epoch, masterRunId: string | null = null): StoredShard {
-  return { sync: { ...UNTRACKED, state: 'out-of-sync', version, masterRunId }, leftSyncAt: null };
+export function hostsMaster(member: Member): boolean {
+  return listMasterShards(member).length > 0;
 }
 
-/** Returns the chunk with its lagging replicas marked out of sync, which makes their masters go solo. */
-export function endLagging(
-  chunk: Chunk,
-  version: Epoch,
-  parts: readonly ChunkPart[] = CHUNK_PARTS,
-): Chunk {
-  let next = chunk;
-  for (const part of parts) {
-    const { sync, leftSyncAt } = chunk.shards[part];
-    if (sync.state !== 'lagging') continue;
-    const record = { ...createOutOfSync(version, sync.masterRunId), leftSyncAt };
-    next = { ...next, shards: withEntry(next.shards, part, record) };
-  }
-  return next;
+/** Lists the other proxies that have a server of one of the member's shards. */
+export function listPeerProxies({ address, shards }: Member): NodeAddress[] {
+  const proxies = new Set(shards.flatMap(({ servers }) => servers.map(({ proxy }) => proxy)));
+  return [...proxies].filter((proxy) => proxy !== address);
 }
 
-/** Returns the chunk with the record of each tracked shard replaced. */
-export function mapTrackedShards(chunk: Chunk, change: (shard: Shard) => StoredShard): Chunk {
-  let { shards } = chunk;
-  for (const shard of listShards(chunk)) {
-    if (shard.sync.state !== 'untracked') shards = withEntry(shards, shard.part, change(shard));
-  }
-  return { ...chunk, shards };
+/** Finds the shard with this master on this proxy. */
+export function findShard(
+  state: StoreState,
+  proxy: NodeAddress,
+  master: NodeAddress,
+): Shard | undefined {
+  const member = findMember(state, proxy);
+  return member ? listMasterShards(member).find((each) => each.master === master) : undefined;
+}
+
+/** Returns the preferred master of a shard if another server has that role, and otherwise `null`. */
+export function findDisplacedServer({ servers: [first], master }: StoredShard): ShardServer | null {
+  return first === undefined || first.address === master ? null : first;
+}
+
+/** Returns the lowest weight of a shard's proxies, because each of them stores all of its data. */
+export function getShardWeight(state: StoreState, { servers }: StoredShard): number {
+  return Math.min(
+    ...servers.map(({ proxy }) => state.proxies.get(proxy)?.weight ?? DEFAULT_WEIGHT),
+  );
+}
+
+export function countServers(shards: readonly StoredShard[]): number {
+  return shards.reduce((sum, { servers }) => sum + servers.length, 0);
+}
+
+/** Returns a copy of the cluster in which these shards replace those with the same IDs. A `Shard` is stored without its derived fields. */
+export function withShards(cluster: StoredCluster, changed: readonly StoredShard[]): StoredCluster {
+  if (changed.length === 0) return cluster;
+  const byId = new Map(changed.map((shard) => [shard.id, toStoredShard(shard)]));
+  return { ...cluster, shards: cluster.shards.map((shard) => byId.get(shard.id) ?? shard) };
+}
+
+function toShard(cluster: StoredCluster, shard: StoredShard): Shard {
+  const master = getMaster(shard);
+  return {
+    masterProxy: master.proxy,
+    replicas: shard.servers.filter((server) => server !== master),
+    hasSlots: !isIdle(cluster, shard),
+    ...shard,
+  };
+}
+
+function toStoredShard(shard: StoredShard): StoredShard {
+  const { id, servers, master, slots, sync, leftSyncAt, formerReplica } = shard;
+  return { id, servers, master, slots, sync, leftSyncAt, ...(formerReplica && { formerReplica }) };
 }

@@ -1,6 +1,7 @@
 import { promisify } from 'node:util';
 import { constants, gunzip, gzip } from 'node:zlib';
 import {
+  chooseMetaStoreVersion,
   epochSchema,
   metaStoreSchema,
   metaStoreToJson,
@@ -27,6 +28,7 @@ import { BrokerError } from '../../errors.ts';
 //     <prefix>bucket/00…63  gzipped JSON in the dump format
 //     <prefix>bucket/64…79  the same, with only timeline events
 //
+// The format is 2 while the state needs the dump version 0.3, so that a broker that cannot read it rejects the head.
 // A change is written in a single transaction, which etcd limits to 128 operations by default.
 
 const gzipAsync = promisify(gzip);
@@ -34,7 +36,8 @@ const gunzipAsync = promisify(gunzip);
 
 const BUCKET_COUNT = 64;
 const TIMELINE_BUCKET_COUNT = 16;
-const FORMAT = 1;
+/** The format of the head, by the dump version that the entire state needs. */
+const FORMATS = { 'mem-broker-0.2': 1, 'mem-broker-0.3': 2 } as const;
 
 /** Key of the head, relative to the prefix. */
 export const HEAD_KEY = 'head';
@@ -57,7 +60,7 @@ export type Bucket = Pick<
 
 const headSchema: z.ZodType<StateHead> = z
   .object({
-    format: z.literal(FORMAT, { error: `expected format ${FORMAT}` }),
+    format: z.literal(Object.values(FORMATS), { error: 'expected format 1 or 2' }),
     buckets: z.literal(BUCKET_COUNT),
     epoch: epochSchema,
     enable_ordered_proxy: z.boolean(),
@@ -69,13 +72,13 @@ const headSchema: z.ZodType<StateHead> = z
     writeId: head.writer,
   }));
 
-export function encodeHead(head: StateHead): string {
+export function encodeHead(state: MetaStore, writeId: string): string {
   return JSON.stringify({
-    format: FORMAT,
+    format: FORMATS[chooseMetaStoreVersion(state)],
     buckets: BUCKET_COUNT,
-    epoch: head.globalEpoch,
-    enable_ordered_proxy: head.enableOrderedProxy,
-    writer: head.writeId,
+    epoch: state.globalEpoch,
+    enable_ordered_proxy: state.enableOrderedProxy,
+    writer: writeId,
   });
 }
 

@@ -297,8 +297,7 @@ class EtcdStorage implements SharedStorage {
     fence: string,
   ): Promise<EtcdTransaction> {
     const { prefix, requestBytesMax } = this.#options;
-    const { globalEpoch, enableOrderedProxy } = state;
-    const head = encodeHead({ globalEpoch, enableOrderedProxy, writeId });
+    const head = encodeHead(state, writeId);
     const puts = await Promise.all(
       [...split].map(async ([index, bucket]) => ({
         key: `${prefix}${bucketKey(index)}`,

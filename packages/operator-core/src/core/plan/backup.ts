@@ -14,7 +14,7 @@ import type { BackupPlan, RestoreStage } from '../objects/desired.ts';
 import { findKeyProblem, type SecretValues } from '../objects/secrets.ts';
 import type { ArchiveSpec } from '../resource.ts';
 import { findCreationFailure } from './creation-failure.ts';
-import { findCluster, isMigrating, listMembers } from './members.ts';
+import { countChunks, findCluster, isMigrating, listMembers } from './members.ts';
 import { findLastError, hasFinished, type ObservedState, parsePod } from './observed-state.ts';
 import type { BackupProgress } from './status.ts';
 import { type ReconcileStep, wasCreated } from './steps.ts';
@@ -110,7 +110,10 @@ function isSettled(state: ObservedState): boolean {
   const cluster = findCluster(state);
   const ready = listMembers(state).filter(({ pod }) => pod.isReady).length;
   return (
-    cluster?.chunks.length === chunkNumber && !isMigrating(cluster) && ready >= 2 * chunkNumber
+    cluster !== null &&
+    countChunks(cluster) === chunkNumber &&
+    !isMigrating(cluster) &&
+    ready >= 2 * chunkNumber
   );
 }
 

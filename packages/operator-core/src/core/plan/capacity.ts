@@ -1,7 +1,7 @@
 import { fitsInMemory } from '@undermoon/broker-api';
 import type { Undermoon } from '../resource.ts';
 import { storageSetName } from '../names.ts';
-import { findCluster, hasFreeChunks, isMigrating } from './members.ts';
+import { countChunks, findCluster, hasFreeChunks, isMigrating } from './members.ts';
 import type { ObservedState } from './observed-state.ts';
 
 const MASTERS_PER_CHUNK = 2;
@@ -23,7 +23,7 @@ export function isShrinking(state: ObservedState): boolean {
 function isScalingIn(state: ObservedState): boolean {
   const cluster = findCluster(state);
   if (cluster === null || isMigrating(cluster) || hasFreeChunks(cluster)) return false;
-  return cluster.chunks.length > state.resource.spec.chunkNumber;
+  return countChunks(cluster) > state.resource.spec.chunkNumber;
 }
 
 function isReducingMemory(state: ObservedState): boolean {
@@ -50,7 +50,7 @@ export function findShrinkBlocker(state: ObservedState): ShrinkBlocker | null {
   if (memory !== null && fitsInMemory({ ...memory, isEvicting: false }, capacity * MIB))
     return null;
   const used = memory === null ? null : Math.ceil(memory.usedBytes / MIB);
-  const chunks = findCluster(state)?.chunks.length ?? spec.chunkNumber;
+  const chunks = countChunks(findCluster(state));
   const size = {
     chunkNumber: isScalingIn(state) ? chunks : spec.chunkNumber,
     maxMemory: isReducingMemory(state)
@@ -67,7 +67,7 @@ export function findShrinkBlocker(state: ObservedState): ShrinkBlocker | null {
 /** Checks whether the remaining chunks need their new `maxmemory` before a scale-in can fit the data. */
 export function needsMemoryFirst(state: ObservedState): boolean {
   const { resource, memory } = state;
-  const chunks = findCluster(state)?.chunks.length ?? 0;
+  const chunks = countChunks(findCluster(state));
   if (memory === null || memory.maxBytes === null || !isScalingIn(state)) return false;
   const capacity = (memory.maxBytes / chunks) * resource.spec.chunkNumber;
   return !fitsInMemory(memory, capacity);

@@ -1,4 +1,10 @@
-import type { MetaStore, StoredCluster, StoredProxy } from '@undermoon/broker-api';
+import {
+  getMaster,
+  listIdleProxies,
+  type MetaStore,
+  type StoredCluster,
+  type StoredProxy,
+} from '@undermoon/broker-api';
 import { type NodeAddress, parseNodeAddress } from '@undermoon/cluster-meta';
 import { proxyHost, type Side, SIDES, storageSetName } from '../names.ts';
 import type { Undermoon } from '../resource.ts';
@@ -48,25 +54,19 @@ export function findCluster({ resource, store }: ObservedState): StoredCluster |
 }
 
 /** Checks whether any slot migration is running or queued. */
-export const isMigrating = ({ chunks }: StoredCluster): boolean =>
-  chunks.some(({ migratingSlots }) => migratingSlots.some((migrations) => migrations.length > 0));
+export const isMigrating = ({ migrations }: StoredCluster): boolean => migrations.length > 0;
+
+/** Returns the size of a cluster in the unit of `spec.chunkNumber`, or 0 if it does not exist. */
+export const countChunks = (cluster: StoredCluster | null): number =>
+  Math.ceil((cluster?.shards.length ?? 0) / 2);
 
 /** Checks whether any chunk has neither slots nor migrations. */
-export const hasFreeChunks = ({ chunks }: StoredCluster): boolean =>
-  chunks.some(
-    ({ stableSlots, migratingSlots }) =>
-      stableSlots.every((slots) => slots === null || slots.length === 0) &&
-      migratingSlots.every((migrations) => migrations.length === 0),
-  );
+export const hasFreeChunks = (cluster: StoredCluster): boolean =>
+  listIdleProxies(cluster).length > 0;
 
 /** Checks whether a proxy hosts masters. A proxy outside any cluster does not. */
 function hasMasters(store: MetaStore, address: NodeAddress): boolean {
-  for (const { chunks } of store.clusters.values()) {
-    for (const { proxyAddresses, rolePosition } of chunks) {
-      const half = proxyAddresses.indexOf(address);
-      if (half === 0) return rolePosition !== 'SecondChunkMaster';
-      if (half === 1) return rolePosition !== 'FirstChunkMaster';
-    }
-  }
-  return false;
+  return [...store.clusters.values()].some(({ shards }) =>
+    shards.some((shard) => getMaster(shard).proxy === address),
+  );
 }

@@ -1,9 +1,9 @@
-import type { Chunk } from '@undermoon/broker-api';
+import { getMaster } from '@undermoon/broker-api';
 import { z } from 'zod';
 import { getSelector } from '../names.ts';
 import type { BackupPlan, RestoreStage } from '../objects/desired.ts';
 import type { Undermoon } from '../resource.ts';
-import { findCluster, isMigrating, listMembers } from './members.ts';
+import { countChunks, findCluster, isMigrating, listMembers } from './members.ts';
 import type { ObservedPod, ObservedState } from './observed-state.ts';
 import { findRedundancyProblem } from './separation.ts';
 import { isOutdated, mayHoldOnlyCopy, wasCreated } from './steps.ts';
@@ -104,7 +104,7 @@ export function computeStatus(
     selector: Object.entries(getSelector(resource, 'storage'))
       .map(([key, value]) => `${key}=${value}`)
       .join(','),
-    chunkNumber: cluster?.chunks.length ?? (state.store === null ? getLastChunkCount(resource) : 0),
+    chunkNumber: state.store === null ? getLastChunkCount(resource) : countChunks(cluster),
     readyPods: `${ready}/${Math.max(members.length, 2 * resource.spec.chunkNumber)}`,
     created: wasCreated(state) || cluster !== null,
     restore: actions.backup.stage,
@@ -158,18 +158,13 @@ function checkRedundancy(state: ObservedState): Finding {
  * pods must be ready.
  */
 function isServing(state: ObservedState): boolean {
-  const { chunks } = findCluster(state) ?? { chunks: [] };
+  const shards = findCluster(state)?.shards ?? [];
   const ready = listMembers(state).filter(({ pod }) => pod.isReady);
   if (state.store === null) {
     return wasCreated(state) && ready.length >= 2 * Math.max(1, getLastChunkCount(state.resource));
   }
-  const isServed = ({ rolePosition, proxyAddresses }: Chunk): boolean =>
-    proxyAddresses.every(
-      (address, half) =>
-        rolePosition === (half === 0 ? 'SecondChunkMaster' : 'FirstChunkMaster') ||
-        ready.some((member) => member.address === address),
-    );
-  return chunks.length > 0 && chunks.every(isServed);
+  const addresses = new Set(ready.map(({ address }) => address));
+  return shards.length > 0 && shards.every((shard) => addresses.has(getMaster(shard).proxy));
 }
 
 /** Returns the chunk count last recorded in the status. */
@@ -234,8 +229,8 @@ function summarize(state: ObservedState, actions: ReconcileActions): Summary {
     const { phase, message = '' } = backup.conditions.find(({ type }) => type === 'Restored') ?? {};
     return { phase: phase === 'Failed' ? 'Degraded' : 'Restoring', message };
   }
-  if (isMigrating(cluster) || cluster.chunks.length !== chunkNumber) {
-    const message = `scaling from ${cluster.chunks.length} to ${chunkNumber} chunks${errorSuffix}`;
+  if (isMigrating(cluster) || countChunks(cluster) !== chunkNumber) {
+    const message = `scaling from ${countChunks(cluster)} to ${chunkNumber} chunks${errorSuffix}`;
     return {
       phase: 'Scaling',
       message: isMigrating(cluster) ? `slot migration in progress${errorSuffix}` : message,

@@ -1,7 +1,14 @@
 import { type Durability, formatLockedSettings, type NodeAddress } from '@undermoon/cluster-meta';
 import { storageSetName } from '../names.ts';
 import { listRedisParameters } from '../objects/storage.ts';
-import { findCluster, hasFreeChunks, isMigrating, type Member, listMembers } from './members.ts';
+import {
+  countChunks,
+  findCluster,
+  hasFreeChunks,
+  isMigrating,
+  type Member,
+  listMembers,
+} from './members.ts';
 import { needsMemoryFirst } from './capacity.ts';
 import type { ObservedState } from './observed-state.ts';
 import { planRelocation } from './separation.ts';
@@ -42,7 +49,7 @@ export function computeStorageReplicas(state: ObservedState): number {
   const cluster = findCluster(state);
   // Without broker metadata, any existing pod may hold data.
   const isKnown = store !== null && (cluster !== null || !wasCreated(state));
-  return Math.max(chunkNumber, isKnown ? (cluster?.chunks.length ?? 0) : present);
+  return Math.max(chunkNumber, isKnown ? countChunks(cluster) : present);
 }
 
 /** Checks whether the cluster has ever existed. If so, it may hold data and must not be created again. */
@@ -172,8 +179,8 @@ function planScaling(state: ObservedState, members: readonly Member[]): readonly
     return [{ kind: 'set-failover-max-loss', seconds }];
   if (isMigrating(cluster)) return [];
   if (cluster.config.durability !== durability) return [{ kind: 'set-durability', durability }];
-  if (cluster.chunks.length < chunkNumber) return isComplete ? [{ kind: 'scale', nodes }] : [];
-  if (cluster.chunks.length > chunkNumber) {
+  if (countChunks(cluster) < chunkNumber) return isComplete ? [{ kind: 'scale', nodes }] : [];
+  if (countChunks(cluster) > chunkNumber) {
     return [hasFreeChunks(cluster) ? { kind: 'remove-free' } : { kind: 'scale', nodes }];
   }
   // Chunks were added, but the migration to them has not started yet.

@@ -69,26 +69,12 @@ export class SimulatedCluster {
 
 /** Reports the backends of a proxy, with every replica in sync. */
 function getBackendStatuses(broker: Broker, proxy: string): readonly BackendStatus[] {
-  const chunks = [...broker.state().clusters.values()].flatMap((cluster) => cluster.chunks);
-  return chunks.flatMap(({ proxyAddresses, nodeAddresses, rolePosition }) => {
-    const [a, b, c, d] = nodeAddresses;
-    const masters = {
-      Normal: [a, c],
-      FirstChunkMaster: [a, b],
-      SecondChunkMaster: [c, d],
-      Swapped: [b, d],
-    };
-    const pairs = new Map([
-      [a, d],
-      [b, c],
-      [c, b],
-      [d, a],
-    ]);
-    const half = proxyAddresses.findIndex((address) => address === proxy);
-    const own = half === 0 ? [a, b] : half === 1 ? [c, d] : [];
-    return own.map((node) => ({
+  const shards = [...broker.state().clusters.values()].flatMap((cluster) => cluster.shards);
+  return shards.flatMap(({ servers, master }) => {
+    const own = servers.filter((server) => server.proxy === proxy);
+    return own.map(({ address: node }) => ({
       node,
-      master: masters[rolePosition].includes(node) ? null : (pairs.get(node) ?? null),
+      master: node === master ? null : master,
       isManaged: false,
       isUp: true,
       runId: null,

@@ -1,0 +1,105 @@
+// A cluster in a dump has either `chunks`, as in undermoon 0.6.2, or `shards` with `replicas`, `proxies` and `migrations`.
+
+import { CLUSTER_CONFIG_CODEC, DOCUMENT_USERS_CODEC } from '@undermoon/cluster-meta';
+import { SLOT_COUNT } from '@undermoon/slots';
+import * as z from 'zod';
+import { convert, fromJsonCodec, omitDefault, reject } from '../payloads/codecs.ts';
+import {
+  clusterNameSchema,
+  countSchema,
+  epochSchema,
+  nodeAddressSchema,
+  rangesSchema,
+} from '../payloads/primitives.ts';
+import { wireObject } from '../payloads/wire-object.ts';
+import { chunkSchema, decodeChunks, encodeChunks } from './chunk-dump.ts';
+import {
+  RECORD_FIELDS,
+  REPLICAS_MAX,
+  SHARD_SERVERS_MAX,
+  shardIdSchema,
+  type ClusterShape,
+  type StoredCluster,
+} from './stored-cluster.ts';
+
+const shardSchema = wireObject({
+  id: shardIdSchema,
+  servers: z
+    .array(wireObject({ address: nodeAddressSchema, proxy: nodeAddressSchema, host: z.string() }))
+    .min(1)
+    .max(SHARD_SERVERS_MAX),
+  master: nodeAddressSchema,
+  slots: rangesSchema,
+  ...RECORD_FIELDS,
+}).refine(({ servers, master }) => servers.some(({ address }) => address === master), {
+  path: ['master'],
+  message: "expected one of the shard's servers",
+});
+
+const migrationSchema = wireObject(
+  {
+    from: shardIdSchema,
+    to: shardIdSchema,
+    ranges: rangesSchema,
+    epoch: epochSchema,
+    isQueued: omitDefault(z.boolean(), false),
+  },
+  { isQueued: 'queued' },
+);
+
+const dumpedClusterSchema = wireObject(
+  {
+    epoch: epochSchema,
+    name: clusterNameSchema,
+    chunks: z.array(chunkSchema).max(SLOT_COUNT).optional(),
+    replicas: z.int().min(0).max(REPLICAS_MAX).optional(),
+    proxies: z.array(nodeAddressSchema).optional(),
+    shards: z.array(shardSchema).max(SLOT_COUNT).optional(),
+    migrations: z.array(migrationSchema).max(SLOT_COUNT).optional(),
+    /** Not in the 0.6.2 dump; written only if the shard with the highest ID has been removed. */
+    nextShardId: countSchema.optional(),
+    config: fromJsonCodec(CLUSTER_CONFIG_CODEC),
+    /** Not in the 0.6.2 dump; written only if true. */
+    isPaused: omitDefault(z.boolean(), false),
+    /** Not in the 0.6.2 dump. */
+    users: fromJsonCodec(DOCUMENT_USERS_CODEC).optional(),
+  },
+  { isPaused: 'migrations_paused' },
+);
+
+/** Converts between a cluster and its form in a dump. */
+export const storedClusterSchema: z.ZodType<StoredCluster> = convert(
+  dumpedClusterSchema,
+  (dumped, payload): StoredCluster => {
+    const shape = decodeShape(dumped, payload);
+    if (payload.issues.length > 0) return z.NEVER;
+    const { epoch, name, nextShardId = getIdAfter(shape), config, isPaused, users } = dumped;
+    return { epoch, name, ...shape, nextShardId, config, isPaused, ...(users && { users }) };
+  },
+  (cluster) => {
+    const { layout, replicas, proxies, shards, migrations, nextShardId, ...common } = cluster;
+    return {
+      ...common,
+      ...(layout === 'chunks'
+        ? { chunks: encodeChunks(cluster) }
+        : { replicas, proxies, shards, migrations }),
+      nextShardId: nextShardId === getIdAfter(cluster) ? undefined : nextShardId,
+    };
+  },
+);
+
+function decodeShape(
+  { chunks, replicas, proxies, shards, migrations }: z.output<typeof dumpedClusterSchema>,
+  payload: z.core.ParsePayload,
+): ClusterShape {
+  if (chunks && !shards && !migrations) return decodeChunks(chunks, payload);
+  if (!chunks && shards && migrations && proxies && replicas !== undefined) {
+    return { layout: 'shards', replicas, proxies, shards, migrations };
+  }
+  const message = 'expected either chunks, or shards, replicas, proxies and migrations';
+  return reject(payload, message, [shards ? 'shards' : 'chunks']);
+}
+
+function getIdAfter({ shards }: ClusterShape): number {
+  return shards.reduce((highest, { id }) => Math.max(highest, id), 0) + 1;
+}

@@ -1,0 +1,116 @@
+// The first step of a failover, shard by shard. A master is replaced by a replica if the promotion rule allows it.
+// Otherwise the shard keeps its master, and the reason is stored with the proxy's failure reports (FAILOVER_BLOCKED).
+
+import type { BlockedReason, StoredCluster } from '@undermoon/broker-api';
+import { nextEpoch } from '@undermoon/cluster-meta';
+import {
+  chooseSuccessor,
+  findLaggingBlocker,
+  findPromotionBlocker,
+  promote,
+  type Promotion,
+  type PromotionBlocker,
+} from '../placement/promotion.ts';
+import {
+  done,
+  rejected,
+  type ApplyContext,
+  type StoreCommands,
+  type StoreEvent,
+  type StoreStep,
+} from '../state/command.ts';
+import { isDown, markBlocked, markFailed } from '../state/failure-reports.ts';
+import type { StoreState } from '../state/model.ts';
+import { listMasterShards, type Member, type Shard } from '../state/shard.ts';
+import { block, formatForceCommand } from './blocked-failover.ts';
+import { storeRoleChange } from './migration-ops.ts';
+
+/** Fails over the masters of a member, or only `command.node`. Succeeds only if all of them were replaced. */
+export function promoteReplicas(
+  state: StoreState,
+  member: Member,
+  command: StoreCommands['failover'],
+  context: ApplyContext,
+): StoreStep {
+  const { address, node, statuses, isForced } = command;
+  const { cluster } = member;
+  const shards = listMasterShards(member).filter(({ master }) => node === null || master === node);
+  const promotions: Promotion[] = [];
+  const blocked: BlockedReason[] = [];
+  const events: StoreEvent[] = [];
+  const findBlocker = (promotion: Promotion): PromotionBlocker | null =>
+    findPromotionBlocker(promotion, statuses) ??
+    (isDown(state, address, context) ? null : findLaggingBlocker(promotion, cluster.config));
+  let next = state;
+  for (const promotion of shards.flatMap((shard) => chooseSuccessor(shard, statuses) ?? [])) {
+    const { shard } = promotion;
+    const blocker = isForced ? null : findBlocker(promotion);
+    if (blocker === null) {
+      promotions.push(promotion);
+      events.push(toPromotionEvent(cluster, promotion));
+      next = markBlocked(next, address, shard.master, null);
+      // The replica's proxy now hosts a master, so it must not be replaced.
+      next = markFailed(next, promotion.replica.proxy, false);
+      continue;
+    }
+    const loss = blocker.loss + describeFormerReplica(shard);
+    const explanation = {
+      ...blocker,
+      loss,
+      node: shard.master,
+      command: formatForceCommand(command),
+    };
+    const entry = { ...explanation, since: context.nowSeconds };
+    blocked.push(entry);
+    // A shard without slots needs no manual action.
+    if (!shard.hasSlots) continue;
+    const marked = markBlocked(next, address, shard.master, entry);
+    // Coordinators keep retrying, so emit the event only when the reason changes.
+    if (marked !== next || !state.failures.has(address)) {
+      events.push({
+        kind: 'failover-blocked',
+        name: cluster.name,
+        shard: shard.id,
+        address,
+        ...explanation,
+      });
+    }
+    next = marked;
+  }
+  if (promotions.length > 0) {
+    const changed = promote(cluster, promotions, statuses, nextEpoch(next.globalEpoch));
+    next = storeRoleChange(next, cluster, changed);
+  }
+  return { ...decideOutcome(next, shards, blocked), events };
+}
+
+export function toPromotionEvent(
+  { name }: StoredCluster,
+  { shard, replica }: Promotion,
+): StoreEvent {
+  const { id, masterProxy: address, master } = shard;
+  return { kind: 'replica-promoted', name, shard: id, address, master, replica: replica.address };
+}
+
+function decideOutcome(
+  state: StoreState,
+  shards: readonly Shard[],
+  blocked: readonly BlockedReason[],
+): StoreStep {
+  const [first] = blocked;
+  if (first !== undefined) {
+    const reasons = [...new Set(blocked.map(({ message }) => message))].join(', and ');
+    const loss = blocked.map((each) => each.loss).join(', and ');
+    const message = `${reasons}; "${first.command}" would lose ${loss}`;
+    return block(state, first.reason, message, first.command);
+  }
+  const alone = shards.find(({ replicas }) => replicas.length === 0);
+  if (alone === undefined) return done(state, []);
+  const message = `shard ${alone.id} has no replica to promote; restart ${alone.master}`;
+  return rejected(state, 'NO_AVAILABLE_RESOURCE', message);
+}
+
+function describeFormerReplica({ formerReplica }: Shard): string {
+  if (formerReplica === undefined) return '';
+  return ` (the former replica ${formerReplica} may still have that data: first run SAVE there and copy its RDB file, which "undermoon import" can restore afterwards)`;
+}

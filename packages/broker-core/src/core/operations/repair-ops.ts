@@ -1,0 +1,211 @@
+// The second step of a failover. A proxy without masters is marked as failed and replaced by a free one, unless it is
+// drained or may have the only copy of a shard.
+//
+// If no free proxy is available, the member stays in `failedProxies` and its replacement is retried after every
+// mutation. A retry never switches roles, so a failed member has no masters. Only the proxies of chunks are replaced;
+// those of other clusters stay failed until they return. In ordered mode, proxies are neither marked nor replaced.
+
+import { DEFAULT_WEIGHT, getMaster, type StoredProxy } from '@undermoon/broker-api';
+import { findMisfit, getReleaseKey, nextEpoch, type NodeAddress } from '@undermoon/cluster-meta';
+import { requireDefined } from '@undermoon/runtime';
+import { isSpare } from '../placement/allocate.ts';
+import { chooseReplacement, findFormerPartner } from '../placement/replacement.ts';
+import {
+  done,
+  rejected,
+  type ApplyContext,
+  type StoreCommands,
+  type StoreEvent,
+  type StoreStep,
+} from '../state/command.ts';
+import { joinCluster } from '../state/epoch.ts';
+import { dropReports, isDown, isReported, markFailed } from '../state/failure-reports.ts';
+import { withMembership, type StoreState } from '../state/model.ts';
+import { findBackendStatus } from '../state/proxy-status.ts';
+import { isPromoting, replaceReplica } from '../state/shard-record.ts';
+import { findMember, hostsMaster, withShards, type Member, type Shard } from '../state/shard.ts';
+import { block, formatForceCommand } from './blocked-failover.ts';
+
+type Failover = StoreCommands['failover'];
+
+/** Retries the replacement of members that were failed over while no free proxy was available. */
+export function retryReplacements(state: StoreState, context: ApplyContext): StoreStep {
+  let next = state;
+  const events: StoreEvent[] = [];
+  if (state.enableOrderedProxy || state.failedProxies.size === 0) return done(state, events);
+  // This runs after every mutation, so give up as cheaply as possible.
+  if (![...state.proxies.values()].some((proxy) => isSpare(state, proxy)))
+    return done(state, events);
+  for (const address of [...state.failedProxies].toSorted()) {
+    const member = findMember(next, address);
+    // A failed member with masters was written by a broker with different rules. It needs a failover first.
+    if (member === null || hostsMaster(member)) continue;
+    if (findDownMasterProxy(next, member, context) || member.shards.some(isPromoting)) continue;
+    const step = replace(next, member, [], context);
+    next = step.state;
+    events.push(...step.events);
+  }
+  return done(next, events);
+}
+
+// A coordinator may be acting on a list it read before the proxy registered again, so a free proxy is marked as
+// failed only if its reports still reach the quorum.
+export function failFreeProxy(
+  state: StoreState,
+  address: NodeAddress,
+  context: ApplyContext,
+): StoreStep {
+  const wasFailed = state.failedProxies.has(address);
+  if (!wasFailed && !isReported(state, address, context)) return done(state, []);
+  const failed = markFailed(dropReports(state, address), address, true);
+  return done(failed, wasFailed ? [] : [{ kind: 'proxy-failed', address }]);
+}
+
+/** Marks a member without masters as failed and replaces it. */
+export function failMember(
+  state: StoreState,
+  member: Member,
+  command: Failover,
+  context: ApplyContext,
+): StoreStep {
+  if (state.enableOrderedProxy) return done(state, []);
+  const { address, isForced } = command;
+  const force = formatForceCommand(command);
+  const isDrained = state.proxies.get(address)?.isDrained === true;
+  if (isDrained && !isForced && !state.failedProxies.has(address)) {
+    const message = `${address} is drained and expected to return; "${force}" replaces it`;
+    return block(state, 'DRAINED', message, force);
+  }
+  const down = findDownMasterProxy(state, member, context);
+  if (down !== undefined) {
+    const message = `${down} or one of its masters is down too, and ${address} may have the only copy of its data; restart that first`;
+    return rejected(state, 'NO_AVAILABLE_RESOURCE', message);
+  }
+  if (isForced) return markFailedAndReplace(state, member, [], context);
+  // One coordinator may be slow to notice that the proxy is back, and its replicas may be in sync again by then.
+  if (state.failures.has(address) && !isDown(state, address, context)) return done(state, []);
+  if (member.shards.some(isPromoting)) return done(state, []);
+  const unavailable = findUnavailableMaster(member, command);
+  if (unavailable !== undefined) {
+    const message = `the master ${unavailable.master} is not known to be up, so ${address} may have the only copy of its data; "${force}" would discard that copy`;
+    return block(state, 'ONLY_COPY', message, force);
+  }
+  return markFailedAndReplace(state, member, [], context);
+}
+
+/** Continues a step that has moved all masters off a member, unless that may still have the only copy of a shard. */
+export function failDemotedMember(
+  step: StoreStep,
+  command: Failover,
+  context: ApplyContext,
+): StoreStep {
+  const member = findMember(step.state, command.address);
+  if (member === null || step.state.enableOrderedProxy) return step;
+  const isNeeded =
+    member.shards.some(isPromoting) || findUnavailableMaster(member, command) !== undefined;
+  if (isNeeded && !command.isForced) return step;
+  return markFailedAndReplace(step.state, member, step.events, context);
+}
+
+function findDownMasterProxy(
+  state: StoreState,
+  { shards }: Member,
+  context: ApplyContext,
+): NodeAddress | undefined {
+  return shards.find(({ masterProxy }) => isDown(state, masterProxy, context))?.masterProxy;
+}
+
+function findUnavailableMaster({ shards }: Member, { statuses }: Failover): Shard | undefined {
+  return shards.find(
+    ({ master, masterProxy, hasSlots }) =>
+      hasSlots && findBackendStatus(statuses, masterProxy, master)?.isUp !== true,
+  );
+}
+
+function markFailedAndReplace(
+  state: StoreState,
+  member: Member,
+  events: readonly StoreEvent[],
+  context: ApplyContext,
+): StoreStep {
+  const { address } = member;
+  if (state.failedProxies.has(address)) return replace(state, member, events, context);
+  return replace(
+    markFailed(state, address, true),
+    member,
+    [...events, { kind: 'proxy-failed', address }, { kind: 'replacement-pending', address }],
+    context,
+  );
+}
+
+function replace(
+  state: StoreState,
+  member: Member,
+  events: readonly StoreEvent[],
+  context: ApplyContext,
+): StoreStep {
+  const { address, cluster } = member;
+  const replacement = chooseSpare(state, member, context);
+  if (typeof replacement === 'string') {
+    return rejected(state, 'NO_AVAILABLE_RESOURCE', replacement, events);
+  }
+  const { proxyAddress: by, nodeAddresses, host } = replacement;
+  const version = nextEpoch(state.globalEpoch);
+  const oldNodes = state.proxies.get(address)?.nodeAddresses ?? [];
+  // Each server is succeeded by the one at the same index.
+  const shards = member.shards.flatMap((shard) =>
+    shard.replicas
+      .filter(({ proxy }) => proxy === address)
+      .map((replica) => {
+        const successor = requireDefined(nodeAddresses[oldNodes.indexOf(replica.address)]);
+        return replaceReplica(shard, replica, { address: successor, proxy: by, host }, version);
+      }),
+  );
+  const proxies = cluster.proxies.map((proxy) => (proxy === address ? by : proxy));
+  const freed = withMembership(dropReports(state, address), [address], null);
+  const next = joinCluster(freed, { ...withShards(cluster, shards), proxies }, [by]);
+  const replaced: StoreEvent = {
+    kind: 'proxy-replaced',
+    name: cluster.name,
+    address,
+    replacement: by,
+  };
+  const remaining = events.filter((event) => event.kind !== 'replacement-pending');
+  return done(next, [...remaining, replaced], by);
+}
+
+/** Chooses the free proxy that takes the place of a member in its chunk, or says why there is none. */
+function chooseSpare(
+  state: StoreState,
+  { address, cluster, shards: [shard] }: Member,
+  context: ApplyContext,
+): StoredProxy | string {
+  if (cluster.layout !== 'chunks' || shard === undefined) {
+    return `cluster ${cluster.name} does not consist of chunks, so ${address} is not replaced; restart it`;
+  }
+  const survivor = getMaster(shard);
+  const misfits = new Set<string>();
+  const isSuitable = ({ proxyAddress }: StoredProxy): boolean => {
+    if (context.servers === undefined) return true;
+    const { [proxyAddress]: own, [survivor.proxy]: masters } = context.servers;
+    const setsMaxmemory = cluster.config.redis?.['maxmemory'] !== undefined;
+    const misfit = own && masters ? findMisfit(own, masters, setsMaxmemory) : 'not checked yet';
+    if (misfit !== null) misfits.add(`${proxyAddress} (${misfit})`);
+    return misfit === null;
+  };
+  const getRelease = (proxy: NodeAddress): string => getReleaseKey(context.servers?.[proxy] ?? []);
+  const failed = state.proxies.get(address);
+  const ordinary = chooseReplacement(state, {
+    isSuitable,
+    isSameRelease: (spare) => getRelease(spare.proxyAddress) === getRelease(survivor.proxy),
+    failedHost: failed?.host ?? '',
+    survivorHost: survivor.host,
+    survivorZone: state.proxies.get(survivor.proxy)?.zone ?? null,
+    weight: failed?.weight ?? DEFAULT_WEIGHT,
+  });
+  const spare = ordinary ?? findFormerPartner(state, survivor.proxy, isSuitable);
+  const except = misfits.size === 0 ? '' : `, except ${[...misfits].slice(0, 3).join(', ')}`;
+  return (
+    spare ?? `no free proxy outside host ${survivor.host}, where ${survivor.proxy} runs${except}`
+  );
+}
