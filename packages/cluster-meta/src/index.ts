@@ -51,7 +51,14 @@ export {
   REDIS_UNSET_FIELD,
 } from './redis-settings.ts';
 export type { RedisSettingProblem, RedisSettings } from './redis-settings.ts';
-export { BROKER_LEASE_MS, getLaggingLossSeconds, UNTRACKED } from './shard-sync.ts';
+export {
+  BROKER_LEASE_MS,
+  getLaggingLossSeconds,
+  getReplicaRunId,
+  getReplicaState,
+  getSyncState,
+  UNTRACKED,
+} from './shard-sync.ts';
 export type { ShardSync, SyncRequest, SyncState } from './shard-sync.ts';
 export { SHARD_SYNC_CODEC, SYNC_REQUEST_CODEC } from './json/shard-sync.ts';
 export { encodeHeartbeat, parseHeartbeat } from './umctl/heartbeat.ts';

@@ -48,6 +48,21 @@ export const UNTRACKED: ShardSync = {
   replicaRunId: null,
 };
 
+/** Returns the state of a shard, which is `in-sync` if at least one replica is. */
+export function getSyncState(sync: ShardSync = UNTRACKED): SyncState {
+  return sync.state;
+}
+
+/** Returns what the record says about one replica of its shard. */
+export function getReplicaState(sync: ShardSync | undefined, _replica: NodeAddress): SyncState {
+  return getSyncState(sync);
+}
+
+/** Returns the process of a replica that the record names as promotable, or `null` if there is none. */
+export function getReplicaRunId(sync: ShardSync | undefined, _replica: NodeAddress): string | null {
+  return sync?.replicaRunId ?? null;
+}
+
 /** A master's request to change the record of its shard. Coordinators relay it to the broker unchanged. */
 export interface SyncRequest {
   /** Unique across all proxies and their restarts. */

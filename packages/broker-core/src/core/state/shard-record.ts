@@ -2,7 +2,7 @@
 // The record describes one replica, so any further one counts as out of sync.
 
 import type { ShardRecord, ShardServer, StoredCluster, StoredShard } from '@undermoon/broker-api';
-import { UNTRACKED, type Epoch, type SyncState } from '@undermoon/cluster-meta';
+import { UNTRACKED, type Epoch, type NodeAddress, type SyncState } from '@undermoon/cluster-meta';
 import { listShards, withShards, type Shard } from './shard.ts';
 
 /** Returns the replica that the record describes, which is the master's first peer, or `null` if there is none. */
@@ -64,6 +64,29 @@ export function endLagging(
       return withRecord(shard, { ...createOutOfSync(version, sync.masterRunId), leftSyncAt });
     });
   return withShards(cluster, ended);
+}
+
+/** Lists the replicas that are in sync with a master that has reported, and are not lagging. */
+export function listInSyncReplicas(shard: Shard): ShardServer[] {
+  return shard.replicas.filter((replica) => getReplicaState(shard, replica) === 'in-sync');
+}
+
+/** Checks whether a healthy server may leave its shard. Until a new master has reported, any may have the only copy. */
+export function mayRemoveServer(shard: Shard, address: NodeAddress): boolean {
+  return address !== shard.master && !isPromoting(shard);
+}
+
+/** Checks whether a failed server may leave its shard. The master must have noticed the failure, and so outlived it. */
+export function mayReplaceServer(shard: Shard, address: NodeAddress): boolean {
+  const isInSync = listInSyncReplicas(shard).some((replica) => replica.address === address);
+  return mayRemoveServer(shard, address) && !isInSync;
+}
+
+/** Takes a replica out of its shard and the record. `version` is the epoch with which the shard will be stored. */
+export function removeServer(shard: Shard, address: NodeAddress, version: Epoch): StoredShard {
+  const removed = { ...shard, servers: shard.servers.filter((each) => each.address !== address) };
+  const isRecorded = isTracked(shard) && address === getRecordedReplica(shard)?.address;
+  return withRecord(removed, isRecorded ? createOutOfSync(version, shard.sync.masterRunId) : shard);
 }
 
 /** Puts an empty server in the place of a replica. `version` is the epoch with which the shard will be stored. */
