@@ -8,7 +8,7 @@ import type { SeedResult } from './seed-worker.ts';
 import { shrink } from './shrink.ts';
 
 const USAGE = `Simulates clusters under faults. Every run checks every invariant:
-single-master, durability, failover, self-healing and epochs.
+single-master, durability, failover, tolerance, self-healing and epochs.
 
   pnpm sim --incidents 20000      run many seeds of ten incidents each
   pnpm sim --seed 17              run one seed and print its trace
@@ -24,10 +24,12 @@ const PROGRESS_MS = 30_000;
 const DURABILITIES = ['async', 'replicated', 'replicated_strict'] as const;
 const ROWS: readonly (readonly [Count, string])[] = [
   ['incidents', 'incidents'],
+  ['faults', 'faults'],
   ['promotions', 'promotions'],
   ['laggingPromotions', 'of a lagging replica'],
   ['outOfSyncMarks', 'out of sync'],
   ['replacements', 'replaced hosts'],
+  ['toleratedFailures', 'tolerated host failures'],
   ['migrations', 'slot migrations'],
   ['decisions', 'decisions by an operator'],
   ['acknowledged', 'acknowledged writes'],

@@ -4,6 +4,7 @@
 import type { StoreState } from '@undermoon/broker-core/core/state/model';
 import { FailoverWatch, findHealthProblem } from './checks/health.ts';
 import type { Violation } from './checks/rule.ts';
+import { watchTolerance } from './checks/tolerance.ts';
 import { inject } from './faults/inject.ts';
 import type { Fault, Scenario } from './scenario.ts';
 import { World } from './world.ts';
@@ -23,10 +24,12 @@ export interface RunResult {
 
 export type Count =
   | 'incidents'
+  | 'faults'
   | 'promotions'
   | 'laggingPromotions'
   | 'outOfSyncMarks'
   | 'replacements'
+  | 'toleratedFailures'
   | 'migrations'
   | 'decisions'
   | 'acknowledged'
@@ -62,6 +65,7 @@ export function run(scenario: Scenario, onLine?: (line: string) => void): RunRes
     const { state } = broker;
     if (restoresBroker) restoreBroker(world, watch, broker.backup);
     broker.backup = state;
+    if (!restoresBroker && findHealthProblem(world) === null) watchTolerance(world, faults);
     runFaults(world, watch, faults);
     heal(world, watch);
     if (world.violation === null) incidents++;
@@ -69,6 +73,8 @@ export function run(scenario: Scenario, onLine?: (line: string) => void): RunRes
   heal(world, watch, () => findHealthProblem(world) ?? findFailedProxy(world));
   const counts = {
     incidents,
+    faults: world.faults,
+    toleratedFailures: world.toleratedFailures,
     promotions: world.counts.get('replica-promoted') ?? 0,
     laggingPromotions: world.laggingPromotions,
     outOfSyncMarks: world.counts.get('replica-out-of-sync') ?? 0,
@@ -107,6 +113,7 @@ function runFaults(world: World, watch: FailoverWatch, faults: readonly Fault[])
     running++;
     world.queue.after(fault.at, () => {
       world.trace(() => `FAULT: ${JSON.stringify(fault)}`);
+      world.faults++;
       const revert = inject(world, fault);
       world.queue.after(fault.forMs, () => {
         world.trace(() => `END of ${fault.kind}`);
@@ -147,14 +154,16 @@ function heal(
 
 /** The only decision left to an operator. See `GuardModel.needsOperator`. */
 function chooseBetweenRivals(world: World): void {
-  for (const { master, masterProxy, replica } of world.broker.listShards()) {
+  for (const { master, masterProxy, replicas } of world.broker.listShards()) {
     const node = world.getProxy(masterProxy).nodes.get(master);
     if (node?.guard.needsOperator !== true) continue;
-    const { values } = world.getServer(replica).data;
-    const isReplicaNewer = node.server.data.values.every(
-      (value, key) => value === null || (values[key]?.length ?? 0) >= value.length,
-    );
-    world.trace(() => `the operator chooses ${isReplicaNewer ? replica : master}`);
+    const isReplicaNewer = replicas.some(({ address }) => {
+      const { values } = world.getServer(address).data;
+      return node.server.data.values.every(
+        (value, key) => value === null || (values[key]?.length ?? 0) >= value.length,
+      );
+    });
+    world.trace(() => `the operator chooses ${isReplicaNewer ? 'a replica of ' : ''}${master}`);
     world.operatorDecisions++;
     if (isReplicaNewer) world.broker.failover(masterProxy, master, () => undefined, true);
     else node.guard.accept(node.server.runId);

@@ -4,8 +4,10 @@ import type { Persistence } from './model/redis-server.ts';
 
 /** Selects a server, and with it a host, by its role when the fault starts. */
 export type Target =
-  /** `shard` is an index into the cluster's current shards. */
-  { readonly shard: number; readonly role: 'master' | 'replica' } | { readonly spare: number };
+  /** `shard` is an index into the cluster's current shards, and `replica` one into its replicas. Both wrap around. */
+  | { readonly shard: number; readonly role: 'master' | 'replica'; readonly replica?: number }
+  /** An index into the servers that are in no shard. */
+  | { readonly spare: number };
 
 /** A step of the protocol, on any shard, that can trigger a fault. */
 export type Transition =
@@ -42,15 +44,18 @@ export type FaultDetails =
       readonly degradedMs: number;
       readonly keepsDisk: boolean;
     }
-  /** The target's Redis dies, and so does the chunk's other master. */
+  /** The target's Redis dies, and so do the masters of the other shards on its proxy. */
   | { readonly kind: 'masters-down'; readonly target: Target }
   /** Every machine in the target's zone, including brokers and coordinators, loses power. */
   | { readonly kind: 'zone-down'; readonly target: Target }
   | {
       readonly kind: 'link';
       readonly target: Target;
-      /** `zones` separates the target's whole zone from the others. `control` is the broker and the coordinators. */
-      readonly from: 'all' | 'partner' | 'control' | 'first-coordinator' | 'zones';
+      /**
+       * `peers` are the hosts of the shard's other servers, and `partner` is that of a replica's master or a master's
+       * first replica. `zones` separates the target's whole zone from the others. `control` is the broker and the coordinators.
+       */
+      readonly from: 'all' | 'peers' | 'partner' | 'control' | 'first-coordinator' | 'zones';
       readonly direction: Direction;
       readonly fault: LinkFault;
     }
@@ -89,14 +94,20 @@ export interface Incident {
   readonly faults: readonly Fault[];
 }
 
+/** The cluster at the start. `replicas` is the number per shard. */
+export type Shape =
+  | { readonly chunks: number }
+  | { readonly shards: number; readonly replicas: number };
+
 /** The complete input of a run. */
 export interface Scenario {
   readonly seed: number;
   readonly durability: Durability;
   /** `failover_max_loss`, in seconds. */
   readonly maxLoss: number;
-  readonly chunks: number;
-  readonly spares: number;
+  readonly shape: Shape;
+  /** The number of servers on each host, all behind one proxy. The hosts take turns among the zones. */
+  readonly hosts: readonly number[];
   readonly zones: number;
   readonly coordinators: number;
   /** `null` means a majority of the live coordinators. */

@@ -100,7 +100,7 @@ export const MUTANTS: readonly Mutant[] = [
         to: "role === 'master'",
       },
     ],
-    violates: 'single-master',
+    violates: 'durability',
     setup: { coordinators: 2 },
     // A mark-in-sync request is delayed on its way to the broker until the proxy that requested it has restarted and is cut off.
     faults: [
@@ -127,7 +127,7 @@ export const MUTANTS: readonly Mutant[] = [
         to: 'if (state.isSolo && at >= state.leaseUntil) return sync',
       },
     ],
-    violates: 'single-master',
+    violates: 'durability',
     faults: [REPLICA_RESTART, { ...LINK, from: 'all', after: 'marked-in-sync' }],
   },
   {

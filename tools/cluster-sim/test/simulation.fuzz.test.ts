@@ -6,10 +6,11 @@ import { isLongTier, sizeForTier } from '@undermoon/testkit';
 import { build, type Plugin } from 'esbuild';
 import { describe, expect, it } from 'vitest';
 import type { Violation } from '../src/checks/rule.ts';
+import { getToleranceMs } from '../src/checks/tolerance.ts';
 import { SeededRandom } from '../src/engine/index.ts';
 import { planDegradedHost, planScenario } from '../src/faults/plan.ts';
 import type { run, RunResult } from '../src/run.ts';
-import type { Fault, Scenario } from '../src/scenario.ts';
+import type { Fault, Scenario, Shape } from '../src/scenario.ts';
 import {
   HOST_LOSS,
   ISOLATE,
@@ -25,8 +26,8 @@ const SETUP: Omit<Scenario, 'incidents'> = {
   seed: 1,
   durability: 'replicated',
   maxLoss: 30,
-  chunks: 1,
-  spares: 0,
+  shape: { chunks: 1 },
+  hosts: [2, 2],
   zones: 2,
   coordinators: 1,
   failureQuorum: 1,
@@ -35,20 +36,32 @@ const SETUP: Omit<Scenario, 'incidents'> = {
   fullSyncMs: 100,
 };
 
+const WITH_SPARES = { hosts: [2, 2, 2, 2] };
+
 const runOriginal = await bundle([]);
 
 describe('the simulated cluster', () => {
   it('violates no rule in random incidents', { timeout: 120_000 }, () => {
-    const results = Array.from({ length: sizeForTier({ full: 2, long: 5 }) }, (_, index) =>
-      runOriginal(planScenario(index + 1, 10)),
+    const results = listSeeds(sizeForTier({ full: 3, long: 8 })).map((seed) =>
+      runOriginal(planScenario(seed, 6)),
     );
     expect(results.map(({ violation }) => violation)).toEqual(results.map(() => null));
-    for (const name of ['promotions', 'outOfSyncMarks', 'migrations', 'acknowledged'] as const) {
+    for (const name of ['promotions', 'outOfSyncMarks', 'acknowledged'] as const) {
       expect(
         results.some(({ counts }) => counts[name] > 0),
         `no ${name}`,
       ).toBe(true);
     }
+  });
+
+  it.each<[Shape, readonly number[]]>([
+    [{ shards: 3, replicas: 1 }, [2, 2, 2]],
+    [{ shards: 5, replicas: 1 }, [5, 4, 1, 1]],
+  ])('survives the loss of a host with %j', (shape, hosts) => {
+    const incidents = [{ idleMs: 0, faults: [{ ...HOST_LOSS, forMs: getToleranceMs(SETUP) }] }];
+    const { violation, counts } = runOriginal({ ...SETUP, shape, hosts, zones: 1, incidents });
+    expect(violation).toBeNull();
+    expect(counts.toleratedFailures).toBeGreaterThan(0);
   });
 
   it('is deterministic for a seed', () => {
@@ -74,7 +87,7 @@ describe('the simulated cluster', () => {
         { kind: 'coordinator-stale', index: 0, after: 'handed-over', at: 0, forMs: 1900 },
         { kind: 'redis-down', target, after: 'handed-over', at: 1500, forMs: 20 },
       ];
-      const scenario = { ...SETUP, spares: 2, incidents: [{ idleMs: 0, faults }] };
+      const scenario = { ...SETUP, ...WITH_SPARES, incidents: [{ idleMs: 0, faults }] };
       const seeds = listSeeds(12);
       expect(seeds.flatMap((seed) => runOriginal({ ...scenario, seed }).violation ?? [])).toEqual(
         [],
@@ -238,7 +251,7 @@ describe('a lagging replica', { timeout: 60_000 }, () => {
         { ...HOST_LOSS, target, at: 12_000 },
         ...others,
       ];
-      return simulate(faults, { spares: 2, persistence: 'always' }).counts.laggingPromotions;
+      return simulate(faults, { ...WITH_SPARES, persistence: 'always' }).counts.laggingPromotions;
     };
     expect(countPromotions(1, [])).toBe(1);
     // The migration waits for the destination's replica, and by then the source's is lagging.

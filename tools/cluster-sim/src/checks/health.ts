@@ -1,8 +1,9 @@
 // The liveness rules.
 
-import { BROKER_LEASE_MS, type NodeAddress } from '@undermoon/cluster-meta';
+import type { NodeAddress } from '@undermoon/cluster-meta';
 import { KEYS } from '../model/dataset.ts';
 import type { Shard } from '../model/broker.ts';
+import { getBrokerLeaseMs } from '../model/shard-driver.ts';
 import type { World } from '../world.ts';
 
 /** Time to detect a failure, promote the replica and get a confirmed mark-out-of-sync request, in addition to two leases. */
@@ -17,16 +18,17 @@ export function findHealthProblem(world: World): string | null {
   const { broker } = world;
   const { cluster } = broker;
   if (cluster === null || !broker.isListening || broker.isBehind) return 'the broker is not ready';
-  for (const { master, masterProxy, replica, replicaProxy, sync } of broker.listShards()) {
-    const stale = [masterProxy, replicaProxy].find(
-      (proxy) => world.getProxy(proxy).epoch !== cluster.epoch,
-    );
-    if (stale !== undefined) return `${stale} has stale metadata`;
+  for (const shard of broker.listShards()) {
+    const { master, masterProxy, servers, replicas } = shard;
+    const stale = servers.find(({ proxy }) => world.getProxy(proxy).epoch !== cluster.epoch);
+    if (stale !== undefined) return `${stale.proxy} has stale metadata`;
     if (!isServing(world, masterProxy, master)) return `${master} is not serving`;
-    const { link, runId } = world.getServer(replica);
-    const isInSync =
-      sync.state === 'in-sync' && sync.replicaRunId === runId && link === 'connected';
-    if (!isInSync) return `${replica} is not in sync`;
+    const { isLagging, isPromoting } = shard.record;
+    const promotable = isLagging || isPromoting ? [] : world.listPromotable(shard);
+    const behind = replicas
+      .map(({ address }) => world.getServer(address))
+      .find((server) => !promotable.includes(server) || server.link !== 'connected');
+    if (behind !== undefined) return `${behind.address} is not in sync`;
   }
   if (cluster.nodes.some(({ slots }) => slots.some(({ tag }) => tag.kind !== 'none')))
     return 'a migration is running';
@@ -60,25 +62,22 @@ export class FailoverWatch {
   check(): void {
     const world = this.#world;
     const { now } = world.queue;
-    for (const [index, shard] of world.broker.listShards().entries()) {
-      const { master, masterProxy, replica, replicaProxy } = shard;
-      const isServed =
-        isServing(world, masterProxy, master) || isServing(world, replicaProxy, replica);
-      if (isServed) this.#servedAt.set(index, now);
-      this.longestOutageMs = Math.max(
-        this.longestOutageMs,
-        now - (this.#servedAt.get(index) ?? now),
-      );
-      if (isServed || !canFailOver(world, shard)) {
-        this.#outages.delete(index);
+    for (const shard of world.broker.listShards()) {
+      const { id, master, masterProxy } = shard;
+      const isServed = isShardServed(world, shard);
+      if (isServed) this.#servedAt.set(id, now);
+      this.longestOutageMs = Math.max(this.longestOutageMs, now - (this.#servedAt.get(id) ?? now));
+      const replica = isServed ? undefined : findSuccessor(world, shard);
+      if (replica === undefined) {
+        this.#outages.delete(id);
         continue;
       }
-      const outage = this.#outages.get(index) ?? { since: now, extraMs: 0, fenceMs: 0 };
-      this.#outages.set(index, outage);
-      const takeover = world.getProxy(masterProxy).nodes.get(master)?.shard?.state.takeover;
-      if (takeover?.phase === 'catching-up') outage.extraMs = CATCH_UP_MS;
+      const outage = this.#outages.get(id) ?? { since: now, extraMs: 0, fenceMs: 0 };
+      this.#outages.set(id, outage);
+      if (world.getProxy(masterProxy).nodes.get(master)?.shard?.isCatchingUp === true)
+        outage.extraMs = CATCH_UP_MS;
       if (world.getServer(master).process.isFrozen) outage.extraMs ||= UNRESPONSIVE_MS;
-      if (shard.sync.wasLagging === true) outage.fenceMs = BROKER_LEASE_MS;
+      if (shard.record.mayHaveBrokerLease) outage.fenceMs = getBrokerLeaseMs(world);
       const limitMs = FAILOVER_MS + 2 * world.scenario.leaseMs + outage.extraMs + outage.fenceMs;
       if (now - outage.since > limitMs) {
         world.fail(
@@ -90,6 +89,10 @@ export class FailoverWatch {
   }
 }
 
+export function isShardServed(world: World, { servers }: Shard): boolean {
+  return servers.some(({ proxy, address }) => isServing(world, proxy, address));
+}
+
 function isServing(world: World, proxyAddress: NodeAddress, address: NodeAddress): boolean {
   const proxy = world.getProxy(proxyAddress);
   const node = proxy.nodes.get(address);
@@ -97,18 +100,21 @@ function isServing(world: World, proxyAddress: NodeAddress, address: NodeAddress
   return node.isTrusted && node.server.isWritable && node.server.process.isActive;
 }
 
-function canFailOver(world: World, { sync, replica, replicaProxy, hasSlots }: Shard): boolean {
+/** Finds a replica that could be promoted now. */
+function findSuccessor(world: World, shard: Shard): NodeAddress | undefined {
   const { broker, network } = world;
-  const server = world.getServer(replica);
-  const { process } = world.getProxy(replicaProxy);
-  const isReplicaReady = process.isActive && server.process.isActive && !server.isLoading;
-  if (!hasSlots || !isReplicaReady || sync.replicaRunId !== server.runId) return false;
   const coordinators = world.coordinators
     .map((each) => each.process)
     .filter(({ isActive }) => isActive);
-  const parties = [broker.process, process, ...coordinators].map(({ machine }) => machine);
-  const isConnected = parties.every((left) =>
-    parties.every((right) => network.isClear(left, right)),
-  );
-  return broker.isListening && !broker.isBehind && coordinators.length > 0 && isConnected;
+  if (!shard.hasSlots || !broker.isListening || broker.isBehind || coordinators.length === 0)
+    return undefined;
+  const promotable = world.listPromotable(shard);
+  return shard.replicas.find(({ address, proxy }) => {
+    const server = world.getServer(address);
+    const { process } = world.getProxy(proxy);
+    const isReady = process.isActive && server.process.isActive && !server.isLoading;
+    if (!isReady || !promotable.includes(server)) return false;
+    const parties = [broker.process, process, ...coordinators].map(({ machine }) => machine);
+    return parties.every((left) => parties.every((right) => network.isClear(left, right)));
+  })?.address;
 }

@@ -32,6 +32,8 @@ export class Ledger {
   lost = 0;
   /** The longest period between the first such write and the last one that its master acknowledged. */
   longestLossMs = 0;
+  /** When the last write to each key was acknowledged. */
+  readonly acknowledgedAt: number[] = KEYS.map(() => -Infinity);
   readonly #options: LedgerOptions;
   /** For each key, the writes that must not be lost. Each one's value contains those before it. */
   readonly #writes: Acknowledged[][] = KEYS.map(() => []);
@@ -43,6 +45,7 @@ export class Ledger {
   acknowledge(write: Write, server: string, at: number, lossMsMax: number | null): void {
     this.verify(write.key, write, server);
     this.acknowledged++;
+    this.acknowledgedAt[write.key] = at;
     this.#writes[write.key]?.push({ write, at, server, lossMsMax, isDestroyed: false });
   }
 
@@ -78,6 +81,19 @@ export class Ledger {
     this.#options.onViolation(
       `${server} serves key ${key} without ${lost.length} writes that ${first.server} acknowledged over ${Math.round(lossMs)} ms`,
     );
+  }
+
+  /** Checks that a replica has every write to these keys that must not be lost. */
+  verifyPromotable({ address, data }: Copy, keys: readonly number[]): void {
+    for (const key of keys) {
+      const missing = this.#listMissing(key, [data.values[key] ?? null]).find(
+        ({ lossMsMax, isDestroyed }) => lossMsMax === null && !isDestroyed,
+      );
+      if (missing === undefined) continue;
+      this.#options.onViolation(
+        `${address} could be promoted without a write to key ${key} that ${missing.server} acknowledged`,
+      );
+    }
   }
 
   /** Checks that a lagging replica has the writes that its master acknowledged before a time, and still has. */

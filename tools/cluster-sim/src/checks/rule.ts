@@ -5,11 +5,14 @@ export type Rule =
   /**
    * A master has every acknowledged write, unless a crash destroyed its last copy. With `async`, it may also lack
    * those of the last 2.5 leases, or under a broker lease those of `failover_max_loss` plus that lease. In every
-   * mode, a replica stays lagging only while it has the writes that are older than `failover_max_loss`.
+   * mode, a replica stays lagging only while it has the writes that are older than `failover_max_loss`, and no
+   * replica can be promoted that lacks a write of a replicated mode.
    */
   | 'durability'
-  /** A shard is served again soon, as long as its in-sync or lagging replica, a coordinator and the broker reach each other. */
+  /** A shard is served again soon, as long as an in-sync or lagging replica, a coordinator and the broker reach each other. */
   | 'failover'
+  /** A healthy shard survives the loss of as many hosts as it has replicas, or of one that degrades first. See tolerance.ts. */
+  | 'tolerance'
   /** Once all faults have ended, the cluster becomes healthy without an operator. */
   | 'self-healing'
   /** Epochs and record versions only increase, and epochs increase whenever a document changes. */

@@ -15,7 +15,8 @@ type TargetedFault = Extract<FaultDetails, { target: Target }>;
 interface Victim {
   readonly proxy: ProxyModel;
   readonly server: RedisServer;
-  readonly partner: ProxyModel | null;
+  /** The hosts of its shard's other servers, that of the master first. */
+  readonly peers: readonly Machine[];
   /** The masters of the shards on its proxy. */
   readonly masters: readonly RedisServer[];
 }
@@ -117,7 +118,8 @@ function injectAt(world: World, victim: Victim, fault: TargetedFault): Revert {
       const outside = {
         all: world.machines,
         zones: world.machines,
-        partner: victim.partner === null ? [] : [victim.partner.process.machine],
+        peers: victim.peers,
+        partner: victim.peers.slice(0, 1),
         'first-coordinator': world.coordinators.slice(0, 1).map(({ process }) => process.machine),
         control: [world.broker, ...world.coordinators].map(({ process }) => process.machine),
       }[fault.from].filter((each) => !inside.includes(each));
@@ -201,24 +203,31 @@ function combine(reverts: readonly Revert[]): Revert {
 }
 
 function findVictim(world: World, target: Target): Victim | null {
-  if ('spare' in target) {
-    const spares = world.proxies.filter(
-      ({ address }) => world.broker.state.proxies.get(address)?.cluster === null,
-    );
-    const proxy = spares[target.spare];
-    const server = proxy?.servers[0];
-    return proxy && server ? { proxy, server, partner: null, masters: [] } : null;
-  }
   const shards = world.broker.listShards();
-  const shard = shards[target.shard];
+  if ('spare' in target) {
+    const used = new Set(shards.flatMap(({ servers }) => servers.map(({ address }) => address)));
+    const spares = world.proxies.flatMap((proxy) =>
+      proxy.servers.flatMap((server) =>
+        used.has(server.address) ? [] : [{ proxy, server, peers: [], masters: [] }],
+      ),
+    );
+    return spares[target.spare % spares.length] ?? null;
+  }
+  const shard = shards[target.shard % shards.length];
   if (shard === undefined) return null;
-  const other = target.role === 'master' ? 'replica' : 'master';
+  const { replicas } = shard;
+  const master = { address: shard.master, proxy: shard.masterProxy };
+  const victim =
+    target.role === 'master' ? master : replicas[(target.replica ?? 0) % replicas.length];
+  if (victim === undefined) return null;
   return {
-    proxy: world.getProxy(shard[`${target.role}Proxy`]),
-    server: world.getServer(shard[target.role]),
-    partner: world.getProxy(shard[`${other}Proxy`]),
+    proxy: world.getProxy(victim.proxy),
+    server: world.getServer(victim.address),
+    peers: [master, ...replicas]
+      .filter((each) => each !== victim)
+      .map(({ proxy }) => world.getProxy(proxy).process.machine),
     masters: shards
-      .filter(({ servers }) => servers.some(({ proxy }) => proxy === shard[`${target.role}Proxy`]))
-      .map(({ master }) => world.getServer(master)),
+      .filter(({ servers }) => servers.some(({ proxy }) => proxy === victim.proxy))
+      .map((each) => world.getServer(each.master)),
   };
 }

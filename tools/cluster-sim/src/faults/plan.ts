@@ -1,10 +1,15 @@
 // Generates a scenario from a seed.
 
+import { getToleranceMs } from '../checks/tolerance.ts';
 import { type LinkFault, SeededRandom } from '../engine/index.ts';
 import type { Fault, FaultDetails, Incident, Scenario, Target, Transition } from '../scenario.ts';
 
 type Setup = Omit<Scenario, 'incidents'>;
 
+/** The most replicas per shard that a seed draws. The failover protocol supports one. */
+const REPLICAS_MAX = 1;
+const SHARDS_MAX = 7;
+const SERVERS_MAX = 6;
 const HOUR_MS = 3_600_000;
 /** From well below one lease to above every timeout of the protocol. */
 const DURATIONS_MS = [20, 200, 700, 1200, 1200, 2000, 2000, 3000, 3000, 5000, 8000, 14_000, 24_000];
@@ -27,13 +32,12 @@ const TRANSITIONS: readonly Transition[] = [
 /** Generates a scenario with this many incidents, about an hour apart. */
 export function planScenario(seed: number, length: number): Scenario {
   const random = new SeededRandom(seed);
+  const durability = random.pick(DURABILITIES);
   const setup: Setup = {
     seed,
-    durability: random.pick(DURABILITIES),
+    durability,
     maxLoss: random.pick([0, 2, 5, 30, 30]),
-    chunks: random.pick([1, 1, 1, 2, 2, 3]),
-    spares: random.pick([0, 0, 1, 2]),
-    zones: random.pick([2, 3]),
+    ...planCluster(random, durability === 'replicated_strict' ? 1 : 0),
     coordinators: random.pick([1, 2, 2, 3]),
     failureQuorum: random.pick([1, null]),
     leaseMs: random.pick([1000, 1000, 1000, 4000]),
@@ -41,21 +45,56 @@ export function planScenario(seed: number, length: number): Scenario {
     fullSyncMs: random.pick([100, 100, 800, 4000]),
   };
   // A backup from before a migration needs an operator.
-  const isScaling = (setup.chunks > 1 || setup.spares > 1) && random.chance(0.6);
+  const isScaling = 'chunks' in setup.shape && setup.hosts.length >= 4 && random.chance(0.6);
   const incidents = Array.from({ length }, () => planIncident(random, setup, isScaling));
   return { ...setup, incidents };
 }
 
+function planCluster(
+  random: SeededRandom,
+  replicasMin: number,
+): Pick<Setup, 'shape' | 'hosts' | 'zones'> {
+  const spares = random.pick([0, 0, 1, 2]);
+  if (random.chance(0.2)) {
+    const chunks = random.pick([1, 1, 1, 2, 2, 3]);
+    const hosts = Array.from({ length: 2 * chunks + spares }, () => 2);
+    return { shape: { chunks }, hosts, zones: random.pick([2, 3]) };
+  }
+  const zones = random.pick([1, 2, 3, 3]);
+  const shards = random.pick([1, 1, 2, 3, 3, 1 + random.below(SHARDS_MAX), SHARDS_MAX]);
+  const replicas = Math.min(Math.max(random.pick([0, 1, 1, 2, 2, 2]), replicasMin), REPLICAS_MAX);
+  const drawHost = (): number => 1 + random.below(Math.min(shards + 1, SERVERS_MAX));
+  const hosts = [drawHost()];
+  while (!hasCapacity(hosts, zones, shards, replicas)) hosts.push(drawHost());
+  hosts.push(...Array.from({ length: spares }, drawHost));
+  return { shape: { shards, replicas }, hosts, zones };
+}
+
+/** Checks whether each shard can have its servers on different hosts, spread evenly over the zones. */
+function hasCapacity(
+  hosts: readonly number[],
+  zones: number,
+  shards: number,
+  replicas: number,
+): boolean {
+  const usable = Array.from({ length: zones }, () => 0);
+  for (const [index, servers] of hosts.entries())
+    usable[index % zones] = (usable[index % zones] ?? 0) + Math.min(servers, shards);
+  const zoneMax = shards * Math.ceil((replicas + 1) / zones);
+  return usable.reduce((sum, each) => sum + Math.min(each, zoneMax), 0) >= shards * (replicas + 1);
+}
+
 function planIncident(random: SeededRandom, setup: Setup, isScaling: boolean): Incident {
+  const idleMs = Math.round(random.between(0.5, 1.5) * HOUR_MS);
   // Most faults hit one shard, because overlapping faults there are the most likely to expose bugs.
-  const pickShard = (): number => 2 * random.below(setup.chunks) + random.pick([0, 1]);
-  const shard = pickShard();
+  const shard = random.below(SHARDS_MAX);
   const pickTarget = (): Target => {
-    const role = random.pick(['master', 'replica'] as const);
-    if (random.chance(0.8)) return { shard, role };
-    if (setup.spares > 0 && random.chance(0.3)) return { spare: random.below(setup.spares) };
-    return { shard: pickShard(), role };
+    const server = { role: random.pick(['master', 'replica'] as const), replica: random.below(6) };
+    if (random.chance(0.8)) return { shard, ...server };
+    if (random.chance(0.2)) return { spare: random.below(SERVERS_MAX) };
+    return { shard: random.below(SHARDS_MAX), ...server };
   };
+  if (random.chance(0.15)) return { idleMs, faults: planHostFailures(random, setup, pickTarget) };
   const hasMigration = isScaling && random.chance(0.5);
   const faults = Array.from({ length: random.pick([1, 2, 3, 3, 4, 5]) }, (_, index): Fault => {
     const details = planFault(random, setup, pickTarget());
@@ -66,19 +105,32 @@ function planIncident(random: SeededRandom, setup: Setup, isScaling: boolean): I
   });
   if (random.chance(0.2)) faults.push(planDegradedHost(random, { shard, role: 'master' }));
   if (hasMigration) faults.push({ kind: 'scale', at: random.below(1000), forMs: 0 });
-  const idleMs = Math.round(random.between(0.5, 1.5) * HOUR_MS);
   return { idleMs, restoresBroker: !isScaling && random.chance(0.1), faults };
 }
 
-/** A host loses packets, or delays them, for 1 to 10 s, and then loses power. */
-export function planDegradedHost(random: SeededRandom, target: Target): Fault {
+/** One host degrades and dies, or two die together or in turn. They stay down until the `tolerance` rule is checked. */
+function planHostFailures(random: SeededRandom, setup: Setup, pickTarget: () => Target): Fault[] {
+  const downMs = getToleranceMs(setup);
+  if (random.chance(0.4)) return [planDegradedHost(random, pickTarget(), downMs)];
+  const gapMs = random.pick([0, 0, random.below(2000), random.below(2000), random.below(8000)]);
+  return [0, gapMs].map((at) => ({
+    kind: 'host-down',
+    target: pickTarget(),
+    keepsDisk: random.chance(0.8),
+    at,
+    forMs: gapMs - at + downMs,
+  }));
+}
+
+/** A host loses packets, or delays them, for 1 to 10 s, and then loses power for `downMs`. */
+export function planDegradedHost(random: SeededRandom, target: Target, downMs = 15_000): Fault {
   const degradedMs = Math.round(random.between(1000, 10_000));
   const fault = random.pick<LinkFault>([
     { mode: 'loss' },
     { mode: 'loss' },
     { mode: 'delay', delayMs: 400 },
   ]);
-  const [keepsDisk, forMs] = [random.chance(0.5), degradedMs + 15_000];
+  const [keepsDisk, forMs] = [random.chance(0.5), degradedMs + downMs];
   return { kind: 'host-degraded', target, fault, degradedMs, keepsDisk, at: 0, forMs };
 }
 
@@ -88,6 +140,7 @@ function planFault(random: SeededRandom, setup: Setup, target: Target): FaultDet
   const mode = random.pick(['drop', 'drop', 'reject', 'reject', 'delay', 'loss'] as const);
   const fault: LinkFault =
     mode === 'delay' ? { mode, delayMs: random.pick([50, 300, 1500]) } : { mode };
+  const peers = random.pick(['peers', 'partner'] as const);
   const link = { kind: 'link', target, direction, fault } as const;
   const weighted: readonly (readonly [weight: number, FaultDetails])[] = [
     [4, { kind: 'proxy-down', target }],
@@ -99,8 +152,8 @@ function planFault(random: SeededRandom, setup: Setup, target: Target): FaultDet
     [1, { kind: 'redis-frozen', target }],
     [1, { kind: 'host-frozen', target }],
     [3, { ...link, from: 'all' }],
-    [3, { ...link, from: 'partner' }],
-    [3, { ...link, from: 'partner', fault: { ...fault, isReplicationOnly: true } }],
+    [3, { ...link, from: peers }],
+    [3, { ...link, from: peers, fault: { ...fault, isReplicationOnly: true } }],
     [2, { ...link, from: 'control' }],
     [1, { ...link, from: 'first-coordinator' }],
     [1, { ...link, from: 'zones' }],

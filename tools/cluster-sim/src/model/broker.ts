@@ -26,7 +26,6 @@ import { emptyStore, type StoreState } from '@undermoon/broker-core/core/state/m
 import { type ProxyStatus, toBackendStatus } from '@undermoon/broker-core/core/state/proxy-status';
 import { clusterView, proxyView } from '@undermoon/broker-core/core/state/query';
 import type { RoleReport } from '@undermoon/broker-core/core/state/reported-roles';
-import { getRecordedReplica } from '@undermoon/broker-core/core/state/shard-record';
 import { listShards, type Shard as BrokerShard } from '@undermoon/broker-core/core/state/shard';
 import {
   type ClusterMeta,
@@ -39,8 +38,11 @@ import {
 import type { BrokerCursor } from '@undermoon/failover/core/broker-cursor';
 import type { CoordinatorInput } from '@undermoon/failover/core/event';
 import { type Machine, Process } from '../engine/index.ts';
+import type { Shape } from '../scenario.ts';
 import type { World } from '../world.ts';
+import { withShardCluster } from './initial-store.ts';
 import type { ProxyModel } from './proxy.ts';
+import { readRecord, type RecordView } from './shard-driver.ts';
 
 type WatchResponse = Omit<Extract<CoordinatorInput, { kind: 'watched' }>, 'kind' | 'id'>;
 type Respond = (outcome: StoreOutcome) => void;
@@ -123,11 +125,12 @@ export class BrokerModel {
     for (const event of events) this.#world.recordBrokerEvent(event);
     if (state === before) return outcome;
     const violations = transitionViolations(before, state, 1);
-    const hasOlderRecord = this.#shards.some(
-      ({ sync }, index) => sync.version < (shards[index]?.sync.version ?? 0),
+    const hasOlderRecord = this.#shards.some(({ id, sync }) =>
+      shards.some((earlier) => earlier.id === id && sync.version < earlier.sync.version),
     );
     if (hasOlderRecord) violations.push('the version of a shard decreased');
     for (const violation of violations) this.#world.fail('epochs', `${command.kind}: ${violation}`);
+    this.#world.checkReplicas();
     this.#publish(before, state);
     return outcome;
   }
@@ -146,10 +149,8 @@ export class BrokerModel {
   /** Registers a proxy, or clears its failure mark. */
   register(address: NodeAddress): void {
     const { servers, process } = this.#world.getProxy(address);
-    const [first, second] = servers;
-    if (first === undefined || second === undefined) throw new Error('a proxy needs two servers');
     const { name: host, zone } = process.machine;
-    const nodeAddresses = [first.address, second.address] as const;
+    const nodeAddresses = servers.map((server) => server.address);
     this.run({
       kind: 'add-proxy',
       address,
@@ -160,6 +161,13 @@ export class BrokerModel {
       weight: null,
       replicaAddress: null,
     });
+  }
+
+  create(shape: Shape): void {
+    if ('chunks' in shape)
+      this.run({ kind: 'create-cluster', name: CLUSTER, nodeNumber: 4 * shape.chunks });
+    else this.run({ kind: 'restore', store: withShardCluster(this.state, CLUSTER, shape) });
+    if (this.cluster === null) throw new Error(`cannot create ${JSON.stringify(shape)}`);
   }
 
   /** Changes a cluster setting. Returns false if that is rejected. */
@@ -287,7 +295,7 @@ export class BrokerModel {
     const stored = state.clusters.get(CLUSTER);
     if (stored !== this.state.clusters.get(CLUSTER)) {
       this.cluster = stored === undefined ? null : clusterView(state, stored, 1);
-      this.#shards = stored === undefined ? [] : listShards(stored).map(withReplica);
+      this.#shards = stored === undefined ? [] : listShards(stored).map(withRecord);
     }
     this.state = state;
   }
@@ -337,14 +345,11 @@ export class BrokerModel {
   }
 }
 
-/** A shard of the simulation, which has exactly one replica. */
 export interface Shard extends BrokerShard {
-  readonly replica: NodeAddress;
-  readonly replicaProxy: NodeAddress;
+  readonly record: RecordView;
 }
 
-function withReplica(shard: BrokerShard): Shard {
-  const replica = getRecordedReplica(shard);
-  if (replica === null) throw new Error(`shard ${shard.id} has no replica`);
-  return { ...shard, replica: replica.address, replicaProxy: replica.proxy };
+function withRecord(shard: BrokerShard): Shard {
+  const replicas = shard.replicas.map(({ address }) => address);
+  return { ...shard, record: readRecord(shard.sync, replicas) };
 }

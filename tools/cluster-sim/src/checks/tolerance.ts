@@ -1,0 +1,74 @@
+// The host failures that a healthy shard survives without an operator:
+//
+// | Failure                        | No replica | 1 replica            | 2 replicas |
+// | ------------------------------ | ---------- | -------------------- | ---------- |
+// | One host dies                  | no         | yes                  | yes        |
+// | One host degrades, then dies   | no         | yes, if it may lag   | yes        |
+// | Two hosts die                  | no         | no                   | yes        |
+// | One degrades and dies, another | no         | no                   | no         |
+//
+// Unlike the `failover` rule, this does not depend on which replicas the record names after the failure has begun.
+
+import type { Shard } from '../model/broker.ts';
+import { containsKey, KEYS } from '../model/dataset.ts';
+import type { Fault, Scenario } from '../scenario.ts';
+import type { World } from '../world.ts';
+import { isShardServed } from './health.ts';
+
+/** Time for a write to be acknowledged. */
+const WRITE_MS = 1000;
+/** The first lease that a master misses was requested up to this long before its host degraded. */
+const WINDOW_MARGIN_MS = 2000;
+
+/** Returns the time after the last host has died by which every shard must have been judged. */
+export function getToleranceMs({ leaseMs }: Pick<Scenario, 'leaseMs'>): number {
+  // Detection, two leases and a broker lease, and then the write.
+  return 8000 + 5 * leaseMs + 2 * WRITE_MS;
+}
+
+/** Call it at the start of an incident. It schedules the check if hosts fail, nothing else does, and they stay down for long enough. */
+export function watchTolerance(world: World, faults: readonly Fault[]): void {
+  const { queue, scenario, broker, ledger } = world;
+  const isHostFailure = ({ kind, after }: Fault): boolean =>
+    after === undefined && (kind === 'host-down' || kind === 'host-degraded');
+  if (faults.length === 0 || !faults.every(isHostFailure)) return;
+  const degradedMs = Math.max(
+    ...faults.map((each) => ('degradedMs' in each ? each.degradedMs : 0)),
+  );
+  const dueMs = Math.max(...faults.map(({ at }) => at)) + degradedMs + getToleranceMs(scenario);
+  if (faults.some(({ at, forMs }) => at + forMs < dueMs)) return;
+  const before = broker.listShards();
+  const isUp = ({ address }: Shard['servers'][number]): boolean =>
+    world.getServer(address).process.machine.isUp;
+  const isTolerated = ({ servers, replicas }: Shard): boolean => {
+    if (servers.every(isUp)) return true;
+    if (!servers.some(isUp)) return false;
+    return (
+      degradedMs === 0 || (faults.length === 1 && mayLag(scenario, replicas.length, degradedMs))
+    );
+  };
+  queue.after(dueMs - 2 * WRITE_MS, () => {
+    const since = queue.now;
+    for (const shard of broker.listShards()) {
+      const earlier = before.find(({ id }) => id === shard.id);
+      if (earlier === undefined || !shard.hasSlots || !isTolerated(earlier)) continue;
+      world.toleratedFailures += earlier.servers.every(isUp) ? 0 : 1;
+      if (!isShardServed(world, shard)) world.fail('tolerance', `shard ${shard.id} is not served`);
+      const key = KEYS.find((each) => containsKey(shard.slots, each));
+      const isReadOnly =
+        scenario.durability === 'replicated_strict' && earlier.servers.filter(isUp).length === 1;
+      if (key === undefined || isReadOnly) continue;
+      for (const proxy of world.proxies) proxy.write(key);
+      queue.after(WRITE_MS, () => {
+        if ((ledger.acknowledgedAt[key] ?? 0) < since)
+          world.fail('tolerance', `shard ${shard.id} acknowledges no writes`);
+      });
+    }
+  });
+}
+
+/** Checks whether the replicas stay promotable for as long as their master is degraded. */
+function mayLag({ durability, maxLoss }: Scenario, replicas: number, degradedMs: number): boolean {
+  if (maxLoss === 0 || (durability === 'replicated' && replicas < 2)) return false;
+  return durability !== 'async' || degradedMs + WINDOW_MARGIN_MS < maxLoss * 1000;
+}
