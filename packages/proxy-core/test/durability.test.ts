@@ -91,7 +91,7 @@ test('acknowledges writes without the replica only while the master is solo', as
 
 test.each([
   ['replicated', LEASE],
-  ['replicated_strict', SOLO],
+  ['replicated_strict', LEASE],
 ] as const)(
   'fails a write that the replica does not acknowledge in time (%s)',
   async (durability, permit) => {

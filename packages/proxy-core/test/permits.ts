@@ -7,10 +7,13 @@ import type { ProxyServer, ProxyServerOptions } from '../src/index.ts';
 import { buildMetadata, type Pair } from './replicated.ts';
 import { put, query, type Replicated } from './use-replicated.ts';
 
-export const LEASE: ServerPermit = { until: Date.now() + 3_600_000, isSolo: false };
-export const SOLO: ServerPermit = { until: Infinity, isSolo: true };
-export const LAPSED: ServerPermit = { until: 0, isSolo: false };
-export const DEMOTED: ServerPermit = { ...LAPSED, isReplica: true };
+/** A permit that needs either the shard's replica or none. */
+type Permit = Pick<ServerPermit, 'until' | 'isReplica'> & { readonly isSolo: boolean };
+
+export const LEASE: Permit = { until: Date.now() + 3_600_000, isSolo: false };
+export const SOLO: Permit = { until: Infinity, isSolo: true };
+export const LAPSED: Permit = { until: 0, isSolo: false };
+export const DEMOTED: Permit = { ...LAPSED, isReplica: true };
 
 export interface Shard extends Pair {
   /** A client of the master's proxy, and one of the master itself. */
@@ -18,7 +21,7 @@ export interface Shard extends Pair {
   readonly direct: RawClient;
   readonly connect: (address?: string) => Promise<RawClient>;
   /** Overrides the permit of a server, by default the master, for the rest of the test. */
-  readonly setPermit: (permit: ServerPermit, server?: RedisServer) => void;
+  readonly setPermit: (permit: Permit, server?: RedisServer) => void;
   readonly setDurability: (durability: Durability) => void;
   /** Tells these proxies that the replica has been promoted. */
   readonly swapRoles: (...proxies: readonly ProxyServer[]) => void;
@@ -54,7 +57,10 @@ export async function startShard(
     for (const each of proxies)
       each.setMetadata({ ...buildMetadata(each, [swapped], epoch), clusterConfig });
   };
-  const setPermit = (permit: ServerPermit, server = master): void => overrides(server, permit);
+  const setPermit = ({ isSolo, ...permit }: Permit, server = master): void => {
+    const peer = parseNodeAddress((server === master ? replica : master).address)!;
+    overrides(server, { ...permit, neededReplicas: isSolo ? [] : [peer] });
+  };
   const connect = async (address = proxy.address) => keep(await RawClient.connect(address));
   setDurability(durability);
   await put(pair, 'first', '1');
@@ -64,7 +70,8 @@ export async function startShard(
   return { ...pair, client, direct, connect, setPermit, setDurability, swapRoles };
 }
 
-function overridePermits(): (server: RedisServer, permit: ServerPermit) => void {
+/** Returns a function that replaces the permit of a server for the rest of the test. */
+export function overridePermits(): (server: RedisServer, permit: ServerPermit) => void {
   // oxlint-disable-next-line typescript/unbound-method
   const { set } = ServerPermits.prototype;
   const latest = new Map<string, { permits: ServerPermits; permit: ServerPermit }>();

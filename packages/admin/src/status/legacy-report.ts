@@ -36,7 +36,7 @@ export async function fetchLegacyReport(probe: NodeProbe): Promise<LegacyReport 
   return {
     epoch,
     backends,
-    cluster: backends[0]?.clusterName ?? null,
+    cluster: backends.find(({ clusterName }) => clusterName !== null)?.clusterName ?? null,
     coveredSlots: countSlots(normalizeRanges([...slots.values(), ...others.values()].flat()) ?? []),
     peers: [...others.keys(), ...partners],
     servers: backends.map(({ nodeAddress: address, role, peers: [peer] }) => {

@@ -31,7 +31,7 @@ export async function fetchRoles(
   const served = slots.ok ? parseNodeSlots(slots.value) : null;
   return {
     epoch,
-    cluster: backends[0]?.clusterName ?? null,
+    cluster: backends.find(({ clusterName }) => clusterName !== null)?.clusterName ?? null,
     moves: served?.moves ?? [],
     servers: backends.map((backend) => toReportedServer(backend, served?.nodes ?? null)),
     config: served?.config ?? null,

@@ -2,7 +2,7 @@ import { resetConfigField } from '../cluster-config-fields.ts';
 import { DEFAULT_CLUSTER_CONFIG } from '../cluster-config.ts';
 import type { ProxyMeta } from '../cluster.ts';
 import { getAddressHost, type NodeAddress } from '../node-address.ts';
-import type { NodeMeta } from '../node.ts';
+import { isShardMaster, type NodeMeta } from '../node.ts';
 import { UNTRACKED } from '../shard-sync.ts';
 import type { ReplEntry, SetCluster, SetRepl } from './commands.ts';
 
@@ -41,21 +41,23 @@ export function buildSetCluster(meta: ProxyMeta, options: CommandOptions = {}): 
   };
 }
 
-/** Builds the roles to push to a proxy, masters first. The nodes of a free proxy become standalone masters. */
+/** Builds the roles to push to a proxy, masters first. Servers that are in no shard become free standalone masters. */
 export function buildSetRepl(meta: ProxyMeta, options: CommandOptions = {}): SetRepl {
   const { clusterName } = meta;
   const { bootId, leaseMs } = options;
   const isExtended = bootId !== undefined || leaseMs !== undefined;
-  const entry = ({ role, address: nodeAddress, peers, shard }: NodeMeta): ReplEntry =>
-    clusterName === null
-      ? { role: 'master', clusterName, nodeAddress, peers: [] }
-      : {
-          role,
-          clusterName,
-          nodeAddress,
-          peers,
-          ...(isExtended && shard !== undefined && { shard }),
-        };
+  const entry = (node: NodeMeta): ReplEntry => {
+    const { role, address: nodeAddress, peers, shard } = node;
+    if (clusterName === null || (role === 'master' && !isShardMaster(node)))
+      return { role: 'master', clusterName: null, nodeAddress, peers: [] };
+    return {
+      role,
+      clusterName,
+      nodeAddress,
+      peers,
+      ...(isExtended && shard !== undefined && { shard }),
+    };
+  };
   const entries = meta.nodes.map((node) =>
     leaseMs === undefined ? entry(node) : { ...entry(node), sync: node.sync ?? UNTRACKED },
   );

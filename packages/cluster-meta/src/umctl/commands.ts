@@ -44,7 +44,7 @@ export interface SetCluster {
 /** The desired role of one local Redis server. */
 export interface ReplEntry {
   readonly role: Role;
-  /** `null` for a free node, which is a standalone master. */
+  /** `null` for a server that is in no shard, which is a standalone master. Its proxy may still be in a cluster. */
   readonly clusterName: ClusterName | null;
   readonly nodeAddress: NodeAddress;
   readonly peers: readonly ReplPeer[];

@@ -101,8 +101,10 @@ export interface ServerState {
   readonly address: NodeAddress;
   /** The assigned role. The servers of a spare proxy are masters without a peer. */
   readonly role: Role;
-  /** The other server of its shard. */
+  /** The master of a replica, or the first replica of a master. */
   readonly peer: NodeAddress | null;
+  /** The further replicas of a master. Absent if it has at most one. */
+  readonly otherPeers?: readonly NodeAddress[] | undefined;
   /** The permanent ID of its shard. Absent if it is in none, or if the proxy has not received the ID. */
   readonly shard?: number | undefined;
   /** The number of slots that it serves as a master. */
@@ -131,7 +133,7 @@ export interface ServerState {
    * It is measured a few times per lease, so a shorter lag reads as 0.
    */
   readonly lagMs: number | null;
-  /** For a master, the full syncs that its replica has failed since it was last in sync. Absent if fewer than two. */
+  /** For a master, the full syncs that its replicas have failed since they were last in sync. Absent if fewer than two. */
   readonly failedSyncCount?: number | undefined;
   /** About a second old. `null` while the server is unreachable. */
   readonly usage: ServerUsage | null;
@@ -300,6 +302,7 @@ const SERVER = objectOf<ServerReport>({
   address: ['address', ADDRESS],
   role: ['role', oneOf(['master', 'replica'])],
   peer: ['peer', nullable(ADDRESS)],
+  otherPeers: ['other_peers', omissible(arrayOf(ADDRESS))],
   shard: ['shard', omissible(SHARD_ID)],
   slotCount: ['slots', AMOUNT],
   slotRanges: ['slot_ranges', SLOT_RANGES],

@@ -1,4 +1,4 @@
-// Acknowledges writes only after the replica has them, or while the master is solo. A master's replies are buffered
+// Acknowledges writes only after every needed replica has them. A master's replies are buffered
 // until a probe that was sent after their arrival succeeds. One probe covers the replies of all connections to that
 // server, so concurrent writers share its cost:
 //
@@ -7,8 +7,8 @@
 //   probe                              [ ROLE, SWAPDB 0 0, WAIT, ROLE ]    [ next …
 //   to clients                                                       a b c
 //
-// Only the offsets decide: the first ROLE gives the master's, and the second must show that the shard's replica has
-// reached it. The result of WAIT proves nothing, because it counts any replica, such as a change data capture tool.
+// Only the offsets decide: the first ROLE gives the master's, and the second must show that the needed replicas have
+// reached it. The result of WAIT proves nothing, because it counts any replica, such as one that is being moved in.
 // WAIT merely blocks until it is worth looking. SWAPDB 0 0 changes nothing, but it is replicated, which gives WAIT
 // on this connection an offset to wait for.
 //
@@ -20,7 +20,7 @@ import { NOOP_WRITE } from '@undermoon/migration';
 import { encodeCommand } from '@undermoon/resp';
 import type { Logger } from '@undermoon/runtime';
 import type { DataLoop } from '../event-loop/data-loop.ts';
-import type { PermitView } from '../event-loop/server-permits.ts';
+import type { ListedAck, PermitView } from '../event-loop/server-permits.ts';
 import type { TurnFlush } from '../event-loop/turn-flush.ts';
 import { buildMarkerCommand, INTERNAL_DATABASE } from '../protocol/commit-marker.ts';
 import { SOLO_WRITES } from '../stats/loop-counters.ts';
@@ -31,7 +31,8 @@ import type { AckSource, UnackedReplies } from './unacked-replies.ts';
 /** The timeout of one WAIT. It is short, because a WAIT whose replies were released solo delays the next probe. */
 const WAIT_MS = 100;
 const ROLE = encodeCommand(['ROLE']);
-const PROBE = [ROLE, NOOP_WRITE, encodeWait(1), ROLE];
+/** The number of commands in a probe, after the marker. */
+const PROBE_LENGTH = 4;
 const SELECT_INTERNAL = encodeCommand(['SELECT', INTERNAL_DATABASE]);
 /** The start of a master's reply to ROLE, and one replica in it: host, port and acknowledged offset. */
 const MASTER_OFFSET = /^\*3\r\n\$6\r\nmaster\r\n:(\d+)\r\n/;
@@ -86,8 +87,8 @@ export class ReplicaAcks implements AckSource, TurnFlush, ReplySink {
   #isScheduled = false;
   /** True if writes were acknowledged solo since the last commit marker was sent. */
   #isMarkerDue = false;
-  /** The commands that write a marker with this version, without and with a probe behind them. */
-  #marker = { version: -1, alone: [] as readonly Buffer[], probe: PROBE };
+  /** The commands that write a marker with this version, without and with a probe for this many replicas behind them. */
+  #commands = { version: -1, count: 0, alone: [] as Buffer[], probe: [] as Buffer[] };
   /** The replies to the probe that is in flight: the last is ROLE, and the one before is WAIT. */
   readonly #replies: string[] = [];
   #partialReply = '';
@@ -102,7 +103,7 @@ export class ReplicaAcks implements AckSource, TurnFlush, ReplySink {
 
   get isRequired(): boolean {
     const { durability } = this.#gate;
-    return durability === 'replicated' ? !this.#permit.isSolo : durability !== 'async';
+    return durability === 'replicated' ? this.#permit.neededCount > 0 : durability !== 'async';
   }
 
   get isWaiting(): boolean {
@@ -186,13 +187,15 @@ export class ReplicaAcks implements AckSource, TurnFlush, ReplySink {
 
   #sendMarked(kind: 'probe' | 'alone'): void {
     const version = this.#permit.markerVersion;
-    if (version !== this.#marker.version) {
+    const count = Math.max(1, this.#permit.neededCount);
+    if (version !== this.#commands.version || count !== this.#commands.count) {
       const command = buildMarkerCommand(this.#options.address, version);
       const alone = version < 0 ? [] : [SELECT_INTERNAL, encodeCommand(command)];
-      this.#marker = { version, alone, probe: [...alone, ...PROBE] };
+      const probe = [...alone, ROLE, NOOP_WRITE, encodeWait(count), ROLE];
+      this.#commands = { version, count, alone, probe };
     }
     this.#isMarkerDue = false;
-    this.#send(this.#marker[kind]);
+    this.#send(this.#commands[kind]);
   }
 
   #send(commands: readonly Buffer[]): void {
@@ -222,32 +225,16 @@ export class ReplicaAcks implements AckSource, TurnFlush, ReplySink {
     }
     const replies = this.#replies;
     const [role = '', wait = ''] = [replies.at(-1), replies.at(-2)];
-    const offset = MASTER_OFFSET.exec(replies.at(-PROBE.length) ?? '')?.[1];
+    const offset = MASTER_OFFSET.exec(replies.at(-PROBE_LENGTH) ?? '')?.[1];
     if (offset !== undefined) this.#offset ??= Number(offset);
     if (role.startsWith(IS_REPLICA)) this.#endAll((unacked) => unacked.abort('lost'));
     else if (this.#offset === null) return;
-    else if (this.#hasReplicaReached(role, this.#offset)) this.#endRound(releaseReplicated);
+    else if (this.#permit.isReplicated(listAcks(role, this.#offset)))
+      this.#endRound(releaseReplicated);
     else if (wait.startsWith(':')) {
-      // Wait for one more than the replicas that have the offset already, since none of them is the right one.
+      // Wait for one more than the replicas that have the offset already, since a needed one is not among them.
       this.#send([encodeWait(Number(wait.slice(1)) + 1), ROLE]);
     }
-  }
-
-  /**
-   * Looks for the shard's replica in a reply to ROLE. If its proxy could not set `replica-announce-ip`, it may be
-   * listed under another host than in the metadata. In that case, every replica with the right port must have the offset.
-   */
-  #hasReplicaReached(role: string, offset: number): boolean {
-    let [candidates, reached] = [0, 0];
-    for (const [, host = '', port, acknowledged] of role.matchAll(REPLICA)) {
-      const hasReached = Number(acknowledged) >= offset;
-      const match = this.#permit.matchReplica(host, Number(port));
-      if (match === 'exact' || (match === 'any' && hasReached)) return hasReached;
-      if (match !== 'port') continue;
-      candidates++;
-      if (hasReached) reached++;
-    }
-    return candidates > 0 && reached === candidates;
   }
 
   /** The next connection may reach a restarted server, whose offsets say nothing about the buffered replies. */
@@ -273,6 +260,16 @@ export class ReplicaAcks implements AckSource, TurnFlush, ReplySink {
     this.#beginRound();
     this.#endRound(end);
   }
+}
+
+/** Lists the replicas in a reply to ROLE. Slot transfers and archivers report no port, and are not replicas. */
+function listAcks(role: string, offset: number): ListedAck[] {
+  const acks: ListedAck[] = [];
+  for (const [, host = '', port, acknowledged] of role.matchAll(REPLICA)) {
+    if (port !== '0')
+      acks.push({ host, port: Number(port), hasReached: Number(acknowledged) >= offset });
+  }
+  return acks;
 }
 
 function releaseReplicated(unacked: UnackedReplies): void {

@@ -7,14 +7,24 @@ export interface ServerPermit {
    * wall clock is the same in every thread and keeps running while the machine is suspended.
    */
   readonly until: number;
-  /** True if `replicated` writes are acknowledged without the replica. */
-  readonly isSolo: boolean;
+  /**
+   * The replicas that must all have a write before a replicated mode acknowledges it. With none, the master is solo:
+   * `replicated` acknowledges at once, and `replicated_strict` not at all.
+   */
+  readonly neededReplicas: readonly NodeAddress[];
   /** True if the server's role is replica. It can then be read without a permit, and held replies fail at once. */
   readonly isReplica?: boolean;
-  /** The other server of the shard. If omitted, any replica can acknowledge writes. */
-  readonly peer?: NodeAddress;
+  /** The other servers of the shard, needed or not. None of them is ever taken for another. Default: none. */
+  readonly peers?: readonly NodeAddress[];
   /** The version to put in commit markers. Default: `null`, which means that none are written. */
   readonly markerVersion?: number | null;
+}
+
+/** A replica as its master lists it in ROLE, and whether it has acknowledged the offset in question. */
+export interface ListedAck {
+  readonly host: string;
+  readonly port: number;
+  readonly hasReached: boolean;
 }
 
 /** The default limit of local servers, `localNodesMax`. */
@@ -24,15 +34,21 @@ export const LOCAL_NODES_MAX = 64;
 const VERSION = 0;
 const KEY = 0;
 const UNTIL = 1;
-const SOLO = 2;
+const NEEDED_COUNT = 2;
 /** Incremented when the server becomes a replica and when it stops being one, so it is odd for a replica. */
 const TERM = 3;
-const PEER_HOST = 4;
-/** 0 if the peer is unknown. */
-const PEER_PORT = 5;
 /** -1 if no commit markers are written. */
-const MARKER_VERSION = 6;
-const RECORD_LENGTH = 7;
+const MARKER_VERSION = 4;
+/**
+ * The keys of the needed replicas, with gaps. A key never moves, so a reader in another thread sees at least the
+ * replicas that are needed both before and after a change. It is negative if the port alone does not identify it.
+ */
+const NEEDED = 5;
+const NEEDED_MAX = 8;
+const RECORD_LENGTH = NEEDED + NEEDED_MAX;
+const PORT_COUNT = 65_536;
+/** The key of a replica that no master lists. */
+const UNMATCHED = -1;
 /** The record of all servers that have no permit of their own. */
 const UNRESTRICTED = 1;
 const FREE = 0;
@@ -55,7 +71,7 @@ export class ServerPermits {
   /** @throws RangeError if more than `LOCAL_NODES_MAX` servers would have a permit. */
   set(
     node: NodeAddress,
-    { until, isSolo, isReplica = false, peer, markerVersion }: ServerPermit,
+    { until, neededReplicas, isReplica = false, peers = [], markerVersion }: ServerPermit,
   ): void {
     const { memory } = this;
     const known = this.#records.get(node);
@@ -63,13 +79,12 @@ export class ServerPermits {
     if (record === UNRESTRICTED) throw new RangeError(`no room for the permit of ${node}`);
     const term = known === undefined ? 0 : (memory[record + TERM] ?? 0);
     // A reader between two writes must never see more rights than before or after.
-    if (!isSolo) memory[record + SOLO] = 0;
-    memory[record + PEER_HOST] = peer === undefined ? 0 : hash(getAddressHost(peer));
-    memory[record + PEER_PORT] = peer === undefined ? 0 : getAddressPort(peer);
+    if (neededReplicas.length > 0) memory[record + NEEDED_COUNT] = neededReplicas.length;
+    writeNeeded(memory.subarray(record + NEEDED, record + RECORD_LENGTH), neededReplicas, peers);
     memory[record + MARKER_VERSION] = markerVersion ?? -1;
     memory[record + TERM] = term % 2 === Number(isReplica) ? term : term + 1;
     memory[record + UNTIL] = until;
-    memory[record + SOLO] = Number(isSolo);
+    memory[record + NEEDED_COUNT] = neededReplicas.length;
     if (known === undefined) {
       this.#records.set(node, record);
       this.#setKey(record, hash(node));
@@ -110,8 +125,8 @@ export class PermitView {
   readonly #key: number;
   #version = -1;
   #record = UNRESTRICTED;
-  /** The host hash of a peer that the master has listed under its address in the metadata. */
-  #listedPeerHost = 0;
+  /** By index in `NEEDED`, the key of a replica that the master has listed under its address in the metadata. */
+  readonly #listedKeys = new Float64Array(NEEDED_MAX);
 
   constructor(memory: Float64Array, key: number) {
     this.#memory = memory;
@@ -122,8 +137,9 @@ export class PermitView {
     return this.#read(UNTIL);
   }
 
-  get isSolo(): boolean {
-    return this.#read(SOLO) === 1;
+  /** The number of needed replicas, which is 0 for a solo master. */
+  get neededCount(): number {
+    return this.#read(NEEDED_COUNT);
   }
 
   get isReplica(): boolean {
@@ -141,17 +157,39 @@ export class PermitView {
   }
 
   /**
-   * Compares a replica that the master lists with the server's peer.
-   * @returns `port` if only the port is equal and the peer has never been listed under its own host, and `any` if
-   * the peer is unknown.
+   * Checks whether a write is replicated: every needed replica has it, and there is at least one. For a server
+   * without a permit, any replica will do.
    */
-  matchReplica(host: string, port: number): 'exact' | 'port' | 'any' | 'other' {
-    const peerPort = this.#read(PEER_PORT);
-    if (peerPort !== port) return peerPort === 0 ? 'any' : 'other';
-    const peerHost = this.#read(PEER_HOST);
-    if (peerHost !== hash(host)) return peerHost === this.#listedPeerHost ? 'other' : 'port';
-    this.#listedPeerHost = peerHost;
-    return 'exact';
+  isReplicated(replicas: readonly ListedAck[]): boolean {
+    let isReplicated = false;
+    for (let index = 0; index < NEEDED_MAX; index++) {
+      const key = this.#read(NEEDED + index);
+      if (key === FREE) continue;
+      if (!this.#hasReached(index, key, replicas)) return false;
+      isReplicated = true;
+    }
+    if (this.#record !== UNRESTRICTED) return isReplicated;
+    return replicas.some(({ hasReached }) => hasReached);
+  }
+
+  /**
+   * If its proxy could not set `replica-announce-ip`, a replica may be listed under another host than in the metadata.
+   * In that case, every replica with its port must have the offset.
+   */
+  #hasReached(index: number, signedKey: number, replicas: readonly ListedAck[]): boolean {
+    const key = Math.abs(signedKey);
+    let [candidates, reached] = [0, 0];
+    for (const { host, port, hasReached } of replicas) {
+      if (port !== key % PORT_COUNT) continue;
+      if (getReplicaKey(host, port) === key) {
+        this.#listedKeys[index] = key;
+        return hasReached;
+      }
+      candidates++;
+      if (hasReached) reached++;
+    }
+    const isPortEnough = signedKey > 0 && this.#listedKeys[index] !== key;
+    return isPortEnough && candidates > 0 && reached === candidates;
   }
 
   #read(field: number): number {
@@ -169,9 +207,31 @@ function allocate(serversMax: number): Float64Array {
   const length = UNRESTRICTED + (1 + serversMax) * RECORD_LENGTH;
   const memory = new Float64Array(new SharedArrayBuffer(length * Float64Array.BYTES_PER_ELEMENT));
   memory[UNRESTRICTED + UNTIL] = Infinity;
-  memory[UNRESTRICTED + SOLO] = 1;
   memory[UNRESTRICTED + MARKER_VERSION] = -1;
   return memory;
+}
+
+function writeNeeded(
+  stored: Float64Array,
+  needed: readonly NodeAddress[],
+  peers: readonly NodeAddress[],
+): void {
+  const signedKeys = needed.map((replica) => {
+    const port = getAddressPort(replica);
+    const key = getReplicaKey(getAddressHost(replica), port);
+    const isPortShared = peers.some((peer) => peer !== replica && getAddressPort(peer) === port);
+    // A removed replica may stay connected for a while, so a port that was shared remains ambiguous.
+    return isPortShared || stored.includes(-key) ? -key : key;
+  });
+  const keys = signedKeys.length > NEEDED_MAX ? [UNMATCHED] : signedKeys;
+  for (const [index, before] of stored.entries())
+    stored[index] = keys.find((key) => Math.abs(key) === Math.abs(before)) ?? FREE;
+  for (const key of keys) if (!stored.includes(key)) stored[stored.indexOf(FREE)] = key;
+}
+
+/** Packs 36 bits of the host's hash and the port into one number, so that both are written at once. */
+function getReplicaKey(host: string, port: number): number {
+  return ((hash(host) % 2 ** 36) + 1) * PORT_COUNT + port;
 }
 
 function findRecord(memory: Float64Array, key: number): number {

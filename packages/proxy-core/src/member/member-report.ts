@@ -1,6 +1,7 @@
 import { type ServerState } from '@undermoon/cluster-meta';
 import { countSlots, SLOT_COUNT } from '@undermoon/slots';
 import type { ReplicationStatus } from './replication/replication-runner.ts';
+import { getServerState, listPeerServers } from './replication/replication.ts';
 import { findLocalRanges } from '../routing/departures.ts';
 import { getPeerAddresses } from '../routing/routing-table.ts';
 import type { NodeStats } from '../stats/stats-snapshot.ts';
@@ -41,10 +42,12 @@ function describeServer(
 ): ServerState {
   const { desired, observedRole, link, state, downForMs, runId, hasSynced, mode } = status;
   const address = desired.nodeAddress;
+  const [peer = null, ...otherPeers] = listPeerServers(desired);
   return {
     address,
     role: desired.role,
-    peer: desired.peers[0]?.nodeAddress ?? null,
+    peer,
+    ...(otherPeers.length > 0 && { otherPeers }),
     shard: desired.shard,
     slotCount: countSlots(findLocalRanges(table, [address])),
     observedRole,
@@ -55,7 +58,7 @@ function describeServer(
     runId,
     hasSynced,
     mode,
-    sync: desired.sync?.state ?? 'untracked',
+    sync: getServerState(desired),
     ...replication.getLoad(address),
   };
 }

@@ -3,8 +3,8 @@ import type { RedisControlClient } from '@undermoon/resp/node';
 import type { ServerSample } from '../lease/shard-state.ts';
 import type { ServerContents } from './history.ts';
 import { type KeyOrigin, type MasterUse, updateOrigin, resolveOrigin } from './key-origin.ts';
-import type { NodeAssignment, ObservedRole } from './replication.ts';
-import { MasterGuard, type MasterGuardOptions } from './master-guard.ts';
+import { getServerState, type NodeAssignment, type ObservedRole } from './replication.ts';
+import { type GuardedMaster, MasterGuard, type MasterGuardOptions } from './master-guard.ts';
 import type { PartnerLink, ReplicationUser } from './partner-link.ts';
 import { ReplicaLogin, type ReplicaLoginOptions } from './replica-login.ts';
 import { readServerRun, type ServerRun } from './server-queries.ts';
@@ -19,14 +19,6 @@ export interface DataGuardOptions extends MasterGuardOptions, ReplicaLoginOption
 }
 
 const NOT_RESET_MESSAGE = 'cannot reset a server that is joining a cluster; not using it';
-
-/** The input to one check. */
-interface CheckInput {
-  readonly observed: ObservedRole;
-  readonly contents: ServerContents;
-  readonly partner: PartnerLink | null;
-  readonly isSyncPaused: boolean;
-}
 
 /** Verifies that a server has the right data before clients use it as a master, and before a replica syncs from it. */
 export class DataGuard {
@@ -43,8 +35,8 @@ export class DataGuard {
   /** False while `#process` is that of an earlier connection. */
   #isConnected = false;
   #lastTrust: string;
-  /** True if another proxy has taken over this master and its replica has requested credentials since. */
-  #hasSuccessor = false;
+  /** The replica that has taken over this master, once it has requested credentials. */
+  #successor: NodeAddress | null = null;
   /** Why the last attempt to reset the server failed. */
   #resetProblem: string | undefined;
   /** False until the server has been asked whether an earlier proxy process failed to reset it. */
@@ -104,7 +96,8 @@ export class DataGuard {
   /** Returns what is known about the data of this process. Trust in one process never extends to the next. */
   getTrust(runId: string): Pick<ServerSample, 'isTrusted' | 'aheadReplicaRunId'> {
     const servable = this.servableRunId;
-    const aheadReplicaRunId = this.hasLostData ? this.#masterGuard.findAheadReplica(runId) : null;
+    const ahead = this.hasLostData ? this.#masterGuard.findAheadReplica(runId) : null;
+    const aheadReplicaRunId = ahead?.runId ?? null;
     return { isTrusted: servable === undefined || servable === runId, aheadReplicaRunId };
   }
 
@@ -117,10 +110,17 @@ export class DataGuard {
     return peers.length === 0 ? undefined : this.#masterGuard.servableRunId;
   }
 
-  /** The replica's credentials: `null` if it should use its own configuration, `undefined` if not known yet. */
-  get credentials(): ReplicationUser | null | undefined {
-    if (this.#desired.role !== 'master' && !this.#hasSuccessor) return undefined;
-    return this.#masterGuard.getCredentials(this.#isConnected ? this.runId : null);
+  /**
+   * Returns a replica's credentials: `null` if it should use its own configuration, `undefined` until a check has
+   * issued them. `isSuccessor` means that the master has yielded to it, and serves it regardless of its assigned role.
+   */
+  requestCredentials(
+    replica: NodeAddress,
+    isSuccessor: boolean,
+  ): ReplicationUser | null | undefined {
+    if (isSuccessor) this.#successor = replica;
+    if (this.#desired.role !== 'master' && this.#successor !== replica) return undefined;
+    return this.#masterGuard.requestCredentials(this.#isConnected ? this.runId : null, replica);
   }
 
   /**
@@ -133,15 +133,6 @@ export class DataGuard {
       : this.#masterGuard.fetchIsTrusted(this.#client, this.#process);
   }
 
-  /** Keeps issuing credentials to the replica of a yielded master, regardless of the master's assigned role. */
-  onSuccessorRequest(): void {
-    this.#hasSuccessor = true;
-  }
-
-  onCredentialsRequested(): void {
-    this.#masterGuard.onCredentialsRequested();
-  }
-
   /** Accepts the server's current data on an administrator's request. */
   forceTrust(): void {
     this.#masterGuard.forceTrust(this.runId);
@@ -151,7 +142,7 @@ export class DataGuard {
   setDesired(entry: NodeAssignment, observed: ObservedRole): void {
     const from = this.#desired;
     this.#desired = entry;
-    this.#hasSuccessor = false;
+    this.#successor = null;
     this.#origin = updateOrigin(this.#origin, from, entry, this.#epoch);
     this.#epoch = this.#options.getEpoch();
     if (from.role !== entry.role) {
@@ -160,11 +151,9 @@ export class DataGuard {
       // A promoted replica's data is trusted, unless it has restarted in the meantime and must be checked first.
       const isPromoted = entry.role === 'master' && observed.kind === 'replica';
       const id = this.runId;
-      const isChosen = entry.sync?.state !== 'promoting' || entry.sync.masterRunId === id;
+      const isChosen = getServerState(entry) !== 'promoting' || entry.sync?.masterRunId === id;
       if (isPromoted && isChosen && id !== null) this.#masterGuard.trust(id);
     }
-    if (from.peers[0]?.nodeAddress !== entry.peers[0]?.nodeAddress)
-      this.#masterGuard.lockOutReplica();
     this.#notifyIfTrustChanged();
   }
 
@@ -184,7 +173,8 @@ export class DataGuard {
     if (this.#process === 'busy') this.#process = await readServerRun(this.#client);
     const [run, desired] = [this.#process, this.#desired];
     if (this.#hasReadResetMark || run === 'busy') return;
-    const { state, masterRunId, requestId } = desired.sync ?? UNTRACKED;
+    const { masterRunId, requestId } = desired.sync ?? UNTRACKED;
+    const state = getServerState(desired);
     // A mark is outdated if the record shows that the server has had the shard's data.
     const isForced = masterRunId === run?.id && requestId === null;
     const isUnused =
@@ -249,14 +239,14 @@ export class DataGuard {
   }
 
   /** Checks a master for data loss. */
-  async check({ observed, ...input }: CheckInput): Promise<void> {
+  async check({ observed, ...input }: Omit<GuardedMaster, 'client' | 'run'>): Promise<void> {
     if (this.#process === 'busy') this.#process = await readServerRun(this.#client);
     const desired = this.#desired;
     const [client, run] = [this.#client, this.#process];
     if (run === 'busy') return;
     if (desired.role !== 'master' || desired.clusterName === null) {
-      const isYielded = this.#hasSuccessor && observed.kind === 'master' && run !== null;
-      if (isYielded) await this.#masterGuard.issueSuccessorCredentials(desired, client, run);
+      if (this.#successor !== null && observed.kind === 'master' && run !== null)
+        await this.#masterGuard.issueSuccessorCredentials(desired, client, run, this.#successor);
       return;
     }
     if (this.#origin.freeUntil !== null || this.#origin.mustEmpty || !this.#hasReadResetMark)
@@ -272,7 +262,10 @@ export class DataGuard {
    * master. Resolves to false if it must not do so yet.
    */
   async logIn(
-    { observed, partner }: Pick<CheckInput, 'observed' | 'partner'>,
+    {
+      observed,
+      partner,
+    }: { readonly observed: ObservedRole; readonly partner: PartnerLink | null },
     { master, isNew }: { readonly master: NodeAddress | null; readonly isNew: boolean },
   ): Promise<boolean> {
     if (!isNew && observed.kind === 'replica' && observed.link === 'connected') {
@@ -282,11 +275,11 @@ export class DataGuard {
     const isDisconnected =
       observed.kind === 'replica' && ['connect', 'none'].includes(observed.link);
     if (master === null || partner === null || !(isNew || isDisconnected)) return true;
-    const pair = { master, replica: this.#desired.nodeAddress };
+    const request = { master, replica: this.#desired.nodeAddress };
     // Redis retries a rejected login only after a second, so a managed server waits for its credentials instead.
     if (!isNew || this.#desired.leaseMs !== null)
-      return this.#login.prepare(this.#client, pair, partner);
-    await this.#login.prepareOrLockOut(this.#client, pair, partner);
+      return this.#login.prepare(this.#client, request, partner);
+    await this.#login.prepareOrLockOut(this.#client, request, partner);
     return true;
   }
 

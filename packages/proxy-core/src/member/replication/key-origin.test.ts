@@ -29,8 +29,22 @@ const OTHER = createEntry('master', 'other');
 const RESTORED: NodeAssignment = { ...MASTER, sync: { ...UNTRACKED, state: 'out-of-sync' } };
 const RESTORED_REPLICA: NodeAssignment = { ...RESTORED, role: 'replica' };
 const IN_SYNC = { ...UNTRACKED, state: 'in-sync', replicaRunId: 'recorded' } as const;
+const PEER = { nodeAddress: MASTER.nodeAddress, proxyAddress: MASTER.nodeAddress };
+
+function inShard(entry: NodeAssignment, shard: number): NodeAssignment {
+  return { ...entry, shard };
+}
 
 test.each([
+  ['a replica joins another shard', [inShard(REPLICA, 1), FREE, FREE, inShard(REPLICA, 2)], true],
+  ['it is not freed between two shards', [inShard(MASTER, 1), inShard(REPLICA, 2)], true],
+  ['it returns to its shard', [inShard(MASTER, 1), FREE, inShard(REPLICA, 1)], false],
+  [
+    'it is promoted by force in its next shard',
+    [inShard(REPLICA, 1), inShard(REPLICA, 2), inShard(RESTORED, 2)],
+    false,
+  ],
+  ['its shard is renumbered', [1, 2].map((shard) => ({ ...REPLICA, shard, peers: [PEER] })), false],
   ['a free server becomes a master', [FREE, MASTER], true],
   ['it is told so again before it was emptied', [FREE, MASTER, MASTER], true],
   ['the proxy does not know what it was before', [MASTER], false],
@@ -54,7 +68,7 @@ test.each([
 ] as const)('%s', (_, entries, mustEmpty) => {
   const [first, ...others] = entries;
   let from: NodeAssignment = first;
-  let origin: KeyOrigin = { cluster: first.clusterName, mustEmpty: false, freeUntil: null };
+  let origin: KeyOrigin = { cluster: from.clusterName, mustEmpty: false, freeUntil: null };
   for (const to of others) {
     origin = resolveOrigin(updateOrigin(origin, from, to, toEpoch(1)), 'owner');
     from = to;
@@ -66,6 +80,17 @@ test('empties a spare replica that is promoted in a shard without slots', () => 
   const joined = updateOrigin({ cluster: null, ...CLEAN }, FREE, RESTORED_REPLICA, toEpoch(1));
   const promoted = updateOrigin(joined, RESTORED_REPLICA, RESTORED, toEpoch(2));
   expect(resolveOrigin(promoted, 'new').mustEmpty).toBe(true);
+});
+
+test.each([
+  ['a new shard', inShard(MASTER, 2), 'new', true],
+  ['a renumbered shard with slots', inShard(MASTER, 2), 'owner', false],
+  ['a restored shard that is importing', inShard(RESTORED, 2), 'new', false],
+  ['the same shard, which is importing', inShard(MASTER, 1), 'new', false],
+] as const)('a master that is named in %s without being freed', (_, to, use, mustEmpty) => {
+  const before = { cluster: MASTER.clusterName, ...CLEAN };
+  const origin = updateOrigin(before, inShard(MASTER, 1), to, toEpoch(1));
+  expect(resolveOrigin(origin, use).mustEmpty).toBe(mustEmpty);
 });
 
 const NODE = MASTER.nodeAddress;

@@ -5,12 +5,14 @@ import {
   type SetCluster,
   UNTRACKED,
 } from '@undermoon/cluster-meta';
-import type { NodeAssignment } from './replication.ts';
+import { getServerState, hasChangedShard, type NodeAssignment } from './replication.ts';
 
 /** The cluster that a server's keys belong to, as observed by its proxy. */
 export interface KeyOrigin {
   /** `null` if the cluster is unknown. */
   readonly cluster: ClusterName | null;
+  /** For a free server, the shard that it was last in, if known. */
+  readonly shard?: number | undefined;
   /** True if the keys are left over from an earlier use of the server and must be deleted before it is used again. */
   readonly mustEmpty: boolean;
   /**
@@ -35,8 +37,9 @@ export interface KnownMetadata {
 export type MasterUse = 'owner' | 'new' | 'unknown';
 
 /**
- * Updates the key origin when a server's role changes. A server is reset if it joins another cluster, or its former
- * one as a new master (see `resolveOrigin`). `cluster` changes only once that is done. `lastEpoch` is the epoch of
+ * Updates the key origin when a server's role changes. A server is reset if it joins another cluster, another
+ * shard as a replica, or its cluster as a new master (see `resolveOrigin`).
+ * `cluster` changes only once that is done. `lastEpoch` is the epoch of
  * the previous metadata.
  */
 export function updateOrigin(
@@ -46,21 +49,29 @@ export function updateOrigin(
   lastEpoch: Epoch,
 ): KeyOrigin {
   const { cluster } = before;
-  if (to.clusterName === null) return { cluster, mustEmpty: false, freeUntil: null };
+  const shard = from.shard ?? before.shard;
+  if (to.clusterName === null) return { cluster, shard, mustEmpty: false, freeUntil: null };
   const isMaster = to.role === 'master';
   const kept = { cluster: to.clusterName, mustEmpty: false, freeUntil: null };
+  const [state, { version }] = [getServerState(to), to.sync ?? UNTRACKED];
+  // A new shard is untracked. Any other may come from restored metadata, and the keys may then be the shard's own.
+  const isRecorded = state !== 'untracked' && state !== 'out-of-sync';
   if (to.clusterName === cluster) {
-    if (!isMaster) return before.mustEmpty ? before : kept;
-    return from.clusterName === null ? { ...kept, freeUntil: lastEpoch } : before;
+    const [wasFree, isMoved] = [from.clusterName === null, hasChangedShard(from, to)];
+    if (isMaster) {
+      if (wasFree || (isMoved && state === 'untracked')) return { ...kept, freeUntil: lastEpoch };
+      return before.mayBeOwn === true ? { ...kept, freeUntil: version } : before;
+    }
+    const isOtherShard = wasFree ? (shard ?? to.shard) !== (to.shard ?? shard) : isMoved;
+    if (isOtherShard && !isRecorded) return { ...kept, mustEmpty: true, mayBeOwn: true };
+    return before.mustEmpty ? before : kept;
   }
   // A coordinator may skip the push that frees a server. Roles that are set by hand only rename the cluster.
   if (to.leaseMs === null && from.clusterName !== null && !before.mustEmpty) return kept;
-  const { state, version } = to.sync ?? UNTRACKED;
   const foreign = { cluster, mustEmpty: true, freeUntil: null };
   if (cluster !== null) return foreign;
-  // A new shard is untracked. Any other may come from restored metadata, and its keys are then the shard's own although
-  // the proxy, which has restarted since, does not remember that.
-  if (state !== 'untracked' && state !== 'out-of-sync') return kept;
+  // The proxy has restarted, and does not remember whose keys they are.
+  if (isRecorded) return kept;
   if (before.mustEmpty && before.mayBeOwn !== true && from.clusterName === to.clusterName)
     return foreign;
   if (!isMaster && to.leaseMs === null) return kept;

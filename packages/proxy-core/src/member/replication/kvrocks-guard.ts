@@ -5,16 +5,15 @@
 // See https://github.com/apache/kvrocks/pull/538.
 
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import { getReplyText, parseInfo } from '@undermoon/resp';
+import { getReplyText } from '@undermoon/resp';
 import type { ControlResult, RedisControlClient } from '@undermoon/resp/node';
 import { isRejected } from '../../sockets/is-rejected.ts';
-import { type ObservedRole, parseRoleReply } from './replication.ts';
+import { parseFields, type RoleReader } from './role-reader.ts';
 
 /** Has the length of a replication ID of Kvrocks, which never contains a hyphen. */
 const FOREIGN_ID = 'undermoon-probe0';
 const FULL_SYNC_REPLY = /wrong replication id of the last log|please use fullsync/;
 
-type Failure = Extract<ControlResult, { ok: false }>;
 /** `unknown` if a server did not reply, so that the check must be repeated. */
 type Safety = 'safe' | 'unknown' | { readonly reason: string };
 
@@ -24,45 +23,27 @@ export class KvrocksGuard {
   blockReason: string | undefined;
   readonly #client: RedisControlClient;
   readonly #createClient: (address: NodeAddress) => RedisControlClient;
-  /** `null` until the server has been identified on the current connection. */
-  #isKvrocks: boolean | null = null;
+  readonly #server: Pick<RoleReader, 'isKvrocks'>;
   #isLinkVerified = false;
 
   constructor(
     client: RedisControlClient,
+    server: Pick<RoleReader, 'isKvrocks'>,
     createClient: (address: NodeAddress) => RedisControlClient,
   ) {
     this.#client = client;
+    this.#server = server;
     this.#createClient = createClient;
   }
 
   /** True if the server is not Kvrocks, or if both ends of its replication link compare replication IDs. */
   get isOffsetReliable(): boolean {
-    return this.#isKvrocks === false || this.#isLinkVerified;
+    return this.#server.isKvrocks === false || this.#isLinkVerified;
   }
 
   /** Called for a new connection, which may lead to a restarted server. */
   forget(): void {
-    this.#isKvrocks = null;
     this.#isLinkVerified = false;
-  }
-
-  /** Reads the role of any server. Kvrocks 2.14 crashes if it gets ROLE while it loads the data of a full sync. */
-  async readRole(hasRunId: boolean): Promise<ObservedRole> {
-    if (hasRunId) this.#isKvrocks ??= false;
-    if (this.#isKvrocks === null) {
-      const reply = await this.#client.request(['INFO', 'server']);
-      if (!reply.ok && !isRejected(reply)) return describeFailure(reply);
-      this.#isKvrocks = parseFields(reply).has('kvrocks_version');
-    }
-    if (this.#isKvrocks) {
-      const reply = await this.#client.request(['INFO', 'replication']);
-      if (!reply.ok) return describeFailure(reply);
-      const fields = parseFields(reply);
-      if (fields.get('role') !== 'master') return parseReplicaRole(fields);
-    }
-    const reply = await this.#client.request(['ROLE']);
-    return reply.ok ? parseRoleReply(reply.value) : describeFailure(reply);
   }
 
   /**
@@ -70,7 +51,7 @@ export class KvrocksGuard {
    * @param master The assigned master, or `null` if the server is not a replica.
    */
   async refresh(master: NodeAddress | null, isLinked: boolean): Promise<void> {
-    if (master === null || this.#isKvrocks === false) this.blockReason = undefined;
+    if (master === null || this.#server.isKvrocks === false) this.blockReason = undefined;
     if (master === null || !isLinked) this.#isLinkVerified = false;
     else if (!this.isOffsetReliable) {
       this.#isLinkVerified = await this.#check(master, (link) => this.#checkSettings(link));
@@ -79,7 +60,7 @@ export class KvrocksGuard {
 
   /** Checks whether the server would get all data of `master` if it followed it now. */
   async mayFollow(master: NodeAddress): Promise<boolean> {
-    if (this.#isKvrocks === false) return true;
+    if (this.#server.isKvrocks === false) return true;
     return this.#check(master, async (link) => {
       const safety = await this.#checkSettings(link);
       return safety === 'safe' ? this.#checkLog(link) : safety;
@@ -90,7 +71,7 @@ export class KvrocksGuard {
     master: NodeAddress,
     check: (link: RedisControlClient) => Promise<Safety>,
   ): Promise<boolean> {
-    if (this.#isKvrocks === null) return false;
+    if (this.#server.isKvrocks === null) return false;
     const link = this.#createClient(master);
     const safety = await check(link);
     link.destroy();
@@ -133,25 +114,4 @@ function judgeSetting(address: string, reply: ControlResult): Safety {
   return {
     reason: `Kvrocks ${address} does not compare replication IDs, so a replica could skip writes; restart it with "use-rsid-psync yes"`,
   };
-}
-
-function parseFields(reply: ControlResult): ReadonlyMap<string, string> {
-  return parseInfo(reply.ok ? (getReplyText(reply.value) ?? '') : '');
-}
-
-/** Parses INFO replication, which is empty while Kvrocks is loading. */
-function parseReplicaRole(fields: ReadonlyMap<string, string>): ObservedRole {
-  if (!fields.has('role')) return { kind: 'unknown', reason: 'the server is loading its data' };
-  const unlinked = fields.get('master_sync_in_progress') === '1' ? 'sync' : 'connecting';
-  return {
-    kind: 'replica',
-    masterHost: fields.get('master_host') ?? '',
-    masterPort: Number(fields.get('master_port') ?? -1),
-    link: fields.get('master_link_status') === 'up' ? 'connected' : unlinked,
-    offset: Number(fields.get('slave_repl_offset') ?? -1),
-  };
-}
-
-function describeFailure({ code, message }: Failure): ObservedRole {
-  return { kind: code === 'ERROR_REPLY' ? 'unknown' : 'unreachable', reason: message };
 }

@@ -1,4 +1,9 @@
-import { type BackendInfo, findBackendInfo, type NodeAddress } from '@undermoon/cluster-meta';
+import {
+  type BackendInfo,
+  findBackendInfo,
+  type NodeAddress,
+  type ReplPeer,
+} from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
 import type { RedisControlClient, RedisControlClientOptions } from '@undermoon/resp/node';
 import type { Clock } from '@undermoon/runtime';
@@ -18,6 +23,12 @@ export interface ReplicationUser {
   readonly password: string;
 }
 
+/** A replica's request for credentials: the arguments of UMCTL REPLUSER. */
+export interface UserRequest {
+  readonly master: NodeAddress;
+  readonly replica: NodeAddress;
+}
+
 /** The reply of the master's proxy to UMCTL REPLUSER. */
 export type UserReply =
   | ({ readonly kind: 'user' } & ReplicationUser)
@@ -26,14 +37,12 @@ export type UserReply =
   /** The master must not be replicated yet, or its proxy is unresponsive. */
   | { readonly kind: 'later' };
 
-/** The connection to the partner proxy, which has the other server of a master-replica pair. */
+/** The connection to a partner proxy, which has another server of the same shard. */
 export class PartnerLink {
-  readonly proxy: NodeAddress;
   readonly #client: RedisControlClient;
 
   constructor(proxy: NodeAddress, options: PartnerLinkOptions) {
     const { clock, connectTimeoutMs, commandTimeoutMs, peers } = options;
-    this.proxy = proxy;
     const timeouts = { connectTimeoutMs, commandTimeoutMs };
     this.#client = peers.createClient({ address: proxy, clock, ...timeouts });
   }
@@ -45,7 +54,7 @@ export class PartnerLink {
   }
 
   /** Requests this replica's credentials for its master with UMCTL REPLUSER. */
-  async fetchUser(master: NodeAddress, replica: NodeAddress): Promise<UserReply> {
+  async fetchUser({ master, replica }: UserRequest): Promise<UserReply> {
     const reply = await this.#client.call(['UMCTL', 'REPLUSER', master, replica]);
     if (!reply.ok) {
       // Only a proxy of undermoon 0.6.2 does not know the command.
@@ -61,5 +70,30 @@ export class PartnerLink {
 
   stop(): void {
     this.#client.destroy();
+  }
+}
+
+/** The connections to the proxies of a server's peers. */
+export class PartnerLinks {
+  readonly #options: PartnerLinkOptions;
+  readonly #links = new Map<NodeAddress, PartnerLink>();
+
+  constructor(options: PartnerLinkOptions) {
+    this.#options = options;
+  }
+
+  /** Returns the connection to the proxy of a current peer, or `null` for any other. */
+  get(peer: ReplPeer | null): PartnerLink | null {
+    return (peer && this.#links.get(peer.proxyAddress)) ?? null;
+  }
+
+  setPeers(peers: readonly ReplPeer[]): void {
+    const proxies = new Set(peers.map(({ proxyAddress }) => proxyAddress));
+    for (const [proxy, link] of this.#links) {
+      if (proxies.delete(proxy)) continue;
+      link.stop();
+      this.#links.delete(proxy);
+    }
+    for (const proxy of proxies) this.#links.set(proxy, new PartnerLink(proxy, this.#options));
   }
 }

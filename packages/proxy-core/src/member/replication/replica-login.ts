@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { getAddressHost, getAddressPort, type NodeAddress } from '@undermoon/cluster-meta';
 import type { RedisControlClient } from '@undermoon/resp/node';
 import { type Clock, type Logger, sleep } from '@undermoon/runtime';
-import type { PartnerLink, ReplicationUser } from './partner-link.ts';
+import type { PartnerLink, ReplicationUser, UserRequest } from './partner-link.ts';
 import { isRejected } from '../../sockets/is-rejected.ts';
 import { readConfig } from './server-queries.ts';
 import type { Connector } from '../../sockets/connector.ts';
@@ -40,11 +40,11 @@ export class ReplicaLogin {
   /** Sets the server's credentials for its master. Resolves to false if the master has issued none yet. */
   async prepare(
     client: RedisControlClient,
-    { master, replica }: { readonly master: NodeAddress; readonly replica: NodeAddress },
+    request: UserRequest,
     partner: PartnerLink,
   ): Promise<boolean> {
-    if (!this.#isAnnounced) await this.#announce(client, replica);
-    const reply = await partner.fetchUser(master, replica);
+    if (!this.#isAnnounced) await this.#announce(client, request.replica);
+    const reply = await partner.fetchUser(request);
     if (reply.kind === 'user') await this.#setCredentials(client, reply);
     else if (reply.kind === 'none') await this.#restore(client);
     return reply.kind !== 'later';
@@ -56,10 +56,10 @@ export class ReplicaLogin {
    */
   async prepareOrLockOut(
     client: RedisControlClient,
-    pair: { readonly master: NodeAddress; readonly replica: NodeAddress },
+    request: UserRequest,
     partner: PartnerLink,
   ): Promise<void> {
-    for (let attempt = 1; !(await this.prepare(client, pair, partner)); attempt++) {
+    for (let attempt = 1; !(await this.prepare(client, request, partner)); attempt++) {
       if (attempt === ATTEMPTS) return this.#lockOut(client);
       await sleep(this.#options.clock, ATTEMPT_PAUSE_MS);
     }

@@ -16,8 +16,8 @@ import { isTakingOver } from '../lease/shard.ts';
 import { getPermit, isRecordedMaster, type LeaseReply } from '../lease/shard-state.ts';
 import { NodeWorker, type NodeWorkerOptions, type ReplicationStatus } from './node-worker.ts';
 import { UNKNOWN_CONTENTS } from './history.ts';
-import type { ReplicationUser } from './partner-link.ts';
-import { getHealth, getMaster, NOT_OBSERVED } from './replication.ts';
+import type { ReplicationUser, UserRequest } from './partner-link.ts';
+import { getHealth, getMaster, isInShard, listPeerServers, NOT_OBSERVED } from './replication.ts';
 import type { ServerSettings } from './server-settings.ts';
 
 export type { ReplicationStatus };
@@ -25,7 +25,8 @@ export type ReplicationRunnerOptions = Omit<NodeWorkerOptions, 'now' | 'getJumpe
 
 /** Time for the event loops to adopt a routing table and fail the replies that a former master still holds back. */
 const RETIRE_MS = 1000;
-const REVOKED = { until: 0, isSolo: false, isReplica: true } as const;
+const REVOKED = { until: 0, isReplica: true } as const;
+const WITHOUT_REPLICAS = { until: Infinity, neededReplicas: [] } as const;
 
 /**
  * Manages the local servers: one `NodeWorker` each, which reconciles the server's role with the metadata and runs
@@ -137,10 +138,13 @@ export class ReplicationRunner {
   getHeartbeat(): Pick<Heartbeat, 'isTakingOver' | 'requests' | 'servers'> {
     const at = this.#options.now();
     const shards = [...this.#workers.values()].flatMap(({ shard }) => shard?.state ?? []);
+    const all = this.statuses();
+    const used = all.filter(({ desired }) => desired.clusterName !== null);
     return {
       isTakingOver: shards.some((shard) => isTakingOver(shard, at)),
       requests: shards.flatMap(({ request }) => request ?? []),
-      servers: this.statuses().map(({ desired, problem, downForMs, hasSynced }) => {
+      // An unused server that fails is no reason to replace a proxy whose other servers are in shards.
+      servers: (used.length > 0 ? used : all).map(({ desired, problem, downForMs, hasSynced }) => {
         const node = desired.nodeAddress;
         const conditions = this.#workers.get(node)?.conditions;
         return problem === null && conditions?.condition === 'write-error'
@@ -205,24 +209,22 @@ export class ReplicationRunner {
 
   /**
    * Returns a replica's credentials for its master: `null` if it should use its own configuration, or `undefined`
-   * if they are not known yet or the metadata names another replica. `isYielded` means that another proxy has taken
+   * if they are not known yet or the metadata does not name the replica. `isYielded` means that another proxy has taken
    * over the master and its replica is still catching up, in which case the metadata may no longer name a replica.
    */
   getReplicationUser(
-    master: NodeAddress,
-    replica: NodeAddress,
+    { master, replica }: UserRequest,
     isYielded: boolean,
   ): ReplicationUser | null | undefined {
     const worker = this.#workers.get(master);
-    const named = worker?.desired.peers[0]?.nodeAddress ?? (isYielded ? replica : undefined);
-    if (worker === undefined || named !== replica) return undefined;
-    const { guard } = worker;
-    if (isYielded) guard.onSuccessorRequest();
-    if (guard.credentials === undefined) {
-      guard.onCredentialsRequested();
-      worker.check();
-    }
-    return guard.credentials;
+    if (worker === undefined) return undefined;
+    const peers = listPeerServers(worker.desired);
+    if (!peers.includes(replica) && !(isYielded && peers.length === 0)) return undefined;
+    // A replica follows only a master that has taken over. Before, it could be ahead and would lose those writes.
+    if (worker.isAwaited && this.#leaseMs !== null) return undefined;
+    const credentials = worker.guard.requestCredentials(replica, isYielded);
+    if (credentials === undefined) worker.check();
+    return credentials;
   }
 
   /** Accepts this master's current data on an administrator's request. Returns false if there is no such server. */
@@ -237,14 +239,16 @@ export class ReplicationRunner {
     const entries = new Map(this.#entries.map((entry) => [entry.nodeAddress, entry]));
     for (const [address, worker] of this.#workers) {
       const entry = entries.get(address);
-      if (worker.shard !== null && (entry?.peers.length ?? 0) === 0) this.#retire(worker);
+      if (isInShard(worker.desired) && !(entry && isInShard(entry))) this.#retire(worker);
       if (entry !== undefined) continue;
       worker.stop();
       this.#workers.delete(address);
     }
     if (entries.size + this.#retired.size > LOCAL_NODES_MAX) this.#releaseRetired();
     for (const [address, entry] of entries) {
-      if (entry.peers.length > 0) this.#retired.delete(address);
+      if (isInShard(entry)) this.#retired.delete(address);
+      if (isInShard(entry) && entry.peers.length === 0)
+        this.#options.permits.set(address, WITHOUT_REPLICAS);
       const assignment = {
         ...entry,
         leaseMs: this.#leaseMs,
@@ -266,7 +270,9 @@ export class ReplicationRunner {
   }
 
   #limitDedicated(): void {
-    const shortfalls = [...this.#workers.values()].map(({ capacity }) => capacity.shortfall);
+    const shortfalls = [...this.#workers.values()]
+      .filter(({ desired }) => desired.clusterName !== null)
+      .map(({ capacity }) => capacity.shortfall);
     this.#options.dedicatedLimit?.lowerBy(Math.max(0, ...shortfalls));
   }
 
@@ -275,7 +281,8 @@ export class ReplicationRunner {
     const { permits } = this.#options;
     if (leaseMs === null) return permits.delete(nodeAddress);
     this.#retired.add(nodeAddress);
-    permits.set(nodeAddress, REVOKED);
+    // Replies that are still held back must not be released as if the master were solo.
+    permits.set(nodeAddress, { ...REVOKED, neededReplicas: [nodeAddress] });
   }
 
   #releaseRetired(): void {

@@ -2,9 +2,12 @@ import {
   type Durability,
   getAddressHost,
   getAddressPort,
+  getReplicaState,
+  getSyncState,
   type NodeAddress,
   type ReplEntry,
   type ReplPeer,
+  type SyncState,
 } from '@undermoon/cluster-meta';
 import { getReplyItems, getReplyText, type RespValue } from '@undermoon/resp';
 import { unreachable } from '@undermoon/runtime';
@@ -86,6 +89,31 @@ const LINKS: readonly ReplicaLink[] = ['connected', 'connect', 'connecting', 'sy
 /** An unknown state from a future Redis version counts as not connected. */
 function parseLink(text: string | null): ReplicaLink {
   return LINKS.find((link) => link === text) ?? 'none';
+}
+
+/** Checks whether a server belongs to a shard. Roles of undermoon 0.6.2 have no shard IDs, but always name a peer. */
+export function isInShard({ shard, peers }: ReplEntry): boolean {
+  return shard !== undefined || peers.length > 0;
+}
+
+/** Lists the addresses of the servers that an entry names. For a master, these are its replicas. */
+export function listPeerServers({ peers }: ReplEntry): readonly NodeAddress[] {
+  return peers.map(({ nodeAddress }) => nodeAddress);
+}
+
+/**
+ * Checks whether a server has gone straight from one shard to another, because the push that freed it was skipped. A
+ * new ID alone proves nothing: a restored broker may number the same shards differently.
+ */
+export function hasChangedShard(from: ReplEntry, to: ReplEntry): boolean {
+  if (from.shard === undefined || to.shard === undefined || from.shard === to.shard) return false;
+  const before = listPeerServers(from);
+  return !listPeerServers(to).some((peer) => before.includes(peer));
+}
+
+/** Returns what the shard's record says about a server: the shard's state for a master, and its own for a replica. */
+export function getServerState({ role, nodeAddress, sync }: ReplEntry): SyncState {
+  return role === 'master' ? getSyncState(sync) : getReplicaState(sync, nodeAddress);
 }
 
 /** Returns the master that a replica must follow. As in undermoon 0.6, that is its first peer. */

@@ -8,7 +8,12 @@ import {
 import type { RespValue } from '@undermoon/resp';
 import { expect, test } from 'vitest';
 import { parseHistory, type ServerContents, UNKNOWN_CONTENTS } from './history.ts';
-import { isUncontested, judgeMaster, type StartedMaster } from './restarted-master.ts';
+import {
+  chooseComparison,
+  isUncontested,
+  judgeMaster,
+  type StartedMaster,
+} from './restarted-master.ts';
 
 const [master, replica] = ['10.0.0.1:7001', '10.0.0.2:7002'].map((text) => {
   const address = parseNodeAddress(text);
@@ -167,3 +172,37 @@ function createMaster(state: SyncState, kind: MasterKind): StartedMaster {
     seenAt: 0,
   };
 }
+
+const DOWN = ['down_for_ms:12'];
+const markedAt = (sequence: number): string[] => [`marker:1000-${sequence}:7@${master}`];
+
+test.each<[string, MasterKind, string[], string[], string]>([
+  ['kept its process', 'AOF', [KEPT], markedAt(9), 'lost'],
+  ['kept its process, and the other is down', 'AOF', [KEPT], DOWN, 'lost'],
+  ['is down, and the other is ahead', 'AOF', DOWN, markedAt(9), 'unknown'],
+  ['is down, and the other is behind', 'AOF', DOWN, markedAt(1), 'unknown'],
+  ['is the only one ahead', 'AOF', markedAt(3), markedAt(1), 'lost'],
+  ['has the newest marker', 'AOF', markedAt(4), [...markedAt(3), `history:${OLD}:9`], 'lost'],
+  ['has the highest offset', 'snapshot', [`history:${OLD}:502`], [`history:${OLD}:501`], 'lost'],
+])('of two replicas, the one decides that %s', (_, kind, winner, other, expected) => {
+  const started: StartedMaster = {
+    nodeAddress: master!,
+    leaseMs: 1000,
+    durability: 'replicated',
+    sync: { ...UNTRACKED, state: 'in-sync', replicaRunId: 'recorded' },
+    contents: { ...UNKNOWN_CONTENTS, ...MASTERS[kind] },
+    isFirstSeen: false,
+    isReplica: false,
+    isFollowed: false,
+    isDisputed: false,
+    ranBeforeMs: 0,
+    seenAt: 0,
+  };
+  const comparisons = [winner, other].map((lines) => {
+    const info = findBackendInfo(createReplicaReply(...lines, ...USUAL), replica!);
+    return { verdict: judgeMaster(started, info, 100), replica: info };
+  });
+  expect(comparisons[0]?.verdict?.kind).toBe(expected);
+  expect(chooseComparison(comparisons)).toBe(comparisons[0]);
+  expect(chooseComparison(comparisons.toReversed())).toBe(comparisons[0]);
+});

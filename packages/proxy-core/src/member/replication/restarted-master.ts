@@ -1,10 +1,19 @@
 // The rule for a master that has restarted, in every durability mode:
 //
 // 1. An in-sync replica that has kept its process wins. A lagging one wins if the master came back empty.
-// 2. Otherwise the server with the newer data wins, by commit marker (AOF) or replication history (snapshot).
+// 2. Otherwise the server with the newest data wins, by commit marker (AOF) or replication history (snapshot).
 // 3. What cannot be read is unknown, never absent. The shard then waits, except in the case of `mayResumeAlone`.
+//
+// `judgeMaster` compares the master with one replica, and `chooseComparison` combines the results.
 
-import type { BackendInfo, BackendStatus, ShardSync } from '@undermoon/cluster-meta';
+import {
+  type BackendInfo,
+  type BackendStatus,
+  getReplicaRunId,
+  getReplicaState,
+  getSyncState,
+  type ShardSync,
+} from '@undermoon/cluster-meta';
 import { isNewerMarker } from '../../protocol/commit-marker.ts';
 import { isAheadOf, type ServerContents } from './history.ts';
 import type { NodeAssignment } from './replication.ts';
@@ -36,9 +45,17 @@ export type Verdict =
   /** `lost`: the replica wins. `unknown`: data cannot be read right now. `rival`: an administrator must decide. */
   | { readonly kind: 'lost' | 'unknown' | 'rival'; readonly reason: string };
 
+/** The result of `judgeMaster` for one replica. */
+export interface Comparison {
+  readonly verdict: Verdict | null;
+  readonly replica: BackendInfo | null;
+}
+
 export const SERVE: Verdict = { kind: 'serve' };
 const IN_SYNC: Verdict = { kind: 'lost', reason: 'the replica was in sync and has stayed up' };
 const AHEAD: Verdict = { kind: 'lost', reason: 'the replica has newer data' };
+/** Like `AHEAD`, for a replica that is in the shard's record and has stayed up. */
+const KEPT_AHEAD: Verdict = { ...AHEAD };
 const RIVAL: Verdict = {
   kind: 'rival',
   reason: 'the replica has data that may be newer, or left from another use',
@@ -49,6 +66,9 @@ const UNREADABLE: Verdict = {
   reason: 'one of the two servers fails to report its key count or commit marker',
 };
 
+/** The verdict about a master is the first of these that any of its replicas leads to. */
+const PRECEDENCE = [IN_SYNC, KEPT_AHEAD, UNREACHABLE, UNREADABLE, null, RIVAL, AHEAD, SERVE];
+
 /** A server that started at least this long before the proxy was not restarted together with it. */
 const OLDER_MS_MIN = 60_000;
 
@@ -56,12 +76,12 @@ const OLDER_MS_MIN = 60_000;
 export function isUncontested(master: StartedMaster): boolean {
   const { sync } = master;
   // The broker promoted another process, so nothing is known about the data of this one.
-  if (sync.state === 'promoting') return false;
+  if (getSyncState(sync) === 'promoting') return false;
   // Without a lease, no coordinator would fail it over.
   if (master.leaseMs === null || master.isFollowed) return true;
   // If an earlier process has been the master, this one has restarted, whatever its role or age.
   const isFirst = master.isFirstSeen && sync.requestId === null && sync.masterRunId === null;
-  const isOld = master.ranBeforeMs >= OLDER_MS_MIN && sync.state === 'untracked';
+  const isOld = master.ranBeforeMs >= OLDER_MS_MIN && getSyncState(sync) === 'untracked';
   return isFirst && (master.isReplica || isOld);
 }
 
@@ -75,7 +95,7 @@ export function isAsyncMarkerDue(
   { hasAof, marker }: ServerContents,
 ): boolean {
   if (role !== 'master' || durability !== 'async' || !hasAof || marker === null) return false;
-  if (sync?.state === 'promoting' || sync === undefined) return false;
+  if (getSyncState(sync) === 'promoting' || sync === undefined) return false;
   return !marker.isAsync || marker.master !== nodeAddress || marker.version !== sync.version;
 }
 
@@ -83,7 +103,12 @@ export function isAsyncMarkerDue(
 function mayResumeAlone({ durability, sync, contents, isDisputed }: StartedMaster): boolean {
   const { hasAof, keyCount, marker } = contents;
   if (durability !== 'async' || isDisputed || (marker !== null && !marker.isAsync)) return false;
-  return hasAof && (keyCount ?? 0) > 0 && sync.state !== 'in-sync' && sync.state !== 'promoting';
+  return (
+    hasAof &&
+    (keyCount ?? 0) > 0 &&
+    getSyncState(sync) !== 'in-sync' &&
+    getSyncState(sync) !== 'promoting'
+  );
 }
 
 /**
@@ -103,6 +128,27 @@ export function judgeMaster(
   return isUnusable && mayResumeAlone(master) ? SERVE : verdict;
 }
 
+/** Returns the comparison that decides. If several replicas win against the master, it is that of the newest data. */
+export function chooseComparison(comparisons: readonly Comparison[]): Comparison {
+  const [first] = comparisons.toSorted(
+    (a, b) =>
+      PRECEDENCE.indexOf(a.verdict) - PRECEDENCE.indexOf(b.verdict) ||
+      compareRecency(b.replica?.status, a.replica?.status),
+  );
+  return first ?? { verdict: SERVE, replica: null };
+}
+
+/** Positive if `a` has the newer data. Markers go first, because a server that loads an AOF forgets its offset. */
+function compareRecency(a?: BackendStatus | null, b?: BackendStatus | null): number {
+  if (!a || !b) return 0;
+  const byMarker =
+    a.marker && b.marker
+      ? Number(isNewerMarker(a.marker, b.marker)) - Number(isNewerMarker(b.marker, a.marker))
+      : Number(a.marker !== null) - Number(b.marker !== null);
+  const byOffset = (a.history?.offset ?? 0) - (b.history?.offset ?? 0);
+  return byMarker || byOffset || (a.keyCount ?? 0) - (b.keyCount ?? 0);
+}
+
 function compareWithReplica(
   master: StartedMaster,
   replica: BackendInfo | null,
@@ -116,15 +162,16 @@ function compareWithReplica(
   if (status === null) return SERVE;
   if (status.downForMs > 0) return UNREACHABLE;
   if (status.isLoading) return null;
-  const isKept = status.runId !== null && status.runId === sync.replicaRunId;
-  if (isKept && sync.state !== 'lagging') return IN_SYNC;
-  if (isKept && isEmpty(contents)) return AHEAD;
+  const recordedRunId = getReplicaRunId(sync, replica.nodeAddress);
+  const isKept = status.runId !== null && status.runId === recordedRunId;
+  if (isKept && getReplicaState(sync, replica.nodeAddress) !== 'lagging') return IN_SYNC;
+  if (isKept && isEmpty(contents)) return KEPT_AHEAD;
   if (status.keyCount === null) return UNREADABLE;
   // The replica may have received more writes after a sample that predates the restart.
   if ((status.sampledAgoMs ?? Infinity) >= at - master.seenAt) return null;
   if (isEmpty(status)) return SERVE;
   if (contents.keyCount === null) return UNREADABLE;
-  const verdict = isEmpty(contents) ? AHEAD : compareData(master, status);
+  const verdict = isEmpty(contents) ? AHEAD : compareData(master, status, recordedRunId !== null);
   return verdict === AHEAD && status.state === 'not-reset' ? RIVAL : verdict;
 }
 
@@ -132,13 +179,13 @@ function isEmpty({ keyCount, marker }: Pick<ServerContents, 'keyCount' | 'marker
   return keyCount === 0 && marker === null;
 }
 
+/** Without `wasInSync`, the replica's data may be from its time in another shard. */
 function compareData(
-  { nodeAddress, sync, contents }: StartedMaster,
+  { nodeAddress, contents }: StartedMaster,
   replica: BackendStatus,
+  wasInSync: boolean,
 ): Verdict {
   const { marker, history } = replica;
-  // The data of a replica that has never been in sync may be from its time in another shard.
-  const wasInSync = sync.replicaRunId !== null;
   if (contents.hasAof) {
     const own = contents.marker;
     if (marker === null || (own !== null && !isNewerMarker(marker, own))) return SERVE;

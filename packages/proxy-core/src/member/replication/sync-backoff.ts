@@ -1,7 +1,9 @@
-import { getAddressPort, type NodeAddress, type ReplEntry } from '@undermoon/cluster-meta';
+import { getReplicaState, type NodeAddress, type ReplEntry } from '@undermoon/cluster-meta';
 import { getReplyText, parseInfo } from '@undermoon/resp';
 import type { RedisControlClient } from '@undermoon/resp/node';
 import type { Clock, Logger } from '@undermoon/runtime';
+import { findObservedReplica } from '../../stats/proxy-role.ts';
+import { listPeerServers } from './replication.ts';
 
 /** The pause after two failed syncs. It doubles with each further attempt. */
 const PAUSE_MS_MIN = 1000;
@@ -9,9 +11,9 @@ const PAUSE_MS_MAX = 30_000;
 /** A replica that may connect does so within this time. */
 const CONNECT_MS = 3000;
 
-/** The full syncs that one replica has begun since it was last in sync. */
+/** The full syncs that the replicas that are out of sync have begun. Redis does not count them by replica. */
 interface Attempts {
-  readonly replica: NodeAddress;
+  readonly replicas: readonly NodeAddress[];
   /** The master's `sync_full` counter at the last sample. */
   total: number;
   /** The number of other replication clients that were past their snapshot at the last sample. */
@@ -22,8 +24,8 @@ interface Attempts {
 }
 
 /**
- * Spaces out the full syncs of a replica that keeps failing to complete one. Redis retries at once, and its master
- * forks each time. During a pause the master has no password for the replica. A sync in progress is never interrupted.
+ * Spaces out the full syncs of replicas that keep failing to complete one. Redis retries at once, and its master
+ * forks each time. During a pause the master has no password for them. A sync in progress is never interrupted.
  */
 export class SyncBackoff {
   readonly #client: RedisControlClient;
@@ -44,19 +46,22 @@ export class SyncBackoff {
     return count < 2 ? undefined : count;
   }
 
-  /** True while the replica must not begin another sync. */
-  get isPaused(): boolean {
-    return this.#getMsSincePause() < 0;
+  /** The replicas that must not begin another sync right now. */
+  get pausedReplicas(): readonly NodeAddress[] {
+    return this.#getMsSincePause() < 0 ? (this.#attempts?.replicas ?? []) : [];
   }
 
   /** True while a sync is expected to begin. `refresh` should then be called often. */
   get isExpecting(): boolean {
-    return !this.isPaused && this.#getMsSincePause() < CONNECT_MS;
+    return this.pausedReplicas.length === 0 && this.#getMsSincePause() < CONNECT_MS;
   }
 
-  /** Counts the full syncs of a master whose replica is out of sync. Never rejects. */
-  async refresh({ role, peers: [peer], sync }: ReplEntry): Promise<void> {
-    if (role !== 'master' || peer === undefined || sync?.state !== 'out-of-sync') {
+  /** Counts the full syncs of a master with replicas that are out of sync. Never rejects. */
+  async refresh(desired: ReplEntry): Promise<void> {
+    const replicas = listPeerServers(desired).filter(
+      (replica) => getReplicaState(desired.sync, replica) === 'out-of-sync',
+    );
+    if (desired.role !== 'master' || replicas.length === 0) {
       this.#attempts = null;
       return;
     }
@@ -65,11 +70,10 @@ export class SyncBackoff {
     const total = Number(parseInfo(info).get('sync_full') ?? -1);
     if (total < 0) return;
     const now = this.#options.clock.monotonicMs();
-    const replica = peer.nodeAddress;
     // The counter starts over when the master restarts.
-    if (this.#attempts?.replica !== replica || total < this.#attempts.total)
+    if (this.#attempts?.replicas.join() !== replicas.join() || total < this.#attempts.total)
       this.#attempts = {
-        replica,
+        replicas,
         total,
         streamingCount: 0,
         count: 0,
@@ -77,26 +81,32 @@ export class SyncBackoff {
         pausedUntil: now,
       };
     const attempts = this.#attempts;
-    const ports = Array.from(info.matchAll(/^slave\d+:.*?port=(\d+)/gm), ([, port]) =>
-      Number(port),
+    const clients = Array.from(
+      info.matchAll(/^slave\d+:ip=(.*?),port=(\d+)/gm),
+      ([, host = '', port]) => ({ host, port: Number(port), offset: 0 }),
     );
     // Slot transfers and archivers report no listening port, and also begin with a full sync. An archiver then stays
     // connected, so only a client that is new or still in its snapshot can account for one.
     const streamingCount = info.match(/^slave\d+:.*,port=0,state=online/gm)?.length ?? 0;
-    const otherCount = ports.filter((port) => port === 0).length;
+    const listed = clients.filter(({ port }) => port > 0);
+    const otherCount = clients.length - listed.length;
     const isOtherSyncing = otherCount > Math.min(streamingCount, attempts.streamingCount);
     const begun = isOtherSyncing ? 0 : total - attempts.total;
     attempts.streamingCount = streamingCount;
-    const isConnected = ports.includes(getAddressPort(replica));
+    const connectedCount = replicas.filter((replica) =>
+      findObservedReplica(listed, replica, desired.peers.length),
+    ).length;
     attempts.total = total;
     attempts.count += begun;
-    if (attempts.count >= 2 && (isConnected || begun > 0))
-      attempts.pausedUntil = now + Math.min(PAUSE_MS_MIN * 2 ** (attempts.count - 2), PAUSE_MS_MAX);
-    const failedCount = attempts.count - Number(isConnected);
+    // Each replica needs one sync.
+    const retryCount = attempts.count - replicas.length;
+    if (retryCount > 0 && (connectedCount > 0 || begun > 0))
+      attempts.pausedUntil = now + Math.min(PAUSE_MS_MIN * 2 ** (retryCount - 1), PAUSE_MS_MAX);
+    const failedCount = attempts.count - connectedCount;
     if (failedCount <= attempts.failedCount) return;
     attempts.failedCount = failedCount;
     if (failedCount < 2) return;
-    const fields = { node: this.#client.address, replica, failedCount };
+    const fields = { node: this.#client.address, replicas, failedCount };
     this.#options.logger.warn(fields, 'full sync of the replica keeps failing; backing off');
   }
 
