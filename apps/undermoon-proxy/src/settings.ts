@@ -157,6 +157,6 @@ export const PROXY_PROGRAM: Program<typeof PROXY_SETTINGS> = {
     undermoon-proxy --upstream redis://127.0.0.1:6379
   Try a complete cluster on this machine:
     undermoon up
-  Register it and two Redis servers with a running broker:
+  Register it and its Redis servers with a running broker:
     undermoon proxy add ${address} --redis <host:port>,<host:port>`,
 };

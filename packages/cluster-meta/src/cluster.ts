@@ -1,3 +1,4 @@
+import type { SlotRanges } from '@undermoon/slots';
 import type { ClusterConfig } from './cluster-config.ts';
 import type { ClusterName } from './cluster-name.ts';
 import type { Epoch } from './epoch.ts';
@@ -31,12 +32,14 @@ export interface PeerMeta {
   readonly slots: readonly TaggedSlots[];
 }
 
-/** An address advertised to clients as a replica of a proxy. */
+/** An address advertised to clients as a replica of a proxy. It can be listed for several shards and proxies. */
 export interface ListedReplica {
   /** The proxy with the masters. */
   readonly master: NodeAddress;
   /** The proxy with the replicas: its replica address, or its main address while it has no masters. */
   readonly address: NodeAddress;
+  /** The server behind `address` and the slots that it replicates. If absent, `address` has all slots of `master`. */
+  readonly shard?: { readonly server: NodeAddress; readonly slots: SlotRanges } | undefined;
 }
 
 /**

@@ -134,7 +134,11 @@ export const clusterConfig: fc.Arbitrary<ClusterConfig> = fc.record({
 });
 
 const listedReplicas: fc.Arbitrary<readonly ListedReplica[]> = fc.array(
-  fc.record({ master: nodeAddress, address: nodeAddress }),
+  fc.record({
+    master: nodeAddress,
+    address: nodeAddress,
+    shard: fc.option(fc.record({ server: nodeAddress, slots: slotRanges }), { nil: undefined }),
+  }),
   { maxLength: 3 },
 );
 

@@ -1,6 +1,6 @@
-import { encodeCommand } from '@undermoon/resp';
+import { encodeCommand, getReplyText } from '@undermoon/resp';
 import { RawClient, startRedis, startScriptedPeer } from '@undermoon/testkit';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import type { LogFields } from '@undermoon/runtime';
 import { createProxyServer } from './program-proxy.ts';
 import { setCluster, startFixture } from './fixture.ts';
@@ -153,4 +153,18 @@ test('forwards a big number returned by a script without affecting other clients
   expect(await Promise.all(replies)).toMatchObject([{ value: 'ab  c' }, { value: 'OK' }]);
   await Promise.all([odd.close(), neighbour.close()]);
   await fixture.stop();
+});
+
+test('subscribes without ROLE, which crashes a Kvrocks that is loading', async () => {
+  const fixture = await startFixture([]);
+  onTestFinished(() => fixture.stop());
+  const redis = await startRedis();
+  onTestFinished(() => redis.stop());
+  await setCluster(fixture.proxy, [[redis.address, '0-16383']], { roles: false, epoch: 2 });
+  await using subscriber = await fixture.connect();
+  await using server = await RawClient.connect(redis.address);
+  await subscriber.command('SUBSCRIBE', 'news');
+  const stats = getReplyText(await server.command('INFO', 'commandstats'));
+  expect(stats).toContain('cmdstat_subscribe');
+  expect(stats).not.toContain('cmdstat_role');
 });

@@ -31,7 +31,7 @@ import {
   type JsonOutcome,
 } from './form.ts';
 import { SHARD_SYNC_CODEC } from './shard-sync.ts';
-import { TAGGED_SLOTS_CODEC } from './tagged-slots.ts';
+import { SLOT_RANGES, TAGGED_SLOTS_CODEC } from './tagged-slots.ts';
 import { DOCUMENT_USERS_CODEC } from './users.ts';
 
 export const LISTED_REPLICA: JsonCodec<ListedReplica> = namedObject<ListedReplica>(
@@ -39,6 +39,15 @@ export const LISTED_REPLICA: JsonCodec<ListedReplica> = namedObject<ListedReplic
   {
     master: ['master', ADDRESS],
     address: ['address', ADDRESS],
+    shard: [
+      'shard',
+      omissible(
+        objectOf<NonNullable<ListedReplica['shard']>>({
+          server: ['server', ADDRESS],
+          slots: ['slots', SLOT_RANGES],
+        }),
+      ),
+    ],
   },
 );
 

@@ -1,4 +1,5 @@
 import type { Outcome } from '@undermoon/runtime';
+import { formatRanges, parseRanges } from '@undermoon/slots';
 import { clusterConfigFields } from '../cluster-config-fields.ts';
 import { DEFAULT_CLUSTER_CONFIG } from '../cluster-config.ts';
 import type { ListedReplica } from '../cluster.ts';
@@ -125,10 +126,13 @@ function readUncompressed(cursor: ArgCursor, nodesMax: number): SetClusterPayloa
 function pushListedReplicas(args: string[], replicas: readonly ListedReplica[] | null): void {
   if (replicas === null) return;
   args.push('REPLICA');
-  for (const { master, address } of replicas) args.push(master, address);
+  for (const { master, address, shard } of replicas) {
+    args.push(master, address);
+    if (shard !== undefined) args.push('SHARD', shard.server, formatRanges(shard.slots));
+  }
 }
 
-/** Reads `<master> <address>` pairs up to the next section or the end. */
+/** Reads `<master> <address> [SHARD <server> <ranges>]` entries up to the next section or the end. */
 function readListedReplicas(
   cursor: ArgCursor,
   { name, nodesMax, isEnd }: AddressSection,
@@ -137,10 +141,21 @@ function readListedReplicas(
   for (let arg = cursor.peek(); arg !== undefined && !isEnd(arg); arg = cursor.peek()) {
     within(`${name}[${replicas.length}]`, () => {
       if (replicas.length >= nodesMax) throw new ArgsError(`more than ${nodesMax} replicas`);
-      replicas.push({ master: cursor.address('master'), address: cursor.address('address') });
+      const replica = { master: cursor.address('master'), address: cursor.address('address') };
+      const hasShard = cursor.peek()?.toUpperCase() === 'SHARD';
+      replicas.push(hasShard ? { ...replica, shard: readListedShard(cursor) } : replica);
     });
   }
   return replicas;
+}
+
+function readListedShard(cursor: ArgCursor): ListedReplica['shard'] {
+  cursor.next();
+  const server = cursor.address('server');
+  const text = cursor.required('slots');
+  const slots = text === '' ? [] : parseRanges(text);
+  if (slots === null) throw new ArgsError(`slots ${quote(text)}: not slot ranges`);
+  return { server, slots };
 }
 
 function isSectionKeyword(arg: string): boolean {

@@ -15,6 +15,9 @@ export const UNEXPECTED_RUN = 'unexpected run_id; the server may have restarted 
 /** Starts the error that a server at `maxclients` sends on a new connection, without reading any command. */
 export const MAX_CLIENTS_ERROR = 'ERR max number of clients';
 
+/** A handshake command that accepts only a master. ROLE would crash a Kvrocks that is loading a full sync. */
+export const MASTER_CHECK: readonly string[] = ['INFO', 'replication'];
+
 /** Credentials for a password-protected Redis server. */
 export interface BackendCredentials {
   /** The ACL user, or `null` for the default user. */
@@ -47,7 +50,7 @@ export class BackendHandshake {
 
   /**
    * @param logins Credentials to try. At least one must be accepted.
-   * @param last An additional command. If it is ROLE, only a master is accepted.
+   * @param last An additional command. See `MASTER_CHECK`.
    * @param isLastOptional Tolerates an error reply to `last`.
    * @param server The database to select, and the `run_id` that the server must report. See `ServerRuns`.
    * `checksMulti` adds an empty transaction, which may fail.
@@ -81,7 +84,7 @@ export class BackendHandshake {
     this.bytes = Buffer.concat(commands.map((command) => encodeCommand(command)));
     this.#pendingReplies = commands.length;
     this.#multiAt = checksMulti ? commands.length - multiIndex : -1;
-    this.#checksRole = last?.[0] === 'ROLE';
+    this.#checksRole = last === MASTER_CHECK;
     this.#isLastOptional = isLastOptional;
     this.#expectedRunId = run;
   }
@@ -104,7 +107,7 @@ export class BackendHandshake {
           return this.#fail(omitEchoedArguments(reply.value));
         }
         if (this.#pendingReplies === this.#multiAt) this.rejectsMulti = reply.type === 'error';
-        if (isReplica(reply)) return this.#fail('server is a replica');
+        if (this.#checksRole && isReplica(reply)) return this.#fail('server is a replica');
         if (this.#pendingReplies === 0) return this.#fail('more replies than requests');
         this.#pendingReplies--;
         if (this.#pendingReplies === 0 && !this.#isExpected(reply)) {
@@ -128,7 +131,7 @@ export class BackendHandshake {
     return this.#isLoggedIn || this.#loginsLeft > 0;
   }
 
-  /** A user without permission to run ROLE may still use the server. */
+  /** A user without permission to run INFO may still use the server. */
   #isAllowed(error: string): boolean {
     const pending = this.#pendingReplies;
     if (pending === this.#multiAt || pending === this.#multiAt - 1) return true;
@@ -241,8 +244,6 @@ export function logHandshakeFailure(
   logger.warn({ address, reason }, 'backend handshake failed');
 }
 
-/** Checks whether `reply` is a replica's reply to ROLE. */
 function isReplica(reply: RespValue): boolean {
-  const role = reply.type === 'array' ? reply.items[0] : undefined;
-  return role?.type === 'bulk' && role.value.toString() === 'slave';
+  return /^role:slave/m.test(getReplyText(reply) ?? '');
 }

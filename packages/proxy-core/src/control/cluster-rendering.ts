@@ -1,9 +1,10 @@
 import type { Buffer } from 'node:buffer';
 import { type AddressSlots, getControlPort, type TaggedSlots } from '@undermoon/cluster-meta';
 import { RespWriter } from '@undermoon/resp';
+import { getOrCreate } from '@undermoon/runtime';
 import { SLOT_COUNT } from '@undermoon/slots';
 import {
-  isVisibleReplica,
+  findListedMasters,
   findSlotOwners,
   type ClusterMember,
   type ClusterView,
@@ -32,29 +33,24 @@ export function formatNodeLine(view: ClusterView, member: ClusterMember, selfId:
 }
 
 export function renderSlots({ ranges }: ClusterView, protocol: RespProtocol): Buffer {
-  // An owner may have thousands of ranges, so encode its node list only once.
-  const nodesByOwner = new Map<ClusterMember, Buffer>();
+  // A node may have thousands of ranges, so encode it only once.
+  const encoded = new Map<ClusterMember, Buffer>();
   const writer = new RespWriter(protocol).array(ranges.length);
-  for (const { start, end, owner } of ranges) {
-    const nodes = nodesByOwner.get(owner) ?? renderSlotNodes(owner, protocol);
-    nodesByOwner.set(owner, nodes);
+  for (const { start, end, owner, replicas } of ranges) {
     writer
-      .array(3 + owner.replicas.length)
+      .array(3 + replicas.length)
       .integer(start)
-      .integer(end)
-      .raw(nodes);
+      .integer(end);
+    for (const node of [owner, ...replicas])
+      writer.raw(getOrCreate(encoded, node, () => renderSlotNode(node, protocol)));
   }
   return writer.take();
 }
 
-function renderSlotNodes(owner: ClusterMember, protocol: RespProtocol): Buffer {
-  const writer = new RespWriter(protocol);
-  for (const { host, port, nodeId } of [owner, ...owner.replicas]) {
-    // The empty metadata map of Redis 7 must stay. go-redis 8 can parse neither it nor Redis 7's COMMAND reply, but only
-    // fails on the former: without the map it connects, knows no key positions, and sends commands to random nodes.
-    writer.array(4).bulk(host).integer(port).bulk(nodeId).map(0);
-  }
-  return writer.take();
+function renderSlotNode({ host, port, nodeId }: ClusterMember, protocol: RespProtocol): Buffer {
+  // The empty metadata map of Redis 7 must stay. go-redis 8 can parse neither it nor Redis 7's COMMAND reply, but only
+  // fails on the former: without the map it connects, knows no key positions, and sends commands to random nodes.
+  return new RespWriter(protocol).array(4).bulk(host).integer(port).bulk(nodeId).map(0).take();
 }
 
 /** Renders CLUSTER SHARDS, ordered by the first slot of each shard. */
@@ -91,8 +87,7 @@ export function renderClusterInfo(
 ): Buffer {
   const { table, self, links, downCount } = source;
   const owners = findSlotOwners(table, self);
-  const followers = links.filter((link) => isVisibleReplica(link, owners));
-  const knownNodes = new Set([self, ...followers.map(({ address }) => address)]);
+  const knownNodes = new Set([self, ...findListedMasters(links, owners).keys()]);
   for (const { address } of table.peers) knownNodes.add(address);
   const { coveredCount } = owners;
   const fields: readonly (readonly [string, string | number])[] = [

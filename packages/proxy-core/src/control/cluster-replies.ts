@@ -10,14 +10,14 @@ import {
 } from './cluster-rendering.ts';
 import {
   buildClusterView,
-  isVisibleReplica,
+  findListedMasters,
   deriveReplicaLinks,
   findSlotOwners,
   type ClusterView,
   computeNodeId,
   computeShardId,
 } from './cluster-view.ts';
-import type { RoutingTable } from '../routing/routing-table.ts';
+import type { ReplicaSlots, RoutingTable } from '../routing/routing-table.ts';
 
 /**
  * Replies, or parts of replies, that depend only on the metadata and the RESP version. REPLICA NODES is CLUSTER
@@ -36,6 +36,8 @@ export interface OwnAddresses {
 interface ReplyCache {
   readonly table: RoutingTable;
   readonly links: readonly ListedReplica[];
+  /** See `findListedMasters`. */
+  readonly masters: ReadonlyMap<NodeAddress, NodeAddress>;
   readonly rendered: Map<string, Buffer>;
   view: ClusterView | null;
 }
@@ -45,8 +47,9 @@ export class ClusterReplies {
   readonly #self: NodeAddress;
   readonly #clientHost: string | null | undefined;
   readonly #replicaAddress: NodeAddress | null;
-  /** Replication links derived from the roles of the local servers, for routing tables that list no replicas. */
-  #links: readonly ListedReplica[] = [];
+  /** The roles of the local servers and the slots of the replicas among them, for routing tables that list no replicas. */
+  #roles: readonly ReplEntry[] = [];
+  #replicas: ReplicaSlots | null = null;
   #cache: ReplyCache | null = null;
 
   constructor({ address, replicaAddress, clientHost }: OwnAddresses) {
@@ -57,7 +60,13 @@ export class ClusterReplies {
 
   /** Sets the roles of the local servers, which determine the proxies that are listed as replicas. */
   setRoles(entries: readonly ReplEntry[]): void {
-    this.#links = deriveReplicaLinks(entries, this.#self);
+    this.#roles = entries;
+    this.#cache = null;
+  }
+
+  setReplicaSlots(replicas: ReplicaSlots | null): void {
+    if (replicas !== this.#replicas) this.#cache = null;
+    this.#replicas = replicas;
   }
 
   /** Returns a reply, rendering it on first use. The buffer is shared and must not be modified. */
@@ -78,7 +87,7 @@ export class ClusterReplies {
 
   /** Renders CLUSTER INFO. `downCount` is the number of slots whose owner is down. */
   clusterInfo(table: RoutingTable, protocol: RespProtocol, downCount: number): Buffer {
-    const links = this.#getLinks(table);
+    const { links } = this.#getCache(table);
     return renderClusterInfo({ table, self: this.#self, links, downCount }, protocol);
   }
 
@@ -91,9 +100,7 @@ export class ClusterReplies {
    * CLUSTER NODES lists it.
    */
   getSelfId(table: RoutingTable, isReplicaPort = false): string {
-    // Only the replica port needs a scan of the slot table.
-    const self = isReplicaPort ? this.#resolveSelf(table, true).self : this.#self;
-    return computeNodeId(self);
+    return computeNodeId(this.#resolveSelf(table, isReplicaPort).self);
   }
 
   getShardId(table: RoutingTable, isReplicaPort = false): string {
@@ -101,34 +108,31 @@ export class ClusterReplies {
     return computeShardId(master ?? self);
   }
 
-  /** Returns the cache for this table and the current roles, discarding a stale one. */
-  #getCache(table: RoutingTable): ReplyCache {
-    const links = this.#getLinks(table);
-    if (this.#cache?.table !== table || this.#cache.links !== links) {
-      this.#cache = { table, links, rendered: new Map(), view: null };
-    }
-    return this.#cache;
+  /** Returns the proxy that CLUSTER NODES lists as the master of a client's node, or `null` if that node is a master. */
+  getMaster(table: RoutingTable, isReplicaPort: boolean): NodeAddress | null {
+    return this.#resolveSelf(table, isReplicaPort).master;
   }
 
-  #getLinks(table: RoutingTable): readonly ListedReplica[] {
-    return table.listed ?? this.#links;
+  /** Returns the cache for this table and the current roles, discarding a stale one. */
+  #getCache(table: RoutingTable): ReplyCache {
+    if (this.#cache?.table !== table) {
+      const links =
+        table.listed ??
+        deriveReplicaLinks(this.#roles, { ...table, replicas: this.#replicas }, this.#self);
+      const masters = findListedMasters(links, findSlotOwners(table, this.#self));
+      this.#cache = { table, links, masters, rendered: new Map(), view: null };
+    }
+    return this.#cache;
   }
 
   #resolveSelf(
     table: RoutingTable,
     isReplicaPort: boolean,
   ): { readonly self: NodeAddress; readonly master: NodeAddress | null } {
-    const owners = findSlotOwners(table, this.#self);
-    const links = this.#getLinks(table);
-    const findMaster = (replica: NodeAddress): NodeAddress | null =>
-      links.find((link) => link.address === replica && isVisibleReplica(link, owners))?.master ??
-      null;
+    const { masters } = this.#getCache(table);
     const replica = this.#replicaAddress;
-    if (isReplicaPort && replica !== null) {
-      const master = findMaster(replica);
-      if (master !== null) return { self: replica, master };
-    }
-    return { self: this.#self, master: findMaster(this.#self) };
+    const self = isReplicaPort && replica !== null && masters.has(replica) ? replica : this.#self;
+    return { self, master: masters.get(self) ?? null };
   }
 
   #render(table: RoutingTable, kind: RenderedReply, protocol: RespProtocol): Buffer {

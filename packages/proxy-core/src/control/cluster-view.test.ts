@@ -59,7 +59,8 @@ test('property: ranges are sorted, merged and agree with the table for every slo
         owners.filter((owner) => owner !== 'nobody').length,
       );
       for (const member of view.members) {
-        expect(member.ranges).toEqual(view.ranges.filter(({ owner }) => owner === member));
+        const own = view.ranges.filter(({ owner }) => owner === member);
+        expect(member.ranges).toEqual(own.map(({ start, end, owner }) => ({ start, end, owner })));
       }
     }),
     { numRuns: 50 },

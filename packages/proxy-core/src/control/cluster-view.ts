@@ -7,18 +7,21 @@ import {
   type NodeAddress,
   type ReplEntry,
 } from '@undermoon/cluster-meta';
+import { groupBy } from '@undermoon/runtime';
+import { countSlots, hasSlot, SLOT_COUNT, type SlotRanges } from '@undermoon/slots';
+import { findLocalRanges } from '../routing/departures.ts';
 import { toPeerIndex, SLOT_UNCOVERED, type RoutingTable } from '../routing/routing-table.ts';
 import { getSlotRuns } from '../routing/slot-runs.ts';
 
 /**
  * A cluster node as clients see it, identified by one address. It is either a master that owns the slots of all
- * Redis servers behind that proxy, or a replica of another proxy.
+ * Redis servers behind that proxy, or a replica of other proxies.
  */
 export interface ClusterMember {
   readonly host: string;
   readonly port: number;
   readonly nodeId: string;
-  /** The ID of its master, or `null` if it is a master. */
+  /** The ID of the master with which it shares the most slots, or `null` if it is a master. */
   readonly masterId: string | null;
   /** Ordered by address. */
   readonly replicas: readonly ClusterMember[];
@@ -32,13 +35,19 @@ export interface OwnedRange {
   readonly owner: ClusterMember;
 }
 
+/** Consecutive slots with the same owner and the same replicas. */
+export interface ReplicatedRange extends OwnedRange {
+  /** Ordered by address. */
+  readonly replicas: readonly ClusterMember[];
+}
+
 /** The topology that the CLUSTER replies describe, derived from one routing table. */
 export interface ClusterView {
   readonly epoch: Epoch;
   /** Ordered by address, so that every proxy lists them in the same order. */
   readonly members: readonly ClusterMember[];
   /** Ordered by slot. */
-  readonly ranges: readonly OwnedRange[];
+  readonly ranges: readonly ReplicatedRange[];
 }
 
 export interface ViewSource {
@@ -59,15 +68,26 @@ export interface SlotOwners {
 /** Derives the replication links between proxies from the roles of the local servers. */
 export function deriveReplicaLinks(
   entries: readonly ReplEntry[],
+  table: RoutingTable,
   self: NodeAddress,
 ): readonly ListedReplica[] {
-  return entries.flatMap(({ role, peers }) =>
-    peers.map(({ proxyAddress }) =>
-      role === 'master'
-        ? { address: proxyAddress, master: self }
-        : { address: self, master: proxyAddress },
-    ),
+  return entries.flatMap(({ role, nodeAddress, peers }) =>
+    peers.map(({ proxyAddress, nodeAddress: server }): ListedReplica => {
+      if (role === 'master') {
+        const slots = findLocalRanges(table, [nodeAddress]);
+        return { address: proxyAddress, master: self, shard: { server, slots } };
+      }
+      const slots = findReplicatedRanges(table, nodeAddress);
+      const shard = slots === null ? undefined : { server: nodeAddress, slots };
+      return { address: self, master: proxyAddress, shard };
+    }),
   );
+}
+
+/** Returns `null` if the slots of a local replica are not known. */
+function findReplicatedRanges({ replicas }: RoutingTable, node: NodeAddress): SlotRanges | null {
+  if (replicas?.nodes.includes(node) !== true) return null;
+  return findLocalRanges({ slots: replicas.slots, localNodes: replicas.nodes }, [node]);
 }
 
 /** Finds the owners of all slots. Every status report needs them, so this uses the cached slot runs. */
@@ -90,12 +110,30 @@ export function findSlotOwners(table: RoutingTable, self: NodeAddress): SlotOwne
   return { addresses, coveredCount };
 }
 
-/** Checks whether to show an address to clients as a replica: it must own no slots, and its master must own some. */
-export function isVisibleReplica(
-  { address, master }: ListedReplica,
-  { addresses }: Pick<SlotOwners, 'addresses'>,
-): boolean {
-  return !addresses.has(address) && addresses.has(master);
+/**
+ * Maps each address that clients see as a replica to the master with which it shares the most slots, because a node
+ * has only one. A replica must own no slots, and its master must own some.
+ */
+export function findListedMasters(
+  links: readonly ListedReplica[],
+  { addresses }: SlotOwners,
+): ReadonlyMap<NodeAddress, NodeAddress> {
+  const visible = links.filter(
+    ({ address, master }) => !addresses.has(address) && addresses.has(master),
+  );
+  const masters = new Map<NodeAddress, NodeAddress>();
+  for (const [address, own] of groupBy(visible, (link) => link.address)) {
+    let most = -1;
+    for (const [master, shared] of groupBy(own, (link) => link.master)) {
+      const count = shared.reduce(
+        (sum, { shard }) => sum + (shard ? countSlots(shard.slots) : SLOT_COUNT),
+        0,
+      );
+      if (count > most) masters.set(address, master);
+      most = Math.max(most, count);
+    }
+  }
+  return masters;
 }
 
 /** A member whose lists are still being filled. */
@@ -106,7 +144,7 @@ interface MutableMember extends ClusterMember {
 
 /**
  * Builds the view. This proxy and every other proxy in the metadata are members, even without slots. A proxy that
- * has only replicas is listed as a replica. Otherwise clients of a failed-over chunk would know a single node, and
+ * has only replicas is listed as a replica. Otherwise clients of two proxies would, after a failover, know a single node, and
  * could not refresh the topology if that node failed too.
  */
 export function buildClusterView({
@@ -116,9 +154,7 @@ export function buildClusterView({
   clientHost,
   idOf,
 }: ViewSource): ClusterView {
-  const owners = findSlotOwners(table, self);
-  const following = links.filter((link) => isVisibleReplica(link, owners));
-  const masters = new Map(following.map(({ address, master }) => [address, master]));
+  const masters = findListedMasters(links, findSlotOwners(table, self));
   const peers = table.peers.map(({ address }) => address);
   const members = new Map<NodeAddress, MutableMember>();
   for (const address of [...new Set([...masters.keys(), ...peers, self])].toSorted()) {
@@ -141,7 +177,46 @@ export function buildClusterView({
     members.get(self),
     peers.map((address) => members.get(address)),
   );
-  return { epoch: table.epoch, members: [...members.values()], ranges };
+  const visible = links.filter(({ address }) => masters.has(address));
+  return {
+    epoch: table.epoch,
+    members: [...members.values()],
+    ranges: splitByReplicas(ranges, visible, members),
+  };
+}
+
+/**
+ * Splits ranges where their replicas change. A replica must be listed only for the slots that it has: ioredis keeps
+ * sending a read to it after MOVED.
+ */
+function splitByReplicas(
+  ranges: readonly OwnedRange[],
+  links: readonly ListedReplica[],
+  members: ReadonlyMap<NodeAddress, ClusterMember>,
+): readonly ReplicatedRange[] {
+  const linksByOwner = groupBy(links, ({ master }) => members.get(master));
+  const isBoundary = new Uint8Array(SLOT_COUNT + 1);
+  for (const [start, end] of links.flatMap(({ shard }) => shard?.slots ?? [])) {
+    isBoundary[start] = isBoundary[end + 1] = 1;
+  }
+  const result: ReplicatedRange[] = [];
+  for (const { start: first, end: last, owner } of ranges) {
+    for (let start = first, end = first; start <= last; start = end + 1) {
+      const length = isBoundary.subarray(start + 1, last + 1).indexOf(1);
+      end = length < 0 ? last : start + length;
+      const addresses = (linksByOwner.get(owner) ?? [])
+        .filter(({ shard }) => shard === undefined || hasSlot(shard.slots, start))
+        .map(({ address }) => address);
+      const replicas = [...new Set(addresses)].toSorted().flatMap((one) => members.get(one) ?? []);
+      const before = start === first ? undefined : result.at(-1);
+      const isSame =
+        before?.replicas.length === replicas.length &&
+        before.replicas.every((one, i) => one === replicas[i]);
+      if (isSame) result[result.length - 1] = { ...before, end };
+      else result.push({ start, end, owner, replicas });
+    }
+  }
+  return result;
 }
 
 /** Returns all assigned slot ranges, and also appends each range to its owner. */

@@ -9,8 +9,8 @@ import { countDownSlots } from './cluster-command.ts';
 import { writeError } from '../control/command-args.ts';
 import type { ControlCall } from '../control/control-state.ts';
 import type { ControlState } from './member-state.ts';
+import { getClientRole } from './role-command.ts';
 import { formatRedisSettingProblems } from '@undermoon/cluster-meta';
-import { getProxyRole } from '../stats/proxy-role.ts';
 import { writeProxyReport } from '../control/node-report.ts';
 import { writeInfo } from '../control/proxy-info.ts';
 
@@ -94,7 +94,7 @@ export function executeInfo(state: ControlState, call: ControlCall): void {
     state.clusterReplies.coveredCount(table) === SLOT_COUNT && countDownSlots(state) === 0;
   writeInfo(options, call, {
     nodeId: state.clusterReplies.getSelfId(table),
-    role: getProxyRole(statuses, call.session),
+    role: getClientRole(state, call.session),
     localNodes: statuses,
     topology: [
       ['cluster_name', table.clusterName ?? ''],

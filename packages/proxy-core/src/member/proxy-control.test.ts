@@ -496,7 +496,7 @@ describe('CLUSTER', () => {
     expect(ask('CLUSTER NODES')).not.toContain('slave');
     expect(ask('CLUSTER SLOTS')).toMatch(/^\*2\r\n\*3\r\n:0\r\n/);
     // A later role change also updates the replies.
-    ask('UMCTL SETREPL 4 NOFLAG master c 127.0.0.1:1 1 127.0.0.1:9 127.0.0.1:9000');
+    ask('UMCTL SETREPL 4 NOFLAG master c 127.0.0.1:6379 1 127.0.0.1:9 127.0.0.1:9000');
     expect(ask('CLUSTER SLOTS')).toMatch(/^\*2\r\n\*4\r\n:0\r\n/);
   });
 

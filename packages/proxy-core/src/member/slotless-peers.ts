@@ -1,5 +1,5 @@
-// The metadata names only proxies with slots. One without any, such as a spare or the partner of a promoted replica's
-// proxy, still has standalone clients, so it registers with the others to be included in PUBSUB and CLIENT LIST.
+// The metadata names only proxies with slots. One without any, such as a spare or one that has only
+// replicas, still has standalone clients, so it registers with the others to be included in PUBSUB and CLIENT LIST.
 import { type NodeAddress, parseNodeAddress } from '@undermoon/cluster-meta';
 import { getReplyText, type RespWriter } from '@undermoon/resp';
 import type { CancelTimer, Clock } from '@undermoon/runtime';

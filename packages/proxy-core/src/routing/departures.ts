@@ -62,7 +62,7 @@ export function findLeavingSlots(
 
 /** Lists the slots that the given local servers serve. By default, those of all local servers. */
 export function findLocalRanges(
-  { slots, localNodes }: RoutingTable,
+  { slots, localNodes }: Pick<RoutingTable, 'slots' | 'localNodes'>,
   servers: readonly NodeAddress[] = localNodes,
 ): SlotRanges {
   const indexes = servers.map((server) => localNodes.indexOf(server));

@@ -106,6 +106,18 @@ describe('after a metadata update', () => {
     expect(kept).toEqual(createNodeSlots(9, [at(11), all]));
   });
 
+  test('discards them after a migration to another server of that proxy', () => {
+    const ends = { srcProxyAddress: PROXY, dstProxyAddress: PROXY };
+    const meta = { ...ends, epoch: toEpoch(7), srcNodeAddress: at(11), dstNodeAddress: at(12) };
+    const slots = (['migrating', 'importing'] as const).map((kind) => ({
+      ranges: all,
+      tag: { kind, meta },
+    }));
+    const during = buildRoutingTable({ ...must(before.meta), peers: [{ address: PROXY, slots }] });
+    const report = createNodeSlots(7, [at(11), all]);
+    expect(carryOverNodeSlots(report, PROXY, during, createTable(9, [[PROXY, all]]))).toBeNull();
+  });
+
   test.each([
     ['the proxy has less', createNodeSlots(7, [at(11), all]), createTable(9, [[PROXY, [[0, 8]]]])],
     ['the proxy has more', createNodeSlots(7, [at(11), all]), createTable(9, [[PROXY, [[0, 10]]]])],

@@ -30,8 +30,8 @@ export interface LocalReplica {
 }
 
 /**
- * Finds the slots that can be read from local replicas. Metadata maps slots to proxies but not to their servers, so
- * `reports` supplies each proxy's UMCTL NODESLOTS reply. Reports from an epoch other than the table's are ignored.
+ * Finds the slots that can be read from local replicas. Unless the metadata lists a replica with its slots, it maps slots
+ * only to proxies, so `reports` supplies each proxy's UMCTL NODESLOTS reply. Reports from another epoch are ignored.
  */
 export function findReplicaSlots(
   table: RoutingTable,
@@ -41,10 +41,11 @@ export function findReplicaSlots(
   const slots = new Int16Array(SLOT_COUNT).fill(NO_REPLICA);
   const nodes: NodeAddress[] = [];
   for (const { node, master, masterProxy } of replicas) {
+    const listed = table.listed?.find(({ shard }) => shard?.server === node);
     const report = reports.get(masterProxy);
-    if (report?.epoch !== table.epoch) continue;
-    const isAny = fill(slots, report.nodes.get(master) ?? [], nodes.length, (slot) =>
-      isOwnedBy(table, slot, masterProxy),
+    const reported = report?.epoch === table.epoch ? report.nodes.get(master) : undefined;
+    const isAny = fill(slots, listed?.shard?.slots ?? reported ?? [], nodes.length, (slot) =>
+      isOwnedBy(table, slot, listed?.master ?? masterProxy),
     );
     if (isAny) nodes.push(node);
   }
@@ -86,7 +87,8 @@ export function isSameReplicas(left: ReplicaSlots | null, right: ReplicaSlots | 
 
 /**
  * Carries a report over to a new epoch, so that replica reads continue while the reporting proxy is down. That is
- * safe only if a single server has all of the proxy's slots and they have not changed. Returns `null` otherwise.
+ * safe only if a single server has all of the proxy's slots, they have not changed, and none were migrating to another
+ * of its servers. Returns `null` otherwise.
  */
 export function carryOverNodeSlots(
   report: NodeSlots,
@@ -95,6 +97,12 @@ export function carryOverNodeSlots(
   to: RoutingTable,
 ): NodeSlots | null {
   if (report.epoch !== from.epoch || from.clusterName !== to.clusterName) return null;
+  const isImporting = from.meta?.peers.some(
+    ({ address, slots }) =>
+      address === proxy &&
+      slots.some(({ tag }) => tag.kind === 'importing' && tag.meta.srcProxyAddress === proxy),
+  );
+  if (isImporting === true) return null;
   const owners = [...report.nodes.values()].filter((ranges) => ranges.length > 0);
   const [ranges] = owners;
   if (owners.length !== 1 || ranges === undefined) return null;

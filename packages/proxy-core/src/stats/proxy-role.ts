@@ -23,7 +23,7 @@ export type ProxyRole =
     }
   | {
       readonly kind: 'replica';
-      /** The proxy that hosts the master of the first local replica. */
+      /** One of the proxies that host the masters of the local replicas. */
       readonly followed: NodeAddress;
       readonly isLinkUp: boolean;
       readonly isSyncing: boolean;
@@ -45,6 +45,7 @@ interface LocalServer {
  * Derives the role of a proxy from its metadata. A proxy with a local master is a master, and the proxies that host
  * its replicas are its replicas. A proxy with only replicas is a replica, and so is the replica port of any proxy.
  * Standalone clients always see a master, because they can write through any proxy.
+ * @param listedMaster The proxy to report as the master, if there are several.
  */
 export function getProxyRole(
   servers: readonly LocalServer[],
@@ -52,10 +53,13 @@ export function getProxyRole(
     isStandalone,
     isReplicaPort,
   }: { readonly isStandalone: boolean; readonly isReplicaPort: boolean },
+  listedMaster: NodeAddress | null = null,
 ): ProxyRole {
   const filterByRole = (role: string) => servers.filter(({ desired }) => desired.role === role);
   const masters = isStandalone || isReplicaPort ? [] : filterByRole('master');
-  const [replica] = isStandalone || masters.length > 0 ? [] : filterByRole('replica');
+  const replicas = isStandalone || masters.length > 0 ? [] : filterByRole('replica');
+  const replica =
+    replicas.find(({ desired }) => desired.peers[0]?.proxyAddress === listedMaster) ?? replicas[0];
   const followed = replica?.desired.peers[0]?.proxyAddress;
   if (replica !== undefined && followed !== undefined) {
     const { observed } = replica;

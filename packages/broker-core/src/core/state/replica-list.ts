@@ -1,37 +1,41 @@
 import type { StoredCluster } from '@undermoon/broker-api';
-import type { ListedReplica, NodeAddress, ReplicaAddress } from '@undermoon/cluster-meta';
-import { getOrCreate, groupBy } from '@undermoon/runtime';
-import { countSlots } from '@undermoon/slots';
+import { getReplicaState, type ListedReplica, type ReplicaAddress } from '@undermoon/cluster-meta';
+import { groupBy } from '@undermoon/runtime';
+import { unionRanges } from '@undermoon/slots';
 import { diffStates } from './changes.ts';
 import { bumpCluster } from './epoch.ts';
 import type { StoreState } from './model.ts';
 import { listShards } from './shard.ts';
 
 /**
- * Lists the addresses announced to clients as replicas, leaving out failed proxies. Clients keep one role and one master
- * per address. So a proxy that also hosts masters is listed under its replica address, and one that replicates several
- * proxies is listed under the one with which it shares the most slots.
+ * Lists the addresses announced to clients as replicas, leaving out failed proxies. Clients keep one role per address,
+ * so a proxy that also hosts masters is listed under its replica address.
  */
 export function listedReplicas(
   state: StoreState,
   cluster: StoredCluster,
 ): readonly ListedReplica[] {
-  const masterProxies = new Set<NodeAddress>();
-  const sharedSlots = new Map<NodeAddress, Map<NodeAddress, number>>();
-  for (const { masterProxy, replicas, slots } of listShards(cluster)) {
-    masterProxies.add(masterProxy);
-    for (const { proxy } of replicas) {
-      const counts = getOrCreate(sharedSlots, proxy, () => new Map<NodeAddress, number>());
-      counts.set(masterProxy, (counts.get(masterProxy) ?? 0) + countSlots(slots));
-    }
-  }
-  const listed = [...sharedSlots].flatMap(([proxy, counts]): ListedReplica[] => {
-    const [master] = [...counts].reduce((most, each) => (each[1] > most[1] ? each : most));
-    const address = masterProxies.has(proxy) ? state.proxies.get(proxy)?.replicaAddress : proxy;
-    return address && !state.failedProxies.has(proxy) ? [{ master, address }] : [];
+  const byMaster = groupBy(listShards(cluster), ({ masterProxy }) => masterProxy);
+  const outgoing = groupBy(cluster.migrations, ({ from }) => from);
+  return cluster.proxies.flatMap((master) => {
+    const listed = (byMaster.get(master) ?? []).flatMap(({ id, slots: stable, sync, replicas }) => {
+      const slots = (outgoing.get(id) ?? []).reduce(
+        (all, { ranges }) => unionRanges(all, ranges),
+        stable,
+      );
+      return replicas.flatMap(({ proxy, address: server }): ListedReplica[] => {
+        const address = byMaster.has(proxy) ? state.proxies.get(proxy)?.replicaAddress : proxy;
+        if (!address || state.failedProxies.has(proxy)) return [];
+        if (cluster.layout === 'chunks') return [{ master, address }];
+        // A replica that is being added would redirect all reads.
+        return getReplicaState(sync, server) === 'out-of-sync'
+          ? []
+          : [{ master, address, shard: { server, slots } }];
+      });
+    });
+    // In a chunk, one proxy replicates all masters of the other.
+    return cluster.layout === 'chunks' ? listed.slice(0, 1) : listed;
   });
-  const byMaster = groupBy(listed, ({ master }) => master);
-  return cluster.proxies.flatMap((proxy) => byMaster.get(proxy) ?? []);
 }
 
 /** Lists the replica addresses of a cluster's proxies, in their order. */

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { metaStoreToJson } from '@undermoon/broker-api';
 import { buildSetRepl, encodeSetRepl, parseSetRepl } from '@undermoon/cluster-meta';
 import { expect, test } from 'vitest';
-import { SHAPES } from '../../../test/shard-fixture.ts';
+import { SHAPES, storeWithShards } from '../../../test/shard-fixture.ts';
 import {
   buildRoleReports,
   buildStatuses,
@@ -15,6 +15,8 @@ import {
 } from '../../../test/store-fixture.ts';
 import { clusterMigrations, clusterView, proxyView } from './query.ts';
 import { parseDump } from './restore.ts';
+import { createOutOfSync } from './shard-record.ts';
+import { withShards } from './shard.ts';
 
 const dump = ({ state }: CheckedStore): string => JSON.stringify(metaStoreToJson(state));
 const listMasters = ({ cluster }: CheckedStore) =>
@@ -138,4 +140,31 @@ test('shard IDs are permanent and never used again', () => {
   expect(store.cluster.shards.map(({ id }) => id)).toEqual([1, 2, 5, 6]);
   expect(reload(store).cluster).toEqual(store.cluster);
   expect(recover(store).cluster).toEqual({ ...store.cluster, epoch: expect.any(Number) as number });
+});
+
+test('lists each replica with the slots of its shard, unless it is out of sync', () => {
+  const store = storeWithShards(
+    [3, 3],
+    [
+      [1, 2],
+      [1, 2],
+      [1, 2],
+    ],
+  );
+  const [first, second, third] = store.cluster.shards;
+  store.must({
+    kind: 'move-slots',
+    name: DEMO,
+    moves: [{ from: first!.master, to: second!.master, ranges: [[0, 9]] }],
+  });
+  const cluster = withShards(store.cluster, [
+    { ...third!, ...createOutOfSync(store.cluster.epoch) },
+  ]);
+  expect(clusterView(store.state, cluster, 0).replicas).toEqual(
+    [first!, second!].map(({ servers, slots }) => ({
+      master: proxyAt(1),
+      address: proxyAt(2),
+      shard: { server: servers[1]!.address, slots },
+    })),
+  );
 });

@@ -177,7 +177,7 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
     }
     const owner = context.table.slots[this.slot] ?? -1;
     const error = checkSlotServed(context, this.slot, this.#needsMaster);
-    // If the slot moved to the proxy's other local server, there is no redirect, and the client gets TRYAGAIN.
+    // If the slot moved to another local server, there is no redirect, and the client gets TRYAGAIN.
     const isSame = error === null && context.groups[owner]?.address === this.#reservation.address;
     if (isSame && !this.#isSuspended) return;
     this.#redirection = error ?? errorReply('TRYAGAIN the slot has moved to another server');

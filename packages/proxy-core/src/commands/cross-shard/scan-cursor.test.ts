@@ -12,6 +12,11 @@ test.each([1n << 50n, (1n << 64n) - 1n])('encodes the wide server cursor %s', (i
   expect(parseCursor(formatCursor({ inner, slot: 7 }))).toEqual({ inner, slot: 7 });
 });
 
+test('encodes the wide cursor of another proxy', () => {
+  const inner = BigInt(formatCursor({ inner: (1n << 64n) - 1n, slot: 16_383 }));
+  expect(parseCursor(formatCursor({ inner, slot: 7 }))).toEqual({ inner, slot: 7 });
+});
+
 test.each([
   '',
   '-1',

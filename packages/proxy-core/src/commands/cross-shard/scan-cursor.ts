@@ -9,7 +9,7 @@ import { SLOT_UNCOVERED } from '../../routing/routing-table.ts';
  * ```
  *
  * Cursors of Redis always fit. Kvrocks uses all 64 bits itself, so its combined cursor extends to bit 77 and is marked
- * by bit 78.
+ * by bit 78. That can in turn be the cursor of another proxy with several masters, and then bit 92 is the mark.
  */
 export interface ScanCursor {
   readonly inner: bigint;
@@ -23,9 +23,10 @@ const WIDE_MARK = 1n << (64n + SLOT_BITS);
 
 /** Parses a cursor sent by a client. Returns `null` if it is invalid. */
 export function parseCursor(text: string): ScanCursor | null {
-  if (!/^\d{1,24}$/.test(text)) return null;
+  if (!/^\d{1,28}$/.test(text)) return null;
   const given = BigInt(text);
-  const value = given % WIDE_MARK;
+  const isNested = (given >> SLOT_BITS) / WIDE_MARK === 1n;
+  const value = isNested ? given : given % WIDE_MARK;
   if (given !== markIfWide(value)) return null;
   return { inner: value >> SLOT_BITS, slot: Number(value & SLOT_MASK) };
 }
@@ -36,7 +37,7 @@ export function formatCursor({ inner, slot }: ScanCursor): string {
 }
 
 function markIfWide(value: bigint): bigint {
-  return value > CURSOR_MAX ? value | WIDE_MARK : value;
+  return value > CURSOR_MAX && value < WIDE_MARK ? value | WIDE_MARK : value;
 }
 
 /** Returns the first slot at or after `slot` that is the lowest slot of a server, or `null` if there is none. */

@@ -188,6 +188,12 @@ export class PubsubHub implements Pubsub, LinkListener {
 
   tick(): void {
     this.#links.tick();
+    // Any local master can carry messages, so one that is down must not stop them all.
+    const isDown = this.#groups[this.#publishIndex]
+      ?.connections()
+      .some(({ hasFailedToConnect }) => hasFailedToConnect);
+    if (isDown === true)
+      this.#publishIndex = (this.#publishIndex + 1) % Math.max(1, this.#routes?.peerStart ?? 1);
   }
 
   destroy(): void {

@@ -12,7 +12,11 @@ import {
 } from './pubsub-frames.ts';
 import type { TopicKind } from '../../session/subscriptions.ts';
 import { type BackendEndpoint, getConnectTarget } from '../../backend/backend-endpoint.ts';
-import { BackendHandshake, logHandshakeFailure } from '../../backend/backend-handshake.ts';
+import {
+  BackendHandshake,
+  logHandshakeFailure,
+  MASTER_CHECK,
+} from '../../backend/backend-handshake.ts';
 import type { DataLoop } from '../../event-loop/data-loop.ts';
 import { type ReplyTimeout, getHardTimeoutMs } from '../../backend/reply-timeout.ts';
 import type { ConnectHandler, Transport } from '../../sockets/transport.ts';
@@ -21,12 +25,6 @@ import { decodeValue } from '../../protocol/decode-value.ts';
 
 /** The handshake command for another proxy. It restricts the link to messages published on that proxy's own servers. */
 const LINK_COMMAND: readonly string[] = ['UMCTL', 'PUBSUB', 'LINK'];
-/**
- * The handshake command for a server. Replicas are rejected: they repeat the messages of their master, which has
- * its own link.
- */
-const ROLE_COMMAND: readonly string[] = ['ROLE'];
-
 const PING = encodeCommand(['PING']);
 const BACKOFF_EXPONENT_MAX = 6;
 /** A connection that fails sooner than this is reopened with backoff rather than immediately. */
@@ -175,7 +173,8 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
     if (this.#transport !== transport) return;
     const { logins, kind, isExternal, expiringLogin } = this.options;
     this.#password = expiringLogin?.password;
-    const serverCommand = isExternal === true ? ['PING'] : ROLE_COMMAND;
+    // A replica repeats the messages of its master, which has its own link.
+    const serverCommand = isExternal === true ? ['PING'] : MASTER_CHECK;
     const handshake = new BackendHandshake(
       // A RESP2 subscriber cannot send AUTH.
       expiringLogin ? 3 : 2,

@@ -27,8 +27,8 @@ export interface Sweep {
 /** The services shared by all migrations of a proxy. */
 export interface MigrationContext extends ServerAccess {
   readonly logger: Logger;
-  /** Returns the replica of a local master, or `null` if it has none or is not local. */
-  getReplica(server: NodeAddress): NodeAddress | null;
+  /** Lists the replicas that the metadata assigns to a local master. */
+  listReplicas(server: NodeAddress): readonly NodeAddress[];
   /** Checks whether this master has a permit to serve. Without one, another server may have taken its place. */
   isServing(server: NodeAddress): boolean;
   /**

@@ -1,10 +1,11 @@
 import { randomBytes } from 'node:crypto';
-import { getAddressPort } from '@undermoon/cluster-meta';
+import type { NodeAddress } from '@undermoon/cluster-meta';
 import { type MigrationRecord, WITNESS_PREFIX } from '@undermoon/migration';
 import { type CancelTimer, type Logger, sleep } from '@undermoon/runtime';
 import { stringKeySlot, type SlotRanges } from '@undermoon/slots';
 import type { MovedSlots } from '../../routing/moved-slots.ts';
 import type { TaskEnd } from './task-end.ts';
+import { findReplicasBehind } from './replicas-behind.ts';
 import {
   findEntry,
   isTaken,
@@ -39,7 +40,7 @@ const SCRIPT_LOCATION = / script: .*/;
 const RETRY_MS = 100;
 const RELEASE_RETRY_MS = 1000;
 const POLL_MS_MIN = 2;
-/** Time by which a transfer is delayed while the destination's replica is missing. */
+/** Time by which a transfer is delayed while a replica of the destination is missing. */
 const REPLICA_WAIT_MS = 10_000;
 /** A server that uses this share of its `maxmemory` counts as full. */
 const FULL_SHARE = 0.95;
@@ -56,7 +57,7 @@ export class MigrationDestination {
   /** The run ID of the server process that is known to own the slots. */
   #run: string | null | undefined = undefined;
   #replicaWait: string | null = null;
-  /** True once a replica has caught up, or if none is assigned. The source may then delete its keys. */
+  /** True once all replicas have caught up. The source may then delete its keys. */
   #isSafe = false;
   readonly #context: MigrationContext;
   readonly #store: RecordStore;
@@ -228,7 +229,7 @@ export class MigrationDestination {
   }
 
   async #makeReady(prepared: Prepared): Promise<void> {
-    await this.#waitForReplica(prepared);
+    await this.#waitForReplicas(prepared);
     if (this.#isStopped || this.#prepared !== prepared) return;
     const isClean = await this.#clearSlots(prepared);
     if (this.#isStopped) this.#context.onAborted(this.end.meta.dstNodeAddress);
@@ -236,21 +237,26 @@ export class MigrationDestination {
   }
 
   /**
-   * Waits for the server's replica to connect. After the handover only this server has new writes, and if it joined
-   * recently, they would be lost with it until its replica is in sync. The wait has a time limit, unless the replica
-   * runs another release.
+   * Waits for the server's replicas to connect. After the handover only this server has new writes, and if it joined
+   * recently, they would be lost with it until a replica is in sync. The wait has a time limit, unless a replica runs
+   * another release.
    */
-  async #waitForReplica(prepared: Prepared): Promise<void> {
+  async #waitForReplicas(prepared: Prepared): Promise<void> {
     const { clock } = this.#context;
     const until = this.#createdAt + REPLICA_WAIT_MS;
-    while (this.#context.getReplica(this.end.meta.dstNodeAddress) !== null) {
+    while (this.#replicas.length > 0) {
       const [role, releases] = await Promise.all([this.#store.role(), this.#compareReleases()]);
       if (this.#isStopped || this.#prepared !== prepared) return;
-      if (releases === 'same' && role.kind === 'master' && role.replicas.length > 0) return;
+      const isConnected = role.kind === 'master' && role.replicas.length >= this.#replicas.length;
+      if (releases === 'same' && isConnected) return;
       if (releases !== 'different' && clock.monotonicMs() >= until) return;
       const delayMs = computePollDelayMs(clock.monotonicMs() - this.#createdAt);
       await sleep(this.#context.clock, releases === 'different' ? RELEASE_RETRY_MS : delayMs);
     }
+  }
+
+  get #replicas(): readonly NodeAddress[] {
+    return this.#context.listReplicas(this.end.meta.dstNodeAddress);
   }
 
   /**
@@ -259,15 +265,14 @@ export class MigrationDestination {
    */
   async #compareReleases(): Promise<'same' | 'different' | 'unknown'> {
     const master = this.end.meta.dstNodeAddress;
-    const replica = this.#context.getReplica(master);
-    if (replica === null) return 'same';
-    const [own, other] = await Promise.all([
-      fetchRelease(this.#context, master),
-      fetchRelease(this.#context, replica),
-    ]);
-    if (own === null || other === null) return 'unknown';
-    if (own === other) return 'same';
-    const message = `${master} runs ${own}, but its replica ${replica} runs ${other} and could lose the migrated keys. Install the same version on both`;
+    const replicas = this.#replicas;
+    const [own = null, ...others] = await Promise.all(
+      [master, ...replicas].map((server) => fetchRelease(this.#context, server)),
+    );
+    if (own === null) return 'unknown';
+    const index = others.findIndex((other) => other !== null && other !== own);
+    if (index < 0) return others.includes(null) ? 'unknown' : 'same';
+    const message = `${master} runs ${own}, but its replica ${replicas[index]} runs ${others[index]} and could lose the migrated keys. Install the same version on both`;
     this.#reportBlocker({ code: 'ERROR_REPLY', message });
     return 'different';
   }
@@ -362,7 +367,10 @@ export class MigrationDestination {
     this.#context.onRoutes();
   }
 
-  /** Polls until the replica reaches `offset`. If `offset` is `null`, the master's current offset is used. */
+  /**
+   * Polls until every replica has reached `offset`, because any of them can be promoted. If `offset` is `null`, the
+   * master's current offset is used.
+   */
   async #watchReplicas(offset: number | null, since: number): Promise<void> {
     const run = this.#run;
     const role = await this.#store.role();
@@ -370,20 +378,15 @@ export class MigrationDestination {
     const { clock } = this.#context;
     const target = offset ?? (role.kind === 'master' ? role.offset : null);
     if (role.kind === 'master' && target !== null) {
-      const server = this.end.meta.dstNodeAddress;
-      const own = this.#context.getReplica(server);
-      // Other replicas, such as change data capture tools, cannot be promoted. The host may be listed by another name.
-      const replicas = role.replicas.filter(
-        ({ port }) => own === null || port === getAddressPort(own),
-      );
-      const isReplicated = replicas.every((replica) => replica.offset >= target);
-      if (replicas.length === 0 ? own === null : isReplicated) {
+      const behind = findReplicasBehind(this.#replicas, role.replicas, target);
+      if (behind.length === 0) {
         this.#isSafe = true;
         return;
       }
-      if (offset === null && replicas.length > 0) void this.#store.requestReplicaAck();
+      const count = role.replicas.length;
+      if (offset === null && count > 0) void this.#store.requestReplicaAcks(count);
       if (clock.monotonicMs() - since >= REPLICA_WAIT_MS) {
-        this.#replicaWait = `waiting for the replica ${own}; the source keeps its keys until then`;
+        this.#replicaWait = `waiting for the replica ${behind.join(' or ')}; the source keeps its keys until then`;
         this.#context.reportStall(this.end, this.#replicaWait);
       }
     }

@@ -97,8 +97,10 @@ export class MigrationSource {
   /** Overrides the owner of the slots, or `null` to follow the metadata. */
   get owner(): MovedSlots['owner'] | null {
     if (isBlocking(this.#state)) return { kind: this.#isWaitOver ? 'unknown' : 'open' };
-    const address = this.end.meta.dstProxyAddress;
-    return this.#state.phase === 'handed-over' ? { kind: 'proxy', address } : null;
+    if (this.#state.phase !== 'handed-over') return null;
+    const { srcProxyAddress, dstProxyAddress: address } = this.end.meta;
+    // A proxy must not become its own peer. If the destination is local, it routes the slots for as long as it owns them.
+    return address === srcProxyAddress ? { kind: 'unknown' } : { kind: 'proxy', address };
   }
 
   get progress(): Omit<MigrationProgress, 'problem'> {

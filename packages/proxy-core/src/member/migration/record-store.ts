@@ -156,8 +156,8 @@ export class RecordStore {
    * Makes the replicas acknowledge the last change of the record now instead of within a second. The result is
    * only visible in `role`. The timeout is minimal because WAIT blocks the connection, which other handovers share.
    */
-  async requestReplicaAck(): Promise<void> {
-    await this.#client.request(['WAIT', '1', '1']);
+  async requestReplicaAcks(count: number): Promise<void> {
+    await this.#client.request(['WAIT', `${count}`, '1']);
   }
 
   close(): void {

@@ -32,7 +32,7 @@ export interface SlotMigratorOptions extends ServerAccess {
   readonly queryLoops: QueryLoops;
   /** Lists the local servers that are configured as masters, including those without slots. */
   readonly masters: () => readonly NodeAddress[];
-  readonly getReplica: MigrationContext['getReplica'];
+  readonly listReplicas: MigrationContext['listReplicas'];
   /** Returns the version for a master's commit markers, or `null` if it gets none. */
   readonly getMarkerVersion: (server: NodeAddress) => number | null;
   readonly isServing: MigrationContext['isServing'];
@@ -159,8 +159,9 @@ export class SlotMigrator {
 
   /** Returns the progress of each migration whose source is local, and the stalls that only a destination sees. */
   listProgress(): readonly MigrationProgress[] {
-    const outgoing = [...this.#sources.values()].map(({ progress, end, owner, stallReason }) => {
-      const reported = owner?.kind === 'proxy' ? undefined : this.#stallReasons.get(end.id);
+    const outgoing = [...this.#sources.values()].map(({ progress, end, stallReason }) => {
+      const reported =
+        progress.state === 'handed over' ? undefined : this.#stallReasons.get(end.id);
       // Every ACL user and every broker token can read this.
       return { ...progress, problem: redactKeys(stallReason ?? reported ?? '', HIDDEN_KEY) };
     });
