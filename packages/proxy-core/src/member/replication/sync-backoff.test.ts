@@ -34,3 +34,22 @@ it('does not count the snapshots of other clients', async () => {
   expect(await countFailures([], ['online'], ['online', 'online'])).toBeUndefined();
   expect(await countFailures(['wait_bgsave'], ['wait_bgsave'], ['wait_bgsave'])).toBeUndefined();
 });
+
+it('allows each of two replicas one sync before it backs off', async () => {
+  const peers = ['10.0.0.2:7001', '10.0.0.3:7001'].map((nodeAddress) => ({ nodeAddress }));
+  const master = { ...MASTER, peers } as unknown as ReplEntry;
+  const lines = [2, 3].map((host) => `slave0:ip=10.0.0.${host},port=7001,state=wait_bgsave`);
+  let total = 0;
+  const value = (): Buffer => Buffer.from([`sync_full:${total}`, ...lines].join('\r\n'));
+  const request = () => Promise.resolve(ok({ type: 'bulk', value: value() }));
+  const client = { request } as unknown as RedisControlClient;
+  const clock = { ...systemClock, monotonicMs: () => 0 };
+  const backoff = new SyncBackoff(client, { clock, logger: silentLogger });
+  const pausedCounts = [];
+  for (; total <= 3; total++) {
+    await backoff.refresh(master);
+    pausedCounts.push(backoff.pausedReplicas.length);
+  }
+  expect(pausedCounts).toEqual([0, 0, 0, 2]);
+  expect(backoff.failedCount).toBeUndefined();
+});
