@@ -1,4 +1,4 @@
-// CLIENT UNBLOCK for commands whose backend connection is still being established.
+// CLIENT UNBLOCK for commands that have not reached their server yet.
 import { encodeCommand, getReplyText } from '@undermoon/resp';
 import {
   type FaultRelay,
@@ -12,13 +12,19 @@ import type { ProxyServer } from '../src/index.ts';
 import { createProxyServer } from './program-proxy.ts';
 import { ALL_SLOTS, setCluster } from './fixture.ts';
 
+/** Commands with this key are slow to reach the server. */
+const DELAYED_KEY = 'delayed';
+
 let redis: RedisServer;
 let relay: FaultRelay;
 let proxy: ProxyServer;
 
 beforeEach(async () => {
   redis = await startRedis();
-  relay = await startFaultRelay({ target: redis });
+  relay = await startFaultRelay({
+    target: redis,
+    intercept: () => (bytes) => ({ bytes, delayMs: bytes.includes(DELAYED_KEY) ? 500 : 0 }),
+  });
   proxy = createProxyServer({ address: '127.0.0.1:0' });
   await proxy.listen();
   await setCluster(proxy, [[relay.address, ALL_SLOTS]]);
@@ -75,4 +81,19 @@ test('does not unblock a command whose connection is never established', async (
   await waiting!.close();
   expect(await Promise.all(replies)).toMatchObject([{ value: 0 }, { value: 0 }]);
   await Promise.all(callers.map((client) => client.close()));
+});
+
+test('redirects a command that reaches its former server after CLIENT UNBLOCK', async () => {
+  await using waiting = await RawClient.connect(proxy.address);
+  await using other = await RawClient.connect(proxy.address);
+  const id = await query(waiting, 'CLIENT', 'ID');
+  // Leaves an open connection whose ID is known.
+  await query(waiting, 'BLPOP', 'a', '0.01');
+  const reply = query(waiting, 'BLPOP', DELAYED_KEY, '0');
+  await expect.poll(() => query(other, 'CLIENT', 'LIST', 'ID', id)).toContain(' flags=b ');
+  await setCluster(proxy, [[relay.address, '0-0']], {
+    epoch: 2,
+    peers: [['127.0.0.1:1', '1-16383']],
+  });
+  expect(await reply).toMatch(/^MOVED /);
 });

@@ -92,6 +92,8 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
   /** Replaces the server's error reply once the slot is no longer served by that server. */
   #redirection: Buffer | null = null;
   #redirectedAtMs = 0;
+  /** The connection on which CLIENT UNBLOCK found no blocked command. It uses another one, so it can arrive first. */
+  #missed: DedicatedConnection | null = null;
   /** The reply after `fail`. The command is not retried. */
   #failure: Buffer | null = null;
   /** Set when the command was unblocked for a slot handover. It is resent once the new owner is known. */
@@ -193,6 +195,8 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
       : replyTimeout.ms;
     if (loop.runningMs - this.#redirectedAtMs >= waitMs) {
       closeConnection(this.client, this.#reservation, this);
+    } else if (this.#missed === this.#reservation && !this.#isStarted) {
+      this.#endForRedirection(this.#reservation);
     }
   }
 
@@ -312,13 +316,15 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
       this.#reservation = null;
       closeConnection(this.client, reservation, this);
     };
+    this.#missed = null;
     const { state, isHeld, sentCount } = reservation.connection;
     // The command has not reached the server yet.
     if (state !== 'ready' || (isHeld && sentCount === 0)) drop();
     else {
       const { dedicated } = this.client.context;
-      unblockClient(dedicated, reservation, 'ERROR', (_, loss) => {
+      unblockClient(dedicated, reservation, 'ERROR', (text, loss) => {
         if (loss === 'unreachable') drop();
+        else if (text === ':0') this.#missed = reservation;
       });
     }
   }
