@@ -28,7 +28,12 @@ export function createLayout(proxyCount: number, network = '10.0.0'): Layout {
       proxyAddress: at(index, 6001),
       shard: (port === 7001 ? index : index ^ 1) + 1,
       peers: [{ nodeAddress: at(index ^ 1, peerPort), proxyAddress: at(index ^ 1, 6001) }],
-      sync: { ...UNTRACKED, state: 'in-sync', replicaRunId: RUN_ID } as const,
+      sync: {
+        ...UNTRACKED,
+        isTracked: true,
+        requestId: 'request',
+        inSync: [{ node: at(port === 7001 ? index ^ 1 : index, 7002), runId: RUN_ID }],
+      },
     });
     const ranges = [[firstSlot(index), firstSlot(index + 1) - 1]];
     const slots = [{ ranges, tag: { kind: 'none' } }] as unknown as NodeMeta['slots'];

@@ -11,7 +11,7 @@ import { ALL_SLOTS } from '../src/archive/periods.ts';
 import { Archiver } from '../src/archiver/archiver.ts';
 import { createMemoryArchive } from './memory-archive.ts';
 
-/** Archives one master. Its broker has a new epoch for each request, and changes the shard's record as given. */
+/** Archives one master. Its broker has a new epoch for each request, and changes the record of the shard, which is lagging, as given. */
 async function startArchiver(change: (epoch: number) => object): Promise<Archiver> {
   const server = await startRedis({ args: ['--repl-diskless-sync', 'no'] });
   const client = new Redis(server.port, server.host);
@@ -27,7 +27,14 @@ async function startArchiver(change: (epoch: number) => object): Promise<Archive
     users: () => Promise.resolve({ users: [] }),
     cluster: () => {
       epoch += 1;
-      const sync = { version: epoch, requestId: `${epoch}`, masterRunId, ...change(epoch) };
+      const record = { isTracked: true, inSync: [{ node: address }], brokerLeaseMs: 3000 };
+      const sync = {
+        ...record,
+        version: epoch,
+        requestId: `${epoch}`,
+        masterRunId,
+        ...change(epoch),
+      };
       return Promise.resolve({ name: 'demo', epoch, config, nodes: [{ ...node, sync }] });
     },
   };
@@ -49,7 +56,7 @@ async function startArchiver(change: (epoch: number) => object): Promise<Archive
 }
 
 it('keeps archiving while a lagging shard renews its broker lease in every round', async () => {
-  const archiver = await startArchiver(() => ({ state: 'lagging' }));
+  const archiver = await startArchiver(() => ({}));
   await archiver.mark();
   expect(archiver.follower.progress).not.toBeNull();
   const runRound = async (): Promise<number | null> => {
@@ -61,12 +68,9 @@ it('keeps archiving while a lagging shard renews its broker lease in every round
 }, 60_000);
 
 it.for<[string, (epoch: number) => object]>([
-  ['is promoted', (epoch) => ({ state: epoch === 1 ? 'lagging' : 'promoting' })],
-  [
-    'lags with another master',
-    (epoch) => ({ state: 'lagging', ...(epoch > 1 && { masterRunId: 'new' }) }),
-  ],
-  ['has left sync and returned', () => ({ state: 'in-sync' })],
+  ['is promoted', (epoch) => (epoch === 1 ? {} : { requestId: null })],
+  ['lags with another master', (epoch) => (epoch === 1 ? {} : { masterRunId: 'new' })],
+  ['has left sync and returned', () => ({ brokerLeaseMs: 0 })],
 ])('discards a round in which a shard %s', async ([, change]) => {
   const archiver = await startArchiver(change);
   await archiver.mark();
@@ -77,7 +81,7 @@ it('reports a failure of the broker or the store until it ends', async () => {
   let isDown = true;
   const archiver = await startArchiver(() => {
     if (isDown) throw new BrokerClientError('NOT_RUNNING', 'the broker is down');
-    return { state: 'lagging' };
+    return {};
   });
   await archiver.mark();
   expect(archiver.error).toBe('the broker is down');

@@ -116,7 +116,12 @@ it('takes a snapshot from the master when its replica rejects a command', async 
   const common = {
     proxyAddress: address,
     slots: [],
-    sync: { state: 'in-sync', masterRunId, replicaRunId },
+    sync: {
+      isTracked: true,
+      requestId: 'request',
+      masterRunId,
+      inSync: [{ node: replicaAddress, runId: replicaRunId }],
+    },
   };
   const nodes = [
     { ...common, address, role: 'master', peers: [{ nodeAddress: replicaAddress }] },

@@ -85,13 +85,12 @@ const proxyBody = (n: number): object => ({
 
 const MARK_IN_SYNC = {
   id: 'a-1',
-  kind: 'mark-in-sync',
   proxy_address: '10.0.0.1:6001',
   master: '10.0.0.1:7001',
-  replica: '10.0.0.2:7002',
   version: 0,
   master_run_id: 'run-10-0-0-1-7001',
-  replica_run_id: 'run-10-0-0-2-7002',
+  in_sync: [{ node: '10.0.0.2:7002', run_id: 'run-10-0-0-2-7002' }],
+  broker_lease_ms: 0,
 };
 
 const USER_REQUEST = {

@@ -2,7 +2,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { metaStoreToJson, routePath } from '@undermoon/broker-api';
-import type { NodeAddress } from '@undermoon/cluster-meta';
+import { getSyncState, type NodeAddress } from '@undermoon/cluster-meta';
 import { afterEach, expect, test } from 'vitest';
 import type { ReportedRoles } from '../src/core/state/reported-roles.ts';
 import type { StoreState } from '../src/core/state/model.ts';
@@ -76,7 +76,7 @@ test.each([
     );
     store.must({ kind: 'sync-shards', requests });
     const listStates = ({ clusters }: StoreState) =>
-      clusters.get(DEMO)?.shards.map(({ sync }) => sync.state);
+      clusters.get(DEMO)?.shards.map(({ sync }) => getSyncState(sync));
     expect(listStates(store.state)).toEqual(['in-sync', 'in-sync']);
     const storage = { kind: 'file', path: path.join(directory, 'metadata') } as const;
     mkdirSync(directory, { recursive: true });

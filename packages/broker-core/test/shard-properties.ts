@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { getSyncState } from '@undermoon/cluster-meta';
 import type { StoreState } from '../src/core/state/model.ts';
 import { listShards, type Shard } from '../src/core/state/shard.ts';
 import { allowsPromotion, type StoreAction } from './command-arbitrary.ts';
@@ -25,29 +26,38 @@ export function checkShardRecords(
 }
 
 function checkShard(was: Shard, now: Shard, action: StoreAction): void {
-  const where = `${was.master} (${was.sync.state}) after ${JSON.stringify(action)}`;
+  const where = `${was.master} (${getSyncState(was.sync)}) after ${JSON.stringify(action)}`;
   const scenario = 'scenario' in action ? action.scenario : null;
   const isForced = scenario === 'forced' && action.kind !== 'drain-now';
   const isPromoted = now.master !== was.master;
   if (isPromoted && !isForced) {
     assert(scenario !== null && allowsPromotion(scenario), `promoted: ${where}`);
-    assert(scenario === 'by 0.6' || was.sync.state !== 'out-of-sync', `out of sync: ${where}`);
+    assert(
+      scenario === 'by 0.6' || getSyncState(was.sync) !== 'out-of-sync',
+      `out of sync: ${where}`,
+    );
   }
   const isReplaced =
     now.replicas[0]?.address !== (isPromoted ? was.master : was.replicas[0]?.address);
   if (isReplaced) {
-    assert(['out-of-sync', 'untracked'].includes(now.sync.state), `empty replica: ${where}`);
-    const isKept = was.sync.state === 'promoting' && !isPromoted && !isForced;
+    assert(
+      ['out-of-sync', 'untracked'].includes(getSyncState(now.sync)),
+      `empty replica: ${where}`,
+    );
+    const isKept = getSyncState(was.sync) === 'promoting' && !isPromoted && !isForced;
     assert(!isKept, `the old master was replaced: ${where}`);
   }
-  if (now.sync.state === 'in-sync' && now.sync !== was.sync) {
+  if (getSyncState(now.sync) === 'in-sync' && now.sync !== was.sync) {
     assert.equal(action.kind, 'sync-some', `in sync without a request: ${where}`);
   }
-  if (now.sync.state === 'lagging') {
-    assert(['in-sync', 'lagging'].includes(was.sync.state), `lease while out of sync: ${where}`);
+  if (getSyncState(now.sync) === 'lagging') {
+    assert(
+      ['in-sync', 'lagging'].includes(getSyncState(was.sync)),
+      `lease while out of sync: ${where}`,
+    );
   }
   const isChanged = isPromoted || isReplaced || now.sync !== was.sync;
-  if (isChanged && was.sync.state !== 'untracked') {
+  if (isChanged && getSyncState(was.sync) !== 'untracked') {
     assert(now.sync.version > was.sync.version, `same version: ${where}`);
   }
 }

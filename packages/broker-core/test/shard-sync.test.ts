@@ -32,8 +32,8 @@ test('a mark-out-of-sync request reaches the documents, the audit log and the me
   expect(await client.syncShards([request])).toEqual([]);
   expect(await client.syncShards([])).toEqual([]);
   const node = (await client.proxy(proxyAt(1)))?.nodes[0];
-  expect(node?.sync).toMatchObject({ state: 'out-of-sync', requestId: request.id });
-  const shard = `master=${request.master} replica=${request.replica}`;
+  expect(node?.sync).toMatchObject({ inSync: [], requestId: request.id });
+  const shard = `master=${request.master} replica=${getShard(running).replicas[0]?.address}`;
   expect((await ask('GET', '/api/v3/audit?command=sync-shards')).json).toMatchObject({
     entries: [
       { cluster: DEMO, proxy: proxyAt(1), detail: `change=mark-out-of-sync ${shard}` },
@@ -84,7 +84,7 @@ test.each([
     },
   });
   await restored.client.restoreMetadata((await primary.ask('GET', '/api/v3/metadata')).json, row);
-  const { state, version } = getShard(restored).sync;
-  expect(state).toBe('out-of-sync');
+  const { inSync, version } = getShard(restored).sync;
+  expect(inSync).toEqual([]);
   expect(version > primary.broker.state().globalEpoch).toBe(row.isRaised);
 });

@@ -21,7 +21,6 @@ import type {
 } from '../src/core/state/command.ts';
 import { storeViolations, transitionViolations } from '../src/core/state/invariants.ts';
 import type { ReportedRoles, RoleReport } from '../src/core/state/reported-roles.ts';
-import { getRecordedReplica } from '../src/core/state/shard-record.ts';
 import { listShards, type Shard } from '../src/core/state/shard.ts';
 import { clusterView, proxyView } from '../src/core/state/query.ts';
 import type { ProxyStatus, BackendStatus } from '../src/core/state/proxy-status.ts';
@@ -98,21 +97,27 @@ export function getRunId(node: NodeAddress): string {
   return `run-${node.replaceAll(/\W/g, '-')}`;
 }
 
-/** Builds the request that the master of a shard would send for its current record. */
-export function buildSyncRequest(shard: Shard, kind: SyncRequest['kind']): SyncRequest {
+export type SyncChange = 'mark-in-sync' | 'mark-out-of-sync' | 'lease';
+
+/** Builds the request that the master of a shard would send for its current record, by default about all replicas. */
+export function buildSyncRequest(
+  shard: Shard,
+  change: SyncChange,
+  replicas: readonly NodeAddress[] = shard.replicas.map((replica) => replica.address),
+): SyncRequest {
   const { masterProxy: proxy, master } = shard;
-  const replica = getRecordedReplica(shard)?.address;
-  assert(replica !== undefined, `shard ${shard.id} has no replica`);
   const { version } = shard.sync;
   return {
-    id: `${kind}-${version}`,
-    kind,
+    id: `${change}-${version}`,
     proxy,
     master,
-    replica,
     version,
     masterRunId: getRunId(master),
-    replicaRunId: kind === 'mark-out-of-sync' ? null : getRunId(replica),
+    inSync:
+      change === 'mark-out-of-sync'
+        ? []
+        : replicas.map((node) => ({ node, runId: getRunId(node) })),
+    brokerLeaseMs: change === 'lease' ? 3000 : 0,
   };
 }
 

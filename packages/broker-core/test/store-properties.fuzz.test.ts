@@ -1,7 +1,7 @@
 // Property tests over random mutation sequences. After each mutation, the fixture checks slot ownership, membership
 // and epochs; this file checks the remaining invariants.
 import assert from 'node:assert/strict';
-import { getAddressHost, type NodeAddress } from '@undermoon/cluster-meta';
+import { getAddressHost, getSyncState, type NodeAddress } from '@undermoon/cluster-meta';
 import { sizeForTier } from '@undermoon/testkit';
 import fc from 'fast-check';
 import { test } from 'vitest';
@@ -100,7 +100,7 @@ function checkPendingReplacements(store: CheckedStore): void {
     if (place === null) continue;
     const survivor = place.shards[0]!.masterProxy;
     if (state.failedProxies.has(survivor) || isReported(state, survivor, store.context)) continue;
-    if (place.shards.some(({ sync }) => sync.state === 'promoting')) continue;
+    if (place.shards.some(({ sync }) => getSyncState(sync) === 'promoting')) continue;
     const survivorHost = state.proxies.get(survivor)?.host;
     // A former replica is reserved for its own chunk, and is kept even from that while a failover is blocked.
     const isBlocked = (state.failures.get(survivor)?.blocked.length ?? 0) > 0;

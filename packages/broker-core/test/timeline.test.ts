@@ -1,3 +1,4 @@
+import { getSyncState } from '@undermoon/cluster-meta';
 import { createHash, randomBytes } from 'node:crypto';
 import { cp, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -135,7 +136,7 @@ test('records no warning for a drain', async () => {
   const next = await follow(client);
 
   await client.drainProxy(proxyAt(1));
-  const promoting = getShards(running).filter(({ sync }) => sync.state === 'promoting');
+  const promoting = getShards(running).filter(({ sync }) => getSyncState(sync) === 'promoting');
   await client.syncShards(promoting.map((shard) => buildSyncRequest(shard, 'mark-out-of-sync')));
   expect(await next()).toMatchObject([
     { kind: 'proxy-drained', severity: 'info' },

@@ -52,14 +52,20 @@ export {
 } from './redis-settings.ts';
 export type { RedisSettingProblem, RedisSettings } from './redis-settings.ts';
 export {
-  BROKER_LEASE_MS,
+  getBrokerLeaseMs,
   getLaggingLossSeconds,
   getReplicaRunId,
   getReplicaState,
   getSyncState,
   UNTRACKED,
 } from './shard-sync.ts';
-export type { ShardSync, SyncRequest, SyncState } from './shard-sync.ts';
+export type {
+  InSyncReplica,
+  ShardSync,
+  SyncProposal,
+  SyncRequest,
+  SyncState,
+} from './shard-sync.ts';
 export { SHARD_SYNC_CODEC, SYNC_REQUEST_CODEC } from './json/shard-sync.ts';
 export { encodeHeartbeat, parseHeartbeat } from './umctl/heartbeat.ts';
 export type { Heartbeat, ServerHealth } from './umctl/heartbeat.ts';

@@ -51,23 +51,26 @@ const clusterName: fc.Arbitrary<ClusterName> = fc
 
 const id = fc.stringMatching(/^[\w-]{1,40}$/);
 
+const proposal = {
+  masterRunId: fc.option(id),
+  inSync: fc.array(fc.record({ node: nodeAddress, runId: fc.option(id) }), { maxLength: 3 }),
+  brokerLeaseMs: fc.nat({ max: 180_000 }),
+};
+
 const shardSync: fc.Arbitrary<ShardSync> = fc.record({
-  state: fc.constantFrom('in-sync', 'lagging', 'promoting', 'out-of-sync', 'untracked'),
+  isTracked: fc.boolean(),
+  term: epoch,
   version: epoch,
   requestId: fc.option(id),
-  masterRunId: fc.option(id),
-  replicaRunId: fc.option(id),
+  ...proposal,
 });
 
 const syncRequest: fc.Arbitrary<SyncRequest> = fc.record({
   id,
-  kind: fc.constantFrom('mark-out-of-sync', 'mark-in-sync', 'lease'),
   proxy: nodeAddress,
   master: nodeAddress,
-  replica: nodeAddress,
   version: epoch,
-  masterRunId: fc.option(id),
-  replicaRunId: fc.option(id),
+  ...proposal,
 });
 
 export const heartbeat: fc.Arbitrary<Heartbeat> = fc.record({

@@ -18,7 +18,12 @@ import {
 } from '@undermoon/admin';
 import type { BrokerRouteName, ClusterPlan } from '@undermoon/broker-api';
 import { BrokerClientError, type BrokerClient } from '@undermoon/broker-api/client';
-import { getLaggingLossSeconds, type ClusterMeta, type NodeMeta } from '@undermoon/cluster-meta';
+import {
+  type ClusterMeta,
+  getLaggingLossSeconds,
+  getSyncState,
+  type NodeMeta,
+} from '@undermoon/cluster-meta';
 import { quoteForShell } from '@undermoon/runtime';
 
 import type { Action, ActionKind, Preview } from './api-types.ts';
@@ -268,7 +273,7 @@ async function describeFailoverLoss(
   if (
     nodes.some(
       ({ proxyAddress, role, sync }) =>
-        proxyAddress === proxy && role === 'master' && sync?.state === 'lagging',
+        proxyAddress === proxy && role === 'master' && getSyncState(sync) === 'lagging',
     )
   )
     return `A replica is lagging, so a failover can lose up to ${getLaggingLossSeconds(config)} s of writes.`;
@@ -335,7 +340,7 @@ function describePromotion({ address, peers }: NodeMeta): string {
 
 function warnOfStaleReplicas(masters: readonly NodeMeta[], consequence: string): string[] {
   return masters
-    .filter(({ sync }) => sync?.state === 'out-of-sync')
+    .filter(({ sync }) => getSyncState(sync) === 'out-of-sync')
     .map(({ address }) => `The replica of ${address} is out of sync. ${consequence}`);
 }
 

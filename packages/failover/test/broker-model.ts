@@ -73,17 +73,18 @@ export class BrokerModel {
 
   /** Applies each request once, and returns the clusters that changed. */
   syncShards(requests: readonly SyncRequest[]): ClusterName[] {
-    return requests.flatMap(({ id, kind, proxy, master, masterRunId, replicaRunId }) => {
+    return requests.flatMap(({ id, proxy, master, masterRunId, inSync, brokerLeaseMs }) => {
       const name = this.clusterOfProxy(proxy);
       if (name === null || this.records.get(master)?.requestId === id) return [];
       this.touch(name);
-      const state = kind === 'mark-out-of-sync' ? 'out-of-sync' : 'in-sync';
       this.records.set(master, {
-        state,
+        isTracked: true,
+        term: epoch(0),
         version: epoch(this.epoch),
         requestId: id,
         masterRunId,
-        replicaRunId,
+        inSync,
+        brokerLeaseMs,
       });
       return [name];
     });

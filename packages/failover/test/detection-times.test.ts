@@ -153,7 +153,7 @@ describe('in virtual time, for many seeds', () => {
         world.broker.touch('demo');
         world.run(2000);
         world.proxy(B).mode = 'frozen';
-        world.proxy(A).requests = [createOutOfSyncRequest(A, B)];
+        world.proxy(A).requests = [createOutOfSyncRequest(A)];
         world.run(300);
         expect(world.proxy(A).requests, `seed ${seed}`).toEqual([]);
       }
@@ -162,14 +162,13 @@ describe('in virtual time, for many seeds', () => {
 
   test('a pending mark-out-of-sync request and failover proceed within 300 ms when the broker returns after minutes', () => {
     const { world, getZone } = createZones('ab', 'cd');
-    const [[a], [b], [c], [d]] = ['a', 'b', 'c', 'd'].map(getZone) as [
-      [NodeAddress],
+    const [[a], [c], [d]] = ['a', 'c', 'd'].map(getZone) as [
       [NodeAddress],
       [NodeAddress],
       [NodeAddress],
     ];
     world.broker.isDown = true;
-    world.proxy(a).requests = [createOutOfSyncRequest(a, b)];
+    world.proxy(a).requests = [createOutOfSyncRequest(a)];
     world.proxy(c).mode = 'dead';
     world.run(180_000);
     world.broker.isDown = false;

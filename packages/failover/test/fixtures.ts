@@ -1,16 +1,18 @@
-import type {
-  ClusterMeta,
-  ClusterName,
-  Epoch,
-  Heartbeat,
-  MigrationMeta,
-  MigrationTask,
-  NodeAddress,
-  NodeMeta,
-  ProxyMeta,
-  Role,
-  SyncRequest,
-  TaggedSlots,
+import {
+  type ClusterMeta,
+  type ClusterName,
+  type Epoch,
+  type Heartbeat,
+  type MigrationMeta,
+  type MigrationTask,
+  type NodeAddress,
+  type NodeMeta,
+  type ProxyMeta,
+  type Role,
+  type SyncRequest,
+  type SyncState,
+  type TaggedSlots,
+  UNTRACKED,
 } from '@undermoon/cluster-meta';
 import {
   DEFAULT_CLUSTER_CONFIG,
@@ -111,20 +113,33 @@ export function createHeartbeat(fields: Partial<Heartbeat> = {}): Heartbeat {
 }
 
 /** Creates the request of a proxy's first server to continue without its replica. */
-export function createOutOfSyncRequest(proxy: NodeAddress, partner: NodeAddress): SyncRequest {
-  const shard = {
-    proxy,
-    master: getNodeAddresses(proxy)[0],
-    replica: getNodeAddresses(partner)[1],
-  };
+export function createOutOfSyncRequest(proxy: NodeAddress): SyncRequest {
   return {
     id: `mark-out-of-sync-${proxy}`.replaceAll(/\W/g, '-'),
-    kind: 'mark-out-of-sync',
-    ...shard,
+    proxy,
+    master: getNodeAddresses(proxy)[0],
     version: epoch(0),
     masterRunId: null,
-    replicaRunId: null,
+    inSync: [],
+    brokerLeaseMs: 0,
   };
+}
+
+/** Gives each shard, which has one replica, a record in this state. */
+export function withRecords(cluster: ClusterMeta, state: SyncState): ClusterMeta {
+  const nodes = cluster.nodes.map((node) => {
+    const replica = node.role === 'replica' ? node.address : node.peers[0]!.nodeAddress;
+    const hasReplica = state !== 'out-of-sync' && state !== 'untracked';
+    const sync = {
+      ...UNTRACKED,
+      isTracked: state !== 'untracked',
+      requestId: state === 'promoting' ? null : 'request',
+      inSync: hasReplica ? [{ node: replica, runId: 'run' }] : [],
+      brokerLeaseMs: state === 'lagging' ? 3000 : 0,
+    };
+    return { ...node, sync };
+  });
+  return { ...cluster, nodes };
 }
 
 export function migrationTask(

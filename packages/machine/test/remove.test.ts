@@ -1,3 +1,4 @@
+import { getSyncState } from '@undermoon/cluster-meta';
 import { expect, it } from 'vitest';
 
 import { inviteMachine, joinMachine, listMachines, PATHS, recoverMachine } from '../src/index.ts';
@@ -18,7 +19,7 @@ it('replaces a running member although the command is killed at every step', asy
   await site.scheduler.runUntil(() => !site.cluster.registered.includes(leaving.address));
   // Until then, the machine that leaves has the only other copy.
   const replicas = site.cluster.listNodes(spare.address);
-  expect(replicas.map(({ sync }) => sync?.state)).toEqual(['in-sync', 'in-sync']);
+  expect(replicas.map(({ sync }) => getSyncState(sync))).toEqual(['in-sync', 'in-sync']);
   // The last interruption came after the last change to the cluster.
   await expect(site.finish(removing)).rejects.toThrow('the cluster has no machine 10.0.0.2');
   expect(site.etcd.voters).toEqual([first.address, spare.address]);

@@ -1,4 +1,4 @@
-import type { Durability } from '@undermoon/cluster-meta';
+import { type Durability, getSyncState } from '@undermoon/cluster-meta';
 import { RawClient, type RedisServer } from '@undermoon/testkit';
 import { expect, onTestFinished, test } from 'vitest';
 import { ManagedShard } from './lease/managed-shard.ts';
@@ -178,7 +178,7 @@ test('fails no write when the replica is lost and the master becomes solo', asyn
   expect(await query(client, 'INCR a')).toBe('1');
   freeze(replica!);
   expect(await query(client, 'INCR a')).toBe('2');
-  expect(shard.sync.state).toBe('out-of-sync');
+  expect(getSyncState(shard.sync)).toBe('out-of-sync');
 });
 
 test('preserves the order of pipelines, transactions, blocking commands and large replies', async () => {

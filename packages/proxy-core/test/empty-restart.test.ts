@@ -192,7 +192,7 @@ describe('a restarted master', () => {
       await startProxy({ address: pair.replicaProxy.address });
       await pair.shard.waitFor('in-sync');
       const { runId } = (await pair.shard.fetchStatus(pair.shard.replica))!;
-      expect(pair.shard.sync).toMatchObject({ masterRunId: null, replicaRunId: runId });
+      expect(pair.shard.sync).toMatchObject({ masterRunId: null, inSync: [{ runId }] });
       expect(await isLost(pair)).toBe(true);
     },
   );
@@ -366,7 +366,7 @@ describe('a `replicated` master with a buffered AOF', { timeout: 60_000 }, () =>
       [pair.master, pair.replica].map(readRunId),
     );
     const isDecided = (): boolean =>
-      shard.sync.replicaRunId === replicaRunId &&
+      shard.sync.inSync[0]?.runId === replicaRunId &&
       [null, masterRunId].includes(shard.sync.masterRunId);
     await expect.poll(isDecided, POLL).toBe(true);
     const next = shard.sync.masterRunId === null ? promote(pair) : pair;

@@ -97,7 +97,7 @@ async function makeSpare(proxy: ProxyServer, server: { readonly address: string 
 function assignOutOfSync(master: Side, replica: Side): ManagedShard {
   const shard = new ManagedShard(master, replica);
   shard.epoch = 2;
-  shard.sync = { ...UNTRACKED, state: 'out-of-sync', version: parseEpoch(2)! };
+  shard.sync = { ...UNTRACKED, isTracked: true, version: parseEpoch(2)! };
   return shard;
 }
 

@@ -85,7 +85,14 @@ async function expectBlocked(shard: ManagedShard, reason: string): Promise<void>
     hasSynced: false,
     reason: expect.stringContaining(reason) as string,
   });
-  const lease = await shard.call(shard.replica, 'UMCTL', 'LEASE', shard.master.server, '1000');
+  const lease = await shard.call(
+    shard.replica,
+    'UMCTL',
+    'LEASE',
+    shard.master.server,
+    shard.replica.server,
+    '1000',
+  );
   expect(lease?.type).toBe('error');
   await shard.waitFor('out-of-sync');
   await using client = await RawClient.connect(shard.master.proxy);

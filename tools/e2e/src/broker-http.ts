@@ -50,7 +50,7 @@ export interface NodeDocument {
     readonly sync?: {
       readonly state: string;
       readonly version: number;
-      readonly replica_run_id: string | null;
+      readonly in_sync: readonly { readonly node: string; readonly run_id: string | null }[];
     };
   };
 }

@@ -69,7 +69,7 @@ async function checkReplication(document: ClusterDocument): Promise<void> {
       throw new Error(`${node.address} replicates ${master}, not ${expected}`);
     const runId = (await queryFields(node.address, 'INFO', 'server')).get('run_id');
     const { sync } = node.repl;
-    if (sync?.state !== 'in-sync' || sync.replica_run_id !== runId) {
+    if (sync?.state !== 'in-sync' || !sync.in_sync.some((each) => each.run_id === runId)) {
       throw new Error(`the broker does not list ${node.address} as in sync`);
     }
     const link = info.get('master_link_status');

@@ -1,6 +1,6 @@
 import { Buffer } from 'node:buffer';
 
-import type { NodeMeta } from '@undermoon/cluster-meta';
+import { getSyncState, type NodeMeta } from '@undermoon/cluster-meta';
 import { buildRestorePayload, type ClientKey, type DumpFormat } from '@undermoon/migration';
 
 import type { ImportClient } from './import-client.ts';
@@ -32,7 +32,7 @@ export class RestorePipeline {
   constructor(node: NodeMeta, client: ImportClient, format: DumpFormat) {
     this.client = client;
     this.#format = format;
-    this.#hasReplica = node.sync?.state === 'in-sync';
+    this.#hasReplica = getSyncState(node.sync) === 'in-sync';
   }
 
   /**

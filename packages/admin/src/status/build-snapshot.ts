@@ -101,7 +101,7 @@ function buildNode(
   const direct = sources.servers?.get(address);
   const usage = direct?.usage ?? own?.usage ?? null;
   const owned = getOwnedSlots(node.slots);
-  const isLagging = role === 'replica' && isLaggingReplica(node.sync, own);
+  const isLagging = role === 'replica' && isLaggingReplica(node, own);
   const mode = isUnmanaged(own) ? 'unmanaged' : (own?.mode ?? null);
   return {
     address,
@@ -115,8 +115,9 @@ function buildNode(
     replication: direct === undefined ? inferReplication(node, proxy) : direct.replication,
     requiresAuth: direct?.requiresAuth ?? false,
     tlsProblem: direct?.tlsProblem ?? null,
-    isOutOfSync: role === 'replica' && isOutOfSync(node.sync, own, other),
-    ...(isLagging && config && { lagging: { maxLossSeconds: getLaggingLossSeconds(config) } }),
+    isOutOfSync: role === 'replica' && isOutOfSync(node, own, other),
+    ...(isLagging &&
+      config && { lagging: { maxLossSeconds: getLaggingLossSeconds(config, node.sync) } }),
     hasDataLoss: own?.state === 'data-loss',
     ...(own?.reason === undefined ? {} : { reason: own.reason }),
     mode: peer === undefined ? null : mode,

@@ -18,14 +18,20 @@ it.each([
 });
 
 describe('isOutOfSync', () => {
-  const inSync: ShardSync = { ...UNTRACKED, state: 'in-sync', replicaRunId: 'r1' };
+  const address = createLayout(2).proxies[0]!.nodes[1]!.address;
+  const inSync: ShardSync = {
+    ...UNTRACKED,
+    isTracked: true,
+    requestId: 'request',
+    inSync: [{ node: address, runId: 'r1' }],
+  };
   const replica = backend({ mode: 'replica', runId: 'r1', hasSynced: true });
   const master = backend({ mode: 'lease' });
 
   it.each([
     ['an in-sync replica', inSync, replica, master, false],
     ['an in-sync replica of an unreachable master', inSync, replica, undefined, false],
-    ['an out-of-sync replica', { ...inSync, state: 'out-of-sync' }, replica, master, true],
+    ['an out-of-sync replica', { ...inSync, inSync: [] }, replica, master, true],
     ['a restarted replica', inSync, backend({ mode: 'replica', runId: 'r2' }), master, true],
     ['a new shard', undefined, replica, master, true],
     ['a synced replica of a 0.6 master', undefined, replica, null, false],
@@ -37,7 +43,7 @@ describe('isOutOfSync', () => {
       true,
     ],
   ] as const)('judges %s', (_, sync, own, peer, expected) => {
-    expect(isOutOfSync(sync, own, peer)).toBe(expected);
+    expect(isOutOfSync({ address, sync }, own, peer)).toBe(expected);
   });
 });
 

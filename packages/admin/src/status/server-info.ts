@@ -1,8 +1,10 @@
 import {
+  getReplicaRunId,
+  getReplicaState,
   joinHostPort,
+  type NodeMeta,
   type ServerState,
   type ServerUsage,
-  type ShardSync,
 } from '@undermoon/cluster-meta';
 
 import type { Replication } from './snapshot.ts';
@@ -51,19 +53,29 @@ export function isMemoryFull(
 }
 
 /** Checks whether a replica is lagging, and is still the process that the broker would promote. */
-export function isLaggingReplica(sync: ShardSync | undefined, replica: Reported): boolean {
-  return sync?.state === 'lagging' && (replica?.runId ?? sync.replicaRunId) === sync.replicaRunId;
+export function isLaggingReplica(
+  node: Pick<NodeMeta, 'address' | 'sync'>,
+  replica: Reported,
+): boolean {
+  return getReplicaState(node.sync, node.address) === 'lagging' && isRecordedRun(node, replica);
 }
 
 /** Checks whether a replica may lack acknowledged writes, given the record of its shard. */
 export function isOutOfSync(
-  sync: ShardSync | undefined,
+  node: Pick<NodeMeta, 'address' | 'sync'>,
   replica: Reported,
   master: Reported,
 ): boolean {
   if (isUnmanaged(replica) || isUnmanaged(master)) return replica?.hasSynced === false;
-  const runId = replica?.runId ?? sync?.replicaRunId;
-  return sync?.state !== 'in-sync' || runId !== sync.replicaRunId;
+  return getReplicaState(node.sync, node.address) !== 'in-sync' || !isRecordedRun(node, replica);
+}
+
+function isRecordedRun(
+  { address, sync }: Pick<NodeMeta, 'address' | 'sync'>,
+  replica: Reported,
+): boolean {
+  const runId = getReplicaRunId(sync, address);
+  return (replica?.runId ?? runId) === runId;
 }
 
 /** Checks for a server whose proxy uses no leases. */

@@ -1,7 +1,7 @@
 // The archiver's decisions, as pure functions of the metadata and of what the servers reported.
 import { isDeepStrictEqual } from 'node:util';
 
-import type { ClusterMeta, NodeMeta } from '@undermoon/cluster-meta';
+import { type ClusterMeta, getSyncState, type NodeMeta } from '@undermoon/cluster-meta';
 import { subtractRanges, unionRanges, type SlotRanges } from '@undermoon/slots';
 
 /** How archivers appear in a server's `INFO replication`. */
@@ -35,12 +35,12 @@ export interface Extent {
  */
 export function mayHaveMovedData(before: ClusterMeta, after: ClusterMeta): boolean {
   if (after.epoch === before.epoch) return false;
-  if (!before.nodes.some(({ sync }) => sync?.state === 'lagging')) return true;
+  if (!before.nodes.some(({ sync }) => getSyncState(sync) === 'lagging')) return true;
   return !isDeepStrictEqual(before.nodes.map(withoutRenewal), after.nodes.map(withoutRenewal));
 }
 
 function withoutRenewal(node: NodeMeta): object {
-  if (node.sync?.state !== 'lagging') return node;
+  if (getSyncState(node.sync) !== 'lagging') return node;
   return { ...node, sync: { ...node.sync, version: null, requestId: null } };
 }
 

@@ -1,4 +1,4 @@
-import type { NodeMeta } from '@undermoon/cluster-meta';
+import { getReplicaState, type NodeMeta } from '@undermoon/cluster-meta';
 import type { Logger } from '@undermoon/runtime';
 
 import { isUnreadable } from '../archive/archive.ts';
@@ -158,7 +158,10 @@ export class Follower {
       [master.address, replica].includes(source.address),
     );
     // The replica spares the master a fork and a second copy of its stream.
-    const isReplicaUsable = master.sync?.state === 'in-sync' && this.#isResponsive(replica);
+    const isReplicaUsable =
+      replica !== '' &&
+      getReplicaState(master.sync, replica) === 'in-sync' &&
+      this.#isResponsive(replica);
     const sample = samples.get(isReplicaUsable ? replica : master.address);
     if (next?.isEstablished === true) {
       // The old stream lasts until it reaches the new snapshot, so that no mark falls between them.

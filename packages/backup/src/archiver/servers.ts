@@ -1,5 +1,5 @@
 import { getConnectOptions, type NodeAccess } from '@undermoon/admin';
-import type { NodeMeta } from '@undermoon/cluster-meta';
+import { getReplicaRunId, type NodeMeta } from '@undermoon/cluster-meta';
 import { parseRecord, RECORD_KEY } from '@undermoon/migration';
 import { getReplyItems, getReplyText, parseInfo } from '@undermoon/resp';
 import { RedisControlClient } from '@undermoon/resp/node';
@@ -96,7 +96,8 @@ export class Servers {
     const isRecorded =
       role === 'master'
         ? info.get('run_id') === sync.masterRunId && info.get('role') === 'master'
-        : info.get('run_id') === sync.replicaRunId && info.get('master_link_status') === 'up';
+        : info.get('run_id') === getReplicaRunId(sync, address) &&
+          info.get('master_link_status') === 'up';
     if (!isRecorded) return 'it has restarted, or is changing its role';
     const taken = record
       .filter(({ state }) => state === 'taken')

@@ -33,11 +33,10 @@ export interface ShardServer {
 
 /** What the broker knows about the replication of a shard. */
 export interface ShardRecord {
-  /** It describes the first replica in `servers`. */
   readonly sync: ShardSync;
-  /** When the replica stopped being in sync, in Unix seconds, or `null` if unknown. Used only in messages. */
+  /** When the last replica stopped being in sync, in Unix seconds, or `null` if unknown. Used only in messages. */
   readonly leftSyncAt: number | null;
-  /** The replica that was replaced, until its successor has synced. It may have the only other copy. */
+  /** The replica that was replaced, until another one is in sync. It may have the only other copy. */
   readonly formerReplica?: NodeAddress | undefined;
 }
 

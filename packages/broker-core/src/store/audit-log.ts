@@ -113,7 +113,7 @@ export class AuditLog {
     if (command.kind === 'sync-shards') {
       for (const event of events) {
         const change = SHARD_CHANGES.get(event.kind);
-        if (change === undefined || !('master' in event)) continue;
+        if (change === undefined || !('replica' in event)) continue;
         const { name: cluster, address: proxy, master, replica } = event;
         const detail = `change=${change} master=${master} replica=${replica}`;
         this.#append(mutation, { cluster, proxy, reporter: null, detail });

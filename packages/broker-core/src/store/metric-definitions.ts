@@ -1,10 +1,10 @@
+import { getReplicaState } from '@undermoon/cluster-meta';
 import type { ControlMember, ShardServer, StoredCluster } from '@undermoon/broker-api';
 import type { MetricDefinition, MetricSample } from '@undermoon/runtime';
 import { listBackups } from '../core/operations/backup-ops.ts';
 import { listBlockedFailovers } from '../core/operations/blocked-failover.ts';
 import { countProxies, countShards } from '../core/state/counts.ts';
 import type { StoreState } from '../core/state/model.ts';
-import { getReplicaState } from '../core/state/shard-record.ts';
 import { listShards, type Shard } from '../core/state/shard.ts';
 
 /** The values that a broker's gauges are read from. */
@@ -194,7 +194,7 @@ function listReplicas(state: StoreState, cluster: StoredCluster): MetricSample[]
 
 function describeReplica(state: StoreState, shard: Shard, replica: ShardServer): string {
   if (state.failedProxies.has(replica.proxy)) return 'missing';
-  const recorded = getReplicaState(shard, replica);
+  const recorded = getReplicaState(shard.sync, replica.address);
   // A failure report can be about another Redis server of the proxy, so it alone says nothing about this replica.
   if (recorded === 'in-sync') return recorded;
   if (state.proxies.get(replica.proxy)?.isDrained === true) return 'drained';

@@ -64,6 +64,7 @@ const ATTEMPTS_MAX = 5;
 
 const WARNINGS: ReadonlySet<StoreEvent['kind']> = new Set([
   'failover-blocked',
+  'master-restarted',
   'replacement-pending',
   'replica-lagging',
   'replica-out-of-sync',

@@ -8,7 +8,7 @@ import type {
   TimelineEventKind,
   TimelineSeverity,
 } from '@undermoon/broker-api';
-import type { NodeAddress } from '@undermoon/cluster-meta';
+import { getReplicaState, type NodeAddress } from '@undermoon/cluster-meta';
 import { groupBy } from '@undermoon/runtime';
 import { listBlockedFailovers } from '../core/operations/blocked-failover.ts';
 import { describeLaggingLoss } from '../core/placement/promotion.ts';
@@ -80,7 +80,7 @@ function createDrafts(change: PendingChange): Draft[] {
   // A standby broker gets the primary's events with each push.
   if (step.state === before || isStandbyPush(command)) return [];
   const drafts = step.events
-    .flatMap((event) => [describeRestart(event, change), describeEvent(event, change)])
+    .map((event) => describeEvent(event, change))
     .filter((draft) => draft !== null);
   if (command.kind !== 'restore') {
     drafts.push(...describeReports(change), ...describeBlockedFailovers(change));
@@ -108,6 +108,7 @@ function isForced(command: StoreCommand): boolean {
 }
 
 function describeEvent(event: StoreEvent, change: PendingChange): Draft | null {
+  if (event.kind === 'master-restarted') return describeRestart(event);
   if ('master' in event) {
     const draft = describeShardEvent(event, change);
     return draft && { ...draft, shard: event.shard };
@@ -128,13 +129,15 @@ function describeShardEvent(
   { command, before }: PendingChange,
 ): Draft | null {
   const shard = findShard(before, proxy, master);
+  const server = shard?.replicas.find(({ address }) => address === replica);
   if (kind === 'replica-promoted') {
     // A drain has its own event.
-    if (command.kind !== 'failover') return null;
+    if (command.kind !== 'failover' && command.kind !== 'sync-shards') return null;
     const promotion = `in cluster ${cluster}: replica ${replica} replaced master ${master}`;
     const config = before.clusters.get(cluster)?.config;
-    const loss = shard && config && describeLaggingLoss(shard, config);
-    const [severity, message] = command.isForced
+    const loss =
+      shard && server && config && describeLaggingLoss({ shard, replica: server }, config);
+    const [severity, message] = isForced(command)
       ? (['critical', `Forced failover ${promotion}, and writes may have been lost.`] as const)
       : ([
           'warning',
@@ -148,40 +151,33 @@ function describeShardEvent(
       master,
       replica,
       message,
-      ...(loss && !command.isForced && { loss }),
+      ...(loss && !isForced(command) && { loss }),
     };
   }
-  const previous = shard?.sync.state;
+  const previous = getReplicaState(shard?.sync, replica);
   // Masters also report their first state, and renew a record without changing it.
   const isChanged =
     kind === 'replica-in-sync'
       ? previous === 'out-of-sync' || previous === 'lagging'
       : previous !== 'out-of-sync' && previous !== 'untracked';
   if (!isChanged) return null;
-  const subject =
-    previous === 'promoting'
-      ? `Former master ${replica}, now the replica of ${master} in cluster ${cluster},`
-      : `Replica ${replica} of master ${master} in cluster ${cluster}`;
-  const replicaProxy = shard?.replicas.find(({ address }) => address === replica)?.proxy;
-  const base = { kind, cluster, proxy: replicaProxy ?? proxy, master, replica, actor: null };
+  const isFormerMaster = previous === 'promoting' && shard?.sync.inSync[0]?.node === replica;
+  const subject = isFormerMaster
+    ? `Former master ${replica}, now the replica of ${master} in cluster ${cluster},`
+    : `Replica ${replica} of master ${master} in cluster ${cluster}`;
+  const base = { kind, cluster, proxy: server?.proxy ?? proxy, master, replica, actor: null };
   if (kind === 'replica-in-sync') return { ...base, message: `${subject} is in sync.` };
   if (kind === 'replica-lagging') {
     const message = `${subject} is lagging, and can still be promoted.`;
     return { ...base, severity: 'warning', message };
   }
   // A former master is out of sync after every promotion, even a planned one. A failover has its own warning.
-  const severity = previous === 'promoting' ? 'info' : 'warning';
+  const severity = isFormerMaster ? 'info' : 'warning';
   return { ...base, severity, message: `${subject} is out of sync.` };
 }
 
-// A restarted master reports its new run ID unless an intact replica takes over.
-function describeRestart(event: StoreEvent, { before, step }: PendingChange): Draft | null {
-  if (event.kind !== 'replica-in-sync' && event.kind !== 'replica-out-of-sync') return null;
+function describeRestart(event: Extract<StoreEvent, { kind: 'master-restarted' }>): Draft {
   const { name: cluster, shard, address: proxy, master } = event;
-  const [previous = null, current] = [before, step.state].map(
-    (state) => findShard(state, proxy, master)?.sync.masterRunId,
-  );
-  if (previous === null || previous === current) return null;
   const message = `Master ${master} in cluster ${cluster} has restarted, and writes that were not saved to disk may have been lost.`;
   return {
     kind: 'master-restarted',

@@ -1,13 +1,21 @@
-import type { ShardSync, SyncRequest, SyncState } from '../shard-sync.ts';
+import {
+  getSyncState,
+  type InSyncReplica,
+  type ShardSync,
+  type SyncRequest,
+  type SyncState,
+} from '../shard-sync.ts';
 import {
   ADDRESS,
-  BOOLEAN,
+  arrayOf,
   EPOCH,
   ID,
   namedObject,
   nullable,
+  objectOf,
   omissible,
   oneOf,
+  scalar,
   type JsonCodec,
 } from './form.ts';
 
@@ -19,24 +27,50 @@ export const SYNC_STATE: JsonCodec<SyncState> = oneOf([
   'untracked',
 ]);
 
-/** The record of a shard. */
-export const SHARD_SYNC_CODEC: JsonCodec<ShardSync> = namedObject<ShardSync>('ShardSync', {
+/** Two replicas, and one more while a server is being moved. */
+const IN_SYNC_MAX = 3;
+const BROKER_LEASE_MS_MAX = 86_400_000;
+
+const IN_SYNC = arrayOf(
+  objectOf<InSyncReplica>({ node: ['node', ADDRESS], runId: ['run_id', nullable(ID)] }),
+  IN_SYNC_MAX,
+);
+
+const BROKER_LEASE_MS = scalar(
+  (value) =>
+    typeof value === 'number' && value >= 0 && value <= BROKER_LEASE_MS_MAX ? value : null,
+  'a duration of at most a day in milliseconds',
+  { type: 'number', minimum: 0, maximum: BROKER_LEASE_MS_MAX },
+);
+
+const RECORD = namedObject<Omit<ShardSync, 'isTracked'> & { state: SyncState }>('ShardSync', {
   state: ['state', SYNC_STATE],
   version: ['version', EPOCH],
+  term: ['term', EPOCH],
   requestId: ['request_id', nullable(ID)],
   masterRunId: ['master_run_id', nullable(ID)],
-  replicaRunId: ['replica_run_id', nullable(ID)],
-  wasLagging: ['was_lagging', omissible(BOOLEAN)],
+  inSync: ['in_sync', IN_SYNC],
+  brokerLeaseMs: ['broker_lease_ms', BROKER_LEASE_MS],
 });
+
+/** The record of a shard. Its `state` saves other readers from deriving it; here it matters only if it is `untracked`. */
+export const SHARD_SYNC_CODEC: JsonCodec<ShardSync> = {
+  ...RECORD,
+  read: (value) => {
+    const { state, ...fields } = RECORD.read(value);
+    return { isTracked: state !== 'untracked', ...fields };
+  },
+  write: (sync) => RECORD.write({ ...sync, state: getSyncState(sync) }),
+};
 
 /** A master's request to change that record. */
 export const SYNC_REQUEST_CODEC: JsonCodec<SyncRequest> = namedObject<SyncRequest>('SyncRequest', {
   id: ['id', ID],
-  kind: ['kind', oneOf(['mark-out-of-sync', 'mark-in-sync', 'lease'])],
   proxy: ['proxy_address', ADDRESS],
   master: ['master', ADDRESS],
-  replica: ['replica', ADDRESS],
   version: ['version', EPOCH],
   masterRunId: ['master_run_id', nullable(ID)],
-  replicaRunId: ['replica_run_id', nullable(ID)],
+  inSync: ['in_sync', IN_SYNC],
+  brokerLeaseMs: ['broker_lease_ms', BROKER_LEASE_MS],
+  successor: ['successor', omissible(ADDRESS)],
 });

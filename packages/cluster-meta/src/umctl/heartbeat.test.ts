@@ -22,7 +22,7 @@ test.each([
   ['OK', 'not JSON'],
   // The ID is sent back in a comma-separated list of flags.
   [JSON.stringify({ ...IDLE, boot_id: 'a,FORCE' }), 'boot_id'],
-  [JSON.stringify({ ...IDLE, requests: [{ id: 'a', kind: 'grow' }] }), 'requests[0].kind'],
+  [JSON.stringify({ ...IDLE, requests: [{ id: 'a' }] }), 'requests[0].proxy_address'],
 ])('rejects %s', (text, message) => {
   expect(expectError(parseHeartbeat(text))).toContain(message);
 });

@@ -129,7 +129,7 @@ export interface ServerState {
   /** The broker's record of the shard, as last pushed to the proxy. */
   readonly sync: SyncState;
   /**
-   * For a master with a replica, the age of the oldest write that the replica has not confirmed; otherwise `null`.
+   * For a master with replicas, the age of the oldest write that one of them has not confirmed; otherwise `null`.
    * It is measured a few times per lease, so a shorter lag reads as 0.
    */
   readonly lagMs: number | null;

@@ -2,14 +2,16 @@
 // broker's epoch rises, everything is read again, unless the watch has delivered every change since the last full
 // read.
 
-import type {
-  ClusterMeta,
-  ClusterName,
-  Epoch,
-  NodeAddress,
-  ProxyMeta,
+import {
+  type ClusterMeta,
+  type ClusterName,
+  type Epoch,
+  getSyncState,
+  type NodeAddress,
+  type NodeMeta,
+  type ProxyMeta,
 } from '@undermoon/cluster-meta';
-import type { Step } from '@undermoon/runtime';
+import { groupBy, type Step } from '@undermoon/runtime';
 import type { BrokerCursor } from './broker-cursor.ts';
 import { listMembers } from './documents.ts';
 import { notify, type CoordinatorEffect } from './effect.ts';
@@ -40,6 +42,8 @@ export interface BrokerView {
   readonly clusterByProxy: ReadonlyMap<NodeAddress, ClusterName>;
   /** For each member, the proxies that have the masters of its replicas or the replicas of its masters. */
   readonly peersByProxy: ReadonlyMap<NodeAddress, ReadonlySet<NodeAddress>>;
+  /** The masters of each proxy whose replicas are lagging. */
+  readonly laggingByProxy: ReadonlyMap<NodeAddress, readonly NodeMeta[]>;
   readonly nextId: number;
 }
 
@@ -86,6 +90,7 @@ export function newBrokerView(): BrokerView {
     members: new Map(),
     clusterByProxy: new Map(),
     peersByProxy: new Map(),
+    laggingByProxy: new Map(),
     nextId: 1,
   };
 }
@@ -362,5 +367,9 @@ function withClusters(
       for (const peer of peers) known.add(peer.proxyAddress);
     }
   }
-  return { ...view, clusters, members, clusterByProxy, peersByProxy };
+  const lagging = [...clusters.values()].flatMap(({ nodes }) =>
+    nodes.filter(({ role, sync }) => role === 'master' && getSyncState(sync) === 'lagging'),
+  );
+  const laggingByProxy = groupBy(lagging, ({ proxyAddress }) => proxyAddress);
+  return { ...view, clusters, members, clusterByProxy, peersByProxy, laggingByProxy };
 }

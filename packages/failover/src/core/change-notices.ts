@@ -1,7 +1,13 @@
 // Notices that follow from comparing two observations. Promotions are derived from the metadata and not from the
 // broker's responses, because a request can promote and still fail, and another coordinator may have sent it.
 
-import type { ClusterMeta, Heartbeat, NodeAddress, ReplPeer } from '@undermoon/cluster-meta';
+import {
+  type ClusterMeta,
+  getReplicaState,
+  type Heartbeat,
+  type NodeAddress,
+  type ReplPeer,
+} from '@undermoon/cluster-meta';
 import type { CoordinatorNotice } from './notice.ts';
 
 /**
@@ -20,21 +26,30 @@ export function describeClusterChange(
   const notices: CoordinatorNotice[] = [];
   for (const { address: master, role, peers, sync } of after.nodes) {
     const old = oldNodes.get(master);
-    const [oldPeer] = old?.peers ?? [];
-    const [peer] = peers;
-    if (role !== 'master' || old === undefined || !oldPeer || !peer) continue;
-    const { proxyAddress: proxy } = oldPeer;
-    if (old.role === 'replica' && isFailing(oldPeer)) {
+    if (role !== 'master' || old === undefined) continue;
+    const oldMaster = old.role === 'replica' ? old.peers[0] : undefined;
+    if (oldMaster !== undefined && isFailing(oldMaster)) {
+      const { proxyAddress: proxy } = oldMaster;
       promotions.set(proxy, [...(promotions.get(proxy) ?? []), master]);
     }
-    if (peer.proxyAddress !== proxy) replacements.set(proxy, peer.proxyAddress);
-    const shard = { clusterName, master, replica: peer.nodeAddress };
-    const oldState = old.sync?.state ?? 'untracked';
-    if (oldState === 'untracked' || oldState === sync?.state) continue;
-    if (sync?.state === 'out-of-sync' || sync?.state === 'lagging') {
-      notices.push({ kind: `replica-${sync.state}`, ...shard });
-    } else if (sync?.state === 'in-sync' && oldState !== 'promoting') {
-      notices.push({ kind: 'replica-in-sync', ...shard });
+    const oldPeers = oldMaster
+      ? [oldMaster, ...(oldNodes.get(oldMaster.nodeAddress)?.peers ?? [])]
+      : old.peers;
+    const [left] = subtractPeers(oldPeers, peers).filter(
+      ({ nodeAddress }) => nodeAddress !== master,
+    );
+    const [joined] = subtractPeers(peers, oldPeers);
+    if (left && joined) replacements.set(left.proxyAddress, joined.proxyAddress);
+    for (const { nodeAddress: replica } of peers) {
+      const [oldState, state] = [
+        getReplicaState(old.sync, replica),
+        getReplicaState(sync, replica),
+      ];
+      if (oldState === 'untracked' || oldState === state) continue;
+      // It is no news that a replica has stayed in sync through a promotion.
+      const isExpected = oldState === 'promoting' || oldMaster !== undefined;
+      if (state === 'out-of-sync' || state === 'lagging' || (state === 'in-sync' && !isExpected))
+        notices.push({ kind: `replica-${state}`, clusterName, master, replica });
     }
   }
   return [
@@ -47,6 +62,10 @@ export function describeClusterChange(
     ),
     ...notices,
   ];
+}
+
+function subtractPeers(from: readonly ReplPeer[], others: readonly ReplPeer[]): ReplPeer[] {
+  return from.filter((peer) => others.every((other) => other.proxyAddress !== peer.proxyAddress));
 }
 
 /** Describes the servers whose health differs between two heartbeats of a proxy. */

@@ -1,6 +1,14 @@
 // Derives from the probes what has failed. Whether a replica may be promoted is the broker's decision.
 
-import type { ClusterName, NodeAddress, NodeMeta, ServerHealth } from '@undermoon/cluster-meta';
+import {
+  type ClusterName,
+  getReplicaState,
+  isShardMaster,
+  type NodeAddress,
+  type NodeMeta,
+  type ReplPeer,
+  type ServerHealth,
+} from '@undermoon/cluster-meta';
 import { findCluster } from './broker-view.ts';
 import { getHeartbeat, hasFailed, isAlive } from './detector.ts';
 import { countServedSlots } from './documents.ts';
@@ -22,7 +30,14 @@ export function findFailures(
   const failures = new Map<NodeAddress, readonly FailoverScope[]>();
   for (const [address, target] of state.detector.targets) {
     const isDown = hasFailed(target, state.settings, at);
-    const scopes = isDown ? ['proxy' as const] : findServerFailures(state, address);
+    const scopes = isDown
+      ? ['proxy' as const]
+      : [
+          ...new Set([
+            ...findServerFailures(state, address),
+            ...listIsolatedMasters(state, address),
+          ]),
+        ];
     if (scopes.length > 0) failures.set(address, scopes);
   }
   return failures;
@@ -117,8 +132,8 @@ function listSwitchovers(
       hasLasted(state, server, REPLICA_FACTOR),
   );
   const isReplaced = hasFailedReplica && hasSpare(state);
-  const isDue = ({ address, sync, peers: [replica] }: NodeMeta): boolean => {
-    if (replica === undefined || sync?.state !== 'in-sync') return false;
+  const isDue = ({ address, sync }: NodeMeta, replica: ReplPeer): boolean => {
+    if (getReplicaState(sync, replica.nodeAddress) !== 'in-sync') return false;
     if (!hasSynced(state, replica.proxyAddress, replica.nodeAddress)) return false;
     const others = listUnhealthyServers(state, replica.proxyAddress);
     if (isReplaced && others.length === 0) return true;
@@ -126,7 +141,33 @@ function listSwitchovers(
     const cannotWrite = own?.problem === 'write-error' && hasLasted(state, own, 1);
     return cannotWrite && others.every(({ node }) => node !== replica.nodeAddress);
   };
-  return masters.filter(isDue).map(({ address }) => address);
+  return masters
+    .filter((master) => master.peers.some((replica) => isDue(master, replica)))
+    .map(({ address }) => address);
+}
+
+/**
+ * Returns the masters of a proxy that hear from none of their replicas, although two of those are healthy. The master
+ * is then the likely culprit. Only the replicated modes fail it over, because they block writes meanwhile and lose none.
+ */
+function listIsolatedMasters(state: CoordinatorState, address: NodeAddress): NodeAddress[] {
+  const lagging = state.broker.laggingByProxy.get(address) ?? [];
+  const isHealthy = ({ proxyAddress, nodeAddress }: ReplPeer): boolean =>
+    isAlive(state.detector, proxyAddress) &&
+    listUnhealthyServers(state, proxyAddress).every(({ node }) => node !== nodeAddress);
+  return lagging
+    .filter(({ peers, sync }) => {
+      const healthy = peers.filter(isHealthy);
+      const hasSuccessor = healthy.some(
+        ({ nodeAddress }) => getReplicaState(sync, nodeAddress) === 'lagging',
+      );
+      return (
+        hasSuccessor &&
+        healthy.length >= 2 &&
+        findCluster(state.broker, address)?.config.durability !== 'async'
+      );
+    })
+    .map((master) => master.address);
 }
 
 function hasSpare(state: CoordinatorState): boolean {
@@ -149,5 +190,5 @@ function hasLasted({ settings }: CoordinatorState, server: ServerHealth, factor:
 
 function listMasters({ broker }: CoordinatorState, address: NodeAddress): readonly NodeMeta[] {
   const nodes = findCluster(broker, address)?.nodes ?? [];
-  return nodes.filter(({ proxyAddress, role }) => proxyAddress === address && role === 'master');
+  return nodes.filter((node) => node.proxyAddress === address && isShardMaster(node));
 }

@@ -129,7 +129,7 @@ export const COORDINATOR_OPTIONS = {
     min: 0,
     max: 60_000,
     unit: 'milliseconds',
-    doc: "Duration of the lease that a master gets from its replica's proxy. A failover from an unreachable proxy waits for it to expire. Use the same value for all coordinators. 0 disables leases and the protection against split brain, as in undermoon 0.6.",
+    doc: "Duration of the lease that a master gets from each replica's proxy. A failover from an unreachable proxy waits for it to expire. Use the same value for all coordinators. 0 disables leases and the protection against split brain, as in undermoon 0.6.",
   },
   returnAfterMs: {
     type: 'int',

@@ -1,5 +1,4 @@
 import type { NodeAddress, ServerHealth, SyncState } from '@undermoon/cluster-meta';
-import { UNTRACKED } from '@undermoon/cluster-meta';
 import { describe, expect, test } from 'vitest';
 import {
   address,
@@ -8,6 +7,7 @@ import {
   createHeartbeat,
   epoch,
   stable,
+  withRecords,
 } from '../../test/fixtures.ts';
 import type { RolePosition } from '../../test/fixtures.ts';
 import { Story } from '../../test/story.ts';
@@ -63,8 +63,7 @@ class Pair {
     const parts = [[stable(0, 9)], [stable(10, 99)]] as const;
     const chunk = { proxies: [A, B], position: this.position, parts } as const;
     const cluster = createCluster('demo', this.#epoch, [chunk]);
-    const sync = { ...UNTRACKED, state: this.syncState };
-    return { ...cluster, nodes: cluster.nodes.map((node) => ({ ...node, sync })) };
+    return withRecords(cluster, this.syncState);
   }
 
   #servers(proxy: NodeAddress): readonly ServerHealth[] {

@@ -1,6 +1,11 @@
 // Recovery after a failover: registers failed proxies again and rebalances masters.
 
-import type { ClusterName, NodeAddress, NodeMeta } from '@undermoon/cluster-meta';
+import {
+  type ClusterName,
+  getReplicaState,
+  type NodeAddress,
+  type NodeMeta,
+} from '@undermoon/cluster-meta';
 import { unreachable } from '@undermoon/runtime';
 import { recheck } from './broker-view.ts';
 import * as detector from './detector.ts';
@@ -56,13 +61,15 @@ function findUnbalancedClusters(state: CoordinatorState): readonly ClusterName[]
   if (!settings.balanceRoles || broker.isLegacy !== false) return [];
   const isReady = (address: NodeAddress): boolean =>
     !broker.failed.has(address) && isHealthy(state, address);
+  // The preferred master is the first peer.
   const isMovable = ({ proxyAddress, peers: [replica], sync }: NodeMeta): boolean => {
     if (replica === undefined || !isReady(proxyAddress) || !isReady(replica.proxyAddress)) {
       return false;
     }
-    return sync === undefined || sync.state === 'untracked'
+    const recorded = getReplicaState(sync, replica.nodeAddress);
+    return recorded === 'untracked'
       ? hasSynced(state, replica.proxyAddress, replica.nodeAddress)
-      : sync.state === 'in-sync';
+      : recorded === 'in-sync';
   };
   return [...broker.clusters.values()]
     .filter((cluster) => balances.findDisplacedMasters(cluster).some(isMovable))

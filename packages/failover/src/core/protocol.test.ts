@@ -5,7 +5,7 @@ import type {
   ServerHealth,
   SyncState,
 } from '@undermoon/cluster-meta';
-import { NO_USERS, UNTRACKED } from '@undermoon/cluster-meta';
+import { NO_USERS } from '@undermoon/cluster-meta';
 import { describe, expect, test } from 'vitest';
 import type { RolePosition } from '../../test/fixtures.ts';
 import {
@@ -18,6 +18,7 @@ import {
   freeProxy,
   getNodeAddresses,
   stable,
+  withRecords,
 } from '../../test/fixtures.ts';
 import { Story } from '../../test/story.ts';
 import { getTickDelayMs } from './coordinator.ts';
@@ -41,8 +42,7 @@ function demo(
 ): ClusterMeta {
   const parts = [[stable(0, 8191)], [stable(8192, 16_383)]] as const;
   const cluster = createCluster('demo', atEpoch, [{ proxies: [A, B], position, parts }]);
-  const sync = { ...UNTRACKED, state };
-  return { ...cluster, nodes: cluster.nodes.map((node) => ({ ...node, sync })) };
+  return withRecords(cluster, state);
 }
 
 /** One chunk whose proxies and broker reply at once, except to the effects in `manual`. */
@@ -320,7 +320,7 @@ describe('requests of masters', () => {
   test('are relayed in batches, even if failover is disabled', () => {
     const chunk = new Chunk({ disableFailover: true });
     const { story } = chunk;
-    const requests = [createOutOfSyncRequest(A, B), createOutOfSyncRequest(B, A)];
+    const requests = [createOutOfSyncRequest(A), createOutOfSyncRequest(B)];
     chunk.heartbeats.set(A, { requests: [requests[0]!] }).set(B, { requests: [requests[1]!] });
     const first = chunk.pass(1000).story.one('sync-shards');
     expect(first.requests).toHaveLength(1);
@@ -331,7 +331,7 @@ describe('requests of masters', () => {
 
   test('are ignored if they name another proxy', () => {
     const chunk = new Chunk();
-    chunk.heartbeats.set(A, { requests: [createOutOfSyncRequest(B, A)] });
+    chunk.heartbeats.set(A, { requests: [createOutOfSyncRequest(B)] });
     expect(chunk.pass(1000).story.take('sync-shards')).toEqual([]);
   });
 
@@ -568,6 +568,23 @@ describe('a running master is switched over', () => {
       expect(chunk.pass(2000).reported.has(A)).toBe(false);
     }
   });
+});
+
+test.each([
+  { durability: 'replicated', dead: [], expected: [{ address: A, node: A1 }] },
+  { durability: 'replicated', dead: [SPARE], expected: [] },
+  { durability: 'async', dead: [], expected: [] },
+] as const)('a lagging master with two replicas, $durability and the dead proxies $dead', (row) => {
+  const chunk = new Chunk();
+  const cluster = demo(6, 'normal', 'lagging');
+  const [master, ...others] = cluster.nodes;
+  const second = { nodeAddress: getNodeAddresses(SPARE)[0], proxyAddress: SPARE };
+  const replica = { ...others.at(-1)!, address: second.nodeAddress, proxyAddress: SPARE };
+  const nodes = [{ ...master!, peers: [...master!.peers, second] }, ...others, replica];
+  for (const proxy of row.dead) chunk.modes.set(proxy, 'dead');
+  chunk.cluster = { ...cluster, nodes, config: { ...cluster.config, durability: row.durability } };
+  const failovers = chunk.pass(2000).story.take('failover');
+  expect(failovers.filter(({ node }) => node !== null)).toMatchObject(row.expected);
 });
 
 test('a migration that finishes triggers one inspection within a tick', () => {

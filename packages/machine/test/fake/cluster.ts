@@ -5,7 +5,12 @@ import { createServer, type IncomingMessage, type ServerResponse } from 'node:ht
 import type { Socket } from 'node:net';
 import { duplexPair } from 'node:stream';
 import { createBroker, proxyView, type BackendStatus, type Broker } from '@undermoon/broker-core';
-import { encodeProxyReport, getAddressHost, getAddressPort } from '@undermoon/cluster-meta';
+import {
+  encodeProxyReport,
+  getAddressHost,
+  getAddressPort,
+  getSyncState,
+} from '@undermoon/cluster-meta';
 import type { Epoch, NodeAddress, NodeMeta, ProxyMeta, SyncRequest } from '@undermoon/cluster-meta';
 import type { ControlResult } from '@undermoon/resp/node';
 import { getOrCreate } from '@undermoon/runtime';
@@ -149,16 +154,22 @@ export class FakeCluster {
   #createSyncRequest({ address: master, proxyAddress, peers, sync }: NodeMeta): SyncRequest[] {
     const replica = peers[0]!.nodeAddress;
     const { nowMs } = this.#scheduler;
-    const { state = 'untracked', version = 0 as Epoch } = sync ?? {};
+    const [state, version] = [getSyncState(sync), sync?.version ?? (0 as Epoch)];
     const syncedAt = getOrCreate(this.#syncedAt, [master, replica].toSorted().join(), () =>
       state === 'untracked' ? nowMs : nowMs + FULL_SYNC_MS,
     );
     const desired = this.#isUp(replica) && nowMs >= syncedAt ? 'in-sync' : 'out-of-sync';
     if (state === desired || !this.#isUp(master)) return [];
-    const shard = { proxy: proxyAddress, master, replica, version };
-    const runIds = { masterRunId: RUN_ID, replicaRunId: RUN_ID };
+    const inSync = desired === 'in-sync' ? [{ node: replica, runId: RUN_ID }] : [];
+    const proposal = { masterRunId: RUN_ID, inSync, brokerLeaseMs: 0 };
     return [
-      { id: `${getAddressPort(master)}-${version}`, kind: `mark-${desired}`, ...shard, ...runIds },
+      {
+        id: `${getAddressPort(master)}-${version}`,
+        proxy: proxyAddress,
+        master,
+        version,
+        ...proposal,
+      },
     ];
   }
 

@@ -19,9 +19,11 @@ import {
   REQUEST_PAUSES,
 } from './loop-counters.ts';
 import {
+  type BackendStatus,
   getAddressHost,
   getAddressPort,
-  type BackendStatus,
+  getReplicaState,
+  getSyncState,
   type ReplEntry,
 } from '@undermoon/cluster-meta';
 import type { ConnectedReplica, ProxyRole } from './proxy-role.ts';
@@ -306,7 +308,7 @@ function localNodeField(node: LocalNodeInfo, index: number): readonly [string, s
   const { desired, observedRole, link, offset, state, mode } = node;
   return [
     `node${index}`,
-    `address=${desired.nodeAddress},role=${desired.role},observed_role=${observedRole},link=${link},offset=${offset ?? -1},state=${state},mode=${mode},sync=${desired.sync?.state ?? 'untracked'}`,
+    `address=${desired.nodeAddress},role=${desired.role},observed_role=${observedRole},link=${link},offset=${offset ?? -1},state=${state},mode=${mode},sync=${desired.role === 'master' ? getSyncState(desired.sync) : getReplicaState(desired.sync, desired.nodeAddress)}`,
   ];
 }
 

@@ -1,7 +1,7 @@
 // The control port has its own listener, logins and connection limit.
 import { once } from 'node:events';
 import { createServer } from 'node:net';
-import { getControlAddress } from '@undermoon/cluster-meta';
+import { getControlAddress, getSyncState } from '@undermoon/cluster-meta';
 import { listenAsProxy, RawClient, startRedis } from '@undermoon/testkit';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import type { ProxyServer, ProxyServerOptions } from '../../src/index.ts';
@@ -40,7 +40,7 @@ describe('a proxy that is full of clients', () => {
     const [master, replica] = await Promise.all([startSide(options), startSide(options)]);
     const [client] = await Promise.all([fill(master.proxy), fill(replica.proxy)]);
     const shard = await ManagedShard.start(master.side, replica.side, { password: CONTROL });
-    expect(shard.sync.state).toBe('in-sync');
+    expect(getSyncState(shard.sync)).toBe('in-sync');
     await expect.poll(() => query(client, 'SET key 1')).toBe('OK');
     expect([master.proxy.clientCount, replica.proxy.clientCount]).toEqual([1, 1]);
   });

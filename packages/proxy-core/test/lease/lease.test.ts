@@ -24,9 +24,7 @@ test('a master that loses its replica stops, and serves solo only once the broke
   partner.destroy();
   await expect.poll(() => query(client, 'GET key'), POLL).toMatch(/^CLUSTERDOWN/);
   expect(await query(client, 'CLUSTER INFO')).toContain('cluster_state:fail');
-  expect((await shard.fetchHeartbeat(shard.master))?.requests).toMatchObject([
-    { kind: 'mark-out-of-sync' },
-  ]);
+  expect((await shard.fetchHeartbeat(shard.master))?.requests).toMatchObject([{ inSync: [] }]);
 
   shard.resume();
   await shard.waitFor('out-of-sync');
@@ -43,16 +41,25 @@ test('a master that loses its replica stops, and serves solo only once the broke
   ]);
 });
 
-test('only the assigned master gets a lease, and for no longer than the configured time', async () => {
+test('only the assigned master gets a lease, in its term and for no longer than the configured time', async () => {
   const shard = await ManagedShard.start(
     toSide(await startProxy(), 0),
     toSide(await startProxy(), 1),
   );
   await using client = await RawClient.connect(shard.replica.proxy);
-  expect(await query(client, `UMCTL LEASE ${shard.master.server} 5000`)).toMatch(
+  const [master, replica, other] = [shard.master.server, shard.replica.server, servers[2]!.address];
+  const request = (args: string): Promise<string> => query(client, `UMCTL LEASE ${args}`);
+  expect(await request(`${master} ${replica} 5000 0`)).toMatch(
     /^\[1000 [0-9a-f]{40} [0-9a-f]{40} \d+\]$/,
   );
-  expect(await query(client, `UMCTL LEASE ${servers[2]!.address} 1000`)).toMatch(/^NOLEASE/);
+  expect(await request(`${master} ${replica} 1000 7`)).toMatch(/^\[0 /);
+  expect(await request(`${other} ${replica} 1000 0`)).toMatch(/^\[0 /);
+  expect(await request(`${master} ${other} 1000 0`)).toMatch(/^NOLEASE/);
+  await using masterClient = await RawClient.connect(shard.master.proxy);
+  const logIn = (term: number): Promise<string> =>
+    query(masterClient, `UMCTL REPLUSER ${master} ${replica} ${term}`);
+  await expect.poll(() => logIn(0), POLL).not.toMatch(/^LATER/);
+  expect(await logIn(7)).toMatch(/^LATER/);
   expect(await query(client, 'UMCTL LEASE 0 1000')).toMatch(/^ERR syntax/);
 });
 

@@ -8,6 +8,8 @@ import {
   type Durability,
   encodeSetCluster,
   encodeSetRepl,
+  getControlAddress,
+  getSyncState,
   type Heartbeat,
   type NodeAddress,
   parseClusterName,
@@ -20,7 +22,6 @@ import {
   type SyncRequest,
   type SyncState,
   UNTRACKED,
-  getControlAddress,
 } from '@undermoon/cluster-meta';
 import { getReplyText, type RespValue } from '@undermoon/resp';
 import { RedisControlClient } from '@undermoon/resp/node';
@@ -97,11 +98,16 @@ export class ManagedShard {
 
   /** Swaps the roles. If the replica is out of sync, this is a forced failover. */
   promote(): void {
-    const { state, masterRunId, replicaRunId } = this.sync;
+    const { masterRunId, inSync, brokerLeaseMs } = this.sync;
     [this.master, this.replica] = [this.replica, this.master];
-    const swapped = { masterRunId: replicaRunId, replicaRunId: masterRunId };
-    if (state === 'out-of-sync') this.#record({ state });
-    else this.#record({ state: 'promoting', ...swapped, wasLagging: state === 'lagging' });
+    const former = { node: toAddress(this.replica.server), runId: masterRunId };
+    this.#record({
+      term: parseEpoch(this.epoch + 1)!,
+      requestId: null,
+      masterRunId: inSync[0]?.runId ?? null,
+      inSync: inSync.length === 0 ? [] : [former],
+      brokerLeaseMs,
+    });
   }
 
   setDurability(durability: Durability): void {
@@ -111,7 +117,7 @@ export class ManagedShard {
 
   replaceReplica(replica: Side): void {
     this.replica = replica;
-    this.#record({ state: 'out-of-sync' });
+    this.#record({ inSync: [] });
     void this.#coordinate(replica.proxy);
   }
 
@@ -121,7 +127,7 @@ export class ManagedShard {
       const heartbeat = await this.fetchHeartbeat(this.master);
       const epoch = await this.call(this.master, 'UMCTL', 'GETEPOCH');
       const isCurrent = epoch !== null && getReplyText(epoch) === `${this.epoch}`;
-      return isCurrent && heartbeat?.requests.length === 0 ? this.sync.state : 'pending';
+      return isCurrent && heartbeat?.requests.length === 0 ? getSyncState(this.sync) : 'pending';
     };
     await vi.waitUntil(async () => (await getState()) === state, POLL);
   }
@@ -179,16 +185,13 @@ export class ManagedShard {
     }
   }
 
-  #apply({ id, kind, master, version, masterRunId, replicaRunId }: SyncRequest): void {
+  #apply({ id, master, version, masterRunId, inSync, brokerLeaseMs }: SyncRequest): void {
     if (master !== this.master.server || version !== this.sync.version) return;
-    const state = (
-      { 'mark-out-of-sync': 'out-of-sync', 'mark-in-sync': 'in-sync', lease: 'lagging' } as const
-    )[kind];
-    this.#record({ state, requestId: id, masterRunId, replicaRunId });
+    this.#record({ requestId: id, masterRunId, inSync, brokerLeaseMs });
   }
 
   #record(sync: Partial<ShardSync>): void {
-    this.sync = { ...UNTRACKED, ...sync, version: parseEpoch(++this.epoch)! };
+    this.sync = { ...this.sync, ...sync, isTracked: true, version: parseEpoch(++this.epoch)! };
   }
 
   /** A proxy that has been replaced gets the metadata of a spare. */

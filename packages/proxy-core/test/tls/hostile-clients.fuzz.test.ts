@@ -78,7 +78,7 @@ test('a storm of handshakes delays neither the control plane nor the lease', asy
 
   await using client = await connectTo(master.proxy);
   expect(await query(client, 'SET key 1')).toBe('OK');
-  expect(shard.sync).toMatchObject({ state: 'in-sync', version });
+  expect(shard.sync).toMatchObject({ inSync: [{ node: shard.replica.server }], version });
   expect(logger.lines.slice(from).filter(({ message }) => message.includes('lease'))).toEqual([]);
 });
 

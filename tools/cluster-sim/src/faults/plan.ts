@@ -7,7 +7,7 @@ import type { Fault, FaultDetails, Incident, Scenario, Target, Transition } from
 type Setup = Omit<Scenario, 'incidents'>;
 
 /** The most replicas per shard that a seed draws. The failover protocol supports one. */
-const REPLICAS_MAX = 1;
+const REPLICAS_MAX = 2;
 const SHARDS_MAX = 7;
 const SERVERS_MAX = 6;
 const HOUR_MS = 3_600_000;

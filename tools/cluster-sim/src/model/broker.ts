@@ -350,6 +350,5 @@ export interface Shard extends BrokerShard {
 }
 
 function withRecord(shard: BrokerShard): Shard {
-  const replicas = shard.replicas.map(({ address }) => address);
-  return { ...shard, record: readRecord(shard.sync, replicas) };
+  return { ...shard, record: readRecord(shard.sync) };
 }

@@ -1,7 +1,6 @@
 import type { BlockedFailover, BlockedReasonCode } from '@undermoon/broker-api';
 import type { StoreCommands, StoreStep } from '../state/command.ts';
 import { compareText, type StoreState } from '../state/model.ts';
-import { getRecordedReplica } from '../state/shard-record.ts';
 import { findMember, listMasterShards } from '../state/shard.ts';
 
 /** Lists the blocked failovers, sorted by master. */
@@ -12,7 +11,7 @@ export function listBlockedFailovers(state: StoreState): BlockedFailover[] {
     if (member === null) continue;
     for (const reason of blocked) {
       const shard = listMasterShards(member).find(({ master }) => master === reason.node);
-      const replica = shard && getRecordedReplica(shard);
+      const replica = shard?.replicas[0];
       if (!replica) continue;
       failovers.push({ address, cluster: member.cluster.name, survivor: replica.proxy, ...reason });
     }

@@ -42,7 +42,9 @@ export function promoteReplicas(
     findPromotionBlocker(promotion, statuses) ??
     (isDown(state, address, context) ? null : findLaggingBlocker(promotion, cluster.config));
   let next = state;
-  for (const promotion of shards.flatMap((shard) => chooseSuccessor(shard, statuses) ?? [])) {
+  for (const promotion of shards.flatMap(
+    (shard) => chooseSuccessor(state, shard, statuses) ?? [],
+  )) {
     const { shard } = promotion;
     const blocker = isForced ? null : findBlocker(promotion);
     if (blocker === null) {

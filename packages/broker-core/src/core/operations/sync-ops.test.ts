@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { metaStoreToJson } from '@undermoon/broker-api';
 import {
   getAddressHost,
+  getSyncState,
   type NodeAddress,
   parseClusterName,
   type SyncRequest,
@@ -23,12 +24,14 @@ import {
   storeWithCluster,
   listDemoShards,
 } from '../../../test/store-fixture.ts';
+import { SHAPES } from '../../../test/shard-fixture.ts';
 import { isAllocatable } from '../placement/allocate.ts';
 import type { StoreCommand, StoreOutcome } from '../state/command.ts';
 import { emptyStore } from '../state/model.ts';
 import type { BackendStatus } from '../state/proxy-status.ts';
 import { clusterMigrations, proxyView } from '../state/query.ts';
 import { parseDump } from '../state/restore.ts';
+import { mayRemoveServer, mayReplaceServer, removeServer } from '../state/shard-record.ts';
 import type { Shard } from '../state/shard.ts';
 import { listBlockedFailovers } from './blocked-failover.ts';
 
@@ -56,7 +59,7 @@ class Scenario {
 
   /** The master and state of each shard. */
   get summary(): string[][] {
-    return this.shards.map(({ master, sync }) => [master, sync.state]);
+    return this.shards.map(({ master, sync }) => [master, getSyncState(sync)]);
   }
 
   get blocked(): ReturnType<typeof listBlockedFailovers> {
@@ -69,7 +72,7 @@ class Scenario {
     return shard;
   }
 
-  /** Relays requests and returns the number that were applied. */
+  /** Relays requests and returns the number of events. */
   relay(...requests: SyncRequest[]): number {
     return this.store.step({ kind: 'sync-shards', requests }).events.length;
   }
@@ -134,17 +137,17 @@ describe('the broker lease', () => {
     const scenario = startLagging();
     const { version } = scenario.shard(A1).sync;
     expect(scenario.relay(buildSyncRequest(scenario.shard(A1), 'lease'))).toBe(0);
-    expect(scenario.shard(A1).sync).toMatchObject({ state: 'lagging', version: version + 1 });
+    expect(scenario.shard(A1).sync).toMatchObject({ brokerLeaseMs: 3000, version: version + 1 });
     const late = buildSyncRequest(scenario.shard(A1), 'lease');
     scenario.failover(A1);
     scenario.relay(late);
-    expect(scenario.shard(A2).sync).toMatchObject({ state: 'promoting', wasLagging: true });
+    expect(scenario.shard(A2).sync).toMatchObject({ requestId: null, brokerLeaseMs: 3000 });
   });
 
   test('stays in the record through reversals of the promotion', () => {
     const scenario = startLagging();
     for (const master of [A1, A2, A1]) scenario.failover(master);
-    expect(scenario.shard(A2).sync).toMatchObject({ state: 'promoting', wasLagging: true });
+    expect(scenario.shard(A2).sync).toMatchObject({ requestId: null, brokerLeaseMs: 3000 });
   });
 
   test.each([
@@ -154,16 +157,19 @@ describe('the broker lease', () => {
     const scenario = startLagging();
     scenario.store.run({ kind: 'change-config', name: DEMO, changes: [[field, value]] });
     scenario.relay(buildSyncRequest(scenario.shard(B1), 'lease'));
-    expect(scenario.shards.map(({ sync }) => sync.state)).toEqual(['out-of-sync', 'out-of-sync']);
+    expect(scenario.shards.map(({ sync }) => getSyncState(sync))).toEqual([
+      'out-of-sync',
+      'out-of-sync',
+    ]);
   });
 
   test('ends when a migration is planned', () => {
     const scenario = startInSync(storeWithCluster(4, 4));
     scenario.store.run({ kind: 'add-nodes', name: DEMO, nodeNumber: 4 });
     scenario.relay(...scenario.shards.slice(0, 1).map((shard) => buildSyncRequest(shard, 'lease')));
-    expect(scenario.shards[0]?.sync.state).toBe('lagging');
+    expect(getSyncState(scenario.shards[0]?.sync)).toBe('lagging');
     scenario.store.run({ kind: 'expand', name: DEMO });
-    expect(scenario.shards[0]?.sync.state).toBe('out-of-sync');
+    expect(getSyncState(scenario.shards[0]?.sync)).toBe('out-of-sync');
   });
 
   test('allows no planned switchover, and no promotion of a replica that has restarted', () => {
@@ -184,11 +190,10 @@ describe('mark-out-of-sync and mark-in-sync', () => {
     scenario.markAllInSync();
     expect(store.epochs).toEqual([5, 5]);
     const sync = {
-      state: 'in-sync',
       version: 5,
       requestId: 'mark-in-sync-0',
       masterRunId: getRunId(A1),
-      replicaRunId: getRunId(A2),
+      inSync: [{ node: A2, runId: getRunId(A2) }],
     };
     expect(proxyView(store.state, proxyAt(1), 0)?.nodes[0]).toMatchObject({ address: A1, sync });
     expect(proxyView(store.state, proxyAt(2), 0)?.nodes[1]).toMatchObject({ address: A2, sync });
@@ -201,8 +206,8 @@ describe('mark-out-of-sync and mark-in-sync', () => {
     scenario.relay(
       { ...request, proxy: proxyAt(2) },
       { ...request, proxy: proxyAt(9) },
-      { ...request, replica: B1 },
-      { ...request, proxy: proxyAt(2), master: A2, replica: A1 },
+      { ...request, inSync: [{ node: B1, runId: getRunId(B1) }] },
+      { ...request, proxy: proxyAt(2), master: A2 },
     );
     expect(scenario.store.state).toBe(state);
     expect(scenario.relay(request, request)).toBe(1);
@@ -214,7 +219,8 @@ describe('mark-out-of-sync and mark-in-sync', () => {
     scenario.markOutOfSync(A1);
     const delayed = buildSyncRequest(scenario.shard(A1), 'mark-in-sync');
     scenario.markOutOfSync(A1);
-    expect(scenario.relay(delayed)).toBe(0);
+    scenario.relay(delayed);
+    expect(scenario.shard(A1).sync.inSync).toEqual([]);
   });
 
   test('they are accepted from reported and drained proxies, and do not restart migrations', () => {
@@ -265,11 +271,13 @@ describe('a host is lost', () => {
     scenario.store.report(1);
     expect(scenario.failover(1)).toEqual(NOT_REPLACED);
     expect(scenario.shard(A2).sync).toEqual({
-      state: 'promoting',
+      isTracked: true,
       version: scenario.store.epochs[1],
+      term: scenario.store.epochs[1],
       requestId: null,
       masterRunId: getRunId(A2),
-      replicaRunId: getRunId(A1),
+      inSync: [{ node: A1, runId: getRunId(A1) }],
+      brokerLeaseMs: 0,
     });
     const { state } = scenario.store;
     expect(scenario.failover(1)).toEqual(NOT_REPLACED);
@@ -284,7 +292,6 @@ describe('a host is lost', () => {
     ]);
     expect(scenario.shard(A2).sync.requestId).toBe(requestId);
     expect(scenario.shard(A2).sync.version).toBeGreaterThan(version);
-    expect(scenario.shard(B1).sync.requestId).toBeNull();
   });
 
   test('the replica is still promoted if the broker returns a day later', () => {
@@ -419,7 +426,7 @@ describe('a Redis master is lost', () => {
     });
     expect(scenario.failover(A2, { [A1]: { master: null, hasSynced: false } }).ok).toBe(true);
     expect(scenario.shard(A1).sync).toMatchObject({
-      state: 'promoting',
+      requestId: null,
       masterRunId: getRunId(A1),
     });
   });
@@ -430,6 +437,99 @@ describe('a Redis master is lost', () => {
     scenario.relay({ ...buildSyncRequest(scenario.shard(A1), 'mark-in-sync'), masterRunId: null });
     expect(scenario.failover(A1).ok).toBe(true);
     expect(scenario.failover(A2)).toMatchObject({ reason: 'REPLICA_RESTARTED' });
+  });
+});
+
+describe('a shard with two replicas', () => {
+  const [M, R1, R2] = [A1, address('10.0.0.2:7001'), address('10.0.0.3:7001')];
+  const start = (): Scenario => startInSync(SHAPES.twoReplicas());
+  const listInSync = ({ shards: [shard] }: Scenario) => shard?.sync.inSync.map(({ node }) => node);
+  const getMaster = ({ shards: [shard] }: Scenario) => shard?.master;
+
+  test('keeps the old master and the other replica promotable, through two failovers', () => {
+    const scenario = start();
+    scenario.failover(M);
+    expect([getMaster(scenario), listInSync(scenario)]).toEqual([R1, [M, R2]]);
+    const { term } = scenario.shard(R1).sync;
+    scenario.failover(R1, { [M]: null });
+    expect([getMaster(scenario), listInSync(scenario)]).toEqual([R2, [R1, M]]);
+    expect(scenario.shard(R2).sync.term).toBeGreaterThan(term);
+  });
+
+  test.each<[string, Faults, NodeAddress]>([
+    ['the higher offset', { [R1]: { finalOffset: 5 }, [R2]: { finalOffset: 6 } }, R2],
+    ['the first of equal offsets', { [R1]: { finalOffset: 6 }, [R2]: { finalOffset: 6 } }, R1],
+    ['the first if its offset is unknown', { [R2]: { finalOffset: 6 } }, R1],
+    [
+      'the one that kept its process',
+      { [R1]: { runId: 'new', finalOffset: 9 }, [R2]: { finalOffset: 6 } },
+      R2,
+    ],
+    ['the one that is reachable', { [R1]: null }, R2],
+  ])('promotes %s', (_, faults, expected) => {
+    const scenario = start();
+    expect(scenario.failover(M, faults).ok).toBe(true);
+    expect(getMaster(scenario)).toBe(expected);
+  });
+
+  test('neither promotes nor switches over to a replica that was dropped', () => {
+    const scenario = start();
+    scenario.relay(buildSyncRequest(scenario.shard(M), 'mark-in-sync', [R2]));
+    expect(scenario.failover(M, { [R2]: null })).toMatchObject({ code: 'FAILOVER_BLOCKED' });
+    expect(scenario.drain(1)).toBeNull();
+    expect([getMaster(scenario), listInSync(scenario)]).toEqual([R2, [M]]);
+  });
+
+  test('promotes the replica that a new master finds ahead, but only before that master has reported', () => {
+    const scenario = start();
+    const handOver = (from: NodeAddress, successor: NodeAddress): number =>
+      scenario.relay({ ...buildSyncRequest(scenario.shard(from), 'mark-in-sync'), successor });
+    expect(handOver(M, R2)).toBe(0);
+    scenario.failover(M);
+    scenario.store.report(1);
+    expect(handOver(R1, M)).toBe(0);
+    expect(handOver(R1, R2)).toBe(1);
+    expect([getMaster(scenario), listInSync(scenario)]).toEqual([R2, [R1, M]]);
+    expect(scenario.shard(R2).sync).toMatchObject({ requestId: null, masterRunId: getRunId(R2) });
+  });
+
+  test('lags with `replicated` until its replicas are reported as down, unless the master is too', () => {
+    const scenario = start();
+    const { store } = scenario;
+    store.must({ kind: 'change-config', name: DEMO, changes: [['durability', 'replicated']] });
+    const renew = () => {
+      scenario.relay(buildSyncRequest(scenario.shard(M), 'lease'));
+      return listInSync(scenario);
+    };
+    expect(renew()).toEqual([R1, R2]);
+    store.report(2);
+    expect(renew()).toEqual([R2]);
+    store.report(1);
+    store.report(3);
+    expect(renew()).toEqual([R2]);
+  });
+
+  test('remembers the longest broker lease, also when a replica is removed', () => {
+    const scenario = start();
+    for (const brokerLeaseMs of [9000, 3000])
+      scenario.relay({ ...buildSyncRequest(scenario.shard(M), 'lease'), brokerLeaseMs });
+    expect(removeServer(scenario.shard(M), R1, epoch(99)).sync).toMatchObject({
+      version: 99,
+      inSync: [{ node: R2 }],
+      brokerLeaseMs: 9000,
+    });
+  });
+
+  test('gives up a failed server only once a master has dropped it', () => {
+    const scenario = start();
+    expect([
+      mayRemoveServer(scenario.shard(M), R1),
+      mayReplaceServer(scenario.shard(M), R1),
+    ]).toEqual([true, false]);
+    scenario.failover(M);
+    expect(mayRemoveServer(scenario.shard(R1), M)).toBe(false);
+    scenario.relay(buildSyncRequest(scenario.shard(R1), 'mark-in-sync', [R2]));
+    expect(mayReplaceServer(scenario.shard(R1), M)).toBe(true);
   });
 });
 
@@ -460,7 +560,7 @@ describe('a blocked failover', () => {
       },
     ]);
     scenario.store.must(scenario.prepare(A1, { [A2]: { runId: 'chosen' } }, true));
-    expect(scenario.shard(A2).sync).toMatchObject({ state: 'out-of-sync', masterRunId: 'chosen' });
+    expect(scenario.shard(A2).sync).toMatchObject({ inSync: [], masterRunId: 'chosen' });
     expect(scenario.blocked).toEqual([]);
   });
 
@@ -513,7 +613,7 @@ describe('without leases', () => {
     scenario.markOutOfSync(A1);
     const { version } = scenario.shard(A1).sync;
     expect(scenario.failover(A1, { [A2]: { isManaged: false, runId: null } }).ok).toBe(true);
-    expect(scenario.shard(A2).sync.state).toBe('untracked');
+    expect(getSyncState(scenario.shard(A2).sync)).toBe('untracked');
     expect(scenario.shard(A2).sync.version).toBeGreaterThan(version);
   });
 });

@@ -1,23 +1,28 @@
-import type { ShardRecord } from '@undermoon/broker-api';
+import type { ShardRecord, StoredCluster } from '@undermoon/broker-api';
 import {
-  type ClusterConfig,
-  nextEpoch,
   type Epoch,
+  getReplicaRunId,
+  getReplicaState,
+  getSyncState,
+  type InSyncReplica,
+  nextEpoch,
+  type NodeAddress,
+  type ShardSync,
   type SyncRequest,
 } from '@undermoon/cluster-meta';
+import { canHostMasters, createSuccessorRecord } from '../placement/promotion.ts';
 import { done, type ApplyContext, type StoreEvent, type StoreStep } from '../state/command.ts';
 import { bumpCluster } from '../state/epoch.ts';
-import { markBlocked } from '../state/failure-reports.ts';
+import { isDown, markBlocked } from '../state/failure-reports.ts';
 import { withCluster, type StoreState } from '../state/model.ts';
-import { getRecordedReplica, withRecord } from '../state/shard-record.ts';
+import { withRecord } from '../state/shard-record.ts';
 import { findMember, listMasterShards, withShards, type Shard } from '../state/shard.ts';
-import { renewMigrations } from './migration-ops.ts';
-
-type GrantedState = 'in-sync' | 'lagging' | 'out-of-sync';
+import { renewMigrations, storeRoleChange } from './migration-ops.ts';
+import { toPromotionEvent } from './promotion-ops.ts';
 
 /**
  * Applies the masters' requests, each as a compare-and-swap on the record of its shard. Outdated requests are
- * ignored. Each changed cluster gets one new epoch, which is also the new version of its changed records.
+ * ignored. The changed records of a cluster share one new epoch, which is also their version.
  */
 export function syncShards(
   state: StoreState,
@@ -33,66 +38,118 @@ export function syncShards(
     // A version from this very batch cannot have reached the master.
     if (shard === undefined || request.version > state.globalEpoch) continue;
     const { cluster } = member;
+    if (request.successor !== undefined) {
+      const step = promoteSuccessor(next, cluster, shard, request.successor);
+      next = step.state;
+      events.push(...step.events);
+      continue;
+    }
     const isBumped = cluster.epoch > state.globalEpoch;
     const version = isBumped ? cluster.epoch : nextEpoch(next.globalEpoch);
-    const granted = decideState(shard, request, cluster.config);
-    const record = createRecord(shard, request, granted, version, context.nowSeconds);
+    const inSync = decideInSync(cluster, shard, request, (proxy) => isDown(state, proxy, context));
+    const record = createRecord(shard, { ...request, inSync }, version, context.nowSeconds);
     const updated = withShards(cluster, [withRecord(shard, record)]);
     // A restarted destination may have lost slots that it had taken, and their commit may still be in flight.
-    const isRestarted =
-      shard.sync.state !== 'untracked' && shard.sync.masterRunId !== request.masterRunId;
+    const isRestarted = shard.sync.isTracked && shard.sync.masterRunId !== request.masterRunId;
     const imports = cluster.migrations.filter(({ to }) => to === shard.id);
     const changed = isRestarted ? renewMigrations(updated, imports, version) : updated;
     next = isBumped ? withCluster(next, cluster.name, changed) : bumpCluster(next, changed);
-    const { proxy: address, master, replica } = request;
     // The master is alive, so the reason for which its failover was blocked is outdated.
-    next = markBlocked(next, address, master, null);
-    if (granted === 'lagging' && shard.sync.state === 'lagging') continue;
-    events.push({
-      kind: `replica-${granted}`,
-      name: cluster.name,
-      shard: shard.id,
-      address,
-      master,
-      replica,
-    });
+    next = markBlocked(next, request.proxy, request.master, null);
+    events.push(...describeChange(cluster, shard, record.sync));
   }
   return done(next, events);
 }
 
-function matches(shard: Shard, request: SyncRequest): boolean {
-  const { master, sync } = shard;
-  const replica = getRecordedReplica(shard)?.address;
+function matches({ master, replicas, sync }: Shard, request: SyncRequest): boolean {
+  const named = replicas.filter(({ address }) =>
+    request.inSync.some(({ node }) => node === address),
+  );
   return (
-    master === request.master && replica === request.replica && sync.version === request.version
+    master === request.master &&
+    sync.version === request.version &&
+    named.length === request.inSync.length
   );
 }
 
-/** A request for a lease that cannot be granted marks the replica out of sync, which makes the master go solo. */
-function decideState({ sync }: Shard, request: SyncRequest, config: ClusterConfig): GrantedState {
-  if (request.kind !== 'lease') return request.kind === 'mark-in-sync' ? 'in-sync' : 'out-of-sync';
-  const isEligible =
-    (sync.state === 'in-sync' || sync.state === 'lagging') &&
-    sync.masterRunId === request.masterRunId &&
-    sync.replicaRunId === request.replicaRunId;
+/** Promotes the replica that a new master has found to be ahead of it. That master has just seen its run ID. */
+function promoteSuccessor(
+  state: StoreState,
+  cluster: StoredCluster,
+  shard: Shard,
+  successor: NodeAddress,
+): StoreStep {
+  const replica = shard.replicas.find(({ address }) => address === successor);
+  const isInSync = getReplicaState(shard.sync, successor) === 'promoting';
+  if (replica === undefined || !isInSync || !canHostMasters(state, replica.proxy))
+    return done(state, []);
+  const record = createSuccessorRecord({ shard, replica }, nextEpoch(state.globalEpoch));
+  const changed = withShards(cluster, [withRecord({ ...shard, master: successor }, record)]);
+  const event = toPromotionEvent(cluster, { shard, replica });
+  return done(storeRoleChange(state, cluster, changed), [event]);
+}
+
+/** Only replicas that are in the set can be lagging. If none is left, the master goes solo. */
+function decideInSync(
+  { config }: StoredCluster,
+  { sync, replicas, masterProxy }: Shard,
+  { inSync, masterRunId, brokerLeaseMs }: SyncRequest,
+  isProxyDown: (proxy: NodeAddress) => boolean,
+): readonly InSyncReplica[] {
+  if (brokerLeaseMs === 0 || masterRunId === null) return inSync;
   // The master may not know the current settings yet.
-  const isAllowed = config.durability !== 'replicated' && config.failoverMaxLoss > 0;
-  return isEligible && isAllowed ? 'lagging' : 'out-of-sync';
+  const blocksWrites = config.durability === 'replicated';
+  const isAllowed = config.failoverMaxLoss > 0 && (!blocksWrites || replicas.length > 1);
+  if (!isAllowed || sync.requestId === null || sync.masterRunId !== masterRunId) return [];
+  // Writes need not wait for replicas that the coordinators have lost too.
+  const down =
+    blocksWrites && !isProxyDown(masterProxy)
+      ? replicas.filter(({ proxy }) => isProxyDown(proxy))
+      : [];
+  return inSync.filter(
+    ({ node, runId }) =>
+      runId !== null &&
+      runId === getReplicaRunId(sync, node) &&
+      !down.some(({ address }) => address === node),
+  );
 }
 
 function createRecord(
-  { sync, leftSyncAt, formerReplica }: Shard,
-  { id: requestId, masterRunId, replicaRunId }: SyncRequest,
-  state: GrantedState,
+  { sync: before, leftSyncAt, formerReplica }: Shard,
+  request: SyncRequest,
   version: Epoch,
   nowSeconds: number,
 ): ShardRecord {
-  const record = { state, version, requestId, masterRunId, replicaRunId };
-  if (state === 'in-sync') return { sync: record, leftSyncAt: null };
-  const wasInSync = sync.state === 'in-sync' || sync.state === 'promoting';
-  return {
-    sync: state === 'lagging' ? record : { ...record, replicaRunId: null },
-    leftSyncAt: wasInSync ? nowSeconds : leftSyncAt,
-    ...(formerReplica && { formerReplica }),
+  const { id: requestId, masterRunId, inSync } = request;
+  // The master holds the previous lease until it learns of this one, which may be shorter.
+  const brokerLeaseMs =
+    request.brokerLeaseMs && Math.max(request.brokerLeaseMs, before.brokerLeaseMs);
+  const sync = {
+    isTracked: true,
+    version,
+    term: before.term,
+    requestId,
+    masterRunId,
+    inSync,
+    brokerLeaseMs,
   };
+  if (getSyncState(sync) === 'in-sync') return { sync, leftSyncAt: null };
+  const wasInSync = ['in-sync', 'promoting'].includes(getSyncState(before));
+  return { sync, leftSyncAt: wasInSync ? nowSeconds : leftSyncAt, formerReplica };
+}
+
+function describeChange({ name }: StoredCluster, shard: Shard, sync: ShardSync): StoreEvent[] {
+  const { id, masterProxy: address, master, sync: before } = shard;
+  const subject = { name, shard: id, address, master };
+  const events = shard.replicas.flatMap(({ address: replica }): StoreEvent[] => {
+    const state = getReplicaState(sync, replica);
+    const isSame =
+      state === getReplicaState(before, replica) &&
+      getReplicaRunId(sync, replica) === getReplicaRunId(before, replica);
+    if (isSame || state === 'promoting' || state === 'untracked') return [];
+    return [{ kind: `replica-${state}`, ...subject, replica }];
+  });
+  // A restarted master reports its new run ID unless an intact replica takes over.
+  const isRestarted = before.masterRunId !== null && before.masterRunId !== sync.masterRunId;
+  return isRestarted ? [{ kind: 'master-restarted', ...subject }, ...events] : events;
 }

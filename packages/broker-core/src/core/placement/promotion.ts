@@ -1,7 +1,8 @@
 // The promotion rule, for failover, drain and balance alike. It is that of Kafka's in-sync replica set (KIP-903): a
-// replica is promoted only if the shard's record says that it is in sync or lagging, and it is still the recorded process.
+// replica is promoted only if it is in the in-sync set of the shard's record, and it is still the recorded process.
 // No timestamps are involved. The statuses are fetched before the command is applied, but the record is the one that
-// the command meets, so of a mark-out-of-sync request and a promotion exactly one wins.
+// the command meets, so of a request to drop a replica and its promotion exactly one wins. The other replicas and the old
+// master stay in the set, so a second promotion is always possible.
 //
 // The record means nothing if no master has reported or the replica's proxy grants no leases. Any replica that has
 // completed a sync is promoted then, without protection against split brain.
@@ -9,6 +10,9 @@
 import type { BlockedReason, ShardRecord, ShardServer, StoredCluster } from '@undermoon/broker-api';
 import {
   getLaggingLossSeconds,
+  getReplicaRunId,
+  getReplicaState,
+  getSyncState,
   type ClusterConfig,
   UNTRACKED,
   type Epoch,
@@ -16,13 +20,7 @@ import {
 } from '@undermoon/cluster-meta';
 import type { StoreState } from '../state/model.ts';
 import { findBackendStatus, type BackendStatus, type ProxyStatus } from '../state/proxy-status.ts';
-import {
-  createOutOfSync,
-  getRecordedReplica,
-  getReplicaState,
-  isTracked,
-  withRecord,
-} from '../state/shard-record.ts';
+import { createOutOfSync, isTracked, withRecord } from '../state/shard-record.ts';
 import { withShards, type Shard } from '../state/shard.ts';
 
 /** A replica that is to become the master of its shard. */
@@ -39,14 +37,32 @@ export function listPromotions(shard: Shard): Promotion[] {
   return shard.replicas.map((replica) => ({ shard, replica }));
 }
 
-/** Chooses the first replica that may be promoted, or else the first one. Returns `null` if the shard has none. */
-export function chooseSuccessor(shard: Shard, statuses: readonly ProxyStatus[]): Promotion | null {
-  const candidates = listPromotions(shard);
-  return (
-    candidates.find((each) => findPromotionBlocker(each, statuses) === null) ??
-    candidates[0] ??
-    null
+/**
+ * Chooses the replica to promote: the one with the highest offset among those that may be promoted, or else the best
+ * one to force. Ties go to the first. Returns `null` if the shard has none.
+ */
+export function chooseSuccessor(
+  state: StoreState,
+  shard: Shard,
+  statuses: readonly ProxyStatus[],
+): Promotion | null {
+  const getStatus = ({ replica }: Promotion): BackendStatus | undefined =>
+    findBackendStatus(statuses, replica.proxy, replica.address);
+  const preferences: readonly ((promotion: Promotion) => boolean)[] = [
+    (each) => findPromotionBlocker(each, statuses) === null,
+    (each) => getStatus(each)?.isUp === true,
+    ({ replica }) => getReplicaState(shard.sync, replica.address) !== 'out-of-sync',
+    ({ replica }) => canHostMasters(state, replica.proxy),
+  ];
+  const [first = null, ...others] = preferences.reduce(
+    (candidates, isPreferred) =>
+      candidates.some(isPreferred) ? candidates.filter(isPreferred) : candidates,
+    listPromotions(shard),
   );
+  // An unknown offset decides nothing. The successor compares itself with the others before it takes over.
+  const isAhead = (one: Promotion, other: Promotion): boolean =>
+    (getStatus(one)?.finalOffset ?? -Infinity) > (getStatus(other)?.finalOffset ?? Infinity);
+  return first && others.reduce((best, each) => (isAhead(each, best) ? each : best), first);
 }
 
 /** Returns the reason a replica must not replace its master, or `null` if it may. */
@@ -73,13 +89,13 @@ export function findPromotionBlocker(
       ? ''
       : ` (it has ${status.keyCount} ${status.keyCount === 1 ? 'key' : 'keys'})`;
   const isInSync = hasRecord
-    ? getReplicaState(shard, promotion.replica) !== 'out-of-sync'
+    ? getReplicaState(sync, replica) !== 'out-of-sync'
     : status.master === master && status.hasSynced;
   if (!isInSync) {
     const message = `the replica ${replica} is not in sync with ${master}${keys}`;
     return { reason: 'REPLICA_OUT_OF_SYNC', message, loss: describeMissedWrites(promotion) };
   }
-  if (hasRecord && status.runId !== sync.replicaRunId) {
+  if (hasRecord && status.runId !== getReplicaRunId(sync, replica)) {
     const message = `the replica ${replica} has restarted since it was last in sync${keys}`;
     return { reason: 'REPLICA_RESTARTED', message, loss: describeMissedWrites(promotion) };
   }
@@ -91,7 +107,8 @@ export function findLaggingBlocker(
   { shard, replica }: Promotion,
   config: ClusterConfig,
 ): PromotionBlocker | null {
-  const loss = shard.sync.state === 'lagging' ? describeLaggingLoss(shard, config) : null;
+  const loss =
+    getSyncState(shard.sync) === 'lagging' ? describeLaggingLoss({ shard, replica }, config) : null;
   if (loss === null || !shard.hasSlots) return null;
   const message = `the replica ${replica.address} is lagging, and the coordinators have not reported ${shard.master} as down`;
   return { reason: 'REPLICA_OUT_OF_SYNC', message, loss };
@@ -103,7 +120,8 @@ export function canSwitchOver(promotion: Promotion, statuses: readonly ProxyStat
   const status = findBackendStatus(statuses, replica.proxy, replica.address);
   if (status === undefined || findPromotionBlocker(promotion, statuses) !== null) return false;
   if (!shard.hasSlots) return true;
-  if (isRecordValid(shard, status) && getReplicaState(shard, replica) !== 'in-sync') return false;
+  if (isRecordValid(shard, status) && getReplicaState(shard.sync, replica.address) !== 'in-sync')
+    return false;
   return status.master === shard.master && status.isLinked;
 }
 
@@ -137,29 +155,39 @@ function createPromotedRecord(
   version: Epoch,
 ): ShardRecord {
   const status = findBackendStatus(statuses, replica.proxy, replica.address);
-  if (status?.isManaged === false) return { sync: { ...UNTRACKED, version }, leftSyncAt: null };
+  if (status?.isManaged === false)
+    return { sync: { ...UNTRACKED, version, term: version }, leftSyncAt: null };
   // A shard without slots is promoted in any state, so check the rule as if it had some.
   if (findPromotionBlocker({ shard: { ...shard, hasSlots: true }, replica }, statuses) !== null) {
     // Naming the process makes its proxy serve it, instead of waiting to compare it with the old master.
-    return createOutOfSync(version, status?.runId ?? null);
+    const { sync } = createOutOfSync(version, status?.runId ?? null);
+    return { sync: { ...sync, brokerLeaseMs: shard.sync.brokerLeaseMs }, leftSyncAt: null };
   }
-  const { masterRunId: replicaRunId, replicaRunId: masterRunId } = shard.sync;
-  const sync = { state: 'promoting', version, requestId: null, masterRunId, replicaRunId } as const;
-  // Reversals keep the mark, because the master that holds the broker lease may have heard of none of them.
-  if (!isLagging(shard)) return { sync, leftSyncAt: null };
-  return { sync: { ...sync, wasLagging: true }, leftSyncAt: shard.leftSyncAt };
+  return createSuccessorRecord({ shard, replica }, version);
 }
 
-/** States what promoting the shard's replica may lose because it is lagging, or returns `null` if nothing. */
-export function describeLaggingLoss(shard: Shard, config: ClusterConfig): string | null {
-  const seconds = isLagging(shard) ? getLaggingLossSeconds(config) : 0;
-  const replica = getRecordedReplica(shard);
-  if (seconds === 0 || replica === null) return null;
-  return `up to ${seconds} s of ${describeMissedWrites({ shard, replica })}`;
+/** Creates the record of a shard whose in-sync replica is promoted. */
+export function createSuccessorRecord({ shard, replica }: Promotion, version: Epoch): ShardRecord {
+  const { master, sync: before, leftSyncAt } = shard;
+  const others = before.inSync.filter(({ node }) => node !== replica.address);
+  // The old master comes first. The broker lease stays, because the master that holds it may have heard of none of the promotions since.
+  const sync = {
+    ...before,
+    version,
+    term: version,
+    requestId: null,
+    masterRunId: getReplicaRunId(before, replica.address),
+    inSync: [{ node: master, runId: before.masterRunId }, ...others],
+  };
+  return { sync, leftSyncAt: sync.brokerLeaseMs > 0 ? leftSyncAt : null };
 }
 
-function isLagging({ sync }: Shard): boolean {
-  return sync.state === 'lagging' || sync.wasLagging === true;
+/** States what a promotion may lose because the replica is lagging, or returns `null` if nothing. */
+export function describeLaggingLoss(promotion: Promotion, config: ClusterConfig): string | null {
+  const { sync } = promotion.shard;
+  const isLagging = sync.brokerLeaseMs > 0 && sync.inSync.length > 0;
+  const seconds = isLagging ? getLaggingLossSeconds(config, sync) : 0;
+  return seconds === 0 ? null : `up to ${seconds} s of ${describeMissedWrites(promotion)}`;
 }
 
 function isRecordValid(shard: Shard, replica: BackendStatus): boolean {

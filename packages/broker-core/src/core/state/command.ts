@@ -163,6 +163,8 @@ export interface StoreEvents {
   /** Renewals of the broker lease have no event. */
   'replica-lagging': ShardEvent;
   'replica-out-of-sync': ShardEvent;
+  /** The master has reported another process than the recorded one. */
+  'master-restarted': Omit<ShardEvent, 'replica'>;
   'failover-blocked': { name: ClusterName; shard: number; address: NodeAddress } & Omit<
     BlockedReason,
     'since'

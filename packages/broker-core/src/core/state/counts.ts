@@ -1,5 +1,5 @@
 import type { StoredCluster } from '@undermoon/broker-api';
-import type { SyncState } from '@undermoon/cluster-meta';
+import { getSyncState, type SyncState } from '@undermoon/cluster-meta';
 import type { StoreState } from './model.ts';
 
 /** Counts each proxy in one state. A spare with a failure report cannot be used, and counts as failed. */
@@ -21,6 +21,6 @@ export function countShards(
   clusters: Iterable<StoredCluster>,
 ): Readonly<Record<SyncState, number>> {
   const counts = { 'in-sync': 0, lagging: 0, promoting: 0, 'out-of-sync': 0, untracked: 0 };
-  for (const { shards } of clusters) for (const { sync } of shards) counts[sync.state]++;
+  for (const { shards } of clusters) for (const { sync } of shards) counts[getSyncState(sync)]++;
   return counts;
 }

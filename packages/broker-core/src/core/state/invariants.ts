@@ -175,7 +175,13 @@ function shardViolations({ name, epoch, shards, nextShardId }: StoredCluster): s
     if (id >= nextShardId) violations.push(`${where} is not below the next shard ID`);
     if (sync.version > epoch) violations.push(`${where} has a version above the cluster's epoch`);
     if (isTracked(shard) && sync.version === EPOCH_ZERO)
-      violations.push(`${where} is ${sync.state} but has no version`);
+      violations.push(`${where} is tracked but has no version`);
+    if (sync.term > sync.version) violations.push(`${where} has a term above its version`);
+    const inSync = shard.servers.filter(
+      ({ address }) => address !== shard.master && sync.inSync.some(({ node }) => node === address),
+    );
+    if (inSync.length !== sync.inSync.length)
+      violations.push(`${where} has an in-sync replica that is not one of its replicas`);
   }
   return violations;
 }

@@ -25,6 +25,8 @@ export interface BackendStatus {
   readonly hasSynced: boolean;
   /** True for a replica that is connected to its master and accepts commands, so that it can take over from it. */
   readonly isLinked: boolean;
+  /** The replication offset of a replica whose link is down. While it is up, the last reading is already outdated. */
+  readonly finalOffset?: number;
   /** The last known number of keys, or `null` if unknown. Used only in messages. */
   readonly keyCount: number | null;
 }
@@ -48,6 +50,7 @@ export function toBackendStatus({ nodeAddress, role, peers, status }: BackendInf
   if (status === null) return { node: nodeAddress, master, ...UNMONITORED };
   const { downForMs, isLoading, isUnresponsive, hasDataLoss } = status;
   const isWaiting = role === 'master' && status.mode === 'waiting';
+  const isDisconnected = role === 'replica' && status.link !== 'connected';
   return {
     node: nodeAddress,
     master,
@@ -58,6 +61,7 @@ export function toBackendStatus({ nodeAddress, role, peers, status }: BackendInf
     hasSynced: status.hasSynced,
     isLinked:
       status.state === 'ok' && status.link === 'connected' && status.condition === undefined,
+    ...(isDisconnected && status.history && { finalOffset: status.history.offset }),
     keyCount: status.keyCount,
   };
 }

@@ -78,7 +78,7 @@ export function restore(state: StoreState, dump: StoreState, withTokens = false)
 export function withoutInSyncReplicas(state: StoreState): StoreState {
   const clusters = [...state.clusters].map(([name, cluster]) => {
     const reset = mapTrackedShards(cluster, (shard) =>
-      shard.sync.state === 'out-of-sync' ? shard : createOutOfSync(shard.sync.version),
+      shard.sync.inSync.length === 0 ? shard : createOutOfSync(shard.sync.version),
     );
     return [name, reset] as const;
   });

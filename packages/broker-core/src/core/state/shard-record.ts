@@ -1,34 +1,30 @@
-// Reads and resets the replication record of a shard. Only promotions and the masters' requests change it otherwise.
-// The record describes one replica, so any further one counts as out of sync.
+// Reads and shrinks the record of a shard. Only its master adds replicas to the in-sync set, and only a promotion adds
+// the old master.
 
 import type { ShardRecord, ShardServer, StoredCluster, StoredShard } from '@undermoon/broker-api';
-import { UNTRACKED, type Epoch, type NodeAddress, type SyncState } from '@undermoon/cluster-meta';
+import {
+  getReplicaState,
+  getSyncState,
+  UNTRACKED,
+  type Epoch,
+  type NodeAddress,
+} from '@undermoon/cluster-meta';
 import { listShards, withShards, type Shard } from './shard.ts';
-
-/** Returns the replica that the record describes, which is the master's first peer, or `null` if there is none. */
-export function getRecordedReplica({ replicas }: Shard): ShardServer | null {
-  return replicas[0] ?? null;
-}
-
-/** Returns what the record says about one replica of a shard. */
-export function getReplicaState(shard: Shard, replica: ShardServer): SyncState {
-  const isRecorded = replica.proxy === getRecordedReplica(shard)?.proxy;
-  return isRecorded || !isTracked(shard) ? shard.sync.state : 'out-of-sync';
-}
 
 /** Until a new master has reported, the old one may have the only copy, and the promotion can be reversed. */
 export function isPromoting({ sync, hasSlots }: Shard): boolean {
-  return hasSlots && sync.state === 'promoting';
+  return hasSlots && getSyncState(sync) === 'promoting';
 }
 
 /** Checks whether a master has reported on the shard. */
 export function isTracked({ sync }: ShardRecord): boolean {
-  return sync.state !== 'untracked';
+  return sync.isTracked;
 }
 
-/** Creates the record of a shard whose replicas may lack any amount of data. */
+/** Creates the record of a shard whose replicas may lack any amount of data. It starts a new term. */
 export function createOutOfSync(version: Epoch, masterRunId: string | null = null): ShardRecord {
-  return { sync: { ...UNTRACKED, state: 'out-of-sync', version, masterRunId }, leftSyncAt: null };
+  const sync = { ...UNTRACKED, isTracked: true, version, term: version, masterRunId };
+  return { sync, leftSyncAt: null };
 }
 
 /** Returns the shard with its entire record replaced. */
@@ -58,17 +54,14 @@ export function endLagging(
   shardId?: number,
 ): StoredCluster {
   const ended = cluster.shards
-    .filter(({ id, sync }) => sync.state === 'lagging' && id === (shardId ?? id))
-    .map((shard) => {
-      const { sync, leftSyncAt } = shard;
-      return withRecord(shard, { ...createOutOfSync(version, sync.masterRunId), leftSyncAt });
-    });
+    .filter(({ id, sync }) => getSyncState(sync) === 'lagging' && id === (shardId ?? id))
+    .map((shard) => ({ ...shard, sync: { ...shard.sync, version, inSync: [] } }));
   return withShards(cluster, ended);
 }
 
 /** Lists the replicas that are in sync with a master that has reported, and are not lagging. */
 export function listInSyncReplicas(shard: Shard): ShardServer[] {
-  return shard.replicas.filter((replica) => getReplicaState(shard, replica) === 'in-sync');
+  return shard.replicas.filter(({ address }) => getReplicaState(shard.sync, address) === 'in-sync');
 }
 
 /** Checks whether a healthy server may leave its shard. Until a new master has reported, any may have the only copy. */
@@ -85,8 +78,11 @@ export function mayReplaceServer(shard: Shard, address: NodeAddress): boolean {
 /** Takes a replica out of its shard and the record. `version` is the epoch with which the shard will be stored. */
 export function removeServer(shard: Shard, address: NodeAddress, version: Epoch): StoredShard {
   const removed = { ...shard, servers: shard.servers.filter((each) => each.address !== address) };
-  const isRecorded = isTracked(shard) && address === getRecordedReplica(shard)?.address;
-  return withRecord(removed, isRecorded ? createOutOfSync(version, shard.sync.masterRunId) : shard);
+  if (!isTracked(shard)) return withRecord(removed, shard);
+  // The version changes even if the replica is out of sync, because a request to add it may be in flight. The broker
+  // lease stays, because only the master knows when it has given that up.
+  const inSync = shard.sync.inSync.filter(({ node }) => node !== address);
+  return withRecord(removed, { ...shard, sync: { ...shard.sync, version, inSync } });
 }
 
 /** Puts an empty server in the place of a replica. `version` is the epoch with which the shard will be stored. */
@@ -97,15 +93,8 @@ export function replaceReplica(
   version: Epoch,
 ): StoredShard {
   const servers = shard.servers.map((each) => (each.proxy === replica.proxy ? successor : each));
-  const replaced = { ...shard, servers };
-  if (!isTracked(shard) || replica.proxy !== getRecordedReplica(shard)?.proxy) return replaced;
-  const { sync, formerReplica } = shard;
-  return withRecord(replaced, {
-    // The master may not have seen the confirmation of its mark-out-of-sync request yet, so that request ID is kept.
-    ...(sync.state === 'out-of-sync'
-      ? { sync: { ...sync, version }, leftSyncAt: null }
-      : createOutOfSync(version, sync.masterRunId)),
-    // A replacement that fails before it has synced has less data than the replica that it replaced.
-    formerReplica: formerReplica ?? replica.address,
-  });
+  const replaced = { ...removeServer(shard, replica.address, version), servers };
+  if (!isTracked(shard) || replaced.sync.inSync.length > 0) return replaced;
+  // A replacement that fails before it has synced has less data than the replica that it replaced.
+  return { ...replaced, leftSyncAt: null, formerReplica: shard.formerReplica ?? replica.address };
 }

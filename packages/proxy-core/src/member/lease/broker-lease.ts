@@ -1,41 +1,47 @@
-// The lagging state. A master that loses its replica's lease asks the broker for one instead of going solo, so that the
-// replica can still be promoted if the master's host was about to fail. Like Redis' `cluster-replica-validity-factor`,
-// this trades a bounded loss of `async` writes for availability.
+// The lagging state. A master that hears from no replica asks the broker for a lease instead of going solo, so that the
+// replicas can still be promoted if the master's host was about to fail. Like Redis' `cluster-replica-validity-factor`,
+// this trades a bounded loss of `async` writes for availability. The replicated modes serve only reads meanwhile.
 //
 // Lease     Every grant is a compare-and-swap on the shard's record, so it cannot follow a promotion. The master
 //           accepts only the confirmation of its latest request, and counts from when it made that request.
-// Window    The master asks only while the replica is at most `failover_max_loss` behind. Then it marks the replica out of sync.
-//           `replicated_strict` has no writes to lose, so it needs no window once the replica has those of earlier modes.
-// Return    It gives up the lease before it requests mark-in-sync, because the promotion of an in-sync replica waits
-//           only for the leases that the replica's proxy has granted.
+// Members   Only replicas that have granted a lease in this term stay in the set. A successor therefore replicates the
+//           last master that can hold a broker lease, and need not wait for that lease once this master has yielded.
+// Window    The master keeps a replica only while that is at most `failover_max_loss` behind. `replicated_strict` has
+//           no writes to lose or to resume, so it needs no window once the replica has those of earlier modes.
+// Return    It gives up the lease before it proposes replicas that are not lagging, because their promotion waits only
+//           for the leases that their own proxies have granted.
 
-import { BROKER_LEASE_MS, type ShardSync } from '@undermoon/cluster-meta';
+import {
+  getBrokerLeaseMs,
+  getReplicaRunId,
+  getSyncState,
+  type ShardSync,
+} from '@undermoon/cluster-meta';
 import {
   getLeaseMs,
+  type Replica,
   type ServerSample,
   type ShardAssignment,
   type ShardState,
 } from './shard-state.ts';
 
-const RENEWAL_MS = 1000;
-
-/** Checks whether a master without a lease from its replica may ask the broker for one. */
-export function mayLag(state: ShardState, at: number): boolean {
-  const { assignment, server, replica } = state;
-  const { sync, durability, maxLossMs } = assignment;
-  // `replicated` acknowledges writes without the replica only if that can no longer be promoted.
-  if (durability === 'replicated' || maxLossMs === 0) return false;
-  if (sync.state !== 'in-sync' && sync.state !== 'lagging') return false;
-  if (sync.masterRunId !== server?.runId || sync.replicaRunId !== replica.intactRunId) return false;
-  return hasEveryWrite(state) || at < replica.backlog.reachedAt + maxLossMs;
+/** Checks whether a replica that grants no lease may stay in the set, under a lease from the broker. */
+export function mayLag(state: ShardState, replica: Replica, at: number): boolean {
+  const { sync, peers, durability, maxLossMs } = state.assignment;
+  // Lagging stops `replicated` writes. With a single replica, nothing suggests that the master is at fault.
+  if ((durability === 'replicated' && peers.length < 2) || maxLossMs === 0) return false;
+  if (sync.requestId === null || sync.masterRunId !== state.server?.runId) return false;
+  const runId = getReplicaRunId(sync, replica.peer.nodeAddress);
+  if (runId === null || runId !== replica.intactRunId) return false;
+  return hasEveryWrite(state, replica) || at < replica.backlog.reachedAt + maxLossMs;
 }
 
 /**
  * Checks whether the replica has every acknowledged write, however far it falls behind from now on. The event loops
  * adopt a new durability later than this state machine, with commands in flight, so they are given one lease.
  */
-function hasEveryWrite(state: ShardState): boolean {
-  return state.replica.backlog.reachedAt >= state.strictSince + getLeaseMs(state);
+function hasEveryWrite(state: ShardState, { backlog }: Replica): boolean {
+  return backlog.reachedAt >= state.strictSince + getLeaseMs(state);
 }
 
 /** Returns the value of `strictSince` once this assignment has arrived. */
@@ -47,28 +53,38 @@ export function getStrictSince(
   return durability === 'replicated_strict' ? Math.min(before, at) : Infinity;
 }
 
-export function isRenewalDue({ brokerLeaseUntil }: ShardState, at: number): boolean {
-  return at >= brokerLeaseUntil - BROKER_LEASE_MS + RENEWAL_MS;
+/** With `replicated`, writes wait until a renewal finds the replicas reported as down, so it renews more often. */
+export function isRenewalDue(state: ShardState, at: number): boolean {
+  const durationMs = getBrokerLeaseMs(getLeaseMs(state));
+  const intervalMs = durationMs / (state.assignment.durability === 'replicated' ? 10 : 3);
+  return at >= state.brokerLeaseUntil - durationMs + intervalMs;
 }
 
 /** Returns the expiry of the master's broker lease once this record has arrived. */
 export function getBrokerLeaseUntil(state: ShardState, sync: ShardSync): number {
-  const isGranted = sync.state === 'lagging' && sync.requestId === state.request?.id;
-  return isGranted ? state.requestedAt + BROKER_LEASE_MS : state.brokerLeaseUntil;
+  const { request, requestedAt, brokerLeaseUntil } = state;
+  const isGranted =
+    getSyncState(sync) === 'lagging' &&
+    sync.requestId === request?.id &&
+    request.masterRunId !== null;
+  return isGranted ? requestedAt + request.brokerLeaseMs : brokerLeaseUntil;
 }
 
 /**
- * Checks whether the predecessor of a new master may hold a broker lease. That is unknown if the broker has reset the
- * record, as it does in a forced failover and after a restore.
+ * Returns for how long a predecessor of the master may hold a broker lease. A master reports only after it has waited
+ * for that, unless it has lost its data. If the broker has reset the record, as it does in a forced failover and after
+ * a restore, such a lease must be assumed.
  */
-export function mayHaveBrokerLease({ state, requestId, wasLagging }: ShardSync): boolean {
-  return wasLagging === true || (state === 'out-of-sync' && requestId === null);
+export function getPredecessorLeaseMs({ sync, leaseMs }: ShardAssignment): number {
+  if (!sync.isTracked || (sync.requestId !== null && sync.masterRunId !== null)) return 0;
+  const assumedMs = sync.inSync.length === 0 ? getBrokerLeaseMs(leaseMs ?? 0) : 0;
+  return Math.max(sync.brokerLeaseMs, assumedMs);
 }
 
 /** Checks whether a replica has lost the data for which the record vouches, or is about to replace it. */
 export function needsResync(
-  { assignment }: ShardState,
+  { node, assignment }: ShardState,
   sample: Pick<ServerSample, 'runId' | 'isResyncing'>,
 ): boolean {
-  return sample.isResyncing || sample.runId !== assignment.sync.replicaRunId;
+  return sample.isResyncing || sample.runId !== getReplicaRunId(assignment.sync, node);
 }

@@ -1,4 +1,4 @@
-// The replies to UMCTL LEASE and UMCTL YIELD, which the two proxies of a shard send to each other.
+// The replies to UMCTL LEASE and UMCTL YIELD, which the proxies of a shard send to each other.
 
 import { getReplyItems, getReplyText, type RespValue } from '@undermoon/resp';
 import type { Outcome } from '@undermoon/runtime';

@@ -3,7 +3,7 @@ import { parseInfo } from '@undermoon/resp';
 import type { ServerSample } from './shard-state.ts';
 
 /** The part of a sample that Redis itself reports. */
-export type ServerReading = Omit<ServerSample, 'isTrusted' | 'aheadReplicaRunId'>;
+export type ServerReading = Omit<ServerSample, 'isTrusted' | 'aheadReplica'>;
 
 /**
  * Parses the text of INFO. A server without replication IDs gets an empty history, so that only its offsets are

@@ -1,4 +1,4 @@
-import type { ServingMode } from '@undermoon/cluster-meta';
+import { getReplicaState, type ServingMode } from '@undermoon/cluster-meta';
 import type { Logger } from '@undermoon/runtime';
 import { getServingMode, type ShardState } from './shard-state.ts';
 
@@ -14,7 +14,12 @@ export class ShardLog {
 
   onStep(before: ShardState, state: ShardState, at: number): void {
     const logger = this.#logger;
-    const { node, takeover, assignment } = state;
+    const { node, takeover, assignment, request } = state;
+    if (request?.successor !== undefined && request.successor !== before.request?.successor)
+      logger.warn(
+        { node, replica: request.successor },
+        'another replica is ahead; requesting its promotion',
+      );
     if (takeover?.phase === 'done' && before.takeover?.phase !== 'done') {
       const { outcome, source, startedAt } = takeover;
       const fields = {
@@ -26,19 +31,27 @@ export class ShardLog {
       logger[outcome === 'caught-up' ? 'info' : 'warn'](fields, 'promoting replica');
     }
     const [previous, mode] = [this.#mode, getServingMode(state, at)];
-    const fields = { node, replica: assignment.peer.nodeAddress };
-    const syncBefore = before.assignment.sync.state;
-    if (mode !== 'replica' && assignment.sync.state === 'in-sync' && syncBefore !== 'in-sync') {
-      logger.info(fields, 'replica is in sync');
-    }
-    if (mode !== 'replica' && assignment.sync.state === 'lagging' && syncBefore !== 'lagging') {
-      logger.warn(fields, 'replica is lagging; serving under a lease from the broker');
+    const replicas =
+      assignment.role === 'master' ? assignment.peers.map((peer) => peer.nodeAddress) : [];
+    for (const replica of replicas) {
+      const was = getReplicaState(before.assignment.sync, replica);
+      const is = getReplicaState(assignment.sync, replica);
+      if (is === was) continue;
+      if (is === 'in-sync') logger.info({ node, replica }, 'replica is in sync');
+      else if (is === 'lagging')
+        logger.warn({ node, replica }, 'replica is lagging; serving under a lease from the broker');
+      else if (is === 'out-of-sync' && assignment.sync.inSync.length > 0 && was !== 'untracked')
+        logger.warn(
+          { node, replica },
+          'replica is out of sync; serving without it until it has caught up',
+        );
     }
     if (mode === previous) return;
     this.#mode = mode;
-    if (mode === 'solo') {
+    const fields = { node, replicas };
+    if (mode === 'solo' && replicas.length > 0) {
       // Every new shard starts like this.
-      const level = syncBefore === 'untracked' ? 'info' : 'warn';
+      const level = before.assignment.sync.isTracked ? 'warn' : 'info';
       logger[level](fields, 'replica is out of sync; serving solo until it has caught up');
     } else if (mode === 'waiting' && previous === 'lease') {
       logger.warn(fields, 'lease expired; clients wait for the replica or the broker');

@@ -1,14 +1,16 @@
 // The state of one local Redis server in the failover protocol, and what follows from it. See shard.ts for the rules.
 
-import type {
-  Durability,
-  Epoch,
-  NodeAddress,
-  ReplPeer,
-  Role,
-  ServingMode,
-  ShardSync,
-  SyncRequest,
+import {
+  type Durability,
+  type Epoch,
+  getSyncState,
+  type InSyncReplica,
+  type NodeAddress,
+  type ReplPeer,
+  type Role,
+  type ServingMode,
+  type ShardSync,
+  type SyncRequest,
 } from '@undermoon/cluster-meta';
 import type { Position } from './position.ts';
 import { type Backlog, EMPTY_BACKLOG } from './replica-lag.ts';
@@ -17,8 +19,8 @@ import type { Takeover } from './takeover.ts';
 /** What the metadata says about the server. */
 export interface ShardAssignment {
   readonly role: Role;
-  /** The other server of the shard. */
-  readonly peer: ReplPeer;
+  /** The replicas of a master, or the master of a replica. */
+  readonly peers: readonly ReplPeer[];
   /** The lease duration, or `null` if the roles came without one. Masters then serve unconditionally. */
   readonly leaseMs: number | null;
   readonly sync: ShardSync;
@@ -37,14 +39,24 @@ export interface ServerSample {
   /** True for a replica that is receiving a snapshot. */
   readonly isResyncing: boolean;
   readonly position: Position;
-  /** False for a master that restarted and may have less data than its replica. See `MasterGuard`. */
+  /** False for a master that restarted and may have less data than a replica. See `MasterGuard`. */
   readonly isTrusted: boolean;
-  /** For such a master, the run ID of its replica if that is confirmed to have more data. */
-  readonly aheadReplicaRunId: string | null;
+  /** For such a master, the replica that is confirmed to have more data. */
+  readonly aheadReplica: InSyncReplica | null;
 }
 
-/** The reply of the replica's proxy to UMCTL LEASE. */
+/** A master's request for a lease (UMCTL LEASE). */
+export interface LeaseRequest {
+  readonly master: NodeAddress;
+  readonly replica: NodeAddress;
+  readonly leaseMs: number;
+  /** `null` if the master's roles came without a lease duration. */
+  readonly term: Epoch | null;
+}
+
+/** The reply of the replica's proxy. */
 export interface LeaseGrant {
+  /** 0 if the replica has its data, but does not replicate this master in this term yet. */
   readonly leaseMs: number;
   readonly runId: string;
   readonly position: Position;
@@ -62,15 +74,21 @@ export interface Call {
 
 export const IDLE: Call = { id: null, sentAt: -Infinity };
 
-/** What a master knows about its current replica. It is reset when either Redis process or the assignment changes. */
+/** What a master knows about one replica. It is reset when the master's process or term changes. */
 export interface ReplicaProgress {
+  /** The expiry of the lease from its proxy. */
+  readonly leaseUntil: number;
+  /** When the request for that lease was sent. */
+  readonly leasedAt: number;
+  /** True if its proxy has replied to the last request, but has not granted an acceptable lease so far. */
+  readonly isAttaching: boolean;
   readonly backlog: Backlog;
   /** The replica process of the last accepted lease. */
   readonly runId: string | null;
   /** The replica process of the last grant, accepted or not, or `null` if it has needed a resync since. */
   readonly intactRunId: string | null;
   /**
-   * The first position sampled since solo mode ended and that process appeared. It covers every write that was
+   * The first position sampled since the replica became needed and that process appeared. It covers every write that was
    * acknowledged without it.
    */
   readonly barrier: Position | null;
@@ -80,7 +98,17 @@ export interface ReplicaProgress {
   readonly unansweredSince: number | null;
 }
 
+export interface Replica extends ReplicaProgress {
+  readonly peer: ReplPeer;
+  /** True if the broker may consider it in sync. The master then needs its lease and its acknowledgements. */
+  readonly isNeeded: boolean;
+  readonly call: Call;
+}
+
 export const NO_PROGRESS: ReplicaProgress = {
+  leaseUntil: -Infinity,
+  leasedAt: -Infinity,
+  isAttaching: false,
   backlog: EMPTY_BACKLOG,
   runId: null,
   intactRunId: null,
@@ -97,7 +125,7 @@ export interface ShardState {
   readonly instanceId: string;
   readonly nextId: number;
   readonly assignment: ShardAssignment;
-  /** The last master that the server was assigned to. After a promotion, the peer may already be its replacement. */
+  /** The last master that the server was assigned to. After a promotion, it may have left the shard. */
   readonly formerMaster: ReplPeer | null;
   /** The last successful sample in the current role. */
   readonly server: ServerSample | null;
@@ -105,29 +133,30 @@ export interface ShardState {
   readonly sampledAt: number;
   /** A process that may serve although it is not the one that the broker promoted. */
   readonly acceptedRunId: string | null;
-  /** Until this time the peer may hold a lease from this proxy, from its previous process or from the broker. */
+  /** Until this time another master may hold a lease from this proxy, from its previous process or from the broker. */
   readonly grantedUntil: number;
-  /** The expiry of the leases that this server holds from its replica's proxy and from the broker. */
-  readonly leaseUntil: number;
+  /** The expiry of the lease that this server holds from the broker. */
   readonly brokerLeaseUntil: number;
-  readonly isSolo: boolean;
   /** Since when the durability has been `replicated_strict`, or `Infinity` if it is not. */
   readonly strictSince: number;
-  readonly replica: ReplicaProgress;
+  /** The replicas of a master. A demoted master keeps those that it needed, for the replies that are in flight. */
+  readonly replicas: readonly Replica[];
   /** The last takeover. It is kept until the broker has heard from the new master. */
   readonly takeover: Takeover | null;
   /** The request that coordinators are to relay to the broker. */
   readonly request: SyncRequest | null;
   readonly requestedAt: number;
-  readonly calls: Readonly<Record<'sample' | 'lease' | 'yield', Call>>;
+  readonly calls: Readonly<Record<'sample' | 'yield', Call>>;
 }
 
 /** What the data path may do with a server. */
 export interface Permit {
   /** Clients may use the server as a master until this time. Afterwards their commands and replies wait. */
   readonly until: number;
-  /** True if `replicated` writes are acknowledged without the replica. */
+  /** True if `replicated` writes are acknowledged without any replica. */
   readonly isSolo: boolean;
+  /** The replicas that must acknowledge them otherwise. */
+  readonly replicas: readonly NodeAddress[];
 }
 
 /** Paces the checks of the replica if the roles came without a lease duration. */
@@ -139,10 +168,30 @@ export function getLeaseMs({ assignment }: ShardState): number {
 
 /** Returns the permit at this time. It must reach the data path before the effects of the same step are started. */
 export function getPermit(state: ShardState, at: number): Permit {
-  const { assignment, leaseUntil, brokerLeaseUntil, grantedUntil } = state;
-  if (assignment.leaseMs === null) return { until: Infinity, isSolo: at >= leaseUntil };
-  const isSolo = state.isSolo && isReadyMaster(state) && at >= grantedUntil;
-  return { until: isSolo ? Infinity : Math.max(leaseUntil, brokerLeaseUntil), isSolo };
+  const { role, leaseMs, durability } = state.assignment;
+  if (leaseMs === null) {
+    // A proxy of undermoon 0.6.2 grants no leases, but its replica still acknowledges writes.
+    const isStrict = durability === 'replicated_strict';
+    const leased = state.replicas.filter(({ leaseUntil }) => at < leaseUntil);
+    const replicas = listNodes(isStrict && leased.length === 0 ? state.replicas : leased);
+    return { until: Infinity, isSolo: leased.length === 0, replicas };
+  }
+  const needed = state.replicas.filter(({ isNeeded }) => isNeeded);
+  const isSolo = needed.length === 0;
+  const mayServe = role === 'master' ? isReadyMaster(state) && at >= state.grantedUntil : !isSolo;
+  // No server is its own replica, so this holds back the replies that a solo master would release.
+  if (!mayServe)
+    return { until: -Infinity, isSolo: false, replicas: isSolo ? [state.node] : listNodes(needed) };
+  const leaseUntil = Math.min(...needed.map((each) => each.leaseUntil));
+  return {
+    until: Math.max(leaseUntil, state.brokerLeaseUntil),
+    isSolo,
+    replicas: listNodes(needed),
+  };
+}
+
+function listNodes(replicas: readonly Replica[]): NodeAddress[] {
+  return replicas.map(({ peer }) => peer.nodeAddress);
 }
 
 export function getServingMode(state: ShardState, at: number): ServingMode {
@@ -160,10 +209,19 @@ export function isReadyMaster(state: ShardState): boolean {
   return server.following === null && server.isTrusted && !isWrongRun(state);
 }
 
+/**
+ * Checks whether a replica that knows this term may start to replicate the server. A master of an earlier term, or one
+ * that has not taken over yet, may have less data than that replica. An unmanaged replica names no term.
+ */
+export function mayBeReplicated(state: ShardState, term: Epoch | null): boolean {
+  const { leaseMs, sync } = state.assignment;
+  return leaseMs === null || (isReadyMaster(state) && (term === null || term === sync.term));
+}
+
 /** Checks whether the server restarted after the broker chose it for promotion, so that it may lack writes. */
 export function isWrongRun({ assignment, server, acceptedRunId }: ShardState): boolean {
   const { role, sync } = assignment;
-  if (role !== 'master' || sync.state !== 'promoting' || server === null) return false;
+  if (role !== 'master' || getSyncState(sync) !== 'promoting' || server === null) return false;
   return server.runId !== sync.masterRunId && server.runId !== acceptedRunId;
 }
 

@@ -1,14 +1,19 @@
 import {
+  type Durability,
   type Epoch,
   type NodeAddress,
+  type ReplPeer,
   type ShardSync,
+  type SyncProposal,
   type SyncRequest,
-  type SyncState,
+  getSyncState,
+  UNTRACKED,
 } from '@undermoon/cluster-meta';
 import { describe, expect, it } from 'vitest';
 import {
   getPermit,
   getServingMode,
+  type LeaseReply,
   mayPromote,
   type ServerSample,
   type ShardAssignment,
@@ -24,23 +29,33 @@ import {
 } from './shard.ts';
 import type { YieldReply } from './takeover.ts';
 
-const NODE = 'a:6000' as NodeAddress;
-const PEER = { nodeAddress: 'b:6000' as NodeAddress, proxyAddress: 'b:5299' as NodeAddress };
+const toPeer = (host: string): ReplPeer => ({
+  nodeAddress: `${host}:6000` as NodeAddress,
+  proxyAddress: `${host}:5299` as NodeAddress,
+});
+const [SELF, PEER, THIRD] = [toPeer('a'), toPeer('b'), toPeer('c')];
+const B = { node: PEER.nodeAddress, runId: 'b1' };
+const C = { node: THIRD.nodeAddress, runId: 'c1' };
 const LEASE_MS = 1000;
 
-/** Drives one state machine in virtual time. Its Redis and its peer reply at once, as the public fields dictate. */
+/** A peer's Redis, or `null` if its proxy is unreachable. */
+type Peer = { runId: string; offset: number; isDetached?: boolean } | null;
+
+/** Drives the state machine of server A in virtual time. Its Redis and its peers reply at once, as the public fields dictate. */
 class Shard {
   at = 0;
   state: ShardState;
   /** `null` while the local Redis is down. */
   server: ServerSample | null;
-  /** `null` while the peer grants no leases. */
-  replica: { runId: string; offset: number } | null = { runId: 'b1', offset: 0 };
+  /** Server B, which is the master if A is a replica. */
+  replica: Peer = { runId: 'b1', offset: 0 };
+  /** Server C, if the shard has it. */
+  third: Peer = { runId: 'c1', offset: 0 };
   yieldReply: YieldReply = { kind: 'unavailable' };
   /** While set, it collects the replies of the local Redis, which are then not delivered. */
   delayedSamples: ShardEvent[] | null = null;
 
-  constructor(role: ShardAssignment['role']) {
+  constructor(role: ShardAssignment['role'], peers = [PEER], sync = createRecord(1)) {
     const isReplica = role === 'replica';
     this.server = {
       runId: 'a1',
@@ -49,16 +64,19 @@ class Shard {
       isResyncing: false,
       position: { history: 'h', offset: 0 },
       isTrusted: true,
-      aheadReplicaRunId: null,
+      aheadReplica: null,
     };
-    const sync = createRecord('in-sync', 1);
     this.state = createShard(
-      { node: NODE, proxy: 'a:5299' as NodeAddress, instanceId: 'boot' },
-      { role, peer: PEER, leaseMs: LEASE_MS, sync, durability: 'replicated', maxLossMs: 30_000 },
+      { node: SELF.nodeAddress, proxy: SELF.proxyAddress, instanceId: 'boot' },
+      { role, peers, leaseMs: LEASE_MS, sync, durability: 'replicated', maxLossMs: 30_000 },
       0,
       0,
     );
     this.send({ kind: 'tick' });
+  }
+
+  get needed(): readonly NodeAddress[] {
+    return getPermit(this.state, this.at).replicas;
   }
 
   get mode(): string {
@@ -72,7 +90,8 @@ class Shard {
   send(event: ShardEvent): void {
     const { state, effects } = stepShard(this.state, event, this.at);
     this.state = state;
-    for (const { kind, id } of effects) {
+    for (const effect of effects) {
+      const { kind, id } = effect;
       if (kind === 'sample') {
         const reply = { kind: 'sampled', id, sample: this.server } as const;
         if (this.delayedSamples === null) this.send(reply);
@@ -80,11 +99,7 @@ class Shard {
       }
       if (kind === 'yield') this.send({ kind: 'yield-replied', id, reply: this.yieldReply });
       if (kind !== 'lease') continue;
-      const grant = this.replica && {
-        leaseMs: LEASE_MS,
-        runId: this.replica.runId,
-        position: { history: 'h', offset: this.replica.offset },
-      };
+      const grant = toLeaseReply(effect.request.replica === B.node ? this.replica : this.third);
       this.send({ kind: 'lease-replied', id, grant });
     }
   }
@@ -99,8 +114,9 @@ class Shard {
     return this;
   }
 
-  assign(role: ShardAssignment['role'], sync: ShardSync): void {
-    this.send({ kind: 'assigned', assignment: { ...this.state.assignment, role, sync } });
+  assign(changes: Partial<ShardAssignment>): this {
+    this.send({ kind: 'assigned', assignment: { ...this.state.assignment, ...changes } });
+    return this;
   }
 
   change(fields: Partial<ServerSample>): void {
@@ -111,41 +127,56 @@ class Shard {
     this.change({ position: { history: 'h', offset } });
   }
 
-  /** Handles UMCTL LEASE from the peer. */
-  grant(): boolean {
-    const request = { master: PEER.nodeAddress, leaseMs: LEASE_MS };
-    const granted = this.server && grantLease(this.state, request, this.server, this.at);
-    this.state = granted?.state ?? this.state;
-    return granted !== null;
+  /** Handles UMCTL LEASE from B. */
+  grant(term = 0): boolean {
+    const request = {
+      master: B.node,
+      replica: SELF.nodeAddress,
+      leaseMs: LEASE_MS,
+      term: term as Epoch,
+    };
+    const { state, grant } = grantLease(this.state, request, this.server!, this.at);
+    this.state = state;
+    return grant.leaseMs > 0;
   }
 
-  confirmOutOfSync(): void {
-    const version = this.state.assignment.sync.version + 1;
-    this.assign('master', createRecord('out-of-sync', version, this.request?.id));
+  /** Makes the current request the record. */
+  confirm(): this {
+    const { sync } = this.state.assignment;
+    const { id: requestId, masterRunId, inSync, brokerLeaseMs } = this.request!;
+    const changes = { term: sync.term, requestId, masterRunId, inSync, brokerLeaseMs };
+    return this.assign({ sync: createRecord(sync.version + 1, changes) });
   }
 }
 
-function createRecord(state: SyncState, version: number, requestId?: string): ShardSync {
-  const isKnown = state !== 'out-of-sync';
-  return {
-    state,
-    version: version as Epoch,
-    requestId: requestId ?? null,
-    masterRunId: 'a1',
-    replicaRunId: isKnown ? 'b1' : null,
-  };
+function toLeaseReply(peer: Peer): LeaseReply {
+  if (peer === null) return null;
+  const { runId, offset, isDetached = false } = peer;
+  return { leaseMs: isDetached ? 0 : LEASE_MS, runId, position: { history: 'h', offset } };
 }
+
+/** By default, B is in sync. */
+function createRecord(version: number, changes: Partial<ShardSync> = {}): ShardSync {
+  const record = { isTracked: true, requestId: 'earlier', masterRunId: 'a1', inSync: [B] };
+  return { ...UNTRACKED, ...record, version: version as Epoch, ...changes };
+}
+
+function createPromotion(version: number, changes: Partial<ShardSync> = {}): ShardSync {
+  return createRecord(version, { term: version as Epoch, requestId: null, ...changes });
+}
+
+const SOLO: Partial<SyncProposal> = { inSync: [], brokerLeaseMs: 0 };
 
 /** Returns a master that has just renewed its lease. */
-function startMaster(): Shard {
-  const master = new Shard('master').wait(2000);
-  return master.wait(master.state.calls.lease.sentAt + LEASE_MS / 5 - master.at);
+function startMaster(master = new Shard('master')): Shard {
+  master.wait(2000);
+  return master.wait(master.state.replicas[0]!.call.sentAt + LEASE_MS / 5 - master.at);
 }
 
 function startSoloMaster(): Shard {
   const master = startMaster();
   master.replica = null;
-  master.wait(500).confirmOutOfSync();
+  master.wait(500).confirm();
   return master;
 }
 
@@ -154,28 +185,36 @@ describe('a master', () => {
     expect(startMaster().wait(60_000)).toMatchObject({ mode: 'lease', request: null });
   });
 
-  it('requests mark-out-of-sync after half a lease, and stops when the lease expires', () => {
+  it('proposes to drop its replica after half a lease, and stops when the lease expires', () => {
     const master = startMaster();
     master.replica = null;
     expect(master.wait(499).request).toBeNull();
-    expect(master.wait(1)).toMatchObject({ mode: 'lease', request: { kind: 'mark-out-of-sync' } });
+    expect(master.wait(1)).toMatchObject({ mode: 'lease', request: SOLO });
     expect(master.wait(500).mode).toBe('waiting');
     expect(master.wait(60_000).mode).toBe('waiting');
   });
 
-  it('goes solo only on the confirmation of its own request', () => {
-    const master = startMaster();
+  it('needs its replica after a restart of its proxy, until a newer record rules out earlier requests', () => {
+    const master = new Shard('master', [PEER], createRecord(1, SOLO));
     master.replica = null;
-    master.wait(1000).assign('master', createRecord('out-of-sync', 2, 'previous-process'));
+    master.wait(5000).assign({ sync: createRecord(1, SOLO) });
     expect(master).toMatchObject({
       mode: 'waiting',
-      request: { kind: 'mark-out-of-sync', version: 2 },
+      needed: [B.node],
+      request: { ...SOLO, version: 1 },
     });
-    master.confirmOutOfSync();
-    expect(master).toMatchObject({ mode: 'solo', request: null });
+    expect(master.confirm()).toMatchObject({ mode: 'solo', request: null });
   });
 
-  it('does not block the failover with a mark-out-of-sync request when its own Redis has died', () => {
+  it('needs a replica that it has proposed, even if it then proposes to drop it', () => {
+    const master = startSoloMaster();
+    master.replica = { runId: 'b1', offset: 0 };
+    expect(master.wait(500).request).toMatchObject({ inSync: [B] });
+    master.replica = null;
+    expect(master.wait(5000)).toMatchObject({ mode: 'waiting', request: SOLO });
+  });
+
+  it('does not block the failover by dropping its replica when its own Redis has died', () => {
     const master = startMaster();
     master.server = null;
     master.replica = null;
@@ -188,7 +227,7 @@ describe('a master', () => {
     master.replica = { runId: 'b1', offset: 0 };
     expect(master.wait(250)).toMatchObject({ mode: 'lease', request: null });
     master.replica.offset = 10;
-    expect(master.wait(200).request).toMatchObject({ kind: 'mark-in-sync', replicaRunId: 'b1' });
+    expect(master.wait(200).request).toMatchObject({ inSync: [B] });
   });
 
   it('ignores a sample from before its last solo write that arrives after solo mode', () => {
@@ -202,7 +241,7 @@ describe('a master', () => {
     for (const event of delayed) master.send(event);
     expect(master.wait(100).request).toBeNull();
     master.replica.offset = 10;
-    expect(master.wait(200).request).toMatchObject({ kind: 'mark-in-sync', replicaRunId: 'b1' });
+    expect(master.wait(200).request).toMatchObject({ inSync: [B] });
   });
 
   it('does not vouch for a restarted replica until it has what its predecessor acknowledged', () => {
@@ -212,7 +251,7 @@ describe('a master', () => {
     master.wait(200).replica = { runId: 'b2', offset: 5 };
     expect(master.wait(400).request).toBeNull();
     master.replica.offset = 10;
-    expect(master.wait(200).request).toMatchObject({ kind: 'mark-in-sync', replicaRunId: 'b2' });
+    expect(master.wait(200).request).toMatchObject({ inSync: [{ ...B, runId: 'b2' }] });
   });
 
   it('rejects leases from a replica that lags by more than one lease', () => {
@@ -220,7 +259,7 @@ describe('a master', () => {
     master.advanceTo(10);
     expect(master.wait(2 * LEASE_MS)).toMatchObject({
       mode: 'waiting',
-      request: { kind: 'mark-out-of-sync' },
+      request: SOLO,
     });
   });
 
@@ -232,20 +271,20 @@ describe('a master', () => {
 
   it('hands over to a replica that is ahead after a restart with data loss', () => {
     const master = startSoloMaster();
-    master.change({ runId: 'a2', isTrusted: false, aheadReplicaRunId: 'b1' });
+    master.change({ runId: 'a2', isTrusted: false, aheadReplica: B });
     expect(master.wait(200)).toMatchObject({
       mode: 'waiting',
-      request: { kind: 'mark-in-sync', masterRunId: null, replicaRunId: 'b1' },
+      request: { masterRunId: null, inSync: [B] },
     });
   });
 
   it('drops its lease when it learns of a promotion and its reversal at once', () => {
     const master = startMaster();
     master.replica = null;
-    master.assign('master', createRecord('promoting', 3));
+    master.assign({ sync: createPromotion(3) });
     expect(master).toMatchObject({
       mode: 'waiting',
-      request: { kind: 'mark-out-of-sync', version: 3 },
+      request: { ...SOLO, version: 3 },
     });
   });
 });
@@ -259,20 +298,15 @@ describe('a master whose replica is lagging', () => {
       assignment: { ...master.state.assignment, durability: 'async' },
     });
     master.replica = null;
-    expect(master.wait(500).request).toMatchObject({ kind: 'lease', replicaRunId: 'b1' });
+    expect(master.wait(500).request).toMatchObject({ inSync: [B], brokerLeaseMs: 3000 });
     return master;
-  }
-
-  function confirmLease(master: Shard): void {
-    const version = master.state.assignment.sync.version + 1;
-    master.assign('master', createRecord('lagging', version, master.request?.id));
   }
 
   it('counts the broker lease from its request, and accepts no other confirmation', () => {
     const master = loseReplica();
-    master.wait(1000).assign('master', createRecord('lagging', 2, 'previous-process'));
+    master.wait(1000).assign({ sync: createRecord(2, { brokerLeaseMs: 3000 }) });
     expect(master.mode).toBe('waiting');
-    confirmLease(master.wait(1000));
+    master.wait(1000).confirm();
     expect(master.wait(1999).mode).toBe('lease');
     expect(master.wait(1).mode).toBe('waiting');
   });
@@ -280,8 +314,8 @@ describe('a master whose replica is lagging', () => {
   it('renews the lease every second, and marks the replica out of sync without a pause after failover_max_loss', () => {
     const master = loseReplica();
     const startedAt = master.at;
-    for (; master.request?.kind !== 'mark-out-of-sync'; master.wait(100)) {
-      if (master.request !== null) confirmLease(master);
+    for (; master.request?.inSync.length !== 0; master.wait(100)) {
+      if (master.request !== null) master.confirm();
       expect(master.mode).toBe('lease');
     }
     expect(master.at - startedAt).toBeGreaterThan(29_000);
@@ -305,17 +339,149 @@ describe('a master whose replica is lagging', () => {
     master.send({ kind: 'assigned', assignment: { ...assignment, durability, maxLossMs } });
     master.wait(strictMs).replica = null;
     for (const end = master.at + 60_000; master.at < end; master.wait(100)) {
-      if (master.request?.kind === 'lease') confirmLease(master);
-      else if (master.request !== null) master.confirmOutOfSync();
+      if (master.request !== null) master.confirm();
     }
-    expect(master.state.assignment.sync.state).toBe(expected);
+    expect(getSyncState(master.state.assignment.sync)).toBe(expected);
   });
 
-  it('does not request mark-in-sync when its own Redis dies', () => {
+  it('does not end the lagging state when its own Redis dies', () => {
     const master = loseReplica();
-    confirmLease(master);
+    master.confirm();
     master.server = null;
     expect(master.wait(5000).request).toBeNull();
+  });
+});
+
+describe('a master with two replicas', () => {
+  function start(durability: Durability = 'replicated'): Shard {
+    const master = new Shard('master', [PEER, THIRD], createRecord(1, { inSync: [B, C] }));
+    return startMaster(master.assign({ durability }));
+  }
+
+  it('stops if either grants no lease, and continues with the other once the broker has dropped it', () => {
+    const master = start();
+    master.third = null;
+    expect(master.wait(500).request).toMatchObject({ inSync: [B], brokerLeaseMs: 0 });
+    expect(master.wait(500)).toMatchObject({ mode: 'waiting', needed: [B.node, C.node] });
+    expect(master.confirm()).toMatchObject({ mode: 'lease', needed: [B.node], request: null });
+  });
+
+  it('waits for the acknowledgements of a returning replica before it proposes it', () => {
+    const master = start();
+    master.third = null;
+    master.wait(500).confirm().wait(250).advanceTo(10);
+    master.replica = { runId: 'b1', offset: 10 };
+    master.third = { runId: 'c1', offset: 0 };
+    expect(master.wait(250)).toMatchObject({ needed: [B.node, C.node], request: null });
+    master.third.offset = 10;
+    expect(master.wait(200).request).toMatchObject({ inSync: [B, C] });
+  });
+
+  it.each(['async', 'replicated', 'replicated_strict'] as const)(
+    'keeps both promotable with %s if it hears from neither',
+    (durability) => {
+      const master = start(durability);
+      master.replica = master.third = null;
+      expect(master.wait(500).request).toMatchObject({ inSync: [B, C], brokerLeaseMs: 3000 });
+      expect(master.confirm().wait(1000)).toMatchObject({
+        mode: 'lease',
+        needed: [B.node, C.node],
+      });
+    },
+  );
+
+  it('does not drop the first of two replicas that it loses in quick succession', () => {
+    const master = start();
+    master.third = null;
+    master.wait(100).replica = null;
+    for (let waited = 0; master.request === null && waited < LEASE_MS; waited += 10)
+      master.wait(10);
+    expect(master.request).toMatchObject({ inSync: [B, C], brokerLeaseMs: 3000 });
+  });
+
+  it('ends the lagging state without a pause when one of them returns', () => {
+    const master = start('async');
+    master.replica = master.third = null;
+    master.wait(500).confirm().wait(600).replica = { runId: 'b1', offset: 0 };
+    expect(master.wait(250)).toMatchObject({
+      mode: 'lease',
+      request: { inSync: [B], brokerLeaseMs: 3000 },
+    });
+    expect(master.confirm()).toMatchObject({
+      mode: 'lease',
+      request: { inSync: [B], brokerLeaseMs: 0 },
+    });
+    expect(master.state.brokerLeaseUntil).toBe(-Infinity);
+  });
+
+  it('needs both until its replies are delivered when it is demoted', () => {
+    const master = start().assign({ role: 'replica', peers: [PEER], sync: createPromotion(2) });
+    expect(getPermit(master.state, master.at)).toMatchObject({
+      until: master.at + LEASE_MS,
+      replicas: [B.node, C.node],
+    });
+  });
+});
+
+describe('a master without replicas', () => {
+  it('serves at once without the broker, also while it gains a replica and loses it again', () => {
+    const master = new Shard('master', [], UNTRACKED);
+    expect(master).toMatchObject({ mode: 'solo', request: SOLO });
+    master.confirm().replica = null;
+    expect(master.assign({ peers: [PEER] }).wait(300)).toMatchObject({
+      mode: 'solo',
+      request: null,
+    });
+    master.replica = { runId: 'b1', offset: 0 };
+    expect(master.wait(500).confirm()).toMatchObject({ mode: 'lease', needed: [B.node] });
+    master.assign({ peers: [], sync: createRecord(3, SOLO) });
+    expect(master).toMatchObject({ mode: 'solo', request: null });
+  });
+});
+
+describe('a replica', () => {
+  it('grants leases only for the term that it knows', () => {
+    const replica = new Shard('replica');
+    expect([replica.grant(0), replica.grant(3)]).toEqual([true, false]);
+  });
+});
+
+describe('a promoted replica with a sibling', () => {
+  /** B was the master and has died. C still tries to replicate it. */
+  function promote(third: Peer): Shard {
+    const shard = new Shard('replica').wait(5000);
+    shard.grant();
+    [shard.replica, shard.third] = [null, third];
+    const sync = createPromotion(2, { inSync: [B, C] });
+    return shard.assign({ role: 'master', peers: [PEER, THIRD], sync }).wait(1050);
+  }
+
+  it('drops the old master at once, and gives the sibling time to attach', () => {
+    const shard = promote({ runId: 'c1', offset: 0, isDetached: true });
+    expect(mayPromote(shard.state)).toBe(true);
+    shard.change({ following: null, isLinked: false });
+    expect(shard.wait(5).request).toMatchObject({ inSync: [C] });
+    expect(shard.confirm().wait(800)).toMatchObject({ mode: 'waiting', request: null });
+    shard.third = { runId: 'c1', offset: 0 };
+    expect(shard.wait(20)).toMatchObject({ mode: 'lease', needed: [C.node] });
+  });
+
+  it('takes over although the sibling has died too', () => {
+    const shard = promote(null);
+    expect(mayPromote(shard.state)).toBe(true);
+    shard.change({ following: null, isLinked: false });
+    expect(shard.wait(5).confirm().wait(300).confirm().mode).toBe('solo');
+  });
+
+  it('asks for the promotion of a sibling that is ahead, and takes over if that does not happen', () => {
+    const shard = promote({ runId: 'c1', offset: 1, isDetached: true });
+    expect(shard.wait(900).request).toMatchObject({ successor: C.node });
+    expect(mayPromote(shard.state)).toBe(false);
+    expect(mayPromote(shard.wait(100).state)).toBe(true);
+  });
+
+  it('ignores the offset of a sibling that has restarted', () => {
+    expect(mayPromote(promote({ runId: 'c2', offset: 1, isDetached: true }).state)).toBe(true);
   });
 });
 
@@ -325,7 +491,7 @@ describe('a promoted replica', () => {
     replica.replica = null;
     expect(replica.grant()).toBe(true);
     prepare(replica);
-    replica.assign('master', createRecord('promoting', 2));
+    replica.assign({ role: 'master', sync: createPromotion(2) });
     return replica;
   }
 
@@ -349,14 +515,14 @@ describe('a promoted replica', () => {
     const shard = new Shard('replica').wait(5000);
     shard.replica = null;
     shard.change({ following: null, isLinked: false });
-    shard.assign('master', { ...createRecord('promoting', 2), wasLagging: true });
+    shard.assign({ role: 'master', sync: createPromotion(2, { brokerLeaseMs: 3000 }) });
     expect(shard.wait(3000).request).toBeNull();
-    expect(shard.wait(400).request).toMatchObject({ kind: 'mark-out-of-sync' });
+    expect(shard.wait(400).request).toMatchObject(SOLO);
   });
 
   it('waits for a full lease after a restart of its proxy', () => {
     const shard = new Shard('replica');
-    shard.assign('master', createRecord('promoting', 2));
+    shard.assign({ role: 'master', sync: createPromotion(2) });
     expect(mayPromote(shard.wait(LEASE_MS).state)).toBe(false);
     expect(mayPromote(shard.wait(50).state)).toBe(true);
   });
@@ -370,12 +536,16 @@ describe('a promoted replica', () => {
     expect(mayPromote(shard.wait(5).state)).toBe(true);
   });
 
-  it('needs its own mark-out-of-sync request before it serves alone', () => {
+  it('needs the broker to drop the old master before it serves alone', () => {
     const shard = promote().wait(1050);
     shard.change({ following: null, isLinked: false });
-    expect(shard.wait(5)).toMatchObject({ mode: 'waiting', request: { kind: 'mark-out-of-sync' } });
-    shard.confirmOutOfSync();
-    expect(getPermit(shard.state, shard.at)).toEqual({ until: Infinity, isSolo: true });
+    expect(shard.wait(5)).toMatchObject({ mode: 'waiting', request: SOLO });
+    shard.confirm();
+    expect(getPermit(shard.state, shard.at)).toEqual({
+      until: Infinity,
+      isSolo: true,
+      replicas: [],
+    });
   });
 
   it('neither serves nor reports if its Redis has restarted, so the promotion can be reversed', () => {

@@ -1,43 +1,36 @@
-// The proxy's side of the failover protocol: one state machine per local Redis server. It combines the lease between
-// primary and secondary of PacificA (Lin et al., 2008) with Kafka's in-sync replica set (KIP-903, KIP-966).
+// The proxy's side of the failover protocol: one state machine per local Redis server. It combines the leases between
+// primary and secondaries of PacificA (Lin et al., 2008) with Kafka's in-sync replica set (KIP-497, KIP-903, KIP-966).
 //
-// Serving   A master serves while it holds a lease from its replica's proxy or the broker, or while it is solo.
-// Lease     It counts from when the master sent the request, but for the grantor from when it replied, so it always
-//           expires at the master first. The master accepts it only while the replication lag is below one lease.
-// Lagging   A master that gets no lease may ask the broker for one. See broker-lease.ts.
-// Solo      Otherwise it asks the broker to mark the replica out of sync. It is solo once metadata
-//           arrives with the ID of that very request, and never because of a timeout.
-// In sync   The master leaves solo mode, waits for the replica to catch up, and only then asks the broker to mark it
-//           in sync.
-// Fencing   A promoted server grants no more leases, and serves only after the last one has expired or the old master
-//           has confirmed that it stopped. It then needs a lease or solo mode, like any other master.
+// Needed    A master needs the replicas in its latest record and those that it may have proposed since, which is
+//           Kafka's maximal ISR. Only a newer record shrinks that set, never a timeout. A restarted proxy needs all.
+// Serving   It serves while it holds a lease from every needed replica, or from the broker. It is solo if it needs none.
+// Lease     It names the term. It counts from when the master sent the request, but for the grantor from when it replied,
+//           so it always expires at the master first. The master accepts it only while the lag is below one lease.
+// Dropping  The master proposes a record without the replicas that grant no lease. See proposal.ts.
+// Lagging   If none does, it may ask the broker for a lease instead. See broker-lease.ts.
+// Adding    It first needs the replica, then waits for it to catch up, and only then proposes it.
+// Fencing   A promoted server grants no more leases. It serves and proposes only after the last one has expired or the
+//           old master has confirmed that it stopped. See takeover.ts. It then needs leases like any other master.
 //
-// Invariant: while the broker may consider the replica in sync or lagging, the master is not solo. Since the broker
-// promotes only such a replica, the old master is then bound by a lease, and every `replicated` write is on both servers.
+// Invariant: the master needs every replica that the broker may consider in sync. Since the broker promotes only such a
+// replica, its proxy can fence the old master alone, and it has every `replicated` write.
 
-import {
-  BROKER_LEASE_MS,
-  type NodeAddress,
-  type ReplPeer,
-  type SyncRequest,
-} from '@undermoon/cluster-meta';
+import { getReplicaRunId, getSyncState, type ReplPeer } from '@undermoon/cluster-meta';
 import { type Step, unreachable, type Variants } from '@undermoon/runtime';
-import {
-  getBrokerLeaseUntil,
-  getStrictSince,
-  isRenewalDue,
-  mayHaveBrokerLease,
-  mayLag,
-} from './broker-lease.ts';
-import { hasReached } from './position.ts';
+import { getBrokerLeaseUntil, getPredecessorLeaseMs, getStrictSince } from './broker-lease.ts';
+import { hasReached, type Position } from './position.ts';
+import { chooseProposal, getGraceEndsAt, isSameProposal } from './proposal.ts';
 import { addPosition, dropReached } from './replica-lag.ts';
 import {
   getLeaseMs,
+  getPermit,
   IDLE,
   isReadyMaster,
   type LeaseGrant,
   type LeaseReply,
+  type LeaseRequest,
   NO_PROGRESS,
+  type Replica,
   type ServerSample,
   type ShardAssignment,
   type ShardState,
@@ -45,16 +38,18 @@ import {
 import {
   applyDeadline,
   applyProgress,
+  applyRival,
   applyYieldReply,
   beginTakeover,
   getDeadline,
+  type Takeover,
   type YieldReply,
 } from './takeover.ts';
 
 /** Each effect must be answered by exactly one event with its ID, also if it fails or times out. */
 export type ShardEffect = Variants<{
   sample: { id: number };
-  lease: { id: number; peer: ReplPeer; leaseMs: number };
+  lease: { id: number; peer: ReplPeer; request: LeaseRequest };
   yield: { id: number; source: ReplPeer };
 }>;
 
@@ -66,7 +61,7 @@ export type ShardEvent = Variants<{
   'yield-replied': { id: number; reply: YieldReply };
   /** The server's role, process or trust has changed, so it should be sampled now. */
   'server-changed': object;
-  /** This process may serve although it restarted: its replica has no more data, or an administrator said so. */
+  /** This process may serve although it restarted: no replica has more data, or an administrator said so. */
   'run-accepted': { runId: string };
   /** Due at `getNextTickAt`. */
   tick: object;
@@ -74,21 +69,16 @@ export type ShardEvent = Variants<{
 
 export type ShardStep = Step<ShardState, ShardEffect>;
 
-type CallKind = ShardEffect['kind'];
-type Change = Pick<SyncRequest, 'kind' | 'masterRunId' | 'replicaRunId'>;
-
-/** Fractions of the lease. Renewal and grace add up to one half, which leaves the other half for the broker. */
+/** The part of a lease after which it is renewed. */
 const RENEWAL_FRACTION = 0.2;
-const GRACE_FRACTION = 0.3;
-/** Solo mode and lagging end only well below the lag limit, so that a slow replica does not flap. */
+/** A replica rejoins only well below the lag limit, so that a slow one does not flap. */
 const REJOIN_LAG_FRACTION = 0.5;
 /** The grantor waits this much longer than the lease, which covers clocks that run at different rates. */
 const DRIFT_FACTOR = 1.05;
-/** Limits the interval between samples and renewals, so that a long lease does not delay a mark-in-sync request. */
+/** Limits the interval between samples and renewals, so that a long lease does not delay adding a replica. */
 const INTERVAL_MS_MAX = 200;
-/** Intervals while clients are waiting for a takeover. The one for leases also applies just before a mark-in-sync request. */
+/** Intervals while clients are waiting for a takeover. The one for leases also applies while a replica joins. */
 const TAKEOVER_POLL_MS = { sample: 5, lease: 20, yield: 50 } as const;
-const CALL_KINDS = ['sample', 'lease', 'yield'] as const;
 
 /**
  * Creates the state for a server that has joined a shard. Follow it with a `tick`.
@@ -100,32 +90,32 @@ export function createShard(
   processStartedAt: number,
   at: number,
 ): ShardState {
-  const grantedUntil = processStartedAt + (assignment.leaseMs ?? 0) * DRIFT_FACTOR;
+  const { role, peers, leaseMs } = assignment;
+  const grantedUntil = processStartedAt + (leaseMs ?? 0) * DRIFT_FACTOR;
   return {
     ...identity,
     nextId: 1,
     assignment,
-    formerMaster: assignment.role === 'replica' ? assignment.peer : null,
+    formerMaster: role === 'replica' ? (peers[0] ?? null) : null,
     server: null,
     sampledAt: -Infinity,
     acceptedRunId: null,
     grantedUntil: Math.max(grantedUntil, getBrokerFence(assignment, at)),
-    leaseUntil: -Infinity,
     brokerLeaseUntil: -Infinity,
-    isSolo: false,
     strictSince: getStrictSince(Infinity, assignment, at),
-    replica: NO_PROGRESS,
+    // A request of the previous process may still be in flight.
+    replicas: role === 'master' ? peers.map((peer) => createReplica(peer, leaseMs !== null)) : [],
     takeover: null,
     request: null,
     requestedAt: -Infinity,
-    calls: { sample: IDLE, lease: IDLE, yield: IDLE },
+    calls: { sample: IDLE, yield: IDLE },
   };
 }
 
 /** Handles one event. Publish `getPermit` of the new state, then start the effects. */
 export function stepShard(state: ShardState, event: ShardEvent, at: number): ShardStep {
   let next = applyEvent(state, event, at);
-  if (mayWriteSolo(state) && !mayWriteSolo(next)) next = resetBarrier(next);
+  if (at < next.grantedUntil && isUnopposed(next)) next = { ...next, grantedUntil: -Infinity };
   const takeover = next.takeover && applyDeadline(next.takeover, next.grantedUntil, at);
   if (takeover !== next.takeover) next = { ...next, takeover };
   return startCalls(updateRequest(next, at), at);
@@ -133,48 +123,56 @@ export function stepShard(state: ShardState, event: ShardEvent, at: number): Sha
 
 /** Returns the time of the next `tick`, or `Infinity` if only another event can change anything. */
 export function getNextTickAt(state: ShardState, at: number): number {
-  const { takeover, grantedUntil, leaseUntil, brokerLeaseUntil } = state;
-  let tickAt = takeover === null ? Infinity : getDeadline(takeover, grantedUntil);
-  for (const kind of CALL_KINDS) tickAt = Math.min(tickAt, getDueAt(state, kind, at));
+  const { takeover, grantedUntil, brokerLeaseUntil, replicas } = state;
   // The permit changes at these times. The data path checks the expiry too, but on a wall clock that may be set back.
-  if (state.isSolo && at < grantedUntil) tickAt = Math.min(tickAt, grantedUntil);
-  if (at < leaseUntil) tickAt = Math.min(tickAt, leaseUntil);
-  if (at < brokerLeaseUntil) tickAt = Math.min(tickAt, brokerLeaseUntil);
-  return tickAt;
+  const expiries = [brokerLeaseUntil, ...replicas.map(({ leaseUntil }) => leaseUntil)];
+  if (state.assignment.role === 'master') expiries.push(grantedUntil);
+  return Math.min(
+    takeover === null ? Infinity : getDeadline(takeover, grantedUntil),
+    getSampleDueAt(state, at),
+    getYieldDueAt(state),
+    ...replicas.map((replica) => getLeaseDueAt(state, replica, at)),
+    ...expiries.filter((expiry) => at < expiry),
+  );
 }
 
 /**
  * Accounts for a forward jump of the clock, which is either a suspension or a correction of the wall clock. It
- * shortens the lease that this server holds, but must not shorten one that it has granted.
+ * shortens the leases that this server holds, but must not shorten one that it has granted.
  */
 export function applyClockJump(state: ShardState, jumpMs: number): ShardState {
   return { ...state, grantedUntil: state.grantedUntil + jumpMs };
 }
 
 /**
- * Handles UMCTL LEASE on the replica's proxy. `sample` must have been taken after the request arrived.
- * @returns The state to continue with, and the reply, or `null` if the lease is denied.
+ * Handles UMCTL LEASE on a replica's proxy. `sample` must have been taken after the request arrived.
+ * @returns The state to continue with, and the reply, whose duration is 0 if the lease is denied.
  */
 export function grantLease(
   state: ShardState,
-  request: { readonly master: NodeAddress; readonly leaseMs: number },
+  { master, leaseMs: requestedMs, term }: LeaseRequest,
   sample: Pick<ServerSample, 'runId' | 'following' | 'isLinked' | 'position'>,
   at: number,
-): { readonly state: ShardState; readonly grant: LeaseGrant } | null {
-  const { role, peer } = state.assignment;
-  if (role !== 'replica' || peer.nodeAddress !== request.master) return null;
-  if (sample.following !== request.master || !sample.isLinked) return null;
-  // After a restart, this proxy waits only for its own lease duration.
-  const leaseMs = Math.min(request.leaseMs, getLeaseMs(state));
-  const grantedUntil = Math.max(state.grantedUntil, at + leaseMs * DRIFT_FACTOR);
+): { readonly state: ShardState; readonly grant: LeaseGrant } {
+  const { assignment } = state;
   const { runId, position } = sample;
+  // In an earlier term, this server could still be told to follow a master that came in between.
+  const isSameTerm = term === assignment.sync.term || term === null || assignment.leaseMs === null;
+  const isAssigned = assignment.role === 'replica' && assignment.peers[0]?.nodeAddress === master;
+  if (!isSameTerm || !isAssigned || sample.following !== master || !sample.isLinked)
+    return { state, grant: { leaseMs: 0, runId, position } };
+  // After a restart, this proxy waits only for its own lease duration.
+  const leaseMs = Math.min(requestedMs, getLeaseMs(state));
+  const grantedUntil = Math.max(state.grantedUntil, at + leaseMs * DRIFT_FACTOR);
   return { state: { ...state, grantedUntil }, grant: { leaseMs, runId, position } };
 }
 
 /** Checks whether clients are waiting for a takeover that has only just begun or is making progress. */
 export function isTakingOver(state: ShardState, at: number): boolean {
-  const { takeover } = state;
-  if (takeover === null || state.isSolo || at < state.leaseUntil) return false;
+  const { takeover, assignment } = state;
+  if (takeover === null) return false;
+  const { until, isSolo } = getPermit(state, at);
+  if (assignment.leaseMs === null ? !isSolo : at < until) return false;
   return takeover.phase !== 'done' || at < takeover.startedAt + 3 * getLeaseMs(state);
 }
 
@@ -187,9 +185,11 @@ function applyEvent(state: ShardState, event: ShardEvent, at: number): ShardStat
     case 'sampled':
       if (event.id !== state.calls.sample.id) return state;
       return onSample(endCall(state, 'sample'), event.sample, at);
-    case 'lease-replied':
-      if (event.id !== state.calls.lease.id) return state;
-      return onGrant(endCall(state, 'lease'), event.grant);
+    case 'lease-replied': {
+      const replica = state.replicas.find(({ call }) => call.id === event.id);
+      if (replica === undefined) return state;
+      return onLeaseReply(state, { ...replica, call: { ...replica.call, id: null } }, event.grant);
+    }
     case 'yield-replied': {
       if (event.id !== state.calls.yield.id || state.takeover === null) return state;
       const takeover = applyYieldReply(state.takeover, event.reply, at);
@@ -207,232 +207,271 @@ function applyEvent(state: ShardState, event: ShardEvent, at: number): ShardStat
   }
 }
 
+function createReplica(peer: ReplPeer, isNeeded: boolean): Replica {
+  return { peer, isNeeded, call: IDLE, ...NO_PROGRESS };
+}
+
 /** Returns the time by which the old master's broker lease has expired, for a server that becomes a master now. */
-function getBrokerFence({ role, sync }: ShardAssignment, at: number): number {
-  const isFenced = role === 'master' && mayHaveBrokerLease(sync);
-  return isFenced ? at + BROKER_LEASE_MS * DRIFT_FACTOR : -Infinity;
+function getBrokerFence(assignment: ShardAssignment, at: number): number {
+  const leaseMs = assignment.role === 'master' ? getPredecessorLeaseMs(assignment) : 0;
+  return leaseMs > 0 ? at + leaseMs * DRIFT_FACTOR : -Infinity;
+}
+
+/** Checks whether all other servers of the shard replicate this one in this term, so that none is left to wait for. */
+function isUnopposed(state: ShardState): boolean {
+  const { replicas, assignment } = state;
+  if (!isReadyMaster(state)) return false;
+  if (replicas.length === 0) return getPredecessorLeaseMs(assignment) === 0;
+  return replicas.every(({ intactRunId }) => intactRunId !== null);
 }
 
 function onAssigned(state: ShardState, assignment: ShardAssignment, at: number): ShardState {
-  const { role, peer, sync } = assignment;
+  const { role, peers, sync } = assignment;
   const before = state.assignment;
-  const formerMaster = role === 'replica' ? peer : state.formerMaster;
+  const formerMaster = role === 'replica' ? (peers[0] ?? null) : state.formerMaster;
   // Pushes can be skipped, so a master may see its promotion reversed without having seen the demotion. It may have
-  // yielded in between, which voids its lease.
+  // yielded in between, which voids its leases.
   const isPromotedAgain =
-    role === 'master' && sync.state === 'promoting' && sync.version !== before.sync.version;
-  if (role !== before.role || isPromotedAgain) {
-    return {
-      ...state,
-      assignment,
-      formerMaster,
-      server: null,
-      sampledAt: -Infinity,
-      acceptedRunId: null,
-      grantedUntil: Math.max(state.grantedUntil, getBrokerFence(assignment, at)),
-      // A demoted master may deliver the replies that are in flight, since its successor waits for the lease.
-      leaseUntil: role === 'replica' ? state.leaseUntil : -Infinity,
-      brokerLeaseUntil: -Infinity,
-      isSolo: false,
-      replica: NO_PROGRESS,
-      takeover: null,
-      calls: { sample: IDLE, lease: IDLE, yield: IDLE },
-    };
+    role === 'master' && sync.term !== before.sync.term && sync.inSync.length > 0;
+  if (role === before.role && !isPromotedAgain) {
+    const isReported = getSyncState(sync) !== 'promoting' && isReadyMaster(state);
+    const takeover = isReported ? null : state.takeover;
+    const brokerLeaseUntil = getBrokerLeaseUntil(state, sync);
+    const next = { ...state, assignment, formerMaster, brokerLeaseUntil, takeover };
+    if (role === 'replica') return next;
+    const replicas = peers.map(
+      (peer) =>
+        state.replicas.find((each) => isSamePeer(each.peer, peer)) ?? createReplica(peer, false),
+    );
+    return updateNeeded({ ...next, replicas }, before);
   }
-  const { request } = state;
-  const isConfirmed = request?.kind === 'mark-out-of-sync' && request.id === sync.requestId;
-  const isSolo = (state.isSolo || isConfirmed) && sync.state === 'out-of-sync';
-  const isReported = sync.state !== 'promoting' && isReadyMaster(state);
-  const takeover = isReported ? null : state.takeover;
-  const brokerLeaseUntil = getBrokerLeaseUntil(state, sync);
-  const next = { ...state, assignment, formerMaster, isSolo, brokerLeaseUntil, takeover };
-  if (isSamePeer(peer, before.peer)) return next;
-  // The old lease stays valid. A new replica starts out of sync, and marking it in sync requires a lease from its own proxy.
-  return { ...next, replica: NO_PROGRESS, calls: { ...state.calls, lease: IDLE } };
+  const next = {
+    ...state,
+    assignment,
+    formerMaster,
+    server: null,
+    sampledAt: -Infinity,
+    acceptedRunId: null,
+    grantedUntil: Math.max(state.grantedUntil, getBrokerFence(assignment, at)),
+    brokerLeaseUntil: -Infinity,
+    takeover: null,
+    calls: { sample: IDLE, yield: IDLE },
+  };
+  if (role === 'master')
+    return updateNeeded(
+      { ...next, replicas: peers.map((peer) => createReplica(peer, true)) },
+      before,
+    );
+  // A demoted master may deliver the replies that are in flight, since its successor waits for the lease.
+  const { until } = getPermit(state, at);
+  const replicas = state.replicas.map(({ peer, isNeeded, leaseUntil }) => ({
+    ...createReplica(peer, isNeeded),
+    leaseUntil: Math.min(leaseUntil, until),
+  }));
+  return { ...next, replicas };
+}
+
+/** Applies a record to the set of needed replicas. */
+function updateNeeded(state: ShardState, before: ShardAssignment): ShardState {
+  const { leaseMs, sync } = state.assignment;
+  // All requests so far are based on older versions, and can no longer take effect.
+  const isNewer = sync.version > before.sync.version || sync.requestId === state.request?.id;
+  // The broker promotes any replica of an untracked shard, and the record is unknown to an unmanaged master.
+  const needsAll = !sync.isTracked || before.leaseMs === null;
+  return state.replicas.reduce((next, replica) => {
+    const isRecorded = sync.inSync.some(({ node }) => node === replica.peer.nodeAddress);
+    const isNeeded = leaseMs !== null && (needsAll || isRecorded || (replica.isNeeded && !isNewer));
+    const changed = { ...replica, isNeeded };
+    return isNeeded && !replica.isNeeded ? resetBarrier(next, changed) : withReplica(next, changed);
+  }, state);
 }
 
 function onSample(state: ShardState, sample: ServerSample | null, at: number): ShardState {
   if (sample === null) return { ...state, sampledAt: -Infinity };
   const sampledAt = state.calls.sample.sentAt;
-  const isSameRun = sample.runId === state.server?.runId;
   const next = { ...state, server: sample, sampledAt };
   if (sample.following !== null) {
     const running = state.server?.following === null ? null : state.takeover;
-    const takeover = running ?? beginTakeover(findSource(state, sample), at);
-    return { ...next, takeover: applyProgress(takeover, sample, at), replica: NO_PROGRESS };
+    if (running !== null) return { ...next, takeover: applyProgress(running, sample, at) };
+    return { ...forgetReplicas(next), takeover: createTakeover(state, sample, at) };
   }
   // A replica that restarts comes up as a master, so there is nothing left to catch up with.
   const takeover = state.takeover?.phase === 'done' ? state.takeover : null;
-  if (!isReadyMaster(next)) {
-    const calls = { ...state.calls, lease: IDLE };
-    const leases = { leaseUntil: -Infinity, brokerLeaseUntil: -Infinity };
-    return { ...next, ...leases, takeover, calls, replica: NO_PROGRESS };
-  }
-  const replica = isSameRun ? state.replica : NO_PROGRESS;
+  if (!isReadyMaster(next)) return { ...forgetReplicas(next), takeover };
+  const isSame = sample.runId === state.server?.runId && state.server.following === null;
+  const { replicas } = isSame ? next : forgetReplicas(next);
   const { position } = sample;
-  const barrier = replica.barrier?.history === position.history ? replica.barrier : position;
-  const backlog = addPosition(replica.backlog, position, sampledAt);
-  return { ...next, takeover, replica: { ...replica, backlog, barrier } };
+  return {
+    ...next,
+    takeover,
+    replicas: replicas.map((each) => addSample(each, position, sampledAt)),
+  };
 }
 
-function onGrant(state: ShardState, grant: LeaseReply): ShardState {
-  if (grant === 'resync') return { ...state, replica: { ...state.replica, intactRunId: null } };
-  if (grant === null || grant.position.history !== state.server?.position.history) return state;
-  const { sentAt } = state.calls.lease;
-  const { runId, barrier, unansweredSince } = state.replica;
-  const backlog = dropReached(state.replica.backlog, grant.position);
-  const progress = { ...state.replica, backlog, intactRunId: grant.runId };
-  const isRejoining = state.isSolo || sentAt < state.brokerLeaseUntil;
+function addSample(replica: Replica, position: Position, at: number): Replica {
+  const barrier = replica.barrier?.history === position.history ? replica.barrier : position;
+  return { ...replica, barrier, backlog: addPosition(replica.backlog, position, at) };
+}
+
+function forgetReplicas(state: ShardState): ShardState {
+  const replicas = state.replicas.map(({ peer, isNeeded }) => createReplica(peer, isNeeded));
+  return { ...state, replicas, brokerLeaseUntil: -Infinity };
+}
+
+function createTakeover(state: ShardState, { following }: ServerSample, at: number): Takeover {
+  const { peers, sync } = state.assignment;
+  const source = [state.formerMaster, ...peers].find((peer) => peer?.nodeAddress === following);
+  const rivals = sync.inSync.map(({ node }) => node).filter((node) => node !== following);
+  return beginTakeover(source ?? null, rivals, at);
+}
+
+function onLeaseReply(state: ShardState, replica: Replica, grant: LeaseReply): ShardState {
+  const { server, takeover, assignment } = state;
+  const reply = grant === 'resync' ? null : grant;
+  if (server === null || !isReadyMaster(state)) {
+    const node = replica.peer.nodeAddress;
+    const position =
+      reply?.runId === getReplicaRunId(assignment.sync, node) ? reply.position : null;
+    const compared = takeover && server && applyRival(takeover, node, position, server.position);
+    return { ...withReplica(state, replica), takeover: compared };
+  }
+  const isAttaching = reply !== null && replica.leasedAt === -Infinity;
+  if (reply !== null && reply.leaseMs > 0 && reply.position.history === server.position.history)
+    return onGrant(state, { ...replica, isAttaching }, reply);
+  const intactRunId = grant === 'resync' ? null : replica.intactRunId;
+  return withReplica(state, { ...replica, isAttaching, intactRunId });
+}
+
+function onGrant(state: ShardState, replica: Replica, grant: LeaseGrant): ShardState {
+  const { sentAt } = replica.call;
+  const { runId, barrier, isNeeded } = replica;
+  const backlog = dropReached(replica.backlog, grant.position);
+  const progress = { ...replica, backlog, intactRunId: grant.runId };
+  const isManaged = state.assignment.leaseMs !== null;
+  const isRejoining = (isManaged && !isNeeded) || sentAt < state.brokerLeaseUntil;
   const maxLagMs = getLeaseMs(state) * (isRejoining ? REJOIN_LAG_FRACTION : 1);
   if (sentAt - backlog.reachedAt > maxLagMs) {
     // If the replica has reached every sample, it is the master's own Redis that is late.
-    const since = backlog.pending.length === 0 ? null : unansweredSince;
-    return { ...state, replica: { ...progress, unansweredSince: since } };
+    const unansweredSince = backlog.pending.length === 0 ? null : replica.unansweredSince;
+    return withReplica(state, { ...progress, unansweredSince });
   }
-  const caughtUpRunId =
-    barrier !== null && hasReached(grant.position, barrier) ? grant.runId : null;
-  const replica = { ...progress, runId: grant.runId, caughtUpRunId, unansweredSince: null };
-  const next = { ...state, leaseUntil: sentAt + grant.leaseMs, isSolo: false, replica };
-  return grant.runId === runId ? next : resetBarrier(next);
+  const hasCaughtUp = barrier !== null && hasReached(grant.position, barrier);
+  const leased = {
+    ...progress,
+    isNeeded: isManaged,
+    isAttaching: false,
+    leaseUntil: sentAt + grant.leaseMs,
+    leasedAt: sentAt,
+    runId: grant.runId,
+    caughtUpRunId: hasCaughtUp ? grant.runId : null,
+    unansweredSince: null,
+  };
+  const isSame = grant.runId === runId && isNeeded === leased.isNeeded;
+  return isSame ? withReplica(state, leased) : resetBarrier(state, leased);
 }
 
-function mayWriteSolo({ isSolo, assignment }: ShardState): boolean {
-  return isSolo || assignment.leaseMs === null;
+/** Makes a replica catch up again. A sample that is in flight may predate writes that it lacks, so it is dropped. */
+function resetBarrier(state: ShardState, replica: Replica): ShardState {
+  const next = withReplica(state, { ...replica, barrier: null, caughtUpRunId: null });
+  return { ...next, calls: { ...state.calls, sample: IDLE } };
 }
 
-/** Makes the replica catch up again. A sample that is in flight may predate writes that it lacks, so it is dropped. */
-function resetBarrier(state: ShardState): ShardState {
-  const replica = { ...state.replica, barrier: null, caughtUpRunId: null };
-  return { ...state, replica, calls: { ...state.calls, sample: IDLE } };
+function withReplica(state: ShardState, replica: Replica): ShardState {
+  const replicas = state.replicas.map((each) => (each.peer === replica.peer ? replica : each));
+  return { ...state, replicas };
 }
 
 /** Keeps the current request while it is still the right one, so that its confirmation can be recognized. */
 function updateRequest(state: ShardState, at: number): ShardState {
-  const { request, assignment, nextId } = state;
-  const change = chooseChange(state, at);
-  if (change === null) return request === null ? state : { ...state, request: null };
+  const { request, assignment, nextId, proxy, node: master } = state;
+  const proposal = chooseProposal(state, at);
+  if (proposal === null) return request === null ? state : { ...state, request: null };
   const { version } = assignment.sync;
-  const isSame =
-    request?.version === version &&
-    request.kind === change.kind &&
-    request.masterRunId === change.masterRunId &&
-    request.replicaRunId === change.replicaRunId;
-  if (isSame) return state;
-  const shard = { proxy: state.proxy, master: state.node, replica: assignment.peer.nodeAddress };
+  if (request?.version === version && isSameProposal(request, proposal)) return state;
+  const endsLagging = proposal.brokerLeaseMs === 0 && proposal.inSync.length > 0;
   return {
     ...state,
     nextId: nextId + 1,
-    isSolo: state.isSolo && change.kind === 'mark-out-of-sync',
-    brokerLeaseUntil: change.kind === 'mark-in-sync' ? -Infinity : state.brokerLeaseUntil,
-    request: { id: `${state.instanceId}-${nextId}`, ...change, ...shard, version },
+    brokerLeaseUntil: endsLagging ? -Infinity : state.brokerLeaseUntil,
+    request: { id: `${state.instanceId}-${nextId}`, proxy, master, version, ...proposal },
     requestedAt: at,
   };
 }
 
-function chooseChange(state: ShardState, at: number): Change | null {
-  const { assignment, server } = state;
-  const { role, leaseMs, sync } = assignment;
-  if (role !== 'master' || leaseMs === null || server === null) return null;
-  if (server.aheadReplicaRunId !== null) {
-    // This master restarted with less data, so its replica has everything that is left.
-    if (sync.replicaRunId === server.aheadReplicaRunId) return null;
-    return { kind: 'mark-in-sync', masterRunId: null, replicaRunId: server.aheadReplicaRunId };
-  }
-  if (!isReadyMaster(state)) return null;
-  // The record must stay as it is until the wait is over, so that a restarted proxy would wait again.
-  if (at < state.grantedUntil && mayHaveBrokerLease(sync)) return null;
-  const markOutOfSync = {
-    kind: 'mark-out-of-sync',
-    masterRunId: server.runId,
-    replicaRunId: null,
-  } as const;
-  // A solo master that has restarted keeps serving, but the broker must learn its new run ID.
-  if (state.isSolo) return sync.masterRunId === server.runId ? null : markOutOfSync;
-  if (hasLostReplica(state, at)) {
-    if (!mayLag(state, at)) return markOutOfSync;
-    const { masterRunId, replicaRunId } = sync;
-    return isRenewalDue(state, at) ? { kind: 'lease', masterRunId, replicaRunId } : null;
-  }
-  // Only a current lease from the replica shows that it has the writes that were acknowledged under the broker's.
-  if (sync.state === 'lagging' && at >= state.leaseUntil) return null;
-  const { caughtUpRunId } = state.replica;
-  const isRecorded =
-    sync.state === 'in-sync' &&
-    sync.masterRunId === server.runId &&
-    sync.replicaRunId === caughtUpRunId;
-  if (caughtUpRunId === null || isRecorded) return null;
-  return { kind: 'mark-in-sync', masterRunId: server.runId, replicaRunId: caughtUpRunId };
+// Each of the next three functions returns the time at which a call is due, or `Infinity` if it is in flight or not needed.
+
+function getYieldDueAt({ takeover, assignment, calls }: ShardState): number {
+  const isWaiting = takeover?.phase === 'fencing' || takeover?.phase === 'catching-up';
+  const isDue = assignment.role === 'master' && isWaiting && takeover.source !== null;
+  return isDue && calls.yield.id === null ? calls.yield.sentAt + TAKEOVER_POLL_MS.yield : Infinity;
 }
 
-/**
- * Checks whether the replica is at fault for the missing lease. That requires a later reply from the master's own
- * Redis: if that one has died, a mark-out-of-sync request would block the failover.
- */
-function hasLostReplica(state: ShardState, at: number): boolean {
-  const { assignment, takeover, sampledAt } = state;
-  const { unansweredSince } = state.replica;
-  // After a planned switchover the old master is about to follow, which avoids acknowledging writes on one server.
-  const isSwitchover = takeover?.phase === 'done' && takeover.outcome === 'caught-up';
-  const expectsLease =
-    state.leaseUntil > at ||
-    assignment.sync.state === 'in-sync' ||
-    (isSwitchover && assignment.durability !== 'async');
-  if (!expectsLease) return sampledAt > -Infinity;
-  return (
-    unansweredSince !== null && sampledAt >= unansweredSince + getLeaseMs(state) * GRACE_FRACTION
-  );
+function getSampleDueAt(state: ShardState, at: number): number {
+  const { id, sentAt } = state.calls.sample;
+  if (id !== null || state.assignment.role !== 'master') return Infinity;
+  const isFencing = state.takeover !== null && state.takeover.phase !== 'done';
+  if (isTakingOver(state, at) && (isFencing || usesLeases(state)))
+    return sentAt + TAKEOVER_POLL_MS.sample;
+  if (!usesLeases(state) && sentAt > -Infinity) return Infinity;
+  // Sample as soon as a grace period ends, because dropping the replica waits for that.
+  const graceEnds = state.replicas.map((replica) => getGraceEndsAt(state, replica));
+  return Math.min(sentAt + getIntervalMs(state), ...graceEnds.filter((end) => sentAt < end));
 }
 
-/** Returns the time at which a call is due, or `Infinity` if it is in flight or not needed. */
-function getDueAt(state: ShardState, kind: CallKind, at: number): number {
-  const { assignment, takeover, calls, replica } = state;
-  const { id, sentAt } = calls[kind];
-  if (id !== null || assignment.role !== 'master') return Infinity;
-  const isFencing = takeover !== null && takeover.phase !== 'done';
-  if (kind === 'yield') {
-    return isFencing && takeover.source !== null ? sentAt + TAKEOVER_POLL_MS.yield : Infinity;
-  }
-  const needsReplica = assignment.leaseMs !== null || assignment.durability !== 'async';
-  if (kind === 'lease' && !(needsReplica && isReadyMaster(state))) return Infinity;
-  if (isTakingOver(state, at) && (isFencing || needsReplica))
-    return sentAt + TAKEOVER_POLL_MS[kind];
-  if (!needsReplica && sentAt > -Infinity) return Infinity;
-  const leaseMs = getLeaseMs(state);
-  const isRejoining =
-    at < state.leaseUntil && replica.runId !== null && replica.caughtUpRunId === null;
-  if (kind === 'lease' && isRejoining) return sentAt + TAKEOVER_POLL_MS.lease;
-  const dueAt = sentAt + Math.min(leaseMs * RENEWAL_FRACTION, INTERVAL_MS_MAX);
-  // Sample as soon as the grace period ends, because the mark-out-of-sync request waits for that.
-  const graceEndsAt = (replica.unansweredSince ?? Infinity) + leaseMs * GRACE_FRACTION;
-  return kind === 'sample' && sentAt < graceEndsAt ? Math.min(dueAt, graceEndsAt) : dueAt;
+function getLeaseDueAt(state: ShardState, replica: Replica, at: number): number {
+  const { takeover } = state;
+  const { id, sentAt } = replica.call;
+  if (id !== null || state.assignment.role !== 'master') return Infinity;
+  // A denial tells the position of the rival.
+  if (takeover?.phase === 'comparing')
+    return takeover.rivals.includes(replica.peer.nodeAddress) ? -Infinity : Infinity;
+  if (!usesLeases(state) || !isReadyMaster(state)) return Infinity;
+  const isJoining = replica.isAttaching
+    ? replica.isNeeded && at < getGraceEndsAt(state, replica)
+    : at < replica.leaseUntil && replica.caughtUpRunId === null;
+  const isUrgent = isJoining || isTakingOver(state, at);
+  return sentAt + (isUrgent ? TAKEOVER_POLL_MS.lease : getIntervalMs(state));
+}
+
+/** An unmanaged master asks for leases only to learn which replicas can acknowledge writes. */
+function usesLeases({ assignment }: ShardState): boolean {
+  return assignment.leaseMs !== null || assignment.durability !== 'async';
+}
+
+function getIntervalMs(state: ShardState): number {
+  return Math.min(getLeaseMs(state) * RENEWAL_FRACTION, INTERVAL_MS_MAX);
 }
 
 function startCalls(before: ShardState, at: number): ShardStep {
-  let state = before;
+  const { node: master, assignment, takeover } = before;
+  let { nextId, calls } = before;
   const effects: ShardEffect[] = [];
-  for (const kind of CALL_KINDS) {
-    if (getDueAt(state, kind, at) > at) continue;
-    const { nextId: id, assignment, takeover, replica } = state;
-    state = { ...state, nextId: id + 1, calls: { ...state.calls, [kind]: { id, sentAt: at } } };
-    if (kind === 'sample') effects.push({ kind, id });
-    if (kind === 'yield' && takeover?.source) effects.push({ kind, id, source: takeover.source });
-    if (kind === 'lease') {
-      effects.push({ kind, id, peer: assignment.peer, leaseMs: getLeaseMs(state) });
-      state = { ...state, replica: { ...replica, unansweredSince: replica.unansweredSince ?? at } };
-    }
+  if (getSampleDueAt(before, at) <= at) {
+    calls = { ...calls, sample: { id: nextId, sentAt: at } };
+    effects.push({ kind: 'sample', id: nextId++ });
   }
-  return { state, effects };
+  const replicas = before.replicas.map((replica) => {
+    if (getLeaseDueAt(before, replica, at) > at) return replica;
+    const { peer, unansweredSince } = replica;
+    const term = assignment.leaseMs === null ? null : assignment.sync.term;
+    const request = { master, replica: peer.nodeAddress, leaseMs: getLeaseMs(before), term };
+    effects.push({ kind: 'lease', id: nextId, peer, request });
+    return {
+      ...replica,
+      call: { id: nextId++, sentAt: at },
+      unansweredSince: unansweredSince ?? at,
+    };
+  });
+  if (takeover?.source && getYieldDueAt(before) <= at) {
+    calls = { ...calls, yield: { id: nextId, sentAt: at } };
+    effects.push({ kind: 'yield', id: nextId++, source: takeover.source });
+  }
+  return { state: effects.length === 0 ? before : { ...before, nextId, calls, replicas }, effects };
 }
 
-function endCall(state: ShardState, kind: CallKind): ShardState {
+function endCall(state: ShardState, kind: keyof ShardState['calls']): ShardState {
   const call = { id: null, sentAt: state.calls[kind].sentAt };
   return { ...state, calls: { ...state.calls, [kind]: call } };
-}
-
-/** Finds the proxy of the master that the server replicates. */
-function findSource(state: ShardState, { following }: ServerSample): ReplPeer | null {
-  const candidates = [state.formerMaster, state.assignment.peer];
-  return candidates.find((peer) => peer?.nodeAddress === following) ?? null;
 }
 
 function isSamePeer(left: ReplPeer, right: ReplPeer): boolean {

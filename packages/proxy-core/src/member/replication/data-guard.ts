@@ -94,11 +94,10 @@ export class DataGuard {
   }
 
   /** Returns what is known about the data of this process. Trust in one process never extends to the next. */
-  getTrust(runId: string): Pick<ServerSample, 'isTrusted' | 'aheadReplicaRunId'> {
+  getTrust(runId: string): Pick<ServerSample, 'isTrusted' | 'aheadReplica'> {
     const servable = this.servableRunId;
-    const ahead = this.hasLostData ? this.#masterGuard.findAheadReplica(runId) : null;
-    const aheadReplicaRunId = ahead?.runId ?? null;
-    return { isTrusted: servable === undefined || servable === runId, aheadReplicaRunId };
+    const aheadReplica = this.hasLostData ? this.#masterGuard.findAheadReplica(runId) : null;
+    return { isTrusted: servable === undefined || servable === runId, aheadReplica };
   }
 
   /** The run ID that clients may use: `null` if none, `undefined` if any. See `ServerRuns`. */
@@ -275,7 +274,8 @@ export class DataGuard {
     const isDisconnected =
       observed.kind === 'replica' && ['connect', 'none'].includes(observed.link);
     if (master === null || partner === null || !(isNew || isDisconnected)) return true;
-    const request = { master, replica: this.#desired.nodeAddress };
+    const { nodeAddress: replica, sync } = this.#desired;
+    const request = { master, replica, term: sync?.term ?? null };
     // Redis retries a rejected login only after a second, so a managed server waits for its credentials instead.
     if (!isNew || this.#desired.leaseMs !== null)
       return this.#login.prepare(this.#client, request, partner);
@@ -293,7 +293,7 @@ export class DataGuard {
   }
 
   #describeTrust(): string {
-    return `${this.servableRunId} ${this.getTrust(this.runId ?? '').aheadReplicaRunId}`;
+    return `${this.servableRunId} ${this.getTrust(this.runId ?? '').aheadReplica?.runId}`;
   }
 
   #notifyIfTrustChanged(): void {

@@ -26,9 +26,14 @@ const FREE = createEntry('master', '');
 const MASTER = createEntry('master', 'db');
 const REPLICA = createEntry('replica', 'db');
 const OTHER = createEntry('master', 'other');
-const RESTORED: NodeAssignment = { ...MASTER, sync: { ...UNTRACKED, state: 'out-of-sync' } };
+const RESTORED: NodeAssignment = { ...MASTER, sync: { ...UNTRACKED, isTracked: true } };
 const RESTORED_REPLICA: NodeAssignment = { ...RESTORED, role: 'replica' };
-const IN_SYNC = { ...UNTRACKED, state: 'in-sync', replicaRunId: 'recorded' } as const;
+const IN_SYNC = {
+  ...UNTRACKED,
+  isTracked: true,
+  requestId: 'request',
+  inSync: [{ node: REPLICA.nodeAddress, runId: 'recorded' }],
+};
 const PEER = { nodeAddress: MASTER.nodeAddress, proxyAddress: MASTER.nodeAddress };
 
 function inShard(entry: NodeAssignment, shard: number): NodeAssignment {

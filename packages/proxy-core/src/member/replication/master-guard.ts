@@ -1,5 +1,6 @@
 import {
   getAddressPort,
+  type InSyncReplica,
   type NodeAddress,
   type ReplEntry,
   type ReplPeer,
@@ -46,12 +47,6 @@ export interface GuardedMaster {
   readonly pausedReplicas: readonly NodeAddress[];
 }
 
-/** The replica that has more data than a restarted master, and the most of all replicas. */
-export interface AheadReplica {
-  readonly node: NodeAddress;
-  readonly runId: string;
-}
-
 /**
  * Prevents replicas from syncing from a master that restarted without its data. A replica authenticates as an ACL
  * user that exists only in the master's memory. A restarted master does not have that user and rejects the replica,
@@ -76,7 +71,7 @@ export class MasterGuard {
     runId: '',
     seenAt: 0,
     isDisputed: false,
-    aheadReplica: null as AheadReplica | null,
+    aheadReplica: null as InSyncReplica | null,
   };
 
   constructor(options: MasterGuardOptions) {
@@ -95,7 +90,7 @@ export class MasterGuard {
   }
 
   /** Returns the replica that wins against this process, or `null` if none does. */
-  findAheadReplica(runId: string): AheadReplica | null {
+  findAheadReplica(runId: string): InSyncReplica | null {
     return this.#verdict.kind === 'lost' && this.#comparison.runId === runId
       ? this.#comparison.aheadReplica
       : null;

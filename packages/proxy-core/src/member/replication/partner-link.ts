@@ -1,5 +1,6 @@
 import {
   type BackendInfo,
+  type Epoch,
   findBackendInfo,
   type NodeAddress,
   type ReplPeer,
@@ -27,6 +28,8 @@ export interface ReplicationUser {
 export interface UserRequest {
   readonly master: NodeAddress;
   readonly replica: NodeAddress;
+  /** The term that the replica knows, or `null` if its roles came without a lease duration. */
+  readonly term: Epoch | null;
 }
 
 /** The reply of the master's proxy to UMCTL REPLUSER. */
@@ -54,8 +57,9 @@ export class PartnerLink {
   }
 
   /** Requests this replica's credentials for its master with UMCTL REPLUSER. */
-  async fetchUser({ master, replica }: UserRequest): Promise<UserReply> {
-    const reply = await this.#client.call(['UMCTL', 'REPLUSER', master, replica]);
+  async fetchUser({ master, replica, term }: UserRequest): Promise<UserReply> {
+    const args = term === null ? [master, replica] : [master, replica, `${term}`];
+    const reply = await this.#client.call(['UMCTL', 'REPLUSER', ...args]);
     if (!reply.ok) {
       // Only a proxy of undermoon 0.6.2 does not know the command.
       return { kind: reply.message.startsWith('Invalid sub command') ? 'none' : 'later' };

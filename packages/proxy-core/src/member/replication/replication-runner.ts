@@ -13,11 +13,17 @@ import { LOCAL_NODES_MAX } from '../../event-loop/server-permits.ts';
 import { elapsedMs, passTime, startElapsed } from '../lease/elapsed-time.ts';
 import type { MasterPosition } from '../lease/position.ts';
 import { isTakingOver } from '../lease/shard.ts';
-import { getPermit, isRecordedMaster, type LeaseReply } from '../lease/shard-state.ts';
+import {
+  getPermit,
+  isRecordedMaster,
+  type LeaseReply,
+  type LeaseRequest,
+  mayBeReplicated,
+} from '../lease/shard-state.ts';
 import { NodeWorker, type NodeWorkerOptions, type ReplicationStatus } from './node-worker.ts';
 import { UNKNOWN_CONTENTS } from './history.ts';
 import type { ReplicationUser, UserRequest } from './partner-link.ts';
-import { getHealth, getMaster, isInShard, listPeerServers, NOT_OBSERVED } from './replication.ts';
+import { getHealth, isInShard, listPeerServers, NOT_OBSERVED } from './replication.ts';
 import type { ServerSettings } from './server-settings.ts';
 
 export type { ReplicationStatus };
@@ -26,7 +32,6 @@ export type ReplicationRunnerOptions = Omit<NodeWorkerOptions, 'now' | 'getJumpe
 /** Time for the event loops to adopt a routing table and fail the replies that a former master still holds back. */
 const RETIRE_MS = 1000;
 const REVOKED = { until: 0, isReplica: true } as const;
-const WITHOUT_REPLICAS = { until: Infinity, neededReplicas: [] } as const;
 
 /**
  * Manages the local servers: one `NodeWorker` each, which reconciles the server's role with the metadata and runs
@@ -170,11 +175,8 @@ export class ReplicationRunner {
   }
 
   /** Handles a master's request for a lease from its local replica. */
-  async grantLease(master: NodeAddress, leaseMs: number): Promise<LeaseReply> {
-    const replica = [...this.#workers.values()].find(
-      ({ desired }) => getMaster(desired)?.nodeAddress === master,
-    );
-    return (await replica?.shard?.grant(master, leaseMs)) ?? null;
+  async grantLease(request: LeaseRequest): Promise<LeaseReply> {
+    return (await this.#workers.get(request.replica)?.shard?.grant(request)) ?? null;
   }
 
   /**
@@ -213,15 +215,16 @@ export class ReplicationRunner {
    * over the master and its replica is still catching up, in which case the metadata may no longer name a replica.
    */
   getReplicationUser(
-    { master, replica }: UserRequest,
+    { master, replica, term }: UserRequest,
     isYielded: boolean,
   ): ReplicationUser | null | undefined {
     const worker = this.#workers.get(master);
     if (worker === undefined) return undefined;
     const peers = listPeerServers(worker.desired);
     if (!peers.includes(replica) && !(isYielded && peers.length === 0)) return undefined;
-    // A replica follows only a master that has taken over. Before, it could be ahead and would lose those writes.
-    if (worker.isAwaited && this.#leaseMs !== null) return undefined;
+    const { shard, isAwaited } = worker;
+    const isReady = isYielded ? !isAwaited : shard === null || mayBeReplicated(shard.state, term);
+    if (!isReady) return undefined;
     const credentials = worker.guard.requestCredentials(replica, isYielded);
     if (credentials === undefined) worker.check();
     return credentials;
@@ -247,8 +250,6 @@ export class ReplicationRunner {
     if (entries.size + this.#retired.size > LOCAL_NODES_MAX) this.#releaseRetired();
     for (const [address, entry] of entries) {
       if (isInShard(entry)) this.#retired.delete(address);
-      if (isInShard(entry) && entry.peers.length === 0)
-        this.#options.permits.set(address, WITHOUT_REPLICAS);
       const assignment = {
         ...entry,
         leaseMs: this.#leaseMs,

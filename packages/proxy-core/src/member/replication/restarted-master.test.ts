@@ -2,6 +2,7 @@ import { Buffer } from 'node:buffer';
 import {
   findBackendInfo,
   parseNodeAddress,
+  type ShardSync,
   type SyncState,
   UNTRACKED,
 } from '@undermoon/cluster-meta';
@@ -155,14 +156,24 @@ test('parses the replication history from INFO', () => {
   expect(parseHistory({ type: 'error', value: 'LOADING' })).toBe(null);
 });
 
+function createRecord(state: SyncState): ShardSync {
+  return {
+    ...UNTRACKED,
+    isTracked: state !== 'untracked',
+    requestId: state === 'promoting' ? null : 'request',
+    masterRunId: 'former',
+    inSync: state === 'out-of-sync' ? [] : [{ node: replica!, runId: 'recorded' }],
+    brokerLeaseMs: state === 'lagging' ? 3000 : 0,
+  };
+}
+
 /** Returns a `replicated` master that was first seen at time 0. */
 function createMaster(state: SyncState, kind: MasterKind): StartedMaster {
-  const replicaRunId = state === 'out-of-sync' ? null : 'recorded';
   return {
     nodeAddress: master!,
     leaseMs: 1000,
     durability: 'replicated',
-    sync: { ...UNTRACKED, state, requestId: 'request', masterRunId: 'former', replicaRunId },
+    sync: createRecord(state),
     contents: { ...UNKNOWN_CONTENTS, ...MASTERS[kind] },
     isFirstSeen: true,
     isReplica: false,
@@ -189,7 +200,7 @@ test.each<[string, MasterKind, string[], string[], string]>([
     nodeAddress: master!,
     leaseMs: 1000,
     durability: 'replicated',
-    sync: { ...UNTRACKED, state: 'in-sync', replicaRunId: 'recorded' },
+    sync: createRecord('in-sync'),
     contents: { ...UNKNOWN_CONTENTS, ...MASTERS[kind] },
     isFirstSeen: false,
     isReplica: false,

@@ -9,7 +9,7 @@ import { SyncBackoff } from './sync-backoff.ts';
 const MASTER = {
   role: 'master',
   peers: [{ nodeAddress: '10.0.0.2:7001' }],
-  sync: { state: 'out-of-sync' },
+  sync: { isTracked: true, inSync: [] },
 } as unknown as ReplEntry;
 
 /** Each sample has one more full sync than the last, and lists the states of the other replication clients. */

@@ -1,0 +1,134 @@
+// What a master proposes as the record of its shard. Every proposal is safe that names only replicas which are in the
+// record or have caught up. The rules here serve availability: they keep as many replicas promotable as possible.
+
+import {
+  getBrokerLeaseMs,
+  getReplicaRunId,
+  getReplicaState,
+  getSyncState,
+  type InSyncReplica,
+  type ShardSync,
+  type SyncProposal,
+  type SyncRequest,
+} from '@undermoon/cluster-meta';
+import { isRenewalDue, mayLag } from './broker-lease.ts';
+import { getLeaseMs, isReadyMaster, type Replica, type ShardState } from './shard-state.ts';
+
+export type Proposal = SyncProposal & Pick<SyncRequest, 'successor'>;
+
+/** With the renewal interval, this adds up to half a lease, which leaves the other half for the broker. */
+const GRACE_FRACTION = 0.3;
+
+/** Returns the record that the master wants, or `null` if it has nothing to ask for. */
+export function chooseProposal(state: ShardState, at: number): Proposal | null {
+  const { assignment, server, takeover } = state;
+  const { role, leaseMs, sync } = assignment;
+  if (role !== 'master' || leaseMs === null || server === null) return null;
+  if (takeover?.phase === 'comparing' && takeover.ahead !== null) {
+    const { masterRunId, inSync, brokerLeaseMs } = sync;
+    return { masterRunId, inSync, brokerLeaseMs, successor: takeover.ahead.node };
+  }
+  if (server.aheadReplica !== null) return proposeAheadReplica(sync, server.aheadReplica);
+  // The record must stay as it is until the wait is over, so that a restarted proxy would wait again.
+  if (!isReadyMaster(state) || at < state.grantedUntil) return null;
+  const needed = state.replicas.filter(({ isNeeded }) => isNeeded);
+  const lost = needed.filter((replica) => isLost(state, replica, at));
+  const kept = needed.filter((replica) => !lost.includes(replica));
+  // Only a current lease shows that a replica has the writes that were acknowledged under the broker's.
+  if (getSyncState(sync) === 'lagging' && kept.some((each) => at >= each.leaseUntil)) return null;
+  if (lost.length > 0) return proposeWithout(state, lost, kept, at);
+  if (kept.some(({ caughtUpRunId }) => caughtUpRunId === null)) return null;
+  const proposal = propose(state, kept, false);
+  return sync.requestId !== null && isSameProposal(proposal, sync) ? null : proposal;
+}
+
+export function isSameProposal(left: Proposal, right: Proposal): boolean {
+  return (
+    left.masterRunId === right.masterRunId &&
+    left.brokerLeaseMs === right.brokerLeaseMs &&
+    left.successor === right.successor &&
+    left.inSync.length === right.inSync.length &&
+    left.inSync.every(({ node, runId }) =>
+      right.inSync.some((other) => other.node === node && other.runId === runId),
+    )
+  );
+}
+
+/** Returns when a replica has been unresponsive for too long. One that is attaching to a new master gets a full lease. */
+export function getGraceEndsAt(state: ShardState, replica: Replica): number {
+  const graceMs = getLeaseMs(state) * (replica.isAttaching ? 1 : GRACE_FRACTION);
+  return (replica.unansweredSince ?? Infinity) + graceMs;
+}
+
+/** The master restarted with less data, so this replica has everything that is left. */
+function proposeAheadReplica(sync: ShardSync, ahead: InSyncReplica): Proposal | null {
+  if (getReplicaRunId(sync, ahead.node) === ahead.runId) return null;
+  // The master has given up its own broker lease, but has not waited for that of its predecessor.
+  const isWaiting = sync.requestId === null || sync.masterRunId === null;
+  return { masterRunId: null, inSync: [ahead], brokerLeaseMs: isWaiting ? sync.brokerLeaseMs : 0 };
+}
+
+function proposeWithout(
+  state: ShardState,
+  lost: readonly Replica[],
+  kept: readonly Replica[],
+  at: number,
+): Proposal | null {
+  const { sync } = state.assignment;
+  const members = kept.filter((each) => isRecorded(state, each) || each.caughtUpRunId !== null);
+  if (members.length === 0) {
+    const lagging = lost.filter((replica) => mayLag(state, replica, at));
+    if (lagging.length === 0) return propose(state, [], false);
+    return isRenewalDue(state, at) ? propose(state, lagging, true) : null;
+  }
+  // The record vouches for the data of the master's previous process only.
+  const isRestarted = sync.masterRunId !== state.server?.runId;
+  if (isRestarted && members.some(({ caughtUpRunId }) => caughtUpRunId === null)) return null;
+  // If no other replica has replied since, the master may be the one that is cut off.
+  const heardAt = Math.max(...members.map(({ leasedAt }) => leasedAt));
+  const isInDoubt = (each: Replica): boolean =>
+    isRecorded(state, each) && heardAt <= (each.unansweredSince ?? -Infinity);
+  if (sync.requestId !== null && lost.some(isInDoubt)) return null;
+  // Giving up the broker lease at once would pause the master until the broker has dropped the lost replicas.
+  const isLagging =
+    at < state.brokerLeaseUntil && members.every((replica) => mayLag(state, replica, at));
+  return propose(state, members, isLagging);
+}
+
+function propose(state: ShardState, members: readonly Replica[], isLagging: boolean): Proposal {
+  const { assignment, server } = state;
+  return {
+    masterRunId: server?.runId ?? null,
+    inSync: members.map(({ peer: { nodeAddress: node }, caughtUpRunId }) => ({
+      node,
+      runId: (isLagging ? null : caughtUpRunId) ?? getReplicaRunId(assignment.sync, node),
+    })),
+    brokerLeaseMs: isLagging ? getBrokerLeaseMs(getLeaseMs(state)) : 0,
+  };
+}
+
+function isRecorded({ assignment }: ShardState, { peer }: Replica): boolean {
+  return assignment.sync.inSync.some(({ node }) => node === peer.nodeAddress);
+}
+
+/**
+ * Checks whether the replica is at fault for its missing lease. That requires a later reply from the master's own
+ * Redis: if that one has died, dropping the replica would block the failover.
+ */
+function isLost(state: ShardState, replica: Replica, at: number): boolean {
+  const isExpected = at < replica.leaseUntil || isLeaseExpected(state, replica);
+  return isExpected
+    ? state.sampledAt >= getGraceEndsAt(state, replica)
+    : state.sampledAt > -Infinity;
+}
+
+function isLeaseExpected({ assignment, takeover }: ShardState, { peer }: Replica): boolean {
+  const { sync, durability } = assignment;
+  const recorded = getReplicaState(sync, peer.nodeAddress);
+  if (recorded !== 'promoting') return recorded === 'in-sync';
+  const hasOthers = sync.inSync.length > 1;
+  if (takeover?.source?.nodeAddress !== peer.nodeAddress) return hasOthers;
+  // After a planned switchover the old master is about to follow, which avoids acknowledging writes on one server.
+  const isSwitchover = takeover.phase === 'done' && takeover.outcome === 'caught-up';
+  return isSwitchover && (hasOthers || durability !== 'async');
+}
