@@ -62,6 +62,15 @@ export type {
   SlotLoad,
   SlotMove,
 } from './contract/rebalance.ts';
+export type {
+  ClusterShape,
+  FailureImpact,
+  FaultTolerance,
+  ServerChange,
+  ShapePlan,
+  ShapeRequest,
+  ShapeStatus,
+} from './contract/shapes.ts';
 export { includesRole, TOKEN_ROLES } from './contract/route.ts';
 export type {
   BrokerMethod,
@@ -81,6 +90,7 @@ export {
   UNTRACKED_RECORD,
 } from './contract/stored-cluster.ts';
 export type {
+  PlannedShard,
   ShardRecord,
   ShardServer,
   StoredCluster,

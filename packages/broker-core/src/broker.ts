@@ -33,6 +33,7 @@ import { ReporterRegistry } from './store/reporter-registry.ts';
 import { Replicator } from './store/standby-push.ts';
 import { RoleRecovery } from './store/role-recovery.ts';
 import { checkMigrationSupport } from './store/migration-support.ts';
+import { ReconcileLoop } from './store/reconcile-loop.ts';
 import { ScaleJobs } from './store/scale-jobs.ts';
 import { SpareSurvey } from './store/spare-survey.ts';
 import { StoreRunner } from './store/store-runner.ts';
@@ -97,6 +98,7 @@ interface Components {
   readonly audit: AuditLog;
   readonly forwarding: Forwarding | null;
   readonly recovery: RoleRecovery;
+  readonly reconciler: ReconcileLoop;
 }
 
 const DRAIN_TIMEOUT_MS = 10_000;
@@ -186,6 +188,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
     this.#running = running;
     this.#mount.open(running.app);
     running.replicator.start();
+    running.reconciler.wake();
     if (isShared(storage)) storage.announce(this.#advertisedUrl ?? '');
     void this.#memberWatch.run(this.#options, running.reporters, this.#advertisedUrl);
     const epoch = running.runner.state.globalEpoch;
@@ -291,6 +294,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
     const { app, runner, replicator, metrics, audit, forwarding, recovery } = running;
     replicator.stop();
     recovery.stop();
+    running.reconciler.stop();
     this.#memberWatch.stop();
     this.#monitor?.stop();
     await Promise.all([this.#mount.close(), app.close()]);
@@ -356,11 +360,16 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
       findBlocker: (command) => recovery.findBlocker(command),
       prepare: (state, command) => spares.prepare(state, command, applyContext()),
       checkStep: (before, step) => checkMigrationSupport(before, step, options.proxyGateway),
-      onCommitted: (before, after) => hub.publish(before, after),
+      onCommitted: (before, after) => {
+        hub.publish(before, after);
+        reconciler.wake();
+      },
       aroundSave: (save) => metrics.timeSave(save),
       onMutation,
     });
     const recovery: RoleRecovery = new RoleRecovery({ ...options, runner });
+    const isActive = (): boolean => runner.isWriter && !metrics.isStandby;
+    const reconciler = new ReconcileLoop({ ...options, runner, context: applyContext, isActive });
     const replicator = createReplicator(options, runner);
     const cache = new DocumentCache(options.migrationLimit, options.cacheBytesMax);
     const scaleJobs = new ScaleJobs({ ...options, runner });
@@ -391,7 +400,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
     app.addHook('preClose', async () => spares.stop());
     this.#closeConnectionsWhenClosing(app);
     const forwarding = this.#installForwarding(app);
-    return { app, runner, replicator, metrics, audit, recovery, forwarding, reporters };
+    return { app, runner, replicator, metrics, audit, recovery, forwarding, reporters, reconciler };
   }
 
   #notify(event: TimelineEvent): void {
@@ -482,7 +491,8 @@ function createApplyContext(
     defaultClusterConfig: options.clusterConfig,
     migrationLimit: options.migrationLimit,
     hostMigrationLimit: options.hostMigrationLimit,
-    servers: spares.profiles,
+    ...spares.result,
+    legacyCoordinators: registry.listLegacy(),
   };
 }
 

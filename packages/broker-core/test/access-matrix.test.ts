@@ -56,6 +56,7 @@ const READ_ALL: Routes = ['metrics', 'watch', 'audit', 'checkResources', 'config
 const OPERATE_ONE: Routes = [
   'changeClusterConfig',
   'balanceCluster',
+  'changeShape',
   'addNodes',
   'addNodesUpTo',
   'deleteFreeNodes',

@@ -168,6 +168,8 @@ const CALLS: readonly Call[] = [
   ['changeClusterConfig', 400, DEMO, { migration_scan_count: '0' }],
   ['changeClusterConfig', 400, DEMO, { split_commands: 'yes' }],
   ['balanceCluster', 200, DEMO],
+  ['changeShape', 200, DEMO, { layout: 'shards', shards: 1 }, { dry_run: 'true' }],
+  ['changeShape', 409, DEMO, { replicas: 2 }],
   ['syncShards', 400, {}, { requests: [{}] }],
   // From here on, the responses include the record of a shard.
   ['syncShards', 200, {}, { requests: [MARK_IN_SYNC] }],

@@ -106,7 +106,7 @@ test('a running proxy is replaced if its promotion ends while the failover is qu
   const proxyGateway = { fetchServers: async () => createServers('redis 7.0.1') };
   const survey = new SpareSurvey({ clock: systemClock, proxyGateway }, async () => undefined);
   await survey.prepare(store.state, queued, store.context);
-  store.context = { ...store.context, servers: survey.profiles };
+  store.context = { ...store.context, servers: survey.result.servers };
   sync('mark-out-of-sync');
   expect(store.run(queued)).toMatchObject({ ok: true, value: proxyAt(3) });
 });

@@ -345,3 +345,15 @@ export function storeWithHosts(counts: readonly number[]): CheckedStore {
   }
   return store;
 }
+
+/** Returns the pairs of proxies that a new cluster of chunks would get, or the error. */
+export function allocateChunks(state: StoreState, count: number) {
+  const name = clusterName('new');
+  const step = apply(state, { kind: 'create-cluster', name, nodeNumber: 4 * count }, CONTEXT);
+  if (!step.outcome.ok) return step.outcome;
+  const proxies = step.state.clusters.get(name)!.proxies.map((each) => state.proxies.get(each)!);
+  const pairs = proxies.flatMap((first, i) =>
+    i % 2 === 0 ? [[first, proxies[i + 1]!] as const] : [],
+  );
+  return { ok: true, pairs } as const;
+}

@@ -5,7 +5,6 @@ import { getAddressHost, getSyncState, type NodeAddress } from '@undermoon/clust
 import { sizeForTier } from '@undermoon/testkit';
 import fc from 'fast-check';
 import { test } from 'vitest';
-import { allocateChunks } from '../src/core/placement/allocate.ts';
 import { apply } from '../src/core/operations/apply.ts';
 import type { ApplyContext, StoreCommand } from '../src/core/state/command.ts';
 import { isReported } from '../src/core/state/failure-reports.ts';
@@ -19,6 +18,7 @@ import { toCommand, HOSTS, PROXIES, storeAction, type StoreAction } from './comm
 import {
   address,
   addProxyCommand,
+  allocateChunks,
   CheckedStore,
   clusterName,
   EXPANDING_DUMP,

@@ -24,6 +24,7 @@ import type {
 import type { ClusterMigrations, ClusterPlan } from '../contract/migrations.ts';
 import type { NewProxy, ProxyReplies } from '../contract/proxies.ts';
 import type { RebalancePlan, RebalanceQuery, SlotMove } from '../contract/rebalance.ts';
+import type { ClusterShape, ShapeRequest } from '../contract/shapes.ts';
 import type { TimelinePage, TimelineQuery } from '../contract/timeline.ts';
 import type { NewToken, TokenInfo } from '../contract/tokens.ts';
 import type { UserList, UserPayload, UserStatus, UserUpdate } from '../contract/users.ts';
@@ -134,14 +135,21 @@ export interface ClusterCalls {
   /** Returns the memory usage of the cluster's masters, or `null` if any of them does not report it. */
   clusterMemory(name: string): Promise<ClusterMemory | null>;
   /**
-   * Creates a cluster from free proxies. `nodeNumber` counts masters and replicas, and is a multiple of 4. The cluster
-   * has the given `durability` from the start; a broker of undermoon 0.6 ignores it.
+   * Creates a cluster from free proxies. `size` is its shape, or for a cluster of chunks the number of masters and
+   * replicas, which is a multiple of 4. The cluster has the given `durability` from the start; a broker of undermoon 0.6
+   * ignores it. Rejects with NO_AVAILABLE_RESOURCE, saying what is missing.
    */
   createCluster(
     name: string,
-    nodeNumber: number,
+    size: ClusterShape | number,
     options?: { readonly durability?: Durability | undefined },
   ): Promise<void>;
+  /**
+   * Starts a change of shape, which the broker completes by itself; `clusterInfo` shows its progress. It replaces a change
+   * in progress, and repeating it changes nothing. Rejects with NO_AVAILABLE_RESOURCE, INSUFFICIENT_MEMORY,
+   * MIGRATION_RUNNING, or LAYOUT_MISMATCH for a cluster of chunks that it does not convert.
+   */
+  changeShape(name: string, request: ShapeRequest): Promise<void>;
   /** Deletes a cluster and frees its proxies. Rejects with CLUSTER_NOT_FOUND. */
   deleteCluster(name: string): Promise<void>;
   /** Sets configuration values of a cluster. Rejects with INVALID_CONFIG. */
@@ -200,7 +208,7 @@ export interface ClusterCalls {
   resumeMigrations(name: string): Promise<void>;
   /**
    * Cancels queued migrations, and running ones whose source confirms that it will not hand over the slots. Rejects
-   * with MIGRATION_RUNNING if none can be cancelled.
+   * with MIGRATION_RUNNING if none can be cancelled. It also ends a change of shape, even one without migrations.
    */
   cancelMigrations(name: string): Promise<void>;
   /** Commits a finished migration. Rejects with MIGRATION_TASK_NOT_FOUND if it is already committed. */
@@ -243,11 +251,12 @@ export interface ProxyCalls {
   proxy(address: string): Promise<ProxyMeta | null>;
   /** Registers a proxy. If it is already registered, clears its failure state and rejects with ALREADY_EXISTED. */
   addProxy(proxy: NewProxy): Promise<void>;
-  /** Unregisters a proxy. Rejects with IN_USE if it belongs to a cluster. */
+  /** Unregisters a proxy. Rejects with IN_USE if one of its servers is in a shard. */
   removeProxy(address: string): Promise<void>;
   /**
    * Moves all masters of a proxy to their replicas and assigns it none until `undrainProxy`. Rejects without changes
    * with PROXY_NOT_SYNC if a replica is not in sync, or NO_AVAILABLE_RESOURCE if a master has no available replica.
+   * A master of a cluster without replicas is moved to a free server: repeat the call while it rejects with PROXY_NOT_SYNC.
    */
   drainProxy(address: string): Promise<void>;
   /** Lets a drained proxy host masters again. */
@@ -286,6 +295,8 @@ export interface ProxyCalls {
 
 /** A change to a cluster's nodes or slots, for `BrokerClient.previewChange`. */
 export type ClusterChange =
+  | ({ readonly kind: 'createCluster'; readonly name: string } & ClusterShape)
+  | ({ readonly kind: 'changeShape'; readonly name: string } & ShapeRequest)
   | {
       readonly kind:
         | 'createCluster'

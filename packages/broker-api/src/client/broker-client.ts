@@ -143,8 +143,11 @@ function clusterCalls(api: RouteCalls): ClusterCalls {
     cluster: async (name) => (await call('cluster', { params: { name } })).cluster,
     clusterInfo: (name) => call('clusterInfo', { params: { name } }),
     clusterMemory: async (name) => (await call('clusterMemory', { params: { name } })).memory,
-    createCluster: (name, nodeNumber, { durability } = {}) =>
-      call('createCluster', { params: { name }, body: { nodeNumber, durability } }),
+    createCluster: (name, size, { durability } = {}) => {
+      const fields = typeof size === 'number' ? { nodeNumber: size } : size;
+      return call('createCluster', { params: { name }, body: { ...fields, durability } });
+    },
+    changeShape: (name, body) => call('changeShape', { params: { name }, body }),
     deleteCluster: (name) => call('deleteCluster', { params: { name } }),
     changeClusterConfig: (name, changes) =>
       call('changeClusterConfig', { params: { name }, body: changes }),
@@ -174,7 +177,11 @@ function clusterCalls(api: RouteCalls): ClusterCalls {
       // first.
       await call('health');
       // Each route takes the fields that it needs, from either its path or its body.
-      const input = { params: change, body: change, query: { isDryRun: true } };
+      const params = {
+        name: change.name,
+        ...('nodeNumber' in change && { nodeNumber: change.nodeNumber }),
+      };
+      const input = { params, body: change, query: { isDryRun: true } };
       return (await api.read(change.kind, dryRunResponseSchema, input)).plan;
     },
     migrations: (name) => call('migrations', { params: { name } }),

@@ -63,3 +63,12 @@ export { BrokerClientError } from './errors.ts';
 export type { BrokerClientErrorCode, BrokerClientErrorDetail } from './errors.ts';
 export type { BrokerClientOptions, BrokerHeaders, BrokerTransportOptions } from './options.ts';
 export type { CallOptions, CallRoute, InputParts, RouteInput } from './route-calls.ts';
+export type {
+  ClusterShape,
+  FailureImpact,
+  FaultTolerance,
+  ServerChange,
+  ShapePlan,
+  ShapeRequest,
+  ShapeStatus,
+} from '../contract/shapes.ts';

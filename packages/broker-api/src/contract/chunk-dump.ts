@@ -18,7 +18,7 @@ import {
   RECORD_FIELDS,
   shardIdSchema,
   UNTRACKED_RECORD,
-  type ClusterShape,
+  type ClusterLayout,
   type StoredMigration,
   type StoredShard,
 } from './stored-cluster.ts';
@@ -75,7 +75,10 @@ type Chunk = z.output<typeof chunkSchema>;
 type Entry = z.output<typeof entrySchema>;
 
 /** Converts chunks to shards. Rejects migrations whose two entries do not match. */
-export function decodeChunks(chunks: readonly Chunk[], payload: z.core.ParsePayload): ClusterShape {
+export function decodeChunks(
+  chunks: readonly Chunk[],
+  payload: z.core.ParsePayload,
+): ClusterLayout {
   const shards = chunks.flatMap(decodeShards);
   const lists = chunks.flatMap(({ migratingSlots }) => migratingSlots);
   const entries = groupBy(lists.flat(), getKey);
@@ -104,7 +107,7 @@ export function decodeChunks(chunks: readonly Chunk[], payload: z.core.ParsePayl
 }
 
 /** Converts the shards of a cluster with the layout `chunks`. */
-export function encodeChunks({ shards, migrations }: ClusterShape): Chunk[] {
+export function encodeChunks({ shards, migrations }: ClusterLayout): Chunk[] {
   const entries = encodeMigrations(shards, migrations);
   return Array.from({ length: shards.length / 2 }, (_, index): Chunk => {
     const pair = [

@@ -18,16 +18,18 @@ import {
   REPLICAS_MAX,
   SHARD_SERVERS_MAX,
   shardIdSchema,
-  type ClusterShape,
+  shardServerSchema,
+  type ClusterLayout,
   type StoredCluster,
 } from './stored-cluster.ts';
 
-const shardSchema = wireObject({
+const plannedShardSchema = wireObject({
   id: shardIdSchema,
-  servers: z
-    .array(wireObject({ address: nodeAddressSchema, proxy: nodeAddressSchema, host: z.string() }))
-    .min(1)
-    .max(SHARD_SERVERS_MAX),
+  servers: z.array(shardServerSchema).min(1).max(SHARD_SERVERS_MAX),
+});
+
+const shardSchema = wireObject({
+  ...plannedShardSchema.fields,
   master: nodeAddressSchema,
   slots: rangesSchema,
   ...RECORD_FIELDS,
@@ -58,6 +60,7 @@ const dumpedClusterSchema = wireObject(
     migrations: z.array(migrationSchema).max(SLOT_COUNT).optional(),
     /** Not in the 0.6.2 dump; written only if the shard with the highest ID has been removed. */
     nextShardId: countSchema.optional(),
+    plannedShards: z.array(plannedShardSchema).min(1).max(SLOT_COUNT).optional(),
     config: fromJsonCodec(CLUSTER_CONFIG_CODEC),
     /** Not in the 0.6.2 dump; written only if true. */
     isPaused: omitDefault(z.boolean(), false),
@@ -74,7 +77,9 @@ export const storedClusterSchema: z.ZodType<StoredCluster> = convert(
     const shape = decodeShape(dumped, payload);
     if (payload.issues.length > 0) return z.NEVER;
     const { epoch, name, nextShardId = getIdAfter(shape), config, isPaused, users } = dumped;
-    return { epoch, name, ...shape, nextShardId, config, isPaused, ...(users && { users }) };
+    const { plannedShards } = dumped;
+    const optional = { ...(plannedShards && { plannedShards }), ...(users && { users }) };
+    return { epoch, name, ...shape, nextShardId, config, isPaused, ...optional };
   },
   (cluster) => {
     const { layout, replicas, proxies, shards, migrations, nextShardId, ...common } = cluster;
@@ -91,7 +96,7 @@ export const storedClusterSchema: z.ZodType<StoredCluster> = convert(
 function decodeShape(
   { chunks, replicas, proxies, shards, migrations }: z.output<typeof dumpedClusterSchema>,
   payload: z.core.ParsePayload,
-): ClusterShape {
+): ClusterLayout {
   if (chunks && !shards && !migrations) return decodeChunks(chunks, payload);
   if (!chunks && shards && migrations && proxies && replicas !== undefined) {
     return { layout: 'shards', replicas, proxies, shards, migrations };
@@ -100,6 +105,6 @@ function decodeShape(
   return reject(payload, message, [shards ? 'shards' : 'chunks']);
 }
 
-function getIdAfter({ shards }: ClusterShape): number {
+function getIdAfter({ shards }: ClusterLayout): number {
   return shards.reduce((highest, { id }) => Math.max(highest, id), 0) + 1;
 }

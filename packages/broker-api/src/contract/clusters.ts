@@ -1,9 +1,10 @@
 import { CLUSTER_CODEC, DURABILITIES, NODE_CODEC, type NodeMeta } from '@undermoon/cluster-meta';
 import * as z from 'zod';
-import { entriesOf, fromJsonCodec, omitNull, orNull } from '../payloads/codecs.ts';
+import { entriesOf, fromJsonCodec, omitNull, orNull, typed } from '../payloads/codecs.ts';
 import { clusterNameSchema, countSchema, forceSchema, pageSchema } from '../payloads/primitives.ts';
 import { wireObject } from '../payloads/wire-object.ts';
 import { defineRoutes } from './route.ts';
+import { SHAPE_FIELDS, shapeRequestSchema, shapeStatusSchema, type ShapeStatus } from './shapes.ts';
 
 const clusterInfoSchema = wireObject({
   name: clusterNameSchema,
@@ -12,6 +13,8 @@ const clusterInfoSchema = wireObject({
   /** Number of masters that own slots, plus their replicas. */
   nodeNumberWithSlots: countSchema,
   isMigrating: z.boolean(),
+  /** Present if the cluster has the layout `shards`. Otherwise it consists of chunks: two shards with one replica each. */
+  shape: typed<ShapeStatus>(shapeStatusSchema).optional(),
 });
 
 /** A summary of a cluster, computed after applying the migration limit. */
@@ -51,6 +54,7 @@ export const CLUSTER_CODES = ['INVALID_CLUSTER_NAME', 'CLUSTER_NOT_FOUND'] as co
 
 export const ALLOCATION_CODES = [
   'INVALID_NODE_NUMBER',
+  'LAYOUT_MISMATCH',
   'NO_AVAILABLE_RESOURCE',
   'RESOURCE_NOT_BALANCE',
   'PROXY_RESOURCE_OUT_OF_ORDER',
@@ -86,9 +90,12 @@ export const CLUSTER_ROUTES = defineRoutes('clusters', {
     path: '/api/v3/clusters/meta/:name',
     role: 'admin',
     scope: 'cluster',
-    summary: 'Creates a cluster from free proxies.',
+    summary:
+      'Creates a cluster from free proxies, with a number of shards and replicas or of chunk nodes.',
     body: wireObject({
-      nodeNumber: countSchema,
+      /** Creates a cluster of chunks, as in undermoon 0.6.2. It excludes `shards` and `replicas`. */
+      nodeNumber: countSchema.optional(),
+      ...SHAPE_FIELDS,
       /** `null` for the broker's default. */
       durability: omitNull(z.enum(DURABILITIES).nullable()),
     }),
@@ -96,7 +103,30 @@ export const CLUSTER_ROUTES = defineRoutes('clusters', {
       'ONE_CLUSTER_ALREADY_EXISTED',
       'INVALID_CLUSTER_NAME',
       'ALREADY_EXISTED',
+      'INVALID_SHAPE',
+      'VERSIONS_DIFFER',
       ...ALLOCATION_CODES,
+    ],
+    hasDryRun: true,
+  },
+  changeShape: {
+    method: 'PUT',
+    path: '/api/v3/clusters/shape/:name',
+    role: 'operate',
+    scope: 'cluster',
+    summary:
+      'Sets the number of shards or replicas, vacates proxies, or converts a cluster of chunks. The broker then makes the change by itself.',
+    body: shapeRequestSchema,
+    codes: [
+      ...MIGRATE_CODES,
+      'INVALID_SHAPE',
+      'LAYOUT_MISMATCH',
+      'INSUFFICIENT_MEMORY',
+      'NO_AVAILABLE_RESOURCE',
+      'PROXY_NOT_FOUND',
+      'PROXY_RESOURCE_OUT_OF_ORDER',
+      'ORDERED_PROXY_ENABLED',
+      'VERSIONS_DIFFER',
     ],
     hasDryRun: true,
   },
@@ -135,7 +165,7 @@ export const CLUSTER_ROUTES = defineRoutes('clusters', {
     scope: 'cluster',
     summary: 'Changes the configuration of a cluster.',
     body: entriesOf((key) => key, 'a field name', z.string()),
-    codes: [...CLUSTER_CODES, 'MIGRATION_RUNNING', 'INVALID_CONFIG'],
+    codes: [...CLUSTER_CODES, 'MIGRATION_RUNNING', 'INVALID_CONFIG', 'INVALID_SHAPE'],
   },
   balanceCluster: {
     method: 'PUT',

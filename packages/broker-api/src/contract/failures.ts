@@ -105,7 +105,7 @@ const hostRiskSchema = wireObject({
 
 /**
  * A host whose failure could not currently be tolerated.
- * - `NO_REPLACEMENT`: there may be no free proxy to replace a proxy on this host.
+ * - `NO_REPLACEMENT`: there may be no free proxy or server to replace one on this host.
  * - `LAST_COPY`: a shard has no server that is up on another host, so data would be lost.
  */
 export interface HostRisk extends z.output<typeof hostRiskSchema> {}
@@ -153,6 +153,7 @@ const FAILOVER = {
     'CLUSTER_NOT_FOUND',
     'FAILOVER_BLOCKED',
     'NO_AVAILABLE_RESOURCE',
+    'NODE_NUMBER_CHANGING',
   ],
 } as const;
 

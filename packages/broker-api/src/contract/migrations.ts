@@ -1,10 +1,11 @@
 import { MIGRATION_TASK_CODEC } from '@undermoon/cluster-meta';
 import * as z from 'zod';
-import { fromJsonCodec, listOf } from '../payloads/codecs.ts';
+import { fromJsonCodec, listOf, typed } from '../payloads/codecs.ts';
 import { clusterNameSchema, countSchema, nodeAddressSchema } from '../payloads/primitives.ts';
 import { wireObject } from '../payloads/wire-object.ts';
 import { ALLOCATION_CODES, CLUSTER_CODES, MIGRATE_CODES } from './clusters.ts';
 import { defineRoutes } from './route.ts';
+import { shapePlanSchema, type ShapePlan } from './shapes.ts';
 
 const migrationTaskSchema = fromJsonCodec(MIGRATION_TASK_CODEC);
 
@@ -39,6 +40,8 @@ const clusterPlanSchema = wireObject({
   slotCount: countSchema,
   /** The migrations that would be planned, using the current master addresses. Their epochs are provisional. */
   tasks: z.array(migrationTaskSchema),
+  /** Present if the cluster would have the layout `shards`. */
+  shape: typed<ShapePlan>(shapePlanSchema).optional(),
 });
 
 /** The effect that a cluster change would have, as returned for `dry_run=true`. */
@@ -66,7 +69,7 @@ export const MIGRATION_ROUTES = defineRoutes('migrations', {
     role: 'operate',
     scope: 'cluster',
     summary: 'Plans slot migrations that empty the last chunks.',
-    codes: [...MIGRATE_CODES, 'FREE_NODE_FOUND', 'INVALID_NODE_NUMBER'],
+    codes: [...MIGRATE_CODES, 'FREE_NODE_FOUND', 'INVALID_NODE_NUMBER', 'LAYOUT_MISMATCH'],
     hasDryRun: true,
   },
   scaleCluster: {
@@ -125,7 +128,7 @@ export const MIGRATION_ROUTES = defineRoutes('migrations', {
     role: 'operate',
     scope: 'cluster',
     summary:
-      'Cancels the migrations that are queued or whose source has not handed over the slots.',
+      'Cancels the migrations that are queued or whose source has not handed over the slots, and any change of shape.',
     codes: [...CLUSTER_CODES, 'MIGRATION_RUNNING', 'MIGRATION_TASK_NOT_FOUND'],
   },
   commitMigration: {

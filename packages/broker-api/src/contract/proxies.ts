@@ -19,7 +19,10 @@ export const proxySchema = wireObject({ proxy: orNull(fromJsonCodec(PROXY_CODEC)
 const addProxySchema = wireObject({
   /** Not validated here, so that the broker can respond with INVALID_PROXY_ADDRESS. */
   proxyAddress: z.string(),
-  /** Its Redis servers, from 1 to 64. Chunks use only proxies with two, and brokers of 0.6.2 accept no others. */
+  /**
+   * Its Redis servers, from 1 to 64. Chunks use only proxies with two, and brokers of 0.6.2 accept no others. Registering
+   * again updates them, as long as those in shards stay.
+   */
   nodes: z
     .array(nodeAddressSchema)
     .min(1)
@@ -161,13 +164,13 @@ export const PROXY_ROUTES = defineRoutes('proxies', {
     role: 'admin',
     summary: 'Registers a proxy, or clears the failure state of a registered one.',
     body: addProxySchema,
-    codes: ['INVALID_PROXY_ADDRESS', 'MISSING_SERVER_PROXY_INDEX', 'ALREADY_EXISTED'],
+    codes: ['INVALID_PROXY_ADDRESS', 'MISSING_SERVER_PROXY_INDEX', 'ALREADY_EXISTED', 'IN_USE'],
   },
   removeProxy: {
     method: 'DELETE',
     path: '/api/v3/proxies/meta/:address',
     role: 'admin',
-    summary: 'Unregisters a free proxy.',
+    summary: 'Unregisters a proxy whose servers are in no shard.',
     codes: ['PROXY_NOT_FOUND', 'IN_USE'],
   },
   drainProxy: {
@@ -177,7 +180,7 @@ export const PROXY_ROUTES = defineRoutes('proxies', {
     scope: 'proxy',
     summary:
       'Drains a proxy: promotes the replicas of its masters if they are in sync, and assigns it no new ones.',
-    codes: ['PROXY_NOT_FOUND', 'NO_AVAILABLE_RESOURCE', 'PROXY_NOT_SYNC'],
+    codes: ['PROXY_NOT_FOUND', 'NO_AVAILABLE_RESOURCE', 'PROXY_NOT_SYNC', 'NODE_NUMBER_CHANGING'],
   },
   undrainProxy: {
     method: 'DELETE',

@@ -13,6 +13,7 @@ import type { SlotRanges } from '@undermoon/slots';
 import * as z from 'zod';
 import { fromJsonCodec } from '../payloads/codecs.ts';
 import { countSchema, nodeAddressSchema } from '../payloads/primitives.ts';
+import { wireObject } from '../payloads/wire-object.ts';
 
 /** The maximum number of Redis servers behind one proxy. */
 export const PROXY_SERVERS_MAX = 64;
@@ -55,6 +56,9 @@ export interface StoredShard extends ShardRecord {
   readonly slots: SlotRanges;
 }
 
+/** A shard as it will be once a change of shape is complete. */
+export type PlannedShard = Pick<StoredShard, 'id' | 'servers'>;
+
 /** A queued or running slot migration. It runs between the current masters of its two shards. */
 export interface StoredMigration {
   /** The ID of the source shard. */
@@ -86,6 +90,8 @@ export interface StoredCluster {
   /** The ID of the next shard to be added. */
   readonly nextShardId: number;
   readonly migrations: readonly StoredMigration[];
+  /** Present during a change of shape: all shards afterwards. Their proxies are already members. */
+  readonly plannedShards?: readonly PlannedShard[];
   readonly config: ClusterConfig;
   /** While true, queued migrations are not started. */
   readonly isPaused: boolean;
@@ -94,12 +100,18 @@ export interface StoredCluster {
 }
 
 /** The part of a cluster whose form in a dump depends on the layout. */
-export type ClusterShape = Pick<
+export type ClusterLayout = Pick<
   StoredCluster,
   'layout' | 'replicas' | 'proxies' | 'shards' | 'migrations'
 >;
 
 export const shardIdSchema = z.int().min(1).max(SHARD_ID_MAX);
+
+export const shardServerSchema = wireObject({
+  address: nodeAddressSchema,
+  proxy: nodeAddressSchema,
+  host: z.string(),
+});
 
 export const RECORD_FIELDS = {
   sync: fromJsonCodec(SHARD_SYNC_CODEC),

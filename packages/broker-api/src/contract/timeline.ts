@@ -37,6 +37,15 @@ export const TIMELINE_EVENT_KINDS = [
   'user-deleted',
   'nodes-added',
   'nodes-removed',
+  'cluster-converted',
+  'shape-requested',
+  'shape-replanned',
+  'shape-cancelled',
+  'shape-reached',
+  'shard-added',
+  'shard-removed',
+  'server-added',
+  'server-removed',
   'migration-started',
   'migration-paused',
   'migration-resumed',
@@ -99,7 +108,7 @@ export const timelineEventSchema = wireObject({
    * `failover-unblocked`, `master-restarted` and the `replica-*` kinds, unless one event summarizes many replicas.
    */
   master: z.string().optional(),
-  /** The permanent ID of the shard, as in `undermoon status` and the metrics. Present together with `master`. */
+  /** The permanent ID of the shard, as in `undermoon status` and the metrics. Present together with `master`, and for `shard-*` and `server-*`. */
   shard: countSchema.optional(),
   /** The `host:port` of the replica that a `failover` promoted, or that a `replica-*` event with a `master` is about. */
   replica: z.string().optional(),

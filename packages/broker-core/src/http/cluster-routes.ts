@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict';
+import { fitsInMemory, isIdle, type StoredCluster } from '@undermoon/broker-api';
 import { parseClusterName } from '@undermoon/cluster-meta';
 import { ok } from '@undermoon/runtime';
 import { listBackups } from '../core/operations/backup-ops.ts';
 import { listProxiesToCheckForBalance } from '../core/operations/drain-ops.ts';
+import type { StoreError } from '../core/state/command.ts';
 import { clusterInfo, clusterView, paginate } from '../core/state/query.ts';
 import { fetchClusterMemory } from '../proxies/fetch-memory.ts';
 import { collectStatuses } from '../proxies/fetch-status.ts';
@@ -31,14 +33,40 @@ export const CLUSTER_HANDLERS: RouteHandlers<'clusters'> = {
   },
 
   createCluster(context, { params: { name }, query, body }) {
-    const command = { kind: 'create-cluster', name, ...body } as const;
+    const { nodeNumber, shards, replicas, durability } = body;
+    if (nodeNumber !== undefined && (shards ?? replicas) !== undefined) {
+      const message = 'node_number: cannot be combined with shards or replicas';
+      return { ok: false, code: 'INVALID_SHAPE', message, field: 'node_number' };
+    }
+    const size =
+      shards === undefined
+        ? nodeNumber !== undefined && { nodeNumber }
+        : { shards, replicas: replicas ?? 1 };
+    if (size === false) {
+      const message = 'node_number: required, unless shards is given';
+      return { ok: false, code: 'INVALID_BODY', message, field: 'node_number' };
+    }
+    const command = { kind: 'create-cluster', name, durability, ...size } as const;
     return query.isDryRun ? preview(context, name, [command]) : mutate(context, command);
+  },
+
+  async changeShape(context, { params: { name }, query, body: { isForced, ...shape } }) {
+    const cluster = context.runner.state.clusters.get(name);
+    const isPossible = cluster && (cluster.layout === 'shards' || shape.layout === 'shards');
+    const shortage = isPossible && !isForced && (await checkMemory(context, cluster, shape.shards));
+    return shortage || change(context, query, { kind: 'change-shape', name, ...shape });
   },
 
   deleteCluster: (context, { params }) => mutate(context, { kind: 'delete-cluster', ...params }),
 
   clusterInfo: (context, { params }) =>
-    ok(clusterInfo(requireCluster(context, params.name), context.options.migrationLimit)),
+    ok(
+      clusterInfo(
+        context.runner.state,
+        requireCluster(context, params.name),
+        context.options.migrationLimit,
+      ),
+    ),
 
   async clusterMemory(context, { params }) {
     const cluster = requireCluster(context, params.name);
@@ -75,6 +103,24 @@ export const CLUSTER_HANDLERS: RouteHandlers<'clusters'> = {
   deleteFreeNodes: (context, { params, query }) =>
     change(context, query, { kind: 'delete-free-nodes', ...params }),
 };
+
+/** Masters that run out of memory during a scale-in would reject client writes. */
+async function checkMemory(
+  { options }: RouteContext,
+  cluster: StoredCluster,
+  shards: number | undefined,
+): Promise<StoreError | null> {
+  const current = cluster.shards.filter((shard) => !isIdle(cluster, shard)).length;
+  if (shards === undefined || shards >= current || shards === cluster.plannedShards?.length)
+    return null;
+  const memory = await fetchClusterMemory(cluster, options.proxyGateway.fetchMemory);
+  if (memory === null || memory.maxBytes === null) return null;
+  const capacity = (memory.maxBytes * shards) / current;
+  if (fitsInMemory(memory, capacity)) return null;
+  const [used, left] = [memory.usedBytes, capacity].map((bytes) => Math.ceil(bytes / 1024 / 1024));
+  const message = `cannot scale in cluster ${cluster.name}: not enough memory. The data uses ${used} MB; the remaining masters have ${left} MB, of which 10% must stay free. Increase maxmemory`;
+  return { ok: false, code: 'INSUFFICIENT_MEMORY', message };
+}
 
 async function addNodes(
   context: RouteContext,

@@ -4,7 +4,7 @@ import type { ClusterName } from '@undermoon/cluster-meta';
 import { ok } from '@undermoon/runtime';
 import { apply } from '../core/operations/apply.ts';
 import { buildRebalancePlan } from '../core/operations/rebalance-plan.ts';
-import { planBetween } from '../core/placement/preview.ts';
+import { planBetween } from '../core/operations/preview.ts';
 import type { StoreCommand, StoreError } from '../core/state/command.ts';
 import { isMigrating } from '../core/state/model.ts';
 import { clusterMigrations } from '../core/state/query.ts';
@@ -147,5 +147,5 @@ export async function preview(
     if (!step.outcome.ok && command === commands[0]) return step.outcome;
     if (step.outcome.ok) state = step.state;
   }
-  return { ok: true, plan: planBetween(before, state, name) };
+  return { ok: true, plan: planBetween(before, state, name, context.applyContext()) };
 }

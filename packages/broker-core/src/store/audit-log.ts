@@ -109,6 +109,8 @@ export class AuditLog {
     const { command, events = [] } = mutation;
     // Archivers and the monitor report every few seconds, even while they are rejected.
     if (command.kind === 'report-backup' || command.kind === 'record-problems') return;
+    // The timeline has the broker's own steps.
+    if (command.kind === 'reconcile') return;
     // Every coordinator relays the same requests until they are confirmed, so only the applied ones are logged.
     if (command.kind === 'sync-shards') {
       for (const event of events) {
@@ -233,10 +235,19 @@ function getSubject(command: AuditedCommand): Subject {
   };
 }
 
+const SIZE_FIELDS = ['nodeNumber', 'shards', 'replicas', 'layout', 'vacate', 'durability'];
+
 function formatDetail(command: AuditedCommand): string | null {
-  if ('nodeNumber' in command) {
-    const durability = ('durability' in command ? command.durability : null) ?? null;
-    return `node_number=${command.nodeNumber}${durability === null ? '' : ` durability=${durability}`}`;
+  if (
+    'nodeNumber' in command ||
+    command.kind === 'create-cluster' ||
+    command.kind === 'change-shape'
+  ) {
+    const given: Readonly<Record<string, unknown>> = command;
+    const fields = SIZE_FIELDS.flatMap((key) =>
+      (given[key] ?? null) === null ? [] : `${key.replace('N', '_n')}=${String(given[key])}`,
+    );
+    return fields.join(' ') || null;
   }
   if ('task' in command) return `range_list=${JSON.stringify(command.task.slots.ranges)}`;
   switch (command.kind) {

@@ -87,6 +87,24 @@ export const BROKER_GAUGES: readonly Gauge[] = [
     perCluster(({ migrations }) => migrations.length),
   ),
   leaderGauge(
+    'desired_shards',
+    ['cluster'],
+    'Number of shards that the cluster should have.',
+    perCluster(({ shards, plannedShards = shards }) => plannedShards.length),
+  ),
+  leaderGauge(
+    'desired_replicas',
+    ['cluster'],
+    'Number of replicas that each shard should have.',
+    perCluster(({ replicas }) => replicas),
+  ),
+  leaderGauge(
+    'shape_changing',
+    ['cluster'],
+    '1 while shards, replicas or servers are being added, moved or removed.',
+    perCluster(({ plannedShards }) => Number(plannedShards !== undefined)),
+  ),
+  leaderGauge(
     'migrations_paused',
     ['cluster'],
     '1 while slot migrations are paused.',

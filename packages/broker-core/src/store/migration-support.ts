@@ -4,6 +4,7 @@ import type { ProxyStatus } from '../core/state/proxy-status.ts';
 import type { StoreState } from '../core/state/model.ts';
 import { collectStatuses } from '../proxies/fetch-status.ts';
 import type { ProxyGateway } from '../proxies/proxy-gateway.ts';
+import { needsMigration } from '../core/state/shape.ts';
 
 /**
  * Rejects a step that plans migrations, or adds nodes for them, in a cluster that cannot migrate slots. A
@@ -12,10 +13,15 @@ import type { ProxyGateway } from '../proxies/proxy-gateway.ts';
  */
 export function checkMigrationSupport(
   before: StoreState,
-  { events }: StoreStep,
+  { state, events }: StoreStep,
   gateway: ProxyGateway,
 ): Promise<StoreError | null> | null {
-  const event = events.find(({ kind }) => kind === 'migrations-planned' || kind === 'nodes-added');
+  const event = events.find((each) => {
+    const planned = each.kind === 'shape-requested' ? state.clusters.get(each.name) : undefined;
+    return planned
+      ? needsMigration(planned)
+      : ['migrations-planned', 'nodes-added'].includes(each.kind);
+  });
   const cluster =
     event !== undefined && 'name' in event ? before.clusters.get(event.name) : undefined;
   return cluster === undefined ? null : checkServersCanMigrate(before, cluster, gateway);

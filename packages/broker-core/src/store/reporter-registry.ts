@@ -51,6 +51,11 @@ export class ReporterRegistry {
     });
   }
 
+  /** Lists the active reporters that run undermoon 0.6.2. They are active only while they report a failure. */
+  listLegacy(): string[] {
+    return this.listActive().filter((name) => !this.#hosts.has(name));
+  }
+
   /** Records that a known reporter has suspended reporting, or resumed it if `massFailure` is `null`. */
   setMassFailure(reporterId: string, massFailure: MassFailure | null): void {
     if (massFailure === null) this.#suspended.delete(reporterId);

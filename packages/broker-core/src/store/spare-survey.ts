@@ -3,7 +3,7 @@ import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { Clock } from '@undermoon/runtime';
 import { apply } from '../core/operations/apply.ts';
 import { listReturns } from '../core/operations/drain-ops.ts';
-import { isSpare } from '../core/placement/allocate.ts';
+import { isSpare } from '../core/placement/proxy-pool.ts';
 import type { ServerProfiles } from '../core/state/proxy-status.ts';
 import type { ApplyContext, StoreCommand, StoreStep } from '../core/state/command.ts';
 import { isDown } from '../core/state/failure-reports.ts';
@@ -21,7 +21,15 @@ const PLACEMENTS: ReadonlySet<string> = new Set([
   'cluster-created',
   'nodes-added',
   'proxy-replaced',
+  'cluster-converted',
+  'shape-requested',
+  'shape-replanned',
+  'server-added',
 ]);
+
+type Survey = Required<Pick<ApplyContext, 'servers' | 'legacyProxies'>>;
+
+const NO_SURVEY: Survey = { servers: {}, legacyProxies: [] };
 
 interface SurveyOptions {
   readonly clock: Clock;
@@ -32,7 +40,7 @@ interface SurveyOptions {
 export class SpareSurvey {
   readonly #options: SurveyOptions;
   readonly #retry: () => Promise<unknown>;
-  #last = { at: -Infinity, profiles: {} as ServerProfiles };
+  #last = { at: -Infinity, survey: NO_SURVEY };
   #cancelRetry: (() => void) | null = () => undefined;
 
   /** `retry` runs a mutation, so that pending replacements are tried again. */
@@ -41,28 +49,44 @@ export class SpareSurvey {
     this.#retry = retry;
   }
 
-  /** See `ApplyContext.servers`. */
-  get profiles(): ServerProfiles {
-    const { at, profiles } = this.#last;
-    return this.#options.clock.monotonicMs() - at < VALID_MS ? profiles : {};
+  /** The part of the `ApplyContext` that the proxies have reported. */
+  get result(): Survey {
+    const { at, survey } = this.#last;
+    return this.#options.clock.monotonicMs() - at < VALID_MS ? survey : NO_SURVEY;
   }
 
-  /** Updates `profiles` if the command needs them. Returns `null` at once if it does not. */
+  /** Updates `result` if the command needs them. Returns `null` at once if it does not. */
   prepare(state: StoreState, command: StoreCommand, context: ApplyContext): Promise<void> | null {
     // Clients may be waiting for these. Coordinators repeat the failover of a proxy until it has been replaced.
     if (command.kind === 'sync-shards' || command.kind === 'report-failure') return null;
-    if (!('name' in command) && command.kind !== 'failover' && state.failedProxies.size === 0)
-      return null;
+    const mayPlace = 'name' in command || command.kind === 'failover' || command.kind === 'drain';
+    if (!mayPlace && state.failedProxies.size === 0) return null;
     const step = apply(state, anticipate(state, command, context), {
       ...context,
       servers: undefined,
+      legacyProxies: [],
     });
-    if (!step.events.some(({ kind }) => PLACEMENTS.has(kind))) return null;
+    const isForced = command.kind === 'failover' && command.isForced;
+    const placements = step.events.filter(
+      (event) =>
+        PLACEMENTS.has(event.kind) ||
+        (isForced && 'master' in event && step.state.clusters.get(event.name)?.replicas === 0),
+    );
+    if (placements.length === 0) return null;
     const balanced = command.kind === 'balance' ? state.clusters.get(command.name) : undefined;
     const returns = balanced === undefined ? [] : listReturns(state, balanced);
     const proxies = new Set<NodeAddress>(
       returns.flatMap(({ shard, replica }) => [shard.masterProxy, replica.proxy]),
     );
+    // Any member of such a cluster may have a spare server, or the master that one would replicate.
+    for (const name of new Set(
+      placements.flatMap((event) => ('name' in event ? event.name : [])),
+    )) {
+      const cluster = step.state.clusters.get(name);
+      for (const proxy of cluster?.layout === 'shards' ? cluster.proxies : []) {
+        if (!step.state.failedProxies.has(proxy)) proxies.add(proxy);
+      }
+    }
     for (const proxy of step.state.proxies.values()) {
       const { proxyAddress: address, cluster } = proxy;
       const hasJoined = cluster !== null && cluster !== state.proxies.get(address)?.cluster;
@@ -91,11 +115,13 @@ export class SpareSurvey {
       proxyGateway.fetchServers(proxy.proxyAddress, proxy.nodeAddresses),
     );
     const profiles: Record<string, ServerProfiles[string]> = {};
+    const legacyProxies: NodeAddress[] = [];
     for (const [index, { proxyAddress }] of proxies.entries()) {
       const servers = results[index];
-      if (servers) profiles[proxyAddress] = servers;
+      if (servers === 'legacy') legacyProxies.push(proxyAddress);
+      if (servers) profiles[proxyAddress] = servers === 'legacy' ? [] : servers;
     }
-    this.#last = { at: clock.monotonicMs(), profiles };
+    this.#last = { at: clock.monotonicMs(), survey: { servers: profiles, legacyProxies } };
     const isReplacement = events.some(({ kind }) => kind === 'proxy-replaced');
     if (!isReplacement || !results.includes(null) || this.#cancelRetry === null) return;
     this.#cancelRetry();

@@ -136,7 +136,7 @@ export class StoreRunner {
       const prepared = options.prepare?.(state, command) ?? null;
       const step =
         'name' in command
-          ? apply(state, command, { ...options.context(), servers: undefined })
+          ? apply(state, command, { ...options.context(), servers: undefined, legacyProxies: [] })
           : null;
       const checked = step && (options.checkStep?.(state, step) ?? null);
       return prepared === null

@@ -17,6 +17,7 @@ import { isMigrating, type StoreState } from '../core/state/model.ts';
 import { findShard } from '../core/state/shard.ts';
 import { getLastEventId, selectNewProblems } from '../core/state/timeline.ts';
 import { isStandbyPush, type Origin } from './mutation.ts';
+import { formatShape } from '../core/placement/proxy-pool.ts';
 
 /** A mutation that is about to be saved. */
 export interface PendingChange {
@@ -118,7 +119,10 @@ function describeEvent(event: StoreEvent, change: PendingChange): Draft | null {
     return draft && { ...draft, proxy: event.address };
   }
   if ('name' in event) {
-    const draft = describeClusterEvent(event, change) ?? describeMigrationEvent(event, change);
+    const draft =
+      describeClusterEvent(event, change) ??
+      describeShapeEvent(event) ??
+      describeMigrationEvent(event, change);
     return draft && { ...draft, cluster: event.name };
   }
   return describeBrokerEvent(event, change);
@@ -208,6 +212,8 @@ function describeProxyEvent(
         kind: 'proxy-updated',
         message: `${proxy} has a new zone, weight or metrics address.`,
       };
+    case 'proxy-servers-changed':
+      return { kind: 'proxy-updated', message: `${proxy} has other Redis servers.` };
     case 'replica-address-changed':
       return { kind: 'proxy-updated', message: `${proxy} has a new replica address.` };
     case 'proxy-failed':
@@ -237,8 +243,13 @@ type ClusterEvent = Extract<StoreEvent, { name: string }>;
 function describeClusterEvent(event: ClusterEvent, { command }: PendingChange): Draft | null {
   const { kind, name } = event;
   switch (kind) {
-    case 'cluster-created':
-      return { kind, message: `Cluster ${name} was created with ${event.nodeNumber} nodes.` };
+    case 'cluster-created': {
+      const size =
+        command.kind === 'create-cluster' && 'shards' in command
+          ? formatShape(command)
+          : `${event.nodeNumber} nodes`;
+      return { kind, message: `Cluster ${name} was created with ${size}.` };
+    }
     case 'cluster-deleted':
       return { kind, message: `Cluster ${name} was deleted.` };
     case 'nodes-added':
@@ -268,6 +279,38 @@ function describeClusterEvent(event: ClusterEvent, { command }: PendingChange): 
     case 'roles-adopted': {
       const message = `The broker recovered the roles of cluster ${name} from its proxies.`;
       return { kind, severity: 'warning', message };
+    }
+    default:
+      return null;
+  }
+}
+
+function describeShapeEvent(event: ClusterEvent): Draft | null {
+  const { kind, name } = event;
+  switch (kind) {
+    case 'cluster-converted':
+      return { kind, message: `Cluster ${name} was converted from chunks to shards.` };
+    case 'shape-requested':
+      return { kind, message: `Cluster ${name} is changing to ${formatShape(event)}.` };
+    case 'shape-replanned': {
+      const message = `The change of cluster ${name} continues with other servers.`;
+      return { kind, message, actor: null };
+    }
+    case 'shape-cancelled':
+      return { kind, message: `The change of cluster ${name} was cancelled.` };
+    case 'shape-reached':
+      return { kind, message: `Cluster ${name} has ${formatShape(event)}.` };
+    case 'shard-added':
+    case 'shard-removed':
+    case 'server-added':
+    case 'server-removed': {
+      const { shard } = event;
+      const verb = kind.endsWith('added') ? 'added to' : 'removed from';
+      const subject =
+        'server' in event
+          ? `Server ${event.server} was ${verb} shard ${shard} of`
+          : `Shard ${shard} was ${verb}`;
+      return { kind, shard, message: `${subject} cluster ${name}.`, actor: null };
     }
     default:
       return null;
@@ -372,16 +415,17 @@ function indexBlockedFailovers(state: StoreState): ReadonlyMap<NodeAddress, Bloc
 // All replicas of a large cluster can change in one mutation.
 function summarize(drafts: readonly Draft[]): Draft[] {
   const groups = groupBy(drafts, (draft) =>
-    draft.kind.startsWith('replica-') ? `${draft.kind} ${draft.cluster}` : draft,
+    /^(?:replica|shard|server)-/.test(draft.kind) ? `${draft.kind} ${draft.cluster}` : draft,
   );
   return [...groups.values()].flatMap((group) => {
     const [first] = group;
     if (group.length <= REPEATS_MAX) return group;
     const { proxy: _proxy, master: _master, shard: _shard, replica: _replica, ...shared } = first;
-    const state = first.kind.slice('replica-'.length).replaceAll('-', ' ');
+    const [noun, ...words] = first.kind.split('-');
+    const state = `${noun === 'replica' ? 'are' : 'were'} ${words.join(' ')}`;
     return {
       ...shared,
-      message: `${group.length} replicas in cluster ${first.cluster} are ${state}.`,
+      message: `${group.length} ${noun}s in cluster ${first.cluster} ${state}.`,
     };
   });
 }

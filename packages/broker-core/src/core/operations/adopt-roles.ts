@@ -49,6 +49,7 @@ import {
   type ReportedCluster,
 } from '../placement/rebuild-shards.ts';
 import { findReportedLayout, isAhead } from '../placement/reported-shards.ts';
+import { findDurabilityConflict, withoutPlan } from '../state/shape.ts';
 
 type AdoptRoles = Extract<StoreCommand, { kind: 'adopt-roles' }>;
 
@@ -81,7 +82,8 @@ export function adoptRoles(
     const users = findNewestUsers(state, claim, cluster?.proxies ?? []);
     if (users === 'redacted') differences.push(`cluster ${name}: ${UNREADABLE_USERS}`);
     const adopted = users === 'redacted' ? state.clusters.get(name)?.users : users;
-    next = replaceCluster(next, name, cluster && withUsers(cluster, adopted));
+    // The plan may be older than the proxies' roles.
+    next = replaceCluster(next, name, cluster && withUsers(withoutPlan(cluster), adopted));
     events.push({ kind: 'roles-adopted', name });
   }
   next = clearRecoveryFlags(updateFailedMarks(state, next, reports));
@@ -157,7 +159,8 @@ function rebuildCluster(
     // Proxies do not get this field.
     ...(before.config.backupArchiveId && { backupArchiveId: before.config.backupArchiveId }),
   };
-  return { cluster: { ...cluster, config }, differences };
+  const replicas = findDurabilityConflict({ ...cluster, config }) ? 1 : cluster.replicas;
+  return { cluster: { ...cluster, config, replicas }, differences };
 }
 
 /** Returns the configuration from the proxy with the highest epoch, or `null` if it reports none. */

@@ -9,17 +9,19 @@ import {
   type ClusterName,
 } from '@undermoon/cluster-meta';
 import { err } from '@undermoon/runtime';
-import { addChunks, allocateChunks, allocateOrdered } from '../placement/allocate.ts';
+import { addChunks } from '../placement/place-chunks.ts';
 import {
   done,
+  failed,
   rejected,
   type ApplyContext,
   type StoreCommand,
+  type StoreError,
   type StoreStep,
 } from '../state/command.ts';
-import { bumpCluster, bumpGlobal, joinCluster } from '../state/epoch.ts';
+import { bumpCluster, bumpGlobal } from '../state/epoch.ts';
 import { endLagging } from '../state/shard-record.ts';
-import { getShardWeight } from '../state/shard.ts';
+import { countServers, getShardWeight } from '../state/shard.ts';
 import {
   createEmptyCluster,
   isMigrating,
@@ -30,13 +32,21 @@ import {
 } from '../state/model.ts';
 import { toChunkCount, invalidNodeNumber, NODE_NUMBER_MAX } from '../state/chunks.ts';
 import { computeSlotQuotas } from '../placement/plan-slots.ts';
+import {
+  createShard,
+  findDurabilityConflict,
+  getShapeStatus,
+  storeShards,
+} from '../state/shape.ts';
+import { planShape } from './shape-ops.ts';
 
 /** Creates a cluster from free proxies and distributes all slots across its masters by weight. */
 export function createCluster(
   state: StoreState,
-  { name, nodeNumber, durability }: Extract<StoreCommand, { kind: 'create-cluster' }>,
+  command: Extract<StoreCommand, { kind: 'create-cluster' }>,
   context: ApplyContext,
 ): StoreStep {
+  const { name, durability } = command;
   if (state.enableOrderedProxy && state.clusters.size > 0) {
     const message = 'ordered mode supports only one cluster';
     return rejected(state, 'ONE_CLUSTER_ALREADY_EXISTED', message);
@@ -44,18 +54,32 @@ export function createCluster(
   if (state.clusters.has(name)) {
     return rejected(state, 'ALREADY_EXISTED', `cluster ${name} already exists`);
   }
-  const number = { nodeNumber, most: NODE_NUMBER_MAX };
-  const chunkCount = toChunkCount(number);
-  if (chunkCount === null) return invalidNodeNumber(state, number);
-  const allocation = state.enableOrderedProxy
-    ? allocateOrdered(state, chunkCount, 0)
-    : allocateChunks(state, chunkCount, null, context.servers);
-  if (!allocation.ok) return { state, events: [], outcome: allocation };
   const defaults = context.defaultClusterConfig;
   const config = { ...defaults, durability: durability ?? defaults.durability };
-  const cluster = addChunks(createEmptyCluster(name, config), allocation.pairs);
-  const next = joinCluster(state, assignSlots(state, cluster), cluster.proxies);
-  return done(next, [{ kind: 'cluster-created', name, nodeNumber }]);
+  const empty = createEmptyCluster(name, config);
+  let cluster: StoredCluster | StoreError;
+  if ('shards' in command) cluster = addShards(state, empty, command, context);
+  else {
+    const number = { nodeNumber: command.nodeNumber, most: NODE_NUMBER_MAX };
+    const chunkCount = toChunkCount(number);
+    if (chunkCount === null) return invalidNodeNumber(state, number);
+    cluster = addChunks(state, empty, chunkCount, context.servers);
+  }
+  if ('code' in cluster) return failed(state, cluster);
+  const next = storeShards(state, { ...assignSlots(state, cluster), proxies: [] });
+  return done(next, [{ kind: 'cluster-created', name, nodeNumber: countServers(cluster.shards) }]);
+}
+
+function addShards(
+  state: StoreState,
+  empty: StoredCluster,
+  { shards, replicas }: { readonly shards: number; readonly replicas: number },
+  context: ApplyContext,
+): StoredCluster | StoreError {
+  const cluster = { ...empty, layout: 'shards', replicas } as const;
+  const planned = planShape(state, cluster, { shards, replicas, vacate: [] }, context);
+  if ('code' in planned) return planned;
+  return { ...cluster, shards: planned.map(createShard), nextShardId: shards + 1 };
 }
 
 /** Deletes a cluster and frees its proxies. */
@@ -106,10 +130,12 @@ export function changeConfig(
     config = changed.value;
   }
   if (isSameConfig(config, cluster.config)) return done(state, []);
+  const replicas = Math.min(cluster.replicas, getShapeStatus(state, cluster).replicas);
+  const isNewMode = config.durability !== cluster.config.durability;
+  const conflict = isNewMode ? findDurabilityConflict({ config, replicas }) : null;
+  if (conflict !== null) return failed(state, conflict);
   // A replica that fell behind under the old settings may lack more than the new ones allow.
-  const isStricter =
-    config.durability !== cluster.config.durability ||
-    config.failoverMaxLoss < cluster.config.failoverMaxLoss;
+  const isStricter = isNewMode || config.failoverMaxLoss < cluster.config.failoverMaxLoss;
   const version = nextEpoch(state.globalEpoch);
   const updated = isStricter ? endLagging(cluster, version) : cluster;
   const isSameArchive = config.backupArchiveId === cluster.config.backupArchiveId;

@@ -1,6 +1,6 @@
 // Planned switchovers: draining a proxy and balancing a cluster.
 
-import type { StoredCluster } from '@undermoon/broker-api';
+import { getMaster, type StoredCluster } from '@undermoon/broker-api';
 import {
   findServerMisfit,
   nextEpoch,
@@ -20,6 +20,7 @@ import {
   rejected,
   type ApplyContext,
   type StoreCommand,
+  type StoreCommands,
   type StoreEvent,
   type StoreStep,
 } from '../state/command.ts';
@@ -32,23 +33,28 @@ import {
   hostsMaster,
   listMasterShards,
   listShards,
+  type Member,
 } from '../state/shard.ts';
 import { clusterNotFound } from './cluster-ops.ts';
 import { storeRoleChange } from './migration-ops.ts';
 import { toPromotionEvent } from './promotion-ops.ts';
+import { moveMasters } from './move-masters.ts';
+import { findProfile } from '../placement/proxy-pool.ts';
 
 /**
  * Drains a proxy so that it can be stopped: promotes a replica of each of its masters, and excludes it from placement.
- * Changes nothing unless each master has a replica that is in sync.
+ * Changes nothing unless each master has a replica that is in sync, or the cluster has no replicas.
  */
 export function drain(
   state: StoreState,
   { address, statuses }: Extract<StoreCommand, { kind: 'drain' }>,
+  context: ApplyContext,
 ): StoreStep {
   if (!state.proxies.has(address)) return unknownProxy(state, address);
   const member = findMember(state, address);
   if (member === null || !hostsMaster(member)) return setDrained(state, address, true);
   const { cluster } = member;
+  if (cluster.replicas === 0) return drainByMoving(state, member, context);
   const promotions: Promotion[] = [];
   for (const shard of listMasterShards(member)) {
     const available = listPromotions(shard).filter(({ replica }) =>
@@ -73,13 +79,23 @@ export function drain(
   return setDrained(moved, address, true, events);
 }
 
+/** Starts to move the masters to free servers. The drain succeeds once the proxy has none left. */
+function drainByMoving(state: StoreState, member: Member, context: ApplyContext): StoreStep {
+  const { address, cluster } = member;
+  const drained = setDrained(state, address, true);
+  const step = moveMasters(drained.state, cluster, listMasterShards(member), context);
+  if (!step.outcome.ok) return { ...step, state };
+  const message = `the masters of ${address} have no replicas, and are being copied to free servers`;
+  return rejected(step.state, 'PROXY_NOT_SYNC', message, [...drained.events, ...step.events]);
+}
+
 /**
  * Moves masters back to their preferred servers, if both proxies are healthy. Shards where that server is not in sync,
  * or whose master could not follow it, are skipped and named in the returned error; the others are still balanced.
  */
 export function balance(
   state: StoreState,
-  { name, statuses, isForced }: Extract<StoreCommand, { kind: 'balance' }>,
+  { name, statuses, isForced }: StoreCommands['balance'],
   { servers = {} }: ApplyContext,
 ): StoreStep {
   const cluster = state.clusters.get(name);
@@ -136,17 +152,14 @@ export function listReturns(state: StoreState, cluster: StoredCluster): Promotio
 /** Says why the current master could not replicate its successor, or returns `null` if it can. */
 function describeMisfit(
   state: StoreState,
-  { shard: { master, masterProxy }, replica }: Promotion,
+  { shard, replica }: Promotion,
   profiles: ServerProfiles,
 ): string | null {
-  const getProfile = (proxy: NodeAddress, node: NodeAddress) =>
-    profiles[proxy]?.[state.proxies.get(proxy)?.nodeAddresses.indexOf(node) ?? -1];
-  const [demoted, promoted] = [
-    getProfile(masterProxy, master),
-    getProfile(replica.proxy, replica.address),
-  ];
+  const [demoted, promoted] = [getMaster(shard), replica].map((each) =>
+    findProfile(state, each, profiles),
+  );
   const misfit = demoted && promoted && findServerMisfit(demoted, promoted, true);
-  return misfit ? `${masterProxy} (${misfit})` : null;
+  return misfit ? `${shard.masterProxy} (${misfit})` : null;
 }
 
 /** Returns the proxies whose status must be fetched before `address` is drained. */

@@ -13,10 +13,11 @@ import {
   type StoreStep,
 } from '../state/command.ts';
 import type { StoreState } from '../state/model.ts';
-import { findMember, hostsMaster, listPeerProxies } from '../state/shard.ts';
+import { findMember, hostsMaster, listMasterShards, listPeerProxies } from '../state/shard.ts';
 import { clusterNotFound } from './cluster-ops.ts';
 import { promoteReplicas } from './promotion-ops.ts';
 import { failDemotedMember, failFreeProxy, failMember } from './repair-ops.ts';
+import { replaceMasters } from './move-masters.ts';
 
 /** Fails over the masters of a proxy, or only `command.node`, or replaces a proxy that has no masters. */
 export function failover(
@@ -37,6 +38,15 @@ export function failover(
   }
   const member = findMember(state, address);
   if (member === null) return clusterNotFound(state, proxy.cluster);
+  const lost = listMasterShards(member).filter(
+    ({ master, replicas }) => replicas.length === 0 && master === (node ?? master),
+  );
+  if (command.isForced && lost.length > 0) {
+    const step = replaceMasters(state, member.cluster, lost, context);
+    if (!step.outcome.ok || node !== null) return step;
+    const rest = failover(step.state, command, context);
+    return { ...rest, events: [...step.events, ...rest.events] };
+  }
   if (node === null && !hostsMaster(member)) return failMember(state, member, command, context);
   const step = promoteReplicas(state, member, command, context);
   return step.outcome.ok && node === null ? failDemotedMember(step, command, context) : step;

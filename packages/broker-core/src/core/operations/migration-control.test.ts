@@ -87,7 +87,7 @@ describe('LIM-12: a paused cluster', () => {
       clusterView(store.state, getCluster(store), 0).nodes.every((node) => node.slots.length <= 1),
     ).toBe(true);
     // The cluster still counts as migrating.
-    expect(clusterInfo(getCluster(store), 1).isMigrating).toBe(true);
+    expect(clusterInfo(store.state, getCluster(store), 1).isMigrating).toBe(true);
     expect(store.code({ kind: 'expand', name: DEMO })).toBe('MIGRATION_RUNNING');
     const { state } = store;
     store.must(PAUSE);

@@ -31,6 +31,7 @@ import {
   toTaggedSlots,
 } from '../state/migrations.ts';
 import { isMigrating, type StoreState } from '../state/model.ts';
+import { cancelShapeChange } from './shape-ops.ts';
 
 /** Suspends running migrations and starts no new ones. undermoon 0.6 proxies finish their running migrations. */
 export function pauseMigrations(
@@ -66,7 +67,11 @@ export function cancelMigrations(
 ): StoreStep {
   const cluster = state.clusters.get(name);
   if (cluster === undefined) return clusterNotFound(state, name);
-  if (!isMigrating(cluster)) return nothingToMigrate(state, name);
+  if (!isMigrating(cluster)) {
+    return cluster.plannedShards
+      ? cancelShapeChange(state, cluster)
+      : nothingToMigrate(state, name);
+  }
   const shown = findVisibleMigrations(cluster, context.migrationLimit);
   // A confirmation is valid only for the same addresses and epoch, so it does not cover a task restarted by a
   // failover.
@@ -81,11 +86,11 @@ export function cancelMigrations(
     const message = `all migrations of cluster ${name} are already running, and no source agreed to cancel`;
     return rejected(state, 'MIGRATION_RUNNING', message);
   }
-  const next = bumpCluster(state, {
-    ...removeMigrations(cluster, dropped, 'from'),
-    isPaused: false,
-  });
-  return done(next, [{ kind: 'migrations-cancelled', name, taskCount }]);
+  const rest = { ...removeMigrations(cluster, dropped, 'from'), isPaused: false };
+  const step = rest.plannedShards
+    ? cancelShapeChange(state, rest)
+    : done(bumpCluster(state, rest), []);
+  return done(step.state, [{ kind: 'migrations-cancelled', name, taskCount }, ...step.events]);
 }
 
 /**

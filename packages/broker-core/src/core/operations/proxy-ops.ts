@@ -7,14 +7,15 @@ import {
   type StoreEvent,
   type StoreStep,
 } from '../state/command.ts';
-import { bumpGlobal } from '../state/epoch.ts';
+import { bumpCluster, bumpGlobal } from '../state/epoch.ts';
 import { dropReports, markFailed } from '../state/failure-reports.ts';
-import { withKey, type StoreState } from '../state/model.ts';
+import { findProxyCluster, withKey, type StoreState } from '../state/model.ts';
+import { listUsedProxies, storeShards } from '../state/shape.ts';
 
 type AddProxy = Extract<StoreCommand, { kind: 'add-proxy' }>;
 
 /**
- * Registers a proxy. If it is already registered, the result is ALREADY_EXISTED, but its zone, weight and other
+ * Registers a proxy. If it is already registered, the result is ALREADY_EXISTED, but its servers, zone, weight and other
  * addresses are updated and its failure state is cleared. Registering again is how a failed proxy returns to service.
  */
 export function addProxy(state: StoreState, command: AddProxy): StoreStep {
@@ -27,6 +28,20 @@ export function addProxy(state: StoreState, command: AddProxy): StoreStep {
   if (conflict !== null) return conflict;
   const cleared = markFailed(dropReports(state, address), address, false);
   const known = state.proxies.get(address);
+  const cluster = findProxyCluster(state, address);
+  if (known !== undefined && cluster?.layout === 'chunks' && command.nodeAddresses.length !== 2) {
+    const message = `proxy ${address} is in a chunk and must have two servers; first run "undermoon cluster convert ${cluster.name}"`;
+    return rejected(state, 'IN_USE', message);
+  }
+  const missing = [
+    ...(cluster?.layout === 'shards' ? cluster.shards : []),
+    ...(cluster?.plannedShards ?? []),
+  ]
+    .flatMap(({ servers }) => servers)
+    .find((each) => each.proxy === address && !command.nodeAddresses.includes(each.address));
+  if (missing !== undefined) {
+    return rejected(state, 'IN_USE', `nodes: ${missing.address} is in a shard and must stay`);
+  }
   if (known !== undefined) return registerAgain({ state, cleared, known }, command);
   const proxy = {
     proxyAddress: address,
@@ -45,16 +60,18 @@ export function addProxy(state: StoreState, command: AddProxy): StoreStep {
   return done(bumpGlobal(added), [{ kind: 'proxy-added', address }]);
 }
 
-/** Unregisters a free proxy and clears its failure state. */
+/** Unregisters a proxy whose servers are in no shard, and clears its failure state. */
 export function removeProxy(state: StoreState, address: NodeAddress): StoreStep {
   const proxy = state.proxies.get(address);
   if (proxy === undefined) {
     return rejected(state, 'PROXY_NOT_FOUND', `proxy ${address} is not registered`);
   }
-  if (proxy.cluster !== null) {
+  const cluster = findProxyCluster(state, address);
+  if (cluster !== null && listUsedProxies(cluster).has(address)) {
     return rejected(state, 'IN_USE', `proxy ${address} belongs to cluster ${proxy.cluster}`);
   }
-  const cleared = markFailed(dropReports(state, address), address, false);
+  const freed = cluster === null ? state : storeShards(state, cluster, [address]);
+  const cleared = markFailed(dropReports(freed, address), address, false);
   const removed = { ...cleared, proxies: withKey(cleared.proxies, address, null) };
   return done(bumpGlobal(removed), [{ kind: 'proxy-removed', address }]);
 }
@@ -81,9 +98,14 @@ function registerAgain({ state, cleared, known }: Reregistration, command: AddPr
   const { metricsAddress = knownMetrics } = command;
   const isLabelled =
     zone !== known.zone || weight !== known.weight || metricsAddress !== knownMetrics;
-  if (isAddressChanged || isLabelled) {
+  const cluster = findProxyCluster(state, address);
+  // As in undermoon 0.6.2, the servers of a chunk never change.
+  const { nodeAddresses } = cluster?.layout === 'chunks' ? known : command;
+  const hasOtherServers = nodeAddresses.join() !== known.nodeAddresses.join();
+  if (isAddressChanged || isLabelled || hasOtherServers) {
     const record = {
       ...kept,
+      nodeAddresses,
       zone,
       weight,
       replicaAddress,
@@ -95,6 +117,10 @@ function registerAgain({ state, cleared, known }: Reregistration, command: AddPr
     next = bumpGlobal(next);
     events.push({ kind: 'replica-address-changed', address });
   }
+  if (hasOtherServers) {
+    next = cluster === null ? bumpGlobal(next) : bumpCluster(next, cluster);
+    events.push({ kind: 'proxy-servers-changed', address });
+  }
   if (isLabelled) events.push({ kind: 'proxy-labelled', address });
   return rejected(next, 'ALREADY_EXISTED', `proxy ${address} is already registered`, events);
 }
@@ -102,7 +128,8 @@ function registerAgain({ state, cleared, known }: Reregistration, command: AddPr
 /** Rejects a replica address that is also used for something else, since clients could not tell the two apart. */
 function checkAddressConflict(state: StoreState, command: AddProxy): StoreStep | null {
   const { address, nodeAddresses, replicaAddress } = command;
-  if (replicaAddress === null && state.proxies.has(address)) return null;
+  const isKnown = state.proxies.get(address)?.nodeAddresses.join() === nodeAddresses.join();
+  if (replicaAddress === null && isKnown) return null;
   const own = [address, ...nodeAddresses];
   const conflict = (requested: NodeAddress, owner: NodeAddress): StoreStep => {
     const isReplica = requested === replicaAddress;

@@ -2,14 +2,13 @@
 // drained or may have the only copy of a shard.
 //
 // If no free proxy is available, the member stays in `failedProxies` and its replacement is retried after every
-// mutation. A retry never switches roles, so a failed member has no masters. Only the proxies of chunks are replaced;
-// those of other clusters stay failed until they return. In ordered mode, proxies are neither marked nor replaced.
+// mutation. A retry never switches roles, so a failed member has no masters. Only the proxies of chunks are replaced
+// as a whole; see `repair-servers.ts` for other clusters. In ordered mode, proxies are neither marked nor replaced.
 
-import { DEFAULT_WEIGHT, getMaster, type StoredProxy } from '@undermoon/broker-api';
-import { findMisfit, getReleaseKey, nextEpoch, type NodeAddress } from '@undermoon/cluster-meta';
+import { nextEpoch, type NodeAddress } from '@undermoon/cluster-meta';
 import { requireDefined } from '@undermoon/runtime';
-import { isSpare } from '../placement/allocate.ts';
-import { chooseReplacement, findFormerPartner } from '../placement/replacement.ts';
+import { chooseReplacement } from '../placement/place-chunks.ts';
+import { isSpare } from '../placement/proxy-pool.ts';
 import {
   done,
   rejected,
@@ -25,6 +24,7 @@ import { findBackendStatus } from '../state/proxy-status.ts';
 import { isPromoting, replaceReplica } from '../state/shard-record.ts';
 import { findMember, hostsMaster, withShards, type Member, type Shard } from '../state/shard.ts';
 import { block, formatForceCommand } from './blocked-failover.ts';
+import { repairServers } from './repair-servers.ts';
 
 type Failover = StoreCommands['failover'];
 
@@ -32,14 +32,21 @@ type Failover = StoreCommands['failover'];
 export function retryReplacements(state: StoreState, context: ApplyContext): StoreStep {
   let next = state;
   const events: StoreEvent[] = [];
-  if (state.enableOrderedProxy || state.failedProxies.size === 0) return done(state, events);
+  if (state.enableOrderedProxy) return done(state, events);
+  for (const cluster of state.clusters.values()) {
+    if (cluster.layout !== 'shards') continue;
+    const step = repairServers(next, next.clusters.get(cluster.name) ?? cluster, [], context);
+    next = step.state;
+    events.push(...step.events);
+  }
+  if (state.failedProxies.size === 0) return done(next, events);
   // This runs after every mutation, so give up as cheaply as possible.
   if (![...state.proxies.values()].some((proxy) => isSpare(state, proxy)))
-    return done(state, events);
+    return done(next, events);
   for (const address of [...state.failedProxies].toSorted()) {
     const member = findMember(next, address);
     // A failed member with masters was written by a broker with different rules. It needs a failover first.
-    if (member === null || hostsMaster(member)) continue;
+    if (member?.cluster.layout !== 'chunks' || hostsMaster(member)) continue;
     if (findDownMasterProxy(next, member, context) || member.shards.some(isPromoting)) continue;
     const step = replace(next, member, [], context);
     next = step.state;
@@ -145,7 +152,8 @@ function replace(
   context: ApplyContext,
 ): StoreStep {
   const { address, cluster } = member;
-  const replacement = chooseSpare(state, member, context);
+  if (cluster.layout === 'shards') return replaceServers(state, member, events, context);
+  const replacement = chooseReplacement(state, member, context.servers);
   if (typeof replacement === 'string') {
     return rejected(state, 'NO_AVAILABLE_RESOURCE', replacement, events);
   }
@@ -174,38 +182,17 @@ function replace(
   return done(next, [...remaining, replaced], by);
 }
 
-/** Chooses the free proxy that takes the place of a member in its chunk, or says why there is none. */
-function chooseSpare(
+function replaceServers(
   state: StoreState,
-  { address, cluster, shards: [shard] }: Member,
+  { address, cluster }: Member,
+  events: readonly StoreEvent[],
   context: ApplyContext,
-): StoredProxy | string {
-  if (cluster.layout !== 'chunks' || shard === undefined) {
-    return `cluster ${cluster.name} does not consist of chunks, so ${address} is not replaced; restart it`;
+): StoreStep {
+  const { shortage = null, ...step } = repairServers(state, cluster, [], context);
+  if (shortage !== null && findMember(step.state, address)?.shards.length) {
+    const message = `cannot replace the servers of ${address}: ${shortage}`;
+    return rejected(step.state, 'NO_AVAILABLE_RESOURCE', message, [...events, ...step.events]);
   }
-  const survivor = getMaster(shard);
-  const misfits = new Set<string>();
-  const isSuitable = ({ proxyAddress }: StoredProxy): boolean => {
-    if (context.servers === undefined) return true;
-    const { [proxyAddress]: own, [survivor.proxy]: masters } = context.servers;
-    const setsMaxmemory = cluster.config.redis?.['maxmemory'] !== undefined;
-    const misfit = own && masters ? findMisfit(own, masters, setsMaxmemory) : 'not checked yet';
-    if (misfit !== null) misfits.add(`${proxyAddress} (${misfit})`);
-    return misfit === null;
-  };
-  const getRelease = (proxy: NodeAddress): string => getReleaseKey(context.servers?.[proxy] ?? []);
-  const failed = state.proxies.get(address);
-  const ordinary = chooseReplacement(state, {
-    isSuitable,
-    isSameRelease: (spare) => getRelease(spare.proxyAddress) === getRelease(survivor.proxy),
-    failedHost: failed?.host ?? '',
-    survivorHost: survivor.host,
-    survivorZone: state.proxies.get(survivor.proxy)?.zone ?? null,
-    weight: failed?.weight ?? DEFAULT_WEIGHT,
-  });
-  const spare = ordinary ?? findFormerPartner(state, survivor.proxy, isSuitable);
-  const except = misfits.size === 0 ? '' : `, except ${[...misfits].slice(0, 3).join(', ')}`;
-  return (
-    spare ?? `no free proxy outside host ${survivor.host}, where ${survivor.proxy} runs${except}`
-  );
+  const remaining = events.filter(({ kind }) => kind !== 'replacement-pending');
+  return done(step.state, [...remaining, ...step.events]);
 }

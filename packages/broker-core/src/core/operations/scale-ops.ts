@@ -1,16 +1,18 @@
 import {
   isIdle,
   listIdleProxies,
+  type PlannedShard,
   type StoredCluster,
   type StoredShard,
 } from '@undermoon/broker-api';
 import { nextEpoch, SHARD_ID_MAX, type ClusterName } from '@undermoon/cluster-meta';
 import { requireDefined } from '@undermoon/runtime';
 import { countSlots, subtractRanges } from '@undermoon/slots';
-import { addChunks, allocateChunks, allocateOrdered } from '../placement/allocate.ts';
+import { addChunks } from '../placement/place-chunks.ts';
 import { clusterNotFound } from './cluster-ops.ts';
 import {
   done,
+  failed,
   rejected,
   type ApplyContext,
   type StoreCommands,
@@ -33,7 +35,6 @@ import { countServers, getShardWeight } from '../state/shard.ts';
 import {
   planMigrations,
   computeSlotQuotas,
-  type CutEnd,
   type SlotMigrationPlan,
 } from '../placement/plan-slots.ts';
 
@@ -52,11 +53,8 @@ export function addNodes(
   const number = { nodeNumber, most: NODE_NUMBER_MAX - current * NODES_PER_CHUNK };
   const chunkCount = toChunkCount(number);
   if (chunkCount === null) return invalidNodeNumber(state, number);
-  const allocation = state.enableOrderedProxy
-    ? allocateOrdered(state, chunkCount, cluster.proxies.length)
-    : allocateChunks(state, chunkCount, cluster, context.servers);
-  if (!allocation.ok) return { state, events: [], outcome: allocation };
-  const grown = addChunks(cluster, allocation.pairs);
+  const grown = addChunks(state, cluster, chunkCount, context.servers);
+  if ('code' in grown) return failed(state, grown);
   if (grown.nextShardId > SHARD_ID_MAX + 1) {
     return rejected(state, 'INVALID_NODE_NUMBER', `cluster ${name} has used up its shard IDs`);
   }
@@ -89,7 +87,8 @@ export function addNodesUpTo(
 export function deleteFreeNodes(state: StoreState, name: ClusterName): StoreStep {
   const cluster = state.clusters.get(name);
   if (cluster === undefined) return clusterNotFound(state, name);
-  if (isMigrating(cluster)) return migrationRunning(state, name);
+  const busy = findOtherChange(state, cluster);
+  if (busy !== null) return busy;
   const removed = listRemovableShards(cluster);
   if (removed.length === 0) {
     return rejected(state, 'FREE_NODE_NOT_FOUND', `all nodes of cluster ${name} have slots`);
@@ -130,7 +129,8 @@ export function moveSlots(
 ): StoreStep {
   const cluster = state.clusters.get(name);
   if (cluster === undefined) return clusterNotFound(state, name);
-  if (isMigrating(cluster)) return migrationRunning(state, name);
+  const busy = findOtherChange(state, cluster);
+  if (busy !== null) return busy;
   const invalid = (reason: string): StoreStep =>
     rejected(state, 'INVALID_MIGRATION_TASK', `cannot move slots of cluster ${name}: ${reason}`);
   const indexes = new Map(
@@ -183,8 +183,16 @@ export function shrink(
   const number = { nodeNumber, most: (countChunks(cluster) - 1) * NODES_PER_CHUNK };
   const chunkCount = toChunkCount(number);
   if (chunkCount === null) return invalidNodeNumber(state, number);
-  const shardCount = chunkCount * SHARDS_PER_CHUNK;
-  return planEven(state, cluster, { shardCount, cutEnd: 'low', isQueued: hasHostLimit(context) });
+  return planEven(state, cluster, cluster.shards.slice(0, chunkCount * SHARDS_PER_CHUNK), context);
+}
+
+/** Plans migrations that distribute all slots over the planned shards, which must exist. */
+export function planSlots(
+  state: StoreState,
+  cluster: StoredCluster,
+  context: ApplyContext,
+): StoreStep {
+  return planEven(state, cluster, cluster.plannedShards ?? cluster.shards, context);
 }
 
 /**
@@ -237,14 +245,6 @@ interface NodeTarget {
   readonly nodeNumber: number;
 }
 
-interface EvenPlan {
-  /** Number of leading shards that should own slots. */
-  readonly shardCount: number;
-  readonly cutEnd: CutEnd;
-  /** True if the migrations must wait for capacity on their hosts. */
-  readonly isQueued: boolean;
-}
-
 // Plans migrations across all shards, unless `isDone` says that none are needed.
 function planAll(
   state: StoreState,
@@ -253,24 +253,27 @@ function planAll(
 ): StoreStep {
   const cluster = state.clusters.get(name);
   if (cluster === undefined) return clusterNotFound(state, name);
-  if (isMigrating(cluster)) return migrationRunning(state, name);
+  const busy = findOtherChange(state, cluster);
+  if (busy !== null) return busy;
   if (isDone(cluster)) {
     return rejected(state, 'SLOTS_ALREADY_EVEN', `all nodes of cluster ${name} have slots`);
   }
-  const { length: shardCount } = cluster.shards;
-  return planEven(state, cluster, { shardCount, cutEnd: 'high', isQueued: hasHostLimit(context) });
+  return planEven(state, cluster, cluster.shards, context);
 }
 
-function planEven(state: StoreState, cluster: StoredCluster, plan: EvenPlan): StoreStep {
+function planEven(
+  state: StoreState,
+  cluster: StoredCluster,
+  owners: readonly PlannedShard[],
+  context: ApplyContext,
+): StoreStep {
   const owned = cluster.shards.map(({ slots }) => slots);
-  const weights = cluster.shards.map((shard, index) =>
-    index < plan.shardCount ? getShardWeight(state, shard) : 0,
+  const weights = new Map(owners.map((shard) => [shard.id, getShardWeight(state, shard)]));
+  const quotas = computeSlotQuotas(
+    owned.map(countSlots),
+    cluster.shards.map(({ id }) => weights.get(id) ?? 0),
   );
-  const moves = planMigrations(
-    owned,
-    computeSlotQuotas(owned.map(countSlots), weights),
-    plan.cutEnd,
-  );
+  const moves = planMigrations(owned, quotas, owners.length < owned.length ? 'low' : 'high');
   const { name } = cluster;
   if (moves.length === 0) {
     return rejected(
@@ -279,7 +282,7 @@ function planEven(state: StoreState, cluster: StoredCluster, plan: EvenPlan): St
       `the slots of cluster ${name} are already balanced`,
     );
   }
-  return planMoves(state, cluster, moves, plan.isQueued);
+  return planMoves(state, cluster, moves, hasHostLimit(context));
 }
 
 function planMoves(
@@ -317,8 +320,15 @@ function hasCycle(moves: readonly SlotMigrationPlan[]): boolean {
 }
 
 function notChunks(state: StoreState, name: ClusterName): StoreStep {
-  const message = `node_number: cluster ${name} does not consist of chunks`;
-  return rejected(state, 'INVALID_NODE_NUMBER', message);
+  const message = `cluster ${name} does not consist of chunks; set its number of shards instead of node_number`;
+  return rejected(state, 'LAYOUT_MISMATCH', message);
+}
+
+function findOtherChange(state: StoreState, cluster: StoredCluster): StoreStep | null {
+  if (isMigrating(cluster)) return migrationRunning(state, cluster.name);
+  if (cluster.plannedShards === undefined) return null;
+  const message = `the shape of cluster ${cluster.name} is being changed; wait for that or cancel it`;
+  return rejected(state, 'NODE_NUMBER_CHANGING', message);
 }
 
 function hasHostLimit(context: ApplyContext): boolean {

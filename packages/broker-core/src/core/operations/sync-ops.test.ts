@@ -25,7 +25,7 @@ import {
   listDemoShards,
 } from '../../../test/store-fixture.ts';
 import { SHAPES } from '../../../test/shard-fixture.ts';
-import { isAllocatable } from '../placement/allocate.ts';
+import { isAllocatable } from '../placement/proxy-pool.ts';
 import type { StoreCommand, StoreOutcome } from '../state/command.ts';
 import { emptyStore } from '../state/model.ts';
 import type { BackendStatus } from '../state/proxy-status.ts';

@@ -4,12 +4,14 @@
 //
 //     m <= free proxies on neither F nor S
 //
-// Checking this takes one pass over the proxies and one over the shards. Only the proxies of chunks are replaced.
+// Checking this takes one pass over the proxies and one over the shards.
+// Other clusters are repaired by server: each shard on F needs a free one on a host that it does not use yet.
 
-import type { HostRisk, ResourceCheck } from '@undermoon/broker-api';
+import type { HostRisk, ResourceCheck, StoredCluster } from '@undermoon/broker-api';
 import type { ClusterName, NodeAddress } from '@undermoon/cluster-meta';
 import { getOrCreate } from '@undermoon/runtime';
-import { isAllocatable } from './allocate.ts';
+import { isAllocatable, isInService, listMembers } from './proxy-pool.ts';
+import { fitsChunk } from '../state/chunks.ts';
 import type { ApplyContext } from '../state/command.ts';
 import { isDown } from '../state/failure-reports.ts';
 import { compareText, type StoreState } from '../state/model.ts';
@@ -20,6 +22,11 @@ export function checkResources(state: StoreState, context: ApplyContext): Resour
   const members = groupProxiesByHost(state, context, risks);
   // In ordered mode a failed proxy is restarted rather than replaced.
   if (!state.enableOrderedProxy) {
+    for (const cluster of state.clusters.values()) {
+      if (cluster.layout !== 'shards') continue;
+      for (const host of listIrreplaceableHosts(state, cluster))
+        risks.add(cluster.name, host, 'NO_REPLACEMENT');
+    }
     const free = freeByHost(state);
     const freeTotal = [...free.values()].reduce((sum, count) => sum + count, 0);
     for (const [host, bySurvivor] of members) {
@@ -34,12 +41,41 @@ export function checkResources(state: StoreState, context: ApplyContext): Resour
   return risks.toCheck();
 }
 
+/** Matches each host's shards with free servers elsewhere, along augmenting paths. */
+function listIrreplaceableHosts(state: StoreState, cluster: StoredCluster): string[] {
+  const free = new Map<string, number>();
+  const spares = [...state.proxies.values()].filter((proxy) => isAllocatable(state, proxy));
+  const used = new Set(
+    cluster.shards.flatMap(({ servers }) => servers.map(({ address }) => address)),
+  );
+  for (const proxy of [...listMembers(state, cluster), ...spares]) {
+    const count = proxy.nodeAddresses.filter((address) => !used.has(address)).length;
+    if (count > 0 && isInService(state, proxy))
+      free.set(proxy.host, (free.get(proxy.host) ?? 0) + count);
+  }
+  const hostLists = cluster.shards.map(({ servers }) => servers.map(({ host }) => host));
+  return [...new Set(hostLists.flat())].filter((failed) => {
+    const assigned = new Map<string, string[][]>();
+    const assign = (own: string[], visited: Set<string>): boolean =>
+      [...free].some(([host, count]) => {
+        if (own.includes(host) || visited.has(host)) return false;
+        visited.add(host);
+        const others = getOrCreate(assigned, host, () => []);
+        const at =
+          others.length < count ? others.length : others.findIndex((each) => assign(each, visited));
+        if (at !== -1) others[at] = own;
+        return at !== -1;
+      });
+    return !hostLists.every((own) => !own.includes(failed) || assign(own, new Set()));
+  });
+}
+
 interface ProxyGroup {
   count: number;
   readonly clusters: Set<ClusterName>;
 }
 
-/** Groups each host's proxies by their survivor's host. Those without a survivor or outside chunks are added to `risks`. */
+/** Groups each host's proxies by their survivor's host. Those without a survivor are added to `risks`. */
 function groupProxiesByHost(
   state: StoreState,
   context: ApplyContext,
@@ -53,8 +89,7 @@ function groupProxiesByHost(
       for (const { proxy, host } of servers) {
         const survivor = up.find((each) => each.host !== host);
         if (survivor === undefined) risks.add(name, host, 'LAST_COPY');
-        else if (layout !== 'chunks') risks.add(name, host, 'NO_REPLACEMENT');
-        else if (!counted.has(proxy)) {
+        else if (layout === 'chunks' && !counted.has(proxy)) {
           counted.add(proxy);
           const bySurvivor = getOrCreate(members, host, () => new Map<string, ProxyGroup>());
           const group = getOrCreate(bySurvivor, survivor.host, () => ({
@@ -73,7 +108,8 @@ function groupProxiesByHost(
 function freeByHost(state: StoreState): ReadonlyMap<string, number> {
   const free = new Map<string, number>();
   for (const proxy of state.proxies.values()) {
-    if (isAllocatable(state, proxy)) free.set(proxy.host, (free.get(proxy.host) ?? 0) + 1);
+    if (isAllocatable(state, proxy) && fitsChunk(proxy))
+      free.set(proxy.host, (free.get(proxy.host) ?? 0) + 1);
   }
   return free;
 }

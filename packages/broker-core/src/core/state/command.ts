@@ -47,8 +47,24 @@ export interface StoreCommands {
   'remove-proxy': { address: NodeAddress };
   'create-cluster': {
     name: ClusterName;
-    nodeNumber: number;
     durability?: Durability | null | undefined;
+  } & ({ nodeNumber: number } | { shards: number; replicas: number });
+  /** See `ShapeRequest`. */
+  'change-shape': {
+    name: ClusterName;
+    shards?: number | undefined;
+    replicas?: number | undefined;
+    layout?: 'shards' | undefined;
+    vacate?: readonly NodeAddress[] | undefined;
+  };
+  /** What the proxies from `listProxiesToCheckForReconcile` have just reported. */
+  reconcile: {
+    name: ClusterName;
+    /** By proxy, with `null` for one that did not reply. Fetch them before the statuses. */
+    epochs: Readonly<Record<string, number | null>>;
+    statuses: readonly ProxyStatus[];
+    /** True if the emptied shards have stopped deleting their keys. */
+    isCleanupStalled?: boolean;
   };
   'delete-cluster': { name: ClusterName };
   'change-config': { name: ClusterName; changes: ConfigChanges };
@@ -129,6 +145,10 @@ export interface ApplyContext {
   readonly hostMigrationLimit: number;
   /** What the proxies that a command would pair or balance have just reported. Without it, each counts as suitable. */
   readonly servers?: ServerProfiles | undefined;
+  /** Those of these proxies that run undermoon 0.6. */
+  readonly legacyProxies?: readonly NodeAddress[];
+  /** The active reporters that run undermoon 0.6. */
+  readonly legacyCoordinators?: readonly string[];
 }
 
 /** An event produced by a mutation, for logging. */
@@ -138,6 +158,7 @@ export type StoreEvent = Variants<StoreEvents>;
 export interface StoreEvents {
   'proxy-added': { address: NodeAddress };
   'proxy-labelled': { address: NodeAddress };
+  'proxy-servers-changed': { address: NodeAddress };
   'replica-address-changed': { address: NodeAddress };
   'proxy-recovered': { address: NodeAddress };
   'proxy-removed': { address: NodeAddress };
@@ -152,6 +173,15 @@ export interface StoreEvents {
   'cluster-balanced': { name: ClusterName };
   'nodes-added': { name: ClusterName; nodeNumber: number };
   'nodes-removed': { name: ClusterName; nodeNumber: number };
+  'cluster-converted': { name: ClusterName };
+  'shape-requested': { name: ClusterName; shards: number; replicas: number };
+  'shape-replanned': { name: ClusterName };
+  'shape-cancelled': { name: ClusterName };
+  'shape-reached': { name: ClusterName; shards: number; replicas: number };
+  'shard-added': { name: ClusterName; shard: number };
+  'shard-removed': { name: ClusterName; shard: number };
+  'server-added': { name: ClusterName; shard: number; server: NodeAddress };
+  'server-removed': { name: ClusterName; shard: number; server: NodeAddress };
   'migrations-planned': { name: ClusterName; taskCount: number };
   'migrations-paused': { name: ClusterName };
   'migrations-resumed': { name: ClusterName };
@@ -234,4 +264,8 @@ export function rejected(
   events: readonly StoreEvent[] = [],
 ): StoreStep {
   return { state, events, outcome: { ok: false, code, message } };
+}
+
+export function failed(state: StoreState, outcome: StoreError): StoreStep {
+  return { state, events: [], outcome };
 }

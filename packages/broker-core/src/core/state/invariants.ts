@@ -1,10 +1,12 @@
 import { SHARD_SERVERS_MAX, type StoredCluster, type StoredShard } from '@undermoon/broker-api';
 import { EPOCH_ZERO, proxyToJson, SHARD_ID_MAX, type NodeAddress } from '@undermoon/cluster-meta';
 import { countSlots, SLOT_COUNT } from '@undermoon/slots';
+import { requireDefined } from '@undermoon/runtime';
 import { formsChunks } from './chunks.ts';
 import { findProxyCluster, type StoreState } from './model.ts';
 import { proxyView } from './query.ts';
 import { isTracked } from './shard-record.ts';
+import { findDurabilityConflict } from './shape.ts';
 
 /**
  * Returns the invariants that a state violates, as sentences. Such a state is never loaded, because proxies would
@@ -19,6 +21,7 @@ export function storeViolations(state: StoreState): string[] {
       ...slotViolations(cluster),
       ...migrationViolations(cluster),
       ...shardViolations(cluster),
+      ...planViolations(state, cluster),
       ...(cluster.users === 'redacted'
         ? [`${cluster.name}: its users are redacted; take the dump with an admin token`]
         : []),
@@ -129,7 +132,7 @@ function serverViolations(state: StoreState, cluster: StoredCluster): string[] {
 function listServerProblems(
   state: StoreState,
   { name, layout }: StoredCluster,
-  { servers, master }: StoredShard,
+  { servers, master }: Pick<StoredShard, 'servers' | 'master'>,
 ): string[] {
   const problems = findRepeated(servers.map(({ proxy }) => proxy)).map(
     (proxy) => `${proxy} has two of its servers`,
@@ -145,6 +148,26 @@ function listServerProblems(
       problems.push(`${proxy} is registered on another host`);
   }
   return problems;
+}
+
+function planViolations(state: StoreState, cluster: StoredCluster): string[] {
+  const { name, layout, replicas, plannedShards: planned = [] } = cluster;
+  const addresses = planned.flatMap(({ servers }) => servers.map(({ address }) => address));
+  return [
+    ...[findDurabilityConflict(cluster)?.message ?? []].flat(),
+    ...(layout === 'chunks' && planned.length > 0 ? ['chunks cannot have planned shards'] : []),
+    ...findRepeated(addresses).map((address) => `${address} is planned more than once`),
+    ...findRepeated(planned.map(({ id }) => id)).map((id) => `shard ${id} is planned twice`),
+    ...planned.flatMap(({ id, servers }) =>
+      [
+        ...listServerProblems(state, cluster, {
+          servers,
+          master: requireDefined(servers[0]).address,
+        }),
+        ...(servers.length > replicas + 1 ? ['it has too many replicas'] : []),
+      ].map((text) => `planned shard ${id}: ${text}`),
+    ),
+  ].map((text) => `${name}: ${text}`);
 }
 
 // Every slot is in exactly one shard or migration.

@@ -15,6 +15,8 @@ export interface BackendStatus {
    * without its data, even if its proxy has not found that out yet.
    */
   readonly isUp: boolean;
+  /** Set if the server is unreachable or has lost its data: for how long. */
+  readonly downForMs?: number;
   /** The `run_id` of the Redis process, or `null` if unknown. */
   readonly runId: string | null;
   /** Set if the server reports no `run_id`, as Kvrocks. Its slots cannot migrate. */
@@ -39,10 +41,10 @@ export interface ProxyStatus {
 }
 
 /**
- * The servers of proxies, by proxy address and in the order of its nodes. The list is empty if the proxy cannot
+ * The servers of proxies, by proxy address and in the order of its nodes, with `null` for one that is down. The list is empty if the proxy cannot
  * report them, as with undermoon 0.6.2. A proxy that has not reported them yet is missing.
  */
-export type ServerProfiles = Readonly<Record<string, readonly ServerProfile[]>>;
+export type ServerProfiles = Readonly<Record<string, readonly (ServerProfile | null)[]>>;
 
 /** Extracts the fields that placement decisions use. */
 export function toBackendStatus({ nodeAddress, role, peers, status }: BackendInfo): BackendStatus {
@@ -56,6 +58,7 @@ export function toBackendStatus({ nodeAddress, role, peers, status }: BackendInf
     master,
     isManaged: status.mode !== 'unmanaged',
     isUp: downForMs === 0 && !isLoading && !isUnresponsive && !hasDataLoss && !isWaiting,
+    ...(downForMs > 0 && { downForMs }),
     runId: status.runId,
     ...(status.lacksRunId && { lacksRunId: true }),
     hasSynced: status.hasSynced,

@@ -169,13 +169,15 @@ describe('the migration limit', () => {
   });
 
   test('is reflected in the summary', () => {
-    expect(clusterInfo(growingCluster(), 1)).toEqual({
+    expect(clusterInfo(new CheckedStore().state, growingCluster(), 1)).toEqual({
       name: DEMO,
       nodeNumber: 12,
       nodeNumberWithSlots: 4,
       isMigrating: true,
     });
-    expect(clusterInfo(getDemo(storeWithCluster(4, 8).state), 1)).toMatchObject({
+    expect(
+      clusterInfo(new CheckedStore().state, getDemo(storeWithCluster(4, 8).state), 1),
+    ).toMatchObject({
       nodeNumber: 8,
       nodeNumberWithSlots: 8,
       isMigrating: false,

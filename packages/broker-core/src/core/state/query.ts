@@ -21,6 +21,7 @@ import {
 import { findProxyCluster, isMigrating, type StoreState } from './model.ts';
 import { listedReplicas, listReplicaAddresses } from './replica-list.ts';
 import { countServers, findDisplacedServer, listShards } from './shard.ts';
+import { getShapeStatus } from './shape.ts';
 
 /** Sorts the names and returns one page of them. */
 export function paginate<T extends string>(names: Iterable<T>, page: Page): T[] {
@@ -58,13 +59,18 @@ export function clusterView(
 }
 
 /** Summarizes a cluster after applying the migration limit. */
-export function clusterInfo(cluster: StoredCluster, migrationLimit: number): ClusterInfo {
+export function clusterInfo(
+  state: StoreState,
+  cluster: StoredCluster,
+  migrationLimit: number,
+): ClusterInfo {
   const { shards } = limitMigrations(cluster, migrationLimit);
   return {
     name: cluster.name,
     nodeNumber: countServers(shards),
     nodeNumberWithSlots: countServers(shards.filter(({ slots }) => slots.length > 0)),
     isMigrating: isMigrating(cluster),
+    ...(cluster.layout === 'shards' && { shape: getShapeStatus(state, cluster) }),
   };
 }
 

@@ -104,7 +104,7 @@ test('a master without replicas stays, and node counts are only for chunks', () 
   expect(store.code({ kind: 'drain', address: proxyAt(1), statuses: [] })).toBe(
     'NO_AVAILABLE_RESOURCE',
   );
-  expect(store.code({ kind: 'scale', name: DEMO, nodeNumber: 8 })).toBe('INVALID_NODE_NUMBER');
+  expect(store.code({ kind: 'scale', name: DEMO, nodeNumber: 8 })).toBe('LAYOUT_MISMATCH');
   expect(store.state).toBe(state);
 });
 

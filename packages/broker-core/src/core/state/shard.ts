@@ -2,6 +2,7 @@ import {
   DEFAULT_WEIGHT,
   getMaster,
   isIdle,
+  type PlannedShard,
   type ShardServer,
   type StoredCluster,
   type StoredShard,
@@ -71,13 +72,13 @@ export function findDisplacedServer({ servers: [first], master }: StoredShard): 
 }
 
 /** Returns the lowest weight of a shard's proxies, because each of them stores all of its data. */
-export function getShardWeight(state: StoreState, { servers }: StoredShard): number {
+export function getShardWeight(state: StoreState, { servers }: PlannedShard): number {
   return Math.min(
     ...servers.map(({ proxy }) => state.proxies.get(proxy)?.weight ?? DEFAULT_WEIGHT),
   );
 }
 
-export function countServers(shards: readonly StoredShard[]): number {
+export function countServers(shards: readonly PlannedShard[]): number {
   return shards.reduce((sum, { servers }) => sum + servers.length, 0);
 }
 
@@ -88,7 +89,7 @@ export function withShards(cluster: StoredCluster, changed: readonly StoredShard
   return { ...cluster, shards: cluster.shards.map((shard) => byId.get(shard.id) ?? shard) };
 }
 
-function toShard(cluster: StoredCluster, shard: StoredShard): Shard {
+export function toShard(cluster: StoredCluster, shard: StoredShard): Shard {
   const master = getMaster(shard);
   return {
     masterProxy: master.proxy,

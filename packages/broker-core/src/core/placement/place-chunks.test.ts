@@ -3,17 +3,17 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
   addProxyCommand,
+  allocateChunks,
   CheckedStore,
   clusterName,
   DEMO,
   proxyAt,
   storeWithHosts,
   forceFailover,
+  listDemoShards,
 } from '../../../test/store-fixture.ts';
 import { countSlots } from '@undermoon/slots';
 import type { ProxyPair } from '../state/chunks.ts';
-import { allocateChunks } from './allocate.ts';
-import { LinkTable } from './link-table.ts';
 import { placementViolations } from '../state/invariants.ts';
 import { emptyStore } from '../state/model.ts';
 
@@ -23,13 +23,13 @@ function allocateHosts(store: CheckedStore, chunkCount: number): string[] | stri
   return allocation.pairs.map(([first, second]) => first.host + second.host);
 }
 
-describe('allocateChunks', () => {
+describe('new chunks', () => {
   test.each([
     { hosts: [1, 1], chunks: 1, expected: ['ab'] },
     { hosts: [2, 2], chunks: 2, expected: ['ab', 'ab'] },
     { hosts: [2, 2, 2], chunks: 3, expected: ['ab', 'ca', 'bc'] },
     { hosts: [1, 1, 1, 1], chunks: 2, expected: ['ab', 'cd'] },
-    { hosts: [3, 1, 1, 1], chunks: 3, expected: ['ab', 'ac', 'ad'] },
+    { hosts: [3, 1, 1, 1], chunks: 3, expected: ['ab', 'ad', 'ac'] },
     { hosts: [4], chunks: 1, expected: 'NO_AVAILABLE_RESOURCE' },
     { hosts: [5, 1], chunks: 1, expected: ['ab'] },
     { hosts: [5, 1], chunks: 2, expected: 'NO_AVAILABLE_RESOURCE' },
@@ -205,11 +205,11 @@ describe('uneven pools', () => {
         );
         const chunks = Math.floor((hosts * perHost) / 2);
         store.must({ kind: 'create-cluster', name: DEMO, nodeNumber: chunks * 4 });
-        const links = LinkTable.of(store.state);
+        const pairs = listDemoShards(store.state).map(({ servers }) =>
+          servers.map(({ host }) => host).join(),
+        );
         const worst = Math.max(
-          ...Array.from({ length: hosts * hosts }, (_, i) =>
-            links.get(`h${i % hosts}`, `h${Math.floor(i / hosts)}`),
-          ),
+          ...pairs.map((pair) => pairs.filter((each) => each === pair).length),
         );
         const least = Math.ceil(perHost / (hosts - 1));
         assert(worst <= least + 1, `${hosts} hosts of ${perHost}: ${worst} links, not ${least}`);
@@ -235,7 +235,7 @@ describe('uneven pools', () => {
   });
 });
 
-describe('allocateOrdered', () => {
+describe('ordered mode', () => {
   function orderedStore(indexes: readonly number[]): CheckedStore {
     const store = new CheckedStore(emptyStore(true));
     for (const [i, index] of indexes.entries()) store.must(addProxyCommand(i + 1, 'same', index));
@@ -273,5 +273,60 @@ describe('allocateOrdered', () => {
 
   test('requires an index', () => {
     expect(orderedStore([]).code(addProxyCommand(1))).toBe('MISSING_SERVER_PROXY_INDEX');
+  });
+});
+
+describe('replacement', () => {
+  /** Returns the proxy that would replace proxy 1, whose partner is proxy 2. */
+  function replace(store: CheckedStore): number | null {
+    const outcome = new CheckedStore(store.state).run(forceFailover(proxyAt(1)));
+    return outcome.ok && outcome.value ? Number(/(\d+):/.exec(outcome.value)?.[1]) : null;
+  }
+
+  function createStore(spareHosts: string): CheckedStore {
+    const store = storeWithHosts([1, 1]);
+    store.must({ kind: 'create-cluster', name: DEMO, nodeNumber: 4 });
+    for (const [index, host] of spareHosts.split('').entries())
+      store.must(addProxyCommand(index + 3, host));
+    return store;
+  }
+
+  test.each([
+    { spares: 'c', expected: 3 },
+    { spares: 'bbc', expected: 5 },
+    { spares: 'bb', expected: null },
+    { spares: 'a', expected: 3 },
+    { spares: 'ac', expected: 4 },
+    { spares: 'abcdd', expected: 6 },
+  ])('with spares on $spares: $expected', ({ spares, expected }) => {
+    expect(replace(createStore(spares))).toBe(expected);
+  });
+
+  test('avoids a host that already shares a chunk with the survivor', () => {
+    const store = createStore('bc');
+    store.must({ kind: 'create-cluster', name: clusterName('x'), nodeNumber: 4 });
+    store.must(addProxyCommand(5, 'c'));
+    store.must(addProxyCommand(6, 'd'));
+    expect(replace(store)).toBe(6);
+  });
+
+  test('prefers a different zone from the survivor, and a similar weight', () => {
+    const store = new CheckedStore();
+    const labels = [
+      { zone: 'x' },
+      { zone: 'y' },
+      { zone: 'y' },
+      { zone: 'z', weight: 500 },
+      { zone: 'z' },
+    ];
+    for (const [index, label] of labels.entries()) {
+      store.must(addProxyCommand(index + 1, `h${index + 1}`, null, label));
+      if (index === 1) store.must({ kind: 'create-cluster', name: DEMO, nodeNumber: 4 });
+    }
+    // Two copies in one zone are still better than a single copy.
+    for (const expected of [5, 4, 3]) {
+      expect(replace(store)).toBe(expected);
+      store.must({ kind: 'remove-proxy', address: proxyAt(expected) });
+    }
   });
 });

@@ -1,0 +1,261 @@
+// Drives a cluster to its planned shards. Each step follows from the stored state and from what the proxies have just
+// reported, so any broker can continue after any interruption. A step is taken only when all proxies have the metadata
+// of the previous one:
+//
+// - A shard gets a planned server once that is free, and has at most one more than it should.
+// - It loses another server once the remaining ones are in sync, or that one is of no use. A master hands over first.
+// - Slots migrate once all planned shards exist, and the replicas of the new ones are in sync.
+// - A shard that is not planned is removed once it has deleted its keys.
+// - At the end, masters move to their preferred servers, and unused proxies are freed.
+
+import { type PlannedShard, type ShardServer, type StoredCluster } from '@undermoon/broker-api';
+import { getReplicaState, nextEpoch, type NodeAddress } from '@undermoon/cluster-meta';
+import { requireDefined } from '@undermoon/runtime';
+import { canHostMasters, canSwitchOver, promote } from '../placement/promotion.ts';
+import {
+  done,
+  type ApplyContext,
+  type StoreCommands,
+  type StoreEvent,
+  type StoreStep,
+} from '../state/command.ts';
+import { isDown } from '../state/failure-reports.ts';
+import { isMigrating, type StoreState } from '../state/model.ts';
+import { findBackendStatus } from '../state/proxy-status.ts';
+import {
+  createShard,
+  hasServer,
+  needsMigration,
+  storeShards,
+  withoutPlan,
+  withServers,
+} from '../state/shape.ts';
+import { isPromoting, listInSyncReplicas, mayReplaceServer } from '../state/shard-record.ts';
+import { listShards, withShards, type Shard } from '../state/shard.ts';
+import { balance } from './drain-ops.ts';
+import { storeRoleChange } from './migration-ops.ts';
+import { toPromotionEvent } from './promotion-ops.ts';
+import { listServerEvents, repairServers } from './repair-servers.ts';
+import { planSlots } from './scale-ops.ts';
+
+type Observation = StoreCommands['reconcile'];
+
+/** Lists the proxies to query for a `reconcile` command. There are none if the cluster does not need one. */
+export function listProxiesToCheckForReconcile(
+  state: StoreState,
+  cluster: StoredCluster,
+): NodeAddress[] {
+  if (cluster.layout !== 'shards') return [];
+  const isDegraded = (shard: Shard): boolean =>
+    listInSyncReplicas(shard).length < Math.max(cluster.replicas, shard.replicas.length);
+  const degraded = state.enableOrderedProxy ? [] : listShards(cluster).filter(isDegraded);
+  const proxies = cluster.plannedShards
+    ? cluster.proxies
+    : degraded.flatMap(({ servers }) => servers.map(({ proxy }) => proxy));
+  return [...new Set(proxies)].filter((proxy) => !state.failedProxies.has(proxy));
+}
+
+/** Repairs a cluster, or else takes the next step towards its planned shards. */
+export function reconcile(
+  state: StoreState,
+  observation: Observation,
+  context: ApplyContext,
+): StoreStep {
+  const { name, statuses, epochs } = observation;
+  const cluster = state.clusters.get(name);
+  if (cluster?.layout !== 'shards') return done(state, []);
+  const repair = repairServers(state, cluster, statuses, context);
+  if (repair.state !== state || cluster.plannedShards === undefined) {
+    return done(repair.state, repair.events);
+  }
+  const hasMetadata = (proxy: NodeAddress): boolean => {
+    const epoch = epochs[proxy] ?? null;
+    return epoch === null ? isDown(state, proxy, context) : epoch >= cluster.epoch;
+  };
+  if (!cluster.proxies.every(hasMetadata)) return done(state, []);
+  const change = new Change(state, cluster, observation, context);
+  return (
+    change.changeServers() ??
+    change.switchOver() ??
+    change.migrateSlots() ??
+    change.finish() ??
+    done(state, [])
+  );
+}
+
+/** The possible steps of one cluster. Each returns `null` if it has nothing to do now. */
+class Change {
+  readonly #state: StoreState;
+  readonly #cluster: StoredCluster;
+  readonly #observation: Observation;
+  readonly #context: ApplyContext;
+  readonly #shards: readonly Shard[];
+  readonly #planned: ReadonlyMap<number, PlannedShard>;
+  /** The ID of the shard whose data each server has. */
+  readonly #owners = new Map<NodeAddress, number>();
+  /** The servers of all planned shards. Another shard may be waiting for them. */
+  readonly #awaited: ReadonlySet<NodeAddress>;
+
+  constructor(
+    state: StoreState,
+    cluster: StoredCluster,
+    observation: Observation,
+    context: ApplyContext,
+  ) {
+    this.#state = state;
+    this.#cluster = cluster;
+    this.#observation = observation;
+    this.#context = context;
+    this.#shards = listShards(cluster);
+    this.#planned = new Map(cluster.plannedShards?.map((shard) => [shard.id, shard]));
+    const planned = [...this.#planned.values()].flatMap(({ servers }) => servers);
+    this.#awaited = new Set(planned.map(({ address }) => address));
+    for (const { id, servers, formerReplica, hasSlots } of this.#shards) {
+      if (formerReplica && hasSlots) this.#owners.set(formerReplica, id);
+      for (const { address } of servers) this.#owners.set(address, id);
+    }
+  }
+
+  /** Adds and removes shards and servers. */
+  changeServers(): StoreStep | null {
+    const cluster = this.#cluster;
+    const { name } = cluster;
+    const version = nextEpoch(this.#state.globalEpoch);
+    const events: StoreEvent[] = [];
+    const removed = new Set<number>();
+    const changed = this.#shards.flatMap((shard) => {
+      const planned = this.#planned.get(shard.id);
+      if (planned === undefined && this.#isEmpty(shard)) removed.add(shard.id);
+      const servers = planned ? this.#chooseServers(shard, planned) : shard.servers;
+      if (formatServers(servers) === formatServers(shard.servers)) return [];
+      events.push(...listServerEvents(cluster, shard, { ...shard, servers }));
+      return withServers(cluster, shard, servers, version);
+    });
+    const existing = new Set(cluster.shards.map(({ id }) => id));
+    const added = [...this.#planned.values()].filter(
+      ({ id, servers }) => !existing.has(id) && servers.every((each) => this.#isFree(each, id)),
+    );
+    if (changed.length + removed.size + added.length === 0) return null;
+    for (const shard of removed) events.push({ kind: 'shard-removed', name, shard });
+    for (const { id } of added) events.push({ kind: 'shard-added', name, shard: id });
+    const kept = withShards(cluster, changed).shards.filter(({ id }) => !removed.has(id));
+    const shards = [...kept, ...added.map(createShard)].toSorted((a, b) => a.id - b.id);
+    const nextShardId = Math.max(cluster.nextShardId, requireDefined(shards.at(-1)).id + 1);
+    return done(storeShards(this.#state, { ...cluster, shards, nextShardId }), events);
+  }
+
+  /** Promotes a planned server where the master is not one. That would restart migrations, so it waits for them. */
+  switchOver(): StoreStep | null {
+    const [state, cluster] = [this.#state, this.#cluster];
+    if (isMigrating(cluster)) return null;
+    const promotions = this.#shards.flatMap((shard) => {
+      const planned = this.#planned.get(shard.id);
+      if (!planned || hasServer(planned, shard.master) || !this.#isServing(shard)) return [];
+      const replica = planned.servers.find(
+        (each) => canHostMasters(state, each.proxy) && this.#isInSync(shard, each),
+      );
+      return replica ? [{ shard, replica }] : [];
+    });
+    if (promotions.length === 0) return null;
+    const version = nextEpoch(state.globalEpoch);
+    const promoted = promote(cluster, promotions, this.#observation.statuses, version);
+    const events = promotions.map((each) => toPromotionEvent(cluster, each));
+    return done(storeRoleChange(state, cluster, promoted), events);
+  }
+
+  migrateSlots(): StoreStep | null {
+    if (isMigrating(this.#cluster) || !needsMigration(this.#cluster)) return null;
+    const ready = this.#shards.filter(
+      (shard) =>
+        this.#planned.has(shard.id) &&
+        this.#isServing(shard) &&
+        (shard.hasSlots || shard.replicas.every((replica) => this.#isInSync(shard, replica))),
+    );
+    if (ready.length < this.#planned.size) return null;
+    return planSlots(this.#state, this.#cluster, this.#context);
+  }
+
+  finish(): StoreStep | null {
+    const [state, cluster] = [this.#state, this.#cluster];
+    const isSettled = (shard: Shard): boolean =>
+      formatServers(shard.servers) === formatServers(this.#planned.get(shard.id)?.servers ?? []) &&
+      !isPromoting(shard) &&
+      (this.#isDown(shard.masterProxy) ||
+        shard.replicas.every((each) => this.#isDown(each.proxy) || this.#isInSync(shard, each)));
+    if (isMigrating(cluster) || needsMigration(cluster)) return null;
+    if (!this.#shards.every(isSettled)) return null;
+    const balanced = balance(state, { ...this.#observation, isForced: false }, this.#context);
+    if (balanced.state !== state) return done(balanced.state, balanced.events);
+    // A drained proxy still routes the requests of its clients.
+    const freed = cluster.proxies.filter((proxy) => !state.proxies.get(proxy)?.isDrained);
+    const { name, shards, replicas } = cluster;
+    const event = { kind: 'shape-reached', name, shards: shards.length, replicas } as const;
+    return done(storeShards(state, withoutPlan(cluster), freed), [event]);
+  }
+
+  /** Returns the next servers of a shard. They get the planned order once they are the planned ones. */
+  #chooseServers(shard: Shard, planned: PlannedShard): readonly ShardServer[] {
+    const copies = planned.servers.length;
+    let servers = shard.servers;
+    const surplus = shard.replicas
+      .filter(({ address }) => !hasServer(planned, address))
+      .toSorted(
+        (a, b) => Number(this.#awaited.has(b.address)) - Number(this.#awaited.has(a.address)),
+      );
+    for (const server of this.#isServing(shard) ? surplus : []) {
+      const rest = servers.filter((each) => each !== server);
+      const isUseless =
+        mayReplaceServer(shard, server.address) &&
+        (getReplicaState(shard.sync, server.address) === 'out-of-sync' ||
+          this.#isDown(server.proxy));
+      const synced = rest.filter(
+        (each) => each.address === shard.master || this.#isInSync(shard, each),
+      );
+      if (isUseless || synced.length >= copies) servers = rest;
+    }
+    for (const server of planned.servers) {
+      const hasProxy = servers.some(({ proxy }) => proxy === server.proxy);
+      if (servers.length > copies || hasProxy || !this.#isFree(server, shard.id)) continue;
+      servers = [...servers, server];
+    }
+    const isPlanned =
+      servers.length === copies && servers.every(({ address }) => hasServer(planned, address));
+    return isPlanned ? planned.servers : servers;
+  }
+
+  #isFree({ address, proxy }: ShardServer, id: number): boolean {
+    return (this.#owners.get(address) ?? id) === id && !this.#isDown(proxy);
+  }
+
+  /** Nothing deletes keys from a server outside a shard. */
+  #isEmpty({ hasSlots, master, masterProxy }: Shard): boolean {
+    const { statuses, isCleanupStalled } = this.#observation;
+    const keyCount = findBackendStatus(statuses, masterProxy, master)?.keyCount ?? 0;
+    return !hasSlots && (keyCount === 0 || isCleanupStalled === true);
+  }
+
+  #isServing(shard: Shard): boolean {
+    const status = findBackendStatus(this.#observation.statuses, shard.masterProxy, shard.master);
+    return status?.isUp === true && !isPromoting(shard);
+  }
+
+  #isInSync(shard: Shard, replica: ShardServer): boolean {
+    const { statuses } = this.#observation;
+    if (!hasServer(shard, replica.address)) return false;
+    const isManaged = findBackendStatus(statuses, replica.proxy, replica.address)?.isManaged;
+    return (
+      (isManaged === false || getReplicaState(shard.sync, replica.address) === 'in-sync') &&
+      canSwitchOver({ shard: { ...shard, hasSlots: true }, replica }, statuses)
+    );
+  }
+
+  /** A proxy is also reported if only one of its servers is down. */
+  #isDown(proxy: NodeAddress): boolean {
+    const isUnreachable = (this.#observation.epochs[proxy] ?? null) === null;
+    return isUnreachable && isDown(this.#state, proxy, this.#context);
+  }
+}
+
+function formatServers(servers: readonly ShardServer[]): string {
+  return servers.map(({ address }) => address).join();
+}

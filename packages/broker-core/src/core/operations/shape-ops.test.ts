@@ -1,0 +1,287 @@
+import assert from 'node:assert/strict';
+import { metaStoreToJson } from '@undermoon/broker-api';
+import { countSlots } from '@undermoon/slots';
+import { describe, expect, test } from 'vitest';
+import {
+  addServersCommand,
+  buildReconcile,
+  formatDemo,
+  settle,
+  SHAPES,
+  storeWithServers,
+  syncReplicas,
+} from '../../../test/shard-fixture.ts';
+import {
+  addProxyCommand,
+  buildRoleReports,
+  CheckedStore,
+  DEMO,
+  proxyAt,
+  storeWithCluster,
+} from '../../../test/store-fixture.ts';
+import type { StoreCommand, StoreCommands } from '../state/command.ts';
+import { clusterMigrations } from '../state/query.ts';
+import { parseDump } from '../state/restore.ts';
+import { getShapeStatus } from '../state/shape.ts';
+import { planBetween } from './preview.ts';
+
+function create(shards: number, replicas: number) {
+  return { kind: 'create-cluster', name: DEMO, shards, replicas } as const;
+}
+
+function change(shape: Omit<StoreCommands['change-shape'], 'name'>): StoreCommand {
+  return { kind: 'change-shape', name: DEMO, ...shape };
+}
+
+function createStore(servers: readonly number[], shards: number, replicas: number): CheckedStore {
+  const store = storeWithServers(servers);
+  store.must(create(shards, replicas));
+  return store;
+}
+
+function getMessage(store: CheckedStore, command: StoreCommand): string {
+  const { state } = store;
+  const outcome = store.run(command);
+  assert(!outcome.ok && store.state === state);
+  return `${outcome.code}: ${outcome.message}`;
+}
+
+function reconcile(store: CheckedStore): string[] {
+  return store.step(buildReconcile(store.state)).events.map(({ kind }) => kind);
+}
+
+function listSlotCounts({ cluster }: CheckedStore): number[] {
+  return cluster.shards.map(({ slots }) => countSlots(slots));
+}
+
+describe('creation', () => {
+  test.each([
+    { servers: [3], shards: 3, replicas: 0, expected: ['1', '1', '1'] },
+    { servers: [2, 2, 2], shards: 3, replicas: 1, expected: ['12', '31', '23'] },
+    { servers: [1, 1, 1, 1], shards: 1, replicas: 2, expected: ['123'] },
+  ])('$shards shards with $replicas replicas', ({ servers, shards, replicas, expected }) => {
+    const store = createStore(servers, shards, replicas);
+    expect(formatDemo(store)).toEqual(expected);
+    expect(getShapeStatus(store.state, store.cluster)).toMatchObject({
+      shards,
+      replicas,
+      phase: 'complete',
+    });
+  });
+
+  test.each([
+    { servers: [4], shards: 2, missing: /need 2 more servers and 1 more host/ },
+    { servers: [4, 1], shards: 2, missing: /need 1 more server outside host host-1$/ },
+    { servers: [2, 2], shards: 3, missing: /3 shards with 1 replica each: need 2 more servers$/ },
+  ])('says what $servers servers lack', ({ servers, shards, missing }) => {
+    expect(getMessage(storeWithServers(servers), create(shards, 1))).toMatch(missing);
+  });
+
+  test('is refused next to components of undermoon 0.6', () => {
+    const { state } = storeWithServers([2, 2]);
+    const withProxy = new CheckedStore(state, { legacyProxies: [proxyAt(2)] });
+    expect(getMessage(withProxy, create(1, 1))).toMatch(/10.0.0.2:6001 \(undermoon 0.6\)/);
+    const withCoordinator = new CheckedStore(state, { legacyCoordinators: ['old'] });
+    expect(getMessage(withCoordinator, create(1, 1))).toMatch(/^VERSIONS_DIFFER: coordinator old/);
+  });
+});
+
+test('replicated_strict is refused without replicas on every route', () => {
+  const durability = 'replicated_strict';
+  const store = storeWithServers([2, 2]);
+  expect(store.code({ ...create(1, 0), durability })).toBe('INVALID_SHAPE');
+  store.must(create(1, 0));
+  const setStrict = {
+    kind: 'change-config',
+    name: DEMO,
+    changes: [['durability', durability]],
+  } as const;
+  expect(store.code(setStrict)).toBe('INVALID_SHAPE');
+  store.must(change({ replicas: 1 }));
+  expect(store.code(setStrict)).toBe('INVALID_SHAPE');
+  settle(store);
+  store.must(setStrict);
+  expect(store.code(change({ replicas: 0 }))).toBe('INVALID_SHAPE');
+  const dump = JSON.stringify(metaStoreToJson(store.state)).replace('"replicas":1', '"replicas":0');
+  expect(parseDump(JSON.parse(dump))).toMatchObject({ ok: false, code: 'INVALID_BODY' });
+});
+
+describe('a change of shape', () => {
+  test('grows from one host to three, as previewed and across restarts', () => {
+    let store = createStore([2], 2, 0);
+    store.must(addServersCommand(2, 2));
+    store.must(change({ replicas: 1 }));
+    settle(store);
+    expect(formatDemo(store).toSorted()).toEqual(['12', '21']);
+
+    store.must(addServersCommand(3, 2));
+    const before = store.state;
+    store.must(change({ shards: 3 }));
+    const plan = planBetween(before, store.state, DEMO, store.context);
+    expect(plan).toMatchObject({ addedProxies: [proxyAt(3)], slotCount: 5461, nodeNumber: 6 });
+    expect(plan?.shape).toMatchObject({
+      addedShards: [3],
+      serverChanges: [{ to: { proxy: proxyAt(3) } }],
+      faultTolerance: { toleratedHostFailures: 1 },
+    });
+    const dump = parseDump(JSON.parse(JSON.stringify(metaStoreToJson(store.state))));
+    assert(dump.ok);
+    store = new CheckedStore(dump.value);
+    expect(settle(store)).toEqual([
+      'server-added',
+      'server-removed',
+      'shard-added',
+      'migrations-planned',
+      'shape-reached',
+    ]);
+    expect(store.cluster.shards).toMatchObject(plan!.shape!.shards);
+    expect(listSlotCounts(store).toSorted((a, b) => a - b)).toEqual([5461, 5461, 5462]);
+  });
+
+  test('gives slots to a new shard only once all proxies know it and its replica is in sync', () => {
+    const store = createStore([3, 3], 2, 1);
+    store.must(change({ shards: 3 }));
+    expect(reconcile(store)).toEqual(['shard-added']);
+    expect(reconcile(store)).toEqual([]);
+    syncReplicas(store);
+    for (const epoch of [store.cluster.epoch - 1, null]) {
+      const command = buildReconcile(store.state);
+      const epochs = { ...command.epochs, [proxyAt(1)]: epoch };
+      expect(store.step({ ...command, epochs }).events).toEqual([]);
+    }
+    expect(reconcile(store)).toEqual(['migrations-planned']);
+    expect(store.code(change({ shards: 3 }))).toBe(null);
+    expect(store.code(change({ shards: 2 }))).toBe('MIGRATION_RUNNING');
+  });
+
+  test('removes a shard once it has deleted its keys, and frees its proxies', () => {
+    const store = createStore([1, 1, 1], 3, 0);
+    store.must(change({ shards: 2 }));
+    expect(store.code({ kind: 'rebalance', name: DEMO })).toBe('NODE_NUMBER_CHANGING');
+    reconcile(store);
+    for (const { task } of clusterMigrations(store.cluster, 0).migrations) {
+      store.must({ kind: 'commit-migration', task });
+    }
+    const withKeys = buildReconcile(store.state, () => ({ keyCount: 5 }));
+    expect(store.step(withKeys).events).toEqual([]);
+    expect(getShapeStatus(store.state, store.cluster).phase).toBe('cleanup');
+    store.must({ ...withKeys, isCleanupStalled: true });
+    expect(settle(store)).toEqual(['shape-reached']);
+    expect(store.cluster.proxies).toEqual([proxyAt(1), proxyAt(2)]);
+
+    store.must(change({ shards: 3 }));
+    settle(store);
+    expect(store.cluster.shards.map(({ id }) => id)).toEqual([1, 2, 4]);
+  });
+
+  test.each([
+    [2, 2, 6, 0],
+    [6, 0, 2, 2],
+    [3, 1, 2, 2],
+    [2, 2, 3, 1],
+  ])(
+    'goes from %i shards with %i replicas to %i with %i on full hosts',
+    (from, had, shards, replicas) => {
+      const store = createStore([2, 2, 2], from, had);
+      store.must(change({ shards, replicas }));
+      expect(settle(store).at(-1)).toBe('shape-reached');
+      expect(formatDemo(store).map(({ length }) => length)).toEqual(
+        Array(shards).fill(replicas + 1),
+      );
+    },
+  );
+
+  test('distributes the slots by weight', () => {
+    const store = createStore([1], 1, 0);
+    store.must(addProxyCommand(2, 'other', null, { weight: 300 }));
+    store.must(change({ shards: 2 }));
+    settle(store);
+    expect(listSlotCounts(store)).toEqual([4097, 12_287]);
+  });
+
+  test('vacates a proxy, and keeps each old server until the new one is in sync', () => {
+    const store = SHAPES.ring();
+    expect(getMessage(store, change({ vacate: [proxyAt(1)] }))).toMatch(/need 2 more servers/);
+    store.must(addServersCommand(4, 2));
+    store.must(change({ vacate: [proxyAt(1)] }));
+    syncReplicas(store);
+    for (let round = 0; round < 5; round++) reconcile(store);
+    expect(formatDemo(store).filter((shard) => shard.includes('1'))).toHaveLength(2);
+    settle(store);
+    expect(store.cluster.proxies).toEqual([proxyAt(2), proxyAt(3), proxyAt(4)]);
+  });
+
+  test('replaces an earlier one', () => {
+    const store = createStore([2, 2, 2], 1, 1);
+    store.must(change({ shards: 3 }));
+    reconcile(store);
+    store.must(change({ shards: 1 }));
+    expect(settle(store)).toEqual(['shard-removed', 'shard-removed', 'shape-reached']);
+  });
+
+  test('continues on other servers if a host fails', () => {
+    const store = createStore([1], 1, 0);
+    store.must(addServersCommand(2, 1));
+    store.must(change({ shards: 2 }));
+    store.report(2);
+    store.run({ kind: 'failover', address: proxyAt(2), node: null, statuses: [], isForced: false });
+    expect(getShapeStatus(store.state, store.cluster).blocker).toMatch(/needs 10.0.0.2:6001/);
+    store.must(addServersCommand(3, 1));
+    settle(store);
+    expect(formatDemo(store)).toEqual(['1', '3']);
+  });
+
+  test.each([2, 4])('to %i shards stays cancelled', (shards) => {
+    const store = createStore([3, 3, 3], 3, 1);
+    const slots = listSlotCounts(store);
+    store.must(change({ shards }));
+    for (let round = 0; round < 2; round++) {
+      reconcile(store);
+      syncReplicas(store);
+    }
+    expect(store.cluster.migrations).not.toEqual([]);
+    const agreed = clusterMigrations(store.cluster, 0).migrations.map(({ task }) => task);
+    store.must({ kind: 'cancel-migrations', name: DEMO, agreed });
+    expect(settle(store)).not.toContain('migrations-planned');
+    expect(listSlotCounts(store)).toEqual(slots);
+    expect(store.cluster.plannedShards).toBeUndefined();
+  });
+
+  test('is dropped by a broker whose proxies are ahead of it', () => {
+    const store = createStore([2, 2], 2, 1);
+    store.must(change({ shards: 1 }));
+    const stale = new CheckedStore(store.state);
+    store.must({ kind: 'cancel-migrations', name: DEMO });
+    stale.must({ kind: 'adopt-roles', reports: buildRoleReports(store.state), isForced: false });
+    expect(stale.cluster.plannedShards).toBeUndefined();
+  });
+});
+
+test('in ordered mode, index 3n + k holds copy k of the nth shard', () => {
+  const store = storeWithServers(Array<number>(9).fill(1), true);
+  store.must(create(2, 1));
+  expect(formatDemo(store)).toEqual(['12', '54']);
+  const reach = (shards: number, replicas: number): string[] => {
+    store.must(change({ shards, replicas }));
+    settle(store);
+    return formatDemo(store);
+  };
+  expect(reach(3, 2)).toEqual(['123', '564', '978']);
+  expect(reach(2, 0)).toEqual(['1', '4']);
+  expect(store.cluster.proxies).toEqual([proxyAt(1), proxyAt(4)]);
+  expect(getMessage(store, change({ shards: 4 }))).toMatch(/no proxy with index 9/);
+});
+
+test('a cluster of chunks must be converted, and then takes no node counts', () => {
+  const store = storeWithCluster(3, 4);
+  expect(getMessage(store, change({ shards: 3 }))).toMatch(/"undermoon cluster convert demo"/);
+  expect(getMessage(store, change({ layout: 'shards', shards: 4 }))).toMatch(/^NO_AVAILABLE/);
+  const legacy = new CheckedStore(store.state, { legacyProxies: [proxyAt(1)] });
+  expect(legacy.code(change({ layout: 'shards' }))).toBe('VERSIONS_DIFFER');
+  const { shards } = store.cluster;
+  store.must(change({ layout: 'shards' }));
+  expect(store.cluster).toMatchObject({ layout: 'shards', shards });
+  for (const kind of ['add-nodes', 'add-nodes-up-to', 'shrink', 'scale'] as const) {
+    expect(store.code({ kind, name: DEMO, nodeNumber: 8 })).toBe('LAYOUT_MISMATCH');
+  }
+});

@@ -1,0 +1,142 @@
+// Requests for a shape. Each one plans all shards at once and stores that plan, which `reconcile.ts` then carries out.
+
+import { getMaster, type PlannedShard, type StoredCluster } from '@undermoon/broker-api';
+import { SHARD_ID_MAX } from '@undermoon/cluster-meta';
+import { requireDefined } from '@undermoon/runtime';
+import { placeShape, type Shape } from '../placement/place-shards.ts';
+import {
+  done,
+  failed,
+  rejected,
+  type ApplyContext,
+  type StoreCommands,
+  type StoreError,
+  type StoreEvent,
+  type StoreStep,
+} from '../state/command.ts';
+import { storeViolations } from '../state/invariants.ts';
+import { isMigrating, type StoreState } from '../state/model.ts';
+import { findDurabilityConflict, storeShards } from '../state/shape.ts';
+import { listInSyncReplicas } from '../state/shard-record.ts';
+import { listShards } from '../state/shard.ts';
+
+/** Plans the shards of a shape, or says why the cluster cannot have it. */
+export function planShape(
+  state: StoreState,
+  cluster: StoredCluster,
+  shape: Shape,
+  context: ApplyContext,
+): PlannedShard[] | StoreError {
+  const conflict =
+    findDurabilityConflict({ ...cluster, ...shape }) ?? findLegacyComponent(cluster, context);
+  if (conflict !== null) return conflict;
+  if (cluster.nextShardId + shape.shards - cluster.shards.length > SHARD_ID_MAX + 1) {
+    const message = `cluster ${cluster.name} has used up its shard IDs`;
+    return { ok: false, code: 'INVALID_SHAPE', message };
+  }
+  return placeShape(state, cluster, shape, context);
+}
+
+/** Stores the plan for a new shape, in place of any earlier one. While slots migrate, only the same shape is accepted. */
+export function changeShape(
+  state: StoreState,
+  command: StoreCommands['change-shape'],
+  context: ApplyContext,
+): StoreStep {
+  const { name, vacate = [] } = command;
+  const cluster = state.clusters.get(name);
+  if (cluster === undefined) {
+    return rejected(state, 'CLUSTER_NOT_FOUND', `cluster ${name} does not exist`);
+  }
+  if (cluster.layout === 'chunks') return convert(state, cluster, command, context);
+  const stranger = vacate.find((proxy) => !cluster.proxies.includes(proxy));
+  if (stranger !== undefined) {
+    return rejected(state, 'PROXY_NOT_FOUND', `proxy ${stranger} is not in cluster ${name}`);
+  }
+  const desired = cluster.plannedShards ?? cluster.shards;
+  const { shards = desired.length, replicas = cluster.replicas } = command;
+  const isSame =
+    shards === desired.length &&
+    replicas === cluster.replicas &&
+    !desired.some(({ servers }) => servers.some(({ proxy }) => vacate.includes(proxy)));
+  const isReached = listShards(cluster).every(
+    (shard) => shard.hasSlots && shard.replicas.length === replicas,
+  );
+  if (isSame && (cluster.plannedShards || (isReached && vacate.length === 0))) {
+    return done(state, []);
+  }
+  if (isMigrating(cluster)) {
+    const message = `cluster ${name} has a slot migration in progress; wait for it or cancel it`;
+    return rejected(state, 'MIGRATION_RUNNING', message);
+  }
+  const plannedShards = planShape(state, cluster, { shards, replicas, vacate }, context);
+  if ('code' in plannedShards) return failed(state, plannedShards);
+  const next = storeShards(state, { ...cluster, replicas, plannedShards });
+  return done(next, [{ kind: 'shape-requested', name, shards, replicas }]);
+}
+
+/**
+ * Makes the current shards the plan, so that no further slots or servers move. Shards that end up without slots are
+ * still removed, and the desired number of replicas stays.
+ */
+export function cancelShapeChange(state: StoreState, cluster: StoredCluster): StoreStep {
+  const receivers = new Set(cluster.migrations.map(({ to }) => to));
+  const plannedShards = listShards(cluster)
+    .filter(({ id, slots }) => slots.length > 0 || receivers.has(id))
+    .map((shard) => {
+      const best = new Set([getMaster(shard), ...listInSyncReplicas(shard), ...shard.replicas]);
+      const kept = [...best].slice(0, cluster.replicas + 1);
+      return { id: shard.id, servers: shard.servers.filter((each) => kept.includes(each)) };
+    });
+  const next = storeShards(state, { ...cluster, plannedShards });
+  return done(next, [{ kind: 'shape-cancelled', name: cluster.name }]);
+}
+
+function convert(
+  state: StoreState,
+  cluster: StoredCluster,
+  command: StoreCommands['change-shape'],
+  context: ApplyContext,
+): StoreStep {
+  const { name, layout, ...shape } = command;
+  if (layout === undefined) {
+    const message = `cluster ${name} consists of chunks; convert it first with "undermoon cluster convert ${name}"`;
+    return rejected(state, 'LAYOUT_MISMATCH', message);
+  }
+  if (state.enableOrderedProxy) {
+    const message = `cluster ${name} cannot be converted, because chunks and shards use different indexes in ordered mode`;
+    return rejected(state, 'ORDERED_PROXY_ENABLED', message);
+  }
+  const legacy = findLegacyComponent(cluster, context);
+  if (legacy !== null) return failed(state, legacy);
+  const shards = cluster.shards.map((shard) => ({
+    ...shard,
+    servers: shard.servers.map((each) => ({
+      ...each,
+      host: requireDefined(state.proxies.get(each.proxy)).host,
+    })),
+  }));
+  const next = storeShards(state, { ...cluster, layout, shards });
+  const [violation] = storeViolations(next);
+  if (violation !== undefined) {
+    return rejected(state, 'INVALID_SHAPE', `cannot convert cluster ${violation}`);
+  }
+  const converted: StoreEvent = { kind: 'cluster-converted', name };
+  if ((shape.shards ?? shape.replicas ?? shape.vacate) === undefined)
+    return done(next, [converted]);
+  const { outcome, ...step } = changeShape(next, command, context);
+  return outcome.ok ? done(step.state, [converted, ...step.events]) : failed(state, outcome);
+}
+
+function findLegacyComponent(
+  { proxies }: StoredCluster,
+  { legacyProxies = [], legacyCoordinators = [] }: ApplyContext,
+): StoreError | null {
+  const [component] = [
+    ...legacyProxies.filter((each) => proxies.includes(each)).map((each) => `proxy ${each}`),
+    ...legacyCoordinators.map((each) => `coordinator ${each}`),
+  ];
+  if (component === undefined) return null;
+  const message = `${component} runs undermoon 0.6, which supports only chunks; upgrade it first`;
+  return { ok: false, code: 'VERSIONS_DIFFER', message };
+}

@@ -1,0 +1,176 @@
+// A chunk is placed like one shard whose two servers are whole proxies.
+
+import { getMaster, type StoredCluster, type StoredProxy } from '@undermoon/broker-api';
+import type { NodeAddress } from '@undermoon/cluster-meta';
+import { requireDefined } from '@undermoon/runtime';
+import {
+  countChunks,
+  fitsChunk,
+  listChunkServers,
+  PROXIES_PER_CHUNK,
+  type ProxyPair,
+} from '../state/chunks.ts';
+import type { StoreError } from '../state/command.ts';
+import { listFormerShards } from '../state/former-replica.ts';
+import type { StoreState } from '../state/model.ts';
+import type { ServerProfiles } from '../state/proxy-status.ts';
+import { createShard } from '../state/shape.ts';
+import type { Member } from '../state/shard.ts';
+import { place } from './place.ts';
+import {
+  describeReserved,
+  findOrderedProxies,
+  findPairMisfit,
+  isAllocatable,
+  isSpare,
+  listMembers,
+  listOtherShards,
+  noResource,
+  toHosts,
+  toShardServer,
+} from './proxy-pool.ts';
+
+/** Appends chunks without slots to a cluster, or says what is missing. Their shards get the next IDs. */
+export function addChunks(
+  state: StoreState,
+  cluster: StoredCluster,
+  count: number,
+  profiles: ServerProfiles | undefined,
+): StoredCluster | StoreError {
+  const proxies = state.enableOrderedProxy
+    ? chooseOrdered(state, cluster, count * PROXIES_PER_CHUNK)
+    : choosePairs(state, cluster, count, profiles);
+  if ('code' in proxies) return proxies;
+  const added = toPairs(proxies)
+    .flatMap(listChunkServers)
+    .map((servers, index) => createShard({ id: cluster.nextShardId + index, servers }));
+  return {
+    ...cluster,
+    proxies: [...cluster.proxies, ...proxies.map(({ proxyAddress }) => proxyAddress)],
+    shards: [...cluster.shards, ...added],
+    nextShardId: cluster.nextShardId + added.length,
+  };
+}
+
+/**
+ * Chooses the free proxy that takes the place of a member without masters, or says why there is none. The last resort is
+ * the proxy with the former replicas of the same masters. That overwrites its copy, so none of their failovers may be blocked.
+ */
+export function chooseReplacement(
+  state: StoreState,
+  { address, cluster, shards }: Member,
+  profiles: ServerProfiles | undefined,
+): StoredProxy | string {
+  const survivor = getMaster(requireDefined(shards[0]));
+  const pair = [survivor.proxy, address].flatMap((proxy) => state.proxies.get(proxy) ?? []);
+  const misfits = new Set<string>();
+  const isSuitable = (spare: StoredProxy): boolean =>
+    shards.every((shard) => {
+      const index = requireDefined(pair[1]).nodeAddresses.indexOf(
+        requireDefined(shard.replicas[0]).address,
+      );
+      const replica = toShardServer(spare, requireDefined(spare.nodeAddresses[index]));
+      const misfit = findPairMisfit(state, cluster, [replica, getMaster(shard)], profiles);
+      if (misfit !== null) misfits.add(`${spare.proxyAddress} (${misfit})`);
+      return misfit === null;
+    });
+  const spares = [...state.proxies.values()].filter(
+    (proxy) => isSpare(state, proxy) && fitsChunk(proxy) && proxy.host !== survivor.host,
+  );
+  const candidates = spares.filter((proxy) => isAllocatable(state, proxy) && isSuitable(proxy));
+  if (candidates.length > 0) {
+    const result = place({
+      layout: 'chunks',
+      hosts: toHosts([...pair, ...candidates], listItself, profiles),
+      shards: [{ id: 0, servers: [survivor.proxy, address], master: survivor.proxy }],
+      shardCount: 1,
+      replicas: 1,
+      nextShardId: 1,
+      restrictions: new Map([[address, 'failed']]),
+      isRepair: true,
+      otherShards: listOtherShards(state, []),
+    });
+    const chosen = result.ok ? result.shards[0]?.servers : [];
+    const spare = candidates.find(({ proxyAddress }) => chosen?.includes(proxyAddress));
+    if (spare !== undefined) return spare;
+  }
+  const isOwn = (proxy: StoredProxy): boolean =>
+    listFormerShards(state, proxy).every(({ masterProxy }) => masterProxy === survivor.proxy);
+  const isBlocked = Boolean(state.failures.get(survivor.proxy)?.blocked.length);
+  const former = spares.find((proxy) => !isBlocked && isOwn(proxy) && isSuitable(proxy));
+  const except = misfits.size === 0 ? '' : `, except ${[...misfits].slice(0, 3).join(', ')}`;
+  return (
+    former ?? `no free proxy outside host ${survivor.host}, where ${survivor.proxy} runs${except}`
+  );
+}
+
+function choosePairs(
+  state: StoreState,
+  cluster: StoredCluster,
+  count: number,
+  profiles: ServerProfiles | undefined,
+): StoredProxy[] | StoreError {
+  const members = listMembers(state, cluster);
+  const free = listFree(state);
+  const existing = countChunks(cluster);
+  const needed = count * PROXIES_PER_CHUNK;
+  const shortage = noResource(
+    `need ${needed} proxies on at least two hosts (and two zones, if zones are set); ${free.length} are free${describeReserved(state)}`,
+  );
+  if (free.length < needed) return shortage;
+  const result = place({
+    layout: 'chunks',
+    hosts: toHosts([...members, ...free], listItself, profiles),
+    shards: toPairs(members).map((pair, id) => ({
+      id,
+      servers: pair.map(({ proxyAddress }) => proxyAddress),
+      master: pair[0].proxyAddress,
+    })),
+    shardCount: existing + count,
+    replicas: 1,
+    nextShardId: existing,
+    canMove: false,
+    otherShards: listOtherShards(state, cluster.shards),
+  });
+  if (result.ok) {
+    const byAddress = new Map<string, StoredProxy>(free.map((each) => [each.proxyAddress, each]));
+    const chosen = result.shards.slice(existing).flatMap(({ servers }) => servers);
+    return chosen.flatMap((address) => byAddress.get(address) ?? []);
+  }
+  if (result.shortage.kind === 'servers') return shortage;
+  return noResource(
+    `need ${needed} proxies whose servers run the same product and minor version, since they replicate each other; the free ones differ`,
+  );
+}
+
+/** Takes the proxies with the next indexes. Hosts are ignored. */
+function chooseOrdered(
+  state: StoreState,
+  { proxies }: StoredCluster,
+  length: number,
+): StoredProxy[] | StoreError {
+  const free = listFree(state);
+  if (free.length < length) {
+    return noResource(`need ${length} proxies; ${free.length} are available`);
+  }
+  return findOrderedProxies(
+    free,
+    Array.from({ length }, (_, index) => proxies.length + index),
+  );
+}
+
+function listFree(state: StoreState): StoredProxy[] {
+  return [...state.proxies.values()].filter(
+    (proxy) => isAllocatable(state, proxy) && fitsChunk(proxy),
+  );
+}
+
+function listItself({ proxyAddress }: StoredProxy): NodeAddress[] {
+  return [proxyAddress];
+}
+
+function toPairs(proxies: readonly StoredProxy[]): ProxyPair[] {
+  return proxies.flatMap((first, index) =>
+    index % 2 === 0 ? [[first, requireDefined(proxies[index + 1])]] : [],
+  );
+}

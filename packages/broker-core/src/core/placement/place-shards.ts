@@ -1,0 +1,292 @@
+// Chooses the servers of a cluster with the layout `shards`. Nothing here changes the cluster.
+
+import {
+  getMaster,
+  isIdle,
+  type PlannedShard,
+  type ShardServer,
+  type StoredCluster,
+  type StoredProxy,
+} from '@undermoon/broker-api';
+import type { NodeAddress } from '@undermoon/cluster-meta';
+import { requireDefined } from '@undermoon/runtime';
+import type { ApplyContext, StoreError } from '../state/command.ts';
+import { listFormerShards } from '../state/former-replica.ts';
+import type { StoreState } from '../state/model.ts';
+import { listInSyncReplicas } from '../state/shard-record.ts';
+import { listShards, type Shard } from '../state/shard.ts';
+import { place } from './place.ts';
+import type { ExistingShard, PlacementRequest, ServerRestriction } from './placement-types.ts';
+import {
+  describeReserved,
+  describeShortage,
+  findOrderedProxies,
+  findPairMisfit,
+  formatList,
+  formatShape,
+  isAllocatable,
+  isInService,
+  isSpare,
+  listMembers,
+  listOtherShards,
+  noResource,
+  NOT_CHECKED,
+  toHosts,
+  toShardServer,
+} from './proxy-pool.ts';
+
+/** The shape that a cluster should get. */
+export interface Shape {
+  readonly shards: number;
+  readonly replicas: number;
+  /** The members whose servers must leave their shards. */
+  readonly vacate: readonly NodeAddress[];
+}
+
+/** Each shard has this many indexes in ordered mode, one for each of the StatefulSets a, b and c. */
+const INDEXES_PER_SHARD = 3;
+
+/** Plans all shards of a shape, or says what is missing. Failed servers stay, since replacing them has its own rules. */
+export function placeShape(
+  state: StoreState,
+  cluster: StoredCluster,
+  shape: Shape,
+  context: ApplyContext,
+): PlannedShard[] | StoreError {
+  if (state.enableOrderedProxy) return placeOrdered(state, cluster, shape);
+  const shards = listShards(cluster);
+  const idle = shards.filter(({ hasSlots }) => !hasSlots).toReversed();
+  const dropped = new Set(idle.slice(0, Math.max(0, shards.length - shape.shards)));
+  const planned = new Map(cluster.plannedShards?.map(({ id, servers }) => [id, servers]));
+  const existing = shards
+    .filter((shard) => !dropped.has(shard))
+    .map((shard) => toExisting(state, shard, shape.replicas, planned.get(shard.id)));
+  const pool = new ClusterPool(state, cluster, context);
+  for (const { address, proxy } of pool.servers.values()) {
+    if (shape.vacate.includes(proxy)) pool.restrictions.set(address, 'leaving');
+  }
+  const result = pool.place({
+    shards: existing,
+    shardCount: shape.shards,
+    replicas: shape.replicas,
+    isSuitable: (server, id) => [null, NOT_CHECKED].includes(pool.findMisfit(server, id)),
+  });
+  if (result.shortage === null) return result.shards;
+  return noResource(`cannot place ${formatShape(shape)}: ${result.shortage}`);
+}
+
+/** The shards after a repair, and what it lacks. */
+export interface Repair {
+  readonly shards: PlannedShard[];
+  readonly shortage: string | null;
+}
+
+/**
+ * Replaces as many of the `departing` servers as possible with free ones, and fills up shards that lack replicas. The last
+ * resort for a shard is its own former replica. That overwrites its copy, so its failover must not be blocked.
+ */
+export function placeRepair(
+  state: StoreState,
+  cluster: StoredCluster,
+  departing: ReadonlyMap<NodeAddress, 'failed' | 'leaving'>,
+  context: ApplyContext,
+): Repair {
+  const pool = new ClusterPool(state, cluster, context);
+  const planned = cluster.plannedShards ?? cluster.shards;
+  const isPlanned = new Set(
+    planned.flatMap(({ servers }) => servers.map(({ address }) => address)),
+  );
+  for (const { address } of cluster.shards.flatMap(({ servers }) => servers)) {
+    if (!isPlanned.has(address)) pool.restrictions.set(address, 'unavailable');
+  }
+  for (const [address, restriction] of departing) pool.restrictions.set(address, restriction);
+  // `place` leaves a shard alone if its master has failed. One that is only planned has no data to protect.
+  for (const { servers } of planned) {
+    const [first] = servers;
+    if (first && servers.every(({ address }) => departing.has(address))) {
+      pool.restrictions.set(first.address, 'leaving');
+    }
+  }
+  const repair = (shards: readonly PlannedShard[]): Repair =>
+    pool.place({
+      shards: shards.map(({ id, servers }) => {
+        const addresses = servers.map(({ address }) => address);
+        const master =
+          addresses.find((address) => address === pool.shards.get(id)?.master) ??
+          addresses.find((address) => !departing.has(address));
+        return { id, servers: addresses, master: master ?? requireDefined(addresses[0]) };
+      }),
+      shardCount: shards.length,
+      replicas: cluster.replicas,
+      isRepair: true,
+      canMove: false,
+      isSuitable: (server, id) => pool.findMisfit(server, id) === null,
+    });
+  const first = repair(planned);
+  return first.shortage !== null && pool.releaseFormerReplicas() ? repair(first.shards) : first;
+}
+
+/** Lists the members and the free proxies that a cluster may use, even if they have a former replica. */
+export function listUsableProxies(
+  state: StoreState,
+  cluster: StoredCluster,
+  { legacyProxies = [] }: ApplyContext,
+): StoredProxy[] {
+  const isUsable = (proxy: StoredProxy): boolean =>
+    isSpare(state, proxy) &&
+    !legacyProxies.includes(proxy.proxyAddress) &&
+    // Joining a cluster may empty all servers of a proxy.
+    listFormerShards(state, proxy).every(({ masterProxy }) =>
+      cluster.proxies.includes(masterProxy),
+    );
+  return [...listMembers(state, cluster), ...[...state.proxies.values()].filter(isUsable)];
+}
+
+/** A move in progress counts as finished, because its old server may be meant for another shard. */
+function toExisting(
+  state: StoreState,
+  shard: Shard,
+  replicas: number,
+  planned: readonly ShardServer[] = [],
+): ExistingShard {
+  const isJoined = ({ address, proxy }: ShardServer): boolean =>
+    !state.failedProxies.has(proxy) && shard.servers.some((each) => each.address === address);
+  const inSync = listInSyncReplicas(shard);
+  const outOfSync = shard.replicas
+    .filter((replica) => !inSync.includes(replica))
+    .map(({ address }) => address);
+  const isMoving =
+    planned.length > 0 &&
+    planned.every(isJoined) &&
+    shard.servers.length > planned.length &&
+    replicas < shard.replicas.length;
+  const servers = (isMoving ? planned : shard.servers).map(({ address }) => address);
+  const master = servers.includes(shard.master) ? shard.master : requireDefined(servers[0]);
+  return { id: shard.id, servers, master, outOfSync };
+}
+
+/** The proxy with index 3n + k holds copy k of the nth shard, and the preferred masters alternate between the copies. */
+function placeOrdered(
+  state: StoreState,
+  cluster: StoredCluster,
+  { shards: length, replicas, vacate }: Shape,
+): PlannedShard[] | StoreError {
+  if (vacate.length > 0) return noResource('servers cannot be moved in ordered mode');
+  const copies = replicas + 1;
+  const indexes = Array.from(
+    { length: length * copies },
+    (_, at) => INDEXES_PER_SHARD * Math.floor(at / copies) + (at % copies),
+  );
+  const proxies = findOrderedProxies(
+    [...state.proxies.values()].filter(
+      (proxy) => proxy.cluster === cluster.name || isAllocatable(state, proxy),
+    ),
+    indexes,
+  );
+  if ('code' in proxies) return proxies;
+  const other = proxies.find(({ nodeAddresses }) => nodeAddresses.length !== 1);
+  if (other !== undefined) {
+    return noResource(`in ordered mode, ${other.proxyAddress} must have exactly one server`);
+  }
+  const servers = proxies.map((proxy) =>
+    toShardServer(proxy, requireDefined(proxy.nodeAddresses[0])),
+  );
+  if (new Set(servers.map(({ address }) => address)).size < servers.length) {
+    return noResource('two proxies are registered with the same server');
+  }
+  return Array.from({ length }, (_, n) => {
+    const own = servers.slice(n * copies, (n + 1) * copies);
+    return {
+      id: cluster.shards[n]?.id ?? cluster.nextShardId + n - cluster.shards.length,
+      servers: [...own.slice(n % copies), ...own.slice(0, n % copies)],
+    };
+  });
+}
+
+/** The servers that one cluster has or may claim. */
+class ClusterPool {
+  readonly servers = new Map<string, ShardServer>();
+  readonly shards: ReadonlyMap<number, Shard>;
+  readonly restrictions = new Map<string, ServerRestriction>();
+  readonly #state: StoreState;
+  readonly #cluster: StoredCluster;
+  readonly #context: ApplyContext;
+  readonly #proxies: readonly StoredProxy[];
+  /** The shard of each former replica that is in service. */
+  readonly #reserved = new Map<string, Shard>();
+  readonly #misfits = new Map<string, string>();
+
+  constructor(state: StoreState, cluster: StoredCluster, context: ApplyContext) {
+    this.#state = state;
+    this.#cluster = cluster;
+    this.#context = context;
+    this.#proxies = listUsableProxies(state, cluster, context);
+    this.shards = new Map(listShards(cluster).map((shard) => [shard.id, shard]));
+    for (const { servers } of [...cluster.shards, ...(cluster.plannedShards ?? [])]) {
+      for (const server of servers) this.servers.set(server.address, server);
+    }
+    for (const proxy of this.#proxies) {
+      const former = listFormerShards(state, proxy);
+      for (const address of proxy.nodeAddresses) {
+        // undermoon 0.6.2 lets two proxies register the same address.
+        if ((this.servers.get(address)?.proxy ?? proxy.proxyAddress) !== proxy.proxyAddress)
+          continue;
+        this.servers.set(address, toShardServer(proxy, address));
+        const shard = former.find(({ formerReplica }) => formerReplica === address);
+        if (shard || !isInService(state, proxy)) this.restrictions.set(address, 'unavailable');
+        if (shard && isInService(state, proxy)) this.#reserved.set(address, shard);
+      }
+    }
+  }
+
+  /** Lets the former replicas return to their own shards. Returns whether there are any. */
+  releaseFormerReplicas(): boolean {
+    const released = [...this.#reserved].filter(
+      ([, { masterProxy }]) => !this.#state.failures.get(masterProxy)?.blocked.length,
+    );
+    for (const [address] of released) this.restrictions.delete(address);
+    return released.length > 0;
+  }
+
+  /** Says why a server cannot join a shard, or returns `null` if it can. */
+  findMisfit(address: string, id: number): string | null {
+    const server = requireDefined(this.servers.get(address));
+    const shard = this.shards.get(id);
+    if ((this.#reserved.get(address)?.id ?? id) !== id) return 'it is reserved';
+    if (shard === undefined) return null;
+    const pair = [server, getMaster(shard)] as const;
+    const isTaken = shard.servers.some(
+      (each) =>
+        each.proxy === server.proxy && this.restrictions.get(each.address) === 'unavailable',
+    );
+    if (isTaken) return 'its proxy has another server of the shard';
+    const misfit = isIdle(this.#cluster, shard)
+      ? null
+      : findPairMisfit(this.#state, this.#cluster, pair, this.#context.servers);
+    if (misfit !== null) this.#misfits.set(address, `${address} (${misfit})`);
+    return misfit;
+  }
+
+  place(request: Omit<PlacementRequest, 'layout' | 'hosts' | 'nextShardId'>): Repair {
+    const listServers = ({ proxyAddress, nodeAddresses }: StoredProxy): NodeAddress[] =>
+      nodeAddresses.filter((address) => this.servers.get(address)?.proxy === proxyAddress);
+    const result = place({
+      layout: 'shards',
+      hosts: toHosts(this.#proxies, listServers, this.#context.servers),
+      nextShardId: this.#cluster.nextShardId,
+      restrictions: this.restrictions,
+      otherShards: listOtherShards(this.#state, this.#cluster.shards),
+      ...request,
+    });
+    const shards = (result.ok ? result.shards : []).map(({ id, servers }) => ({
+      id,
+      servers: servers.map((address) => requireDefined(this.servers.get(address))),
+    }));
+    if (result.shortage === null) return { shards, shortage: null };
+    const legacy = (this.#context.legacyProxies ?? []).map((each) => `${each} (undermoon 0.6)`);
+    const unusable = [...this.#misfits.values(), ...legacy];
+    const except = unusable.length === 0 ? '' : `; cannot use ${formatList(unusable)}`;
+    const shortage = describeShortage(result.shortage) + except + describeReserved(this.#state);
+    return { shards, shortage };
+  }
+}

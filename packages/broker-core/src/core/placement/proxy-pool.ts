@@ -1,0 +1,162 @@
+// Describes the registered proxies to `place`, and its shortages to the user.
+
+import type { ShardServer, StoredCluster, StoredProxy } from '@undermoon/broker-api';
+import {
+  findServerMisfit,
+  getReleaseKey,
+  type NodeAddress,
+  type ServerProfile,
+} from '@undermoon/cluster-meta';
+import { groupBy } from '@undermoon/runtime';
+import type { StoreError } from '../state/command.ts';
+import { listFormerShards } from '../state/former-replica.ts';
+import { compareText, type StoreState } from '../state/model.ts';
+import type { ServerProfiles } from '../state/proxy-status.ts';
+import type { PlacementHost, ReleaseShortage, ServerShortage } from './placement-types.ts';
+
+/** Checks whether a proxy is free and in service. It may still have a former replica. */
+export function isSpare(state: StoreState, proxy: StoredProxy): boolean {
+  return proxy.cluster === null && isInService(state, proxy);
+}
+
+/** Checks whether a proxy is neither failed, drained nor reported. */
+export function isInService(state: StoreState, { proxyAddress, isDrained }: StoredProxy): boolean {
+  return !isDrained && !state.failedProxies.has(proxyAddress) && !state.failures.has(proxyAddress);
+}
+
+/** Checks whether a proxy can join any cluster: it must be a spare whose servers are safe to empty. */
+export function isAllocatable(state: StoreState, proxy: StoredProxy): boolean {
+  return isSpare(state, proxy) && listFormerShards(state, proxy).length === 0;
+}
+
+export function listMembers(state: StoreState, { proxies }: StoredCluster): StoredProxy[] {
+  return proxies.flatMap((address) => state.proxies.get(address) ?? []);
+}
+
+export function toShardServer(proxy: StoredProxy, address: NodeAddress): ShardServer {
+  return { address, proxy: proxy.proxyAddress, host: proxy.host };
+}
+
+/** Groups proxies by host. `listServers` names the units that are placed on a proxy. */
+export function toHosts(
+  proxies: readonly StoredProxy[],
+  listServers: (proxy: StoredProxy) => readonly string[],
+  profiles: ServerProfiles = {},
+): PlacementHost[] {
+  const sorted = proxies.toSorted((a, b) => compareText(a.proxyAddress, b.proxyAddress));
+  return [...groupBy(sorted, ({ host }) => host)].map(([name, own]) => ({
+    name,
+    zone: own.find(({ zone }) => zone !== null)?.zone ?? null,
+    proxies: own.map((proxy) => ({
+      address: proxy.proxyAddress,
+      servers: listServers(proxy),
+      isMember: proxy.cluster !== null,
+      weight: proxy.weight,
+      release: getReleaseKey(profiles[proxy.proxyAddress]?.filter((each) => each !== null) ?? []),
+    })),
+  }));
+}
+
+/** Lists the hosts of each shard in the store, except for those in `excluded`. */
+export function listOtherShards(
+  state: StoreState,
+  excluded: readonly StoredCluster['shards'][number][],
+): string[][] {
+  const own = new Set(excluded);
+  return [...state.clusters.values()]
+    .flatMap(({ shards }) => shards.filter((shard) => !own.has(shard)))
+    .map(({ servers }) => servers.map(({ host }) => host));
+}
+
+/** The reason that `findPairMisfit` gives while one of the proxies has not reported its servers. */
+export const NOT_CHECKED = 'not checked yet';
+
+/** Says why a server cannot replicate a master, or returns `null` if it can or the proxies are too old to tell. */
+export function findPairMisfit(
+  state: StoreState,
+  { config }: StoredCluster,
+  [replica, master]: readonly [replica: ShardServer, master: ShardServer],
+  profiles: ServerProfiles | undefined,
+): string | null {
+  if (profiles === undefined) return null;
+  if (!profiles[replica.proxy] || !profiles[master.proxy]) return NOT_CHECKED;
+  const [own, other] = [replica, master].map((each) => findProfile(state, each, profiles));
+  if (own === null) return 'it is down';
+  if (!own || !other) return null;
+  return findServerMisfit(own, other, config.redis?.['maxmemory'] !== undefined);
+}
+
+/** Returns the profile of a server, `null` if it is down, or `undefined` if it is unknown. */
+export function findProfile(
+  state: StoreState,
+  { address, proxy }: ShardServer,
+  profiles: ServerProfiles,
+): ServerProfile | null | undefined {
+  return profiles[proxy]?.[state.proxies.get(proxy)?.nodeAddresses.indexOf(address) ?? -1];
+}
+
+/** In ordered mode, returns the proxies with these indexes, or says which one is missing. */
+export function findOrderedProxies(
+  candidates: readonly StoredProxy[],
+  indexes: readonly number[],
+): StoredProxy[] | StoreError {
+  const sorted = candidates.toSorted(
+    (a, b) =>
+      Number(a.cluster === null) - Number(b.cluster === null) ||
+      compareText(a.proxyAddress, b.proxyAddress),
+  );
+  const byIndex = groupBy(sorted, ({ index }) => index);
+  const gap = indexes.find((index) => !byIndex.has(index));
+  if (gap === undefined) return indexes.flatMap((index) => byIndex.get(index)?.[0] ?? []);
+  const message = `no proxy with index ${gap} is available`;
+  return { ok: false, code: 'PROXY_RESOURCE_OUT_OF_ORDER', message };
+}
+
+/** Says which servers are missing, and where. */
+export function describeShortage(shortage: ServerShortage | ReleaseShortage): string {
+  if (shortage.kind === 'release') {
+    return 'the servers of a shard must run the same product and minor version, and the free ones differ';
+  }
+  const { missingServers, missingHosts, hostCount, excludedHosts, excludedZones } = shortage;
+  const needed = `need ${formatCount(missingServers, 'more server')}`;
+  if (missingHosts > 0) {
+    return `${needed} and ${formatCount(missingHosts, 'more host')}, because the servers of a shard must be on different hosts; ${formatCount(hostCount, 'host')} can be used`;
+  }
+  const outside = [
+    ...excludedZones.map((zone) => `zone ${zone}`),
+    ...excludedHosts.map((host) => `host ${host}`),
+  ];
+  return outside.length === 0 ? needed : `${needed} outside ${formatList(outside)}`;
+}
+
+/** Explains why spares with a former replica are not used. */
+export function describeReserved(state: StoreState): string {
+  return [...state.proxies.values()]
+    .filter((proxy) => isSpare(state, proxy) && !isAllocatable(state, proxy))
+    .slice(0, 3)
+    .map(({ proxyAddress }) => `; ${proxyAddress} is reserved until its replacement is in sync`)
+    .join('');
+}
+
+export function noResource(message: string): StoreError {
+  return { ok: false, code: 'NO_AVAILABLE_RESOURCE', message };
+}
+
+export function formatShape({
+  shards,
+  replicas,
+}: {
+  readonly shards: number;
+  readonly replicas: number;
+}): string {
+  return `${formatCount(shards, 'shard')} with ${formatCount(replicas, 'replica')} each`;
+}
+
+function formatCount(count: number, noun: string): string {
+  return `${count} ${noun}${count === 1 ? '' : 's'}`;
+}
+
+/** Names the first few items. */
+export function formatList(items: readonly string[]): string {
+  return items.slice(0, 3).join(', ') + (items.length > 3 ? ` and ${items.length - 3} more` : '');
+}

@@ -1,0 +1,137 @@
+import {
+  isIdle,
+  UNTRACKED_RECORD,
+  type PlannedShard,
+  type ShapeStatus,
+  type ShardServer,
+  type StoredCluster,
+  type StoredShard,
+} from '@undermoon/broker-api';
+import type { Epoch, NodeAddress } from '@undermoon/cluster-meta';
+import { requireDefined } from '@undermoon/runtime';
+import type { StoreError } from './command.ts';
+import { joinCluster } from './epoch.ts';
+import { isMigrating, withMembership, type StoreState } from './model.ts';
+import { isTracked, listInSyncReplicas, removeServer } from './shard-record.ts';
+import { toShard, type Shard } from './shard.ts';
+
+/** Creates a shard without slots. */
+export function createShard({ id, servers }: PlannedShard): StoredShard {
+  return {
+    id,
+    servers,
+    master: requireDefined(servers[0]).address,
+    slots: [],
+    ...UNTRACKED_RECORD,
+  };
+}
+
+/** Lists the proxies with a server that is in a shard, or is planned for one. */
+export function listUsedProxies({ shards, plannedShards = [] }: StoredCluster): Set<NodeAddress> {
+  return new Set(
+    [...shards, ...plannedShards].flatMap(({ servers }) => servers.map(({ proxy }) => proxy)),
+  );
+}
+
+/** Stores a cluster with the next epoch. The proxies that it uses become members, and the `freed` ones leave unless they are used. */
+export function storeShards(
+  state: StoreState,
+  cluster: StoredCluster,
+  freed: readonly NodeAddress[] = [],
+): StoreState {
+  const used = listUsedProxies(cluster);
+  const left = new Set(freed.filter((proxy) => !used.has(proxy)));
+  const kept = new Set(cluster.proxies.filter((proxy) => !left.has(proxy)));
+  const added = [...used].filter((proxy) => !kept.has(proxy));
+  const proxies = [...kept, ...added];
+  return joinCluster(withMembership(state, left, null), { ...cluster, proxies }, added);
+}
+
+/**
+ * Gives a shard other replicas. Until one of them is in sync, the first one that left is reserved as its former replica.
+ * @param version The epoch with which the cluster will be stored.
+ */
+export function withServers(
+  cluster: StoredCluster,
+  shard: Shard,
+  servers: readonly ShardServer[],
+  version: Epoch,
+): StoredShard {
+  const left = shard.replicas.filter(({ address }) => !hasServer({ ...shard, servers }, address));
+  const rest = left.reduce(
+    (each, { address }) => toShard(cluster, removeServer(each, address, version)),
+    shard,
+  );
+  const isAtRisk = cluster.replicas > 0 && isTracked(rest) && listInSyncReplicas(rest).length === 0;
+  const formerReplica = isAtRisk ? (shard.formerReplica ?? left[0]?.address) : undefined;
+  const leftSyncAt = left.length > 0 && isAtRisk ? null : rest.leftSyncAt;
+  return { ...rest, servers, leftSyncAt, formerReplica };
+}
+
+export function withoutPlan({ plannedShards: _planned, ...cluster }: StoredCluster): StoredCluster {
+  return cluster;
+}
+
+export function hasServer({ servers }: PlannedShard, address: NodeAddress): boolean {
+  return servers.some((server) => server.address === address);
+}
+
+/** Checks whether the planned shards differ from those that own slots. */
+export function needsMigration({ shards, plannedShards }: StoredCluster): boolean {
+  if (plannedShards === undefined) return false;
+  const owners = new Set(shards.filter(({ slots }) => slots.length > 0).map(({ id }) => id));
+  return owners.size !== plannedShards.length || plannedShards.some(({ id }) => !owners.has(id));
+}
+
+/** With `replicated_strict`, a master without a replica could never acknowledge a write. */
+export function findDurabilityConflict({
+  config,
+  replicas,
+}: Pick<StoredCluster, 'config' | 'replicas'>): StoreError | null {
+  if (config.durability !== 'replicated_strict' || replicas > 0) return null;
+  const message = 'the durability replicated_strict needs at least one replica per shard';
+  return { ok: false, code: 'INVALID_SHAPE', message };
+}
+
+export function getShapeStatus(state: StoreState, cluster: StoredCluster): ShapeStatus {
+  const { shards, plannedShards } = cluster;
+  return {
+    shards: shards.filter((shard) => !isIdle(cluster, shard)).length,
+    replicas: Math.min(...shards.map(({ servers }) => servers.length)) - 1,
+    desiredShards: (plannedShards ?? shards).length,
+    desiredReplicas: cluster.replicas,
+    phase: getPhase(cluster),
+    blocker: plannedShards === undefined ? null : findBlocker(state, cluster, plannedShards),
+  };
+}
+
+function getPhase(cluster: StoredCluster): ShapeStatus['phase'] {
+  if (cluster.plannedShards === undefined) return 'complete';
+  if (isMigrating(cluster)) return 'migrating';
+  const hasSurplus = cluster.shards.length > cluster.plannedShards.length;
+  return hasSurplus && !needsMigration(cluster) ? 'cleanup' : 'syncing';
+}
+
+function findBlocker(
+  state: StoreState,
+  cluster: StoredCluster,
+  planned: readonly PlannedShard[],
+): string | null {
+  if (cluster.isPaused) return 'the slot migrations are paused';
+  const current = new Map(cluster.shards.map((shard) => [shard.id, shard]));
+  for (const { id, servers } of planned) {
+    const shard = current.get(id);
+    const isChanging =
+      shard === undefined ||
+      isIdle(cluster, shard) ||
+      shard.servers.length !== servers.length ||
+      servers.some(({ address }) => !hasServer(shard, address));
+    for (const { proxy } of isChanging ? servers : []) {
+      const isDown = state.failedProxies.has(proxy) || state.failures.has(proxy);
+      if (isDown) return `shard ${id} needs ${proxy}, which is down; restart it or add a server`;
+      if (state.proxies.get(proxy)?.isDrained)
+        return `shard ${id} needs ${proxy}, which is drained`;
+    }
+  }
+  return null;
+}

@@ -1,0 +1,119 @@
+import type { StoredCluster } from '@undermoon/broker-api';
+import type { ClusterName } from '@undermoon/cluster-meta';
+import type { Clock, Logger } from '@undermoon/runtime';
+import { apply } from '../core/operations/apply.ts';
+import { listProxiesToCheckForReconcile } from '../core/operations/reconcile.ts';
+import type { ApplyContext } from '../core/state/command.ts';
+import { findBackendStatus, type ProxyStatus } from '../core/state/proxy-status.ts';
+import { listShards } from '../core/state/shard.ts';
+import { collectStatuses } from '../proxies/fetch-status.ts';
+import { mapInBatches } from '../proxies/proxy-command.ts';
+import type { ProxyGateway } from '../proxies/proxy-gateway.ts';
+import type { StoreRunner } from './store-runner.ts';
+
+interface ReconcileOptions {
+  readonly runner: StoreRunner;
+  readonly proxyGateway: ProxyGateway;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly context: () => ApplyContext;
+  /** False for a follower and for a standby broker. */
+  readonly isActive: () => boolean;
+}
+
+/** Coordinators push new metadata within milliseconds, so the first rounds after a change follow each other quickly. */
+const INTERVAL_MS_MIN = 50;
+const INTERVAL_MS_MAX = 1000;
+/** Proxies start deleting migrated keys within seconds and do not pause, so a longer stall is final. */
+const STALL_MS_MAX = 15_000;
+
+/** Polls the proxies of the clusters that are changing or degraded, and submits what they report as `reconcile`. */
+export class ReconcileLoop {
+  readonly #options: ReconcileOptions;
+  /** The number of keys in the emptied shards of each cluster, and since when it has not changed. */
+  readonly #cleanups = new Map<ClusterName, { keyCount: number; since: number }>();
+  #intervalMs = INTERVAL_MS_MIN;
+  #cancel: (() => void) | null = null;
+  #state: 'idle' | 'running' | 'stopped' = 'idle';
+
+  constructor(options: ReconcileOptions) {
+    this.#options = options;
+  }
+
+  /** Starts a round soon. Call it at startup and after every change. */
+  wake(): void {
+    const { clusters } = this.#options.runner.state;
+    if (![...clusters.values()].some(({ layout }) => layout === 'shards')) return;
+    const isDue = this.#cancel !== null && this.#intervalMs === INTERVAL_MS_MIN;
+    this.#intervalMs = INTERVAL_MS_MIN;
+    if (this.#state === 'idle' && !isDue) this.#schedule();
+  }
+
+  stop(): void {
+    this.#state = 'stopped';
+    this.#cancel?.();
+  }
+
+  #schedule(): void {
+    this.#cancel?.();
+    this.#cancel = this.#options.clock.after(this.#intervalMs, () => void this.#runRound());
+  }
+
+  async #runRound(): Promise<void> {
+    const { runner, logger, isActive } = this.#options;
+    this.#cancel = null;
+    this.#state = 'running';
+    this.#intervalMs = Math.min(1.5 * this.#intervalMs, INTERVAL_MS_MAX);
+    const { state } = runner;
+    const clusters = [...state.clusters.values()].filter(
+      (cluster) => listProxiesToCheckForReconcile(state, cluster).length > 0,
+    );
+    await mapInBatches(isActive() ? clusters : [], (cluster) =>
+      // The runner logs a failed save, and the next round tries again.
+      this.#reconcile(cluster).catch((error: unknown) =>
+        logger.debug({ cluster: cluster.name, error }, 'failed to reconcile'),
+      ),
+    );
+    if (this.#state !== 'running') return;
+    this.#state = 'idle';
+    if (clusters.length > 0 || runner.state !== state) this.#schedule();
+  }
+
+  async #reconcile(cluster: StoredCluster): Promise<void> {
+    const { runner, proxyGateway, context } = this.#options;
+    const proxies = listProxiesToCheckForReconcile(runner.state, cluster);
+    // The statuses must not be older than the epochs.
+    const entries = await mapInBatches(
+      cluster.plannedShards ? proxies : [],
+      async (proxy) => [proxy, await proxyGateway.fetchEpoch(proxy)] as const,
+    );
+    const statuses = await collectStatuses(proxies, proxyGateway.fetchStatus);
+    const command = {
+      kind: 'reconcile',
+      name: cluster.name,
+      epochs: Object.fromEntries(entries),
+      statuses,
+      isCleanupStalled: this.#isCleanupStalled(cluster, statuses),
+    } as const;
+    const { state } = runner;
+    if (
+      apply(state, command, { ...context(), servers: undefined, legacyProxies: [] }).state === state
+    )
+      return;
+    if (this.#state === 'running') await runner.run(command);
+  }
+
+  #isCleanupStalled(cluster: StoredCluster, statuses: readonly ProxyStatus[]): boolean {
+    const planned = new Set((cluster.plannedShards ?? cluster.shards).map(({ id }) => id));
+    const keyCount = listShards(cluster)
+      .filter(({ id, hasSlots }) => !hasSlots && !planned.has(id))
+      .map(({ masterProxy, master }) => findBackendStatus(statuses, masterProxy, master))
+      .reduce((sum, status) => sum + (status?.keyCount ?? 0), 0);
+    const now = this.#options.clock.monotonicMs();
+    const last = this.#cleanups.get(cluster.name);
+    if (keyCount === last?.keyCount) return now - last.since > STALL_MS_MAX;
+    if (keyCount === 0) this.#cleanups.delete(cluster.name);
+    else this.#cleanups.set(cluster.name, { keyCount, since: now });
+    return false;
+  }
+}
