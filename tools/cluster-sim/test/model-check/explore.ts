@@ -1,11 +1,4 @@
-import {
-  type Bounds,
-  createInitialState,
-  findViolation,
-  listSuccessors,
-  type Safeguard,
-  type State,
-} from './shard-model.ts';
+import { createInitialState, findViolation, type Model, visitSuccessors } from './shard-model.ts';
 
 export interface Exploration {
   readonly states: number;
@@ -13,63 +6,38 @@ export interface Exploration {
   readonly counterexample: string | null;
 }
 
-interface Path {
-  readonly state: State;
-  readonly step: string;
-  readonly previous: Path | null;
-}
-
-/** Visits every reachable state of the model in breadth-first order, optionally without one of its rules. */
-export function explore(bounds: Bounds, without: Safeguard | null = null): Exploration {
-  const toKey = createKeyFunction();
-  const initial = createInitialState();
-  const seen = new Set([toKey(initial)]);
-  let level: Path[] = [{ state: initial, step: 'A is the master', previous: null }];
-  while (level.length > 0) {
-    const nextLevel: Path[] = [];
-    for (const previous of level) {
-      for (const [step, state] of listSuccessors(previous.state, bounds, without)) {
-        const key = toKey(state);
-        if (seen.has(key)) continue;
-        seen.add(key);
-        const path = { state, step, previous };
-        const violation = findViolation(state, without);
-        if (violation !== null)
-          return { states: seen.size, counterexample: `${violation}: ${formatPath(path)}` };
-        nextLevel.push(path);
-      }
-    }
-    level = nextLevel;
+/** Visits every reachable state of the model in breadth-first order. */
+export function explore(model: Model): Exploration {
+  // Maps each state to the one from which it was first reached. The loop also visits the entries that it adds.
+  const parents = new Map<string, string | null>([
+    [createInitialState(model).toString('latin1'), null],
+  ]);
+  for (const key of parents.keys()) {
+    const state = Buffer.from(key, 'latin1');
+    const violation = findViolation(state, model);
+    if (violation !== null)
+      return {
+        states: parents.size,
+        counterexample: `${violation}: ${formatPath(key, parents, model)}`,
+      };
+    visitSuccessors(state, model, (next) => {
+      const nextKey = next.toString('latin1');
+      if (!parents.has(nextKey)) parents.set(nextKey, key);
+    });
   }
-  return { states: seen.size, counterexample: null };
+  return { states: parents.size, counterexample: null };
 }
 
-/** Numbers the distinct parts of states, because millions of complete JSON texts would not fit in memory. */
-function createKeyFunction(): (state: State) => string {
-  const numbers = new Map<string, number>();
-  const toNumber = (text: string): number => {
-    if (!numbers.has(text)) numbers.set(text, numbers.size);
-    return numbers.get(text) ?? 0;
-  };
-  // Records and requests are immutable and shared between states.
-  const cache = new WeakMap<object, number>();
-  const toCachedNumber = (message: object | null): number => {
-    if (message === null) return -1;
-    if (!cache.has(message)) cache.set(message, toNumber(JSON.stringify(message)));
-    return cache.get(message) ?? 0;
-  };
-  return ({ hosts, record, staleRecords, requests, promotions }) => {
-    const hostNumbers = hosts.map((host) =>
-      toNumber(Object.values({ ...host, record: toCachedNumber(host.record) }).join()),
-    );
-    return [
-      promotions,
-      ...hostNumbers,
-      ...[record, ...staleRecords, ...requests].map(toCachedNumber),
-    ].join();
-  };
-}
-
-function formatPath({ step, previous }: Path): string {
-  return previous === null ? step : `${formatPath(previous)} > ${step}`;
+function formatPath(
+  key: string,
+  parents: ReadonlyMap<string, string | null>,
+  model: Model,
+): string {
+  const parent = parents.get(key) ?? null;
+  if (parent === null) return 'A is the master';
+  let step = '';
+  visitSuccessors(Buffer.from(parent, 'latin1'), model, (next, name, server) => {
+    if (next.toString('latin1') === key) step ||= `${'ABC'[server]} ${name}`;
+  });
+  return `${formatPath(parent, parents, model)} > ${step}`;
 }
