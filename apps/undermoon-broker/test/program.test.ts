@@ -46,7 +46,7 @@ describe('undermoon-broker', () => {
     const { code, stdout } = await program.ended;
     expect(code).toBe(0);
     expect(stdout).toContain(
-      `undermoon cluster create demo --nodes 4 --broker ${new URL(urlOf(line)).origin}\n`,
+      `undermoon cluster create demo --shards 3 --broker ${new URL(urlOf(line)).origin}\n`,
     );
     expect(await readdir(directory)).toEqual([]);
   });

@@ -281,7 +281,7 @@ it.skipIf(findSeaweedFs() === null)(
 
     archiver.kill('SIGKILL');
     await cluster.stop();
-    await using replacement = await startCluster({ ...options, nodes: 0 });
+    await using replacement = await startCluster({ ...options, shards: 0 });
     await reader.logIn(replacement);
     expect(await reader.run()).toContain('changed settings: maxmemory');
     expect(await inDatabases(replacement, readAll)).toEqual(expected);

@@ -14,6 +14,7 @@ async function drain(...flags: readonly string[]): Promise<CommandEnd & { reques
   let requests = 0;
   const broker = createServer((request, response) => {
     request.resume();
+    if (!request.url?.includes('drain')) return void response.writeHead(404).end();
     requests += 1;
     response.statusCode = requests <= 2 ? 409 : 200;
     response.end(requests <= 2 ? '{"error":"PROXY_NOT_SYNC"}' : '');

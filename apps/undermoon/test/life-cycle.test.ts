@@ -8,7 +8,7 @@ import { Sandbox, filterRunning, listPids, waitForReady, until } from './running
 
 const PORT = await freeClusterPort();
 const PROXIES = `127.0.0.1:${PORT} 127.0.0.1:${PORT + 1}`;
-const SMALL = ['--spare', '0'];
+const SMALL = ['--shards', '1', '--spare', '0'];
 
 let sandbox: Sandbox;
 beforeEach(() => {
@@ -23,7 +23,7 @@ describe('undermoon up', () => {
       program.stdout.includes('Press Ctrl-C to stop.'),
     );
     const pids = [...sandbox.recorded().values()];
-    expect(filterRunning(pids)).toHaveLength(10);
+    expect(filterRunning(pids)).toHaveLength(8);
     program.kill('SIGINT');
     const end = await program.ended;
     expect(end).toMatchObject({ code: 0, stderr: '' });
@@ -31,6 +31,7 @@ describe('undermoon up', () => {
     expect(end.stdout).toContain('writing and reading 1000 keys\n');
     expect(end.stdout).toMatch(/Cluster mine is ready \(started in \d+\.\d s\)\.\n/);
     expect(end.stdout).toContain(`  standalone    redis://127.0.0.1:${PORT + 2601} `);
+    expect(end.stdout).toContain('  shape         1 shard with 1 replica\n');
     expect(end.stdout).toContain(`  proxies       ${PROXIES}\n`);
     expect(end.stdout).toContain(`  redis-cli -c -p ${PORT} set greeting hello\n`);
     expect(end.stdout).not.toContain('spare');
@@ -46,7 +47,7 @@ describe('undermoon up', () => {
     program.kill('SIGKILL');
     await program.ended;
     const servers = info.proxies.flatMap(({ redis }) => redis);
-    expect(filterRunning(servers.map(({ pid }) => pid))).toHaveLength(4);
+    expect(filterRunning(servers.map(({ pid }) => pid))).toHaveLength(2);
     const next = sandbox.up(...SMALL, '--json');
     const nextInfo = await waitForReady(next);
     expect(next.stderr).toContain(`the previous run (pid ${program.pid}) was killed and left `);
@@ -54,13 +55,13 @@ describe('undermoon up', () => {
       expect(next.stderr).toContain(`redis-${address.split(':')[1]} (${pid})`);
     }
     expect(filterRunning(listPids(info))).toEqual([]);
-    expect(filterRunning(listPids(nextInfo))).toHaveLength(9);
+    expect(filterRunning(listPids(nextInfo))).toHaveLength(7);
 
     process.kill(nextInfo.brokerPid, 'SIGKILL');
     for (const event of ['broker-exited', 'broker-unreachable']) {
       await until(event, () => next.stdout.includes(`"event":"${event}"`));
     }
-    expect(filterRunning(listPids(nextInfo))).toHaveLength(8);
+    expect(filterRunning(listPids(nextInfo))).toHaveLength(6);
     next.kill('SIGHUP');
     expect((await next.ended).code).toBe(0);
     expect(filterRunning(listPids(nextInfo))).toEqual([]);

@@ -22,7 +22,7 @@ it('lists a stalled migration with its reason', { timeout: 180_000 }, async () =
       await server.command('CONFIG', 'SET', 'maxmemory', '1');
     }
   }
-  await scaleCluster({ ...cluster.adminOptions, cluster: name, nodes: 8, detach: true });
+  await scaleCluster({ ...cluster.adminOptions, cluster: name, shards: 4, detach: true });
 
   const list = async (): Promise<string> => {
     const args = ['cluster', 'migrations', name, '--broker', cluster.brokerUrl];

@@ -35,7 +35,7 @@ function extract(file: string): string {
 
 beforeAll(async () => {
   sandbox = new Sandbox(await freeClusterPort());
-  cluster = await sandbox.startCluster({ preset: 'test', secure: true, spareProxies: 2 });
+  cluster = await sandbox.startCluster({ nodes: 4, secure: true, spareProxies: 2 });
   const broker = cluster.brokerClient;
   tokens = {
     admin: await broker.createToken('admin', { role: 'admin' }),

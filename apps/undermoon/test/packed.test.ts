@@ -21,9 +21,9 @@ it('starts a cluster from packed tarballs', { timeout: 180_000 }, async () => {
     expect(help.stdout).toMatch(/^undermoon\/\d+\.\d+\.\d+\n/);
     const port = await freeClusterPort();
     const ports = ['--port', `${port}`, '--broker-port', `${port + 20}`];
-    const program = run('up', '--spare', '0', '--json', ...ports);
+    const program = run('up', '--shards=1', '--replicas=0', '--spare=0', '--json', ...ports);
     const info = await waitForReady(program);
-    expect(filterRunning(listPids(info))).toHaveLength(9);
+    expect(filterRunning(listPids(info))).toHaveLength(5);
     program.kill('SIGTERM');
     expect((await program.ended).code).toBe(0);
     expect(filterRunning(listPids(info))).toEqual([]);

@@ -69,6 +69,7 @@ it('adds proxies that are then listed and used', { timeout: 60_000 }, async () =
     address: '127.1.0.2:6001',
     replicaAddress: '127.1.0.2:6101',
     redis: ['127.1.0.2:7001', '127.1.0.2:7002'],
+    spareServers: [],
     host: 'rack',
     zone: 'z',
     weight: 50,
@@ -82,7 +83,7 @@ it('updates the labels of a registered proxy and keeps omitted ones', async () =
   const changed = await run('proxy', 'add', '127.1.0.2:6001', '--weight', '70');
   expect(changed).toMatchObject({
     code: 0,
-    stdout: `proxy 127.1.0.2:6001 is already registered\n${UNREACHABLE_WARNING}`,
+    stdout: `proxy 127.1.0.2:6001 is already registered, with the Redis servers 127.1.0.2:7001 127.1.0.2:7002\n${UNREACHABLE_WARNING}`,
   });
   expect((await client.store()).proxies.get(address('127.1.0.2:6001'))).toMatchObject({
     zone: 'z',
@@ -177,8 +178,8 @@ it.each([
   ],
   [['remove', 'nowhere'], 2, 'address: expected host:port, got "nowhere"\n'],
   [['add', '10.9.9.9:6001'], 2, '--redis: required, because proxy 10.9.9.9:6001 is not registered'],
-  [['add', '10.9.9.9:6001', '--redis', 'a:1,a:1'], 2, '--redis: expected two different '],
-  [['add', '10.9.9.9:6001', '--redis', 'a:1,a:2,a:3'], 2, '--redis: expected two different '],
+  [['add', '10.9.9.9:6001', '--redis', 'a:1,a:1'], 2, '--redis: expected 1 to 64 different '],
+  [['add', '10.9.9.9:6001', '--redis', 'a:1,b'], 2, '--redis: expected 1 to 64 different '],
   [['add', '10.9.9.9:6001', '--weight', '0'], 2, '--weight: expected an integer from 1 to 1000'],
   [['add', '10.9.9.9:6001', '--replica-address', 'x'], 2, '--replica-address: expected host:port'],
   [
@@ -189,8 +190,9 @@ it.each([
   [
     ['add', '127.1.0.2:6001', '--redis', 'a:1,a:2', '--host', 'x'],
     1,
-    'proxy 127.1.0.2:6001 is already registered with the Redis servers 127.1.0.2:7001 127.1.0.2:7002 and on host rack. ',
+    'proxy 127.1.0.2:6001 is already registered on host rack. ',
   ],
+  [['add', '127.1.0.2:6001', '--redis', 'a:1,a:2'], 1, 'proxy 127.1.0.2:6001'],
   [
     ['add', '10.9.9.9:6001', '--redis', 'a:1,a:2', '--replica-address', '127.1.0.2:6101'],
     1,

@@ -300,7 +300,7 @@ it.skipIf(redisCli === null)(
     const keys = Array.from({ length: 200 }, (_, i) => `key:${i}`);
     await Promise.all(keys.flatMap((key) => [db0!.set(key, key), db1!.rpush(key, key)]));
     await db1!.pexpireat('key:0', 4e12);
-    await scaleCluster({ ...admin, nodes: 8 });
+    await scaleCluster({ ...admin, shards: 4 });
     const backups = path.join(sandbox.directory, 'backups');
     mkdirSync(backups);
     await promisify(execFile)(redisCli!, [
@@ -309,7 +309,7 @@ it.skipIf(redisCli === null)(
       `127.0.0.1:${sandbox.port}`,
       backups,
     ]);
-    await scaleCluster({ ...admin, nodes: 4 });
+    await scaleCluster({ ...admin, shards: 2 });
     await db0!.flushall();
 
     const damaged = path.join(sandbox.directory, 'damaged');

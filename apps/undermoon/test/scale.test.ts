@@ -84,9 +84,13 @@ it('previews, adds, rebalances, pauses and cancels', async () => {
   const paused = await run('cluster', 'migrations', 'demo', '--pause');
   expect(paused.stdout).toMatch(/ 4096-8191 +- +paused\n.* 12288-16383 +0 % +paused\n$/);
   const info = await run('cluster', 'info', 'demo');
-  expect(info.stdout).toMatch(/^demo: \d+ nodes, epoch \d+, durability async/);
+  expect(info.stdout).toMatch(
+    /^demo: 4 shards .*\(8 nodes in chunks\), epoch \d+, durability async/,
+  );
   expect(info.stdout).toMatch(/ master +0-8191 \(4096-8191 to 10\.0\.0\.3:7001\)\n/);
-  expect(info.stdout).toMatch(/ 10\.0\.0\.3:7001 +master +\(4096-8191 from 10\.0\.0\.1:7001\)\n/);
+  expect(info.stdout).toMatch(
+    / 10\.0\.0\.3:7001 +3 +master +\(4096-8191 from 10\.0\.0\.1:7001\)\n/,
+  );
   const again = await run('cluster', 'scale', 'demo', '--nodes', '8');
   expect(again).toMatchObject({
     code: 1,
@@ -215,7 +219,7 @@ it('exits with code 0 if another client removes the nodes that it is waiting for
 });
 
 it.each([
-  [['cluster', 'scale', 'demo'], 'undermoon: cluster scale requires --nodes <number>'],
+  [['cluster', 'add-nodes', 'demo'], 'undermoon: cluster add-nodes requires --nodes <number>'],
   [
     ['cluster', 'migrations', 'demo', '--pause', '--cancel'],
     'undermoon: --pause and --cancel are mutually exclusive',

@@ -63,13 +63,13 @@ function eventually(check: () => Promise<void>): Promise<void> {
   return vi.waitFor(check, { timeout: 90_000 });
 }
 
-describe('a running cluster', () => {
+describe('a running cluster of chunks', () => {
   const sandbox = new Sandbox(PORT);
   let program: RunningProgram;
   let info: ReadyInfo;
 
   beforeAll(async () => {
-    program = sandbox.up('--json');
+    program = sandbox.up('--json', '--nodes', '4');
     info = await waitForReady(program);
   });
   afterAll(() => sandbox.dispose());
@@ -85,6 +85,8 @@ describe('a running cluster', () => {
       brokerPid: ANY_NUMBER,
       brokerMetricsAddress: ANY_ADDRESS,
       cluster: 'demo',
+      shards: 2,
+      replicas: 1,
       coordinators: [
         { address: at(21), pid: ANY_NUMBER, metricsAddress: ANY_ADDRESS },
         { address: at(22), pid: ANY_NUMBER, metricsAddress: ANY_ADDRESS },
@@ -314,17 +316,18 @@ describe('a running cluster', () => {
     });
     const shown = await cli('cluster', 'info', 'two');
     expect(shown.stdout).toMatch(
-      /^two: 4 nodes, epoch \d+, durability replicated\n\nPROXY +REDIS +ROLE +SLOTS\n/,
+      /^two: 2 shards with 1 replica each \(4 nodes in chunks\), epoch \d+, durability replicated\n\nPROXY +REDIS +SHARD +ROLE +SLOTS\n/,
     );
     const parsed: unknown = JSON.parse((await cli('cluster', 'info', 'two', '--json')).stdout);
     expect(parsed).toMatchObject({ name: 'two', nodeNumber: 4 });
     expect((parsed as { nodes: unknown[] }).nodes[3]).toEqual({
       address: at(1007),
       proxyAddress: at(3),
+      shard: 1,
       role: 'replica',
       slots: '',
       migrations: [],
-      peer: at(1004),
+      peers: [at(1004)],
     });
     const asked = await cli('cluster', 'delete', 'two');
     expect(asked).toMatchObject({ code: 2, stdout: '' });
@@ -333,7 +336,9 @@ describe('a running cluster', () => {
     );
     const deleted = await cli('cluster', 'delete', 'two', '--yes');
     expect(deleted.stdout).toBe(`cluster two deleted; released proxies: ${proxies.join(' ')}\n`);
-    expect((await cli('cluster', 'list')).stdout).toMatch(/^NAME +NODES.*\ndemo +4 +4 +no\n$/);
+    expect((await cli('cluster', 'list')).stdout).toMatch(
+      /^NAME +SHARDS.*\ndemo +2 +1 +chunks +-\n$/,
+    );
   });
 
   it.each([
@@ -352,7 +357,7 @@ describe('a running cluster', () => {
       1,
       'INVALID_NODE_NUMBER: the node count must be a positive multiple of 4',
     ],
-    [['cluster', 'create', 'none'], 2, 'cluster create requires --nodes <number>'],
+    [['cluster', 'create', 'none'], 2, 'cluster create requires --shards <number>'],
     [
       ['cluster', 'create', 'two', '--nodes', '4', '--durability', 'safe'],
       2,

@@ -19,7 +19,7 @@ it('prints the version, and help for the program, a group and a command', async 
   }
   const up = await run(['up', '-h']);
   expect(up.stdout).toContain('--broker-port <port>  Port of the broker.');
-  expect(up.stdout).toContain('undermoon up --nodes 8 --spare 0\n');
+  expect(up.stdout).toContain('undermoon up --shards 5 --replicas 2 --spare 0\n');
   const group = await run(['cluster', '--help']);
   expect(group).toMatchObject({ code: 0, stderr: '' });
   expect(group.stdout).toContain('\n  $ undermoon cluster <command> [options]\n');
@@ -41,6 +41,21 @@ it.each([
     ['up', '--nodes', '3'],
     {},
     'undermoon: --nodes: expected an integer from 4 to 400, a multiple of 4, got "3"\n',
+  ],
+  [
+    ['up', '--replicas', '3'],
+    {},
+    'undermoon: --replicas: expected an integer from 0 to 2, got "3"\n',
+  ],
+  [
+    ['up', '--nodes=4', '--shards=2'],
+    {},
+    'undermoon: --nodes and --shards are mutually exclusive\n',
+  ],
+  [
+    ['up', '--tour', '--replicas=0'],
+    {},
+    'undermoon: --tour kills a host, so it needs --replicas 1 or 2\n',
   ],
   [['up', '--nodes', '6'], {}, 'undermoon: --nodes: expected a multiple of 4 '],
   [

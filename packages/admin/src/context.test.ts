@@ -16,6 +16,8 @@ it.each([
   ],
   [{ cluster: 'a b' }, 'cluster: expected 1 to 31 characters from A-Z a-z 0-9 @ - _, got "a b"'],
   [{ nodes: 0.5 }, 'nodes: expected a positive integer, got 0.5'],
+  [{ replicas: 3 }, 'replicas: expected an integer from 0 to 2, got 3'],
+  [{ shards: 3 }, 'nodes: cannot be combined with shards or replicas'],
 ])('rejects the options %j', async (change, message) => {
   await expect(scaleCluster({ ...OPTIONS, ...change })).rejects.toMatchObject({
     code: 'INVALID_ARGUMENT',

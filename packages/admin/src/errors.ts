@@ -12,11 +12,13 @@ export type AdminErrorCode =
   | 'DATA_LOSS_RISK'
   /** The data does not fit into the masters that remain after scaling in. `force` overrides this. */
   | 'INSUFFICIENT_MEMORY'
+  /** There are too few free servers. The message says how many are missing, and where. */
+  | 'INSUFFICIENT_SERVERS'
   /** The slot migrations were paused before they finished. */
   | 'MIGRATION_PAUSED'
-  /** Some slot migrations were cancelled. */
+  /** Some slot migrations were cancelled, or a change of shape was cancelled or replaced. */
   | 'MIGRATION_CANCELLED'
-  /** A step of an upgrade did not finish in time. */
+  /** A step of an upgrade did not finish in time, or a server was not ready after scaling. */
   | 'TIMEOUT'
   /** Keys could not be imported. */
   | 'IMPORT'

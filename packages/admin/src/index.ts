@@ -1,8 +1,10 @@
-export { createCluster, DURABILITIES } from './clusters/create-cluster.ts';
+export { createCluster, DURABILITIES, previewCreation } from './clusters/create-cluster.ts';
 export type { CreateClusterOptions, CreatedCluster } from './clusters/create-cluster.ts';
 export {
   checkScaleIn,
+  convertCluster,
   planRebalance,
+  previewScaling,
   rebalanceCluster,
   removeFreeNodes,
   scaleCluster,
@@ -14,6 +16,7 @@ export type {
   ScalingOptions,
   ScalingResult,
 } from './clusters/scale-cluster.ts';
+export type { ShapeOptions } from './clusters/shape-request.ts';
 export { changeSettings, listSettings, planSettings } from './clusters/settings.ts';
 export type {
   SettingStatus,

@@ -1,4 +1,4 @@
-import { getOwnedSlots, type ProxyStatus, type Snapshot } from '@undermoon/admin';
+import { getOwnedSlots, type NodeStatus, type ProxyStatus, type Snapshot } from '@undermoon/admin';
 import type { NodeMeta } from '@undermoon/cluster-meta';
 import { hasSlot, SLOT_COUNT, stringKeySlot } from '@undermoon/slots';
 
@@ -10,36 +10,48 @@ export function findKeyOwner(nodes: readonly NodeMeta[], key: string): NodeMeta 
   );
 }
 
-/** Lists the masters of the proxy at `address` that the broker would not fail over now. */
-export function findUnprotectedMasters({ proxies }: Snapshot, address: string): string[] {
-  const nodes = proxies.flatMap((proxy) => proxy.nodes);
-  const own = proxies.find((proxy) => proxy.address === address)?.nodes ?? [];
-  return own
-    .filter(({ slotCount, peer }) => {
-      const replica = nodes.find((node) => node.address === peer);
-      return slotCount > 0 && (replica?.replication?.isLinkUp !== true || replica.isOutOfSync);
-    })
-    .map((master) => `the replica of ${master.address} is not in sync`);
+/** Lists the replicas of a master of `proxy`. */
+export function listReplicas(
+  { proxies }: Snapshot,
+  proxy: ProxyStatus,
+  master: NodeStatus,
+): NodeStatus[] {
+  return proxies
+    .filter(({ cluster }) => cluster === proxy.cluster)
+    .flatMap(({ nodes }) => nodes)
+    .filter(({ role, shard }) => role === 'replica' && shard === master.shard);
+}
+
+/** Checks whether another host has a running server that could become a replica for the masters of `proxy`. */
+export function hasSpareServer(
+  { proxies }: Snapshot,
+  proxy: ProxyStatus,
+  isRunning: (address: string) => boolean,
+): boolean {
+  return proxies.some(
+    (other) =>
+      other !== proxy &&
+      isRunning(other.address) &&
+      (other.cluster === null ||
+        (other.cluster === proxy.cluster && other.nodes.some(({ shard }) => shard === null))),
+  );
 }
 
 /** Lists what keeps the surviving proxies from serving every slot after the proxy at `killed` has died. */
 export function findFailoverProblems(
-  { proxies, blocked }: Snapshot,
+  snapshot: Snapshot,
   killed: string,
   isRunning: (address: string) => boolean,
 ): string[] {
+  const { proxies, blocked } = snapshot;
   const problems = blocked.map(({ node, message }) => `failover of ${node} is blocked: ${message}`);
   const victim = proxies.find(({ address }) => address === killed);
   if (victim !== undefined && !victim.isFailed && !victim.isReported) {
     problems.push(`no coordinator has reported proxy ${killed}`);
   }
-  const nodes = proxies.flatMap((proxy) => proxy.nodes);
-  // The master of a lagging replica gets its lease from the broker instead.
-  const canRenewLease = (replica: string): boolean =>
-    isRunning(replica) ||
-    nodes.some(({ address, lagging }) => address === replica && lagging !== undefined);
   for (const proxy of proxies.filter(({ cluster }) => cluster !== null)) {
-    if (isRunning(proxy.address)) problems.push(...findSurvivorProblems(proxy, canRenewLease));
+    if (isRunning(proxy.address))
+      problems.push(...findSurvivorProblems(snapshot, proxy, isRunning));
     else if (proxy.nodes.some(({ slotCount }) => slotCount > 0)) {
       problems.push(`proxy ${proxy.address} is down and still has masters`);
     }
@@ -48,16 +60,25 @@ export function findFailoverProblems(
 }
 
 function findSurvivorProblems(
+  snapshot: Snapshot,
   proxy: ProxyStatus,
-  canRenewLease: (replica: string) => boolean,
+  isRunning: (address: string) => boolean,
 ): string[] {
   if ((proxy.epoch ?? -1) < proxy.desiredEpoch || proxy.coveredSlots !== SLOT_COUNT) {
     return [`proxy ${proxy.address} does not have the current metadata`];
   }
   return proxy.nodes
-    .filter(({ slotCount, replication, mode, peer }) => {
-      // A lease from a dead host is about to expire, which blocks the master until it is solo.
-      const isLeaseExpiring = mode === 'lease' && !canRenewLease(peer ?? '');
+    .filter((master) => {
+      const { slotCount, replication, mode } = master;
+      const needed = listReplicas(snapshot, proxy, master).filter(
+        ({ isOutOfSync, lagging }) => !isOutOfSync || lagging !== undefined,
+      );
+      // A lease from a dead host is about to expire, which blocks the master until it has dropped that replica. The
+      // master of a lagging replica gets its lease from the broker instead.
+      const canRenewLease =
+        needed.length > 0 &&
+        needed.every(({ address, lagging }) => isRunning(address) || lagging !== undefined);
+      const isLeaseExpiring = mode === 'lease' && !canRenewLease;
       const isServing = replication?.role === 'master' && mode !== null && mode !== 'waiting';
       return slotCount > 0 && (!isServing || isLeaseExpiring);
     })

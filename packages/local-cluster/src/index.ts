@@ -15,6 +15,7 @@ export type { ClusterSettings, LocalClusterOptions } from './options.ts';
 export { getProcessStartTime } from './process-identity.ts';
 export { readRunFile } from './run-file.ts';
 export type { RecordedProcess, RunRecord } from './run-file.ts';
+export type { ScaleTarget } from './shape.ts';
 export { startCluster } from './start-cluster.ts';
 export type { WorkloadReport } from './tour-workload.ts';
 export { runTour } from './tour.ts';

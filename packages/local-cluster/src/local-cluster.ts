@@ -6,6 +6,7 @@ import type { CredentialFiles } from './credentials.ts';
 import type { Engine } from './engine.ts';
 import type { LocalProcess, LocalProxy } from './local-process.ts';
 import type { ClientOptions } from './logins.ts';
+import type { ScaleTarget } from './shape.ts';
 
 /** Options of the methods of `LocalCluster` that wait. */
 export interface WaitOptions {
@@ -27,7 +28,7 @@ export type HostSelector = number | LocalProxy | { readonly key: string };
 /**
  * A running cluster. Release it with `stop()` or `await using`.
  *
- * A _host_ is a proxy with its two Redis servers. The _members_ are the hosts that belong to the cluster, as opposed
+ * A _host_ is a proxy with its Redis servers. The _members_ are the hosts that belong to the cluster, as opposed
  * to spare ones.
  */
 export interface LocalCluster extends AsyncDisposable {
@@ -41,7 +42,7 @@ export interface LocalCluster extends AsyncDisposable {
   /**
    * The URL of one member's standalone port, for clients without cluster support. It includes the password, if any.
    * If that host is killed or removed, the old URL stops working and this property returns that of another member.
-   * @throws LocalClusterError INVALID_OPTION with `nodes: 0` or `standalonePorts: false`
+   * @throws LocalClusterError INVALID_OPTION with `shards: 0` or `standalonePorts: false`
    */
   readonly url: string;
   /** The IP address that all processes listen on. */
@@ -74,7 +75,7 @@ export interface LocalCluster extends AsyncDisposable {
    * Kills a proxy and its Redis servers with SIGKILL, and resolves when the other hosts serve every slot again.
    * It first waits for the host's replicas, so writes that were acknowledged before the call survive.
    *
-   * The promoted masters have no replicas until `restartHost()` is called or a spare host has synced.
+   * Its shards lack a replica until `restartHost()` is called or a spare host has synced.
    * @param host Default: a host that runs a master, and if possible not the one behind `url`.
    * @returns The proxy of the killed host.
    * @throws LocalClusterError INVALID_ARGUMENT, INTERRUPTED, or NOT_READY on a timeout or if the host has the only
@@ -83,18 +84,19 @@ export interface LocalCluster extends AsyncDisposable {
   killHost(host?: HostSelector, options?: WaitOptions): Promise<LocalProxy>;
   /**
    * Starts a killed host again, on the same ports and with empty Redis servers. It rejoins the cluster, or becomes a
-   * spare if it was replaced. Resolves when the cluster is healthy and every member runs one master again, so
+   * spare if it was replaced. Resolves when the cluster is healthy and the masters are balanced again, so
    * restart several killed hosts concurrently.
    * @throws LocalClusterError INVALID_ARGUMENT, CHILD_FAILED, NOT_READY or INTERRUPTED
    */
   restartHost(host: number | LocalProxy, options?: WaitOptions): Promise<void>;
   /**
-   * Scales the cluster out or in, and resolves when all slots have migrated and the cluster is healthy. It starts
+   * Changes the number of shards or replicas, and resolves when all slots have migrated and the cluster is healthy.
+   * It starts
    * more hosts if there are too few spare ones, also to replace killed members. Removed hosts keep running as spares.
-   * @param nodes The new number of Redis servers, a multiple of 4.
+   * @param target A number is the total of masters and replicas, as in undermoon 0.6. Chunks come in pairs of shards.
    * @throws LocalClusterError INVALID_ARGUMENT, BROKER, CHILD_FAILED, NOT_READY or INTERRUPTED
    */
-  scale(nodes: number, options?: WaitOptions): Promise<void>;
+  scale(target: ScaleTarget | number, options?: WaitOptions): Promise<void>;
   /** Queries the broker, every proxy and every Redis server. */
   snapshot(): Promise<Snapshot>;
   /**

@@ -54,7 +54,7 @@ export interface LocalProcess {
   restart(options?: ProcessStartOptions): Promise<void>;
 }
 
-/** A proxy process and the two Redis servers that it manages. */
+/** A proxy process and the Redis servers that it manages. */
 export interface LocalProxy extends LocalProcess {
   /** The failure domain that is registered with the broker, such as `host-1`. */
   readonly host: string;
@@ -64,5 +64,5 @@ export interface LocalProxy extends LocalProcess {
   readonly standaloneAddress: string | null;
   /** `null` without the `readyPorts` option. */
   readonly readyAddress: string | null;
-  readonly redis: readonly [LocalProcess, LocalProcess];
+  readonly redis: readonly [LocalProcess, ...LocalProcess[]];
 }

@@ -137,13 +137,13 @@ export class ManagedProxy extends ManagedProcess implements LocalProxy {
   readonly replicaAddress: string;
   readonly standaloneAddress: string | null;
   readonly readyAddress: string | null;
-  readonly redis: readonly [ManagedProcess, ManagedProcess];
+  readonly redis: readonly [ManagedProcess, ...ManagedProcess[]];
 
   constructor(
     context: ProcessContext,
     buildSpec: BuildSpec,
     planned: PlannedProxy,
-    redis: readonly [ManagedProcess, ManagedProcess],
+    redis: readonly [ManagedProcess, ...ManagedProcess[]],
   ) {
     super(context, buildSpec);
     this.host = planned.host;

@@ -1,11 +1,13 @@
 import { isIPv4 } from 'node:net';
 
+import { PROXY_SERVERS_MAX } from '@undermoon/broker-api/client';
 import { parseClusterName, type ClusterName } from '@undermoon/cluster-meta';
 import { findUnknownOption } from '@undermoon/runtime';
 
 import type { ProcessExit } from './child.ts';
 import { LocalClusterError } from './errors.ts';
 import type { LocalProcess, ProgramSettings } from './local-process.ts';
+import { chooseServersPerProxy, countHosts, findShapeProblem, type Shape } from './shape.ts';
 
 /** Settings for all processes of each kind. They override those of the preset. */
 export interface ClusterSettings {
@@ -19,9 +21,18 @@ export interface ClusterSettings {
 export interface LocalClusterOptions {
   /** Cluster name. Default: `demo`. */
   readonly name?: string | undefined;
-  /** Redis servers in the cluster, a multiple of 4; each proxy has two. 0 creates no cluster. Default: 4. */
+  /** Number of shards. 0 creates no cluster. Default: 2. */
+  readonly shards?: number | undefined;
+  /** Replicas per shard, from 0 to 2. Default: 1. */
+  readonly replicas?: number | undefined;
+  /** Redis servers of each proxy, from 1 to 64. Default: `replicas + 1`, or `shards` if that is less. */
+  readonly serversPerProxy?: number | undefined;
+  /**
+   * Instead of the three options above, creates a cluster of chunks as undermoon 0.6 does. This is its number of Redis
+   * servers, a multiple of 4.
+   */
   readonly nodes?: number | undefined;
-  /** Additional proxies, each with two Redis servers, that are registered but unused. Default: 0. */
+  /** Additional proxies with their Redis servers, which are registered but unused. Default: 0. */
   readonly spareProxies?: number | undefined;
   /**
    * `test` tolerates the pauses of a busy CI machine and never moves masters on its own. A failover takes about two
@@ -97,7 +108,10 @@ export function resolveSettings({ preset, settings = {} }: LocalClusterOptions):
 /** The validated options that determine which processes run, and on which ports. */
 export interface Topology {
   readonly name: ClusterName;
-  readonly nodes: number;
+  readonly shape: Shape;
+  /** The number of proxies in the cluster. 0 means that none is created. */
+  readonly memberCount: number;
+  readonly serversPerProxy: number;
   readonly spareProxies: number;
   readonly coordinators: number;
   readonly host: string;
@@ -110,6 +124,9 @@ export interface Topology {
 
 const OPTION_NAMES: Readonly<Record<keyof LocalClusterOptions, true>> = {
   name: true,
+  shards: true,
+  replicas: true,
+  serversPerProxy: true,
   nodes: true,
   spareProxies: true,
   preset: true,
@@ -151,14 +168,18 @@ export function parseTopology(options: LocalClusterOptions): Topology {
   if (!['test', 'production'].includes(preset))
     throw invalid('preset', '"test" or "production"', preset);
   const coordinators = options.coordinators ?? (preset === 'test' ? 1 : 2);
-  const { nodes = 4, spareProxies = 0, port, brokerPort, timeoutMs } = options;
+  const { spareProxies = 0, port, brokerPort, timeoutMs } = options;
   const name = parseClusterName(options.name ?? 'demo');
   if (name === null) {
     throw invalid('name', '1 to 31 characters from A-Z a-z 0-9 @ - _', options.name);
   }
-  if (!(nodes >= 0 && nodes % 4 === 0)) {
-    throw invalid('nodes', 'a multiple of 4 (two proxies with two Redis servers each)', nodes);
+  const shape = parseShape(options);
+  const { serversPerProxy = chooseServersPerProxy(shape) } = options;
+  checkIntegers({ serversPerProxy }, 1);
+  if (serversPerProxy > PROXY_SERVERS_MAX) {
+    throw invalid('serversPerProxy', `at most ${PROXY_SERVERS_MAX}`, serversPerProxy);
   }
+  const memberCount = countHosts(shape, serversPerProxy);
   const { host = '127.0.0.1' } = options;
   if (!isIPv4(host) || host === '0.0.0.0') {
     throw invalid(
@@ -169,12 +190,14 @@ export function parseTopology(options: LocalClusterOptions): Topology {
   }
   checkIntegers({ spareProxies, coordinators }, 0);
   checkIntegers({ port, brokerPort, timeoutMs }, 1);
-  if (nodes > 0 && coordinators === 0) {
+  if (memberCount > 0 && coordinators === 0) {
     throw invalid('coordinators', 'at least 1, to configure the proxies of the cluster', 0);
   }
   return {
     name,
-    nodes,
+    shape,
+    memberCount,
+    serversPerProxy,
     spareProxies,
     coordinators,
     host,
@@ -184,6 +207,21 @@ export function parseTopology(options: LocalClusterOptions): Topology {
     readyPorts: options.readyPorts ?? false,
     metricsPorts: options.metricsPorts ?? false,
   };
+}
+
+function parseShape(options: LocalClusterOptions): Shape {
+  const { nodes, shards = 2, replicas = 1 } = options;
+  const other = (['shards', 'replicas', 'serversPerProxy'] as const).find(
+    (name) => options[name] !== undefined,
+  );
+  if (nodes !== undefined && other !== undefined) {
+    const message = `options.nodes creates a cluster of chunks, and cannot be combined with options.${other}`;
+    throw new LocalClusterError('INVALID_OPTION', message);
+  }
+  const shape = nodes === undefined ? { shards, replicas } : { nodes };
+  const problem = findShapeProblem(shape, 0);
+  if (problem === null) return shape;
+  throw new LocalClusterError('INVALID_OPTION', `options.${problem}`);
 }
 
 /** @throws LocalClusterError INVALID_OPTION if `given` has a property that `allowed` does not */

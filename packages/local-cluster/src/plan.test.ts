@@ -81,6 +81,28 @@ describe('planCluster', () => {
   });
 
   it.each([
+    [{ shards: 1, replicas: 0 }, 1, 1],
+    [{ shards: 1, replicas: 2 }, 3, 1],
+    [{ shards: 2, replicas: 2 }, 3, 2],
+    [{ shards: 3 }, 3, 2],
+    [{ shards: 5, replicas: 0, serversPerProxy: 5 }, 1, 5],
+    [{ shards: 2, serversPerProxy: 3 }, 2, 3],
+    [{ shards: 7, serversPerProxy: 5 }, 3, 5],
+    [{ shards: 0 }, 0, 2],
+  ])('plans %j on %i hosts with %i servers each', async (options, hosts, servers) => {
+    const { proxies } = await plan({ ...options, spareProxies: 1 });
+    expect(proxies).toHaveLength(hosts + 1);
+    expect(proxies.flatMap(({ redis }) => redis.map(({ name }) => name))).toEqual(
+      Array.from({ length: (hosts + 1) * servers }, (_, index) => `redis-${8001 + index}`),
+    );
+    expect(proxies[0]?.replicaAddress).toBe('127.0.0.1:8801');
+  });
+
+  it.each([
+    [{ shards: 1.5 }, 'options.shards: expected an integer of at least 0, got 1.5'],
+    [{ replicas: 3 }, 'options.replicas: expected an integer from 0 to 2, got 3'],
+    [{ serversPerProxy: 65 }, 'options.serversPerProxy: expected at most 64, got 65'],
+    [{ nodes: 4, replicas: 1 }, 'cannot be combined with options.replicas'],
     [{ nodes: 2 }, 'options.nodes: expected a multiple of 4'],
     [{ nodes: 6 }, 'options.nodes: expected a multiple of 4'],
     [{ nodes: -4 }, 'options.nodes: expected a multiple of 4'],

@@ -16,14 +16,14 @@ export interface PlannedProcess {
   readonly metricsAddress?: NodeAddress;
 }
 
-/** A proxy and its two Redis servers. */
+/** A proxy and its Redis servers. */
 export interface PlannedProxy extends PlannedProcess {
   readonly replicaAddress: NodeAddress;
   readonly standaloneAddress: NodeAddress | null;
   readonly readyAddress: NodeAddress | null;
   /** The failure domain that is registered with the broker. Every proxy has its own. */
   readonly host: string;
-  readonly redis: readonly [PlannedProcess, PlannedProcess];
+  readonly redis: readonly [PlannedProcess, ...PlannedProcess[]];
 }
 
 /** A port that follows from an option, and must therefore be checked before the start. */
@@ -34,11 +34,10 @@ export interface FixedPort {
 }
 
 /** Every process of a local cluster with its addresses. */
-export interface ClusterPlan {
+export interface ClusterPlan extends Pick<Topology, 'shape' | 'memberCount' | 'serversPerProxy'> {
   readonly cluster: ClusterName;
   /** The IP address that all processes listen on. */
   readonly host: string;
-  readonly nodeCount: number;
   readonly broker: PlannedProcess;
   readonly coordinators: readonly PlannedProcess[];
   readonly proxies: readonly PlannedProxy[];
@@ -49,7 +48,7 @@ export interface ClusterPlan {
 export type ReservePort = (excluded: ReadonlySet<number>) => Promise<number>;
 
 const REDIS_PORT_OFFSET = 1000;
-/** Leaves room for the Redis servers of 400 proxies. */
+/** Leaves room for 800 Redis servers. */
 const REPLICA_PORT_OFFSET = 1800;
 const STANDALONE_PORT_OFFSET = 2600;
 const PORT_MAX = 65_535;
@@ -59,7 +58,7 @@ const PORT_MAX = 65_535;
  * @throws LocalClusterError INVALID_OPTION if fixed ports overlap or are out of range
  */
 export async function planCluster(topology: Topology, reserve: ReservePort): Promise<ClusterPlan> {
-  const proxyCount = topology.nodes / 2 + topology.spareProxies;
+  const proxyCount = topology.memberCount + topology.spareProxies;
   const proxyPorts = Array.from({ length: proxyCount }, (_, index) =>
     listProxyPorts(topology, index),
   );
@@ -86,8 +85,9 @@ export async function planCluster(topology: Topology, reserve: ReservePort): Pro
   for (const ports of proxyPorts) {
     proxies.push(await planProxy(topology, proxies.length, () => reserve(excluded), ports));
   }
-  const { name: cluster, nodes: nodeCount, host } = topology;
-  return { cluster, host, nodeCount, broker, coordinators, proxies, fixedPorts };
+  const { name: cluster, host, shape, memberCount, serversPerProxy } = topology;
+  const layout = { shape, memberCount, serversPerProxy };
+  return { cluster, host, ...layout, broker, coordinators, proxies, fixedPorts };
 }
 
 /** Assigns the addresses of the host at `index`: the ports in `fixedPorts` if there are any, otherwise free ones. */
@@ -97,12 +97,21 @@ export async function planProxy(
   reserve: () => Promise<number>,
   fixedPorts: readonly FixedPort[] = [],
 ): Promise<PlannedProxy> {
-  const [proxy, firstRedis, secondRedis, replica, standalone] = fixedPorts;
+  const [proxy, ...servers] = fixedPorts;
+  const [replica, standalone] = servers.splice(topology.serversPerProxy);
   const assign = (fixed?: FixedPort): Promise<NodeAddress> =>
     assignAddress(topology, reserve, fixed);
   const assignNamed = async (kind: string, fixed?: FixedPort): Promise<PlannedProcess> => {
     const address = await assign(fixed);
     return { name: `${kind}-${getAddressPort(address)}`, address };
+  };
+  const assignServers = async (): Promise<PlannedProxy['redis']> => {
+    const first = await assignNamed('redis', servers[0]);
+    const others: PlannedProcess[] = [];
+    for (let number = 1; number < topology.serversPerProxy; number++) {
+      others.push(await assignNamed('redis', servers[number]));
+    }
+    return [first, ...others];
   };
   return {
     ...(await assignNamed('proxy', proxy)),
@@ -111,7 +120,7 @@ export async function planProxy(
     readyAddress: topology.readyPorts ? await assign() : null,
     ...(await planMetrics(topology, assign)),
     host: `host-${index + 1}`,
-    redis: [await assignNamed('redis', firstRedis), await assignNamed('redis', secondRedis)],
+    redis: await assignServers(),
   };
 }
 
@@ -122,15 +131,18 @@ async function planMetrics(
   return metricsPorts ? { metricsAddress: await assign() } : {};
 }
 
-/** Lists the ports of a proxy, its two Redis servers, its replica address, its standalone port and its control port, in that order. */
+/** Lists the ports of a proxy, its Redis servers, its replica address, its standalone port and its control port, in that order. */
 function listProxyPorts(
-  { port: firstPort, standalonePorts }: Topology,
+  { port: firstPort, standalonePorts, serversPerProxy }: Topology,
   index: number,
 ): FixedPort[] {
   if (firstPort === null) return [];
   const option = 'options.port';
   const port = firstPort + index;
-  const redisPort = firstPort + REDIS_PORT_OFFSET + 2 * index;
+  const servers = Array.from({ length: serversPerProxy }, (_, number): FixedPort => {
+    const redisPort = firstPort + REDIS_PORT_OFFSET + serversPerProxy * index + number;
+    return { port: redisPort, owner: `redis-${redisPort}`, option };
+  });
   const standalone: FixedPort = {
     port: port + STANDALONE_PORT_OFFSET,
     owner: `the standalone port of proxy-${port}`,
@@ -138,8 +150,7 @@ function listProxyPorts(
   };
   return [
     { port, owner: `proxy-${port}`, option },
-    { port: redisPort, owner: `redis-${redisPort}`, option },
-    { port: redisPort + 1, owner: `redis-${redisPort + 1}`, option },
+    ...servers,
     { port: port + REPLICA_PORT_OFFSET, owner: `proxy-${port} as a replica`, option },
     ...(standalonePorts ? [standalone] : []),
     { port: getControlPort(port), owner: `the control port of proxy-${port}`, option },

@@ -3,6 +3,7 @@ import {
   createClusterAccess,
   findClusterProblems,
   Inspector,
+  previewScaling,
   registerProxy,
   scaleCluster,
   withProbe,
@@ -21,12 +22,18 @@ import { readLogTail } from './child.ts';
 import type { CredentialFiles } from './credentials.ts';
 import type { Engine } from './engine.ts';
 import { LocalClusterError } from './errors.ts';
-import { findFailoverProblems, findKeyOwner, findUnprotectedMasters } from './host-failure.ts';
+import {
+  findFailoverProblems,
+  findKeyOwner,
+  hasSpareServer,
+  listReplicas,
+} from './host-failure.ts';
 import type { ClusterSeed, HostSelector, LocalCluster, WaitOptions } from './local-cluster.ts';
 import type { LocalProcess, LocalProxy } from './local-process.ts';
 import type { ClientOptions } from './logins.ts';
 import { rejectUnknownOptions } from './options.ts';
 import { waitUntilReady, type Deadline } from './readiness.ts';
+import { countHosts, resolveTarget, type ScaleTarget, type Shape } from './shape.ts';
 
 /** What the launcher provides to a `RunningCluster`. */
 export interface ClusterResources extends Pick<
@@ -43,6 +50,7 @@ export interface ClusterResources extends Pick<
   | 'proxies'
 > {
   readonly name: ClusterName;
+  readonly serversPerProxy: number;
   /** Aborted when the processes are being stopped. */
   readonly stopSignal: AbortSignal;
   /** Starts more proxies with their Redis servers, and appends them to `proxies`. */
@@ -117,7 +125,7 @@ export class RunningCluster implements LocalCluster {
     const address = (this.#members.find(isRunning) ?? this.#members[0])?.standaloneAddress ?? null;
     if (address === null) {
       const message =
-        'the cluster has no URL: it was started with nodes: 0 or standalonePorts: false';
+        'the cluster has no URL: it was started with shards: 0 or standalonePorts: false';
       throw new LocalClusterError('INVALID_OPTION', message);
     }
     const { password, tls } = this.clientOptions;
@@ -170,22 +178,24 @@ export class RunningCluster implements LocalCluster {
     await this.#waitUntilHealthy(deadline);
   }
 
-  async scale(nodes: number, options?: WaitOptions): Promise<void> {
+  async scale(target: ScaleTarget | number, options?: WaitOptions): Promise<void> {
     const deadline = this.#createDeadline(options);
-    if (!(nodes > 0 && nodes % 4 === 0)) {
-      const message = `cannot scale to ${nodes} nodes: expected a positive multiple of 4`;
-      throw new LocalClusterError('INVALID_ARGUMENT', message);
-    }
+    if (typeof target === 'object') rejectUnknownOptions(target, { shards: true, replicas: true });
+    const shape = resolveTarget(target, await this.brokerClient.clusterInfo(this.name));
     const usable = (await this.snapshot()).proxies.filter(
       (proxy) =>
         this.#isUp(proxy.address) &&
         (proxy.cluster !== null || !(proxy.isFailed || proxy.isDrained)),
     );
     // Killed members are replaced first, so they count as missing.
-    const missing = Math.max(nodes / 2, (await this.getMembers()).length) - usable.length;
-    if (missing > 0) await this.register(await this.#resources.startHosts(missing));
+    const needed = countHosts(shape, this.#resources.serversPerProxy);
+    await this.#addHosts(Math.max(needed, (await this.getMembers()).length) - usable.length);
     await this.#waitUntilHealthy(deadline);
-    await this.#migrate(nodes, deadline);
+    // The count is a lower bound, because the broker does not move every server that is in the way.
+    for (let extra = 0; extra < needed && (await this.#lacksServers(shape)); extra++) {
+      await this.#addHosts(1);
+    }
+    await this.#migrate(shape, deadline);
     await this.#waitUntilHealthy(deadline);
   }
 
@@ -247,21 +257,30 @@ export class RunningCluster implements LocalCluster {
     const offsets = new Map<string, number>();
     await this.#poll(deadline, async () => {
       const snapshot = await this.snapshot();
-      const problems = findUnprotectedMasters(snapshot, proxy.address);
-      const hasSpare = snapshot.proxies.some(
-        (each) => each.cluster === null && this.#isUp(each.address),
-      );
-      const own = snapshot.proxies.find(({ address }) => address === proxy.address)?.nodes ?? [];
-      for (const { address, peer, slotCount } of own) {
-        if (slotCount === 0 || peer === null || !this.#isUp(address)) continue;
-        if (!this.#isUp(peer) && !hasSpare) {
-          const message = `cannot kill ${proxy.host}: it has the only copy of its data, because the host of its replicas is down. Call restartHost() first, or start the cluster with spareProxies`;
-          throw new LocalClusterError('NOT_READY', message);
+      const host = snapshot.proxies.find(({ address }) => address === proxy.address);
+      if (host === undefined) return [];
+      const problems: string[] = [];
+      const isUp = (address: string): boolean => this.#isUp(address);
+      for (const master of host.nodes.filter(({ slotCount }) => slotCount > 0)) {
+        const { address } = master;
+        const replicas = listReplicas(snapshot, host, master);
+        const running = replicas.filter((replica) => isUp(replica.address));
+        if (running.length === 0) {
+          if (replicas.length === 0 || !hasSpareServer(snapshot, host, isUp)) {
+            throw createLastCopyError(proxy, replicas.length > 0);
+          }
+          problems.push(`master ${address} has no running replica`);
         }
-        const target = offsets.get(address) ?? (await this.#fetchOffset(address));
-        if (target !== null) offsets.set(address, target);
-        if (target === null || ((await this.#fetchOffset(peer)) ?? -1) < target) {
-          problems.push(`replica ${peer} is behind its master ${address}`);
+        for (const { address: replica, replication, isOutOfSync } of running) {
+          if (replication?.isLinkUp !== true || isOutOfSync) {
+            problems.push(`replica ${replica} is not in sync`);
+          }
+          if (!isUp(address)) continue;
+          const target = offsets.get(address) ?? (await this.#fetchOffset(address));
+          if (target !== null) offsets.set(address, target);
+          if (target === null || ((await this.#fetchOffset(replica)) ?? -1) < target) {
+            problems.push(`replica ${replica} is behind its master ${address}`);
+          }
         }
       }
       return problems;
@@ -276,17 +295,30 @@ export class RunningCluster implements LocalCluster {
     return offset === undefined ? null : Number(offset);
   }
 
-  async #migrate(nodes: number, deadline: Deadline): Promise<void> {
+  async #addHosts(count: number): Promise<void> {
+    if (count > 0) await this.register(await this.#resources.startHosts(count));
+  }
+
+  /** Any other rejection is reported by the change itself. */
+  async #lacksServers(shape: Shape): Promise<boolean> {
+    if ('nodes' in shape) return false;
+    return previewScaling({ ...this.adminOptions, cluster: this.name, ...shape }).then(
+      () => false,
+      (error: unknown) => error instanceof AdminError && error.code === 'INSUFFICIENT_SERVERS',
+    );
+  }
+
+  async #migrate(shape: Shape, deadline: Deadline): Promise<void> {
     const timeout = AbortSignal.timeout(Math.max(0, deadline.at - Date.now()));
     const signal = AbortSignal.any([deadline.signal, timeout]);
     await waitUntilReady({
       deadline,
       check: async () => {
         try {
-          await scaleCluster({ ...this.adminOptions, cluster: this.name, nodes, signal });
+          await scaleCluster({ ...this.adminOptions, cluster: this.name, ...shape, signal });
           return [];
         } catch (error) {
-          if (signal.aborted) return [`the slot migration to ${nodes} nodes has not finished`];
+          if (signal.aborted) return [`scaling to ${JSON.stringify(shape)} has not finished`];
           if (!(error instanceof AdminError || error instanceof BrokerClientError)) throw error;
           // The new proxies were slow to receive their metadata. Repeating the request resumes it.
           const cause = error instanceof AdminError ? error.cause : error;
@@ -339,6 +371,14 @@ export class RunningCluster implements LocalCluster {
   #isUp(address: string): boolean {
     return this.processes.some((process) => process.address === address && process.isRunning);
   }
+}
+
+function createLastCopyError({ host }: LocalProxy, hasReplicas: boolean): LocalClusterError {
+  const reason = hasReplicas
+    ? 'the hosts of its replicas are down. Call restartHost() first, or start the cluster with spareProxies'
+    : 'the cluster has no replicas. Call scale({ replicas: 1 }) first, or kill its processes yourself';
+  const message = `cannot kill ${host}: it has the only copy of its data, because ${reason}`;
+  return new LocalClusterError('NOT_READY', message);
 }
 
 function isRunning(process: LocalProcess): boolean {

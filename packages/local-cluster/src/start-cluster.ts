@@ -13,7 +13,13 @@ import type { LocalCluster } from './local-cluster.ts';
 import { readLogins } from './logins.ts';
 import { ManagedProcess, ManagedProxy, type ProcessContext } from './managed-process.ts';
 import { parseTopology, resolveSettings, type LocalClusterOptions } from './options.ts';
-import { planCluster, planProxy, type ClusterPlan, type PlannedProxy } from './plan.ts';
+import {
+  planCluster,
+  planProxy,
+  type ClusterPlan,
+  type PlannedProcess,
+  type PlannedProxy,
+} from './plan.ts';
 import { checkFreePorts, PortReservations } from './ports.ts';
 import { createSpecFactory, type SpecFactory } from './process-specs.ts';
 import { claimRunDirectory, type RunDirectory } from './run-directory.ts';
@@ -24,7 +30,7 @@ import { Supervisor } from './supervisor.ts';
 /**
  * Starts a broker, coordinators, proxies and Redis servers as child processes, creates a cluster, and
  * resolves when every slot is served and every replica is in sync. By default, the cluster has two
- * masters with one replica each, and uses free ports and a temporary directory. The processes are
+ * shards with one replica each, and uses free ports and a temporary directory. The processes are
  * killed and that directory is removed if this process exits, even by SIGKILL.
  * @throws LocalClusterError if the start fails or is aborted, with code NO_ENGINE if no Redis or Valkey server is
  * installed. Nothing is left running.
@@ -51,7 +57,8 @@ export async function startCluster(options: LocalClusterOptions = {}): Promise<L
         isReady ? options.onExit?.(process, exit) : failure.abort(child.createExitError()),
     };
     const count = plan.proxies.length;
-    options.onProgress?.(`starting ${2 * count} Redis servers, ${count} proxies and the broker`);
+    const servers = count * plan.serversPerProxy;
+    options.onProgress?.(`starting ${servers} Redis servers, ${count} proxies and the broker`);
     const broker = new ManagedProcess(context, specs.broker());
     const proxies = plan.proxies.map((planned) => spawnHost(planned, specs, context));
     const coordinators: ManagedProcess[] = [];
@@ -76,6 +83,7 @@ export async function startCluster(options: LocalClusterOptions = {}): Promise<L
       broker,
       coordinators,
       proxies,
+      serversPerProxy: plan.serversPerProxy,
       stopSignal: supervisor.signal,
       startHosts: (hostCount) => startHosts(hostCount, proxies, prepared, context),
       release,
@@ -163,10 +171,10 @@ function spawnHost(
   specs: SpecFactory,
   context: ProcessContext,
 ): ManagedProxy {
-  const redis = [
-    new ManagedProcess(context, specs.redis(planned.redis[0])),
-    new ManagedProcess(context, specs.redis(planned.redis[1])),
-  ] as const;
+  const spawn = (server: PlannedProcess): ManagedProcess =>
+    new ManagedProcess(context, specs.redis(server));
+  const [first, ...others] = planned.redis;
+  const redis = [spawn(first), ...others.map(spawn)] as const;
   return new ManagedProxy(context, specs.proxy(planned), planned, redis);
 }
 
@@ -201,7 +209,7 @@ async function formCluster(
   onProgress?.('registering the proxies and creating the cluster');
   await register(cluster, plan);
   await Promise.all(coordinators.map((each) => each.waitUntilListening()));
-  if (plan.nodeCount === 0) return;
+  if (plan.memberCount === 0) return;
   onProgress?.('waiting until every slot is served and every replica is in sync');
   await cluster.waitUntilHealthy({ timeoutMs: Math.max(0, deadline - Date.now()) });
   if (!smokeTest) return;
@@ -211,9 +219,11 @@ async function formCluster(
 
 async function register(cluster: RunningCluster, plan: ClusterPlan): Promise<void> {
   try {
-    // In order, so that the broker builds the cluster from the first proxies.
-    await cluster.register(cluster.proxies);
-    if (plan.nodeCount > 0) await cluster.brokerClient.createCluster(plan.cluster, plan.nodeCount);
+    // The spares come afterwards, so that the broker builds the cluster from the first proxies.
+    await cluster.register(cluster.proxies.slice(0, plan.memberCount));
+    const size = 'nodes' in plan.shape ? plan.shape.nodes : plan.shape;
+    if (plan.memberCount > 0) await cluster.brokerClient.createCluster(plan.cluster, size);
+    await cluster.register(cluster.proxies.slice(plan.memberCount));
   } catch (error) {
     if (!(error instanceof BrokerClientError || error instanceof AdminError)) throw error;
     const message = `the broker did not create the cluster: ${error.message}`;

@@ -14,8 +14,8 @@ export interface TourOptions {
 const STEP_TIMEOUT_MS = 180_000;
 
 /**
- * Doubles a cluster, kills one host and scales back in, while a cluster client writes and reads.
- * The cluster must be healthy. Its durability is set to `replicated`.
+ * Adds two shards to a cluster, kills one host and removes two shards, while a cluster client writes and reads.
+ * The cluster must be healthy and have replicas. Its durability is set to `replicated`.
  * @returns What the client observed.
  * @throws LocalClusterError NOT_READY if a step does not finish, or INTERRUPTED
  */
@@ -24,7 +24,8 @@ export async function runTour(
   { signal = new AbortController().signal, onStep }: TourOptions = {},
 ): Promise<WorkloadReport> {
   const { name, brokerClient: broker } = cluster;
-  const { nodeNumber } = await broker.clusterInfo(name);
+  const { shape, nodeNumber } = await broker.clusterInfo(name);
+  const shards = shape?.shards ?? nodeNumber / 2;
   // With asynchronous replication, killing a host could lose acknowledged writes.
   await broker.changeClusterConfig(name, [['durability', 'replicated']]);
   const wait = { signal, timeoutMs: STEP_TIMEOUT_MS };
@@ -33,13 +34,11 @@ export async function runTour(
   signal.addEventListener('abort', stop);
   try {
     onStep?.('grow');
-    await cluster.scale(2 * nodeNumber, wait);
+    await cluster.scale({ shards: shards + 2 }, wait);
     onStep?.('lose-host');
     await cluster.killHost(0, wait);
-    // Without a spare host, this would wait in vain. `scale` then starts a replacement.
-    if (cluster.proxies.length > nodeNumber) await cluster.waitUntilHealthy(wait);
     onStep?.('shrink');
-    await cluster.scale(nodeNumber, wait);
+    await cluster.scale({ shards }, wait);
     return await workload.finish();
   } finally {
     signal.removeEventListener('abort', stop);

@@ -4,7 +4,7 @@ import { until } from '@undermoon/testkit';
 import { startCluster } from '../src/index.ts';
 import { TourWorkload } from '../src/tour-workload.ts';
 
-const cluster = await startCluster({ nodes: 4, spareProxies: 0, coordinators: 1 });
+const cluster = await startCluster({ shards: 1, replicas: 0 });
 const workload = await TourWorkload.start(cluster, 4000);
 await until('a command succeeds', () => workload.report.commands > 0, { timeoutMs: 30_000 });
 // The next slot refresh gets no reply either, so it is in flight when the client disconnects.

@@ -42,7 +42,7 @@ it('serves every key as soon as a kill, a restart or a scaling has resolved', as
   expect(cluster.url).not.toBe(url);
   await increment();
 
-  await cluster.scale(8);
+  await cluster.scale({ shards: 4 });
   await increment();
   expect(cluster.proxies).toHaveLength(5);
   expect(cluster.seeds).toHaveLength(4);

@@ -101,7 +101,7 @@ describe('a cluster with passwords', () => {
 it('restarts the processes of a secure cluster with their credentials', async () => {
   await using cluster = await startCluster({ secure: true });
   const proxy = cluster.proxies[0]!;
-  await Promise.all([cluster.broker, proxy, proxy.redis[1]].map((each) => each.restart()));
+  await Promise.all([cluster.broker, proxy, proxy.redis[1]!].map((each) => each.restart()));
   await expect(cluster.waitUntilHealthy()).resolves.toBeUndefined();
   // Health checks must not look like clients that fail to log in.
   const { proxies } = await cluster.snapshot();

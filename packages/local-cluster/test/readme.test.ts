@@ -11,7 +11,7 @@ it('runs the README example of @undermoon/admin', async () => {
   vi.stubEnv('UNDERMOON_BROKER', cluster.brokerUrl);
   await runReadmeExample(new URL('../../admin', import.meta.url).href);
   expect(await cluster.brokerClient.clusterInfo(cluster.name)).toMatchObject({
-    nodeNumberWithSlots: 8,
+    shape: { shards: 4, phase: 'complete' },
     isMigrating: false,
   });
 });

@@ -29,7 +29,7 @@ export async function startTestCluster(options: LocalClusterOptions = {}): Promi
 }
 
 /**
- * Starts a local cluster, by default with two spare proxies, and waits until it is able to fail over.
+ * Starts a local cluster, by default one chunk with two spare proxies, and waits until it is able to fail over.
  *
  * The default preset is `test`, with one coordinator. Measurements, timed tests and fault campaigns pass
  * `preset: 'production'`, which has two, and fails over a proxy that gets no CPU for about a second.
@@ -39,7 +39,9 @@ export async function startTestCluster(options: LocalClusterOptions = {}): Promi
  * at random.
  */
 export async function startIdleCluster(options: LocalClusterOptions = {}): Promise<LocalCluster> {
+  const hasShape = (options.shards ?? options.replicas ?? options.serversPerProxy) !== undefined;
   const cluster = await startCluster({
+    nodes: hasShape ? undefined : 4,
     preset: 'test',
     spareProxies: 2,
     standalonePorts: false,

@@ -15,7 +15,7 @@ import { runTool, UNCACHED_ENV, type ToolRun } from '../src/run-tool.ts';
 import { UpCommand } from './up-command.ts';
 import { useCluster } from './use-cluster.ts';
 
-const up = new UpCommand(await freeClusterPort());
+const up = new UpCommand(await freeClusterPort(), '--shards', '2', '--spare', '2');
 useCluster(async () => {
   await up.start().catch(async (error: unknown) => {
     console.error(up.formatLogTails());
@@ -106,12 +106,18 @@ describe('undermoon commands against a running cluster', { timeout: 180_000 }, (
   it('creates, uses and deletes a second cluster on the spare proxies', async () => {
     const waitForClusters = await startIdleMonitor();
     await waitForClusters('demo');
-    const created = await json('cluster', 'create', 'second', '--nodes', '4');
+    const created = await json('cluster', 'create', 'second', '--shards', '2');
     await waitForClusters('demo,second');
     const spares = up.ready.proxies.slice(2).map(({ address }) => address);
-    expect(created).toEqual({ created: 'second', nodeNumber: 4, proxies: spares, keys: 0 });
+    expect(created).toEqual({
+      created: 'second',
+      shards: 2,
+      replicas: 1,
+      proxies: spares,
+      keys: 0,
+    });
     expect(await json('cluster', 'list')).toMatchObject({
-      clusters: [{ name: 'demo' }, { name: 'second', nodeNumber: 4, nodeNumberWithSlots: 4 }],
+      clusters: [{ name: 'demo' }, { name: 'second', shape: { shards: 2, replicas: 1 } }],
     });
     await until(
       'the second cluster is healthy',

@@ -16,7 +16,7 @@ const WAIT = { timeoutMs: 60_000 };
 const HOT_KEY = 'hot:<b>';
 
 const running = useCluster(() =>
-  startCluster({ secure: true, spareProxies: 2, engine: findEngine().path }),
+  startCluster({ nodes: 4, secure: true, spareProxies: 2, engine: findEngine().path }),
 );
 
 function call<T>(url: string, body?: unknown): Promise<T> {

@@ -35,6 +35,7 @@ describe.skipIf(kvrocks === null)('a cluster of Kvrocks', { timeout: 120_000 }, 
     writeFileSync(engine, WRAPPER, { mode: 0o755 });
     const settings = { coordinator: { balance_roles: false } };
     return startCluster({
+      nodes: 4,
       engine,
       settings,
       preset: 'production',

@@ -26,9 +26,9 @@ it('the ready port is open while the proxy serves and its replicas are in sync',
     until(expected, async () => (await areOpen()) === expected, { timeoutMs: STEP_MS });
   await see('[true,true]');
   // The first proxy's local replica.
-  first!.redis[1].pause();
+  first!.redis[1]!.pause();
   await see('[false,true]');
-  first!.redis[1].resume();
+  first!.redis[1]!.resume();
   await see('[true,true]');
   void second!.kill('SIGTERM');
   await see('[true,false]');

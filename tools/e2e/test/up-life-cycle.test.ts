@@ -10,12 +10,12 @@ import { isAlive, type ListedProcess, listProcesses, processTree } from '../src/
 import { UpCommand } from './up-command.ts';
 
 const PORT = await freeClusterPort();
-// up, its guard, a broker, two coordinators, two proxies, four Redis servers.
-const PROCESS_COUNT = 11;
+// up, its guard, a broker, two coordinators, two proxies, two Redis servers.
+const PROCESS_COUNT = 9;
 
 let cluster: UpCommand;
 beforeEach(({ onTestFailed }) => {
-  cluster = new UpCommand(PORT, '--spare', '0');
+  cluster = new UpCommand(PORT, '--shards', '1', '--spare', '0');
   const tails = (): void => console.error(cluster.formatLogTails());
   onTestFailed(tails);
 });
@@ -68,7 +68,7 @@ describe('undermoon up', { timeout: 90_000 }, () => {
   it('reports a port in use with its option, and leaves no process running', async () => {
     for (const [port, option] of [
       [PORT + 1, '--port'],
-      [PORT + 1003, '--port'],
+      [PORT + 1001, '--port'],
       [PORT + 21, '--broker-port'],
     ] as const) {
       const server = await hold(port);

@@ -44,7 +44,7 @@ describe.skipIf(findOpenssl() === null)('undermoon up --secure', { timeout: 2 * 
       (offset) => [port + offset, port + offset + 49] as const,
     );
     if (captureBlocker === null) capture = await PacketCapture.start(ranges);
-    up = new UpCommand(port, '--secure');
+    up = new UpCommand(port, '--secure', '--shards', '2', '--spare', '2');
     connect = (await up.start()).connect!;
     const directory = path.dirname(connect.envFile);
     secrets = SECRET_FILES.map((name) => readFileSync(path.join(directory, name), 'utf8'));
@@ -152,7 +152,7 @@ describe.skipIf(findOpenssl() === null)('undermoon up --secure', { timeout: 2 * 
 
   it('scales out and fails a host over without losing data', async () => {
     onTestFailed(() => console.error(up.formatLogTails()));
-    await undermoon('cluster scale demo --nodes 8');
+    await undermoon('cluster scale demo --shards 4');
     const { proxies } = await until('every replica is in sync', fetchHealthyStatus, {
       timeoutMs: STEP_MS,
     });

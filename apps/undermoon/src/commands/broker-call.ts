@@ -2,12 +2,9 @@ import { toClusterName, type AdminOptions } from '@undermoon/admin';
 import type { BrokerClient } from '@undermoon/broker-api/client';
 import type { ClusterName } from '@undermoon/cluster-meta';
 
-import { readInteger, usage, type Invocation } from '../command-line.ts';
+import type { Invocation } from '../command-line.ts';
 import { explainBrokerErrors } from './broker-errors.ts';
 import { resolveBrokerTarget, withBroker } from './broker-target.ts';
-
-/** Upper limit for `--nodes`. */
-const NODES_MAX = 100_000;
 
 /** The context of a command that talks to a broker. */
 export interface Call {
@@ -35,17 +32,4 @@ export async function runWithBroker(
 /** Returns the cluster name in the first argument. */
 export function readClusterName({ args }: Invocation): ClusterName {
   return toClusterName(args[0] ?? '', 'name');
-}
-
-/** Reads the required `--nodes` flag. `command` is used in the error message. */
-export function readNodeCount(invocation: Invocation, command: string): number {
-  if (!invocation.has('nodes')) {
-    throw usage(`${command} requires --nodes <number>, a multiple of 4`);
-  }
-  return readInteger(invocation, 'nodes', {
-    min: 4,
-    max: NODES_MAX,
-    otherwise: 4,
-    also: 'a multiple of 4',
-  });
 }

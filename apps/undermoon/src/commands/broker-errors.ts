@@ -82,6 +82,9 @@ export function explainBrokerError(target: BrokerTarget, error: BrokerClientErro
     case 'MIGRATION_UNSUPPORTED':
     case 'INVALID_MIGRATION_TASK':
     case 'STATS_UNAVAILABLE':
+    case 'LAYOUT_MISMATCH':
+    case 'INVALID_SHAPE':
+    case 'IN_USE':
     case 'INVALID_USER':
     case 'USER_NOT_FOUND':
     case 'USER_LIMIT_EXCEEDED':

@@ -6,10 +6,12 @@ import {
   type NodeMigration,
   createCluster,
   DURABILITIES,
+  previewCreation,
 } from '@undermoon/admin';
-import type { BrokerClient } from '@undermoon/broker-api/client';
+import type { BrokerClient, ClusterInfo } from '@undermoon/broker-api/client';
 import {
   clusterConfigFields,
+  isShardMaster,
   type ClusterMeta,
   type ClusterName,
   type NodeMeta,
@@ -17,11 +19,14 @@ import {
 
 import { usage, type Command, type Invocation } from '../command-line.ts';
 import { CommandError } from '../errors.ts';
+import { formatShape } from '../output/shape-plan.ts';
 import { formatTable } from '../output/status-table.ts';
 import { BROKER_FLAGS } from './broker-target.ts';
-import { runWithBroker, readClusterName, readNodeCount, type Call } from './broker-call.ts';
+import { runWithBroker, readClusterName, type Call } from './broker-call.ts';
 import { requireConfirmation, YES_FLAG } from './confirm.ts';
 import { NO_CLUSTERS, printJson, printText } from '../output/print.ts';
+import { DRY_RUN, printPlan } from './preview.ts';
+import { NODES_FLAG, readShapeFlags } from './shape-flags.ts';
 
 const KEYS_NOTE = 'and reappear in any new cluster created on the same proxies';
 
@@ -38,7 +43,7 @@ export const CLUSTER_COMMANDS: readonly Command[] = [
   {
     name: 'cluster info',
     args: ['name'],
-    summary: 'Show the nodes of a cluster.',
+    summary: 'Show the shards and servers of a cluster.',
     flags: BROKER_FLAGS,
     examples: ['undermoon cluster info demo'],
     run: (invocation) => runWithBroker(invocation, showCluster),
@@ -48,19 +53,21 @@ export const CLUSTER_COMMANDS: readonly Command[] = [
     args: ['name'],
     summary: 'Create a cluster from free proxies.',
     flags: [
-      {
-        name: 'nodes',
-        value: 'number',
-        doc: 'Number of Redis servers, a multiple of 4 (required)',
-      },
+      { name: 'shards', value: 'number', doc: 'Number of shards (required)' },
+      { name: 'replicas', value: 'number', doc: 'Replicas per shard: 0, 1 or 2 (default: 1)' },
       {
         name: 'durability',
         value: 'mode',
-        doc: 'async (default), replicated or replicated_strict. The replicated modes acknowledge a write once the replica has it',
+        doc: 'async (default), replicated or replicated_strict. The replicated modes acknowledge a write once the replicas have it',
       },
+      NODES_FLAG,
+      DRY_RUN,
       ...BROKER_FLAGS,
     ],
-    examples: ['undermoon cluster create mine --nodes 4'],
+    examples: [
+      'undermoon cluster create mine --shards 3',
+      'undermoon cluster create cache --shards 8 --replicas 0 --dry-run',
+    ],
     run: (invocation) => runWithBroker(invocation, create),
   },
   {
@@ -80,14 +87,26 @@ async function listClusters({ broker, invocation }: Call): Promise<void> {
   if (invocation.has('json')) printJson({ clusters });
   else if (clusters.length === 0) printText(NO_CLUSTERS);
   else {
-    const rows = clusters.map((info) => [
-      info.name,
-      String(info.nodeNumber),
-      String(info.nodeNumberWithSlots),
-      info.isMigrating ? 'yes' : 'no',
-    ]);
-    printText(formatTable(['NAME', 'NODES', 'WITH SLOTS', 'MIGRATING'], rows));
+    const rows = clusters.map((info) => {
+      const { shards, replicas } = getShape(info);
+      const layout = info.shape === undefined ? 'chunks' : 'shards';
+      return [info.name, String(shards), String(replicas), layout, describeChange(info) ?? '-'];
+    });
+    printText(formatTable(['NAME', 'SHARDS', 'REPLICAS', 'LAYOUT', 'IN PROGRESS'], rows));
   }
+}
+
+function getShape({ shape, nodeNumber }: ClusterInfo): {
+  shards: number;
+  replicas: number;
+} {
+  return shape ?? { shards: nodeNumber / 2, replicas: 1 };
+}
+
+function describeChange({ shape, isMigrating }: ClusterInfo): string | null {
+  if (shape === undefined || shape.phase === 'complete')
+    return isMigrating ? 'slot migration' : null;
+  return `change to ${formatShape({ shards: shape.desiredShards, replicas: shape.desiredReplicas })}`;
 }
 
 async function showCluster({ broker, invocation }: Call): Promise<void> {
@@ -106,25 +125,34 @@ async function showCluster({ broker, invocation }: Call): Promise<void> {
     return;
   }
   const rows = nodes.map((node) => {
-    const { address, proxyAddress, role, slots, migrations } = toNodeJson(node);
-    return [proxyAddress, address, role, formatSlotsWithMigrations(slots, migrations)];
+    const { address, proxyAddress, shard, role, slots, migrations } = toNodeJson(node);
+    const ranges = formatSlotsWithMigrations(slots, migrations);
+    return [proxyAddress, address, String(shard ?? '-'), role, ranges];
   });
-  const migrating = info.isMigrating ? ', slot migration in progress' : '';
+  const size = `${formatShape(getShape(info))}${info.shape ? '' : ` (${info.nodeNumber} nodes in chunks)`}`;
+  const change = describeChange(info);
+  const progress = change === null ? '' : `, ${change} in progress`;
   printText(
-    `${name}: ${info.nodeNumber} nodes, epoch ${epoch}, durability ${config.durability}${migrating}\n\n` +
-      formatTable(['PROXY', 'REDIS', 'ROLE', 'SLOTS'], rows),
+    `${name}: ${size}, epoch ${epoch}, durability ${config.durability}${progress}\n\n` +
+      formatTable(['PROXY', 'REDIS', 'SHARD', 'ROLE', 'SLOTS'], rows),
   );
 }
 
-async function create({ admin, invocation }: Call): Promise<void> {
+async function create(call: Call): Promise<void> {
+  const { admin, invocation } = call;
   const name = readClusterName(invocation);
-  const nodeNumber = readNodeCount(invocation, 'cluster create');
-  const options = { cluster: name, nodes: nodeNumber, durability: readDurability(invocation) };
+  const flags = readShapeFlags(invocation);
+  const { nodes, shards, replicas = 1 } = flags;
+  if ((shards ?? nodes) === undefined) throw usage('cluster create requires --shards <number>');
+  const options = { cluster: name, ...flags, durability: readDurability(invocation) };
+  if (invocation.has('dry-run'))
+    return printPlan(call, await previewCreation({ ...admin, ...options }));
   const { proxies, existingKeys: keys } = await createCluster({ ...admin, ...options });
-  if (invocation.has('json')) printJson({ created: name, nodeNumber, proxies, keys });
+  const size = shards === undefined ? { nodeNumber: nodes } : { shards, replicas };
+  if (invocation.has('json')) printJson({ created: name, ...size, proxies, keys });
   else {
     const lines = [
-      `cluster ${name} created: ${nodeNumber} nodes at ${proxies.join(' ')}`,
+      `cluster ${name} created: ${size.shards === undefined ? `${nodes} nodes` : formatShape(size)} at ${proxies.join(' ')}`,
       'the proxies will be configured within seconds; check with "undermoon status"',
     ];
     if (keys !== null && keys > 0) {
@@ -168,19 +196,23 @@ function getProxies({ nodes }: ClusterMeta): string[] {
 interface NodeJson {
   readonly address: string;
   readonly proxyAddress: string;
+  /** `null` for a spare, and with a broker of undermoon 0.6. */
+  readonly shard: number | null;
   readonly role: string;
   readonly slots: string;
   readonly migrations: readonly NodeMigration[];
-  readonly peer: string | null;
+  readonly peers: readonly string[];
 }
 
-function toNodeJson({ address, proxyAddress, role, slots, peers }: NodeMeta): NodeJson {
+function toNodeJson(node: NodeMeta): NodeJson {
+  const { address, proxyAddress, shard = null, role, slots, peers } = node;
   return {
     address,
     proxyAddress,
-    role,
+    shard,
+    role: role === 'master' && !isShardMaster(node) ? 'spare' : role,
     slots: formatSlots(getOwnedSlots(slots)),
     migrations: getNodeMigrations(slots),
-    peer: peers[0]?.nodeAddress ?? null,
+    peers: peers.map(({ nodeAddress }) => nodeAddress),
   };
 }

@@ -40,7 +40,7 @@ export const MAINTENANCE_COMMANDS: readonly Command[] = [
   {
     name: 'cluster balance',
     args: ['name'],
-    summary: 'Restore one master per host after a failover.',
+    summary: 'Move masters back to their preferred hosts after a failover.',
     details:
       'Clients are paused for a few milliseconds and see no errors. Coordinators also do this automatically after a delay.',
     flags: [FORCE, YES, ...BROKER_FLAGS],
@@ -53,6 +53,7 @@ export const MAINTENANCE_COMMANDS: readonly Command[] = [
     summary: 'Move all masters off a proxy so that its host can be restarted.',
     details:
       'Replicas are promoted once they are in sync. Clients are paused for a few milliseconds and see no errors.\n' +
+      'In a cluster without replicas, each master is first copied to a free server, however long that takes.\n' +
       'The proxy stays in the cluster with only replicas until you run "undermoon proxy undrain".',
     flags: [WAIT, ...BROKER_FLAGS],
     examples: [
@@ -72,7 +73,7 @@ export const MAINTENANCE_COMMANDS: readonly Command[] = [
   {
     name: 'proxy failover',
     args: ['address'],
-    summary: 'Fail over a proxy: take it out of service and promote the replicas on its partner.',
+    summary: 'Fail over a proxy: take it out of service and promote the replicas of its masters.',
     details:
       'Coordinators do this automatically if a proxy is unreachable and the replicas are in sync.\n' +
       'Otherwise failover is blocked, because the proxy or its Redis servers may return with all data.\n' +
@@ -120,7 +121,7 @@ async function balance({ admin, invocation }: Call): Promise<void> {
   if (invocation.has('json')) printJson({ balanced: name });
   else
     printText(
-      `masters of cluster ${name} are balanced, except in chunks with a drained or failed proxy`,
+      `masters of cluster ${name} are balanced, except in shards with a drained or failed proxy`,
     );
 }
 
@@ -131,7 +132,11 @@ async function drain({ admin, invocation }: Call): Promise<void> {
     max: WAIT_SECONDS_MAX,
     otherwise: 0,
   });
-  await drainProxy({ ...admin, address, waitMs: seconds * 1000 });
+  const onMove = (): void => {
+    const message = `the masters of ${address} have no replicas, and are being copied to free servers. This continues if you interrupt the command`;
+    process.stderr.write(`${message}\n`);
+  };
+  await drainProxy({ ...admin, address, waitMs: seconds * 1000, onMove });
   if (invocation.has('json')) printJson({ drained: address });
   else {
     printText(`proxy ${address} drained. To undo this, run "undermoon proxy undrain ${address}"`);

@@ -33,14 +33,14 @@ export const PROXY_COMMANDS: readonly Command[] = [
   {
     name: 'proxy add',
     args: ['address'],
-    summary: 'Register a proxy and its two Redis servers, or re-enable a failed proxy.',
+    summary: 'Register a proxy and its Redis servers, or re-enable a failed proxy.',
     details:
-      'For a registered proxy, omitted options keep their values. Its Redis servers and host cannot be changed.',
+      'For a registered proxy, omitted options keep their values. Its host cannot be changed, and --redis must include the servers that are in shards.',
     flags: [
       {
         name: 'redis',
         value: 'addresses',
-        doc: 'Addresses of its two Redis servers, as host:port,host:port (required for a new proxy)',
+        doc: 'Comma-separated addresses of its 1 to 64 Redis servers (required for a new proxy)',
       },
       { name: 'host', value: 'name', doc: 'Failure domain (default: the host of the address)' },
       { name: 'zone', value: 'name', doc: 'Rack or availability zone' },
@@ -71,7 +71,7 @@ export const PROXY_COMMANDS: readonly Command[] = [
   {
     name: 'proxy remove',
     args: ['address'],
-    summary: 'Unregister a proxy that is not in a cluster.',
+    summary: 'Unregister a proxy whose servers are in no shard.',
     details: 'The proxy and its Redis servers keep running, and their data is not deleted.',
     flags: BROKER_FLAGS,
     examples: ['undermoon proxy remove 10.0.1.1:6001'],
@@ -84,15 +84,17 @@ async function list({ admin, invocation }: Call): Promise<void> {
   if (invocation.has('json')) printJson({ proxies });
   else if (proxies.length === 0) printText(NO_PROXIES);
   else {
-    const rows = proxies.map(({ address, host, zone, weight, cluster, state, redis }) => [
-      address,
-      host,
-      zone ?? '-',
-      String(weight),
-      cluster ?? (state === 'failed' ? '-' : '(spare)'),
-      state,
-      redis.join(' '),
-    ]);
+    const rows = proxies.map(
+      ({ address, host, zone, weight, cluster, state, redis, spareServers }) => [
+        address,
+        host,
+        zone ?? '-',
+        String(weight),
+        cluster ?? (state === 'failed' ? '-' : '(spare)'),
+        state,
+        redis.map((each) => (spareServers.includes(each) ? `${each} (spare)` : each)).join(' '),
+      ],
+    );
     printText(formatTable(['PROXY', 'HOST', 'ZONE', 'WEIGHT', 'CLUSTER', 'STATE', 'REDIS'], rows));
   }
 }
@@ -114,7 +116,8 @@ async function add({ admin, invocation }: Call): Promise<void> {
   }
   if (wasFailed)
     printText(`proxy ${address} is no longer marked as failed and is ${describeUse(proxy)}`);
-  else if (wasKnown) printText(`proxy ${address} is already registered`);
+  else if (wasKnown)
+    printText(`proxy ${address} is already registered, with the Redis servers ${redis.join(' ')}`);
   else printText(`proxy ${address} added: Redis servers ${redis.join(' ')}, host ${host}`);
   if (!isReachable)
     printText(

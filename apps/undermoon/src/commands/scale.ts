@@ -1,14 +1,13 @@
 import {
   AdminError,
   checkScaleIn,
-  countTaggedSlots,
-  formatSlots,
+  convertCluster,
   getMigrations,
   planRebalance,
+  previewScaling,
   rebalanceCluster,
   removeFreeNodes,
   scaleCluster,
-  warnOfLastSpare,
   type ScalingEvent,
   type ScalingOptions,
 } from '@undermoon/admin';
@@ -19,24 +18,25 @@ import {
   type ClusterChange,
   type RebalancePlan,
 } from '@undermoon/broker-api/client';
-import type { ClusterName, MigrationTask } from '@undermoon/cluster-meta';
+import type { ClusterName } from '@undermoon/cluster-meta';
 
 import { readInteger, usage, type Command, type Invocation } from '../command-line.ts';
 import { CommandError } from '../errors.ts';
 import { formatMigrations, toMigrationsJson } from '../output/migration-table.ts';
-import { formatWarning, printJson, printText } from '../output/print.ts';
+import { printJson, printText } from '../output/print.ts';
 import { formatRebalancePlan } from '../output/rebalance-plan.ts';
 import { ScalingPrinter } from '../output/scaling-printer.ts';
-import { formatTable } from '../output/status-table.ts';
+import { formatShape } from '../output/shape-plan.ts';
 import { withStopSignals } from '../stop-signals.ts';
-import { readClusterName, readNodeCount, runWithBroker, type Call } from './broker-call.ts';
+import { readClusterName, runWithBroker, type Call } from './broker-call.ts';
 import { BROKER_FLAGS } from './broker-target.ts';
-import { requireConfirmation, requireTerminal } from './confirm.ts';
+import { requireConfirmation, requireTerminal, YES_FLAG } from './confirm.ts';
+import { DRY_RUN, printPlan } from './preview.ts';
+import { NODES_FLAG, readShapeFlags, type ShapeFlags } from './shape-flags.ts';
 
-const DRY_RUN = { name: 'dry-run', doc: 'Show the plan without changing anything' } as const;
 const DETACH = {
   name: 'detach',
-  doc: 'Return once the migrations are planned; they continue in the background',
+  doc: 'Return once the change is planned; it continues in the background',
 } as const;
 const BYTES_PER_MEGABYTE = 1_000_000;
 const SPEED_FIELDS = {
@@ -44,37 +44,55 @@ const SPEED_FIELDS = {
   speed: 'migration_fixed_bytes_per_second',
 } as const;
 const MEGABYTES_MAX = 1_000_000;
-const NODES = { name: 'nodes', value: 'number' } as const;
 
 /** Commands that scale a cluster and manage its slot migrations. */
 export const SCALE_COMMANDS: readonly Command[] = [
   {
     name: 'cluster scale',
     args: ['name'],
-    summary: 'Scale a cluster out or in and migrate its slots.',
+    summary: 'Scale a cluster out or in: change its number of shards or replicas.',
     details:
-      'The cluster stays online. The command shows progress until the migrations finish; they continue if you interrupt it.\n' +
-      'When scaling in, nodes without slots are removed once they are empty.\n' +
-      'Use "undermoon cluster migrations <name>" to pause or cancel the migrations.',
+      'The cluster stays online. The command shows the plan, then its progress until all slots have migrated and every\n' +
+      'replica is in sync. The change continues if you interrupt it; run the command without options to follow it again.\n' +
+      'Removing replicas needs confirmation. Use "undermoon cluster migrations <name>" to pause or cancel the change.',
     flags: [
-      { ...NODES, doc: 'Target number of Redis servers, a multiple of 4 (required)' },
+      { name: 'shards', value: 'number', doc: 'Number of shards (default: unchanged)' },
+      {
+        name: 'replicas',
+        value: 'number',
+        doc: 'Replicas per shard: 0, 1 or 2 (default: unchanged)',
+      },
+      NODES_FLAG,
+      YES_FLAG,
       DRY_RUN,
       DETACH,
       { name: 'force', doc: 'Scale in even if the data does not fit into the remaining masters' },
       ...BROKER_FLAGS,
     ],
     examples: [
-      'undermoon cluster scale demo --nodes 8 --dry-run',
-      'undermoon cluster scale demo --nodes 8',
+      'undermoon cluster scale demo --shards 4 --dry-run',
+      'undermoon cluster scale demo --shards 4',
+      'undermoon cluster scale demo --replicas 2',
     ],
     run: (invocation) => runWithBroker(invocation, scale),
   },
   {
+    name: 'cluster convert',
+    args: ['name'],
+    summary: 'Let a cluster of chunks have any number of shards and replicas.',
+    details:
+      'Clusters from undermoon 0.6, and those created with --nodes, consist of chunks. The conversion moves no data.\n' +
+      'It cannot be reversed: brokers of undermoon 0.6 cannot load the metadata afterwards, and --nodes is rejected.',
+    flags: [YES_FLAG, ...BROKER_FLAGS],
+    examples: ['undermoon cluster convert demo'],
+    run: (invocation) => runWithBroker(invocation, convert),
+  },
+  {
     name: 'cluster add-nodes',
     args: ['name'],
-    summary: 'Add nodes without slots to a cluster.',
+    summary: 'Add nodes without slots to a cluster of chunks.',
     flags: [
-      { ...NODES, doc: 'Number of Redis servers to add, a multiple of 4 (required)' },
+      { ...NODES_FLAG, doc: 'Number of Redis servers to add, a multiple of 4 (required)' },
       DRY_RUN,
       ...BROKER_FLAGS,
     ],
@@ -84,7 +102,7 @@ export const SCALE_COMMANDS: readonly Command[] = [
   {
     name: 'cluster remove-free',
     args: ['name'],
-    summary: 'Remove nodes without slots from a cluster and release their proxies.',
+    summary: 'Remove the chunks that have no slots, and release their proxies.',
     flags: [DRY_RUN, ...BROKER_FLAGS],
     examples: ['undermoon cluster remove-free demo'],
     run: (invocation) => runWithBroker(invocation, removeFree),
@@ -151,14 +169,67 @@ export const SCALE_COMMANDS: readonly Command[] = [
 ];
 
 async function scale(call: Call): Promise<void> {
+  const flags = readShapeFlags(call.invocation);
+  const scaling =
+    flags.nodes === undefined ? changeShape(call, flags) : scaleChunks(call, flags.nodes);
+  await scaling.catch(suggestForce);
+}
+
+async function changeShape(call: Call, { shards, replicas }: ShapeFlags): Promise<void> {
+  const { admin, broker, invocation } = call;
+  const name = readClusterName(invocation);
+  const request = { shards, replicas, force: invocation.has('force') };
+  const isRequest = (shards ?? replicas) !== undefined;
+  if (isRequest || invocation.has('dry-run')) {
+    await printPlan(call, await previewScaling({ ...admin, cluster: name, ...request }));
+    if (invocation.has('dry-run')) return;
+  }
+  const { shape } = await broker.clusterInfo(name);
+  if (shape !== undefined && (replicas ?? Infinity) < shape.desiredReplicas) {
+    await requireConfirmation(
+      invocation,
+      'The cluster will survive fewer failures. Remove replicas?',
+    );
+  }
+  const target = {
+    shards: shards ?? shape?.desiredShards ?? 0,
+    replicas: replicas ?? shape?.desiredReplicas ?? 0,
+  };
+  const detach = invocation.has('detach');
+  const follow = `To follow it, run "undermoon cluster scale ${name}"`;
+  const hints = {
+    afterCancel: `scale ${name} --shards ${target.shards} --replicas ${target.replicas}`,
+    afterInterrupt: `the change continues in the background. ${follow}. To cancel it, run "undermoon cluster migrations ${name} --cancel"`,
+  };
+  await runScaling(call, hints, (options) => scaleCluster({ ...options, ...request, detach }));
+  if (invocation.has('json')) printJson({ scaled: name, ...target });
+  else if (detach) printText(`cluster ${name} is changing to ${formatShape(target)}. ${follow}`);
+  else printText(`cluster ${name} has ${formatShape(target)}`);
+  if (!detach) printDone(invocation, name);
+}
+
+async function convert({ admin, broker, invocation }: Call): Promise<void> {
+  const name = readClusterName(invocation);
+  if ((await broker.clusterInfo(name)).shape === undefined) {
+    const question = `Convert cluster ${name}? No data moves, but you cannot return to a broker of undermoon 0.6.`;
+    await requireConfirmation(invocation, question);
+  }
+  const shape = await convertCluster({ ...admin, cluster: name });
+  if (invocation.has('json')) printJson({ converted: name, ...shape });
+  else
+    printText(
+      `cluster ${name} has ${formatShape(shape)}; change them with --shards and --replicas of "undermoon cluster scale"`,
+    );
+}
+
+async function scaleChunks(call: Call, nodes: number): Promise<void> {
   const { admin, invocation } = call;
   const name = readClusterName(invocation);
-  const nodes = readNodeCount(invocation, 'cluster scale');
   const force = invocation.has('force');
   const detach = invocation.has('detach');
   if (invocation.has('dry-run')) {
     await preview(call, { kind: 'scaleCluster', name, nodeNumber: nodes }, nodes);
-    if (!force) await checkScaleIn({ ...admin, cluster: name, nodes }).catch(suggestForce);
+    if (!force) await checkScaleIn({ ...admin, cluster: name, nodes });
     return;
   }
   const command = `scale ${name} --nodes ${nodes}`;
@@ -185,7 +256,7 @@ async function scale(call: Call): Promise<void> {
     hints,
     (options) => scaleCluster({ ...options, nodes, force, detach }),
     onPlanned,
-  ).catch(suggestForce);
+  );
   if (!detach) printDone(invocation, name);
 }
 
@@ -195,6 +266,8 @@ type PlannedEvent = Extract<ScalingEvent, { type: 'planned' }>;
 interface ResumeHints {
   readonly afterCancel?: string;
   readonly afterCleanup?: string;
+  /** The complete message for a change of shape, which the broker finishes by itself. */
+  readonly afterInterrupt?: string;
 }
 
 /** Runs a scaling operation with progress output. If it ends early, the error says how to resume it. */
@@ -219,6 +292,11 @@ async function runScaling(
       fail(`${reason}. To continue, run "undermoon cluster ${command}"`);
     if (error.code === 'MIGRATION_PAUSED') suggest(error.message, `migrations ${cluster} --resume`);
     if (error.code === 'MIGRATION_CANCELLED') suggest(error.message, hints.afterCancel);
+    if (error.code === 'INTERRUPTED' && hints.afterInterrupt !== undefined) {
+      // Before the first status, the request may or may not have arrived.
+      if (printer.phase === null) suggest('the change may not have started', hints.afterCancel);
+      fail(hints.afterInterrupt);
+    }
     if (error.code === 'INTERRUPTED' && printer.phase === 'cleanup') {
       suggest('the nodes without slots have not been removed yet', hints.afterCleanup);
     }
@@ -239,7 +317,9 @@ function suggestForce(error: unknown): never {
 async function addNodes(call: Call): Promise<void> {
   const { broker, invocation } = call;
   const name = readClusterName(invocation);
-  const nodeNumber = readNodeCount(invocation, 'cluster add-nodes');
+  const { nodes: nodeNumber } = readShapeFlags(invocation);
+  if (nodeNumber === undefined)
+    throw usage('cluster add-nodes requires --nodes <number>, a multiple of 4');
   if (invocation.has('dry-run')) {
     await preview(call, { kind: 'addNodes', name, nodeNumber });
     return;
@@ -372,59 +452,17 @@ export function readBytesPerSecond(invocation: Invocation, flag: string): number
 
 // Also mentions nodes without slots, which a cancelled migration can leave behind.
 async function describeIdleCluster(broker: BrokerClient, name: ClusterName): Promise<string> {
-  const { nodeNumber, nodeNumberWithSlots } = await broker.clusterInfo(name);
+  const { nodeNumber, nodeNumberWithSlots, shape } = await broker.clusterInfo(name);
   const free = nodeNumber - nodeNumberWithSlots;
   const text = `cluster ${name} has no slot migrations`;
-  if (free === 0) return text;
+  if (shape !== undefined && shape.phase !== 'complete') {
+    return `${text}, but its shape is changing. To follow that, run "undermoon cluster scale ${name}"`;
+  }
+  if (free === 0 || shape !== undefined) return text;
   // Nodes are removed in groups of four, so it may not be possible to remove these.
   return `${text}; ${free} of its nodes own no slots. Run "undermoon cluster rebalance ${name}" to assign slots to them, or "remove-free" to remove them in groups of four`;
 }
 
-async function preview(
-  { broker, invocation }: Call,
-  change: ClusterChange,
-  desiredNodes?: number,
-): Promise<void> {
-  const plan = await broker.previewChange(change);
-  const warnings = await warnOfLastSpare({ broker, proxies: plan.addedProxies });
-  if (invocation.has('json')) {
-    const { addedProxies, removedProxies, nodeNumber, slotCount } = plan;
-    const migrations = plan.tasks.map(toTaskJson);
-    printJson({
-      plan: plan.clusterName,
-      nodeNumber,
-      addedProxies,
-      removedProxies,
-      slotCount,
-      migrations,
-      warnings,
-    });
-    return;
-  }
-  const lines = [`cluster ${plan.clusterName} would have ${desiredNodes ?? plan.nodeNumber} nodes`];
-  if (plan.addedProxies.length > 0) lines.push(`joining: ${plan.addedProxies.join(' ')}`);
-  if (plan.removedProxies.length > 0) lines.push(`leaving: ${plan.removedProxies.join(' ')}`);
-  if (plan.tasks.length > 0) {
-    lines.push(
-      `slots to migrate: ${plan.slotCount}`,
-      formatTable(TASK_HEAD, plan.tasks.map(formatTaskRow)),
-    );
-  }
-  const surplus = plan.nodeNumber - (desiredNodes ?? plan.nodeNumber);
-  if (surplus > 0) lines.push(`${surplus} nodes would be left without slots and removed`);
-  printText([...lines, ...warnings.map((message) => formatWarning({ message }))].join('\n'));
-}
-
-const TASK_HEAD: readonly string[] = ['FROM', 'TO', 'COUNT', 'SLOTS'];
-
-function formatTaskRow(task: MigrationTask): string[] {
-  const { from, to, slots } = toTaskJson(task);
-  return [from, to, String(countTaggedSlots([task.slots])), slots];
-}
-
-function toTaskJson({ slots }: MigrationTask): { from: string; to: string; slots: string } {
-  const { tag } = slots;
-  const [from, to] =
-    tag.kind === 'none' ? ['', ''] : [tag.meta.srcNodeAddress, tag.meta.dstNodeAddress];
-  return { from, to, slots: formatSlots([slots]) };
+async function preview(call: Call, change: ClusterChange, desiredNodes?: number): Promise<void> {
+  await printPlan(call, await call.broker.previewChange(change), desiredNodes);
 }

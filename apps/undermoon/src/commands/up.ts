@@ -9,11 +9,18 @@ import {
 } from '../command-line.ts';
 import { hasColor } from '../output/print.ts';
 import type { UpRequest } from '../up/run-up.ts';
+import { NODES_FLAG, readShapeFlags } from './shape-flags.ts';
 
-const DEFAULTS = { nodes: 4, spare: 1, port: 7001, brokerPort: 7799, dir: './.undermoon' } as const;
-/** The tour needs one pair of proxies to scale out and one to replace the killed host. */
-const TOUR_SPARE = 2;
-const NODES_MAX = 400;
+const DEFAULTS = {
+  shards: 3,
+  spare: 1,
+  port: 7001,
+  brokerPort: 7799,
+  dir: './.undermoon',
+} as const;
+/** The tour needs two hosts to scale out, and one to replace the killed host. */
+const TOUR_SPARE = 3;
+const LIMITS = { shards: 200, nodes: 400 };
 const SPARE_MAX = 50;
 const PORT_MAX = 65_535;
 
@@ -23,16 +30,14 @@ export const UP_COMMAND: Command = {
   args: [],
   summary: 'Run a local cluster with real Redis servers until you press Ctrl-C.',
   flags: [
-    {
-      name: 'nodes',
-      value: 'number',
-      doc: `Number of Redis servers, a multiple of 4 (default: ${DEFAULTS.nodes})`,
-    },
+    { name: 'shards', value: 'number', doc: `Number of shards (default: ${DEFAULTS.shards})` },
+    { name: 'replicas', value: 'number', doc: 'Replicas per shard: 0, 1 or 2 (default: 1)' },
     {
       name: 'spare',
-      value: 'pairs',
-      doc: `Number of spare proxy pairs; each proxy has two Redis servers (default: ${DEFAULTS.spare})`,
+      value: 'hosts',
+      doc: `Number of spare hosts, each a proxy with its Redis servers; with --nodes, pairs of hosts (default: ${DEFAULTS.spare})`,
     },
+    NODES_FLAG,
     { name: 'cluster', value: 'name', doc: 'Cluster name (default: demo)' },
     {
       name: 'secure',
@@ -77,7 +82,7 @@ export const UP_COMMAND: Command = {
   ],
   examples: [
     'undermoon up',
-    'undermoon up --nodes 8 --spare 0',
+    'undermoon up --shards 5 --replicas 2 --spare 0',
     'undermoon up --secure',
     'undermoon up --tour',
     'undermoon up --json --port 21001 --broker-port 21999 --dir /tmp/demo',
@@ -104,21 +109,18 @@ function readUpRequest(invocation: Invocation, self: string): UpRequest {
   const isTour = invocation.has('tour');
   const port = (flag: string, otherwise: number): number =>
     readInteger(invocation, flag, { min: 1, max: PORT_MAX, otherwise });
-  const nodes = readInteger(invocation, 'nodes', {
-    min: 4,
-    max: NODES_MAX,
-    otherwise: DEFAULTS.nodes,
-    also: 'a multiple of 4',
-  });
-  const sparePairs = readInteger(invocation, 'spare', {
-    min: isTour ? TOUR_SPARE : 0,
+  const { nodes, shards = DEFAULTS.shards, replicas } = readShapeFlags(invocation, LIMITS);
+  if (isTour && replicas === 0) throw usage('--tour kills a host, so it needs --replicas 1 or 2');
+  const hostsPerSpare = nodes === undefined ? 1 : 2;
+  const spares = readInteger(invocation, 'spare', {
+    min: 0,
     max: SPARE_MAX,
-    otherwise: isTour ? TOUR_SPARE : DEFAULTS.spare,
+    otherwise: isTour ? Math.ceil(TOUR_SPARE / hostsPerSpare) : DEFAULTS.spare,
   });
   const options = {
     name: invocation.text('cluster') ?? undefined,
-    nodes,
-    spareProxies: 2 * sparePairs,
+    ...(nodes === undefined ? { shards, replicas } : { nodes }),
+    spareProxies: hostsPerSpare * spares,
     host: invocation.text('host') ?? undefined,
     secure: invocation.has('secure'),
     port: port('port', DEFAULTS.port),

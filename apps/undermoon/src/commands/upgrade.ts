@@ -31,12 +31,17 @@ export const UPGRADE_COMMAND: Command = {
     'One at a time, each proxy is drained, restarted (by you or by --run), and undrained once its replicas are\n' +
     'in sync. Clients are paused for a few milliseconds and see no errors. The upgrade stops at the first failure.\n' +
     'To resume it, run it again and list the finished proxies in --done. Spares are restarted last.\n' +
+    'In a cluster without replicas, each master is first copied to a free server.\n' +
     'Brokers and coordinators are not covered.',
   flags: [
     {
       name: 'run',
       value: 'command',
       doc: 'Shell command that restarts a proxy; {address}, {host} and {port} are substituted (default: prompt for a manual restart)',
+    },
+    {
+      name: 'allow-downtime',
+      doc: 'Restart masters that have neither a replica nor a free server. Their slots are down meanwhile, and without persistence their data is lost',
     },
     { name: 'done', value: 'addresses', doc: 'Comma-separated proxies to skip' },
     {
@@ -54,6 +59,7 @@ export const UPGRADE_COMMAND: Command = {
 };
 
 const STEP_MESSAGES: Partial<Record<UpgradeEvent['step'], string>> = {
+  downtime: 'cannot be drained; its shards will be down while it restarts',
   drain: 'is being drained',
   restart: 'is ready to be restarted',
   sync: 'restarted; waiting for replicas to sync',
@@ -90,6 +96,7 @@ async function upgrade({ admin, invocation }: Call): Promise<void> {
       cluster,
       restart,
       skip,
+      allowDowntime: invocation.has('allow-downtime'),
       timeoutMs,
       onProgress,
     });
@@ -97,6 +104,7 @@ async function upgrade({ admin, invocation }: Call): Promise<void> {
     print('done', null, `cluster ${cluster}: ${length} proxies restarted\n${note}`);
   } catch (error) {
     if (!(error instanceof AdminError || error instanceof CommandError)) throw error;
+    if (error.code === 'INSUFFICIENT_SERVERS') hint = ', or pass --allow-downtime';
     throw new CommandError('FAILED', `${error.message}${hint}`, { cause: error });
   } finally {
     for (const signal of STOP_SIGNALS) process.off(signal, onSignal);

@@ -1,5 +1,5 @@
 /** Printed instead of an empty cluster list. */
-export const NO_CLUSTERS = 'no clusters yet: undermoon cluster create NAME --nodes 4';
+export const NO_CLUSTERS = 'no clusters yet: undermoon cluster create NAME --shards 3';
 
 /** Printed instead of an empty proxy list. */
 export const NO_PROXIES =

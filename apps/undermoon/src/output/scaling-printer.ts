@@ -3,6 +3,7 @@ import {
   type MigrationStatus,
   type ScalingEvent,
 } from '@undermoon/admin';
+import type { ShapeStatus } from '@undermoon/broker-api/client';
 
 import { LiveScreen } from './live-screen.ts';
 import { printJson, printText } from './print.ts';
@@ -10,16 +11,23 @@ import { formatTable } from './status-table.ts';
 
 const HEAD = ['FROM', 'TO', 'SLOTS', 'STATE', 'DONE', 'KEYS', 'MB/S', 'LAG', 'LEFT'] as const;
 const BAR_WIDTH = 10;
+const PHASES: Readonly<Record<ShapeStatus['phase'], string>> = {
+  syncing: 'assigning servers and waiting for replicas to sync',
+  migrating: 'migrating slots',
+  cleanup: 'waiting for the emptied shards to delete their migrated keys',
+  complete: 'checking the servers',
+};
 
 /** Prints the progress of a scaling operation as JSON lines, as text, or as a live table on a terminal. */
 export class ScalingPrinter {
   /** What the operation is waiting for, if anything. */
-  phase: 'migration' | 'cleanup' | null = null;
+  phase: 'shape' | 'migration' | 'cleanup' | null = null;
   readonly #cluster: string;
   readonly #isJson: boolean;
   readonly #screen: LiveScreen | null;
   #previous: readonly MigrationStatus[] = [];
   #previousAt = 0;
+  #lastStep = '';
 
   constructor(cluster: string, isJson: boolean) {
     this.#cluster = cluster;
@@ -32,6 +40,9 @@ export class ScalingPrinter {
       case 'waiting':
         this.phase = event.phase;
         return;
+      case 'shape':
+        this.phase = 'shape';
+        return this.#printShape(event.status);
       case 'progress':
         return this.#printProgress(event.migrations);
       case 'migrated':
@@ -62,6 +73,13 @@ export class ScalingPrinter {
         this.phase = null;
         return this.#printRemoval(event.nodes, event.keysLeft);
     }
+  }
+
+  #printShape(status: ShapeStatus): void {
+    const step = status.blocker === null ? PHASES[status.phase] : `blocked: ${status.blocker}`;
+    if (this.#isJson) printJson({ event: 'shape', ...status });
+    else if (step !== this.#lastStep) this.#printLine(step);
+    this.#lastStep = step;
   }
 
   #printProgress(migrations: readonly MigrationStatus[]): void {

@@ -73,9 +73,9 @@ export function formatEvent(event: UpEvent): string {
 }
 
 const TOUR_TEXTS: Readonly<Record<TourStep, string>> = {
-  grow: 'scaling out to twice as many nodes',
-  'lose-host': 'killing a host (one proxy and two Redis servers)',
-  shrink: 'scaling back in',
+  grow: 'adding two shards',
+  'lose-host': 'killing a host (a proxy and its Redis servers)',
+  shrink: 'removing two shards',
 };
 
 function describeTour({ commands, errors, lost, slowestMs, firstError }: WorkloadReport): string {

@@ -1,6 +1,7 @@
 import type { LocalCluster, LocalProcess } from '@undermoon/local-cluster';
 import { quoteForShell } from '@undermoon/runtime';
 
+import { formatShape } from '../output/shape-plan.ts';
 import { formatConnectInfo, type ConnectInfo } from './connect-info.ts';
 
 /** A listening process. */
@@ -27,6 +28,9 @@ export interface ReadyInfo {
   readonly brokerPid: number;
   readonly brokerMetricsAddress: string | null;
   readonly cluster: string;
+  readonly shards: number;
+  /** Replicas per shard. */
+  readonly replicas: number;
   readonly coordinators: readonly ReadyProcess[];
   readonly proxies: readonly (ReadyProcess & {
     /** The address that clients use for replica reads. */
@@ -49,6 +53,7 @@ export interface ReadyInfo {
 /** Describes a cluster that has started. */
 export function createReadyInfo(
   cluster: LocalCluster,
+  { shards, replicas }: Pick<ReadyInfo, 'shards' | 'replicas'>,
   connect: ConnectInfo | null,
   backup: BackupInfo | null,
   startedInMs: number,
@@ -59,6 +64,8 @@ export function createReadyInfo(
     brokerPid: cluster.broker.pid,
     brokerMetricsAddress: cluster.broker.metricsAddress,
     cluster: cluster.name,
+    shards,
+    replicas,
     coordinators: cluster.coordinators.map(describeProcess),
     proxies: cluster.proxies.map((proxy) => ({
       ...describeProcess(proxy),
@@ -98,7 +105,9 @@ export function formatReadyMessage(
     .filter((address) => !members.includes(address));
   const scheme = (info.connect?.caFile ?? null) === null ? 'redis' : 'rediss';
   // Not the victim's, so that its clients stay connected during the suggested failover.
-  const standalone = info.proxies.find(({ address }) => address === members[1])?.standaloneAddress;
+  const standalone = info.proxies.find(
+    ({ address }) => address === (members[1] ?? seed),
+  )?.standaloneAddress;
   const tokenFile = info.connect?.brokerTokenFile;
   const login =
     tokenFile === undefined ? 'open it in a browser' : `log in with the token in ${tokenFile}`;
@@ -107,6 +116,7 @@ export function formatReadyMessage(
     '',
     `  cluster       ${scheme}://${seed} (for cluster clients)`,
     `  standalone    ${scheme}://${standalone} (for all other clients)`,
+    `  shape         ${formatShape(info)}`,
     `  proxies       ${members.join(' ')}`,
     ...(spares.length === 0 ? [] : [`  spare         ${spares.join(' ')}`]),
     `  broker        ${info.broker}`,
@@ -124,7 +134,9 @@ export function formatReadyMessage(
           `  ${self} status --broker ${info.broker}`,
         ]
       : [...formatConnectInfo(info.connect), 'Try:']),
-    `  kill -9 ${kill}     # kill a proxy and its Redis servers, and watch the failover`,
+    info.replicas === 0
+      ? `  ${self} cluster scale ${info.cluster} --replicas 1 --dry-run --broker ${info.broker}`
+      : `  kill -9 ${kill}     # kill a proxy and its Redis servers, and watch the failover`,
     '',
     ...formatBackupHints(info, self),
     'Press Ctrl-C to stop.',

@@ -31,6 +31,8 @@ export interface UpRequest {
 /** The flag that sets each option which an error message of the launcher may name. */
 const FLAGS: Readonly<Record<string, string>> = {
   name: '--cluster',
+  shards: '--shards',
+  replicas: '--replicas',
   nodes: '--nodes',
   host: '--host',
   secure: '--secure',
@@ -67,7 +69,10 @@ export async function runUp(request: UpRequest, reporter: Reporter): Promise<num
       const members = (await cluster.getMembers()).map(({ address }) => address);
       const files = cluster.credentialFiles;
       const connect = files === null ? null : prepareConnectInfo(cluster, files, self);
-      const info = createReadyInfo(cluster, connect, backup?.info ?? null, Date.now() - startedAt);
+      const { nodes = 0, shards = nodes / 2, replicas = 1 } = options;
+      const elapsedMs = Date.now() - startedAt;
+      const shape = { shards, replicas };
+      const info = createReadyInfo(cluster, shape, connect, backup?.info ?? null, elapsedMs);
       reporter.ready(info, members);
       const report = await watch(cluster, isTour, reporter, signal);
       const reason = report === null ? String(signal.reason) : 'tour finished';

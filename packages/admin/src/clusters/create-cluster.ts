@@ -1,21 +1,17 @@
+import type { ClusterPlan, ClusterShape } from '@undermoon/broker-api/client';
 import { DURABILITIES as MODES } from '@undermoon/cluster-meta';
-import {
-  checkPositiveInteger,
-  invalidArgument,
-  runOperation,
-  toClusterName,
-  type ClusterOptions,
-} from '../context.ts';
+import { invalidArgument, runOperation, toClusterName, type ClusterOptions } from '../context.ts';
 import { AdminError } from '../errors.ts';
 import { countKeysWithFallback } from '../key-counts.ts';
+import { checkShapeOptions, rethrowShapeError, type ShapeOptions } from './shape-request.ts';
 
 /** The values of a cluster's `durability` setting. */
 export const DURABILITIES: readonly string[] = MODES;
 
-/** Options of `createCluster`. */
-export interface CreateClusterOptions extends ClusterOptions {
-  /** The number of Redis servers, a multiple of 4. */
-  readonly nodes: number;
+const OPTION_NAMES = ['cluster', 'shards', 'replicas', 'nodes', 'durability'] as const;
+
+/** Options of `createCluster`. It needs `shards` or `nodes`, and `replicas` defaults to 1. */
+export interface CreateClusterOptions extends ClusterOptions, ShapeOptions {
   /** One of `DURABILITIES`. Default: the broker's. */
   readonly durability?: string | undefined;
 }
@@ -27,17 +23,20 @@ export interface CreatedCluster {
   readonly existingKeys: number | null;
 }
 
-/** Creates a cluster from free proxies. Coordinators configure the proxies shortly afterwards. */
+/**
+ * Creates a cluster from free proxies. Coordinators configure the proxies shortly afterwards.
+ * @throws AdminError INSUFFICIENT_SERVERS
+ */
 export function createCluster(options: CreateClusterOptions): Promise<CreatedCluster> {
-  return runOperation(options, ['cluster', 'nodes', 'durability'], async ({ broker, access }) => {
-    const { nodes } = options;
+  return runOperation(options, OPTION_NAMES, async ({ broker, access }) => {
+    const size = readSize(options);
     const durability = MODES.find((mode) => mode === options.durability);
     const name = toClusterName(options.cluster);
-    checkPositiveInteger('nodes', nodes);
     if (durability !== options.durability) {
       throw invalidArgument('durability', DURABILITIES.join(', '), options.durability);
     }
-    await broker.createCluster(name, nodes, { durability });
+    const creation = broker.createCluster(name, size, { durability });
+    await (typeof size === 'number' ? creation : creation.catch(rethrowShapeError));
     const meta = await broker.cluster(name);
     if (meta === null) throw new AdminError('REFUSED', `cluster ${name} was deleted concurrently`);
     if (durability !== undefined && meta.config.durability !== durability) {
@@ -49,4 +48,25 @@ export function createCluster(options: CreateClusterOptions): Promise<CreatedClu
       existingKeys: await countKeysWithFallback(meta.nodes, access),
     };
   });
+}
+
+/**
+ * Returns where `createCluster` would place the shards, and what could then fail. It changes nothing.
+ * @throws AdminError INSUFFICIENT_SERVERS
+ */
+export function previewCreation(options: CreateClusterOptions): Promise<ClusterPlan> {
+  return runOperation(options, OPTION_NAMES, async ({ broker }) => {
+    const size = readSize(options);
+    const change = { kind: 'createCluster', name: toClusterName(options.cluster) } as const;
+    if (typeof size === 'number') return broker.previewChange({ ...change, nodeNumber: size });
+    return broker.previewChange({ ...change, ...size }).catch(rethrowShapeError);
+  });
+}
+
+function readSize(options: ShapeOptions): ClusterShape | number {
+  checkShapeOptions(options);
+  const { shards, replicas, nodes } = options;
+  if (nodes !== undefined) return nodes;
+  if (shards !== undefined) return { shards, replicas };
+  throw invalidArgument('shards', 'a positive integer', shards);
 }

@@ -3,8 +3,10 @@ import {
   fitsInMemory,
   REBALANCE_LIMITS,
   type BrokerClient,
+  type ClusterPlan,
   type RebalancePlan,
   type RebalanceQuery,
+  type ShapeRequest,
 } from '@undermoon/broker-api/client';
 import type { ClusterName } from '@undermoon/cluster-meta';
 
@@ -12,6 +14,7 @@ import { throwIfAborted } from '../abort.ts';
 import {
   checkPositiveInteger,
   runAbortable,
+  toAddress,
   toClusterName,
   type ClusterOptions,
 } from '../context.ts';
@@ -22,7 +25,9 @@ import {
   type ScalingEvent,
 } from '../migrations/follow-migrations.ts';
 import { countNodesAfterMigrations } from '../migrations/slot-ownership.ts';
+import { followShape, requireShape } from './follow-shape.ts';
 import { CHUNK_NODES, freeNodes, hasFreeChunk } from './free-nodes.ts';
+import { checkShapeOptions, rethrowShapeError, type ShapeOptions } from './shape-request.ts';
 
 /** Options of `removeFreeNodes`. */
 export interface ScalingOptions extends ClusterOptions {
@@ -35,63 +40,145 @@ export interface RebalancePlanOptions extends ClusterOptions, RebalanceQuery {}
 
 /** Options of `rebalanceCluster`. */
 export interface RebalanceOptions extends ScalingOptions {
-  /** Resolves as soon as the migrations are planned. They continue on their own. */
+  /** Resolves as soon as the change is planned. It continues on its own. */
   readonly detach?: boolean | undefined;
   /** A result of `planRebalance` to carry out. By default, the number of slots is evened out. */
   readonly plan?: RebalancePlan | undefined;
 }
 
-/** Options of `scaleCluster`. */
-export interface ScaleOptions extends Omit<RebalanceOptions, 'plan'> {
-  /** The desired number of Redis servers, a multiple of 4. */
-  readonly nodes: number;
+/** Options of `scaleCluster`. An omitted count stays as it is. */
+export interface ScaleOptions extends Omit<RebalanceOptions, 'plan'>, ShapeOptions {
+  /** The addresses of proxies that leave the cluster. Their servers are moved to other proxies first. Not for chunks. */
+  readonly vacate?: readonly string[] | undefined;
   /** Scales in even if the data does not fit into `maxmemory` of the remaining masters. */
   readonly force?: boolean | undefined;
 }
 
 /** The result of `scaleCluster` and `rebalanceCluster`. */
 export interface ScalingResult {
-  /** The number of slot migrations that were planned. */
+  /** The number of slot migrations that were planned or, for a change of shape, seen to finish. */
   readonly migrationCount: number;
 }
 
+const SCALE_OPTIONS = ['shards', 'replicas', 'nodes', 'vacate', 'force', 'detach'] as const;
+
 /**
- * Scales a cluster out or in, waits for the slot migrations, and removes nodes that are left without
- * slots. Aborting does not stop the migrations; calling it again resumes the wait.
- * @throws AdminError INSUFFICIENT_MEMORY, MIGRATION_PAUSED, MIGRATION_CANCELLED or INTERRUPTED
+ * Changes the number of shards or replicas, and waits until all slots have migrated and every replica is in sync.
+ * Aborting does not stop the change. Calling it again, also without any count, resumes the wait.
+ * @throws AdminError INSUFFICIENT_SERVERS, INSUFFICIENT_MEMORY, REFUSED if the counts do not fit the cluster's layout,
+ * MIGRATION_PAUSED, MIGRATION_CANCELLED, TIMEOUT or INTERRUPTED
  */
 export function scaleCluster(options: ScaleOptions): Promise<ScalingResult> {
-  return runScaling(options, ['nodes', 'force', 'detach'], async (context) => {
-    const { broker, cluster, signal } = context;
-    const { nodes, force = false, detach = false } = options;
-    checkPositiveInteger('nodes', nodes);
-    if (!(await isAlreadyPlanned(broker, cluster, nodes))) {
-      if (!force) await checkMemory(broker, cluster, nodes);
-      // The broker would remove free nodes at once, with the keys that they have not deleted yet.
-      const current = (await broker.cluster(cluster))?.nodes ?? [];
-      const isScaleIn = nodes < current.length && nodes % CHUNK_NODES === 0;
-      if (isScaleIn && hasFreeChunk(current)) await freeNodes(context, nodes);
-      throwIfAborted(signal);
-      await broker.scaleCluster(cluster, nodes);
+  return runScaling(options, SCALE_OPTIONS, async (context) => {
+    const { broker, cluster } = context;
+    const request = toShapeRequest(options);
+    if (options.nodes !== undefined) return scaleChunks(context, options.nodes, options);
+    if ((request.shards ?? request.replicas ?? request.vacate) !== undefined) {
+      await broker.changeShape(cluster, request).catch(rethrowShapeError);
     }
-    const [{ migrations }, info] = await Promise.all([
-      broker.migrations(cluster),
-      broker.clusterInfo(cluster),
-    ]);
-    const migrationCount = migrations.length;
-    const surplusNodes = migrationCount === 0 ? 0 : info.nodeNumber - nodes;
-    context.emit({ type: 'planned', migrationCount, surplusNodes });
-    if (!detach && migrationCount > 0) await followMigrations(context);
-    if (!detach && surplusNodes > 0) await freeNodes(context, nodes);
+    if (options.detach === true) return { migrationCount: 0 };
+    const status = requireShape(await broker.clusterInfo(cluster));
+    const { shards = status.desiredShards, replicas = status.desiredReplicas } = request;
+    const migrationCount = await followShape(context, { shards, replicas });
+    await checkVacated(context, request.vacate ?? []);
     return { migrationCount };
   });
 }
 
 /**
- * Runs the memory check of `scaleCluster` without changing anything.
+ * Returns what `scaleCluster` would move, and what could then fail. It changes nothing.
+ * @throws AdminError INSUFFICIENT_SERVERS, INSUFFICIENT_MEMORY or REFUSED
+ */
+export function previewScaling(options: Omit<ScaleOptions, 'nodes'>): Promise<ClusterPlan> {
+  const names = SCALE_OPTIONS.filter((name) => name !== 'nodes');
+  return runScaling(options, names, ({ broker, cluster: name }) =>
+    broker
+      .previewChange({ kind: 'changeShape', name, ...toShapeRequest(options) })
+      .catch(rethrowShapeError),
+  );
+}
+
+/**
+ * Converts a cluster of chunks, so that it can have any shape. That moves no data, and cannot be reversed. It does
+ * nothing to any other cluster.
+ * @returns The number of shards, and of replicas per shard.
+ * @throws AdminError REFUSED if a proxy or coordinator runs undermoon 0.6
+ */
+export function convertCluster(
+  options: ClusterOptions,
+): Promise<{ shards: number; replicas: number }> {
+  return runAbortable(options, ['cluster'], async ({ broker }) => {
+    const name = toClusterName(options.cluster);
+    if ((await broker.clusterInfo(name)).shape === undefined) {
+      await broker.changeShape(name, { layout: 'shards' }).catch(rethrowShapeError);
+    }
+    const { shards, replicas } = requireShape(await broker.clusterInfo(name));
+    return { shards, replicas };
+  });
+}
+
+function toShapeRequest(options: ScaleOptions): ShapeRequest {
+  checkShapeOptions(options);
+  const { shards, replicas, nodes, force: isForced = false } = options;
+  if (nodes !== undefined && options.vacate !== undefined) {
+    throw new AdminError('INVALID_ARGUMENT', 'nodes: cannot be combined with vacate');
+  }
+  const vacate = options.vacate?.map((address) => toAddress(address, 'vacate'));
+  return { shards, replicas, vacate, isForced };
+}
+
+/** A cancelled move leaves the counts as they are, so they do not show it. */
+async function checkVacated(
+  { broker, cluster }: ScalingContext,
+  proxies: readonly string[],
+): Promise<void> {
+  if (proxies.length === 0) return;
+  const nodes = (await broker.cluster(cluster))?.nodes ?? [];
+  const left = nodes.find(
+    (node) => node.shard !== undefined && proxies.includes(node.proxyAddress),
+  );
+  if (left === undefined) return;
+  const message = `the change was cancelled or replaced, and ${left.address} is still in shard ${left.shard}`;
+  throw new AdminError('MIGRATION_CANCELLED', message);
+}
+
+/** Migrates the slots, and then removes the chunks that are left without any. */
+async function scaleChunks(
+  context: ScalingContext,
+  nodes: number,
+  { force = false, detach = false }: ScaleOptions,
+): Promise<ScalingResult> {
+  const { broker, cluster, signal } = context;
+  if ((await broker.clusterInfo(cluster)).shape !== undefined) {
+    const message = `cluster ${cluster} does not consist of chunks. Scale it with --shards and --replicas`;
+    throw new AdminError('REFUSED', message);
+  }
+  if (!(await isAlreadyPlanned(broker, cluster, nodes))) {
+    if (!force) await checkMemory(broker, cluster, nodes);
+    // The broker would remove free nodes at once, with the keys that they have not deleted yet.
+    const current = (await broker.cluster(cluster))?.nodes ?? [];
+    const isScaleIn = nodes < current.length && nodes % CHUNK_NODES === 0;
+    if (isScaleIn && hasFreeChunk(current)) await freeNodes(context, nodes);
+    throwIfAborted(signal);
+    await broker.scaleCluster(cluster, nodes);
+  }
+  const [{ migrations }, info] = await Promise.all([
+    broker.migrations(cluster),
+    broker.clusterInfo(cluster),
+  ]);
+  const migrationCount = migrations.length;
+  const surplusNodes = migrationCount === 0 ? 0 : info.nodeNumber - nodes;
+  context.emit({ type: 'planned', migrationCount, surplusNodes });
+  if (!detach && migrationCount > 0) await followMigrations(context);
+  if (!detach && surplusNodes > 0) await freeNodes(context, nodes);
+  return { migrationCount };
+}
+
+/**
+ * Runs the memory check of `scaleCluster` for a cluster of chunks, without changing anything.
  * @throws AdminError INSUFFICIENT_MEMORY
  */
-export function checkScaleIn(options: ClusterOptions & Pick<ScaleOptions, 'nodes'>): Promise<void> {
+export function checkScaleIn(options: ClusterOptions & { readonly nodes: number }): Promise<void> {
   return runAbortable(options, ['cluster', 'nodes'], async ({ broker }) => {
     checkPositiveInteger('nodes', options.nodes);
     return checkMemory(broker, toClusterName(options.cluster), options.nodes);

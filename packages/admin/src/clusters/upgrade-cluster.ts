@@ -13,14 +13,23 @@ import {
 } from '../context.ts';
 import { AdminError } from '../errors.ts';
 import { withProbe } from '../node-probe.ts';
+import { isMovingMasters } from '../proxies/role-changes.ts';
 import { Inspector } from '../status/inspector.ts';
 import { findAvailabilityProblems } from '../status/availability.ts';
-import { isUnresponsive, type ProxyStatus, type Snapshot } from '../status/snapshot.ts';
+import {
+  isUnresponsive,
+  type NodeStatus,
+  type ProxyStatus,
+  type Snapshot,
+} from '../status/snapshot.ts';
 
 /** Progress of `upgradeCluster`. A proxy stays drained from its `drained` until its `undrain` step. */
 export interface UpgradeEvent {
-  /** `unreachable` is the only step of a spare that is left out because it or one of its Redis servers is down. */
-  readonly step: 'drain' | 'drained' | 'restart' | 'sync' | 'undrain' | 'unreachable';
+  /**
+   * `unreachable` is the only step of a spare that is left out because it or one of its Redis servers is down.
+   * `downtime` is reported before the first restart, for each proxy that `allowDowntime` applies to.
+   */
+  readonly step: 'downtime' | 'drain' | 'drained' | 'restart' | 'sync' | 'undrain' | 'unreachable';
   readonly address: string;
   /** The position of this proxy, from 1 to `total`. */
   readonly position: number;
@@ -35,6 +44,11 @@ export interface UpgradeOptions extends ClusterOptions {
   readonly skip?: readonly string[] | undefined;
   /** Restarts only these members or spares, even a spare that is down. Default: all members and spares. */
   readonly only?: readonly string[] | undefined;
+  /**
+   * Restarts masters that have neither a replica nor a free server to move to. Their slots are down meanwhile, and
+   * without persistence their data is lost. Default: false.
+   */
+  readonly allowDowntime?: boolean | undefined;
   /** Time limit for each wait. Default: 600,000. */
   readonly timeoutMs?: number | undefined;
   /** Called for each step of the upgrade. */
@@ -49,10 +63,11 @@ interface Upgrade extends Context {
 const POLL_INTERVAL_MS = 500;
 /** Outlasts a leader change, but reports a wrong broker address soon. */
 const FIRST_CONTACT_MS = 30_000;
-/** A replica is not in sync yet, the partner was just reported, or the broker is restarting or changing its leader. */
+/** A replica is not in sync yet, its proxy was just reported, or the broker is restarting or changing its leader. */
 const RETRYABLE_CODES: ReadonlySet<string> = new Set([
   'PROXY_NOT_SYNC',
   'NO_AVAILABLE_RESOURCE',
+  'NODE_NUMBER_CHANGING',
   'RETRY',
   'BROKER_UNREACHABLE',
   'BROKER_TIMEOUT',
@@ -64,10 +79,19 @@ const RETRYABLE_CODES: ReadonlySet<string> = new Set([
  * are in sync, and gives it masters again. Spares come last. It stops at the first failure, which
  * may leave that proxy drained. The next run restarts a drained proxy even if it is down.
  * @returns The addresses of the restarted proxies.
- * @throws AdminError REFUSED if the cluster or a proxy is unknown or a password is missing, TIMEOUT or INTERRUPTED, or the error of `restart`
+ * @throws AdminError REFUSED if the cluster or a proxy is unknown or a password is missing, INSUFFICIENT_SERVERS
+ * before any restart if one would cause downtime, TIMEOUT or INTERRUPTED, or the error of `restart`
  */
 export function upgradeCluster(options: UpgradeOptions): Promise<readonly string[]> {
-  const own = ['cluster', 'restart', 'skip', 'only', 'timeoutMs', 'onProgress'] as const;
+  const own = [
+    'cluster',
+    'restart',
+    'skip',
+    'only',
+    'allowDowntime',
+    'timeoutMs',
+    'onProgress',
+  ] as const;
   return runOperation(options, own, async (context) => {
     const { restart, only, timeoutMs = 600_000, onProgress } = options;
     const cluster = toClusterName(options.cluster);
@@ -81,6 +105,13 @@ export function upgradeCluster(options: UpgradeOptions): Promise<readonly string
       const first = { ...upgrade, timeoutMs: Math.min(timeoutMs, FIRST_CONTACT_MS) };
       const snapshot = await poll(first, null, () => inspector.snapshot());
       const proxies = selectProxies(snapshot, cluster, options);
+      const undrainable = await findUndrainable(upgrade, snapshot, proxies);
+      if (undrainable.length > 0 && options.allowDowntime !== true)
+        throw createDowntimeError(undrainable, cluster);
+      for (const proxy of undrainable) {
+        const position = proxies.indexOf(proxy) + 1;
+        onProgress?.({ step: 'downtime', address: proxy.address, position, total: proxies.length });
+      }
       const restarted: string[] = [];
       for (const [index, { address }] of proxies.entries()) {
         const report = (step: UpgradeEvent['step']): void =>
@@ -90,7 +121,9 @@ export function upgradeCluster(options: UpgradeOptions): Promise<readonly string
           report('unreachable');
           continue;
         }
-        await upgradeProxy(upgrade, proxy, restart, report);
+        if (undrainable.some((each) => each.address === address)) {
+          await restartProxy(upgrade, proxy, await fetchRunIds(upgrade, proxy), restart, report);
+        } else await upgradeProxy(upgrade, proxy, restart, report);
         restarted.push(address);
       }
       return restarted;
@@ -117,6 +150,52 @@ function selectProxies(
     .toSorted((a, b) => rank(a) - rank(b));
 }
 
+/** Lists the proxies whose masters have no replicas by design, and cannot be moved to free servers. */
+async function findUndrainable(
+  upgrade: Upgrade,
+  snapshot: Snapshot,
+  proxies: readonly ProxyStatus[],
+): Promise<ProxyStatus[]> {
+  const { broker } = upgrade;
+  const undrainable: ProxyStatus[] = [];
+  for (const proxy of proxies) {
+    const { address, cluster: name, nodes } = proxy;
+    if (name === null || !nodes.some(isShardMaster)) continue;
+    const members = snapshot.proxies.filter(({ cluster }) => cluster === name);
+    if (members.some((each) => each.nodes.some(({ role }) => role === 'replica'))) continue;
+    const canMove = await poll(upgrade, address, async () => {
+      if ((await broker.clusterInfo(name)).shape?.desiredReplicas !== 0) return true;
+      try {
+        await broker.previewChange({ kind: 'changeShape', name, vacate: [address] });
+        return true;
+      } catch (error) {
+        if (error instanceof BrokerClientError && error.code === 'NO_AVAILABLE_RESOURCE')
+          return false;
+        throw error;
+      }
+    });
+    if (!canMove) undrainable.push(proxy);
+  }
+  return undrainable;
+}
+
+function createDowntimeError(proxies: readonly ProxyStatus[], cluster: ClusterName): AdminError {
+  const outages = proxies.map(({ address, nodes }) => {
+    const shards = nodes.filter(isShardMaster).map(({ shard }) => `shard ${shard}`);
+    return `${shards.join(' and ')} on ${address}`;
+  });
+  return new AdminError(
+    'INSUFFICIENT_SERVERS',
+    `cluster ${cluster} has no replicas and too few free servers. A restart would take down ${outages.join(', ')}, and without persistence lose their data. ` +
+      'Add servers with "undermoon proxy add <address> --redis <servers>"',
+  );
+}
+
+/** A member's unused servers are listed as masters too. */
+function isShardMaster({ role, shard, slotCount }: NodeStatus): boolean {
+  return role === 'master' && (shard !== null || slotCount > 0);
+}
+
 function requireProxy(proxies: readonly ProxyStatus[], address: string): ProxyStatus {
   const proxy = proxies.find((each) => each.address === address);
   if (proxy !== undefined) return proxy;
@@ -129,18 +208,41 @@ async function upgradeProxy(
   restart: UpgradeOptions['restart'],
   report: (step: UpgradeEvent['step']) => void,
 ): Promise<void> {
-  const { broker, signal } = upgrade;
+  const { broker } = upgrade;
   const { address } = proxy;
   // Fetched first, so that nothing slow comes between the last check and the restart.
   const before = await fetchRunIds(upgrade, proxy);
   report('drain');
   await poll(upgrade, address, () => broker.drainProxy(address));
   report('drained');
+  await poll(upgrade, address, async () =>
+    (await isMovingMasters(broker, address))
+      ? 'its former masters are still in their shards'
+      : null,
+  );
   const mayBeDown = proxy.isDrained || proxy.cluster === null;
   const drained = await waitUntilAvailable(upgrade, address, { mayBeDown });
   if (!drained.isDrained || hasMasters(drained)) {
     throw new AdminError('REFUSED', `${address} was undrained or has masters again; try again`);
   }
+  const { cluster } = await restartProxy(upgrade, proxy, before, restart, report);
+  report('undrain');
+  await poll(upgrade, address, () => broker.undrainProxy(address));
+  if (cluster === null) return;
+  await poll(upgrade, address, () => broker.balanceCluster(cluster).catch(ignoreMixedVersions));
+  await waitUntilAvailable(upgrade, address);
+}
+
+/** Restarts a proxy whose processes have the run IDs in `before`, and waits until its cluster is healthy again. */
+async function restartProxy(
+  upgrade: Upgrade,
+  proxy: ProxyStatus,
+  before: readonly string[],
+  restart: UpgradeOptions['restart'],
+  report: (step: UpgradeEvent['step']) => void,
+): Promise<ProxyStatus> {
+  const { signal } = upgrade;
+  const { address } = proxy;
   report('restart');
   await unlessAborted(signal, `aborted while restarting ${address}`, () => restart(address));
   await poll(upgrade, address, async () => {
@@ -150,15 +252,10 @@ async function upgradeProxy(
     return isUnchanged ? 'neither the proxy nor its Redis servers were restarted' : null;
   });
   report('sync');
-  const { cluster } = await waitUntilAvailable(upgrade, address);
-  report('undrain');
-  await poll(upgrade, address, () => broker.undrainProxy(address));
-  if (cluster === null) return;
-  await poll(upgrade, address, () => broker.balanceCluster(cluster).catch(ignoreMixedVersions));
-  await waitUntilAvailable(upgrade, address);
+  return waitUntilAvailable(upgrade, address);
 }
 
-// The chunk is balanced once the partner has been upgraded too.
+// The shard is balanced once its other servers have been upgraded too.
 function ignoreMixedVersions(error: unknown): void {
   if (!(error instanceof BrokerClientError && error.code === 'VERSIONS_DIFFER')) throw error;
 }
@@ -170,7 +267,7 @@ function isDown({ epoch, requiresAuth, nodes }: ProxyStatus): boolean {
 // A proxy that still follows old metadata may serve the masters that it had before.
 function hasMasters({ cluster, nodes, epoch, desiredEpoch, coveredSlots }: ProxyStatus): boolean {
   const isBehind = coveredSlots === SLOT_COUNT && (epoch ?? 0) < desiredEpoch;
-  return cluster !== null && (isBehind || nodes.some(({ role }) => role === 'master'));
+  return cluster !== null && (isBehind || nodes.some(isShardMaster));
 }
 
 /**

@@ -1,3 +1,4 @@
+import type { ShapeStatus } from '@undermoon/broker-api/client';
 import {
   NO_PROGRESS,
   type ClusterName,
@@ -33,6 +34,8 @@ export interface MigrationList {
 export type ScalingEvent =
   /** The broker has planned the migrations. `surplusNodes` will own no slots afterwards. */
   | { readonly type: 'planned'; readonly migrationCount: number; readonly surplusNodes: number }
+  /** The state of a change of shape, at first and whenever it changes. */
+  | { readonly type: 'shape'; readonly status: ShapeStatus }
   /** The operation starts waiting for migrations, or for nodes without slots to become empty. */
   | { readonly type: 'waiting'; readonly phase: 'migration' | 'cleanup' }
   /** All unfinished migrations, twice a second. The last such event has none. */
@@ -73,15 +76,17 @@ export function getMigrations(options: ClusterOptions): Promise<MigrationList> {
 
 /**
  * Reports the progress of a cluster's migrations until none is left.
+ * @returns The number of migrations that it saw finish.
  * @throws AdminError MIGRATION_PAUSED, MIGRATION_CANCELLED or INTERRUPTED
  */
-export async function followMigrations(context: ScalingContext): Promise<void> {
+export async function followMigrations(context: ScalingContext): Promise<number> {
   const { broker, cluster, signal, emit } = context;
   const query = <T>(request: () => Promise<T>): Promise<T> =>
     retryWhileBrokerIsDown(request, () => emit({ type: 'broker-unreachable' }), signal);
   const reader = new ProgressReader(context);
   let previous: readonly MigrationStatus[] = [];
   let cancelledSlots = 0;
+  let finishedCount = 0;
   emit({ type: 'waiting', phase: 'migration' });
   try {
     for (;;) {
@@ -94,6 +99,7 @@ export async function followMigrations(context: ScalingContext): Promise<void> {
       for (const migration of ended) {
         const isCancelled = isSlotOwnedBy(meta?.nodes ?? [], migration.firstSlot, migration.from);
         if (isCancelled) cancelledSlots += migration.slotCount;
+        else finishedCount++;
         emit({ type: isCancelled ? 'cancelled' : 'migrated', migration });
       }
       emit({ type: 'progress', migrations });
@@ -106,7 +112,7 @@ export async function followMigrations(context: ScalingContext): Promise<void> {
   } finally {
     reader.close();
   }
-  if (cancelledSlots === 0) return;
+  if (cancelledSlots === 0) return finishedCount;
   throw new AdminError(
     'MIGRATION_CANCELLED',
     `the migration of ${cancelledSlots} slots was cancelled`,

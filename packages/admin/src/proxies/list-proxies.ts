@@ -11,6 +11,8 @@ export interface ProxyInfo {
   readonly address: string;
   readonly replicaAddress: string | null;
   readonly redis: readonly string[];
+  /** The servers of a cluster's proxy that are in no shard. */
+  readonly spareServers: readonly string[];
   readonly host: string;
   readonly zone: string | null;
   readonly weight: number;
@@ -24,6 +26,8 @@ export interface ProxyInfo {
 export function listProxies(options: AdminOptions): Promise<ProxyInfo[]> {
   return runAbortable(options, [], async ({ broker }) => {
     const [store, reported] = await Promise.all([broker.topology(), broker.failures()]);
+    const shards = [...store.clusters.values()].flatMap((cluster) => cluster.shards);
+    const used = new Set(shards.flatMap(({ servers }) => servers.map(({ address }) => address)));
     return [...store.proxies.values()]
       .toSorted((a, b) => a.proxyAddress.localeCompare(b.proxyAddress, 'en', { numeric: true }))
       .map((proxy) => {
@@ -32,7 +36,19 @@ export function listProxies(options: AdminOptions): Promise<ProxyInfo[]> {
         let state: ProxyState = proxy.isDrained ? 'drained' : 'ok';
         if (reported.includes(address)) state = 'reported';
         if (store.failedProxies.has(address)) state = 'failed';
-        return { address, replicaAddress, redis, host, zone, weight, index, cluster, state };
+        const spareServers = cluster === null ? [] : redis.filter((server) => !used.has(server));
+        return {
+          address,
+          replicaAddress,
+          redis,
+          spareServers,
+          host,
+          zone,
+          weight,
+          index,
+          cluster,
+          state,
+        };
       });
   });
 }

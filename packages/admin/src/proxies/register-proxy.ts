@@ -1,4 +1,8 @@
-import { BrokerClientError, type StoredProxy } from '@undermoon/broker-api/client';
+import {
+  BrokerClientError,
+  PROXY_SERVERS_MAX,
+  type StoredProxy,
+} from '@undermoon/broker-api/client';
 import { getAddressHost, parseNodeAddress, type NodeAddress } from '@undermoon/cluster-meta';
 
 import { invalidArgument, runOperation, toAddress, type ProxyOptions } from '../context.ts';
@@ -7,7 +11,7 @@ import { type NodeProbe, withProbe } from '../node-probe.ts';
 
 /** Options of `registerProxy`. For a proxy that is already registered, omitted values are kept. */
 export interface RegisterProxyOptions extends ProxyOptions {
-  /** The addresses of its two Redis servers. Required for a new proxy. */
+  /** The addresses of its 1 to 64 Redis servers. Required for a new proxy. Those that are in shards must stay. */
   readonly redis?: readonly string[] | undefined;
   /** Its failure domain. Default: the host of `address`. */
   readonly host?: string | undefined;
@@ -33,8 +37,8 @@ export interface RegisteredProxy {
 
 /**
  * Registers a proxy, or clears the failure marks of a registered one.
- * @throws AdminError REFUSED for what the broker would silently ignore: a change of the Redis
- * servers, host or index, or a Redis server that belongs to another proxy
+ * @throws AdminError REFUSED for what the broker would silently ignore: a change of the host or
+ * index, or a Redis server that belongs to another proxy
  */
 export function registerProxy(options: RegisterProxyOptions): Promise<RegisteredProxy> {
   const own = [
@@ -49,7 +53,7 @@ export function registerProxy(options: RegisterProxyOptions): Promise<Registered
   ] as const;
   return runOperation(options, own, async ({ broker, access }) => {
     const address = toAddress(options.address);
-    const pair = options.redis && parseRedisPair(options.redis);
+    const servers = options.redis && parseServers(options.redis);
     const replica =
       options.replicaAddress === undefined
         ? undefined
@@ -61,7 +65,7 @@ export function registerProxy(options: RegisterProxyOptions): Promise<Registered
     const { proxies, failedProxies } = await broker.topology();
     const existing = proxies.get(address);
     if (existing !== undefined) checkUnchanged(existing, options);
-    const nodes = pair ?? existing?.nodeAddresses;
+    const nodes = servers ?? existing?.nodeAddresses;
     if (nodes === undefined) {
       const message = `redis: required, because proxy ${address} is not registered yet`;
       throw new AdminError('INVALID_ARGUMENT', message);
@@ -90,6 +94,9 @@ export function registerProxy(options: RegisterProxyOptions): Promise<Registered
     const proxy = (await broker.topology()).proxies.get(address);
     if (proxy === undefined)
       throw new AdminError('REFUSED', `proxy ${address} was removed concurrently`);
+    if (proxy.nodeAddresses.join() !== nodes.join()) {
+      throw createConflict(proxy, `with the Redis servers ${proxy.nodeAddresses.join(' ')}`);
+    }
     return {
       proxy,
       wasKnown: existing !== undefined,
@@ -100,22 +107,23 @@ export function registerProxy(options: RegisterProxyOptions): Promise<Registered
 }
 
 /**
- * Unregisters a spare proxy. The proxy and its Redis servers keep running.
+ * Unregisters a proxy whose servers are in no shard. The proxy and its Redis servers keep running.
  * @returns The registration that was removed, or `null` if it was not visible beforehand.
- * @throws AdminError REFUSED if the proxy belongs to a cluster
+ * @throws AdminError REFUSED if one of its servers is in a shard
  */
 export function removeProxy(options: ProxyOptions): Promise<StoredProxy | null> {
   return runOperation(options, ['address'], async ({ broker }) => {
     const address = toAddress(options.address);
     const proxy = (await broker.topology()).proxies.get(address) ?? null;
-    if (proxy !== null && proxy.cluster !== null) {
+    await broker.removeProxy(address).catch((error: unknown) => {
+      if (!(error instanceof BrokerClientError && error.code === 'IN_USE')) throw error;
       throw new AdminError(
         'REFUSED',
-        `proxy ${address} is in use by cluster ${proxy.cluster}. Release it with "undermoon cluster scale", "remove-free" or "delete", ` +
+        `proxy ${address} is in use by cluster ${proxy?.cluster}. Release it with "undermoon cluster scale", "remove-free" or "delete", ` +
           `or replace it with a spare using "undermoon proxy failover ${address}"`,
+        { cause: error },
       );
-    }
-    await broker.removeProxy(address);
+    });
     return proxy;
   });
 }
@@ -126,25 +134,26 @@ async function fetchMetricsAddress(probe: NodeProbe): Promise<NodeAddress | null
   return report === null ? undefined : (report.metricsAddress ?? null);
 }
 
-function parseRedisPair(addresses: readonly string[]): readonly [NodeAddress, NodeAddress] {
-  const [first, second, ...others] = addresses.map((text) => parseNodeAddress(text));
-  if (first && second && first !== second && others.length === 0) return [first, second];
-  throw invalidArgument('redis', 'two different addresses host:port,host:port', addresses.join());
+function parseServers(addresses: readonly string[]): NodeAddress[] {
+  const servers = [...new Set(addresses.flatMap((text) => parseNodeAddress(text) ?? []))];
+  const { length } = servers;
+  if (length === addresses.length && length > 0 && length <= PROXY_SERVERS_MAX) return servers;
+  const expected = `1 to ${PROXY_SERVERS_MAX} different addresses host:port`;
+  throw invalidArgument('redis', expected, addresses.join());
 }
 
-function checkUnchanged(existing: StoredProxy, { redis, host, index }: RegisterProxyOptions): void {
+function checkUnchanged(existing: StoredProxy, { host, index }: RegisterProxyOptions): void {
   const differing = [
-    redis !== undefined && redis.join() !== existing.nodeAddresses.join()
-      ? `with the Redis servers ${existing.nodeAddresses.join(' ')}`
-      : null,
     host !== undefined && host !== existing.host ? `on host ${existing.host}` : null,
     index !== undefined && index !== existing.index ? `at index ${existing.index}` : null,
   ].filter((text) => text !== null);
-  if (differing.length === 0) return;
-  const { proxyAddress } = existing;
-  throw new AdminError(
+  if (differing.length > 0) throw createConflict(existing, differing.join(' and '));
+}
+
+function createConflict({ proxyAddress }: StoredProxy, difference: string): AdminError {
+  return new AdminError(
     'REFUSED',
-    `proxy ${proxyAddress} is already registered ${differing.join(' and ')}. To change this, first run "undermoon proxy remove ${proxyAddress}"`,
+    `proxy ${proxyAddress} is already registered ${difference}. To change this, first run "undermoon proxy remove ${proxyAddress}"`,
   );
 }
 

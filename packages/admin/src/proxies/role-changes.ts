@@ -1,4 +1,5 @@
-import { BrokerClientError } from '@undermoon/broker-api/client';
+import { BrokerClientError, type BrokerClient } from '@undermoon/broker-api/client';
+import type { NodeAddress } from '@undermoon/cluster-meta';
 
 import { sleep, throwIfAborted } from '../abort.ts';
 import {
@@ -22,6 +23,8 @@ export interface ForceOption {
 export interface DrainOptions extends ProxyOptions {
   /** How long to retry while a replica is not in sync or the broker is unavailable. Default: 0. */
   readonly waitMs?: number | undefined;
+  /** Called once if masters without replicas are being copied to free servers. `waitMs` does not limit that. */
+  readonly onMove?: (() => void) | undefined;
 }
 
 /** Options of `failOverProxy`. */
@@ -57,27 +60,46 @@ const DATA_LOSS_CODES: ReadonlySet<string> = new Set([
 
 /**
  * Promotes the replicas of a proxy's masters, so that its host can be restarted. The proxy has only
- * replicas until `undrainProxy` is called.
- * @throws AdminError DATA_LOSS_RISK if a replica is not in sync
+ * replicas until `undrainProxy` is called. In a cluster without replicas, its masters move to free servers.
+ * @throws AdminError DATA_LOSS_RISK if a replica is not in sync, or REFUSED if no server can take over
  */
 export function drainProxy(options: DrainOptions): Promise<void> {
-  return runOperation(options, ['address', 'waitMs'], async ({ broker, signal }) => {
+  return runOperation(options, ['address', 'waitMs', 'onMove'], async ({ broker, signal }) => {
     const address = toAddress(options.address);
     checkNonNegative('waitMs', options.waitMs);
     const deadline = performance.now() + (options.waitMs ?? 0);
-    for (;;) {
-      try {
-        return await broker.drainProxy(address);
-      } catch (error) {
-        // A status below 409 means that the request itself is wrong.
-        const isRetryable =
-          error instanceof BrokerClientError && (error.status === null || error.status >= 409);
-        if (!isRetryable || performance.now() >= deadline) rethrowRejection(error);
-      }
-      await sleep(RETRY_INTERVAL_MS, signal);
+    let hasMoved = false;
+    for (; ; await sleep(RETRY_INTERVAL_MS, signal)) {
       throwIfAborted(signal);
+      try {
+        await broker.drainProxy(address);
+        // A former master still grants a lease until it has left its shard.
+        if (!hasMoved || !(await isMovingMasters(broker, address))) return;
+      } catch (error) {
+        if (!(error instanceof BrokerClientError)) throw error;
+        const isMoving =
+          error.code === 'PROXY_NOT_SYNC' &&
+          (await isMovingMasters(broker, address).catch(() => hasMoved));
+        if (isMoving && !hasMoved) options.onMove?.();
+        hasMoved ||= isMoving;
+        // A status below 409 means that the request itself is wrong.
+        const isRetryable = error.status === null || error.status >= 409;
+        if (!isMoving && (!isRetryable || performance.now() >= deadline)) rethrowRejection(error);
+      }
     }
   });
+}
+
+/** Checks whether a drained proxy of a cluster without replicas still has a server in a shard. */
+export async function isMovingMasters(
+  broker: BrokerClient,
+  address: NodeAddress,
+): Promise<boolean> {
+  const { proxies, clusters } = await broker.topology();
+  const { isDrained = false, cluster: name = null } = proxies.get(address) ?? {};
+  const cluster = isDrained && name !== null ? clusters.get(name) : undefined;
+  if (cluster?.replicas !== 0) return false;
+  return cluster.shards.some(({ servers }) => servers.some(({ proxy }) => proxy === address));
 }
 
 /** Allows a drained proxy to have masters again. Coordinators rebalance the roles later. */
@@ -135,7 +157,7 @@ export function failOverProxy(options: FailoverOptions): Promise<FailoverResult>
 }
 
 /**
- * Restores one master per proxy after a failover.
+ * Moves masters back to their preferred servers after a failover.
  * @throws AdminError DATA_LOSS_RISK
  */
 export function balanceMasters(options: ClusterOptions & ForceOption): Promise<void> {

@@ -2,6 +2,7 @@ export type { AuditEntry } from '../contract/audit.ts';
 export type { BackupReport, BackupStatus } from '../contract/backups.ts';
 export type { ControlMember, ControlPlane, RunningBroker } from '../contract/broker.ts';
 export { fitsInMemory } from '../contract/clusters.ts';
+export type { ClusterInfo } from '../contract/clusters.ts';
 export type {
   BlockedFailover,
   FailoverOptions,
@@ -10,6 +11,7 @@ export type {
   SuspendedReporter,
 } from '../contract/failures.ts';
 export type { MetaSnapshot, MetaStore, StoredProxy } from '../contract/meta-store.ts';
+export type { ClusterPlan } from '../contract/migrations.ts';
 export type { NewProxy, ProxyReplies, RelayedReply } from '../contract/proxies.ts';
 export { REBALANCE_LIMITS } from '../contract/rebalance.ts';
 export type {
@@ -23,6 +25,8 @@ export type {
 } from '../contract/rebalance.ts';
 export { TOKEN_ROLES } from '../contract/route.ts';
 export type { TokenRole } from '../contract/route.ts';
+export { PROXY_SERVERS_MAX, REPLICAS_MAX } from '../contract/stored-cluster.ts';
+export type { ShardServer } from '../contract/stored-cluster.ts';
 export { TIMELINE_EVENTS_MAX } from '../contract/timeline.ts';
 export type {
   ReportedProblem,

@@ -16,6 +16,7 @@ export interface MonitoredCluster extends AsyncDisposable {
 /** Starts a cluster of four nodes with two spare proxies, and the Prometheus server at `program`. */
 export async function startMonitoredCluster(program: string): Promise<MonitoredCluster> {
   const cluster = await startCluster({
+    nodes: 4,
     engine: findEngine().path,
     spareProxies: 2,
     metricsPorts: true,

@@ -1,0 +1,35 @@
+import { REPLICAS_MAX } from '@undermoon/broker-api/client';
+
+import { readInteger, usage, type Flag, type Invocation } from '../command-line.ts';
+
+/** A cluster cannot have more shards than slots. */
+const LIMITS = { shards: 16_384, nodes: 100_000 };
+
+/** The form of undermoon 0.6. */
+export const NODES_FLAG: Flag = {
+  name: 'nodes',
+  value: 'number',
+  doc: 'Only for clusters of chunks, as in undermoon 0.6: the number of Redis servers, a multiple of 4',
+};
+
+/** The counts that were given. `nodes` excludes the other two. */
+export interface ShapeFlags {
+  readonly shards: number | undefined;
+  readonly replicas: number | undefined;
+  readonly nodes: number | undefined;
+}
+
+/** Reads `--shards`, `--replicas` and `--nodes`. */
+export function readShapeFlags(invocation: Invocation, max: typeof LIMITS = LIMITS): ShapeFlags {
+  const read = (flag: string, bounds: { min: number; max: number; also?: string }) =>
+    invocation.has(flag) ? readInteger(invocation, flag, { ...bounds, otherwise: 0 }) : undefined;
+  const other = ['shards', 'replicas'].find((flag) => invocation.has(flag));
+  if (invocation.has('nodes') && other !== undefined) {
+    throw usage(`--nodes and --${other} are mutually exclusive`);
+  }
+  return {
+    shards: read('shards', { min: 1, max: max.shards }),
+    replicas: read('replicas', { min: 0, max: REPLICAS_MAX }),
+    nodes: read('nodes', { min: 4, max: max.nodes, also: 'a multiple of 4' }),
+  };
+}

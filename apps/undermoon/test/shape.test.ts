@@ -1,0 +1,97 @@
+// The proxies do not run, so a change of shape never gets past its first step.
+import { fileURLToPath } from 'node:url';
+
+import { createBroker, type Broker } from '@undermoon/broker-core';
+import { startProgram } from '@undermoon/testkit';
+import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+
+import { runCommand, startCommand, type CommandEnd } from './in-process.ts';
+
+const CLI = fileURLToPath(new URL('../src/cli.ts', import.meta.url));
+
+let broker: Broker;
+beforeEach(async () => {
+  broker = await createBroker({ address: '127.0.0.1:0', storage: 'memory' }).listen();
+});
+afterEach(() => broker.close());
+
+const toArgv = (line: string): string[] => [...line.split(' '), '--broker', broker.address];
+const run = (line: string): Promise<CommandEnd> => runCommand(toArgv(line));
+
+/** Registers a proxy with this many servers on each of the hosts 10.0.0.1, 10.0.0.2 and so on. */
+async function addHosts(...serverCounts: number[]): Promise<void> {
+  for (const [index, length] of serverCounts.entries()) {
+    const host = `10.0.0.${index + 1}`;
+    const servers = Array.from({ length }, (_, n) => `${host}:${7001 + n}`);
+    await broker.client.addProxy({ proxyAddress: `${host}:6001`, nodes: servers });
+  }
+}
+
+it('previews and creates a cluster, and refuses one that does not fit', async () => {
+  await addHosts(3, 3, 1);
+  const impossible = await run('cluster create demo --shards 3 --replicas 2');
+  expect(impossible).toMatchObject({ code: 1, stdout: '' });
+  expect(impossible.stderr).toMatch(/need 2 more servers.* "undermoon proxy add <address> --redis/);
+  const { stdout } = await run('cluster create demo --shards 3 --dry-run');
+  expect(stdout).toMatch(/^cluster demo would have 3 shards with 1 replica each\n/);
+  expect(stdout).toMatch(/\n3 +create on 10\.0\.0\.\d:700\d, 10\.0\.0\.\d:700\d\n/);
+  expect(stdout).toContain(
+    '\nafterwards, any one host can fail, but not both of 10.0.0.1 + 10.0.0.2',
+  );
+  expect(await broker.client.clusterNames()).toEqual([]);
+  await broker.client.createCluster('demo', { shards: 3 });
+  expect((await run('cluster list')).stdout).toMatch(/\ndemo +3 +1 +shards +-\n$/);
+  expect((await run('cluster info demo')).stdout).toMatch(/:700\d +- +spare\n/);
+  expect((await run('proxy list')).stdout.match(/:700\d \(spare\)/g)).toHaveLength(1);
+});
+
+it('shows what would be down before it asks to remove replicas', async () => {
+  await addHosts(2, 2);
+  await broker.client.createCluster('demo', { shards: 2 });
+  const end = await run('cluster scale demo --replicas 0');
+  expect(end).toMatchObject({ code: 2, stderr: expect.stringContaining('Pass --yes') as string });
+  expect(end.stdout).toMatch(/\n1 +remove 10\.0\.0\.\d:700\d\n/);
+  expect(end.stdout).toContain('any of these hosts takes shards down: 10.0.0.1, 10.0.0.2\n');
+  expect((await broker.client.clusterInfo('demo')).shape?.desiredReplicas).toBe(1);
+  expect((await run('cluster scale demo --replicas 0 --yes --detach')).code).toBe(0);
+  expect((await run('cluster list')).stdout).toContain(' change to 2 shards without replicas\n');
+});
+
+it('says how to follow an interrupted change, and exits with code 1 if it is cancelled', async () => {
+  await addHosts(3, 3);
+  await broker.client.createCluster('demo', { shards: 2 });
+  await using first = startProgram(CLI, toArgv('cluster scale demo --shards 3'));
+  await vi.waitFor(() => expect(first.stdout).toContain('waiting for replicas'), {
+    timeout: 30_000,
+  });
+  first.kill('SIGINT');
+  const interrupted = await first.ended;
+  expect(interrupted.code).toBe(1);
+  expect(interrupted.stdout).toContain('\nslots to migrate: 546');
+  expect(interrupted.stderr).toContain(
+    'continues in the background. To follow it, run "undermoon cluster scale demo".',
+  );
+  const second = startCommand(toArgv('cluster scale demo --json'));
+  await vi.waitFor(() => expect(second.stdout).toContain('"desiredShards":3'), { timeout: 30_000 });
+  await broker.client.cancelMigrations('demo');
+  expect(await second.ended).toMatchObject({
+    code: 1,
+    stderr:
+      'undermoon: the change was cancelled or replaced. To continue, run "undermoon cluster scale demo --shards 3 --replicas 1"\n',
+  });
+}, 60_000);
+
+it('takes --nodes until a cluster is converted, and --shards afterwards', async () => {
+  await addHosts(2, 2, 2, 2);
+  await broker.client.createCluster('demo', 4);
+  for (const line of ['cluster scale demo --shards 3', 'cluster scale demo']) {
+    expect((await run(line)).stderr).toContain('"undermoon cluster convert demo"');
+  }
+  expect((await run('cluster convert demo')).code).toBe(2);
+  for (const flags of ['--yes --json', '--json']) {
+    const { stdout } = await run(`cluster convert demo ${flags}`);
+    expect(JSON.parse(stdout)).toEqual({ converted: 'demo', shards: 2, replicas: 1 });
+  }
+  expect((await run('cluster scale demo --nodes 8')).stderr).toContain('Scale it with --shards');
+  expect(await run('cluster scale demo --shards 3 --dry-run')).toMatchObject({ code: 0 });
+});

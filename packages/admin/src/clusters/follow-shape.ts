@@ -1,0 +1,95 @@
+import { isDeepStrictEqual } from 'node:util';
+
+import type { ClusterInfo, ShapeStatus } from '@undermoon/broker-api/client';
+import type { ClusterName } from '@undermoon/cluster-meta';
+
+import { sleep } from '../abort.ts';
+import { retryWhileBrokerIsDown } from '../broker-retry.ts';
+import { AdminError } from '../errors.ts';
+import { followMigrations, type ScalingContext } from '../migrations/follow-migrations.ts';
+import { Inspector } from '../status/inspector.ts';
+import { isUnresponsive, type Snapshot } from '../status/snapshot.ts';
+
+const POLL_INTERVAL_MS = 250;
+/** Once the broker has finished, only a failure can keep a server from being ready. This outlasts its failover. */
+const READY_WAIT_MS = 60_000;
+
+/** @throws AdminError REFUSED if the cluster consists of chunks */
+export function requireShape({ name, shape }: ClusterInfo): ShapeStatus {
+  if (shape !== undefined) return shape;
+  const message = `cluster ${name} consists of chunks. Convert it with "undermoon cluster convert ${name}", or scale it with --nodes`;
+  throw new AdminError('REFUSED', message);
+}
+
+/**
+ * Reports the progress of a change of shape until the cluster has `target`, and all of its servers are ready.
+ * @returns The number of slot migrations that finished meanwhile.
+ * @throws AdminError MIGRATION_PAUSED, MIGRATION_CANCELLED, TIMEOUT or INTERRUPTED
+ */
+export async function followShape(
+  context: ScalingContext,
+  target: { readonly shards: number; readonly replicas: number },
+): Promise<number> {
+  const { broker, cluster, access, signal, emit } = context;
+  const query = <T>(request: () => Promise<T>): Promise<T> =>
+    retryWhileBrokerIsDown(request, () => emit({ type: 'broker-unreachable' }), signal);
+  const inspector = new Inspector(broker, access, { allowsIndirect: true });
+  let previous: ShapeStatus | null = null;
+  let migrationCount = 0;
+  let deadline = Infinity;
+  try {
+    for (; ; await sleep(POLL_INTERVAL_MS, signal)) {
+      const status = requireShape(await query(() => broker.clusterInfo(cluster)));
+      const { phase, desiredShards, desiredReplicas } = status;
+      if (desiredShards !== target.shards || desiredReplicas !== target.replicas) {
+        throw new AdminError('MIGRATION_CANCELLED', 'the change was cancelled or replaced');
+      }
+      if (!isDeepStrictEqual(status, previous)) emit({ type: 'shape', status });
+      previous = status;
+      if (phase === 'migrating') migrationCount += await followMigrations(context);
+      if (phase !== 'complete') {
+        deadline = Infinity;
+        continue;
+      }
+      const problem = findShapeProblem(await query(() => inspector.snapshot()), cluster, target);
+      if (problem === null) return migrationCount;
+      deadline = Math.min(deadline, performance.now() + READY_WAIT_MS);
+      if (performance.now() < deadline) continue;
+      const message = `cluster ${cluster} has not reached its shape: ${problem}. Run "undermoon status"`;
+      throw new AdminError('TIMEOUT', message);
+    }
+  } finally {
+    inspector.close();
+  }
+}
+
+/** Says why a cluster does not have a shape with every server in its role and in sync, or returns `null`. */
+export function findShapeProblem(
+  { proxies }: Pick<Snapshot, 'proxies'>,
+  cluster: ClusterName,
+  target: { readonly shards: number; readonly replicas: number },
+): string | null {
+  const servers = proxies
+    .filter((proxy) => proxy.cluster === cluster)
+    .flatMap((proxy) => proxy.nodes.map((node) => ({ proxy, ...node })))
+    .filter(({ shard }) => shard !== null);
+  const masters = servers.filter(({ slotCount }) => slotCount > 0);
+  if (masters.length !== target.shards) return `${masters.length} shards have slots`;
+  for (const { shard } of masters) {
+    const count = servers.filter((server) => server.shard === shard).length - 1;
+    if (count !== target.replicas) return `shard ${shard} has ${count} replicas`;
+  }
+  for (const server of servers) {
+    const { address, proxy, role, replication } = server;
+    // Without a password for a process, only the broker's record of it is known.
+    if (proxy.epoch === null ? !proxy.requiresAuth : proxy.epoch < proxy.desiredEpoch) {
+      return `proxy ${proxy.address} does not have the current metadata`;
+    }
+    if (isUnresponsive(server) && !proxy.requiresAuth) return `${role} ${address} is unreachable`;
+    if (role === 'replica' && (server.isOutOfSync || replication?.isLinkUp === false)) {
+      return `replica ${address} is not in sync`;
+    }
+    if (replication !== null && replication.role !== role) return `${address} is not a ${role} yet`;
+  }
+  return null;
+}

@@ -1,0 +1,42 @@
+import { BrokerClientError, REPLICAS_MAX } from '@undermoon/broker-api/client';
+
+import { checkPositiveInteger, invalidArgument } from '../context.ts';
+import { AdminError } from '../errors.ts';
+
+/** The size of a cluster. */
+export interface ShapeOptions {
+  /** The number of shards. */
+  readonly shards?: number | undefined;
+  /** Replicas per shard, from 0 to 2. */
+  readonly replicas?: number | undefined;
+  /** Only for a cluster of chunks, as in undermoon 0.6, and without the other two: the number of Redis servers, a multiple of 4. */
+  readonly nodes?: number | undefined;
+}
+
+/** @throws AdminError INVALID_ARGUMENT */
+export function checkShapeOptions({ shards, replicas, nodes }: ShapeOptions): void {
+  if (shards !== undefined) checkPositiveInteger('shards', shards);
+  if (nodes !== undefined) checkPositiveInteger('nodes', nodes);
+  const isValid =
+    replicas === undefined ||
+    (Number.isInteger(replicas) && replicas >= 0 && replicas <= REPLICAS_MAX);
+  if (!isValid) throw invalidArgument('replicas', `an integer from 0 to ${REPLICAS_MAX}`, replicas);
+  if (nodes !== undefined && (shards ?? replicas) !== undefined) {
+    throw new AdminError('INVALID_ARGUMENT', 'nodes: cannot be combined with shards or replicas');
+  }
+}
+
+/** Converts the broker's rejection of a shape to an `AdminError` that says what to do. */
+export function rethrowShapeError(error: unknown): never {
+  if (!(error instanceof BrokerClientError) || error.explanation === null) throw error;
+  const { code, explanation } = error;
+  if (code === 'NO_AVAILABLE_RESOURCE') {
+    const fix =
+      'Add servers with "undermoon proxy add <address> --redis <servers>", or a joined machine with "undermoon machine invite"';
+    throw new AdminError('INSUFFICIENT_SERVERS', `${explanation}. ${fix}`, { cause: error });
+  }
+  if (code === 'INSUFFICIENT_MEMORY') throw new AdminError(code, explanation, { cause: error });
+  if (code !== 'INVALID_SHAPE' && code !== 'LAYOUT_MISMATCH' && code !== 'VERSIONS_DIFFER')
+    throw error;
+  throw new AdminError('REFUSED', explanation, { cause: error });
+}
