@@ -11,6 +11,8 @@ import type { DocumentUsers } from './users.ts';
 export interface ClusterMeta {
   readonly name: ClusterName;
   readonly epoch: Epoch;
+  /** Absent for a cluster of chunks, whose proxies are replaced as a whole. */
+  readonly layout?: 'shards' | undefined;
   readonly nodes: readonly NodeMeta[];
   /** The addresses advertised to clients as replicas. */
   readonly replicas: readonly ListedReplica[];

@@ -22,6 +22,7 @@ import {
   nullable,
   objectOf,
   omissible,
+  oneOf,
   optional,
   optionalArrayOf,
   readJson,
@@ -117,6 +118,7 @@ const REPLICA_ADDRESS = objectOf<ReplicaAddress>({
 const CLUSTER_MEMBERS = namedObject<ClusterMeta>('Cluster', {
   name: ['name', CLUSTER_NAME],
   epoch: ['epoch', EPOCH],
+  layout: ['layout', described('Omitted for a cluster of chunks.', omissible(oneOf(['shards'])))],
   nodes: ['nodes', described('All servers of its proxies, proxy by proxy.', arrayOf(NODE_CODEC))],
   replicas: [
     'replicas',

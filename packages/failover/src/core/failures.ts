@@ -99,12 +99,20 @@ function findServerFailures(
   const clusterName = state.broker.clusterByProxy.get(address) ?? null;
   if (state.sync.entries.get(address)?.desired?.clusterName !== clusterName) return [];
   const masters = listMasters(state, address);
+  // Outside chunks, the broker itself replaces a replica that stays down, and leaves its proxy in service.
+  const replaceable = findCluster(state.broker, address)?.layout === 'shards' ? [] : unhealthy;
   if (masters.length === 0) {
-    return unhealthy.some((server) => hasLasted(state, server, IDLE_FACTOR)) ? ['proxy'] : [];
+    return replaceable.some((server) => hasLasted(state, server, IDLE_FACTOR)) ? ['proxy'] : [];
   }
   const down = listDownMasters(state, address);
   if (state.broker.isLegacy === false) {
-    return [...new Set([...down, ...listSwitchovers(state, masters, unhealthy)])];
+    const hasFailedReplica = replaceable.some(
+      (server) =>
+        masters.every((master) => master.address !== server.node) &&
+        hasLasted(state, server, REPLICA_FACTOR),
+    );
+    const isReplaced = hasFailedReplica && hasSpare(state);
+    return [...new Set([...down, ...listSwitchovers(state, masters, unhealthy, isReplaced)])];
   }
   if (down.length === 0) return [];
   // The broker of undermoon 0.6.2 moves all masters of the proxy, and checks nothing.
@@ -125,13 +133,8 @@ function listSwitchovers(
   state: CoordinatorState,
   masters: readonly NodeMeta[],
   unhealthy: readonly ServerHealth[],
+  isReplaced: boolean,
 ): readonly NodeAddress[] {
-  const hasFailedReplica = unhealthy.some(
-    (server) =>
-      masters.every(({ address }) => address !== server.node) &&
-      hasLasted(state, server, REPLICA_FACTOR),
-  );
-  const isReplaced = hasFailedReplica && hasSpare(state);
   const isDue = ({ address, sync }: NodeMeta, replica: ReplPeer): boolean => {
     if (getReplicaState(sync, replica.nodeAddress) !== 'in-sync') return false;
     if (!hasSynced(state, replica.proxyAddress, replica.nodeAddress)) return false;

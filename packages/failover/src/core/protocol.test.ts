@@ -559,6 +559,15 @@ describe('a running master is switched over', () => {
     });
   });
 
+  test('not for a dead replica outside chunks, even if the proxy has no masters', () => {
+    for (const position of ['normal', 'second'] as const) {
+      const chunk = createChunk();
+      chunk.cluster = { ...demo(6, position), layout: 'shards' };
+      chunk.pass(2000).setServers(A, DEAD_REPLICA);
+      expect(chunk.pass(2000).reported.size, position).toBe(0);
+    }
+  });
+
   test('for a dead replica only if a spare is alive, and the master of that replica too', () => {
     const [noSpare, onlyCopy] = [createChunk(), createChunk()];
     noSpare.modes.set(SPARE, 'dead');

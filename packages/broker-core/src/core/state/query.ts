@@ -50,6 +50,7 @@ export function clusterView(
   return {
     name,
     epoch,
+    ...(cluster.layout === 'shards' && { layout: cluster.layout }),
     nodes,
     replicas,
     replicaAddresses: listReplicaAddresses(state, cluster),
