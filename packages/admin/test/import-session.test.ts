@@ -1,4 +1,9 @@
-import { parseClusterName, parseNodeAddress, type NodeMeta } from '@undermoon/cluster-meta';
+import {
+  parseClusterName,
+  parseNodeAddress,
+  UNTRACKED,
+  type NodeMeta,
+} from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
 import { type FaultRelay, RawClient, startFaultRelay, startRedis } from '@undermoon/testkit';
 import { SLOT_COUNT } from '@undermoon/slots';
@@ -9,6 +14,7 @@ import { ImportSession, type ImportTarget } from '../src/import/import-session.t
 import { parseImportSource, type ImportSource } from '../src/import/import-source.ts';
 import type { SourceServer } from '../src/import/source-server.ts';
 import { SourceWrites } from '../src/import/source-writes.ts';
+import { waitUntilReplicated } from '../src/import/target-replicas.ts';
 
 const MOVED = /^slots of cluster demo changed owner during the import/;
 
@@ -38,6 +44,36 @@ it('aborts the cut-over if the target slots changed owner', async () => {
     client.disconnect();
     await session.stop();
   }
+});
+
+it('finishes only when every replica that could be promoted has the data', async () => {
+  const args = ['--repl-diskless-sync', 'no'];
+  await using source = await startRedis();
+  await using master = await startRedis({ args });
+  await using replica = await startRedis({ args, replicaOf: master });
+  await using detached = await startRedis();
+  await using client = await RawClient.connect(source.address);
+  await using reader = await RawClient.connect(replica.address);
+  await client.command('SET', 'key', 'value');
+  const withInSync = (...addresses: string[]): NodeMeta[] => {
+    const inSync = addresses.map((address) => ({ node: parseNodeAddress(address)!, runId: null }));
+    return [{ ...masterAt(master.address), sync: { ...UNTRACKED, isTracked: true, inSync } }];
+  };
+  let nodes = withInSync(replica.address, detached.address);
+  let pollCount = 0;
+  const target = parseTarget(nodes, () => {
+    if (++pollCount === 10) nodes = withInSync(replica.address);
+    return Promise.resolve(nodes);
+  });
+  const session = await ImportSession.start(parseImportSource(`redis://${source.address}`), target);
+  onTestFinished(() => session.stop());
+  await session.ready();
+  await expect(waitUntilReplicated(target, new AbortController().signal, 0)).rejects.toThrow(
+    `${detached.address}, so a failover could lose it`,
+  );
+  await session.cutOver();
+  expect(pollCount).toBeGreaterThanOrEqual(10);
+  expect(getReplyText(await reader.command('GET', 'key'))).toBe('value');
 });
 
 it('aborts the cut-over if the source fails over during the last step', async () => {

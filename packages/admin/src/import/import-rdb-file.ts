@@ -13,6 +13,7 @@ import { checkTargetOwners, type ImportTarget } from './import-session.ts';
 import { checkFiles, trustFile, type RdbSummary } from './rdb-files.ts';
 import { RdbLoader, type RdbImportReport } from './rdb-loader.ts';
 import { fetchKeyPrefixes } from './target-databases.ts';
+import { waitUntilReplicated } from './target-replicas.ts';
 
 /** Options of `importRdbFile`. */
 export interface RdbImportOptions extends CommonImportOptions {
@@ -86,6 +87,7 @@ export function importRdbFile(options: RdbImportOptions): Promise<RdbImportRepor
       const evicted = await countEvictedKeys(target.nodes, target.access);
       const report = await restore(false);
       await checkEvictions(target, evicted);
+      await waitUntilReplicated(target, signal);
       return report;
     };
     await addOutcome(restore(true), NOTHING_WRITTEN);

@@ -37,6 +37,7 @@ import {
   type SourceServer,
 } from './source-server.ts';
 import { SourceWrites } from './source-writes.ts';
+import { waitUntilReplicated } from './target-replicas.ts';
 
 /** The cluster to import into. */
 export interface ImportTarget {
@@ -260,6 +261,7 @@ export class ImportSession {
     // A check that fails does not prove that no other server took writes, so its error is not ignored here.
     await retryWhileStalled(() => this.#checkTopology());
     await this.#resolveMoves();
+    await waitUntilReplicated(this.#target, NEVER);
   }
 
   /** Writes the result of the sources' unfinished moves. The transfers must have finished, and cannot be resumed. */
@@ -355,6 +357,7 @@ export class ImportSession {
       for (const { copy } of this.#transfers) copy.resume();
       await catchUp();
       await this.#resolveMoves();
+      await waitUntilReplicated(this.#target, options.signal);
     } catch (error) {
       for (const { copy } of this.#transfers) copy.resume();
       await rollBack(writes, options, error);

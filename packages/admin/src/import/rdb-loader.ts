@@ -102,7 +102,6 @@ export class RdbLoader {
         if (!(isDryRun && file.isPortable)) await this.#loadFile(file, totalBytes);
       const resolution = resolver.finish();
       for (const key of resolution.keys) await this.#loadResolved(key);
-      await Promise.all(this.#pipelines.map((pipeline) => pipeline.waitForReplica()));
       if (isDryRun) for (const warning of resolution.warnings) onWarning?.(warning);
       return { ...this.#counts, leftOut: [...resolution.leftOut, ...(rejected?.values() ?? [])] };
     } finally {

@@ -1,13 +1,13 @@
 import { Buffer } from 'node:buffer';
 
-import { getSyncState, type NodeMeta } from '@undermoon/cluster-meta';
+import type { NodeMeta } from '@undermoon/cluster-meta';
 import { buildRestorePayload, type ClientKey, type DumpFormat } from '@undermoon/migration';
 
 import type { ImportClient } from './import-client.ts';
 import type { RdbKey } from './rdb-files.ts';
 
 const BUFFER_BYTES = 512 * 1024;
-/** The replica may catch up after this many bytes. If it fell too far behind, it would need a full sync. */
+/** The replicas may catch up after this many bytes. One that fell too far behind would need a full sync. */
 const UNREPLICATED_BYTES_MAX = 16 * 1024 * 1024;
 const REPLICA_WAIT_MS = 1000;
 /** Room for all of a command but its key and its value. */
@@ -19,7 +19,7 @@ const KEY_EXISTS = 'BUSYKEY Target key name already exists.';
 export class RestorePipeline {
   readonly client: ImportClient;
   readonly #format: DumpFormat;
-  readonly #hasReplica: boolean;
+  readonly #replicaCount: number;
   #bytes = Buffer.allocUnsafe(BUFFER_BYTES);
   /** The unsent commands are between these offsets. */
   #start = 0;
@@ -32,7 +32,7 @@ export class RestorePipeline {
   constructor(node: NodeMeta, client: ImportClient, format: DumpFormat) {
     this.client = client;
     this.#format = format;
-    this.#hasReplica = getSyncState(node.sync) === 'in-sync';
+    this.#replicaCount = node.sync?.inSync.length ?? 0;
   }
 
   /**
@@ -42,7 +42,7 @@ export class RestorePipeline {
   add(item: RdbKey, name: string, expiresAt: number, isReplacing: boolean): string | null {
     const { valueBytes, plainStringStart: start, valueEnd } = item.entry;
     if (start === -1) return this.addRestore(item, item.entry.dump(), name, expiresAt, isReplacing);
-    // SET saves a checksum and a copy here, on the master and on its replica.
+    // SET saves a checksum and a copy here, on the master and on its replicas.
     this.#begin('SET', 3 + (expiresAt > 0 ? 2 : 0) + (isReplacing ? 0 : 1), name, valueEnd - start);
     this.#writeBytes(valueBytes, start, valueEnd);
     if (expiresAt > 0) this.#writeBulk('PXAT').#writeBulk(`${expiresAt}`);
@@ -84,14 +84,15 @@ export class RestorePipeline {
       else if (key !== undefined) onError(key, result.ok ? KEY_EXISTS : result.message);
     });
     this.#unreplicatedBytes += bytes.length;
-    if (this.#unreplicatedBytes > UNREPLICATED_BYTES_MAX) await this.waitForReplica();
+    if (this.#unreplicatedBytes > UNREPLICATED_BYTES_MAX) await this.#waitForReplicas();
     return count;
   }
 
-  /** Gives the replica time to catch up. One that does not only slows the import. */
-  async waitForReplica(): Promise<void> {
+  /** Gives the replicas time to catch up. One that does not only slows the import. */
+  async #waitForReplicas(): Promise<void> {
     this.#unreplicatedBytes = 0;
-    if (this.#hasReplica) await this.client.tryCall('WAIT', '1', `${REPLICA_WAIT_MS}`);
+    if (this.#replicaCount === 0) return;
+    await this.client.tryCall('WAIT', `${this.#replicaCount}`, `${REPLICA_WAIT_MS}`);
   }
 
   #begin(command: string, argc: number, name: string, valueBytes: number): void {
