@@ -78,15 +78,16 @@ it('offers no damaged history for marks', async () => {
   await until('a new snapshot', hasStream, WAIT);
 });
 
-it('takes a snapshot from the master when its replica rejects a command', async () => {
+/** Starts a shard whose replicas are all in sync, and a follower. */
+async function startShard(replicaCount: number) {
   const args = ['--repl-diskless-sync', 'no'];
-  await using masterServer = await startRedis({ args });
-  await using replicaServer = await startRedis({ args, replicaOf: masterServer });
-  const [master, replica] = [masterServer, replicaServer].map(({ port }) => new Redis(port));
-  const [address, replicaAddress] = [
-    toAddress(masterServer.address),
-    toAddress(replicaServer.address),
-  ];
+  const masterServer = await startRedis({ args });
+  const replicaServers = await Promise.all(
+    Array.from({ length: replicaCount }, () => startRedis({ args, replicaOf: masterServer })),
+  );
+  const all = [masterServer, ...replicaServers];
+  const clients = all.map(({ port }) => new Redis(port));
+  const addresses = all.map(({ address }) => toAddress(address));
   const { archive } = await createMemoryArchive();
   const [servers, uploader] = [
     new Servers({ credentials: null, tls: null }),
@@ -99,35 +100,25 @@ it('takes a snapshot from the master when its replica rejects a command', async 
     snapshotIntervalMs: Infinity,
   });
   onTestFinished(async () => {
-    for (const client of [master, replica]) client?.disconnect();
+    for (const client of clients) client.disconnect();
     servers.close();
     await follower.close();
+    await Promise.all(all.map((server) => server.stop()));
   });
-  const fetchInfo = async (client = master) => parseInfo(await client!.info());
-  await until(
-    'a link',
-    async () => (await fetchInfo(replica)).get('master_link_status') === 'up',
-    WAIT,
-  );
-  const [masterRunId, replicaRunId] = [
-    (await fetchInfo()).get('run_id'),
-    (await fetchInfo(replica)).get('run_id'),
-  ];
-  const common = {
-    proxyAddress: address,
-    slots: [],
-    sync: {
-      isTracked: true,
-      requestId: 'request',
-      masterRunId,
-      inSync: [{ node: replicaAddress, runId: replicaRunId }],
-    },
-  };
+  const fetchInfos = () => Promise.all(clients.map(async (one) => parseInfo(await one.info())));
+  const isLinked = async () =>
+    (await fetchInfos()).slice(1).every((info) => info.get('master_link_status') === 'up');
+  await until('the links are up', isLinked, WAIT);
+  const [masterRunId, ...runIds] = (await fetchInfos()).map((info) => info.get('run_id'));
+  const [address, ...replicas] = addresses;
+  const inSync = replicas.map((node, index) => ({ node, runId: runIds[index] }));
+  const sync = { isTracked: true, requestId: 'request', masterRunId, inSync };
+  const common = { proxyAddress: address, slots: [], sync };
   const nodes = [
-    { ...common, address, role: 'master', peers: [{ nodeAddress: replicaAddress }] },
-    { ...common, address: replicaAddress, role: 'replica', peers: [] },
+    { ...common, address, role: 'master', peers: replicas.map((nodeAddress) => ({ nodeAddress })) },
+    ...replicas.map((replica) => ({ ...common, address: replica, role: 'replica', peers: [] })),
   ] as unknown as NodeMeta[];
-  const awaitStream = (source: string, rejectedCount: number) =>
+  const awaitStream = (source: string | undefined, rejectedCount = 0) =>
     until(
       `a stream from ${source}`,
       async () => {
@@ -135,12 +126,42 @@ it('takes a snapshot from the master when its replica rejects a command', async 
         const [writer, ...others] = follower.flush();
         return (
           others.length === 0 &&
-          writer?.source.address === source &&
+          writer !== undefined &&
+          writer.source.address === source &&
           writer.rejectedCount === rejectedCount
         );
       },
       WAIT,
     );
+  /** Lists the servers that the stored snapshots were taken from. */
+  const listSnapshotSources = async (): Promise<string[]> => {
+    await Promise.all(follower.flush().map(({ uploads }) => uploads));
+    const names = await archive.listTimelines();
+    const timelines = await Promise.all(names.map((name) => archive.readTimeline(name)));
+    return timelines.filter(({ parent }) => parent === null).map((one) => one.address);
+  };
+  const master = clients[0]!;
+  return { master, addresses, sync, archive, uploader, follower, awaitStream, listSnapshotSources };
+}
+
+it('follows any replica that is in sync, or else the master, without a new snapshot', async () => {
+  const { addresses, sync, awaitStream, listSnapshotSources } = await startShard(2);
+  const [master, first, second] = addresses;
+  const both = sync.inSync;
+  await awaitStream(first);
+  sync.inSync = both.slice(1);
+  await awaitStream(second);
+  sync.inSync = both;
+  await awaitStream(second);
+  sync.inSync = [];
+  await awaitStream(master);
+  expect(await listSnapshotSources()).toEqual([first]);
+});
+
+it('takes a snapshot from the master when its replica rejects a command', async () => {
+  const { master, addresses, archive, uploader, follower, awaitStream, listSnapshotSources } =
+    await startShard(1);
+  const [address, replicaAddress] = addresses;
   const index = new IndexWriter(uploader);
   /** Returns the period that verification finds incomplete after a mark at this time. */
   const mark = async (time: number) => {
@@ -155,7 +176,7 @@ it('takes a snapshot from the master when its replica rejects a command', async 
   };
 
   await awaitStream(replicaAddress, 0);
-  await master!.eval(
+  await master.eval(
     `redis.call('SET', 'a', 1) redis.set_repl(redis.REPL_NONE) redis.call('DEL', 'a')
     redis.set_repl(redis.REPL_ALL) redis.call('RPUSH', 'a', 1)`,
     0,
@@ -163,11 +184,7 @@ it('takes a snapshot from the master when its replica rejects a command', async 
   expect(await mark(1000)).toEqual({ from: 1000, to: 1000 });
   await awaitStream(replicaAddress, 1);
   expect(await mark(2000)).toEqual({ from: 1000, to: 1000 });
-  const timelines = await Promise.all(
-    (await archive.listTimelines()).map((name) => archive.readTimeline(name)),
-  );
-  const snapshots = timelines.filter(({ parent }) => parent === null);
-  expect(snapshots.map((one) => one.address)).toEqual([replicaAddress, address]);
+  expect(await listSnapshotSources()).toEqual([replicaAddress, address]);
 });
 
 it('logs in again after the password has changed', async () => {

@@ -37,7 +37,7 @@ export interface Timeline {
   /** The server that was followed. */
   readonly address: string;
   readonly engine: { readonly name: string; readonly version: string };
-  /** The number of commands that the shard's replica had rejected before the snapshot. Default: 0. */
+  /** The number of commands that the shard's replicas had rejected before the snapshot. Default: 0. */
   readonly rejectedCount?: number;
   /** The server's settings that affect a replay, such as `stream-node-max-entries`. */
   readonly encodings: Readonly<Record<string, string>>;
@@ -56,7 +56,7 @@ export interface Mark {
   readonly slots: SlotRanges;
   /** The name of the object with the cluster's settings and users at that time. */
   readonly config: string;
-  /** Set if the shard's replica has rejected commands since the timeline's snapshot, so a replay will too. */
+  /** Set if a replica of the shard has rejected commands since the timeline's snapshot, so a replay will too. */
   readonly hasRejections?: true;
 }
 

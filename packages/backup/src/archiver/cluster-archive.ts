@@ -9,7 +9,7 @@ import {
   type NodeAccess,
 } from '@undermoon/admin';
 import type { BrokerClient } from '@undermoon/broker-api/client';
-import type { ClusterMeta } from '@undermoon/cluster-meta';
+import { isShardMaster, type ClusterMeta } from '@undermoon/cluster-meta';
 import { getErrorCode, getErrorMessage } from '@undermoon/runtime';
 
 import { Archive, readManifest, type ArchiveOptions } from '../archive/archive.ts';
@@ -66,10 +66,16 @@ export function initBackup(options: InitBackupOptions): Promise<InitBackupResult
   });
 }
 
-/** @throws BackupError REFUSED if the cluster does not exist */
+/**
+ * Fetches a cluster, without the servers that are in no shard.
+ * @throws BackupError REFUSED if the cluster does not exist
+ */
 export async function getCluster(broker: BrokerClient, name: string): Promise<ClusterMeta> {
   const cluster = await broker.cluster(toClusterName(name));
-  if (cluster !== null) return cluster;
+  if (cluster !== null) {
+    const nodes = cluster.nodes.filter((node) => node.role === 'replica' || isShardMaster(node));
+    return { ...cluster, nodes };
+  }
   throw new BackupError(
     'REFUSED',
     `cluster ${name} does not exist. "undermoon cluster list" shows the clusters`,

@@ -24,7 +24,7 @@ export interface Extent {
   readonly end: number;
   /** When the snapshot that it descends from was taken. */
   readonly snapshotTime: number;
-  /** The number of commands that the shard's replica had rejected by then. Default: 0. */
+  /** The number of commands that the shard's replicas had rejected by then. Default: 0. */
   readonly rejectedCount?: number;
 }
 
@@ -97,15 +97,21 @@ export function isSnapshotContended({ info }: Pick<Sample, 'info'>): boolean {
 }
 
 /**
- * Returns the number of the master's commands that its replica has rejected since it started, or `null` if it was not
- * sampled. Such a replica has other data than its master, as when a script has kept writes from it with `redis.set_repl`.
+ * Sums the master's commands that its in-sync replicas have rejected since they started. Returns `null` if it has none,
+ * or if one was not sampled. A replica that rejects commands has other data than its master, as when a script has kept
+ * writes from it with `redis.set_repl`.
  */
 export function countRejected(
   master: NodeMeta,
   samples: ReadonlyMap<string, Sample>,
 ): number | null {
-  const replica = samples.get(master.peers[0]?.nodeAddress ?? '');
-  return replica === undefined ? null : Number(replica.info.get('unexpected_error_replies') ?? 0);
+  let count: number | null = null;
+  for (const { node } of master.sync?.inSync ?? []) {
+    const replica = samples.get(node);
+    if (replica === undefined) return null;
+    count = (count ?? 0) + Number(replica.info.get('unexpected_error_replies') ?? 0);
+  }
+  return count;
 }
 
 /** A server that is shutting down pauses writes until its replicas acknowledge, which the archiver never does. */

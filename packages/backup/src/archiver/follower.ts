@@ -19,7 +19,7 @@ import type { Uploader } from './uploader.ts';
 const SNAPSHOTS_MAX = 4;
 const BACKOFF_MS = 500;
 const BACKOFF_MAX_MS = 300_000;
-/** How long a server may miss samples before the other server of its shard is followed. */
+/** How long a server may miss samples before another server of its shard is followed. */
 const SILENCE_MAX_MS = 3000;
 /** Older timelines are unlikely to be within any backlog. */
 const PARENTS_MAX = 1024;
@@ -153,16 +153,16 @@ export class Follower {
   }
 
   async #followShard(master: NodeMeta, samples: Survey['samples']): Promise<void> {
-    const replica = master.peers[0]?.nodeAddress ?? '';
-    const [current, next] = this.#writers.filter(({ source }) =>
-      [master.address, replica].includes(source.address),
+    const replicas = master.peers.map(({ nodeAddress }) => nodeAddress);
+    const members: string[] = [master.address, ...replicas];
+    const [current, next] = this.#writers.filter(({ source }) => members.includes(source.address));
+    // A replica spares the master a fork and a second copy of its stream.
+    const usable = replicas.filter(
+      (replica) =>
+        getReplicaState(master.sync, replica) === 'in-sync' && this.#isResponsive(replica),
     );
-    // The replica spares the master a fork and a second copy of its stream.
-    const isReplicaUsable =
-      replica !== '' &&
-      getReplicaState(master.sync, replica) === 'in-sync' &&
-      this.#isResponsive(replica);
-    const sample = samples.get(isReplicaUsable ? replica : master.address);
+    const followed = usable.find((replica) => replica === current?.source.address);
+    const sample = samples.get(followed ?? usable[0] ?? master.address);
     if (next?.isEstablished === true) {
       // The old stream lasts until it reaches the new snapshot, so that no mark falls between them.
       if (current?.replicationId !== next.replicationId || current.end >= next.start) {
@@ -171,7 +171,7 @@ export class Follower {
     }
     if (sample === undefined || isShuttingDown(sample)) return;
     const rejected = countRejected(master, samples);
-    // The counter starts again when the replica restarts or is replaced.
+    // The count falls when a replica restarts or leaves the set.
     if (current !== undefined && rejected !== null && rejected < current.rejectedCount)
       current.rejectedCount = rejected;
     const rejectedCount = rejected ?? current?.rejectedCount ?? 0;
@@ -190,10 +190,10 @@ export class Follower {
     const isDue = Math.abs(Date.now() - current.snapshotTime) >= this.#options.snapshotIntervalMs;
     if (isDue) return void (await this.#open(shard, 'refresh'));
     if (rejectedCount > current.rejectedCount) return await this.#repair(shard, master.address);
-    for (const address of [master.address, replica]) this.#failures.delete(address);
+    for (const address of members) this.#failures.delete(address);
   }
 
-  /** Takes a snapshot, so that later points do not depend on the commands that the replica has rejected. */
+  /** Takes a snapshot, so that later points do not depend on the commands that a replica has rejected. */
   async #repair(shard: Shard, address: string): Promise<void> {
     const { startedAt = -Infinity, delayMs = 0 } = this.#repairs.get(address) ?? {};
     const elapsedMs = performance.now() - startedAt;
@@ -201,13 +201,14 @@ export class Follower {
     const { min, max } = REPAIR_DELAY_MS;
     const nextDelayMs = elapsedMs > 2 * max ? min : Math.min(2 * delayMs, max);
     this.#repairs.set(address, { startedAt: performance.now(), delayMs: nextDelayMs });
-    this.#options.logger.warn({ address }, 'the replica of this master has rejected commands');
+    this.#options.logger.warn({ address }, 'a replica of this master has rejected commands');
   }
 
   /** A snapshot that still runs, or a stream from the master, is not worth giving up for a new snapshot. */
   #shouldSwitch(current: TimelineWriter, to: Sample, master: NodeMeta): boolean {
     if (!current.isEstablished) return !this.#isResponsive(current.source.address);
-    if (to.address === master.address) return true;
+    // The replica that is being followed is no longer usable.
+    if (current.source.address !== master.address) return true;
     if (this.#countSnapshots() > 0) return false;
     current.flush();
     return findResumePoint([current], to) !== null;

@@ -15,7 +15,7 @@ export const CONFIG_AGE_MAX_MS = 3_600_000;
 /** A mark whose bytes may not have arrived yet. */
 export interface PendingMark extends Omit<Mark, 'timeline' | 'config' | 'hasRejections'> {
   readonly replicationId: string;
-  /** The number of commands that the shard's replica had rejected. Default: 0. */
+  /** The number of commands that the shard's replicas had rejected. Default: 0. */
   readonly rejectedCount?: number;
 }
 

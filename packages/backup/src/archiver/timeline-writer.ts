@@ -25,7 +25,7 @@ interface TimelineSource {
   readonly sample: Sample;
   readonly access: NodeAccess;
   readonly encodings: Timeline['encodings'];
-  /** The number of commands that the shard's replica has rejected. */
+  /** The number of commands that the shard's replicas have rejected. */
   readonly rejectedCount: number;
   /** `null` takes a snapshot. */
   readonly from: { readonly parent: Parent; readonly offset: number } | null;
