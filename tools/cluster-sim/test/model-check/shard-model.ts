@@ -8,7 +8,7 @@
 // committed, so one slot holds it, and a proxy only needs to know whether it has the latest version. A resync is one
 // step. Clocks, the loss bound of `async`, AOF restarts, slot migration and a restored broker are left to the simulator.
 
-export const PROMOTIONS_MAX = 2;
+const PROMOTIONS_MAX = 2;
 
 /** Rules that can be switched off, to show that each is necessary. */
 export const SAFEGUARDS = [
@@ -27,7 +27,7 @@ export const SAFEGUARDS = [
   'propose nothing before the takeover',
 ] as const;
 
-export type Safeguard = (typeof SAFEGUARDS)[number];
+type Safeguard = (typeof SAFEGUARDS)[number];
 
 export interface Model {
   readonly servers: 2 | 3;
@@ -35,7 +35,7 @@ export interface Model {
 }
 
 /** Objects would be too slow for millions of states. A set of servers is a bit mask. */
-export type State = Buffer;
+type State = Buffer;
 
 /** The state that `change` makes of a copy of the current one is a successor. */
 type AddStep = (name: string, server: number, change: (next: State) => void) => void;

@@ -14,7 +14,7 @@ import {
 import { isRenewalDue, mayLag } from './broker-lease.ts';
 import { getLeaseMs, isReadyMaster, type Replica, type ShardState } from './shard-state.ts';
 
-export type Proposal = SyncProposal & Pick<SyncRequest, 'successor'>;
+type Proposal = SyncProposal & Pick<SyncRequest, 'successor'>;
 
 /** With the renewal interval, this adds up to half a lease, which leaves the other half for the broker. */
 const GRACE_FRACTION = 0.3;
