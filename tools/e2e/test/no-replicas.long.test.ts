@@ -63,6 +63,9 @@ it(
   async () => {
     const [address = ''] = await listUnusedProxies();
     await removeProxy({ ...running().adminOptions, address });
+    const used = running().proxies.find((proxy) => proxy.address !== address)!.address;
+    const drain = drainProxy({ ...running().adminOptions, address: used, waitMs: 2 * TEST_MS });
+    await expect(drain).rejects.toMatchObject({ code: 'REFUSED' });
     const steps: string[] = [];
     const onProgress: UpgradeOptions['onProgress'] = ({ step }) => steps.push(step);
     await expect(upgrade({ onProgress })).rejects.toThrow(

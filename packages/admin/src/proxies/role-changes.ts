@@ -83,11 +83,20 @@ export function drainProxy(options: DrainOptions): Promise<void> {
         if (isMoving && !hasMoved) options.onMove?.();
         hasMoved ||= isMoving;
         // A status below 409 means that the request itself is wrong.
-        const isRetryable = error.status === null || error.status >= 409;
+        const isRetryable =
+          (error.status === null || error.status >= 409) &&
+          !(error.code === 'NO_AVAILABLE_RESOURCE' && (await hasNoReplicas(broker, address)));
         if (!isMoving && (!isRetryable || performance.now() >= deadline)) rethrowRejection(error);
       }
     }
   });
+}
+
+/** Checks whether a proxy's cluster is known to have no replicas, so that there is none to wait for. */
+async function hasNoReplicas(broker: BrokerClient, address: NodeAddress): Promise<boolean> {
+  const topology = await broker.topology().catch(() => null);
+  const name = topology?.proxies.get(address)?.cluster ?? null;
+  return name !== null && topology?.clusters.get(name)?.replicas === 0;
 }
 
 /** Checks whether a drained proxy of a cluster without replicas still has a server in a shard. */
