@@ -1,19 +1,34 @@
 # A three-host Redis cluster on one machine. Build the image with `npm run image`, then run: docker compose up --detach
 #
-#   export REDISCLI_AUTH=$(docker compose exec -T broker-c cat /credentials/password)
+#   export REDISCLI_AUTH=$(docker compose exec -T control-c cat /credentials/password)
 #                                                  read the client password, which the first start generates
 #   redis-cli -c -p 7001 set a 1                   connect any cluster client to port 7001, 7002 or 7003
-#   docker compose exec broker-c undermoon status  show the topology and any problems
-#   docker compose exec -T broker-c cat /credentials/broker-token
+#   docker compose exec control-c undermoon status
+#                                                  show the topology and any problems
+#   docker compose exec -T control-c cat /credentials/broker-token
 #                                                  read the token for the web console at http://127.0.0.1:7799/
-#   docker compose kill {proxy,broker,coordinator,etcd}-a redis-a{1,2}
+#   docker compose kill {proxy,redis,control,etcd}-a
 #                                                  simulate a host failure; `docker compose start` with the same names brings it back
 #   docker compose restart                         data survives this, and also `docker compose down` without --volumes
 #   docker volume create undermoon-backup && docker compose --profile backup up --detach
 #                                                  back up continuously; see docs/guides/docker.md for restoring
 #
-# Each "host" has a proxy with two standalone Redis servers, a broker, a coordinator and an etcd member. Hosts a and b
-# serve the slots and replicate each other; host c is a spare that replaces a failed host.
+# The cluster has three shards. Each "host" has the master of one and the replica of another, so any one host can fail.
+# A host is four containers, because they differ in their images or in the credentials that they may read.
+
+# Runs each item of `command` as a process. When one exits, it stops the others, so that the container is restarted.
+x-supervisor: &supervisor
+  - bash
+  - -c
+  - |
+    trap : TERM INT
+    for command; do eval "exec $$command" & done
+    wait -n
+    status=$$?
+    kill $$(jobs -p)
+    wait
+    exit $$status
+  - supervisor
 
 x-undermoon: &undermoon
   image: ${UNDERMOON_IMAGE:-localhost/undermoon:0.1}
@@ -24,7 +39,7 @@ x-undermoon: &undermoon
     credentials: { condition: service_completed_successfully }
   volumes: [credentials:/credentials:ro]
   environment: &environment
-    UNDERMOON_BROKER: http://broker-a:7799,http://broker-b:7799,http://broker-c:7799
+    UNDERMOON_BROKER: http://control-a:7799,http://control-b:7799,http://control-c:7799
     UNDERMOON_BROKER_TOKEN_FILE: /credentials/broker-token
     UNDERMOON_CONTROL_PASSWORD_FILE: /credentials/control-password
     UNDERMOON_BACKEND_PASSWORD_FILE: /credentials/redis-password
@@ -33,25 +48,24 @@ x-undermoon: &undermoon
     RES_OPTIONS: timeout:1 attempts:1
     UV_THREADPOOL_SIZE: '64'
 
-# Brokers manage the cluster metadata. They elect a leader, and any of them accepts requests.
-x-broker: &broker
+# A broker and a coordinator. Brokers manage the cluster metadata; they elect a leader, and any of them accepts requests.
+# Coordinators detect failures and push metadata to the proxies. Each prefers the broker on its own host.
+x-control: &control
   <<: *undermoon
+  entrypoint: *supervisor
   networks: [default, metadata]
   volumes: [credentials:/credentials:ro, etcd-credentials:/etcd-credentials:ro]
   environment:
     <<: *environment
-    UNDERMOON_TOKEN_FILE: /credentials/broker-token
-    UNDERMOON_METRICS_ADDRESS: 0.0.0.0:9799
-    UNDERMOON_STORAGE_TYPE: etcd
-    UNDERMOON_ETCD_ENDPOINTS: etcd-a:2379,etcd-b:2379,etcd-c:2379
-    UNDERMOON_ETCD_LEASE_TTL_SECONDS: '1'
-    UNDERMOON_ETCD_TLS: 'true'
-    UNDERMOON_ETCD_CA_FILE: &etcd-cert /etcd-credentials/etcd.crt
-    UNDERMOON_ETCD_CERT_FILE: *etcd-cert
-    UNDERMOON_ETCD_KEY_FILE: &etcd-key /etcd-credentials/etcd.key
+    # The coordinator would warn about variables that only the broker knows.
+    BROKER_FLAGS: >-
+      --address 0.0.0.0:7799 --metrics-address 0.0.0.0:9799 --token-file /credentials/broker-token
+      --storage-type etcd --etcd-endpoints etcd-a:2379,etcd-b:2379,etcd-c:2379 --etcd-lease-ttl-seconds=1
+      --etcd-tls --etcd-ca-file /etcd-credentials/etcd.crt
+      --etcd-cert-file /etcd-credentials/etcd.crt --etcd-key-file /etcd-credentials/etcd.key
 
 # Stores the metadata, and stays available while two of its three members are running. Both ports require a
-# certificate that only etcd and the brokers have.
+# certificate that only etcd and the control containers have.
 x-etcd: &etcd
   networks: [metadata]
   image: ${ETCD_IMAGE:-quay.io/coreos/etcd:v3.5.21}
@@ -67,9 +81,9 @@ x-etcd: &etcd
     ETCD_HEARTBEAT_INTERVAL: '50'
     ETCD_ELECTION_TIMEOUT: '400'
     ETCD_CLIENT_CERT_AUTH: 'true'
-    ETCD_TRUSTED_CA_FILE: *etcd-cert
+    ETCD_TRUSTED_CA_FILE: &etcd-cert /etcd-credentials/etcd.crt
     ETCD_CERT_FILE: *etcd-cert
-    ETCD_KEY_FILE: *etcd-key
+    ETCD_KEY_FILE: &etcd-key /etcd-credentials/etcd.key
     ETCD_PEER_CLIENT_CERT_AUTH: 'true'
     ETCD_PEER_TRUSTED_CA_FILE: *etcd-cert
     ETCD_PEER_CERT_FILE: *etcd-cert
@@ -80,13 +94,6 @@ x-etcd: &etcd
     ETCDCTL_CACERT: *etcd-cert
     ETCDCTL_CERT: *etcd-cert
     ETCDCTL_KEY: *etcd-key
-
-# Coordinators detect failures and push metadata to the proxies. Each prefers the broker on its own host.
-x-coordinator: &coordinator
-  <<: *undermoon
-  environment:
-    <<: *environment
-    UNDERMOON_METRICS_ADDRESS: 0.0.0.0:9699
 
 x-proxy: &proxy
   <<: *undermoon
@@ -100,12 +107,16 @@ x-proxy: &proxy
     # UNDERMOON_CLIENT_HOST to an empty value, so that proxies announce service names such as proxy-a:7001.
     UNDERMOON_CLIENT_HOST: ${UNDERMOON_CLIENT_HOST-127.0.0.1}
 
-# Any Redis-compatible server, without cluster or replication settings. It is reachable only within the Compose network.
+# Two Redis-compatible servers, without cluster or replication settings. They are reachable only within the Compose network.
 x-redis: &redis
   image: ${REDIS_IMAGE:-valkey/valkey:8}
-  command: valkey-server /credentials/redis.conf --appendonly yes
-  # With raw sockets, a container could intercept the broker token on the network.
-  cap_drop: [NET_RAW]
+  # The owner of /data in the official Valkey and Redis images.
+  user: '999'
+  entrypoint: *supervisor
+  command:
+    - valkey-server /credentials/redis.conf --port 6379 --appendonly yes --appendfilename 6379.aof --dbfilename 6379.rdb
+    - valkey-server /credentials/redis.conf --port 6380 --appendonly yes --appendfilename 6380.aof --dbfilename 6380.rdb
+  cap_drop: [ALL]
   environment:
     # A replica serves nobody while it looks up the name of a lost master.
     RES_OPTIONS: timeout:1 attempts:1
@@ -167,30 +178,25 @@ services:
       - sh
       - -euc
       - |
-        until proxies=$$(undermoon proxy list); do sleep 1; done
-        # The spare is added last, so without it a previous attempt was interrupted.
-        case $$proxies in *proxy-c:*) exit 0 ;; esac
-        undermoon proxy add proxy-a:7001 --redis redis-a1:6379,redis-a2:6379
-        undermoon proxy add proxy-b:7002 --redis redis-b1:6379,redis-b2:6379
-        undermoon cluster info demo > /dev/null 2>&1 || undermoon cluster create demo --nodes 4 --durability replicated
-        undermoon proxy add proxy-c:7003 --redis redis-c1:6379,redis-c2:6379
+        until undermoon proxy list > /dev/null; do sleep 1; done
+        if undermoon cluster info demo > /dev/null 2>&1; then exit 0; fi
+        undermoon proxy add proxy-a:7001 --redis redis-a:6379,redis-a:6380
+        undermoon proxy add proxy-b:7002 --redis redis-b:6379,redis-b:6380
+        undermoon proxy add proxy-c:7003 --redis redis-c:6379,redis-c:6380
+        undermoon cluster create demo --shards 3 --replicas 1 --durability replicated
 
   proxy-a:
     <<: *proxy
     command: undermoon-proxy --address 0.0.0.0:7001 --announce-address proxy-a:7001
     ports: [127.0.0.1:7001:7001]
-  redis-a1:
+  redis-a:
     <<: *redis
-    volumes: [redis-a1:/data, redis-credentials:/credentials:ro]
-  redis-a2:
-    <<: *redis
-    volumes: [redis-a2:/data, redis-credentials:/credentials:ro]
-  broker-a:
-    <<: *broker
-    command: undermoon-broker --address 0.0.0.0:7799 --advertise-address broker-a:7799
-  coordinator-a:
-    <<: *coordinator
-    command: undermoon-coordinator --reporter-id a --broker-address broker-a:7799,broker-b:7799,broker-c:7799
+    volumes: [redis-a:/data, redis-credentials:/credentials:ro]
+  control-a:
+    <<: *control
+    command:
+      - undermoon-broker $$BROKER_FLAGS --advertise-address control-a:7799
+      - undermoon-coordinator --metrics-address 0.0.0.0:9699 --reporter-id a --broker-address control-a:7799,control-b:7799,control-c:7799
   etcd-a:
     <<: *etcd
     command: etcd --name a --advertise-client-urls https://etcd-a:2379 --initial-advertise-peer-urls https://etcd-a:2380
@@ -200,18 +206,14 @@ services:
     <<: *proxy
     command: undermoon-proxy --address 0.0.0.0:7002 --announce-address proxy-b:7002
     ports: [127.0.0.1:7002:7002]
-  redis-b1:
+  redis-b:
     <<: *redis
-    volumes: [redis-b1:/data, redis-credentials:/credentials:ro]
-  redis-b2:
-    <<: *redis
-    volumes: [redis-b2:/data, redis-credentials:/credentials:ro]
-  broker-b:
-    <<: *broker
-    command: undermoon-broker --address 0.0.0.0:7799 --advertise-address broker-b:7799
-  coordinator-b:
-    <<: *coordinator
-    command: undermoon-coordinator --reporter-id b --broker-address broker-b:7799,broker-c:7799,broker-a:7799
+    volumes: [redis-b:/data, redis-credentials:/credentials:ro]
+  control-b:
+    <<: *control
+    command:
+      - undermoon-broker $$BROKER_FLAGS --advertise-address control-b:7799
+      - undermoon-coordinator --metrics-address 0.0.0.0:9699 --reporter-id b --broker-address control-b:7799,control-c:7799,control-a:7799
   etcd-b:
     <<: *etcd
     command: etcd --name b --advertise-client-urls https://etcd-b:2379 --initial-advertise-peer-urls https://etcd-b:2380
@@ -221,19 +223,15 @@ services:
     <<: *proxy
     command: undermoon-proxy --address 0.0.0.0:7003 --announce-address proxy-c:7003
     ports: [127.0.0.1:7003:7003]
-  redis-c1:
+  redis-c:
     <<: *redis
-    volumes: [redis-c1:/data, redis-credentials:/credentials:ro]
-  redis-c2:
-    <<: *redis
-    volumes: [redis-c2:/data, redis-credentials:/credentials:ro]
-  broker-c:
-    <<: *broker
-    command: undermoon-broker --address 0.0.0.0:7799 --advertise-address broker-c:7799
+    volumes: [redis-c:/data, redis-credentials:/credentials:ro]
+  control-c:
+    <<: *control
+    command:
+      - undermoon-broker $$BROKER_FLAGS --advertise-address control-c:7799
+      - undermoon-coordinator --metrics-address 0.0.0.0:9699 --reporter-id c --broker-address control-c:7799,control-a:7799,control-b:7799
     ports: [127.0.0.1:7799:7799]
-  coordinator-c:
-    <<: *coordinator
-    command: undermoon-coordinator --reporter-id c --broker-address broker-c:7799,broker-a:7799,broker-b:7799
   etcd-c:
     <<: *etcd
     command: etcd --name c --advertise-client-urls https://etcd-c:2379 --initial-advertise-peer-urls https://etcd-c:2380
@@ -304,12 +302,9 @@ volumes:
   etcd-a:
   etcd-b:
   etcd-c:
-  redis-a1:
-  redis-a2:
-  redis-b1:
-  redis-b2:
-  redis-c1:
-  redis-c2:
+  redis-a:
+  redis-b:
+  redis-c:
   backup-credentials:
   scratch:
   # An external volume survives `docker compose down --volumes`.

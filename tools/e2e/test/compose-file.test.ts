@@ -16,6 +16,7 @@ interface ComposeFile {
 }
 
 interface Service {
+  readonly entrypoint?: readonly string[];
   readonly command: string | readonly string[];
   readonly environment?: Readonly<Record<string, string>>;
   readonly ports?: readonly string[];
@@ -69,7 +70,7 @@ function listReaders(files: Record<string, string>, original: string): string[] 
   const hasCopy = (volume: string): boolean =>
     copies.some((file) => volume.startsWith(`${path.dirname(file)}:`));
   const names = Object.keys(services).filter((name) => services[name]?.volumes?.some(hasCopy));
-  return [...new Set(names.map((name) => name.replace(/-[abc]\d?$/, '')))].toSorted();
+  return [...new Set(names.map((name) => name.replace(/-[abc]$/, '')))].toSorted();
 }
 
 it.skipIf(!hasOpenssl)(
@@ -84,14 +85,13 @@ it.skipIf(!hasOpenssl)(
     expect(await generateCredentials(root)).toEqual(files);
 
     expect(listReaders(files, 'etcd-credentials/etcd.key')).toEqual([
-      'broker',
+      'control',
       'credentials',
       'etcd',
     ]);
     expect(listReaders(files, 'credentials/broker-token')).toEqual([
       'backup-init',
-      'broker',
-      'coordinator',
+      'control',
       'credentials',
       'restore',
       'setup',
@@ -113,28 +113,31 @@ it.skipIf(!hasOpenssl)(
     expect(new Set(Object.values(files)).size).toBe(7);
 
     // The other services of each kind differ only in their names.
-    for (const kind of ['broker', 'coordinator', 'proxy'] as const) {
-      const { command, environment = {} } = services[`${kind}-a`] ?? {};
-      const [name, ...flags] = String(command)
-        .replace(/0\.0\.0\.0:\d+/, '0.0.0.0:0')
-        .split(' ');
-      expect(name).toBe(`undermoon-${kind}`);
+    for (const [kind, service] of [
+      ['broker', 'control-a'],
+      ['coordinator', 'control-a'],
+      ['proxy', 'proxy-a'],
+    ] as const) {
+      const { command = [], environment = {} } = services[service] ?? {};
+      const adapt = (text: string): string =>
+        relocate(text, service, root).replaceAll(/0\.0\.0\.0:\d+/g, '0.0.0.0:0');
+      const line = [command].flat().find((one) => one.startsWith(`undermoon-${kind} `)) ?? '';
+      const [, ...flags] = adapt(
+        line.replace('$BROKER_FLAGS', environment['BROKER_FLAGS'] ?? ''),
+      ).split(' ');
       const env = Object.fromEntries(
-        Object.entries(environment).map(([key, value]) => [
-          key,
-          relocate(value, `${kind}-a`, root).replace(/^0\.0\.0\.0:\d+$/, '0.0.0.0:0'),
-        ]),
+        Object.entries(environment).map(([key, value]) => [key, adapt(value)]),
       );
       const file = programFile(`undermoon-${kind}`);
       const options = { timeoutMs: 60_000, env };
       const check = await runTool(process.execPath, [file, ...flags, '--print-config'], options);
       expect(check).toMatchObject({ code: 0, stderr: '' });
       // There is no etcd here.
-      const storage =
-        kind === 'broker' ? { UNDERMOON_STORAGE_TYPE: 'memory', UNDERMOON_ETCD_ENDPOINTS: '' } : {};
-      await using program = startProgram(file, [...flags, '--json'], {
+      const local = flags.filter((flag) => !/etcd|^--storage-type$/.test(flag));
+      const storage = kind === 'broker' ? ['--storage-type', 'memory'] : [];
+      await using program = startProgram(file, [...local, ...storage, '--json'], {
         cwd: root,
-        env: { ...env, ...storage },
+        env,
       });
       expect(JSON.parse(await program.firstLine)).toMatchObject({ event: 'ready' });
     }
@@ -147,12 +150,13 @@ it('each proxy publishes the port it announces and is registered with its server
   for (const [name, { command, ports }] of proxies) {
     const port = new RegExp(`--announce-address ${name}:(\\d+)$`).exec(String(command))?.[1];
     expect(ports).toEqual([`127.0.0.1:${port}:${port}`]);
-    const servers = [1, 2].map((number) => `${name.replace('proxy', 'redis')}${number}`);
-    const redis = servers.map((server) => `${server}:6379`).join(',');
+    const service = name.replace('proxy', 'redis');
+    const serverPorts = String(services[service]?.command).match(/(?<=--port )\d+/g) ?? [];
+    expect(new Set(serverPorts).size).toBe(2);
+    const redis = serverPorts.map((one) => `${service}:${one}`).join(',');
     expect(String(services['setup']?.command)).toContain(
       `undermoon proxy add ${name}:${port} --redis ${redis}\n`,
     );
-    expect(Object.keys(services)).toEqual(expect.arrayContaining(servers));
   }
 });
 
@@ -160,18 +164,37 @@ it('every host has a broker and an etcd member that all their clients know', () 
   const getVariable = (service: string, name: string): string[] | undefined =>
     services[service]?.environment?.[name]?.split(',');
   for (const host of ['a', 'b', 'c']) {
-    const [broker, etcd] = [`broker-${host}`, `etcd-${host}`];
-    expect(services[broker]?.command).toContain(`--advertise-address ${broker}:7799`);
+    const [broker, etcd] = [`control-${host}`, `etcd-${host}`];
+    expect(String(services[broker]?.command)).toContain(`--advertise-address ${broker}:7799`);
     expect(services[etcd]?.command).toContain(`--initial-advertise-peer-urls https://${etcd}:2380`);
     expect(getVariable('setup', 'UNDERMOON_BROKER')).toContain(`http://${broker}:7799`);
-    const known = /--broker-address (\S+)/.exec(String(services[`coordinator-${host}`]?.command));
+    const known = /--broker-address (\S+)/.exec(String(services[broker]?.command));
     expect(known?.[1]?.split(',').toSorted()).toEqual(
-      ['a', 'b', 'c'].map((one) => `broker-${one}:7799`),
+      ['a', 'b', 'c'].map((one) => `control-${one}:7799`),
     );
     expect(known?.[1]?.split(',')[0]).toBe(`${broker}:7799`);
-    expect(getVariable('broker-a', 'UNDERMOON_ETCD_ENDPOINTS')).toContain(`${etcd}:2379`);
+    expect(services[broker]?.environment?.['BROKER_FLAGS']).toContain(`${etcd}:2379`);
     expect(getVariable('etcd-a', 'ETCD_INITIAL_CLUSTER')).toContain(`${host}=https://${etcd}:2380`);
   }
+});
+
+it.each([
+  ['one of its processes exits', 'exit 3', 3],
+  ['it is stopped', 'kill -TERM $PPID; exec sleep 60', 143],
+])('a container stops its other processes and waits for them when %s', async (_, event, code) => {
+  const [shell = '', ...args] = services['control-a']?.entrypoint ?? [];
+  const fifo = path.join(createVolumes(), 'started');
+  expect(spawnSync('mkfifo', [fifo]).status).toBe(0);
+  const server = `process.on('SIGTERM', () => setTimeout(() => process.exit(console.log('stopped')), 50));
+    setInterval(() => {}, 1000); fs.writeFileSync('${fifo}', '')`;
+  const commands = [`'${process.execPath}' -e "$SERVER"`, `sh -c 'cat ${fifo}; eval "$EVENT"'`];
+  const script = `"$@"; echo "exited with $?"`;
+  const env = { PATH: process.env['PATH'] ?? '', SERVER: server, EVENT: event };
+  const { stdout } = await runTool('sh', ['-c', script, 'sh', shell, ...args, ...commands], {
+    timeoutMs: 60_000,
+    env,
+  });
+  expect(stdout).toBe(`stopped\nexited with ${code}\n`);
 });
 
 it('every volume is declared, and only those for backup and restore have two writers', () => {

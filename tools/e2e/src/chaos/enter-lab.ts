@@ -2,8 +2,9 @@
 // network and files disappear however that process exits, and the machine's own network is never modified.
 // Names and addresses are private to a lab, so any number of labs can run side by side.
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
-import { appendFileSync, mkdirSync } from 'node:fs';
-import { constants } from 'node:os';
+import { appendFileSync, cpSync, mkdirSync, mkdtempSync } from 'node:fs';
+import { constants, tmpdir } from 'node:os';
+import path from 'node:path';
 
 const FLAGS = ['--mount', '--net', '--pid', '--fork', '--kill-child=KILL', '--mount-proc'];
 const MARK = 'UNDERMOON_CHAOS_LAB';
@@ -60,6 +61,14 @@ export function initLab(): void {
 /** Appends a line to the lab's `timeline.log`. */
 export function logEvent(text: string): void {
   appendFileSync(`${LAB_DIR}/timeline.log`, `${new Date().toISOString()} ${text}\n`);
+}
+
+/** Copies the logs to a temporary directory that outlives the lab, and returns its path. */
+export function saveLogs(name: string): string {
+  const directory = mkdtempSync(path.join(tmpdir(), `undermoon-${name}-`));
+  const filter = (file: string): boolean => file === LAB_DIR || file.endsWith('.log');
+  cpSync(LAB_DIR, directory, { recursive: true, filter });
+  return directory;
 }
 
 function flags(): readonly string[] {

@@ -25,12 +25,7 @@ interface Status {
     readonly isHealthy: boolean;
     readonly problems: readonly string[];
   }[];
-  readonly proxies: readonly {
-    readonly address: string;
-    readonly cluster: string | null;
-    readonly isFailed: boolean;
-    readonly nodes: readonly { readonly slotCount: number }[];
-  }[];
+  readonly proxies: readonly { readonly isFailed: boolean }[];
 }
 
 /** Starts the Compose file and injects faults while clients write. Throws on the first failed check. */
@@ -62,19 +57,18 @@ async function runSteps(project: ComposeProject): Promise<void> {
   await runStep(
     'the image runs as non-root, passes its health check and has the 0.6.2 command names',
     () => {
-      if (project.run('broker-c', 'id', '-u').trim() === '0')
+      if (project.run('control-c', 'id', '-u').trim() === '0')
         throw new Error('the container runs as root');
-      for (const service of ['broker-a', 'coordinator-a', 'proxy-a']) {
+      for (const service of ['control-a', 'proxy-a']) {
         project.run(service, 'node', '/opt/undermoon/health.mjs');
       }
       for (const name of ['server_proxy', 'mem_broker', 'coordinator']) {
-        project.run('broker-c', name, '--version');
+        project.run('control-c', name, '--version');
       }
     },
   );
   await runAccessSteps(project);
-  const password = project.run('broker-c', 'cat', '/credentials/password').trim();
-  // The cluster can be healthy before the spare, which starts last, has heard from a coordinator.
+  const password = project.run('control-c', 'cat', '/credentials/password').trim();
   await runStep('every proxy knows the cluster', async () => {
     for (const address of PROXIES) await untilSeed(address, password);
   });
@@ -89,14 +83,13 @@ async function runSteps(project: ComposeProject): Promise<void> {
   await runStep('everything is restarted', () => (project.restart(), healthy()));
   await waitForWrites();
   await untilHealthy(project);
-  const host = servingHost(project);
+  const host = ['proxy-a', 'redis-a', 'control-a', 'etcd-a'];
   const lostAt = performance.now();
   await runStep(
     'all slots accept writes after a host is lost',
     () => (project.kill(host), waitForWrites()),
   );
   console.info(`        writes paused for ${Math.round(writers.getLongestPauseMs(lostAt))} ms`);
-  await runStep('the spare host replaces the lost one', healthy);
   await runStep('the lost host rejoins', async () => {
     project.start(host);
     const isBack = (): boolean => {
@@ -107,6 +100,7 @@ async function runSteps(project: ComposeProject): Promise<void> {
       timeoutMs: START_MS,
       intervalMs: 1000,
     });
+    await healthy();
   });
   await waitForWrites();
   await runStep('no data is lost', async () => {
@@ -119,8 +113,8 @@ async function runSteps(project: ComposeProject): Promise<void> {
 async function runAccessSteps(project: ComposeProject): Promise<void> {
   await runStep("proxies and Redis servers have neither the admin token nor etcd's key", () => {
     for (const file of ['/credentials/broker-token', '/etcd-credentials/etcd.key']) {
-      project.run('broker-a', 'cat', file);
-      for (const service of ['proxy-a', 'redis-a1'])
+      project.run('control-a', 'cat', file);
+      for (const service of ['proxy-a', 'redis-a'])
         assert.throws(() => project.run(service, 'cat', file), /No such file/);
     }
   });
@@ -130,7 +124,7 @@ async function runAccessSteps(project: ComposeProject): Promise<void> {
     for (const port of [2379, 2380]) {
       const script = `https.get('https://etcd-a:${port}/version', () => process.exit())`;
       assert.throws(
-        () => project.run('broker-a', ...node, script),
+        () => project.run('control-a', ...node, script),
         /alert (bad certificate|certificate required)/,
       );
     }
@@ -138,7 +132,8 @@ async function runAccessSteps(project: ComposeProject): Promise<void> {
 }
 
 async function runBackupSteps(project: ComposeProject): Promise<void> {
-  const readPassword = (): string => project.run('broker-c', 'cat', '/credentials/password').trim();
+  const readPassword = (): string =>
+    project.run('control-c', 'cat', '/credentials/password').trim();
   await using keys = new PreloadedKeys(PROXIES, 1, { password: readPassword() });
   await runStep('the profile "backup" archives new writes without an admin token', async () => {
     project.startBackup();
@@ -187,19 +182,9 @@ async function untilHealthy(project: ComposeProject): Promise<void> {
   await until('the cluster is healthy', isHealthy, { timeoutMs: START_MS, intervalMs: 500 });
 }
 
-/** Returns the services of a host that serves slots. */
-function servingHost(project: ComposeProject): readonly string[] {
-  const { proxies } = fetchStatus(project);
-  const proxy = proxies.find(({ nodes }) => nodes.some(({ slotCount }) => slotCount > 0));
-  const letter = /^proxy-(\w):/.exec(proxy?.address ?? '')?.[1];
-  if (letter === undefined) throw new Error('no proxy serves slots');
-  const programs = ['proxy', 'broker', 'coordinator', 'etcd'].map((name) => `${name}-${letter}`);
-  return [...programs, `redis-${letter}1`, `redis-${letter}2`];
-}
-
 function fetchStatus(project: ComposeProject): Status {
   // The command exits with a non-zero code while the cluster is unhealthy.
-  const text = project.run('broker-c', 'sh', '-c', 'undermoon status --json || true');
+  const text = project.run('control-c', 'sh', '-c', 'undermoon status --json || true');
   return JSON.parse(text) as Status;
 }
 

@@ -1,16 +1,13 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { cpSync, mkdtempSync } from 'node:fs';
 import { request } from 'node:https';
-import { tmpdir } from 'node:os';
-import path from 'node:path';
 import type { Readable } from 'node:stream';
 import { json } from 'node:stream/consumers';
 import { setTimeout as wait } from 'node:timers/promises';
 import { getStatus } from '@undermoon/admin';
 import { until } from '@undermoon/testkit';
 import { Clients } from '../chaos/clients.ts';
-import { LAB_DIR, logEvent } from '../chaos/enter-lab.ts';
+import { logEvent, saveLogs } from '../chaos/enter-lab.ts';
 import { checkHistory, findLongestPauseMs } from '../chaos/history.ts';
 import { Network } from '../chaos/network.ts';
 import { LabProject } from './lab-project.ts';
@@ -20,6 +17,7 @@ const WAIT = { timeoutMs: 120_000, intervalMs: 500 };
 const OUTAGE_MS_GOAL = 4000;
 const OBSERVE_MS = 2000;
 const HOSTS = ['a', 'b', 'c'];
+const HOST_A = ['proxy-a', 'redis-a', 'control-a', 'etcd-a'];
 /** The leaders that the lost host runs. Rounds take turns. */
 const CASES = [['broker', 'etcd'], ['broker'], ['etcd'], []] as const;
 
@@ -49,25 +47,16 @@ export async function measureHostLoss(rounds: number, isOffline: boolean): Promi
     `median ${outages[Math.floor(rounds / 2)]} ms, maximum ${longestMs} ms, goal ${OUTAGE_MS_GOAL} ms`,
   );
   if (longestMs <= OUTAGE_MS_GOAL) return true;
-  const logs = mkdtempSync(path.join(tmpdir(), 'undermoon-compose-'));
-  cpSync(LAB_DIR, logs, {
-    recursive: true,
-    filter: (file) => file === LAB_DIR || file.endsWith('.log'),
-  });
-  console.info(`logs: ${logs}`);
+  console.info(`logs: ${saveLogs('compose')}`);
   return false;
 }
 
 async function loseHost(project: LabProject): Promise<number> {
-  await until(
-    'the cluster is healthy',
-    async () => (await fetchStatus(project)).clusters[0]?.isHealthy,
-    WAIT,
-  );
+  await untilHealthy(project);
   const clients = new Clients({
     nodes: HOSTS.map((host, index) => `${project.addresses.get(`proxy-${host}`)}:${7001 + index}`),
     password: project.readCredential('password'),
-    slots: [2000, 14_000],
+    slots: [2000, 8000, 14_000],
     writePauseMs: 50,
     retryPauseMs: 0,
     readPauseMs: null,
@@ -77,13 +66,15 @@ async function loseHost(project: LabProject): Promise<number> {
   await wait(Math.random() * 1000);
   logEvent('FAULT host a is lost');
   const lostAt = performance.now();
-  await project.kill(['proxy-a', 'broker-a', 'coordinator-a', 'etcd-a', 'redis-a1', 'redis-a2']);
+  await project.kill(HOST_A);
   await clients.untilWritable(WAIT.timeoutMs);
   logEvent('writes succeed again');
-  // The surviving master may stop only when its lease expires, and a spare replaces the host.
+  // The surviving master may stop only when its lease expires.
   await wait(OBSERVE_MS);
   await clients.untilWritable(WAIT.timeoutMs);
   await clients.stop();
+  project.start(HOST_A);
+  await untilHealthy(project);
   let outageMs = 0;
   for (const [key, history] of clients.histories) {
     const { violations } = checkHistory(history, await clients.readList(key, WAIT.timeoutMs), null);
@@ -93,10 +84,19 @@ async function loseHost(project: LabProject): Promise<number> {
   return outageMs;
 }
 
+async function untilHealthy(project: LabProject): Promise<void> {
+  const isHealthy = async (): Promise<boolean> => {
+    const [cluster] = (await fetchStatus(project)).clusters;
+    assert.deepEqual(cluster?.problems, []);
+    return cluster.isHealthy;
+  };
+  await until('the cluster is healthy', isHealthy, WAIT);
+}
+
 function fetchStatus(project: LabProject): ReturnType<typeof getStatus> {
   const password = project.readCredential('control-password');
   return getStatus({
-    broker: 'http://broker-c:7799',
+    broker: 'http://control-c:7799',
     token: project.readCredential('broker-token'),
     credentials: { proxies: { username: 'undermoon', password }, servers: null },
   });
@@ -106,9 +106,9 @@ function fetchStatus(project: LabProject): ReturnType<typeof getStatus> {
 async function moveBrokerLeader(project: LabProject, isWanted: boolean): Promise<void> {
   const isDone = async (): Promise<boolean> => {
     const brokers = (await fetchStatus(project)).brokers ?? [];
-    const name = /broker-\w/.exec(brokers.find(({ isLeader }) => isLeader)?.address ?? '')?.[0];
+    const name = /control-\w/.exec(brokers.find(({ isLeader }) => isLeader)?.address ?? '')?.[0];
     if (brokers.length < HOSTS.length || name === undefined) return false;
-    if ((name === 'broker-a') === isWanted) return true;
+    if ((name === 'control-a') === isWanted) return true;
     await project.restart(name);
     return false;
   };

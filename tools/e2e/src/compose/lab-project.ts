@@ -18,7 +18,19 @@ const COMMANDS = [
   'undermoon-proxy',
 ] as const;
 
+/** Makes the programs of the images available under their names. Returns the PATH that has them. */
+export function installPrograms(): string {
+  mkdirSync(BIN);
+  const install = (name: string, command: string): void =>
+    writeFileSync(path.join(BIN, name), `#!/bin/sh\nexec ${command} "$@"\n`, { mode: 0o755 });
+  for (const name of COMMANDS) install(name, `'${process.execPath}' '${programFile(name)}'`);
+  install('valkey-server', serverFile());
+  install('etcd', `'${findEtcd()}'`);
+  return `${BIN}:${process.env['PATH']}`;
+}
+
 interface Service {
+  readonly entrypoint?: readonly string[];
   readonly command: string | readonly string[];
   readonly environment?: Readonly<Record<string, string | number>>;
   readonly volumes?: readonly string[];
@@ -34,17 +46,12 @@ export class LabProject {
   /** The address of each running service, for the name server. */
   readonly addresses: Map<string, string> = new Map();
   readonly #network: Network;
+  readonly #path = installPrograms();
   readonly #processes = new Map<string, HostProcess>();
   readonly #plugIns: Heal[] = [];
 
   constructor(network: Network) {
     this.#network = network;
-    mkdirSync(BIN);
-    const install = (name: string, command: string): void =>
-      writeFileSync(path.join(BIN, name), `#!/bin/sh\nexec ${command} "$@"\n`, { mode: 0o755 });
-    for (const name of COMMANDS) install(name, `'${process.execPath}' '${programFile(name)}'`);
-    install('valkey-server', serverFile());
-    install('etcd', `'${findEtcd()}'`);
     // Substitute the default value of each variable.
     const text = readFileSync(FILE, 'utf8').replaceAll(/\$\{\w+:?-([^}]*)\}/g, '$1');
     const { services } = parse(text.replaceAll('$$', '$'), { merge: true }) as {
@@ -75,6 +82,15 @@ export class LabProject {
     for (const name of names) this.#plugIns.push(this.#network.unplug(this.#network.host(name)));
   }
 
+  /** Starts the services that `kill` has stopped. */
+  start(names: readonly string[]): void {
+    for (const plugIn of this.#plugIns.splice(0)) plugIn();
+    for (const name of names) {
+      this.addresses.set(name, this.#network.host(name).ip);
+      this.#get(name).start();
+    }
+  }
+
   async restart(name: string): Promise<void> {
     await this.#get(name).kill('SIGTERM');
     this.#get(name).start();
@@ -101,7 +117,7 @@ export class LabProject {
   }
 
   #createProcess(name: string, service: Service): HostProcess {
-    const { command, environment = {}, volumes = [], restart } = service;
+    const { entrypoint = [], command, environment = {}, volumes = [], restart } = service;
     const mounts = new Map(
       volumes.map((volume) => {
         const [source = '', target = ''] = volume.split(':');
@@ -121,10 +137,18 @@ export class LabProject {
     ]);
     return new HostProcess({
       name,
-      args: [...this.#network.on(host), 'sh', '-c', prepare, name, ...words.map(relocate)],
+      args: [
+        ...this.#network.on(host),
+        'sh',
+        '-c',
+        prepare,
+        name,
+        ...entrypoint,
+        ...words.map(relocate),
+      ],
       env: {
         ...(Object.fromEntries(variables) as Record<string, string>),
-        PATH: `${BIN}:${process.env['PATH']}`,
+        PATH: this.#path,
       },
       isSupervised: restart === 'unless-stopped',
     });

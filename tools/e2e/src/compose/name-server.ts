@@ -19,7 +19,7 @@ const RECORD_PREFIX = [0xc0, HEADER_BYTES, 0, TYPE_A, 0, 1, 0, 0, 0, 0, 0, 4];
  */
 export async function startNameServer(
   ip: string,
-  addresses: ReadonlyMap<string, string>,
+  addresses: Pick<ReadonlyMap<string, string>, 'get'>,
   isOffline: boolean,
 ): Promise<void> {
   const socket = createSocket('udp4');

@@ -32,5 +32,5 @@ ENV NODE_ENV=production PATH=/opt/undermoon/node_modules/.bin:/usr/local/sbin:/u
 RUN install -d -o node -g node /var/lib/undermoon
 WORKDIR /var/lib/undermoon
 USER node
-HEALTHCHECK --interval=10s --timeout=10s --start-period=30s CMD ["node", "/opt/undermoon/health.mjs"]
+HEALTHCHECK --interval=10s --timeout=15s --start-period=30s CMD ["node", "/opt/undermoon/health.mjs"]
 CMD ["undermoon", "--help"]
