@@ -2,7 +2,7 @@ export { createOperator } from './controller/operator.ts';
 export type { Operator, OperatorOptions } from './controller/operator.ts';
 export { buildCrd, buildValuesSchema } from './core/crd.ts';
 export type { Schema } from './core/crd.ts';
-export { planSteps, computeStorageReplicas } from './core/plan/steps.ts';
+export { planSteps, computeSetSizes } from './core/plan/steps.ts';
 export type { ReconcileStep } from './core/plan/steps.ts';
 export type {
   AvailableNode,
@@ -30,6 +30,7 @@ export type {
   UndermoonSpec,
   UserSpec,
 } from './core/resource.ts';
+export type { SetSizes } from './core/shape.ts';
 export { buildDesiredObjects } from './core/objects/desired.ts';
 export type { BackupPlan, RestoreStage } from './core/objects/desired.ts';
 export { OPERATOR_METRICS } from './controller/metrics.ts';

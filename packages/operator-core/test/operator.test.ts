@@ -1,5 +1,12 @@
 // Runs the operator against a real API server without nodes, so objects are created but no pod runs.
-import { createKubernetesClient, KINDS, type KubernetesClient } from '@undermoon/kubernetes-client';
+import { execFile } from 'node:child_process';
+import { promisify } from 'node:util';
+import {
+  createKubernetesClient,
+  KINDS,
+  type KubernetesClient,
+  type KubernetesObject,
+} from '@undermoon/kubernetes-client';
 import { silentLogger } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
 import { findKubernetes, startControlPlane, type ControlPlane } from '@undermoon/testkit';
@@ -56,6 +63,12 @@ describe.skipIf(findKubernetes() === null)(
 
     test.each([
       [{ clusterName: 'demo', chunkNumber: 0 }, 'chunkNumber'],
+      [{ clusterName: 'demo', chunkNumber: 1, shards: 2 }, 'set either'],
+      [{ clusterName: 'demo', replicasPerShard: 1 }, 'set either'],
+      [
+        { clusterName: 'demo', shards: 1, replicasPerShard: 0, durability: 'replicated_strict' },
+        'at least one replica',
+      ],
       [{ clusterName: 'not a name' }, 'clusterName'],
       [{ clusterName: 'demo', port: 7001 }, 'reserved for internal use'],
       [{ clusterName: 'demo', redisArgs: ['--appendonly', 'no'] }, 'use maxMemory'],
@@ -71,6 +84,33 @@ describe.skipIf(findKubernetes() === null)(
       await expect(
         apply('fixed', { clusterName: 'one', persistence: { enabled: false } }),
       ).rejects.toThrow('cannot be changed');
+    });
+
+    test.each([
+      ['chunkNumber', 'shards'],
+      ['shards', 'chunkNumber'],
+    ])('kubectl scale changes %s, which cannot be replaced with %s', async (field, other) => {
+      const name = field.toLowerCase();
+      const getObject = (): Promise<KubernetesObject | null> =>
+        kubernetes.get(UNDERMOON, name, NAMESPACE);
+      await apply(name, { clusterName: 'demo', paused: true, [field]: 2 });
+      await expect
+        .poll(getObject)
+        .toMatchObject({ spec: { scale: 2 }, status: { phase: 'Paused' } });
+      await promisify(execFile)(`${findKubernetes()}/kubectl`, [
+        `--kubeconfig=${plane.kubeconfig}`,
+        'scale',
+        `undermoon/${name}`,
+        '--replicas=3',
+      ]);
+      await expect
+        .poll(getObject)
+        .toMatchObject({ spec: { [field]: 3 }, status: { observedGeneration: 4 } });
+      const object = await getObject();
+      const spec = { clusterName: 'demo', [other]: 3 };
+      await expect(kubernetes.replace(UNDERMOON, { ...object!, spec })).rejects.toThrow(
+        'cannot switch',
+      );
     });
 
     test('creates and repairs objects, and writes nothing in the steady state', async () => {

@@ -47,7 +47,7 @@ interface StatefulSetSpec {
 
 /** Runs the command of the first Redis container, with its volumes in `root`. */
 function startContainer(root: string, port: number): void {
-  const set = buildStorageObjects(RESOURCE, 1).find(({ kind }) => kind === 'StatefulSet')!;
+  const set = buildStorageObjects(RESOURCE, [1, 1]).find(({ kind }) => kind === 'StatefulSet')!;
   const { command, args } = (set['spec'] as StatefulSetSpec).template.spec.initContainers[0]!;
   const [shell = '', ...argv] = [...command, ...args].map((arg) =>
     arg

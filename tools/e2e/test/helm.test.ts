@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 
 import { createKubernetesClient, KINDS, type KubernetesObject } from '@undermoon/kubernetes-client';
-import { UNDERMOON, buildCrd } from '@undermoon/operator-core';
+import { UNDERMOON, buildCrd, type UndermoonSpec } from '@undermoon/operator-core';
 import {
   findHelm,
   findKubernetes,
@@ -27,7 +27,8 @@ async function helm(...args: readonly string[]): Promise<string> {
 /** A value for every field of the cluster spec. */
 const EVERYTHING = {
   clusterName: 'demo',
-  chunkNumber: 2,
+  shards: 5,
+  replicasPerShard: 0,
   maxMemory: 512,
   maxMemoryPolicy: 'allkeys-lru',
   durability: 'async',
@@ -80,9 +81,10 @@ it.skipIf(findHelm() === null)(
     const kubernetes = createKubernetesClient({ server: stub.server, token: null, ca: null });
     try {
       await kubernetes.create(KINDS.customResourceDefinition, known);
-      for (const [name, cluster] of [
-        ['small', {}],
-        ['full', EVERYTHING],
+      for (const [name, cluster, shape] of [
+        ['small', {}, [undefined, 3, 1]],
+        ['full', EVERYTHING, [undefined, 5, 0]],
+        ['chunks', { chunkNumber: 2 }, [2, undefined, undefined]],
       ] as const) {
         const values = ['--set-json', `cluster=${JSON.stringify(cluster)}`];
         const text = await helm('template', name, chart('undermoon-cluster'), ...values);
@@ -91,8 +93,12 @@ it.skipIf(findHelm() === null)(
         const made = await kubernetes.create(UNDERMOON, resource!);
         // The API server would prune any field that is missing from the schema.
         expect(made['spec']).toMatchObject(cluster);
+        const { chunkNumber, shards, replicasPerShard } = made['spec'] as UndermoonSpec;
+        expect([chunkNumber, shards, replicasPerShard]).toEqual(shape);
       }
-      expect(Object.keys(EVERYTHING).toSorted()).toEqual(listSpecFields(known));
+      expect([...Object.keys(EVERYTHING), 'chunkNumber', 'scale'].toSorted()).toEqual(
+        listSpecFields(known),
+      );
     } finally {
       await kubernetes.close();
     }
@@ -150,6 +156,8 @@ it.skipIf(findHelm() === null)('rejects invalid chart values', async () => {
   for (const [value, says] of [
     ['chunkNumber=0', 'chunkNumber'],
     ['chunkNumbers=2', 'chunkNumbers'],
+    ['chunkNumber=2,cluster.replicasPerShard=0', 'either'],
+    ['replicasPerShard=3', 'replicasPerShard'],
     ['durability=none', 'durability'],
   ]) {
     const refused = helm('template', 'x', chart('undermoon-cluster'), '--set', `cluster.${value}`);
@@ -167,10 +175,44 @@ it.skipIf(findHelm() === null || findKubernetes() === null)(
     const kubernetes = createKubernetesClient({ server, token: () => token, ca });
     await kubernetes.create(KINDS.customResourceDefinition, buildCrd());
     await expect.poll(() => kubernetes.list(UNDERMOON).then(() => 'known', String)).toBe('known');
-    await kubernetes.close();
     for (const name of CHARTS) {
       await helm('install', name, chart(name), ...options);
     }
+
+    const upgrade = async (name: string, values = 'maxMemory=64'): Promise<unknown> => {
+      const flags = ['--install', '--kubeconfig', plane.kubeconfig, '--set', `cluster.${values}`];
+      await helm('upgrade', name, chart('undermoon-cluster'), ...flags);
+      return (await kubernetes.get(UNDERMOON, name, 'default'))?.['spec'];
+    };
+    for (const [name, field, other] of [
+      ['one', 'chunkNumber', 'shards'],
+      ['two', 'shards', 'chunkNumber'],
+    ] as const) {
+      const spec = await upgrade(name, `${field}=2`);
+      expect(spec).not.toHaveProperty(other);
+      await expect(upgrade(name, `${other}=2`)).rejects.toThrow('cannot switch');
+      // As the operator does after `kubectl scale`.
+      const object = await kubernetes.get(UNDERMOON, name, 'default');
+      await kubernetes.replace(UNDERMOON, {
+        ...object!,
+        spec: { ...(spec as object), [field]: 4 },
+      });
+      expect(await upgrade(name, `${field}=2`)).toHaveProperty(field, 4);
+      expect(await upgrade(name)).toHaveProperty(field, 4);
+    }
+    expect(await upgrade('two', 'replicasPerShard=0')).toMatchObject({
+      shards: 4,
+      replicasPerShard: 0,
+    });
+    expect(await upgrade('two')).toHaveProperty('replicasPerShard', 0);
+    const metadata = {
+      name: 'retained-metadata',
+      namespace: 'default',
+      annotations: { 'undermoon.io/layout': 'chunks' },
+    };
+    await kubernetes.create(KINDS.configMap, { apiVersion: 'v1', kind: 'ConfigMap', metadata });
+    expect(await upgrade('retained')).toHaveProperty('chunkNumber', 1);
+    await kubernetes.close();
   },
 );
 

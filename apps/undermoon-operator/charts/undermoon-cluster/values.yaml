@@ -3,10 +3,14 @@
 cluster:
   # Defaults to the release name.
   # clusterName: my-cluster-name
-  # Number of chunks. A chunk is two pods on different nodes, with two masters and their replicas.
-  # If unset, a new cluster has one chunk and an existing one keeps its size.
+  # Number of shards, and of replicas per shard (0 to 2). A shard's pods run on different nodes. If unset, a new
+  # cluster has these values and an existing one keeps its own.
+  # shards: 3
+  # replicasPerShard: 1
+  # Instead of those two: the number of chunks. A chunk is two pods, with two masters and their replicas.
+  # A cluster cannot switch between shards and chunks.
   # chunkNumber: 1
-  # maxmemory of each Redis server, in MB. Each pod runs two servers.
+  # maxmemory of each Redis server, in MB.
   maxMemory: 256
   port: 5299
   # persistence: { enabled: true, size: 8Gi }

@@ -11,7 +11,8 @@ import { parseUndermoon, UNDERMOON, type Undermoon } from '../core/resource.ts';
 import type { OperatorStats } from './metrics.ts';
 import { Reconciler, formatTimestamp } from './reconciler.ts';
 import { deleteCluster, addFinalizer } from './deletion.ts';
-import { FIELD_MANAGER, NameConflictError } from './object-sync.ts';
+import { ConflictError, FIELD_MANAGER } from './object-sync.ts';
+import { syncScale } from './scale-sync.ts';
 import type { Semaphore } from './semaphore.ts';
 
 /** Delays between passes. The first two poll for changes that raise no watch event; the last coalesces events. */
@@ -102,9 +103,13 @@ export class ClusterWorker {
   /** Returns the delay until the next pass in milliseconds, or `null` if the resource no longer exists. */
   async #reconcile(): Promise<number | null> {
     const { kubernetes, clock, image } = this.#options;
-    const object = await kubernetes.get(UNDERMOON, this.#name, this.#namespace);
+    let object = await kubernetes.get(UNDERMOON, this.#name, this.#namespace);
     if (object === null) return null;
-    const resource = parseUndermoon(object, image);
+    let resource = parseUndermoon(object, image);
+    if (typeof resource !== 'string' && !resource.isDeleted) {
+      object = await syncScale(kubernetes, resource, object);
+      resource = parseUndermoon(object, image);
+    }
     if (typeof resource === 'string') {
       await this.#markInvalid(object, resource);
       return IDLE_INTERVAL_MS;
@@ -120,7 +125,7 @@ export class ClusterWorker {
       await this.#updateStatus(resource, status);
       return hasActed || status.phase !== 'Ready' ? BUSY_INTERVAL_MS : IDLE_INTERVAL_MS;
     } catch (error) {
-      if (!(error instanceof NameConflictError)) throw error;
+      if (!(error instanceof ConflictError)) throw error;
       await this.#markInvalid(object, error.message);
       return IDLE_INTERVAL_MS;
     }

@@ -65,13 +65,13 @@ export async function listOwned(
   return new OwnedObjects(objects.filter((object) => hasClusterName({ name }, object)));
 }
 
-/** An object that a resource needs already exists and belongs to something else. */
-export class NameConflictError extends Error {
-  override readonly name = 'NameConflictError';
+/** A resource cannot be reconciled, because an object or the data that exists under its name does not fit. */
+export class ConflictError extends Error {
+  override readonly name = 'ConflictError';
 }
 
 /**
- * Throws `NameConflictError` if one of the objects exists and the resource does not own it. Otherwise the name of a
+ * Throws `ConflictError` if one of the objects exists and the resource does not own it. Otherwise the name of a
  * resource would be enough to take over a Service, a ServiceAccount or a volume with the operator's permissions.
  */
 export async function checkNamesAreFree(
@@ -87,7 +87,7 @@ export async function checkNamesAreFree(
     if (found === null || isSubset(labels, found.metadata.labels)) continue;
     if (isControlledBy(found, resource)) continue;
     const list = Object.entries(labels).map(([key, value]) => `${key}=${value}`);
-    throw new NameConflictError(
+    throw new ConflictError(
       `the ${object.kind} ${name} already exists and does not belong to this cluster; ` +
         `use another name for the resource, or hand the object over with the labels ${list.join(' ')}`,
     );
@@ -135,7 +135,7 @@ export async function applyDesired(
   return { changed, rejection: rejections[0] ?? null };
 }
 
-/** Deletes the disruption budgets of removed chunks, and the external Service and the archiver once they are disabled. */
+/** Deletes the disruption budgets that are no longer needed, and the external Service and the archiver once they are disabled. */
 export async function removeSurplus(
   kubernetes: KubernetesClient,
   resource: Undermoon,

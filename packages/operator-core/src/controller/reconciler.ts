@@ -37,14 +37,17 @@ import {
   findCreationFailure,
   isMissingPods,
 } from '../core/plan/creation-failure.ts';
+import { findLayoutChange } from '../core/plan/layout-change.ts';
 import { listColocatedPods, parseAvailableNode } from '../core/plan/separation.ts';
 import { computeStatus, type UndermoonStatus } from '../core/plan/status.ts';
-import { type ReconcileStep, planSteps, computeStorageReplicas } from '../core/plan/steps.ts';
+import { type ReconcileStep, planSteps, computeSetSizes } from '../core/plan/steps.ts';
 import { listManagedUsers } from '../core/plan/users.ts';
 import type { Undermoon } from '../core/resource.ts';
+import { getLayout } from '../core/shape.ts';
 import {
   applyDesired,
   checkNamesAreFree,
+  ConflictError,
   describeRejection,
   listOwned,
   type OwnedObjects,
@@ -82,9 +85,11 @@ export class Reconciler {
     this.#logger = logger;
   }
 
-  /** Runs one reconcile pass. Rejects with `KubernetesError` if an API request fails, or with `NameConflictError`. */
+  /** Runs one reconcile pass. Rejects with `KubernetesError` if an API request fails, or with `ConflictError`. */
   async run(resource: Undermoon, now: number): Promise<ReconcileResult> {
     const { state: initial, owned, secrets } = await this.#observe(resource, now);
+    const layoutChange = findLayoutChange(initial, owned.all);
+    if (layoutChange !== null) throw new ConflictError(layoutChange);
     const backup = planBackup(initial, owned.all, secrets);
     if (resource.spec.paused) {
       const managed = listManagedUsers(resource);
@@ -94,9 +99,9 @@ export class Reconciler {
     }
     const tooSmall = findShrinkBlocker(initial);
     const state = tooSmall === null ? initial : { ...initial, resource: tooSmall.resource };
-    const replicas = computeStorageReplicas(state);
-    const desired = buildDesiredObjects(state.resource, replicas, backup);
-    const needed = [...desired, ...listDerivedObjects(resource, replicas)];
+    const sizes = computeSetSizes(state);
+    const desired = buildDesiredObjects(state.resource, sizes, backup);
+    const needed = [...desired, ...listDerivedObjects(resource, sizes)];
     await checkNamesAreFree(this.#kubernetes, resource, needed, owned);
     const credentials = await this.#generateCredentials(state, secrets);
     // Once storage pods exist, credentials are no longer generated, so create nothing without them.
@@ -107,7 +112,9 @@ export class Reconciler {
     await removeSurplus(this.#kubernetes, resource, desired, owned);
     if (changed.length > 0) this.#logger.info({ objects: changed }, 'applied Kubernetes objects');
     // Do not start to roll out a spec that was only partly accepted.
-    const steps = planSteps(state).filter(({ kind }) => rejection === null || kind !== 'drain');
+    const steps = planSteps(state).filter(
+      ({ kind }) => rejection === null || (kind !== 'drain' && kind !== 'restart-pod'),
+    );
     steps.push(...backup.steps);
     const stepError = await this.#executeSteps(resource, steps);
     const broker = this.#broker?.client ?? null;
@@ -298,8 +305,9 @@ export class Reconciler {
     const { namespace } = resource;
     switch (step.kind) {
       case 'delete-pod':
+      case 'restart-pod':
       case 'delete-claim': {
-        const kind = step.kind === 'delete-pod' ? KINDS.pod : KINDS.persistentVolumeClaim;
+        const kind = step.kind === 'delete-claim' ? KINDS.persistentVolumeClaim : KINDS.pod;
         const { name, uid, graceSeconds } = step;
         const options = { uid, ...(graceSeconds === undefined ? {} : { graceSeconds }) };
         await this.#kubernetes.remove(kind, name, namespace, options);
@@ -317,7 +325,7 @@ export class Reconciler {
   }
 }
 
-type BrokerStep = Exclude<ReconcileStep, { kind: 'delete-pod' | 'delete-claim' | 'delete-job' }>;
+type BrokerStep = Exclude<ReconcileStep, { uid: string | undefined }>;
 
 async function executeBrokerStep(
   broker: BrokerClient,
@@ -328,7 +336,7 @@ async function executeBrokerStep(
   if (name === null) throw new Error('clusterName passed CRD validation but is invalid');
   switch (step.kind) {
     case 'register':
-      return register(broker, step.address, step.index);
+      return register(broker, resource, step.address, step.index);
     case 'unregister':
       return broker.removeProxy(step.address);
     case 'drain':
@@ -336,13 +344,16 @@ async function executeBrokerStep(
     case 'undrain':
       return broker.undrainProxy(step.address);
     case 'create-cluster':
-      return broker.createCluster(name, step.nodes, { durability: resource.spec.durability });
+      return broker.createCluster(name, step.size, { durability: resource.spec.durability });
     case 'set-failover-max-loss':
       return broker.changeClusterConfig(name, [['failover_max_loss', `${step.seconds}`]]);
     case 'set-durability':
       return broker.changeClusterConfig(name, [['durability', step.durability]]);
     case 'lock-redis-settings':
       return broker.changeClusterConfig(name, [['redis_locked', step.names]]);
+    case 'change-shape':
+      await broker.changeShape(name, step.shape);
+      return;
     case 'scale':
       return broker.scaleCluster(name, step.nodes);
     case 'remove-free':
@@ -355,9 +366,15 @@ async function executeBrokerStep(
   }
 }
 
-async function register(broker: BrokerClient, address: NodeAddress, index: number): Promise<void> {
+async function register(
+  broker: BrokerClient,
+  resource: Undermoon,
+  address: NodeAddress,
+  index: number,
+): Promise<void> {
+  const nodes = getLayout(resource).redisPorts.map((port) => getBackendAddress(address, port));
   try {
-    await broker.addProxy({ proxyAddress: address, nodes: getBackendAddresses(address), index });
+    await broker.addProxy({ proxyAddress: address, nodes, index });
   } catch (error) {
     // Registering a known proxy again clears its failure reports, which is the intent here.
     const isRegistered = error instanceof BrokerClientError && error.code === 'ALREADY_EXISTED';
@@ -365,11 +382,11 @@ async function register(broker: BrokerClient, address: NodeAddress, index: numbe
   }
 }
 
-function getBackendAddresses(proxy: NodeAddress): readonly [NodeAddress, NodeAddress] {
+function getBackendAddress(proxy: NodeAddress, port: number): NodeAddress {
   const host = proxy.slice(0, proxy.lastIndexOf(':'));
-  const [first, second] = PORTS.redis.map((port) => parseNodeAddress(`${host}:${port}`));
-  if (!first || !second) throw new Error(`invalid host name: ${host}`);
-  return [first, second];
+  const address = parseNodeAddress(`${host}:${port}`);
+  if (address === null) throw new Error(`invalid host name: ${host}`);
+  return address;
 }
 
 /**

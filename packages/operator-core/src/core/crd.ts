@@ -1,11 +1,12 @@
+import { REPLICAS_MAX } from '@undermoon/broker-api';
 import { DURABILITIES } from '@undermoon/cluster-meta';
 import type { KubernetesObject } from '@undermoon/kubernetes-client';
-import { UNDERMOON } from './resource.ts';
+import { MIXED_LAYOUTS, UNDERMOON } from './resource.ts';
 
 /** An OpenAPI schema object. */
 export type Schema = Readonly<Record<string, unknown>>;
 
-const CHUNKS_MAX = 256;
+const SIZE_RANGE = { minimum: 1, maximum: 256 };
 
 const stringField = (description: string, extra: Schema = {}): Schema => ({
   type: 'string',
@@ -45,13 +46,15 @@ const immutableRule = (field: string): Schema => ({
   message: `${field} cannot be changed: create a new cluster and import the data`,
 });
 
-/** Builds the schema of `spec`. */
-function specSchema(): Schema {
+/** Builds the schema of `spec`, with `more` fields than those that users set. */
+function specSchema(more: Schema = {}): Schema {
   return {
     type: 'object',
     required: ['clusterName'],
     properties: {
       ...clusterSchemas(),
+      ...shapeSchemas(),
+      ...more,
       ...securitySchemas(),
       ...backupSchemas(),
       ...imageSchemas(),
@@ -85,6 +88,7 @@ function specSchema(): Schema {
       },
     },
     'x-kubernetes-validations': [
+      ...SHAPE_RULES,
       {
         // Redis serves TLS and plaintext on different ports, so old and new pods could not replicate each other.
         rule: 'has(self.tls) == has(oldSelf.tls)',
@@ -109,15 +113,7 @@ const clusterSchemas = (): Schema => ({
     pattern: '^[A-Za-z0-9]([-_A-Za-z0-9]*[A-Za-z0-9])?$',
     'x-kubernetes-validations': [immutableRule('clusterName')],
   }),
-  chunkNumber: integerField(
-    'Number of chunks. A chunk is two pods on different nodes, with two masters and their replicas.',
-    {
-      minimum: 1,
-      maximum: CHUNKS_MAX,
-      default: 1,
-    },
-  ),
-  maxMemory: integerField('maxmemory of each Redis server, in MB. Each pod runs two servers.', {
+  maxMemory: integerField('maxmemory of each Redis server, in MB.', {
     minimum: 1,
     default: 256,
   }),
@@ -149,6 +145,42 @@ const clusterSchemas = (): Schema => ({
     ],
   }),
 });
+
+const shapeSchemas = (): Schema => ({
+  shards: integerField(
+    'Number of shards. Each has one pod for its master and one for each replica, on different nodes.',
+    SIZE_RANGE,
+  ),
+  replicasPerShard: integerField(
+    'Number of replicas of each shard; 1 if unset. With 0, a shard is unavailable whenever its pod restarts.',
+    { minimum: 0, maximum: REPLICAS_MAX },
+  ),
+  chunkNumber: integerField(
+    'Number of chunks, instead of shards; 1 if neither is set. A chunk is two pods on different nodes, with two masters and their replicas.',
+    SIZE_RANGE,
+  ),
+});
+
+const SCALE = integerField(
+  'The field that kubectl scale changes. The operator keeps it equal to shards or chunkNumber, so leave it out of your manifests.',
+  SIZE_RANGE,
+);
+
+const SHAPE_RULES: readonly Schema[] = [
+  {
+    rule: 'has(self.shards) ? !has(self.chunkNumber) : !has(self.replicasPerShard)',
+    message: MIXED_LAYOUTS,
+  },
+  {
+    rule: 'has(self.shards) == has(oldSelf.shards)',
+    message:
+      'cannot switch between chunkNumber and shards: create a new cluster and import the data',
+  },
+  {
+    rule: "self.durability != 'replicated_strict' || !has(self.replicasPerShard) || self.replicasPerShard > 0",
+    message: 'the durability replicated_strict needs at least one replica per shard',
+  },
+];
 
 const securitySchemas = (): Schema => ({
   passwordSecret: nameField(
@@ -307,7 +339,7 @@ const placementSchemas = (): Schema => ({
     },
   ),
   separateNodes: stringField(
-    'With Required, the two pods of a chunk never share a node, and no node gets all brokers or all coordinators. Use Preferred on a single node; losing a shared node loses the data on it.',
+    'With Required, the pods of a shard or chunk never share a node, and no node gets all brokers or all coordinators. Use Preferred on a single node; losing a shared node loses the data on it.',
     { enum: ['Required', 'Preferred'], default: 'Required' },
   ),
   resources: objectField(
@@ -368,7 +400,10 @@ const STATUS: Schema = {
     phase: { type: 'string' },
     message: { type: 'string' },
     selector: { type: 'string' },
-    chunkNumber: { type: 'integer', format: 'int32' },
+    layout: { type: 'string' },
+    shards: { type: 'integer', format: 'int32' },
+    replicasPerShard: { type: 'integer', format: 'int32' },
+    scale: { type: 'integer', format: 'int32' },
     readyPods: { type: 'string' },
     restore: { type: 'string' },
     created: { type: 'boolean' },
@@ -426,15 +461,15 @@ export function buildCrd(): KubernetesObject {
           subresources: {
             status: {},
             scale: {
-              specReplicasPath: '.spec.chunkNumber',
-              statusReplicasPath: '.status.chunkNumber',
+              specReplicasPath: '.spec.scale',
+              statusReplicasPath: '.status.scale',
               labelSelectorPath: '.status.selector',
             },
           },
           additionalPrinterColumns: [
             column('Phase', '.status.phase'),
-            column('Desired', '.spec.chunkNumber', 'integer'),
-            column('Chunks', '.status.chunkNumber', 'integer'),
+            column('Shards', '.status.shards', 'integer'),
+            column('Replicas', '.status.replicasPerShard', 'integer'),
             column('Pods', '.status.readyPods'),
             column('Message', '.status.message'),
             column('Age', '.metadata.creationTimestamp', 'date'),
@@ -444,7 +479,7 @@ export function buildCrd(): KubernetesObject {
               type: 'object',
               description: 'A Redis cluster managed by undermoon.',
               required: ['spec'],
-              properties: { spec: specSchema(), status: STATUS },
+              properties: { spec: specSchema({ scale: SCALE }), status: STATUS },
               'x-kubernetes-validations': [
                 {
                   rule: "size(self.metadata.name) <= 40 && self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')",

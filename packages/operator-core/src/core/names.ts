@@ -1,11 +1,11 @@
 import type { KubernetesObject, ObjectMeta } from '@undermoon/kubernetes-client';
 import { UNDERMOON, type Undermoon } from './resource.ts';
 
-/** Identifies one of the two storage StatefulSets. The two pods with the same ordinal form a chunk. */
-export type Side = 'a' | 'b';
+/** Identifies a storage StatefulSet. */
+export type Side = 'a' | 'b' | 'c';
 
-/** Both sides, in the order of the chunk halves. */
-export const SIDES: readonly Side[] = ['a', 'b'];
+/** All sides. A cluster of chunks has only the first two. */
+export const SIDES: readonly Side[] = ['a', 'b', 'c'];
 
 /** Value of a pod's `app.kubernetes.io/component` label. */
 export type Component = 'storage' | 'broker' | 'coordinator' | 'backup' | 'restore';
@@ -56,17 +56,23 @@ export function getObjectNames({ name }: Pick<Undermoon, 'name'>): Names {
 export const storageSetName = ({ name }: Pick<Undermoon, 'name'>, side: Side): string =>
   `${name}-${side}`;
 
-/** Returns the names of the storage pods of a cluster with this many chunks. */
-export const listStoragePods = (resource: Undermoon, length: number): readonly string[] =>
-  SIDES.flatMap((side) =>
-    Array.from({ length }, (_, n) => `${storageSetName(resource, side)}-${n}`),
-  );
+/** Finds the ConfigMap with the brokers' metadata among the objects of a resource. */
+export function findMetadataMap(
+  resource: Undermoon,
+  objects: readonly KubernetesObject[],
+): KubernetesObject | undefined {
+  const name = getObjectNames(resource).metadata;
+  return objects.find(({ kind, metadata }) => kind === 'ConfigMap' && metadata.name === name);
+}
 
 /** Name of the broker token that the archiver's pod creates for itself. */
 export const ARCHIVER_TOKEN = 'kubernetes-archiver';
 
 /** Annotation of the metadata ConfigMap, with the stage of the restore. */
 export const RESTORE_ANNOTATION = 'undermoon.io/restore';
+
+/** Annotation of the metadata ConfigMap, with the layout of the data. The cluster chart reads it too. */
+export const LAYOUT_ANNOTATION = 'undermoon.io/layout';
 
 /** Name of the volume with a storage pod's data. Its claim is named `<volume>-<pod>`. */
 export const DATA_VOLUME = 'data';
@@ -83,15 +89,15 @@ export function hasClusterName(
     metadata.name.startsWith(prefix) && rest.test(metadata.name.slice(prefix.length));
   switch (kind) {
     case 'StatefulSet':
-      return matches(name, /^-(?:a|b|broker)$/);
+      return matches(name, /^-(?:[abc]|broker)$/);
     case 'Deployment':
       return matches(name, /^-(?:coordinator|backup)$/);
     case 'Job':
       return matches(name, /^-restore$/);
     case 'Pod':
-      return matches(name, /^-(?:(?:a|b|broker)-\d+$|(?:coordinator|backup|restore)-)/);
+      return matches(name, /^-(?:(?:[abc]|broker)-\d+$|(?:coordinator|backup|restore)-)/);
     case 'PersistentVolumeClaim':
-      return matches(`${DATA_VOLUME}-${name}`, /^-[ab]-\d+$/);
+      return matches(`${DATA_VOLUME}-${name}`, /^-[abc]-\d+$/);
     default:
       return true;
   }

@@ -1,3 +1,4 @@
+import { REPLICAS_MAX } from '@undermoon/broker-api';
 import type { Kind, KubernetesObject } from '@undermoon/kubernetes-client';
 import { DURABILITIES, type Durability } from '@undermoon/cluster-meta';
 import { z } from 'zod';
@@ -8,6 +9,9 @@ export const UNDERMOON: Kind = {
   kind: 'Undermoon',
   plural: 'undermoons',
 };
+
+/** The error for a spec that mixes the two layouts. */
+export const MIXED_LAYOUTS = 'set either chunkNumber, or shards and optionally replicasPerShard';
 
 /** A container type that can be configured separately. */
 export type ContainerType = 'proxy' | 'redis' | 'broker' | 'coordinator' | 'backup';
@@ -59,7 +63,12 @@ export interface RestoreSpec extends ArchiveSpec {
 /** The desired state of a cluster. The API server fills in defaults from the CRD. */
 export interface UndermoonSpec {
   readonly clusterName: string;
-  readonly chunkNumber: number;
+  /** The number of chunks. Excludes `shards`, and defaults to 1 without it. */
+  readonly chunkNumber?: number | undefined;
+  /** The number of shards. Excludes `chunkNumber`. */
+  readonly shards?: number | undefined;
+  /** From 0 to 2, and only with `shards`. Defaults to 1. */
+  readonly replicasPerShard?: number | undefined;
   /** `maxmemory` of each Redis server, in MB. */
   readonly maxMemory: number;
   readonly maxMemoryPolicy: string;
@@ -170,7 +179,9 @@ const archiveSchema = z.object({
 
 const specSchema: z.ZodType<UndermoonSpec> = z.object({
   clusterName: z.string(),
-  chunkNumber: z.int().min(1),
+  chunkNumber: z.int().min(1).optional(),
+  shards: z.int().min(1).optional(),
+  replicasPerShard: z.int().min(0).max(REPLICAS_MAX).optional(),
   maxMemory: z.int().min(1),
   maxMemoryPolicy: z.string(),
   durability: z.enum(DURABILITIES),
@@ -260,6 +271,10 @@ export function parseUndermoon(
   if (!spec.success) {
     const [issue] = spec.error.issues;
     return `spec.${issue?.path.join('.') ?? ''}: ${issue?.message ?? 'is invalid'}`;
+  }
+  const { chunkNumber, shards, replicasPerShard } = spec.data;
+  if ((shards === undefined ? replicasPerShard : chunkNumber) !== undefined) {
+    return `spec: ${MIXED_LAYOUTS}`;
   }
   const status = recordSchema.safeParse(object['status']);
   return {

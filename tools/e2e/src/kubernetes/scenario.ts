@@ -6,9 +6,16 @@ import { TestedCluster } from './cluster.ts';
 import { TestedOperator } from './operators.ts';
 import type { Target } from './target.ts';
 
+/** Every scenario runs once for each of these, unless it needs shards. */
+export const LAYOUTS = ['shards', 'chunks'] as const;
+
+export type Layout = (typeof LAYOUTS)[number];
+
 /** A requirement of a scenario. The scenario is skipped if the target does not meet it. */
 export type Need =
+  | 'shards'
   | 'running pods'
+  | 'containers'
   | 'two nodes'
   | 'three nodes'
   | 'node power control'
@@ -29,11 +36,16 @@ const NAMESPACE: Kind = { apiVersion: 'v1', kind: 'Namespace', plural: 'namespac
 /** The environment that scenarios share: a namespace with its own operator. */
 export class Scene {
   readonly target: Target;
+  readonly layout: Layout;
+  /** The field of the spec that has the size. In both layouts, each unit is two pods by default. */
+  readonly sizeField: string;
   readonly namespace: string = `undermoon-test-${randomBytes(3).toString('hex')}`;
   readonly operator: TestedOperator;
   #shared: TestedCluster | null = null;
 
-  constructor(target: Target) {
+  constructor(target: Target, layout: Layout) {
+    this.layout = layout;
+    this.sizeField = layout === 'chunks' ? 'chunkNumber' : 'shards';
     this.target = target;
     this.operator = new TestedOperator(target, this.namespace);
   }
@@ -60,13 +72,17 @@ export class Scene {
 
   /** Describes a cluster without creating it. */
   cluster(name: string, spec: Readonly<Record<string, unknown>> = {}): TestedCluster {
-    return new TestedCluster(this.target, this.namespace, name, { maxMemory: 64, ...spec });
+    return new TestedCluster(this.target, this.namespace, name, {
+      maxMemory: 64,
+      [this.sizeField]: 1,
+      ...spec,
+    });
   }
 
-  /** Returns the shared cluster, reset to one chunk and ready. */
-  async shared(): Promise<TestedCluster> {
+  /** Returns the shared cluster, ready and reset to one shard or chunk unless `shape` differs. */
+  async shared(shape: Readonly<Record<string, number>> = {}): Promise<TestedCluster> {
     this.#shared ??= this.cluster('shared');
-    await this.#shared.apply({ chunkNumber: 1 });
+    await this.#shared.apply({ [this.sizeField]: 1, replicasPerShard: undefined, ...shape });
     await this.#shared.untilReady(START_MS);
     return this.#shared;
   }

@@ -1,29 +1,32 @@
 import { findHelm } from '@undermoon/testkit';
 import { getErrorMessage } from '@undermoon/runtime';
+import { isInLab } from '../chaos/enter-lab.ts';
 import { findPodsByName } from './pod-names.ts';
-import { type Need, type Scenario, Scene } from './scenario.ts';
+import { type Layout, type Need, type Scenario, Scene } from './scenario.ts';
 import type { Target } from './target.ts';
 
 /** Runs scenarios against one target and prints each result. Returns the number of failures. */
 export async function runScenarios(
   target: Target,
+  layout: Layout,
   scenarios: readonly Scenario[],
 ): Promise<number> {
-  console.info(`Kubernetes: ${target.name}`);
-  const forget = findPodsByName(target.kubernetes);
-  const scene = new Scene(target);
+  console.info(`Kubernetes: ${target.name}; layout: ${layout}`);
+  // The lab has a name server.
+  const forget = isInLab() ? null : findPodsByName(target.kubernetes);
+  const scene = new Scene(target, layout);
   let failed = 0;
   try {
     await scene.open();
     for (const scenario of scenarios) {
-      const missing = scenario.needs.find((need) => !has(target, need));
+      const missing = scenario.needs.find((need) => !has(scene, need));
       if (missing !== undefined) {
         console.info(`skipped: ${scenario.name}: requires ${missing}`);
       } else if (!(await passes(scenario, scene))) failed += 1;
     }
   } finally {
     await scene.close();
-    forget();
+    forget?.();
   }
   return failed;
 }
@@ -46,8 +49,13 @@ async function passes(scenario: Scenario, scene: Scene): Promise<boolean> {
   }
 }
 
-function has({ nodes, nodeSwitch, otherImage, kubeconfig, stub }: Target, need: Need): boolean {
+function has({ target, layout }: Scene, need: Need): boolean {
+  const { nodes, nodeSwitch, otherImage, kubeconfig, stub } = target;
   switch (need) {
+    case 'shards':
+      return layout === 'shards';
+    case 'containers':
+      return nodes.length > 0 && !isInLab();
     case 'running pods':
       return nodes.length > 0;
     case 'the Kubernetes stub':

@@ -27,8 +27,8 @@
         "subresources": {
           "status": {},
           "scale": {
-            "specReplicasPath": ".spec.chunkNumber",
-            "statusReplicasPath": ".status.chunkNumber",
+            "specReplicasPath": ".spec.scale",
+            "statusReplicasPath": ".status.scale",
             "labelSelectorPath": ".status.selector"
           }
         },
@@ -40,14 +40,14 @@
             "priority": 0
           },
           {
-            "name": "Desired",
-            "jsonPath": ".spec.chunkNumber",
+            "name": "Shards",
+            "jsonPath": ".status.shards",
             "type": "integer",
             "priority": 0
           },
           {
-            "name": "Chunks",
-            "jsonPath": ".status.chunkNumber",
+            "name": "Replicas",
+            "jsonPath": ".status.replicasPerShard",
             "type": "integer",
             "priority": 0
           },
@@ -97,18 +97,10 @@
                       }
                     ]
                   },
-                  "chunkNumber": {
-                    "type": "integer",
-                    "format": "int32",
-                    "description": "Number of chunks. A chunk is two pods on different nodes, with two masters and their replicas.",
-                    "minimum": 1,
-                    "maximum": 256,
-                    "default": 1
-                  },
                   "maxMemory": {
                     "type": "integer",
                     "format": "int32",
-                    "description": "maxmemory of each Redis server, in MB. Each pod runs two servers.",
+                    "description": "maxmemory of each Redis server, in MB.",
                     "minimum": 1,
                     "default": 256
                   },
@@ -161,6 +153,34 @@
                         "message": "ports 7001 to 7005 are reserved for internal use"
                       }
                     ]
+                  },
+                  "shards": {
+                    "type": "integer",
+                    "format": "int32",
+                    "description": "Number of shards. Each has one pod for its master and one for each replica, on different nodes.",
+                    "minimum": 1,
+                    "maximum": 256
+                  },
+                  "replicasPerShard": {
+                    "type": "integer",
+                    "format": "int32",
+                    "description": "Number of replicas of each shard; 1 if unset. With 0, a shard is unavailable whenever its pod restarts.",
+                    "minimum": 0,
+                    "maximum": 2
+                  },
+                  "chunkNumber": {
+                    "type": "integer",
+                    "format": "int32",
+                    "description": "Number of chunks, instead of shards; 1 if neither is set. A chunk is two pods on different nodes, with two masters and their replicas.",
+                    "minimum": 1,
+                    "maximum": 256
+                  },
+                  "scale": {
+                    "type": "integer",
+                    "format": "int32",
+                    "description": "The field that kubectl scale changes. The operator keeps it equal to shards or chunkNumber, so leave it out of your manifests.",
+                    "minimum": 1,
+                    "maximum": 256
                   },
                   "passwordSecret": {
                     "type": "string",
@@ -410,7 +430,7 @@
                   },
                   "separateNodes": {
                     "type": "string",
-                    "description": "With Required, the two pods of a chunk never share a node, and no node gets all brokers or all coordinators. Use Preferred on a single node; losing a shared node loses the data on it.",
+                    "description": "With Required, the pods of a shard or chunk never share a node, and no node gets all brokers or all coordinators. Use Preferred on a single node; losing a shared node loses the data on it.",
                     "enum": [
                       "Required",
                       "Preferred"
@@ -648,6 +668,18 @@
                 },
                 "x-kubernetes-validations": [
                   {
+                    "rule": "has(self.shards) ? !has(self.chunkNumber) : !has(self.replicasPerShard)",
+                    "message": "set either chunkNumber, or shards and optionally replicasPerShard"
+                  },
+                  {
+                    "rule": "has(self.shards) == has(oldSelf.shards)",
+                    "message": "cannot switch between chunkNumber and shards: create a new cluster and import the data"
+                  },
+                  {
+                    "rule": "self.durability != 'replicated_strict' || !has(self.replicasPerShard) || self.replicasPerShard > 0",
+                    "message": "the durability replicated_strict needs at least one replica per shard"
+                  },
+                  {
                     "rule": "has(self.tls) == has(oldSelf.tls)",
                     "message": "tls cannot be added or removed: create a new cluster and import the data"
                   },
@@ -673,7 +705,18 @@
                   "selector": {
                     "type": "string"
                   },
-                  "chunkNumber": {
+                  "layout": {
+                    "type": "string"
+                  },
+                  "shards": {
+                    "type": "integer",
+                    "format": "int32"
+                  },
+                  "replicasPerShard": {
+                    "type": "integer",
+                    "format": "int32"
+                  },
+                  "scale": {
                     "type": "integer",
                     "format": "int32"
                   },

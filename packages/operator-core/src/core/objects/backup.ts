@@ -4,12 +4,11 @@ import {
   buildObject,
   getObjectNames,
   getSelector,
-  listStoragePods,
   ownedMeta,
-  PORTS,
   proxyHost,
 } from '../names.ts';
 import type { ArchiveSpec, BackupSpec, RestoreSpec, Undermoon } from '../resource.ts';
+import { getLayout, getSetSizes, listStoragePods } from '../shape.ts';
 import { buildContainerDefaults, buildPodDefaults, buildPodMetadata } from './containers.ts';
 import { brokerAddresses, FAST_EVICTION_TOLERATIONS } from './control.ts';
 import { buildSecretVolume, buildTlsVariables, getSecretPath, mountSecrets } from './secrets.ts';
@@ -119,14 +118,16 @@ const listModuleArgs = (args: readonly string[]): readonly string[] =>
  * error. Ignoring errors is safe, because the restore refuses a cluster that has keys.
  */
 function buildFlushContainer(resource: Undermoon): Json {
-  const { tls, chunkNumber } = resource.spec;
+  const { tls } = resource.spec;
   const flags = tls === undefined ? '' : ` --tls --cacert ${getSecretPath('ca.crt')}`;
   const script = String.raw`cli=$(command -v valkey-cli || command -v redis-cli)
 export REDISCLI_AUTH="$(tr -d '\r' <${getSecretPath('redis-password')} | grep -m 1 .)"
-for host; do for port in ${PORTS.redis.join(' ')}; do
+for host; do for port in ${getLayout(resource).redisPorts.join(' ')}; do
   printf 'FLUSHDB ASYNC\nFUNCTION FLUSH\n' | "$cli" -h "$host" -p $port${flags}
 done; done`;
-  const hosts = listStoragePods(resource, chunkNumber).map((pod) => proxyHost(resource, pod));
+  const hosts = listStoragePods(resource, getSetSizes(resource)).map((pod) =>
+    proxyHost(resource, pod),
+  );
   return {
     name: 'flush',
     ...buildContainerDefaults(resource, 'redis'),

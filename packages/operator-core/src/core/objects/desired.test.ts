@@ -27,7 +27,7 @@ function build(more: object, plan?: BackupPlan): Readonly<Record<string, unknown
   const resource = parseUndermoon(object, 'operator-image');
   assert(typeof resource !== 'string');
   return Object.fromEntries(
-    buildDesiredObjects(resource, 2, plan).map(({ kind, metadata, spec }) => [
+    buildDesiredObjects(resource, undefined, plan).map(({ kind, metadata, spec }) => [
       `${kind} ${metadata.name}`,
       spec,
     ]),

@@ -3,11 +3,12 @@ import {
   buildObject,
   DATA_VOLUME,
   getObjectNames,
-  listStoragePods,
+  LAYOUT_ANNOTATION,
   RESTORE_ANNOTATION,
   retainedMeta,
 } from '../names.ts';
 import type { Undermoon } from '../resource.ts';
+import { getLayout, getSetSizes, listStoragePods, type SetSizes } from '../shape.ts';
 import { buildArchiver, buildRestoreJob } from './backup.ts';
 import { buildControlObjects } from './control.ts';
 import { buildProtectionObjects } from './protection.ts';
@@ -27,26 +28,29 @@ export interface BackupPlan {
 }
 
 /**
- * Builds every object of a cluster except the Secret with its credentials, with `replicas` pods in each storage
- * StatefulSet. By default, these are the objects of a running cluster.
+ * Builds every object of a cluster except the Secret with its credentials. By default, these are the objects of a
+ * running cluster that has the shape of its spec.
  */
 export function buildDesiredObjects(
   resource: Undermoon,
-  replicas: number,
+  sizes: SetSizes = getSetSizes(resource),
   plan: BackupPlan = { stage: 'None', isRestoring: false, createsJob: false, hasArchiver: true },
 ): readonly KubernetesObject[] {
   const { backup, restore } = resource.spec;
   const metadata = {
     ...retainedMeta(resource, getObjectNames(resource).metadata),
-    annotations: { [RESTORE_ANNOTATION]: plan.stage },
+    annotations: {
+      [RESTORE_ANNOTATION]: plan.stage,
+      [LAYOUT_ANNOTATION]: getLayout(resource).name,
+    },
   };
   return [
     // Created empty and filled by the brokers. Like the data volumes, it outlives the resource.
     buildObject('v1', 'ConfigMap', metadata, {}),
     ...buildControlObjects(resource),
-    ...buildStorageObjects(resource, replicas),
+    ...buildStorageObjects(resource, sizes),
     ...(plan.isRestoring ? [] : buildClientServices(resource)),
-    ...buildProtectionObjects(resource, replicas),
+    ...buildProtectionObjects(resource, sizes),
     ...(backup !== undefined && plan.hasArchiver ? [buildArchiver(resource, backup)] : []),
     ...(restore !== undefined && plan.createsJob ? [buildRestoreJob(resource, restore)] : []),
   ];
@@ -55,9 +59,9 @@ export function buildDesiredObjects(
 /** Lists the pods and claims of the StatefulSets, by kind and name only. A StatefulSet mounts any claim that has the name. */
 export function listDerivedObjects(
   resource: Undermoon,
-  replicas: number,
+  sizes: SetSizes,
 ): readonly KubernetesObject[] {
-  const storage = listStoragePods(resource, replicas);
+  const storage = listStoragePods(resource, sizes);
   const { broker } = getObjectNames(resource);
   const brokers = Array.from({ length: resource.spec.brokers }, (_, n) => `${broker}-${n}`);
   const claims = resource.spec.persistence.enabled

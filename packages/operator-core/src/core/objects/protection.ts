@@ -9,14 +9,16 @@ import {
   getSelector,
 } from '../names.ts';
 import type { Undermoon } from '../resource.ts';
+import { getLayout, type SetSizes } from '../shape.ts';
 
 type Json = Readonly<Record<string, unknown>>;
 
 const COMPONENTS: readonly Component[] = ['storage', 'broker', 'coordinator', 'restore'];
 const REDIS_CLIENTS: readonly Component[] = ['storage', 'backup', 'restore'];
 
-/** Builds the PodDisruptionBudgets and NetworkPolicies of a cluster with `chunks` pairs of storage pods. */
-export function buildProtectionObjects(resource: Undermoon, chunks: number): KubernetesObject[] {
+/** Builds the PodDisruptionBudgets and NetworkPolicies of a cluster. */
+export function buildProtectionObjects(resource: Undermoon, sizes: SetSizes): KubernetesObject[] {
+  const { redisPorts } = getLayout(resource);
   const { port, externalAccess } = resource.spec;
   const clientPorts = externalAccess === undefined ? [port] : [port, PORTS.standalone];
   const controlPlane = [
@@ -27,7 +29,7 @@ export function buildProtectionObjects(resource: Undermoon, chunks: number): Kub
     buildNetworkPolicy(resource, 'storage', [
       { ports: clientPorts.map(tcp) },
       { from: controlPlane, ports: [tcp(getControlPort(port))] },
-      { from: REDIS_CLIENTS.map((one) => selectPods(resource, one)), ports: PORTS.redis.map(tcp) },
+      { from: REDIS_CLIENTS.map((one) => selectPods(resource, one)), ports: redisPorts.map(tcp) },
     ]),
     buildNetworkPolicy(resource, 'broker', [
       { from: [...controlPlane, selectPods(resource, 'backup')], ports: [tcp(PORTS.broker)] },
@@ -35,7 +37,7 @@ export function buildProtectionObjects(resource: Undermoon, chunks: number): Kub
     buildNetworkPolicy(resource, 'coordinator', []),
     buildDisruptionBudget(resource, 'broker'),
     buildDisruptionBudget(resource, 'coordinator'),
-    ...Array.from({ length: chunks }, (_, chunk) => buildChunkBudget(resource, chunk)),
+    ...buildStorageBudgets(resource, sizes),
   ];
 }
 
@@ -62,16 +64,21 @@ function buildDisruptionBudget(resource: Undermoon, component: Component): Kuber
   });
 }
 
-function buildChunkBudget(resource: Undermoon, chunk: number): KubernetesObject {
-  const meta = ownedMeta(resource, `${getObjectNames(resource).storage}-${chunk}`, 'storage');
-  const matchLabels = {
-    ...getSelector(resource, 'storage'),
-    'apps.kubernetes.io/pod-index': `${chunk}`,
-  };
-  // maxUnavailable would be subtracted from the size of both StatefulSets, not from the two selected pods.
-  return buildObject('policy/v1', 'PodDisruptionBudget', meta, {
-    spec: { minAvailable: 1, selector: { matchLabels } },
-  });
+/** Limits evictions to one pod of each shard or chunk. A single pod gets no budget, which would block its node forever. */
+function buildStorageBudgets(resource: Undermoon, sizes: SetSizes): KubernetesObject[] {
+  return Array.from({ length: Math.max(...sizes) }, (_, ordinal) => {
+    const meta = ownedMeta(resource, `${getObjectNames(resource).storage}-${ordinal}`, 'storage');
+    const matchLabels = {
+      ...getSelector(resource, 'storage'),
+      'apps.kubernetes.io/pod-index': `${ordinal}`,
+    };
+    // maxUnavailable would be subtracted from the size of all StatefulSets, not from the selected pods.
+    const minAvailable = sizes.filter((size) => ordinal < size).length - 1;
+    const spec = { minAvailable, selector: { matchLabels } };
+    return minAvailable > 0
+      ? [buildObject('policy/v1', 'PodDisruptionBudget', meta, { spec })]
+      : [];
+  }).flat();
 }
 
 function buildNetworkPolicy(

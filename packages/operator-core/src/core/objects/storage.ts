@@ -11,10 +11,10 @@ import {
   getSelector,
   serviceHost,
   type Side,
-  SIDES,
   storageSetName,
 } from '../names.ts';
 import type { Undermoon } from '../resource.ts';
+import { getLayout, type SetSizes } from '../shape.ts';
 import {
   buildContainerDefaults,
   buildEnv,
@@ -37,13 +37,13 @@ const EXTERNAL_PORT = 6379;
 const REDIS_SECRETS_VOLUME = 'redis-secrets';
 const SOCKET_VOLUME = 'sockets';
 
-/** Builds the two storage StatefulSets, with `replicas` pods each, and their headless Service. */
-export function buildStorageObjects(resource: Undermoon, replicas: number): KubernetesObject[] {
+/** Builds the storage StatefulSets and their headless Service. */
+export function buildStorageObjects(resource: Undermoon, sizes: SetSizes): KubernetesObject[] {
   // Proxies must be able to resolve each other before any of them is ready.
   const headless = { clusterIP: 'None', publishNotReadyAddresses: true };
   return [
     buildProxyService(resource, getObjectNames(resource).storage, headless),
-    ...SIDES.map((side) => storageSet(resource, side, replicas)),
+    ...getLayout(resource).sides.map((side, copy) => storageSet(resource, side, sizes[copy] ?? 0)),
   ];
 }
 
@@ -129,7 +129,9 @@ function podSpec(resource: Undermoon): Json {
     terminationGracePeriodSeconds: GRACE_SECONDS,
     affinity: buildAffinity(resource),
     // Sidecars start before the proxy and stop after it, so Redis is still up while the proxy drains.
-    initContainers: PORTS.redis.map((port, index) => redisContainer(resource, port, index + 1)),
+    initContainers: getLayout(resource).redisPorts.map((port, index) =>
+      redisContainer(resource, port, index + 1),
+    ),
     containers: [proxyContainer(resource), ...resource.spec.sidecars],
     volumes: [
       buildSecretVolume(resource, [
@@ -145,21 +147,23 @@ function podSpec(resource: Undermoon): Json {
   };
 }
 
-/** Keeps the two pods of a chunk (same ordinal) on different nodes and, if possible, in different zones. */
+/** Keeps the pods of a shard or chunk (same ordinal) on different nodes and, if possible, in different zones. */
 function buildAffinity(resource: Undermoon): Json {
-  const sameChunk = (topologyKey: string): Json => ({
+  const sameOrdinal = (topologyKey: string): Json => ({
     topologyKey,
     labelSelector: { matchLabels: getSelector(resource, 'storage') },
     matchLabelKeys: ['apps.kubernetes.io/pod-index'],
   });
   const isRequired = resource.spec.separateNodes === 'Required';
   const preferences = [
-    ...(isRequired ? [] : [{ weight: 100, podAffinityTerm: sameChunk('kubernetes.io/hostname') }]),
-    { weight: 50, podAffinityTerm: sameChunk('topology.kubernetes.io/zone') },
+    ...(isRequired
+      ? []
+      : [{ weight: 100, podAffinityTerm: sameOrdinal('kubernetes.io/hostname') }]),
+    { weight: 50, podAffinityTerm: sameOrdinal('topology.kubernetes.io/zone') },
   ];
   return mergeAffinity(
     resource,
-    isRequired ? [sameChunk('kubernetes.io/hostname')] : [],
+    isRequired ? [sameOrdinal('kubernetes.io/hostname')] : [],
     preferences,
   );
 }

@@ -8,13 +8,14 @@
 
 import type { KubernetesObject } from '@undermoon/kubernetes-client';
 import { z } from 'zod';
-import { ARCHIVER_TOKEN, getComponent, getObjectNames, RESTORE_ANNOTATION } from '../names.ts';
+import { ARCHIVER_TOKEN, findMetadataMap, getComponent, RESTORE_ANNOTATION } from '../names.ts';
 import { getRevision, REVISION_ANNOTATION } from '../objects/backup.ts';
 import type { BackupPlan, RestoreStage } from '../objects/desired.ts';
 import { findKeyProblem, type SecretValues } from '../objects/secrets.ts';
 import type { ArchiveSpec } from '../resource.ts';
+import { countPods, getShape } from '../shape.ts';
 import { findCreationFailure } from './creation-failure.ts';
-import { countChunks, findCluster, isMigrating, listMembers } from './members.ts';
+import { isShapeReached, listMembers } from './members.ts';
 import { findLastError, hasFinished, type ObservedState, parsePod } from './observed-state.ts';
 import type { BackupProgress } from './status.ts';
 import { type ReconcileStep, wasCreated } from './steps.ts';
@@ -94,8 +95,7 @@ function planRestore(
 
 /** Returns the recorded stage, or `null` for a new cluster. The status has a copy in case the ConfigMap is lost. */
 function readStage(state: ObservedState, objects: Objects): RestoreStage | null {
-  const name = getObjectNames(state.resource).metadata;
-  const map = objects.find(({ kind, metadata }) => kind === 'ConfigMap' && metadata.name === name);
+  const map = findMetadataMap(state.resource, objects);
   const copy = stageSchema.parse(state.resource.status['restore']);
   if (map !== undefined) return stageSchema.parse(map.metadata.annotations?.[RESTORE_ANNOTATION]);
   const hasVolumes = objects.some(
@@ -106,15 +106,8 @@ function readStage(state: ObservedState, objects: Objects): RestoreStage | null 
 
 /** An import fails if slots or masters move. */
 function isSettled(state: ObservedState): boolean {
-  const { chunkNumber } = state.resource.spec;
-  const cluster = findCluster(state);
   const ready = listMembers(state).filter(({ pod }) => pod.isReady).length;
-  return (
-    cluster !== null &&
-    countChunks(cluster) === chunkNumber &&
-    !isMigrating(cluster) &&
-    ready >= 2 * chunkNumber
-  );
+  return isShapeReached(state) && ready >= countPods(getShape(state.resource));
 }
 
 function describeRestore(

@@ -1,13 +1,13 @@
 import { fitsInMemory } from '@undermoon/broker-api';
 import type { Undermoon } from '../resource.ts';
 import { storageSetName } from '../names.ts';
-import { countChunks, findCluster, hasFreeChunks, isMigrating } from './members.ts';
+import { getLayout, getShape } from '../shape.ts';
+import { findCluster, getCurrentShape, hasIdleShards, isMigrating } from './members.ts';
 import type { ObservedState } from './observed-state.ts';
 
-const MASTERS_PER_CHUNK = 2;
 const MIB = 1024 * 1024;
 
-/** Describes reason the requested size cannot be applied. */
+/** Describes why the requested size cannot be applied. */
 export interface ShrinkBlocker {
   /** Status message that gives the reason and the remedy. */
   readonly message: string;
@@ -15,15 +15,15 @@ export interface ShrinkBlocker {
   readonly resource: Undermoon;
 }
 
-/** Checks whether the spec asks for fewer chunks or less memory than the cluster has. */
+/** Checks whether the spec asks for fewer shards or less memory than the cluster has. */
 export function isShrinking(state: ObservedState): boolean {
   return isScalingIn(state) || isReducingMemory(state);
 }
 
 function isScalingIn(state: ObservedState): boolean {
   const cluster = findCluster(state);
-  if (cluster === null || isMigrating(cluster) || hasFreeChunks(cluster)) return false;
-  return countChunks(cluster) > state.resource.spec.chunkNumber;
+  if (cluster === null || isMigrating(cluster) || hasIdleShards(cluster)) return false;
+  return getCurrentShape(state).size > getShape(state.resource).size;
 }
 
 function isReducingMemory(state: ObservedState): boolean {
@@ -45,14 +45,15 @@ export function findShrinkBlocker(state: ObservedState): ShrinkBlocker | null {
   const { resource, memory } = state;
   const { spec } = resource;
   if (!isShrinking(state) || spec.maxMemoryPolicy !== 'noeviction') return null;
-  const capacity = spec.chunkNumber * MASTERS_PER_CHUNK * spec.maxMemory;
+  const { field, redisPorts } = getLayout(resource);
+  const { size } = getShape(resource);
+  const capacity = size * redisPorts.length * spec.maxMemory;
   // Use the eviction policy from the spec; the running servers may still have the previous one.
   if (memory !== null && fitsInMemory({ ...memory, isEvicting: false }, capacity * MIB))
     return null;
   const used = memory === null ? null : Math.ceil(memory.usedBytes / MIB);
-  const chunks = countChunks(findCluster(state));
-  const size = {
-    chunkNumber: isScalingIn(state) ? chunks : spec.chunkNumber,
+  const kept = {
+    [field]: isScalingIn(state) ? getCurrentShape(state).size : size,
     maxMemory: isReducingMemory(state)
       ? (getCurrentMaxMemory(state) ?? spec.maxMemory)
       : spec.maxMemory,
@@ -60,15 +61,14 @@ export function findShrinkBlocker(state: ObservedState): ShrinkBlocker | null {
   const message =
     used === null
       ? 'cannot shrink until all masters report their memory usage'
-      : `cannot shrink: the data uses about ${Number(used.toPrecision(2))} MB, but chunkNumber ${spec.chunkNumber} provides only ${capacity} MB; increase chunkNumber or maxMemory`;
-  return { message, resource: { ...resource, spec: { ...spec, ...size } } };
+      : `cannot shrink: the data uses about ${Number(used.toPrecision(2))} MB, but ${field} ${size} provides only ${capacity} MB; increase ${field} or maxMemory`;
+  return { message, resource: { ...resource, spec: { ...spec, ...kept } } };
 }
 
-/** Checks whether the remaining chunks need their new `maxmemory` before a scale-in can fit the data. */
+/** Checks whether the remaining shards need their new `maxmemory` before a scale-in can fit the data. */
 export function needsMemoryFirst(state: ObservedState): boolean {
   const { resource, memory } = state;
-  const chunks = countChunks(findCluster(state));
   if (memory === null || memory.maxBytes === null || !isScalingIn(state)) return false;
-  const capacity = (memory.maxBytes / chunks) * resource.spec.chunkNumber;
+  const capacity = (memory.maxBytes / getCurrentShape(state).size) * getShape(resource).size;
   return !fitsInMemory(memory, capacity);
 }

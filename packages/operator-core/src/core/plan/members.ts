@@ -1,20 +1,23 @@
 import {
   getMaster,
-  listIdleProxies,
+  isIdle,
   type MetaStore,
   type StoredCluster,
   type StoredProxy,
 } from '@undermoon/broker-api';
 import { type NodeAddress, parseNodeAddress } from '@undermoon/cluster-meta';
-import { proxyHost, type Side, SIDES, storageSetName } from '../names.ts';
+import { proxyHost, storageSetName } from '../names.ts';
 import type { Undermoon } from '../resource.ts';
+import { getLayout, getShape, type Shape } from '../shape.ts';
 import type { ObservedPod, ObservedState } from './observed-state.ts';
 
 /** A storage pod and its position in the cluster. */
 export interface Member {
   readonly pod: ObservedPod;
   readonly address: NodeAddress;
-  /** Proxy index. Chunk n consists of the proxies 2n and 2n + 1. */
+  /** The name of the pod's StatefulSet. */
+  readonly set: string;
+  /** The proxy's index in the broker. */
   readonly index: number;
   /** The broker's record, or `null` if the proxy is not registered or no broker responded. */
   readonly proxy: StoredProxy | null;
@@ -31,20 +34,35 @@ function getProxyAddress(resource: Undermoon, pod: string): NodeAddress {
 
 /** Lists the storage pods, ordered by proxy index. */
 export function listMembers({ resource, pods, store }: ObservedState): readonly Member[] {
-  const listSide = (side: Side, offset: number): Member[] =>
+  const { sides } = getLayout(resource);
+  const listSet = (set: string, copy: number): Member[] =>
     pods
-      .filter(({ name, ordinal }) => name === `${storageSetName(resource, side)}-${ordinal}`)
+      .filter(({ name, ordinal }) => name === `${set}-${ordinal}`)
       .map((pod) => {
         const address = getProxyAddress(resource, pod.name);
         return {
           pod,
           address,
-          index: 2 * pod.ordinal + offset,
+          set,
+          index: sides.length * pod.ordinal + copy,
           proxy: store?.proxies.get(address) ?? null,
           hasMasters: store === null ? null : hasMasters(store, address),
         };
       });
-  return SIDES.flatMap(listSide).toSorted((one, other) => one.index - other.index);
+  return sides
+    .flatMap((side, copy) => listSet(storageSetName(resource, side), copy))
+    .toSorted((one, other) => one.index - other.index);
+}
+
+/** Lists the other pods with a copy of a member's shards. A pod that does not exist is `undefined`. */
+export function listPartners(state: ObservedState, { address }: Member): (Member | undefined)[] {
+  const proxies = (findCluster(state)?.shards ?? [])
+    .map(({ servers }) => servers.map(({ proxy }) => proxy))
+    .find((each) => each.includes(address));
+  const members = listMembers(state);
+  return (proxies ?? [])
+    .filter((proxy) => proxy !== address)
+    .map((proxy) => members.find((member) => member.address === proxy));
 }
 
 /** Returns the resource's cluster from the broker metadata, or `null` if it is not there. */
@@ -56,13 +74,32 @@ export function findCluster({ resource, store }: ObservedState): StoredCluster |
 /** Checks whether any slot migration is running or queued. */
 export const isMigrating = ({ migrations }: StoredCluster): boolean => migrations.length > 0;
 
-/** Returns the size of a cluster in the unit of `spec.chunkNumber`, or 0 if it does not exist. */
-export const countChunks = (cluster: StoredCluster | null): number =>
-  Math.ceil((cluster?.shards.length ?? 0) / 2);
+/** Checks whether the broker is still adding, removing or migrating anything. */
+export const isChanging = (cluster: StoredCluster): boolean =>
+  isMigrating(cluster) || cluster.plannedShards !== undefined;
 
-/** Checks whether any chunk has neither slots nor migrations. */
-export const hasFreeChunks = (cluster: StoredCluster): boolean =>
-  listIdleProxies(cluster).length > 0;
+/** Checks whether any shard has neither slots nor migrations. */
+export const hasIdleShards = (cluster: StoredCluster): boolean =>
+  cluster.shards.some((shard) => isIdle(cluster, shard));
+
+/** Returns the current shape of the cluster, with the fewest replicas that any shard has. It is empty if there is no cluster. */
+export function getCurrentShape(state: ObservedState): Shape {
+  const copies = findCluster(state)?.shards.map(({ servers }) => servers.length) ?? [];
+  const size = Math.ceil(copies.length / getLayout(state.resource).redisPorts.length);
+  return { size, replicas: size === 0 ? 0 : Math.min(...copies) - 1 };
+}
+
+/** Checks whether the cluster has the shape of the spec, and no change is in progress. */
+export function isShapeReached(state: ObservedState): boolean {
+  const cluster = findCluster(state);
+  if (cluster === null || isChanging(cluster) || hasIdleShards(cluster)) return false;
+  const { size, replicas } = getShape(state.resource);
+  return (
+    getCurrentShape(state).size === size &&
+    cluster.replicas === replicas &&
+    cluster.shards.every(({ servers }) => servers.length === replicas + 1)
+  );
+}
 
 /** Checks whether a proxy hosts masters. A proxy outside any cluster does not. */
 function hasMasters(store: MetaStore, address: NodeAddress): boolean {

@@ -52,7 +52,6 @@ export interface ObservedClaim {
   readonly uid: string | undefined;
   /** Name of the pod that mounts the claim. */
   readonly pod: string;
-  readonly ordinal: number;
   /** The node that the scheduler selected for the volume, or `null` if there is none. */
   readonly node: string | null;
 }
@@ -267,7 +266,6 @@ export function parseClaim(object: KubernetesObject): ObservedClaim {
     name,
     uid,
     pod: name.slice(name.indexOf('-') + 1),
-    ordinal: parseOrdinal(name),
     node: annotations?.[SELECTED_NODE] ?? null,
   };
 }

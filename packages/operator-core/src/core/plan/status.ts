@@ -1,12 +1,20 @@
-import { getMaster } from '@undermoon/broker-api';
+import { getMaster, type StoredCluster } from '@undermoon/broker-api';
 import { z } from 'zod';
 import { getSelector } from '../names.ts';
 import type { BackupPlan, RestoreStage } from '../objects/desired.ts';
 import type { Undermoon } from '../resource.ts';
-import { countChunks, findCluster, isMigrating, listMembers } from './members.ts';
+import { countPods, getLayout, getShape, type Shape } from '../shape.ts';
+import {
+  findCluster,
+  getCurrentShape,
+  isMigrating,
+  isShapeReached,
+  listMembers,
+  type Member,
+} from './members.ts';
 import type { ObservedPod, ObservedState } from './observed-state.ts';
 import { findRedundancyProblem } from './separation.ts';
-import { isOutdated, mayHoldOnlyCopy, wasCreated } from './steps.ts';
+import { isOnlyServer, isOutdated, mayHoldOnlyCopy, wasCreated } from './steps.ts';
 
 /** A standard Kubernetes status condition. */
 export interface Condition {
@@ -24,7 +32,14 @@ export interface UndermoonStatus {
   readonly phase: string;
   readonly message: string;
   readonly selector: string;
-  readonly chunkNumber: number;
+  /** `chunks` or `shards`. It never changes. */
+  readonly layout: string;
+  /** The current number of shards. A chunk has two. */
+  readonly shards: number;
+  /** The fewest replicas that any shard has, whether or not they are in sync. */
+  readonly replicasPerShard: number;
+  /** The current size in the unit of `kubectl scale`: chunks or shards. */
+  readonly scale: number;
   readonly readyPods: string;
   readonly created: boolean;
   readonly restore: RestoreStage;
@@ -85,6 +100,8 @@ export function computeStatus(
   const members = listMembers(state);
   const cluster = findCluster(state);
   const ready = members.filter(({ pod }) => pod.isReady).length;
+  const layout = getLayout(resource);
+  const shape = state.store === null ? getRecordedShape(resource) : getCurrentShape(state);
   const found = summarize(state, actions);
   // A cluster that has never been ready is still starting rather than degraded.
   const isStarting = ['Starting', undefined].some((phase) => phase === resource.status['phase']);
@@ -104,8 +121,11 @@ export function computeStatus(
     selector: Object.entries(getSelector(resource, 'storage'))
       .map(([key, value]) => `${key}=${value}`)
       .join(','),
-    chunkNumber: state.store === null ? getLastChunkCount(resource) : countChunks(cluster),
-    readyPods: `${ready}/${Math.max(members.length, 2 * resource.spec.chunkNumber)}`,
+    layout: layout.name,
+    shards: shape.size * layout.redisPorts.length,
+    replicasPerShard: shape.replicas,
+    scale: shape.size,
+    readyPods: `${ready}/${Math.max(members.length, countPods(getShape(resource)))}`,
     created: wasCreated(state) || cluster !== null,
     restore: actions.backup.stage,
     users: actions.users.managed,
@@ -161,16 +181,38 @@ function isServing(state: ObservedState): boolean {
   const shards = findCluster(state)?.shards ?? [];
   const ready = listMembers(state).filter(({ pod }) => pod.isReady);
   if (state.store === null) {
-    return wasCreated(state) && ready.length >= 2 * Math.max(1, getLastChunkCount(state.resource));
+    return (
+      wasCreated(state) && ready.length >= Math.max(1, countPods(getRecordedShape(state.resource)))
+    );
   }
   const addresses = new Set(ready.map(({ address }) => address));
   return shards.length > 0 && shards.every((shard) => addresses.has(getMaster(shard).proxy));
 }
 
-/** Returns the chunk count last recorded in the status. */
-function getLastChunkCount({ status }: Undermoon): number {
-  const { chunkNumber } = status;
-  return typeof chunkNumber === 'number' ? chunkNumber : 0;
+const countSchema = z.int().catch(0);
+
+/** Returns the shape last recorded in the status. */
+const getRecordedShape = ({ status }: Undermoon): Shape => ({
+  size: countSchema.parse(status['scale']),
+  replicas: countSchema.parse(status['replicasPerShard']),
+});
+
+function describeScaling(state: ObservedState, cluster: StoredCluster): string {
+  if (isMigrating(cluster)) return 'slot migration in progress';
+  const [from, to] = [getCurrentShape(state), getShape(state.resource)];
+  if (from.size !== to.size) return `scaling from ${from.size} to ${to.size} ${cluster.layout}`;
+  return from.replicas === to.replicas
+    ? 'waiting for servers to sync or to be removed'
+    : `scaling from ${from.replicas} to ${to.replicas} replicas per shard`;
+}
+
+/** Explains why a rollout does not continue by itself, or returns an empty string. */
+function describeHeldRollout(state: ObservedState, outdated: readonly Member[]): string {
+  const next = outdated.at(-1);
+  if (next === undefined || getShape(state.resource).replicas > 0) return '';
+  return isOnlyServer(state, next) && mayHoldOnlyCopy(state, next)
+    ? `; ${next.pod.name} is not updated because it holds the only copy of its data; set replicasPerShard to 1, or delete the pod to accept the loss`
+    : '';
 }
 
 function describeProblem(state: ObservedState, pod: ObservedPod): string {
@@ -197,7 +239,7 @@ const isRestoring = ({ resource }: ObservedState, { backup, users }: ReconcileAc
 function summarize(state: ObservedState, actions: ReconcileActions): Summary {
   const { stepError, rejection, hasChanged, tooSmall, backup } = actions;
   const { resource, store, pods, secretProblem } = state;
-  const { chunkNumber, paused } = resource.spec;
+  const { paused } = resource.spec;
   const members = listMembers(state);
   const cluster = findCluster(state);
   const errorSuffix = stepError === null ? '' : `: ${stepError}`;
@@ -229,17 +271,14 @@ function summarize(state: ObservedState, actions: ReconcileActions): Summary {
     const { phase, message = '' } = backup.conditions.find(({ type }) => type === 'Restored') ?? {};
     return { phase: phase === 'Failed' ? 'Degraded' : 'Restoring', message };
   }
-  if (isMigrating(cluster) || countChunks(cluster) !== chunkNumber) {
-    const message = `scaling from ${countChunks(cluster)} to ${chunkNumber} chunks${errorSuffix}`;
-    return {
-      phase: 'Scaling',
-      message: isMigrating(cluster) ? `slot migration in progress${errorSuffix}` : message,
-    };
+  const outdated = members.filter((member) => isOutdated(state, member));
+  const held = describeHeldRollout(state, outdated);
+  if (!isShapeReached(state)) {
+    return { phase: 'Scaling', message: `${describeScaling(state, cluster)}${held}${errorSuffix}` };
   }
   const unready = members.find(({ pod }) => !pod.isReady);
-  const outdated = members.filter((member) => isOutdated(state, member)).length;
-  if (outdated > 0) {
-    const message = `outdated pods remaining: ${outdated}${unready === undefined ? '' : `; ${describeUnready(unready.pod)}`}`;
+  if (outdated.length > 0) {
+    const message = `outdated pods remaining: ${outdated.length}${unready === undefined ? held : `; ${describeUnready(unready.pod)}`}`;
     return { phase: 'Upgrading', message: `${message}${errorSuffix}` };
   }
   const replaced = state.sets.find(({ isUpdated }) => !isUpdated);
@@ -247,7 +286,7 @@ function summarize(state: ObservedState, actions: ReconcileActions): Summary {
     const what = replaced === undefined ? 'objects' : `pods of ${replaced.name}`;
     return { phase: 'Upgrading', message: `updating ${what}${errorSuffix}` };
   }
-  if (unready !== undefined || members.length < 2 * chunkNumber) {
+  if (unready !== undefined || members.length < countPods(getShape(resource))) {
     return { phase: 'Degraded', message: `${describeUnready(unready?.pod)}${errorSuffix}` };
   }
   if (tooSmall !== null) return { phase: 'TooSmall', message: tooSmall };

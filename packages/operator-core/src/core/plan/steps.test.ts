@@ -1,164 +1,27 @@
-import assert from 'node:assert/strict';
-import { metaStoreSchema, type MetaStore } from '@undermoon/broker-api';
 import type { KubernetesObject } from '@undermoon/kubernetes-client';
 import { describe, expect, test } from 'vitest';
+import {
+  createPod,
+  createResource,
+  createState,
+  createStore,
+  FOUR,
+  getStatus,
+  NOW,
+  planStepKinds,
+  proxyAddress,
+  TWO,
+} from '../../../test/state-fixture.ts';
 import { buildControlObjects } from '../objects/control.ts';
 import { buildStorageObjects } from '../objects/storage.ts';
-import { parseUndermoon, type Undermoon } from '../resource.ts';
+import type { Undermoon } from '../resource.ts';
 import { planBackup } from './backup.ts';
 import { isShrinking, findShrinkBlocker } from './capacity.ts';
 import { findCreationFailure } from './creation-failure.ts';
 import { type ObservedPod, parsePod, parseWorkload, type ObservedState } from './observed-state.ts';
 import { parseAvailableNode } from './separation.ts';
-import { computeInvalidStatus, computeStatus, type UndermoonStatus } from './status.ts';
-import { planSteps, computeStorageReplicas } from './steps.ts';
-
-const NOW = 1_000_000_000;
-const SPEC = {
-  clusterName: 'demo',
-  chunkNumber: 1,
-  maxMemory: 256,
-  maxMemoryPolicy: 'noeviction',
-  durability: 'replicated',
-  port: 5299,
-  image: 'undermoon',
-  redisImage: 'valkey',
-  imagePullPolicy: 'IfNotPresent',
-  brokers: 2,
-  coordinators: 3,
-  persistence: { enabled: true, size: '8Gi' },
-  deletionPolicy: 'Retain',
-  separateNodes: 'Required',
-  clusterDomain: 'cluster.local',
-  paused: false,
-};
-
-function createResource(chunkNumber: number, status: Record<string, unknown> = {}): Undermoon {
-  const resource = parseUndermoon({
-    apiVersion: 'undermoon.io/v1alpha1',
-    kind: 'Undermoon',
-    metadata: { name: 'um', namespace: 'ns', uid: 'u' },
-    spec: { ...SPEC, chunkNumber },
-    status,
-  });
-  assert(typeof resource !== 'string');
-  return resource;
-}
-
-const proxyAddress = (pod: string): string => `${pod}.um-storage.ns.svc.cluster.local:5299`;
-const backendAddresses = (pod: string): string[] =>
-  [7001, 7002].map((port) => `${pod}.um-storage.ns.svc.cluster.local:${port}`);
-
-interface StoreOptions {
-  /** Number of chunks, or 0 if the cluster does not exist. */
-  readonly chunks: number;
-  /** Pods that are registered with the broker. */
-  readonly known: readonly string[];
-  readonly roles?: 'Normal' | 'FirstChunkMaster' | 'SecondChunkMaster';
-  readonly drained?: readonly string[];
-  readonly failed?: readonly string[];
-  /** Number of trailing chunks without slots. */
-  readonly free?: number;
-}
-
-function createStore({ chunks, known, roles, drained, failed, free = 0 }: StoreOptions): MetaStore {
-  const pairs = Array.from({ length: chunks }, (_, n) => [`um-a-${n}`, `um-b-${n}`]);
-  const slots = { range_list: [[0, 100]], tag: 'None' };
-  const cluster = {
-    epoch: 3,
-    name: 'demo',
-    config: {
-      durability: 'replicated',
-      redis_locked: 'appendonly maxmemory maxmemory-policy save',
-      compression_strategy: 'disabled',
-      migration_config: {
-        max_migration_time: 10_800,
-        max_blocking_time: 10_000,
-        scan_interval: 500,
-        scan_count: 16,
-      },
-    },
-    chunks: pairs.map((pods, index) => ({
-      role_position: roles ?? 'Normal',
-      stable_slots: index >= chunks - free ? [null, null] : [slots, slots],
-      migrating_slots: [[], []],
-      proxy_addresses: pods.map(proxyAddress),
-      hosts: pods,
-      node_addresses: pods.flatMap(backendAddresses),
-    })),
-  };
-  const proxies = known.map((pod): [string, unknown] => [
-    proxyAddress(pod),
-    {
-      proxy_address: proxyAddress(pod),
-      node_addresses: backendAddresses(pod),
-      host: pod,
-      index: 2 * Number(pod.slice(5)) + (pod.includes('-b-') ? 1 : 0),
-      cluster: pairs.flat().includes(pod) ? 'demo' : null,
-      ...(drained?.includes(pod) === true ? { drained: true } : {}),
-    },
-  ]);
-  return metaStoreSchema.parse({
-    version: 'mem-broker-0.2',
-    global_epoch: 3,
-    clusters: chunks === 0 ? {} : { demo: cluster },
-    all_proxies: Object.fromEntries(proxies),
-    failed_proxies: (failed ?? []).map(proxyAddress),
-    failures: {},
-    enable_ordered_proxy: true,
-  });
-}
-
-function createPod(name: string, more: Partial<ObservedPod> = {}): ObservedPod {
-  return {
-    name,
-    uid: name,
-    component: 'storage',
-    ordinal: Number(name.slice(5)),
-    node: 'node1',
-    ip: '10.0.0.1',
-    createdAt: NOW - 60_000,
-    isRunning: true,
-    isReady: true,
-    deletionDeadline: null,
-    revision: 'new',
-    problem: null,
-    hasStarted: true,
-    oomKilled: [],
-    isWaitingForSidecar: false,
-    ...more,
-  };
-}
-
-const FOUR = ['um-a-0', 'um-b-0', 'um-a-1', 'um-b-1'];
-const TWO = FOUR.slice(0, 2);
-
-function createState(more: Partial<ObservedState>): ObservedState {
-  const set = (name: string): ObservedState['sets'][number] => ({
-    name,
-    replicas: 1,
-    isUpdated: true,
-    isSettled: true,
-    revision: 'new',
-    maxMemory: name === 'um-broker' ? null : SPEC.maxMemory,
-  });
-  return {
-    resource: createResource(1),
-    now: NOW,
-    pods: TWO.map((name) => createPod(name)),
-    sets: [set('um-a'), set('um-b'), set('um-broker')],
-    claims: [],
-    nodes: new Map([['node1', true]]),
-    availableNodes: [],
-    secretProblem: null,
-    creationFailure: null,
-    memory: null,
-    store: createStore({ chunks: 1, known: TWO }),
-    ...more,
-  };
-}
-
-const planStepKinds = (state: ObservedState): string[] => planSteps(state).map(({ kind }) => kind);
+import { computeInvalidStatus } from './status.ts';
+import { planSteps, computeSetSizes } from './steps.ts';
 
 describe('cluster creation', () => {
   test('creates the cluster once all proxies are registered', () => {
@@ -170,7 +33,7 @@ describe('cluster creation', () => {
     ]);
     const second = createStore({ chunks: 0, known: TWO });
     expect(planSteps(createState({ store: second }))).toEqual([
-      { kind: 'create-cluster', nodes: 4 },
+      { kind: 'create-cluster', size: 4 },
     ]);
     expect(planSteps(createState({}))).toEqual([]);
   });
@@ -202,7 +65,7 @@ describe('cluster creation', () => {
 describe('scaling', () => {
   test('scales out by adding pods, then chunks, then slots', () => {
     const resource = createResource(2);
-    expect(computeStorageReplicas(createState({ resource }))).toBe(2);
+    expect(computeSetSizes(createState({ resource }))).toEqual([2, 2]);
     expect(planStepKinds(createState({ resource }))).toEqual([]);
     const pods = FOUR.map((name) => createPod(name));
     const failed = createStore({ chunks: 1, known: FOUR, failed: ['um-a-1'] });
@@ -216,22 +79,22 @@ describe('scaling', () => {
   test('keeps pods during scale-in until their chunk is empty and removed', () => {
     const pods = FOUR.map((name) => createPod(name));
     const full = createState({ pods, store: createStore({ chunks: 2, known: FOUR }) });
-    expect([computeStorageReplicas(full), planStepKinds(full)]).toEqual([2, ['scale']]);
+    expect([computeSetSizes(full), planStepKinds(full)]).toEqual([[2, 2], ['scale']]);
     const empty = createState({ pods, store: createStore({ chunks: 2, known: FOUR, free: 1 }) });
-    expect([computeStorageReplicas(empty), planStepKinds(empty)]).toEqual([2, ['remove-free']]);
+    expect([computeSetSizes(empty), planStepKinds(empty)]).toEqual([[2, 2], ['remove-free']]);
     const out = createState({ pods, store: createStore({ chunks: 1, known: FOUR }) });
-    expect([computeStorageReplicas(out), planStepKinds(out)]).toEqual([1, []]);
-    const claim = { name: 'data-um-a-1', uid: 'c', pod: 'um-a-1', ordinal: 1, node: null };
+    expect([computeSetSizes(out), planStepKinds(out)]).toEqual([[1, 1], []]);
+    const claim = { name: 'data-um-a-1', uid: 'c', pod: 'um-a-1', node: null };
     const gone = createState({ claims: [claim], store: createStore({ chunks: 1, known: FOUR }) });
     expect(planStepKinds(gone)).toEqual(['unregister', 'unregister', 'delete-claim']);
   });
 
   test('keeps all pods while the location of the data is unknown', () => {
     const sets = createState({}).sets.map((set) => ({ ...set, replicas: 3 }));
-    expect(computeStorageReplicas(createState({ sets, store: null }))).toBe(3);
+    expect(computeSetSizes(createState({ sets, store: null }))).toEqual([3, 3]);
     const resource = createResource(1, { created: true });
     const store = createStore({ chunks: 0, known: [] });
-    expect(computeStorageReplicas(createState({ resource, sets, store }))).toBe(3);
+    expect(computeSetSizes(createState({ resource, sets, store }))).toEqual([3, 3]);
   });
 });
 
@@ -273,7 +136,7 @@ describe('shrinking below the size of the data', () => {
   });
 
   test('reads the current maxMemory from the StatefulSet', () => {
-    const sets = buildStorageObjects(createResource(1), 1).filter(
+    const sets = buildStorageObjects(createResource(1), [1, 1]).filter(
       ({ kind }) => kind === 'StatefulSet',
     );
     expect(sets.map((set) => parseWorkload(set).maxMemory)).toEqual([256, 256]);
@@ -351,12 +214,6 @@ describe('rolling upgrade', () => {
     expect(planStepKinds(createState({ pods }))).toEqual([]);
   });
 });
-
-function getStatus(state: ObservedState): UndermoonStatus {
-  const users = { reason: 'Synced', message: '', managed: [] } as const;
-  const actions = { stepError: null, rejection: null, hasChanged: false, tooSmall: null, users };
-  return computeStatus(state, { ...actions, backup: planBackup(state, [], new Map()) }, 'now');
-}
 
 describe('pods that are killed for their memory limit', () => {
   const KILLED = { terminated: { reason: 'OOMKilled' } };

@@ -1,13 +1,25 @@
+import { type ClusterShape, listIdleProxies, type StoredCluster } from '@undermoon/broker-api';
 import { type Durability, formatLockedSettings, type NodeAddress } from '@undermoon/cluster-meta';
-import { storageSetName } from '../names.ts';
+import { SIDES, storageSetName } from '../names.ts';
 import { listRedisParameters } from '../objects/storage.ts';
 import {
-  countChunks,
+  countPods,
+  getLayout,
+  getSetSizes,
+  getShape,
+  listStoragePods,
+  locateProxy,
+  type SetSizes,
+} from '../shape.ts';
+import {
   findCluster,
-  hasFreeChunks,
+  getCurrentShape,
+  isChanging,
   isMigrating,
+  isShapeReached,
   type Member,
   listMembers,
+  listPartners,
 } from './members.ts';
 import { needsMemoryFirst } from './capacity.ts';
 import type { ObservedState } from './observed-state.ts';
@@ -17,14 +29,17 @@ import { planRelocation } from './separation.ts';
 export type ReconcileStep =
   | { readonly kind: 'register'; readonly address: NodeAddress; readonly index: number }
   | { readonly kind: 'unregister' | 'drain' | 'undrain'; readonly address: NodeAddress }
-  | { readonly kind: 'create-cluster' | 'scale'; readonly nodes: number }
+  | { readonly kind: 'create-cluster'; readonly size: number | ClusterShape }
+  | { readonly kind: 'change-shape'; readonly shape: ClusterShape }
+  | { readonly kind: 'scale'; readonly nodes: number }
   | { readonly kind: 'set-durability'; readonly durability: Durability }
   | { readonly kind: 'set-failover-max-loss'; readonly seconds: number }
   | { readonly kind: 'lock-redis-settings'; readonly names: string }
   | { readonly kind: 'remove-free' | 'end-backup' }
   | { readonly kind: 'delete-job'; readonly uid: string | undefined }
   | {
-      readonly kind: 'delete-pod' | 'delete-claim';
+      /** `restart-pod` deletes a pod that is serving, because no replica can take over. */
+      readonly kind: 'delete-pod' | 'restart-pod' | 'delete-claim';
       readonly name: string;
       readonly uid: string | undefined;
       /** Defaults to the pod's own termination grace period. */
@@ -38,18 +53,25 @@ const FORCE_DELETE_AFTER_MS = 30_000;
 /** Grace period of a failing pod. Its preStop hook would use all of the usual one, waiting for a drain that cannot finish. */
 const REPAIR_GRACE_SECONDS = 15;
 
-/**
- * Returns the replica count for each storage StatefulSet. It never drops below the number of chunks that may hold
- * data.
- */
-export function computeStorageReplicas(state: ObservedState): number {
+/** Returns the number of pods for each storage StatefulSet. It keeps every pod that the broker has not freed. */
+export function computeSetSizes(state: ObservedState): SetSizes {
   const { resource, store, sets } = state;
-  const { chunkNumber } = resource.spec;
-  const present = sets.find(({ name }) => name === storageSetName(resource, 'a'))?.replicas ?? 0;
   const cluster = findCluster(state);
   // Without broker metadata, any existing pod may hold data.
   const isKnown = store !== null && (cluster !== null || !wasCreated(state));
-  return Math.max(chunkNumber, isKnown ? countChunks(cluster) : present);
+  // A proxy that is drained when a change completes stays a member, although no shard uses it.
+  const addresses = cluster?.plannedShards
+    ? cluster.proxies
+    : (cluster?.shards ?? []).flatMap(({ servers }) => servers.map(({ proxy }) => proxy));
+  const used = addresses
+    .flatMap((address) => store?.proxies.get(address) ?? [])
+    .map(({ index }) => locateProxy(resource, index));
+  const desired = getSetSizes(resource);
+  return getLayout(resource).sides.map((side, copy) => {
+    const present = sets.find(({ name }) => name === storageSetName(resource, side))?.replicas ?? 0;
+    const needed = used.map(([own, ordinal]) => (own === copy ? ordinal + 1 : 0));
+    return Math.max(desired[copy] ?? 0, ...(isKnown ? needed : [present]));
+  });
 }
 
 /** Checks whether the cluster has ever existed. If so, it may hold data and must not be created again. */
@@ -62,18 +84,16 @@ export function planSteps(state: ObservedState): readonly ReconcileStep[] {
   const urgent = planLostPodRemoval(state, members);
   if (state.store === null) return urgent;
   const registrations = members
-    .filter(
-      (member) =>
-        member.pod.isRunning &&
-        member.pod.deletionDeadline === null &&
-        needsRegistration(state, member),
-    )
-    .map(({ address, index }): ReconcileStep => ({ kind: 'register', address, index }));
+    .filter(({ pod }) => pod.isRunning && pod.deletionDeadline === null)
+    .flatMap((member) => planRegistration(state, member));
   if (registrations.length > 0) return [...urgent, ...registrations];
   const repair = planRepair(state, members);
   if (repair.length > 0) return [...urgent, ...repair];
-  // Roll out the higher maxmemory first, so that the remaining chunks can hold the migrated keys.
-  if (needsMemoryFirst(state) && members.some((member) => isOutdated(state, member))) {
+  // Roll out first if the remaining shards need the higher maxmemory, or if that is the last chance to do it online.
+  const losesReplicas =
+    getShape(state.resource).replicas === 0 && (findCluster(state)?.replicas ?? 0) > 0;
+  const isUpgradeFirst = losesReplicas || needsMemoryFirst(state);
+  if (isUpgradeFirst && members.some((member) => isOutdated(state, member))) {
     return [...urgent, ...planUpgrade(state, members)];
   }
   const scaling = planScaling(state, members);
@@ -90,10 +110,15 @@ function planSeparation(state: ObservedState): readonly ReconcileStep[] {
   return [{ kind: 'delete-pod', name: pod.name, uid: pod.uid, reason }];
 }
 
-/** A proxy that failed before joining the cluster holds no data. Registering it again makes it available. */
-function needsRegistration({ store }: ObservedState, { proxy, address }: Member): boolean {
-  if (proxy === null) return true;
-  return proxy.cluster === null && store?.failedProxies.has(address) === true;
+/** Makes a proxy available that is in no cluster, and so holds no data. It may have failed, or been drained by its preStop hook. */
+function planRegistration(
+  { store }: ObservedState,
+  { proxy, address, index }: Member,
+): readonly ReconcileStep[] {
+  if (proxy !== null && proxy.cluster !== null) return [];
+  if (proxy === null || store?.failedProxies.has(address) === true)
+    return [{ kind: 'register', address, index }];
+  return proxy.isDrained ? [{ kind: 'undrain', address }] : [];
 }
 
 /** Force-deletes pods stuck terminating on a lost node. Kubernetes would wait forever, as they may still be running. */
@@ -130,10 +155,10 @@ function planRepair(state: ObservedState, members: readonly Member[]): readonly 
     if (!isOutdated(state, member) || mayHoldOnlyCopy(state, member)) return false;
     if (hasMasters === false) return true;
     // One of its masters may still be serving, so do not trade it for a template that fails elsewhere.
-    const partner = findPartner(members, member);
-    if (partner === undefined || partner.pod.deletionDeadline !== null) return false;
-    const isPartnerUp = partner.pod.isRunning && partner.pod.problem === null;
-    return (isPartnerUp || isOutdated(state, partner)) && isControlSettled(state);
+    const isUpOrOutdated = (partner: Member | undefined): boolean =>
+      partner?.pod.deletionDeadline === null &&
+      ((partner.pod.isRunning && partner.pod.problem === null) || isOutdated(state, partner));
+    return listPartners(state, member).every(isUpOrOutdated) && isControlSettled(state);
   };
   const repairable = members.filter(isRepairable);
   const next = repairable.find(({ hasMasters }) => hasMasters === false) ?? repairable[0];
@@ -152,63 +177,85 @@ export function mayHoldOnlyCopy(state: ObservedState, member: Member): boolean {
   if (member.hasMasters !== false) return true;
   if (findCluster(state) === null) return wasCreated(state);
   if ((member.proxy?.cluster ?? null) === null) return false;
-  const partner = findPartner(listMembers(state), member);
-  return partner?.pod.isReady !== true || state.store?.failures.has(partner.address) === true;
+  const master = listPartners(state, member).find((partner) => partner?.hasMasters === true);
+  return master?.pod.isReady !== true || state.store?.failures.has(master.address) === true;
 }
 
-/** Returns the other pod of a member's chunk. */
-const findPartner = (members: readonly Member[], { pod, index }: Member): Member | undefined =>
-  members.find((other) => other.pod.ordinal === pod.ordinal && other.index !== index);
-
-/** Creates the cluster, or scales it out or in to the requested number of chunks. */
+/** Creates the cluster, or changes its settings and its shape to those of the spec. */
 function planScaling(state: ObservedState, members: readonly Member[]): readonly ReconcileStep[] {
-  const { chunkNumber, durability, failoverMaxLoss: seconds } = state.resource.spec;
-  const nodes = NODES_PER_CHUNK * chunkNumber;
+  const { resource } = state;
+  const { durability, failoverMaxLoss: seconds } = resource.spec;
+  const { size, replicas } = getShape(resource);
+  const isChunked = getLayout(resource).name === 'chunks';
+  const [nodes, shape] = [NODES_PER_CHUNK * size, { shards: size, replicas }];
   const cluster = findCluster(state);
-  const registered = members.filter(
-    ({ index, proxy }) => index < 2 * chunkNumber && proxy !== null,
-  );
-  const isComplete = registered.length === 2 * chunkNumber;
+  const isComplete = hasAllProxies(state, members);
   if (cluster === null) {
     // Never recreate a cluster: the broker rebuilds lost metadata from the proxies once they are registered.
-    return isComplete && !wasCreated(state) ? [{ kind: 'create-cluster', nodes }] : [];
+    if (!isComplete || wasCreated(state)) return [];
+    return [{ kind: 'create-cluster', size: isChunked ? nodes : shape }];
   }
-  const names = formatLockedSettings(listRedisParameters(state.resource));
+  const names = formatLockedSettings(listRedisParameters(resource));
   if (cluster.config.redisLocked !== names) return [{ kind: 'lock-redis-settings', names }];
   if (seconds !== undefined && seconds !== cluster.config.failoverMaxLoss)
     return [{ kind: 'set-failover-max-loss', seconds }];
   if (isMigrating(cluster)) return [];
-  if (cluster.config.durability !== durability) return [{ kind: 'set-durability', durability }];
-  if (countChunks(cluster) < chunkNumber) return isComplete ? [{ kind: 'scale', nodes }] : [];
-  if (countChunks(cluster) > chunkNumber) {
-    return [hasFreeChunks(cluster) ? { kind: 'remove-free' } : { kind: 'scale', nodes }];
-  }
-  // Chunks were added, but the migration to them has not started yet.
-  return hasFreeChunks(cluster) ? [{ kind: 'scale', nodes }] : [];
+  const current = getCurrentShape(state);
+  // A shard would reject writes until its first replica is in sync.
+  const isTooEarly =
+    durability === 'replicated_strict' && (current.replicas === 0 || isChanging(cluster));
+  if (cluster.config.durability !== durability && !isTooEarly)
+    return [{ kind: 'set-durability', durability }];
+  if (isShapeReached(state)) return [];
+  if (!isChunked)
+    return isComplete && !isPlanned(cluster, shape) ? [{ kind: 'change-shape', shape }] : [];
+  // The broker does not drive chunks to their size. Each of its steps needs a request.
+  if (current.size < size && !isComplete) return [];
+  const isEmptied = current.size > size && listIdleProxies(cluster).length > 0;
+  return [isEmptied ? { kind: 'remove-free' } : { kind: 'scale', nodes }];
 }
 
-/** Unregisters the proxies and deletes the volumes of chunks removed by a scale-in. */
+const isPlanned = ({ plannedShards, replicas }: StoredCluster, shape: ClusterShape): boolean =>
+  plannedShards?.length === shape.shards && replicas === shape.replicas;
+
+/** Checks whether the broker can use every proxy that the spec needs. */
+function hasAllProxies({ resource }: ObservedState, members: readonly Member[]): boolean {
+  const needed = new Set(listStoragePods(resource, getSetSizes(resource)));
+  const usable = members.filter(
+    ({ pod, proxy }) =>
+      needed.has(pod.name) &&
+      proxy !== null &&
+      (proxy.cluster !== null || pod.deletionDeadline === null),
+  );
+  return usable.length === countPods(getShape(resource));
+}
+
+/** Unregisters the proxies and deletes the volumes of the pods that a scale-in has removed. */
 function planCleanup(state: ObservedState, members: readonly Member[]): readonly ReconcileStep[] {
-  const { store, claims } = state;
-  const cluster = findCluster(state);
-  if (store === null || cluster === null) return [];
+  const { resource, store, claims } = state;
+  if (store === null || findCluster(state) === null) return [];
   const present = new Set(members.map(({ address }) => address));
-  const replicas = computeStorageReplicas(state);
+  const sizes = computeSetSizes(state);
   const proxies = [...store.proxies.values()]
-    .filter(({ proxyAddress, index }) => !present.has(proxyAddress) && index >= 2 * replicas)
+    .filter(({ proxyAddress, index }) => {
+      const [copy, ordinal] = locateProxy(resource, index);
+      return !present.has(proxyAddress) && ordinal >= (sizes[copy] ?? 0);
+    })
     .map(({ proxyAddress }): ReconcileStep => ({ kind: 'unregister', address: proxyAddress }));
+  const kept = new Set([
+    ...listStoragePods(resource, sizes),
+    ...members.map(({ pod }) => pod.name),
+  ]);
   const volumes = claims
-    .filter(
-      ({ ordinal, pod }) => ordinal >= replicas && !members.some((one) => one.pod.name === pod),
-    )
+    .filter(({ pod }) => !kept.has(pod))
     .map(({ name, uid }): ReconcileStep => {
-      const reason = 'chunk was removed by scale-in';
+      const reason = 'pod was removed by scale-in';
       return { kind: 'delete-claim', name, uid, reason };
     });
   return [...proxies, ...volumes];
 }
 
-/** Plans a rolling upgrade: replaces outdated pods one at a time, and only once they host no masters. */
+/** Plans a rolling upgrade: replaces outdated pods one at a time, after a replica has taken over their masters. */
 function planUpgrade(state: ObservedState, members: readonly Member[]): readonly ReconcileStep[] {
   const cluster = findCluster(state);
   if (cluster !== null && isMigrating(cluster)) return [];
@@ -229,28 +276,44 @@ function planUpgrade(state: ObservedState, members: readonly Member[]): readonly
   if (broken !== undefined) return [replacePod(broken)];
   // The new template may be the fix for an old sidecar, whereas a new one that is not ready must stop the rollout.
   const isUp = (member: Member): boolean =>
-    member.pod.isReady || (member.pod.isWaitingForSidecar && outdated.includes(member));
+    member.pod.isReady ||
+    (member.pod.isWaitingForSidecar && outdated.includes(member)) ||
+    // A proxy is not ready before it joins the cluster.
+    (member.proxy?.cluster === null && member.pod.isRunning && member.pod.problem === null);
   const isStable = members.every((member) => isUp(member) && member.pod.deletionDeadline === null);
+  const isPresent = (proxy: NodeAddress): boolean =>
+    members.some(({ address }) => address === proxy);
+  if (cluster?.proxies.every(isPresent) === false) return [];
   if (!isStable || !isControlSettled(state)) return [];
   const drained = free.find(({ proxy }) => proxy?.isDrained === true);
   if (drained !== undefined) return [replacePod(drained)];
   const next = outdated.at(-1);
-  return next === undefined ? [] : [{ kind: 'drain', address: next.address }];
+  if (next === undefined || (cluster !== null && isChanging(cluster))) return [];
+  if (!isOnlyServer(state, next)) return [{ kind: 'drain', address: next.address }];
+  // The shard is down until its pod is back, so wait if it is about to get a replica.
+  const canRestart = getShape(state.resource).replicas === 0 && !mayHoldOnlyCopy(state, next);
+  return canRestart ? [replacePod(next, 'restart-pod')] : [];
 }
 
-function replacePod({ pod }: Member): ReconcileStep {
-  return { kind: 'delete-pod', name: pod.name, uid: pod.uid, reason: 'pod template changed' };
+/** Checks whether a pod has the master of a shard without replicas. */
+export const isOnlyServer = (state: ObservedState, member: Member): boolean =>
+  member.hasMasters === true && listPartners(state, member).length === 0;
+
+function replacePod(
+  { pod }: Member,
+  kind: 'delete-pod' | 'restart-pod' = 'delete-pod',
+): ReconcileStep {
+  return { kind, name: pod.name, uid: pod.uid, reason: 'pod template changed' };
 }
 
 /** Checks whether a pod was created from an older template than its StatefulSet's current one. */
-export function isOutdated({ resource, sets }: ObservedState, { pod, index }: Member): boolean {
-  const name = storageSetName(resource, index % 2 === 0 ? 'a' : 'b');
-  const revision = sets.find((set) => set.name === name)?.revision ?? null;
+export function isOutdated({ sets }: ObservedState, { pod, set }: Member): boolean {
+  const revision = sets.find(({ name }) => name === set)?.revision ?? null;
   return revision !== null && pod.revision !== undefined && pod.revision !== revision;
 }
 
 /** Brokers and coordinators are upgraded first, so that a broken image never reaches the storage pods. */
 function isControlSettled({ resource, sets }: ObservedState): boolean {
-  const storage = [storageSetName(resource, 'a'), storageSetName(resource, 'b')];
+  const storage = SIDES.map((side) => storageSetName(resource, side));
   return sets.filter(({ name }) => !storage.includes(name)).every(({ isSettled }) => isSettled);
 }

@@ -82,7 +82,8 @@ export async function startRealKubernetes(): Promise<RealKubernetes> {
   return { kubeconfig: plane.kubeconfig, nodeSwitch, otherImage: `${UNDERMOON}:next`, close };
 }
 
-function findPrograms(): void {
+/** Sets KUBEBUILDER_ASSETS, after fetching Kubernetes if it is not installed. */
+export function findPrograms(): void {
   const found = findKubernetes();
   if (found !== null) {
     process.env['KUBEBUILDER_ASSETS'] = found;

@@ -14,7 +14,7 @@ const CHARTS = fileURLToPath(
 export const INSTALLED: readonly Scenario[] = [
   {
     name: 'the charts install an operator and a TLS cluster that passes helm test',
-    needs: ['running pods', 'two nodes', 'helm'],
+    needs: ['containers', 'two nodes', 'helm'],
     run: async (scene) => {
       const { target } = scene;
       const namespace = `${scene.namespace}-charts`;
@@ -28,7 +28,10 @@ export const INSTALLED: readonly Scenario[] = [
         const scope = ['--set', `watchNamespaces={${namespace}}`];
         await helm('install', 'operator', `${CHARTS}undermoon-operator`, ...scope);
         await cluster.issueCertificate('demo-tls');
-        const size = ['--set', 'cluster.maxMemory=64,cluster.deletionPolicy=Delete'];
+        const size = [
+          '--set',
+          `cluster.${scene.sizeField}=2,cluster.maxMemory=64,cluster.deletionPolicy=Delete`,
+        ];
         const tls = ['--set', 'cluster.tls.secretName=demo-tls'];
         await helm('install', 'demo', `${CHARTS}undermoon-cluster`, ...size, ...tls);
         const startedAt = performance.now();

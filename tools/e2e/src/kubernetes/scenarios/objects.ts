@@ -8,7 +8,7 @@ import {
   KubernetesError,
   type KubernetesObject,
 } from '@undermoon/kubernetes-client';
-import type { UndermoonStatus } from '@undermoon/operator-core';
+import { UNDERMOON, type UndermoonStatus } from '@undermoon/operator-core';
 import { type KubernetesStub, startProgram, StubApiError, until } from '@undermoon/testkit';
 import { programFile } from '../../programs.ts';
 import type { TestedCluster } from '../cluster.ts';
@@ -43,7 +43,8 @@ export const OBJECTS: readonly Scenario[] = [
     needs: [],
     run: async (scene) => {
       for (const [spec, field] of [
-        [{ chunkNumber: 0 }, 'chunkNumber'],
+        [{ [scene.sizeField]: 0 }, scene.sizeField],
+        [{ replicasPerShard: 3 }, 'replicasPerShard'],
         [{ clusterName: 'not a name' }, 'clusterName'],
         [{ clusterName: 'n'.repeat(32) }, 'clusterName'],
         [{ durability: 'none' }, 'durability'],
@@ -96,30 +97,77 @@ export const OBJECTS: readonly Scenario[] = [
     },
   },
   {
-    name: 'scale 1 → 3 → 2 → 5 → 1 chunks: no pod, volume or proxy is left over',
+    name: 'scale 1 → 3 → 2 → 5 → 1: no pod, volume or proxy is left over',
     needs: STUB,
     run: async (scene) => {
       const cluster = scene.cluster('scaled');
-      for (const chunkNumber of [1, 3, 2, 5, 1]) {
-        await cluster.apply({ chunkNumber });
+      await cluster.apply();
+      await cluster.untilReady(STEP_MS);
+      // `kubectl scale` writes the field `scale`.
+      for (const [field, size] of [
+        [scene.sizeField, 3],
+        [scene.sizeField, 2],
+        ['scale', 5],
+        ['scale', 1],
+      ] as const) {
+        const object = await cluster.object();
+        assert(object !== null);
+        const spec = { ...(object['spec'] as object), [field]: size };
+        await scene.target.kubernetes.replace(UNDERMOON, { ...object, spec });
         await cluster.untilReady(STEP_MS);
-        const { kubernetes } = scene.target;
-        for (const kind of [KINDS.pod, KINDS.persistentVolumeClaim]) {
-          const labelSelector = `app.kubernetes.io/instance=scaled,app.kubernetes.io/component=storage`;
-          const hasAll = async (): Promise<boolean> =>
-            (await kubernetes.list(kind, { namespace: scene.namespace, labelSelector })).items
-              .length ===
-            2 * chunkNumber;
-          await until(`${2 * chunkNumber} of ${kind.kind}`, hasAll, { timeoutMs: STEP_MS });
-        }
+        await untilObjectsMatch(scene, cluster, size, 1);
+        const synced = { ...spec, scale: size, [scene.sizeField]: size };
+        assert.deepEqual((await cluster.object())?.['spec'], synced);
+      }
+      await removeAll(scene, cluster);
+    },
+  },
+  {
+    name: 'the other layout is refused for a running cluster and for its retained data',
+    needs: STUB,
+    run: async (scene) => {
+      const { kubernetes } = scene.target;
+      const cluster = scene.cluster('switched');
+      await cluster.apply();
+      await cluster.untilReady(STEP_MS);
+      const other = {
+        [scene.sizeField]: undefined,
+        [scene.layout === 'chunks' ? 'shards' : 'chunkNumber']: 1,
+      };
+      const listSets = async (): Promise<unknown> => {
         const filter = {
           namespace: scene.namespace,
-          labelSelector: 'app.kubernetes.io/instance=scaled,app.kubernetes.io/component=storage',
+          labelSelector: 'app.kubernetes.io/instance=switched',
         };
-        const hasBudgets = async (): Promise<boolean> =>
-          (await kubernetes.list(KINDS.podDisruptionBudget, filter)).items.length === chunkNumber;
-        await until('one disruption budget per chunk', hasBudgets, { timeoutMs: STEP_MS });
+        return (await kubernetes.list(KINDS.statefulSet, filter)).items.map(({ spec }) => spec);
+      };
+      const isRefused = async (): Promise<boolean> =>
+        JSON.stringify(await cluster.object()).includes(`was created with ${scene.sizeField}`);
+      const before = await listSets();
+      // Unlike a real API server, the stub accepts this update.
+      const object = await cluster.object();
+      assert(object !== null);
+      await kubernetes.replace(UNDERMOON, {
+        ...object,
+        spec: { ...(object['spec'] as object), ...other },
+      });
+      await until('the update is refused', isRefused, { timeoutMs: STEP_MS });
+      assert.deepEqual(await listSets(), before);
+
+      for (const spec of [other, {}]) {
+        await cluster.remove();
+        await cluster.untilGone(STEP_MS);
+        await until(
+          'the brokers are gone',
+          async () => (await cluster.pods('broker')).length === 0,
+          { timeoutMs: STEP_MS },
+        );
+        await scene.cluster(cluster.name, spec).apply();
+        if (spec !== other) break;
+        await until('the new resource is refused', isRefused, { timeoutMs: STEP_MS });
+        assert.deepEqual(await listSets(), []);
       }
+      await cluster.untilReady(STEP_MS);
       await removeAll(scene, cluster);
     },
   },
@@ -128,18 +176,18 @@ export const OBJECTS: readonly Scenario[] = [
     needs: STUB,
     run: async (scene) => {
       // The stub reports 10 MB of data per master.
-      const cluster = scene.cluster('full', { chunkNumber: 3, maxMemory: 16 });
+      const cluster = scene.cluster('full', { [scene.sizeField]: 3, maxMemory: 16 });
       await cluster.apply();
       await cluster.untilReady(STEP_MS);
-      for (const change of [{ chunkNumber: 1 }, { maxMemory: 8 }]) {
-        await cluster.apply({ chunkNumber: 3, maxMemory: 16, ...change });
+      for (const change of [{ [scene.sizeField]: 1 }, { maxMemory: 8 }]) {
+        await cluster.apply({ [scene.sizeField]: 3, maxMemory: 16, ...change });
         const isRefused = ({ phase, message }: UndermoonStatus): boolean =>
-          phase === 'TooSmall' && message.includes('increase chunkNumber or maxMemory');
+          phase === 'TooSmall' && message.includes(`increase ${scene.sizeField} or maxMemory`);
         await cluster.untilStatus('the change is rejected', STEP_MS, isRefused);
         if ((await cluster.pods('storage')).length !== 6)
           throw new Error('pods were removed although the change was rejected');
       }
-      await cluster.apply({ chunkNumber: 1, maxMemory: 64 });
+      await cluster.apply({ [scene.sizeField]: 1, maxMemory: 64 });
       await cluster.untilReady(STEP_MS);
       await removeAll(scene, cluster);
     },
@@ -181,7 +229,7 @@ export const OBJECTS: readonly Scenario[] = [
       };
       await until('the ConfigMap is restored', isBack, { timeoutMs: STEP_MS });
       await cluster.untilReady(STEP_MS);
-      if ((await cluster.status())?.chunkNumber !== 1)
+      if ((await cluster.status())?.scale !== 1)
         throw new Error('the restored cluster has a different size');
       await removeAll(scene, cluster);
     },
@@ -285,7 +333,7 @@ export const OBJECTS: readonly Scenario[] = [
         const cluster = scene.cluster(`deleted-${index}`);
         await cluster.apply();
         if (phase === 'Ready' || phase === 'Scaling') await cluster.untilReady(STEP_MS);
-        if (phase === 'Scaling') await cluster.apply({ chunkNumber: 2 });
+        if (phase === 'Scaling') await cluster.apply({ [scene.sizeField]: 2 });
         if (phase !== null) {
           await cluster.untilStatus(phase, STEP_MS, (status) => status.phase === phase);
         }
@@ -362,6 +410,39 @@ async function addNode({ target }: Scene, name: string): Promise<void> {
     { ...node, status },
     { fieldManager: 'kubelet', subresource: 'status' },
   );
+}
+
+/** Waits until a cluster has exactly the storage objects and proxies for `size` shards or chunks. */
+export async function untilObjectsMatch(
+  { target, namespace }: Scene,
+  cluster: TestedCluster,
+  size: number,
+  replicas: number,
+): Promise<void> {
+  const labelSelector = `app.kubernetes.io/instance=${cluster.name},app.kubernetes.io/component=storage`;
+  const pods = size * (replicas + 1);
+  await using broker = await cluster.connectToBroker();
+  const count = async (kind: Kind): Promise<number> =>
+    (await target.kubernetes.list(kind, { namespace, labelSelector })).items.length;
+  const matches = async (): Promise<boolean> => {
+    const found = {
+      pods: await count(KINDS.pod),
+      claims: await count(KINDS.persistentVolumeClaim),
+      proxies: (await broker.store()).proxies.size,
+      budgets: await count(KINDS.podDisruptionBudget),
+    };
+    assert.deepEqual(found, {
+      pods,
+      claims: pods,
+      proxies: pods,
+      budgets: replicas > 0 ? size : 0,
+    });
+    return true;
+  };
+  await until('no object is missing or left over', matches, {
+    timeoutMs: STEP_MS,
+    intervalMs: 250,
+  });
 }
 
 /** Deletes clusters with their data, and waits until all their objects are gone. */

@@ -23,17 +23,17 @@ export const PLANNED: readonly Scenario[] = [
       const tookMs = performance.now() - startedAt;
       if (tookMs > READY_MS) throw new Error(`it took ${Math.round(tookMs / 1000)} s`);
       const [one, other] = await cluster.pods('storage');
-      if (one?.node === other?.node) throw new Error('the pods of a chunk share a node');
+      if (one?.node === other?.node) throw new Error('a master and its replica share a node');
     },
   },
   {
-    name: 'scale 1 → 3 → 1 chunks',
+    name: 'scale 1 → 3 → 1',
     needs: NEEDS,
     run: async (scene) => {
       const cluster = await scene.shared();
       return underLoad(cluster, 'no errors', async () => {
-        for (const chunkNumber of [3, 1]) {
-          await cluster.apply({ chunkNumber });
+        for (const size of [3, 1]) {
+          await cluster.apply({ [scene.sizeField]: size });
           await cluster.untilReady(STEP_MS);
         }
         const pods = await cluster.pods('storage');
@@ -50,7 +50,9 @@ export const PLANNED: readonly Scenario[] = [
         await cluster.apply({ maxMemory: 80 });
         await cluster.untilReady(STEP_MS);
         // Coordinators rebalance the masters once the replicas have been in sync for a while.
-        for (const pod of ['shared-a-0', 'shared-b-0']) {
+        for (const pod of scene.layout === 'chunks'
+          ? ['shared-a-0', 'shared-b-0']
+          : ['shared-a-0']) {
           const hasOne = async (): Promise<boolean> => (await cluster.mastersIn(pod)) === 1;
           await until(`${pod} has one master`, hasOne, { timeoutMs: STEP_MS, intervalMs: 500 });
         }
@@ -92,13 +94,13 @@ export const PLANNED: readonly Scenario[] = [
     run: async (scene) => {
       const cluster = await scene.shared();
       return underLoad(cluster, 'no errors', async () => {
-        await cluster.apply({ chunkNumber: 2 });
+        await cluster.apply({ [scene.sizeField]: 2 });
         await cluster.untilStatus(
           'slot migration starts',
           STEP_MS,
           ({ phase }) => phase === 'Scaling',
         );
-        await cluster.apply({ maxMemory: 72, chunkNumber: 1 });
+        await cluster.apply({ maxMemory: 72, [scene.sizeField]: 1 });
         await cluster.untilReady(STEP_MS);
         const pods = await cluster.pods('storage');
         if (pods.length !== 2) throw new Error(`${pods.length} pods are left`);

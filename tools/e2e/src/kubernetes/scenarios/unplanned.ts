@@ -54,18 +54,9 @@ export const UNPLANNED: readonly Scenario[] = [
     needs: NEEDS,
     run: async (scene) => {
       const cluster = await scene.shared();
-      const pod = await cluster.pod('shared-b-0');
-      return underLoad(cluster, 'no errors', async () => {
-        await evict(scene, cluster, pod.name);
-        const rejection = await evict(scene, cluster, 'shared-a-0').catch(
-          (error: unknown) => error,
-        );
-        if (!(rejection instanceof KubernetesError && rejection.status === 429)) {
-          throw new Error('both pods of a chunk were evicted');
-        }
-        await cluster.untilReplaced(pod, STEP_MS);
-        await cluster.untilReady(STEP_MS);
-      });
+      return underLoad(cluster, 'no errors', () =>
+        evictOneOfTwo(scene, cluster, 'shared-b-0', 'shared-a-0'),
+      );
     },
   },
   {
@@ -77,7 +68,8 @@ export const UNPLANNED: readonly Scenario[] = [
       await cluster.untilReady(STEP_MS);
       try {
         return await underLoad(cluster, 'an outage', async () => {
-          for (const port of [7001, 7002]) await cluster.killRedis('memory-a-0', port);
+          for (const port of scene.layout === 'chunks' ? [7001, 7002] : [7001])
+            await cluster.killRedis('memory-a-0', port);
           const hasNone = async (): Promise<boolean> =>
             (await cluster.mastersIn('memory-a-0')) === 0;
           await until('the replica is promoted', hasNone, { timeoutMs: STEP_MS });
@@ -125,7 +117,7 @@ export const UNPLANNED: readonly Scenario[] = [
     run: async (scene) => {
       const cluster = await scene.shared();
       return underLoad(cluster, 'an outage', async () => {
-        await cluster.apply({ chunkNumber: 2 });
+        await cluster.apply({ [scene.sizeField]: 2 });
         await cluster.untilStatus('slot migration starts', STEP_MS, ({ message }) =>
           /slot migration in progress/.test(message),
         );
@@ -167,7 +159,7 @@ export const UNPLANNED: readonly Scenario[] = [
     run: async (scene) => {
       const cluster = await scene.shared();
       return underLoad(cluster, 'no errors', async () => {
-        await cluster.apply({ chunkNumber: 2 });
+        await cluster.apply({ [scene.sizeField]: 2 });
         await cluster.untilStatus(
           'slot migration starts',
           STEP_MS,
@@ -212,7 +204,28 @@ export const UNPLANNED: readonly Scenario[] = [
   },
 ];
 
-async function evict({ target }: Scene, { namespace }: TestedCluster, name: string): Promise<void> {
+/** Evicts a pod, checks that its partner cannot be evicted too, and waits until the cluster has recovered. */
+export async function evictOneOfTwo(
+  scene: Scene,
+  cluster: TestedCluster,
+  name: string,
+  partner: string,
+): Promise<void> {
+  const pod = await cluster.pod(name);
+  await evict(scene, cluster, name);
+  const rejection = await evict(scene, cluster, partner).catch((error: unknown) => error);
+  if (!(rejection instanceof KubernetesError && rejection.status === 429)) {
+    throw new Error(`both ${name} and ${partner} were evicted`);
+  }
+  await cluster.untilReplaced(pod, STEP_MS);
+  await cluster.untilReady(STEP_MS);
+}
+
+export async function evict(
+  { target }: Scene,
+  { namespace }: TestedCluster,
+  name: string,
+): Promise<void> {
   const kind = { apiVersion: 'v1', kind: 'Eviction', plural: `pods/${name}/eviction` };
   const metadata = { name, namespace };
   await target.kubernetes.create(kind, { apiVersion: 'policy/v1', kind: 'Eviction', metadata });
