@@ -176,8 +176,8 @@ describe('undermoon commands against a running cluster', { timeout: 180_000 }, (
     });
     await up.event('redis-exited');
     expect(await up.event('failover')).toMatchObject({ proxy: leaving });
-    expect(await up.event('proxy-replaced')).toMatchObject({ proxy: leaving });
-    up.skipEvents('proxy-replaced');
+    expect(await up.event('server-added')).toMatchObject({ cluster });
+    up.skipEvents('server-added');
     await up.event('cluster-healthy');
     const { proxies } = await waitForHealthyStatus();
     const lost = proxies.find(({ address }) => address === leaving);

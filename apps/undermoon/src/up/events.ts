@@ -54,6 +54,10 @@ export function formatEvent(event: UpEvent): string {
     case 'failover':
     case 'proxy-drained':
     case 'proxy-replaced':
+    case 'server-added':
+    case 'server-removed':
+    case 'shard-added':
+    case 'shard-removed':
       return event.message;
     case 'cluster-unhealthy':
       return `${event.cluster} is unhealthy: ${event.problems.join('; ')}`;

@@ -17,7 +17,11 @@ export interface ClusterChange extends Pick<TimelineEvent, 'cluster' | 'proxy' |
     | 'cluster-balanced'
     | 'failover'
     | 'proxy-drained'
-    | 'proxy-replaced';
+    | 'proxy-replaced'
+    | 'server-added'
+    | 'server-removed'
+    | 'shard-added'
+    | 'shard-removed';
 }
 
 /** The fields of each other `ClusterEvent`, by its name. */

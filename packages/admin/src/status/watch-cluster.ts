@@ -30,6 +30,10 @@ const CHANGES: readonly ClusterChange['event'][] = [
   'failover',
   'proxy-drained',
   'proxy-replaced',
+  'server-added',
+  'server-removed',
+  'shard-added',
+  'shard-removed',
 ];
 
 /** Polls a cluster twice a second and reports what changed. Resolves when the signal is aborted. */
