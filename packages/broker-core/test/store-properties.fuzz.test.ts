@@ -21,9 +21,14 @@ import {
   allocateChunks,
   CheckedStore,
   clusterName,
+  DEMO,
   EXPANDING_DUMP,
+  listDemoShards,
+  proxyAt,
 } from './store-fixture.ts';
-import { checkShardRecords } from './shard-properties.ts';
+import { anyShape, SHAPE_PROXIES, shapeAction, toShapeCommands } from './shape-arbitrary.ts';
+import { settle, storeWithServers } from './shard-fixture.ts';
+import { checkCopies, checkShardRecords } from './shard-properties.ts';
 
 function listMembers(state: StoreState): Map<NodeAddress, string> {
   const members = new Map<NodeAddress, string>();
@@ -242,6 +247,51 @@ test('the invariants hold during an expansion', () => {
     { numRuns: 25 * SCALE },
   );
 });
+
+test('a cluster of shards keeps its copies through faults and changes, and then reaches its shape', () => {
+  const servers = fc.array(fc.integer({ min: 1, max: 4 }), {
+    minLength: SHAPE_PROXIES,
+    maxLength: SHAPE_PROXIES,
+  });
+  const actions = fc.array(shapeAction, { minLength: 10, maxLength: 120, size: 'max' });
+  fc.assert(
+    fc.property(servers, anyShape, actions, (counts, shape, run) => {
+      const store = storeWithServers(counts);
+      fc.pre(store.run({ kind: 'create-cluster', name: DEMO, ...shape }).ok);
+      const dead = new Set<string>();
+      let desired: number | null = shape.shards;
+      const play = (action: (typeof run)[number]): void => {
+        for (const command of toShapeCommands(action, store.state, dead)) {
+          const before = store.state;
+          const isAccepted = store.run(command).ok;
+          checkCopies(before, store.state, command);
+          checkMigrations(before, store);
+          assert.deepEqual(placementViolations(store.state), []);
+          if (isAccepted && command.kind === 'change-shape') desired = command.shards ?? desired;
+          if (isAccepted && command.kind === 'cancel-migrations') desired = null;
+        }
+      };
+      for (const action of run) play(action);
+      const read = parseDump(JSON.parse(serialize(store.state)));
+      assert(read.ok, JSON.stringify(read));
+      store.state = read.value;
+      for (let n = 1; n <= SHAPE_PROXIES; n++) {
+        play({ kind: 'revive', n });
+        play({ kind: 'undrain', address: proxyAt(n) });
+      }
+      settle(store);
+      const { plannedShards, shards, replicas } = store.cluster;
+      assert.equal(plannedShards, undefined, 'the change is stuck');
+      assert.equal(shards.length, desired ?? shards.length);
+      for (const shard of listDemoShards(store.state)) {
+        assert(shard.hasSlots);
+        // After a cancelled change, there may be too few servers for all replicas.
+        if (desired !== null) assert.equal(shard.replicas.length, replicas);
+      }
+    }),
+    { numRuns: 40 * SCALE, endOnFailure: true },
+  );
+}, 120_000);
 
 test('the properties ran for enough steps', () => {
   assert(stepCount >= 5200 * PARTS + 3600 * SCALE, `${stepCount} steps`);

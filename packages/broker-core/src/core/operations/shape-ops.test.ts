@@ -219,6 +219,18 @@ describe('a change of shape', () => {
     expect(settle(store)).toEqual(['shard-removed', 'shard-removed', 'shape-reached']);
   });
 
+  test('moves servers back if their new proxy is vacated in the middle of the move', () => {
+    const store = createStore([2], 2, 0);
+    store.must(addServersCommand(2, 1));
+    store.must(addServersCommand(3, 1));
+    store.must(change({ vacate: [proxyAt(1)] }));
+    reconcile(store);
+    const [proxy] = store.cluster.plannedShards![1]!.servers.map((server) => server.proxy);
+    store.must(change({ vacate: [proxy!] }));
+    expect(settle(store).at(-1)).toBe('shape-reached');
+    expect(store.cluster.shards[1]?.master).toBe('10.0.0.1:7002');
+  });
+
   test('continues on other servers if a host fails', () => {
     const store = createStore([1], 1, 0);
     store.must(addServersCommand(2, 1));

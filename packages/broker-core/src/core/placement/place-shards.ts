@@ -65,11 +65,20 @@ export function placeShape(
   for (const { address, proxy } of pool.servers.values()) {
     if (shape.vacate.includes(proxy)) pool.restrictions.set(address, 'leaving');
   }
+  // Only a new shard may wait for the old server of a move. Two existing ones could end up waiting for each other.
+  const leaving = new Map<string, number>();
+  for (const { id, servers } of existing) {
+    for (const { address } of pool.shards.get(id)?.servers ?? []) {
+      if (!servers.includes(address)) leaving.set(address, id);
+    }
+  }
   const result = pool.place({
     shards: existing,
     shardCount: shape.shards,
     replicas: shape.replicas,
-    isSuitable: (server, id) => [null, NOT_CHECKED].includes(pool.findMisfit(server, id)),
+    isSuitable: (server, id) =>
+      (leaving.get(server) ?? id) === id &&
+      [null, NOT_CHECKED].includes(pool.findMisfit(server, id)),
   });
   if (result.shortage === null) return result.shards;
   return noResource(`cannot place ${formatShape(shape)}: ${result.shortage}`);
@@ -257,7 +266,9 @@ class ClusterPool {
     const pair = [server, getMaster(shard)] as const;
     const isTaken = shard.servers.some(
       (each) =>
-        each.proxy === server.proxy && this.restrictions.get(each.address) === 'unavailable',
+        each.proxy === server.proxy &&
+        each.address !== address &&
+        this.restrictions.get(each.address) !== 'failed',
     );
     if (isTaken) return 'its proxy has another server of the shard';
     const misfit = isIdle(this.#cluster, shard)
