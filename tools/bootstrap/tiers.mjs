@@ -91,6 +91,14 @@ const listServerSteps = (server) => [
   })),
 ];
 
+/** @param {string} fault @param {number} size @param {number} campaign @param {string[]} flags @returns {Step} */
+const repeatFault = (fault, size, campaign, ...flags) => ({
+  title: [`chaos test --${fault}`, ...flags].join(' '),
+  args: ['run', 'e2e', 'chaos', ...flags],
+  size: [`--${fault}`, `${size}`],
+  campaign: [`--${fault}`, `${campaign}`],
+});
+
 /** `npm run test:long [-- NAME...]`. The nightly workflow has one job for each name. @type {Record<string, Step | Step[]>} */
 export const LONG_STEPS = {
   tests: vitestStep('long'),
@@ -109,6 +117,16 @@ export const LONG_STEPS = {
     args: ['run', 'e2e', 'chaos'],
     size: ['--faults', '40'],
   },
+  'host-failures': [
+    ...['async', 'replicated', 'replicated_strict'].map((mode) =>
+      repeatFault('kill-two', 1, 30, '--durability', mode),
+    ),
+    repeatFault('degrade', 2, 30),
+    ...['1', '2'].flatMap((replicas) => [
+      repeatFault('kill-one', 1, 10, '--replicas', replicas),
+      repeatFault('drain', 3, 20, '--replicas', replicas, '--durability', 'async'),
+    ]),
+  ],
   migration: {
     title: 'slot migration under faults',
     args: ['run', 'e2e', 'migration'],

@@ -2,6 +2,7 @@ import { balanceMasters, drainProxy, undrainProxy } from '@undermoon/admin';
 import { ChaosCluster } from '@undermoon/e2e/chaos/chaos-cluster';
 import { crashAll, freezeAll } from '@undermoon/e2e/chaos/data-host';
 import type { Network } from '@undermoon/e2e/chaos/network';
+import { createChunks } from '@undermoon/e2e/chaos/shapes';
 import { until } from '@undermoon/testkit';
 import type { FailoverSubject, FaultKind, Inject } from './subject.ts';
 
@@ -11,8 +12,7 @@ const READY_MS = 120_000;
 export async function startUndermoon(network: Network, prefix: string): Promise<FailoverSubject> {
   let currentDurability = 'async';
   const cluster = new ChaosCluster(network, {
-    chunks: 1,
-    spares: 1,
+    ...createChunks(1, 1),
     durability: currentDurability,
     prefix,
   });
@@ -35,7 +35,12 @@ export async function startUndermoon(network: Network, prefix: string): Promise<
       await cluster.repair(READY_MS);
     },
     async prepareFault(kind, key) {
-      const { master, masterServer, replica } = await cluster.locate(key);
+      const {
+        master,
+        masterServer,
+        replicas: [replica],
+      } = await cluster.locate(key);
+      if (replica === undefined) throw new Error(`${key} has no replica`);
       const faults: Record<FaultKind, Inject> = {
         'host-killed': () => crashAll(master.processes),
         'host-frozen': () => freezeAll(master.processes),

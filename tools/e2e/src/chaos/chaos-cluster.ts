@@ -7,9 +7,10 @@ import {
   listProxies,
   registerProxy,
 } from '@undermoon/admin';
+import { type BrokerClient, createBrokerClient } from '@undermoon/broker-api/client';
+import type { StoredCluster } from '@undermoon/broker-api';
 import { BackgroundClients, keySlot, until } from '@undermoon/testkit';
 import { clusterDocument, requestBroker, TEST_BROKER_TOKEN } from '../broker-http.ts';
-import { memberAddresses } from '../cluster-state.ts';
 import { programFile } from '../programs.ts';
 import { queryText } from '../query-node.ts';
 import { runTool, type ToolRun } from '../run-tool.ts';
@@ -17,6 +18,7 @@ import { CONTROL_PASSWORD, createProgram, DataHost, type LabRedis } from './data
 import { LAB_DIR, logEvent } from './enter-lab.ts';
 import type { HostProcess } from './host-process.ts';
 import type { Heal, Host, Network } from './network.ts';
+import type { Shape } from './shapes.ts';
 
 /** Starting two dozen processes can be slow on a busy machine. */
 const START = { timeoutMs: 120_000, intervalMs: 250 };
@@ -27,11 +29,7 @@ const BROKER_PORT = 7799;
 const COORDINATOR_PORT = 9699;
 
 /** Cluster setup. Everything else uses the product's defaults. */
-export interface ChaosClusterOptions {
-  /** Each chunk takes two hosts. */
-  readonly chunks: number;
-  /** Number of hosts with a spare proxy. */
-  readonly spares: number;
+export interface ChaosClusterOptions extends Shape {
   readonly durability: string;
   /** In seconds. */
   readonly failoverMaxLoss?: number | undefined;
@@ -41,11 +39,11 @@ export interface ChaosClusterOptions {
   readonly prefix?: string;
 }
 
-/** Where the master and the replica of a key run, according to the broker. */
+/** Where the master and the replicas of a key run, according to the broker. */
 export interface Placement {
   readonly master: DataHost;
   readonly masterServer: LabRedis;
-  readonly replica: DataHost;
+  readonly replicas: readonly DataHost[];
 }
 
 /** The processes of a cluster, each on its own host in the lab network. It is observed only as an operator would. */
@@ -62,23 +60,28 @@ export class ChaosCluster {
   readonly controlHosts: readonly Host[];
   readonly dataHosts: readonly DataHost[];
   readonly proxyAddresses: readonly string[];
+  readonly servers: readonly LabRedis[];
   readonly processes: readonly HostProcess[];
+  readonly #client: BrokerClient;
   /** Reconnects the hosts that were lost for good. */
   readonly #plugIns: Heal[] = [];
 
   constructor(network: Network, options: ChaosClusterOptions) {
-    const { chunks, spares, coordinators = 2, prefix = '' } = options;
-    const createHosts = (name: string, length: number): Host[] =>
-      Array.from({ length }, (_, index) => network.host(`${prefix}${name}${index}`));
+    const { hosts, coordinators = 2, prefix = '' } = options;
     this.network = network;
     this.options = options;
-    this.dataHosts = createHosts('data', 2 * chunks + spares).map(
-      (host) => new DataHost(network, host),
+    this.dataHosts = hosts.map(
+      (servers, index) => new DataHost(network, network.host(`${prefix}data${index}`), servers),
     );
     this.proxyAddresses = this.dataHosts.map(({ proxyAddress }) => proxyAddress);
+    this.servers = this.dataHosts.flatMap(({ servers }) => servers);
     const brokerHost = network.host(`${prefix}broker`);
     this.brokerAddress = `${brokerHost.ip}:${BROKER_PORT}`;
     this.brokerUrl = `http://${this.brokerAddress}`;
+    this.#client = createBrokerClient({
+      brokers: [this.brokerAddress],
+      token: TEST_BROKER_TOKEN,
+    });
     this.brokerDir = path.join(LAB_DIR, brokerHost.name);
     const storage = ['--storage-type', 'file', '--meta-filename', `${this.brokerDir}/metadata`];
     this.broker = createProgram(network, brokerHost, 'undermoon-broker', [
@@ -86,7 +89,9 @@ export class ChaosCluster {
       this.brokerAddress,
       ...storage,
     ]);
-    const coordinatorHosts = createHosts('coordinator', coordinators);
+    const coordinatorHosts = Array.from({ length: coordinators }, (_, index) =>
+      network.host(`${prefix}coordinator${index}`),
+    );
     this.coordinators = coordinatorHosts.map((host) => {
       const flags = [
         '--metrics-address',
@@ -118,13 +123,10 @@ export class ChaosCluster {
     };
   }
 
-  /** Starts an empty cluster, discarding any previous one, and waits until it is healthy. */
+  /** Starts an empty cluster, and waits until it is healthy. */
   async start(): Promise<void> {
-    await this.stop();
-    for (const plugIn of this.#plugIns.splice(0)) plugIn();
-    for (const process_ of this.processes) process_.isLost = false;
     this.wipeBroker();
-    for (const server of this.dataHosts.flatMap(({ servers }) => servers)) server.wipe();
+    for (const server of this.servers) server.wipe();
     for (const process_ of this.processes) process_.start();
     await until('the broker responds', () => listProxies(this.admin()), START);
     for (const { name, ip } of this.controlHosts.slice(1)) {
@@ -140,11 +142,11 @@ export class ChaosCluster {
       }
       await registerProxy({ ...this.admin(START.timeoutMs), address, redis });
     }
-    const { chunks, durability, failoverMaxLoss } = this.options;
+    const { layout, shards, replicas, durability, failoverMaxLoss } = this.options;
     await createCluster({
       ...this.admin(START.timeoutMs),
       cluster: this.name,
-      nodes: 4 * chunks,
+      ...(layout === 'chunks' ? { nodes: 2 * shards } : { shards, replicas }),
       durability,
     });
     if (failoverMaxLoss !== undefined)
@@ -159,9 +161,10 @@ export class ChaosCluster {
     if (status !== 200) throw new Error(`cannot configure the cluster: ${status} ${text}`);
   }
 
-  /** Kills all processes. */
+  /** Kills all processes, and leaves the hosts ready for another cluster. */
   async stop(): Promise<void> {
     await Promise.all(this.processes.map((process_) => process_.kill()));
+    for (const plugIn of this.#plugIns.splice(0)) plugIn();
   }
 
   /** Deletes the broker's files. It must not be running. */
@@ -170,16 +173,12 @@ export class ChaosCluster {
     mkdirSync(this.brokerDir);
   }
 
-  /** Whether anything has been lost for good since `start`. */
-  get hasLosses(): boolean {
-    return this.processes.some(({ isLost }) => isLost);
-  }
-
-  /** Kills a process, or cuts off and kills a whole host. It does not return until the next `start`. */
-  async lose(victim: HostProcess | DataHost): Promise<void> {
-    const isHost = victim instanceof DataHost;
-    if (isHost) this.#plugIns.push(this.network.unplug(victim.host));
-    const processes = isHost ? victim.processes : [victim];
+  /** Kills processes, or cuts off and kills whole hosts. They never return. */
+  async lose(...victims: readonly (HostProcess | DataHost)[]): Promise<void> {
+    for (const victim of victims) {
+      if (victim instanceof DataHost) this.#plugIns.push(this.network.unplug(victim.host));
+    }
+    const processes = victims.flatMap((each) => (each instanceof DataHost ? each.processes : each));
     for (const process_ of processes) process_.isLost = true;
     await Promise.all(processes.map((process_) => process_.kill()));
   }
@@ -226,7 +225,7 @@ export class ChaosCluster {
     }
   }
 
-  /** Waits, without helping, until `status` reports no problem and no slots are migrating. */
+  /** Waits, without helping, until the cluster has its desired shape, every replica is in sync, and `status` reports no problem. */
   async untilHealthy(timeoutMs: number): Promise<void> {
     await until('the cluster is healthy', () => this.#checkHealth(), {
       timeoutMs,
@@ -235,11 +234,20 @@ export class ChaosCluster {
   }
 
   async #checkHealth(): Promise<true> {
-    const { json } = await requestBroker(this.brokerUrl, 'GET', `/clusters/info/${this.name}`);
+    const { migrations, plannedShards, shards, replicas } = await this.#fetchCluster();
+    if (migrations.length > 0) throw new Error('slots are migrating');
+    if (plannedShards !== undefined) throw new Error('the shape is changing');
+    const lost = new Set(this.servers.flatMap(({ address, isLost }) => (isLost ? address : [])));
+    for (const { id, servers, sync } of shards) {
+      if (servers.some(({ address }) => lost.has(address)))
+        throw new Error(`shard ${id} has a lost server`);
+      if (servers.length !== replicas + 1 || sync.inSync.length !== replicas)
+        throw new Error(
+          `shard ${id} has ${servers.length - 1} of ${replicas} replicas, ${sync.inSync.length} in sync`,
+        );
+    }
     const [status] = (await getStatus(this.admin())).clusters;
     if (status?.isHealthy !== true) throw new Error(status?.problems.join('; ') ?? 'no cluster');
-    if ((json as { is_migrating?: boolean }).is_migrating !== false)
-      throw new Error('slots are migrating');
     return true;
   }
 
@@ -250,10 +258,19 @@ export class ChaosCluster {
     return runTool(process.execPath, args, { env, timeoutMs: 30_000 });
   }
 
-  /** Fetches the members in chunk order, so that partners are adjacent, followed by the other hosts. */
-  async fetchHostsByRole(): Promise<readonly DataHost[]> {
-    const members = memberAddresses(await clusterDocument(this.brokerUrl, this.name));
-    return [...new Set([...members.map((address) => this.#findHost(address)), ...this.dataHosts])];
+  /** Fetches the servers of each shard. */
+  async fetchShards(): Promise<readonly (readonly LabRedis[])[]> {
+    return (await this.#fetchCluster()).shards.map(({ servers }) =>
+      servers.flatMap((server) => this.servers.filter(({ address }) => address === server.address)),
+    );
+  }
+
+  /** Lists the hosts of one shard after another, followed by the other hosts. The partners of a chunk are adjacent. */
+  listHostsByRole(shards: readonly (readonly LabRedis[])[]): readonly DataHost[] {
+    const members = shards
+      .flat()
+      .flatMap((server) => this.dataHosts.filter(({ servers }) => servers.includes(server)));
+    return [...new Set([...members, ...this.dataHosts])];
   }
 
   /** Fetches the placement of a key. */
@@ -268,7 +285,14 @@ export class ChaosCluster {
     const master = this.#findHost(node?.proxy_address);
     const masterServer = master.servers.find(({ address }) => address === node?.address);
     if (masterServer === undefined) throw new Error(`no Redis server owns slot ${slot}`);
-    return { master, masterServer, replica: this.#findHost(node?.repl.peers[0]?.proxy_address) };
+    const replicas = (node?.repl.peers ?? []).map((peer) => this.#findHost(peer.proxy_address));
+    return { master, masterServer, replicas };
+  }
+
+  async #fetchCluster(): Promise<StoredCluster> {
+    const [cluster] = (await this.#client.topology()).clusters.values();
+    if (cluster === undefined) throw new Error('the broker has no cluster');
+    return cluster;
   }
 
   #findHost(proxyAddress: string | undefined): DataHost {

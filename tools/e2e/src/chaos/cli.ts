@@ -10,12 +10,16 @@ import {
 } from '@undermoon/testkit';
 import { measureHostLoss } from '../compose/host-loss.ts';
 import { continueInLab, isInLab, findLabBlocker, initLab } from './enter-lab.ts';
-import { runChaos, runDegradedLoss, runScenario } from './run-chaos.ts';
+import { REPEATED_FAULTS } from './repeated-faults.ts';
+import { runChaos, runScenario } from './run-chaos.ts';
 import { SCENARIOS } from './scenarios.ts';
+import { getReplicasMin } from './shapes.ts';
 
 const USAGE = `\
-usage: pnpm e2e chaos [--faults N | --degrade ROUNDS] [--durability ${DURABILITIES.join('|')}]
-                      [--seed N] [--failover-max-loss SECONDS] [--bail]
+usage: pnpm e2e chaos [--faults N | --kill-one ROUNDS | --kill-two ROUNDS | --degrade ROUNDS | --drain TIMES]
+                      [--shards N] [--replicas 0|1|2] [--servers N] [--chunks 1|2|3]
+                      [--durability ${DURABILITIES.join('|')}] [--failover-max-loss SECONDS]
+                      [--seed N] [--bail]
        pnpm e2e chaos --compose ROUNDS [--dns-offline]
        pnpm e2e chaos --scenario NAME
        pnpm e2e chaos --list`;
@@ -25,7 +29,14 @@ const { values } = parseToolArguments(USAGE, (args) =>
     args,
     options: {
       faults: { type: 'string', default: '300' },
+      'kill-one': { type: 'string' },
+      'kill-two': { type: 'string' },
       degrade: { type: 'string' },
+      drain: { type: 'string' },
+      shards: { type: 'string' },
+      replicas: { type: 'string' },
+      servers: { type: 'string' },
+      chunks: { type: 'string' },
       compose: { type: 'string' },
       'dns-offline': { type: 'boolean', default: false },
       durability: { type: 'string', default: 'replicated' },
@@ -38,22 +49,30 @@ const { values } = parseToolArguments(USAGE, (args) =>
   }),
 );
 
+function readInteger(name: keyof typeof values, min: number, max = Infinity): number | undefined {
+  const text = values[name];
+  if (typeof text !== 'string') return undefined;
+  const value = numberArgument(USAGE, name, text, { isInteger: true, min });
+  return value <= max ? value : exitWithUsage(USAGE, `--${name}: at most ${max}`);
+}
+
 const { durability, bail } = values;
 const faults = numberArgument(USAGE, 'faults', values.faults, { isInteger: true, min: 1 });
-const [degradeRounds = null, composeRounds = null] = (['degrade', 'compose'] as const).map(
-  (name) => {
-    const text = values[name];
-    return text === undefined
-      ? null
-      : numberArgument(USAGE, name, text, { isInteger: true, min: 1 });
-  },
-);
 const seed = numberArgument(USAGE, 'seed', values.seed, { isInteger: true, min: 0 });
-const maxLoss = values['failover-max-loss'];
-const failoverMaxLoss =
-  maxLoss === undefined
-    ? undefined
-    : numberArgument(USAGE, 'failover-max-loss', maxLoss, { isInteger: true, min: 0 });
+const composeRounds = readInteger('compose', 1);
+const failoverMaxLoss = readInteger('failover-max-loss', 0);
+const repeated = (Object.keys(REPEATED_FAULTS) as (keyof typeof REPEATED_FAULTS)[]).find(
+  (name) => values[name] !== undefined,
+);
+const rounds = repeated && readInteger(repeated, 1);
+const flags = {
+  chunks: readInteger('chunks', 1, 3),
+  shards: readInteger('shards', 1),
+  replicas: readInteger('replicas', repeated === undefined ? getReplicasMin(durability) : 1, 2),
+  servers: readInteger('servers', 1),
+};
+if (flags.chunks !== undefined && (flags.shards ?? flags.replicas ?? flags.servers) !== undefined)
+  exitWithUsage(USAGE, '--chunks cannot be combined with --shards, --replicas or --servers');
 if (!DURABILITIES.includes(durability))
   exitWithUsage(USAGE, `--durability: unknown mode ${durability}`);
 const scenario = SCENARIOS.find(({ name }) => name === values.scenario);
@@ -63,11 +82,11 @@ if (values.scenario !== undefined && scenario === undefined) {
 
 function run(): Promise<boolean> {
   if (scenario !== undefined) return runScenario(scenario);
-  if (composeRounds !== null) return measureHostLoss(composeRounds, values['dns-offline']);
-  const options = { durability, seed, failoverMaxLoss, bail };
-  return degradeRounds === null
-    ? runChaos(faults, options)
-    : runDegradedLoss(degradeRounds, options);
+  if (composeRounds !== undefined) return measureHostLoss(composeRounds, values['dns-offline']);
+  const options = { durability, seed, failoverMaxLoss, bail, flags };
+  return repeated && rounds
+    ? REPEATED_FAULTS[repeated](rounds, options)
+    : runChaos(faults, options);
 }
 
 if (values.list) {
@@ -76,7 +95,7 @@ if (values.list) {
   initLab();
   process.exit((await run()) ? 0 : 1);
 } else {
-  const lacksEtcd = composeRounds !== null && findEtcd() === null;
+  const lacksEtcd = composeRounds !== undefined && findEtcd() === null;
   const skipReason = lacksEtcd ? 'etcd not found; set UNDERMOON_ETCD' : findLabBlocker();
   if (skipReason === null) continueInLab();
   else {

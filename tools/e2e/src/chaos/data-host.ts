@@ -12,7 +12,7 @@ import type { Heal, Host, Network } from './network.ts';
 const PROXY_PORT = 6001;
 const CONTROL_PORT = PROXY_PORT + 10_000;
 const STANDALONE_PORT = 6379;
-const SERVER_PORTS = [7001, 7002];
+const FIRST_SERVER_PORT = 7001;
 
 export const CONTROL_PASSWORD = 'test-control-password';
 
@@ -72,7 +72,7 @@ export class LabRedis extends HostProcess {
   }
 }
 
-/** A host with a proxy and its two Redis servers. */
+/** A host with a proxy and its Redis servers. */
 export class DataHost {
   readonly host: Host;
   readonly proxyAddress: string;
@@ -82,8 +82,10 @@ export class DataHost {
   readonly servers: readonly LabRedis[];
   readonly processes: readonly HostProcess[];
   readonly #network: Network;
+  readonly #serverPorts: readonly number[];
 
-  constructor(network: Network, host: Host) {
+  constructor(network: Network, host: Host, servers: number) {
+    this.#serverPorts = Array.from({ length: servers }, (_, index) => FIRST_SERVER_PORT + index);
     this.#network = network;
     this.host = host;
     this.proxyAddress = `${host.ip}:${PROXY_PORT}`;
@@ -95,7 +97,7 @@ export class DataHost {
       '--standalone-address',
       this.standaloneAddress,
     ]);
-    this.servers = SERVER_PORTS.map(
+    this.servers = this.#serverPorts.map(
       (port) => new LabRedis(network, host, port, { parentDir: this.disk.path }),
     );
     this.processes = [...this.servers, this.proxy];
@@ -124,7 +126,7 @@ export class DataHost {
 
   /** Delays the replication streams that this host's Redis servers send. See `Network.delay`. */
   delayReplication(intervalMs: number): Heal {
-    return this.#network.delay(this.host, intervalMs, SERVER_PORTS);
+    return this.#network.delay(this.host, intervalMs, this.#serverPorts);
   }
 }
 

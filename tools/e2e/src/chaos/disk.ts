@@ -1,5 +1,5 @@
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, rmSync, statfsSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, rmSync, statfsSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { LAB_DIR, logEvent } from './enter-lab.ts';
 import type { Heal, Host } from './network.ts';
@@ -15,6 +15,8 @@ export class Disk {
 
   constructor(host: Host) {
     this.path = path.join(LAB_DIR, `${host.name}-disk`);
+    // An earlier cluster on this host has mounted it.
+    if (existsSync(this.path)) return;
     mkdirSync(this.path);
     execFileSync('mount', ['-t', 'tmpfs', '-o', `size=${SIZE_BYTES}`, 'tmpfs', this.path]);
   }

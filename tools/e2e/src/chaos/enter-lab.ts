@@ -2,7 +2,7 @@
 // network and files disappear however that process exits, and the machine's own network is never modified.
 // Names and addresses are private to a lab, so any number of labs can run side by side.
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
-import { appendFileSync, cpSync, mkdirSync, mkdtempSync } from 'node:fs';
+import { appendFileSync, cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { constants, tmpdir } from 'node:os';
 import path from 'node:path';
 
@@ -69,6 +69,11 @@ export function saveLogs(name: string): string {
   const filter = (file: string): boolean => file === LAB_DIR || file.endsWith('.log');
   cpSync(LAB_DIR, directory, { recursive: true, filter });
   return directory;
+}
+
+/** Deletes the timeline and the logs of processes that have exited. */
+export function clearLogs(): void {
+  for (const file of readdirSync(LAB_DIR)) if (file.endsWith('.log')) rmSync(`${LAB_DIR}/${file}`);
 }
 
 function flags(): readonly string[] {

@@ -1,12 +1,39 @@
 import { seededRandom } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
 import { planFaults } from './fault-plan.ts';
+import { drawShape } from './shapes.ts';
 
-const plans = Array.from({ length: 50 }, (_, seed) => planFaults(seededRandom(seed), 30));
+function planRound(seed: number, count: number, durability = 'replicated') {
+  const random = seededRandom(seed);
+  const shape = drawShape(random, {}, durability);
+  return { shape, ...planFaults(random, shape, durability, count) };
+}
+
+const rounds = Array.from({ length: 100 }, (_, seed) => planRound(seed, 30));
+const plans = rounds.map(({ faults }) => faults);
+
+function listReplicaCounts({ shape, faults }: ReturnType<typeof planRound>): number[] {
+  return [shape, ...faults.map(({ target }) => target)].map(({ replicas }) => replicas);
+}
 
 it('plans the same faults for the same seed, however many follow', () => {
-  expect(planFaults(seededRandom(7), 10)).toEqual(plans[7]?.slice(0, 10));
+  expect(planRound(7, 10).faults).toEqual(plans[7]?.slice(0, 10));
   expect(plans[8]).not.toEqual(plans[7]);
+});
+
+it('draws chunks and every number of replicas that the durability allows', () => {
+  const kinds = rounds.map(({ shape }) => `${shape.layout} ${shape.replicas}`);
+  expect(new Set(kinds)).toEqual(new Set(['chunks 1', 'shards 0', 'shards 1', 'shards 2']));
+  const strict = rounds.map((_, seed) => planRound(seed, 30, 'replicated_strict'));
+  expect(new Set(strict.flatMap(listReplicaCounts))).toEqual(new Set([1, 2]));
+});
+
+it('destroys data only in rounds that always have replicas', () => {
+  const destructive = rounds.filter(
+    ({ hostLoss, faults }) =>
+      hostLoss !== null || faults.some(({ type }) => /^(wipe|lose)/.test(type)),
+  );
+  expect(new Set(destructive.flatMap(listReplicaCounts))).toEqual(new Set([1, 2]));
 });
 
 it('wipes data only with the first fault, and then crashes no other Redis server', () => {

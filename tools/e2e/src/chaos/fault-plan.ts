@@ -2,10 +2,15 @@
 // members after spares have replaced them.
 import type { SeededRandom } from '@undermoon/testkit';
 import { type Degradation, planDegradation } from './degrade.ts';
+import { type HostLoss, planHostLoss } from './host-failures.ts';
+import {
+  type Counts,
+  DATA_HOSTS,
+  getReplicasMin,
+  listScalingTargets,
+  type Shape,
+} from './shapes.ts';
 
-/** Two chunks, two hosts for scaling out, and one that is always spare. */
-export const DATA_HOSTS = 7;
-const MEMBERS = 4;
 /** The data hosts are followed by the broker and two coordinators. */
 const HOSTS = Array.from({ length: DATA_HOSTS + 3 }, (_, index) => index);
 const MIN_DURATION_MS = 300;
@@ -36,7 +41,7 @@ const WEIGHTS = {
   'freeze-broker': 1,
   'freeze-coordinator': 1,
   drain: 3,
-  scale: 2,
+  scale: 4,
 } as const;
 
 /**
@@ -46,6 +51,8 @@ const WEIGHTS = {
 const OMITTED = {
   crash: ['fill-disk'],
   loss: ['fill-disk'],
+  // Starts with the loss of as many hosts as the shape tolerates.
+  tolerance: ['fill-disk'],
   // A restarted replica is no longer known to be in sync, and a full disk makes a replica exit.
   wipe: ['fill-disk', 'crash-redis', 'crash-host'],
   // With a full disk, the latest writes are only in memory.
@@ -66,22 +73,45 @@ export interface Fault extends Degradation {
   /** Time since the start of the round. */
   readonly atMs: number;
   readonly durationMs: number;
-  /** Index into the members in chunk order, followed by the spares. */
+  /** Index into `ChaosCluster.listHostsByRole`. */
   readonly host: number;
-  /** Selects one of two Redis servers or coordinators. */
+  /** Selects a Redis server or a coordinator, modulo their number. */
   readonly instance: number;
   /** For `delay-replication`. */
   readonly delayMs: number;
+  /** For `scale`. */
+  readonly target: Counts;
   /** For partitions: the blocked links, as pairs of host indexes. */
   readonly links: readonly (readonly [from: number, to: number])[];
+}
+
+export interface Plan {
+  /** Precedes the faults, and must be survived without an operator. */
+  readonly hostLoss: HostLoss | null;
+  readonly faults: readonly Fault[];
 }
 
 /**
  * Plans one round of overlapping faults. Data is wiped only by the first fault, while the cluster is healthy. At most
  * one fault never heals. That one may take the last copy of a write with it, and then the shard must wait for an operator.
+ * Data is destroyed only in rounds whose shards have replicas throughout.
  */
-export function planFaults(random: SeededRandom, count: number): Fault[] {
-  const theme = random.pick(['crash', 'loss', 'wipe', 'disk'] as const);
+export function planFaults(
+  random: SeededRandom,
+  shape: Shape,
+  durability: string,
+  count: number,
+): Plan {
+  const harmless = ['crash', 'disk'] as const;
+  const theme = random.pick(
+    shape.replicas === 0 ? harmless : ([...harmless, 'loss', 'wipe', 'tolerance'] as const),
+  );
+  const losses = { crash: 0, disk: 0, wipe: 0, loss: 1, tolerance: shape.replicas }[theme];
+  const replicasMin = losses > 0 || theme === 'wipe' ? 1 : getReplicasMin(durability);
+  const targets = listScalingTargets(shape, replicasMin, losses);
+  const hostLoss = theme === 'tolerance' ? planHostLoss(random, losses) : null;
+  const copies = shape.layout === 'chunks' ? shape.shards : shape.shards * (shape.replicas + 1);
+  const members = Math.min(DATA_HOSTS, copies);
   const omitted: readonly FaultType[] = OMITTED[theme];
   const types = (Object.keys(WEIGHTS) as (keyof typeof WEIGHTS)[])
     .filter((type) => !omitted.includes(type))
@@ -93,9 +123,9 @@ export function planFaults(random: SeededRandom, count: number): Fault[] {
     return ['lose-host', 'lose-host', 'lose-host', 'lose-redis', 'lose-coordinator'];
   };
   let nextAtMs = 0;
-  return Array.from({ length: count }, (_, index) => {
+  const faults = Array.from({ length: count }, (_, index): Fault => {
     const type = random.pick(listChoices(index));
-    const host = random.int(random.chance(0.75) ? MEMBERS : DATA_HOSTS);
+    const host = random.int(random.chance(0.75) ? members : DATA_HOSTS);
     const atMs = nextAtMs;
     nextAtMs += random.int(MAX_GAP_MS) + (random.chance(PAUSE_PROBABILITY) ? PAUSE_MS : 0);
     // Most faults end at about the time at which the cluster reacts to them.
@@ -108,17 +138,20 @@ export function planFaults(random: SeededRandom, count: number): Fault[] {
       atMs,
       durationMs: MIN_DURATION_MS + extraMs,
       host,
-      instance: random.int(2),
+      instance: random.int(12),
+      target: random.pick(targets),
       delayMs: random.pick([20, 50, 100, 200, 500]),
       ...planDegradation(random),
-      links: type.startsWith('partition') ? planLinks(random, host) : [],
+      links: type.startsWith('partition') ? planLinks(random, host, shape) : [],
     };
   });
+  return { hostLoss, faults };
 }
 
-/** Chooses a partition matrix. It always separates `host` from its partner in at least one direction. */
-function planLinks(random: SeededRandom, host: number): Fault['links'] {
-  const partner = host % 2 === 0 ? host + 1 : host - 1;
+/** Chooses a partition matrix. It always separates `host` from a partner, its neighbor in the list of hosts, in at least one direction. */
+function planLinks(random: SeededRandom, host: number, { layout }: Shape): Fault['links'] {
+  const isFirst = layout === 'chunks' ? host % 2 === 0 : host === 0 || random.chance(0.5);
+  const partner = isFirst ? host + 1 : host - 1;
   const side = new Set(
     HOSTS.filter((other) => other === host || (other !== partner && random.chance(0.4))),
   );
@@ -133,6 +166,9 @@ function planLinks(random: SeededRandom, host: number): Fault['links'] {
     // One host that loses its partner and the control plane.
     (from, to) =>
       [from, to].includes(host) && [from, to].some((end) => end === partner || end >= DATA_HOSTS),
+    // One host that reaches only the control plane.
+    (from, to) =>
+      [from, to].includes(host) && [from, to].every((end) => end < DATA_HOSTS || end === partner),
     // Arbitrary links.
     (from, to) => (from === host && to === partner) || random.chance(density),
   ]);

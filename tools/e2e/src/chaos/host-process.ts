@@ -21,7 +21,7 @@ export interface HostProgram {
 /** A restartable process on a lab host. All of its runs append to one log file. */
 export class HostProcess {
   readonly name: string;
-  /** While this is set, nothing starts the process. */
+  /** Once this is set, nothing starts the process. */
   isLost = false;
   /** Resolves when the latest run exits. */
   exited: Promise<{ code: number | null; signal: string | null }> = new Promise(() => undefined);

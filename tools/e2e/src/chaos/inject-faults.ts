@@ -1,13 +1,13 @@
 import { setTimeout as wait } from 'node:timers/promises';
 import { drainProxy, scaleCluster, undrainProxy } from '@undermoon/admin';
 import { until } from '@undermoon/testkit';
-import { clusterDocument } from '../broker-http.ts';
 import type { ChaosCluster } from './chaos-cluster.ts';
-import { type DataHost, freezeAll } from './data-host.ts';
+import { type DataHost, freezeAll, type LabRedis } from './data-host.ts';
 import { degradeHost } from './degrade.ts';
 import { logEvent } from './enter-lab.ts';
 import type { Fault, FaultType } from './fault-plan.ts';
 import type { Heal, Link } from './network.ts';
+import type { Counts } from './shapes.ts';
 
 const REFRESH_INTERVAL_MS = 1000;
 const DRAIN_WAIT_MS = 3000;
@@ -24,13 +24,13 @@ export async function injectFaults(
   plan: readonly Fault[],
   onApplied: (type: FaultType) => void,
 ): Promise<void> {
-  let hosts = await cluster.fetchHostsByRole();
+  let shards = await cluster.fetchShards();
   const stopped = new AbortController();
   const followRoles = async (): Promise<void> => {
     while (!stopped.signal.aborted) {
       await wait(REFRESH_INTERVAL_MS);
       // This fails while the broker is down.
-      hosts = await cluster.fetchHostsByRole().catch(() => hosts);
+      shards = await cluster.fetchShards().catch(() => shards);
     }
   };
   // A wipe is safe only if all replicas are in sync at that moment.
@@ -40,7 +40,7 @@ export async function injectFaults(
     plan.map(async (fault) => {
       await wait(fault.atMs);
       logEvent(`FAULT ${fault.type} for ${fault.durationMs} ms`);
-      if (await runFault(cluster, hosts, fault)) onApplied(fault.type);
+      if (await runFault(cluster, shards, fault)) onApplied(fault.type);
     }),
   );
   stopped.abort();
@@ -50,12 +50,13 @@ export async function injectFaults(
 
 async function runFault(
   cluster: ChaosCluster,
-  hosts: readonly DataHost[],
+  shards: readonly (readonly LabRedis[])[],
   fault: Fault,
 ): Promise<boolean> {
-  if (fault.type === 'scale') return scale(cluster);
-  if (fault.type === 'drain') return drain(cluster, getItem(hosts, fault.host), fault);
-  const heal = await breakSomething(cluster, hosts, fault.type, fault);
+  if (fault.type === 'scale') return scale(cluster, fault.target);
+  if (fault.type === 'drain')
+    return drain(cluster, getItem(cluster.listHostsByRole(shards), fault.host), fault);
+  const heal = await breakSomething(cluster, shards, fault.type, fault);
   await wait(fault.durationMs);
   heal?.();
   return true;
@@ -63,14 +64,17 @@ async function runFault(
 
 async function breakSomething(
   cluster: ChaosCluster,
-  hosts: readonly DataHost[],
+  shards: readonly (readonly LabRedis[])[],
   type: Exclude<FaultType, 'scale' | 'drain'>,
   fault: Fault,
 ): Promise<Heal | void> {
   const { network, broker } = cluster;
+  const hosts = cluster.listHostsByRole(shards);
   const host = getItem(hosts, fault.host);
-  const server = getItem(host.servers, fault.instance);
-  const coordinator = getItem(cluster.coordinators, fault.instance);
+  const used = host.servers.filter((each) => shards.flat().includes(each));
+  const servers = used.length > 0 ? used : host.servers;
+  const server = getItem(servers, fault.instance % servers.length);
+  const coordinator = getItem(cluster.coordinators, fault.instance % cluster.coordinators.length);
   const ends = [...hosts.map((one) => one.host), ...cluster.controlHosts];
   const links = fault.links.map(([from, to]): Link => [getItem(ends, from), getItem(ends, to)]);
   const actions: Record<typeof type, () => Heal | Promise<Heal | void>> = {
@@ -117,17 +121,22 @@ async function drain(
   return isDrained;
 }
 
-/** Scales from two chunks to three, or back. The slot migrations continue during the following faults. */
-function scale(cluster: ChaosCluster): Promise<boolean> {
-  let nodes: number | undefined;
-  const request = async (): Promise<unknown> => {
-    const document = await clusterDocument(cluster.brokerUrl, cluster.name);
-    nodes ??= document.nodes.filter(({ slots }) => slots.length > 0).length > 4 ? 8 : 12;
-    await scaleCluster({ ...cluster.admin(), cluster: cluster.name, nodes, detach: true });
-    logEvent(`scaling to ${nodes} nodes`);
-    return nodes;
+/** Requests other numbers of shards and replicas. The change continues during the following faults. */
+function scale(cluster: ChaosCluster, target: Counts): Promise<boolean> {
+  const size = cluster.options.layout === 'chunks' ? { nodes: 2 * target.shards } : target;
+  const request = async (): Promise<boolean> => {
+    const shards = await cluster.fetchShards();
+    const isCurrent =
+      shards.length === target.shards &&
+      shards.every(({ length }) => length === target.replicas + 1);
+    if (isCurrent) throw new Error('the cluster has this shape');
+    await scaleCluster({ ...cluster.admin(), cluster: cluster.name, ...size, detach: true });
+    return true;
   };
-  return logOutcome('scale', until('the broker accepts', request, SCALE));
+  return logOutcome(
+    `scale to ${JSON.stringify(size)}`,
+    until('the broker accepts', request, SCALE),
+  );
 }
 
 async function logOutcome(action: string, request: Promise<unknown>): Promise<boolean> {

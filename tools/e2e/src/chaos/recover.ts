@@ -61,7 +61,7 @@ async function forceFailovers(
   keys: readonly string[],
   { commands, forcedKeys }: Interventions,
 ): Promise<void> {
-  const servers = cluster.dataHosts.flatMap((host) => host.servers);
+  const { servers } = cluster;
   const survivors = servers.filter(({ isLost }) => !isLost).map(({ address }) => address);
   const { blocked } = (await getStatus(cluster.admin())).snapshot;
   for (const { address, node, reason, loss } of blocked) {
@@ -98,10 +98,11 @@ async function readValues(servers: readonly string[], key: string): Promise<Set<
 
 /** Accepts the data of restarted masters that wait for a replica that is lost for good, as `status` advises. */
 async function serveLastCopies(cluster: ChaosCluster, { commands }: Interventions): Promise<void> {
-  const lost = cluster.dataHosts.flatMap((host) => host.servers).filter(({ isLost }) => isLost);
+  const shards = await cluster.fetchShards();
+  const incomplete = shards.filter((servers) => servers.some(({ isLost }) => isLost)).flat();
   for (const proxy of (await getStatus(cluster.admin())).snapshot.proxies) {
-    for (const { address, peer, hasDataLoss } of proxy.nodes) {
-      if (!hasDataLoss || !lost.some((server) => server.address === peer)) continue;
+    for (const { address, hasDataLoss } of proxy.nodes) {
+      if (!hasDataLoss || !incomplete.some((server) => server.address === address)) continue;
       commands.add('UMCTL SERVE');
       logEvent(`OPERATOR lets ${address} serve without its replica`);
       await cluster.dataHosts.find((host) => host.proxyAddress === proxy.address)?.serve(address);
@@ -110,7 +111,7 @@ async function serveLastCopies(cluster: ChaosCluster, { commands }: Intervention
 }
 
 function repairAofs(cluster: ChaosCluster, { commands }: Interventions): void {
-  for (const server of cluster.dataHosts.flatMap(({ servers }) => servers)) {
+  for (const server of cluster.servers) {
     if (server.isLost || !server.hasCorruptAof) continue;
     commands.add('redis-check-aof --fix');
     logEvent(`OPERATOR repairs the AOF of ${server.name}`);

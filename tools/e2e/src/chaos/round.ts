@@ -5,7 +5,7 @@ import { getErrorMessage } from '@undermoon/runtime';
 import { requestBroker } from '../broker-http.ts';
 import { BACKUP_DIR, type ChaosBackup } from './chaos-backup.ts';
 import type { ChaosCluster } from './chaos-cluster.ts';
-import { Clients } from './clients.ts';
+import { Clients, type ClientsOptions } from './clients.ts';
 import { LAB_DIR, logEvent } from './enter-lab.ts';
 import {
   checkHistory,
@@ -63,7 +63,11 @@ export interface RoundOptions {
   /** Keys that must all be intact afterwards. */
   readonly preloaded: PreloadedKeys;
   /** A running backup, whose newest point must equal the cluster afterwards. */
-  readonly backup?: ChaosBackup;
+  readonly backup?: ChaosBackup | undefined;
+  /** Runs only these clients, and none on the standalone ports. Default: all clients. */
+  readonly clients?: Omit<ClientsOptions, 'nodes'> | undefined;
+  /** Whether the cluster promises to recover from the faults without an operator. Default: `false`. */
+  readonly isTolerated?: boolean;
   /** Injects faults while clients run. It need not heal them. An exception fails the round. */
   readonly inject: (clients: Clients) => Promise<void>;
 }
@@ -74,13 +78,10 @@ export async function runRound(options: RoundOptions): Promise<RoundResult> {
   const maxLossMs = cluster.options.durability === 'async' ? options.maxLossMs : null;
   const failures: Failure[] = [];
   const attempt = attemptStep.bind(null, failures);
-  const clients = new Clients({ nodes: cluster.proxyAddresses });
-  const standalonePorts = cluster.dataHosts.map(({ standaloneAddress }) => standaloneAddress);
-  const queue = new JobQueue(standalonePorts);
-  const pipelining = new PipeliningClients(standalonePorts);
-  const backgroundClients = cluster.startBackgroundClients();
+  const clients = new Clients({ ...options.clients, nodes: cluster.proxyAddresses });
+  const { queue, pipelining, background } = options.clients ? {} : startOtherClients(cluster);
   await attempt('expectation', async () => {
-    await queue.start(SETTLE_MS);
+    await queue?.start(SETTLE_MS);
     await clients.untilWritable(SETTLE_MS);
     await inject(clients);
   });
@@ -89,14 +90,39 @@ export async function runRound(options: RoundOptions): Promise<RoundResult> {
   logEvent('all temporary faults are healed');
   const interventions: Interventions = { commands: new Set(), forcedKeys: new Map() };
   const isRecovered = await attempt('no-recovery', () => recover(cluster, clients, interventions));
+  if (options.isTolerated === true) failures.push(...listAsFailures(interventions));
   const recoveryMs = isRecovered ? performance.now() - healedAt : null;
   await Promise.all([
     clients.stop(),
-    queue.stop(),
-    pipelining.stop(),
-    attempt('dead-proxy', () => backgroundClients.stop()),
+    queue?.stop(),
+    pipelining?.stop(),
+    attempt('dead-proxy', async () => background?.stop()),
   ]);
   const outageMs = measureOutageMs(clients, healedAt);
+  const { lists, totals } = await checkLists(clients, interventions, maxLossMs, failures);
+  if (isRecovered && pipelining)
+    await attempt('reordered', () => pipelining.verify(clients, READ_MS));
+  if (isRecovered && !interventions.commands.has('proxy failover --force')) {
+    await attempt('damaged-keys', () => preloaded.verify(SETTLE_MS));
+    // With `async`, a failover may lose the push of a move whose pop survives.
+    if (maxLossMs === null && queue) await attempt('lost-job', () => queue.verify(SETTLE_MS));
+  }
+  const isRestored =
+    isRecovered && backup ? await attempt('bad-restore', () => backup.verify()) : null;
+  // The archive is part of the evidence, and must not change while it is copied.
+  if (failures.length > 0) await backup?.stop();
+  const evidenceDir = await saveEvidence(cluster, clients, lists, failures);
+  const measured = { ...totals, moves: queue?.moves ?? 0, outageMs, recoveryMs, isRestored };
+  return { ...measured, interventions: [...interventions.commands], failures, evidenceDir };
+}
+
+/** Compares each history with its final list, and adds the violations to `failures`. */
+async function checkLists(
+  clients: Clients,
+  interventions: Interventions,
+  maxLossMs: number | null,
+  failures: Failure[],
+) {
   const totals = { acknowledged: 0, lost: 0, lossMs: 0, masterChanges: 0 };
   const forced = { givenUp: 0, restorable: 0 };
   const lists = new Map<string, readonly string[]>();
@@ -121,23 +147,23 @@ export async function runRound(options: RoundOptions): Promise<RoundResult> {
   };
   await Promise.all(
     [...clients.histories].map(([key, history]) =>
-      attempt('unreadable', () => check(key, history)),
+      attemptStep(failures, 'unreadable', () => check(key, history)),
     ),
   );
-  if (isRecovered) await attempt('reordered', () => pipelining.verify(clients, READ_MS));
-  if (isRecovered && !interventions.commands.has('proxy failover --force')) {
-    await attempt('damaged-keys', () => preloaded.verify(SETTLE_MS));
-    // With `async`, a failover may lose the push of a move whose pop survives.
-    if (maxLossMs === null) await attempt('lost-job', () => queue.verify(SETTLE_MS));
-  }
-  const isRestored =
-    isRecovered && backup ? await attempt('bad-restore', () => backup.verify()) : null;
-  // The archive is part of the evidence, and must not change while it is copied.
-  if (failures.length > 0) await backup?.stop();
-  const evidenceDir =
-    failures.length === 0 ? null : await saveEvidence(cluster, clients, lists, failures);
-  const measured = { ...totals, ...forced, moves: queue.moves, outageMs, recoveryMs, isRestored };
-  return { ...measured, interventions: [...interventions.commands], failures, evidenceDir };
+  return { lists, totals: { ...totals, ...forced } };
+}
+
+function startOtherClients(cluster: ChaosCluster) {
+  const standalonePorts = cluster.dataHosts.map(({ standaloneAddress }) => standaloneAddress);
+  return {
+    queue: new JobQueue(standalonePorts),
+    pipelining: new PipeliningClients(standalonePorts),
+    background: cluster.startBackgroundClients(),
+  };
+}
+
+function listAsFailures({ commands }: Interventions): Failure[] {
+  return [...commands].map((message) => ({ kind: 'needed-operator', message }));
 }
 
 /** Returns whether the step succeeded, and otherwise adds its error to `failures`. */
@@ -173,7 +199,8 @@ export function findCopies(
   };
 }
 
-function measureOutageMs(clients: Clients, since: number): number {
+/** Returns the longest time after `since` without an acknowledged write to one list. */
+export function measureOutageMs(clients: Clients, since: number): number {
   const outages = [...clients.histories].map(([key, history]) =>
     clients.findWrite(key, { since }) === undefined ? Infinity : findLongestPauseMs(history, since),
   );
@@ -200,12 +227,14 @@ export function describeRound(result: RoundResult): string {
   return lines.join('\n');
 }
 
+/** Returns the directory, or `null` if nothing has failed. */
 async function saveEvidence(
   cluster: ChaosCluster,
   clients: Clients,
   lists: ReadonlyMap<string, readonly string[]>,
   failures: readonly Failure[],
-): Promise<string> {
+): Promise<string | null> {
+  if (failures.length === 0) return null;
   const dir = mkdtempSync(path.join(tmpdir(), 'undermoon-chaos-'));
   const save = (file: string, lines: readonly string[]): void =>
     writeFileSync(path.join(dir, file), `${lines.join('\n')}\n`);

@@ -1,17 +1,17 @@
-import { setTimeout as wait } from 'node:timers/promises';
-import { removeFreeNodes } from '@undermoon/admin';
+import assert from 'node:assert/strict';
 import { seededRandom } from '@undermoon/testkit';
 import { ChaosBackup } from './chaos-backup.ts';
-import { ChaosCluster } from './chaos-cluster.ts';
+import { ChaosCluster, type ChaosClusterOptions } from './chaos-cluster.ts';
 import type { Clients } from './clients.ts';
-import { DEGRADATIONS, degradeHost, planDegradation } from './degrade.ts';
-import { logEvent } from './enter-lab.ts';
-import { DATA_HOSTS, type FaultType, planFaults } from './fault-plan.ts';
+import { clearLogs, logEvent } from './enter-lab.ts';
+import { planFaults } from './fault-plan.ts';
+import { DEFAULT_FAILOVER_MAX_LOSS, loseHosts } from './host-failures.ts';
 import { injectFaults } from './inject-faults.ts';
 import { Network } from './network.ts';
 import { PreloadedKeys } from './preloaded-keys.ts';
-import { describeRound, type RoundResult, runRound } from './round.ts';
+import { describeRound, type RoundOptions, type RoundResult, runRound } from './round.ts';
 import type { Scenario } from './scenarios.ts';
+import { drawShape, formatShape, type ShapeFlags } from './shapes.ts';
 
 const FAULTS_PER_ROUND = 40;
 const PRELOADED_KEYS = 2000;
@@ -19,9 +19,6 @@ const FILL_MS = 60_000;
 /** What `async` may lose when a replica that is in sync is promoted: 2.5 leases. */
 const IN_SYNC_LOSS_MS = 2500;
 const BROKER_LEASE_MS = 3000;
-const DEFAULT_FAILOVER_MAX_LOSS = 30;
-const DEGRADED_MS_MIN = 1000;
-const DEGRADED_MS_MAX = 10_000;
 
 export interface ChaosOptions {
   readonly durability: string;
@@ -31,6 +28,7 @@ export interface ChaosOptions {
   readonly failoverMaxLoss: number | undefined;
   /** Stops after the first round that fails. */
   readonly bail: boolean;
+  readonly flags: ShapeFlags;
 }
 
 /**
@@ -38,50 +36,37 @@ export interface ChaosOptions {
  * Returns whether all rounds passed.
  */
 export async function runChaos(faults: number, options: ChaosOptions): Promise<boolean> {
-  const { durability, failoverMaxLoss, bail } = options;
-  const maxLossMs = getMaxLossMs(options);
-  const cluster = new ChaosCluster(new Network(), {
-    chunks: 2,
-    spares: DATA_HOSTS - 4,
-    durability,
-    failoverMaxLoss,
-  });
-  const preloaded = new PreloadedKeys(cluster.proxyAddresses, 0, { count: PRELOADED_KEYS });
-  const backup = new ChaosBackup(cluster);
-  const applied: FaultType[] = [];
+  const { durability, flags, bail } = options;
+  const network = new Network();
+  const applied: string[] = [];
   const results: RoundResult[] = [];
-  // A full disk can leave an AOF corrupt, and the crashes of a later round could then take both copies of a shard.
-  let hadFullDisk = false;
   for (let seed = options.seed; applied.length < faults; seed += 1) {
-    const previous = results.at(-1);
-    if (bail && previous !== undefined && previous.failures.length > 0) break;
-    if (
-      previous === undefined ||
-      previous.failures.length > 0 ||
-      cluster.hasLosses ||
-      hadFullDisk
-    ) {
-      await backup.stop();
-      await cluster.start();
-      await preloaded.fill(FILL_MS);
-      await backup.start();
-    } else await resetCluster(cluster);
-    await backup.writeExpiringKeys();
-    logEvent(`ROUND with seed ${seed}`);
-    const plan = planFaults(
-      seededRandom(seed),
-      Math.min(FAULTS_PER_ROUND, faults - applied.length),
-    );
-    hadFullDisk = plan.some(({ type }) => type === 'fill-disk');
+    const random = seededRandom(seed);
+    const shape = drawShape(random, flags, durability);
     const countBefore = applied.length;
-    const inject = (): Promise<void> => injectFaults(cluster, plan, (type) => applied.push(type));
-    const result = await runRound({ cluster, maxLossMs, preloaded, backup, inject });
+    const plan = planFaults(
+      random,
+      shape,
+      durability,
+      Math.min(FAULTS_PER_ROUND, faults - countBefore),
+    );
+    const result = await runOnNewCluster(network, { ...options, ...shape }, seed, {
+      hasBackup: true,
+      async inject(cluster, clients) {
+        if (plan.hostLoss !== null) {
+          await loseHosts(cluster, clients, plan.hostLoss);
+          applied.push(...plan.hostLoss.victims.map(() => 'lose-healthy-host'));
+        }
+        await injectFaults(cluster, plan.faults, (type) => applied.push(type));
+      },
+    });
     results.push(result);
-    console.info(`seed ${seed}, ${applied.length} of ${faults} faults: ${describeRound(result)}`);
-    // Without this, a round that cannot inject anything would repeat forever.
-    if (applied.length === countBefore && result.failures.length > 0) break;
+    console.info(
+      `seed ${seed} (${formatShape(shape)}), ${applied.length} of ${faults} faults: ${describeRound(result)}`,
+    );
+    // A round that cannot inject anything would otherwise repeat forever.
+    if (result.failures.length > 0 && (bail || applied.length === countBefore)) break;
   }
-  await backup.stop();
   console.info(`\n${summarize(options, applied, results)}`);
   const restores = results.flatMap(({ isRestored }) => isRestored ?? []);
   console.info(
@@ -90,70 +75,48 @@ export async function runChaos(faults: number, options: ChaosOptions): Promise<b
   return results.every(({ failures }) => failures.length === 0);
 }
 
-/** Undoes what a round leaves behind: failed spares, free nodes, and the coordinators' memory of flapping proxies. */
-async function resetCluster(cluster: ChaosCluster): Promise<void> {
-  for (const coordinator of cluster.coordinators) (await coordinator.crash())();
-  // This completes a scale-in. It is rejected if every node has slots.
-  await removeFreeNodes({ ...cluster.admin(), cluster: cluster.name }).catch(() => undefined);
-  await cluster.repair(FILL_MS);
+interface NewRound extends Pick<RoundOptions, 'clients' | 'isTolerated'> {
+  readonly hasBackup?: boolean;
+  inject(cluster: ChaosCluster, clients: Clients): Promise<void>;
 }
 
-/**
- * In each round, degrades a host of a new cluster for 1 to 10 s and then loses it for good. Must be called inside the
- * lab. Returns whether all rounds passed without an operator.
- */
-export async function runDegradedLoss(rounds: number, options: ChaosOptions): Promise<boolean> {
-  const { durability, failoverMaxLoss, bail } = options;
-  const maxLossMs = getMaxLossMs(options);
-  const cluster = new ChaosCluster(new Network(), {
-    chunks: 1,
-    spares: 1,
-    durability,
-    failoverMaxLoss,
-  });
-  const applied: FaultType[] = [];
-  const results: RoundResult[] = [];
-  for (let seed = options.seed; results.length < rounds; seed += 1) {
-    const random = seededRandom(seed);
-    const type = DEGRADATIONS[seed % DEGRADATIONS.length] ?? 'packet-loss';
-    const durationMs = DEGRADED_MS_MIN + random.int(DEGRADED_MS_MAX - DEGRADED_MS_MIN);
+/** Starts a cluster, runs one round on it, and stops it. */
+export async function runOnNewCluster(
+  network: Network,
+  options: ChaosClusterOptions,
+  seed: number,
+  round: NewRound,
+): Promise<RoundResult> {
+  const cluster = new ChaosCluster(network, options);
+  const backup = round.hasBackup === true ? new ChaosBackup(cluster) : undefined;
+  clearLogs();
+  logEvent(`ROUND with seed ${seed}: ${formatShape(options)}`);
+  try {
     await cluster.start();
     await using preloaded = new PreloadedKeys(cluster.proxyAddresses, 0, { count: PRELOADED_KEYS });
     await preloaded.fill(FILL_MS);
-    logEvent(`ROUND with seed ${seed}`);
-    const inject = async ({ keys }: Clients): Promise<void> => {
-      await cluster.untilHealthy(FILL_MS);
-      const { master } = await cluster.locate(keys[0]);
-      const heal = degradeHost(cluster.network, master, type, planDegradation(random));
-      await wait(durationMs);
-      await cluster.lose(master);
-      heal();
-    };
-    const result = await runRound({ cluster, maxLossMs, preloaded, inject });
-    applied.push(type);
-    results.push(result);
-    const fault = `${type} for ${formatSeconds(durationMs)}`;
-    console.info(
-      `seed ${seed}, ${fault}: outage ${formatSeconds(result.outageMs)}, ${describeRound(result)}`,
-    );
-    if (bail && !isUneventful(result)) break;
+    await backup?.start();
+    await backup?.writeExpiringKeys();
+    const inject = (clients: Clients): Promise<void> => round.inject(cluster, clients);
+    return await runRound({
+      ...round,
+      cluster,
+      maxLossMs: getMaxLossMs(options),
+      preloaded,
+      backup,
+      inject,
+    });
+  } finally {
+    await backup?.stop();
+    await cluster.stop();
   }
-  const outages = results.map(({ outageMs }) => outageMs).toSorted((a, b) => a - b);
-  const [median, longest] = [Math.floor(outages.length / 2), -1].map((at) =>
-    formatSeconds(outages.at(at) ?? NaN),
-  );
-  console.info(`\n${summarize(options, applied, results)}`);
-  console.info(`write outage after the loss of the host: median ${median}, maximum ${longest}`);
-  return results.every(isUneventful);
 }
 
 /** Returns the documented limit of what a failover may lose with `async`. */
-function getMaxLossMs({ failoverMaxLoss = DEFAULT_FAILOVER_MAX_LOSS }: ChaosOptions): number {
+function getMaxLossMs({
+  failoverMaxLoss = DEFAULT_FAILOVER_MAX_LOSS,
+}: Pick<ChaosClusterOptions, 'failoverMaxLoss'>): number {
   return failoverMaxLoss === 0 ? IN_SYNC_LOSS_MS : failoverMaxLoss * 1000 + BROKER_LEASE_MS;
-}
-
-function isUneventful({ failures, interventions }: RoundResult): boolean {
-  return failures.length === 0 && interventions.length === 0;
 }
 
 /** Runs a scripted scenario and prints the result. Must be called inside the lab. Returns whether it passed. */
@@ -170,7 +133,10 @@ export async function runScenario(scenario: Scenario): Promise<boolean> {
     preloaded,
     inject: async (clients) => {
       const [key] = clients.keys;
-      await scenario.inject({ cluster, clients, preloaded, key, ...(await cluster.locate(key)) });
+      const placement = await cluster.locate(key);
+      const [replica] = placement.replicas;
+      assert(replica, 'scenarios need a replica');
+      await scenario.inject({ cluster, clients, preloaded, key, replica, ...placement });
     },
   });
   console.info(`${scenario.name}: ${describeRound(result)}`);
@@ -178,9 +144,10 @@ export async function runScenario(scenario: Scenario): Promise<boolean> {
   return result.failures.length === 0 && isHelpExpected;
 }
 
-function summarize(
+/** Formats the totals of all rounds. */
+export function summarize(
   options: ChaosOptions,
-  applied: readonly FaultType[],
+  applied: readonly string[],
   results: readonly RoundResult[],
 ): string {
   const sum = (
@@ -209,8 +176,8 @@ function summarize(
   ].join('\n');
 }
 
-function formatSeconds(ms: number): string {
-  return `${(ms / 1000).toFixed(1)} s`;
+export function formatSeconds(ms: number): string {
+  return `${(ms / 1000).toFixed(2)} s`;
 }
 
 function formatCounts(names: readonly string[]): string[] {

@@ -13,6 +13,7 @@ import type { ChaosCluster, ChaosClusterOptions, Placement } from './chaos-clust
 import type { Clients } from './clients.ts';
 import { CONTROL_PASSWORD, crashAll, type DataHost } from './data-host.ts';
 import type { PreloadedKeys } from './preloaded-keys.ts';
+import { createChunks } from './shapes.ts';
 
 /** Generous, because scenarios check safety and not speed. */
 const WAIT = { timeoutMs: 40_000 };
@@ -21,6 +22,8 @@ const OBSERVE_MS = 2000;
 
 /** A healthy cluster under load, one of its lists in the first chunk, and the initial placement of that list. */
 interface Stage extends Placement {
+  /** The first replica. */
+  readonly replica: DataHost;
   readonly cluster: ChaosCluster;
   readonly clients: Clients;
   readonly preloaded: PreloadedKeys;
@@ -39,8 +42,9 @@ export interface Scenario {
   inject(stage: Stage): Promise<void>;
 }
 
-const ONE_CHUNK = { chunks: 1, spares: 0, durability: 'replicated' };
-const TWO_CHUNKS = { ...ONE_CHUNK, chunks: 2 };
+const ONE_CHUNK = { ...createChunks(1, 0), durability: 'replicated' };
+const CHUNK_AND_SPARE = { ...ONE_CHUNK, ...createChunks(1, 1) };
+const TWO_CHUNKS = { ...ONE_CHUNK, ...createChunks(2, 0) };
 
 const embeddedEvents: string[] = [];
 
@@ -53,10 +57,12 @@ export const SCENARIOS: readonly Scenario[] = [
     async inject(stage) {
       const { cluster, clients, key, master, replica } = stage;
       const other = await cluster.locate(clients.keys.at(-1) ?? key);
-      const address = other.replica.proxyAddress;
+      const [otherReplica] = other.replicas;
+      assert(otherReplica);
+      const address = otherReplica.proxyAddress;
       await drainProxy({ ...cluster.admin(WAIT.timeoutMs), address, waitMs: WAIT.timeoutMs });
       await cluster.untilHealthy(WAIT.timeoutMs);
-      const secondZone = [replica.host, other.replica.host, ...cluster.controlHosts];
+      const secondZone = [replica.host, otherReplica.host, ...cluster.controlHosts];
       cluster.network.split([master.host, other.master.host], secondZone);
       await untilPromoted(stage);
       await wait(OBSERVE_MS);
@@ -137,7 +143,7 @@ export const SCENARIOS: readonly Scenario[] = [
     name: 'only-copy-lost',
     title:
       'the host of a solo master never returns: the shard waits for --force, and then recovers',
-    cluster: { ...ONE_CHUNK, spares: 1 },
+    cluster: CHUNK_AND_SPARE,
     intervention: 'proxy failover --force',
     async inject({ cluster, clients, key, master, replica }) {
       cluster.network.split([master.host], [replica.host]);
@@ -172,7 +178,7 @@ export const SCENARIOS: readonly Scenario[] = [
     async inject({ cluster, clients, master, masterServer, replica }) {
       const placements = await Promise.all(clients.keys.map((key) => cluster.locate(key)));
       const opposite = placements.find((placement) => placement.master === replica);
-      assert(opposite?.replica === master, 'each host of the chunk has one master');
+      assert(opposite?.replicas[0] === master, 'each host of the chunk has one master');
       await crashAll([masterServer, opposite.masterServer]);
       await clients.untilWritable(WAIT.timeoutMs);
     },
@@ -190,11 +196,11 @@ export const SCENARIOS: readonly Scenario[] = [
   {
     name: 'zone-lost',
     title: 'a zone with two members and two spares is lost: both chunks fail over',
-    cluster: { ...TWO_CHUNKS, spares: 2 },
+    cluster: { ...TWO_CHUNKS, ...createChunks(2, 2) },
     async inject({ cluster, clients }) {
-      const zone = (await cluster.fetchHostsByRole()).filter(
-        (_, index) => index !== 1 && index !== 3,
-      );
+      const zone = cluster
+        .listHostsByRole(await cluster.fetchShards())
+        .filter((_, index) => index !== 1 && index !== 3);
       cluster.network.isolate(zone.map(({ host }) => host));
       await crashAll(zone.flatMap(({ processes }) => processes));
       await clients.untilWritable(WAIT.timeoutMs);
@@ -229,7 +235,7 @@ export const SCENARIOS: readonly Scenario[] = [
   {
     name: 'overload',
     title: 'heavy CPU overload without any fault: no write is lost',
-    cluster: { ...ONE_CHUNK, spares: 1 },
+    cluster: CHUNK_AND_SPARE,
     async inject({ cluster }) {
       // Each process stalls independently, as under CPU starvation, without loading the machine.
       const endsAt = performance.now() + 10_000;
@@ -250,7 +256,7 @@ export const SCENARIOS: readonly Scenario[] = [
     name: 'broker-restored',
     title:
       'the broker is restored from a backup taken before a failover: the old roles do not return',
-    cluster: { ...ONE_CHUNK, spares: 1 },
+    cluster: CHUNK_AND_SPARE,
     async inject({ cluster, clients, preloaded, master }) {
       const backup = (await requestBroker(cluster.brokerUrl, 'GET', '/metadata')).text;
       await failOverProxy({ ...cluster.admin(WAIT.timeoutMs), address: master.proxyAddress });
@@ -288,7 +294,7 @@ export const SCENARIOS: readonly Scenario[] = [
     name: 'stock-client',
     title:
       'ioredis sends mixed commands while one component after another fails: every reply matches the model',
-    cluster: { ...ONE_CHUNK, spares: 1 },
+    cluster: CHUNK_AND_SPARE,
     inject: runStockClient,
   },
 ];
