@@ -978,6 +978,12 @@ importers:
 
   tools/conformance:
     dependencies:
+      '@undermoon/admin':
+        specifier: workspace:*
+        version: link:../../packages/admin
+      '@undermoon/local-cluster':
+        specifier: workspace:*
+        version: link:../../packages/local-cluster
       '@undermoon/proxy-core':
         specifier: workspace:*
         version: link:../../packages/proxy-core

@@ -1,10 +1,11 @@
 import { parseArgs } from 'node:util';
 import { chooseSeed, numberArgument, parseToolArguments, exitWithUsage } from '@undermoon/testkit';
+import { parseShape, SHAPE_FLAGS, SHAPE_USAGE } from '../shaped-cluster.ts';
 import { type DiffResult, runDiff } from './diff-run.ts';
+import { SHARDS_MAX } from './random-args.ts';
 import { USERS } from './users.ts';
 
-const USAGE =
-  'usage: pnpm conformance diff [--seed N] [--minutes M | --commands N] [--differences N] [--standalone | --database N] [--user default|acl|tenant] [--slow-path] [--json]';
+const USAGE = `usage: pnpm conformance diff [--seed N] [--minutes M | --commands N] [--differences N] [--standalone | --database N] [--user default|acl|tenant] [--slow-path] ${SHAPE_USAGE} [--json]`;
 
 const { values } = parseToolArguments(USAGE, (args) =>
   parseArgs({
@@ -18,6 +19,7 @@ const { values } = parseToolArguments(USAGE, (args) =>
       database: { type: 'string' },
       user: { type: 'string', default: 'default' },
       'slow-path': { type: 'boolean', default: false },
+      ...SHAPE_FLAGS,
       json: { type: 'boolean', default: false },
     },
   }),
@@ -38,12 +40,21 @@ const database = values.database === undefined ? 0 : number('database', values.d
 const user =
   USERS.find((name) => name === values.user) ??
   exitWithUsage(USAGE, `--user must be one of ${USERS.join(', ')}`);
+const shape = parseShape(USAGE, values);
+const shards = shape?.shards ?? 1;
+if (shards > SHARDS_MAX) exitWithUsage(USAGE, `--shards: at most ${SHARDS_MAX}`);
+if (shape !== undefined && (user === 'tenant' || values['slow-path']))
+  exitWithUsage(USAGE, '--user tenant and --slow-path need the default cluster');
 
-const startedAt = performance.now();
-const hasTimeLeft = (): boolean => performance.now() - startedAt < minutes * 60_000;
+// Starting the servers does not count.
+let endsAt: number | undefined;
+const hasTimeLeft = (): boolean =>
+  performance.now() < (endsAt ??= performance.now() + minutes * 60_000);
 const result = await runDiff({
   seed,
-  port: values.standalone || database > 0 || user === 'tenant' ? 'standalone' : 'cluster',
+  port:
+    values.standalone || database > 0 || user === 'tenant' || shards > 1 ? 'standalone' : 'cluster',
+  shape,
   database,
   user,
   forcesSlowPath: values['slow-path'],

@@ -26,12 +26,16 @@ const PAST_SECONDS = ['1', '1000000000'] as const;
 // Includes a binary tag and no tag. Untagged keys hash to unrelated slots.
 const TAGS = ['{a}', '{b}', '{c\u0000}', ''] as const;
 const KEY_TYPES = ['s', 'n', 'l', 'h', 't', 'z', 'x', 'g', 'p'] as const;
-// The tags in each group hash to different slots in the same half of the slot range.
+// The tags in each group hash to different slots of one shard, with up to `SHARDS_MAX` equal shards.
 const SHARD_TAGS = [
   ['{a}', '{d}'],
-  ['{b}', '{c\u0000}', '{f}'],
+  ['{b}', '{f}'],
+  ['{c}', '{c\u0000}'],
 ] as const;
 const OTHER_TYPE = 0.06;
+
+/** The most shards for which `pickShard` is right. */
+export const SHARDS_MAX = 3;
 
 /** Allows any tag, so that some commands span slots. */
 export const ANY_TAG: OtherTags = { chance: 0.06, tags: TAGS };
@@ -43,7 +47,7 @@ export function withShardTags(tags: readonly string[]): OtherTags {
   return { chance: 0.3, tags };
 }
 
-/** Picks one of the two shards and returns its tags. */
+/** Picks a shard and returns its tags. */
 export function pickShard(random: SeededRandom): readonly string[] {
   return random.pick(SHARD_TAGS);
 }

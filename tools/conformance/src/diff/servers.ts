@@ -1,4 +1,5 @@
 import type { Port } from './port.ts';
+import { type Shape, startShapedCluster } from '../shaped-cluster.ts';
 import { Side } from './side.ts';
 import {
   startClusterPort,
@@ -17,6 +18,8 @@ export interface ServerOptions {
   readonly user?: User;
   /** Sends every command through the proxy's slow path. Default: `false`. */
   readonly forcesSlowPath?: boolean;
+  /** Tests a complete cluster, which has no tenant and no forced slow path. Default: proxies in this process. */
+  readonly shape?: Shape | undefined;
 }
 
 /** The servers of a run. */
@@ -28,13 +31,16 @@ export interface Servers {
 
 /** Starts a proxy and the matching reference server. */
 export async function startServers(options: ServerOptions): Promise<Servers> {
-  const { port, database = 0, user = 'default', forcesSlowPath } = options;
+  const { port, database = 0, user = 'default', forcesSlowPath, shape } = options;
   const proxyOptions = { ...(user === 'tenant' ? TENANT_OPTIONS : {}), forcesSlowPath };
-  const targets = await Promise.all(
+  const [startPort, startRedis] =
     port === 'standalone'
-      ? [startStandalonePort(proxyOptions), startPlainRedis()]
-      : [startClusterPort(proxyOptions), startClusterRedis()],
-  );
+      ? [startStandalonePort, startPlainRedis]
+      : [startClusterPort, startClusterRedis];
+  const targets = await Promise.all([
+    shape === undefined ? startPort(proxyOptions) : startShapedCluster(shape, port),
+    startRedis(),
+  ]);
   const [ours, theirs] = await Promise.all([
     Side.open(targets[0], database, user),
     Side.open(targets[1], database, user),

@@ -2,9 +2,12 @@ import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { installOnce } from '@undermoon/testkit';
+import { parseArgs } from 'node:util';
+import { installOnce, parseToolArguments } from '@undermoon/testkit';
+import { parseShape, SHAPE_FLAGS, SHAPE_USAGE, startShapedCluster } from '../shaped-cluster.ts';
 import { startStandalonePort, startPlainRedis, type Target } from '../targets.ts';
 
+const USAGE = `usage: pnpm conformance frameworks [NAME …] ${SHAPE_USAGE}`;
 const CHECKS = fileURLToPath(new URL('checks', import.meta.url));
 const CHECK_MS_MAX = 300_000;
 const NODE_PACKAGES = ['bullmq@6.7.0', 'ioredis@6.0.0', 'redlock@4.2.0'];
@@ -38,11 +41,14 @@ const FRAMEWORKS = [
 /** The targets to check. Redis is the control: a check that fails there says nothing about the proxy. */
 const TARGETS = [
   { place: 'Redis', database: 1, start: startPlainRedis },
-  { place: 'the standalone port', database: 0, start: startStandalonePort },
-  { place: 'the standalone port, database 1', database: 1, start: startStandalonePort },
+  { place: 'the standalone port', database: 0, start: startPort },
+  { place: 'the standalone port, database 1', database: 1, start: startPort },
 ] as const;
 
-const named = process.argv.slice(2).filter((arg) => arg !== '--');
+const { values, positionals: named } = parseToolArguments(USAGE, (args) =>
+  parseArgs({ args, allowPositionals: true, options: SHAPE_FLAGS }),
+);
+const shape = parseShape(USAGE, values);
 for (const framework of FRAMEWORKS) {
   const { name, file, findRuntime } = framework;
   if (named.length > 0 && !named.some((arg) => file.startsWith(arg))) continue;
@@ -57,6 +63,10 @@ for (const framework of FRAMEWORKS) {
     console.info(`${name} on ${place}: ${isPassed ? 'passed' : 'FAILED'}`);
     if (!isPassed) process.exitCode = 1;
   }
+}
+
+function startPort(): Promise<Target> {
+  return shape === undefined ? startStandalonePort() : startShapedCluster(shape, 'standalone');
 }
 
 async function runChecks(

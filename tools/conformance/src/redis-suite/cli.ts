@@ -9,14 +9,14 @@ import {
   startUpstreamProxy,
   type Target,
 } from '../targets.ts';
+import { parseShape, SHAPE_FLAGS, SHAPE_USAGE, startShapedCluster } from '../shaped-cluster.ts';
 import { numberArgument, parseToolArguments, exitWithUsage } from '@undermoon/testkit';
 import { copyForDatabase1, fetchSuite } from './fetch-suite.ts';
 import { runUnit } from './run-unit.ts';
 import { SKIPPED_AT_STANDALONE_PORT, SKIPPED_TAGS, SKIPPED_TESTS } from './skipped-tests.ts';
 import { countShared, findMissing, type UnitReport } from './unit-report.ts';
 
-const USAGE =
-  'usage: pnpm conformance redis-suite [--port cluster|standalone|database1|databases|upstream] [--unit unit/type/list …] [--test NAME …] [--unit-seconds N] [--jobs N] [--failures-max N] [--source DIR] [--json]';
+const USAGE = `usage: pnpm conformance redis-suite [--port cluster|standalone|database1|databases|upstream] [--unit unit/type/list …] [--test NAME …] [--unit-seconds N] [--jobs N] [--failures-max N] [--source DIR] ${SHAPE_USAGE} [--json]`;
 
 /** Every test finishes sooner than this on Redis, even on a busy machine. */
 const REDIS_STALL_SECONDS = 300;
@@ -46,25 +46,28 @@ const PAIRS: Readonly<Record<string, Pair>> = {
     flags: ['--cluster-mode', ...FLAGS],
     skipped: Object.keys(SKIPPED_TESTS),
     startRedis: startClusterRedis,
-    startPort: startClusterPort,
+    startPort: () => (shape ? startShapedCluster(shape, 'cluster') : startClusterPort()),
   },
   standalone: {
     flags: ['--singledb', ...FLAGS],
     skipped: Object.keys({ ...SKIPPED_TESTS, ...SKIPPED_AT_STANDALONE_PORT }),
     startRedis: startPlainRedis,
-    startPort: startStandalonePort,
+    startPort: () => (shape ? startShapedCluster(shape, 'standalone') : startStandalonePort()),
   },
   database1: {
     flags: FLAGS,
     skipped: Object.keys({ ...SKIPPED_TESTS, ...SKIPPED_AT_STANDALONE_PORT }),
     startRedis: startPlainRedis,
-    startPort: startStandalonePort,
+    startPort: () => (shape ? startShapedCluster(shape, 'standalone') : startStandalonePort()),
   },
   databases: {
     flags: FLAGS,
     skipped: Object.keys({ ...SKIPPED_TESTS, ...SKIPPED_AT_STANDALONE_PORT }),
     startRedis: startPlainRedis,
-    startPort: () => startStandalonePort({ databases: 16, databasesInOneSlot: '' }),
+    startPort: () =>
+      shape
+        ? startShapedCluster(shape, 'standalone', { databases: 16, databases_in_one_slot: '' })
+        : startStandalonePort({ databases: 16, databasesInOneSlot: '' }),
   },
   upstream: {
     flags: ['--singledb', ...FLAGS],
@@ -78,13 +81,14 @@ const { values } = parseToolArguments(USAGE, (args) =>
   parseArgs({
     args,
     options: {
-      port: { type: 'string', multiple: true, default: ['cluster', 'standalone'] },
+      port: { type: 'string', multiple: true },
       unit: { type: 'string', multiple: true },
       test: { type: 'string', multiple: true, default: [] },
       'unit-seconds': { type: 'string', default: '600' },
       jobs: { type: 'string', default: '1' },
       'failures-max': { type: 'string' },
       source: { type: 'string' },
+      ...SHAPE_FLAGS,
       json: { type: 'boolean', default: false },
     },
   }),
@@ -98,6 +102,11 @@ const failuresMax =
   values['failures-max'] === undefined
     ? Infinity
     : numberArgument(USAGE, 'failures-max', values['failures-max'], { isInteger: true, min: 0 });
+const shape = parseShape(USAGE, values);
+const ports =
+  values.port ?? ((shape?.shards ?? 1) > 1 ? ['standalone'] : ['cluster', 'standalone']);
+if (shape !== undefined && ports.includes('upstream'))
+  exitWithUsage(USAGE, '--port upstream has no shards or replicas');
 const suite = values.source ?? fetchSuite((line) => console.error(line));
 const units = values.unit ?? listUnits();
 
@@ -112,7 +121,7 @@ interface PortResult {
 }
 
 const results: PortResult[] = [];
-for (const port of values.port) {
+for (const port of ports) {
   const pair = PAIRS[port];
   if (pair === undefined)
     exitWithUsage(
