@@ -194,8 +194,8 @@ describe('a running cluster of chunks', () => {
             isHealthy: true,
             problems: [],
             shards: [
-              { id: 1, master: at(1000), replica: at(1003), slots: '0-8191' },
-              { id: 2, master: at(1002), replica: at(1001) },
+              { id: 1, master: at(1000), replicas: [at(1003)], slots: '0-8191' },
+              { id: 2, master: at(1002), replicas: [at(1001)] },
             ],
           },
         ],
@@ -266,7 +266,7 @@ describe('a running cluster of chunks', () => {
             health: 'ok',
             nodes: [
               { address: at(1000), role: 'master', slots: '0-8191', state: 'ok' },
-              { address: at(1001), role: 'replica', peer: at(1002), slots: '', state: 'ok' },
+              { address: at(1001), role: 'replica', peers: [at(1002)], slots: '', state: 'ok' },
             ],
           },
           { address: at(1), nodes: [{ slots: '8192-16383' }, { role: 'replica' }] },
@@ -274,7 +274,7 @@ describe('a running cluster of chunks', () => {
       });
       const { stdout } = await status('--proxy', [at(18), at(0), at(1000)].join(','));
       expect(stdout).toContain(`broker   http://${at(19)} is unavailable\n`);
-      expect(stdout).toMatch(/ demo +\d+ +ok +\S+ +master +ok +8192-16383\n/);
+      expect(stdout).toMatch(/ demo +\d+ +ok +\S+ +2 +master +ok +8192-16383\n/);
       expect(stdout).toMatch(new RegExp(`${at(18)} +- +- +unreachable`));
       expect(stdout).toMatch(new RegExp(`${at(1000)} +- +- +not a proxy`));
       expect(stdout).toContain('0-8191');

@@ -16,6 +16,7 @@ export type {
   ScalingOptions,
   ScalingResult,
 } from './clusters/scale-cluster.ts';
+export { describeFaultTolerance, listShardChanges } from './clusters/shape-plan.ts';
 export type { ShapeOptions } from './clusters/shape-request.ts';
 export { changeSettings, listSettings, planSettings } from './clusters/settings.ts';
 export type {
@@ -98,6 +99,7 @@ export {
   getOwnedSlots,
 } from './slot-ranges.ts';
 export type { NodeMigration } from './slot-ranges.ts';
+export { formatReplicaSync, formatShape, nameShards } from './status/shards.ts';
 export { findMargin } from './status/margin.ts';
 export type { ComponentMargin, Margin } from './status/margin.ts';
 export type { ClusterChange, ClusterEvent } from './status/cluster-events.ts';
@@ -109,6 +111,7 @@ export {
   getProxyHealth,
   isSpare,
   isUnresponsive,
+  isUnused,
 } from './status/snapshot.ts';
 export type {
   CertificateStatus,
@@ -119,6 +122,7 @@ export type {
   ProxyStatus,
   Replication,
   RunningMigration,
+  ShapeInfo,
   Snapshot,
 } from './status/snapshot.ts';
 export { findBrokerOutage } from './status/broker-outage.ts';

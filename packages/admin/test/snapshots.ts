@@ -36,7 +36,7 @@ function node({ port, peer, role, slots }: NodeShape): NodeStatus {
   return {
     address: address(`h:${port}`),
     role,
-    peer: address(`h:${peer}`),
+    peers: [address(`h:${peer}`)],
     // Servers 11 and 22 form one shard, and 21 and 12 the other, regardless of their roles.
     shard: [11, 22, 31].includes(port) ? 1 : 2,
     slots: slots === undefined ? '' : slots.join('-'),
@@ -59,6 +59,10 @@ function node({ port, peer, role, slots }: NodeShape): NodeStatus {
         ? { role, masterAddress: null, isLinkUp: false }
         : { role, masterAddress: `h:${peer}`, isLinkUp: true },
   };
+}
+
+function freeNode(port: number): NodeStatus {
+  return { ...node({ port, peer: port, role: 'master' }), peers: [], shard: null };
 }
 
 /** Creates a proxy whose observed state matches the metadata. */
@@ -87,7 +91,7 @@ function proxy(
     isReported: false,
     isDrained: false,
     progress: [],
-    nodes,
+    nodes: nodes.length > 0 ? nodes : [1, 2].map((index) => freeNode(port * 10 + index)),
     ...change,
   };
 }

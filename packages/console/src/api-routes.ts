@@ -5,6 +5,7 @@ import {
   BROKER_ROUTES,
   CONSOLE_TIME_HEADER,
   parsePayload,
+  REPLICAS_MAX,
   TIMELINE_EVENTS_MAX,
   includesRole,
   type BrokerRoute,
@@ -14,9 +15,10 @@ import {
   type RouteAccess,
 } from '@undermoon/broker-api';
 import { parseClusterName, parseNodeAddress } from '@undermoon/cluster-meta';
+import { SLOT_COUNT } from '@undermoon/slots';
 import * as z from 'zod';
 
-import type { ActionKind, ConsoleRoutes, Session, Timeline } from './api-types.ts';
+import type { Action, ActionKind, ConsoleRoutes, Session, Timeline } from './api-types.ts';
 import { Collector, type ClusterFrame, type Frame } from './collector.ts';
 import { Document, ViewCache } from './document.ts';
 import { ConsoleError, describeError } from './errors.ts';
@@ -55,9 +57,14 @@ const cluster = z.string().refine((name) => parseClusterName(name) !== null, {
 });
 const address = z.string().refine((text) => parseNodeAddress(text) !== null, 'expected host:port');
 const setting = z.string().max(256);
+const SIZE = {
+  shards: z.int().positive().max(SLOT_COUNT).optional(),
+  replicas: z.int().min(0).max(REPLICAS_MAX).optional(),
+  nodes: z.int().positive().optional(),
+};
 const actionSchema = z.discriminatedUnion('kind', [
-  z.object({ kind: z.literal('create'), cluster, nodes: z.int().positive() }),
-  z.object({ kind: z.literal('scale'), cluster, nodes: z.int().positive() }),
+  z.object({ kind: z.literal('create'), cluster, ...SIZE }).transform(toSizedAction),
+  z.object({ kind: z.literal('scale'), cluster, ...SIZE }).transform(toSizedAction),
   z.object({ kind: z.literal('rebalance'), cluster, by: z.enum(['slots', 'memory', 'traffic']) }),
   z.object({ kind: z.literal('configure'), cluster, name: setting, value: setting.nullable() }),
   z.object({ kind: z.enum(['drain', 'undrain']), proxy: address }),
@@ -77,6 +84,19 @@ const historySchema = z.object({
   range: z.enum(['5m', '1h']).default('5m'),
   shard: z.coerce.number().int().positive().optional(),
 });
+
+function toSizedAction(
+  input: { kind: 'create' | 'scale'; cluster: string } & z.output<z.ZodObject<typeof SIZE>>,
+  context: z.RefinementCtx,
+): Action {
+  const { shards, replicas, nodes, ...target } = input;
+  if (nodes !== undefined && (shards ?? replicas) === undefined) return { ...target, nodes };
+  if (nodes === undefined && shards !== undefined && replicas !== undefined) {
+    return { ...target, shards, replicas };
+  }
+  context.addIssue('expected either shards and replicas, or nodes');
+  return z.NEVER;
+}
 
 /** The access rule and the handler of each route. */
 export const API_ROUTES: Readonly<Record<keyof ConsoleRoutes, ApiRoute>> = {

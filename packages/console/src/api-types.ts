@@ -103,8 +103,16 @@ export interface ClusterSummary extends Traffic, Usage {
   readonly name: string;
   readonly health: Health;
   readonly shardCount: number;
-  /** The number of Redis servers, which is the unit of `create` and `scale`. */
+  /** `chunks` is scaled by its number of Redis servers, and `shards` by shards and replicas. */
+  readonly layout: 'chunks' | 'shards';
+  /** The desired number of replicas per shard. */
+  readonly replicas: number;
+  /** The number of shards after the change of shape in progress, or `null` if there is none. */
+  readonly plannedShardCount: number | null;
+  /** The number of Redis servers in shards. */
   readonly nodeCount: number;
+  /** The number of its proxies' servers that are in no shard. */
+  readonly spareCount: number;
   readonly proxyCount: number;
   /** `null` if no slots are migrating. */
   readonly migration: MigrationSummary | null;
@@ -153,11 +161,12 @@ export interface ServerView extends Usage {
   readonly role: 'master' | 'replica';
   /** The permanent ID of its shard, or `null` if it is in none. */
   readonly shard: number | null;
-  /** `syncing`: a replica that cannot be promoted yet. `lagging`: one that is behind, but can be. `waiting`: a master that is not serving. `busy`, `loading` and `write-error`: it replies BUSY, LOADING or MISCONF. */
+  /** `syncing`: a replica that cannot be promoted yet. `joining`: one that is being moved in, which is no problem. `lagging`: one that is behind, but can be. `waiting`: a master that is not serving. `busy`, `loading` and `write-error`: it replies BUSY, LOADING or MISCONF. */
   readonly state:
     | 'ok'
     | 'down'
     | 'syncing'
+    | 'joining'
     | 'lagging'
     | 'waiting'
     | 'full'
@@ -191,7 +200,7 @@ export interface Topology {
   readonly proxies: readonly ProxyView[];
 }
 
-/** A master and its replica. */
+/** A master and its replicas. */
 export interface ShardView extends Traffic, Usage {
   readonly shard: number;
   /** Slot ranges, such as `0-8191`. */
@@ -200,7 +209,9 @@ export interface ShardView extends Traffic, Usage {
   readonly health: Health;
   readonly master: ServerView;
   readonly masterProxy: string;
-  readonly replica: ServerView | null;
+  readonly replicas: readonly ServerView[];
+  /** Such as `1 of 2 replicas in sync`. */
+  readonly sync: string;
 }
 
 /** The progress of all migrations of a cluster, since the first of them was planned. */
@@ -367,10 +378,14 @@ export interface SettingView {
   readonly choices: readonly string[] | null;
 }
 
-/** A change to preview and then carry out. `nodes` is a number of Redis servers, a multiple of 4. */
+/** The size of a cluster. A cluster of chunks has `nodes` instead, a number of Redis servers that is a multiple of 4. */
+export type Size =
+  | { readonly shards: number; readonly replicas: number }
+  | { readonly nodes: number };
+
+/** A change to preview and then carry out. */
 export type Action =
-  | { readonly kind: 'create'; readonly cluster: string; readonly nodes: number }
-  | { readonly kind: 'scale'; readonly cluster: string; readonly nodes: number }
+  | ({ readonly kind: 'create' | 'scale'; readonly cluster: string } & Size)
   | {
       readonly kind: 'rebalance';
       readonly cluster: string;
@@ -405,6 +420,8 @@ export interface Preview {
   readonly summary: string;
   /** One line per change, at most 50. */
   readonly steps: readonly string[];
+  /** What can fail afterwards, one sentence each. Empty unless the action changes the shape of a cluster. */
+  readonly tolerance: readonly string[];
   readonly warnings: readonly string[];
   /** The data that the action destroys or may lose. Show it prominently. */
   readonly dataLoss: string | null;

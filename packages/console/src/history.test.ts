@@ -18,7 +18,7 @@ function createCluster(...shards: readonly (readonly [string, string, number])[]
     shards: shards.map(([master, replica, ops], index) => ({
       id: index + 1,
       master: { address: master, memoryBytes: null },
-      replica: { address: replica },
+      replicas: [{ address: replica }],
       traffic: toTraffic(ops),
     })),
   } as unknown as ClusterView;

@@ -14,6 +14,13 @@ const ENDED_TTL_MS = 3_600_000;
 /** Each caller can have this many previews, running operations and ended ones, so that none can displace another's. */
 const PER_ACTOR_MAX = 10;
 
+const PHASES = {
+  syncing: 'Assigning servers and waiting for replicas to sync.',
+  migrating: 'Migrating slots.',
+  cleanup: 'Deleting migrated keys from the shards that leave.',
+  complete: 'Checking the servers.',
+};
+
 type Sender = Pick<ConsoleRequest, 'caller' | 'checkAccess' | 'createClient'>;
 
 interface PendingAction {
@@ -51,7 +58,7 @@ export class Operations {
   async preview(sender: Sender, action: Action): Promise<Preview> {
     checkAccess(sender, action);
     const plan = await this.#runAs(sender, (admin) => planAction(admin, action));
-    const { summary, command, steps = [], warnings = [], risk } = plan;
+    const { summary, command, steps = [], tolerance = [], warnings = [], risk } = plan;
     const id = plan.run === null ? null : randomUUID();
     if (id !== null) {
       const createdAt = this.#host.clock.monotonicMs();
@@ -66,6 +73,7 @@ export class Operations {
         steps.length > STEPS_MAX
           ? [...steps.slice(0, STEPS_MAX - 1), `… and ${steps.length - STEPS_MAX + 1} more`]
           : steps,
+      tolerance,
       warnings: [...warnOfOtherOwners(this.#host, action), ...warnings],
       dataLoss: risk?.dataLoss ?? null,
       confirmText: risk?.confirmText ?? null,
@@ -200,6 +208,10 @@ function checkAccess(sender: Sender, action: Action): void {
 
 function describeStep(event: ScalingEvent): string | null {
   if (event.type === 'progress' && event.migrations.length > 0) return 'Migrating slots.';
+  if (event.type === 'shape') {
+    const { blocker, phase } = event.status;
+    return blocker === null ? PHASES[phase] : `Blocked: ${blocker}.`;
+  }
   if (event.type !== 'emptying') return null;
   const left = event.keys === null ? '' : `: ${event.keys} left`;
   return `Deleting migrated keys from the servers that leave${left}.`;

@@ -4,11 +4,16 @@ import {
   checkScaleIn,
   countTaggedSlots,
   createCluster,
+  describeFaultTolerance,
   drainProxy,
   failOverProxy,
+  formatShape,
   formatSlots,
+  listShardChanges,
   planRebalance,
   planSettings,
+  previewCreation,
+  previewScaling,
   rebalanceCluster,
   scaleCluster,
   undrainProxy,
@@ -22,11 +27,12 @@ import {
   type ClusterMeta,
   getLaggingLossSeconds,
   getSyncState,
+  isShardMaster,
   type NodeMeta,
 } from '@undermoon/cluster-meta';
 import { quoteForShell } from '@undermoon/runtime';
 
-import type { Action, ActionKind, Preview } from './api-types.ts';
+import type { Action, ActionKind, Preview, Size } from './api-types.ts';
 import { ConsoleError } from './errors.ts';
 
 /** The broker route whose access rule applies to each action and to its preview. */
@@ -46,7 +52,9 @@ export type Admin = AdminOptions & { readonly broker: BrokerClient };
 
 /** The preview of an action, and the function that carries it out. */
 export interface Plan
-  extends Pick<Preview, 'summary' | 'command'>, Partial<Pick<Preview, 'steps' | 'warnings'>> {
+  extends
+    Pick<Preview, 'summary' | 'command'>,
+    Partial<Pick<Preview, 'steps' | 'tolerance' | 'warnings'>> {
   readonly cluster: string | null;
   /** What may be lost, and the text that confirms it. */
   readonly risk?: { readonly dataLoss: string; readonly confirmText: string } | undefined;
@@ -57,8 +65,11 @@ export interface Plan
 }
 
 type Of<Kind extends ActionKind> = Action & { readonly kind: Kind };
+type Sized = { readonly cluster: string } & Size;
 
 const DRAIN_WAIT_MS = 10_000;
+/** A master without a replica needs a full sync to a free server first. */
+const MOVE_WAIT_MS = 3_600_000;
 
 /** Plans an action without changing anything. Throws if the broker would reject it. */
 export function planAction(admin: Admin, action: Action): Promise<Plan> {
@@ -66,7 +77,7 @@ export function planAction(admin: Admin, action: Action): Promise<Plan> {
     case 'create':
       return planCreate(admin, action);
     case 'scale':
-      return planScale(admin, action);
+      return 'nodes' in action ? planChunks(admin, action) : planShape(admin, action);
     case 'rebalance':
       return action.by === 'slots'
         ? planEvenSlots(admin, action.cluster)
@@ -84,27 +95,88 @@ export function planAction(admin: Admin, action: Action): Promise<Plan> {
   }
 }
 
-async function planCreate({ broker }: Admin, { cluster, nodes }: Of<'create'>): Promise<Plan> {
-  const plan = await broker.previewChange({
-    kind: 'createCluster',
-    name: cluster,
-    nodeNumber: nodes,
-  });
+async function planCreate(admin: Admin, action: Sized): Promise<Plan> {
+  const { cluster } = action;
+  const size =
+    'nodes' in action
+      ? { nodes: action.nodes }
+      : { shards: action.shards, replicas: action.replicas };
+  const plan = await previewCreation({ ...admin, cluster, ...size });
+  const what = 'nodes' in size ? `${size.nodes} Redis servers` : formatShape(size);
+  const { length } = plan.addedProxies;
   return {
     cluster,
-    summary: `Create cluster ${cluster} with ${nodes} Redis servers on ${nodes / 2} proxies.`,
-    steps: listSteps(plan),
-    warnings: await warnOfLastSpare({ broker, proxies: plan.addedProxies }),
-    command: `undermoon cluster create ${cluster} --nodes ${nodes}`,
-    run: async (admin) => {
-      const { proxies, existingKeys } = await createCluster({ ...admin, cluster, nodes });
+    summary: `Create cluster ${cluster} with ${what} on ${length} ${length === 1 ? 'proxy' : 'proxies'}.`,
+    ...(await describePlan(admin, plan)),
+    command: `undermoon cluster create ${cluster} ${formatSizeFlags(size)}`,
+    run: async (caller) => {
+      const { proxies, existingKeys } = await createCluster({ ...caller, cluster, ...size });
       const old = existingKeys ? ` Its masters already had ${existingKeys} keys.` : '';
       return `Cluster ${cluster} was created. Clients can connect to ${proxies[0]}.${old}`;
     },
   };
 }
 
-async function planScale(admin: Admin, { cluster, nodes }: Of<'scale'>): Promise<Plan> {
+async function planShape(admin: Admin, action: Exclude<Sized, { nodes: number }>): Promise<Plan> {
+  const { cluster } = action;
+  const size = { shards: action.shards, replicas: action.replicas };
+  const plan = await previewScaling({ ...admin, cluster, ...size });
+  const details = await describePlan(admin, plan);
+  const shape = formatShape(size);
+  const common = {
+    cluster,
+    command: `undermoon cluster scale ${cluster} ${formatSizeFlags(size)}`,
+  };
+  // A request that moves nothing can still end a change in progress, or accept a missing replica.
+  const { shape: current } = await admin.broker.clusterInfo(cluster);
+  const isReached = current?.phase === 'complete' && current.desiredReplicas === size.replicas;
+  if (isReached && details.steps.length === 0) {
+    return { ...common, summary: `Cluster ${cluster} already has ${shape}.`, run: null };
+  }
+  return {
+    ...common,
+    ...details,
+    risk:
+      size.replicas < (current?.desiredReplicas ?? 0)
+        ? { dataLoss: describeFewerReplicas(size.replicas), confirmText: cluster }
+        : undefined,
+    summary: `Scale cluster ${cluster} to ${shape}${plan.slotCount === 0 ? '' : `, and migrate ${plan.slotCount} slots`}.`,
+    run: async (caller, onProgress) => {
+      await scaleCluster({ ...caller, cluster, ...size, onProgress });
+      return `Cluster ${cluster} has ${shape}.`;
+    },
+  };
+}
+
+async function describePlan(
+  { broker }: Admin,
+  plan: ClusterPlan,
+): Promise<Pick<Preview, 'steps' | 'tolerance' | 'warnings'>> {
+  const { shape, addedProxies: proxies } = plan;
+  const tolerance = shape ? describeFaultTolerance(shape.faultTolerance) : [];
+  return {
+    steps: listSteps(plan),
+    tolerance: tolerance.map((text) => `${text.charAt(0).toUpperCase()}${text.slice(1)}.`),
+    warnings: shape?.replicas === 0 ? [] : await warnOfLastSpare({ broker, proxies }),
+  };
+}
+
+function describeFewerReplicas(replicas: number): string {
+  return replicas === 0
+    ? 'Each shard keeps a single copy, so a host that fails takes its slots down, and can lose their keys.'
+    : 'Each shard keeps only two copies, so two hosts that fail together can lose its keys.';
+}
+
+function formatSizeFlags(size: Size): string {
+  return 'nodes' in size
+    ? `--nodes ${size.nodes}`
+    : `--shards ${size.shards} --replicas ${size.replicas}`;
+}
+
+async function planChunks(
+  admin: Admin,
+  { cluster, nodes }: Extract<Sized, { nodes: number }>,
+): Promise<Plan> {
   const { broker } = admin;
   const { nodeNumber } = await broker.clusterInfo(cluster);
   const plan = await broker.previewChange({
@@ -194,14 +266,18 @@ async function planEvenLoad(
 
 async function planDrain({ broker }: Admin, address: string): Promise<Plan> {
   const { cluster, masters } = await fetchProxy(broker, address);
+  const waitMs = masters.some(({ peers }) => peers.length === 0) ? MOVE_WAIT_MS : DRAIN_WAIT_MS;
   return {
     cluster,
     summary: `Move all masters off proxy ${address}, so that its host can be restarted.`,
-    steps: [...masters.map(describePromotion), 'Give the proxy no masters until it is undrained'],
-    warnings: warnOfStaleReplicas(masters, 'The drain fails unless it catches up.'),
+    steps: [
+      ...masters.map((master) => describePromotion(master, 'a free server, after a full sync')),
+      'Give the proxy no masters until it is undrained',
+    ],
+    warnings: warnOfStaleReplicas(masters, 'The drain fails unless one catches up.'),
     command: `undermoon proxy drain ${address}`,
     run: async (admin) => {
-      await drainProxy({ ...admin, address, waitMs: DRAIN_WAIT_MS });
+      await drainProxy({ ...admin, address, waitMs });
       return `Proxy ${address} is drained.`;
     },
   };
@@ -228,8 +304,13 @@ async function planFailover({ broker }: Admin, action: Of<'failover'>): Promise<
   if (node !== undefined && masters.length === 0) {
     throw new ConsoleError('REFUSED', `cannot fail over ${node}: it is not a master of ${address}`);
   }
+  const bare = masters.find(({ peers }) => peers.length === 0);
+  if (bare !== undefined && !force) {
+    const message = `cannot fail over ${bare.address}: it has no replica. If its proxy is running, drain that instead`;
+    throw new ConsoleError('REFUSED', message);
+  }
   const dataLoss = await describeFailoverLoss(broker, action, cluster, masters.length > 0);
-  const steps = masters.map(describePromotion);
+  const steps = masters.map((master) => describePromotion(master, 'an empty free server'));
   if (node === undefined)
     steps.push('Take the proxy out of service, and replace it if there is a spare');
   const flags = `${node === undefined ? '' : ` --node ${node}`}${force ? ' --force' : ''}`;
@@ -239,7 +320,7 @@ async function planFailover({ broker }: Admin, action: Of<'failover'>): Promise<
     steps,
     warnings: warnOfStaleReplicas(
       masters,
-      force ? 'It is promoted anyway.' : 'The failover fails unless it catches up.',
+      force ? 'One is promoted anyway.' : 'The failover fails unless one catches up.',
     ).concat(node === undefined ? await warnOfLastSpare({ broker, proxies: [address] }) : []),
     risk: dataLoss === null ? undefined : { dataLoss, confirmText: node ?? address },
     command: `undermoon proxy failover ${address}${flags}`,
@@ -322,26 +403,31 @@ async function planDelete({ broker }: Admin, cluster: string): Promise<Plan> {
   };
 }
 
-function listSteps({ addedProxies, removedProxies, tasks }: ClusterPlan): string[] {
+function listSteps({ addedProxies, removedProxies, tasks, shape }: ClusterPlan): string[] {
+  const released = removedProxies.map((proxy) => `Release proxy ${proxy}`);
   return [
-    ...removedProxies.map((proxy) => `Release proxy ${proxy}`),
+    ...(shape ? [] : released),
     ...addedProxies.map((proxy) => `Add proxy ${proxy}`),
+    ...(shape ? listShardChanges(shape) : []).map(([id, change]) => `Shard ${id}: ${change}`),
     ...tasks.flatMap(({ slots }) => {
       if (slots.tag.kind === 'none') return [];
       const { srcNodeAddress: from, dstNodeAddress: to } = slots.tag.meta;
       return `Migrate ${countTaggedSlots([slots])} slots (${formatSlots([slots])}) from ${from} to ${to}`;
     }),
+    ...(shape ? released : []),
   ];
 }
 
-function describePromotion({ address, peers }: NodeMeta): string {
-  return `Promote replica ${peers[0]?.nodeAddress} in place of master ${address}`;
+/** `substitute` takes the place of a master that has no replica. */
+function describePromotion({ address, peers }: NodeMeta, substitute: string): string {
+  if (peers.length === 0) return `Replace master ${address} with ${substitute}`;
+  return `Promote replica ${peers.map(({ nodeAddress }) => nodeAddress).join(' or ')} in place of master ${address}`;
 }
 
 function warnOfStaleReplicas(masters: readonly NodeMeta[], consequence: string): string[] {
   return masters
-    .filter(({ sync }) => getSyncState(sync) === 'out-of-sync')
-    .map(({ address }) => `The replica of ${address} is out of sync. ${consequence}`);
+    .filter(({ peers, sync }) => peers.length > 0 && getSyncState(sync) === 'out-of-sync')
+    .map(({ address }) => `No replica of ${address} is in sync. ${consequence}`);
 }
 
 async function fetchProxy(
@@ -351,7 +437,7 @@ async function fetchProxy(
   const proxy = await broker.proxy(address);
   if (proxy === null)
     throw new ConsoleError('PROXY_NOT_FOUND', `proxy ${address} is not registered`);
-  const masters = proxy.nodes.filter(({ role, peers }) => role === 'master' && peers.length > 0);
+  const masters = proxy.nodes.filter(isShardMaster);
   return { cluster: proxy.clusterName, masters };
 }
 

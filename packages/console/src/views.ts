@@ -1,5 +1,6 @@
 // Builds the responses from a frame. `scope` is the clusters that the caller is limited to, or `null`.
 import {
+  formatReplicaSync,
   getProxyHealth,
   isSpare,
   selectVisibleProblems,
@@ -93,7 +94,8 @@ export function buildTopology({ time, snapshot }: Frame, scope: Scope): Api.Topo
 
 /** Describes the shards, problems and migrations of a cluster. */
 export function buildClusterView(frame: Frame, cluster: ClusterFrame): Api.ClusterView {
-  const { name, shards } = cluster.monitored;
+  const { name, shape, shards } = cluster.monitored;
+  const desired = shape?.replicas ?? 0;
   const proxies = new Map(frame.snapshot.proxies.map((proxy) => [proxy.address, proxy]));
   const toView = (server: ShardMember): Api.ServerView =>
     toServerView(server, proxies.get(server.proxy));
@@ -106,10 +108,13 @@ export function buildClusterView(frame: Frame, cluster: ClusterFrame): Api.Clust
     ),
     shards: shards.map((shard): Api.ShardView => {
       const master = toView(shard.master);
-      const replica = shard.replica === null ? null : toView(shard.replica);
+      const replicas = shard.replicas.map(toView);
       const { slots, slotCount } = shard.master;
       const { keys, memoryBytes, maxMemoryBytes } = master;
-      const health = master.state === 'ok' && replica?.state === 'ok' ? 'ok' : 'warning';
+      const isComplete =
+        replicas.length >= desired &&
+        replicas.every(({ state }) => state === 'ok' || state === 'joining');
+      const health = master.state === 'ok' && isComplete ? 'ok' : 'warning';
       return {
         shard: shard.id,
         slots,
@@ -117,7 +122,8 @@ export function buildClusterView(frame: Frame, cluster: ClusterFrame): Api.Clust
         health: slotCount > 0 && isFailing(master.state) ? 'critical' : health,
         master,
         masterProxy: shard.master.proxy,
-        replica,
+        replicas,
+        sync: formatReplicaSync(shard, desired),
         keys,
         memoryBytes,
         maxMemoryBytes,
@@ -218,15 +224,19 @@ function listOwners({ monitored }: ClusterFrame): Api.SlotHeat['owners'] {
 }
 
 function summarize(frame: Frame, cluster: ClusterFrame): Api.ClusterSummary {
-  const { name, shards, traffic, keyCount, memoryBytes } = cluster.monitored;
-  const nodeCount = shards.reduce((sum, { replica }) => sum + (replica === null ? 1 : 2), 0);
+  const { name, shape, shards, spareServers, traffic, keyCount, memoryBytes } = cluster.monitored;
+  const nodeCount = shards.reduce((sum, { replicas }) => sum + 1 + replicas.length, 0);
   const limit = shards.reduce((sum, { master }) => sum + (master.maxMemoryBytes ?? NaN), 0);
   return {
     name,
     health: getHealth(frame.problems.filter((problem) => problem.cluster === name)),
     shardCount: shards.length,
+    layout: shape?.layout ?? 'chunks',
+    replicas: shape?.replicas ?? 1,
+    plannedShardCount: shape?.plannedShardCount ?? null,
     nodeCount,
-    proxyCount: nodeCount / 2,
+    spareCount: spareServers.length,
+    proxyCount: frame.snapshot.proxies.filter((proxy) => proxy.cluster === name).length,
     migration: cluster.migration?.summary ?? null,
     sparkline: cluster.history.readSparkline(),
     keys: keyCount,
@@ -267,6 +277,7 @@ function getServerState(node: NodeStatus, proxy: ProxyStatus | undefined): Api.S
     return proxy?.tlsProblem === null && !proxy.requiresAuth ? 'down' : 'unknown';
   if (node.shard === null) return 'ok';
   if (role === 'replica') {
+    if (node.isIncoming) return 'joining';
     if (node.lagging) return 'lagging';
     return node.isOutOfSync || replication.role !== role || !replication.isLinkUp
       ? 'syncing'
@@ -301,8 +312,11 @@ function toProblemViews(frame: Frame, problems: readonly Problem[]): Api.Problem
 function suggestAction(frame: Frame, { code, subject, cluster }: Problem): Api.Action | null {
   if (code === 'PROXY_DRAINED') return { kind: 'undrain', proxy: subject };
   if (cluster === null || (code !== 'MEMORY_FULL' && code !== 'MEMORY_HIGH')) return null;
-  const shardCount = frame.clusters.get(cluster)?.monitored.shards.length ?? 0;
-  return { kind: 'scale', cluster, nodes: 2 * shardCount + CHUNK_NODES };
+  const { shape, shards = [] } = frame.clusters.get(cluster)?.monitored ?? {};
+  if (shape?.layout !== 'shards')
+    return { kind: 'scale', cluster, nodes: 2 * shards.length + CHUNK_NODES };
+  if (shape.plannedShardCount !== null) return null;
+  return { kind: 'scale', cluster, shards: shards.length + 1, replicas: shape.replicas };
 }
 
 function listNotices(frame: Frame, proxies: readonly ProxyStatus[], isStandby: boolean): string[] {

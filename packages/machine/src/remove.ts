@@ -84,7 +84,7 @@ function findOnlyCopy({ proxies, blocked }: Snapshot, proxy: ProxyStatus): strin
   const servers = proxies.flatMap(({ nodes }) => nodes);
   const isBlocked = blocked.some(({ address }) => address === proxy.address);
   return proxy.nodes.find((node) => {
-    const peer = servers.find(({ address }) => address === node.peer);
+    const peer = servers.find(({ address }) => address === node.peers[0]);
     return (
       peer !== undefined &&
       (isBlocked || isUnresponsive(peer) || peer.hasDataLoss || peer.isOutOfSync)

@@ -1,12 +1,13 @@
 import {
-  getOwnedSlots,
-  getNodeMigrations,
-  formatSlotsWithMigrations,
-  formatSlots,
-  type NodeMigration,
   createCluster,
   DURABILITIES,
+  formatShape,
+  formatSlots,
+  formatSlotsWithMigrations,
+  getNodeMigrations,
+  getOwnedSlots,
   previewCreation,
+  type NodeMigration,
 } from '@undermoon/admin';
 import type { BrokerClient, ClusterInfo } from '@undermoon/broker-api/client';
 import {
@@ -19,7 +20,6 @@ import {
 
 import { usage, type Command, type Invocation } from '../command-line.ts';
 import { CommandError } from '../errors.ts';
-import { formatShape } from '../output/shape-plan.ts';
 import { formatTable } from '../output/status-table.ts';
 import { BROKER_FLAGS } from './broker-target.ts';
 import { runWithBroker, readClusterName, type Call } from './broker-call.ts';

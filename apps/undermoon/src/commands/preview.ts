@@ -1,10 +1,16 @@
-import { countTaggedSlots, formatSlots, warnOfLastSpare } from '@undermoon/admin';
+import {
+  countTaggedSlots,
+  describeFaultTolerance,
+  formatShape,
+  formatSlots,
+  listShardChanges,
+  warnOfLastSpare,
+} from '@undermoon/admin';
 import type { ClusterPlan } from '@undermoon/broker-api/client';
 import type { MigrationTask } from '@undermoon/cluster-meta';
 
 import type { Flag } from '../command-line.ts';
 import { formatWarning, printJson, printText } from '../output/print.ts';
-import { describeFaultTolerance, formatShape, formatShardChanges } from '../output/shape-plan.ts';
 import { formatTable } from '../output/status-table.ts';
 import type { Call } from './broker-call.ts';
 
@@ -34,7 +40,8 @@ export async function printPlan(
   const lines = [`cluster ${clusterName} would have ${size}`];
   if (addedProxies.length > 0) lines.push(`joining: ${addedProxies.join(' ')}`);
   if (removedProxies.length > 0) lines.push(`leaving: ${removedProxies.join(' ')}`);
-  if (shape) lines.push(...formatShardChanges(shape));
+  const changes = (shape ? listShardChanges(shape) : []).map(([id, change]) => [`${id}`, change]);
+  if (changes.length > 0) lines.push(formatTable(['SHARD', 'CHANGE'], changes));
   if (tasks.length > 0) {
     lines.push(`slots to migrate: ${slotCount}`, formatTable(TASK_HEAD, tasks.map(formatTaskRow)));
   }

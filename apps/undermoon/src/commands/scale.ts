@@ -2,6 +2,7 @@ import {
   AdminError,
   checkScaleIn,
   convertCluster,
+  formatShape,
   getMigrations,
   planRebalance,
   previewScaling,
@@ -26,7 +27,6 @@ import { formatMigrations, toMigrationsJson } from '../output/migration-table.ts
 import { printJson, printText } from '../output/print.ts';
 import { formatRebalancePlan } from '../output/rebalance-plan.ts';
 import { ScalingPrinter } from '../output/scaling-printer.ts';
-import { formatShape } from '../output/shape-plan.ts';
 import { withStopSignals } from '../stop-signals.ts';
 import { readClusterName, runWithBroker, type Call } from './broker-call.ts';
 import { BROKER_FLAGS } from './broker-target.ts';

@@ -112,7 +112,7 @@ function printOutage(invocation: Invocation, url: string, outage: BrokerOutage):
   const style = getTextStyle(hasColor(invocation.env));
   printText([...formatProblems(problems, style), '', `broker   ${url} ${reason}`].join('\n'));
   if (proxies.length === 0) return;
-  const head = ['PROXY', 'CLUSTER', 'EPOCH', 'HEALTH', 'REDIS', 'ROLE', 'STATE', 'SLOTS'];
+  const head = ['PROXY', 'CLUSTER', 'EPOCH', 'HEALTH', 'REDIS', 'SHARD', 'ROLE', 'STATE', 'SLOTS'];
   printText('\nAs reported by these proxies; there may be other clusters:');
   printText(formatTable(head, proxies.flatMap(formatRows)));
 }
@@ -123,13 +123,19 @@ function describeSeedFailure({ address, health }: SurveyedProxy): string {
     : `${address} is ${health}`;
 }
 
+function describeRole({ role, shard, peers, slots }: SurveyedProxy['nodes'][number]): string {
+  if (role === 'replica') return peers[0] === undefined ? role : `replica of ${peers[0]}`;
+  return shard === undefined && peers.length === 0 && slots === '' ? 'spare' : role;
+}
+
 function formatRows({ address, cluster, epoch, health, nodes }: SurveyedProxy): string[][] {
   const head = [address, cluster ?? '-', String(epoch ?? '-'), health];
-  if (cluster === null) return [[...head, '', '', '', '']];
+  if (cluster === null) return [[...head, '', '', '', '', '']];
   return nodes.map((node, index) => [
     ...(index === 0 ? head : head.map(() => '')),
     node.address,
-    node.role === 'replica' && node.peer !== null ? `replica of ${node.peer}` : node.role,
+    String(node.shard ?? ''),
+    describeRole(node),
     node.state,
     node.slots,
   ]);

@@ -1,14 +1,17 @@
 import {
+  formatReplicaSync,
+  formatShape,
   getCompletedFraction,
   getProblemKind,
   getProxyHealth,
   getStatus,
+  nameShards,
   type ClusterStatus,
   type ClusterSummary,
   type Status,
 } from '@undermoon/admin';
 import { BrokerClientError, isBrokerUnavailable } from '@undermoon/broker-api/client';
-import { formatDuration } from '@undermoon/runtime';
+import { formatDuration, groupBy } from '@undermoon/runtime';
 
 import type { Command } from '../command-line.ts';
 import {
@@ -40,7 +43,7 @@ const COLUMNS: readonly ShardColumn[] = [
   'SHARD',
   'SLOTS',
   'MASTER',
-  'REPLICA',
+  'REPLICAS',
   'LAG',
   'KEYS',
   'MEMORY',
@@ -57,8 +60,8 @@ export const STATUS_COMMAND: Command = {
     'Exits with code 3 if manual action is required: a failover is blocked because it could lose data,\n' +
     'no coordinator is running, failover is suspended because most proxies failed at once,\n' +
     'the broker has outdated metadata or cannot persist it,\n' +
-    'or a master is busy with a script, is loading, cannot write to disk,\n' +
-    'has reached maxclients or has fewer replicas than min-replicas-to-write.\n' +
+    'a master without a replica is down, or a master is busy with a script, is loading,\n' +
+    'cannot write to disk, has reached maxclients or has fewer replicas than min-replicas-to-write.\n' +
     'If no broker is available, it shows what the proxies know, and also exits with code 3.',
   flags: [PROXY_FLAG, ...BROKER_FLAGS],
   examples: [
@@ -89,9 +92,13 @@ async function showStatus(call: Call): Promise<number> {
 
 /** Converts a cluster for `--json`. A shard names its servers instead of containing them. */
 export function toClusterJson(cluster: ClusterSummary): unknown {
-  const shards = cluster.shards.map(({ id, master, replica, traffic }) => {
+  const shards = cluster.shards.map(({ id, master, replicas, traffic }) => {
     const { address, slots, keyCount, memoryBytes, maxMemoryBytes, lagMs } = master;
-    const servers = { master: address, replica: replica?.address ?? null };
+    const servers = {
+      master: address,
+      replicas: replicas.map((replica) => replica.address),
+      inSyncReplicas: replicas.flatMap((replica) => (replica.isInSync ? replica.address : [])),
+    };
     return { id, slots, ...servers, keyCount, memoryBytes, maxMemoryBytes, lagMs, traffic };
   });
   return { ...cluster, shards };
@@ -156,9 +163,9 @@ function formatBrokers({ brokers }: Status, { columns }: TextStyle): string[] {
 
 function formatMargin({ margin, clusters }: Status, { columns }: TextStyle): string[] {
   if (margin === null || clusters.length === 0) return [];
-  const counts = margin.components.map(
-    ({ kind, up, total }) => `${kind === 'etcd' ? kind : `${kind}s`} ${up}/${total}`,
-  );
+  const counts = margin.components
+    .filter(({ kind, total }) => kind !== 'replica' || total > 0)
+    .map(({ kind, up, total }) => `${kind === 'etcd' ? kind : `${kind}s`} ${up}/${total}`);
   return [
     ...wrap('margin   ', margin.summary, columns),
     ...wrap(INDENT, counts.join(', '), columns),
@@ -181,6 +188,39 @@ function formatBackup({ backup }: ClusterStatus): string {
   return `${isStale ? 'stale' : report.mode}, newest point ${formatDuration(ageMs)} ago, in ${report.location}${error}`;
 }
 
+function describeShape(
+  { name, shape, shards, spareServers, blocker }: ClusterStatus,
+  { problems }: Status,
+): string[] {
+  if (shape === null) return [];
+  const { layout, replicas, plannedShardCount } = shape;
+  const isUnknown = problems.some(
+    ({ code, cluster }) => cluster === name && (code === 'AUTH_REQUIRED' || code === 'TLS_FAILED'),
+  );
+  const groups = [...groupBy(shards, (shard) => formatReplicaSync(shard, replicas))];
+  const sync =
+    replicas === 0
+      ? 'no host can fail: its slots would be unavailable until it returns'
+      : isUnknown
+        ? 'not all replicas could be checked'
+        : groups
+            .map(
+              ([text, group]) =>
+                `${text} in ${groups.length === 1 ? 'every shard' : nameShards(group)}`,
+            )
+            .join('; ');
+  const spares =
+    spareServers.length === 0 ? '' : `; ${formatAmount(spareServers.length, 'spare server')}`;
+  const lines = [`${sync}${spares}${layout === 'chunks' ? '; laid out in chunks' : ''}`];
+  if (plannedShardCount === null) return lines;
+  const state =
+    blocker === null ? `follow it with "undermoon cluster scale ${name}"` : `blocked: ${blocker}`;
+  return [
+    ...lines,
+    `changing to ${formatShape({ shards: plannedShardCount, replicas })}; ${state}`,
+  ];
+}
+
 function formatCluster(cluster: ClusterStatus, status: Status, style: TextStyle): string[] {
   const { name, isHealthy, problems, migrations } = cluster;
   const health = isHealthy
@@ -189,7 +229,12 @@ function formatCluster(cluster: ClusterStatus, status: Status, style: TextStyle)
   const own = status.problems.filter(({ subject }) => subject === name);
   const texts = new Set(own.flatMap(({ code }) => getProblemKind(code).caveat ?? []));
   const caveats = [...texts].toSorted().map((text) => `; ${paint(text, 'caution', style)}`);
-  const lines = [`cluster  ${name}: ${health}${caveats.join('')}`, INDENT + formatTotals(cluster)];
+  const lines = [
+    `cluster  ${name}: ${health}${caveats.join('')}`,
+    ...[formatTotals(cluster), ...describeShape(cluster, status)].flatMap((text) =>
+      wrap(INDENT, text, style.columns),
+    ),
+  ];
   if (migrations.length === 0) return lines;
   const slotCount = migrations.reduce((sum, migration) => sum + migration.slotCount, 0);
   const percent = Math.floor(getCompletedFraction(migrations) * 100);

@@ -1,6 +1,8 @@
 import {
+  formatShape,
   getProxyHealth,
   isUnresponsive,
+  isUnused,
   type ClusterSummary,
   type ProxyStatus,
   type ShardMember,
@@ -17,6 +19,8 @@ interface Column<Row> {
   readonly format: (row: Row, style: TableStyle) => string;
 }
 
+/** More servers than this are counted instead of listed. */
+const SERVERS_LISTED_MAX = 4;
 /** Longer lists of slot ranges are summarized. */
 const SLOTS_WIDTH_MAX = 13;
 
@@ -24,7 +28,10 @@ const SHARD_COLUMNS = {
   SHARD: { format: ({ id }) => `${id}` },
   SLOTS: { format: ({ master }) => formatSlotRanges(master) },
   MASTER: { format: ({ master }, style) => formatServer(master, style) },
-  REPLICA: { format: ({ replica }, style) => formatServer(replica, style) },
+  REPLICAS: {
+    format: ({ replicas }, style) =>
+      replicas.map((each) => formatServer(each, style)).join('\n') || '-',
+  },
   LAG: { isNumeric: true, format: formatLag },
   KEYS: { isNumeric: true, format: ({ master }) => formatCount(master.keyCount) },
   MEMORY: { isNumeric: true, format: ({ master }, style) => formatMemory(master, style) },
@@ -50,9 +57,11 @@ export type ShardColumn = keyof typeof SHARD_COLUMNS;
 
 /** Formats the totals of a cluster in one line. */
 export function formatTotals(cluster: ClusterSummary): string {
-  const { shards, keyCount, memoryBytes, clientCount, traffic } = cluster;
+  const { shape, shards, keyCount, memoryBytes, clientCount, traffic } = cluster;
   return [
-    formatAmount(shards.length, 'shard'),
+    shape?.plannedShardCount === null
+      ? formatShape({ shards: shards.length, replicas: shape.replicas })
+      : formatAmount(shards.length, 'shard'),
     keyCount !== null && `${formatAmount(keyCount, 'key')}, ${formatBytes(memoryBytes)}`,
     clientCount > 0 && formatAmount(clientCount, 'connection'),
     traffic !== null && `${formatCount(traffic.opsPerSecond)} ops/s`,
@@ -63,13 +72,18 @@ export function formatTotals(cluster: ClusterSummary): string {
     .join(', ');
 }
 
-/** Formats one line per shard, below a heading. */
+/** Formats one line per shard, below a heading. With the column `REPLICAS`, each further replica adds a line. */
 export function formatShardTable(
   shards: readonly ShardView[],
   head: readonly ShardColumn[],
   style: TableStyle,
 ): string[] {
-  return formatColumns(SHARD_COLUMNS, head, shards, style);
+  const hasReplicas = shards.some(({ replicas }) => replicas.length > 0);
+  const columns = head.filter((name) => hasReplicas || (name !== 'REPLICAS' && name !== 'LAG'));
+  const LAG = head.includes('REPLICAS')
+    ? { isNumeric: true, format: formatLags }
+    : SHARD_COLUMNS.LAG;
+  return formatColumns({ ...SHARD_COLUMNS, LAG }, columns, shards, style);
 }
 
 /** Formats one line per proxy, below a heading. */
@@ -95,14 +109,26 @@ function formatSlotRanges({ slots, slotCount }: ShardMember): string {
   return slots.length <= SLOTS_WIDTH_MAX ? slots : `${slotCount} slots`;
 }
 
-function formatServer(server: ShardMember | null, style: TableStyle): string {
-  if (server === null) return '-';
+function formatServer(server: ShardMember, style: TableStyle): string {
   return isUnresponsive(server) ? paint(server.address, 'bad', style) : server.address;
 }
 
-function formatLag({ master, replica }: ShardView, style: TableStyle): string {
-  if (replica === null || isUnresponsive(replica))
-    return paint(replica?.condition ?? 'down', 'bad', style);
+/** Shows the replica that is worst off. */
+function formatLag({ master, replicas }: ShardView, style: TableStyle): string {
+  const worst =
+    replicas.find(isUnresponsive) ??
+    replicas.find((each) => !each.isInSync && !each.isIncoming) ??
+    replicas[0];
+  return worst === undefined ? '-' : formatReplicaLag(master, worst, style);
+}
+
+function formatLags({ master, replicas }: ShardView, style: TableStyle): string {
+  return replicas.map((replica) => formatReplicaLag(master, replica, style)).join('\n') || '-';
+}
+
+function formatReplicaLag(master: ShardMember, replica: ShardMember, style: TableStyle): string {
+  if (isUnresponsive(replica)) return paint(replica.condition ?? 'down', 'bad', style);
+  if (replica.isIncoming) return 'joining';
   if (isUnresponsive(master)) return '-';
   if (replica.lagging) return paint('lagging', 'caution', style);
   if (replica.isOutOfSync || replica.replication?.isLinkUp === false) {
@@ -120,10 +146,11 @@ function formatMemory(master: ShardMember, style: TableStyle): string {
 }
 
 /** Servers on the host of their proxy are shown by port. */
-function formatServers({ address: proxy, nodes }: ProxyStatus): string {
-  return nodes
-    .map(({ address }) =>
-      getAddressHost(address) === getAddressHost(proxy) ? `:${getAddressPort(address)}` : address,
-    )
-    .join(' ');
+function formatServers({ address: proxy, cluster, nodes }: ProxyStatus): string {
+  const spareCount = cluster === null ? 0 : nodes.filter(isUnused).length;
+  const names = nodes.map(({ address }) =>
+    getAddressHost(address) === getAddressHost(proxy) ? `:${getAddressPort(address)}` : address,
+  );
+  const text = names.length > SERVERS_LISTED_MAX ? `${names.length} servers` : names.join(' ');
+  return spareCount === 0 ? text : `${text} (${spareCount} spare)`;
 }

@@ -11,7 +11,7 @@ function node(port: number, peer: number, shard: number, slots = ''): NodeStatus
   return {
     address: address(port),
     role,
-    peer: address(peer),
+    peers: [address(peer)],
     shard,
     slots,
     slotCount: slots === '' ? 0 : 8192,

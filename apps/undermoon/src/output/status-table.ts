@@ -2,6 +2,7 @@ import {
   formatSlotsWithMigrations,
   getProxyHealth,
   isUnresponsive,
+  isUnused,
   type NodeStatus,
   type ProxyHealth,
   type ProxyStatus,
@@ -94,7 +95,9 @@ function formatNodeCells(proxy: ProxyStatus, node: NodeStatus, style: TableStyle
   }
   const role = isUnresponsive(node)
     ? paint(node.condition ?? 'unreachable', 'bad', style)
-    : node.role;
+    : isUnused(node)
+      ? paint('spare', 'faint', style)
+      : node.role;
   return [String(node.shard ?? ''), role, formatSlotsWithMigrations(node.slots, node.migrations)];
 }
 

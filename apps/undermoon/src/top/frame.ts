@@ -113,10 +113,6 @@ function formatClusters(
   }
   return clusters.flatMap((cluster) => {
     const { shards } = cluster;
-    // A proxy in upstream mode reports no replicas.
-    const columns = COLUMNS.filter(
-      (name) => name !== 'LAG' || shards.some(({ master }) => master.peer !== null),
-    );
     const rates = formatRates(cluster).slice(0, shardRows - 2);
     const left = shardRows - rates.length;
     const shown = shards.length <= left ? shards : shards.toSorted(byUrgency).slice(0, left - 1);
@@ -125,7 +121,7 @@ function formatClusters(
     return [
       '',
       formatTitle(cluster),
-      ...formatShardTable(shown, columns, style),
+      ...formatShardTable(shown, COLUMNS, style),
       ...hint,
       ...rates,
     ];
@@ -147,9 +143,11 @@ function formatRates({ errors, commands }: ClusterView): string[] {
 }
 
 function byUrgency(a: ShardView, b: ShardView): number {
-  const rank = ({ master, replica }: ShardView): number => {
+  const rank = ({ master, replicas }: ShardView): number => {
     if (isUnresponsive(master) || master.isFull || master.mode === 'waiting') return 2;
-    return replica === null || isUnresponsive(replica) || replica.isOutOfSync ? 1 : 0;
+    return replicas.some((each) => isUnresponsive(each) || (each.isOutOfSync && !each.isIncoming))
+      ? 1
+      : 0;
   };
   return rank(b) - rank(a) || (b.traffic?.opsPerSecond ?? 0) - (a.traffic?.opsPerSecond ?? 0);
 }

@@ -14,12 +14,13 @@ function createShard(number: number, isReplicaDown = false): ShardView {
     maxMemoryBytes: 2 ** 31,
     lagMs: 0,
     requiresAuth: false,
+    isInSync: true,
     replication: { isLinkUp: true },
   } as ShardMember;
   return {
     id: number,
     master: server,
-    replica: isReplicaDown ? { ...server, replication: null } : server,
+    replicas: [isReplicaDown ? { ...server, replication: null } : server],
     traffic: { opsPerSecond: number * 1000, errorsPerSecond: 0, p50Ms: 0.25, p99Ms: 12.3 },
   };
 }

@@ -1,7 +1,7 @@
+import { formatShape } from '@undermoon/admin';
 import type { LocalCluster, LocalProcess } from '@undermoon/local-cluster';
 import { quoteForShell } from '@undermoon/runtime';
 
-import { formatShape } from '../output/shape-plan.ts';
 import { formatConnectInfo, type ConnectInfo } from './connect-info.ts';
 
 /** A listening process. */

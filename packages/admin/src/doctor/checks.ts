@@ -8,12 +8,14 @@ import {
 } from '@undermoon/cluster-meta';
 import { formatDuration, groupBy } from '@undermoon/runtime';
 
-import { listIrreplaceable } from '../status/margin.ts';
+import { describeBareCluster } from '../status/margin.ts';
 import { sum } from '../status/rates.ts';
 import type { CheckName, ProblemCode, SeverityOf, WarningCode } from '../status/problem-codes.ts';
 import { createProblem, nameFirst, type Problem } from '../status/problem.ts';
-import { isDevelopmentSetup, listProxyPairs } from '../status/redundancy.ts';
-import { getProxyHealth, isSpare, type ProxyStatus, type Snapshot } from '../status/snapshot.ts';
+import { isDevelopmentSetup } from '../status/redundancy.ts';
+import { getShape, listServers, listShards, type Shard } from '../status/shards.ts';
+import { getProxyHealth, isSpare, isUnused, type Snapshot } from '../status/snapshot.ts';
+import { listIrreplaceable, listSpareServers } from '../status/spares.ts';
 
 interface Located {
   readonly address: string;
@@ -27,7 +29,7 @@ interface Evidence {
   readonly snapshot: Snapshot;
   /** The proxies that have reported, including spares, which can join a cluster at any time. */
   readonly proxies: readonly Proxy[];
-  /** The Redis servers of clusters that their proxies have reported on. */
+  /** The Redis servers of shards that their proxies have reported on. */
   readonly servers: readonly Server[];
   /** The same servers a few seconds later. Empty unless a cluster has a continuous backup. */
   readonly laterServers: readonly Server[];
@@ -69,9 +71,14 @@ export function collectEvidence(snapshot: Snapshot, later?: Snapshot): Evidence 
   const proxies = snapshot.proxies.flatMap(({ address, cluster, report, isFailed }) =>
     report === undefined || isFailed ? [] : [{ ...report, address, cluster }],
   );
+  const unused = new Set(
+    snapshot.proxies.flatMap(({ nodes }) => nodes.filter(isUnused).map(({ address }) => address)),
+  );
   const servers = proxies.flatMap(({ cluster, servers: own }) =>
     own.flatMap(({ address, peer, role, usage }) =>
-      cluster === null || usage === null ? [] : [{ ...usage, address, peer, role, cluster }],
+      cluster === null || usage === null || unused.has(address)
+        ? []
+        : [{ ...usage, address, peer, role, cluster }],
     ),
   );
   const laterServers = later === undefined ? [] : collectEvidence(later).servers;
@@ -155,7 +162,7 @@ function checkPersistence({ servers }: Evidence): Outcome {
     (server) => describePersistence(server) === 'none' && server.evictionPolicy === 'noeviction',
   );
   const findings = reportPerCluster('NO_PERSISTENCE', 'warning', affected, (names, { cluster }) => [
-    `nothing is saved to disk by Redis server ${names}, so a shard is lost if both its servers stop`,
+    `nothing is saved to disk by Redis server ${names}, so a shard is lost if all its servers stop`,
     `Set "appendonly yes" in redis.conf and restart with "undermoon upgrade ${cluster}", or enable snapshots with "undermoon cluster config set ${cluster} save '3600 1'"`,
   ]);
   const isUnknown = modes.every((mode) => mode === 'unknown');
@@ -261,40 +268,71 @@ function checkMemory({ servers }: Evidence): Outcome {
 }
 
 function checkCapacity({ snapshot }: Evidence): Outcome {
-  const hosts = groupBy(listIrreplaceable(snapshot), ({ cluster, host }) => `${cluster} ${host}`);
-  const affected = [...hosts.values()].map(([{ cluster, host }]) => ({ address: host, cluster }));
-  const findings = reportPerCluster('NO_SPARE', 'warning', affected, (names, { cluster }) => [
-    `no spare could replace host ${names} in cluster ${cluster}, so a failover would leave shards without a replica`,
-    'Start a proxy with two Redis servers on another host, and run "undermoon proxy add <address> --redis <servers>". If the machines were joined, add one with "undermoon machine invite"',
-  ]);
-  const spares = snapshot.proxies.filter(isSpare);
+  const affected = listIrreplaceable(snapshot).map(({ cluster, host }) => ({
+    address: host,
+    cluster,
+  }));
+  const findings = reportPerCluster('NO_SPARE', 'warning', affected, (names, { cluster }) => {
+    const isChunks = getShape(snapshot, cluster).layout === 'chunks';
+    return [
+      `no spare could replace host ${names} in cluster ${cluster}, so its failure would leave shards with a replica less`,
+      `Start a proxy with ${isChunks ? 'two Redis servers' : 'as many Redis servers as that host has'} on another host, and run "undermoon proxy add <address> --redis <servers>". If the machines were joined, add one with "undermoon machine invite"`,
+    ];
+  });
+  const unused = listSpareServers(snapshot.proxies).filter(({ proxy }) => proxy.cluster !== null);
+  const spares =
+    count(snapshot.proxies.filter(isSpare).length, 'spare proxy', 'spare proxies') +
+    (unused.length === 0 ? '' : `, ${count(unused.length, 'spare server')} in clusters`);
   const caveat = snapshot.controlPlane ? '' : '; not checked with this token or broker';
-  return { summary: count(spares.length, 'spare proxy', 'spare proxies') + caveat, findings };
+  return { summary: spares + caveat, findings };
 }
 
 function checkPlacement({ snapshot }: Evidence): Outcome {
-  const chunks = listProxyPairs(snapshot);
-  const sharesHost = ([a, b]: readonly [ProxyStatus, ProxyStatus]): boolean =>
-    a.host === b.host || getAddressHost(a.address) === getAddressHost(b.address);
-  const colocated = isDevelopmentSetup(snapshot) ? [] : chunks.filter(sharesHost).map(([a]) => a);
-  const unbalanced = chunks
-    .filter((pair) => pair.every((proxy) => getProxyHealth(proxy) === 'ok'))
-    .flat()
-    .filter(({ nodes }) => nodes.every(({ role }) => role === 'master'));
+  const shards = listShards(snapshot.proxies);
+  const colocated = (isDevelopmentSetup(snapshot) ? [] : shards).flatMap((shard) => {
+    const shared = listServers(shard).find((server, index, all) =>
+      all
+        .slice(0, index)
+        .some(
+          ({ host, proxy }) =>
+            host === server.host || getAddressHost(proxy) === getAddressHost(server.proxy),
+        ),
+    );
+    return shared ? { address: shared.proxy, cluster: shard.cluster } : [];
+  });
+  const healthy = new Set(
+    snapshot.proxies.flatMap((proxy) => (getProxyHealth(proxy) === 'ok' ? proxy.address : [])),
+  );
+  const canBalance = (shard: Shard): boolean => {
+    const { displacedMasters, plannedShardCount } = getShape(snapshot, shard.cluster);
+    return (
+      plannedShardCount === null &&
+      displacedMasters.includes(shard.master.address) &&
+      listServers(shard).every(({ proxy }) => healthy.has(proxy))
+    );
+  };
+  const displaced = shards
+    .filter(canBalance)
+    .map(({ cluster, master }) => ({ address: master.address, cluster }));
   const findings = [
-    ...reportPerCluster('CHUNK_ON_ONE_HOST', 'warning', colocated, (names, { address }) => [
-      `masters and their replicas share a machine at proxy ${names}, so losing it loses both copies`,
+    ...reportPerCluster('SHARD_ON_ONE_HOST', 'warning', colocated, (names, { address }) => [
+      `two servers of a shard share a machine at proxy ${names}, so losing it loses both copies`,
       `Add a spare on another machine with "undermoon proxy add <address> --redis <servers>", then run "undermoon proxy failover ${address}"`,
     ]),
-    ...reportPerCluster('MASTERS_UNBALANCED', 'info', unbalanced, (names, { cluster }) => [
-      `both masters of a chunk are at proxy ${names}, as after a failover`,
+    ...reportPerCluster('MASTERS_UNBALANCED', 'info', displaced, (names, { cluster }) => [
+      `master ${names} took over from the preferred server of its shard, so the load may be uneven`,
       `Run "undermoon cluster balance ${cluster}"`,
     ]),
   ];
-  const members = chunks.flat();
+  const members = shards.flatMap(listServers);
   const zones = listDistinct(members.flatMap(({ zone }) => zone ?? []));
   const hosts = count(listDistinct(members.map(({ host }) => host)).length, 'host');
-  const summary = zones.length === 0 ? hosts : `${hosts} in ${count(zones.length, 'zone')}`;
+  const summary = [
+    zones.length === 0 ? hosts : `${hosts} in ${count(zones.length, 'zone')}`,
+    ...snapshot.clusters
+      .filter((name) => getShape(snapshot, name).replicas === 0)
+      .map(describeBareCluster),
+  ].join('; ');
   return { summary: members.length === 0 ? null : summary, findings };
 }
 
@@ -304,7 +342,7 @@ function checkConfiguration({ servers }: Evidence): Outcome {
   const compare = (name: string, read: (server: Server) => unknown): Problem[] => {
     const affected = servers.flatMap((server) => {
       const peer = byAddress.get(server.peer ?? '');
-      const differs = peer !== undefined && server.address < peer.address;
+      const differs = peer !== undefined && server.role === 'replica';
       return differs && read(server) !== read(peer) ? [{ ...server, other: peer }] : [];
     });
     return reportPerCluster('SHARD_SETTINGS_DIFFER', 'warning', affected, (names, first) => [

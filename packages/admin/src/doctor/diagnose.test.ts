@@ -59,7 +59,7 @@ it('finds missing spares, and replicas on the host of their master', () => {
   const controlPlane = { members: [], failureQuorum: 1, usesSpares: true, etcd: null };
   expect(listFindings({ ...snapshot, proxies, controlPlane })).toEqual([
     'capacity warning NO_SPARE',
-    'placement warning CHUNK_ON_ONE_HOST',
+    'placement warning SHARD_ON_ONE_HOST',
   ]);
 });
 

@@ -63,7 +63,7 @@ it('derives rates from the clocks of the proxies, and percentiles from merged hi
     keyCount: 20,
     traffic: { opsPerSecond: 975, errorsPerSecond: 4, p99Ms: 75 },
     shards: [
-      { id: 1, traffic: { opsPerSecond: 980, p50Ms: 0.75 }, replica: { host: 'host-2' } },
+      { id: 1, traffic: { opsPerSecond: 980, p50Ms: 0.75 }, replicas: [{ host: 'host-2' }] },
       { id: 2, traffic: { opsPerSecond: 20, p50Ms: 75 } },
     ],
   });

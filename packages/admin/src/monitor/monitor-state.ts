@@ -16,6 +16,7 @@ import {
   type Snapshot,
 } from '../status/snapshot.ts';
 import { computeRates, sum, type ProxyRates } from '../status/rates.ts';
+import { getShape } from '../status/shards.ts';
 import { summarizeCluster } from '../status/summarize.ts';
 import type { MigrationView, MonitorView } from '../status/view.ts';
 
@@ -133,7 +134,12 @@ export class MonitorState {
       const migrations = getRunningMigrations({ ...snapshot, proxies }, name).map((migration) =>
         this.#estimate(migration, time, baselines),
       );
-      const summary = summarizeCluster(name, proxies, (proxy) => this.#proxies.get(proxy)?.rates);
+      const summary = summarizeCluster(
+        name,
+        getShape(snapshot, name),
+        proxies,
+        (proxy) => this.#proxies.get(proxy)?.rates,
+      );
       return { ...summary, migrations };
     });
     this.#baselines = baselines;

@@ -63,5 +63,5 @@ function summarize(
     proxies: new Map([[address, toObservation(report)]]),
   });
   const rates = computeRates(before, report);
-  return { ...summarizeCluster(cluster, [proxy], () => rates), migrations: [] };
+  return { ...summarizeCluster(cluster, null, [proxy], () => rates), migrations: [] };
 }

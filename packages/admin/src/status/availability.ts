@@ -4,32 +4,46 @@ import { SLOT_COUNT } from '@undermoon/slots';
 
 import { getProblemKind } from './problem-codes.ts';
 import { createProblem, type Problem, type ProblemDetails } from './problem.ts';
+import { ADD_SPARE, findDownShards, findMissingReplicas } from './shard-problems.ts';
+import { getShape, listServers, listShards, type Shard } from './shards.ts';
 import {
   findBlockingCondition,
   findReplicationProblem,
+  isSpare,
   isUnresponsive,
+  isUnused,
   isWaiting,
   type NodeStatus,
   type ProxyStatus,
+  type ShapeInfo,
   type Snapshot,
 } from './snapshot.ts';
+import { isChunkSpare, listSpareServers, type SpareServer } from './spares.ts';
 import { findSyncFailures } from './sync-failures.ts';
 
 /** What the system can do by itself. It affects only the advice, not which problems are found. */
 export interface FailoverConditions {
   readonly canFailOver: boolean;
-  readonly hasSpare: boolean;
+  /** The spare proxies of the installation. */
+  readonly spares: readonly ProxyStatus[];
 }
 
 interface ClusterConditions extends FailoverConditions {
+  readonly layout: ShapeInfo['layout'];
+  readonly spareServers: readonly SpareServer[];
+  /** The shard of each of the cluster's Redis servers. */
+  readonly shards: ReadonlyMap<string, Shard>;
   /** The cluster's Redis servers that do not reply, or that get no traffic after a restart. */
-  readonly down: ReadonlySet<string | null>;
+  readonly down: ReadonlySet<string>;
   /** The cluster's Redis servers that cannot write to disk. */
-  readonly unwritable: ReadonlySet<string | null>;
+  readonly unwritable: ReadonlySet<string>;
 }
 
-const ADD_SPARE =
-  'add a spare with "undermoon proxy add <address> --redis <servers>" (a joined machine with "undermoon machine invite")';
+const OUTAGE_CODES: ReadonlySet<string> = new Set([
+  'PROXY_UNREACHABLE',
+  'PROXY_FAILED',
+  'MASTER_UNREACHABLE',
+]);
 const CHECK_COORDINATOR =
   'If this lasts, check that a coordinator can reach the proxy and a working broker';
 // After a failed snapshot, Redis rejects writes until the next one, which may not be due for an hour.
@@ -42,34 +56,63 @@ const FREE_DISK =
 export function findAvailabilityProblems(
   snapshot: Snapshot,
   cluster: ClusterName,
-  conditions: FailoverConditions = { canFailOver: true, hasSpare: true },
+  conditions: FailoverConditions = { canFailOver: true, spares: snapshot.proxies.filter(isSpare) },
 ): Problem[] {
   const proxies = snapshot.proxies.filter((proxy) => proxy.cluster === cluster);
   const blocked = snapshot.blocked.filter((failover) => failover.cluster === cluster);
-  const findServers = (isMatch: (node: NodeStatus) => boolean): Set<string | null> =>
+  const findServers = (isMatch: (node: NodeStatus) => boolean): Set<string> =>
     new Set(proxies.flatMap(({ nodes }) => nodes.filter(isMatch).map(({ address }) => address)));
   const down = findServers((node) => isUnresponsive(node) || node.hasDataLoss);
   const unwritable = findServers((node) => node.hasSaveError);
+  const shape = getShape(snapshot, cluster);
+  const shards = listShards(proxies);
+  const known = {
+    ...conditions,
+    layout: shape.layout,
+    spareServers: listSpareServers([...proxies, ...conditions.spares]),
+    shards: new Map(
+      shards.flatMap((shard) => listServers(shard).map(({ address }) => [address, shard])),
+    ),
+    down,
+    unwritable,
+  };
+  const found = proxies.flatMap((proxy) => {
+    const isBlocked = blocked.some(({ address }) => address === proxy.address);
+    return findProxyProblems(proxy, {
+      ...known,
+      canFailOver: conditions.canFailOver && !isBlocked,
+    });
+  });
+  const lost = new Set(
+    found.flatMap(({ code, subject }) => (OUTAGE_CODES.has(code) ? subject : [])),
+  );
+  const unblocked = shards.filter(({ master }) =>
+    blocked.every(({ node }) => node !== master.address),
+  );
   const problems = [
     ...findSlotProblems(proxies, cluster),
     ...blocked.map(describeBlockedFailover),
+    ...findDownShards(unblocked, lost, snapshot.controlPlane?.usesSpares !== false),
     ...findSyncFailures(proxies),
-    ...proxies.flatMap((proxy) => {
-      const isBlocked = blocked.some(({ address }) => address === proxy.address);
-      const canFailOver = conditions.canFailOver && !isBlocked;
-      return findProxyProblems(proxy, { ...conditions, canFailOver, down, unwritable });
-    }),
+    ...found,
+    ...findMissingReplicas(shards, shape),
   ];
   return problems.map((problem) => ({ ...problem, cluster }));
 }
 
 /** Explains what a failed proxy needs before it is used again. */
-export function findFailedProxyProblem({ address, cluster, epoch, nodes }: ProxyStatus): Problem {
+export function findFailedProxyProblem(
+  { address, cluster, epoch, nodes }: ProxyStatus,
+  shards?: ClusterConditions['shards'],
+): Problem {
   const masters = nodes.flatMap((node) =>
-    findReplicationProblem(node) === null ? [] : (node.peer ?? []),
+    node.role === 'master' || findReplicationProblem(node) === null ? [] : node.peers,
   );
+  const alone = masters.filter((master) => !hasInSyncReplica(shards?.get(master)));
   const exposed =
-    masters.length > 0 ? `, which leaves ${masters.join(' and ')} without a replica` : '';
+    masters.length === 0
+      ? ''
+      : `, which leaves ${alone.length > 0 ? `${alone.join(' and ')} without a replica` : `${masters.join(' and ')} with fewer replicas`}`;
   const impact = cluster === null ? ', and no cluster uses it' : exposed;
   const create = (fix: string, remediation: string | null = null): Problem =>
     createProblem('PROXY_FAILED', 'warning', address, {
@@ -94,6 +137,10 @@ export function findFailedProxyProblem({ address, cluster, epoch, nodes }: Proxy
     `To reuse it now, run "undermoon proxy add ${address}"`,
     'It is reachable again, and will be reused once it has stayed healthy for a while',
   );
+}
+
+function hasInSyncReplica(shard: Shard | undefined): boolean {
+  return shard?.replicas.some(({ isInSync }) => isInSync) === true;
 }
 
 function findSlotProblems(proxies: readonly ProxyStatus[], cluster: ClusterName): Problem[] {
@@ -129,15 +176,16 @@ function describeBlockedFailover(failover: BlockedFailover): Problem {
 function findProxyProblems(proxy: ProxyStatus, conditions: ClusterConditions): Problem[] {
   const { address, epoch, desiredEpoch } = proxy;
   const label = `proxy ${address}`;
-  if (proxy.isFailed) return [findFailedProxyProblem(proxy)];
+  if (proxy.isFailed) return [findFailedProxyProblem(proxy, conditions.shards)];
   const denied = findAccessProblem(proxy, label, 'UNDERMOON_CONTROL_PASSWORD');
   if (denied !== null) return [denied];
-  const hasSlots = proxy.nodes.some(({ slotCount }) => slotCount > 0);
+  const nodes = proxy.nodes.filter((node) => !isUnused(node));
+  const hasSlots = nodes.some(({ slotCount }) => slotCount > 0);
   if (epoch === null) {
     return [
       createProblem('PROXY_UNREACHABLE', hasSlots ? 'critical' : 'warning', address, {
         message: `${label} is unreachable`,
-        ...adviseOnOutage(proxy, proxy.nodes, conditions),
+        ...adviseOnOutage(proxy, nodes, conditions),
       }),
     ];
   }
@@ -156,7 +204,7 @@ function findProxyProblems(proxy: ProxyStatus, conditions: ClusterConditions): P
       }),
     );
   }
-  for (const node of proxy.nodes) {
+  for (const node of nodes) {
     const problem =
       findResetProblem(node) ??
       findBlockedServerProblem(proxy, node) ??
@@ -199,22 +247,36 @@ function findAccessProblem(
 
 /** `lost` is the servers of the proxy that are unavailable. */
 function adviseOnOutage(
-  { address, cluster, epoch, isReported, isDrained, nodes }: ProxyStatus,
+  proxy: ProxyStatus,
   lost: readonly NodeStatus[],
-  { canFailOver, hasSpare, down }: ClusterConditions,
+  conditions: ClusterConditions,
 ): Pick<Problem, 'remediation' | 'fix'> {
+  const { address, cluster, epoch, isReported, isDrained, nodes } = proxy;
+  const { canFailOver, layout, shards, down } = conditions;
   const isMasterLost = lost.some(({ role }) => role === 'master');
   // To a running proxy, a master that a command blocks looks like a dead one. A replica exits on a disk error.
   const cause = isMasterLost
     ? `If it is running, a slow command may block it: see "undermoon slowlog ${cluster}"`
     : 'If it has exited, check its log and its disk space';
   const start = `Start it, or restore connectivity${epoch === null ? '' : `. ${cause}`}`;
-  const peers = lost.map(({ peer }) => peer);
-  // A spare comes up empty, so it helps only once the other server of the shard is a working master.
+  const peers = lost.flatMap((node) => node.peers);
+  const hasSpare = hasReplacement(lost, conditions);
+  // A spare comes up empty, so it helps only once another server of the shard is a working master.
   if (!canFailOver || peers.every((peer) => down.has(peer)))
     return { remediation: null, fix: start };
+  const fix = hasSpare || isDrained ? start : `${start}. If it is gone for good, ${ADD_SPARE}`;
+  if (!isMasterLost && layout === 'shards') {
+    const isProtected = lost.every((node) => hasInSyncReplica(shards.get(node.address)));
+    const state = isProtected
+      ? 'with fewer replicas'
+      : 'without a replica, and cannot be failed over';
+    const repair = hasSpare && !isDrained ? '. If it stays down, a spare server replaces it' : '';
+    const masters =
+      peers.length === 1 ? `Its master ${peers.join()} continues` : 'Its masters continue';
+    return { remediation: `${masters} ${state}${repair}`, fix };
+  }
   if (!isMasterLost && nodes.some(({ role }) => role === 'master')) {
-    // A proxy is replaced only once it has no masters.
+    // The proxy of a chunk is replaced only once it has no masters.
     const remediation = `Its master ${peers.join()} continues without a replica, and cannot be failed over`;
     if (!hasSpare) return { remediation, fix: `${start}. If it is gone for good, ${ADD_SPARE}` };
     return {
@@ -222,7 +284,6 @@ function adviseOnOutage(
       fix: `${start}. To replace its proxy now, run "undermoon proxy failover ${address}"`,
     };
   }
-  const fix = hasSpare || isDrained ? start : `${start}. If it is gone for good, ${ADD_SPARE}`;
   if (!isMasterLost && (isDrained || !hasSpare)) return { remediation: null, fix };
   const action = isMasterLost ? 'fail over to the replica' : 'replace the proxy with a spare';
   const remediation = isReported
@@ -231,15 +292,29 @@ function adviseOnOutage(
   return { remediation, fix };
 }
 
+function hasReplacement(
+  lost: readonly NodeStatus[],
+  { layout, spares, spareServers, shards }: ClusterConditions,
+): boolean {
+  if (layout === 'chunks') return spares.some(isChunkSpare);
+  const hasHost = ({ address }: NodeStatus): boolean => {
+    const shard = shards.get(address);
+    const others = shard ? listServers(shard).filter((each) => each.address !== address) : [];
+    return spareServers.some(({ proxy }) => others.every(({ host }) => host !== proxy.host));
+  };
+  return spareServers.length >= lost.length && lost.every(hasHost);
+}
+
 function findBlockedServerProblem(proxy: ProxyStatus, node: NodeStatus): Problem | null {
-  const { address, role, slotCount } = node;
+  const { address, peers, role, slotCount } = node;
   const condition = findBlockingCondition(node);
   if (condition === null) return null;
   const severity = slotCount > 0 ? 'critical' : 'warning';
   if (condition === 'loading') {
     return createProblem('SERVER_LOADING', severity, address, {
       message: `Redis ${role} ${address} is loading its data and replies LOADING`,
-      remediation: role === 'master' ? 'It is failed over if its replica is in sync' : null,
+      remediation:
+        role === 'master' && peers.length > 0 ? 'It is failed over if a replica is in sync' : null,
       fix: 'Wait for it. Restarting it would begin the loading again',
     });
   }
@@ -277,13 +352,14 @@ function findServerProblem(
   node: NodeStatus,
   conditions: ClusterConditions,
 ): Problem | null {
-  const { address, role, peer, replication } = node;
+  const { address, role, replication } = node;
+  const master = role === 'replica' ? (node.peers[0] ?? null) : null;
   const label = `Redis server ${address}`;
   const reported = proxy.report?.servers.find((server) => server.address === address);
   if (reported?.state === 'unsafe-replication') {
     return createProblem('REPLICATION_UNSAFE', 'warning', address, {
       message: `Redis replica ${address} is not used: ${reported.reason}`,
-      fix: 'Configure both servers of the shard as described in docs/reference/compatibility.md',
+      fix: 'Configure all servers of the shard as described in docs/reference/compatibility.md',
     });
   }
   const denied = findAccessProblem(node, label, 'UNDERMOON_BACKEND_PASSWORD');
@@ -298,31 +374,33 @@ function findServerProblem(
       ? createProblem('MASTER_UNREACHABLE', severity, address, details)
       : createProblem('REPLICA_UNREACHABLE', 'warning', address, details);
   }
-  if (replication.role !== role || replication.masterAddress !== peer) {
+  if (node.isIncoming) return null;
+  if (replication.role !== role || replication.masterAddress !== master) {
     return createProblem('WRONG_ROLE', severity, address, {
       message,
       remediation: 'Its proxy assigns the role as soon as that is safe',
       fix: `If this lasts, look for the reason in the log of proxy ${proxy.address}`,
     });
   }
-  if (node.lagging && !conditions.down.has(peer)) {
+  const isMasterDown = master !== null && conditions.down.has(master);
+  if (node.lagging && !isMasterDown) {
     const { maxLossSeconds: seconds } = node.lagging;
     const loss = seconds === 0 ? 'no acknowledged write' : `up to ${seconds} s of writes`;
     return createProblem('REPLICA_LAGGING', 'warning', address, {
       message: `${message}; a failover would lose ${loss}`,
       remediation: `It is catching up, and can be promoted until it ${seconds === 0 ? 'restarts or needs a full sync' : 'is more than failover_max_loss behind'}`,
-      fix: `If this lasts, check its load and its connection to ${peer}`,
+      fix: `If this lasts, check its load and its connection to ${master}`,
     });
   }
-  const details = conditions.down.has(peer)
+  const details = isMasterDown
     ? {
-        message: `Redis replica ${address} cannot replicate from its unavailable master ${peer}`,
+        message: `Redis replica ${address} cannot replicate from its unavailable master ${master}`,
         fix: 'Do not restart the replica: it may have the only copy of the data',
       }
     : {
         message,
         remediation: 'It is synchronizing with its master',
-        fix: `If this lasts, check its log, and that it can connect and log in to ${peer}`,
+        fix: `If this lasts, check its log, and that it can connect and log in to ${master}`,
       };
   return createProblem('REPLICA_OUT_OF_SYNC', 'warning', address, details);
 }
@@ -337,10 +415,11 @@ function findResetProblem({ address, reason, hasDataLoss, slotCount }: NodeStatu
 }
 
 function findServingProblem(proxy: ProxyStatus, node: NodeStatus): Problem | null {
-  const { address, peer } = node;
+  const { address, peers } = node;
+  const replicas = peers.join(' or ');
   if (node.hasDataLoss) {
     return createProblem('MASTER_RESTARTED', 'critical', address, {
-      message: `Redis server ${address} is not serving: it has restarted and may have less data than its replica ${peer}${node.reason === undefined ? '' : ` (${node.reason})`}`,
+      message: `Redis server ${address} is not serving: it has restarted and may have less data than its replica ${replicas}${node.reason === undefined ? '' : ` (${node.reason})`}`,
       remediation: 'It gets no traffic, so that it cannot overwrite the replica',
       fix:
         'Start the replica and its proxy if they are down. ' +
@@ -349,9 +428,11 @@ function findServingProblem(proxy: ProxyStatus, node: NodeStatus): Problem | nul
     });
   }
   if (!isWaiting(node)) return null;
+  const lease =
+    peers.length === 0 ? '' : `no lease from the proxy of its replica ${replicas}, and `;
   return createProblem('MASTER_NOT_SERVING', 'critical', address, {
-    message: `Redis server ${address} is not serving: it has no lease from the proxy of its replica ${peer}, and no confirmation from the broker that it may serve solo`,
-    remediation: 'Its proxy keeps requesting both',
+    message: `Redis server ${address} is not serving: it has ${lease}no confirmation from the broker that it may serve solo`,
+    remediation: `Its proxy keeps requesting ${peers.length === 0 ? 'it' : 'both'}`,
     fix: CHECK_COORDINATOR,
   });
 }
@@ -361,8 +442,8 @@ function describeSaveError(
   node: NodeStatus,
   { down, unwritable }: ClusterConditions,
 ): Problem {
-  const { address, peer, slotCount, condition } = node;
-  const canSwitch = slotCount > 0 && !down.has(peer) && !unwritable.has(peer);
+  const { address, peers, slotCount, condition } = node;
+  const canSwitch = slotCount > 0 && peers.some((peer) => !down.has(peer) && !unwritable.has(peer));
   const isRejecting = condition === 'write-error';
   const drain = `; meanwhile, "undermoon proxy drain ${proxy.address}" promotes its replicas`;
   return createProblem('DISK_WRITE_ERROR', slotCount === 0 ? 'warning' : 'critical', address, {

@@ -41,6 +41,7 @@ export function buildSnapshot(sources: SnapshotSources): Snapshot {
     epoch: layout.epoch,
     unreadiness,
     clusters: [...layout.clusters.keys()],
+    shapes: layout.shapes,
     proxies: known.map((assignment) => buildProxy(assignment, sources)),
     blocked,
     massFailures,
@@ -56,7 +57,7 @@ export function buildSnapshot(sources: SnapshotSources): Snapshot {
 
 /** The part of the sources that describes proxies. */
 interface ProxySources extends Pick<SnapshotSources, 'proxies' | 'servers'> {
-  readonly layout: Pick<Layout, 'clusters' | 'shards'>;
+  readonly layout: Pick<Layout, 'clusters' | 'shards' | 'shapes'>;
   readonly failures: Pick<Failures, 'failed' | 'reported'>;
 }
 
@@ -95,9 +96,13 @@ function buildNode(
   sources: ProxySources,
 ): NodeStatus {
   const { address, role, peers } = node;
-  const [peer] = peers;
+  const master = role === 'replica' ? peers[0] : undefined;
+  const shard = node.shard ?? sources.layout.shards.get(address) ?? null;
+  const isIncoming = sources.layout.shapes?.some(({ incomingServers }) =>
+    incomingServers.includes(address),
+  );
   const own = proxy.servers.get(address);
-  const other = peer && sources.proxies.get(peer.proxyAddress)?.servers.get(peer.nodeAddress);
+  const other = master && sources.proxies.get(master.proxyAddress)?.servers.get(master.nodeAddress);
   const direct = sources.servers?.get(address);
   const usage = direct?.usage ?? own?.usage ?? null;
   const owned = getOwnedSlots(node.slots);
@@ -106,8 +111,8 @@ function buildNode(
   return {
     address,
     role,
-    peer: peer?.nodeAddress ?? null,
-    shard: node.shard ?? sources.layout.shards.get(address) ?? null,
+    peers: peers.map(({ nodeAddress }) => nodeAddress),
+    shard,
     slots: formatSlots(owned),
     slotCount: countTaggedSlots(owned),
     migrations: getNodeMigrations(node.slots),
@@ -118,9 +123,10 @@ function buildNode(
     isOutOfSync: role === 'replica' && isOutOfSync(node, own, other),
     ...(isLagging &&
       config && { lagging: { maxLossSeconds: getLaggingLossSeconds(config, node.sync) } }),
+    ...(isIncoming === true && role === 'replica' && { isIncoming }),
     hasDataLoss: own?.state === 'data-loss',
     ...(own?.reason === undefined ? {} : { reason: own.reason }),
-    mode: peer === undefined ? null : mode,
+    mode: shard === null && peers.length === 0 ? null : mode,
     ...(own?.condition && { condition: own.condition }),
     ...(direct?.limitedBy && { limitedBy: direct.limitedBy }),
     hasSaveError: usage?.hasSaveError ?? false,

@@ -11,8 +11,10 @@ import { listCertificates } from './certificates.ts';
 import { takeFullSnapshot } from './inspector.ts';
 import { findMargin, type Margin } from './margin.ts';
 import { observeProxy } from './observe.ts';
+import { orElse } from './metadata.ts';
 import type { Problem } from './problem.ts';
 import { findClusterProblems, findProblems, needsAttention } from './problems.ts';
+import { getShape } from './shards.ts';
 import {
   getRunningMigrations,
   type CertificateStatus,
@@ -33,6 +35,8 @@ export interface ClusterStatus extends ClusterSummary {
   /** The messages of the problems that make it unhealthy. */
   readonly problems: readonly string[];
   readonly migrations: readonly RunningMigration[];
+  /** Why a change of shape may not finish by itself, or `null`. */
+  readonly blocker: string | null;
   /** `null` if the cluster has no archive. A stale backup does not affect `isHealthy`. */
   readonly backup: BackupStatus | null;
 }
@@ -69,13 +73,27 @@ export function getStatus(options: StatusOptions): Promise<Status> {
       takeFullSnapshot(broker, access),
     ]);
     const rates = sampleMs === 0 ? null : await measureRates(context, snapshot, sampleMs);
-    const clusters = snapshot.clusters.map((name) => {
+    const clusters = snapshot.clusters.map(async (name) => {
       const problems = findClusterProblems(snapshot, name);
       const migrations = getRunningMigrations(snapshot, name);
       const members = snapshot.proxies.filter(({ cluster }) => cluster === name);
-      const summary = summarizeCluster(name, members, (proxy) => rates?.get(proxy));
+      const summary = summarizeCluster(name, getShape(snapshot, name), members, (proxy) =>
+        rates?.get(proxy),
+      );
       const backup = snapshot.backups?.find(({ cluster }) => cluster === name) ?? null;
-      return { ...summary, isHealthy: problems.length === 0, problems, migrations, backup };
+      const isChanging = summary.shape?.plannedShardCount !== null;
+      const info = isChanging
+        ? await orElse(null, broker.clusterInfo(name), 'CLUSTER_NOT_FOUND')
+        : null;
+      const blocker = info?.shape?.blocker ?? null;
+      return {
+        ...summary,
+        isHealthy: problems.length === 0,
+        problems,
+        migrations,
+        blocker,
+        backup,
+      };
     });
     return {
       brokerVersion,
@@ -83,7 +101,7 @@ export function getStatus(options: StatusOptions): Promise<Status> {
       problems: findProblems(snapshot),
       margin: findMargin(snapshot),
       certificates: listCertificates(snapshot),
-      clusters,
+      clusters: await Promise.all(clusters),
       needsAttention: needsAttention(snapshot),
       snapshot,
     };

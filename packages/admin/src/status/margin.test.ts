@@ -19,7 +19,17 @@ function install(
   const assignments = layout.proxies.map((proxy, index) =>
     index < 2
       ? createLayout(2).proxies[index]!
-      : { ...proxy, cluster: null, nodes: proxy.nodes.map((node) => ({ ...node, peers: [] })) },
+      : {
+          ...proxy,
+          cluster: null,
+          nodes: proxy.nodes.map((node) => ({
+            ...node,
+            role: 'master' as const,
+            shard: undefined,
+            slots: [],
+            peers: [],
+          })),
+        },
   );
   const snapshot = observeLayout({ ...layout, proxies: assignments }, report);
   const members = (['etcd', 'broker', 'coordinator'] as const).flatMap((kind) =>

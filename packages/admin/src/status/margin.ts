@@ -1,15 +1,17 @@
 import type { ControlMember } from '@undermoon/broker-api/client';
-import { findMisfit, getAddressHost, type ServerUsage } from '@undermoon/cluster-meta';
+import { getAddressHost } from '@undermoon/cluster-meta';
 import { groupBy } from '@undermoon/runtime';
 
-import { createProblem, nameFirst, type Problem } from './problem.ts';
-import { listProxyPairs } from './redundancy.ts';
-import { findReplicationProblem, isSpare, type ProxyStatus, type Snapshot } from './snapshot.ts';
+import { nameFirst } from './problem.ts';
+import { sum } from './rates.ts';
+import { getShape, listServers, listShards, type Shard } from './shards.ts';
+import { isUnused, type ProxyStatus, type Snapshot } from './snapshot.ts';
+import { findUnusableSpares, listIrreplaceable, listSpareServers } from './spares.ts';
 
 /** The redundancy of one kind of component. */
 export interface ComponentMargin {
   readonly kind: ControlMember['kind'] | 'replica' | 'spare';
-  /** How many of `total` are running. Replicas must also be in sync, and spares usable. */
+  /** How many of `total` are running. Replicas must also be in sync. Spares are proxies with usable free servers. */
   readonly up: number;
   readonly total: number;
   /** The hosts that it cannot lose. For `spare`, those that no spare could replace, which is not an outage. */
@@ -22,6 +24,8 @@ export interface ComponentMargin {
 export interface Margin {
   /** Why the failure of one host could cause an outage, or `null` if any one may fail. */
   readonly risk: string | null;
+  /** Any this many hosts can fail together without an outage, from 0 to 2. */
+  readonly toleratedHostFailures: number;
   /** The answer in words, including missing spares. It starts in lower case and has no final period. */
   readonly summary: string;
   /** Without those that the installation does not use or the broker does not track. */
@@ -46,6 +50,8 @@ export function findMargin(snapshot: Snapshot): Margin | null {
   );
   if (!controlPlane || unreadiness !== null || differences.length > 0 || isLocked) return null;
   const { members, failureQuorum, usesSpares } = controlPlane;
+  // The components that the failure of two hosts could take down.
+  const fragile: (keyof typeof CONSEQUENCES)[] = [];
   const control = (['etcd', 'broker', 'coordinator'] as const).flatMap((kind) => {
     const own = members.filter((member) => member.kind === kind);
     if ((kind === 'etcd' ? own : members).length === 0) return [];
@@ -54,14 +60,54 @@ export function findMargin(snapshot: Snapshot): Margin | null {
     ];
     const hosts = own.filter(({ isUp }) => isUp).map(({ host }) => findHostName(proxies, host));
     const critical = hosts.filter((host) => hosts.filter((each) => each !== host).length < needed);
+    const sizes = [...groupBy(hosts, (host) => host).values()].map(({ length }) => length);
+    if (sum(sizes.toSorted((a, b) => b - a).slice(2)) < needed) fragile.push(kind);
     return toComponent(kind, hosts.length, own.length, critical, hosts.length >= needed);
   });
-  const components = [...control, assessReplicas(snapshot)];
-  if (usesSpares) components.push(assessSpares(snapshot));
-  return { ...describeMargin(components), components };
+  const shards = listShards(proxies);
+  const spares = usesSpares ? [assessSpares(snapshot)] : [];
+  const components = [...control, assessReplicas(snapshot, shards), ...spares];
+  const bare = snapshot.clusters.filter((name) => getShape(snapshot, name).replicas === 0);
+  const replicated = shards.filter(({ cluster }) => !bare.includes(cluster));
+  const { risks, notes } = describeWeaknesses([
+    ...control,
+    assessReplicas(snapshot, replicated),
+    ...spares,
+  ]);
+  const risk = [...bare.map(describeBareCluster), ...risks].join('; ') || null;
+  if (risk !== null) {
+    return { risk, toleratedHostFailures: 0, summary: [risk, ...notes].join('; '), components };
+  }
+  const copies = Math.min(...shards.map((shard) => listCopyHosts(shard).length));
+  const hasThreeCopies = shards.length > 0 && copies > 2;
+  const toleratedHostFailures = hasThreeCopies && fragile.length === 0 ? 2 : 1;
+  const parts = [
+    `any ${toleratedHostFailures === 2 ? 'two hosts' : 'one host'} can fail without an outage`,
+  ];
+  if (hasThreeCopies && fragile.length > 0) {
+    const effects = new Intl.ListFormat('en').format(fragile.map((kind) => CONSEQUENCES[kind]));
+    parts.push(`the data survives the loss of two, but that could leave ${effects}`);
+  }
+  const strict = shards.find(
+    (shard) =>
+      getShape(snapshot, shard.cluster).isStrict &&
+      listCopyHosts(shard).length - toleratedHostFailures < 2,
+  );
+  if (strict)
+    parts.push(
+      `cluster ${strict.cluster} (replicated_strict) could then reject writes until a replica is in sync`,
+    );
+  return { risk, toleratedHostFailures, summary: [...parts, ...notes].join('; '), components };
 }
 
-function describeMargin(components: readonly ComponentMargin[]): Omit<Margin, 'components'> {
+/** Says what it means that a cluster has no replicas. */
+export function describeBareCluster(cluster: string): string {
+  return `cluster ${cluster} has no replicas, so none of its hosts can fail without an outage`;
+}
+
+function describeWeaknesses(
+  components: readonly ComponentMargin[],
+): Record<'risks' | 'notes', string[]> {
   const weak = components
     .filter(({ isRedundant }) => !isRedundant)
     .map(({ kind, criticalHosts: all }) => {
@@ -74,12 +120,11 @@ function describeMargin(components: readonly ComponentMargin[]): Omit<Margin, 'c
     const cause = hosts === '' ? 'the installation has' : `losing ${hosts} would leave`;
     return effects.length === 0 ? [] : `${cause} ${new Intl.ListFormat('en').format(effects)}`;
   });
-  const risk = risks.join('; ') || null;
-  const parts = [risk ?? 'any one host can fail without an outage'];
-  if (components[0]?.kind === 'replica') parts.push('brokers and coordinators were not checked');
+  const notes =
+    components[0]?.kind === 'replica' ? ['brokers and coordinators were not checked'] : [];
   for (const { kind, hosts } of weak)
-    if (kind === 'spare') parts.push(`no spare could replace ${hosts}`);
-  return { risk, summary: parts.join('; ') };
+    if (kind === 'spare') notes.push(`no spare could replace ${hosts}`);
+  return { risks, notes };
 }
 
 function toComponent(
@@ -106,87 +151,34 @@ function findHostName(proxies: readonly ProxyStatus[], address: string): string 
   return other === undefined ? name : address;
 }
 
-function assessReplicas({ proxies }: Snapshot): ComponentMargin {
-  const servers = proxies.flatMap(({ host, epoch, isFailed, nodes }) =>
-    nodes.map((node) => {
-      const isUp = epoch !== null && !isFailed && !node.hasDataLoss;
-      return { host, node, isInSync: isUp && findReplicationProblem(node) === null };
-    }),
-  );
-  const hosts = new Map(
-    servers.map(({ node, host, isInSync }) => [node.address, isInSync ? [host] : []]),
-  );
-  const shards = servers.flatMap(({ node: { role, address, peer } }) =>
-    role === 'master' && peer !== null
-      ? [[address, peer].flatMap((each) => hosts.get(each) ?? [])]
-      : [],
-  );
-  const critical = shards.filter((copies) => new Set(copies).size === 1).flat();
-  const up = shards.filter((copies) => copies.length === 2).length;
+/** Lists the distinct hosts that have all data of a shard. */
+function listCopyHosts(shard: Shard): string[] {
+  return [...new Set(listServers(shard).flatMap(({ host, isInSync }) => (isInSync ? host : [])))];
+}
+
+function assessReplicas(snapshot: Snapshot, shards: readonly Shard[]): ComponentMargin {
+  const getDesired = ({ cluster }: Shard): number => getShape(snapshot, cluster).replicas;
+  const countInSync = (shard: Shard): number =>
+    shard.master.isInSync
+      ? Math.min(getDesired(shard), shard.replicas.filter(({ isInSync }) => isInSync).length)
+      : 0;
+  const copies = shards.map(listCopyHosts);
   return toComponent(
     'replica',
-    up,
-    shards.length,
-    critical,
-    shards.every((copies) => copies.length > 0),
+    sum(shards.map(countInSync)),
+    sum(shards.map(getDesired)),
+    copies.filter((hosts) => hosts.length === 1).flat(),
+    copies.every((hosts) => hosts.length > 0),
   );
 }
 
 function assessSpares(snapshot: Snapshot): ComponentMargin {
-  const free = snapshot.proxies.filter(({ cluster }) => cluster === null);
-  const up = free.filter(isSpare).length - findUnusableSpares(snapshot).length;
+  const { proxies } = snapshot;
+  const usable = new Set(listSpareServers(proxies).map(({ proxy }) => proxy));
   return toComponent(
     'spare',
-    up,
-    free.length,
+    usable.size - findUnusableSpares(snapshot).length,
+    proxies.filter(({ cluster, nodes }) => cluster === null || nodes.some(isUnused)).length,
     listIrreplaceable(snapshot).map(({ host }) => host),
-  );
-}
-
-/** Lists the proxies that might get no replacement if their host failed, because its other proxies take spares too. */
-export function listIrreplaceable(snapshot: Snapshot): ProxyStatus[] {
-  if (snapshot.controlPlane?.usesSpares !== true) return [];
-  const spares = snapshot.proxies.filter(isSpare);
-  const halves = listProxyPairs(snapshot).flatMap(([a, b]) => [[a, b] as const, [b, a] as const]);
-  return [...groupBy(halves, ([{ host }]) => host)].flatMap(([host, own]) =>
-    own.flatMap(([proxy, survivor]) => {
-      let missing = own.length;
-      for (const spare of spares) {
-        const isElsewhere = spare.host !== host && spare.host !== survivor.host;
-        if (isElsewhere && !findSpareMisfit(snapshot, spare, survivor) && --missing === 0)
-          return [];
-      }
-      return proxy;
-    }),
-  );
-}
-
-/** Warns about running spares that could not replicate any proxy of any cluster. */
-export function findUnusableSpares(snapshot: Snapshot): Problem[] {
-  const members = snapshot.proxies.filter(
-    (proxy) => proxy.cluster !== null && listUsages(proxy).length > 0,
-  );
-  return snapshot.proxies.filter(isSpare).flatMap((spare) => {
-    const explain = (member: ProxyStatus) => findSpareMisfit(snapshot, spare, member);
-    if (members[0] === undefined || !members.every(explain)) return [];
-    return createProblem('SPARE_UNUSABLE', 'warning', spare.address, {
-      message: `spare proxy ${spare.address} cannot replace any proxy: ${explain(members[0])}`,
-      fix: `Restart its Redis servers with the version and memory of the cluster's (on a joined machine, with "undermoon machine upgrade"), or unregister it with "undermoon proxy remove ${spare.address}"`,
-    });
-  });
-}
-
-function findSpareMisfit(
-  snapshot: Snapshot,
-  spare: ProxyStatus,
-  survivor: ProxyStatus,
-): string | null {
-  const setsMaxmemory = snapshot.clustersWithMaxmemory?.some((name) => name === survivor.cluster);
-  return findMisfit(listUsages(spare), listUsages(survivor), setsMaxmemory === true);
-}
-
-function listUsages({ nodes, report }: ProxyStatus): ServerUsage[] {
-  return nodes.flatMap(
-    (node) => report?.servers.find(({ address }) => address === node.address)?.usage ?? [],
   );
 }

@@ -7,6 +7,7 @@ import type { ClusterMeta, ClusterName, NodeAddress, NodeMeta } from '@undermoon
 import { groupBy } from '@undermoon/runtime';
 
 import { DATA_LOSS_WINDOW_MS, listDataLosses } from './data-loss.ts';
+import { toShapeInfo } from './shards.ts';
 import type { Deployment, ProxyStatus, Snapshot } from './snapshot.ts';
 
 /** What the broker has assigned to a proxy. */
@@ -18,7 +19,7 @@ export interface Assignment extends Pick<
 }
 
 /** The clusters and the registered proxies. */
-export interface Layout extends Pick<Snapshot, 'dataLosses'> {
+export interface Layout extends Pick<Snapshot, 'dataLosses' | 'shapes'> {
   readonly epoch: number;
   readonly clusters: ReadonlyMap<ClusterName, ClusterMeta>;
   /** Sorted by address. */
@@ -78,14 +79,18 @@ export async function fetchLayout(
       nodes: member?.nodes ?? proxy.nodeAddresses.map((node) => toFreeNode(node, address)),
     };
   });
+  const stored = [...store.clusters.values()];
   return {
     epoch: store.globalEpoch,
     clusters: new Map(clusters.map((cluster) => [cluster.name, cluster])),
     proxies: proxies.toSorted((a, b) => collator.compare(a.address, b.address)),
+    shapes: stored.map(toShapeInfo),
     shards: new Map(
-      [...store.clusters.values()].flatMap(({ shards }) =>
-        shards.flatMap(({ id, servers }) => servers.map(({ address }) => [address, id])),
-      ),
+      stored
+        .filter(({ layout }) => layout === 'chunks')
+        .flatMap(({ shards }) =>
+          shards.flatMap(({ id, servers }) => servers.map(({ address }) => [address, id])),
+        ),
     ),
     dataLosses: clusters.flatMap((cluster) => listDataLosses(timeline?.events ?? [], cluster)),
   };

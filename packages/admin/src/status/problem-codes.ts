@@ -137,6 +137,13 @@ export const PROBLEM_KINDS = {
     check: 'health',
     text: 'A master does not reply.',
   },
+  SHARD_DOWN: {
+    group: 'cluster',
+    severities: ['critical'],
+    check: 'health',
+    needsAttention: true,
+    text: 'A master without a replica, or its proxy, is down. The message names the slots that wait for it.',
+  },
   MASTER_NOT_SERVING: {
     group: 'cluster',
     severities: ['critical'],
@@ -190,6 +197,12 @@ export const PROBLEM_KINDS = {
     check: 'health',
     text: 'A replica does not reply.',
   },
+  REPLICA_MISSING: {
+    group: 'cluster',
+    severities: ['warning'],
+    check: 'health',
+    text: 'A shard has fewer replicas than its cluster asks for.',
+  },
   REPLICA_LAGGING: {
     group: 'cluster',
     severities: ['warning'],
@@ -202,7 +215,7 @@ export const PROBLEM_KINDS = {
     check: 'health',
     occursInRoleChange: true,
     followsFromOldMetadata: true,
-    text: 'A replica [cannot be promoted](../operations/failover.md#out-of-sync-and-solo) yet.',
+    text: 'A replica [cannot be promoted](../operations/failover.md#out-of-sync-and-solo) yet. Not reported for one that is being moved in.',
   },
   FULL_SYNC_FAILING: {
     group: 'cluster',
@@ -322,13 +335,13 @@ export const PROBLEM_KINDS = {
     group: 'other',
     severities: ['info'],
     check: 'capacity',
-    text: 'A spare proxy or one of its servers does not reply, and has not been marked as failed.',
+    text: 'A spare proxy or server does not reply, and has not been marked as failed.',
   },
   SPARE_UNUSABLE: {
     group: 'other',
     severities: ['warning'],
     check: 'capacity',
-    text: "A spare's Redis version or memory fits no proxy of any cluster.",
+    text: "A spare's Redis version, memory or number of servers fits no proxy of any cluster.",
   },
   ETCD_MEMBER_DOWN: {
     group: 'other',
@@ -360,11 +373,11 @@ export const PROBLEM_KINDS = {
     check: 'placement',
     text: 'All brokers run on one host.',
   },
-  CHUNK_IN_ONE_ZONE: {
+  SHARD_IN_ONE_ZONE: {
     group: 'other',
     severities: ['warning'],
     check: 'placement',
-    text: 'Masters and their replicas are in the same zone.',
+    text: 'All in-sync copies of a shard are in the same zone.',
   },
   NO_LEASES: {
     group: 'other',
@@ -469,17 +482,17 @@ export const PROBLEM_KINDS = {
     check: 'capacity',
     text: 'No spare could replace a host.',
   },
-  CHUNK_ON_ONE_HOST: {
+  SHARD_ON_ONE_HOST: {
     group: 'doctor',
     severities: ['warning'],
     check: 'placement',
-    text: 'Masters and their replicas share a host label or an IP address.',
+    text: 'Two servers of a shard share a host label or an IP address.',
   },
   MASTERS_UNBALANCED: {
     group: 'doctor',
     severities: ['info'],
     check: 'placement',
-    text: 'Both masters of a chunk are at one proxy.',
+    text: 'A master is not the preferred server of its shard, as after a failover.',
   },
   SHARD_SETTINGS_DIFFER: {
     group: 'doctor',

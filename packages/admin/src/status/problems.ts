@@ -8,20 +8,23 @@ import { findCertificateWarnings, listCertificates } from './certificates.ts';
 import { findTrafficProblems } from './client-traffic.ts';
 import { findControlPlaneProblems } from './control-plane.ts';
 import { findDataLossProblems } from './data-loss.ts';
-import { findUnusableSpares } from './margin.ts';
 import { getProblemKind } from './problem-codes.ts';
 import { createProblem, sortBySeverity, type Problem } from './problem.ts';
 import { findLeaseWarnings, findMemberWarnings, findRedundancyWarnings } from './redundancy.ts';
 import { findSettingWarnings } from './setting-warnings.ts';
+import { getShape } from './shards.ts';
 import {
   getProxyHealth,
   getRunningMigrations,
   isSpare,
+  isUnresponsive,
+  isUnused,
   type NodeStatus,
   type ProxyStatus,
   type RunningMigration,
   type Snapshot,
 } from './snapshot.ts';
+import { findUnusableSpares } from './spares.ts';
 import { findUserWarnings } from './user-warnings.ts';
 
 /** A master that does not evict keys gets a warning at this share of `maxmemory`. */
@@ -41,7 +44,7 @@ export function findProblemsWith(
   const controlPlane = [...brokerProblems, ...findControlPlaneProblems(snapshot)];
   const conditions = {
     canFailOver: controlPlane.every(({ code }) => code === 'MASS_FAILURE'),
-    hasSpare: proxies.some(isSpare),
+    spares: proxies.filter(isSpare),
   };
   const members = groupBy(proxies, ({ cluster }) => cluster);
   return sortBySeverity([
@@ -50,7 +53,8 @@ export function findProblemsWith(
       const own = { ...snapshot, proxies: members.get(cluster) ?? [] };
       const found = [
         ...findAvailabilityProblems(own, cluster, conditions),
-        ...own.proxies.flatMap(findMemoryProblems),
+        ...findMemoryProblems(own, cluster),
+        ...own.proxies.flatMap(findSpareServerProblems),
         ...findMigrationProblems(own, cluster),
       ];
       const hasOutage = found.some(({ severity }) => severity === 'critical');
@@ -77,10 +81,9 @@ export function findProblemsWith(
  * or a master rejects writes.
  */
 export function findClusterProblems(snapshot: Snapshot, cluster: ClusterName): string[] {
-  const full = snapshot.proxies
-    .filter((proxy) => proxy.cluster === cluster)
-    .flatMap(findMemoryProblems)
-    .filter(({ severity }) => severity === 'critical');
+  const full = findMemoryProblems(snapshot, cluster).filter(
+    ({ severity }) => severity === 'critical',
+  );
   return [...findAvailabilityProblems(snapshot, cluster), ...full].map(({ message }) => message);
 }
 
@@ -94,13 +97,18 @@ export function needsAttention(snapshot: Snapshot): boolean {
 }
 
 // Replicas ignore `maxmemory` for replicated writes.
-function findMemoryProblems({ cluster, nodes }: ProxyStatus): Problem[] {
-  const fix =
-    `Delete keys, raise the limit with "undermoon cluster config set ${cluster} maxmemory <size>", ` +
-    `or scale out with "undermoon cluster scale ${cluster} --nodes <number>"`;
-  return nodes.flatMap((node) => {
-    const { address, role, isFull } = node;
-    if (role !== 'master') return [];
+function findMemoryProblems(snapshot: Snapshot, cluster: ClusterName): Problem[] {
+  const masters = snapshot.proxies
+    .flatMap((proxy) => (proxy.cluster === cluster ? proxy.nodes : []))
+    .filter((node) => node.role === 'master' && !isUnused(node));
+  const nextCount = masters.length + 1;
+  const scale =
+    getShape(snapshot, cluster).layout === 'chunks'
+      ? `"undermoon cluster scale ${cluster} --nodes <number>"`
+      : `"undermoon cluster scale ${cluster} --shards ${nextCount}"`;
+  const fix = `Delete keys, raise the limit with "undermoon cluster config set ${cluster} maxmemory <size>", or scale out with ${scale}`;
+  return masters.flatMap((node) => {
+    const { address, isFull } = node;
     if (isFull) {
       const message = `Redis server ${address} has reached maxmemory and rejects writes`;
       return [createProblem('MEMORY_FULL', 'critical', address, { cluster, message, fix })];
@@ -180,6 +188,19 @@ function findSpareProblems(proxy: ProxyStatus): Problem[] {
       fix: `Start the proxy and its Redis servers, or unregister it with "undermoon proxy remove ${address}"`,
     }),
   ];
+}
+
+function findSpareServerProblems({ cluster, epoch, isFailed, nodes }: ProxyStatus): Problem[] {
+  if (epoch === null || isFailed) return [];
+  return nodes
+    .filter((node) => isUnused(node) && isUnresponsive(node))
+    .map(({ address }) =>
+      createProblem('SPARE_UNREACHABLE', 'info', address, {
+        cluster,
+        message: `spare Redis server ${address} is unreachable`,
+        fix: 'Start it, so that it can replace a server that fails',
+      }),
+    );
 }
 
 function describeDrainedProxy({ address, cluster }: ProxyStatus): Problem {

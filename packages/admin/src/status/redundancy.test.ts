@@ -40,7 +40,7 @@ describe('findRedundancyWarnings', () => {
     expect(warnings.map(({ code }) => code)).toEqual(codes);
   });
 
-  it('names the chunks within one zone, and ignores proxies without a zone', () => {
+  it('names the shards within one zone, and ignores proxies without a zone', () => {
     const [warning, ...others] = check([
       ['x', 'y'],
       ['x', 'x'],
@@ -48,14 +48,14 @@ describe('findRedundancyWarnings', () => {
       ['x', null],
     ]);
     expect(others).toEqual([]);
-    expect(warning?.code).toBe('CHUNK_IN_ONE_ZONE');
-    expect(warning?.message).toContain('in zone x (10.0.0.3:6001 and 10.0.0.4:6001)');
+    expect(warning?.code).toBe('SHARD_IN_ONE_ZONE');
+    expect(warning?.message).toContain('shards 3, 4 of cluster demo are in zone x');
   });
 
-  it('reports many chunks in the same zone in one short warning', () => {
+  it('reports many shards in the same zone in one short warning', () => {
     const [warning, ...others] = check(Array.from({ length: 20 }, () => ['x', 'x']));
     expect(others).toEqual([]);
-    expect(warning?.message).toMatch(/has 20 chunks .*:6001, 17 more\)/);
+    expect(warning?.message).toMatch(/shards 1, 2, 3 and 37 more of/);
   });
 
   it('reports nothing for a development cluster on loopback addresses', () => {

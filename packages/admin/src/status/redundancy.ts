@@ -4,16 +4,15 @@ import { isLoopbackHost } from '@undermoon/runtime/node';
 import { groupBy, quoteForShell } from '@undermoon/runtime';
 
 import { createProblem, nameFirst, type Problem } from './problem.ts';
-import type { ProxyStatus, Snapshot } from './snapshot.ts';
-
-const CHUNKS_NAMED_MAX = 3;
+import { listServers, listShards, nameShards } from './shards.ts';
+import type { Snapshot } from './snapshot.ts';
 
 /** Checks whether all proxies have loopback addresses. Such a setup lives and dies with its one machine. */
 export function isDevelopmentSetup({ proxies }: Snapshot): boolean {
   return proxies.every(({ address }) => isLoopbackHost(getAddressHost(address)));
 }
 
-/** Finds single points of failure in the placement of brokers and chunks, except in a development setup. */
+/** Finds single points of failure in the placement of brokers and shards, except in a development setup. */
 export function findRedundancyWarnings(
   snapshot: Snapshot,
   brokers: readonly RunningBroker[] | null,
@@ -53,7 +52,8 @@ export function findLeaseWarnings({ proxies }: Snapshot): Problem[] {
   // A spare that has just joined a cluster uses no leases until it has received its roles.
   const unmanaged = proxies.filter(
     ({ epoch, desiredEpoch, nodes }) =>
-      (epoch ?? 0) >= desiredEpoch && nodes.some(({ mode }) => mode === 'unmanaged'),
+      (epoch ?? 0) >= desiredEpoch &&
+      nodes.some(({ mode, peers }) => mode === 'unmanaged' && peers.length > 0),
   );
   if (unmanaged[0] === undefined) return [];
   return [
@@ -62,16 +62,6 @@ export function findLeaseWarnings({ proxies }: Snapshot): Problem[] {
       fix: 'Upgrade all proxies, coordinators and brokers from undermoon 0.6, and do not set "lease" to 0',
     }),
   ];
-}
-
-/** Lists the pairs of proxies whose Redis servers replicate each other. */
-export function listProxyPairs({ proxies }: Snapshot): (readonly [ProxyStatus, ProxyStatus])[] {
-  const seen = new Map<string | null, ProxyStatus>();
-  return proxies.flatMap((proxy) => {
-    const peers = new Set(proxy.nodes.flatMap(({ peer }) => seen.get(peer) ?? []));
-    for (const { address } of proxy.nodes) seen.set(address, proxy);
-    return [...peers].map((peer) => [peer, proxy] as const);
-  });
 }
 
 function getBrokerHost(address: string): string {
@@ -95,20 +85,27 @@ function findBrokerWarnings(brokers: readonly RunningBroker[]): Problem[] {
 }
 
 /** Returns one warning per cluster and zone, so that a large cluster in a single zone does not flood the output. */
-function findZoneWarnings(snapshot: Snapshot): Problem[] {
-  const chunks = listProxyPairs(snapshot).filter(([a, b]) => a.zone !== null && a.zone === b.zone);
-  return [...groupBy(chunks, ([{ cluster, zone }]) => `${cluster} ${zone}`).values()].map(
-    (pairs) => {
-      const [[{ address, cluster, zone }]] = pairs;
-      const named = pairs
-        .slice(0, CHUNKS_NAMED_MAX)
-        .map(([a, b]) => `${a.address} and ${b.address}`);
-      if (pairs.length > named.length) named.push(`${pairs.length - named.length} more`);
-      const count = pairs.length === 1 ? 'a chunk' : `${pairs.length} chunks`;
-      return createProblem('CHUNK_IN_ONE_ZONE', 'warning', address, {
+function findZoneWarnings({ proxies }: Snapshot): Problem[] {
+  const exposed = listShards(proxies).flatMap((shard) => {
+    const servers = listServers(shard);
+    const inSync = servers.filter(({ isInSync }) => isInSync);
+    // A single copy has its own warning, unless the cluster has no replicas on purpose.
+    const [first, ...others] = inSync.length > 1 ? inSync : servers;
+    const zone = first?.zone ?? null;
+    if (zone === null || others.length === 0 || others.some((each) => each.zone !== zone))
+      return [];
+    return { ...shard, zone, isSpread: servers.some((each) => each.zone !== zone) };
+  });
+  return [...groupBy(exposed, ({ cluster, zone }) => `${cluster} ${zone}`).values()].map(
+    (shards) => {
+      const { cluster, zone, master, replicas, isSpread } =
+        shards.find((each) => !each.isSpread) ?? shards[0];
+      return createProblem('SHARD_IN_ONE_ZONE', 'warning', master.proxy, {
         cluster,
-        message: `cluster ${cluster} has ${count} with both proxies in zone ${zone} (${named.join(', ')}), so losing that zone loses both copies`,
-        fix: 'Add a spare in another zone with "undermoon proxy add <address> --redis <servers> --zone <zone>", then replace one proxy of the chunk with "undermoon proxy failover <address>"',
+        message: `all in-sync copies of ${nameShards(shards)} of cluster ${cluster} are in zone ${zone}, so losing that zone loses their data`,
+        fix: isSpread
+          ? 'Bring the replicas in the other zones back in sync'
+          : `Add a spare in another zone with "undermoon proxy add <address> --redis <servers> --zone <zone>", then move a replica there with "undermoon proxy failover ${replicas[0]?.proxy}"`,
       });
     },
   );

@@ -32,8 +32,8 @@ export interface Replication {
 export interface NodeStatus {
   readonly address: NodeAddress;
   readonly role: Role;
-  /** Its replica if it is a master, or its master if it is a replica. */
-  readonly peer: NodeAddress | null;
+  /** Its replicas if it is a master, or its master if it is a replica. */
+  readonly peers: readonly NodeAddress[];
   /** The permanent ID of its shard, or `null` if it is in none. */
   readonly shard: number | null;
   /** Slot ranges, such as `0-8191`. */
@@ -57,6 +57,8 @@ export interface NodeStatus {
   readonly isFull: boolean;
   /** It is a replica that may lack acknowledged writes. The broker would not promote it, unless it is lagging. */
   readonly isOutOfSync: boolean;
+  /** Present for a replica that is being moved in. Its shard has all its replicas without it, so its sync is no problem. */
+  readonly isIncoming?: true;
   /** Present for a lagging replica: the seconds of acknowledged writes that its promotion could lose. */
   readonly lagging?: { readonly maxLossSeconds: number };
   /** It is a master that is not served, because it has restarted and may have less data than its replica. */
@@ -75,7 +77,7 @@ export interface NodeStatus {
   readonly evictsKeys?: boolean | undefined;
   /** `null` if unknown. */
   readonly keyCount: number | null;
-  /** The replication lag of its shard: the age of the oldest write that the replica has not confirmed. `null` if unknown. */
+  /** The replication lag of its shard: the age of the oldest write that a replica has not confirmed. `null` if unknown. */
   readonly lagMs: number | null;
 }
 
@@ -131,6 +133,8 @@ export interface Snapshot {
   /** Why the broker cannot persist changes, or `null`. */
   readonly unreadiness: string | null;
   readonly clusters: readonly ClusterName[];
+  /** The shape of each cluster. One that is not listed consists of chunks. */
+  readonly shapes?: readonly ShapeInfo[] | undefined;
   readonly proxies: readonly ProxyStatus[];
   /** Failovers that are blocked because they could lose data. */
   readonly blocked: readonly BlockedFailover[];
@@ -148,6 +152,23 @@ export interface Snapshot {
   readonly clustersWithMaxmemory?: readonly ClusterName[] | undefined;
   /** Absent in the snapshots of an `Inspector`, because it takes longer to collect. */
   readonly deployment?: Deployment | undefined;
+}
+
+/** How the broker arranges a cluster. */
+export interface ShapeInfo {
+  readonly cluster: ClusterName;
+  /** `chunks` is the layout of undermoon 0.6: pairs of proxies that hold two shards with one replica each. */
+  readonly layout: 'chunks' | 'shards';
+  /** The desired number of replicas per shard. */
+  readonly replicas: number;
+  /** Its durability is `replicated_strict`, so a master without an in-sync replica rejects writes. */
+  readonly isStrict: boolean;
+  /** The number of shards after the change of shape in progress, or `null` if there is none. */
+  readonly plannedShardCount: number | null;
+  /** The replicas that are not in sync, of shards that have enough others that are. */
+  readonly incomingServers: readonly NodeAddress[];
+  /** The masters that are not the preferred ones of their shards, as after a failover. */
+  readonly displacedMasters: readonly NodeAddress[];
 }
 
 /** An event in the broker's timeline at which a cluster may have lost acknowledged writes. */
@@ -214,6 +235,11 @@ export function isSpare(proxy: ProxyStatus): boolean {
   return proxy.cluster === null && !proxy.isReported && getProxyHealth(proxy) === 'ok';
 }
 
+/** Checks whether a Redis server is in no shard. Behind a cluster's proxy, it is a spare of that cluster. */
+export function isUnused({ shard, peers, slotCount }: NodeStatus): boolean {
+  return shard === null && peers.length === 0 && slotCount === 0;
+}
+
 /** Checks whether a Redis server did not reply at all. */
 export function isUnresponsive({ replication, requiresAuth }: NodeStatus): boolean {
   return replication === null && !requiresAuth;
@@ -232,18 +258,19 @@ function getCondition(proxy: ProxyStatus): ProxyHealth {
   if (proxy.cluster === null) return proxy.nodes.some(isUnresponsive) ? 'Redis down' : 'ok';
   if (proxy.epoch < proxy.desiredEpoch) return 'behind';
   if (proxy.requiresAuth) return 'auth required';
-  const blocked = proxy.nodes.map(findBlockingCondition).find((condition) => condition !== null);
+  const nodes = proxy.nodes.filter((node) => !isUnused(node));
+  const blocked = nodes.map(findBlockingCondition).find((condition) => condition !== null);
   if (blocked !== undefined) return `Redis ${blocked}`;
-  if (proxy.nodes.some(({ limitedBy }) => limitedBy === 'maxclients')) return 'Redis at maxclients';
-  if (proxy.coveredSlots !== SLOT_COUNT || proxy.nodes.some(isWaiting)) return 'not serving';
-  if (proxy.nodes.some(isUnresponsive)) return 'Redis down';
+  if (nodes.some(({ limitedBy }) => limitedBy === 'maxclients')) return 'Redis at maxclients';
+  if (proxy.coveredSlots !== SLOT_COUNT || nodes.some(isWaiting)) return 'not serving';
+  if (nodes.some(isUnresponsive)) return 'Redis down';
   if (proxy.isReplicaAddressUp === false) return 'replica port down';
-  if (proxy.nodes.some(({ requiresAuth }) => requiresAuth)) return 'auth required';
-  const behind = proxy.nodes.filter((node) => findReplicationProblem(node) !== null);
+  if (nodes.some(({ requiresAuth }) => requiresAuth)) return 'auth required';
+  const behind = nodes.filter((node) => !node.isIncoming && findReplicationProblem(node) !== null);
   if (behind.length > 0)
     return behind.every(({ lagging }) => lagging) ? 'replica lagging' : 'replica out of sync';
-  if (proxy.nodes.some(({ hasSaveError }) => hasSaveError)) return 'disk write error';
-  return proxy.nodes.some(rejectsWritesForMemory) ? 'memory full' : 'ok';
+  if (nodes.some(({ hasSaveError }) => hasSaveError)) return 'disk write error';
+  return nodes.some(rejectsWritesForMemory) ? 'memory full' : 'ok';
 }
 
 // Replicas ignore `maxmemory` for replicated writes.
@@ -262,13 +289,14 @@ export function findReplicationProblem(node: NodeStatus): string | null {
   if (actual === null) return 'is unreachable';
   if (actual.role !== node.role) return `is still a ${actual.role}, not a ${node.role}`;
   if (node.role === 'master') return null;
-  if (actual.masterAddress !== node.peer) {
-    return `replicates from ${actual.masterAddress ?? 'no master'}, expected ${node.peer ?? 'no master'}`;
+  const [master = null] = node.peers;
+  if (actual.masterAddress !== master) {
+    return `replicates from ${actual.masterAddress ?? 'no master'}, expected ${master ?? 'no master'}`;
   }
-  if (node.lagging) return `is lagging behind ${node.peer}`;
-  if (!actual.isLinkUp) return `is not yet in sync with ${node.peer}`;
+  if (node.lagging) return `is lagging behind ${master}`;
+  if (!actual.isLinkUp) return `is not yet in sync with ${master}`;
   return node.isOutOfSync
-    ? `is out of sync with ${node.peer} and cannot be promoted until it has caught up`
+    ? `is out of sync with ${master} and cannot be promoted until it has caught up`
     : null;
 }
 

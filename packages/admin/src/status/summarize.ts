@@ -1,37 +1,39 @@
 import type { ClusterName, NodeAddress } from '@undermoon/cluster-meta';
 
 import { listErrorRates } from './client-traffic.ts';
-import type { ProxyStatus } from './snapshot.ts';
+import { listServers, listShards } from './shards.ts';
+import { isUnused, type ProxyStatus, type ShapeInfo } from './snapshot.ts';
 import { sum, toTraffic, type ProxyRates } from './rates.ts';
 import type { ClusterSummary, ShardView } from './view.ts';
 
 /** Arranges the servers of a cluster's proxies by shard, and adds up their figures. */
 export function summarizeCluster(
   name: ClusterName,
+  shape: ShapeInfo | null,
   proxies: readonly ProxyStatus[],
   getRates: (proxy: NodeAddress) => ProxyRates | null | undefined,
 ): ClusterSummary {
-  const servers = new Map(
-    proxies.flatMap(({ address: proxy, host, zone, nodes }) =>
-      nodes.map((node) => [node.address, { proxy, host, zone, ...node }] as const),
-    ),
-  );
-  const masters = [...servers.values()].filter(
-    ({ role, shard, peer, slotCount }) =>
-      role === 'master' && (shard !== null || peer !== null || slotCount > 0),
-  );
-  const shards = masters.map((master): ShardView => {
-    const replica = (master.peer === null ? null : servers.get(master.peer)) ?? null;
-    const rates = [master, replica].map(
-      (server) => server && getRates(server.proxy)?.servers.get(server.address),
+  const shards = listShards(proxies).map((shard): ShardView => {
+    const { id, master, replicas } = shard;
+    const rates = listServers(shard).map(({ proxy, address }) =>
+      getRates(proxy)?.servers.get(address),
     );
-    return { id: master.shard ?? 0, master, replica, traffic: toTraffic(rates) };
+    return { id, master, replicas, traffic: toTraffic(rates) };
   });
+  const masters = shards.map(({ master }) => master);
   const commands = new Map<string, number>();
   for (const [command, rate] of proxies.flatMap(({ address }) => getRates(address)?.commands ?? []))
     if (rate > 0) commands.set(command, (commands.get(command) ?? 0) + rate);
   return {
     name,
+    shape: shape && {
+      layout: shape.layout,
+      replicas: shape.replicas,
+      plannedShardCount: shape.plannedShardCount,
+    },
+    spareServers: proxies.flatMap(({ nodes }) =>
+      nodes.filter(isUnused).map(({ address }) => address),
+    ),
     traffic: toTraffic(proxies.map(({ address }) => getRates(address)?.clients)),
     commands: [...commands]
       .toSorted((a, b) => b[1] - a[1])
@@ -40,7 +42,7 @@ export function summarizeCluster(
     memoryBytes: sumIfKnown(masters.map(({ memoryBytes }) => memoryBytes)),
     keyCount: sumIfKnown(masters.map(({ keyCount }) => keyCount)),
     clientCount: sum(proxies.map(({ clientCount }) => clientCount)),
-    shards: shards.toSorted((a, b) => a.id - b.id),
+    shards,
   };
 }
 

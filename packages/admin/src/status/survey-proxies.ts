@@ -19,8 +19,8 @@ export interface SurveyedServer {
   readonly address: NodeAddress;
   /** The role that the proxy's metadata assigns to it. */
   readonly role: Role;
-  /** Its replica if it is a master, or its master if it is a replica. */
-  readonly peer: NodeAddress | null;
+  /** Its replicas if it is a master, or its master if it is a replica. */
+  readonly peers: readonly NodeAddress[];
   /** The permanent ID of its shard, if the proxy has received it. */
   readonly shard?: number;
   /** Slot ranges, such as `0-8191`. Slots that are being migrated are listed at their source until the handover. */
@@ -115,7 +115,8 @@ function visit(address: NodeAddress, access: NodeAccess): Promise<Visit> {
       const state = describeState(report?.servers[index]);
       const shard = report?.servers[index]?.shard;
       const slots = formatSlots([{ ranges }]);
-      return { address: node, role, peer, ...(shard && { shard }), slots, state };
+      const others = peer === null ? [] : [peer, ...(report?.servers[index]?.otherPeers ?? [])];
+      return { address: node, role, peers: others, ...(shard && { shard }), slots, state };
     });
     const counts = {
       slotCount: servers.reduce((sum, { slotRanges }) => sum + countSlots(slotRanges), 0),

@@ -12,12 +12,12 @@ function withReports(
 ): Snapshot {
   const snapshot = healthyCluster();
   const proxies = snapshot.proxies.map((proxy) => {
-    const nodes = proxy.nodes.map(({ address, role, peer }) => ({
+    const nodes = proxy.nodes.map(({ address, role, peers }) => ({
       address,
       role,
       proxyAddress: proxy.address,
       slots: [],
-      peers: peer === null ? [] : [{ nodeAddress: peer, proxyAddress: proxy.address }],
+      peers: peers.map((nodeAddress) => ({ nodeAddress, proxyAddress: proxy.address })),
     }));
     const report = createReport({ ...proxy, nodes }, { usage });
     const servers = report.servers.map((server) => ({ ...server, ...change(server) }));
@@ -46,7 +46,7 @@ it('says why a replica cannot replicate safely', () => {
   const snapshot = withReports(({ peer }) => (peer === 'h:11' ? unsafe : {}));
   const replica = snapshot.proxies
     .flatMap(({ nodes }) => nodes)
-    .find(({ peer }) => peer === 'h:11');
+    .find(({ peers }) => peers[0] === 'h:11');
   expect(findProblems(snapshot)).toMatchObject([
     {
       code: 'REPLICATION_UNSAFE',

@@ -6,17 +6,24 @@ import type { ProxyStatus } from './snapshot.ts';
 /** Lists the replicas whose full syncs keep failing, each with the likely cause. */
 export function findSyncFailures(proxies: readonly ProxyStatus[]): Problem[] {
   const servers = proxies.flatMap(({ report }) => report?.servers ?? []);
+  const nodes = proxies.flatMap((proxy) => proxy.nodes);
   return servers.flatMap((master) => {
-    const { address, peer, failedSyncCount } = master;
-    if (failedSyncCount === undefined || peer === null) return [];
-    const [cause, fix] = explain(
-      master,
-      servers.find((server) => server.address === peer),
+    const { address, failedSyncCount } = master;
+    if (failedSyncCount === undefined) return [];
+    // The master's count covers all of its replicas that are out of sync.
+    const replicas = nodes.filter(
+      ({ role, peers }) => role === 'replica' && peers.includes(address),
     );
-    return createProblem('FULL_SYNC_FAILING', 'warning', peer, {
-      message: `Redis replica ${peer} has failed ${failedSyncCount} full syncs from ${address}${cause}`,
-      remediation: 'The sync is retried, with pauses of up to 30 seconds',
-      fix,
+    const failing = replicas.filter(({ isOutOfSync }) => isOutOfSync || replicas.length === 1);
+    return failing.map(({ address: replica }) => {
+      const reported = servers.find((server) => server.address === replica);
+      const [cause, fix] = explain(master, reported);
+      const count = `${failing.length > 1 ? 'up to ' : ''}${failedSyncCount}`;
+      return createProblem('FULL_SYNC_FAILING', 'warning', replica, {
+        message: `Redis replica ${replica} has failed ${count} full syncs from ${address}${cause}`,
+        remediation: 'The sync is retried, with pauses of up to 30 seconds',
+        fix,
+      });
     });
   });
 }

@@ -1,7 +1,7 @@
 import type { ClusterName, NodeAddress } from '@undermoon/cluster-meta';
 
 import type { Problem } from './problem.ts';
-import type { NodeStatus, RunningMigration, Snapshot } from './snapshot.ts';
+import type { NodeStatus, RunningMigration, ShapeInfo, Snapshot } from './snapshot.ts';
 
 /** Rates and latencies between the last two polls of the proxies. */
 export interface Traffic {
@@ -28,16 +28,18 @@ export interface ShardMember extends NodeStatus {
   readonly proxy: NodeAddress;
   readonly host: string;
   readonly zone: string | null;
+  /** It and its proxy are up, and it has its role and all data of its shard. */
+  readonly isInSync: boolean;
 }
 
-/** A master and its replica. */
+/** A master and its replicas. */
 export interface ShardView {
   /** A positive integer that never changes, and that the cluster never uses again. */
   readonly id: number;
   /** It has the shard's slots, memory, key count and replication lag. */
   readonly master: ShardMember;
-  readonly replica: ShardMember | null;
-  /** The commands sent to both servers; `null` until one of their proxies has reported twice. */
+  readonly replicas: readonly ShardMember[];
+  /** The commands sent to its servers; `null` until one of their proxies has reported twice. */
   readonly traffic: Traffic | null;
 }
 
@@ -50,6 +52,10 @@ export interface MigrationView extends RunningMigration {
 /** The load and the shards of one cluster. Traffic and connections leave out proxies that do not report. */
 export interface ClusterSummary {
   readonly name: ClusterName;
+  /** `null` for a proxy in upstream mode. */
+  readonly shape: Pick<ShapeInfo, 'layout' | 'replicas' | 'plannedShardCount'> | null;
+  /** The servers of its proxies that are in no shard. */
+  readonly spareServers: readonly NodeAddress[];
   /** The commands from clients; `null` until a proxy has reported twice. Redirects and NOSCRIPT are not errors. */
   readonly traffic: Traffic | null;
   /** The same commands by lower-case name, the most frequent first. */

@@ -66,7 +66,7 @@ export const BROKER_GAUGES: readonly Gauge[] = [
   leaderGauge(
     'shard_replica_state',
     ['cluster', 'shard', 'state'],
-    '1 for the state of the replica of each shard with slots: in-sync, lagging, promoting, out-of-sync, untracked, missing (its proxy is down) or drained (not in sync, and its proxy is drained).',
+    '1 for each state that a replica of a shard with slots has, except one that is being moved in: in-sync, lagging, promoting, out-of-sync, untracked, missing (not placed, or its proxy is down) or drained (not in sync, and its proxy is drained).',
     ({ state }) => [...state.clusters.values()].flatMap((cluster) => listReplicas(state, cluster)),
   ),
   leaderGauge(
@@ -204,7 +204,10 @@ function listReplicas(state: StoreState, cluster: StoredCluster): MetricSample[]
   return listShards(cluster)
     .filter(({ hasSlots }) => hasSlots)
     .flatMap((shard) => {
-      const states = new Set(shard.replicas.map((each) => describeReplica(state, shard, each)));
+      const all = shard.replicas.map((each) => describeReplica(state, shard, each));
+      const inSync = all.filter((each) => each === 'in-sync');
+      // A shard with enough replicas in sync does not need the one that is being moved in.
+      const states = new Set(inSync.length >= cluster.replicas ? inSync : all);
       if (shard.replicas.length < cluster.replicas) states.add('missing');
       return [...states].map((each): MetricSample => [[cluster.name, String(shard.id), each], 1]);
     });

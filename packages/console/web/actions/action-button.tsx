@@ -53,7 +53,9 @@ export function ActionButton({ action, look = '' }: { action: Draft; look?: stri
 }
 
 export function CreateButton({ look = '' }: { look?: string }) {
-  return <ActionButton look={look} action={{ kind: 'create', cluster: '', nodes: 4 }} />;
+  return (
+    <ActionButton look={look} action={{ kind: 'create', cluster: '', shards: 2, replicas: 1 }} />
+  );
 }
 
 export function ClusterActions(props: {
@@ -62,10 +64,14 @@ export function ClusterActions(props: {
   children?: ComponentChildren;
 }) {
   const { cluster, look = '', children } = props;
-  const { name, nodeCount } = cluster;
+  const { name, layout, nodeCount, shardCount, plannedShardCount, replicas } = cluster;
+  const size =
+    layout === 'chunks'
+      ? { nodes: nodeCount + 4 }
+      : { shards: plannedShardCount ?? shardCount, replicas };
   return (
     <span class="actions">
-      <ActionButton look={look} action={{ kind: 'scale', cluster: name, nodes: nodeCount + 4 }} />
+      <ActionButton look={look} action={{ kind: 'scale', cluster: name, ...size }} />
       <ActionButton look={look} action={{ kind: 'rebalance', cluster: name, by: 'memory' }} />
       {children}
     </span>

@@ -2,16 +2,23 @@ import { useSignal } from '@preact/signals';
 import { useEffect, useLayoutEffect, useRef } from 'preact/hooks';
 import { getErrorMessage } from '@undermoon/runtime';
 
-import type { Preview } from '../../src/api-types.ts';
+import type { Preview, Size } from '../../src/api-types.ts';
 import { post } from '../api.ts';
 import { Command, Notice, Segmented } from '../components/basics.tsx';
 import { Message, Notices } from '../components/shared.tsx';
+import { pluralize } from '../lib/format.ts';
 import { describeAction, getVerb, openAction, type Draft } from './action-button.tsx';
 
 const REBALANCE_OPTIONS = [
   ['memory', 'Memory'],
   ['traffic', 'Traffic'],
   ['slots', 'Slot count'],
+] as const;
+
+const REPLICA_OPTIONS = [
+  ['0', 'None'],
+  ['1', '1'],
+  ['2', '2'],
 ] as const;
 
 /** Takes an action through its parameters, its preview and its confirmation. */
@@ -59,7 +66,10 @@ function Dialog({ initial }: { initial: Draft }) {
   const { action, typed, error, isBusy, isBlocked, ...steps } = useActionSteps(initial, close);
   const preview = steps.preview.value;
   const hasFields =
-    'nodes' in initial || 'by' in initial || ('value' in initial && initial.value !== null);
+    'nodes' in initial ||
+    'shards' in initial ||
+    'by' in initial ||
+    ('value' in initial && initial.value !== null);
   useLayoutEffect(() => {
     dialog.current?.showModal();
     if (!hasFields) void steps.advance();
@@ -143,7 +153,7 @@ function Fields({ action, onChange }: { action: Draft; onChange: (action: Draft)
       </div>
     );
   }
-  if (!('nodes' in action)) return null;
+  if (action.kind !== 'create' && action.kind !== 'scale') return null;
   return (
     <>
       {action.kind === 'create' && (
@@ -154,22 +164,74 @@ function Fields({ action, onChange }: { action: Draft; onChange: (action: Draft)
           onInput={(cluster) => onChange({ ...action, cluster })}
         />
       )}
+      <SizeFields size={action} onChange={(size) => onChange({ ...action, ...size })} />
+    </>
+  );
+}
+
+function SizeFields({ size, onChange }: { size: Size; onChange: (size: Size) => void }) {
+  if ('nodes' in size) {
+    return (
+      <NumberField
+        label="Nodes"
+        hint="The number of Redis servers. Every 4 form 2 shards and need 2 proxies."
+        step={4}
+        value={size.nodes}
+        onInput={(nodes) => onChange({ nodes })}
+      />
+    );
+  }
+  const { shards, replicas } = size;
+  return (
+    <>
+      <NumberField
+        label="Shards"
+        hint="Each shard has one master, and an equal share of the slots."
+        step={1}
+        value={shards}
+        onInput={(value) => onChange({ shards: value, replicas })}
+      />
+      <div class="field">
+        Replicas per shard
+        <Segmented
+          label="Replicas per shard"
+          options={REPLICA_OPTIONS}
+          value={String(replicas)}
+          onChange={(value) => onChange({ shards, replicas: Number(value) })}
+        />
+        <p class="muted">
+          This needs {pluralize(shards * (replicas + 1), 'Redis server')} on at least{' '}
+          {pluralize(replicas + 1, 'host')}.
+        </p>
+      </div>
+    </>
+  );
+}
+
+function NumberField(props: {
+  label: string;
+  hint: string;
+  step: number;
+  value: number;
+  onInput: (value: number) => void;
+}) {
+  const { label, hint, step, value, onInput } = props;
+  return (
+    <>
       <label class="field">
-        Nodes
+        {label}
         <input
           type="number"
           required
-          min={4}
-          step={4}
-          aria-describedby="nodes-hint"
-          value={action.nodes || ''}
-          onInput={({ currentTarget }) =>
-            onChange({ ...action, nodes: Number(currentTarget.value) })
-          }
+          min={step}
+          step={step}
+          aria-describedby="size-hint"
+          value={value || ''}
+          onInput={({ currentTarget }) => onInput(Number(currentTarget.value))}
         />
       </label>
-      <p id="nodes-hint" class="muted">
-        The number of Redis servers. Every 4 form 2 shards and need 2 proxies.
+      <p id="size-hint" class="muted">
+        {hint}
       </p>
     </>
   );
@@ -196,7 +258,7 @@ function TextField(props: {
 }
 
 function PreviewDetails({ preview, onType }: { preview: Preview; onType: (text: string) => void }) {
-  const { summary, steps, warnings, dataLoss, confirmText, command } = preview;
+  const { summary, steps, tolerance, warnings, dataLoss, confirmText, command } = preview;
   return (
     <section class="preview" aria-label="Preview" tabIndex={-1}>
       <p>
@@ -215,6 +277,7 @@ function PreviewDetails({ preview, onType }: { preview: Preview; onType: (text: 
           ))}
         </ol>
       )}
+      {tolerance.length > 0 && <p class="strong">{tolerance.join(' ')}</p>}
       <div class="field">
         <span class="muted">The same in a terminal</span>
         <Command text={command} />

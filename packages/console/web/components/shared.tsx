@@ -15,6 +15,7 @@ const SERVER_STATES: Record<Exclude<ServerView['state'], 'ok'>, [Tone, string]> 
   full: ['critical', 'Memory full'],
   lagging: ['warning', 'Lagging'],
   syncing: ['warning', 'Syncing'],
+  joining: ['neutral', 'Joining'],
   busy: ['critical', 'Busy'],
   loading: ['warning', 'Loading'],
   'write-error': ['critical', 'Cannot write'],

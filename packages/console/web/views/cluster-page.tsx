@@ -57,7 +57,7 @@ export function NoCluster({ name }: { name?: string | undefined }) {
   return (
     <div class="card">
       <Empty icon="server" title={name ? `There is no cluster named ${name}` : 'No clusters yet'}>
-        A cluster needs at least two spare proxies.
+        A cluster is created from spare proxies.
         <CreateButton look="primary" />
       </Empty>
     </div>

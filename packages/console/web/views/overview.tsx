@@ -32,6 +32,7 @@ const CLUSTER_COLUMNS: Column<ClusterSummary>[] = [
   },
   { header: 'Health', render: ({ health }) => <HealthBadge health={health} /> },
   { header: 'Shards', isNumeric: true, render: ({ shardCount }) => formatInteger(shardCount) },
+  { header: 'Replicas', isNumeric: true, render: ({ replicas }) => formatInteger(replicas) },
   {
     header: 'Commands/s',
     isNumeric: true,
@@ -86,6 +87,7 @@ export function OverviewView({ overview, isStale }: { overview: Overview; isStal
             </div>
           ),
       )}
+      <Notices tone="info" messages={clusters.flatMap(describeChange)} />
       {cluster ? <Totals overview={overview} /> : <NoCluster />}
       {cluster && !isStale && overview.margin && <Margin {...overview.margin} />}
       <div class="columns wide-first">
@@ -104,6 +106,12 @@ export function OverviewView({ overview, isStale }: { overview: Overview; isStal
       )}
     </>
   );
+}
+
+function describeChange({ name, plannedShardCount, replicas }: ClusterSummary): string[] {
+  if (plannedShardCount === null) return [];
+  const shape = `${pluralize(plannedShardCount, 'shard')} and ${pluralize(replicas, 'replica')} per shard`;
+  return [`Cluster ${name} is changing to ${shape}.`];
 }
 
 /** A broker without clusters may have lost its metadata, so it never looks healthy. */
@@ -203,11 +211,13 @@ function Problem({ problem }: { problem: ProblemView }) {
 }
 
 function Margin({ summary, components }: NonNullable<Overview['margin']>) {
-  const badges = components.map(({ kind, up, total, isRedundant }) => (
-    <Badge key={kind} tone={up < total ? 'warning' : isRedundant ? 'ok' : 'neutral'}>
-      {kind === 'etcd' ? kind : `${capitalize(kind)}s`} {up}/{total}
-    </Badge>
-  ));
+  const badges = components
+    .filter(({ kind, total }) => kind !== 'replica' || total > 0)
+    .map(({ kind, up, total, isRedundant }) => (
+      <Badge key={kind} tone={up < total ? 'warning' : isRedundant ? 'ok' : 'neutral'}>
+        {kind === 'etcd' ? kind : `${capitalize(kind)}s`} {up}/{total}
+      </Badge>
+    ));
   return (
     <Card title="Failure margin" aside={badges}>
       <p class="margin">{capitalize(summary)}.</p>

@@ -13,8 +13,10 @@ import { capitalize, formatInteger, pluralize } from '../lib/format.ts';
 
 const FILTERS = {
   Problems: ({ health }: ProxyView) => health !== 'ok',
-  Spares: ({ isSpare }: ProxyView) => isSpare,
+  Spares: ({ isSpare, cluster, servers }: ProxyView) =>
+    isSpare || (cluster !== null && servers.some(({ shard }) => shard === null)),
 };
+const UNUSED_LISTED_MAX = 2;
 const { compare } = new Intl.Collator('en', { numeric: true });
 
 const toZoneTitle = ({ zone }: ProxyView) => (zone === null ? 'No zone' : `Zone ${zone}`);
@@ -61,7 +63,7 @@ function Zones({ proxies, matching }: Record<'proxies' | 'matching', readonly Pr
           <h2>{proxies.some(({ zone }) => zone !== null) ? title : 'All hosts'}</h2>
           <span class="muted">
             {pluralize(hostCount, 'host')} · {pluralize(all.length, 'proxy', 'proxies')} ·{' '}
-            {formatInteger(all.filter(FILTERS.Spares).length)} spare
+            {formatInteger(all.filter(({ isSpare }) => isSpare).length)} spare
           </span>
         </header>
         <div class="tiles">
@@ -99,6 +101,10 @@ function Host({ host, proxies }: { host: string; proxies: readonly ProxyView[] }
 function ProxyTile({ proxy }: { proxy: ProxyView }) {
   const { address, cluster, health, status, isSpare, isDrained, isFailed, servers } = proxy;
   const isServing = cluster !== null && !isFailed;
+  // Many unused servers would hide the others.
+  const unused = servers.filter(({ shard, state }) => shard === null && state === 'ok');
+  const folded = unused.length > UNUSED_LISTED_MAX ? unused : [];
+  const idleLabel = isServing || isSpare ? 'Spare' : 'Idle';
   return (
     <article
       class={`proxy ${health} ${cluster === null ? 'unused' : ''}`}
@@ -111,9 +117,17 @@ function ProxyTile({ proxy }: { proxy: ProxyView }) {
         </Badge>
       </header>
       <ul>
-        {servers.map((server) => (
-          <Server key={server.address} server={server} />
-        ))}
+        {servers
+          .filter((server) => !folded.includes(server))
+          .map((server) => (
+            <Server key={server.address} server={server} idleLabel={idleLabel} />
+          ))}
+        {folded.length > 0 && (
+          <li class="server" title={folded.map((server) => server.address).join(' ')}>
+            <span class="role">{idleLabel}</span>
+            <span>{pluralize(folded.length, 'server')}</span>
+          </li>
+        )}
       </ul>
       <footer class="row">
         <span class="tag">{cluster ?? (isSpare ? 'Spare' : 'Not in use')}</span>
@@ -131,12 +145,12 @@ function ProxyTile({ proxy }: { proxy: ProxyView }) {
   );
 }
 
-function Server({ server }: { server: ServerView }) {
+function Server({ server, idleLabel }: { server: ServerView; idleLabel: string }) {
   const { address, role, shard } = server;
   return (
     <li class="server">
       <span class={`role ${shard === null ? '' : role}`}>
-        {shard === null ? 'Idle' : capitalize(role)}
+        {shard === null ? idleLabel : capitalize(role)}
       </span>
       <span>{shard !== null && `Shard ${shard}`}</span>
       <Memory usage={server} />

@@ -8,7 +8,7 @@ import { Card, Segmented, Stat } from '../components/basics.tsx';
 import { Chart } from '../components/chart.tsx';
 import { HealthBadge, Loaded, Memory, ServerState } from '../components/shared.tsx';
 import { createNumberColumn, Table, type Column } from '../components/table.tsx';
-import { formatCount, formatInteger, pluralize } from '../lib/format.ts';
+import { capitalize, formatCount, formatInteger, pluralize } from '../lib/format.ts';
 import type { ClusterProps } from './cluster-page.tsx';
 
 const RANGES = [
@@ -39,15 +39,19 @@ const SHARD_COLUMNS: Column<ShardView>[] = [
     ),
   },
   {
-    header: 'Replica',
-    render: ({ replica }) =>
-      replica ? (
-        <span class="address">
-          {replica.address} <ServerState server={replica} />
-        </span>
-      ) : (
-        'None'
-      ),
+    header: 'Replicas',
+    render: ({ replicas, sync, health }) => (
+      <>
+        {replicas.map((replica) => (
+          <div key={replica.address}>
+            <span class="address">
+              {replica.address} <ServerState server={replica} />
+            </span>
+          </div>
+        ))}
+        {(replicas.length !== 1 || health !== 'ok') && <div class="muted">{capitalize(sync)}</div>}
+      </>
+    ),
   },
   createNumberColumn('Commands/s', 'opsPerSecond', formatCount),
   createNumberColumn('p50', 'p50Ms', formatDuration),
@@ -62,12 +66,13 @@ const SHARD_COLUMNS: Column<ShardView>[] = [
   {
     header: 'Actions',
     isAction: true,
-    render: ({ master, masterProxy }) => (
-      <ActionButton
-        look="quiet"
-        action={{ kind: 'failover', proxy: masterProxy, node: master.address }}
-      />
-    ),
+    render: ({ master, masterProxy, replicas }) =>
+      replicas.length > 0 && (
+        <ActionButton
+          look="quiet"
+          action={{ kind: 'failover', proxy: masterProxy, node: master.address }}
+        />
+      ),
   },
 ];
 
@@ -219,7 +224,9 @@ function ClusterStats({ cluster }: Pick<ClusterProps, 'cluster'>) {
         {formatCount(cluster.keys)} keys
       </Stat>
       <Stat label="Shards" value={formatInteger(cluster.shardCount)}>
-        {pluralize(cluster.nodeCount, 'node')} · {pluralize(cluster.proxyCount, 'proxy', 'proxies')}
+        {cluster.replicas === 0 ? 'No replicas' : `${pluralize(cluster.replicas, 'replica')} each`}{' '}
+        · {pluralize(cluster.proxyCount, 'proxy', 'proxies')}
+        {cluster.spareCount > 0 && ` · ${pluralize(cluster.spareCount, 'spare server')}`}
       </Stat>
     </dl>
   );

@@ -359,6 +359,43 @@ tests:
           - { labels: '{alertname="UndermoonShardWithoutReplica"}', value: 1 }
       - { expr: *firing, eval_time: 12m }
 
+  - name: a shard with one of two replicas warns later
+    interval: 1m
+    input_series:
+      - *broker
+      - *leader
+      - *storage
+      - {
+          series: 'undermoon_broker_shard_replica_state{cluster="a",shard="1",state="in-sync"}',
+          values: 1x40,
+        }
+      - {
+          series: 'undermoon_broker_shard_replica_state{cluster="a",shard="1",state="missing"}',
+          values: 1x34 stale,
+        }
+    promql_expr_test:
+      - { expr: *firing, eval_time: 29m }
+      - expr: *firing
+        eval_time: 30m
+        exp_samples:
+          - { labels: '{alertname="UndermoonReplicaMissing"}', value: 1 }
+      - { expr: *firing, eval_time: 36m }
+
+  - name: a change of shape warns if it lasts without migrating slots
+    interval: 1m
+    input_series:
+      - *broker
+      - *leader
+      - *storage
+      - { series: 'undermoon_broker_shape_changing{cluster="a"}', values: 1x130 }
+      - { series: 'undermoon_broker_migrations{cluster="a"}', values: 1x4 0x125 }
+    promql_expr_test:
+      - { expr: *firing, eval_time: 124m }
+      - expr: *firing
+        eval_time: 125m
+        exp_samples:
+          - { labels: '{alertname="UndermoonShapeChangeStalled"}', value: 1 }
+
   - name: a rolling upgrade is quiet
     interval: 1m
     input_series:

@@ -152,6 +152,7 @@ groups:
       - alert: UndermoonShardWithoutReplica
         expr: |
           group by (namespace, installation, cluster, shard) (undermoon_broker_shard_replica_state{state=~"out-of-sync|lagging|missing"})
+          unless on (namespace, installation, cluster, shard) undermoon_broker_shard_replica_state{state="in-sync"}
           unless on (namespace, installation, cluster) ALERTS{alertstate="firing", alertname="UndermoonFailoverBlocked"}
         for: 10m
         labels: { severity: warning }
@@ -161,6 +162,33 @@ groups:
             Shard {{ $labels.shard }} of cluster {{ $labels.cluster }} cannot be failed over without data loss, and its
             recent writes exist only on its master.
           runbook_url: docs/operations/runbook.md#undermoonshardwithoutreplica
+
+      - alert: UndermoonReplicaMissing
+        expr: |
+          group by (namespace, installation, cluster, shard) (undermoon_broker_shard_replica_state{state=~"out-of-sync|missing"})
+          and on (namespace, installation, cluster, shard) undermoon_broker_shard_replica_state{state="in-sync"}
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: A shard has only one of its two replicas in sync.
+          description: >-
+            Shard {{ $labels.shard }} of cluster {{ $labels.cluster }} survives the loss of one host, but no longer of
+            two.
+          runbook_url: docs/operations/runbook.md#undermoonreplicamissing
+
+      # A replica that is being moved in has no alert of its own. Slot migrations do.
+      - alert: UndermoonShapeChangeStalled
+        expr: |
+          max by (namespace, installation, cluster) (undermoon_broker_shape_changing) > 0
+          unless on (namespace, installation, cluster) undermoon_broker_migrations > 0
+        for: 2h
+        labels: { severity: warning }
+        annotations:
+          summary: A change of shards or replicas does not finish.
+          description: >-
+            Cluster {{ $labels.cluster }} has been adding, moving or removing servers for two hours. Run "undermoon
+            status" to see what it waits for.
+          runbook_url: docs/operations/runbook.md#undermoonshapechangestalled
 
       # A component that has had no margin for a day is assumed to be deliberate. Replicas have their own alerts.
       - alert: UndermoonFailureMarginReduced
@@ -186,9 +214,9 @@ groups:
         for: 2h
         labels: { severity: warning }
         annotations:
-          summary: A drained proxy has left a master without a replica.
+          summary: A drained proxy has left a shard with a replica less.
           description: >-
-            The replica of shard {{ $labels.shard }} of cluster {{ $labels.cluster }} is drained and not in sync.
+            A replica of shard {{ $labels.shard }} of cluster {{ $labels.cluster }} is drained and not in sync.
             Finish the maintenance, or replace its proxy.
           runbook_url: docs/operations/runbook.md#undermoondrainedtoolong
 

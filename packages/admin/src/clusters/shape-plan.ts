@@ -5,29 +5,18 @@ import type {
   ShardServer,
 } from '@undermoon/broker-api/client';
 
-import { formatTable } from './status-table.ts';
-import { formatAmount } from './units.ts';
-
 const NAMES_SHOWN_MAX = 6;
 
-/** Formats a shape, such as `3 shards with 1 replica each`. */
-export function formatShape(shape: { readonly shards: number; readonly replicas: number }): string {
-  const { shards, replicas } = shape;
-  const copies = replicas === 0 ? 'without replicas' : `with ${formatAmount(replicas, 'replica')}`;
-  return `${formatAmount(shards, 'shard')} ${copies}${shards > 1 && replicas > 0 ? ' each' : ''}`;
-}
-
-/** Formats the changes to shards and their servers as a table, unless there are none. */
-export function formatShardChanges(shape: ShapePlan): string[] {
-  const rows = [
+/** Describes what happens to each shard in a change of shape, as pairs of its ID and a few words. */
+export function listShardChanges(shape: ShapePlan): (readonly [shard: number, change: string])[] {
+  return [
     ...shape.shards
       .filter(({ id }) => shape.addedShards.includes(id))
-      .map(({ id, servers }) => [`${id}`, `create on ${servers.map(formatServer).join(', ')}`]),
-    ...shape.serverChanges.map((change) => [`${change.shard}`, describeChange(change)]),
-    ...shape.switchovers.map(({ shard, to }) => [`${shard}`, `promote ${formatServer(to)}`]),
-    ...shape.removedShards.map((id) => [`${id}`, 'migrate its slots away, then remove it']),
+      .map(({ id, servers }) => [id, `create on ${servers.map(formatServer).join(', ')}`] as const),
+    ...shape.serverChanges.map((change) => [change.shard, describeChange(change)] as const),
+    ...shape.switchovers.map(({ shard, to }) => [shard, `promote ${formatServer(to)}`] as const),
+    ...shape.removedShards.map((id) => [id, 'migrate its slots away, then remove it'] as const),
   ];
-  return rows.length === 0 ? [] : [formatTable(['SHARD', 'CHANGE'], rows)];
 }
 
 function describeChange({ from, to }: ServerChange): string {

@@ -1,0 +1,61 @@
+import { groupBy } from '@undermoon/runtime';
+
+import { createProblem, type Problem } from './problem.ts';
+import { nameShards, type Shard } from './shards.ts';
+import type { ShapeInfo } from './snapshot.ts';
+
+/** The advice for a shard that needs another server. */
+export const ADD_SPARE =
+  'add a spare with "undermoon proxy add <address> --redis <servers>" (a joined machine with "undermoon machine invite")';
+
+/** Reports the shards with fewer replicas than the cluster asks for. A replica that is down has its own problem. */
+export function findMissingReplicas(shards: readonly Shard[], shape: ShapeInfo): Problem[] {
+  const { cluster, replicas, plannedShardCount, isStrict } = shape;
+  const lacking = shards.filter(({ master }) => master.peers.length < replicas);
+  if (lacking.length === 0) return [];
+  const fewest = Math.min(...lacking.map(({ master }) => master.peers.length));
+  const lower =
+    fewest === 0 && isStrict
+      ? ''
+      : `, or keep fewer replicas with "undermoon cluster scale ${cluster} --replicas ${fewest}"`;
+  return [
+    createProblem('REPLICA_MISSING', 'warning', cluster, {
+      message: `cluster ${cluster} has only ${fewest} of ${replicas} replicas in ${nameShards(lacking)}`,
+      remediation:
+        plannedShardCount === null
+          ? 'A free server on another host becomes a replica as soon as there is one'
+          : 'The change of shape in progress adds them',
+      fix: `If this lasts, ${ADD_SPARE}${lower}`,
+    }),
+  ];
+}
+
+/**
+ * Reports the slots that wait for a master without a replica, with one problem per proxy.
+ * @param lost The addresses of the proxies and masters that are down.
+ */
+export function findDownShards(
+  shards: readonly Shard[],
+  lost: ReadonlySet<string>,
+  usesSpares: boolean,
+): Problem[] {
+  const down = shards.filter(
+    ({ master: { address, proxy, peers, slotCount } }) =>
+      peers.length === 0 && slotCount > 0 && (lost.has(address) || lost.has(proxy)),
+  );
+  const getSubject = ({ master }: Shard): string =>
+    lost.has(master.proxy) ? master.proxy : master.address;
+  return [...groupBy(down, getSubject)].map(([subject, group]) => {
+    const [{ master }] = group;
+    const slots = group.map((shard) => shard.master.slots).join(', ');
+    const command =
+      subject === master.proxy
+        ? `"undermoon proxy failover ${master.proxy} --force"`
+        : `"undermoon proxy failover ${master.proxy} --node ${master.address} --force"`;
+    const lastResort = `. If it is gone for good, run ${command}, which needs a free server for each shard and loses all keys of these slots`;
+    return createProblem('SHARD_DOWN', 'critical', subject, {
+      message: `slots ${slots} (${nameShards(group)}) have no replica, and are unavailable until ${subject} on host ${master.host} is back`,
+      fix: `Start it with its data${usesSpares ? lastResort : ''}`,
+    });
+  });
+}

@@ -1,0 +1,198 @@
+import {
+  findMisfit,
+  findServerMisfit,
+  type ClusterName,
+  type ServerUsage,
+} from '@undermoon/cluster-meta';
+import { groupBy } from '@undermoon/runtime';
+
+import { createProblem, type Problem } from './problem.ts';
+import { getShape, listServers, listShards, type Shard } from './shards.ts';
+import {
+  isSpare,
+  isUnresponsive,
+  isUnused,
+  type NodeStatus,
+  type ProxyStatus,
+  type Snapshot,
+} from './snapshot.ts';
+
+/** A running Redis server that is in no shard. */
+export interface SpareServer {
+  readonly proxy: ProxyStatus;
+  readonly node: NodeStatus;
+}
+
+/** A host of a cluster. */
+interface ClusterHost {
+  readonly cluster: ClusterName;
+  readonly host: string;
+}
+
+const CHUNK_PROXY_SERVERS = 2;
+
+/** Checks whether a proxy could replace one of a chunk. */
+export function isChunkSpare(proxy: ProxyStatus): boolean {
+  return isSpare(proxy) && proxy.nodes.length === CHUNK_PROXY_SERVERS;
+}
+
+/** Lists the servers that a repair could use: those of spare proxies, and the unused ones of working members. */
+export function listSpareServers(proxies: readonly ProxyStatus[]): SpareServer[] {
+  return proxies.flatMap((proxy) => {
+    const { cluster, epoch, isFailed, isReported, isDrained, nodes } = proxy;
+    const isUsable =
+      cluster === null ? isSpare(proxy) : epoch !== null && !isFailed && !isReported && !isDrained;
+    if (!isUsable) return [];
+    return nodes
+      .filter((node) => isUnused(node) && !isUnresponsive(node))
+      .map((node) => ({ proxy, node }));
+  });
+}
+
+/** Lists the hosts whose servers might not all be replaced if the host failed. Its clusters compete for the spares. */
+export function listIrreplaceable(snapshot: Snapshot): ClusterHost[] {
+  if (snapshot.controlPlane?.usesSpares !== true) return [];
+  const proxies = new Map(snapshot.proxies.map((proxy) => [proxy.address, proxy]));
+  const chunkSpares = snapshot.proxies.filter(isChunkSpare);
+  const spares = listSpareServers(snapshot.proxies);
+  const members = listShards(snapshot.proxies)
+    .filter(({ cluster }) => getShape(snapshot, cluster).replicas > 0)
+    .flatMap((shard) => listServers(shard).map((server) => ({ shard, server })));
+  const isInChunk = ({ shard }: { shard: Shard }): boolean =>
+    getShape(snapshot, shard.cluster).layout === 'chunks';
+  return [...groupBy(members, ({ server }) => server.host)].flatMap(([host, own]) => {
+    const exposed = new Set<ClusterName>();
+    const taken = new Set<ProxyStatus>();
+    const halves = groupBy(own.filter(isInChunk), ({ server }) => server.proxy);
+    for (const [{ shard, server }] of halves.values()) {
+      const other = listServers(shard).find((each) => each !== server);
+      const survivor = other && proxies.get(other.proxy);
+      const fitting = findFirst(
+        chunkSpares,
+        halves.size,
+        (spare) =>
+          survivor !== undefined &&
+          spare.host !== host &&
+          spare.host !== survivor.host &&
+          !findChunkMisfit(snapshot, spare, survivor),
+      );
+      for (const spare of fitting) taken.add(spare);
+      if (fitting.length < halves.size) exposed.add(shard.cluster);
+    }
+    const rest = own.filter((each) => !isInChunk(each)).map(({ shard }) => shard);
+    for (const [cluster, shards] of groupBy(rest, (shard) => shard.cluster)) {
+      // With as many candidates as there are shards, a shard gets one whatever the others take.
+      const candidates = shards.map((shard) => {
+        const hosts = listServers(shard).map((server) => server.host);
+        const master = findUsage(proxies.get(shard.master.proxy), shard.master);
+        return findFirst(
+          spares,
+          shards.length,
+          ({ proxy, node }) =>
+            (proxy.cluster ?? cluster) === cluster &&
+            !taken.has(proxy) &&
+            !hosts.includes(proxy.host) &&
+            !findReplicaMisfit(snapshot, cluster, findUsage(proxy, node), master),
+        );
+      });
+      const matched = match(candidates);
+      for (const { proxy } of matched) taken.add(proxy);
+      if (matched.length < shards.length) exposed.add(cluster);
+    }
+    return [...exposed].map((cluster) => ({ cluster, host }));
+  });
+}
+
+function findFirst<T>(items: readonly T[], count: number, isMatch: (item: T) => boolean): T[] {
+  const found: T[] = [];
+  for (const item of items) if (isMatch(item) && found.push(item) === count) break;
+  return found;
+}
+
+/** Gives as many lists as possible an item of their own, along augmenting paths. Returns those items. */
+function match<T>(lists: readonly (readonly T[])[]): T[] {
+  const owners = new Map<T, readonly T[]>();
+  const assign = (list: readonly T[], visited: Set<T>): boolean => {
+    const item =
+      list.find((each) => !owners.has(each)) ??
+      list.find((each) => !visited.has(each) && assign(owners.get(each) ?? [], visited.add(each)));
+    if (item !== undefined) owners.set(item, list);
+    return item !== undefined;
+  };
+  for (const list of lists) assign(list, new Set());
+  return [...owners.keys()];
+}
+
+/** Warns about running spare proxies that could not replicate any server of any cluster. */
+export function findUnusableSpares(snapshot: Snapshot): Problem[] {
+  const members = snapshot.proxies.filter(
+    (proxy) => proxy.cluster !== null && listUsages(proxy, isUsed).length > 0,
+  );
+  return snapshot.proxies.filter(isSpare).flatMap((spare) => {
+    const explain = (member: ProxyStatus) => findProxyMisfit(snapshot, spare, member);
+    if (members[0] === undefined || !members.every(explain)) return [];
+    return createProblem('SPARE_UNUSABLE', 'warning', spare.address, {
+      message: `spare proxy ${spare.address} cannot replace any proxy: ${explain(members[0])}`,
+      fix: `${suggestFit(snapshot, spare, members[0])}, or unregister it with "undermoon proxy remove ${spare.address}"`,
+    });
+  });
+}
+
+function suggestFit(snapshot: Snapshot, spare: ProxyStatus, { cluster }: ProxyStatus): string {
+  return cluster !== null && getShape(snapshot, cluster).layout === 'chunks' && !isChunkSpare(spare)
+    ? `Let the cluster use any server with "undermoon cluster convert ${cluster}"`
+    : `Restart its Redis servers with the version and memory of the cluster's (on a joined machine, with "undermoon machine upgrade")`;
+}
+
+function findProxyMisfit(
+  snapshot: Snapshot,
+  spare: ProxyStatus,
+  member: ProxyStatus,
+): string | null {
+  const { cluster } = member;
+  if (cluster === null || getShape(snapshot, cluster).layout === 'chunks') {
+    if (!isChunkSpare(spare)) return 'a chunk needs proxies with exactly two Redis servers';
+    return findChunkMisfit(snapshot, spare, member);
+  }
+  const misfits = listUsages(spare).flatMap((replica) =>
+    listUsages(member, isUsed).map((used) => findReplicaMisfit(snapshot, cluster, replica, used)),
+  );
+  return misfits.includes(null) ? null : (misfits[0] ?? null);
+}
+
+function findChunkMisfit(
+  snapshot: Snapshot,
+  spare: ProxyStatus,
+  survivor: ProxyStatus,
+): string | null {
+  const isSet = setsMaxmemory(snapshot, survivor.cluster);
+  return findMisfit(listUsages(spare), listUsages(survivor), isSet);
+}
+
+function findReplicaMisfit(
+  snapshot: Snapshot,
+  cluster: ClusterName,
+  replica: ServerUsage | null,
+  master: ServerUsage | null,
+): string | null {
+  return replica && master && findServerMisfit(replica, master, setsMaxmemory(snapshot, cluster));
+}
+
+function setsMaxmemory(snapshot: Snapshot, cluster: ClusterName | null): boolean {
+  return snapshot.clustersWithMaxmemory?.some((name) => name === cluster) === true;
+}
+
+function isUsed(node: NodeStatus): boolean {
+  return !isUnused(node);
+}
+
+function findUsage(proxy: ProxyStatus | undefined, node: NodeStatus): ServerUsage | null {
+  return proxy?.report?.servers.find(({ address }) => address === node.address)?.usage ?? null;
+}
+
+function listUsages(
+  proxy: ProxyStatus,
+  isMatch: (node: NodeStatus) => boolean = () => true,
+): ServerUsage[] {
+  return proxy.nodes.filter(isMatch).flatMap((node) => findUsage(proxy, node) ?? []);
+}
