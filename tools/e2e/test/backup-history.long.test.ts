@@ -27,6 +27,11 @@ import { startIdleCluster } from '../src/test-cluster.ts';
 import { printedSeed } from './use-cluster.ts';
 
 const random = seededRandom(printedSeed('backup history'));
+const SHAPES = [
+  { shards: 3, replicas: 1 },
+  { shards: 2, replicas: 2 },
+] as const;
+const shape = random.fork('shape').pick(SHAPES);
 const engine = findEngine().path;
 let testbed: BackupTestbed;
 const spans = new Map<string, Span & { readonly newSnapshots: number }>();
@@ -44,7 +49,8 @@ const PHASES = {
     const count = archivers.countSnapshots();
     archivers.crash();
     archivers.start({ snapshotIntervalMs: 2000 });
-    await until('both shards have two', () => archivers.countSnapshots() >= count + 4, WAIT);
+    const hasTwoEach = (): boolean => archivers.countSnapshots() >= count + 2 * shape.shards;
+    await until('each shard has two', hasTwoEach, WAIT);
   },
   'backlog overflow': async ({ archivers }) => {
     archivers.crash();
@@ -81,12 +87,12 @@ const PHASES = {
     await cluster.waitUntilHealthy(WAIT);
   },
   'scale-out': async () => {
-    points.beforeCommit = await scale(testbed, 8, (destination) =>
+    points.beforeCommit = await scale(testbed, 4, (destination) =>
       delayCommit(testbed, destination),
     );
   },
   'scale-in with a restart': () =>
-    scale(testbed, 4, (destination) => restartEmpty(testbed, destination)),
+    scale(testbed, 2, (destination) => restartEmpty(testbed, destination)),
 } satisfies Record<string, (testbed: BackupTestbed) => unknown>;
 type Phase = keyof typeof PHASES;
 
@@ -96,6 +102,7 @@ afterAll(() => Promise.all(cleanups.map((cleanup) => cleanup())));
 beforeAll(async () => {
   const settings = { redis: { 'repl-backlog-size': '1mb' } };
   const cluster = await startIdleCluster({
+    ...shape,
     spareProxies: 0,
     standalonePorts: true,
     settings,
@@ -149,54 +156,58 @@ async function expectCorrect(
   return marks;
 }
 
-describe("a restore equals the clients' history", { timeout: 300_000 }, () => {
-  it.for(Object.keys(PHASES) as Phase[])('at random instants: %s', async (phase) => {
-    const { from, to } = getSpan(phase);
-    const instants = random.fork(phase);
-    const count = /scale|failover|restart/.test(phase) ? 6 : 2;
-    const stepMs = Math.floor((to - from) / count);
-    for (let step = 0; step < count; step++)
-      await expectCorrect(from + step * stepMs + instants.int(stepMs));
-    for (const { time } of await expectCorrect(to)) expect(time).toBe(to);
-  });
-
-  it('while the store was down', async () => {
-    const { from } = getSpan('store outage');
-    for (const { time } of await expectCorrect(points.inOutage))
-      expect(time).toBeGreaterThan((from + points.inOutage) / 2);
-  });
-
-  it('with writes that a failover has lost', async () => {
-    const { archive } = testbed.archivers;
-    const lost = findMark(await expectCorrect(points.withLostWrites), 0);
-    const later = findMark(await expectCorrect(getSpan('failover that loses writes').to), 0);
-    const branch = archive.listTimelines().find(({ name }) => name === later.timeline);
-    expect(branch?.start).toBeLessThan(lost.offset);
-  });
-
-  it('in a smaller cluster after FLUSHALL, by pattern and then in full', async () => {
-    const { cluster, archivers, writes } = testbed;
-    const at = getSpan('scale-out').to;
-    await until('the short TTLs have passed', () => Date.now() > at + TTL_MS_MAX, WAIT);
-    const options = {
-      ...cluster.adminOptions,
-      cluster: cluster.name,
-      ...archivers.archive.connect(),
-      at,
-      engine,
-    };
-    await withClient(cluster.url, async (client) => {
-      await client.flushall();
-      await client.function('FLUSH');
-      await restoreBackup({ ...options, match: 'static:1??' });
-      const names = Array.from({ length: 100 }, (_, index) => `static:${100 + index}`);
-      expect((await client.keys('*')).toSorted()).toEqual(names);
-      const { marks } = await restoreBackup({ ...options, onConflict: 'skip' });
-      expect(marks).toHaveLength(4);
-      expect((await compareData(client, writes, marks, Date.now())).differences).toEqual([]);
+describe(
+  `a restore equals the clients' history, with ${JSON.stringify(shape)}`,
+  { timeout: 300_000 },
+  () => {
+    it.for(Object.keys(PHASES) as Phase[])('at random instants: %s', async (phase) => {
+      const { from, to } = getSpan(phase);
+      const instants = random.fork(phase);
+      const count = /scale|failover|restart/.test(phase) ? 6 : 2;
+      const stepMs = Math.floor((to - from) / count);
+      for (let step = 0; step < count; step++)
+        await expectCorrect(from + step * stepMs + instants.int(stepMs));
+      for (const { time } of await expectCorrect(to)) expect(time).toBe(to);
     });
-  });
-});
+
+    it('while the store was down', async () => {
+      const { from } = getSpan('store outage');
+      for (const { time } of await expectCorrect(points.inOutage))
+        expect(time).toBeGreaterThan((from + points.inOutage) / 2);
+    });
+
+    it('with writes that a failover has lost', async () => {
+      const { archive } = testbed.archivers;
+      const lost = findMark(await expectCorrect(points.withLostWrites), 0);
+      const later = findMark(await expectCorrect(getSpan('failover that loses writes').to), 0);
+      const branch = archive.listTimelines().find(({ name }) => name === later.timeline);
+      expect(branch?.start).toBeLessThan(lost.offset);
+    });
+
+    it('in a smaller cluster after FLUSHALL, by pattern and then in full', async () => {
+      const { cluster, archivers, writes } = testbed;
+      const at = getSpan('scale-out').to;
+      await until('the short TTLs have passed', () => Date.now() > at + TTL_MS_MAX, WAIT);
+      const options = {
+        ...cluster.adminOptions,
+        cluster: cluster.name,
+        ...archivers.archive.connect(),
+        at,
+        engine,
+      };
+      await withClient(cluster.url, async (client) => {
+        await client.flushall();
+        await client.function('FLUSH');
+        await restoreBackup({ ...options, match: 'static:1??' });
+        const names = Array.from({ length: 100 }, (_, index) => `static:${100 + index}`);
+        expect((await client.keys('*')).toSorted()).toEqual(names);
+        const { marks } = await restoreBackup({ ...options, onConflict: 'skip' });
+        expect(marks).toHaveLength(4);
+        expect((await compareData(client, writes, marks, Date.now())).differences).toEqual([]);
+      });
+    });
+  },
+);
 
 describe('the archive', { timeout: 300_000 }, () => {
   it('has new snapshots only where the log could not be continued', () => {

@@ -40,15 +40,16 @@ export async function loseArchivedWrites(
   testbed: BackupTestbed,
   master: NodeDocument,
 ): Promise<number> {
-  const replica = master.repl.peers[0]?.node_address ?? '';
-  // The replica still responds, but applies nothing, so the archivers have to move to the master.
-  await queryText(replica, 'CLIENT', 'PAUSE', `${WAIT.timeoutMs}`, 'WRITE');
+  const sendToReplicas = (...command: [string, ...string[]]) =>
+    Promise.all(master.repl.peers.map((peer) => queryText(peer.node_address, ...command)));
+  // The replicas still respond, but apply nothing, so the archivers have to move to the master.
+  await sendToReplicas('CLIENT', 'PAUSE', `${WAIT.timeoutMs}`, 'WRITE');
   const time = await archiveNewWrites(testbed);
   await testbed.writes.recordCrash(() =>
     crashHost(getProxy(testbed.cluster, master.proxy_address)),
   );
-  await queryText(replica, 'CLIENT', 'KILL', 'TYPE', 'master');
-  await queryText(replica, 'CLIENT', 'UNPAUSE');
+  await sendToReplicas('CLIENT', 'KILL', 'TYPE', 'master');
+  await sendToReplicas('CLIENT', 'UNPAUSE');
   return time;
 }
 
@@ -65,7 +66,7 @@ export async function restartEmpty(
 /** Scales the cluster slowly, and calls `during` as soon as a destination has begun to receive keys. */
 export async function scale<T>(
   testbed: BackupTestbed,
-  nodes: number,
+  shards: number,
   during: (destination: string) => Promise<T>,
 ): Promise<T> {
   const { cluster } = testbed;
@@ -78,7 +79,7 @@ export async function scale<T>(
     return null;
   };
   const started = until('a migration starts', findDestination, WAIT);
-  return (await Promise.all([started.then(during), cluster.scale(nodes, WAIT)]))[0];
+  return (await Promise.all([started.then(during), cluster.scale({ shards }, WAIT)]))[0];
 }
 
 /** Archives a point at which a destination serves its slots, while the metadata still gives them to the source. */
