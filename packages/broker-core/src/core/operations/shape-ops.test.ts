@@ -15,6 +15,7 @@ import {
   addProxyCommand,
   buildRoleReports,
   CheckedStore,
+  CONTEXT,
   DEMO,
   proxyAt,
   storeWithCluster,
@@ -23,6 +24,7 @@ import type { StoreCommand, StoreCommands } from '../state/command.ts';
 import { clusterMigrations } from '../state/query.ts';
 import { parseDump } from '../state/restore.ts';
 import { getShapeStatus } from '../state/shape.ts';
+import { apply } from './apply.ts';
 import { planBetween } from './preview.ts';
 
 function create(shards: number, replicas: number) {
@@ -229,6 +231,13 @@ describe('a change of shape', () => {
     store.must(change({ vacate: [proxy!] }));
     expect(settle(store).at(-1)).toBe('shape-reached');
     expect(store.cluster.shards[1]?.master).toBe('10.0.0.1:7002');
+  });
+
+  test('does not blame servers that it had no reason to check', () => {
+    const { state } = createStore([4, 4, 1], 2, 0);
+    const { outcome } = apply(state, change({ replicas: 2 }), { ...CONTEXT, servers: {} });
+    assert(!outcome.ok);
+    expect(outcome.message).toMatch(/need 1 more server[^;]*$/);
   });
 
   test('continues on other servers if a host fails', () => {

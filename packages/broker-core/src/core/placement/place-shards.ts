@@ -78,7 +78,7 @@ export function placeShape(
     replicas: shape.replicas,
     isSuitable: (server, id) =>
       (leaving.get(server) ?? id) === id &&
-      [null, NOT_CHECKED].includes(pool.findMisfit(server, id)),
+      pool.findMisfit(server, id, { acceptsUnchecked: true }) === null,
   });
   if (result.shortage === null) return result.shards;
   return noResource(`cannot place ${formatShape(shape)}: ${result.shortage}`);
@@ -258,7 +258,7 @@ class ClusterPool {
   }
 
   /** Says why a server cannot join a shard, or returns `null` if it can. */
-  findMisfit(address: string, id: number): string | null {
+  findMisfit(address: string, id: number, { acceptsUnchecked = false } = {}): string | null {
     const server = requireDefined(this.servers.get(address));
     const shard = this.shards.get(id);
     if ((this.#reserved.get(address)?.id ?? id) !== id) return 'it is reserved';
@@ -274,6 +274,7 @@ class ClusterPool {
     const misfit = isIdle(this.#cluster, shard)
       ? null
       : findPairMisfit(this.#state, this.#cluster, pair, this.#context.servers);
+    if (misfit === NOT_CHECKED && acceptsUnchecked) return null;
     if (misfit !== null) this.#misfits.set(address, `${address} (${misfit})`);
     return misfit;
   }
