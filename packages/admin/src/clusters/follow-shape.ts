@@ -64,7 +64,7 @@ export async function followShape(
 }
 
 /** Says why a cluster does not have a shape with every server in its role and in sync, or returns `null`. */
-export function findShapeProblem(
+function findShapeProblem(
   { proxies }: Pick<Snapshot, 'proxies'>,
   cluster: ClusterName,
   target: { readonly shards: number; readonly replicas: number },
