@@ -46,7 +46,16 @@ export function replaceMasters(
   shards: readonly Shard[],
   context: ApplyContext,
 ): StoreStep {
-  const planned = planNewMasters(state, cluster, shards, context);
+  // A shard that is giving up its slots is not planned, but its migrations can neither finish nor be cancelled without it.
+  const isPlanned = ({ id }: PlannedShard): boolean =>
+    (cluster.plannedShards ?? cluster.shards).some((each) => each.id === id);
+  const plannedShards = cluster.plannedShards?.concat(shards.filter((each) => !isPlanned(each)));
+  const planned = planNewMasters(
+    state,
+    { ...cluster, ...(plannedShards && { plannedShards }) },
+    shards,
+    context,
+  );
   if ('code' in planned) return failed(state, planned);
   const version = nextEpoch(state.globalEpoch);
   const getServers = (id: number) => requireDefined(planned.find((each) => each.id === id)).servers;
@@ -60,7 +69,7 @@ export function replaceMasters(
     .map((shard) => withServers(cluster, shard, getServers(shard.id), version));
   const after = {
     ...withShards(promoted, replaced),
-    ...(cluster.plannedShards && { plannedShards: planned }),
+    ...(cluster.plannedShards && { plannedShards: planned.filter(isPlanned) }),
   };
   const stored = storeShards(state, after);
   const next = storeRoleChange(stored, cluster, requireDefined(stored.clusters.get(cluster.name)));

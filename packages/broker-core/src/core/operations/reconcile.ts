@@ -3,7 +3,8 @@
 // of the previous one:
 //
 // - A shard gets a planned server once that is free, and has at most one more than it should.
-// - It loses another server once the remaining ones are in sync, or that one is of no use. A master hands over first.
+// - It loses another server once the remaining ones are in sync. One that is not in sync goes sooner only if it is down
+//   or in the way. A master hands over first, once the planned replicas are in sync.
 // - Slots migrate once all planned shards exist, and the replicas of the new ones are in sync.
 // - A shard that is not planned is removed once it has deleted its keys.
 // - At the end, masters move to their preferred servers, and unused proxies are freed.
@@ -64,6 +65,9 @@ export function reconcile(
   const { name, statuses, epochs } = observation;
   const cluster = state.clusters.get(name);
   if (cluster?.layout !== 'shards') return done(state, []);
+  // Restored metadata must stay behind the proxies' until it has been recovered from them.
+  if (Object.values(epochs).some((epoch) => (epoch ?? 0) > state.globalEpoch))
+    return done(state, []);
   const repair = repairServers(state, cluster, statuses, context);
   if (repair.state !== state || cluster.plannedShards === undefined) {
     return done(repair.state, repair.events);
@@ -151,7 +155,10 @@ class Change {
     const promotions = this.#shards.flatMap((shard) => {
       const planned = this.#planned.get(shard.id);
       if (!planned || hasServer(planned, shard.master) || !this.#isServing(shard)) return [];
-      const replica = planned.servers.find(
+      // A switchover restarts a full sync, and takes the old master out of the in-sync set if it is the only member.
+      const joined = planned.servers.filter(({ address }) => hasServer(shard, address));
+      if (!this.#haveSynced(shard, joined)) return [];
+      const replica = joined.find(
         (each) => canHostMasters(state, each.proxy) && this.#isInSync(shard, each),
       );
       return replica ? [{ shard, replica }] : [];
@@ -180,8 +187,7 @@ class Change {
     const isSettled = (shard: Shard): boolean =>
       formatServers(shard.servers) === formatServers(this.#planned.get(shard.id)?.servers ?? []) &&
       !isPromoting(shard) &&
-      (this.#isDown(shard.masterProxy) ||
-        shard.replicas.every((each) => this.#isDown(each.proxy) || this.#isInSync(shard, each)));
+      (this.#isDown(shard.masterProxy) || this.#haveSynced(shard, shard.replicas));
     if (isMigrating(cluster) || needsMigration(cluster)) return null;
     if (!this.#shards.every(isSettled)) return null;
     const balanced = balance(state, { ...this.#observation, isForced: false }, this.#context);
@@ -204,9 +210,15 @@ class Change {
       );
     for (const server of this.#isServing(shard) ? surplus : []) {
       const rest = servers.filter((each) => each !== server);
+      const isInTheWay = planned.servers.some(
+        (each) =>
+          !hasServer(shard, each.address) &&
+          this.#isFree(each, shard.id) &&
+          (servers.length > copies || each.proxy === server.proxy),
+      );
       const isUseless =
         mayReplaceServer(shard, server.address) &&
-        (getReplicaState(shard.sync, server.address) === 'out-of-sync' ||
+        ((isInTheWay && getReplicaState(shard.sync, server.address) === 'out-of-sync') ||
           this.#isDown(server.proxy));
       const synced = rest.filter(
         (each) => each.address === shard.master || this.#isInSync(shard, each),
@@ -237,6 +249,11 @@ class Change {
   #isServing(shard: Shard): boolean {
     const status = findBackendStatus(this.#observation.statuses, shard.masterProxy, shard.master);
     return status?.isUp === true && !isPromoting(shard);
+  }
+
+  /** Checks whether these replicas are in sync, except for those whose proxy is down. */
+  #haveSynced(shard: Shard, replicas: readonly ShardServer[]): boolean {
+    return replicas.every((each) => this.#isDown(each.proxy) || this.#isInSync(shard, each));
   }
 
   #isInSync(shard: Shard, replica: ShardServer): boolean {

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { metaStoreToJson } from '@undermoon/broker-api';
+import { nextEpoch } from '@undermoon/cluster-meta';
 import { countSlots } from '@undermoon/slots';
 import { describe, expect, test } from 'vitest';
 import {
@@ -9,14 +10,18 @@ import {
   settle,
   SHAPES,
   storeWithServers,
+  storeWithShards,
   syncReplicas,
 } from '../../../test/shard-fixture.ts';
 import {
   addProxyCommand,
   buildRoleReports,
+  buildSyncRequest,
   CheckedStore,
   CONTEXT,
   DEMO,
+  forceFailover,
+  listDemoShards,
   proxyAt,
   storeWithCluster,
 } from '../../../test/store-fixture.ts';
@@ -211,6 +216,55 @@ describe('a change of shape', () => {
     expect(formatDemo(store).filter((shard) => shard.includes('1'))).toHaveLength(2);
     settle(store);
     expect(store.cluster.proxies).toEqual([proxyAt(2), proxyAt(3), proxyAt(4)]);
+  });
+
+  test('moves a master only once the new replica is in sync', () => {
+    const store = storeWithShards([1, 1, 1], [[1, 2]]);
+    syncReplicas(store);
+    store.must(change({ vacate: [proxyAt(1)] }));
+    expect(reconcile(store)).toEqual(['server-added']);
+    expect(reconcile(store)).toEqual([]);
+    syncReplicas(store);
+    expect(reconcile(store)).toEqual(['replica-promoted']);
+  });
+
+  test('keeps an old server that is briefly out of sync until the new one is in sync', () => {
+    const store = storeWithShards([1, 1, 1], [[1, 2]]);
+    syncReplicas(store);
+    store.must(change({ vacate: [proxyAt(2)] }));
+    reconcile(store);
+    const requests = [buildSyncRequest(listDemoShards(store.state)[0]!, 'mark-out-of-sync')];
+    store.must({ kind: 'sync-shards', requests });
+    expect(reconcile(store)).toEqual([]);
+    expect(settle(store)).toEqual(['server-removed', 'shape-reached']);
+  });
+
+  test('removes old servers that never sync to make room for new ones', () => {
+    const store = storeWithShards([1, 1, 1, 1, 1], [[1, 2, 3]]);
+    const requests = [buildSyncRequest(listDemoShards(store.state)[0]!, 'mark-out-of-sync')];
+    store.must({ kind: 'sync-shards', requests });
+    store.must(change({ vacate: [proxyAt(2), proxyAt(3)] }));
+    for (let round = 0; round < 3; round++) reconcile(store);
+    expect(formatDemo(store)[0]).toMatch(/^13(45|54)$/);
+  });
+
+  test('takes no step while a proxy is ahead of the broker', () => {
+    const store = createStore([3, 3], 2, 1);
+    store.must(change({ shards: 3 }));
+    const command = buildReconcile(store.state);
+    const epochs = { ...command.epochs, [proxyAt(1)]: nextEpoch(store.state.globalEpoch) };
+    expect(store.step({ ...command, epochs }).events).toEqual([]);
+  });
+
+  test('finishes after the forced failover of a shard that is giving up its slots', () => {
+    const store = createStore([1, 1], 2, 0);
+    store.must(addServersCommand(3, 1));
+    store.must(change({ shards: 1 }));
+    expect(reconcile(store)).toEqual(['migrations-planned']);
+    store.must(forceFailover(proxyAt(2)));
+    expect(formatDemo(store)).toEqual(['1', '3']);
+    settle(store);
+    expect(store.cluster.proxies).toEqual([proxyAt(1)]);
   });
 
   test('replaces an earlier one', () => {
