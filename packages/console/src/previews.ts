@@ -329,7 +329,7 @@ async function planFailover({ broker }: Admin, action: Of<'failover'>): Promise<
       if (node !== undefined) return `${node} is no longer a master.`;
       if (!result.isOutOfService) return `Proxy ${address} has no masters. It was not replaced.`;
       return result.replacement === null
-        ? `Proxy ${address} is out of service. No replacement is available yet.`
+        ? `Proxy ${address} is out of service. The topology shows whether its servers were replaced.`
         : `Proxy ${address} was replaced by ${result.replacement}.`;
     },
   };

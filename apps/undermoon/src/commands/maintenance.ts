@@ -161,7 +161,9 @@ async function failover({ admin, invocation }: Call): Promise<void> {
   else if (node !== undefined) printText(`${node} is no longer a master`);
   else if (!isOutOfService) printText(`proxy ${address} has no masters; it was not replaced`);
   else if (replacement === null)
-    printText(`proxy ${address} is out of service; no replacement is available yet`);
+    printText(
+      `proxy ${address} is out of service; "undermoon status" shows whether its servers were replaced`,
+    );
   else printText(`proxy ${address} is out of service; replaced by ${replacement}`);
 }
 

@@ -37,7 +37,7 @@ export interface FailoverOptions extends ProxyOptions, ForceOption {
 export interface FailoverResult {
   /** The proxy was marked as failed. Otherwise it keeps its place in the cluster, for now at least. */
   readonly isOutOfService: boolean;
-  /** The address of the spare that replaced it, or `null` if there is none. */
+  /** The spare proxy that took its place in a chunk. Always `null` outside chunks, where servers are replaced one by one. */
   readonly replacement: string | null;
 }
 
