@@ -1,7 +1,7 @@
 // The configuration and the credentials of a machine, as pure functions of its state.
 import type { ManagedFile } from './host.ts';
 import { PATHS, PORTS } from './layout.ts';
-import { listAccepted, type Bundle, type MachineState } from './state.ts';
+import { listAccepted, type MachineState } from './state.ts';
 
 const BACKLOG_BYTES_MAX = 256 * 2 ** 20;
 
@@ -28,16 +28,18 @@ export function renderCredentials(state: MachineState): ManagedFile[] {
 }
 
 /** The brokers' addresses, starting with the machine's own. */
-export function listBrokers({ address, controlMachines }: MachineState): string[] {
+export function listBrokers({
+  address,
+  controlMachines,
+}: Pick<MachineState, 'address' | 'controlMachines'>): string[] {
   return controlMachines
     .toSorted((a, b) => Number(b === address) - Number(a === address))
     .map((host) => `${host}:${PORTS.broker}`);
 }
 
-export function getMemorySettings({ maxMemoryBytes }: Bundle): Record<string, string> {
+export function getMemorySettings(maxMemoryBytes: number): Record<string, string> {
   return {
     maxmemory: String(maxMemoryBytes),
-    'maxmemory-policy': 'noeviction',
     'repl-backlog-size': String(Math.min(Math.floor(maxMemoryBytes / 16), BACKLOG_BYTES_MAX)),
   };
 }
@@ -84,6 +86,7 @@ export function renderConfigs(state: MachineState): ManagedFile[] {
     toConfigFile('redis', renderRedis(state)),
     renderProgram('proxy', {
       standalone_address: at(PORTS.standalone),
+      thread_number: state.size.threads,
       password_file: PATHS.password,
       backend_password_file: PATHS.redisPassword,
       backend_tls: true,
@@ -112,8 +115,10 @@ export function renderConfigs(state: MachineState): ManagedFile[] {
   ];
 }
 
-function renderRedis({ address, bundle }: MachineState): string {
-  const memory = Object.entries(getMemorySettings(bundle)).map((entry) => entry.join(' '));
+function renderRedis({ address, size }: MachineState): string {
+  const memory = Object.entries(getMemorySettings(size.maxMemoryBytes)).map((entry) =>
+    entry.join(' '),
+  );
   return `bind ${address}
 port 0
 unixsocketperm 700

@@ -1,13 +1,15 @@
 // etcd's membership changes only on an operator's command, one member at a time, and new members start as learners.
 // etcd admits one learner at a time, which serializes concurrent joins.
-import { recoverMetadata } from '@undermoon/admin';
+import { listProxies, recoverMetadata } from '@undermoon/admin';
 import { getErrorMessage } from '@undermoon/runtime';
 
 import { getPeerUrl } from './config-files.ts';
 import { refuse } from './errors.ts';
+import { fetchCluster } from './growth.ts';
 import { succeeds, type MachineOptions } from './host.ts';
-import { CONTROL_MACHINES, PATHS } from './layout.ts';
-import { ETCD_TLS, openMachine, runOnHost, type Machine } from './machine.ts';
+import { CONTROL_SERVICES, countControlMachines, PATHS } from './layout.ts';
+import { ETCD_TLS, openMachine, runOnHost, type Machine, type Member } from './machine.ts';
+import type { Bundle } from './state.ts';
 
 /** Starts etcd, the broker and the coordinator, unless there are enough control machines without this one. */
 export async function startControlPlane(machine: Machine): Promise<void> {
@@ -18,10 +20,18 @@ export async function startControlPlane(machine: Machine): Promise<void> {
   } else {
     // The others may need this member for their quorum.
     if (host.exists(PATHS.etcdData)) await host.systemctl('start', 'undermoon-etcd');
-    await host.retry('check whether etcd needs another member', () => addLearner(machine));
+    let seats = countControlMachines(machine.state.bundle.replicas);
+    await host.retry('check whether etcd needs another member', async () => {
+      const members = await machine.listMembers();
+      const { address, controlMachines, bundle } = machine.state;
+      // A voter must not wait for a broker, because its own may be the only one.
+      if (!controlMachines.includes(address))
+        seats = countSeats(bundle, (await fetchCluster(machine))?.replicas);
+      return addLearner(machine, members, seats);
+    });
     const { address, controlMachines } = machine.state;
+    if (!controlMachines.includes(address) && controlMachines.length >= seats) return;
     const etcdPeers = [...new Set([...controlMachines, address])];
-    if (etcdPeers.length > CONTROL_MACHINES) return;
     await machine.configure({ etcdPeers });
     await host.systemctl('enable', '--now', 'undermoon-etcd');
     await host.retry('promote the etcd member', () => promoteLearner(machine));
@@ -30,16 +40,31 @@ export async function startControlPlane(machine: Machine): Promise<void> {
   await machine.startService('coordinator', 'enable', '--now');
 }
 
+/** Returns how many control machines a cluster should have, given its current number of replicas. */
+export function countSeats(bundle: Bundle, replicas = 0): number {
+  return countControlMachines(Math.max(bundle.replicas, replicas));
+}
+
 /** Afterwards the machine is a member exactly if there is room for it among the voters. */
-async function addLearner(machine: Machine): Promise<string | null> {
-  const members = await machine.listMembers();
+async function addLearner(
+  machine: Machine,
+  members: readonly Member[],
+  seats: number,
+): Promise<string | null> {
+  const { host, admin, proxyAddress } = machine;
   const { address, controlMachines } = machine.state;
   const own = members.find((member) => member.address === address);
-  const hasData = machine.host.exists(PATHS.etcdData);
+  const hasData = host.exists(PATHS.etcdData);
   if (own === undefined && hasData) {
-    refuse(
-      'this machine was removed from the cluster. Run "undermoon machine reset", then join with a new token',
-    );
+    if ((await listProxies(admin)).every((each) => each.address !== proxyAddress)) {
+      refuse(
+        'this machine was removed from the cluster. Run "undermoon machine reset", then join with a new token',
+      );
+    }
+    // Only its etcd member is gone, as after a recovery on another machine. It keeps its Redis data.
+    const units = CONTROL_SERVICES.map((service) => `undermoon-${service}`);
+    await host.systemctl('disable', '--now', ...units);
+    await host.step('delete the data of the former etcd member', () => host.delete(PATHS.etcdData));
   }
   // Raft is unsafe if a member forgets its log.
   if (own !== undefined && own.name !== '' && !hasData) {
@@ -47,7 +72,7 @@ async function addLearner(machine: Machine): Promise<string | null> {
       `etcd still has a member at this address. Run "undermoon machine remove ${address}" on another machine, then repeat this command`,
     );
   }
-  if (controlMachines.length >= CONTROL_MACHINES) {
+  if (controlMachines.length >= seats) {
     // Another machine was promoted just before this one became a learner.
     if (own?.isLearner === true) await machine.withEtcd((etcd) => etcd.removeMember(own.id));
     return null;
@@ -62,7 +87,7 @@ async function addLearner(machine: Machine): Promise<string | null> {
     if (!getErrorMessage(error).includes('unhealthy cluster')) throw error;
     return 'etcd admits a member once all others have been up for 5 s. See "undermoon machine list"';
   }
-  return addLearner(machine);
+  return addLearner(machine, await machine.listMembers(), seats);
 }
 
 async function promoteLearner(machine: Machine): Promise<string | null> {
@@ -86,7 +111,7 @@ export interface ConfirmOptions extends MachineOptions {
 }
 
 /**
- * Makes this machine the only control machine after the others were lost for good, and brings the metadata up to date
+ * Makes this machine the only control machine after a majority was lost for good, and brings the metadata up to date
  * from the proxies. The lost machines must be reset before they return, or they would form a second control plane.
  * @returns The addresses of the proxies that did not reply.
  * @throws MachineError REFUSED while another etcd member responds
@@ -102,9 +127,10 @@ export function recoverMachine(options: ConfirmOptions = {}): Promise<readonly s
     for (const other of members.filter((each) => each !== address)) {
       if (!hasQuorum && !(await succeeds(machine.withEtcd((etcd) => etcd.getStatus(), [other]))))
         continue;
-      refuse(
-        'another etcd member is running, so a recovery would split the control plane. See "undermoon machine list", and use "undermoon machine remove" for one lost machine',
-      );
+      const fix = hasQuorum
+        ? 'See "undermoon machine list", and use "undermoon machine remove" for a lost machine'
+        : `If a majority is lost for good, run "systemctl disable --now undermoon-etcd" on ${other} and repeat this command. Then run "undermoon join" there`;
+      refuse(`another etcd member is running, so a recovery would split the control plane. ${fix}`);
     }
     if (!host.isDryRun) await options.confirm?.();
     // The surviving member may lack the last changes, so no coordinator may act on its metadata yet, even after a reboot.

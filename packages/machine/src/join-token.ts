@@ -23,7 +23,6 @@ export interface JoinPayload {
   readonly bundle: Bundle;
   readonly controlMachines: readonly string[];
   readonly engineVersion: string;
-  readonly createsCluster: boolean;
   /** A rotation that has lost a machine may need a new one to finish. */
   readonly rotation?: Rotation | undefined;
 }

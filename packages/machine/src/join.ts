@@ -1,45 +1,58 @@
 import { createHash } from 'node:crypto';
 import { writeFile } from 'node:fs/promises';
 import {
-  changeSettings,
-  createCluster,
+  DURABILITIES,
   getProxyHealth,
   getStatus,
-  isSpare,
   registerProxy,
   toClusterName,
   undrainProxy,
 } from '@undermoon/admin';
+import { REPLICAS_MAX } from '@undermoon/broker-api/client';
 import { getErrorMessage } from '@undermoon/runtime';
 
-import { getMemorySettings, listBrokers } from './config-files.ts';
+import { listBrokers } from './config-files.ts';
 import { startControlPlane } from './control-plane.ts';
 import { MachineError, refuse } from './errors.ts';
+import { checkServing, createFirstCluster, growCluster, lowerMaxMemory } from './growth.ts';
 import { LONG_WAIT_MS, succeeds, type Host, type MachineOptions } from './host.ts';
+import { sizeJoiningMachine } from './join-size.ts';
 import { createJoinToken, getBearer, namesAuthority, type JoinPayload } from './join-token.ts';
-import { DATA_UNITS, REDIS_PORTS } from './layout.ts';
-import { Machine, openMachine, readState, runOnHost } from './machine.ts';
+import { listDataUnits, SERVERS_MAX } from './layout.ts';
+import { getAdminOptions, Machine, openMachine, readState, runOnHost } from './machine.ts';
 import { installRelease } from './release.ts';
+import { cancelRemoval, finishRemovals } from './remove.ts';
 import { checkNewMachine, requirePrograms, type ProgramOptions } from './requirements.ts';
+import { readResources } from './resources.ts';
 import { deleteProgress, refuseDuringRotation } from './rotate.ts';
 import { seal } from './seal.ts';
+import { countThreads, MAX_MEMORY_BYTES_MIN, sizeFirstMachine } from './sizing.ts';
 import { generateCredentials, generateSecret, listAccepted, type MachineState } from './state.ts';
 
-const MIB = 2 ** 20;
-const MAX_MEMORY_BYTES_MIN = 16 * MIB;
+/** Overrides what follows from a machine's cores and memory. */
+export interface SizeOptions {
+  /** The number of Redis servers, from 1 to 64. */
+  readonly servers?: number | undefined;
+  /** The number of proxy threads, from 1 to 1024. */
+  readonly threads?: number | undefined;
+}
 
 /** Options of `initMachine`. */
-export interface InitOptions extends ProgramOptions {
-  /** The name of the cluster, which is created when the second machine joins. */
+export interface InitOptions extends ProgramOptions, SizeOptions {
+  /** The name of the cluster. */
   readonly cluster: string;
   /** The IPv4 address that the services listen on. Required if the machine has several. */
   readonly address?: string | undefined;
-  /** The `maxmemory` of each Redis server, at least 16 MiB. Default: a third of this machine's memory. */
+  /** The `maxmemory` of each Redis server, at least 16 MiB. Default: the servers share two thirds of the memory. */
   readonly maxMemoryBytes?: number | undefined;
+  /** The replicas that each shard gets as machines join, from 0 to 2. Default: 1. */
+  readonly replicas?: number | undefined;
+  /** `async`, `replicated` or `replicated_strict`, which takes effect with the first replica. Default: `replicated`. */
+  readonly durability?: string | undefined;
 }
 
 /** Options of `joinMachine`. */
-export interface JoinOptions extends ProgramOptions {
+export interface JoinOptions extends ProgramOptions, SizeOptions {
   /** From `inviteMachine`. Not needed on a machine that has begun to join. */
   readonly token?: string | undefined;
   /** The IPv4 address that the services listen on. Default: the local end of the route to the broker. */
@@ -61,78 +74,118 @@ export interface Invitation {
   readonly expiresAt: number;
 }
 
+const SHARED_OPTIONS = ['address', 'servers', 'threads', 'engine', 'etcd'] as const;
+
 /**
- * Sets up the first machine: generates the credentials, and starts etcd, a broker, a coordinator, a proxy and two Redis
- * servers under systemd. Follow it with `inviteMachine`.
- * @throws MachineError REQUIREMENTS, or REFUSED if the machine was set up with another name, address or `maxmemory`
+ * Sets up the first machine: generates the credentials, starts etcd, a broker, a coordinator, a proxy and Redis servers
+ * under systemd, and creates a cluster without replicas. It resolves once that has served a write and a read.
+ * @throws MachineError REQUIREMENTS, or REFUSED if the machine was set up with other options
  */
 export function initMachine(options: InitOptions): Promise<void> {
-  return runOnHost(
-    options,
-    ['cluster', 'address', 'maxMemoryBytes', 'engine', 'etcd'],
-    async (host) => {
-      const cluster = toClusterName(options.cluster);
-      const { maxMemoryBytes = Math.floor(host.system.getMemoryBytes() / 3 / MIB) * MIB } = options;
-      if (!Number.isSafeInteger(maxMemoryBytes) || maxMemoryBytes < MAX_MEMORY_BYTES_MIN) {
-        throw new MachineError(
-          'INVALID_OPTION',
-          'maxmemory must be a size of at least 16mb, such as 512mb or 4gb',
-        );
-      }
-      if (await resume(host, options, ({ bundle }) => bundle.cluster === cluster)) return;
-      const { address, problems } = await checkNewMachine(host, options.address, {
-        maxMemoryBytes,
-      });
-      const { programs, release } = await requirePrograms(host, options, problems);
-      await installRelease(host, release);
-      const secrets = { password: generateSecret(), backupKey: generateSecret(32) };
-      await setUp(host, {
-        ...programs,
-        address,
-        bundle: { cluster, maxMemoryBytes, ...secrets, credentials: await generateCredentials() },
-        controlMachines: [address],
-        etcdPeers: [address],
-        bootstrapsEtcd: true,
-        joining: { createsCluster: false },
-      });
-    },
-  );
+  const own = ['cluster', 'maxMemoryBytes', 'replicas', 'durability', ...SHARED_OPTIONS] as const;
+  return runOnHost(options, own, async (host) => {
+    const cluster = toClusterName(options.cluster);
+    checkOptions(options);
+    if (await resume(host, options, ({ bundle }) => bundle.cluster === cluster)) return;
+    const { replicas = 1, durability = 'replicated' } = options;
+    const resources = await readResources(host);
+    const size = sizeFirstMachine(resources, replicas, options);
+    checkOptions(size);
+    const { address, problems } = await checkNewMachine(host, options.address, {
+      ...resources,
+      ...size,
+    });
+    const { programs, release } = await requirePrograms(host, options, problems);
+    await installRelease(host, release);
+    await setUp(host, {
+      ...programs,
+      address,
+      bundle: {
+        cluster,
+        replicas,
+        durability,
+        reference: { ...size, memoryBytes: resources.memoryBytes },
+        password: generateSecret(),
+        backupKey: generateSecret(32),
+        credentials: await generateCredentials(),
+      },
+      size: { ...size, threads: options.threads ?? countThreads(resources) },
+      controlMachines: [address],
+      etcdPeers: [address],
+      bootstrapsEtcd: true,
+      joining: { createsCluster: true },
+    });
+  });
 }
 
 /**
- * Adds this machine to a cluster, and waits until it is healthy. It becomes a control machine if there are fewer than
- * three, which also works on a machine that has already joined.
+ * Adds this machine to a cluster, and waits until both are healthy. The second and third machine add replicas and
+ * shards, unless an operator has scaled the cluster, and may lower `maxmemory` if they are small. A machine becomes a
+ * control machine if one is missing, which also works after it has joined.
  * @throws MachineError REQUIREMENTS, which includes an unusable token, or REFUSED if the machine belongs to another cluster
  */
 export function joinMachine(options: JoinOptions = {}): Promise<void> {
-  return runOnHost(options, ['token', 'address', 'engine', 'etcd'], async (host) => {
+  return runOnHost(options, ['token', ...SHARED_OPTIONS], async (host) => {
     const { token = '' } = options;
     const isOwn = (state: MachineState): boolean =>
       token === '' || namesAuthority(token, listAccepted(state, 'authorities')[0].ca.cert);
+    checkOptions(options);
     if (await resume(host, options, isOwn)) return;
     const payload = await host.system.fetchJoinPayload(token).catch(async (error: unknown) => {
       await requirePrograms(host, options, [getErrorMessage(error)]);
       throw error;
     });
-    const { bundle, controlMachines, createsCluster, clockOffsetMs } = payload;
-    const wanted = options.address ?? payload.localAddress;
-    const { address, problems } = await checkNewMachine(host, wanted, { ...bundle, clockOffsetMs });
-    const { programs, release } = await requirePrograms(
-      host,
-      options,
-      problems,
-      payload.engineVersion,
-    );
+    const { bundle, controlMachines, rotation, clockOffsetMs, engineVersion } = payload;
+    const requested = options.address ?? payload.localAddress;
+    const own = { address: requested ?? '', servers: options.servers };
+    const admin = getAdminOptions(host, { ...payload, ...own });
+    const resources = await readResources(host);
+    const {
+      lowersMaxMemory,
+      problems: misfits,
+      ...size
+    } = await sizeJoiningMachine(admin, bundle, resources, own);
+    const { address, problems } = await checkNewMachine(host, requested, {
+      ...resources,
+      ...size,
+      clockOffsetMs,
+    });
+    problems.push(...misfits);
+    const { programs, release } = await requirePrograms(host, options, problems, engineVersion);
     await installRelease(host, release);
     await setUp(host, {
       ...programs,
       address,
       bundle,
+      size: { ...size, threads: options.threads ?? countThreads(resources) },
       controlMachines,
-      rotation: payload.rotation,
-      joining: { createsCluster },
+      rotation,
+      joining: { lowersMaxMemory },
     });
   });
+}
+
+function checkOptions(options: Partial<InitOptions>): void {
+  const { servers = 1, threads = 1, replicas = 1, durability = 'replicated' } = options;
+  const { maxMemoryBytes = MAX_MEMORY_BYTES_MIN } = options;
+  const isInRange = (value: number, min: number, max = Infinity): boolean =>
+    Number.isSafeInteger(value) && value >= min && value <= max;
+  const checks: [boolean, string][] = [
+    [isInRange(servers, 1, SERVERS_MAX), `servers must be from 1 to ${SERVERS_MAX}`],
+    [isInRange(threads, 1, 1024), 'threads must be from 1 to 1024'],
+    [isInRange(replicas, 0, REPLICAS_MAX), `replicas must be from 0 to ${REPLICAS_MAX}`],
+    [
+      isInRange(maxMemoryBytes, MAX_MEMORY_BYTES_MIN),
+      'maxmemory must be a size of at least 16mb, such as 512mb or 4gb',
+    ],
+    [DURABILITIES.includes(durability), `durability must be one of ${DURABILITIES.join(', ')}`],
+    [
+      durability !== 'replicated_strict' || replicas > 0,
+      'the durability replicated_strict needs at least one replica',
+    ],
+  ];
+  const failed = checks.find(([isValid]) => !isValid);
+  if (failed !== undefined) throw new MachineError('INVALID_OPTION', failed[1]);
 }
 
 /**
@@ -145,16 +198,11 @@ export function inviteMachine(options: InviteOptions = {}): Promise<Invitation> 
     await (machine.state.rotation ? machine.listMembers() : refuseDuringRotation(machine));
     const { bundle, controlMachines, engine, rotation } = machine.state;
     const [{ ca }] = listAccepted(machine.state, 'authorities');
-    const { proxies, clusters } = (await getStatus(machine.admin)).snapshot;
-    const server = proxies.find(
-      ({ cluster, epoch }) => cluster === bundle.cluster && epoch !== null,
-    )?.nodes[0];
     const token = createJoinToken(ca.cert, listBrokers(machine.state));
     const payload = seal(token, {
-      bundle: { ...bundle, maxMemoryBytes: server?.maxMemoryBytes ?? bundle.maxMemoryBytes },
+      bundle,
       controlMachines,
       engineVersion: engine.version,
-      createsCluster: clusters.length === 0,
       rotation,
     } satisfies JoinPayload);
     const hash = createHash('sha256').update(getBearer(token)).digest('hex');
@@ -172,7 +220,7 @@ export function inviteMachine(options: InviteOptions = {}): Promise<Invitation> 
 /** Takes the lock, and continues with the stored state. Returns `false` if there is none. */
 async function resume(
   host: Host,
-  options: Pick<InitOptions, 'address' | 'maxMemoryBytes'>,
+  options: Partial<InitOptions>,
   isOwn: (state: MachineState) => boolean,
 ): Promise<boolean> {
   if (!host.system.isRoot()) return false;
@@ -184,10 +232,21 @@ async function resume(
       `this machine is already set up as ${state.address} in cluster ${state.bundle.cluster}. To start over and delete its data, run "undermoon machine reset"`,
     );
   }
-  const { cluster, maxMemoryBytes } = state.bundle;
-  if ((options.maxMemoryBytes ?? maxMemoryBytes) !== maxMemoryBytes) {
+  const stored = { ...state.bundle, ...state.size };
+  const names = ['servers', 'threads', 'maxMemoryBytes', 'replicas', 'durability'] as const;
+  const changed = names.find((name) => (options[name] ?? stored[name]) !== stored[name]);
+  if (changed !== undefined) {
+    const config = `change it with "undermoon cluster config set ${stored.cluster}"`;
+    const fixes = {
+      servers: 'remove and reset the machine first',
+      threads: 'set UNDERMOON_THREAD_NUMBER in proxy.local.conf',
+      maxMemoryBytes: config,
+      durability: config,
+      replicas: `change it with "undermoon cluster scale ${stored.cluster}"`,
+    };
+    const option = changed === 'maxMemoryBytes' ? 'maxmemory' : changed;
     refuse(
-      `this machine is already set up with another maxmemory. Omit the option, and once the cluster ${cluster} serves, change it with "undermoon cluster config set"`,
+      `this machine is already set up with another --${option}. Omit the option, or ${fixes[changed]}`,
     );
   }
   await setUp(host, state);
@@ -208,72 +267,52 @@ async function setUp(host: Host, state: MachineState): Promise<void> {
   await host.systemctl('enable', 'undermoon-sync.service');
   await host.systemctl('enable', '--now', 'undermoon-sync.timer');
   await startControlPlane(machine);
-  await host.systemctl('enable', '--now', ...DATA_UNITS);
-  if (state.joining !== undefined) await host.retry('register the proxy', () => register(machine));
-  if (state.joining?.createsCluster === true) {
-    await host.retry(`create the cluster ${state.bundle.cluster} unless it exists`, () =>
+  await host.systemctl('enable', '--now', ...listDataUnits(state.size.servers));
+  const { joining } = state;
+  if (joining?.lowersMaxMemory === true) await lowerMaxMemory(machine);
+  if (joining !== undefined) await host.retry('register the proxy', () => register(machine));
+  if (joining?.createsCluster === true)
+    await host.retry(`create the cluster ${state.bundle.cluster}`, () =>
       createFirstCluster(machine),
     );
-  }
   await host.retry(
     'wait until the machine is healthy',
     () => findOwnProblem(machine),
     LONG_WAIT_MS,
   );
+  if (joining?.createsCluster === true) {
+    await host.retry('write and read a key', () => checkServing(machine));
+  } else {
+    await growCluster(machine);
+    await finishRemovals(machine);
+  }
   await machine.save({ joining: undefined });
   if (state.rotation !== undefined) await host.systemctl('enable', '--now', 'undermoon-rotate');
 }
 
 async function register(machine: Machine): Promise<string | null> {
   const { admin, state, proxyAddress: address } = machine;
-  const redis = REDIS_PORTS.map((port) => `${state.address}:${port}`);
+  const redis = machine.redisPorts.map((port) => `${state.address}:${port}`);
   // A proxy that is registered before it listens would be marked as failed.
   const problem = await machine.checkDataServices();
   if (problem !== null) return problem;
   await deleteProgress(machine);
+  await cancelRemoval(machine, state.address);
   const { proxy } = await registerProxy({ ...admin, address, redis });
   // An earlier machine with this address may have been drained.
   if (proxy.isDrained) await undrainProxy({ ...admin, address });
   return null;
 }
 
-async function createFirstCluster(machine: Machine): Promise<string | null> {
-  const { admin } = machine;
-  const { bundle } = machine.state;
-  const options = { ...admin, cluster: bundle.cluster };
-  const { clusters, proxies } = (await getStatus(admin)).snapshot;
-  if (clusters.length === 0) {
-    if (proxies.filter(isSpare).length < 2)
-      return 'fewer than two machines are healthy. See "undermoon status"';
-    const servers = proxies.flatMap(({ nodes, isFailed }) => (isFailed ? [] : nodes));
-    const used = servers.find(({ keyCount }) => keyCount !== 0);
-    if (used !== undefined)
-      return `${used.address} may have data, which "undermoon cluster create" would delete`;
-    await createCluster({ ...options, nodes: 4, durability: 'replicated' });
-  } else if (!clusters.some((name) => name === bundle.cluster)) return null;
-  // Machines that join later must not undo an operator's change.
-  const meta = await machine.withBroker((broker) => broker.cluster(bundle.cluster));
-  const missing = Object.entries(getMemorySettings(bundle)).filter(
-    ([name]) => meta?.config.redis?.[name] === undefined,
-  );
-  if (missing.length > 0)
-    await changeSettings({ ...options, settings: Object.fromEntries(missing) });
-  return null;
-}
-
 async function findOwnProblem({ admin, proxyAddress }: Machine): Promise<string | null> {
-  const { snapshot, clusters } = await getStatus(admin);
+  const { snapshot } = await getStatus(admin);
   const own = snapshot.proxies.find(({ address }) => address === proxyAddress);
   if (own === undefined)
     refuse(
       'this machine was removed from the cluster. Run "undermoon machine reset", then join with a new token',
     );
   const health = getProxyHealth({ ...own, isDrained: false });
-  const problem = clusters.find(({ name }) => name === own.cluster)?.problems[0];
-  return (
-    problem ??
-    (health === 'ok'
-      ? null
-      : `the proxy is ${health}. See "undermoon status", and check the firewall`)
-  );
+  return health === 'ok' || health === 'memory full'
+    ? null
+    : `the proxy is ${health}. See "undermoon status", and check the firewall`;
 }

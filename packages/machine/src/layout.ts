@@ -1,10 +1,9 @@
-/** The ports that the services listen on, at the machine's address. */
+/** The ports that the services listen on, at the machine's address. Further Redis servers follow `firstRedis`. */
 export const PORTS = {
   proxy: 6001,
   standalone: 6002,
   proxyControl: 16_001,
   firstRedis: 7001,
-  secondRedis: 7002,
   broker: 7799,
   etcd: 2379,
   etcdPeer: 2380,
@@ -33,21 +32,32 @@ export const PATHS = {
   etcdData: '/var/lib/undermoon-etcd/data',
 } as const;
 
-/** The number of machines that run etcd, a broker and a coordinator. */
-export const CONTROL_MACHINES = 3;
+/** The broker's limit for one proxy. */
+export const SERVERS_MAX = 64;
 
-export const REDIS_PORTS: readonly number[] = [PORTS.firstRedis, PORTS.secondRedis];
-export const REDIS_UNITS: readonly string[] = REDIS_PORTS.map(
-  (port) => `undermoon-redis@${port}.service`,
-);
-export const DATA_UNITS: readonly string[] = [...REDIS_UNITS, 'undermoon-proxy.service'];
+/** Returns how many machines run etcd, a broker and a coordinator: enough to outlast as many failures as the data. */
+export function countControlMachines(replicas: number): number {
+  return replicas < 2 ? 3 : 5;
+}
+
+export function listRedisPorts(servers: number): number[] {
+  return Array.from({ length: servers }, (_, index) => PORTS.firstRedis + index);
+}
+
+export function listRedisUnits(servers: number): string[] {
+  return listRedisPorts(servers).map((port) => `undermoon-redis@${port}.service`);
+}
+
+export function listDataUnits(servers: number): string[] {
+  return [...listRedisUnits(servers), 'undermoon-proxy.service'];
+}
 
 /** With `DynamicUser`, systemd keeps each directory in /var/lib/private and links to it. */
-export const DATA_DIRECTORIES: readonly string[] = [
-  'etcd',
-  'broker',
-  ...REDIS_PORTS.map((port) => `redis-${port}`),
-].flatMap((name) => [`/var/lib/undermoon-${name}`, `/var/lib/private/undermoon-${name}`]);
+export function listDataDirectories(servers: number): string[] {
+  return ['etcd', 'broker', ...listRedisPorts(servers).map((port) => `redis-${port}`)].flatMap(
+    (name) => [`/var/lib/undermoon-${name}`, `/var/lib/private/undermoon-${name}`],
+  );
+}
 
 /** In the order in which they start. */
 export const CONTROL_SERVICES = ['etcd', 'broker', 'coordinator'] as const;

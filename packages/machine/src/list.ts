@@ -1,9 +1,13 @@
 import { findMargin, getProxyHealth, getStatus } from '@undermoon/admin';
 
+import { countSeats } from './control-plane.ts';
+import { formatScaleCommand, readCluster, type ClusterState } from './growth.ts';
 import type { MachineOptions } from './host.ts';
-import { CONTROL_MACHINES, CONTROL_SERVICES, PORTS } from './layout.ts';
+import { CONTROL_SERVICES, PORTS } from './layout.ts';
 import { openMachine, runOnHost } from './machine.ts';
 import { findPendingRotation, type PendingRotation } from './rotate.ts';
+import { findLargestShape } from './sizing.ts';
+import type { Bundle } from './state.ts';
 
 /** A machine of the cluster. What its proxy reports is `null` if that does not reply. */
 export interface MachineInfo {
@@ -12,6 +16,9 @@ export interface MachineInfo {
   readonly isControl: boolean;
   /** `null` for a spare. */
   readonly cluster: string | null;
+  /** The number of its Redis servers, and of those that are in no shard. */
+  readonly servers: number;
+  readonly freeServers: number;
   readonly version: string | null;
   /** Unix seconds. */
   readonly certificateExpiresAt: number | null;
@@ -19,11 +26,26 @@ export interface MachineInfo {
   readonly problem: string | null;
 }
 
+/** The cluster that `initMachine` created, with the shape that it has or is changing to. */
+export interface MachineCluster {
+  readonly name: string;
+  readonly shards: number;
+  readonly replicas: number;
+  /** The `maxmemory` of each server. The cluster holds `shards` times as much. */
+  readonly maxMemoryBytes: number;
+  /** The command that puts free servers to use, or `null` if there are too few. */
+  readonly scaleCommand: string | null;
+}
+
 /** The result of `listMachines`. */
 export interface MachineList {
   /** The address of this machine. */
   readonly self: string;
   readonly machines: readonly MachineInfo[];
+  /** `null` if it was deleted. */
+  readonly cluster: MachineCluster | null;
+  /** How to get the control machines that are missing, or `null` if there are enough. */
+  readonly controlAdvice: string | null;
   /** Why the loss of one machine could cause an outage, or `null` if any one may fail. */
   readonly risk: string | null;
   /** `null` unless a rotation of the credentials has begun and not finished. */
@@ -40,7 +62,7 @@ export function listMachines(
   return runOnHost(options, [], async (host) => {
     const machine = await openMachine(host);
     const addresses = await machine.listAddresses();
-    const { controlMachines, address: self } = machine.state;
+    const { bundle, controlMachines, address: self } = machine.state;
     const [{ snapshot }, rotation, ...controlProblems] = await Promise.all([
       getStatus(machine.admin),
       findPendingRotation(machine, addresses),
@@ -52,7 +74,20 @@ export function listMachines(
       const health = proxy === undefined ? 'not registered' : getProxyHealth(proxy);
       const index = controlMachines.indexOf(address);
       const problem = health === 'ok' ? (controlProblems[index] ?? null) : `proxy ${health}`;
-      return { address, isControl: index !== -1, cluster, version, certificateExpiresAt, problem };
+      const { nodes = [] } = proxy ?? {};
+      const size = {
+        servers: nodes.length,
+        freeServers: nodes.filter(({ shard }) => shard === null).length,
+      };
+      return {
+        address,
+        isControl: index !== -1,
+        cluster,
+        ...size,
+        version,
+        certificateExpiresAt,
+        problem,
+      };
     });
     // The broker's own list is a few seconds behind, which matters right after a join or a removal.
     const members = controlMachines.flatMap((name, index) =>
@@ -62,9 +97,28 @@ export function listMachines(
     const { risk } = findMargin({ ...snapshot, controlPlane }) ?? {
       risk: 'see "undermoon status"',
     };
-    if (controlMachines.length >= CONTROL_MACHINES) return { self, machines, risk, rotation };
+    const state = await readCluster(machine.admin, bundle, snapshot);
+    const seats = countSeats(bundle, state?.replicas);
     const candidate = machines.find(({ isControl, problem }) => !isControl && problem === null);
     const fix = candidate ? `Run "undermoon join" on ${candidate.address}` : 'Join another machine';
-    return { self, machines, risk: `${risk}. ${fix}`, rotation };
+    const controlAdvice =
+      controlMachines.length >= seats
+        ? null
+        : `The control plane has ${controlMachines.length} of the ${seats} machines that it needs to survive ${seats > 3 ? 'two failures' : 'a failure'}. ${fix}`;
+    const cluster = state && describeCluster(bundle, state);
+    return { self, machines, cluster, controlAdvice, risk, rotation };
   });
+}
+
+function describeCluster(
+  { cluster: name, ...bundle }: Bundle,
+  state: ClusterState,
+): MachineCluster {
+  const { shards, replicas, maxMemoryBytes, machines, status } = state;
+  // A first replica matters more than further shards.
+  const shape = findLargestShape(machines, replicas || bundle.replicas);
+  const gains = [shape.shards - shards, shape.replicas - replicas];
+  const canScale = Math.min(...gains) >= 0 && Math.max(...gains) > 0 && status.phase === 'complete';
+  const scaleCommand = canScale ? formatScaleCommand(name, state, shape) : null;
+  return { name, shards, replicas, maxMemoryBytes, scaleCommand };
 }

@@ -15,7 +15,7 @@ import { issueCertificate, type Certificate } from './certificates.ts';
 import { listBrokers, renderConfigs, renderCredentials } from './config-files.ts';
 import { MachineError, refuse } from './errors.ts';
 import { Host, succeeds, type MachineOptions } from './host.ts';
-import { CONTROL_SERVICES, PATHS, PORTS, REDIS_PORTS, type ControlService } from './layout.ts';
+import { CONTROL_SERVICES, listRedisPorts, PATHS, PORTS, type ControlService } from './layout.ts';
 import { listAccepted, type MachineState } from './state.ts';
 import type { Etcd } from './system.ts';
 import { renderUnits } from './unit-files.ts';
@@ -29,7 +29,7 @@ export const ETCD_TLS: TlsOptions = {
   keyFile: PATHS.etcdCertificate,
 };
 const QUORUM_FIX =
-  'A majority of the control machines must be reachable and run undermoon-etcd. If all but one are lost for good, run "undermoon machine recover" on that one';
+  'A majority of the control machines must be reachable and run undermoon-etcd. If a majority is lost for good, run "undermoon machine recover" on a surviving one';
 
 /** The etcd keys of this package. The brokers' keys have another prefix. */
 export const ETCD_PREFIX = '/undermoon-machines/';
@@ -79,6 +79,28 @@ export async function openMachine(
   return new Machine(host, state);
 }
 
+export function getAdminOptions(
+  host: Host,
+  state: Pick<MachineState, 'address' | 'bundle' | 'controlMachines' | 'rotation'>,
+): AdminOptions {
+  const [secrets] = listAccepted(state, 'secrets');
+  return {
+    broker: listBrokers(state).join(),
+    token: secrets.brokerToken,
+    credentials: {
+      proxies: { username: 'undermoon', password: secrets.controlPassword },
+      servers: { username: null, password: secrets.redisPassword },
+    },
+    tls: {
+      ca: listAccepted(state, 'authorities')
+        .map(({ ca }) => ca.cert)
+        .join(''),
+    },
+    backendTls: true,
+    ...host.system.adminOptions,
+  };
+}
+
 /** This machine: its state, the files that follow from it, and its access to the cluster. */
 export class Machine {
   readonly host: Host;
@@ -93,23 +115,12 @@ export class Machine {
     return `${this.state.address}:${PORTS.proxy}`;
   }
 
+  get redisPorts(): number[] {
+    return listRedisPorts(this.state.size.servers);
+  }
+
   get admin(): AdminOptions {
-    const [secrets] = listAccepted(this.state, 'secrets');
-    return {
-      broker: listBrokers(this.state).join(),
-      token: secrets.brokerToken,
-      credentials: {
-        proxies: { username: 'undermoon', password: secrets.controlPassword },
-        servers: { username: null, password: secrets.redisPassword },
-      },
-      tls: {
-        ca: listAccepted(this.state, 'authorities')
-          .map(({ ca }) => ca.cert)
-          .join(''),
-      },
-      backendTls: true,
-      ...this.host.system.adminOptions,
-    };
+    return getAdminOptions(this.host, this.state);
   }
 
   /** Stores the state first, so that a repeated command derives the same credentials. Renews certificates as needed. */
@@ -155,7 +166,7 @@ export class Machine {
         await this.host.system.sendCommand({ address, socketPath, credentials }, args);
     };
     return this.host.step('reload the credentials in Redis', () =>
-      Promise.all(REDIS_PORTS.map(reload)),
+      Promise.all(this.redisPorts.map(reload)),
     );
   }
 
@@ -228,7 +239,7 @@ export class Machine {
   async checkDataServices(): Promise<string | null> {
     const { proxies, servers } = createClusterAccess(this.admin);
     const { address } = this.state;
-    for (const port of [...REDIS_PORTS, PORTS.proxy]) {
+    for (const port of [...this.redisPorts, PORTS.proxy]) {
       const [service, login] =
         port === PORTS.proxy ? ['proxy', proxies] : [`redis@${port}`, servers];
       if (

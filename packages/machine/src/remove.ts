@@ -1,10 +1,8 @@
 import { basename } from 'node:path';
 import {
-  drainProxy,
   failOverProxy,
   findAvailabilityProblems,
   getStatus,
-  isSpare,
   isUnresponsive,
   warnOfLastSpare,
   listProxies,
@@ -18,13 +16,16 @@ import { getErrorMessage } from '@undermoon/runtime';
 import { renderConfigs, renderCredentials } from './config-files.ts';
 import type { ConfirmOptions } from './control-plane.ts';
 import { refuse } from './errors.ts';
+import { findShortage, formatScaleCommand, isLost, readCluster } from './growth.ts';
 import { LONG_WAIT_MS, succeeds } from './host.ts';
-import { DATA_DIRECTORIES, PATHS, PORTS, REDIS_UNITS } from './layout.ts';
-import { openMachine, runOnHost, type Machine } from './machine.ts';
+import { listDataDirectories, listRedisUnits, PATHS, PORTS } from './layout.ts';
+import { ETCD_PREFIX, openMachine, runOnHost, type Machine } from './machine.ts';
 import { deleteReleases } from './release.ts';
+import { findLargestShape } from './sizing.ts';
 import { renderUnits } from './unit-files.ts';
 
-const DRAIN_WAIT_MS = 60_000;
+/** Followed by the address of a lost machine that stays registered until another one has taken over its servers. */
+const REMOVAL_PREFIX = `${ETCD_PREFIX}removal/`;
 
 /** Options of `removeMachine`. */
 export interface RemoveOptions extends ConfirmOptions {
@@ -39,10 +40,11 @@ export interface ResetOptions extends ConfirmOptions {
 }
 
 /**
- * Replaces a machine's proxy with a spare, unregisters it and removes its etcd member. The machine keeps its data and
- * its credentials: see `resetMachine` and `rotateMachine`.
- * @returns `false` if its proxy is still in use for lack of a spare. Join a machine, and repeat the call.
- * @throws MachineError REFUSED if a shard would lose its only in-sync copy, or etcd its quorum
+ * Moves a machine's servers to the other machines, unregisters it and removes its etcd member. The machine keeps its
+ * data and its credentials: see `resetMachine` and `rotateMachine`.
+ * @returns `false` if it is lost and the others have no room for its servers. The next `joinMachine` then finishes.
+ * @throws MachineError REFUSED if a shard would lose its only in-sync copy or etcd its quorum, or if the machine is
+ * running and the others have no room
  */
 export function removeMachine(options: RemoveOptions): Promise<boolean> {
   return runOnHost(options, ['address', 'confirm'], async (host) => {
@@ -59,11 +61,20 @@ export function removeMachine(options: RemoveOptions): Promise<boolean> {
         `${unsafe} may have the only in-sync copy of its shard. Follow the advice of "undermoon status" first`,
       );
     await requireQuorumWithout(machine, address);
+    const shortage = proxy ? await findShortage(machine, proxy) : null;
+    if (proxy !== undefined && shortage !== null && proxy.epoch !== null)
+      refuse(
+        `the other machines have no room for its servers. ${await adviseOnRoom(machine, snapshot, proxy)}`,
+      );
     const proxies = proxy ? [proxy.address] : [];
     if (!host.isDryRun)
       await options.confirm?.(...(await warnOfLastSpare({ ...machine.admin, proxies })));
-    const isReplaceable = !proxy?.cluster || snapshot.proxies.some(isSpare);
-    if (proxy !== undefined && isReplaceable) await releaseProxy(machine, proxy);
+    if (proxy !== undefined && shortage === null) await releaseProxy(machine, proxy);
+    else if (proxy !== undefined) {
+      await host.step('leave its servers to the next machine that joins', () =>
+        machine.withEtcd((etcd) => etcd.put(REMOVAL_PREFIX + address, address)),
+      );
+    }
     if (member !== undefined) {
       await host.retry('remove the etcd member', async () => {
         if ((await machine.listMembers()).every(({ id }) => id !== member.id)) return null;
@@ -75,19 +86,56 @@ export function removeMachine(options: RemoveOptions): Promise<boolean> {
     }
     const { controlMachines } = machine.state;
     if (await host.tryLock()) await (await openMachine(host)).save({ controlMachines });
-    return isReplaceable;
+    return shortage === null;
   });
 }
 
-/** Returns a server of the proxy whose peer could not serve their shard alone. */
+/** Unregisters the removed machines whose servers have been replaced meanwhile. */
+export function finishRemovals(machine: Machine): Promise<void> {
+  return machine.host.retry('unregister the machines that this one replaces', async () => {
+    const removed = await machine.withEtcd((etcd) => etcd.getPrefix(REMOVAL_PREFIX));
+    for (const address of removed.values()) {
+      const { proxies } = (await getStatus(machine.admin)).snapshot;
+      const proxy = proxies.find((each) => each.address === `${address}:${PORTS.proxy}`);
+      if (proxy?.cluster) continue;
+      if (proxy !== undefined && isLost(proxy))
+        await removeProxy({ ...machine.admin, address: proxy.address });
+      await cancelRemoval(machine, address);
+    }
+    return null;
+  });
+}
+
+export async function cancelRemoval(machine: Machine, address: string): Promise<void> {
+  await machine.withEtcd((etcd) => etcd.delete(REMOVAL_PREFIX + address));
+}
+
+async function adviseOnRoom(
+  { admin, state }: Machine,
+  snapshot: Snapshot,
+  proxy: ProxyStatus,
+): Promise<string> {
+  const proxies = snapshot.proxies.filter((each) => each !== proxy);
+  const rest = await readCluster(admin, state.bundle, { ...snapshot, proxies });
+  const join = 'First add a machine with "undermoon machine invite"';
+  if (rest === null || rest.machines.length === 0) return join;
+  const shape = findLargestShape(rest.machines, rest.replicas);
+  const shards = Math.min(shape.shards, rest.shards);
+  return `${join}, or run "${formatScaleCommand(state.bundle.cluster, rest, { ...shape, shards })}"`;
+}
+
+/** Returns a server of the proxy whose shard has no other in-sync server, and could not get one from it in time. */
 function findOnlyCopy({ proxies, blocked }: Snapshot, proxy: ProxyStatus): string | undefined {
-  const servers = proxies.flatMap(({ nodes }) => nodes);
+  const servers = proxies.flatMap(({ cluster, nodes }) => (cluster === proxy.cluster ? nodes : []));
   const isBlocked = blocked.some(({ address }) => address === proxy.address);
   return proxy.nodes.find((node) => {
-    const peer = servers.find(({ address }) => address === node.peers[0]);
+    if (node.shard === null) return false;
+    const peers = servers.filter((each) => each !== node && each.shard === node.shard);
+    // A running master without replicas is moved.
+    if (peers.length === 0) return isUnresponsive(node);
     return (
-      peer !== undefined &&
-      (isBlocked || isUnresponsive(peer) || peer.hasDataLoss || peer.isOutOfSync)
+      isBlocked ||
+      peers.every((peer) => isUnresponsive(peer) || peer.hasDataLoss || peer.isOutOfSync)
     );
   })?.address;
 }
@@ -110,16 +158,16 @@ async function releaseProxy(
   const { host, admin } = machine;
   const options = { ...admin, address };
   if (cluster !== null) {
-    if (epoch !== null)
-      await host.step('drain the proxy', () => drainProxy({ ...options, waitMs: DRAIN_WAIT_MS }));
-    await host.retry('replace the proxy with a spare', async () => {
-      // A drained proxy is replaced only by force, which would skip the broker's checks for data loss.
-      await undrainProxy(options);
-      await failOverProxy(options);
-      // The broker may not have checked the spares yet, and no coordinator repeats the request for a running proxy.
+    const vacate = async (): Promise<string | null> => {
       const current = (await listProxies(admin)).find((each) => each.address === address);
-      return current?.cluster ? 'no spare is suitable. See "undermoon status"' : null;
-    });
+      if (!current?.cluster) return null;
+      // The broker expects a drained proxy to return, and keeps it in its cluster.
+      if (current.state === 'drained') await undrainProxy(options);
+      if (epoch === null && current.state !== 'failed') await failOverProxy(options);
+      await machine.withBroker((broker) => broker.changeShape(cluster, { vacate: [address] }));
+      return 'they are being moved. See "undermoon status"';
+    };
+    await host.retry('move its servers to the other machines', vacate, LONG_WAIT_MS);
   }
   // An interrupted command may have replaced it already, and a running machine has the only other copy until then.
   const syncing =
@@ -127,7 +175,7 @@ async function releaseProxy(
   if (syncing !== null) {
     const findProblem = async (): Promise<string | null> =>
       findAvailabilityProblems((await getStatus(admin)).snapshot, syncing)[0]?.message ?? null;
-    await host.retry('wait until the spare is in sync', findProblem, LONG_WAIT_MS);
+    await host.retry('wait until their successors are in sync', findProblem, LONG_WAIT_MS);
   }
   await host.step('unregister the proxy', () => removeProxy(options));
 }
@@ -172,7 +220,9 @@ export function resetMachine(options: ResetOptions = {}): Promise<void> {
     if (rotation !== undefined) await host.systemctl('stop', 'undermoon-rotate.*');
     const { state } = await openMachine(host, { lock: true });
     const units = renderUnits(state).filter(({ path }) => host.exists(path));
-    const names = units.flatMap(({ path }) => (path.includes('@') ? REDIS_UNITS : basename(path)));
+    const names = units.flatMap(({ path }) =>
+      path.includes('@') ? listRedisUnits(state.size.servers) : basename(path),
+    );
     if (names.length > 0) await host.systemctl('disable', '--now', ...names);
     await host.step(`delete the releases in ${PATHS.releases}`, () => deleteReleases(host, []));
     const deletePaths = (what: string, paths: readonly string[]): Promise<void> =>
@@ -180,7 +230,10 @@ export function resetMachine(options: ResetOptions = {}): Promise<void> {
         for (const path of paths) await host.delete(path);
       });
     const generated = [...units, ...renderConfigs(state)].map(({ path }) => path);
-    await deletePaths('the data and units', [...DATA_DIRECTORIES, ...generated]);
+    await deletePaths('the data and units', [
+      ...listDataDirectories(state.size.servers),
+      ...generated,
+    ]);
     await host.step('run systemctl daemon-reload', async () => {
       await host.run('systemctl', 'daemon-reload');
       await succeeds(host.run('systemctl', 'reset-failed', 'undermoon-*'));

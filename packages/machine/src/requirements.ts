@@ -5,7 +5,8 @@ import type { Engine } from '@undermoon/runtime/node';
 import { MachineError } from './errors.ts';
 import type { Release } from './find-release.ts';
 import type { Host, MachineOptions } from './host.ts';
-import { DATA_DIRECTORIES, PATHS, PORTS } from './layout.ts';
+import { listDataDirectories, listRedisPorts, PATHS, PORTS } from './layout.ts';
+import type { Resources, Size } from './sizing.ts';
 import type { Programs } from './state.ts';
 import { getSearchPath } from './system.ts';
 
@@ -103,14 +104,16 @@ export async function checkNewMachine(
   host: Host,
   wanted: string | undefined,
   {
-    maxMemoryBytes = 0,
+    servers,
+    maxMemoryBytes,
+    memoryBytes,
     clockOffsetMs = 0,
-  }: { maxMemoryBytes?: number | undefined; clockOffsetMs?: number | undefined },
+  }: Size & Resources & { clockOffsetMs?: number },
 ): Promise<{ address: string; problems: string[] }> {
   const own = host.system.listAddresses();
   const address = wanted ?? own.join();
   const problems: string[] = [];
-  if (own.includes(address)) problems.push(...(await findBusyPorts(host, address)));
+  if (own.includes(address)) problems.push(...(await findBusyPorts(host, address, servers)));
   else
     problems.push(
       `--address must be the IPv4 address at which other machines reach this one. It has: ${own.join(', ') || 'none'}`,
@@ -119,15 +122,15 @@ export async function checkNewMachine(
     ...[PATHS.password, PATHS.backupKey, `${PATHS.units}/undermoon-broker.service`].filter((file) =>
       host.exists(file),
     ),
-    ...DATA_DIRECTORIES.filter(
+    ...listDataDirectories(servers).filter(
       (each) => host.system.isRoot() && host.listDirectory(each).length > 0,
     ),
   ];
   if (leftovers.length > 0)
     problems.push(`another installation has left files. Move them away: ${leftovers.join(' ')}`);
-  if (2 * maxMemoryBytes > host.system.getMemoryBytes()) {
+  if (servers * maxMemoryBytes > memoryBytes) {
     problems.push(
-      `two Redis servers of ${formatBytes(maxMemoryBytes)} do not fit into ${formatBytes(host.system.getMemoryBytes())} of memory. Add memory, or lower maxmemory`,
+      `${servers} Redis servers of ${formatBytes(maxMemoryBytes)} do not fit into ${formatBytes(memoryBytes)} of memory. Add memory, lower maxmemory, or run fewer servers`,
     );
   }
   if (Math.abs(clockOffsetMs) > CLOCK_OFFSET_MS_MAX) {
@@ -138,9 +141,13 @@ export async function checkNewMachine(
   return { address, problems };
 }
 
-async function findBusyPorts({ system }: Host, address: string): Promise<string[]> {
+async function findBusyPorts(
+  { system }: Host,
+  address: string,
+  servers: number,
+): Promise<string[]> {
   const problems: string[] = [];
-  for (const port of Object.values(PORTS)) {
+  for (const port of new Set([...Object.values(PORTS), ...listRedisPorts(servers)])) {
     if (await system.isPortFree(address, port)) continue;
     problems.push(
       `port ${port} is in use. Stop the program that "ss -ltnp sport = :${port}" shows`,

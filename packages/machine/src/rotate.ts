@@ -4,12 +4,13 @@
 // Invariant: a machine enters a phase only when every machine has recorded the previous one in etcd, and machines in
 // adjacent phases accept each other. The CAs go first: while the old one is trusted, its holder could pose as a
 // server and be sent the new passwords.
+import type { ConfirmOptions } from './control-plane.ts';
 import { MachineError, refuse } from './errors.ts';
 import type { Host, MachineOptions } from './host.ts';
 import { ETCD_PREFIX, openMachine, runOnHost, type Machine } from './machine.ts';
 import { derive, seal, unseal } from './seal.ts';
 import { generateCredentials, generateSecret, type Credentials, type Rotation } from './state.ts';
-import { restartMachine } from './upgrade.ts';
+import { confirmOutage, restartMachine } from './upgrade.ts';
 
 /** `listAccepted` has the credentials of each phase. etcd reads its CA only when it starts. */
 const PHASES: readonly { readonly goal: string; readonly restart?: 'control' | 'all' }[] = [
@@ -28,8 +29,8 @@ const PAYLOAD_KEY = `${ETCD_PREFIX}rotation`;
 /** The services check their files once a second. */
 const RELOAD_MS = 1500;
 
-/** Options of `rotateMachine`. */
-export interface RotateOptions extends MachineOptions {
+/** Options of `rotateMachine`. It asks for confirmation only if the restart interrupts shards that have no replica. */
+export interface RotateOptions extends ConfirmOptions {
   /** The token that the first machine returned. Omit it there. */
   readonly token?: string | undefined;
 }
@@ -67,11 +68,12 @@ interface Progress {
  * @throws MachineError TOKEN, or REFUSED if another rotation is in progress
  */
 export function rotateMachine(options: RotateOptions = {}): Promise<RotationResult> {
-  return runOnHost(options, ['token'], async (host) => {
+  return runOnHost(options, ['token', 'confirm'], async (host) => {
     let machine = await openMachine(host);
     const token = options.token ?? machine.state.rotation?.token ?? `umr1.${generateSecret(32)}`;
     const { address, rotation } = machine.state;
     if ((await listBehind(machine, token, 0)).includes(address)) {
+      if (options.token === undefined) await confirmOutage(machine, options);
       machine = await openMachine(host, { lock: true });
       await enroll(machine, token, options.token === undefined);
       await host.unlock();

@@ -2,6 +2,7 @@ import { randomBytes } from 'node:crypto';
 import type { Engine } from '@undermoon/runtime/node';
 
 import { createAuthority, crossSign, type Certificate } from './certificates.ts';
+import type { ReferenceSize, Size } from './sizing.ts';
 
 /** Each one is part of every TLS handshake and of a join token's payload, which is limited to 16 KiB. */
 const CROSS_CERTIFICATES_MAX = 4;
@@ -20,7 +21,10 @@ export interface Credentials {
 /** What all machines of a cluster share. */
 export interface Bundle {
   readonly cluster: string;
-  readonly maxMemoryBytes: number;
+  /** What `init` asked for. The cluster gets there as machines join, unless an operator changes it. */
+  readonly replicas: number;
+  readonly durability: string;
+  readonly reference: ReferenceSize;
   /** People keep copies of these two, so a rotation leaves them alone. */
   readonly password: string;
   readonly backupKey: string;
@@ -51,6 +55,8 @@ export interface Programs {
 export interface MachineState extends Programs {
   readonly address: string;
   readonly bundle: Bundle;
+  /** Its `maxMemoryBytes` lasts only until the proxy applies the cluster's settings. */
+  readonly size: Size & { readonly threads: number };
   /** The addresses of etcd's voting members, as last seen. */
   readonly controlMachines: readonly string[];
   /** The members with which this machine's etcd member first started. Absent if it has none. */
@@ -58,7 +64,9 @@ export interface MachineState extends Programs {
   /** etcd may bootstrap a cluster. Cleared after its first start, so that a lost disk cannot lead to a second one. */
   readonly bootstrapsEtcd?: boolean | undefined;
   /** Present until `init` or `join` has finished. */
-  readonly joining?: { readonly createsCluster: boolean } | undefined;
+  readonly joining?:
+    | { readonly createsCluster?: boolean; readonly lowersMaxMemory?: boolean }
+    | undefined;
   /** A rolling restart has begun here and not finished, so this machine may be why the cluster is unhealthy. */
   readonly isRestarting?: boolean | undefined;
   /** The release that ran before the last upgrade to another. It is kept, and older ones are deleted. */
@@ -93,7 +101,7 @@ export async function generateCredentials(previous?: Credentials): Promise<Crede
 
 /** Lists the credentials whose CAs or secrets a machine accepts. It uses those of the first entry itself. */
 export function listAccepted(
-  { bundle, rotation }: MachineState,
+  { bundle, rotation }: Pick<MachineState, 'bundle' | 'rotation'>,
   kind: 'authorities' | 'secrets',
 ): readonly [Credentials, ...Credentials[]] {
   // Each kind takes three phases: accept the new, use the new, drop the old.

@@ -3,7 +3,7 @@ import { execFile, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { open } from 'node:fs/promises';
 import { createServer } from 'node:net';
-import { networkInterfaces, totalmem } from 'node:os';
+import { availableParallelism, networkInterfaces, totalmem } from 'node:os';
 import { resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
@@ -59,6 +59,8 @@ export interface System {
   isRoot(): boolean;
   /** The memory of the machine, or of its container. */
   getMemoryBytes(): number;
+  /** The cores that this process may run on. */
+  countCores(): number;
   /** The machine's IPv4 addresses, without loopback. */
   listAddresses(): string[];
   isPortFree(address: string, port: number): Promise<boolean>;
@@ -79,8 +81,8 @@ export interface System {
   fetchJoinPayload(token: string): Promise<FetchedPayload>;
   /** Requests `/health` at `host:port`, and rejects unless it succeeds. */
   checkHealth(address: string): Promise<void>;
-  /** Sends one command on a new connection, and rejects unless it succeeds. */
-  sendCommand(target: RedisTarget, args: readonly string[]): Promise<void>;
+  /** Sends one command on a new connection, and rejects unless it succeeds. Returns the reply if that is a bulk string. */
+  sendCommand(target: RedisTarget, args: readonly string[]): Promise<string | null>;
 }
 
 /** The machine that this process runs on. */
@@ -96,6 +98,7 @@ export const localSystem: System = {
 
   isRoot: () => process.getuid?.() === 0,
   getMemoryBytes: () => Math.min(totalmem(), process.constrainedMemory() || Infinity),
+  countCores: availableParallelism,
   listAddresses: () =>
     Object.values(networkInterfaces())
       .flatMap((entries = []) => entries)
@@ -161,6 +164,7 @@ export const localSystem: System = {
     const reply = await client.call(args);
     client.destroy();
     if (!reply.ok) throw new Error(`${target.address}: ${reply.message}`);
+    return reply.value.type === 'bulk' ? (reply.value.value?.toString() ?? null) : null;
   },
 };
 

@@ -1,7 +1,7 @@
 // The systemd units of a machine, as a pure function of its state. No unit requires another, so that one failure
 // never stops a second service.
 import type { ManagedFile } from './host.ts';
-import { PATHS, REDIS_UNITS } from './layout.ts';
+import { listRedisUnits, PATHS } from './layout.ts';
 import { getCommand } from './release.ts';
 import type { MachineState } from './state.ts';
 
@@ -29,7 +29,12 @@ ${SUPERVISED}`;
   const proxy = runProgram(state, 'proxy', 'undermoon');
   return [
     toUnit('redis@', 'Redis server on port %i', redis),
-    toUnit('proxy', 'proxy', proxy, `${ORDER}\nAfter=${REDIS_UNITS.join(' ')}`),
+    toUnit(
+      'proxy',
+      'proxy',
+      proxy,
+      `${ORDER}\nAfter=${listRedisUnits(state.size.servers).join(' ')}`,
+    ),
     toUnit('sync', 'certificate renewal', sync, 'After=time-sync.target'),
     { path: `${PATHS.units}/undermoon-sync.timer`, text: timer },
     toUnit('rotate', 'credential rotation', rotate),

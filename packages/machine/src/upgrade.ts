@@ -5,22 +5,23 @@ import {
   upgradeCluster,
   type UpgradeEvent,
 } from '@undermoon/admin';
-import { getErrorMessage } from '@undermoon/runtime';
 
+import { ClusterLock } from './cluster-lock.ts';
+import type { ConfirmOptions } from './control-plane.ts';
 import { refuse } from './errors.ts';
-import { LONG_WAIT_MS, succeeds } from './host.ts';
-import { CONTROL_SERVICES, DATA_UNITS } from './layout.ts';
-import { ETCD_PREFIX, openMachine, runOnHost, type Machine } from './machine.ts';
+import { fetchCluster, findShortage, readCluster } from './growth.ts';
+import { LONG_WAIT_MS } from './host.ts';
+import { CONTROL_SERVICES, listDataUnits } from './layout.ts';
+import { openMachine, runOnHost, type Machine } from './machine.ts';
 import { deleteReleases, installRelease } from './release.ts';
 import { requirePrograms, type ProgramOptions } from './requirements.ts';
 import type { MachineState, Programs } from './state.ts';
 
-const LOCK_KEY = `${ETCD_PREFIX}restart`;
-const LOCK_TTL_SECONDS = 30;
-const LOCK_RENEWAL_MS = 5000;
+/** Options of `upgradeMachine`. It asks for confirmation only if the restart interrupts shards that have no replica. */
+export interface UpgradeOptions extends ProgramOptions, ConfirmOptions {}
 
 const PROXY_STEPS: Partial<Record<UpgradeEvent['step'], string>> = {
-  sync: 'wait until the replicas are in sync',
+  sync: 'wait until the cluster is in sync',
   undrain: 'undrain the proxy',
 };
 
@@ -30,14 +31,15 @@ const PROXY_STEPS: Partial<Record<UpgradeEvent['step'], string>> = {
  * back, run it with the previous versions installed.
  * @throws MachineError REQUIREMENTS, or FAILED, which may leave the proxy drained
  */
-export function upgradeMachine(options: ProgramOptions = {}): Promise<void> {
-  return runOnHost(options, ['engine', 'etcd'], async (host) => {
+export function upgradeMachine(options: UpgradeOptions = {}): Promise<void> {
+  return runOnHost(options, ['engine', 'etcd', 'confirm'], async (host) => {
     const machine = await openMachine(host, { lock: true });
     const previous = machine.state;
     if (previous.joining !== undefined)
       refuse('this machine has not finished joining. Run "undermoon join"');
     const { engine = previous.engine.file, etcd = previous.etcd } = options;
     const { programs, release } = await requirePrograms(host, { engine, etcd });
+    await confirmOutage(machine, options);
     await installRelease(host, release);
     // Stored with the new release, so that a repeated command still knows it.
     const previousRelease =
@@ -51,6 +53,20 @@ export function upgradeMachine(options: ProgramOptions = {}): Promise<void> {
   });
 }
 
+/** Asks for confirmation if a restart of this machine interrupts the cluster. */
+export async function confirmOutage(machine: Machine, { confirm }: ConfirmOptions): Promise<void> {
+  if (machine.host.isDryRun || confirm === undefined) return;
+  // An interrupted command was confirmed before, and must be repeatable while the only broker is down.
+  if (machine.state.isRestarting === true) return;
+  const cluster = await fetchCluster(machine);
+  const own = cluster?.members.find(({ address }) => address === machine.proxyAddress);
+  if (own === undefined || cluster?.replicas !== 0) return;
+  if ((await findShortage(machine, own)) === null) return;
+  await confirm(
+    'The shards have no replica and no free servers to move to, so they are unavailable while their machine restarts.',
+  );
+}
+
 /** Restarts the control plane or all services, while no other machine does and the cluster can spare this one. */
 export async function restartMachine(
   machine: Machine,
@@ -59,7 +75,7 @@ export async function restartMachine(
 ): Promise<void> {
   const { host } = machine;
   if (scope === 'control' && machine.state.etcdPeers === undefined) return;
-  const lock = new RestartLock(machine);
+  const lock = new ClusterLock(machine, 'restart', 'restarting', () => findRestartBlocker(machine));
   try {
     await host.retry(
       'wait until the cluster can spare this machine',
@@ -93,8 +109,10 @@ async function restartProxy(machine: Machine): Promise<void> {
     ...admin,
     cluster: own?.cluster ?? state.bundle.cluster,
     only: [proxyAddress],
+    // The operator has confirmed it, and the servers load their data from their append-only files.
+    allowDowntime: true,
     restart: async () => {
-      await host.systemctl('restart', ...DATA_UNITS);
+      await host.systemctl('restart', ...listDataUnits(state.size.servers));
       await host.retry('wait for the proxy and its Redis servers', () =>
         machine.checkDataServices(),
       );
@@ -108,7 +126,7 @@ async function restartProxy(machine: Machine): Promise<void> {
 
 /** A machine whose restart has failed stays drained or has a dead service, which stops the others here. */
 async function findRestartBlocker(machine: Machine): Promise<string | null> {
-  const { address, controlMachines, isRestarting } = machine.state;
+  const { address, bundle, controlMachines, isRestarting } = machine.state;
   const { snapshot, clusters } = await getStatus(machine.admin);
   const drained = snapshot.proxies.find(
     (each) => each.isDrained && each.address !== machine.proxyAddress,
@@ -118,54 +136,12 @@ async function findRestartBlocker(machine: Machine): Promise<string | null> {
   }
   if (clusters.some(({ migrations }) => migrations.length > 0))
     return 'a slot migration is running';
-  const [problem] = snapshot.clusters.flatMap((name) => findAvailabilityProblems(snapshot, name));
-  if (problem !== undefined && isRestarting !== true) return problem.message;
+  if (isRestarting !== true) {
+    const [problem] = snapshot.clusters.flatMap((name) => findAvailabilityProblems(snapshot, name));
+    if (problem !== undefined) return problem.message;
+    const cluster = await readCluster(machine.admin, bundle, snapshot);
+    if (cluster !== null && cluster.status.phase !== 'complete')
+      return 'the cluster is being scaled';
+  }
   return machine.checkControl(controlMachines.filter((each) => each !== address));
-}
-
-/** A key in etcd with a lease. Its value is the holder's address, so a repeated command takes it over at once. */
-class RestartLock {
-  readonly #machine: Machine;
-  #lease: string | null = null;
-  #stopRenewing: (() => void) | undefined;
-
-  constructor(machine: Machine) {
-    this.#machine = machine;
-  }
-
-  /** Returns what it has to wait for. It does not hold the lock meanwhile, since the repair may need it. */
-  async acquire(): Promise<string | null> {
-    const machine = this.#machine;
-    const { address } = machine.state;
-    await this.release();
-    await machine.listMembers();
-    const lease = await machine.withEtcd((etcd) => etcd.grantLease(LOCK_TTL_SECONDS));
-    this.#lease = lease;
-    this.#stopRenewing = machine.host.system.repeat(LOCK_RENEWAL_MS, () => void this.#renew());
-    const holder = await machine.withEtcd((etcd) => etcd.claim(LOCK_KEY, address, lease));
-    const blocker =
-      holder === address
-        ? await findRestartBlocker(machine).catch(getErrorMessage)
-        : `${holder} is restarting`;
-    if (blocker !== null) await this.release();
-    return blocker;
-  }
-
-  /** The lease expires if the command is suspended or cut off. Another machine may then have gone ahead. */
-  async confirm(): Promise<void> {
-    const { host } = this.#machine;
-    if (host.isDryRun || (await this.#renew()) > 0) return;
-    await host.retry('take the restart lock again', () => this.acquire(), LONG_WAIT_MS);
-  }
-
-  async release(): Promise<void> {
-    const lease = this.#lease;
-    this.#lease = null;
-    this.#stopRenewing?.();
-    if (lease !== null) await succeeds(this.#machine.withEtcd((etcd) => etcd.revokeLease(lease)));
-  }
-
-  #renew(): Promise<number> {
-    return this.#machine.withEtcd((etcd) => etcd.keepAlive(this.#lease ?? '0')).catch(() => 0);
-  }
 }

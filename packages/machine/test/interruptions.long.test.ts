@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 
 import { inviteMachine, removeMachine } from '../src/index.ts';
-import { createCluster } from './fake/site.ts';
+import { createCluster, createFirstMachine } from './fake/site.ts';
 import {
   expectRotated,
   interruptRotation,
@@ -21,6 +21,14 @@ it.each([
   600_000,
 );
 
+it('lowers maxmemory for a smaller machine although the join is killed at every step', async () => {
+  const [site, , token] = await createFirstMachine();
+  site.interruptEverywhere();
+  await site.join(token, Object.assign(site.boot(), { memoryBytes: 3 * 2 ** 30 }));
+  const { redis } = (await site.cluster.broker.client.cluster('demo'))!.config;
+  expect([site.cluster.shape, redis?.['maxmemory']]).toEqual(['2x2', String(2 ** 30)]);
+});
+
 it('continues a rotation once a lost machine has been replaced', async () => {
   const [site, first, second, lost] = await createCluster();
   const old = first.state!.bundle.credentials;
@@ -29,6 +37,7 @@ it('continues a rotation once a lost machine has been replaced', async () => {
   site.start(lost, rotate(token));
   await site.scheduler.runUntil(() => lost.state?.rotation?.phase === 2);
   lost.powerOff();
+  await site.fail(lost);
   await site.scheduler.runFor(15_000);
   const invitation = await site.run(first, inviteMachine);
   const spare = await site.join(invitation.token);

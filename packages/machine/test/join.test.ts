@@ -46,34 +46,40 @@ it('admits three control machines when several join at once, and a successor at 
   expect(site.etcd.voters).toEqual(['10.0.0.1', '10.0.0.2', '10.0.0.3']);
   expect(site.etcd.members.size).toBe(3);
   expect(site.cluster.registered).toHaveLength(4);
+  expect(site.cluster.shape).toBe('3x2');
 
   // A new machine inherits nothing from an earlier one with its address, and keeps the cluster's settings.
   const { client } = site.cluster.broker;
-  site.machines.get('10.0.0.4')!.powerOff();
-  await client.drainProxy('10.0.0.4:6001');
-  site.etcd.put(getProgressKey('10.0.0.4'), 'proof 3');
+  const { address } = await site.join(token);
+  site.machines.get(address)!.powerOff();
+  await client.drainProxy(`${address}:6001`);
+  site.etcd.put(getProgressKey(address), 'proof 3');
   await client.changeClusterConfig('demo', [['redis.maxmemory-policy', 'allkeys-lru']]);
-  await site.join(token, site.boot('10.0.0.4'));
+  await site.join(token, Object.assign(site.boot(address), { memoryBytes: 2 ** 35 }));
   expect(await client.drainedProxies()).toEqual([]);
-  expect(site.etcd.get(getProgressKey('10.0.0.4'))).toBeUndefined();
+  expect(site.etcd.get(getProgressKey(address))).toBeUndefined();
   expect((await client.cluster('demo'))?.config.redis?.['maxmemory-policy']).toBe('allkeys-lru');
 });
 
 it('refuses servers with data, a changed setup and a machine that does not fit', async () => {
   const site = await createSite();
   const first = site.boot();
-  await site.run(first, init());
-  const { token } = await site.run(first, inviteMachine);
   site.cluster.keyCounts.set(first.address, 1);
-  const second = site.boot();
-  const joining = site.start(second, (options) => joinMachine({ ...options, token }));
+  const starting = site.start(first, init());
   await site.scheduler.runFor(7000);
-  expect(joining.events.at(-1)).toHaveProperty('text', expect.stringMatching(/may have data/));
+  expect(starting.events.at(-1)).toHaveProperty('text', expect.stringMatching(/may have data/));
   expect(site.cluster.broker.state().clusters.size).toBe(0);
   site.cluster.keyCounts.clear();
-  await site.finish(joining);
+  await site.finish(starting);
+  const { token } = await site.run(first, inviteMachine);
 
-  for (const own of [{ cluster: 'other' }, { address: '10.0.0.9' }, { maxMemoryBytes: 2 ** 30 }])
+  for (const own of [
+    { cluster: 'other' },
+    { address: '10.0.0.9' },
+    { maxMemoryBytes: 2 ** 30 },
+    { replicas: 2 },
+    { servers: 3 },
+  ])
     await expect(site.run(first, init(own))).rejects.toMatchObject({ code: 'REFUSED' });
 
   // All problems are reported at once.
@@ -88,6 +94,13 @@ it('refuses servers with data, a changed setup and a machine that does not fit',
   });
   await expect(unready).rejects.toThrow(/cluster runs Redis 7.0\b.*has left files.*clock differs/s);
   expect(machine.list('/etc')).toEqual([]);
+});
+
+it('fails unless the cluster returns what was written', async () => {
+  const site = await createSite();
+  await expect(site.run(site.boot(), init({}, { sendCommand: async () => null }))).rejects.toThrow(
+    'cannot write and read a key',
+  );
 });
 
 it('changes nothing in a dry run, and shows no secret', async () => {
@@ -114,6 +127,10 @@ const UNMET: [string, Partial<System>, Partial<InitOptions>?][] = [
   ['It has: 10.0.0.1, 10.1.0.1', { listAddresses: () => ['10.0.0.1', '10.1.0.1'] }],
   ['port 7799 is in use', { isPortFree: async (_, port) => port !== 7799 }],
   ['do not fit into', {}, { maxMemoryBytes: 4 * 2 ** 30 }],
+  ['port 7003 is in use', { isPortFree: async (_, port) => port !== 7003 }, { servers: 3 }],
+  ['servers must be from 1 to 64', {}, { servers: 65 }],
+  ['replicas must be from 0 to 2', {}, { replicas: 3 }],
+  ['needs at least one replica', {}, { replicas: 0, durability: 'replicated_strict' }],
   ['at least 16mb', {}, { maxMemoryBytes: NaN }],
 ];
 

@@ -4,7 +4,7 @@ import { expect, it } from 'vitest';
 import { inviteMachine, joinMachine, listMachines, PATHS, recoverMachine } from '../src/index.ts';
 import { removeMachine, resetMachine } from '../src/index.ts';
 import type { FakeMachine } from './fake/machine.ts';
-import { createCluster, type Operation } from './fake/site.ts';
+import { createCluster, createFirstMachine, type Operation } from './fake/site.ts';
 
 const remove =
   ({ address }: FakeMachine): Operation<boolean> =>
@@ -12,7 +12,11 @@ const remove =
     removeMachine({ ...options, address });
 
 it('replaces a running member although the command is killed at every step', async () => {
-  const [site, first, leaving, spare] = await createCluster();
+  const [site, first, leaving, third] = await createCluster();
+  const changeCount = site.changes.length;
+  await expect(site.run(first, remove(leaving))).rejects.toThrow('no room for its servers');
+  expect(site.changes).toHaveLength(changeCount);
+  const spare = await site.join((await site.run(first, inviteMachine)).token);
   await expect(site.run(leaving, resetMachine)).rejects.toThrow('this machine is a member');
   site.interruptEverywhere();
   const removing = site.start(first, remove(leaving));
@@ -22,7 +26,7 @@ it('replaces a running member although the command is killed at every step', asy
   expect(replicas.map(({ sync }) => getSyncState(sync))).toEqual(['in-sync', 'in-sync']);
   // The last interruption came after the last change to the cluster.
   await expect(site.finish(removing)).rejects.toThrow('the cluster has no machine 10.0.0.2');
-  expect(site.etcd.voters).toEqual([first.address, spare.address]);
+  expect(site.etcd.voters).toEqual([first.address, third.address]);
   await expect(site.run(leaving, joinMachine)).rejects.toThrow('was removed from the cluster');
 
   leaving.write(`${PATHS.config}/proxy.local.conf`, '');
@@ -32,17 +36,18 @@ it('replaces a running member although the command is killed at every step', asy
     `${PATHS.config}/proxy.local.conf`,
   ]);
   site.shouldInterrupt = () => false;
-  await site.join((await site.run(first, inviteMachine)).token, leaving);
-  expect((await site.run(first, listMachines)).risk).toBeNull();
+  expect((await site.run(first, listMachines)).controlAdvice).toMatch(/join" on 10.0.0.4$/);
+  await site.run(spare, joinMachine);
+  expect(await site.run(first, listMachines)).toMatchObject({ risk: null, controlAdvice: null });
 });
 
-it('gives up neither the only copy nor the quorum, and replaces a lost member', async () => {
-  const [site, first, lost, spare] = await createCluster();
+it('does not give up the only copy, and replaces a lost member', async () => {
+  const [site, first, lost] = await createCluster();
   const { token } = await site.run(first, inviteMachine);
+  await site.join(token);
   lost.powerOff();
   const changeCount = site.changes.length;
   await expect(site.run(first, remove(first))).rejects.toThrow('the only in-sync copy');
-  await expect(site.run(first, remove(spare))).rejects.toThrow('no quorum without 10.0.0.3');
   const cancelled = site.run(first, (options) =>
     removeMachine({
       ...options,
@@ -61,6 +66,59 @@ it('gives up neither the only copy nor the quorum, and replaces a lost member', 
   expect(first.files.get(PATHS.cli)).toContain("BROKER='10.0.0.1:7799,10.0.0.3:7799'");
   await site.join(token, empty);
   expect((await site.run(first, listMachines)).risk).toBeNull();
+});
+
+it('lets the next machine replace a lost one that the others have no room for', async () => {
+  const [site, first, lost] = await createCluster();
+  const { token } = await site.run(first, inviteMachine);
+  lost.powerOff();
+  await site.fail(lost);
+  expect(await site.run(first, remove(lost))).toBe(false);
+  expect(site.etcd.voters).not.toContain(lost.address);
+  await site.join(token);
+  expect(site.cluster.registered).toEqual(['10.0.0.1', '10.0.0.3', '10.0.0.4']);
+  expect(site.cluster.shape).toBe('3x2');
+  expect(await site.run(first, listMachines)).toMatchObject({ risk: null, controlAdvice: null });
+});
+
+it.each([
+  [1, ['2x2', '2x1']],
+  [0, ['4x1', '2x1']],
+])('shrinks to one machine by following the advice, with %i replicas', async (replicas, shapes) => {
+  const [site, first, token] = await createFirstMachine({ replicas });
+  const leaving = [await site.join(token), await site.join(token)];
+  for (const [index, machine] of leaving.entries()) {
+    await site.follow(await site.run(first, remove(machine)).then(String, String));
+    expect(await site.run(first, remove(machine))).toBe(true);
+    expect(site.cluster.shape).toBe(shapes[index]);
+  }
+  expect([site.cluster.registered, site.etcd.voters]).toEqual([[first.address], [first.address]]);
+  await expect(site.run(first, remove(first))).rejects.toThrow('it is the only member');
+});
+
+it('has five control machines with two replicas, keeps their quorum, and recovers two survivors', async () => {
+  const [site, first, token] = await createFirstMachine({ replicas: 2 });
+  const second = await site.join(token);
+  const lost = [await site.join(token), await site.join(token)];
+  expect((await site.run(first, listMachines)).controlAdvice).toMatch(/4 of the 5 .* two failures/);
+  lost.push(await site.join(token));
+  await site.join(token);
+  expect([site.cluster.shape, site.etcd.voters.length]).toEqual(['3x3', 5]);
+
+  for (const machine of lost.slice(1)) machine.powerOff();
+  await expect(site.run(first, remove(second))).rejects.toThrow('no quorum without 10.0.0.2');
+  lost[0]!.powerOff();
+  await expect(site.run(first, recoverMachine)).rejects.toThrow('undermoon-etcd" on 10.0.0.2');
+  second.crash('etcd');
+  await site.run(first, recoverMachine);
+  // No coordinator reports the lost spares, so the repair would choose them.
+  for (const { address } of lost.slice(1))
+    await site.cluster.broker.client.removeProxy(`${address}:6001`);
+  await site.fail(lost[0]!);
+  const { runId } = second.services.get('redis@7001')!;
+  await site.run(second, joinMachine);
+  expect(site.etcd.voters).toEqual([first.address, second.address]);
+  expect(second.services.get('redis@7001')?.runId).toBe(runId);
 });
 
 it('recovers the last control machine although the command is killed at every step', async () => {
@@ -85,8 +143,8 @@ it('recovers the last control machine although the command is killed at every st
     expect.arrayContaining(['etcd', 'broker', 'coordinator']),
   );
   expect(first.enabled).toContain('coordinator');
-  // No spare is running, so its proxy stays.
+  // The lost machines have the only copies of a shard.
   await expect(site.run(first, remove(first))).rejects.toMatchObject({ code: 'REFUSED' });
-  expect(await site.run(first, remove(second))).toBe(false);
+  await expect(site.run(first, remove(second))).rejects.toThrow('the only in-sync copy');
   expect(site.cluster.registered).toContain(second.address);
 });

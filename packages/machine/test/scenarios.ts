@@ -26,9 +26,12 @@ export async function interruptSetup(only?: readonly string[]): Promise<void> {
   const first = site.boot();
   await site.run(first, (options) => initMachine({ ...options, cluster: 'demo' }));
   const { token } = await site.run(first, inviteMachine);
+  expect(site.cluster.shape).toBe('2x1');
   await site.join(token);
-  expect((await site.run(first, listMachines)).risk).toMatch(/Join another machine$/);
+  expect(site.cluster.shape).toBe('2x2');
+  expect((await site.run(first, listMachines)).controlAdvice).toMatch(/Join another machine$/);
   await site.join(token);
+  expect(site.cluster.shape).toBe('3x2');
   const last = await site.join(token);
   const targeted = site.changes.filter(
     (each) =>
@@ -41,7 +44,7 @@ export async function interruptSetup(only?: readonly string[]): Promise<void> {
   expect(machines).toMatchObject([
     { isControl: true, cluster: 'demo', version: '1.0.0', problem: null },
     { isControl: true, cluster: 'demo', version: '1.0.0', problem: null },
-    { isControl: true, cluster: null, version: '1.0.0', problem: null },
+    { isControl: true, cluster: 'demo', version: '1.0.0', problem: null },
     { isControl: false, cluster: null, version: '1.0.0', problem: null },
   ]);
   expect([...site.etcd.members.keys()]).toEqual(['10.0.0.1', '10.0.0.2', '10.0.0.3']);
@@ -88,6 +91,7 @@ export async function interruptUpgrade(only?: readonly string[]): Promise<void> 
   expect(await site.cluster.broker.client.drainedProxies()).toEqual([]);
   const shards = site.cluster.broker.state().clusters.get('demo')?.shards;
   expect(shards?.map(({ servers, master }) => servers[0]?.address === master)).toEqual([
+    true,
     true,
     true,
   ]);

@@ -1,12 +1,40 @@
 import { expect, it } from 'vitest';
 
-import { upgradeMachine } from '../src/index.ts';
-import { createCluster } from './fake/site.ts';
-import { interruptUpgrade } from './scenarios.ts';
+import { rotateMachine, upgradeMachine } from '../src/index.ts';
+import { createCluster, createFirstMachine } from './fake/site.ts';
+import { expectRotated, interruptUpgrade, rotate } from './scenarios.ts';
 
 // oxlint-disable-next-line vitest/expect-expect -- the scenario has the assertions
 it('upgrades all machines in turn although one is killed at every step', () =>
   interruptUpgrade(['10.0.0.2']));
+
+it('upgrades and rotates a single machine, and asks first because its shards go down', async () => {
+  const [site, first] = await createFirstMachine();
+  const confirm = (warning: string): Promise<void> => Promise.reject(Error(warning));
+  const changeCount = site.changes.length;
+  for (const operation of [upgradeMachine, rotateMachine]) {
+    const declined = site.run<unknown>(first, (options) => operation({ ...options, confirm }));
+    await expect(declined).rejects.toThrow('they are unavailable while their machine restarts');
+  }
+  expect(site.changes.slice(changeCount).join()).not.toContain('systemctl');
+  first.version = '1.1.0';
+  await site.run(first, upgradeMachine);
+  expect(first.services.get('proxy')?.unit).toContain('1.1.0');
+  const old = first.state!.bundle.credentials;
+  await site.run(first, rotate());
+  await expectRotated(site, [first], old);
+});
+
+it('upgrades two machines without asking', async () => {
+  const [site, first, token] = await createFirstMachine();
+  for (const machine of [first, await site.join(token)]) {
+    machine.version = '1.1.0';
+    await site.run(machine, (options) =>
+      upgradeMachine({ ...options, confirm: () => Promise.reject(Error('asked')) }),
+    );
+    expect(machine.services.get('proxy')?.unit).toContain('1.1.0');
+  }
+});
 
 it('holds back the other machines after one has failed halfway, and notices a lost lock', async () => {
   const [site, first, , spare] = await createCluster();

@@ -13,6 +13,10 @@ const ADDRESS_FLAG: Flag = {
   value: 'ip',
   doc: 'IPv4 address at which other machines and clients reach this one',
 };
+const SIZE_FLAGS: readonly Flag[] = [
+  { name: 'servers', value: 'n', doc: 'Redis servers on this machine (default: from its size)' },
+  { name: 'threads', value: 'n', doc: 'Proxy threads (default: from its size)' },
+];
 const PROGRAM_FLAGS: readonly Flag[] = [
   { name: 'engine', value: 'path', doc: 'Redis or Valkey server (default: as before, or PATH)' },
   { name: 'etcd', value: 'path', doc: 'etcd binary (default: as before, or PATH)' },
@@ -33,17 +37,28 @@ export const MACHINE_COMMANDS: readonly Command[] = [
     args: ['name'],
     summary: 'Set up the first machine of a cluster, with systemd.',
     details:
-      'Needs root, systemd, etcd, and Redis or Valkey. Prints the command for the other machines.',
+      'Needs root, systemd, etcd, and Redis or Valkey. The cluster serves at once. Prints the command for the other machines.',
     flags: [
       ADDRESS_FLAG,
       {
+        name: 'replicas',
+        value: 'n',
+        doc: 'Replicas per shard, added as machines join: 0, 1 (default) or 2',
+      },
+      {
+        name: 'durability',
+        value: 'mode',
+        doc: 'async, replicated (default), or replicated_strict from the first replica on',
+      },
+      ...SIZE_FLAGS,
+      {
         name: 'maxmemory',
         value: 'size',
-        doc: 'For each of the two Redis servers, as in 4gb (default: a third of the memory)',
+        doc: 'For each Redis server, as in 4gb (default: they share two thirds of the memory)',
       },
       ...PROGRAM_FLAGS,
     ],
-    examples: ['undermoon init demo --address 10.0.0.1'],
+    examples: ['undermoon init demo --address 10.0.0.1', 'undermoon init cache --replicas 0'],
     run: runLazily('init'),
   },
   {
@@ -52,8 +67,8 @@ export const MACHINE_COMMANDS: readonly Command[] = [
     optional: 'token',
     summary: 'Add this machine to a cluster.',
     details:
-      'Pass - to read the token from stdin. Without a token, it finishes an interrupted join, or makes this machine a control machine if there are fewer than three.',
-    flags: [ADDRESS_FLAG, ...PROGRAM_FLAGS],
+      'The second and third machine add replicas and shards; later ones are spares. Pass - to read the token from stdin. Without a token, it finishes an interrupted join, or makes this machine a control machine if one is missing.',
+    flags: [ADDRESS_FLAG, ...SIZE_FLAGS, ...PROGRAM_FLAGS],
     examples: ['undermoon join umj1.…', 'undermoon join - < join.token'],
     run: runLazily('join'),
   },
@@ -84,7 +99,7 @@ export const MACHINE_COMMANDS: readonly Command[] = [
     summary: 'Restart the services here with the installed versions.',
     details:
       'Run it on every machine, at once if you like: they take turns. It also rolls back, and applies changes to *.local.conf.',
-    flags: PROGRAM_FLAGS,
+    flags: [YES_FLAG, ...PROGRAM_FLAGS],
     examples: ['undermoon machine upgrade'],
     run: runLazily('upgrade'),
   },
@@ -122,14 +137,14 @@ export const MACHINE_COMMANDS: readonly Command[] = [
     summary: 'Replace the internal passwords, tokens and CAs.',
     details:
       'Run it without a token on one machine. It prints the command for the others. Pass - to read the token from stdin.',
-    flags: [DRY_RUN_FLAG, { name: 'service', doc: 'Used by the unit undermoon-rotate' }],
+    flags: [YES_FLAG, DRY_RUN_FLAG, { name: 'service', doc: 'Used by the unit undermoon-rotate' }],
     examples: ['undermoon machine rotate'],
     run: runLazily('rotate'),
   },
   {
     name: 'machine recover',
     args: [],
-    summary: 'Continue after two control machines were lost for good.',
+    summary: 'Continue after most control machines were lost for good.',
     flags: [YES_FLAG, DRY_RUN_FLAG],
     examples: ['undermoon machine recover'],
     run: runLazily('recover'),

@@ -2,7 +2,7 @@ import path from 'node:path';
 import { text as readAll } from 'node:stream/consumers';
 
 import * as machine from '@undermoon/machine';
-import { MachineError, PATHS, PORTS, type MachineOptions } from '@undermoon/machine';
+import { MachineError, PATHS, type MachineOptions } from '@undermoon/machine';
 
 import type { Invocation } from '../command-line.ts';
 import { readClusterName } from '../commands/broker-call.ts';
@@ -10,7 +10,10 @@ import { requireConfirmation } from '../commands/confirm.ts';
 import { CommandError } from '../errors.ts';
 import { printText, toPrintable } from '../output/print.ts';
 import { readDuration } from '../time-flags.ts';
-import { formatMachineList, formatRisk, formatTime } from './format.ts';
+import { formatJoinResult, formatMachineList, formatSummary, formatTime } from './format.ts';
+
+const REMOVED_ADVICE = `It still has data and every credential of the cluster. Run "undermoon machine reset" there.
+If you cannot, or if its disk may be read by others, block it in the firewall and run "undermoon machine rotate" on a remaining machine.`;
 
 /** Returns the text to print, unless it was a dry run. */
 type Action = (invocation: Invocation, options: MachineOptions) => Promise<string>;
@@ -34,23 +37,38 @@ export async function runAction(action: Action, invocation: Invocation): Promise
 }
 
 export const init: Action = async (invocation, options) => {
+  const durability = invocation.text('durability') ?? undefined;
   await machine.initMachine({
     ...options,
     ...readPrograms(invocation),
+    ...readSize(invocation),
     cluster: readClusterName(invocation),
+    replicas: readCount(invocation, 'replicas'),
+    durability,
     address: invocation.text('address') ?? undefined,
     maxMemoryBytes: parseSize(invocation.text('maxmemory')),
   });
   if (options.dryRun === true) return '';
   const invitation = await machine.inviteMachine(options);
-  return `${await describeMachine()}\n\n${formatInvitation(invitation)}`;
+  const result = await machine.listMachines();
+  const note =
+    durability === 'replicated_strict' && result.cluster?.replicas === 0
+      ? '\n\nUntil the next machine joins, writes are acknowledged without a replica. Then replicated_strict takes effect.'
+      : '';
+  return `${formatJoinResult(result)}${note}\n\n${formatInvitation(invitation)}`;
 };
 
 export const join: Action = async (invocation, options) => {
   const token = await readToken(invocation);
   const address = invocation.text('address') ?? undefined;
-  await machine.joinMachine({ ...options, ...readPrograms(invocation), token, address });
-  return options.dryRun === true ? '' : describeMachine();
+  await machine.joinMachine({
+    ...options,
+    ...readPrograms(invocation),
+    ...readSize(invocation),
+    token,
+    address,
+  });
+  return options.dryRun === true ? '' : formatJoinResult(await machine.listMachines());
 };
 
 export const invite: Action = async (invocation) => {
@@ -64,7 +82,8 @@ export const list: Action = async (invocation) => {
 };
 
 export const upgrade: Action = async (invocation, options) => {
-  await machine.upgradeMachine({ ...options, ...readPrograms(invocation) });
+  const confirm = askToContinue(invocation);
+  await machine.upgradeMachine({ ...options, ...readPrograms(invocation), confirm });
   return 'This machine runs the installed versions. "undermoon machine list" shows the others.';
 };
 
@@ -92,17 +111,15 @@ export const remove: Action = async (invocation, options) => {
   const confirm = (...warnings: string[]): Promise<void> =>
     requireConfirmation(invocation, [...warnings, `Remove machine ${address}?`].join(' '));
   if (!(await machine.removeMachine({ ...options, address, confirm }))) {
-    const fix =
-      'Join a machine with "undermoon machine invite", then repeat this command unless it has the same address';
-    throw new CommandError(
-      'FAILED',
-      `no spare can replace the proxy of ${address}, so only its etcd member, if any, is removed. ${fix}`,
-    );
-  }
-  return `Machine ${address} was removed. ${formatRisk(await machine.listMachines())}
+    return `Machine ${address} has left the control plane, but the others have no room for its servers.
+The next machine that joins takes them over and completes the removal: run "undermoon machine invite".
+To do without one, reduce the shards or replicas with "undermoon cluster scale", and repeat this command.
 
-It still has data and every credential of the cluster. Run "undermoon machine reset" there.
-If you cannot, or if its disk may be read by others, block it in the firewall and run "undermoon machine rotate" on a remaining machine.`;
+${REMOVED_ADVICE}`;
+  }
+  return `Machine ${address} was removed. ${formatSummary(await machine.listMachines())}
+
+${REMOVED_ADVICE}`;
 };
 
 export const reset: Action = async (invocation, options) => {
@@ -120,6 +137,7 @@ export const rotate: Action = async (invocation, options) => {
   const { token, pending } = await machine.rotateMachine({
     ...options,
     token: await readToken(invocation),
+    confirm: askToContinue(invocation),
   });
   if (pending.length > 0) {
     return `\nThe rotation starts once you have run this on ${pending.join(', ')}:\n\n  undermoon machine rotate ${token}`;
@@ -134,7 +152,7 @@ Both CAs, the internal passwords and the bootstrap token were replaced. To finis
 
 export const recover: Action = async (invocation, options) => {
   const question =
-    'Are the other control machines lost for good? If they return, there will be two control planes. Recover?';
+    'Are the other control machines lost for good, or is their etcd disabled? If they return, there will be two control planes. Recover?';
   const confirm = (): Promise<void> => requireConfirmation(invocation, question);
   const unreachable = await machine.recoverMachine({ ...options, confirm });
   const lost = unreachable.map((address) => address.replace(/:\d+$/, '')).join(', ');
@@ -147,29 +165,8 @@ export const sync: Action = async (_invocation, options) => {
   return 'The certificates are up to date.';
 };
 
-async function describeMachine(): Promise<string> {
-  const result = await machine.listMachines();
-  const { self, machines } = result;
-  const cluster = machines.find(({ address }) => address === self)?.cluster ?? null;
-  let role = cluster === null ? 'It is a spare' : `It serves the cluster ${cluster}`;
-  if (machines.length === 1) role = 'The cluster starts to serve when a second machine joins';
-  const internal = [
-    PORTS.etcd,
-    PORTS.etcdPeer,
-    PORTS.coordinatorMetrics,
-    PORTS.firstRedis,
-    PORTS.secondRedis,
-  ];
-  return `
-Machine ${self} is ready. ${role}.
-${formatRisk(result)}
-
-  cluster clients  rediss://${self}:${PORTS.proxy}
-  other clients    rediss://${self}:${PORTS.standalone}
-  CA               ${PATHS.ca}
-  password         ${PATHS.password}
-  console          https://${machines.find(({ isControl }) => isControl)?.address}:${PORTS.broker}/ (log in with "undermoon token create <you> --role operate")
-  firewall         ${PORTS.proxy} and ${PORTS.standalone} for clients; between machines also ${internal.join(', ')}, ${PORTS.broker} and ${PORTS.proxyControl}`;
+function askToContinue(invocation: Invocation): (...warnings: string[]) => Promise<void> {
+  return (...warnings) => requireConfirmation(invocation, [...warnings, 'Continue?'].join(' '));
 }
 
 function formatInvitation({ name, token, expiresAt }: machine.Invitation): string {
@@ -188,6 +185,16 @@ function readPrograms(invocation: Invocation): machine.ProgramOptions {
     engine: invocation.text('engine') ?? undefined,
     etcd: invocation.text('etcd') ?? undefined,
   };
+}
+
+function readSize(invocation: Invocation): machine.SizeOptions {
+  return { servers: readCount(invocation, 'servers'), threads: readCount(invocation, 'threads') };
+}
+
+/** Returns `NaN` for a malformed number. */
+function readCount(invocation: Invocation, flag: string): number | undefined {
+  const text = invocation.text(flag);
+  return text === null ? undefined : Number(/^\d+$/.exec(text)?.[0]);
 }
 
 async function readToken({ args: [token] }: Invocation): Promise<string | undefined> {

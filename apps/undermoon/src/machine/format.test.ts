@@ -1,10 +1,37 @@
-import type { PendingRotation } from '@undermoon/machine';
+import type { MachineInfo, MachineList, PendingRotation } from '@undermoon/machine';
 import { expect, it } from 'vitest';
 
-import { formatMachineList } from './format.ts';
+import { formatJoinResult, formatMachineList } from './format.ts';
 
+const LIST: MachineList = {
+  self: '10.0.0.1',
+  machines: [],
+  cluster: null,
+  controlAdvice: null,
+  risk: null,
+  rotation: null,
+};
 const format = (rotation: PendingRotation | null): string =>
-  formatMachineList({ self: '10.0.0.1', machines: [], risk: null, rotation });
+  formatMachineList({ ...LIST, rotation });
+
+it('says after init that there is no replica yet, and after a later join how to use the machine', () => {
+  const machine = { address: '10.0.0.1', cluster: 'demo', servers: 16 } as MachineInfo;
+  const cluster = {
+    name: 'demo',
+    shards: 16,
+    replicas: 0,
+    maxMemoryBytes: 2 ** 30,
+    scaleCommand: null,
+  };
+  const first = formatJoinResult({ ...LIST, machines: [machine], cluster });
+  expect(first).toContain('16 shards with no replica yet');
+  expect(first).toContain('7001-7016');
+  const scaleCommand = 'undermoon cluster scale demo --shards 32';
+  const machines = [{ ...machine, cluster: null }];
+  expect(formatJoinResult({ ...LIST, machines, cluster: { ...cluster, scaleCommand } })).toMatch(
+    new RegExp(`It is a spare.*\n  ${scaleCommand}\n`, 's'),
+  );
+});
 
 it('mentions no rotation unless one is pending', () => {
   expect(format(null)).toMatch(/Any one machine can fail\.$/);

@@ -1,4 +1,5 @@
-import type { MachineList, PendingRotation } from '@undermoon/machine';
+import { PATHS, PORTS, type MachineList, type PendingRotation } from '@undermoon/machine';
+import { formatBytes } from '@undermoon/runtime';
 
 import { formatTable } from '../output/status-table.ts';
 
@@ -7,17 +8,65 @@ export function formatMachineList(result: MachineList): string {
     each.address,
     each.isControl ? 'control, data' : 'data',
     each.cluster ?? '(spare)',
+    `${each.servers - each.freeServers} of ${each.servers}`,
     each.version ?? '-',
     each.certificateExpiresAt === null ? '-' : formatTime(each.certificateExpiresAt).slice(0, 10),
     each.problem ?? 'ok',
   ]);
-  const head = ['ADDRESS', 'ROLE', 'CLUSTER', 'VERSION', 'CERTIFICATE UNTIL', 'HEALTH'];
+  const head = [
+    'ADDRESS',
+    'ROLE',
+    'CLUSTER',
+    'SERVERS USED',
+    'VERSION',
+    'CERTIFICATE UNTIL',
+    'HEALTH',
+  ];
   const rotation = result.rotation === null ? [] : [formatRotation(result.rotation)];
-  return [formatTable(head, rows), formatRisk(result), ...rotation].join('\n\n');
+  return [formatTable(head, rows), formatSummary(result), ...rotation].join('\n\n');
 }
 
-export function formatRisk({ risk }: MachineList): string {
-  return risk === null ? 'Any one machine can fail.' : `Not every machine may fail now: ${risk}.`;
+/** Describes this machine after `init` or `join`. */
+export function formatJoinResult(result: MachineList): string {
+  const { self, machines } = result;
+  const own = machines.find(({ address }) => address === self);
+  const role = own?.cluster ? `It serves the cluster ${own.cluster}` : 'It is a spare';
+  const lastRedis = PORTS.firstRedis + Math.max(...machines.map(({ servers }) => servers)) - 1;
+  const redis = [...new Set([PORTS.firstRedis, lastRedis])].join('-');
+  const internal = [PORTS.etcd, PORTS.etcdPeer, redis, PORTS.broker, PORTS.coordinatorMetrics];
+  return `
+Machine ${self} is ready. ${role}.
+${formatSummary(result)}
+
+  cluster clients  rediss://${self}:${PORTS.proxy}
+  other clients    rediss://${self}:${PORTS.standalone}
+  CA               ${PATHS.ca}
+  password         ${PATHS.password}
+  console          https://${machines.find(({ isControl }) => isControl)?.address}:${PORTS.broker}/ (log in with "undermoon token create <you> --role operate")
+  firewall         ${PORTS.proxy} and ${PORTS.standalone} for clients; between machines also ${internal.join(', ')} and ${PORTS.proxyControl}`;
+}
+
+/** Says how large the cluster is, what may fail, and what to do next. */
+export function formatSummary({ cluster, machines, risk, controlAdvice }: MachineList): string {
+  const lines: string[] = [];
+  if (cluster !== null) {
+    const { name, shards, replicas, maxMemoryBytes } = cluster;
+    const none = machines.length === 1 ? 'no replica yet' : 'no replicas';
+    const copies = [none, 'one replica each', 'two replicas each'][replicas];
+    const size = `${shards} ${shards === 1 ? 'shard' : 'shards'} with ${copies}`;
+    lines.push(
+      `The cluster ${name} has ${size}, and holds up to ${formatBytes(shards * maxMemoryBytes)}.`,
+    );
+  }
+  lines.push(
+    risk === null ? 'Any one machine can fail.' : `Not every machine may fail now: ${risk}.`,
+  );
+  if (controlAdvice !== null) lines.push(`${controlAdvice}.`);
+  if (cluster?.scaleCommand) {
+    const purpose = cluster.replicas === 0 ? '' : ' for data instead of as spares';
+    lines.push(`To use the free servers${purpose}, run:\n\n  ${cluster.scaleCommand}`);
+  }
+  return lines.join('\n');
 }
 
 function formatRotation({ goal, waitingFor, command, tokenHolder }: PendingRotation): string {

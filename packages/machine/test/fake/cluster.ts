@@ -1,23 +1,22 @@
 // One real broker, which answers for every control machine, and proxies and Redis servers that follow it at once.
 // No coordinator detects failures, so a machine that is down keeps its roles.
+import assert from 'node:assert/strict';
 import { Buffer } from 'node:buffer';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { duplexPair } from 'node:stream';
+import { setImmediate } from 'node:timers/promises';
 import { createBroker, proxyView, type BackendStatus, type Broker } from '@undermoon/broker-core';
-import {
-  encodeProxyReport,
-  getAddressHost,
-  getAddressPort,
-  getSyncState,
-} from '@undermoon/cluster-meta';
+import { encodeProxyReport, getAddressHost, getAddressPort } from '@undermoon/cluster-meta';
+import { getReplicaState, getSyncState, isShardMaster } from '@undermoon/cluster-meta';
 import type { Epoch, NodeAddress, NodeMeta, ProxyMeta, SyncRequest } from '@undermoon/cluster-meta';
 import type { ControlResult } from '@undermoon/resp/node';
-import { getOrCreate } from '@undermoon/runtime';
+import { getOrCreate, type Clock } from '@undermoon/runtime';
+import { systemClock } from '@undermoon/runtime/node';
 import { createReport, RUN_ID } from '@undermoon/testkit/reports';
 import { Agent } from 'undici';
 
-import { PORTS, REDIS_PORTS } from '../../src/layout.ts';
+import { PORTS, SERVERS_MAX } from '../../src/layout.ts';
 import type { FakeEtcd } from './etcd.ts';
 import type { FakeMachine } from './machine.ts';
 import type { Scheduler } from './scheduler.ts';
@@ -25,18 +24,26 @@ import type { Scheduler } from './scheduler.ts';
 /** Stands for any token in a machine's token file. */
 const TOKEN = 'b'.repeat(32);
 const FULL_SYNC_MS = 10_000;
+/** The broker's reconcile loop sets no longer timers. */
+const RECONCILE_MS_MAX = 1000;
 
 export class FakeCluster {
   readonly broker: Broker;
   readonly dispatcher: Agent;
   /** The number of keys in the Redis servers of a machine. Default: 0. */
   readonly keyCounts = new Map<string, number>();
+  /** The memory that each server uses. */
+  usedBytes = 2 ** 20;
+  readonly #keys = new Map<string, string>();
+  /** The broker's short timers, which fire in `advance`. */
+  readonly #timers = new Set<() => void>();
+  #advancedAt = -1;
   readonly #machines: ReadonlyMap<string, FakeMachine>;
   readonly #etcd: FakeEtcd;
   readonly #scheduler: Scheduler;
-  /** When each pair of servers has finished its first sync. */
+  /** When each server has the data of its shard. */
   readonly #syncedAt = new Map<string, number>();
-  #syncing: Promise<unknown> | null = null;
+  #advancing: Promise<unknown> | null = null;
 
   /** @param beforeRequest Gets a description if the request changes something. It throws to fail the request. */
   constructor(
@@ -49,9 +56,20 @@ export class FakeCluster {
     this.#etcd = etcd;
     this.#scheduler = scheduler;
     const roles = { epoch: 0 as Epoch, cluster: null, moves: [], servers: [], config: null };
+    const clock: Clock = {
+      now: () => systemClock.now(),
+      monotonicMs: () => systemClock.monotonicMs(),
+      after: (delayMs, callback) => {
+        if (delayMs > RECONCILE_MS_MAX) return systemClock.after(delayMs, callback);
+        this.#timers.add(callback);
+        return () => void this.#timers.delete(callback);
+      },
+    };
     this.broker = createBroker({
       token: TOKEN,
+      clock,
       proxyGateway: {
+        fetchEpoch: async (proxy) => (this.#isUp(proxy) ? this.broker.state().globalEpoch : null),
         fetchStatus: async (proxy) => this.#getStatus(proxy),
         fetchRoles: async (proxy) => (this.#isUp(proxy) ? roles : null),
       },
@@ -81,11 +99,24 @@ export class FakeCluster {
     return view?.clusterName ? view.nodes : [];
   }
 
+  /** The number of shards, and of the servers in each. */
+  get shape(): string {
+    const { shards = [] } = this.broker.state().clusters.get('demo') ?? {};
+    return `${shards.length}x${[...new Set(shards.map(({ servers }) => servers.length))].join()}`;
+  }
+
+  /** Handles a client's `SET` or `GETDEL`. */
+  callProxy(address: string, [name, key = '', value = '']: readonly string[]): string | null {
+    if (this.listNodes(address).length === 0) throw new Error('CLUSTERDOWN');
+    if (name === 'SET') this.#keys.set(key, value);
+    return this.#keys.get(key) ?? null;
+  }
+
   /** Replies in place of the proxy or Redis server at `address`. */
   reply(address: NodeAddress, args: readonly unknown[]): ControlResult {
     const host = getAddressHost(address);
     const port = getAddressPort(address);
-    const isRedis = REDIS_PORTS.includes(port);
+    const isRedis = isRedisPort(port);
     const service = this.#machines.get(host)?.services.get(isRedis ? `redis@${port}` : 'proxy');
     if (!service) return { ok: false, code: 'CONNECT_REFUSED', message: 'connect ECONNREFUSED' };
     const view = this.#getView(host);
@@ -106,6 +137,7 @@ export class FakeCluster {
       master_host: master && getAddressHost(master),
       master_port: master && getAddressPort(master),
       master_link_status: master && this.#isUp(master) ? 'up' : 'down',
+      used_memory: this.usedBytes,
       maxmemory: view?.clusterConfig?.redis?.['maxmemory'],
       db0: `keys=${this.keyCounts.get(host) ?? 0}`,
     };
@@ -113,16 +145,10 @@ export class FakeCluster {
     return toBulk(lines.join(''));
   }
 
-  /** Lets the masters report whether their replicas are in sync. */
-  async reportSync(): Promise<void> {
-    if (this.#syncing === null) {
-      const requests = this.registered
-        .flatMap((address) => this.listNodes(address))
-        .flatMap((node) => (node.role === 'master' ? this.#createSyncRequest(node) : []));
-      if (requests.length === 0) return;
-      this.#syncing = this.broker.client.syncShards(requests).finally(() => (this.#syncing = null));
-    }
-    await this.#syncing;
+  /** Lets the masters report their replicas, the migrations finish and the broker take its next steps. */
+  async advance(): Promise<void> {
+    this.#advancing ??= this.#advance().finally(() => (this.#advancing = null));
+    await this.#advancing;
   }
 
   async close(): Promise<void> {
@@ -137,7 +163,11 @@ export class FakeCluster {
   ): Promise<void> {
     const { method, url, headers } = request;
     try {
-      beforeRequest(method === 'GET' ? undefined : `${method} ${url?.replace(/join-\w+/, 'join')}`);
+      beforeRequest(
+        method === 'GET' || url?.includes('dry_run')
+          ? undefined
+          : `${method} ${url?.replace(/join-\w+/, 'join')}`,
+      );
     } catch {
       // No caller retries this status.
       return void response.writeHead(403).end();
@@ -147,29 +177,60 @@ export class FakeCluster {
     if (!service || !this.#etcd.isAvailable(host)) return void request.socket.destroy();
     if (service.trusts.brokerToken!.accepts.includes(headers.authorization?.slice(7) ?? ''))
       headers.authorization = `Bearer ${TOKEN}`;
-    await this.reportSync();
+    await this.advance();
     this.broker.handler(request, response);
   }
 
-  #createSyncRequest({ address: master, proxyAddress, peers, sync }: NodeMeta): SyncRequest[] {
-    const replica = peers[0]!.nodeAddress;
+  async #advance(): Promise<void> {
+    const { client } = this.broker;
+    // A migration lasts until time has passed.
+    if (
+      this.#advancedAt !== this.#scheduler.nowMs &&
+      this.broker.state().clusters.get('demo')?.migrations[0]
+    ) {
+      for (const { task } of (await client.migrations('demo')).migrations)
+        await client.commitMigration(task);
+    }
+    this.#advancedAt = this.#scheduler.nowMs;
+    for (let state = null, round = 0; state !== this.broker.state(); round++) {
+      assert.ok(round < 100, 'the broker does not settle');
+      state = this.broker.state();
+      const requests = this.registered
+        .flatMap((address) => this.listNodes(address))
+        .flatMap((node) => (isShardMaster(node) ? this.#createSyncRequest(node) : []));
+      if (requests.length > 0) await client.syncShards(requests);
+      const timers = [...this.#timers];
+      this.#timers.clear();
+      for (const callback of timers) callback();
+      if (timers.length > 0) await setImmediate();
+    }
+  }
+
+  #createSyncRequest({
+    address: master,
+    proxyAddress,
+    peers,
+    shard,
+    sync,
+  }: NodeMeta): SyncRequest[] {
     const { nowMs } = this.#scheduler;
-    const [state, version] = [getSyncState(sync), sync?.version ?? (0 as Epoch)];
-    const syncedAt = getOrCreate(this.#syncedAt, [master, replica].toSorted().join(), () =>
-      state === 'untracked' ? nowMs : nowMs + FULL_SYNC_MS,
-    );
-    const desired = this.#isUp(replica) && nowMs >= syncedAt ? 'in-sync' : 'out-of-sync';
-    if (state === desired || !this.#isUp(master)) return [];
-    const inSync = desired === 'in-sync' ? [{ node: replica, runId: RUN_ID }] : [];
-    const proposal = { masterRunId: RUN_ID, inSync, brokerLeaseMs: 0 };
+    const state = getSyncState(sync);
+    const isSynced = (node: NodeAddress): boolean =>
+      nowMs >= getOrCreate(this.#syncedAt, `${shard} ${node}`, () => nowMs + FULL_SYNC_MS);
+    this.#syncedAt.set(`${shard} ${master}`, 0);
+    const inSync = peers
+      .filter(({ nodeAddress }) => this.#isUp(nodeAddress) && isSynced(nodeAddress))
+      .map(({ nodeAddress }) => ({ node: nodeAddress, runId: RUN_ID }));
+    const isRecorded =
+      state !== 'untracked' &&
+      state !== 'promoting' &&
+      sync?.inSync.length === inSync.length &&
+      inSync.every(({ node }) => getReplicaState(sync, node) === 'in-sync');
+    if (isRecorded || !this.#isUp(master)) return [];
+    const version = sync?.version ?? (0 as Epoch);
+    const id = `${getAddressPort(master)}-${version}`;
     return [
-      {
-        id: `${getAddressPort(master)}-${version}`,
-        proxy: proxyAddress,
-        master,
-        version,
-        ...proposal,
-      },
+      { id, proxy: proxyAddress, master, version, masterRunId: RUN_ID, inSync, brokerLeaseMs: 0 },
     ];
   }
 
@@ -182,7 +243,7 @@ export class FakeCluster {
       isUp: this.#isUp(address),
       runId: RUN_ID,
       hasSynced: true,
-      isLinked: this.#isUp(peers[0]!.nodeAddress),
+      isLinked: role === 'replica' && this.#isUp(peers[0]!.nodeAddress),
       keyCount: 0,
     }));
   }
@@ -193,9 +254,13 @@ export class FakeCluster {
 
   #isUp(address: NodeAddress): boolean {
     const port = getAddressPort(address);
-    const name = REDIS_PORTS.includes(port) ? `redis@${port}` : 'proxy';
+    const name = isRedisPort(port) ? `redis@${port}` : 'proxy';
     return this.#machines.get(getAddressHost(address))?.services.has(name) === true;
   }
+}
+
+function isRedisPort(port: number): boolean {
+  return port >= PORTS.firstRedis && port < PORTS.firstRedis + SERVERS_MAX;
 }
 
 function toBulk(text: string): ControlResult {

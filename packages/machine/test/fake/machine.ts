@@ -35,6 +35,8 @@ export class FakeMachine {
   readonly processes = new Set<FakeProcess>();
   /** The installed version of undermoon. */
   version = '1.0.0';
+  cores = 2;
+  memoryBytes = 6 * 2 ** 30;
   isLocked = false;
   isRestarting = false;
   /** The files in /etc, and what follows from them, as of the last `refresh`. */

@@ -11,7 +11,7 @@ import { onTestFinished, vi } from 'vitest';
 
 import { succeeds, type MachineEvent, type MachineOptions } from '../../src/host.ts';
 import { getBearer, type JoinPayload } from '../../src/join-token.ts';
-import { initMachine, inviteMachine, joinMachine } from '../../src/join.ts';
+import { initMachine, inviteMachine, joinMachine, type InitOptions } from '../../src/join.ts';
 import { PATHS, PORTS } from '../../src/layout.ts';
 import { runRotation } from '../../src/rotate.ts';
 import { unseal } from '../../src/seal.ts';
@@ -53,12 +53,20 @@ export async function createSite(): Promise<Site> {
   return site;
 }
 
-/** Creates three control machines. The first two serve the cluster `demo`, and the third is a spare. */
-export async function createCluster(): Promise<[Site, FakeMachine, FakeMachine, FakeMachine]> {
+/** Runs `init` on a new machine, and returns it with a join token. */
+export async function createFirstMachine(
+  own: Partial<InitOptions> = {},
+  resources: Partial<Pick<FakeMachine, 'cores' | 'memoryBytes'>> = {},
+): Promise<[Site, FakeMachine, string]> {
   const site = await createSite();
-  const first = site.boot();
-  await site.run(first, (options) => initMachine({ ...options, cluster: 'demo' }));
-  const { token } = await site.run(first, inviteMachine);
+  const first = Object.assign(site.boot(), resources);
+  await site.run(first, (options) => initMachine({ ...options, cluster: 'demo', ...own }));
+  return [site, first, (await site.run(first, inviteMachine)).token];
+}
+
+/** Creates three control machines, which serve the three shards of the cluster `demo`. */
+export async function createCluster(): Promise<[Site, FakeMachine, FakeMachine, FakeMachine]> {
+  const [site, first, token] = await createFirstMachine();
   return [site, first, await site.join(token), await site.join(token)];
 }
 
@@ -105,6 +113,37 @@ export class Site {
     return machine;
   }
 
+  /** Runs a command that `join`, `list` or a refusal has printed, and waits for its effect. */
+  async follow(advice: string | null | undefined): Promise<void> {
+    const { client } = this.cluster.broker;
+    const [, name, shards, replicas] =
+      /undermoon cluster scale (\w+) --shards (\d+)(?: --replicas (\d))?/.exec(advice ?? '') ??
+      assert.fail(`no command in: ${advice}`);
+    await client.changeShape(name!, {
+      shards: Number(shards),
+      replicas: replicas === undefined ? undefined : Number(replicas),
+    });
+    for (let round = 0; (await client.clusterInfo(name!)).shape?.phase !== 'complete'; round++) {
+      assert.ok(round < 50, `no progress after: ${advice}`);
+      await this.scheduler.runFor(POLL_MS);
+      await this.cluster.advance();
+    }
+  }
+
+  /** Fails a machine over, as coordinators would. */
+  async fail({ address }: FakeMachine): Promise<void> {
+    const { client } = this.cluster.broker;
+    for (
+      let round = 0;
+      !(await client.failedProxies()).some((each) => each === `${address}:${PORTS.proxy}`);
+      round++
+    ) {
+      assert.ok(round < 5, `${address} was not failed over`);
+      await this.cluster.advance();
+      await succeeds(client.failover(`${address}:${PORTS.proxy}`));
+    }
+  }
+
   async powerOn(machine: FakeMachine): Promise<void> {
     if (machine.enabled.has('sync')) await this.run(machine, syncMachine);
     machine.startEnabledServices();
@@ -121,7 +160,7 @@ export class Site {
       if (only?.includes(address) === false) return false;
       const { name, step } = this.scheduler.current!;
       const texts = only ? [files.get(PATHS.state)] : [...files.values()];
-      const kind = only && /^install| on port/.test(change) ? '' : change;
+      const kind = only && /^install| on port 7/.test(change) ? '' : change;
       const point = JSON.stringify([name, step, kind, ...texts]);
       return seen.size < seen.add(createHash('sha1').update(point).digest('hex')).size;
     };
@@ -191,8 +230,13 @@ export class Site {
     if (name === 'rotate' || name === 'backup') return;
     const other = [...this.machines.values()].find((each) => each !== machine && each.isRestarting);
     assert.ok(!other, `${address} stops ${name} while ${other?.address} is restarting`);
-    const hasMasters = this.cluster.listNodes(address).some(({ role }) => role === 'master');
-    assert.ok(!(hasMasters && /^(?:proxy|redis)/.test(name)), `${address} stops a master`);
+    const hasMasters = this.cluster
+      .listNodes(address)
+      .some(({ role, peers }) => role === 'master' && peers.length > 0);
+    assert.ok(
+      !(hasMasters && /^(?:proxy|redis)/.test(name)),
+      `${address} stops a master that has a replica`,
+    );
   }
 
   #beforeRequest(process: FakeProcess, change?: string): void {
@@ -259,7 +303,8 @@ export class Site {
       },
       repeat: (intervalMs, callback) => scheduler.repeat(process, intervalMs, callback),
       isRoot: () => true,
-      getMemoryBytes: () => 6 * 2 ** 30,
+      getMemoryBytes: () => machine.memoryBytes,
+      countCores: () => machine.cores,
       listAddresses: () => [machine.address],
       isPortFree: async () => true,
       async tryLock() {
@@ -317,7 +362,9 @@ export class Site {
       sendCommand: async ({ address, credentials }, args) => {
         const port = getAddressPort(address);
         beforeRequest(`${args[0]} on port ${port}`);
+        if (port === PORTS.standalone) return cluster.callProxy(machine.address, args);
         machine.callRedis(`redis@${port}`, credentials?.password, args);
+        return null;
       },
     };
   }

@@ -34,9 +34,14 @@ export async function runWithoutErrors(
 
 /**
  * Runs a fault under checked writes from ioredis. Commands may fail, but no acknowledged write may be lost.
+ * @param settle Waits for the end of the fault. Default: until the cluster is healthy.
  * @returns The longest pause of writes to any shard, in milliseconds.
  */
-export async function runWithoutLoss(site: Site, fault: () => Promise<unknown>): Promise<number> {
+export async function runWithoutLoss(
+  site: Site,
+  fault: () => Promise<unknown>,
+  settle = (): Promise<unknown> => site.waitUntilHealthy(),
+): Promise<number> {
   const nodes = site.machines.map(getProxyAddress);
   const client = await openIoredis({ nodes, protocol: 2, ...site.readLogin(), ...FAST_FAILOVER });
   await using _ = { [Symbol.asyncDispose]: () => client.close() };
@@ -45,7 +50,7 @@ export async function runWithoutLoss(site: Site, fault: () => Promise<unknown>):
   await writer.duringFault(async () => {
     await fault();
     await writer.waitForWrites(performance.now(), timeoutMs);
-    await site.waitUntilHealthy();
+    await settle();
   });
   const pauseMs = writer.getLongestPauseMs(startedAt);
   await verify(writer);

@@ -107,11 +107,12 @@ export class Machine {
     throw new Error(`${this.address}: exit code ${code}: ${script}\n${stderr}${stdout}`);
   }
 
-  /** Runs a script that must fail for the given reason. */
-  async expectFailure(script: string, reason: RegExp): Promise<void> {
+  /** Runs a script that must fail for the given reason, and returns its stderr. */
+  async expectFailure(script: string, reason: RegExp): Promise<string> {
     const { code, stderr } = await this.attempt(script);
     assert.ok(code > 0, `${script} did not fail:\n${stderr}`);
     assert.match(stderr, reason);
+    return stderr;
   }
 
   /**
@@ -160,6 +161,12 @@ export class Machine {
     clearTimeout(timer);
     if (child.exitCode === 0) this.history.push(script);
     return { code: child.exitCode ?? -1, stdout, stderr };
+  }
+
+  /** Sends a command to its proxy, as the guide does, and returns the reply. */
+  sendCommand(command: string): Promise<string> {
+    return this.run(`REDISCLI_AUTH=$(cat /etc/undermoon/credentials/password) \\
+      redis-cli -c --tls --cacert /etc/undermoon/ca.crt -h ${this.address} -p 6001 ${command}`);
   }
 
   /** Returns the process ID, inside the machine, of a service such as `proxy`. */

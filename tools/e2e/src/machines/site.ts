@@ -3,6 +3,7 @@ import { mkdtempSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import type { ClusterStatus, ProxyStatus } from '@undermoon/admin';
+import type { MachineList } from '@undermoon/machine';
 import { until } from '@undermoon/testkit';
 import { Network } from '../chaos/network.ts';
 import type { Login } from './application.ts';
@@ -29,6 +30,7 @@ export class Site {
   readonly missedTargets: string[] = [];
   /** The machines that have joined and have not been removed, oldest first. */
   machines: Machine[] = [];
+  controlMachines = 3;
   readonly #workspace: Workspace;
   readonly #created: Machine[] = [];
 
@@ -63,12 +65,11 @@ export class Site {
     return Promise.all([this.boot(), this.boot(), this.boot()]);
   }
 
-  /** Runs the three commands, and returns the join command. */
-  async setUp([first, ...others]: Three): Promise<string> {
+  /** Runs the three commands. */
+  async setUp([first, ...others]: Three): Promise<void> {
     const command = findJoinCommand(await this.add(first, getInitCommand(first)));
     for (const machine of others) await this.add(machine, command);
     await this.waitUntilHealthy();
-    return command;
   }
 
   /** Runs `init` or `join` on a machine and returns the output. By default, it joins with a new token. */
@@ -100,6 +101,17 @@ export class Site {
     return JSON.parse(await this.first.run('undermoon status --json')) as Status;
   }
 
+  /** Checks the number of shards and replicas, and that every shard has all of them, on different machines. */
+  async expectShape(shards: number, replicas: number): Promise<void> {
+    const list = await this.first.run('undermoon machine list --json');
+    const { cluster } = JSON.parse(list) as MachineList;
+    assert.deepEqual([cluster?.shards, cluster?.replicas], [shards, replicas]);
+    const copies = (await this.getStatus()).proxies.flatMap(({ nodes }) => [
+      ...new Set(nodes.flatMap(({ shard }) => shard ?? [])),
+    ]);
+    assert.equal(copies.length, shards * (replicas + 1));
+  }
+
   /** Lists the machines whose proxies serve the cluster, as opposed to the spares. */
   async listMembers(): Promise<[Machine, ...Machine[]]> {
     const { proxies } = await this.getStatus();
@@ -124,7 +136,8 @@ export class Site {
         new Set(running.map(getProxyAddress)),
       );
       assert.equal(proxies.length, this.machines.length, 'wrong number of registered proxies');
-      assert.equal(broker.running.length, Math.min(3, running.length), 'wrong number of brokers');
+      const brokers = Math.min(this.controlMachines, running.length);
+      assert.equal(broker.running.length, brokers, 'wrong number of brokers');
       return true;
     };
     await until('the cluster is healthy', isHealthy, PATIENTLY);
@@ -152,16 +165,24 @@ export class Site {
   /** Destroys all machines. */
   async clear(): Promise<void> {
     this.machines = [];
+    this.controlMachines = 3;
     await Promise.all(this.#created.map((machine) => machine.destroy()));
   }
 }
 
+/** The number of servers is fixed, so that the shapes do not depend on the host. */
 export function getInitCommand({ address }: Machine): string {
-  return `undermoon init demo --address ${address}`;
+  return `undermoon init demo --address ${address} --servers 2`;
 }
 
 export function getProxyAddress({ address }: Machine): string {
   return `${address}:6001`;
+}
+
+export function findScaleCommand(output: string): string {
+  return (
+    /undermoon cluster scale [^"\n]+/.exec(output)?.[0] ?? assert.fail(`no advice in:\n${output}`)
+  );
 }
 
 export function findJoinCommand(output: string): string {

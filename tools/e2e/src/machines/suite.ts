@@ -18,11 +18,12 @@ import {
   inspectCluster,
 } from './scenarios/operations.ts';
 import { joinConcurrently, killJoins, runThreeCommands } from './scenarios/setup.ts';
+import { loseTwoOfFive, runWithoutReplicas } from './scenarios/shapes.ts';
 import { killUpgrade, upgradeAndRollBack, upgradeRedis } from './scenarios/upgrades.ts';
 import { Site } from './site.ts';
 import type { Workspace } from './workspace.ts';
 
-/** A scenario gets three machines with a healthy cluster, and leaves three such machines to the next one. */
+/** A scenario gets three machines with a healthy cluster, and leaves three such machines or none to the next one. */
 interface Scenario {
   readonly run: (site: Site) => Promise<void>;
   /** It gets no machines, and sets up the cluster itself. */
@@ -44,6 +45,8 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
   'concurrent-joins': { run: joinConcurrently, startsEmpty: true },
   expired: { run: bootWithExpiredCertificates },
   recover: { run: recoverQuorum },
+  'no-replicas': { run: runWithoutReplicas, startsEmpty: true },
+  'two-replicas': { run: loseTwoOfFive, startsEmpty: true },
   'killed-joins': { run: killJoins, startsEmpty: true },
   scale: { run: addFourthMachine },
   'killed-upgrade': { run: killUpgrade },
@@ -68,7 +71,7 @@ export async function runScenarios(
       if (startsEmpty) await site.clear();
       else if (site.machines.length === 0) await site.setUp(await site.bootThree());
       await run(site);
-      await site.waitUntilHealthy();
+      if (site.machines.length > 0) await site.waitUntilHealthy();
       console.info(`  ok in ${Math.round((performance.now() - startedAt) / 1000)} s`);
     } catch (error) {
       console.error(error);

@@ -136,9 +136,11 @@ export async function rotateCredentials(site: Site): Promise<void> {
   const oldInvitation = await site.invite();
   const { ca: oldCa } = site.readLogin();
   await runWithoutErrors(site, async () => {
-    assert.match(await site.remove(removed), /machine rotate/);
+    const successor = await site.boot();
+    await site.add(successor, oldInvitation);
+    assert.match(await site.remove(removed), /Run "undermoon join" on[^]*machine rotate/);
     await removed.powerOff();
-    await site.add(await site.boot(), oldInvitation);
+    await successor.run('undermoon join');
     await expectNoPlaintext(site, site.machines, async () => {
       const output = await site.first.run('undermoon machine rotate');
       const token = /umr1\.\S+/.exec(output)?.[0] ?? assert.fail(output);

@@ -2,9 +2,10 @@ import assert from 'node:assert/strict';
 import { until } from '@undermoon/testkit';
 import { runWithoutErrors, runWithoutLoss } from '../load.ts';
 import { ETCD_PEM, MACHINE_PEM, shortenCertificates } from '../cluster-secrets.ts';
+import type { Machine } from '../machine.ts';
 import { PATIENTLY, type Site } from '../site.ts';
 import { describeMachine } from './operations.ts';
-import { expectThreeVoters } from './setup.ts';
+import { expectVoters } from './setup.ts';
 
 const PAUSE_TARGET_MS = 4000;
 
@@ -15,18 +16,31 @@ export async function loseEachMachine(site: Site): Promise<void> {
     const leads = broker.running.some(
       ({ address, isLeader }) => isLeader && address.includes(`${machine.address}:`),
     );
-    const role = (await site.listMembers()).includes(machine) ? 'member' : 'spare';
-    const pauseMs = await runWithoutLoss(site, () => machine.powerOff());
-    const what = `write pause after losing a ${role}${leads ? ' with the leading broker' : ''}`;
+    const pauseMs = await runWithoutLoss(
+      site,
+      () => machine.powerOff(),
+      () => waitUntilFailed(site, [machine]),
+    );
+    const what = `write pause after losing a machine${leads ? ' with the leading broker' : ''}`;
     site.reportTime(what, pauseMs, PAUSE_TARGET_MS);
     await machine.destroy();
+    assert.match(await site.remove(machine), /next machine that joins/);
     await runWithoutErrors(site, async () => {
-      await site.remove(machine);
-      await site.add(await site.boot());
+      assert.match(await site.add(await site.boot()), /Any one machine can fail/);
       await site.waitUntilHealthy();
     });
-    await expectThreeVoters(site);
+    await site.expectShape(3, 1);
+    await expectVoters(site);
   }
+}
+
+/** Without a spare, the cluster stays degraded after a failover. */
+export async function waitUntilFailed(site: Site, lost: readonly Machine[]): Promise<void> {
+  const isFailed = async (): Promise<boolean> => {
+    const failed = (await site.getStatus()).proxies.filter((proxy) => proxy.isFailed);
+    return lost.every((machine) => failed.some(({ host }) => host === machine.address));
+  };
+  await until('the lost machines have been failed over', isFailed, PATIENTLY);
 }
 
 /** All machines go down at the same moment, first cleanly and then abruptly. The cluster returns without any command. */
@@ -52,9 +66,12 @@ export async function bootWithExpiredCertificates(site: Site): Promise<void> {
   });
 }
 
-/** Only one member survives. One of the lost machines returns after a reset, and a new one replaces the other. */
+/** Only one machine survives, with a copy of every shard. One of the lost machines returns after a reset, and a new one replaces the other. */
 export async function recoverQuorum(site: Site): Promise<void> {
-  const [survivor] = await site.listMembers();
+  await site.first.run('undermoon cluster scale demo --shards 2 --yes');
+  const { proxies } = await site.getStatus();
+  const full = proxies.find(({ nodes }) => nodes.every(({ shard }) => shard !== null));
+  const survivor = site.machines.find(({ address }) => address === full?.host) ?? assert.fail();
   const [returning, gone] = site.machines.filter((machine) => machine !== survivor);
   assert.ok(returning !== undefined && gone !== undefined);
   await survivor.expectFailure('undermoon machine recover --yes', /split/);
@@ -73,7 +90,8 @@ export async function recoverQuorum(site: Site): Promise<void> {
     reconnect();
     await site.add(returning);
   });
-  await expectThreeVoters(site);
+  await survivor.run('undermoon cluster scale demo --shards 3 --yes');
+  await expectVoters(site);
 }
 
 async function cyclePower({ machines }: Site): Promise<void> {

@@ -3,9 +3,9 @@ import { until } from '@undermoon/testkit';
 import { runWithoutErrors } from '../load.ts';
 import type { Machine } from '../machine.ts';
 import { readSecrets } from '../cluster-secrets.ts';
-import { getInitCommand, PATIENTLY, type Site } from '../site.ts';
+import { findScaleCommand, getInitCommand, PATIENTLY, type Site } from '../site.ts';
 import { NEWER_ENGINE } from '../workspace.ts';
-import { expectThreeVoters } from './setup.ts';
+import { expectVoters } from './setup.ts';
 
 const ARCHIVE = '/var/backups/demo';
 
@@ -39,7 +39,6 @@ export async function checkDryRuns(site: Site): Promise<void> {
     [fresh, getInitCommand(fresh)],
     [fresh, await site.invite()],
     [member, `undermoon machine upgrade --engine ${NEWER_ENGINE}`],
-    [member, `undermoon machine remove ${partner?.address}`],
     [member, 'undermoon machine reset --force'],
     [member, 'undermoon machine sync'],
     [member, 'undermoon machine rotate'],
@@ -50,7 +49,7 @@ export async function checkDryRuns(site: Site): Promise<void> {
       ...[fresh, ...site.machines].map(describeMachine),
       member.run('undermoon token list --json'),
       site.getStatus().then(({ epoch }) => epoch),
-      expectThreeVoters(site),
+      expectVoters(site),
     ]);
   // Otherwise the timer could update the list of brokers meanwhile.
   await Promise.all(site.machines.map((machine) => machine.run('undermoon machine sync')));
@@ -63,6 +62,7 @@ export async function checkDryRuns(site: Site): Promise<void> {
       `${command} printed a secret`,
     );
   }
+  await member.expectFailure(`undermoon machine remove ${partner?.address} --yes`, /no room/);
   assert.deepEqual(await describeSite(), before);
   await fresh.destroy();
 }
@@ -75,21 +75,23 @@ export async function describeMachine(machine: Machine): Promise<string> {
   return files + (await machine.listInvocations());
 }
 
-/** A fourth machine takes one command. The cluster grows onto it and shrinks again, and the machine leaves. */
+/** A fourth machine takes one command. Following the printed advice, the cluster grows onto it and lets it leave again. */
 export async function addFourthMachine(site: Site): Promise<void> {
   const fourth = await site.boot();
   const token = (await site.invite()).replace('undermoon join ', '');
   await runWithoutErrors(site, async () => {
-    await site.add(fourth, `echo ${token} | undermoon join -`);
-    await expectThreeVoters(site);
-    for (const nodes of [8, 4]) {
-      await fourth.run(`undermoon cluster scale demo --nodes ${nodes}`);
-      await site.waitUntilHealthy();
-      assert.equal((await site.listMembers()).length, nodes / 2);
-    }
+    const output = await site.add(fourth, `echo ${token} | undermoon join -`);
+    assert.match(output, /It is a spare/);
+    await expectVoters(site);
+    await fourth.run(`${findScaleCommand(output)} --yes`);
+    await site.expectShape(4, 1);
+    const remove = `undermoon machine remove ${fourth.address}`;
+    await fourth.run(`${findScaleCommand(await fourth.expectFailure(remove, /no room/))} --yes`);
+    await fourth.run(`${remove} --dry-run`);
     await fourth.expectFailure('undermoon machine reset --yes', /machine remove/);
     await site.remove(fourth);
     await fourth.run('undermoon machine reset --yes');
+    await site.expectShape(3, 1);
   });
   assert.equal(await fourth.listInvocations(), '');
   assert.equal(
@@ -104,9 +106,7 @@ export async function addFourthMachine(site: Site): Promise<void> {
 /** One command installs the backup, which keeps running during the following scenarios. */
 export async function backUpAndRestore(site: Site): Promise<void> {
   const [machine] = await site.listMembers();
-  const send = (command: string): Promise<string> =>
-    machine.run(`REDISCLI_AUTH=$(cat /etc/undermoon/credentials/password) \\
-      redis-cli -c --tls --cacert /etc/undermoon/ca.crt -h ${machine.address} -p 6001 ${command}`);
+  const send = (command: string): Promise<string> => machine.sendCommand(command);
   await runWithoutErrors(site, async () => {
     assert.equal(await send('set greeting hello'), 'OK\n');
     await machine.run(`undermoon machine backup ${ARCHIVE} --keep 7d`);

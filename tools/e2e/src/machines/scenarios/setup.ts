@@ -5,10 +5,10 @@ import { findJoinCommand, getInitCommand, type Site } from '../site.ts';
 
 const SETUP_TARGET_MS = 90_000;
 
-/** Three commands give a healthy cluster, which is encrypted from the first packet. */
+/** Three commands give a cluster that serves from the first one on, and is encrypted from the first packet. */
 export async function runThreeCommands(site: Site): Promise<void> {
   const machines = await site.bootThree();
-  const [first] = machines;
+  const [first, ...others] = machines;
   await first.expectFailure(
     'undermoon init demo --engine /missing --etcd /missing --address 192.0.2.1',
     /--engine[^]*--etcd[^]*--address/,
@@ -16,20 +16,31 @@ export async function runThreeCommands(site: Site): Promise<void> {
 
   await expectNoPlaintext(site, machines, async () => {
     const startedAt = performance.now();
-    const command = await site.setUp(machines);
-    site.reportTime('three commands', performance.now() - startedAt, SETUP_TARGET_MS);
-    await runWithoutErrors(site, () => expectThreeVoters(site));
+    const output = await site.add(first, getInitCommand(first));
+    assert.match(output, /no replica yet/);
+    assert.equal(await first.sendCommand('set greeting hello'), 'OK\n');
+    const command = findJoinCommand(output);
+    await runWithoutErrors(site, async () => {
+      const outputs: string[] = [];
+      for (const machine of others) outputs.push(await site.add(machine, command));
+      site.reportTime('three commands', performance.now() - startedAt, SETUP_TARGET_MS);
+      assert.match(outputs.join(), /2 shards with one replica[^]*3 shards[^]*Any one machine can/);
+    });
+    await site.expectShape(3, 1);
+    await expectVoters(site);
+    assert.equal(await first.sendCommand('get greeting'), 'hello\n');
     return command.split(' ').slice(-1);
   });
 }
 
-/** Three machines compete for two control seats, and for creating the cluster. */
+/** Three machines compete for two control seats, and for changing the cluster. */
 export async function joinConcurrently(site: Site): Promise<void> {
   const [first, others] = await Promise.all([site.boot(), site.bootThree()]);
   const command = findJoinCommand(await site.add(first, getInitCommand(first)));
   await Promise.all(others.map((machine) => site.add(machine, command)));
   await site.waitUntilHealthy();
-  const voters = await expectThreeVoters(site);
+  await site.expectShape(3, 1);
+  const voters = await expectVoters(site);
   const fourth = others.find(({ address }) => !voters.includes(`//${address}:`));
   assert.ok(fourth !== undefined);
   assert.doesNotMatch(await fourth.listInvocations(), /etcd|broker|coordinator/);
@@ -37,7 +48,7 @@ export async function joinConcurrently(site: Site): Promise<void> {
   await fourth.destroy();
 }
 
-/** Kills `init`, the `join` that creates the cluster, and a `join` to the serving cluster. */
+/** Kills `init`, the `join` that adds the replicas, and the one that adds a shard. */
 export async function killJoins(site: Site): Promise<void> {
   const [first, second, third] = await site.bootThree();
   const command = findJoinCommand(await first.runKilledAtEveryStep(getInitCommand(first)));
@@ -45,13 +56,14 @@ export async function killJoins(site: Site): Promise<void> {
   site.machines.push(first, second);
   await runWithoutErrors(site, () => third.runKilledAtEveryStep(command));
   site.machines.push(third);
-  await expectThreeVoters(site);
+  await site.expectShape(3, 1);
+  await expectVoters(site);
 }
 
-/** Checks that etcd has three members and no learner, and returns their list. */
-export async function expectThreeVoters({ first }: Site): Promise<string> {
+/** Checks that etcd has all its members and no learner, and returns their list. */
+export async function expectVoters({ first, controlMachines }: Site): Promise<string> {
   const members = await first.run(`cd /etc/undermoon/control
     etcdctl --endpoints https://${first.address}:2379 --cacert etcd-ca.crt --cert etcd.pem --key etcd.pem member list`);
-  assert.match(members, /^(?:\w+, started, .*, false\n){3}$/);
+  assert.match(members, new RegExp(`^(?:\\w+, started, .*, false\n){${controlMachines}}$`));
   return members;
 }

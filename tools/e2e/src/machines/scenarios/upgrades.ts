@@ -34,7 +34,7 @@ export async function killUpgrade(site: Site): Promise<void> {
   await expectVersion(site, next);
 }
 
-/** Upgrades the members and the spare from Debian's Redis to Redis 8. */
+/** Upgrades every machine from Debian's Redis to Redis 8. */
 export async function upgradeRedis(site: Site): Promise<void> {
   await runWithoutErrors(site, async () => {
     for (const machine of site.machines) await machine.run(`${UPGRADE} --engine ${NEWER_ENGINE}`);
