@@ -29,6 +29,8 @@ export interface MigrationContext extends ServerAccess {
   readonly logger: Logger;
   /** Lists the replicas that the metadata assigns to a local master. */
   listReplicas(server: NodeAddress): readonly NodeAddress[];
+  /** Lists those of them that the broker may consider in sync. It is empty for a solo or unmanaged master. */
+  listNeededReplicas(server: NodeAddress): readonly NodeAddress[];
   /** Checks whether this master has a permit to serve. Without one, another server may have taken its place. */
   isServing(server: NodeAddress): boolean;
   /**

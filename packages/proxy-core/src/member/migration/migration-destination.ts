@@ -57,7 +57,7 @@ export class MigrationDestination {
   /** The run ID of the server process that is known to own the slots. */
   #run: string | null | undefined = undefined;
   #replicaWait: string | null = null;
-  /** True once all replicas have caught up. The source may then delete its keys. */
+  /** True once the replicas have caught up. The source may then delete its keys. */
   #isSafe = false;
   readonly #context: MigrationContext;
   readonly #store: RecordStore;
@@ -368,7 +368,7 @@ export class MigrationDestination {
   }
 
   /**
-   * Polls until every replica has reached `offset`, because any of them can be promoted. If `offset` is `null`, the
+   * Polls until every replica that can be promoted has reached `offset`. If `offset` is `null`, the
    * master's current offset is used.
    */
   async #watchReplicas(offset: number | null, since: number): Promise<void> {
@@ -378,7 +378,8 @@ export class MigrationDestination {
     const { clock } = this.#context;
     const target = offset ?? (role.kind === 'master' ? role.offset : null);
     if (role.kind === 'master' && target !== null) {
-      const behind = findReplicasBehind(this.#replicas, role.replicas, target);
+      const needed = this.#context.listNeededReplicas(this.end.meta.dstNodeAddress);
+      const behind = findReplicasBehind(this.#replicas, role.replicas, target, needed);
       if (behind.length === 0) {
         this.#isSafe = true;
         return;

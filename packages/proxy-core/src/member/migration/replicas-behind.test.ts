@@ -32,6 +32,16 @@ test.each<[string, string[], [port: number, offset: number][], string[]]>([
       assigned.map((text) => parseNodeAddress(text)!),
       replicas,
       5,
+      [],
     ),
   ).toEqual(expected);
+});
+
+test('waits only for the needed replicas, and takes no other for one of them', () => {
+  const [a, b] = [parseNodeAddress('a:1')!, parseNodeAddress('b:1')!];
+  const connected = [{ host: 'a', port: 1, offset: 5 }];
+  expect(findReplicasBehind([a, b], connected, 5, [a])).toEqual([]);
+  expect(findReplicasBehind([a, b], connected, 6, [a])).toEqual([a]);
+  expect(findReplicasBehind([a, b], connected, 5, [b])).toEqual([b]);
+  expect(findReplicasBehind([a, b], connected, 5, [])).toEqual([b]);
 });

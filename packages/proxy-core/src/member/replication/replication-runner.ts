@@ -169,6 +169,12 @@ export class ReplicationRunner {
     return !isDemoted && at < getPermit(state, at).until && isRecordedMaster(state, routingEpoch);
   }
 
+  /** Lists the replicas that the broker may consider in sync with a managed master. */
+  listNeededReplicas(master: NodeAddress): readonly NodeAddress[] {
+    const replicas = this.#workers.get(master)?.shard?.state.replicas ?? [];
+    return replicas.filter(({ isNeeded }) => isNeeded).map(({ peer }) => peer.nodeAddress);
+  }
+
   /** See `NodeWorker.markerVersion`. */
   getMarkerVersion(master: NodeAddress): number | null {
     return this.#workers.get(master)?.markerVersion ?? null;
