@@ -73,6 +73,7 @@ describe('options', () => {
       failoverMaxLoss: 30,
       migrationBytesPerSecond: 0,
       migrationFixedBytesPerSecond: 0,
+      recreateLostShards: false,
       isMigrationPaused: false,
     });
   });

@@ -114,6 +114,14 @@ export const ADDED_FIELDS: readonly ConfigField[] = [
         ? `A failover can lose up to ${getLaggingLossSeconds(after)} s of acknowledged writes.`
         : null,
   }),
+  field('recreate_lost_shards', 'recreateLostShards', BOOLEAN, {
+    doc: 'Recreates a shard whose master is down on a free server, without its data. For caches: the cluster must have no replicas.',
+    canChangeDuringMigration: true,
+    findRisk: (_before, after) =>
+      after.recreateLostShards
+        ? 'A shard loses all its data if its master is down for about a second, even if the data is on disk.'
+        : null,
+  }),
   field('migration_bytes_per_second', 'migrationBytesPerSecond', integerFrom(0), {
     doc: 'Upper limit on the migration rate of each proxy. With 0, only client load limits it.',
     canChangeDuringMigration: true,

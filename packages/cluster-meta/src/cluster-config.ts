@@ -27,6 +27,10 @@ export interface ClusterConfig {
    * limit. With 0, the replica must be in sync in every mode. Encoded only if it is not the default, 30.
    */
   readonly failoverMaxLoss: number;
+  /**
+   * Replaces a lost master by an empty server. Only for a cluster without replicas, and encoded only if true.
+   */
+  readonly recreateLostShards: boolean;
   /** Bandwidth limit per proxy for slot migration. 0 (not encoded) means no limit besides adaptive throttling. */
   readonly migrationBytesPerSecond: number;
   /** Fixed transfer rate within that limit, regardless of client latency. 0 (not encoded) means adaptive. */
@@ -68,6 +72,7 @@ export const DEFAULT_CLUSTER_CONFIG: ClusterConfig = {
   splitCommands: false,
   durability: 'async',
   failoverMaxLoss: 30,
+  recreateLostShards: false,
   migrationBytesPerSecond: 0,
   migrationFixedBytesPerSecond: 0,
   isMigrationPaused: false,

@@ -65,6 +65,8 @@ export type {
   SyncProposal,
   SyncRequest,
   SyncState,
+  Witness,
+  WitnessedMaster,
 } from './shard-sync.ts';
 export { SHARD_SYNC_CODEC, SYNC_REQUEST_CODEC } from './json/shard-sync.ts';
 export { encodeHeartbeat, parseHeartbeat } from './umctl/heartbeat.ts';

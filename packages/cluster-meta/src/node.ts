@@ -1,6 +1,6 @@
 import type { TaggedSlots } from './migration.ts';
 import type { NodeAddress } from './node-address.ts';
-import type { ShardSync } from './shard-sync.ts';
+import type { ShardSync, WitnessedMaster } from './shard-sync.ts';
 
 /** The replication role of a Redis server. */
 export type Role = 'master' | 'replica';
@@ -28,6 +28,8 @@ export interface NodeMeta {
   readonly isDisplaced?: boolean | undefined;
   /** The record of this node's shard, the same for master and replica. Absent means `UNTRACKED`. */
   readonly sync?: ShardSync | undefined;
+  /** For a server that is in no shard, the masters whose witness it is. */
+  readonly witnessed?: readonly WitnessedMaster[] | undefined;
 }
 
 /** Checks whether a node is the master of a shard. A server that is in no shard has the role `master` too. */

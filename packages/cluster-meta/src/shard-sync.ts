@@ -31,6 +31,21 @@ export interface SyncProposal {
   readonly inSync: readonly InSyncReplica[];
   /** The duration of the master's lease from the broker, or 0 if it holds none. With one, the replicas are lagging. */
   readonly brokerLeaseMs: number;
+  /** True if the master serves only while it holds a lease from the shard's witness, which may then replace it. */
+  readonly isWitnessed?: boolean | undefined;
+}
+
+/** A free server whose proxy grants leases to a master without replicas, and on which its shard can be recreated. */
+export interface Witness {
+  readonly node: NodeAddress;
+  readonly proxy: NodeAddress;
+}
+
+/** A master to which a witness grants leases. */
+export interface WitnessedMaster {
+  readonly master: NodeAddress;
+  /** The term of the master's shard. Requests that name another one are denied. */
+  readonly term: Epoch;
 }
 
 /** The broker's record of one shard. It is modelled on Kafka's in-sync replica set. */
@@ -43,6 +58,10 @@ export interface ShardSync extends SyncProposal {
   readonly term: Epoch;
   /** The ID of the master's last request that took effect, or `null` if there has been none in this term. */
   readonly requestId: string | null;
+  /** The witness that the broker has appointed. It counts once the master has confirmed it with `isWitnessed`. */
+  readonly witness?: Witness | undefined;
+  /** True from the recreation of the shard until its new master has reported. That master must be emptied first. */
+  readonly isRecreated?: boolean | undefined;
 }
 
 /** A master's request to make its proposal the record of its shard. Coordinators relay it to the broker unchanged. */

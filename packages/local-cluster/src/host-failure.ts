@@ -22,6 +22,16 @@ export function listReplicas(
     .filter(({ role, shard }) => role === 'replica' && shard === master.shard);
 }
 
+/** Returns the witness of a master: `null` if it has none now, or `undefined` if its cluster uses no witnesses. */
+export function findWitness(
+  { shapes }: Snapshot,
+  proxy: ProxyStatus,
+  master: NodeStatus,
+): string | null | undefined {
+  const witnesses = shapes?.find(({ cluster }) => cluster === proxy.cluster)?.witnesses;
+  return witnesses && (witnesses[master.address] ?? null);
+}
+
 /** Checks whether another host has a running server that could become a replica for the masters of `proxy`. */
 export function hasSpareServer(
   { proxies }: Snapshot,
@@ -75,9 +85,11 @@ function findSurvivorProblems(
       );
       // A lease from a dead host is about to expire, which blocks the master until it has dropped that replica. The
       // master of a lagging replica gets its lease from the broker instead.
-      const canRenewLease =
-        needed.length > 0 &&
-        needed.every(({ address, lagging }) => isRunning(address) || lagging !== undefined);
+      const witness = findWitness(snapshot, proxy, master);
+      const canRenewLease = witness
+        ? isRunning(witness)
+        : needed.length > 0 &&
+          needed.every(({ address, lagging }) => isRunning(address) || lagging !== undefined);
       const isLeaseExpiring = mode === 'lease' && !canRenewLease;
       const isServing = replication?.role === 'master' && mode !== null && mode !== 'waiting';
       return slotCount > 0 && (!isServing || isLeaseExpiring);

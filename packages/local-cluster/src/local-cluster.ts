@@ -73,7 +73,8 @@ export interface LocalCluster extends AsyncDisposable {
   getMembers(): Promise<readonly LocalProxy[]>;
   /**
    * Kills a proxy and its Redis servers with SIGKILL, and resolves when the other hosts serve every slot again.
-   * It first waits for the host's replicas, so writes that were acknowledged before the call survive.
+   * It first waits for the host's replicas, so writes that were acknowledged before the call survive. With
+   * `recreateLostShards`, it waits for the witnesses instead, and the host's data is lost.
    *
    * Its shards lack a replica until `restartHost()` is called or a spare host has synced.
    * @param host Default: a host that runs a master, and if possible not the one behind `url`.

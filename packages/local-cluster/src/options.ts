@@ -32,6 +32,8 @@ export interface LocalClusterOptions {
    * servers, a multiple of 4.
    */
   readonly nodes?: number | undefined;
+  /** The setting `recreate_lost_shards`, which needs `replicas: 0` and free servers. Default: false. */
+  readonly recreateLostShards?: boolean | undefined;
   /** Additional proxies with their Redis servers, which are registered but unused. Default: 0. */
   readonly spareProxies?: number | undefined;
   /**
@@ -112,6 +114,7 @@ export interface Topology {
   /** The number of proxies in the cluster. 0 means that none is created. */
   readonly memberCount: number;
   readonly serversPerProxy: number;
+  readonly recreateLostShards: boolean;
   readonly spareProxies: number;
   readonly coordinators: number;
   readonly host: string;
@@ -128,6 +131,7 @@ const OPTION_NAMES: Readonly<Record<keyof LocalClusterOptions, true>> = {
   replicas: true,
   serversPerProxy: true,
   nodes: true,
+  recreateLostShards: true,
   spareProxies: true,
   preset: true,
   coordinators: true,
@@ -174,6 +178,9 @@ export function parseTopology(options: LocalClusterOptions): Topology {
     throw invalid('name', '1 to 31 characters from A-Z a-z 0-9 @ - _', options.name);
   }
   const shape = parseShape(options);
+  const { recreateLostShards = false } = options;
+  if (recreateLostShards && options.replicas !== 0)
+    throw invalid('replicas', '0 with options.recreateLostShards', options.replicas ?? 1);
   const { serversPerProxy = chooseServersPerProxy(shape) } = options;
   checkIntegers({ serversPerProxy }, 1);
   if (serversPerProxy > PROXY_SERVERS_MAX) {
@@ -198,6 +205,7 @@ export function parseTopology(options: LocalClusterOptions): Topology {
     shape,
     memberCount,
     serversPerProxy,
+    recreateLostShards,
     spareProxies,
     coordinators,
     host,

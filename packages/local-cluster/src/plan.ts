@@ -34,7 +34,10 @@ export interface FixedPort {
 }
 
 /** Every process of a local cluster with its addresses. */
-export interface ClusterPlan extends Pick<Topology, 'shape' | 'memberCount' | 'serversPerProxy'> {
+export interface ClusterPlan extends Pick<
+  Topology,
+  'shape' | 'memberCount' | 'serversPerProxy' | 'recreateLostShards'
+> {
   readonly cluster: ClusterName;
   /** The IP address that all processes listen on. */
   readonly host: string;
@@ -85,8 +88,8 @@ export async function planCluster(topology: Topology, reserve: ReservePort): Pro
   for (const ports of proxyPorts) {
     proxies.push(await planProxy(topology, proxies.length, () => reserve(excluded), ports));
   }
-  const { name: cluster, host, shape, memberCount, serversPerProxy } = topology;
-  const layout = { shape, memberCount, serversPerProxy };
+  const { name: cluster, host, shape, memberCount, serversPerProxy, recreateLostShards } = topology;
+  const layout = { shape, memberCount, serversPerProxy, recreateLostShards };
   return { cluster, host, ...layout, broker, coordinators, proxies, fixedPorts };
 }
 

@@ -25,6 +25,7 @@ import { LocalClusterError } from './errors.ts';
 import {
   findFailoverProblems,
   findKeyOwner,
+  findWitness,
   hasSpareServer,
   listReplicas,
 } from './host-failure.ts';
@@ -264,12 +265,19 @@ export class RunningCluster implements LocalCluster {
       for (const master of host.nodes.filter(({ slotCount }) => slotCount > 0)) {
         const { address } = master;
         const replicas = listReplicas(snapshot, host, master);
+        const witness = findWitness(snapshot, host, master);
+        if (witness && isUp(witness)) continue;
         const running = replicas.filter((replica) => isUp(replica.address));
         if (running.length === 0) {
-          if (replicas.length === 0 || !hasSpareServer(snapshot, host, isUp)) {
+          if (
+            (replicas.length === 0 && witness === undefined) ||
+            !hasSpareServer(snapshot, host, isUp)
+          ) {
             throw createLastCopyError(proxy, replicas.length > 0);
           }
-          problems.push(`master ${address} has no running replica`);
+          problems.push(
+            `master ${address} has no running ${witness === undefined ? 'replica' : 'witness'}`,
+          );
         }
         for (const { address: replica, replication, isOutOfSync } of running) {
           if (replication?.isLinkUp !== true || isOutOfSync) {

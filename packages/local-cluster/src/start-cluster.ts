@@ -222,7 +222,9 @@ async function register(cluster: RunningCluster, plan: ClusterPlan): Promise<voi
     // The spares come afterwards, so that the broker builds the cluster from the first proxies.
     await cluster.register(cluster.proxies.slice(0, plan.memberCount));
     const size = 'nodes' in plan.shape ? plan.shape.nodes : plan.shape;
-    if (plan.memberCount > 0) await cluster.brokerClient.createCluster(plan.cluster, size);
+    const { recreateLostShards } = plan;
+    if (plan.memberCount > 0)
+      await cluster.brokerClient.createCluster(plan.cluster, size, { recreateLostShards });
     await cluster.register(cluster.proxies.slice(plan.memberCount));
   } catch (error) {
     if (!(error instanceof BrokerClientError || error instanceof AdminError)) throw error;

@@ -26,7 +26,7 @@ import { runWithBroker, readClusterName, type Call } from './broker-call.ts';
 import { requireConfirmation, YES_FLAG } from './confirm.ts';
 import { NO_CLUSTERS, printJson, printText } from '../output/print.ts';
 import { DRY_RUN, printPlan } from './preview.ts';
-import { NODES_FLAG, readShapeFlags } from './shape-flags.ts';
+import { NODES_FLAG, readRecreateFlag, readShapeFlags, RECREATE_FLAG } from './shape-flags.ts';
 
 const KEYS_NOTE = 'and reappear in any new cluster created on the same proxies';
 
@@ -60,6 +60,7 @@ export const CLUSTER_COMMANDS: readonly Command[] = [
         value: 'mode',
         doc: 'async (default), replicated or replicated_strict. The replicated modes acknowledge a write once the replicas have it',
       },
+      RECREATE_FLAG,
       NODES_FLAG,
       DRY_RUN,
       ...BROKER_FLAGS,
@@ -144,7 +145,12 @@ async function create(call: Call): Promise<void> {
   const flags = readShapeFlags(invocation);
   const { nodes, shards, replicas = 1 } = flags;
   if ((shards ?? nodes) === undefined) throw usage('cluster create requires --shards <number>');
-  const options = { cluster: name, ...flags, durability: readDurability(invocation) };
+  const options = {
+    cluster: name,
+    ...flags,
+    durability: readDurability(invocation),
+    recreateLostShards: readRecreateFlag(invocation, replicas),
+  };
   if (invocation.has('dry-run'))
     return printPlan(call, await previewCreation({ ...admin, ...options }));
   const { proxies, existingKeys: keys } = await createCluster({ ...admin, ...options });

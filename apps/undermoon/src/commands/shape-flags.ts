@@ -12,6 +12,22 @@ export const NODES_FLAG: Flag = {
   doc: 'Only for clusters of chunks, as in undermoon 0.6: the number of Redis servers, a multiple of 4',
 };
 
+/** The setting `recreate_lost_shards` of a new cluster. */
+export const RECREATE_FLAG: Flag = {
+  name: 'recreate-lost-shards',
+  doc: 'For a cache with --replicas 0: recreate the shards of a lost host on free servers, without their data',
+};
+
+/** Reads `--recreate-lost-shards`. */
+export function readRecreateFlag(
+  invocation: Invocation,
+  replicas: number | undefined,
+): true | undefined {
+  if (!invocation.has(RECREATE_FLAG.name)) return undefined;
+  if (replicas !== 0) throw usage('--recreate-lost-shards requires --replicas 0');
+  return true;
+}
+
 /** The counts that were given. `nodes` excludes the other two. */
 export interface ShapeFlags {
   readonly shards: number | undefined;

@@ -9,7 +9,7 @@ import {
 } from '../command-line.ts';
 import { hasColor } from '../output/print.ts';
 import type { UpRequest } from '../up/run-up.ts';
-import { NODES_FLAG, readShapeFlags } from './shape-flags.ts';
+import { NODES_FLAG, readRecreateFlag, readShapeFlags, RECREATE_FLAG } from './shape-flags.ts';
 
 const DEFAULTS = {
   shards: 3,
@@ -37,6 +37,7 @@ export const UP_COMMAND: Command = {
       value: 'hosts',
       doc: `Number of spare hosts, each a proxy with its Redis servers; with --nodes, pairs of hosts (default: ${DEFAULTS.spare})`,
     },
+    RECREATE_FLAG,
     NODES_FLAG,
     { name: 'cluster', value: 'name', doc: 'Cluster name (default: demo)' },
     {
@@ -120,6 +121,7 @@ function readUpRequest(invocation: Invocation, self: string): UpRequest {
   const options = {
     name: invocation.text('cluster') ?? undefined,
     ...(nodes === undefined ? { shards, replicas } : { nodes }),
+    recreateLostShards: readRecreateFlag(invocation, replicas),
     spareProxies: hostsPerSpare * spares,
     host: invocation.text('host') ?? undefined,
     secure: invocation.has('secure'),

@@ -8,12 +8,21 @@ import { checkShapeOptions, rethrowShapeError, type ShapeOptions } from './shape
 /** The values of a cluster's `durability` setting. */
 export const DURABILITIES: readonly string[] = MODES;
 
-const OPTION_NAMES = ['cluster', 'shards', 'replicas', 'nodes', 'durability'] as const;
+const OPTION_NAMES = [
+  'cluster',
+  'shards',
+  'replicas',
+  'nodes',
+  'durability',
+  'recreateLostShards',
+] as const;
 
 /** Options of `createCluster`. It needs `shards` or `nodes`, and `replicas` defaults to 1. */
 export interface CreateClusterOptions extends ClusterOptions, ShapeOptions {
   /** One of `DURABILITIES`. Default: the broker's. */
   readonly durability?: string | undefined;
+  /** The setting `recreate_lost_shards`, which needs `replicas: 0`. Default: false. */
+  readonly recreateLostShards?: boolean | undefined;
 }
 
 /** The result of `createCluster`. */
@@ -35,7 +44,10 @@ export function createCluster(options: CreateClusterOptions): Promise<CreatedClu
     if (durability !== options.durability) {
       throw invalidArgument('durability', DURABILITIES.join(', '), options.durability);
     }
-    const creation = broker.createCluster(name, size, { durability });
+    const creation = broker.createCluster(name, size, {
+      durability,
+      recreateLostShards: options.recreateLostShards,
+    });
     await (typeof size === 'number' ? creation : creation.catch(rethrowShapeError));
     const meta = await broker.cluster(name);
     if (meta === null) throw new AdminError('REFUSED', `cluster ${name} was deleted concurrently`);
@@ -63,9 +75,11 @@ export function previewCreation(options: CreateClusterOptions): Promise<ClusterP
   });
 }
 
-function readSize(options: ShapeOptions): ClusterShape | number {
+function readSize(options: CreateClusterOptions): ClusterShape | number {
   checkShapeOptions(options);
   const { shards, replicas, nodes } = options;
+  if (options.recreateLostShards && replicas !== 0)
+    throw invalidArgument('replicas', '0 in a cluster that recreates lost shards', replicas ?? 1);
   if (nodes !== undefined) return nodes;
   if (shards !== undefined) return { shards, replicas };
   throw invalidArgument('shards', 'a positive integer', shards);

@@ -331,7 +331,7 @@ function checkPlacement({ snapshot }: Evidence): Outcome {
     zones.length === 0 ? hosts : `${hosts} in ${count(zones.length, 'zone')}`,
     ...snapshot.clusters
       .filter((name) => getShape(snapshot, name).replicas === 0)
-      .map(describeBareCluster),
+      .map((name) => describeBareCluster(snapshot, name)),
   ].join('; ');
   return { summary: members.length === 0 ? null : summary, findings };
 }

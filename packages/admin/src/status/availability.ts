@@ -168,7 +168,10 @@ function describeBlockedFailover(failover: BlockedFailover): Problem {
     : `Bring ${node} and its proxy back if they still have the data. Otherwise`;
   return createProblem('FAILOVER_BLOCKED', 'critical', node, {
     message: `the slots of master ${node} are unavailable, and its failover has been blocked since ${time} (${reason}): ${message}`,
-    remediation: 'The failover is retried, and proceeds as soon as it would lose no data',
+    remediation:
+      reason === 'NO_WITNESS'
+        ? null
+        : 'The failover is retried, and proceeds as soon as it would lose no data',
     fix: `${advice} run "${command}", which loses ${loss}`,
   });
 }

@@ -10,6 +10,7 @@ export const DATA_LOSS_WINDOW_MS = 3_600_000;
 
 const CAUSES: Readonly<Record<DataLoss['cause'], string>> = {
   restart: 'the writes that a restarted master had not saved to disk',
+  recreation: 'all data of a shard that was recreated because its master was down',
   forced: 'writes in a forced failover or balance',
   failover: 'its last writes before a failover, because its durability is async',
 };
@@ -22,6 +23,7 @@ export function listDataLosses(
   const own = events.filter((event) => event.cluster === cluster);
   return own.flatMap(({ kind, severity, time, loss }): DataLoss[] => {
     if (kind === 'master-restarted') return [{ cluster, cause: 'restart', time }];
+    if (kind === 'shard-recreated') return [{ cluster, cause: 'recreation', time }];
     if (kind !== 'failover' && kind !== 'cluster-balanced') return [];
     if (severity === 'critical') return [{ cluster, cause: 'forced', time }];
     if (loss !== undefined) return [{ cluster, cause: 'failover', time, loss }];
@@ -43,7 +45,7 @@ export function findDataLossProblems({ dataLosses = [], time: now }: Snapshot): 
     const timestamp = new Date(time).toISOString().replace(/\.\d+/, '');
     const what =
       loss === undefined ? CAUSES[cause] : `${loss}, because a lagging replica was promoted`;
-    const message = `at ${timestamp}, cluster ${cluster} may have lost ${what}`;
+    const message = `at ${timestamp}, cluster ${cluster} ${cause === 'recreation' ? 'lost' : 'may have lost'} ${what}`;
     const fix = `See "undermoon events --cluster ${cluster} --since 1h", and check the data. This is shown for an hour`;
     // With async durability, this is the accepted cost of every failover. The other causes can lose a whole shard.
     const severity = cause === 'failover' && loss === undefined ? 'info' : 'warning';

@@ -1,12 +1,13 @@
 import type { ControlMember } from '@undermoon/broker-api/client';
-import { getAddressHost } from '@undermoon/cluster-meta';
+import { type ClusterName, getAddressHost } from '@undermoon/cluster-meta';
 import { groupBy } from '@undermoon/runtime';
 
 import { nameFirst } from './problem.ts';
 import { sum } from './rates.ts';
-import { getShape, listServers, listShards, type Shard } from './shards.ts';
+import { getShape, listServers, listShards, nameShards, type Shard } from './shards.ts';
 import { isUnused, type ProxyStatus, type Snapshot } from './snapshot.ts';
 import { findUnusableSpares, listIrreplaceable, listSpareServers } from './spares.ts';
+import { listUnwitnessedShards } from './witnesses.ts';
 
 /** The redundancy of one kind of component. */
 export interface ComponentMargin {
@@ -74,7 +75,11 @@ export function findMargin(snapshot: Snapshot): Margin | null {
     assessReplicas(snapshot, replicated),
     ...spares,
   ]);
-  const risk = [...bare.map(describeBareCluster), ...risks].join('; ') || null;
+  const caches = bare.filter((name) => listUnwitnessedShards(snapshot, name)?.length === 0);
+  const describe = (name: ClusterName): string => describeBareCluster(snapshot, name);
+  const exposed = bare.filter((name) => !caches.includes(name));
+  const risk = [...exposed.map(describe), ...risks].join('; ') || null;
+  notes.unshift(...caches.map(describe));
   if (risk !== null) {
     return { risk, toleratedHostFailures: 0, summary: [risk, ...notes].join('; '), components };
   }
@@ -101,8 +106,13 @@ export function findMargin(snapshot: Snapshot): Margin | null {
 }
 
 /** Says what it means that a cluster has no replicas. */
-export function describeBareCluster(cluster: string): string {
-  return `cluster ${cluster} has no replicas, so none of its hosts can fail without an outage`;
+export function describeBareCluster(snapshot: Snapshot, cluster: ClusterName): string {
+  const shards = listUnwitnessedShards(snapshot, cluster);
+  const subject = `cluster ${cluster} has no replicas`;
+  if (shards === null) return `${subject}, so none of its hosts can fail without an outage`;
+  return shards.length === 0
+    ? `${subject}, so it recreates the shards of a lost host without their data`
+    : `${subject}, and no witness for ${nameShards(shards)}, so losing such a master is an outage`;
 }
 
 function describeWeaknesses(

@@ -379,6 +379,12 @@ export const PROBLEM_KINDS = {
     check: 'placement',
     text: 'All in-sync copies of a shard are in the same zone.',
   },
+  NO_WITNESS: {
+    group: 'other',
+    severities: ['warning'],
+    check: 'capacity',
+    text: 'A shard of a cluster with `recreate_lost_shards` has no free server on which it could be recreated.',
+  },
   NO_LEASES: {
     group: 'other',
     severities: ['warning'],

@@ -8,6 +8,7 @@ import { findCertificateWarnings, listCertificates } from './certificates.ts';
 import { findTrafficProblems } from './client-traffic.ts';
 import { findControlPlaneProblems } from './control-plane.ts';
 import { findDataLossProblems } from './data-loss.ts';
+import { findWitnessWarnings } from './witnesses.ts';
 import { getProblemKind } from './problem-codes.ts';
 import { createProblem, sortBySeverity, type Problem } from './problem.ts';
 import { findLeaseWarnings, findMemberWarnings, findRedundancyWarnings } from './redundancy.ts';
@@ -67,6 +68,7 @@ export function findProblemsWith(
     ...(members.get(null) ?? []).flatMap(findSpareProblems),
     ...proxies.filter(({ isDrained }) => isDrained).map(describeDrainedProxy),
     ...findRedundancyWarnings(snapshot, deployment?.brokers ?? null),
+    ...findWitnessWarnings(snapshot),
     ...findLeaseWarnings(snapshot),
     ...findSettingWarnings(proxies),
     ...(deployment?.users ?? []).flatMap(({ cluster, status }) =>

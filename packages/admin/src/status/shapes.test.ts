@@ -172,3 +172,21 @@ it('suggests one more shard for a full master', () => {
     '"undermoon cluster scale demo --shards 4"',
   );
 });
+
+it('counts on the witnesses of a cache only while they run', () => {
+  const observeCache = (changes: Parameters<typeof observe>[1]): Snapshot => {
+    const snapshot = observe({ replicas: 0, servers: [2, 2], shards: ['1', '2'] }, changes);
+    const [first, second] = snapshot.proxies.map(({ nodes }) =>
+      nodes.map(({ address }) => address),
+    );
+    const witnesses = { [first![0]!]: second![1]!, [second![0]!]: first![1]! };
+    return { ...snapshot, shapes: [{ ...snapshot.shapes![0]!, witnesses }] };
+  };
+  expect(listCodes(observeCache({}))).toEqual([]);
+  expect(findMargin(observeCache({}))?.summary).toMatch(
+    /^any one host can fail .* without their data$/,
+  );
+  const exposed = observeCache({ '2.2': { replication: null } });
+  expect(listCodes(exposed)).toContain('NO_WITNESS');
+  expect(findMargin(exposed)?.risk).toContain('no witness for shard 1,');
+});

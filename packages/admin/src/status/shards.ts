@@ -1,5 +1,5 @@
 import type { StoredCluster } from '@undermoon/broker-api';
-import { getReplicaState, type ClusterName } from '@undermoon/cluster-meta';
+import { getReplicaState, type ClusterName, type NodeAddress } from '@undermoon/cluster-meta';
 
 import {
   findReplicationProblem,
@@ -34,7 +34,14 @@ export function toShapeInfo(cluster: StoredCluster): ShapeInfo {
     displacedMasters: shards.flatMap(({ servers, master }) =>
       servers[0]?.address === master ? [] : master,
     ),
+    ...(config.recreateLostShards && { witnesses: Object.fromEntries(listWitnesses(cluster)) }),
   };
+}
+
+function listWitnesses({ shards }: StoredCluster): (readonly [NodeAddress, NodeAddress])[] {
+  return shards.flatMap(({ master, sync }) =>
+    sync.witness && sync.isWitnessed ? [[master, sync.witness.node] as const] : [],
+  );
 }
 
 /** Returns the shape of a cluster. A snapshot without shapes describes clusters of chunks. */

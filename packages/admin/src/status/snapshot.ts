@@ -169,6 +169,8 @@ export interface ShapeInfo {
   readonly incomingServers: readonly NodeAddress[];
   /** The masters that are not the preferred ones of their shards, as after a failover. */
   readonly displacedMasters: readonly NodeAddress[];
+  /** Present with `recreate_lost_shards`: for each master that has a witness, that server. */
+  readonly witnesses?: Readonly<Record<string, NodeAddress>>;
 }
 
 /** An event in the broker's timeline at which a cluster may have lost acknowledged writes. */
@@ -176,10 +178,11 @@ export interface DataLoss {
   readonly cluster: ClusterName;
   /**
    * - `restart`: a master restarted, and no intact replica took over.
+   * - `recreation`: a lost shard was recreated without its data.
    * - `forced`: a failover or a balance was forced.
    * - `failover`: any other failover, in a cluster that now has `async` durability.
    */
-  readonly cause: 'restart' | 'forced' | 'failover';
+  readonly cause: 'restart' | 'recreation' | 'forced' | 'failover';
   /** After a failover to a lagging replica, the writes that may have been lost, in words. */
   readonly loss?: string;
   /** Unix milliseconds. */

@@ -142,7 +142,10 @@ export interface ClusterCalls {
   createCluster(
     name: string,
     size: ClusterShape | number,
-    options?: { readonly durability?: Durability | undefined },
+    options?: {
+      readonly durability?: Durability | undefined;
+      readonly recreateLostShards?: boolean | undefined;
+    },
   ): Promise<void>;
   /**
    * Starts a change of shape, which the broker completes by itself; `clusterInfo` shows its progress. It replaces a change

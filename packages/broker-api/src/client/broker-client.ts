@@ -143,9 +143,12 @@ function clusterCalls(api: RouteCalls): ClusterCalls {
     cluster: async (name) => (await call('cluster', { params: { name } })).cluster,
     clusterInfo: (name) => call('clusterInfo', { params: { name } }),
     clusterMemory: async (name) => (await call('clusterMemory', { params: { name } })).memory,
-    createCluster: (name, size, { durability } = {}) => {
+    createCluster: (name, size, { durability, recreateLostShards } = {}) => {
       const fields = typeof size === 'number' ? { nodeNumber: size } : size;
-      return call('createCluster', { params: { name }, body: { ...fields, durability } });
+      return call('createCluster', {
+        params: { name },
+        body: { ...fields, durability, recreateLostShards },
+      });
     },
     changeShape: (name, body) => call('changeShape', { params: { name }, body }),
     deleteCluster: (name) => call('deleteCluster', { params: { name } }),

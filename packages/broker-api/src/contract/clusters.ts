@@ -98,6 +98,7 @@ export const CLUSTER_ROUTES = defineRoutes('clusters', {
       ...SHAPE_FIELDS,
       /** `null` for the broker's default. */
       durability: omitNull(z.enum(DURABILITIES).nullable()),
+      recreateLostShards: z.boolean().optional(),
     }),
     codes: [
       'ONE_CLUSTER_ALREADY_EXISTED',

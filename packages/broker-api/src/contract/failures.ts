@@ -21,6 +21,7 @@ import { defineRoutes } from './route.ts';
  *
  * Reasons why a proxy without masters is not replaced, which `GET /failovers` does not list:
  * - `DRAINED`: the proxy was drained for maintenance.
+ * - `NO_WITNESS`: the shard of a cluster with `recreate_lost_shards` has no witness, or that is down too.
  * - `ONLY_COPY`: the master of one of its replicas is not known to be up, so this proxy may have the only copy of that data.
  */
 export const BLOCKED_REASONS = [
@@ -30,6 +31,7 @@ export const BLOCKED_REASONS = [
   'REPLICA_RESTARTED',
   'DRAINED',
   'ONLY_COPY',
+  'NO_WITNESS',
 ] as const;
 
 /** A reason code for a blocked failover. */
@@ -57,7 +59,7 @@ const blockedFailoverSchema = wireObject({
   address: nodeAddressSchema,
   cluster: clusterNameSchema,
   /** The replica's proxy, which would take over. */
-  survivor: nodeAddressSchema,
+  survivor: nodeAddressSchema.nullable(),
   ...blockedReasonSchema.fields,
 });
 

@@ -44,6 +44,7 @@ export const TIMELINE_EVENT_KINDS = [
   'shape-reached',
   'shard-added',
   'shard-removed',
+  'shard-recreated',
   'server-added',
   'server-removed',
   'migration-started',

@@ -33,7 +33,7 @@ export const CLUSTER_HANDLERS: RouteHandlers<'clusters'> = {
   },
 
   createCluster(context, { params: { name }, query, body }) {
-    const { nodeNumber, shards, replicas, durability } = body;
+    const { nodeNumber, shards, replicas, durability, recreateLostShards } = body;
     if (nodeNumber !== undefined && (shards ?? replicas) !== undefined) {
       const message = 'node_number: cannot be combined with shards or replicas';
       return { ok: false, code: 'INVALID_SHAPE', message, field: 'node_number' };
@@ -46,7 +46,13 @@ export const CLUSTER_HANDLERS: RouteHandlers<'clusters'> = {
       const message = 'node_number: required, unless shards is given';
       return { ok: false, code: 'INVALID_BODY', message, field: 'node_number' };
     }
-    const command = { kind: 'create-cluster', name, durability, ...size } as const;
+    const command = {
+      kind: 'create-cluster',
+      name,
+      durability,
+      recreateLostShards,
+      ...size,
+    } as const;
     return query.isDryRun ? preview(context, name, [command]) : mutate(context, command);
   },
 

@@ -235,7 +235,15 @@ function getSubject(command: AuditedCommand): Subject {
   };
 }
 
-const SIZE_FIELDS = ['nodeNumber', 'shards', 'replicas', 'layout', 'vacate', 'durability'];
+const SIZE_FIELDS = [
+  'nodeNumber',
+  'shards',
+  'replicas',
+  'layout',
+  'vacate',
+  'durability',
+  'recreateLostShards',
+];
 
 function formatDetail(command: AuditedCommand): string | null {
   if (

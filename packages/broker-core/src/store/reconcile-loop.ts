@@ -84,7 +84,7 @@ export class ReconcileLoop {
     const proxies = listProxiesToCheckForReconcile(runner.state, cluster);
     // The statuses must not be older than the epochs.
     const entries = await mapInBatches(
-      cluster.plannedShards ? proxies : [],
+      cluster.plannedShards || cluster.config.recreateLostShards ? proxies : [],
       async (proxy) => [proxy, await proxyGateway.fetchEpoch(proxy)] as const,
     );
     const statuses = await collectStatuses(proxies, proxyGateway.fetchStatus);

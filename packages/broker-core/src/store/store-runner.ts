@@ -68,6 +68,7 @@ const WARNINGS: ReadonlySet<StoreEvent['kind']> = new Set([
   'replacement-pending',
   'replica-lagging',
   'replica-out-of-sync',
+  'shard-recreated',
 ]);
 
 /**

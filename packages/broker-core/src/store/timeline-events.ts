@@ -110,6 +110,7 @@ function isForced(command: StoreCommand): boolean {
 
 function describeEvent(event: StoreEvent, change: PendingChange): Draft | null {
   if (event.kind === 'master-restarted') return describeRestart(event);
+  if (event.kind === 'shard-recreated') return describeRecreation(event);
   if ('master' in event) {
     const draft = describeShardEvent(event, change);
     return draft && { ...draft, shard: event.shard };
@@ -193,6 +194,12 @@ function describeRestart(event: Extract<StoreEvent, { kind: 'master-restarted' }
     message,
     actor: null,
   };
+}
+
+function describeRecreation(event: Extract<StoreEvent, { kind: 'shard-recreated' }>): Draft {
+  const { kind, name: cluster, shard, address: proxy, master, server } = event;
+  const message = `Shard ${shard} of cluster ${cluster} was recreated on ${server} without its data, because its master ${master} was lost.`;
+  return { kind, severity: 'warning', cluster, proxy, master, shard, message };
 }
 
 function describeProxyEvent(

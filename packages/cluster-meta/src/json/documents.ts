@@ -8,6 +8,7 @@ import type {
 } from '../cluster.ts';
 import type { MigrationTask } from '../migration.ts';
 import type { NodeMeta, ReplPeer, Role } from '../node.ts';
+import type { WitnessedMaster } from '../shard-sync.ts';
 import { CLUSTER_CONFIG_CODEC } from './cluster-config.ts';
 import {
   ADDRESS,
@@ -69,7 +70,15 @@ const ROLE = scalar(
   { type: 'string', enum: ['master', 'replica'] },
 );
 
-type Replication = Pick<NodeMeta, 'role' | 'peers' | 'shard' | 'isDisplaced' | 'sync'>;
+const WITNESSED_MASTER = objectOf<WitnessedMaster>({
+  master: ['master', ADDRESS],
+  term: ['term', EPOCH],
+});
+
+type Replication = Pick<
+  NodeMeta,
+  'role' | 'peers' | 'shard' | 'isDisplaced' | 'sync' | 'witnessed'
+>;
 
 const NODE_WITH_REPL = objectOf<Omit<NodeMeta, keyof Replication> & { readonly repl: Replication }>(
   {
@@ -95,6 +104,7 @@ const NODE_WITH_REPL = objectOf<Omit<NodeMeta, keyof Replication> & { readonly r
           described('Set on a master that is not the preferred one.', omissible(BOOLEAN)),
         ],
         sync: ['sync', omissible(SHARD_SYNC_CODEC)],
+        witnessed: ['witness_of', omissible(arrayOf(WITNESSED_MASTER))],
       }),
     ],
   },

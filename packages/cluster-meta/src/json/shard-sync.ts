@@ -4,10 +4,12 @@ import {
   type ShardSync,
   type SyncRequest,
   type SyncState,
+  type Witness,
 } from '../shard-sync.ts';
 import {
   ADDRESS,
   arrayOf,
+  BOOLEAN,
   EPOCH,
   ID,
   namedObject,
@@ -43,6 +45,8 @@ const BROKER_LEASE_MS = scalar(
   { type: 'number', minimum: 0, maximum: BROKER_LEASE_MS_MAX },
 );
 
+const WITNESS = objectOf<Witness>({ node: ['node', ADDRESS], proxy: ['proxy_address', ADDRESS] });
+
 const RECORD = namedObject<Omit<ShardSync, 'isTracked'> & { state: SyncState }>('ShardSync', {
   state: ['state', SYNC_STATE],
   version: ['version', EPOCH],
@@ -51,6 +55,9 @@ const RECORD = namedObject<Omit<ShardSync, 'isTracked'> & { state: SyncState }>(
   masterRunId: ['master_run_id', nullable(ID)],
   inSync: ['in_sync', IN_SYNC],
   brokerLeaseMs: ['broker_lease_ms', BROKER_LEASE_MS],
+  witness: ['witness', omissible(WITNESS)],
+  isWitnessed: ['witnessed', omissible(BOOLEAN)],
+  isRecreated: ['recreated', omissible(BOOLEAN)],
 });
 
 /** The record of a shard. Its `state` saves other readers from deriving it; here it matters only if it is `untracked`. */
@@ -72,5 +79,6 @@ export const SYNC_REQUEST_CODEC: JsonCodec<SyncRequest> = namedObject<SyncReques
   masterRunId: ['master_run_id', nullable(ID)],
   inSync: ['in_sync', IN_SYNC],
   brokerLeaseMs: ['broker_lease_ms', BROKER_LEASE_MS],
+  isWitnessed: ['witnessed', omissible(BOOLEAN)],
   successor: ['successor', omissible(ADDRESS)],
 });

@@ -47,9 +47,11 @@ export function buildSetRepl(meta: ProxyMeta, options: CommandOptions = {}): Set
   const { bootId, leaseMs } = options;
   const isExtended = bootId !== undefined || leaseMs !== undefined;
   const entry = (node: NodeMeta): ReplEntry => {
-    const { role, address: nodeAddress, peers, shard } = node;
-    if (clusterName === null || (role === 'master' && !isShardMaster(node)))
-      return { role: 'master', clusterName: null, nodeAddress, peers: [] };
+    const { role, address: nodeAddress, peers, shard, witnessed } = node;
+    if (clusterName === null || (role === 'master' && !isShardMaster(node))) {
+      const duties = leaseMs !== undefined && witnessed && { witnessed };
+      return { role: 'master', clusterName: null, nodeAddress, peers: [], ...duties };
+    }
     return {
       role,
       clusterName,

@@ -5,7 +5,7 @@ import type { Epoch } from '../epoch.ts';
 import type { TaggedSlots } from '../migration.ts';
 import type { NodeAddress } from '../node-address.ts';
 import type { ReplPeer, Role } from '../node.ts';
-import type { ShardSync } from '../shard-sync.ts';
+import type { ShardSync, WitnessedMaster } from '../shard-sync.ts';
 import type { UserSet } from '../users.ts';
 
 /** The slots of one address: a local Redis, or another proxy. */
@@ -52,6 +52,8 @@ export interface ReplEntry {
   readonly shard?: number | undefined;
   /** The record of the server's shard. Present if and only if the command has `leaseMs`. */
   readonly sync?: ShardSync | undefined;
+  /** For a server that is in no shard, the masters whose witness it is. */
+  readonly witnessed?: readonly WitnessedMaster[] | undefined;
 }
 
 /** `UMCTL SETREPL`: the desired roles of all local Redis servers of a proxy. */

@@ -313,6 +313,7 @@ describe('the CONFIG part is read leniently', () => {
       failoverMaxLoss: 30,
       migrationBytesPerSecond: 0,
       migrationFixedBytesPerSecond: 0,
+      recreateLostShards: false,
       isMigrationPaused: false,
     });
     expect(command.configWarning).toBeNull();
@@ -371,6 +372,7 @@ describe('the CONFIG part is read leniently', () => {
       failoverMaxLoss: 30,
       migrationBytesPerSecond: 0,
       migrationFixedBytesPerSecond: 0,
+      recreateLostShards: false,
       isMigrationPaused: false,
     });
     expect(command.configWarning).toBe(

@@ -1,7 +1,8 @@
-import type { Outcome } from '@undermoon/runtime';
+import { groupBy, type Outcome } from '@undermoon/runtime';
+import { parseEpoch } from '../epoch.ts';
 import { readJsonText } from '../json/form.ts';
 import { SHARD_SYNC_CODEC } from '../json/shard-sync.ts';
-import type { NodeAddress } from '../node-address.ts';
+import { type NodeAddress, parseNodeAddress } from '../node-address.ts';
 import { parseShardId, type Role } from '../node.ts';
 import { quote } from '../quote.ts';
 import { type ShardSync, UNTRACKED } from '../shard-sync.ts';
@@ -14,7 +15,12 @@ import { catchArgsError, within, ArgCursor, ArgsError, type UmctlErrorCode } fro
 export function encodeSetRepl(command: SetRepl): string[] {
   const ids = command.entries.map(({ shard }) => shard);
   const shards = ids.some((id) => id !== undefined) ? ids.join(':') : undefined;
-  const args = [String(command.epoch), encodeFlags({ ...command, compress: false, shards })];
+  const items = command.entries.flatMap(({ nodeAddress, witnessed = [] }) =>
+    witnessed.map(({ master, term }) => `${nodeAddress}/${master}/${term}`),
+  );
+  const witnesses = items.length > 0 ? items.join(';') : undefined;
+  const flags = encodeFlags({ ...command, compress: false, shards, witnesses });
+  const args = [String(command.epoch), flags];
   for (const { role, clusterName, nodeAddress, peers, sync = UNTRACKED } of command.entries) {
     args.push(role, clusterName ?? '', nodeAddress, String(peers.length));
     for (const peer of peers) args.push(peer.nodeAddress, peer.proxyAddress);
@@ -35,9 +41,12 @@ export function parseSetRepl(
   return catchArgsError(() => {
     const cursor = new ArgCursor(args, argsMax);
     const epoch = cursor.epoch();
-    const { force, recipient, bootId, leaseMs, shards } = parseFlags(cursor.required('flags'));
+    const flags = parseFlags(cursor.required('flags'));
+    const { force, recipient, bootId, leaseMs, shards, witnesses } = flags;
     const roles = readEntries(cursor, nodesMax, leaseMs !== undefined);
-    const entries = shards === undefined ? roles : withShardIds(roles, shards);
+    const numbered = shards === undefined ? roles : withShardIds(roles, shards);
+    const entries =
+      witnesses === undefined ? numbered : withWitnessed(numbered, witnesses, nodesMax);
     return { epoch, force, recipient, bootId, leaseMs, entries };
   });
 }
@@ -66,6 +75,26 @@ function withShardIds(entries: readonly ReplEntry[], flag: string): readonly Rep
     const shard = parseShardId(text);
     if (shard === null) throw new ArgsError(`SHARDS: ${quote(text)} is not a shard ID`);
     return { ...entry, shard };
+  });
+}
+
+function withWitnessed(
+  entries: readonly ReplEntry[],
+  flag: string,
+  countMax: number,
+): readonly ReplEntry[] {
+  const items = flag.split(';', countMax + 1);
+  if (items.length > countMax) throw new ArgsError('WITNESSES: over the limit');
+  const parsed = items.map((item) => {
+    const [node, masterText, termText = ''] = item.split('/', 3);
+    const [master, term] = [parseNodeAddress(masterText), parseEpoch(termText)];
+    if (master !== null && term !== null) return { node, witnessed: { master, term } };
+    throw new ArgsError(`WITNESSES: ${quote(item)} is not <witness>/<master>/<term>`);
+  });
+  const byNode = groupBy(parsed, ({ node }) => node);
+  return entries.map((entry) => {
+    const witnessed = byNode.get(entry.nodeAddress)?.map((each) => each.witnessed);
+    return witnessed === undefined ? entry : { ...entry, witnessed };
   });
 }
 

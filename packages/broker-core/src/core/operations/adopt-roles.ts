@@ -49,7 +49,7 @@ import {
   type ReportedCluster,
 } from '../placement/rebuild-shards.ts';
 import { findReportedLayout, isAhead } from '../placement/reported-shards.ts';
-import { findDurabilityConflict, withoutPlan } from '../state/shape.ts';
+import { findSettingConflict, withoutPlan } from '../state/shape.ts';
 
 type AdoptRoles = Extract<StoreCommand, { kind: 'adopt-roles' }>;
 
@@ -159,7 +159,10 @@ function rebuildCluster(
     // Proxies do not get this field.
     ...(before.config.backupArchiveId && { backupArchiveId: before.config.backupArchiveId }),
   };
-  const replicas = findDurabilityConflict({ ...cluster, config }) ? 1 : cluster.replicas;
+  // The desired number of replicas is not on the proxies, so it yields to the settings.
+  if (config.recreateLostShards)
+    return { cluster: { ...cluster, config, layout: 'shards', replicas: 0 }, differences };
+  const replicas = findSettingConflict(state, { ...cluster, config }) ? 1 : cluster.replicas;
   return { cluster: { ...cluster, config, replicas }, differences };
 }
 

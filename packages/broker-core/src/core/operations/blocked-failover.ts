@@ -11,9 +11,10 @@ export function listBlockedFailovers(state: StoreState): BlockedFailover[] {
     if (member === null) continue;
     for (const reason of blocked) {
       const shard = listMasterShards(member).find(({ master }) => master === reason.node);
-      const replica = shard?.replicas[0];
-      if (!replica) continue;
-      failovers.push({ address, cluster: member.cluster.name, survivor: replica.proxy, ...reason });
+      const survivor = shard?.replicas[0]?.proxy ?? null;
+      const { name: cluster, config } = member.cluster;
+      if (shard && (survivor !== null || config.recreateLostShards))
+        failovers.push({ address, cluster, survivor, ...reason });
     }
   }
   return failovers.toSorted((left, right) => compareText(left.node, right.node));

@@ -32,12 +32,7 @@ import {
 } from '../state/model.ts';
 import { toChunkCount, invalidNodeNumber, NODE_NUMBER_MAX } from '../state/chunks.ts';
 import { computeSlotQuotas } from '../placement/plan-slots.ts';
-import {
-  createShard,
-  findDurabilityConflict,
-  getShapeStatus,
-  storeShards,
-} from '../state/shape.ts';
+import { createShard, findSettingConflict, getShapeStatus, storeShards } from '../state/shape.ts';
 import { planShape } from './shape-ops.ts';
 
 /** Creates a cluster from free proxies and distributes all slots across its masters by weight. */
@@ -55,7 +50,11 @@ export function createCluster(
     return rejected(state, 'ALREADY_EXISTED', `cluster ${name} already exists`);
   }
   const defaults = context.defaultClusterConfig;
-  const config = { ...defaults, durability: durability ?? defaults.durability };
+  const config = {
+    ...defaults,
+    durability: durability ?? defaults.durability,
+    recreateLostShards: command.recreateLostShards ?? defaults.recreateLostShards,
+  };
   const empty = createEmptyCluster(name, config);
   let cluster: StoredCluster | StoreError;
   if ('shards' in command) cluster = addShards(state, empty, command, context);
@@ -63,7 +62,8 @@ export function createCluster(
     const number = { nodeNumber: command.nodeNumber, most: NODE_NUMBER_MAX };
     const chunkCount = toChunkCount(number);
     if (chunkCount === null) return invalidNodeNumber(state, number);
-    cluster = addChunks(state, empty, chunkCount, context.servers);
+    cluster =
+      findSettingConflict(state, empty) ?? addChunks(state, empty, chunkCount, context.servers);
   }
   if ('code' in cluster) return failed(state, cluster);
   const next = storeShards(state, { ...assignSlots(state, cluster), proxies: [] });
@@ -132,7 +132,9 @@ export function changeConfig(
   if (isSameConfig(config, cluster.config)) return done(state, []);
   const replicas = Math.min(cluster.replicas, getShapeStatus(state, cluster).replicas);
   const isNewMode = config.durability !== cluster.config.durability;
-  const conflict = isNewMode ? findDurabilityConflict({ config, replicas }) : null;
+  const conflict =
+    findSettingConflict(state, { ...cluster, config }) ??
+    (isNewMode ? findSettingConflict(state, { config, replicas }) : null);
   if (conflict !== null) return failed(state, conflict);
   // A replica that fell behind under the old settings may lack more than the new ones allow.
   const isStricter = isNewMode || config.failoverMaxLoss < cluster.config.failoverMaxLoss;

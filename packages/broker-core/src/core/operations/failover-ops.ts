@@ -1,6 +1,7 @@
 // Failover has two steps. Coordinators repeat the call for as long as the proxy is down.
 //
-// 1. Promotion (`promotion-ops.ts`). Each of the proxy's masters is replaced by one of its replicas.
+// 1. Promotion (`promotion-ops.ts`). Each of the proxy's masters is replaced by one of its replicas, or
+//    by its witness (`recreate-shards.ts`).
 // 2. Repair (`repair-ops.ts`). A proxy without masters is replaced, unless it may have the only copy of a shard. That is
 //    the case until the new master has reported, so only a forced call or one for untracked shards performs both steps.
 
@@ -17,6 +18,7 @@ import { findMember, hostsMaster, listMasterShards, listPeerProxies } from '../s
 import { clusterNotFound } from './cluster-ops.ts';
 import { promoteReplicas } from './promotion-ops.ts';
 import { failDemotedMember, failFreeProxy, failMember } from './repair-ops.ts';
+import { recreateShards } from './recreate-shards.ts';
 import { replaceMasters } from './move-masters.ts';
 
 /** Fails over the masters of a proxy, or only `command.node`, or replaces a proxy that has no masters. */
@@ -41,8 +43,10 @@ export function failover(
   const lost = listMasterShards(member).filter(
     ({ master, replicas }) => replicas.length === 0 && master === (node ?? master),
   );
-  if (command.isForced && lost.length > 0) {
-    const step = replaceMasters(state, member.cluster, lost, context);
+  const recreated = recreateShards(state, { ...member, shards: lost }, command, context);
+  if (recreated.state !== state || (command.isForced && lost.length > 0)) {
+    const step =
+      recreated.state === state ? replaceMasters(state, member.cluster, lost, context) : recreated;
     if (!step.outcome.ok || node !== null) return step;
     const rest = failover(step.state, command, context);
     return { ...rest, events: [...step.events, ...rest.events] };
@@ -52,11 +56,13 @@ export function failover(
   return step.outcome.ok && node === null ? failDemotedMember(step, command, context) : step;
 }
 
-/** Returns the proxies whose status must be fetched before `address` is failed over: those that share a shard with it. */
+/** Returns the proxies whose status must be fetched before `address` is failed over: those that share a shard with it, and its witnesses. */
 export function listProxiesToCheckForFailover(
   state: StoreState,
   address: NodeAddress,
 ): NodeAddress[] {
   const member = findMember(state, address);
-  return member === null ? [] : listPeerProxies(member);
+  if (member === null) return [];
+  const witnesses = member.shards.flatMap(({ sync }) => sync.witness?.proxy ?? []);
+  return [...new Set([...listPeerProxies(member), ...witnesses])];
 }

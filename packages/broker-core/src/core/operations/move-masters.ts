@@ -16,6 +16,7 @@ import {
 } from '../state/command.ts';
 import type { StoreState } from '../state/model.ts';
 import { hasServer, storeShards, withServers } from '../state/shape.ts';
+import { createRecreated, withRecord } from '../state/shard-record.ts';
 import { listShards, withShards, type Shard } from '../state/shard.ts';
 import { storeRoleChange } from './migration-ops.ts';
 import { toPromotionEvent } from './promotion-ops.ts';
@@ -66,7 +67,11 @@ export function replaceMasters(
   const promoted = promote(cluster, promotions, [], version);
   const replaced = listShards(promoted)
     .filter(({ id }) => shards.some((old) => old.id === id))
-    .map((shard) => withServers(cluster, shard, getServers(shard.id), version));
+    .map((shard) => withServers(cluster, shard, getServers(shard.id), version))
+    // The free server of a cache may be a former master, whose entries have been invalidated since.
+    .map((shard) =>
+      cluster.config.recreateLostShards ? withRecord(shard, createRecreated(version)) : shard,
+    );
   const after = {
     ...withShards(promoted, replaced),
     ...(cluster.plannedShards && { plannedShards: planned.filter(isPlanned) }),

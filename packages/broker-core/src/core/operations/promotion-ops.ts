@@ -24,6 +24,7 @@ import type { StoreState } from '../state/model.ts';
 import { listMasterShards, type Member, type Shard } from '../state/shard.ts';
 import { block, formatForceCommand } from './blocked-failover.ts';
 import { storeRoleChange } from './migration-ops.ts';
+import { findRecreationBlocker } from './recreate-shards.ts';
 
 /** Fails over the masters of a member, or only `command.node`. Succeeds only if all of them were replaced. */
 export function promoteReplicas(
@@ -42,12 +43,16 @@ export function promoteReplicas(
     findPromotionBlocker(promotion, statuses) ??
     (isDown(state, address, context) ? null : findLaggingBlocker(promotion, cluster.config));
   let next = state;
-  for (const promotion of shards.flatMap(
-    (shard) => chooseSuccessor(state, shard, statuses) ?? [],
-  )) {
-    const { shard } = promotion;
-    const blocker = isForced ? null : findBlocker(promotion);
+  for (const shard of shards) {
+    const promotion = chooseSuccessor(state, shard, statuses);
+    const blocker =
+      promotion === null
+        ? findRecreationBlocker(state, { cluster, shard }, command, context)
+        : isForced
+          ? null
+          : findBlocker(promotion);
     if (blocker === null) {
+      if (promotion === null) continue;
       promotions.push(promotion);
       events.push(toPromotionEvent(cluster, promotion));
       next = markBlocked(next, address, shard.master, null);

@@ -38,6 +38,7 @@ import { storeRoleChange } from './migration-ops.ts';
 import { toPromotionEvent } from './promotion-ops.ts';
 import { listServerEvents, repairServers } from './repair-servers.ts';
 import { planSlots } from './scale-ops.ts';
+import { appointWitnesses, listWitnessProxies } from './witnesses.ts';
 
 type Observation = StoreCommands['reconcile'];
 
@@ -53,10 +54,11 @@ export function listProxiesToCheckForReconcile(
   const proxies = cluster.plannedShards
     ? cluster.proxies
     : degraded.flatMap(({ servers }) => servers.map(({ proxy }) => proxy));
-  return [...new Set(proxies)].filter((proxy) => !state.failedProxies.has(proxy));
+  const all = new Set([...proxies, ...listWitnessProxies(state, cluster)]);
+  return [...all].filter((proxy) => !state.failedProxies.has(proxy));
 }
 
-/** Repairs a cluster, or else takes the next step towards its planned shards. */
+/** Repairs a cluster or appoints its witnesses, or else takes the next step towards its planned shards. */
 export function reconcile(
   state: StoreState,
   observation: Observation,
@@ -69,9 +71,9 @@ export function reconcile(
   if (Object.values(epochs).some((epoch) => (epoch ?? 0) > state.globalEpoch))
     return done(state, []);
   const repair = repairServers(state, cluster, statuses, context);
-  if (repair.state !== state || cluster.plannedShards === undefined) {
-    return done(repair.state, repair.events);
-  }
+  if (repair.state !== state) return done(repair.state, repair.events);
+  const witnessed = appointWitnesses(state, cluster, statuses, context);
+  if (witnessed !== state || cluster.plannedShards === undefined) return done(witnessed, []);
   const hasMetadata = (proxy: NodeAddress): boolean => {
     const epoch = epochs[proxy] ?? null;
     return epoch === null ? isDown(state, proxy, context) : epoch >= cluster.epoch;

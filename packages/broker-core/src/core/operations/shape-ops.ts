@@ -16,7 +16,7 @@ import {
 } from '../state/command.ts';
 import { storeViolations } from '../state/invariants.ts';
 import { isMigrating, type StoreState } from '../state/model.ts';
-import { findDurabilityConflict, storeShards } from '../state/shape.ts';
+import { findSettingConflict, storeShards } from '../state/shape.ts';
 import { listInSyncReplicas } from '../state/shard-record.ts';
 import { listShards } from '../state/shard.ts';
 
@@ -28,7 +28,7 @@ export function planShape(
   context: ApplyContext,
 ): PlannedShard[] | StoreError {
   const conflict =
-    findDurabilityConflict({ ...cluster, ...shape }) ?? findLegacyComponent(cluster, context);
+    findSettingConflict(state, { ...cluster, ...shape }) ?? findLegacyComponent(cluster, context);
   if (conflict !== null) return conflict;
   if (cluster.nextShardId + shape.shards - cluster.shards.length > SHARD_ID_MAX + 1) {
     const message = `cluster ${cluster.name} has used up its shard IDs`;

@@ -132,6 +132,8 @@ function createRecord(
     masterRunId,
     inSync,
     brokerLeaseMs,
+    ...(before.witness && { witness: before.witness }),
+    ...(before.witness && request.isWitnessed && { isWitnessed: true }),
   };
   if (getSyncState(sync) === 'in-sync') return { sync, leftSyncAt: null };
   const wasInSync = ['in-sync', 'promoting'].includes(getSyncState(before));

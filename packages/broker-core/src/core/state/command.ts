@@ -48,6 +48,7 @@ export interface StoreCommands {
   'create-cluster': {
     name: ClusterName;
     durability?: Durability | null | undefined;
+    recreateLostShards?: boolean | null | undefined;
   } & ({ nodeNumber: number } | { shards: number; replicas: number });
   /** See `ShapeRequest`. */
   'change-shape': {
@@ -195,6 +196,8 @@ export interface StoreEvents {
   'replica-out-of-sync': ShardEvent;
   /** The master has reported another process than the recorded one. */
   'master-restarted': Omit<ShardEvent, 'replica'>;
+  /** `server` has replaced the lost `master`, without its data. */
+  'shard-recreated': Omit<ShardEvent, 'replica'> & { server: NodeAddress };
   'failover-blocked': { name: ClusterName; shard: number; address: NodeAddress } & Omit<
     BlockedReason,
     'since'

@@ -6,7 +6,7 @@ import { formsChunks } from './chunks.ts';
 import { findProxyCluster, type StoreState } from './model.ts';
 import { proxyView } from './query.ts';
 import { isTracked } from './shard-record.ts';
-import { findDurabilityConflict } from './shape.ts';
+import { findSettingConflict } from './shape.ts';
 
 /**
  * Returns the invariants that a state violates, as sentences. Such a state is never loaded, because proxies would
@@ -154,7 +154,7 @@ function planViolations(state: StoreState, cluster: StoredCluster): string[] {
   const { name, layout, replicas, plannedShards: planned = [] } = cluster;
   const addresses = planned.flatMap(({ servers }) => servers.map(({ address }) => address));
   return [
-    ...[findDurabilityConflict(cluster)?.message ?? []].flat(),
+    ...[findSettingConflict(state, cluster)?.message ?? []].flat(),
     ...(layout === 'chunks' && planned.length > 0 ? ['chunks cannot have planned shards'] : []),
     ...findRepeated(addresses).map((address) => `${address} is planned more than once`),
     ...findRepeated(planned.map(({ id }) => id)).map((id) => `shard ${id} is planned twice`),
@@ -200,6 +200,8 @@ function shardViolations({ name, epoch, shards, nextShardId }: StoredCluster): s
     if (isTracked(shard) && sync.version === EPOCH_ZERO)
       violations.push(`${where} is tracked but has no version`);
     if (sync.term > sync.version) violations.push(`${where} has a term above its version`);
+    if (sync.isWitnessed && !sync.witness)
+      violations.push(`${where} is witnessed but has no witness`);
     const inSync = shard.servers.filter(
       ({ address }) => address !== shard.master && sync.inSync.some(({ node }) => node === address),
     );

@@ -40,10 +40,15 @@ export function clusterView(
   const { name, epoch, config } = cluster;
   const shardNodes = listShardNodes(limitMigrations(cluster, migrationLimit));
   const byProxy = groupBy(shardNodes, ({ proxyAddress }) => proxyAddress);
+  const witnessed = groupBy(cluster.shards, ({ sync }) => sync.witness?.node);
+  const toSpareNode = (node: NodeAddress, proxy: NodeAddress): NodeMeta => {
+    const masters = witnessed.get(node)?.map(({ master, sync }) => ({ master, term: sync.term }));
+    return { ...toUnusedNode(node, proxy), ...(masters && { witnessed: masters }) };
+  };
   const nodes = cluster.proxies.flatMap((proxy) =>
     (state.proxies.get(proxy)?.nodeAddresses ?? []).map(
       (node) =>
-        byProxy.get(proxy)?.find(({ address }) => address === node) ?? toUnusedNode(node, proxy),
+        byProxy.get(proxy)?.find(({ address }) => address === node) ?? toSpareNode(node, proxy),
     ),
   );
   const replicas = listedReplicas(state, cluster);

@@ -74,12 +74,14 @@ export function restore(state: StoreState, dump: StoreState, withTokens = false)
   return done(restored, [{ kind: 'store-restored', epoch }]);
 }
 
-/** Marks every replica of an older state as out of sync, because its master may have gone solo since. */
+/** Marks every replica of an older state as out of sync and dismisses every witness, because its master may have gone solo since. */
 export function withoutInSyncReplicas(state: StoreState): StoreState {
   const clusters = [...state.clusters].map(([name, cluster]) => {
-    const reset = mapTrackedShards(cluster, (shard) =>
-      shard.sync.inSync.length === 0 ? shard : createOutOfSync(shard.sync.version),
-    );
+    const reset = mapTrackedShards(cluster, (shard) => {
+      const { sync } = shard;
+      if (sync.witness) return createOutOfSync(sync.version);
+      return sync.inSync.length === 0 ? shard : createOutOfSync(sync.version);
+    });
     return [name, reset] as const;
   });
   return { ...state, clusters: new Map(clusters) };

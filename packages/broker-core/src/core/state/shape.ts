@@ -83,13 +83,25 @@ export function needsMigration({ shards, plannedShards }: StoredCluster): boolea
   return owners.size !== plannedShards.length || plannedShards.some(({ id }) => !owners.has(id));
 }
 
-/** With `replicated_strict`, a master without a replica could never acknowledge a write. */
-export function findDurabilityConflict({
-  config,
-  replicas,
-}: Pick<StoredCluster, 'config' | 'replicas'>): StoreError | null {
-  if (config.durability !== 'replicated_strict' || replicas > 0) return null;
-  const message = 'the durability replicated_strict needs at least one replica per shard';
+/** Says why a cluster cannot have these settings with this number of replicas, or returns `null` if it can. */
+export function findSettingConflict(
+  { enableOrderedProxy }: StoreState,
+  { config, replicas }: Pick<StoredCluster, 'config' | 'replicas'>,
+): StoreError | null {
+  if (config.durability === 'replicated_strict' && replicas === 0)
+    return invalidShape('the durability replicated_strict needs at least one replica per shard');
+  if (!config.recreateLostShards) return null;
+  if (enableOrderedProxy)
+    return invalidShape(
+      'recreate_lost_shards needs spare servers, which ordered mode (Kubernetes) does not have; a lost pod is restarted instead',
+    );
+  if (replicas === 0) return null;
+  return invalidShape(
+    'recreate_lost_shards is only for a cluster with 0 replicas; set it to false to have replicas',
+  );
+}
+
+function invalidShape(message: string): StoreError {
   return { ok: false, code: 'INVALID_SHAPE', message };
 }
 

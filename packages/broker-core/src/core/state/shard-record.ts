@@ -27,6 +27,11 @@ export function createOutOfSync(version: Epoch, masterRunId: string | null = nul
   return { sync, leftSyncAt: null };
 }
 
+/** Creates the record of a shard that starts again without data. It starts a new term. */
+export function createRecreated(version: Epoch): ShardRecord {
+  return { sync: { ...createOutOfSync(version).sync, isRecreated: true }, leftSyncAt: null };
+}
+
 /** Returns the shard with its entire record replaced. */
 export function withRecord(
   { id, servers, master, slots }: StoredShard,

@@ -73,9 +73,14 @@ export function getBrokerLeaseUntil(state: ShardState, sync: ShardSync): number 
 /**
  * Returns for how long a predecessor of the master may hold a broker lease. A master reports only after it has waited
  * for that, unless it has lost its data. If the broker has reset the record, as it does in a forced failover and after
- * a restore, such a lease must be assumed.
+ * a restore, such a lease must be assumed. The predecessor in a recreated shard holds a lease from this proxy instead.
  */
-export function getPredecessorLeaseMs({ sync, leaseMs }: ShardAssignment): number {
+export function getPredecessorLeaseMs({
+  sync,
+  leaseMs,
+  witnessLeaseMs = 0,
+}: ShardAssignment): number {
+  if (sync.isRecreated) return Math.max(leaseMs ?? 0, witnessLeaseMs);
   if (!sync.isTracked || (sync.requestId !== null && sync.masterRunId !== null)) return 0;
   const assumedMs = sync.inSync.length === 0 ? getBrokerLeaseMs(leaseMs ?? 0) : 0;
   return Math.max(sync.brokerLeaseMs, assumedMs);

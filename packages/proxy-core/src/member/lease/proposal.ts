@@ -12,7 +12,13 @@ import {
   type SyncRequest,
 } from '@undermoon/cluster-meta';
 import { isRenewalDue, mayLag } from './broker-lease.ts';
-import { getLeaseMs, isReadyMaster, type Replica, type ShardState } from './shard-state.ts';
+import {
+  getLeaseMs,
+  isReadyMaster,
+  type Replica,
+  type ShardState,
+  type WitnessLease,
+} from './shard-state.ts';
 
 type Proposal = SyncProposal & Pick<SyncRequest, 'successor'>;
 
@@ -39,6 +45,14 @@ export function chooseProposal(state: ShardState, at: number): Proposal | null {
   if (lost.length > 0) return proposeWithout(state, lost, kept, at);
   if (kept.some(({ caughtUpRunId }) => caughtUpRunId === null)) return null;
   const proposal = propose(state, kept, false);
+  const { witness } = state;
+  if (witness?.isNeeded) {
+    // Only a newer record releases the master from a witness that is lost, even if this one does not confirm it.
+    if (state.sampledAt >= getGraceEndsAt(state, witness)) return proposal;
+    return sync.isWitnessed && sync.masterRunId === server.runId
+      ? null
+      : { ...proposal, isWitnessed: true };
+  }
   return sync.requestId !== null && isSameProposal(proposal, sync) ? null : proposal;
 }
 
@@ -47,6 +61,7 @@ export function isSameProposal(left: Proposal, right: Proposal): boolean {
     left.masterRunId === right.masterRunId &&
     left.brokerLeaseMs === right.brokerLeaseMs &&
     left.successor === right.successor &&
+    left.isWitnessed === right.isWitnessed &&
     left.inSync.length === right.inSync.length &&
     left.inSync.every(({ node, runId }) =>
       right.inSync.some((other) => other.node === node && other.runId === runId),
@@ -55,7 +70,10 @@ export function isSameProposal(left: Proposal, right: Proposal): boolean {
 }
 
 /** Returns when a replica has been unresponsive for too long. One that is attaching to a new master gets a full lease. */
-export function getGraceEndsAt(state: ShardState, replica: Replica): number {
+export function getGraceEndsAt(
+  state: ShardState,
+  replica: WitnessLease & { isAttaching?: boolean },
+): number {
   const graceMs = getLeaseMs(state) * (replica.isAttaching ? 1 : GRACE_FRACTION);
   return (replica.unansweredSince ?? Infinity) + graceMs;
 }

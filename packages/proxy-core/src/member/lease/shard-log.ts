@@ -54,7 +54,8 @@ export class ShardLog {
       const level = before.assignment.sync.isTracked ? 'warn' : 'info';
       logger[level](fields, 'replica is out of sync; serving solo until it has caught up');
     } else if (mode === 'waiting' && previous === 'lease') {
-      logger.warn(fields, 'lease expired; clients wait for the replica or the broker');
+      const grantor = state.witness === null ? 'replica' : 'witness';
+      logger.warn(fields, `lease expired; clients wait for the ${grantor} or the broker`);
     } else if (mode === 'lease' && this.#isExpired) logger.info(fields, 'lease restored');
     this.#isExpired = mode === 'waiting' && previous === 'lease';
   }

@@ -27,6 +27,8 @@ export interface ShardAssignment {
   readonly durability: Durability;
   /** The cluster's `failover_max_loss`. */
   readonly maxLossMs: number;
+  /** The longest lease that this proxy has granted as a witness. */
+  readonly witnessLeaseMs?: number | undefined;
 }
 
 /** The state of the Redis server at one instant. */
@@ -105,6 +107,12 @@ export interface Replica extends ReplicaProgress {
   readonly call: Call;
 }
 
+/** What a master knows about its witness. See witness.ts. */
+export type WitnessLease = Pick<
+  Replica,
+  'peer' | 'isNeeded' | 'call' | 'leaseUntil' | 'unansweredSince'
+>;
+
 export const NO_PROGRESS: ReplicaProgress = {
   leaseUntil: -Infinity,
   leasedAt: -Infinity,
@@ -141,6 +149,7 @@ export interface ShardState {
   readonly strictSince: number;
   /** The replicas of a master. A demoted master keeps those that it needed, for the replies that are in flight. */
   readonly replicas: readonly Replica[];
+  readonly witness: WitnessLease | null;
   /** The last takeover. It is kept until the broker has heard from the new master. */
   readonly takeover: Takeover | null;
   /** The request that coordinators are to relay to the broker. */
@@ -183,8 +192,9 @@ export function getPermit(state: ShardState, at: number): Permit {
   if (!mayServe)
     return { until: -Infinity, isSolo: false, replicas: isSolo ? [state.node] : listNodes(needed) };
   const leaseUntil = Math.min(...needed.map((each) => each.leaseUntil));
+  const witnessedUntil = state.witness?.isNeeded ? state.witness.leaseUntil : Infinity;
   return {
-    until: Math.max(leaseUntil, state.brokerLeaseUntil),
+    until: Math.min(Math.max(leaseUntil, state.brokerLeaseUntil), witnessedUntil),
     isSolo,
     replicas: listNodes(needed),
   };
@@ -198,7 +208,7 @@ export function getServingMode(state: ShardState, at: number): ServingMode {
   if (state.assignment.leaseMs === null) return 'unmanaged';
   if (state.assignment.role === 'replica') return 'replica';
   const { until, isSolo } = getPermit(state, at);
-  if (isSolo) return 'solo';
+  if (isSolo && until === Infinity) return 'solo';
   return at < until ? 'lease' : 'waiting';
 }
 

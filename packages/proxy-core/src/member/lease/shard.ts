@@ -11,6 +11,7 @@
 // Adding    It first needs the replica, then waits for it to catch up, and only then proposes it.
 // Fencing   A promoted server grants no more leases. It serves and proposes only after the last one has expired or the
 //           old master has confirmed that it stopped. See takeover.ts. It then needs leases like any other master.
+// Witness   A master without replicas may need a lease from a free server instead. See witness.ts.
 //
 // Invariant: the master needs every replica that the broker may consider in sync. Since the broker promotes only such a
 // replica, its proxy can fence the old master alone, and it has every `replicated` write.
@@ -34,6 +35,7 @@ import {
   type ServerSample,
   type ShardAssignment,
   type ShardState,
+  type WitnessLease,
 } from './shard-state.ts';
 import {
   applyDeadline,
@@ -45,6 +47,7 @@ import {
   type Takeover,
   type YieldReply,
 } from './takeover.ts';
+import { applyWitnessReply, assignWitness, createWitness } from './witness.ts';
 
 /** Each effect must be answered by exactly one event with its ID, also if it fails or times out. */
 export type ShardEffect = Variants<{
@@ -105,6 +108,7 @@ export function createShard(
     strictSince: getStrictSince(Infinity, assignment, at),
     // A request of the previous process may still be in flight.
     replicas: role === 'master' ? peers.map((peer) => createReplica(peer, leaseMs !== null)) : [],
+    witness: createWitness(assignment, true),
     takeover: null,
     request: null,
     requestedAt: -Infinity,
@@ -123,14 +127,19 @@ export function stepShard(state: ShardState, event: ShardEvent, at: number): Sha
 
 /** Returns the time of the next `tick`, or `Infinity` if only another event can change anything. */
 export function getNextTickAt(state: ShardState, at: number): number {
-  const { takeover, grantedUntil, brokerLeaseUntil, replicas } = state;
+  const { takeover, grantedUntil, brokerLeaseUntil, replicas, witness } = state;
   // The permit changes at these times. The data path checks the expiry too, but on a wall clock that may be set back.
-  const expiries = [brokerLeaseUntil, ...replicas.map(({ leaseUntil }) => leaseUntil)];
+  const expiries = [
+    brokerLeaseUntil,
+    witness?.leaseUntil ?? -Infinity,
+    ...replicas.map(({ leaseUntil }) => leaseUntil),
+  ];
   if (state.assignment.role === 'master') expiries.push(grantedUntil);
   return Math.min(
     takeover === null ? Infinity : getDeadline(takeover, grantedUntil),
     getSampleDueAt(state, at),
     getYieldDueAt(state),
+    getWitnessDueAt(state),
     ...replicas.map((replica) => getLeaseDueAt(state, replica, at)),
     ...expiries.filter((expiry) => at < expiry),
   );
@@ -180,12 +189,15 @@ function applyEvent(state: ShardState, event: ShardEvent, at: number): ShardStat
   switch (event.kind) {
     case 'assigned': {
       const strictSince = getStrictSince(state.strictSince, event.assignment, at);
-      return onAssigned({ ...state, strictSince }, event.assignment, at);
+      const witness = assignWitness(state, event.assignment);
+      return onAssigned({ ...state, strictSince, witness }, event.assignment, at);
     }
     case 'sampled':
       if (event.id !== state.calls.sample.id) return state;
       return onSample(endCall(state, 'sample'), event.sample, at);
     case 'lease-replied': {
+      if (state.witness?.call.id === event.id)
+        return { ...state, witness: applyWitnessReply(state.witness, event.grant) };
       const replica = state.replicas.find(({ call }) => call.id === event.id);
       if (replica === undefined) return state;
       return onLeaseReply(state, { ...replica, call: { ...replica.call, id: null } }, event.grant);
@@ -220,7 +232,7 @@ function getBrokerFence(assignment: ShardAssignment, at: number): number {
 /** Checks whether all other servers of the shard replicate this one in this term, so that none is left to wait for. */
 function isUnopposed(state: ShardState): boolean {
   const { replicas, assignment } = state;
-  if (!isReadyMaster(state)) return false;
+  if (!isReadyMaster(state) || assignment.sync.isRecreated) return false;
   if (replicas.length === 0) return getPredecessorLeaseMs(assignment) === 0;
   return replicas.every(({ intactRunId }) => intactRunId !== null);
 }
@@ -232,7 +244,9 @@ function onAssigned(state: ShardState, assignment: ShardAssignment, at: number):
   // Pushes can be skipped, so a master may see its promotion reversed without having seen the demotion. It may have
   // yielded in between, which voids its leases.
   const isPromotedAgain =
-    role === 'master' && sync.term !== before.sync.term && sync.inSync.length > 0;
+    role === 'master' &&
+    sync.term !== before.sync.term &&
+    (sync.inSync.length > 0 || sync.isRecreated === true);
   if (role === before.role && !isPromotedAgain) {
     const isReported = getSyncState(sync) !== 'promoting' && isReadyMaster(state);
     const takeover = isReported ? null : state.takeover;
@@ -398,12 +412,17 @@ function updateRequest(state: ShardState, at: number): ShardState {
   };
 }
 
-// Each of the next three functions returns the time at which a call is due, or `Infinity` if it is in flight or not needed.
+// Each of the next four functions returns the time at which a call is due, or `Infinity` if it is in flight or not needed.
 
 function getYieldDueAt({ takeover, assignment, calls }: ShardState): number {
   const isWaiting = takeover?.phase === 'fencing' || takeover?.phase === 'catching-up';
   const isDue = assignment.role === 'master' && isWaiting && takeover.source !== null;
   return isDue && calls.yield.id === null ? calls.yield.sentAt + TAKEOVER_POLL_MS.yield : Infinity;
+}
+
+function getWitnessDueAt(state: ShardState): number {
+  const call = state.witness?.call;
+  return call?.id === null ? call.sentAt + getIntervalMs(state) : Infinity;
 }
 
 function getSampleDueAt(state: ShardState, at: number): number {
@@ -414,7 +433,8 @@ function getSampleDueAt(state: ShardState, at: number): number {
     return sentAt + TAKEOVER_POLL_MS.sample;
   if (!usesLeases(state) && sentAt > -Infinity) return Infinity;
   // Sample as soon as a grace period ends, because dropping the replica waits for that.
-  const graceEnds = state.replicas.map((replica) => getGraceEndsAt(state, replica));
+  const grantors = state.witness === null ? state.replicas : [state.witness];
+  const graceEnds = grantors.map((each) => getGraceEndsAt(state, each));
   return Math.min(sentAt + getIntervalMs(state), ...graceEnds.filter((end) => sentAt < end));
 }
 
@@ -450,23 +470,30 @@ function startCalls(before: ShardState, at: number): ShardStep {
     calls = { ...calls, sample: { id: nextId, sentAt: at } };
     effects.push({ kind: 'sample', id: nextId++ });
   }
-  const replicas = before.replicas.map((replica) => {
-    if (getLeaseDueAt(before, replica, at) > at) return replica;
-    const { peer, unansweredSince } = replica;
+  const requestLease = <T extends WitnessLease>(grantor: T, dueAt: number): T => {
+    if (dueAt > at) return grantor;
+    const { peer, unansweredSince } = grantor;
     const term = assignment.leaseMs === null ? null : assignment.sync.term;
     const request = { master, replica: peer.nodeAddress, leaseMs: getLeaseMs(before), term };
     effects.push({ kind: 'lease', id: nextId, peer, request });
     return {
-      ...replica,
+      ...grantor,
       call: { id: nextId++, sentAt: at },
       unansweredSince: unansweredSince ?? at,
     };
-  });
+  };
+  const replicas = before.replicas.map((each) =>
+    requestLease(each, getLeaseDueAt(before, each, at)),
+  );
+  const witness = before.witness && requestLease(before.witness, getWitnessDueAt(before));
   if (takeover?.source && getYieldDueAt(before) <= at) {
     calls = { ...calls, yield: { id: nextId, sentAt: at } };
     effects.push({ kind: 'yield', id: nextId++, source: takeover.source });
   }
-  return { state: effects.length === 0 ? before : { ...before, nextId, calls, replicas }, effects };
+  return {
+    state: effects.length === 0 ? before : { ...before, nextId, calls, replicas, witness },
+    effects,
+  };
 }
 
 function endCall(state: ShardState, kind: keyof ShardState['calls']): ShardState {

@@ -2,7 +2,13 @@ import { type Epoch, type NodeAddress, UNTRACKED } from '@undermoon/cluster-meta
 import type { RedisControlClient } from '@undermoon/resp/node';
 import type { ServerSample } from '../lease/shard-state.ts';
 import type { ServerContents } from './history.ts';
-import { type KeyOrigin, type MasterUse, updateOrigin, resolveOrigin } from './key-origin.ts';
+import {
+  isRecreatedMaster,
+  type KeyOrigin,
+  type MasterUse,
+  updateOrigin,
+  resolveOrigin,
+} from './key-origin.ts';
 import { getServerState, type NodeAssignment, type ObservedRole } from './replication.ts';
 import { type GuardedMaster, MasterGuard, type MasterGuardOptions } from './master-guard.ts';
 import type { PartnerLink, ReplicationUser } from './partner-link.ts';
@@ -59,7 +65,8 @@ export class DataGuard {
     this.#options = options;
     this.#masterGuard = new MasterGuard(options);
     this.#login = new ReplicaLogin(options);
-    this.#origin = { cluster: desired.clusterName, mustEmpty: false, freeUntil: null };
+    const mustEmpty = isRecreatedMaster(desired);
+    this.#origin = { cluster: desired.clusterName, mustEmpty, freeUntil: null };
     this.#epoch = options.getEpoch();
     this.#lastTrust = this.#describeTrust();
   }

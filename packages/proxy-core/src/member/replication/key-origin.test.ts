@@ -118,3 +118,16 @@ test.each([
   const origin = { mustEmpty: use === 'new', freeUntil: use === 'unknown' ? toEpoch(4) : null };
   expect(resolveOrigin(back, use)).toMatchObject(origin);
 });
+
+test.each([null, MASTER.clusterName, OTHER.clusterName])(
+  'empties a server with keys of %s once when a shard is recreated on it',
+  (cluster) => {
+    const sync = { ...UNTRACKED, isTracked: true, term: toEpoch(5), isRecreated: true };
+    const recreated = { ...MASTER, sync };
+    const due = updateOrigin({ ...CLEAN, cluster }, FREE, recreated, toEpoch(4));
+    expect(due.mustEmpty).toBe(true);
+    expect(updateOrigin(due, recreated, recreated, toEpoch(5)).mustEmpty).toBe(true);
+    const emptied = { ...CLEAN, cluster: MASTER.clusterName };
+    expect(updateOrigin(emptied, recreated, recreated, toEpoch(5))).toEqual(emptied);
+  },
+);

@@ -38,7 +38,7 @@ export type MasterUse = 'owner' | 'new' | 'unknown';
 
 /**
  * Updates the key origin when a server's role changes. A server is reset if it joins another cluster, another
- * shard as a replica, or its cluster as a new master (see `resolveOrigin`).
+ * shard as a replica, or its cluster as a new master (see `resolveOrigin`), and if a shard is recreated on it.
  * `cluster` changes only once that is done. `lastEpoch` is the epoch of
  * the previous metadata.
  */
@@ -51,6 +51,8 @@ export function updateOrigin(
   const { cluster } = before;
   const shard = from.shard ?? before.shard;
   if (to.clusterName === null) return { cluster, shard, mustEmpty: false, freeUntil: null };
+  if (isRecreatedMaster(to) && from.sync?.term !== to.sync?.term)
+    return { cluster, mustEmpty: true, freeUntil: null };
   const isMaster = to.role === 'master';
   const kept = { cluster: to.clusterName, mustEmpty: false, freeUntil: null };
   const [state, { version }] = [getServerState(to), to.sync ?? UNTRACKED];
@@ -79,6 +81,11 @@ export function updateOrigin(
   if (!isMaster) return { ...foreign, mayBeOwn: true };
   // If the shard has slots, an administrator has forced this promotion and thereby chosen these keys.
   return before.mayBeOwn === true ? { ...kept, freeUntil: version } : kept;
+}
+
+/** Checks whether a shard has been recreated on this server, so that any keys it has are outdated. */
+export function isRecreatedMaster({ role, sync }: NodeAssignment): boolean {
+  return role === 'master' && sync?.isRecreated === true;
 }
 
 /** Resolves the origin of a rejoined master once its slots are known. */

@@ -20,6 +20,7 @@ import {
   type LeaseRequest,
   mayBeReplicated,
 } from '../lease/shard-state.ts';
+import { grantWitnessLease } from '../lease/witness.ts';
 import { NodeWorker, type NodeWorkerOptions, type ReplicationStatus } from './node-worker.ts';
 import { UNKNOWN_CONTENTS } from './history.ts';
 import type { ReplicationUser, UserRequest } from './partner-link.ts';
@@ -47,6 +48,7 @@ export class ReplicationRunner {
   #leaseMs: number | null = null;
   #durability: Durability | null = null;
   #maxLossMs = 0;
+  #witnessLeaseMs = 0;
   #redisSettings: RedisSettings = {};
   /** The last cluster whose settings were applied. */
   #settingsOwner: string | null = null;
@@ -180,9 +182,14 @@ export class ReplicationRunner {
     return this.#workers.get(master)?.markerVersion ?? null;
   }
 
-  /** Handles a master's request for a lease from its local replica. */
+  /** Handles a master's request for a lease from its local replica or witness. */
   async grantLease(request: LeaseRequest): Promise<LeaseReply> {
-    return (await this.#workers.get(request.replica)?.shard?.grant(request)) ?? null;
+    const worker = this.#workers.get(request.replica);
+    if (worker === undefined) return null;
+    if (worker.shard !== null) return worker.shard.grant(request);
+    const grant = grantWitnessLease(worker.desired, request, this.#leaseMs);
+    this.#witnessLeaseMs = Math.max(this.#witnessLeaseMs, grant?.leaseMs ?? 0);
+    return grant;
   }
 
   /**
@@ -261,6 +268,7 @@ export class ReplicationRunner {
         leaseMs: this.#leaseMs,
         durability: this.#durability,
         maxLossMs: this.#maxLossMs,
+        witnessLeaseMs: this.#witnessLeaseMs,
       };
       const worker = this.#workers.get(address);
       if (worker === undefined) {

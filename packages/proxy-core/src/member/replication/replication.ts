@@ -23,6 +23,8 @@ export interface NodeAssignment extends ReplEntry {
   readonly durability: Durability | null;
   /** The cluster's `failover_max_loss`, or 0 until then. */
   readonly maxLossMs: number;
+  /** The longest lease that this proxy has granted as a witness. */
+  readonly witnessLeaseMs?: number | undefined;
 }
 
 /** The command needed to bring a server into its desired role. */

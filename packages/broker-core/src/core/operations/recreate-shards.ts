@@ -1,0 +1,88 @@
+// With `recreate_lost_shards`, a lost master without replicas is replaced by its witness. As with an in-sync replica, the
+// record that the command meets decides: of a request to drop the witness and its promotion, exactly one wins.
+
+import type { ShardServer, StoredCluster } from '@undermoon/broker-api';
+import { nextEpoch } from '@undermoon/cluster-meta';
+import type { PromotionBlocker } from '../placement/promotion.ts';
+import {
+  done,
+  type ApplyContext,
+  type StoreCommands,
+  type StoreEvent,
+  type StoreStep,
+} from '../state/command.ts';
+import { isDown, markBlocked } from '../state/failure-reports.ts';
+import type { StoreState } from '../state/model.ts';
+import { findBackendStatus } from '../state/proxy-status.ts';
+import { createRecreated, withRecord } from '../state/shard-record.ts';
+import { withShards, type Shard } from '../state/shard.ts';
+import { storeRoleChange } from './migration-ops.ts';
+import { listFreeServers } from './witnesses.ts';
+
+/** Says why a shard without replicas is not recreated. Returns `null` if it can be, or if its cluster never does that. */
+export function findRecreationBlocker(
+  ...args: Parameters<typeof findRecreationTarget>
+): PromotionBlocker | null {
+  const [, { cluster }] = args;
+  const target = cluster.config.recreateLostShards ? findRecreationTarget(...args) : null;
+  return target !== null && 'reason' in target ? target : null;
+}
+
+function findRecreationTarget(
+  state: StoreState,
+  { cluster, shard }: { readonly cluster: StoredCluster; readonly shard: Shard },
+  { statuses, isForced }: StoreCommands['failover'],
+  context: ApplyContext,
+): ShardServer | PromotionBlocker {
+  const { id, master, masterProxy, sync } = shard;
+  const loss = `all data of ${master}`;
+  const refuse = (cause: string): PromotionBlocker => ({
+    reason: 'NO_WITNESS',
+    message: `shard ${id} cannot be recreated, because ${cause}`,
+    loss,
+  });
+  const server = listFreeServers(state, cluster).find(
+    ({ address }) => address === sync.witness?.node,
+  );
+  if (server === undefined || !sync.isWitnessed)
+    return refuse(`it has no witness that could stop ${master} from serving outdated data`);
+  if (findBackendStatus(statuses, server.proxy, server.address)?.isUp !== true)
+    return refuse(`its witness ${server.address} is down too`);
+  if (isForced || isDown(state, masterProxy, context)) return server;
+  const message = `shard ${id} has no replica, and the coordinators have not reported ${master} as down`;
+  return { reason: 'ONLY_COPY', message, loss };
+}
+
+/** Recreates those of the lost shards that have a witness. */
+export function recreateShards(
+  state: StoreState,
+  { cluster, shards }: { readonly cluster: StoredCluster; readonly shards: readonly Shard[] },
+  command: StoreCommands['failover'],
+  context: ApplyContext,
+): StoreStep {
+  if (!cluster.config.recreateLostShards) return done(state, []);
+  const record = createRecreated(nextEpoch(state.globalEpoch));
+  const events: StoreEvent[] = [];
+  let [next, changed] = [state, cluster];
+  for (const shard of shards) {
+    const server = findRecreationTarget(state, { cluster: changed, shard }, command, context);
+    if ('reason' in server) continue;
+    const { id, master, masterProxy: address } = shard;
+    const servers = [server];
+    const plannedShards = changed.plannedShards?.map((each) =>
+      each.id === id ? { id, servers } : each,
+    );
+    const recreated = withRecord({ ...shard, servers, master: server.address }, record);
+    changed = { ...withShards(changed, [recreated]), ...(plannedShards && { plannedShards }) };
+    next = markBlocked(next, address, master, null);
+    events.push({
+      kind: 'shard-recreated',
+      name: cluster.name,
+      shard: id,
+      address,
+      master,
+      server: server.address,
+    });
+  }
+  return done(changed === cluster ? state : storeRoleChange(next, cluster, changed), events);
+}
