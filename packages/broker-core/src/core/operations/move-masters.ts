@@ -68,9 +68,11 @@ export function replaceMasters(
   const replaced = listShards(promoted)
     .filter(({ id }) => shards.some((old) => old.id === id))
     .map((shard) => withServers(cluster, shard, getServers(shard.id), version))
-    // The free server of a cache may be a former master, whose entries have been invalidated since.
+    // A free server may have outdated keys, or those of another shard or cluster. Only a former replica keeps its own.
     .map((shard) =>
-      cluster.config.recreateLostShards ? withRecord(shard, createRecreated(version)) : shard,
+      shards.some(({ id, formerReplica }) => id === shard.id && formerReplica === shard.master)
+        ? shard
+        : withRecord(shard, createRecreated(version)),
     );
   const after = {
     ...withShards(promoted, replaced),

@@ -150,6 +150,8 @@ describe('a master without a replica', () => {
     store.must(forceFailover(proxyAt(1)));
     expect(formatDemo(store)).toEqual(['2', '2']);
     expect(store.cluster.proxies).toEqual([proxyAt(2)]);
+    // The free servers are emptied, because they may have the keys of another shard or cluster.
+    expect(store.cluster.shards.map(({ sync }) => sync.isRecreated)).toEqual([true, true]);
   });
 
   test('is drained by moving it to a free server', () => {
