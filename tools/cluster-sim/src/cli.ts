@@ -30,6 +30,8 @@ const ROWS: readonly (readonly [Count, string])[] = [
   ['outOfSyncMarks', 'out of sync'],
   ['replacements', 'replaced hosts'],
   ['toleratedFailures', 'tolerated host failures'],
+  ['addedServers', 'servers added to shards'],
+  ['shapeChanges', 'changes of shape'],
   ['migrations', 'slot migrations'],
   ['decisions', 'decisions by an operator'],
   ['acknowledged', 'acknowledged writes'],

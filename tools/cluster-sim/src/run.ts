@@ -30,6 +30,8 @@ export type Count =
   | 'outOfSyncMarks'
   | 'replacements'
   | 'toleratedFailures'
+  | 'addedServers'
+  | 'shapeChanges'
   | 'migrations'
   | 'decisions'
   | 'acknowledged'
@@ -79,6 +81,8 @@ export function run(scenario: Scenario, onLine?: (line: string) => void): RunRes
     laggingPromotions: world.laggingPromotions,
     outOfSyncMarks: world.counts.get('replica-out-of-sync') ?? 0,
     replacements: world.counts.get('proxy-replaced') ?? 0,
+    addedServers: world.counts.get('server-added') ?? 0,
+    shapeChanges: world.counts.get('shape-reached') ?? 0,
     migrations: world.counts.get('migration-committed') ?? 0,
     acknowledged: ledger.acknowledged,
     decisions: world.operatorDecisions,

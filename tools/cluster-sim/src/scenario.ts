@@ -22,7 +22,10 @@ export type Transition =
   | 'took-over'
   /** REPLICAOF host port. */
   | 'followed'
+  /** A proxy of a chunk. */
   | 'replaced'
+  | 'server-added'
+  | 'server-removed'
   /** The destination of a migration has taken the slots. */
   | 'handed-over';
 
@@ -72,6 +75,11 @@ export type FaultDetails =
   /** Actions of an operator. `drain` is undone when it ends. `scale` migrates slots to or from the last chunk. */
   | { readonly kind: 'drain'; readonly target: Target }
   | { readonly kind: 'balance' | 'scale' }
+  /** Requests another shape, which converts a cluster of chunks. The broker may reject it. */
+  | { readonly kind: 'reshape'; readonly shape: Partial<ShardShape> }
+  /** Moves all servers off the target's proxy. */
+  | { readonly kind: 'vacate'; readonly target: Target }
+  | { readonly kind: 'add-host'; readonly servers: number }
   /** Changes a cluster setting, and resets it when it ends. */
   | {
       readonly kind: 'configure';
@@ -94,10 +102,14 @@ export interface Incident {
   readonly faults: readonly Fault[];
 }
 
-/** The cluster at the start. `replicas` is the number per shard. */
-export type Shape =
-  | { readonly chunks: number }
-  | { readonly shards: number; readonly replicas: number };
+export interface ShardShape {
+  readonly shards: number;
+  /** Per shard. */
+  readonly replicas: number;
+}
+
+/** The cluster at the start. */
+export type Shape = ShardShape | { readonly chunks: number };
 
 /** The complete input of a run. */
 export interface Scenario {

@@ -13,7 +13,7 @@ const UNRESPONSIVE_MS = 10_000;
 /** Maximum time that a replica tries to catch up with an old master that is alive. */
 const CATCH_UP_MS = 30_000;
 
-/** Returns the first reason why a shard is not served, in sync and done migrating, or `null` if there is none. */
+/** Returns the first reason why a shard is not served, in sync, done migrating and in the desired shape, or `null` if there is none. */
 export function findHealthProblem(world: World): string | null {
   const { broker } = world;
   const { cluster } = broker;
@@ -32,6 +32,12 @@ export function findHealthProblem(world: World): string | null {
   }
   if (cluster.nodes.some(({ slots }) => slots.some(({ tag }) => tag.kind !== 'none')))
     return 'a migration is running';
+  const [shards, desired] = [broker.listShards(), broker.desiredShape];
+  if (broker.stored?.plannedShards !== undefined) return 'the shape is still changing';
+  if (desired !== null && shards.length !== desired.shards)
+    return `there are ${shards.length} shards instead of ${desired.shards}`;
+  const misfit = shards.find(({ replicas }) => replicas.length !== (desired?.replicas ?? 1));
+  if (misfit !== undefined) return `shard ${misfit.id} has ${misfit.replicas.length} replicas`;
   const unserved = KEYS.find((key) =>
     world.proxies.every((proxy) => proxy.findMaster(key) === null),
   );

@@ -13,7 +13,7 @@ export type Rule =
   | 'failover'
   /** A healthy shard survives the loss of as many hosts as it has replicas, or of one that degrades first. See tolerance.ts. */
   | 'tolerance'
-  /** Once all faults have ended, the cluster becomes healthy without an operator. */
+  /** Once all faults have ended, the cluster becomes healthy and reaches its desired shape without an operator. */
   | 'self-healing'
   /** Epochs and record versions only increase, and epochs increase whenever a document changes. */
   | 'epochs';

@@ -68,6 +68,14 @@ export function inject(world: World, fault: FaultDetails): Revert {
     case 'scale':
       if (broker.isListening) broker.scale();
       return NOTHING;
+    case 'reshape':
+      if (broker.isListening) broker.changeShape(fault.shape);
+      return NOTHING;
+    case 'add-host': {
+      const { address } = world.addHost(fault.servers);
+      retry(world, () => broker.register(address));
+      return NOTHING;
+    }
     case 'configure': {
       const { durability, maxLoss } = world.scenario;
       const initial = fault.field === 'durability' ? durability : `${maxLoss}`;
@@ -125,6 +133,9 @@ function injectAt(world: World, victim: Victim, fault: TargetedFault): Revert {
       }[fault.from].filter((each) => !inside.includes(each));
       return impair(world, inside, outside, fault.direction, fault.fault);
     }
+    case 'vacate':
+      if (world.broker.isListening) world.broker.changeShape({}, [proxy.address]);
+      return NOTHING;
     case 'drain':
       if (world.broker.isListening) world.broker.drain(proxy.address);
       return () =>

@@ -1,8 +1,17 @@
 // Generates a scenario from a seed.
 
+import type { Durability } from '@undermoon/cluster-meta';
 import { getToleranceMs } from '../checks/tolerance.ts';
 import { type LinkFault, SeededRandom } from '../engine/index.ts';
-import type { Fault, FaultDetails, Incident, Scenario, Target, Transition } from '../scenario.ts';
+import type {
+  Fault,
+  FaultDetails,
+  Incident,
+  Scenario,
+  ShardShape,
+  Target,
+  Transition,
+} from '../scenario.ts';
 
 type Setup = Omit<Scenario, 'incidents'>;
 
@@ -14,6 +23,11 @@ const HOUR_MS = 3_600_000;
 /** From well below one lease to above every timeout of the protocol. */
 const DURATIONS_MS = [20, 200, 700, 1200, 1200, 2000, 2000, 3000, 3000, 5000, 8000, 14_000, 24_000];
 const DURABILITIES = ['async', 'async', 'replicated', 'replicated', 'replicated_strict'] as const;
+const RESHAPE_TRANSITIONS: readonly Transition[] = [
+  'handed-over',
+  'server-added',
+  'server-removed',
+];
 const TRANSITIONS: readonly Transition[] = [
   'lease-requested',
   'lagging',
@@ -27,47 +41,62 @@ const TRANSITIONS: readonly Transition[] = [
   'took-over',
   'followed',
   'replaced',
+  'server-added',
 ];
 
 /** Generates a scenario with this many incidents, about an hour apart. */
 export function planScenario(seed: number, length: number): Scenario {
   const random = new SeededRandom(seed);
   const durability = random.pick(DURABILITIES);
+  // A backup from before a migration needs an operator, so only the other seeds restore the broker.
+  const isScaling = random.chance(0.6);
   const setup: Setup = {
     seed,
     durability,
     maxLoss: random.pick([0, 2, 5, 30, 30]),
-    ...planCluster(random, durability === 'replicated_strict' ? 1 : 0),
+    ...planCluster(random, durability, isScaling),
     coordinators: random.pick([1, 2, 2, 3]),
     failureQuorum: random.pick([1, null]),
     leaseMs: random.pick([1000, 1000, 1000, 4000]),
     persistence: random.pick(['none', 'rdb', 'everysec', 'always'] as const),
     fullSyncMs: random.pick([100, 100, 800, 4000]),
   };
-  // A backup from before a migration needs an operator.
-  const isScaling = 'chunks' in setup.shape && setup.hosts.length >= 4 && random.chance(0.6);
   const incidents = Array.from({ length }, () => planIncident(random, setup, isScaling));
   return { ...setup, incidents };
 }
 
 function planCluster(
   random: SeededRandom,
-  replicasMin: number,
+  durability: Durability,
+  isScaling: boolean,
 ): Pick<Setup, 'shape' | 'hosts' | 'zones'> {
-  const spares = random.pick([0, 0, 1, 2]);
+  const spares = random.pick(isScaling ? [0, 2, 2, 3] : [0, 0, 1, 2]);
   if (random.chance(0.2)) {
     const chunks = random.pick([1, 1, 1, 2, 2, 3]);
     const hosts = Array.from({ length: 2 * chunks + spares }, () => 2);
     return { shape: { chunks }, hosts, zones: random.pick([2, 3]) };
   }
   const zones = random.pick([1, 2, 3, 3]);
-  const shards = random.pick([1, 1, 2, 3, 3, 1 + random.below(SHARDS_MAX), SHARDS_MAX]);
-  const replicas = Math.min(Math.max(random.pick([0, 1, 1, 2, 2, 2]), replicasMin), REPLICAS_MAX);
-  const drawHost = (): number => 1 + random.below(Math.min(shards + 1, SERVERS_MAX));
+  const { shards, replicas } = planShape(random, durability);
+  const drawHost = (): number => 1 + random.below(Math.min(shards + 2, SERVERS_MAX));
   const hosts = [drawHost()];
   while (!hasCapacity(hosts, zones, shards, replicas)) hosts.push(drawHost());
   hosts.push(...Array.from({ length: spares }, drawHost));
   return { shape: { shards, replicas }, hosts, zones };
+}
+
+function planShape(random: SeededRandom, durability: Durability): ShardShape {
+  const shards = random.pick([1, 1, 2, 2, 3, 3, 1 + random.below(SHARDS_MAX), SHARDS_MAX]);
+  const replicas = random.pick([durability === 'replicated_strict' ? 1 : 0, 1, 1, 2, 2, 2]);
+  return { shards, replicas: Math.min(replicas, REPLICAS_MAX) };
+}
+
+/** Plans an operator's change of the shape. A cluster of chunks is mostly scaled as such. */
+function planChange(random: SeededRandom, setup: Setup, target: Target): FaultDetails {
+  if ('chunks' in setup.shape && random.chance(0.7)) return { kind: 'scale' };
+  const { shards, replicas } = planShape(random, setup.durability);
+  if (random.chance(0.2)) return { kind: 'vacate', target };
+  return { kind: 'reshape', shape: random.pick([{ shards }, { replicas }, { shards, replicas }]) };
 }
 
 /** Checks whether each shard can have its servers on different hosts, spread evenly over the zones. */
@@ -95,16 +124,24 @@ function planIncident(random: SeededRandom, setup: Setup, isScaling: boolean): I
     return { shard: random.below(SHARDS_MAX), ...server };
   };
   if (random.chance(0.15)) return { idleMs, faults: planHostFailures(random, setup, pickTarget) };
-  const hasMigration = isScaling && random.chance(0.5);
+  const hasChange = isScaling && random.chance(0.6);
   const faults = Array.from({ length: random.pick([1, 2, 3, 3, 4, 5]) }, (_, index): Fault => {
     const details = planFault(random, setup, pickTarget());
     const forMs = Math.round(random.pick(DURATIONS_MS) * random.between(0.7, 1.3));
     if (index === 0 || random.chance(0.4)) return { ...details, at: random.below(2000), forMs };
-    const after = hasMigration && random.chance(0.5) ? 'handed-over' : random.pick(TRANSITIONS);
+    const after = random.pick(hasChange && random.chance(0.5) ? RESHAPE_TRANSITIONS : TRANSITIONS);
     return { ...details, after, at: random.pick([0, 0, 2, 10, 100, 500]), forMs };
   });
   if (random.chance(0.2)) faults.push(planDegradedHost(random, { shard, role: 'master' }));
-  if (hasMigration) faults.push({ kind: 'scale', at: random.below(1000), forMs: 0 });
+  if (isScaling && random.chance(0.1))
+    faults.push({ kind: 'add-host', servers: 1 + random.below(SERVERS_MAX), at: 0, forMs: 0 });
+  // A second change may replace the first one halfway.
+  for (const withinMs of hasChange ? random.pick([[1000], [1000], [1000, 4000]]) : [])
+    faults.push({
+      ...planChange(random, setup, pickTarget()),
+      at: random.below(withinMs),
+      forMs: 0,
+    });
   return { idleMs, restoresBroker: !isScaling && random.chance(0.1), faults };
 }
 

@@ -10,6 +10,7 @@ import {
   listProxiesToCheckForDrain,
 } from '@undermoon/broker-core/core/operations/drain-ops';
 import { listProxiesToCheckForFailover } from '@undermoon/broker-core/core/operations/failover-ops';
+import { listProxiesToCheckForReconcile } from '@undermoon/broker-core/core/operations/reconcile';
 import { isAhead } from '@undermoon/broker-core/core/placement/reported-shards';
 import { diffStates, type StoreChanges } from '@undermoon/broker-core/core/state/changes';
 import type {
@@ -38,9 +39,8 @@ import {
 import type { BrokerCursor } from '@undermoon/failover/core/broker-cursor';
 import type { CoordinatorInput } from '@undermoon/failover/core/event';
 import { type Machine, Process } from '../engine/index.ts';
-import type { Shape } from '../scenario.ts';
+import type { Shape, ShardShape } from '../scenario.ts';
 import type { World } from '../world.ts';
-import { withShardCluster } from './initial-store.ts';
 import type { ProxyModel } from './proxy.ts';
 import { readRecord, type RecordView } from './shard-driver.ts';
 
@@ -62,6 +62,8 @@ const REQUEST_TIMEOUT_MS = 1000;
 /** A coordinator counts as live for this long after its last request. */
 const ACTIVE_MS = 3000;
 const RECOVERY_RETRY_MS = 5000;
+/** The real interval starts at 50 ms after each change, and backs off to a second. */
+const RECONCILE_MS = { low: 50, high: 600 };
 
 /** A broker that persists its state before it responds. */
 export class BrokerModel {
@@ -72,6 +74,8 @@ export class BrokerModel {
   cluster: ClusterMeta | null = null;
   /** True while proxies have newer metadata that could not be adopted. */
   isBehind = false;
+  /** The last shape that the broker has accepted, or `null` while the cluster consists of chunks. */
+  desiredShape: ShardShape | null = null;
   readonly #world: World;
   /** Time of each coordinator's last request. */
   readonly #lastSeenAt = new Map<string, number>();
@@ -92,6 +96,10 @@ export class BrokerModel {
     return this.#isStarted && this.process.isActive;
   }
 
+  get stored(): ReturnType<StoreState['clusters']['get']> {
+    return this.state.clusters.get(CLUSTER);
+  }
+
   /** Starts with the persisted state, or with a backup. */
   start(stored: StoreState = this.state): void {
     if (!this.process.start()) return;
@@ -99,7 +107,10 @@ export class BrokerModel {
     this.#lastSeenAt.clear();
     this.#restartChanges();
     this.#isStarted = this.isBehind = false;
-    const listen = (): void => void (this.#isStarted = true);
+    const listen = (): void => {
+      this.#isStarted = true;
+      this.#scheduleReconcile();
+    };
     this.#fetchRoles((reports) =>
       reports.some((each) => isAhead(this.state, each)) ? this.recover(listen) : listen(),
     );
@@ -146,8 +157,8 @@ export class BrokerModel {
     return reportedProxies(this.state, context);
   }
 
-  /** Registers a proxy, or clears its failure mark. */
-  register(address: NodeAddress): void {
+  /** Registers a proxy, or clears its failure mark. Returns false if it is still unknown. */
+  register(address: NodeAddress): boolean {
     const { servers, process } = this.#world.getProxy(address);
     const { name: host, zone } = process.machine;
     const nodeAddresses = servers.map((server) => server.address);
@@ -161,13 +172,24 @@ export class BrokerModel {
       weight: null,
       replicaAddress: null,
     });
+    return this.state.proxies.has(address);
   }
 
   create(shape: Shape): void {
-    if ('chunks' in shape)
-      this.run({ kind: 'create-cluster', name: CLUSTER, nodeNumber: 4 * shape.chunks });
-    else this.run({ kind: 'restore', store: withShardCluster(this.state, CLUSTER, shape) });
-    if (this.cluster === null) throw new Error(`cannot create ${JSON.stringify(shape)}`);
+    const size = 'chunks' in shape ? { nodeNumber: 4 * shape.chunks } : shape;
+    const outcome = this.run({ kind: 'create-cluster', name: CLUSTER, ...size });
+    if (!outcome.ok) throw new Error(`cannot create ${JSON.stringify(shape)}: ${outcome.message}`);
+    this.desiredShape = 'chunks' in shape ? null : shape;
+  }
+
+  /** Requests a shape, and converts a cluster of chunks. `vacate` lists the proxies to move all servers away from. */
+  changeShape(change: Partial<ShardShape>, vacate: readonly NodeAddress[] = []): void {
+    const current = this.desiredShape ?? { shards: this.#shards.length, replicas: 1 };
+    const shape = { ...current, ...change };
+    const request = { ...shape, layout: 'shards', vacate } as const;
+    const outcome = this.run({ kind: 'change-shape', name: CLUSTER, ...request });
+    if (outcome.ok) this.desiredShape = shape;
+    else this.#world.trace(() => `broker: ${outcome.message}`);
   }
 
   /** Changes a cluster setting. Returns false if that is rejected. */
@@ -230,6 +252,29 @@ export class BrokerModel {
     this.#watchers.add(watcher);
     this.process.after(WATCH_WAIT_MS, () => {
       if (this.#watchers.delete(watcher)) respond(this.#buildWatchResponse(since));
+    });
+  }
+
+  /** Models `ReconcileLoop`. */
+  #scheduleReconcile(): void {
+    this.process.after(this.#world.random.between(RECONCILE_MS.low, RECONCILE_MS.high), () => {
+      const { stored } = this;
+      const proxies = stored ? listProxiesToCheckForReconcile(this.state, stored) : [];
+      if (proxies.length === 0) return this.#scheduleReconcile();
+      this.#queryAll(
+        stored?.plannedShards ? proxies : [],
+        ({ epoch }) => epoch,
+        (epochs) =>
+          this.#fetchStatuses(proxies, (statuses) => {
+            this.run({
+              kind: 'reconcile',
+              name: CLUSTER,
+              epochs: Object.fromEntries(epochs),
+              statuses,
+            });
+            this.#scheduleReconcile();
+          }),
+      );
     });
   }
 
