@@ -2,10 +2,12 @@
 // time between them is skipped.
 
 import type { StoreState } from '@undermoon/broker-core/core/state/model';
+import type { NodeAddress } from '@undermoon/cluster-meta';
 import { FailoverWatch, findHealthProblem } from './checks/health.ts';
 import type { Violation } from './checks/rule.ts';
 import { watchTolerance } from './checks/tolerance.ts';
 import { inject } from './faults/inject.ts';
+import { containsKey, KEYS } from './model/dataset.ts';
 import type { Fault, Scenario } from './scenario.ts';
 import { World } from './world.ts';
 
@@ -67,7 +69,6 @@ export function run(scenario: Scenario, onLine?: (line: string) => void): RunRes
     const { state } = broker;
     if (restoresBroker) restoreBroker(world, watch, broker.backup);
     broker.backup = state;
-    if (!restoresBroker && findHealthProblem(world) === null) watchTolerance(world, faults);
     runFaults(world, watch, faults);
     heal(world, watch);
     if (world.violation === null) incidents++;
@@ -112,12 +113,14 @@ function restoreBroker(world: World, watch: FailoverWatch, backup: StoreState): 
 
 /** Runs until every fault has ended. Those whose transition has not occurred when the cluster is healthy are skipped. */
 function runFaults(world: World, watch: FailoverWatch, faults: readonly Fault[]): void {
+  const onFault = watchTolerance(world, faults);
   let running = 0;
   const schedule = (fault: Fault): void => {
     running++;
     world.queue.after(fault.at, () => {
       world.trace(() => `FAULT: ${JSON.stringify(fault)}`);
       world.faults++;
+      onFault(fault);
       const revert = inject(world, fault);
       world.queue.after(fault.forMs, () => {
         world.trace(() => `END of ${fault.kind}`);
@@ -158,15 +161,19 @@ function heal(
 
 /** The only decision left to an operator. See `GuardModel.needsOperator`. */
 function chooseBetweenRivals(world: World): void {
-  for (const { master, masterProxy, replicas } of world.broker.listShards()) {
+  for (const { master, masterProxy, replicas, id, slots } of world.broker.listShards()) {
     const node = world.getProxy(masterProxy).nodes.get(master);
     if (node?.guard.needsOperator !== true) continue;
-    const isReplicaNewer = replicas.some(({ address }) => {
-      const { values } = world.getServer(address).data;
-      return node.server.data.values.every(
-        (value, key) => value === null || (values[key]?.length ?? 0) >= value.length,
-      );
-    });
+    const moving = (world.broker.stored?.migrations ?? []).filter(
+      ({ from, to }) => from === id || to === id,
+    );
+    const ranges = [...slots, ...moving.flatMap((migration) => migration.ranges)];
+    const keys = KEYS.filter((key) => containsKey(ranges, key));
+    const countMissing = (address: NodeAddress): number =>
+      world.ledger.countMissing(world.getServer(address), keys);
+    const isReplicaNewer = replicas.some(
+      ({ address }) => countMissing(address) < countMissing(master),
+    );
     world.trace(() => `the operator chooses ${isReplicaNewer ? 'a replica of ' : ''}${master}`);
     world.operatorDecisions++;
     if (isReplicaNewer) world.broker.failover(masterProxy, master, () => undefined, true);

@@ -45,6 +45,8 @@ export type FaultDetails =
       readonly target: Target;
       readonly fault: LinkFault;
       readonly degradedMs: number;
+      /** True if its links to the broker and the coordinators are spared. */
+      readonly reachesControl?: boolean;
       readonly keepsDisk: boolean;
     }
   /** The target's Redis dies, and so do the masters of the other shards on its proxy. */

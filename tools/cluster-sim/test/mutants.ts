@@ -27,9 +27,19 @@ const SHARD = 'member/lease/shard.ts';
 const SHARD_STATE = 'member/lease/shard-state.ts';
 const BROKER_LEASE = 'member/lease/broker-lease.ts';
 const SYNC_OPS = 'operations/sync-ops.ts';
+const PROPOSAL = 'member/lease/proposal.ts';
+const TAKEOVER = 'member/lease/takeover.ts';
+const PROMOTION = 'placement/promotion.ts';
+const NEEDED = 'const needed = state.replicas.filter(({ isNeeded }) => isNeeded);';
+export const TWO_REPLICAS = {
+  shape: { shards: 1, replicas: 2 },
+  hosts: [1, 1, 1],
+  zones: 1,
+} as const;
 const ASYNC = { durability: 'async' } as const;
 export const MASTER = { shard: 0, role: 'master' } as const;
 const REPLICA: Target = { shard: 0, role: 'replica' };
+const SECOND_REPLICA: Target = { ...REPLICA, replica: 1 };
 export const LINK: Omit<LinkFault, 'from'> = {
   kind: 'link',
   target: MASTER,
@@ -64,6 +74,17 @@ export const HOST_LOSS: Extract<Fault, { kind: 'host-down' }> = {
   forMs: 10_000,
 };
 
+/** Long enough for the `tolerance` rule. */
+export const DEATH: Fault = { ...HOST_LOSS, forMs: 20_000 };
+export const SLOW_DEATH: Fault = {
+  ...HOST_LOSS,
+  kind: 'host-degraded',
+  fault: { mode: 'drop' },
+  reachesControl: true,
+  degradedMs: 3000,
+  forMs: 20_000,
+};
+
 export const MUTANTS: readonly Mutant[] = [
   {
     name: 'a refused connection means that the old master is dead',
@@ -79,12 +100,12 @@ export const MUTANTS: readonly Mutant[] = [
     faults: [{ ...LINK, from: 'all', fault: { mode: 'reject' } }],
   },
   {
-    name: 'a timeout lets the master acknowledge writes without its replica',
+    name: 'a replica is dropped before the broker confirms',
     patches: [
       {
         file: SHARD_STATE,
-        from: 'brokerLeaseUntil), isSolo }',
-        to: "brokerLeaseUntil), isSolo: isSolo || state.request?.kind === 'mark-out-of-sync' }",
+        from: NEEDED,
+        to: 'const needed = state.replicas.filter(({ isNeeded, peer }) => isNeeded && state.request?.inSync.some(({ node }) => node === peer.nodeAddress) !== false);',
       },
     ],
     violates: 'durability',
@@ -92,12 +113,12 @@ export const MUTANTS: readonly Mutant[] = [
     faults: [{ ...LINK, from: 'all' }],
   },
   {
-    name: 'any out-of-sync metadata makes the master solo',
+    name: 'a restarted proxy trusts its first record',
     patches: [
       {
         file: SHARD,
-        from: "request?.kind === 'mark-out-of-sync' && request.id === sync.requestId",
-        to: "role === 'master'",
+        from: 'createReplica(peer, leaseMs !== null)',
+        to: 'createReplica(peer, false)',
       },
     ],
     violates: 'durability',
@@ -113,18 +134,12 @@ export const MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'the master requests mark-in-sync while it is solo',
+    name: 'a new replica is needed only once the broker confirms',
     patches: [
-      { file: SHARD, from: 'grant.leaseMs, isSolo: false,', to: 'grant.leaseMs,' },
       {
-        file: SHARD,
-        from: "state.isSolo && change.kind === 'mark-out-of-sync'",
-        to: 'state.isSolo',
-      },
-      {
-        file: SHARD,
-        from: 'if (state.isSolo) return sync',
-        to: 'if (state.isSolo && at >= state.leaseUntil) return sync',
+        file: SHARD_STATE,
+        from: NEEDED,
+        to: 'const needed = state.replicas.filter(({ peer }) => state.assignment.sync.inSync.some(({ node }) => node === peer.nodeAddress));',
       },
     ],
     violates: 'durability',
@@ -133,7 +148,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'the run ID of the replica is not checked',
     patches: [
-      { file: 'placement/promotion.ts', from: 'status.runId !== sync.replicaRunId', to: 'false' },
+      { file: PROMOTION, from: 'status.runId !== getReplicaRunId(sync, replica)', to: 'false' },
       { file: SHARD_STATE, from: 'server.runId !== sync.masterRunId', to: 'false' },
       {
         file: 'replication/restarted-master.ts',
@@ -169,6 +184,7 @@ export const MUTANTS: readonly Mutant[] = [
     ],
     violates: 'durability',
     setup: { coordinators: 3, failureQuorum: null },
+    seeds: 3,
     // Metadata from before the failover is delayed until the new master's proxy has restarted.
     faults: [
       { ...LINK, target: REPLICA, from: 'first-coordinator', at: 300, forMs: 6800 },
@@ -182,14 +198,16 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'the new master does not wait for the broker lease',
-    patches: [{ file: BROKER_LEASE, from: 'return wasLagging === true ||', to: 'return' }],
+    patches: [
+      { file: BROKER_LEASE, from: 'Math.max(sync.brokerLeaseMs, assumedMs)', to: 'assumedMs' },
+    ],
     violates: 'single-master',
     setup: ASYNC,
     faults: [STALL, { ...ISOLATE, after: 'lagging', at: 100 }],
   },
   {
     name: 'the broker lease is counted from the reply',
-    patches: [{ file: BROKER_LEASE, from: 'state.requestedAt +', to: 'state.sampledAt +' }],
+    patches: [{ file: BROKER_LEASE, from: 'requestedAt +', to: 'state.sampledAt +' }],
     violates: 'single-master',
     setup: ASYNC,
     faults: [
@@ -210,8 +228,8 @@ export const MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: SYNC_OPS,
-        from: 'const record = { state, version,',
-        to: "const record = { state, version: state === 'lagging' && sync.state === state ? sync.version : version,",
+        from: 'version,\n    term: before.term,',
+        to: 'version: brokerLeaseMs && before.brokerLeaseMs ? before.version : version, term: before.term,',
       },
     ],
     violates: 'single-master',
@@ -228,40 +246,12 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'the master keeps the broker lease when it requests mark-in-sync',
-    patches: [{ file: SHARD, from: "change.kind === 'mark-in-sync' ? -Infinity :", to: '' }],
+    patches: [{ file: SHARD, from: 'endsLagging ? -Infinity :', to: '' }],
     violates: 'single-master',
     setup: ASYNC,
     faults: [
       { ...STALL, forMs: 2500 },
       { ...ISOLATE, after: 'marked-in-sync' },
-    ],
-  },
-  {
-    name: 'the broker grants a lease while the replica is out of sync',
-    patches: [
-      { file: SYNC_OPS, from: 'isEligible && isAllowed', to: 'isAllowed' },
-      {
-        file: BROKER_LEASE,
-        from: "if (sync.state !== 'in-sync' &&",
-        to: "if (sync.state === 'out-of-sync') return replica.runId !== null; if (sync.state !== 'in-sync' &&",
-      },
-      {
-        file: SHARD,
-        from: 'if (state.isSolo) return sync',
-        to: 'if (state.isSolo && !mayLag(state, at)) return sync',
-      },
-      {
-        file: SHARD,
-        from: "'lease', masterRunId, replicaRunId }",
-        to: "'lease', masterRunId, replicaRunId: state.replica.runId }",
-      },
-    ],
-    violates: 'durability',
-    // The master has acknowledged `replicated` writes solo by the time that it may ask for a lease.
-    faults: [
-      { ...STALL, forMs: 12_000 },
-      { kind: 'configure', field: 'durability', value: 'replicated_strict', at: 4000, forMs: 8000 },
-      { ...ISOLATE, at: 6000 },
     ],
   },
   {
@@ -289,7 +279,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'a record that the broker has reset rules out a broker lease',
-    patches: [{ file: BROKER_LEASE, from: 'requestId === null', to: 'false' }],
+    patches: [{ file: BROKER_LEASE, from: 'sync.inSync.length === 0 ?', to: 'false ?' }],
     violates: 'single-master',
     setup: ASYNC,
     // The new master hears of its promotion only afterwards.
@@ -299,5 +289,158 @@ export const MUTANTS: readonly Mutant[] = [
       { kind: 'coordinator-down', index: 0, after: 'promoted', at: 0, forMs: 1 },
       { kind: 'epochs-raised', after: 'promoted', at: 0, forMs: 0 },
     ],
+  },
+  {
+    name: 'one lease is enough',
+    patches: [
+      {
+        file: SHARD_STATE,
+        from: 'Math.min(...needed.map(',
+        to: 'isSolo ? Infinity : Math.max(...needed.map(',
+      },
+    ],
+    violates: 'single-master',
+    setup: TWO_REPLICAS,
+    faults: [
+      { ...ISOLATE, from: 'control' },
+      { ...ISOLATE, from: 'partner' },
+      { ...ISOLATE, target: SECOND_REPLICA, from: 'control' },
+    ],
+  },
+  {
+    name: 'the acknowledgement of one replica is enough',
+    patches: [
+      {
+        file: SHARD_STATE,
+        from: 'replicas: listNodes(needed),',
+        to: 'replicas: listNodes(needed).slice(0, 1),',
+      },
+    ],
+    violates: 'durability',
+    setup: TWO_REPLICAS,
+    faults: [{ ...STALL, target: SECOND_REPLICA, direction: 'in' }],
+  },
+  {
+    name: 'replicas follow a restarted master',
+    patches: [
+      {
+        file: 'replication/restarted-master.ts',
+        from: 'master.leaseMs === null || master.isFollowed',
+        to: 'true',
+      },
+    ],
+    violates: 'durability',
+    setup: TWO_REPLICAS,
+    faults: [{ kind: 'redis-down', target: MASTER, at: 0, forMs: 20 }],
+  },
+  {
+    name: 'leases do not name the term',
+    patches: [
+      { file: SHARD, from: 'term === assignment.sync.term', to: 'true' },
+      { file: SHARD_STATE, from: 'term === sync.term', to: 'true' },
+    ],
+    violates: 'durability',
+    setup: { ...TWO_REPLICAS, coordinators: 2 },
+    // The master changes from A to B and back. C hears of the first change only after the second, and B never of the second.
+    faults: [
+      { ...ISOLATE, target: SECOND_REPLICA, from: 'control', forMs: 6000 },
+      { kind: 'drain', target: MASTER, at: 10, forMs: 100 },
+      { kind: 'coordinator-stale', index: 0, after: 'promoted', at: 20, forMs: 12_000 },
+      { ...ISOLATE, from: 'control', after: 'took-over', forMs: 12_000 },
+      { kind: 'coordinator-down', index: 1, at: 5900, forMs: 6000 },
+    ],
+  },
+  {
+    name: 'the removal of a replica ends the lagging state',
+    patches: [
+      {
+        file: 'state/shard-record.ts',
+        from: 'version, inSync }',
+        to: 'version, inSync, brokerLeaseMs: 0 }',
+      },
+    ],
+    violates: 'single-master',
+    setup: { ...TWO_REPLICAS, ...ASYNC, hosts: [1, 1, 1, 1], leaseMs: 4000 },
+    faults: [
+      { ...STALL, from: 'peers', forMs: 25_000 },
+      { ...ISOLATE, target: SECOND_REPLICA, after: 'lagging', forMs: 20_000 },
+      { ...ISOLATE, after: 'server-removed', forMs: 12_000 },
+    ],
+  },
+  {
+    name: 'a second promotion forgets the broker lease',
+    patches: [
+      {
+        file: PROMOTION,
+        from: 'requestId: null,',
+        to: 'requestId: null, brokerLeaseMs: before.requestId === null ? 0 : before.brokerLeaseMs,',
+      },
+    ],
+    violates: 'single-master',
+    setup: { ...TWO_REPLICAS, ...ASYNC, leaseMs: 4000 },
+    faults: [
+      { ...STALL, from: 'peers', forMs: 20_000 },
+      { ...ISOLATE, after: 'lagging', at: 100, forMs: 16_000 },
+      { ...ISOLATE, after: 'promoted', at: 50, forMs: 14_000 },
+    ],
+  },
+  {
+    name: 'a successor reports before its wait is over',
+    patches: [
+      { file: PROPOSAL, from: '!isReadyMaster(state) || at < state.grantedUntil', to: 'false' },
+    ],
+    violates: 'single-master',
+    setup: { ...ASYNC, leaseMs: 4000 },
+    faults: [
+      { ...STALL, forMs: 20_000 },
+      { ...ISOLATE, after: 'lagging', at: 100, forMs: 16_000 },
+      { kind: 'proxy-down', target: MASTER, after: 'marked-out-of-sync', at: 10, forMs: 20 },
+    ],
+  },
+  {
+    name: 'there is no lagging state',
+    patches: [{ file: BROKER_LEASE, from: 'maxLossMs === 0', to: 'true' }],
+    violates: 'tolerance',
+    setup: { ...TWO_REPLICAS, durability: 'replicated_strict' },
+    faults: [SLOW_DEATH],
+  },
+  {
+    name: '`replicated` never lags',
+    patches: [{ file: BROKER_LEASE, from: 'peers.length < 2', to: 'true' }],
+    violates: 'tolerance',
+    setup: TWO_REPLICAS,
+    faults: [SLOW_DEATH],
+  },
+  {
+    name: 'a new master drops its replicas at once',
+    patches: [{ file: PROPOSAL, from: 'return hasOthers;', to: 'return false;' }],
+    violates: 'tolerance',
+    setup: TWO_REPLICAS,
+    seeds: 6,
+    faults: [DEATH, { ...DEATH, after: 'marked-out-of-sync' }],
+  },
+  {
+    name: 'a replica takes over although another is ahead',
+    patches: [
+      { file: TAKEOVER, from: 'rivals.length === 0', to: 'true' },
+      { file: PROMOTION, from: 'isAhead(each, best) ? each : best', to: 'best' },
+    ],
+    violates: 'tolerance',
+    setup: { ...TWO_REPLICAS, fullSyncMs: 4000 },
+    faults: [
+      { ...STALL, at: 1, forMs: 150 },
+      { ...DEATH, at: 150 },
+      { ...DEATH, at: 4000 },
+    ],
+  },
+  {
+    name: 'a takeover needs the other replica',
+    patches: [
+      { file: TAKEOVER, from: '? RIVAL_WAIT_MS', to: '? Infinity' },
+      { file: TAKEOVER, from: 'each !== node', to: 'each !== node || position === null' },
+    ],
+    violates: 'failover',
+    setup: TWO_REPLICAS,
+    faults: [DEATH, { ...DEATH, target: SECOND_REPLICA }],
   },
 ];

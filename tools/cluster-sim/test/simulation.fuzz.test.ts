@@ -6,20 +6,22 @@ import { isLongTier, sizeForTier } from '@undermoon/testkit';
 import { build, type Plugin } from 'esbuild';
 import { describe, expect, it } from 'vitest';
 import type { Violation } from '../src/checks/rule.ts';
-import { getToleranceMs } from '../src/checks/tolerance.ts';
 import { SeededRandom } from '../src/engine/index.ts';
 import { planDegradedHost, planScenario } from '../src/faults/plan.ts';
 import type { run, RunResult } from '../src/run.ts';
-import type { Fault, Scenario, Shape } from '../src/scenario.ts';
+import type { Fault, Scenario } from '../src/scenario.ts';
 import {
+  DEATH,
   HOST_LOSS,
   ISOLATE,
   LINK,
   MASTER,
   MUTANTS,
   type Patch,
+  SLOW_DEATH,
   STALL,
   STRICT_AFTER_STALL,
+  TWO_REPLICAS,
 } from './mutants.ts';
 
 const SETUP: Omit<Scenario, 'incidents'> = {
@@ -54,14 +56,43 @@ describe('the simulated cluster', () => {
     }
   });
 
-  it.each<[Shape, readonly number[]]>([
-    [{ shards: 3, replicas: 1 }, [2, 2, 2]],
-    [{ shards: 5, replicas: 1 }, [5, 4, 1, 1]],
-  ])('survives the loss of a host with %j', (shape, hosts) => {
-    const incidents = [{ idleMs: 0, faults: [{ ...HOST_LOSS, forMs: getToleranceMs(SETUP) }] }];
-    const { violation, counts } = runOriginal({ ...SETUP, shape, hosts, zones: 1, incidents });
+  const ONE_REPLICA = { shape: { shards: 3, replicas: 1 }, hosts: [2, 2, 2], zones: 1 };
+  const SECOND_DEATH = { ...DEATH, after: 'took-over', at: 0 } as const;
+
+  // Where a shard does not recover, it waits for the host, which is down for more than 15 s.
+  it.each<[string, boolean, Partial<Scenario>, readonly Fault[]]>([
+    ['no replica, a host dies', false, { shape: { shards: 2, replicas: 0 } }, [DEATH]],
+    ['one replica, a host dies', true, ONE_REPLICA, [DEATH]],
+    ['one replica, a host degrades first', false, ONE_REPLICA, [SLOW_DEATH]],
+    [
+      'one replica and async, a host degrades first',
+      true,
+      { ...ONE_REPLICA, durability: 'async' },
+      [SLOW_DEATH],
+    ],
+    ['two replicas, a host degrades first', true, TWO_REPLICAS, [SLOW_DEATH]],
+    ['two replicas, two hosts die in turn', true, TWO_REPLICAS, [DEATH, SECOND_DEATH]],
+  ])('with %s, recovers by itself: %s', (_, recovers, setup, faults) => {
+    const incidents = [{ idleMs: 0, faults }];
+    const { violation, counts, longestOutageMs } = runOriginal({ ...SETUP, ...setup, incidents });
     expect(violation).toBeNull();
-    expect(counts.toleratedFailures).toBeGreaterThan(0);
+    expect(longestOutageMs < 15_000).toBe(recovers);
+    expect(counts.toleratedFailures > 0).toBe(recovers);
+  });
+
+  it('reaches a new shape although a host fails on the way', () => {
+    const faults: Fault[] = [
+      { kind: 'reshape', shape: { shards: 3, replicas: 2 }, at: 0, forMs: 0 },
+      { ...HOST_LOSS, after: 'server-added', forMs: 4000 },
+    ];
+    const setup = { shape: { shards: 2, replicas: 1 }, hosts: [3, 3, 3], zones: 1 };
+    const { violation, counts } = runOriginal({
+      ...SETUP,
+      ...setup,
+      incidents: [{ idleMs: 0, faults }],
+    });
+    expect(violation).toBeNull();
+    expect(counts.shapeChanges).toBe(1);
   });
 
   it('is deterministic for a seed', () => {

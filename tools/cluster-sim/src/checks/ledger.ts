@@ -6,7 +6,7 @@ interface Acknowledged {
   readonly write: Write;
   readonly at: number;
   /** The master that acknowledged it. */
-  readonly server: string;
+  server: string;
   /** How long before it the first lost write may lie if it is lost too, or `null` if it must not be lost. */
   lossMsMax: number | null;
   /** True once a crash has destroyed its last copy. */
@@ -34,6 +34,8 @@ export class Ledger {
   longestLossMs = 0;
   /** When the last write to each key was acknowledged. */
   readonly acknowledgedAt: number[] = KEYS.map(() => -Infinity);
+  /** The values that each crashed server had, in the order of the crashes. */
+  readonly crashes: { readonly address: string; readonly values: readonly Value[] }[] = [];
   readonly #options: LedgerOptions;
   /** For each key, the writes that must not be lost. Each one's value contains those before it. */
   readonly #writes: Acknowledged[][] = KEYS.map(() => []);
@@ -50,11 +52,23 @@ export class Ledger {
   }
 
   /** Call it after a server has crashed, with the values that it had. */
-  recordCrash(values: readonly Value[]): void {
+  recordCrash(address: string, values: readonly Value[]): void {
+    this.crashes.push({ address, values: [...values] });
+    this.markDestroyed(values);
+  }
+
+  /** Marks the writes among these values of a crashed server that have no copy left. */
+  markDestroyed(values: readonly Value[]): void {
     for (const key of KEYS) {
       for (const entry of this.#listMissing(key, this.#options.listCopies(key)))
         entry.isDestroyed ||= containsWrite(values[key], entry.write);
     }
+  }
+
+  /** Call it when a server starts to import keys. Writes from when it last owned them then count as imported too. */
+  recordImport(server: string, keys: readonly number[]): void {
+    for (const entry of keys.flatMap((key) => this.#writes[key] ?? []))
+      if (entry.server === server) entry.server = `${server}, as an earlier owner,`;
   }
 
   /** Allows the loss of `async` for the writes that a replica has and its master lacks. */
@@ -81,6 +95,12 @@ export class Ledger {
     this.#options.onViolation(
       `${server} serves key ${key} without ${lost.length} writes that ${first.server} acknowledged over ${Math.round(lossMs)} ms`,
     );
+  }
+
+  /** Counts the acknowledged writes that a server lacks although they were not destroyed. */
+  countMissing({ data }: Copy, keys: readonly number[]): number {
+    const missing = keys.flatMap((key) => this.#listMissing(key, [data.values[key] ?? null]));
+    return missing.filter(({ isDestroyed }) => !isDestroyed).length;
   }
 
   /** Checks that a replica has every write to these keys that must not be lost. */

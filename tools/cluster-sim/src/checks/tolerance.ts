@@ -13,8 +13,10 @@ import type { Shard } from '../model/broker.ts';
 import { containsKey, KEYS } from '../model/dataset.ts';
 import type { Fault, Scenario } from '../scenario.ts';
 import type { World } from '../world.ts';
-import { isShardServed } from './health.ts';
+import { findHealthProblem, isShardServed } from './health.ts';
 
+/** A stall of the replication that is too short to be noticed. It leaves the replicas of a dying master at different offsets. */
+export const STALL_MS_MAX = 150;
 /** Time for a write to be acknowledged. */
 const WRITE_MS = 1000;
 /** The first lease that a master misses was requested up to this long before its host degraded. */
@@ -26,45 +28,59 @@ export function getToleranceMs({ leaseMs }: Pick<Scenario, 'leaseMs'>): number {
   return 8000 + 5 * leaseMs + 2 * WRITE_MS;
 }
 
-/** Call it at the start of an incident. It schedules the check if hosts fail, nothing else does, and they stay down for long enough. */
-export function watchTolerance(world: World, faults: readonly Fault[]): void {
-  const { queue, scenario, broker, ledger } = world;
-  const isHostFailure = ({ kind, after }: Fault): boolean =>
-    after === undefined && (kind === 'host-down' || kind === 'host-degraded');
-  if (faults.length === 0 || !faults.every(isHostFailure)) return;
-  const degradedMs = Math.max(
-    ...faults.map((each) => ('degradedMs' in each ? each.degradedMs : 0)),
-  );
-  const dueMs = Math.max(...faults.map(({ at }) => at)) + degradedMs + getToleranceMs(scenario);
-  if (faults.some(({ at, forMs }) => at + forMs < dueMs)) return;
+/**
+ * Call it at the start of an incident, and its result at the start of each fault. The rule is checked if the cluster
+ * is healthy, hosts fail, nothing else does, and they stay down for long enough.
+ */
+export function watchTolerance(world: World, faults: readonly Fault[]): (fault: Fault) => void {
+  const { queue, scenario, broker } = world;
+  const failures = faults.filter((fault) => !isBriefStall(fault));
+  const isChecked = failures.every(({ kind }) => kind === 'host-down' || kind === 'host-degraded');
+  if (!isChecked || findHealthProblem(world) !== null) return () => undefined;
   const before = broker.listShards();
+  const returnsAt: number[] = [];
+  let degradedMs = 0;
+  return (fault) => {
+    if (isBriefStall(fault)) return;
+    if (fault.kind === 'host-degraded') degradedMs = Math.max(degradedMs, fault.degradedMs);
+    if (returnsAt.push(queue.now + fault.forMs) < failures.length) return;
+    const dueMs = degradedMs + getToleranceMs(scenario);
+    if (Math.min(...returnsAt) < queue.now + dueMs - WRITE_MS) return;
+    queue.after(dueMs - 2 * WRITE_MS, () => check(world, before, failures.length, degradedMs));
+  };
+}
+
+function isBriefStall(fault: Fault): boolean {
+  return (
+    fault.kind === 'link' && fault.fault.isReplicationOnly === true && fault.forMs <= STALL_MS_MAX
+  );
+}
+
+function check(world: World, before: readonly Shard[], failures: number, degradedMs: number): void {
+  const { queue, scenario, broker, ledger } = world;
   const isUp = ({ address }: Shard['servers'][number]): boolean =>
     world.getServer(address).process.machine.isUp;
   const isTolerated = ({ servers, replicas }: Shard): boolean => {
     if (servers.every(isUp)) return true;
     if (!servers.some(isUp)) return false;
-    return (
-      degradedMs === 0 || (faults.length === 1 && mayLag(scenario, replicas.length, degradedMs))
-    );
+    return degradedMs === 0 || (failures === 1 && mayLag(scenario, replicas.length, degradedMs));
   };
-  queue.after(dueMs - 2 * WRITE_MS, () => {
-    const since = queue.now;
-    for (const shard of broker.listShards()) {
-      const earlier = before.find(({ id }) => id === shard.id);
-      if (earlier === undefined || !shard.hasSlots || !isTolerated(earlier)) continue;
-      world.toleratedFailures += earlier.servers.every(isUp) ? 0 : 1;
-      if (!isShardServed(world, shard)) world.fail('tolerance', `shard ${shard.id} is not served`);
-      const key = KEYS.find((each) => containsKey(shard.slots, each));
-      const isReadOnly =
-        scenario.durability === 'replicated_strict' && earlier.servers.filter(isUp).length === 1;
-      if (key === undefined || isReadOnly) continue;
-      for (const proxy of world.proxies) proxy.write(key);
-      queue.after(WRITE_MS, () => {
-        if ((ledger.acknowledgedAt[key] ?? 0) < since)
-          world.fail('tolerance', `shard ${shard.id} acknowledges no writes`);
-      });
-    }
-  });
+  const since = queue.now;
+  for (const shard of broker.listShards()) {
+    const earlier = before.find(({ id }) => id === shard.id);
+    if (earlier === undefined || !shard.hasSlots || !isTolerated(earlier)) continue;
+    world.toleratedFailures += earlier.servers.every(isUp) ? 0 : 1;
+    if (!isShardServed(world, shard)) world.fail('tolerance', `shard ${shard.id} is not served`);
+    const key = KEYS.find((each) => containsKey(shard.slots, each));
+    const isReadOnly =
+      scenario.durability === 'replicated_strict' && earlier.servers.filter(isUp).length === 1;
+    if (key === undefined || isReadOnly) continue;
+    for (const proxy of world.proxies) proxy.write(key);
+    queue.after(WRITE_MS, () => {
+      if ((ledger.acknowledgedAt[key] ?? 0) < since)
+        world.fail('tolerance', `shard ${shard.id} acknowledges no writes`);
+    });
+  }
 }
 
 /** Checks whether the replicas stay promotable for as long as their master is degraded. */

@@ -100,7 +100,10 @@ function injectAt(world: World, victim: Victim, fault: TargetedFault): Revert {
     case 'host-down':
       return powerOff(world, [machine], fault.keepsDisk);
     case 'host-degraded': {
-      const others = world.machines.filter((each) => each !== machine);
+      const hosts = world.proxies.map(({ process }) => process.machine);
+      const others = (fault.reachesControl ? hosts : world.machines).filter(
+        (each) => each !== machine,
+      );
       let revert = impair(world, [machine], others, 'both', fault.fault);
       world.queue.after(fault.degradedMs, () => {
         revert = combine([revert, powerOff(world, [machine], fault.keepsDisk)]);

@@ -1,7 +1,7 @@
 // Generates a scenario from a seed.
 
 import type { Durability } from '@undermoon/cluster-meta';
-import { getToleranceMs } from '../checks/tolerance.ts';
+import { getToleranceMs, STALL_MS_MAX } from '../checks/tolerance.ts';
 import { type LinkFault, SeededRandom } from '../engine/index.ts';
 import type {
   Fault,
@@ -15,14 +15,12 @@ import type {
 
 type Setup = Omit<Scenario, 'incidents'>;
 
-/** The most replicas per shard that a seed draws. The failover protocol supports one. */
-const REPLICAS_MAX = 2;
 const SHARDS_MAX = 7;
 const SERVERS_MAX = 6;
 const HOUR_MS = 3_600_000;
 /** From well below one lease to above every timeout of the protocol. */
 const DURATIONS_MS = [20, 200, 700, 1200, 1200, 2000, 2000, 3000, 3000, 5000, 8000, 14_000, 24_000];
-const DURABILITIES = ['async', 'async', 'replicated', 'replicated', 'replicated_strict'] as const;
+const DURABILITIES = ['async', 'replicated', 'replicated_strict'] as const;
 const RESHAPE_TRANSITIONS: readonly Transition[] = [
   'handed-over',
   'server-added',
@@ -47,7 +45,7 @@ const TRANSITIONS: readonly Transition[] = [
 /** Generates a scenario with this many incidents, about an hour apart. */
 export function planScenario(seed: number, length: number): Scenario {
   const random = new SeededRandom(seed);
-  const durability = random.pick(DURABILITIES);
+  const durability = DURABILITIES[seed % DURABILITIES.length] ?? 'async';
   // A backup from before a migration needs an operator, so only the other seeds restore the broker.
   const isScaling = random.chance(0.6);
   const setup: Setup = {
@@ -88,7 +86,7 @@ function planCluster(
 function planShape(random: SeededRandom, durability: Durability): ShardShape {
   const shards = random.pick([1, 1, 2, 2, 3, 3, 1 + random.below(SHARDS_MAX), SHARDS_MAX]);
   const replicas = random.pick([durability === 'replicated_strict' ? 1 : 0, 1, 1, 2, 2, 2]);
-  return { shards, replicas: Math.min(replicas, REPLICAS_MAX) };
+  return { shards, replicas };
 }
 
 /** Plans an operator's change of the shape. A cluster of chunks is mostly scaled as such. */
@@ -148,19 +146,38 @@ function planIncident(random: SeededRandom, setup: Setup, isScaling: boolean): I
 /** One host degrades and dies, or two die together or in turn. They stay down until the `tolerance` rule is checked. */
 function planHostFailures(random: SeededRandom, setup: Setup, pickTarget: () => Target): Fault[] {
   const downMs = getToleranceMs(setup);
-  if (random.chance(0.4)) return [planDegradedHost(random, pickTarget(), downMs)];
-  const gapMs = random.pick([0, 0, random.below(2000), random.below(2000), random.below(8000)]);
-  return [0, gapMs].map((at) => ({
-    kind: 'host-down',
-    target: pickTarget(),
-    keepsDisk: random.chance(0.8),
-    at,
-    forMs: gapMs - at + downMs,
-  }));
+  const target = pickTarget();
+  if (random.chance(0.2)) return [planDegradedHost(random, target, downMs)];
+  if (random.chance(0.25)) {
+    const cut = { fault: { mode: 'drop' }, reachesControl: true } as const;
+    return [{ ...planDegradedHost(random, target, downMs), ...cut }];
+  }
+  const after = random.pick([
+    null,
+    null,
+    'promoted',
+    'took-over',
+    'followed',
+    'marked-out-of-sync',
+  ] as const);
+  const gapMs = after === null ? random.pick([0, random.below(2000), random.below(8000)]) : 5000;
+  const loss = { kind: 'host-down', keepsDisk: random.chance(0.8) } as const;
+  const second =
+    after === null ? { at: STALL_MS_MAX + gapMs } : { after, at: random.pick([0, 10, 100]) };
+  const fault = { mode: 'drop', isReplicationOnly: true } as const;
+  return [
+    { kind: 'link', target, from: 'partner', direction: 'out', fault, at: 1, forMs: STALL_MS_MAX },
+    { ...loss, target, at: STALL_MS_MAX, forMs: gapMs + downMs },
+    { ...loss, target: pickTarget(), ...second, forMs: downMs },
+  ];
 }
 
 /** A host loses packets, or delays them, for 1 to 10 s, and then loses power for `downMs`. */
-export function planDegradedHost(random: SeededRandom, target: Target, downMs = 15_000): Fault {
+export function planDegradedHost(
+  random: SeededRandom,
+  target: Target,
+  downMs = 15_000,
+): Extract<Fault, { kind: 'host-degraded' }> {
   const degradedMs = Math.round(random.between(1000, 10_000));
   const fault = random.pick<LinkFault>([
     { mode: 'loss' },

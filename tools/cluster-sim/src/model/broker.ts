@@ -358,10 +358,23 @@ export class BrokerModel {
     addresses: readonly NodeAddress[],
     onStatuses: (statuses: readonly ProxyStatus[]) => void,
   ): void {
+    const { ledger } = this.#world;
+    const crashCount = ledger.crashes.length;
     this.#queryAll(
       [...new Set(addresses)],
       ({ nodes }) => [...nodes.values()].map(({ info }) => toBackendStatus(info)),
-      (replies) => onStatuses(replies.map(([proxy, servers]) => ({ proxy, servers }))),
+      (replies) => {
+        onStatuses(replies.map(([proxy, servers]) => ({ proxy, servers })));
+        // No broker can know that a master has died since it replied, so that counts as a crash after the command.
+        for (const crash of ledger.crashes.slice(crashCount)) {
+          const hasReplied = replies.some(
+            ([proxy, servers]) =>
+              servers !== null &&
+              this.#world.getProxy(proxy).servers.some(({ address }) => address === crash.address),
+          );
+          if (hasReplied) ledger.markDestroyed(crash.values);
+        }
+      },
     );
   }
 
