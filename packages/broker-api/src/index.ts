@@ -65,6 +65,7 @@ export type {
 export type {
   ClusterShape,
   FailureImpact,
+  FatalHostPair,
   FaultTolerance,
   ServerChange,
   ShapePlan,

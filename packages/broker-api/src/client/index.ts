@@ -70,6 +70,7 @@ export type { CallOptions, CallRoute, InputParts, RouteInput } from './route-cal
 export type {
   ClusterShape,
   FailureImpact,
+  FatalHostPair,
   FaultTolerance,
   ServerChange,
   ShapePlan,

@@ -66,6 +66,14 @@ const failureImpactSchema = wireObject({
 /** A host or zone. It can fail if it has no `lostShards`. */
 export interface FailureImpact extends z.output<typeof failureImpactSchema> {}
 
+const fatalHostPairSchema = wireObject({
+  hosts: pairOf(z.string()),
+  lostShards: z.array(countSchema),
+});
+
+/** Two hosts, and the shards that are lost if both fail. */
+export interface FatalHostPair extends z.output<typeof fatalHostPairSchema> {}
+
 const faultToleranceSchema = wireObject({
   /** Any this many hosts can fail together without the loss of a shard. */
   toleratedHostFailures: countSchema,
@@ -74,9 +82,7 @@ const faultToleranceSchema = wireObject({
   /** Every named zone with a server of a shard. */
   zones: listOf<FailureImpact>(failureImpactSchema),
   /** The pairs of hosts that hold the only two copies of a shard. */
-  fatalHostPairs: z.array(
-    wireObject({ hosts: pairOf(z.string()), lostShards: z.array(countSchema) }),
-  ),
+  fatalHostPairs: listOf<FatalHostPair>(fatalHostPairSchema),
 });
 
 /** The failures that the data survives once all replicas are in sync. All lists are sorted by name. */
