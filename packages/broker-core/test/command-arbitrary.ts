@@ -1,4 +1,4 @@
-import type { ClusterName, NodeAddress, SyncRequest } from '@undermoon/cluster-meta';
+import type { ClusterName, NodeAddress } from '@undermoon/cluster-meta';
 import fc from 'fast-check';
 import type { StoreCommand } from '../src/core/state/command.ts';
 import type { BackendStatus } from '../src/core/state/proxy-status.ts';
@@ -12,6 +12,7 @@ import {
   proxyAt,
   buildStatuses,
   buildSyncRequest,
+  type SyncChange,
 } from './store-fixture.ts';
 
 /** Number of proxies that random commands refer to. They are numbered from 1. */
@@ -25,7 +26,7 @@ export type StoreAction =
   /** Commits one of the migrations that exist at that point. */
   | { readonly kind: 'commit-some'; readonly choice: number }
   /** Sends a request for one of the shards that exist at that point, or fails over only that shard. */
-  | { readonly kind: 'sync-some'; readonly choice: number; readonly change: SyncRequest['kind'] }
+  | { readonly kind: 'sync-some'; readonly choice: number; readonly change: SyncChange }
   | { readonly kind: 'fail-over-shard'; readonly choice: number; readonly scenario: Scenario }
   /** Like the corresponding commands, with proxy statuses generated from the current state. */
   | { readonly kind: 'fail-over'; readonly address: NodeAddress; readonly scenario: Scenario }
