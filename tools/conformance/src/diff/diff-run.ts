@@ -50,6 +50,8 @@ export async function runDiff(options: DiffRunOptions): Promise<DiffResult> {
   const excluded = [
     ...(database === 0 ? [] : ['select', 'reset', 'dbsize']),
     ...listExcludedCommands(user),
+    // It succeeds with a broker, which stores the users. The reference has no ACL file.
+    ...(options.shape === undefined ? [] : ['acl|save']),
   ];
   const supported = all.supported.filter(({ name }) => !excluded.includes(name));
   const list = { ...all, supported, ...(user === 'tenant' && { notInTransaction: TENANT_SCANS }) };
