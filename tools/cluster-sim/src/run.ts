@@ -78,7 +78,8 @@ export function run(scenario: Scenario, onLine?: (line: string) => void): RunRes
     incidents,
     faults: world.faults,
     toleratedFailures: world.toleratedFailures,
-    promotions: world.counts.get('replica-promoted') ?? 0,
+    promotions:
+      (world.counts.get('replica-promoted') ?? 0) + (world.counts.get('shard-recreated') ?? 0),
     laggingPromotions: world.laggingPromotions,
     outOfSyncMarks: world.counts.get('replica-out-of-sync') ?? 0,
     replacements: world.counts.get('proxy-replaced') ?? 0,

@@ -120,6 +120,8 @@ export interface Scenario {
   /** `failover_max_loss`, in seconds. */
   readonly maxLoss: number;
   readonly shape: Shape;
+  /** `recreate_lost_shards`. It needs a shape without replicas, and no persistence. */
+  readonly isCache?: boolean;
   /** The number of servers on each host, all behind one proxy. The hosts take turns among the zones. */
   readonly hosts: readonly number[];
   readonly zones: number;

@@ -36,6 +36,7 @@ export const TWO_REPLICAS = {
   hosts: [1, 1, 1],
   zones: 1,
 } as const;
+export const CACHE = { ...TWO_REPLICAS, shape: { shards: 1, replicas: 0 }, isCache: true } as const;
 const ASYNC = { durability: 'async' } as const;
 export const MASTER = { shard: 0, role: 'master' } as const;
 const REPLICA: Target = { shard: 0, role: 'replica' };
@@ -442,5 +443,38 @@ export const MUTANTS: readonly Mutant[] = [
     violates: 'failover',
     setup: TWO_REPLICAS,
     faults: [DEATH, { ...DEATH, target: SECOND_REPLICA }],
+  },
+  {
+    name: 'a shard is recreated on a spare that was no witness',
+    patches: [
+      {
+        file: 'operations/failover-ops.ts',
+        from: 'command.isForced && lost.length',
+        to: 'lost.length',
+      },
+    ],
+    violates: 'single-master',
+    setup: { ...CACHE, hosts: [1, 1, 1, 1, 1, 1] },
+    // The master and its witness still reach each other.
+    faults: [
+      { ...ISOLATE, from: 'control' },
+      { ...ISOLATE, from: 'control', target: { spare: 0 } },
+    ],
+  },
+  {
+    name: 'a recreated master does not wait for the leases of its proxy',
+    patches: [{ file: BROKER_LEASE, from: 'Math.max(leaseMs ?? 0, witnessLeaseMs)', to: '0' }],
+    violates: 'single-master',
+    setup: CACHE,
+    faults: [{ ...ISOLATE, from: 'control' }],
+  },
+  {
+    name: 'a former master is not emptied when its shard is recreated on it',
+    patches: [
+      { file: 'replication/key-origin.ts', from: 'sync?.isRecreated === true', to: 'false' },
+    ],
+    violates: 'durability',
+    setup: { ...CACHE, hosts: [1, 1] },
+    faults: [ISOLATE, { ...DEATH, at: 30_000 }],
   },
 ];

@@ -7,10 +7,11 @@ import { build, type Plugin } from 'esbuild';
 import { describe, expect, it } from 'vitest';
 import type { Violation } from '../src/checks/rule.ts';
 import { SeededRandom } from '../src/engine/index.ts';
-import { planDegradedHost, planScenario } from '../src/faults/plan.ts';
+import { planCacheScenario, planDegradedHost, planScenario } from '../src/faults/plan.ts';
 import type { run, RunResult } from '../src/run.ts';
 import type { Fault, Scenario } from '../src/scenario.ts';
 import {
+  CACHE,
   DEATH,
   HOST_LOSS,
   ISOLATE,
@@ -56,12 +57,21 @@ describe('the simulated cluster', () => {
     }
   });
 
+  it('violates no rule of a cache in random incidents', { timeout: 240_000 }, () => {
+    const results = listSeeds(sizeForTier({ full: 2, long: 8 })).map((seed) =>
+      runOriginal(planCacheScenario(seed, 6)),
+    );
+    expect(results.map(({ violation }) => violation)).toEqual(results.map(() => null));
+    expect(results.some(({ counts }) => counts.promotions > 0)).toBe(true);
+  });
+
   const ONE_REPLICA = { shape: { shards: 3, replicas: 1 }, hosts: [2, 2, 2], zones: 1 };
   const SECOND_DEATH = { ...DEATH, after: 'took-over', at: 0 } as const;
 
   // Where a shard does not recover, it waits for the host, which is down for more than 15 s.
   it.each<[string, boolean, Partial<Scenario>, readonly Fault[]]>([
     ['no replica, a host dies', false, { shape: { shards: 2, replicas: 0 } }, [DEATH]],
+    ['a cache, a host dies', true, CACHE, [DEATH]],
     ['one replica, a host dies', true, ONE_REPLICA, [DEATH]],
     ['one replica, a host degrades first', false, ONE_REPLICA, [SLOW_DEATH]],
     [

@@ -23,6 +23,7 @@ export function findHealthProblem(world: World): string | null {
     const stale = servers.find(({ proxy }) => world.getProxy(proxy).epoch !== cluster.epoch);
     if (stale !== undefined) return `${stale.proxy} has stale metadata`;
     if (!isServing(world, masterProxy, master)) return `${master} is not serving`;
+    if (world.scenario.isCache && !shard.sync.isWitnessed) return `${master} has no witness`;
     const { isLagging, isPromoting } = shard.record;
     const promotable = isLagging || isPromoting ? [] : world.listPromotable(shard);
     const behind = replicas

@@ -19,6 +19,8 @@ interface Copy {
 }
 
 export interface LedgerOptions {
+  /** A cache may lose a key, but must not serve an outdated value. */
+  readonly isCache: boolean;
   /** Lists the values of a key on the servers that the broker assigns it to. */
   readonly listCopies: (key: number) => readonly Value[];
   readonly onViolation: (message: string) => void;
@@ -83,6 +85,8 @@ export class Ledger {
   verify(key: number, value: Value, server: string): void {
     const missing = this.#listMissing(key, [value]);
     if (missing.length === 0) return;
+    if (this.#options.isCache && value !== null)
+      return this.#options.onViolation(`${server} serves an outdated value of key ${key}`);
     this.#writes[key]?.splice(-missing.length);
     const lost = missing.filter(({ isDestroyed }) => !isDestroyed);
     this.lost += lost.length;
@@ -91,6 +95,7 @@ export class Ledger {
     if (first === undefined) return;
     const lossMs = (lost.at(-1)?.at ?? 0) - first.at;
     this.longestLossMs = Math.max(this.longestLossMs, lossMs);
+    if (this.#options.isCache) return;
     if (lost.every(({ at, lossMsMax }) => lossMsMax !== null && at - first.at <= lossMsMax)) return;
     this.#options.onViolation(
       `${server} serves key ${key} without ${lost.length} writes that ${first.server} acknowledged over ${Math.round(lossMs)} ms`,

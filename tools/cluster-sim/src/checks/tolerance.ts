@@ -7,6 +7,8 @@
 // | Two hosts die                  | no         | no                   | yes        |
 // | One degrades and dies, another | no         | no                   | no         |
 //
+// A cache also survives the death of one host, without its data.
+//
 // Unlike the `failover` rule, this does not depend on which replicas the record names after the failure has begun.
 
 import type { Shard } from '../model/broker.ts';
@@ -62,7 +64,7 @@ function check(world: World, before: readonly Shard[], failures: number, degrade
     world.getServer(address).process.machine.isUp;
   const isTolerated = ({ servers, replicas }: Shard): boolean => {
     if (servers.every(isUp)) return true;
-    if (!servers.some(isUp)) return false;
+    if (!servers.some(isUp)) return scenario.isCache === true && failures === 1 && degradedMs === 0;
     return degradedMs === 0 || (failures === 1 && mayLag(scenario, replicas.length, degradedMs));
   };
   const since = queue.now;

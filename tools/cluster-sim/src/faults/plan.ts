@@ -63,6 +63,28 @@ export function planScenario(seed: number, length: number): Scenario {
   return { ...setup, incidents };
 }
 
+/** Generates a scenario for a cache whose shape stays the same. Each host has at most two masters. */
+export function planCacheScenario(seed: number, length: number): Scenario {
+  const random = new SeededRandom(seed);
+  const setup: Setup = {
+    ...planScenario(seed, 0),
+    durability: random.pick(['async', 'replicated'] as const),
+    shape: { shards: 1 + random.below(4), replicas: 0 },
+    isCache: true,
+    hosts: [3, 3, 3],
+    persistence: 'none',
+  };
+  const incidents = Array.from({ length }, () => {
+    const { idleMs, faults } = planIncident(random, setup, false);
+    // A drain moves masters, and a backup from before a recreation needs an operator.
+    return {
+      idleMs,
+      faults: faults.filter(({ kind }) => kind !== 'drain' && kind !== 'broker-restored'),
+    };
+  });
+  return { ...setup, incidents };
+}
+
 function planCluster(
   random: SeededRandom,
   durability: Durability,

@@ -4,6 +4,7 @@
 import { buildSetCluster, type Epoch } from '@undermoon/cluster-meta';
 import {
   getMasterUse,
+  isRecreatedMaster,
   type KeyOrigin,
   resolveOrigin,
   updateOrigin,
@@ -18,7 +19,8 @@ export class ResetModel {
 
   constructor(node: NodeModel) {
     this.#node = node;
-    this.#origin = { cluster: node.desired.clusterName, mustEmpty: false, freeUntil: null };
+    const mustEmpty = isRecreatedMaster(node.desired);
+    this.#origin = { cluster: node.desired.clusterName, mustEmpty, freeUntil: null };
     this.#epoch = node.proxy.newestEpoch;
   }
 
