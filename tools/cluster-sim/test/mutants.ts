@@ -440,7 +440,7 @@ export const MUTANTS: readonly Mutant[] = [
       { file: TAKEOVER, from: '? RIVAL_WAIT_MS', to: '? Infinity' },
       { file: TAKEOVER, from: 'each !== node', to: 'each !== node || position === null' },
     ],
-    violates: 'failover',
+    violates: 'tolerance',
     setup: TWO_REPLICAS,
     faults: [DEATH, { ...DEATH, target: SECOND_REPLICA }],
   },
