@@ -1,4 +1,4 @@
-import type { StoredCluster } from '@undermoon/broker-api';
+import type { StoredCluster } from '@undermoon/broker-api/client';
 import { expect, it } from 'vitest';
 
 import { createShapeLayout, observeLayout, type ShapeSpec } from '../../test/reports.ts';

@@ -1,4 +1,4 @@
-import type { StoredCluster } from '@undermoon/broker-api';
+import type { StoredCluster } from '@undermoon/broker-api/client';
 import { getReplicaState, type ClusterName, type NodeAddress } from '@undermoon/cluster-meta';
 
 import {

@@ -26,7 +26,7 @@ export type {
 export { TOKEN_ROLES } from '../contract/route.ts';
 export type { TokenRole } from '../contract/route.ts';
 export { PROXY_SERVERS_MAX, REPLICAS_MAX } from '../contract/stored-cluster.ts';
-export type { ShardServer } from '../contract/stored-cluster.ts';
+export type { PlannedShard, ShardServer, StoredCluster } from '../contract/stored-cluster.ts';
 export { TIMELINE_EVENTS_MAX } from '../contract/timeline.ts';
 export type {
   ReportedProblem,

@@ -3,7 +3,12 @@ import * as z from 'zod';
 import { listOf, omitDefault, pairOf, typed } from '../payloads/codecs.ts';
 import { countSchema, nodeAddressSchema } from '../payloads/primitives.ts';
 import { wireObject, type RequestValue } from '../payloads/wire-object.ts';
-import { REPLICAS_MAX, shardServerSchema, type ShardServer } from './stored-cluster.ts';
+import {
+  REPLICAS_MAX,
+  shardServerSchema,
+  type PlannedShard,
+  type ShardServer,
+} from './stored-cluster.ts';
 
 export const SHAPE_FIELDS = {
   /** The number of shards, from 1 to 16,384. */
@@ -102,7 +107,9 @@ export interface ServerChange extends z.output<typeof serverChangeSchema> {}
 
 export const shapePlanSchema = wireObject({
   /** The shards afterwards. The first server of each becomes its master. */
-  shards: z.array(wireObject({ id: countSchema, servers: listOf<ShardServer>(shardServerSchema) })),
+  shards: listOf<PlannedShard>(
+    wireObject({ id: countSchema, servers: listOf<ShardServer>(shardServerSchema) }),
+  ),
   replicas: countSchema,
   /** The IDs of the shards that are added. */
   addedShards: z.array(countSchema),
