@@ -18,7 +18,7 @@ it('prints the version, and help for the program, a group and a command', async 
     expect(help.stdout).toContain(`\n  ${name} `);
   }
   const up = await run(['up', '-h']);
-  expect(up.stdout).toContain('--broker-port <port>  Port of the broker.');
+  expect(up.stdout).toMatch(/--broker-port <port> +Port of the broker\./);
   expect(up.stdout).toContain('undermoon up --shards 5 --replicas 2 --spare 0\n');
   const group = await run(['cluster', '--help']);
   expect(group).toMatchObject({ code: 0, stderr: '' });
