@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest';
 import { addProxies, startBroker, type RunningBroker } from './http-fixture.ts';
-import { epoch, proxyAt } from './store-fixture.ts';
+import { proxyAt } from './store-fixture.ts';
 
 async function startWithProxies(count: number, usedBytes = 0): Promise<RunningBroker> {
-  const running = await startBroker({
+  const running: RunningBroker = await startBroker({
     proxyGateway: {
-      fetchEpoch: () => Promise.resolve(epoch(1000)),
+      fetchEpoch: async () => (await running.client.topology()).globalEpoch,
       fetchMemory: () => Promise.resolve({ usedBytes, maxBytes: 100, isEvicting: false }),
       fetchServers: (proxy) => Promise.resolve(proxy === proxyAt(4) ? 'legacy' : []),
     },

@@ -202,7 +202,7 @@ describe('malformed HTTP', () => {
     ['POST', '/proxies/meta', { ...good, proxy_address: 'nowhere' }, 'proxy_address'],
     ['POST', '/proxies/meta', { ...good, nodes: undefined }, 'nodes'],
     ['POST', '/proxies/meta', { ...good, nodes: nodes[0] }, 'nodes'],
-    ['POST', '/proxies/meta', { ...good, nodes: [nodes[0]] }, 'nodes'],
+    ['POST', '/proxies/meta', { ...good, nodes: [] }, 'nodes'],
     ['POST', '/proxies/meta', { ...good, nodes: [...nodes, nodes[0]] }, 'nodes'],
     ['POST', '/proxies/meta', { ...good, nodes: [nodes[0], 'x'] }, 'nodes[1]'],
     ['POST', '/proxies/meta', { ...good, nodes: [nodes[0], nodes[0]] }, 'nodes[1]'],
