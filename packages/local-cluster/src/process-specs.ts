@@ -36,6 +36,8 @@ export interface SpecContext {
 const REDIS_DEFAULTS: ProgramSettings = {
   save: '',
   appendonly: 'no',
+  // 16 for clients, and one for the proxies.
+  databases: 17,
   'repl-diskless-sync': 'yes',
   'repl-diskless-sync-delay': 0,
   loglevel: 'notice',

@@ -1,4 +1,5 @@
 // Proxies act on the keys with the reserved prefix, so an import never writes one that a source has supplied.
+import { BOOKKEEPING_DATABASE } from '@undermoon/slots';
 import { RECORD_KEY, WITNESS_PREFIX } from './migration-record.ts';
 import { parseNamespacedKey } from './namespaced-key.ts';
 
@@ -19,10 +20,10 @@ export interface ClientKey {
 export type InternalKeyKind = 'bookkeeping' | 'journal' | 'moving' | 'other';
 
 /** By the database of the server. */
-const BOOKKEEPING_KEYS = [
-  new RegExp(`^(?:${WITNESS_PREFIX}|undermoon:(?:reading|import):|${UNFINISHED_IMPORTS_KEY}$)`),
-  new RegExp(`^(?:undermoon:(?:commit|reset)|${RECORD_KEY})$`),
-];
+const BOOKKEEPING_KEYS: Readonly<Record<number, RegExp>> = {
+  0: new RegExp(`^(?:${WITNESS_PREFIX}|undermoon:(?:reading|import):|${UNFINISHED_IMPORTS_KEY}$)`),
+  [BOOKKEEPING_DATABASE]: new RegExp(`^(?:undermoon:(?:commit|reset)|${RECORD_KEY})$`),
+};
 
 /** Checks whether a key has the prefix that proxies reserve for themselves. */
 export function isInternalKey(key: string): boolean {

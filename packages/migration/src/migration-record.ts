@@ -26,7 +26,7 @@ export interface RecordEntry {
 /** Each slot is in at most one entry. */
 export type MigrationRecord = readonly RecordEntry[];
 
-/** The key of the record, in database 1 of the server. */
+/** The key of the record, in `BOOKKEEPING_DATABASE` of the server. */
 export const RECORD_KEY = 'undermoon:migrations';
 
 /** Prefix of the witness key, which a migration stores among client keys to notice a flush. */

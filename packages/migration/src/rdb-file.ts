@@ -6,7 +6,7 @@ import {
   type RdbEntry,
   type RdbItem,
 } from '@undermoon/replication-stream';
-import { keySlot, type SlotRanges } from '@undermoon/slots';
+import { BOOKKEEPING_DATABASE, keySlot, type SlotRanges } from '@undermoon/slots';
 import { classifyInternalKey, parseStoredKey } from './cluster-keys.ts';
 import type { DumpFormat } from './dump-format.ts';
 import { parseRecord, RECORD_KEY } from './migration-record.ts';
@@ -59,7 +59,7 @@ function* translateItems(items: Iterable<RdbItem>): Generator<RdbFileItem> {
     if (item.type !== 'key') continue;
     const { entry } = item;
     const name = entry.keyBytes.toString('latin1', entry.keyStart, entry.keyEnd);
-    if (entry.database === 1 && name === RECORD_KEY) {
+    if (entry.database === BOOKKEEPING_DATABASE && name === RECORD_KEY) {
       yield* listLeftovers(entry.string());
       continue;
     }

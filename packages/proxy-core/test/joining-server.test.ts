@@ -187,7 +187,7 @@ test.each(['yes', 'no'])(
     expect(await query(after, 'DEL a')).toBe('1');
     await shard.waitFor('in-sync');
     expect(await firstReply(proxy)).toBe('null');
-    await query(after, 'SELECT 1');
+    await query(after, 'SELECT 15');
     expect(await query(after, 'EXISTS undermoon:reset')).toBe('0');
   },
 );

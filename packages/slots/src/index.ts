@@ -1,4 +1,10 @@
 export { crc16 } from './crc16.ts';
+export {
+  BOOKKEEPING_DATABASE,
+  getDatabaseSlot,
+  toClientDatabase,
+  toServerDatabase,
+} from './databases.ts';
 export { keySlot, stringKeySlot } from './key-slot.ts';
 export { latin1KeySlot } from './name-slot.ts';
 export { parseSlotId, SLOT_COUNT } from './slot-id.ts';

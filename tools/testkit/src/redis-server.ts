@@ -169,6 +169,7 @@ class RedisProcess implements RedisServer {
   #args(): string[] {
     const { requirepass, replicaOf, masterauth, tls, args = [] } = this.#options;
     const settings = ['--port', `${this.port}`, '--bind', '127.0.0.1', '--dir', this.dataDir];
+    settings.push('--databases', '17');
     settings.push('--save', '', '--appendonly', 'no', '--daemonize', 'no', '--loglevel', 'notice');
     settings.push('--repl-diskless-sync', 'yes', '--repl-diskless-sync-delay', '0');
     if (this.unixSocketPath !== null) settings.push('--unixsocket', this.unixSocketPath);

@@ -3,7 +3,7 @@ import { getReplicaRunId, type NodeMeta } from '@undermoon/cluster-meta';
 import { parseRecord, RECORD_KEY } from '@undermoon/migration';
 import { getReplyItems, getReplyText, parseInfo } from '@undermoon/resp';
 import { RedisControlClient } from '@undermoon/resp/node';
-import { unionRanges, type SlotRanges } from '@undermoon/slots';
+import { BOOKKEEPING_DATABASE, type SlotRanges, unionRanges } from '@undermoon/slots';
 
 import { BackupError } from '../errors.ts';
 import type { Sample } from './decisions.ts';
@@ -82,7 +82,7 @@ export class Servers {
     const client = this.#getClient(address);
     // The record comes first, so that the offset includes everything that `taken` promises.
     const [selected, recordReply, infoReply] = await Promise.all([
-      client.call(['SELECT', '1']),
+      client.call(['SELECT', `${BOOKKEEPING_DATABASE}`]),
       client.call(['GET', RECORD_KEY]),
       client.call(['INFO', 'server', 'replication', 'memory', 'stats']),
     ]);

@@ -7,9 +7,10 @@
 
 import { type CommitMarker, type NodeAddress, parseNodeAddress } from '@undermoon/cluster-meta';
 import { getReplyItems, getReplyText, type RespValue } from '@undermoon/resp';
+import { BOOKKEEPING_DATABASE } from '@undermoon/slots';
 
-/** The database of the proxy's own keys. Clients only use database 0, so they cannot read or flush them. */
-export const INTERNAL_DATABASE = '1';
+/** `BOOKKEEPING_DATABASE` as the argument of SELECT. */
+export const INTERNAL_DATABASE: string = `${BOOKKEEPING_DATABASE}`;
 const KEY = 'undermoon:commit';
 
 /** Checks for the marker without counting as a keyspace miss. */

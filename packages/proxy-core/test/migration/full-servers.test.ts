@@ -100,7 +100,7 @@ test.each(['allkeys-lru', 'allkeys-random'])(
     await atServer(
       0,
       'EVAL',
-      "redis.call('SELECT', 1) redis.call('DEL', 'undermoon:migrations')",
+      "redis.call('SELECT', 15) redis.call('DEL', 'undermoon:migrations')",
       '0',
     );
     await fixture.sendMetadata(['0-8191', '8192-16383']);

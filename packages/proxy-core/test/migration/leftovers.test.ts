@@ -14,7 +14,7 @@ test('stops deleting the keys of slots that the metadata returns to the server',
   await using direct = await RawClient.connect(redis.address);
   const server = new TextClient(direct);
   const record = `handed-over - - ${HALVES[1]}`;
-  await server.query(`SET ${key} old`, 'SELECT 1', ['SET', RECORD_KEY, record]);
+  await server.query(`SET ${key} old`, 'SELECT 15', ['SET', RECORD_KEY, record]);
   await using relay = await startFaultRelay({ target: redis });
   relay.freezeRepliesAfter = 'um-copy-leftovers';
   const proxy = await createProxyServer({ address: '127.0.0.1:0' }).listen();

@@ -86,7 +86,7 @@ async function startLegacyDestination(error: string) {
 /** Version 0.6 would never remove a record, which could then make its keys look like copies. */
 async function expectNoRecords(): Promise<void> {
   for (const index of [SOURCE, DESTINATION])
-    expect(await atServer(index, 'INFO', 'keyspace')).not.toContain('db1:');
+    expect(await atServer(index, 'INFO', 'keyspace')).not.toContain('db15:');
 }
 
 describe('a migration that has not started', () => {
@@ -126,7 +126,7 @@ describe('a migration that has not started', () => {
     await sendMigration(DESTINATION);
     await upgrade(SOURCE);
     await expect.poll(() => getProgress()?.problem, POLL).toContain('may have the only copy');
-    const script = "redis.call('SELECT', 1) redis.call('SET', 'undermoon:migrations', ARGV[1])";
+    const script = "redis.call('SELECT', 15) redis.call('SET', 'undermoon:migrations', ARGV[1])";
     await atServer(DESTINATION, 'EVAL', script, '0', `handed-over - - ${MOVE.range}`);
     await expectMigrated(['old', 'old', 'old']);
     expect(await atServer(DESTINATION, 'MGET', '{a}deleted', '{b}')).toEqual([null, 'other']);

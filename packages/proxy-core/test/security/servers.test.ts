@@ -97,7 +97,7 @@ describe.each([
       server = await RawClient.connect(redis.address);
       client = await RawClient.connect(proxy.standaloneAddress!);
       await server.command('SET', OTHER_KEY, SECRET);
-      await server.command('SELECT', '1');
+      await server.command('SELECT', '15');
       await server.command('SET', RECORD, '');
     });
 

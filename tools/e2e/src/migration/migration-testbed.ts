@@ -252,7 +252,7 @@ export class MigrationTestbed {
   /** Reads the migration record stored in a Redis server. */
   async fetchRecord(index: number): Promise<string> {
     await using client = await RawClient.connect(this.node(index).redis.address);
-    await client.command('SELECT', '1');
+    await client.command('SELECT', '15');
     return textOfReply(await client.command('GET', 'undermoon:migrations'));
   }
 

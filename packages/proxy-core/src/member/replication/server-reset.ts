@@ -4,12 +4,15 @@
 import type { ClusterName } from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
 import type { RedisControlClient } from '@undermoon/resp/node';
+import { BOOKKEEPING_DATABASE } from '@undermoon/slots';
 import { isRejected } from '../../sockets/is-rejected.ts';
 import { requestInternal } from './server-queries.ts';
 
 /** Its value is the cluster that the server is joining. */
 const MARK_KEY = 'undermoon:reset';
-const ONLY_ONE_INTERNAL_KEY = /^# Keyspace\s+db1:keys=1,\S*\s*$/;
+const ONLY_ONE_INTERNAL_KEY = new RegExp(
+  String.raw`^# Keyspace\s+db${BOOKKEEPING_DATABASE}:keys=1,\S*\s*$`,
+);
 
 /** The process of a server, and the cluster that it is joining. */
 export interface Joining {
