@@ -2,12 +2,11 @@
 // match those of a Redis server with the same database selected.
 import { RawClient, type RedisServer, startRedis, toRedis7Wording } from '@undermoon/testkit';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
-import { createProxyServer } from './program-proxy.ts';
 import { TextClient, Shards, TWO_EACH } from './shards.ts';
 
 const SPREAD = 1;
 const SINGLE_SLOT = 2;
-const OPTIONS = { databases: 4, databasesInOneSlot: '2, 3' };
+const OPTIONS = { databases: 4 };
 
 type Line = string | readonly string[];
 
@@ -293,14 +292,6 @@ describe.each([
       'ERR SELECT is not allowed in cluster mode',
     ]);
   });
-});
-
-test('rejects databasesInOneSlot entries that do not exist', () => {
-  for (const databasesInOneSlot of ['0', '4', '1,', 'x']) {
-    expect(() => createProxyServer({ databases: 4, databasesInOneSlot })).toThrow(
-      'databasesInOneSlot: expected numbers from 1 to 3',
-    );
-  }
 });
 
 /** Returns all keys of a full SCAN. */

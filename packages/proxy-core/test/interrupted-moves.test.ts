@@ -297,7 +297,6 @@ describe.concurrent('an interrupted move', { timeout: 120_000 }, () => {
       standaloneAddress: '127.0.0.1:0',
       controlPassword: 'control-secret',
       authenticate: grantFromPassword,
-      databasesInOneSlot: '',
     };
     const owner = await bed.startProxy({ ...options, threads: 2 });
     const mover = await bed.startProxy(options);

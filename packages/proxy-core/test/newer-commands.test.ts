@@ -106,7 +106,6 @@ describe.each([
     beforeAll(async () => {
       const options = {
         databases: 4,
-        databasesInOneSlot: '',
         authenticate: grantFromPassword,
         controlPassword: 'control-secret',
       };

@@ -39,7 +39,7 @@ redis.register_function('run', function(_, args) return redis.call(unpack(args))
 let shards: Shards;
 
 beforeAll(async () => {
-  shards = await Shards.start(3, { databases: 3, databasesInOneSlot: '1' });
+  shards = await Shards.start(3, { databases: 3 });
 });
 
 afterAll(() => shards.stop());

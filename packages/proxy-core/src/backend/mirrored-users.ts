@@ -13,7 +13,6 @@ import type { Clock } from '@undermoon/runtime';
 import { compileRules } from '../auth/grant.ts';
 import type { UserTable } from '../auth/user-table.ts';
 import { type DiscoveredCommand, parseCommandInfo } from '../protocol/discovered-command.ts';
-import { type DatabaseOptions, getKeyPrefix } from '../protocol/key-namespace.ts';
 import { errorReply } from '../protocol/replies.ts';
 import { hideMirrorName, MIRROR_PREFIX, parseUserTag } from '../protocol/script-user.ts';
 import { buildMirrorRules, type MirrorScope, restrictToTenant } from '../lua/confined-script.ts';
@@ -60,7 +59,7 @@ interface Mirror extends MirrorScope {
 /** The outcome of creating a mirror: the error reply for the client, or `null` if the script may be sent. */
 type Outcome = Buffer | null;
 
-interface MirrorOptions extends DatabaseOptions {
+interface MirrorOptions {
   readonly users: UserTable;
   readonly clock: Clock;
   readonly upstream: object | null;
@@ -249,8 +248,8 @@ export class MirroredUsers {
     this.#mirrors.delete(tag);
     const definition = acl === undefined ? null : parseDefinition(acl.definition);
     if (parsed === null || acl === undefined || definition?.ok !== true) return null;
-    const { database, tenant } = parsed;
-    const keyPrefix = getKeyPrefix(database, tenant, this.#options);
+    const { tenant } = parsed;
+    const keyPrefix = tenant?.keyPrefix ?? '';
     const scope = { tag, keyPrefix, channelPrefix: tenant?.channelPrefix ?? '' };
     const user =
       tenant === null

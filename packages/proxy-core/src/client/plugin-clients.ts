@@ -97,7 +97,7 @@ function createClient({ options, getContext }: ProxyContext, caller: Caller): Pl
   session.close();
   session.isPlugin = true;
   session.protocol = caller.protocol;
-  session.select(caller.database, caller.databasePrefix);
+  session.select(caller.database);
   // CLIENT PAUSE marks only listed clients, so this one always checks.
   session.slowPath |= SLOW_PATH.PAUSE;
   return new PluginClient(getContext(session), session);

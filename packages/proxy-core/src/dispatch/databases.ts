@@ -1,11 +1,9 @@
-import { Buffer } from 'node:buffer';
+import type { Buffer } from 'node:buffer';
 import {
   argumentIs,
-  copyArgs,
   COMMAND_ID,
   commandName,
   integerArgument,
-  isArityOk,
   isFunctionCall,
   isScript,
   isScriptText,
@@ -13,21 +11,21 @@ import {
   formatUnsupportedError,
   resolveCommand,
 } from '@undermoon/commands';
-import { encodeCommand, type RequestScanner } from '@undermoon/resp';
-import { isForOneDatabase, usesDatabaseScript } from '../commands/fan-out/server-commands.ts';
+import type { RequestScanner } from '@undermoon/resp';
+import { isScannedForTenant } from '../commands/fan-out/server-commands.ts';
 import type { BackendGroup } from '../backend/backend-pool.ts';
 import { findScriptSource } from '../commands/scripts/script-source.ts';
 import { encodeWrappedCall, wrapSource } from '../commands/scripts/wrap-call.ts';
 import { findDiscoveredCommand } from '../forwarding/discovered-lookup.ts';
 import { hasOnlyPlainKeys, prefixCommand, prefixKeys } from './prefix-command.ts';
-import { encodeNamespaceArgument, isDatabase } from '../protocol/key-namespace.ts';
+import { encodeNamespaceArgument } from '../protocol/key-namespace.ts';
 import {
   type KeysInReply,
   locateKeysInReply,
   stripExecReplyPrefix,
   stripReplyPrefix,
 } from '../protocol/namespaced-reply.ts';
-import { buildNamespacedScript, NAMESPACE_WRAPPER } from '../lua/namespaced-script.ts';
+import { NAMESPACE_WRAPPER } from '../lua/namespaced-script.ts';
 import { errorReply } from '../protocol/replies.ts';
 import { seesInternalKeys } from '../request/internal-keys.ts';
 import type { Span } from '../request/client.ts';
@@ -35,21 +33,8 @@ import { readScriptName } from '../lua/script-name.ts';
 import type { Client } from '../request/context.ts';
 import { isInCluster } from '../request/routes.ts';
 
-/** Runs its arguments as a command. */
-const RUN_COMMAND = buildNamespacedScript(Buffer.from('return redis.pcall(unpack(ARGV))'));
-
-/** Checks whether the client sees only a part of the servers' keys. */
-export function hasNamespace(client: Client): boolean {
-  return client.session.tenant !== null || hasDatabases(client);
-}
-
-/** Checks whether the client can select a database. Cluster clients have only database 0. */
-function hasDatabases(client: Client): boolean {
-  return client.context.options.databases > 1 && !isInCluster(client);
-}
-
 /**
- * Rewrites a command for the client's tenant and database, and leaves `scanner` positioned on the result.
+ * Rewrites a command for the client's tenant, and leaves `scanner` positioned on the result.
  * @returns `null` if the client was parked, and the command is dispatched again later. The caller must release a `Block`.
  */
 export function rewriteForNamespace(
@@ -60,10 +45,10 @@ export function rewriteForNamespace(
 ): Span | null {
   const { session, context } = client;
   const { bytes } = span;
-  if (id < 0 || (session.keyPrefix === '' && id !== COMMAND_ID.COPY)) return span;
+  if (id < 0 || session.tenant === null) return span;
   const source = findSourceToWrap(client, id, scanner, bytes);
   if (source === 'waits') return null;
-  const { keys, options } = context;
+  const { keys } = context;
   if (hasOnlyPlainKeys(id)) {
     if (locateKeys(id, bytes, scanner, keys) <= 0 && source === null) return span;
     const { blocks } = context.loop.arena;
@@ -78,32 +63,10 @@ export function rewriteForNamespace(
     scanner.scan(wrapped.bytes, wrapped.start, wrapped.end);
     return wrapped;
   }
-  const namespace = { prefix: session.keyPrefix, tenant: session.tenant, options, keys };
-  const command =
-    toQueuedScript(client, id, scanner, bytes) ?? prefixCommand(id, bytes, scanner, namespace);
+  const command = prefixCommand(id, bytes, scanner, session.tenant, keys);
   if (command === null) return span;
   scanner.scan(command, 0, command.length);
   return { bytes: command, start: 0, end: command.length };
-}
-
-/**
- * Turns DBSIZE, FLUSHDB or RANDOMKEY in a transaction into a script, whose only key routes it to the server of a
- * single-slot database. Returns `null` otherwise, and for a restricted user, whose script may not be allowed to scan.
- */
-function toQueuedScript(
-  client: Client,
-  id: number,
-  scanner: RequestScanner,
-  bytes: Buffer,
-): Buffer | null {
-  const { transaction, acl, keyPrefix } = client.session;
-  if (transaction === null || acl !== null || !keyPrefix.includes('{')) return null;
-  if (!isForOneDatabase(client, id) || !isArityOk(id, scanner.argc)) return null;
-  // NOLOOP would hide the script's deletions from the client, whose cache would then be stale.
-  if (id === COMMAND_ID.FLUSHDB && client.tracking?.options.isNoLoop === true) return null;
-  const args = copyArgs(scanner, bytes);
-  const name = id === COMMAND_ID.FLUSHDB ? 'EVAL' : 'EVAL_RO';
-  return encodeCommand([name, RUN_COMMAND, '1', keyPrefix, ...args, keyPrefix]);
 }
 
 /**
@@ -147,7 +110,7 @@ function isDeclaring(
 }
 
 /**
- * Returns a function that strips the database prefix from the keys in a command's reply, or `null` if none is
+ * Returns a function that strips the tenant's prefix from the keys in a command's reply, or `null` if none is
  * needed.
  */
 export function getReplyTransform(
@@ -185,10 +148,7 @@ const OTHER_SELECT =
   'the following commands would still run in the current database; send it before MULTI or after EXEC';
 const READS_ALL = 'it has to scan the keys of all servers; send it outside MULTI';
 
-/**
- * Returns the error for a command in MULTI that cannot behave as in Redis when multiple databases
- * are enabled, or `null` if the command is supported.
- */
+/** Returns the error for a command in MULTI that cannot behave as in Redis, or `null` if it is supported. */
 export function checkDatabaseSupport(
   client: Client,
   id: number,
@@ -196,12 +156,13 @@ export function checkDatabaseSupport(
   { bytes }: Span,
 ): Buffer | null {
   const { context, session } = client;
-  if (isForOneDatabase(client, id) && !usesDatabaseScript(client)) {
-    const scope = session.tenant === null ? `in database ${session.database}` : 'for a tenant';
-    return errorReply(formatUnsupportedError(`${commandName(id)} in MULTI ${scope}`, READS_ALL));
-  }
-  if (!hasDatabases(client) || id !== COMMAND_ID.SELECT) return null;
+  if (isScannedForTenant(client, id))
+    return errorReply(
+      formatUnsupportedError(`${commandName(id)} in MULTI for a tenant`, READS_ALL),
+    );
+  if (id !== COMMAND_ID.SELECT || isInCluster(client)) return null;
   const database = integerArgument(bytes, scanner, 1);
-  const isOther = database !== session.database && isDatabase(database, context.options);
+  const isOther =
+    database !== session.database && database >= 0 && database < context.options.databases;
   return isOther ? errorReply(formatUnsupportedError('SELECT in MULTI', OTHER_SELECT)) : null;
 }

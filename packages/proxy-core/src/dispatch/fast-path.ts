@@ -16,16 +16,15 @@ import {
   splitInline,
   UNBALANCED_QUOTES_TEXT,
 } from '@undermoon/resp';
-import { keySlot } from '@undermoon/slots';
 import { usesStringValues } from '../protocol/compressed-arguments.ts';
 import { Block } from '../protocol/block-pool.ts';
 import { errorReply } from '../protocol/replies.ts';
 import { SLOT_BLOCKED } from '../routing/routing-table.ts';
 import { forwardRun } from '../forwarding/forward-run.ts';
-import { findRoutingSlot } from '../forwarding/shard-slots.ts';
+import { findRoutingSlot, getKeySlot } from '../forwarding/shard-slots.ts';
 import { COMMANDS_PROCESSED } from '../stats/loop-counters.ts';
-import { hasNamespace, rewriteForNamespace } from './databases.ts';
-import { leavesDatabase } from './validate-command.ts';
+import { rewriteForNamespace } from './databases.ts';
+import { namesDatabase } from './validate-command.ts';
 import { authorize, isAllowed, isKeyAllowed } from './gate.ts';
 import { forwardKeyCommand, forwardPrefixed } from './key-commands.ts';
 import { passesPlugins, runWithPlugins, usesPlugins } from './plugin-path.ts';
@@ -142,7 +141,7 @@ function routeKey(
   keyEnd: number,
 ): number {
   if (!isKeyAllowed(client, id, bytes, keyStart, keyEnd)) return -1;
-  return client.context.slots[keySlot(bytes, keyStart, keyEnd)]!;
+  return client.context.slots[getKeySlot(client.session, bytes, keyStart, keyEnd)]!;
 }
 
 /**
@@ -170,7 +169,7 @@ function findLocalTarget(
     if (keyIndex === 1) loop.heads.add(bytes, start, getHeadEnd(scanner), scanner.argc, id);
     return routeKey(client, id, bytes, scanner.argStart[keyIndex]!, scanner.argEnd[keyIndex]!);
   }
-  if (keyIndex === 0 || !isForwarded(id) || leavesDatabase(client, id, scanner, bytes)) return -1;
+  if (keyIndex === 0 || !isForwarded(id) || namesDatabase(id, scanner, bytes)) return -1;
   const { keys, table } = client.context;
   if (needsOrderChecks(table) && (isScript(id) || scanner.argc > 2)) return -1;
   if (findKeys(id, bytes, scanner, keys) <= 0) return -1;
@@ -218,7 +217,8 @@ function execute(
   span: Span,
   id = resolveCommand(span.bytes, scanner),
 ): boolean {
-  const sent = hasNamespace(client) ? rewriteForNamespace(client, scanner, span, id) : span;
+  const sent =
+    client.session.tenant === null ? span : rewriteForNamespace(client, scanner, span, id);
   if (sent === null) return false;
   // Only prefixing leaves the name of a command unchanged.
   const hasSameName = sent === span || (sent instanceof Block && !isScript(id));

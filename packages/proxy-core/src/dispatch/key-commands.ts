@@ -12,12 +12,11 @@ import {
   singleKeyIndex,
 } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
-import { keySlot } from '@undermoon/slots';
 import { canForwardScript } from '../commands/scripts/script-calls.ts';
 import { needsOrderChecks } from '../forwarding/command-order.ts';
 import { forwardOne, forwardRun } from '../forwarding/forward-run.ts';
 import { forwardSplit } from '../forwarding/forward-split.ts';
-import { findRoutingSlot, maySplitCommands } from '../forwarding/shard-slots.ts';
+import { findRoutingSlot, getKeySlot, maySplitCommands } from '../forwarding/shard-slots.ts';
 import { forwardScript } from '../peers/script-envelope.ts';
 import { locateKeysInReply } from '../protocol/namespaced-reply.ts';
 import { getSplitRule } from '../protocol/split-command.ts';
@@ -30,14 +29,11 @@ import { usesStringValues } from '../protocol/compressed-arguments.ts';
 import { isKeyAllowed } from './gate.ts';
 import { hasOnlyPlainKeys, prefixKeys } from './prefix-command.ts';
 import { needsWriteProbe } from './write-probe.ts';
-import { leavesDatabase } from './validate-command.ts';
+import { namesDatabase } from './validate-command.ts';
 
 const HANDLED_MODES = SLOW_PATH.NAMESPACE | SLOW_PATH.TRANSACTION;
 
-/**
- * Authorizes, prefixes and forwards a single-key command of a tenant or of a database other than 0. Returns `false` for
- * any other command.
- */
+/** Authorizes, prefixes and forwards a single-key command of a tenant. Returns `false` for any other command. */
 export function forwardPrefixed(
   client: Client,
   scanner: RequestScanner,
@@ -58,7 +54,7 @@ export function forwardPrefixed(
   keys.add(1);
   const block = prefixKeys(span, scanner, keys, session.keyPrefixBytes, loop.arena.blocks);
   const keyEnd = block.end - (span.end - end);
-  const target = slots[keySlot(block.bytes, keyEnd - keyBytes, keyEnd)]!;
+  const target = slots[getKeySlot(session, block.bytes, keyEnd - keyBytes, keyEnd)]!;
   if (target >= 0) {
     session.lastCommand = id;
     client.meter.count(id);
@@ -81,8 +77,7 @@ export function forwardKeyCommand(
   if ((session.slowPath & ~HANDLED_MODES) !== 0 || context.compression !== null) return false;
   if (id < 0 || singleKeyIndex(id) === 0 || !isForwarded(id) || slots !== table.slots) return false;
   if (locateKeysInReply(id, session.keyPrefix) !== null) return false;
-  if (leavesDatabase(client, id, scanner, bytes) || findKeys(id, bytes, scanner, keys) <= 0)
-    return false;
+  if (namesDatabase(id, scanner, bytes) || findKeys(id, bytes, scanner, keys) <= 0) return false;
   session.lastCommand = id;
   const slot = findRoutingSlot(client, id, scanner, bytes);
   if (session.transaction !== null) return queueInSlot(client, session.transaction, span, id, slot);

@@ -6,7 +6,6 @@ import {
   COMMAND_ID,
   type CommandFrame,
   FAMILY,
-  integerArgument,
   isArityOk,
   type KeyPositions,
   locateKeys,
@@ -14,26 +13,17 @@ import {
 } from '@undermoon/commands';
 import { encodeCommand } from '@undermoon/resp';
 import { SUBSCRIPTIONS } from '../commands/pubsub/pubsub-commands.ts';
-import { type DatabaseOptions, isDatabase, getKeyPrefix } from '../protocol/key-namespace.ts';
 import { type DiscoveredCommand, findDiscoveredKeys } from '../protocol/discovered-command.ts';
 import { type Block, type BlockPool, LINE_BYTES_MAX } from '../protocol/block-pool.ts';
 import type { Span } from '../request/client.ts';
 import type { Tenant } from '../protocol/tenant.ts';
 
-/** The namespace of a command's database and tenant. `keys` is scratch space. */
-interface Namespace {
-  readonly prefix: string;
-  readonly tenant: Tenant | null;
-  readonly options: DatabaseOptions;
-  readonly keys: KeyPositions;
-}
-
 const BULK_MARKER = 0x24;
 
-/** Checks whether `prefixKeys` is enough for a command, because it has no patterns, channels or database option. */
+/** Checks whether `prefixKeys` is enough for a command, because it has no patterns or channels. */
 export function hasOnlyPlainKeys(id: number): boolean {
-  const hasOptions = id === COMMAND_ID.COPY || id === COMMAND_ID.SORT || id === COMMAND_ID.SORT_RO;
-  return COMMAND_FAMILY[id] === FAMILY.KEYS && !hasOptions;
+  const hasPatterns = id === COMMAND_ID.SORT || id === COMMAND_ID.SORT_RO;
+  return COMMAND_FAMILY[id] === FAMILY.KEYS && !hasPatterns;
 }
 
 /** Copies a command, with the prefix in front of each of its `keys`, which must be in ascending order. */
@@ -59,27 +49,25 @@ export function prefixKeys(
   return out;
 }
 
-/** Adds the prefixes to the keys, channels and patterns of a command. Returns `null` if no change is needed. */
+/** Adds a tenant's prefixes to the keys, channels and patterns of a command. Returns `null` if no change is needed. */
 export function prefixCommand(
   id: number,
   bytes: Buffer,
   frame: CommandFrame,
-  namespace: Namespace,
+  tenant: Tenant,
+  keys: KeyPositions,
 ): Buffer | null {
-  const { prefix, tenant, options, keys } = namespace;
-  if (tenant !== null && COMMAND_FAMILY[id] === FAMILY.CHANNELS) {
+  const prefix = tenant.keyPrefix;
+  if (COMMAND_FAMILY[id] === FAMILY.CHANNELS) {
     return prefixChannels(id, getArgViews(frame, bytes), tenant);
   }
   if (id === COMMAND_ID.SCAN) return prefixScan(bytes, frame, prefix);
-  if (id === COMMAND_ID.DEBUG) return prefixDebug(getArgViews(frame, bytes), prefix);
   const isPattern = id === COMMAND_ID.KEYS && isArityOk(id, frame.argc);
   if (!isPattern && COMMAND_FAMILY[id] !== FAMILY.KEYS) return null;
   const keyCount = isPattern ? 1 : locateKeys(id, bytes, frame, keys);
   if (keyCount <= 0) return null;
   const indexes = isPattern ? [1] : [...keys.indexes.subarray(0, keyCount)];
   const args = getArgViews(frame, bytes);
-  if (id === COMMAND_ID.COPY)
-    return prefixCopy(args, parseCopyDatabase(bytes, frame, options), namespace);
   if (id === COMMAND_ID.SORT || id === COMMAND_ID.SORT_RO) {
     const patterns = findOptionValues(['BY', 'GET'], ['STORE'], bytes, frame);
     // Patterns without '*' name no key; '#' stands for the element itself.
@@ -108,7 +96,8 @@ export function prefixDiscoveredCommand(
   command: DiscoveredCommand,
   bytes: Buffer,
   frame: CommandFrame,
-  { prefix, keys }: Pick<Namespace, 'prefix' | 'keys'>,
+  prefix: string,
+  keys: KeyPositions,
 ): Buffer | null {
   if (findDiscoveredKeys(command, bytes, frame, keys) <= 0) return null;
   const args = getArgViews(frame, bytes);
@@ -125,15 +114,7 @@ function prefixChannels(id: number, args: readonly Buffer[], tenant: Tenant): Bu
   );
 }
 
-/** Prefixes the keys of the DEBUG subcommands that inspect them, which have no key specification. */
-function prefixDebug(args: readonly Buffer[], prefix: string): Buffer | null {
-  const name = String(args[1]).toLowerCase();
-  if (!/^(?:object|sdslen|listpack|quicklist|htstats-key|digest-value)$/.test(name)) return null;
-  const last = name === 'digest-value' ? args.length : 2;
-  return encodeCommand(args.map((arg, i) => (i > 1 && i <= last ? withPrefix(prefix, arg) : arg)));
-}
-
-/** Restricts SCAN to the keys of one database. */
+/** Restricts SCAN to the keys of one tenant. */
 function prefixScan(bytes: Buffer, frame: CommandFrame, prefix: string): Buffer | null {
   if (!isArityOk(COMMAND_ID.SCAN, frame.argc)) return null;
   const args = getArgViews(frame, bytes);
@@ -141,41 +122,6 @@ function prefixScan(bytes: Buffer, frame: CommandFrame, prefix: string): Buffer 
   for (const index of patterns) args[index] = withPrefix(prefix, args[index]);
   // If MATCH is given more than once, the last one wins.
   return encodeCommand([...args.slice(0, 2), 'MATCH', `${prefix}*`, ...args.slice(2)]);
-}
-
-/** Rewrites COPY for the destination `database`, or for the client's own if that is `null`. */
-function prefixCopy(
-  args: readonly Buffer[],
-  database: number | null,
-  { prefix, tenant, options }: Namespace,
-): Buffer {
-  const [name = '', source, destination, ...rest] = args;
-  const target = database === null ? prefix : getKeyPrefix(database, tenant, options);
-  const isReplacing = rest.some((arg) => /^replace$/i.test(arg.toString('latin1')));
-  return encodeCommand([
-    name,
-    withPrefix(prefix, source),
-    withPrefix(target, destination),
-    // Drop the DB option, since the servers have no such database.
-    ...(database === null ? rest : isReplacing ? ['REPLACE'] : []),
-  ]);
-}
-
-/** Returns the DB option of COPY, or `null` if it is absent or the arguments are invalid, which is reported later. */
-function parseCopyDatabase(
-  bytes: Buffer,
-  frame: CommandFrame,
-  options: DatabaseOptions,
-): number | null {
-  let database: number | null = null;
-  for (let i = 3; i < frame.argc; i++) {
-    if (argumentIs('REPLACE', bytes, frame, i)) continue;
-    if (!argumentIs('DB', bytes, frame, i) || i + 1 === frame.argc) return null;
-    i++;
-    database = integerArgument(bytes, frame, i);
-    if (!isDatabase(database, options)) return null;
-  }
-  return database;
 }
 
 /**

@@ -8,7 +8,7 @@ import {
   resolveSubcommand,
 } from '@undermoon/commands';
 import { FAMILIES } from './command-families.ts';
-import { getReplyTransform, hasNamespace } from './databases.ts';
+import { getReplyTransform } from './databases.ts';
 import { authorize, reauthorize } from './gate.ts';
 import type { CommandRunner } from '../commands/transactions/peer-transaction.ts';
 import type { RequestScanner } from '@undermoon/resp';
@@ -29,9 +29,9 @@ import { waitsForReplicaReads } from '../forwarding/replica-reads.ts';
 /** Runs any command that the fast path did not handle, applying checks in the same order as Redis. */
 export function handleSlowPath(client: Client, scanner: RequestScanner, span: Span): Progress {
   // Outside a transaction, internal keys are removed where the replies of the servers are merged.
-  const mayListKeys = client.session.transaction !== null && !seesInternalKeys(client);
-  const change =
-    hasNamespace(client) || mayListKeys ? getReplyTransform(client, scanner, span) : null;
+  const { transaction, database, tenant } = client.session;
+  const mayListKeys = transaction !== null && database === 0 && !seesInternalKeys(client);
+  const change = tenant !== null || mayListKeys ? getReplyTransform(client, scanner, span) : null;
   const isSkipped = (client.session.slowPath & SLOW_PATH.SKIP) !== 0;
   if (change === null || isSkipped) return runWithCaching(client, scanner, span);
   return runWithTransform(client, scanner, span, change);

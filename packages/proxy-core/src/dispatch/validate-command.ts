@@ -24,6 +24,7 @@ import {
 import { needsLookup } from '../forwarding/discovered-lookup.ts';
 import type { Client } from '../request/context.ts';
 import { isInCluster } from '../request/routes.ts';
+import { isForDatabaseSlot } from '../commands/fan-out/server-commands.ts';
 import { abandon, maySplit } from '../commands/transactions/transaction-commands.ts';
 
 /** Commands that Redis rejects when cluster mode is disabled. */
@@ -44,14 +45,9 @@ const COPY_WITH_DATABASE = errorReply(
   formatUnsupportedError('COPY with DB', 'it serves one database of its upstream; omit DB'),
 );
 
-/** Checks for COPY with DB while the upstream's database is not 0. Even `DB 0` would then write to another database. */
-export function leavesDatabase(
-  { context }: Client,
-  id: number,
-  scanner: RequestScanner,
-  bytes: Buffer,
-): boolean {
-  if (id !== COMMAND_ID.COPY || (context.options.upstream?.database ?? 0) === 0) return false;
+/** Checks for COPY with DB. A server would not look for the database where the client means it. */
+export function namesDatabase(id: number, scanner: RequestScanner, bytes: Buffer): boolean {
+  if (id !== COMMAND_ID.COPY) return false;
   for (let i = 3; i < scanner.argc; i++) if (argumentIs('DB', bytes, scanner, i)) return true;
   return false;
 }
@@ -77,10 +73,11 @@ export function validateCommand(
   if (transaction !== null && hasFlag(id, COMMAND_FLAG.NO_MULTI)) return REPLY_NOT_IN_MULTI;
   if (IN_CLUSTERS_ONLY.has(container) && !isInCluster(client)) return NO_CLUSTER;
   if (id === COMMAND_ID.DEBUG && !client.context.options.enableDebugCommand) return DEBUG_DENIED;
-  if (leavesDatabase(client, id, scanner, bytes)) return COPY_WITH_DATABASE;
   const { context } = client;
-  const isForAll = transaction !== null && isFannedOut(id) && context.servers.length > 1;
-  if (isForAll && !maySplit(context)) {
+  if ((context.options.upstream?.database ?? 0) !== 0 && namesDatabase(id, scanner, bytes))
+    return COPY_WITH_DATABASE;
+  const isForAll = transaction !== null && isFannedOut(id) && !isForDatabaseSlot(client, id);
+  if (isForAll && context.servers.length > 1 && !maySplit(context)) {
     return errorReply(
       formatUnsupportedError(`${commandName(id)} in MULTI`, 'it runs on all servers'),
     );

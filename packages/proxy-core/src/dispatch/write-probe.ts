@@ -1,9 +1,9 @@
 import { COMMAND_FLAG, hasFlag } from '@undermoon/commands';
 import { type RequestScanner } from '@undermoon/resp';
-import { keySlot } from '@undermoon/slots';
 import type { Transaction } from '../session/transaction.ts';
 import type { BackendGroup } from '../backend/backend-pool.ts';
 import { sendTextCommand } from '../backend/reply-text.ts';
+import { getKeySlot } from '../forwarding/shard-slots.ts';
 import type { Progress, Span } from '../request/client.ts';
 import type { Client } from '../request/context.ts';
 import { rejectCommand } from './validate-command.ts';
@@ -38,9 +38,11 @@ export function checkServerAcceptsWrites(
   for (let i = 0; i < keys.count; i++) {
     const argIndex = keys.indexes[i] ?? 0;
     const [start = 0, end = 0] = [scanner.argStart[argIndex], scanner.argEnd[argIndex]];
-    const group = groups[table.slots[keySlot(bytes, start, end)] ?? -1];
+    const group = groups[table.slots[getKeySlot(session, bytes, start, end)] ?? -1];
     if (group === undefined || !needsWriteProbe(client, id, group)) continue;
-    if (probeWrites(client, transaction, group, bytes.subarray(start, end))) return 'parked';
+    // The probe runs in database 0, where the number of a database is a key in its slot.
+    const key = session.database === 0 ? bytes.subarray(start, end) : `${session.database}`;
+    if (probeWrites(client, transaction, group, key)) return 'parked';
   }
   return null;
 }
@@ -58,7 +60,7 @@ function probeWrites(
   client: Client,
   transaction: Transaction,
   group: BackendGroup,
-  key: Buffer,
+  key: Buffer | string,
 ): boolean {
   const { dedicated, loop, clock } = client.context;
   let isProbing = false;

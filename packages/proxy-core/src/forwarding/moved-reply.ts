@@ -1,6 +1,5 @@
 import { getAddressPort } from '@undermoon/cluster-meta';
 import { isScript, SLOT_NONE, SLOTS_DIFFER } from '@undermoon/commands';
-import { parseDatabaseList } from '../protocol/key-namespace.ts';
 import {
   movedReply,
   REPLY_SLOT_DOWN,
@@ -82,10 +81,9 @@ export function checkKeysServed(
   return checkCommandSlot(client, slot, isForMaster) ?? checkSameShard(client, id, slot);
 }
 
-/** Cold path: a library's script chooses its own key names, so its users need a single-slot database. */
+/** Cold path: a library's script chooses its own key names, so its users need a database that is not sharded. */
 function getCrossSlotHint({ context }: Client, id: number): Buffer {
-  const [database] = parseDatabaseList(context.options.databasesInOneSlot ?? '');
-  if (database === undefined || !isScript(id)) return REPLY_CROSSSLOT_WITH_HINT;
+  if (context.options.databases === 1 || !isScript(id)) return REPLY_CROSSSLOT_WITH_HINT;
   const error = REPLY_CROSSSLOT_WITH_HINT.toString('latin1').slice(1).trimEnd();
-  return errorReply(`${error}, or a single-slot database: redis://host:port/${database}`);
+  return errorReply(`${error}, or a single-slot database: redis://host:port/1`);
 }

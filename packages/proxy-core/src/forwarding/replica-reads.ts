@@ -2,13 +2,13 @@
 //
 // Invariant: while a client has a read in flight on a replica, it has only reads in flight. So in a pipeline, a read
 // neither misses an earlier write nor sees a later one, and it can always be repeated on the master.
-import { COMMAND_FLAG, COMMAND_ID, hasFlag, isScript } from '@undermoon/commands';
+import { COMMAND_FLAG, COMMAND_ID, hasFlag, isFannedOut, isScript } from '@undermoon/commands';
 import type { BackendGroup } from '../backend/backend-pool.ts';
 import type { Client } from '../request/context.ts';
 import { SLOW_PATH } from '../session/session.ts';
 import { waitsForReplies } from './command-order.ts';
 
-/** Cursors and access times are valid on one server only. */
+/** Cursors and access times are valid on one server only. Commands on a whole database use masters too. */
 const MASTER_READS: ReadonlySet<number> = new Set([
   COMMAND_ID.HSCAN,
   COMMAND_ID.SSCAN,
@@ -45,6 +45,6 @@ export function findReadReplica(client: Client, master: BackendGroup): BackendGr
 function isReplicaRead({ session, watching, tracking }: Client, id: number): boolean {
   if (id < 0 || session.transaction !== null || watching !== null || tracking !== null)
     return false;
-  if (isScript(id) || hasFlag(id, COMMAND_FLAG.BLOCKING)) return false;
+  if (isScript(id) || isFannedOut(id) || hasFlag(id, COMMAND_FLAG.BLOCKING)) return false;
   return hasFlag(id, COMMAND_FLAG.READONLY) && !MASTER_READS.has(id);
 }

@@ -1,4 +1,10 @@
-import { COMMAND_ID, findCommonSlot, SLOT_NONE, SLOTS_DIFFER } from '@undermoon/commands';
+import {
+  COMMAND_ID,
+  findCommonSlot,
+  isDedicated,
+  SLOT_NONE,
+  SLOTS_DIFFER,
+} from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
 import { keySlot } from '@undermoon/slots';
 import { getSplitRule } from '../protocol/split-command.ts';
@@ -6,6 +12,7 @@ import { REPLY_CROSS_SHARD_TRANSACTION } from '../protocol/replies.ts';
 import { SLOT_BLOCKED, SLOT_UNCOVERED } from '../routing/routing-table.ts';
 import type { Client, ProxyContext } from '../request/context.ts';
 import type { Routes } from '../request/routes.ts';
+import type { Session } from '../session/session.ts';
 import { isPeerProxy } from './escaped-errors.ts';
 import { getBackendKind, getServerKind } from '../routing/backend-kind.ts';
 
@@ -16,6 +23,16 @@ import { getBackendKind, getServerKind } from '../routing/backend-kind.ts';
 export function isForShard({ context, session }: Client, id: number): boolean {
   if (session.transaction !== null) return session.transaction.scope === 'shard';
   return context.isStandalone && id === COMMAND_ID.WATCH;
+}
+
+/** Returns the slot of the key `bytes[start, end)` in the session's database. */
+export function getKeySlot(
+  { databaseSlot }: Session,
+  bytes: Buffer,
+  start: number,
+  end: number,
+): number {
+  return databaseSlot === SLOT_NONE ? keySlot(bytes, start, end) : databaseSlot;
 }
 
 /** Returns the slot that routes a command with keys in `slot`. A single upstream server takes keys of any slots. */
@@ -35,6 +52,9 @@ export function findRoutingSlot(
 ): number {
   const { context, session } = client;
   const { keys, slots, table } = context;
+  // WAIT and WAITAOF concern the writes to all databases.
+  if (session.database !== 0)
+    return keys.count === 0 && isDedicated(id) ? SLOT_NONE : session.databaseSlot;
   let slot = toRoutingSlot(context, findCommonSlot(bytes, scanner, keys));
   if (slot !== SLOTS_DIFFER || !isPeerProxy(client)) return slot;
   if (session.transaction !== null || getSplitRule(id) === null) return slot;
@@ -53,7 +73,7 @@ export function maySplitCommands(client: Client): boolean {
   return client.context.splitBy !== null && !isPeerProxy(client);
 }
 
-/** Returns the slots of the keys in `context.keys`. */
+/** Returns the slots of the keys in `context.keys`, which are in database 0. */
 export function getKeySlots(
   { keys }: ProxyContext,
   { argStart, argEnd }: RequestScanner,

@@ -475,14 +475,7 @@ export const PROXY_OPTIONS = {
     min: 1,
     max: 10_000,
     unit: 'databases',
-    doc: 'Number of databases that clients of the standalone port can `SELECT`, numbered from 0. Must be the same on all proxies of a cluster.',
-  },
-  databasesInOneSlot: {
-    type: 'string',
-    group: 'Databases',
-    default: null,
-    unset: 'databases 1 to 15',
-    doc: 'Databases, such as `1,2`, that keep all their keys in one slot, so that scripts and transactions can combine any of them. If empty, all databases are sharded. Adding or removing a database later makes it appear empty. Must be the same on all proxies of a cluster.',
+    doc: 'Number of databases that clients of the standalone port can `SELECT`, numbered from 0. Must be the same on all proxies of a cluster, whose Redis servers need one more if it is above 15.',
   },
   redirectTimeoutMs: {
     type: 'int',

@@ -16,7 +16,6 @@ import type { SlowLogSettings } from '../stats/slow-log.ts';
 import { ProxyError } from '../errors.ts';
 import type { ProxyPlugin } from '../plugins/api/plugin.ts';
 import { type PluginSource, resolvePluginOption } from '../plugins/load-plugins.ts';
-import { parseDatabaseList, type DatabaseOptions, isDatabase } from '../protocol/key-namespace.ts';
 import {
   checkControlPassword,
   checkProtectedMode,
@@ -153,11 +152,11 @@ const OTHER_OPTIONS = {
 type WithDefaults<T> = { readonly [K in keyof T]-?: Exclude<T[K], undefined> };
 
 /** The options with every default filled in. */
-export type ProxyOptions = Omit<TableOptions, 'backendConnNumLarge' | keyof DatabaseOptions> &
-  DatabaseOptions &
+export type ProxyOptions = Omit<TableOptions, 'backendConnNumLarge' | 'databases'> &
   Readonly<typeof INTERNAL_LIMITS> &
   WithDefaults<ProxyRuntimeOptions> &
   ResolvedLoginOptions & {
+    readonly databases: number;
     /** False if the `address` option is `null`. `address` is then only the name that the proxy gives itself. */
     readonly hasMainPort: boolean;
     readonly forcesSlowPath: boolean;
@@ -227,7 +226,7 @@ export function resolveOptions<Data>(input: ProxyServerOptions<Data>): ProxyOpti
     ...table,
     ...validator.resolveIntegers('internalLimits', INTERNAL_LIMITS, input.internalLimits),
     ...logins,
-    ...resolveDatabases(table),
+    databases: resolveDatabases(table),
     hasMainPort: input.address !== null,
     forcesSlowPath: input.forcesSlowPath === true,
     backendConnNumLarge: backendConnNumLarge ?? 6 * backendConnNum,
@@ -271,17 +270,19 @@ function resolveLimits(input: Partial<RespLimits>, queryBufferBytesMax: number):
   return validator.resolveIntegers('limits', { ...DEFAULT_RESP_LIMITS, arrayLengthMax }, input, 1);
 }
 
-function resolveDatabases(table: TableOptions): DatabaseOptions {
-  const databases = table.databases ?? (table.standaloneAddress === null ? 1 : DEFAULT_DATABASES);
-  // The default does not depend on whether `databases` is set, because a change would hide a database's keys.
-  const length = Math.min(databases, DEFAULT_DATABASES) - 1;
-  const databasesInOneSlot =
-    table.databasesInOneSlot ?? Array.from({ length }, (_, i) => i + 1).join(',');
-  const options = { databases, databasesInOneSlot };
-  const isValid = (index: number): boolean => Number.isInteger(index) && isDatabase(index, options);
-  if (parseDatabaseList(databasesInOneSlot).every((index) => index > 0 && isValid(index)))
-    return options;
-  throw invalid('databasesInOneSlot', `expected numbers from 1 to ${databases - 1}, such as 1,2`);
+function resolveDatabases({
+  databases,
+  standaloneAddress,
+  upstream,
+}: TableOptions & { readonly upstream: Upstream | null }): number {
+  // The other databases of an upstream may belong to other applications.
+  if (databases === null)
+    return standaloneAddress === null || upstream !== null ? 1 : DEFAULT_DATABASES;
+  if (databases === 1 || (upstream?.database ?? 0) === 0) return databases;
+  throw invalid(
+    'databases',
+    'clients select the databases of the upstream, so remove the database from its URL',
+  );
 }
 
 /** Lists the configured limits by setting name, for INFO. */

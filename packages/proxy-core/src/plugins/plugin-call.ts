@@ -206,8 +206,8 @@ export class PluginCall implements ReplyObserver {
   }
 
   #createCalls(): ServerCalls {
-    const { principal, database, databasePrefix, protocol, port, lane } = this.#connection.session;
-    const caller = { principal, database, databasePrefix, protocol, port, lane };
+    const { principal, database, protocol, port, lane } = this.#connection.session;
+    const caller = { principal, database, protocol, port, lane };
     // Calls use another connection, but must see the client's earlier writes.
     const prepare = (): Promise<void> | null => {
       if (this.#connection.pluginCall !== this) return null;

@@ -6,10 +6,7 @@ import { encodeArguments, encodeValue, isRecord, markHandled, ReplyError } from 
 import { restoreTypes } from './reply-types.ts';
 
 /** The state of a client that a plugin's commands inherit. */
-export type Caller = Pick<
-  Session,
-  'principal' | 'database' | 'databasePrefix' | 'protocol' | 'port' | 'lane'
->;
+export type Caller = Pick<Session, 'principal' | 'database' | 'protocol' | 'port' | 'lane'>;
 
 /** Sends an encoded command, and resolves with its encoded reply. */
 export type SendRequest = (request: Buffer) => Promise<Buffer>;

@@ -59,5 +59,5 @@ function createCaller(): Caller {
   const grant = parseGrant({ rules: '~* &* +@all' }, 1);
   assert(grant.ok);
   const principal = createGrantedPrincipal(grant.value);
-  return { principal, database: 0, databasePrefix: '', protocol: 2, port: 'cluster', lane: 0 };
+  return { principal, database: 0, protocol: 2, port: 'cluster', lane: 0 };
 }

@@ -2,8 +2,7 @@ import { Buffer } from 'node:buffer';
 import { COMMAND_ID, COMMAND_NAMES } from '@undermoon/commands';
 import { scanReply } from '@undermoon/resp';
 import { getBulkPayload, isError, splitElements } from './replies.ts';
-import { isInNamespace, NAMESPACE_PREFIX } from './key-namespace.ts';
-import { isReservedKey } from './reserved-names.ts';
+import { isReservedKey, startsWith } from './reserved-names.ts';
 
 /**
  * Where a reply contains key names:
@@ -43,7 +42,7 @@ export function locateKeysInReply(id: number, prefix: string): KeysInReply | nul
   return prefix === '' && where !== 'list' && where !== 'page' ? null : where;
 }
 
-/** Strips the database prefix from the keys in a reply, and removes internal keys and those of other databases from key lists. */
+/** Strips a tenant's prefix from the keys in a reply, and removes internal keys and those of other tenants from key lists. */
 export function stripReplyPrefix(reply: Buffer, where: KeysInReply, prefix: string): Buffer {
   if (isError(reply)) return stripErrorPrefix(reply, prefix);
   switch (where) {
@@ -85,7 +84,7 @@ export function stripExecReplyPrefix(
 export function stripKeyPrefix(reply: Buffer, prefix: string): Buffer {
   if (prefix === '' || reply[0] !== BULK) return reply;
   const text = getBulkPayload(reply);
-  if (!isInNamespace(text, prefix)) return reply;
+  if (!startsWith(prefix, text, 0, text.length)) return reply;
   const rest = text.subarray(prefix.length);
   return Buffer.concat([Buffer.from(`$${rest.length}\r\n`), rest, Buffer.from('\r\n')]);
 }
@@ -114,9 +113,8 @@ function stripAllPrefixes(reply: Buffer, prefix: string): Buffer {
 
 function stripErrorPrefix(error: Buffer, prefix: string): Buffer {
   if (prefix === '') return error;
-  // A tenant's prefix could also be part of an ordinary word. Servers quote key names.
-  const quote = prefix.startsWith(NAMESPACE_PREFIX) ? '' : "'";
-  return Buffer.from(error.toString('latin1').replaceAll(quote + prefix, quote), 'latin1');
+  // The prefix could also be part of an ordinary word. Servers quote key names.
+  return Buffer.from(error.toString('latin1').replaceAll(`'${prefix}`, "'"), 'latin1');
 }
 
 function mapElements(reply: Buffer, change: (element: Buffer, i: number) => Buffer): Buffer {
@@ -127,7 +125,9 @@ function mapElements(reply: Buffer, change: (element: Buffer, i: number) => Buff
 function filterKeys(reply: Buffer, prefix: string): Buffer {
   const keys = splitElements(reply).filter((key) => {
     const name = getBulkPayload(key);
-    return prefix === '' ? !isReservedKey(name, 0, name.length) : isInNamespace(name, prefix);
+    return prefix === ''
+      ? !isReservedKey(name, 0, name.length)
+      : startsWith(prefix, name, 0, name.length);
   });
   const own = keys.map((key) => stripKeyPrefix(key, prefix));
   return Buffer.concat([Buffer.from(`*${own.length}\r\n`), ...own]);

@@ -1,6 +1,6 @@
 import { MARK_CHANNEL_PREFIX } from '@undermoon/migration';
 
-/** The prefix of all keys that proxies create: emulated databases, temporary keys and migration state. */
+/** The prefix of all keys that proxies create: temporary keys and migration state. It is reserved in every database. */
 export const RESERVED_KEY_PREFIX = 'undermoon:';
 /** The prefix of the channels that mark positions in a replication stream. */
 export const RESERVED_CHANNEL_PREFIX: string = MARK_CHANNEL_PREFIX;

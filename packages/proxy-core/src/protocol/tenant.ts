@@ -1,4 +1,5 @@
 // A tenant is a pair of prefixes. Its clients use names without them, and the servers store names with them.
+import { RESERVED_KEY_PREFIX } from './reserved-names.ts';
 
 /** The prefixes of a tenant. `findPrefixError` accepts both, so neither is special in a pattern or an ACL rule. */
 export interface Tenant {
@@ -31,6 +32,12 @@ export function findPrefixError(prefix: string, segments: number): string | null
 
 export function isSameTenant(a: Tenant | null, b: Tenant | null): boolean {
   return a?.keyPrefix === b?.keyPrefix && a?.channelPrefix === b?.channelPrefix;
+}
+
+/** Returns the name that a client uses for a stored key, or `null` if the key is internal or not the tenant's. */
+export function toClientKey(tenant: Tenant | null, stored: string): string | null {
+  if (tenant === null) return stored.startsWith(RESERVED_KEY_PREFIX) ? null : stored;
+  return stored.startsWith(tenant.keyPrefix) ? stored.slice(tenant.keyPrefix.length) : null;
 }
 
 /** Removes a tenant's prefix from one of its channels or patterns. Without a tenant, the name is unchanged. */

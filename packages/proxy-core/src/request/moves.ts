@@ -1,6 +1,6 @@
 import type { Buffer } from 'node:buffer';
 
-/** Data on its way from one slot to another. Keys include the prefixes of their database and tenant. */
+/** Data on its way from one slot of database 0 to another. Keys include the prefix of their tenant. */
 export interface Move {
   /** What is moved: a list's element, a set's member, a key's value, or a copy that can simply be deleted. */
   readonly kind: 'element' | 'member' | 'value' | 'copy';

@@ -59,7 +59,7 @@ export function createInitialContext(
     | 'sharedConnectionCount'
     | 'replyTimeout'
   >,
-): Omit<ProxyContext, 'getContext' | 'moves'> {
+): Omit<ProxyContext, 'getContext' | 'moves' | 'createInternalClient'> {
   const { options } = parts;
   const { plugins = new PluginHost([], options) } = parts;
   const customCommands = Array.from(plugins.commands.values(), ({ info }) => info);

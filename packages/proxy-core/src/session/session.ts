@@ -1,5 +1,7 @@
 import { Buffer } from 'node:buffer';
 import type { AclUser } from '@undermoon/acl';
+import { SLOT_NONE } from '@undermoon/commands';
+import { getDatabaseSlot } from '@undermoon/slots';
 import { compileRules } from '../auth/grant.ts';
 import {
   type AuthOptions,
@@ -36,7 +38,7 @@ export const SLOW_PATH = {
   READONLY: 64,
   /** CLIENT CACHING was sent for the next command. */
   CACHING: 128,
-  /** Keys are prefixed, for a tenant or a database other than 0. */
+  /** Keys are prefixed for a tenant. */
   NAMESPACE: 256,
   /** Maintenance notifications are deferred until the next command. */
   NOTIFICATIONS: 512,
@@ -91,9 +93,9 @@ export class Session {
   isStateful = false;
   /** The selected database. */
   database = 0;
-  /** The key prefix of the selected database. See `key-namespace.ts`. */
-  databasePrefix = '';
-  /** The prefix of the database, followed by that of the tenant. */
+  /** The slot of all commands in the selected database, or `SLOT_NONE` in database 0, which is sharded by key. */
+  databaseSlot: number = SLOT_NONE;
+  /** The key prefix of the tenant, or the empty string. */
   keyPrefix = '';
   keyPrefixBytes: Buffer = NO_PREFIX;
   /** Set by `logIn`. A tenant always has an `acl`. */
@@ -195,8 +197,7 @@ export class Session {
     const { grant } = this.#principal;
     this.isSystemUser = hasPermissions(this.#principal, PERMISSION.INTERNAL);
     this.data = grant?.data;
-    this.tenant = grant?.tenant ?? null;
-    this.select(this.database, this.databasePrefix);
+    this.#useTenant(grant?.tenant ?? null);
     const granted = rules === null ? (user?.acl ?? null) : compileRules(rules);
     const acl = granted?.isUnrestricted === true && this.tenant === null ? null : granted;
     if (this.transaction !== null && acl !== this.acl) this.transaction.hasChangedRules = true;
@@ -272,14 +273,17 @@ export class Session {
     return (this.slowPath & SLOW_PATH.SUBSCRIBER) !== 0;
   }
 
-  /** Selects a database and its key prefix. */
-  select(database: number, databasePrefix: string): void {
+  select(database: number): void {
     // Clients select their configured database before they ask for maintenance notifications, except for redis-py.
     const isConfigured = this.moving === 'off' || this.libraryName.startsWith('redis-py');
     if (database !== this.database && !isConfigured) this.isStateful = true;
     this.database = database;
-    this.databasePrefix = databasePrefix;
-    this.keyPrefix = databasePrefix + (this.tenant?.keyPrefix ?? '');
+    this.databaseSlot = database === 0 ? SLOT_NONE : getDatabaseSlot(database);
+  }
+
+  #useTenant(tenant: Tenant | null): void {
+    this.tenant = tenant;
+    this.keyPrefix = tenant?.keyPrefix ?? '';
     this.keyPrefixBytes =
       this.keyPrefix === ''
         ? NO_PREFIX
@@ -291,7 +295,7 @@ export class Session {
   /** Restores the state of a new connection, for RESET. The caller must end the subscriptions first. */
   reset(): void {
     this.endTransaction();
-    this.select(0, '');
+    this.select(0);
     this.protocol = 2;
     const name = this.#certificateName;
     this.#logInImplicitly(

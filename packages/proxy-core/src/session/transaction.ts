@@ -20,6 +20,8 @@ export interface QueuedLocal {
   /** The command name and its arguments. */
   readonly args: readonly Buffer[];
   readonly reply: QueuedReply;
+  /** Set if it completes the forwarded command at the same position, whose reply it replaces only with an error. */
+  readonly isCompletion?: boolean;
 }
 
 /** The reply to return at EXEC, a function that produces it, or `null` to execute the built-in command. */
@@ -222,6 +224,12 @@ export class Transaction {
     this.locals.push({ index: this.count, args, reply });
     this.count++;
     return true;
+  }
+
+  /** Adds a step that the proxy runs for the forwarded command that was queued last, once the servers have replied. */
+  completeLocally(args: readonly Buffer[], reply: () => Promise<Buffer>): void {
+    if (!this.isAborted)
+      this.locals.push({ index: this.count - 1, args, reply, isCompletion: true });
   }
 
   #hasCapacity(size: number): boolean {

@@ -5,7 +5,6 @@ import type { SlowEntry } from '@undermoon/cluster-meta';
 import { PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
 import { getOrCreate } from '@undermoon/runtime';
 import { redactArguments } from '../auth/redaction.ts';
-import { NAMESPACE_PREFIX } from '../protocol/key-namespace.ts';
 import { truncateArguments } from '../protocol/truncate-argument.ts';
 
 /** Waits of each order of magnitude have their own memory, so that many short ones cannot evict a long one. */
@@ -129,8 +128,7 @@ function isRewritten(logged: readonly string[], sent: readonly string[], prefix:
   const [loggedName = '', sentName = ''] = [logged[0]?.toLowerCase(), sent[0]?.toLowerCase()];
   const isScript = SCRIPT.test(loggedName) && SCRIPT.test(sentName);
   if (!isScript && loggedName !== sentName) return false;
-  const hasPrefix = logged.some((arg) => arg.includes(prefix || NAMESPACE_PREFIX));
-  if (hasPrefix !== (prefix !== '')) return false;
+  if (!logged.some((arg) => arg.includes(prefix))) return false;
   const own = sent.map((arg) => getHead(arg, ''));
   const theirs = logged.map((arg) => getHead(arg, prefix));
   if (SPLIT_COMMAND.test(sentName)) return own.includes(theirs[1] ?? '', 1);
@@ -150,7 +148,7 @@ function mayHaveKey({ input, keyPrefix }: Wait, key: string): boolean {
 
 function getFirstKey([name = '', first = '', keyCount, key = '']: readonly string[]): string {
   if (!SCRIPT.test(name.toLowerCase())) return first;
-  return keyCount === '0' || key.startsWith(NAMESPACE_PREFIX) ? '' : key;
+  return keyCount === '0' ? '' : key;
 }
 
 function getHead(arg: string, prefix: string): string {

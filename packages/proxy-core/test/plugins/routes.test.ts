@@ -150,11 +150,7 @@ describe.each(['sync', 'async', 'wrapping'] as const)('a %s hook', (mode) => {
   });
 
   test('runs once for a command that is parked while its function is looked up', async () => {
-    const { proxy, seen, connect } = await start(
-      { databases: 2, databasesInOneSlot: '' },
-      {},
-      servers.slice(0, 1),
-    );
+    const { proxy, seen, connect } = await start({ databases: 2 }, {}, servers.slice(0, 1));
     const direct = await open(servers[0]!.address);
     const library = `#!lua name=lib\nredis.register_function('f', function() return 'secret' end)`;
     await direct.command('FUNCTION', 'LOAD', 'REPLACE', library);
@@ -188,11 +184,7 @@ describe.each(['sync', 'async', 'wrapping'] as const)('a %s hook', (mode) => {
   });
 
   test('sees keys without the prefix of the database', async () => {
-    const { proxy, seen, connect } = await start(
-      { databases: 2, databasesInOneSlot: '' },
-      {},
-      servers.slice(0, 1),
-    );
+    const { proxy, seen, connect } = await start({ databases: 2 }, {}, servers.slice(0, 1));
     const lines = ['select 1', 'set secret secret', 'del secret', 'get secret', 'randomkey'];
     const replies = await run(await connect(proxy.standaloneAddress), ...lines);
     expect(replies).toEqual(['OK', 'OK', 'DENIED', 'hidden', 'hidden']);

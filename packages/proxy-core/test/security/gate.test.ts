@@ -128,7 +128,6 @@ beforeAll(async () => {
     password: 'client',
     controlPassword: 'control-secret',
     databases: 4,
-    databasesInOneSlot: '',
     loginDelayMs: 0,
     threads: 2,
     onShutdown: () => undefined,

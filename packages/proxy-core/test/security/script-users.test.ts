@@ -65,7 +65,6 @@ async function startProxy(options: ProxyServerOptions = {}): Promise<ProxyServer
     standaloneAddress: '127.0.0.1:0',
     controlPassword: 'control-secret',
     databases: 4,
-    databasesInOneSlot: '',
     redirectTimeoutMs: 60_000,
     ...options,
   });

@@ -90,7 +90,6 @@ describe.each([
         standaloneAddress: '127.0.0.1:0',
         controlPassword: 'control-secret',
         databases: 4,
-        databasesInOneSlot: '',
       });
       await proxy.listen();
       await setCluster(proxy, [[redis.address, ALL_SLOTS]]);

@@ -42,7 +42,7 @@ function startUpstreamProxy(redis: RedisServer, options: ProxyServerOptions = {}
 
 async function startUpstream(): Promise<Deployment> {
   const redis = await startRedis({ args: EVENTS });
-  const proxy = await startUpstreamProxy(redis, { databases: 4, databasesInOneSlot: '' });
+  const proxy = await startUpstreamProxy(redis, { databases: 4 });
   return {
     redis: [redis],
     addresses: [proxy.address, proxy.address],
@@ -55,7 +55,6 @@ async function startCluster(): Promise<Deployment> {
     controlPassword: 'control-secret',
     authenticate: grantFromPassword,
     databases: 4,
-    databasesInOneSlot: '',
   };
   const pair = await startStandalonePair(options, EVENTS);
   return { ...pair, addresses: pair.proxies.map((proxy) => proxy.standaloneAddress ?? '') };

@@ -58,7 +58,6 @@ async function startPair(options: ProxyServerOptions = SECURE) {
       address: '127.0.0.1:0',
       standaloneAddress: '127.0.0.1:0',
       databases: 2,
-      databasesInOneSlot: '',
       ...options,
     }),
   );

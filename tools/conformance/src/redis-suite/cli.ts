@@ -66,8 +66,8 @@ const PAIRS: Readonly<Record<string, Pair>> = {
     startRedis: startPlainRedis,
     startPort: () =>
       shape
-        ? startShapedCluster(shape, 'standalone', { databases: 16, databases_in_one_slot: '' })
-        : startStandalonePort({ databases: 16, databasesInOneSlot: '' }),
+        ? startShapedCluster(shape, 'standalone', { databases: 16 })
+        : startStandalonePort({ databases: 16 }),
   },
   upstream: {
     flags: ['--singledb', ...FLAGS],

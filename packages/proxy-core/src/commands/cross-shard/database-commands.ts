@@ -1,11 +1,11 @@
-import assert from 'node:assert/strict';
+// FLUSHALL, and the commands on a whole database that have to be limited to a tenant.
 import { Buffer } from 'node:buffer';
 import { COMMAND_ID } from '@undermoon/commands';
 import { TAGGED_COMMANDS } from '@undermoon/migration';
 import { encodeCommand } from '@undermoon/resp';
-import { keySlot } from '@undermoon/slots';
+import { getDatabaseSlot } from '@undermoon/slots';
 import { groupBy, sleep } from '@undermoon/runtime';
-import { getKeyPrefix, isInNamespace, NAMESPACE_PREFIX } from '../../protocol/key-namespace.ts';
+import { getKeySlot } from '../../forwarding/shard-slots.ts';
 import { stripKeyPrefix } from '../../protocol/namespaced-reply.ts';
 import {
   getBulkPayload,
@@ -16,106 +16,106 @@ import {
 } from '../../protocol/replies.ts';
 import type { Client } from '../../request/context.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
+import { isInCluster } from '../../request/routes.ts';
 import { replyAsync, sendEachByKey } from '../fan-out/send-by-key.ts';
 import { planOnAll } from './fan-out-commands.ts';
-import {
-  hasValidFlushMode,
-  REPLY_COUNTING,
-  usesDatabaseScript,
-} from '../fan-out/server-commands.ts';
-import { PEER_USER } from '../../auth/principal.ts';
-import { REPLY_NEEDS_SCAN, TEMPORARY_PREFIXES } from '../../protocol/default-database.ts';
-import { startsWith } from '../../protocol/reserved-names.ts';
+import { hasValidFlushMode } from '../fan-out/server-commands.ts';
 import { fetchReplies } from '../fan-out/fan-out-call.ts';
+import { listDatabases, toClientInfo } from '../inspect/keyspace-info.ts';
 
 const KEYS_PER_PAGE = '1000';
 /** RANDOMKEY stops scanning once it has this many candidates. */
 const RANDOM_CANDIDATES = 100;
 const BLOCKED_RETRY_MS = 5;
-const COUNTING_RETRY_MS = 10;
-/** Kvrocks does not allow FLUSHDB in scripts, and a server may have disabled EVAL or KEYS. */
-const SCRIPT_REJECTED =
-  /not allowed from script|^-NOPERM |unknown (?:Redis )?command|can't run this command/i;
+const INFO_KEYSPACE = encodeCommand(['INFO', 'keyspace']);
 
-/** The emulations of database-wide commands that scan all servers. */
-const SCANS: ReadonlyMap<number, (client: Client) => Promise<Buffer>> = new Map([
+type Handler = (client: Client, args: readonly Buffer[]) => Promise<Buffer>;
+
+const HANDLERS: ReadonlyMap<number, Handler> = new Map<number, Handler>([
   [COMMAND_ID.DBSIZE, countKeys],
-  [COMMAND_ID.FLUSHALL, flushTenant],
-  [COMMAND_ID.FLUSHDB, flushDatabase],
+  [COMMAND_ID.FLUSHALL, flushAll],
+  [COMMAND_ID.FLUSHDB, (client, args) => flushDatabase(client, client, args)],
   [COMMAND_ID.RANDOMKEY, pickRandomKey],
 ]);
 
-/**
- * Runs DBSIZE, FLUSHDB, RANDOMKEY or a tenant's FLUSHALL. All databases share one keyspace on the servers, so these
- * cannot be forwarded as they are.
- */
-export function runInDatabase(client: Client, id: number, args: readonly Buffer[]): void {
-  const scan = SCANS.get(id);
-  if (scan === undefined || !hasValidFlushMode(args)) client.reply(REPLY_SYNTAX);
-  else if (!usesDatabaseScript(client)) replyAsync(client, scan(client));
-  else replyAsync(client, runScriptOrScan(client, id, args, scan));
+/** Runs FLUSHALL, or a tenant's DBSIZE, FLUSHDB or RANDOMKEY. */
+export function runDatabaseCommand(client: Client, id: number, args: readonly Buffer[]): void {
+  const handler = HANDLERS.get(id);
+  if (handler === undefined || !hasValidFlushMode(args)) client.reply(REPLY_SYNTAX);
+  else replyAsync(client, handler(client, args));
 }
 
-async function runScriptOrScan(
+/** Returns the FLUSHDB that does one database's share of FLUSHALL, which would also delete the bookkeeping database. */
+export function toFlushPart(args: readonly Buffer[]): readonly (string | Buffer)[] {
+  return [TAGGED_COMMANDS.flushAll, ...args.slice(1)];
+}
+
+async function flushAll(client: Client, args: readonly Buffer[]): Promise<Buffer> {
+  const reply = await flushDatabase(client, client, args);
+  return isError(reply) ? reply : flushOtherDatabases(client, args);
+}
+
+/** Runs the part of FLUSHALL that concerns other databases than the client's. */
+export async function flushOtherDatabases(
   client: Client,
-  id: number,
   args: readonly Buffer[],
-  scan: (client: Client) => Promise<Buffer>,
 ): Promise<Buffer> {
-  for (;;) {
-    const reply = await sendToAll(client, id, args);
-    // Another proxy waits and scans itself, because its connection is shared by many clients.
-    if (client.session.principal.user === PEER_USER) return reply;
-    const isRejected = isError(reply) && SCRIPT_REJECTED.test(reply.toString('latin1'));
-    if (isRejected || reply.equals(REPLY_NEEDS_SCAN)) return scan(client);
-    if (!reply.equals(REPLY_COUNTING) || client.isClosed) return reply;
-    await sleep(client.context.clock, COUNTING_RETRY_MS);
-  }
+  const { context, session } = client;
+  const { upstream, databases } = context.options;
+  if (upstream !== null && databases === 1) return REPLY_OK;
+  const used = await fetchUsedDatabases(client);
+  if (Buffer.isBuffer(used)) return used;
+  const others = [...used].filter(
+    (database) => database !== session.database && (upstream === null || database < databases),
+  );
+  const replies = await Promise.all(
+    others.map((database) => flushDatabase(client, context.createInternalClient(database), args)),
+  );
+  return replies.find((reply) => isError(reply)) ?? REPLY_OK;
+}
+
+/** Returns the databases that have keys, or an error reply. For a cluster client, only those that its node serves count. */
+async function fetchUsedDatabases(client: Client): Promise<ReadonlySet<number> | Buffer> {
+  const reader = client.context.createInternalClient(0);
+  await waitForHandover(reader);
+  const { context } = reader;
+  const { slots, peerStart } = context.table;
+  const isCovered = (target = -1): boolean =>
+    !isInCluster(client) || (target >= 0 && target < peerStart);
+  const parts = context.servers.map((_, target) => ({ target, command: INFO_KEYSPACE }));
+  const replies = await fetchReplies(
+    reader,
+    parts.filter(({ target }) => isCovered(target)),
+  );
+  const found = replies.flatMap((reply, i) => listDatabases(toClientInfo(context, i, reply)));
+  return (
+    replies.find((reply) => isError(reply)) ??
+    new Set(found.filter((database) => isCovered(slots[getDatabaseSlot(database)])))
+  );
+}
+
+/** Deletes the keys that `client` has in the database of `sender`. */
+async function flushDatabase(
+  client: Client,
+  sender: Client,
+  args: readonly Buffer[],
+): Promise<Buffer> {
+  const { tenant, keyPrefix } = client.session;
+  if (tenant === null) return sendToAll(sender, COMMAND_ID.FLUSHDB, toFlushPart(args));
+  const error = await scanPages(sender, keyPrefix, (keys) =>
+    unlink(sender, keys.map(getBulkPayload)),
+  );
+  // NOLOOP hides these deletions from the client, but does not apply to a flush.
+  if (sender.tracking?.options.isNoLoop === true) sender.tracking.onGap(null);
+  return error ?? REPLY_OK;
 }
 
 async function countKeys(client: Client): Promise<Buffer> {
-  const { keyPrefix } = client.session;
   let count = 0;
-  const error = await scanPages(client, keyPrefix, (keys) => {
-    count += keys.filter((key) => isInNamespace(getBulkPayload(key), keyPrefix)).length;
+  const error = await scanPages(client, client.session.keyPrefix, (keys) => {
+    count += keys.length;
   });
   return error ?? encodeClientReply(client, (writer) => writer.integer(count));
-}
-
-async function flushDatabase(client: Client): Promise<Buffer> {
-  const { keyPrefix } = client.session;
-  return (await deleteKeys(client, keyPrefix, [keyPrefix])) ?? REPLY_OK;
-}
-
-/** Deletes a tenant's keys in all databases. One scan covers those other than 0. */
-async function flushTenant(client: Client): Promise<Buffer> {
-  const { options } = client.context;
-  const { tenant } = client.session;
-  assert(tenant !== null);
-  const { keyPrefix } = tenant;
-  const others = Array.from({ length: options.databases - 1 }, (_, i) =>
-    getKeyPrefix(i + 1, tenant, options),
-  );
-  const error = await deleteKeys(client, keyPrefix, [keyPrefix]);
-  if (error !== null || others.length === 0) return error ?? REPLY_OK;
-  return (await deleteKeys(client, `${NAMESPACE_PREFIX}*:${keyPrefix}`, others)) ?? REPLY_OK;
-}
-
-/** Deletes the keys that start with the glob pattern `head` and have one of the `prefixes`. */
-async function deleteKeys(
-  client: Client,
-  head: string,
-  prefixes: readonly string[],
-): Promise<Buffer | null> {
-  const isOwn = (key: Buffer): boolean =>
-    prefixes.some((prefix) => isInNamespace(key, prefix)) &&
-    !TEMPORARY_PREFIXES.some((prefix) => startsWith(prefix, key, 0, key.length));
-  const error = await scanPages(client, head, (keys) =>
-    unlink(client, keys.map(getBulkPayload).filter(isOwn)),
-  );
-  // NOLOOP hides these deletions from the client, but does not apply to a flush.
-  if (client.tracking?.options.isNoLoop === true) client.tracking.onGap(null);
-  return error;
 }
 
 /** Picks one of the first keys found, so only in a small database can every key be returned. */
@@ -123,7 +123,7 @@ async function pickRandomKey(client: Client): Promise<Buffer> {
   const { keyPrefix } = client.session;
   const found: Buffer[] = [];
   const end = await scanPages(client, keyPrefix, (keys) => {
-    found.push(...keys.filter((key) => isInNamespace(getBulkPayload(key), keyPrefix)));
+    found.push(...keys);
     return found.length < RANDOM_CANDIDATES ? null : REPLY_OK;
   });
   const key = found[client.context.loop.nextTurn() % found.length];
@@ -153,14 +153,17 @@ async function scanPages(
   return null;
 }
 
+/** The owner of a blocked slot is unknown until the handover ends. */
+async function waitForHandover({ context }: Client): Promise<void> {
+  while (context.slots !== context.table.slots) await sleep(context.clock, BLOCKED_RETRY_MS);
+}
+
 async function sendToAll(
   client: Client,
   id: number,
   args: readonly (string | Buffer)[],
 ): Promise<Buffer> {
-  // The owner of a blocked slot is unknown until the handover ends.
-  while (client.context.slots !== client.context.table.slots)
-    await sleep(client.context.clock, BLOCKED_RETRY_MS);
+  await waitForHandover(client);
   const plan = planOnAll(
     client,
     id,
@@ -173,10 +176,13 @@ async function sendToAll(
 async function unlink(client: Client, keys: readonly Buffer[]): Promise<Buffer | null> {
   if (keys.length === 0) return null;
   // Other proxies accept only one slot per command.
-  const groups = [...groupBy(keys, (key) => keySlot(key, 0, key.length)).values()];
+  const groups = [
+    ...groupBy(keys, (key) => getKeySlot(client.session, key, 0, key.length)).values(),
+  ];
   const firstKeys = groups.flatMap((group) => group.slice(0, 1));
-  const name = TAGGED_COMMANDS[client.session.tenant === null ? 'flushKeys' : 'flushTenantKeys'];
-  const commands = groups.map((group) => encodeCommand([name, ...group]));
+  const commands = groups.map((group) =>
+    encodeCommand([TAGGED_COMMANDS.flushTenantKeys, ...group]),
+  );
   for (;;) {
     const replies = await sendEachByKey(client, firstKeys, commands);
     if (replies !== 'blocked') return replies.find((reply) => isError(reply)) ?? null;

@@ -23,6 +23,7 @@ import {
   sendByKey,
   sendEachByKey,
   restoreFrom,
+  type RestoreOptions,
 } from '../fan-out/send-by-key.ts';
 import { pollAcross } from './pop-across.ts';
 
@@ -68,7 +69,7 @@ export function moveAcross(client: Client, id: number, args: readonly Buffer[]):
     case COMMAND_ID.COPY: {
       const isReplacing = readKeyword(rest[0]) === 'REPLACE';
       if (rest.length > (isReplacing ? 1 : 0)) return false;
-      replyAsync(client, copy(client, keys, isReplacing));
+      replyAsync(client, copyValue(client, keys, { isReplacing }));
       return true;
     }
     default:
@@ -166,12 +167,13 @@ async function rename(client: Client, keys: MovedKeys, isReplacing: boolean): Pr
   return isReplacing || isError(reply) ? reply : ONE;
 }
 
-async function copy(
+/** Emulates COPY. */
+export async function copyValue(
   client: Client,
-  { source, destination }: MovedKeys,
-  isReplacing: boolean,
+  { source, destination }: Pick<Move, 'source' | 'destination'>,
+  options: RestoreOptions,
 ): Promise<Buffer> {
-  const stored = await restoreFrom(client, source, destination, { isReplacing });
+  const stored = await restoreFrom(client, source, destination, options);
   if (stored.equals(REPLY_OK)) return ONE;
   return hasErrorCode(stored, 'BUSYKEY') || !isError(stored) ? ZERO : stored;
 }

@@ -4,8 +4,6 @@
 import { readKeyword } from '@undermoon/commands';
 import { keySlot } from '@undermoon/slots';
 import type { Client } from '../../request/context.ts';
-import { encodeNamespaceArgument } from '../../protocol/key-namespace.ts';
-import { buildNamespacedScript } from '../../lua/namespaced-script.ts';
 import { isOutcomeUnknown, replyAsync, sendByKey } from '../fan-out/send-by-key.ts';
 
 const COLON = 0x3a;
@@ -99,19 +97,14 @@ async function setAll(
     const reply = await sendByKey(client, getFirstKey(pairs), buildCommand(pairs));
     if (reply.equals(ONE)) continue;
     const mayBeSet = slots.slice(0, isOutcomeUnknown(reply) ? i + 1 : i);
-    await Promise.all(mayBeSet.flat().map(([key, value]) => undo(client, key, value)));
+    await Promise.all(
+      mayBeSet
+        .flat()
+        .map(([key, value]) => sendByKey(client, key, ['EVAL', UNDO, '1', key, value])),
+    );
     return reply;
   }
   return ONE;
-}
-
-/** Other proxies let a script access the keys of an emulated database only if it is wrapped like a client's. */
-function undo(client: Client, key: Buffer, value: Buffer): Promise<Buffer> {
-  const { database, keyPrefix, tenant } = client.session;
-  if (database === 0) return sendByKey(client, key, ['EVAL', UNDO, '1', key, value]);
-  const script = buildNamespacedScript(Buffer.from(UNDO));
-  const namespace = encodeNamespaceArgument(keyPrefix, tenant);
-  return sendByKey(client, key, ['EVAL', script, '1', key, value, namespace]);
 }
 
 function getFirstKey([first]: Pairs): Buffer {

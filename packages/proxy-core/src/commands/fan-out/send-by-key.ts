@@ -1,8 +1,7 @@
 import { encodeCommand } from '@undermoon/resp';
-import { keySlot } from '@undermoon/slots';
 import { sleep } from '@undermoon/runtime';
 import { getBulkPayload, isError, REPLY_SLOT_DOWN } from '../../protocol/replies.ts';
-import { isAnySlotBlocked } from '../../forwarding/shard-slots.ts';
+import { getKeySlot, isAnySlotBlocked } from '../../forwarding/shard-slots.ts';
 import { failClient } from '../../request/fail-client.ts';
 import type { LocalClient, Client } from '../../request/context.ts';
 import { fetchReplies } from './fan-out-call.ts';
@@ -42,7 +41,7 @@ export async function sendEachByKey(
   commands: readonly Buffer[],
 ): Promise<readonly Buffer[] | 'blocked'> {
   const { context } = client;
-  const slots = keys.map((key) => keySlot(key, 0, key.length));
+  const slots = keys.map((key) => getKeySlot(client.session, key, 0, key.length));
   if (isAnySlotBlocked(context, slots)) return 'blocked';
   const targets = slots.map((slot) => context.table.slots[slot] ?? -1);
   return fetchReplies(
@@ -51,15 +50,23 @@ export async function sendEachByKey(
   );
 }
 
+export interface RestoreOptions {
+  readonly isReplacing: boolean;
+  /** Default: the TTL of the source. */
+  readonly ttlMs?: number;
+  /** The client whose database has the destination. Default: the one that reads the source. */
+  readonly writer?: Client;
+}
+
 /**
- * Copies a value with DUMP and RESTORE. The copy keeps the TTL of the source unless `ttlMs` is given.
+ * Copies a value with DUMP and RESTORE.
  * @returns The reply to RESTORE, or an error from the source, or a null reply if the source does not exist.
  */
 export async function restoreFrom(
   client: Client,
   source: Buffer,
   destination: Buffer,
-  { isReplacing, ttlMs }: { readonly isReplacing: boolean; readonly ttlMs?: number },
+  { isReplacing, ttlMs, writer = client }: RestoreOptions,
 ): Promise<Buffer> {
   const [dump, ttl] = await Promise.all([
     sendByKey(client, source, ['DUMP', source]),
@@ -72,7 +79,7 @@ export async function restoreFrom(
   if (pttl === -2 || pttl === 0) return NULL_BULK;
   const remainingMs = Math.max(0, pttl);
   const restore = ['RESTORE', destination, String(remainingMs), getBulkPayload(dump)];
-  return sendByKey(client, destination, isReplacing ? [...restore, 'REPLACE'] : restore);
+  return sendByKey(writer, destination, isReplacing ? [...restore, 'REPLACE'] : restore);
 }
 
 /** Checks for a null reply or the integer 0. */

@@ -2,7 +2,7 @@ import { argumentIs } from '@undermoon/commands';
 import { encodeCommand, type RequestScanner } from '@undermoon/resp';
 import type { FanOutPart } from '../../protocol/split-command.ts';
 import type { Fields } from '../../stats/info.ts';
-import { planInfo } from './keyspace-info.ts';
+import { toClientInfo } from './keyspace-info.ts';
 import { mergeInfo } from './server-info.ts';
 import { FanOutCall, type PartConnections } from '../fan-out/fan-out-call.ts';
 import type { Span } from '../../request/client.ts';
@@ -48,13 +48,13 @@ export function handleInfo(client: Client, scanner: RequestScanner, span: Span):
     return;
   }
   const frame = Buffer.from(span.bytes.subarray(span.start, span.end));
-  const hasKeyspace = isDefault(requested) || isRequested(requested, 'KEYSPACE');
-  const plan = command === null ? null : planInfo(client.context, command, hasKeyspace);
-  const parts = plan?.parts ?? [];
+  const parts = command === null ? [] : servers.map((_, target) => ({ target, command }));
+  const merge = (replies: readonly Buffer[]): ReturnType<typeof mergeInfo> =>
+    mergeInfo(replies.map((reply, target) => toClientInfo(client.context, target, reply)));
   const waitsForServers = client.context.isStandalone || !isDefault(requested);
   const createCall = (counts: Fields): FanOutCall => {
     const sendReply = (replies: readonly Buffer[]): void =>
-      admin.handleDeferred(client, frame, [...mergeInfo(plan?.toTexts(replies) ?? []), ...counts]);
+      admin.handleDeferred(client, frame, [...merge(replies), ...counts]);
     const isInTime = waitsForServers ? always : startTimeout(client, () => sendReply([]));
     const finish = {
       atOnce: () => {

@@ -1,6 +1,5 @@
 import type { SlowEntry } from '@undermoon/cluster-meta';
 import { groupBy } from '@undermoon/runtime';
-import { NAMESPACE_PREFIX } from '../../protocol/key-namespace.ts';
 import { RESERVED_CHANNEL_PREFIX, RESERVED_KEY_PREFIX } from '../../protocol/reserved-names.ts';
 import { splitElements } from '../../protocol/replies.ts';
 import { decodeArguments } from '../../stats/slow-callers.ts';
@@ -19,12 +18,10 @@ const MATCH_TOLERANCE_SECONDS = 1;
  * Merges the slow logs of the proxy and its servers, newest first, with unique IDs. A command that both have logged
  * appears once, with the proxy's timing and client address. Server entries with reserved names are omitted.
  * @param replies The servers' replies to SLOWLOG GET.
- * @param showsNamespaces Keeps the server entries of other databases.
  */
 export function mergeSlowLogs(
   own: readonly SlowCommand[],
   replies: readonly Buffer[],
-  showsNamespaces: boolean,
 ): readonly SlowEntry[] {
   const sourceCount = replies.length + 1;
   const entries = selectNewest(own, own.length).map((command): SlowEntry => ({
@@ -37,15 +34,14 @@ export function mergeSlowLogs(
     user: command.user ?? '',
   }));
   const ownByArgs = groupBy(entries, ({ args }) => JSON.stringify(args));
-  const isHidden = (arg: string): boolean =>
-    RESERVED_NAME.test(arg) && !(showsNamespaces && arg.startsWith(NAMESPACE_PREFIX));
   replies.forEach((reply, index) => {
     /** The position reached in the proxy's entries for each command. Both logs are sorted newest first. */
     const positions = new Map<string, number>();
     for (const entry of splitElements(reply).flatMap(parseServerEntry)) {
       const { id, second, args } = entry;
       // Only proxies send SLOWLOG to servers. That of a client appears in the proxy's own log.
-      if (args[0]?.toUpperCase() === 'SLOWLOG' || args.some(isHidden)) continue;
+      if (args[0]?.toUpperCase() === 'SLOWLOG' || args.some((arg) => RESERVED_NAME.test(arg)))
+        continue;
       const key = JSON.stringify(args);
       const same = ownByArgs.get(key) ?? [];
       let position = positions.get(key) ?? 0;

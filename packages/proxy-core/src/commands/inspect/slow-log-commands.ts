@@ -60,13 +60,13 @@ function querySlowLogs(
   client: LocalClient,
   count: number,
   write: typeof writeEntries,
-  showsNamespaces = false,
+  showsInternalKeys = false,
 ): void {
   const { slowLog, loops } = client.context;
   const servers = [['SLOWLOG', 'GET', count === ALL.count ? '-1' : `${count}`]];
   queryServersAndLoops(client, { servers, loops: { ...ALL, count } }, (own, replies, done) => {
-    const visible = showsNamespaces ? own : withoutHiddenKeys(client, own);
-    const merged = mergeSlowLogs(visible, replies, showsNamespaces);
+    const visible = showsInternalKeys ? own : withoutHiddenKeys(client, own);
+    const merged = mergeSlowLogs(visible, replies);
     const entries = merged.slice(0, Math.min(count, slowLog.settings.entriesMax));
     loops.query({ kind: 'slow-callers', entries }, (found) => {
       const byId = new Map(found.map((entry) => [entry.id, entry]));

@@ -2,14 +2,12 @@
 import { getReplyItems, getReplyText, type RespValue, scanReply } from '@undermoon/resp';
 import type { DenialEntry } from '../../auth/denial-log.ts';
 import { sendTextCommand } from '../../backend/reply-text.ts';
-import { NAMESPACE_PREFIX } from '../../protocol/key-namespace.ts';
 import { hideMirrorName, MIRROR_PREFIX } from '../../protocol/script-user.ts';
 import type { ProxyContext } from '../../request/context.ts';
 import { getOwnServers } from '../../routing/routing-table.ts';
 import { decodeValue } from '../../protocol/decode-value.ts';
 
 const REASONS = ['command', 'key', 'channel'] as const;
-const DATABASE_PREFIX = new RegExp(`^${NAMESPACE_PREFIX}[{\\d}]+:`);
 
 /**
  * Sends `ACL LOG <argument>` to the proxy's own servers, and passes the denials of its users' scripts to `callback`.
@@ -62,7 +60,7 @@ function parseEntry(entry: RespValue, nowMs: number): DenialEntry | null {
     count: Number(read('count')),
     reason,
     context: 'lua',
-    object: read('object').replace(DATABASE_PREFIX, ''),
+    object: read('object'),
     username: Buffer.from(hideMirrorName(username), 'latin1'),
     client: hideMirrorName(read('client-info')),
     createdMs: Number(read('timestamp-created')) || updatedMs,

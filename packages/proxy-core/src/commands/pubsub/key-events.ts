@@ -1,22 +1,16 @@
-// Keyspace notifications for emulated databases and tenants. Servers publish them with their own database number and
-// the stored key, so a client's channel or pattern would not match there. Its subscription therefore has a source: a
+// Keyspace notifications for databases and tenants. Servers publish them with their own database number and
+// the stored key, so a client's channel or pattern may not match there. Its subscription therefore has a source: a
 // second topic that receives at least the events it needs. Each event is translated, and only then matched.
 import { Buffer } from 'node:buffer';
 import { encodeCommand } from '@undermoon/resp';
+import { toServerDatabase } from '@undermoon/slots';
 import { matchesClientGlob } from '../../protocol/glob.ts';
-import { getKeyPrefix, isDatabase, toClientKey } from '../../protocol/key-namespace.ts';
-import { toClientChannel } from '../../protocol/tenant.ts';
+import { toClientChannel, toClientKey } from '../../protocol/tenant.ts';
 import type { Client } from '../../request/context.ts';
 import type { Topic, TopicRegistry } from '../../session/topic-registry.ts';
 import { asPush } from './pubsub-frames.ts';
+import type { KeyEvent } from './pubsub-scope.ts';
 import type { SubscriberLinks } from './subscriber-links.ts';
-
-/** A notification as a server publishes it, in latin1 strings. `key` is the stored key. */
-interface KeyEvent {
-  readonly channel: string;
-  readonly payload: string;
-  readonly key: string;
-}
 
 interface Subscription {
   readonly client: Client;
@@ -91,35 +85,32 @@ export class KeyEvents {
 /** Returns the channel or pattern to subscribe to on the servers, or `null` if the topic can match no notification. */
 function findSource({ context, session }: Client, topic: Topic<Client>): string | null {
   if (topic.kind === 'shard') return null;
-  const { options } = context;
   const name = toClientChannel(session.tenant, topic.name);
-  const at = `@${options.upstream?.database ?? 0}__:`;
   const [, type, number, rest = ''] = EVENT_NAME.exec(name) ?? [];
-  if (type === 'event') return `__keyevent${at}${rest}`;
-  if (type === 'space') {
-    const database = options.databases === 1 ? 0 : Number(number);
-    const prefix = number === '*' ? '*' : getKeyPrefix(database, session.tenant, options);
-    return `__keyspace${at}${prefix}${rest}`;
+  if (type !== undefined) {
+    const isUnchanged = number === '*' || context.options.upstream !== null;
+    const serverDatabase = isUnchanged ? number : toServerDatabase(Number(number));
+    return `__key${type}@${serverDatabase}__:${type === 'space' ? session.keyPrefix : ''}${rest}`;
   }
   if (topic.kind === 'channel') return null;
   const [head = ''] = name.split(/[*?[\\]/, 1);
   if (!head.startsWith('__key') && !'__key'.startsWith(head)) return null;
   // Translation changes nothing after the last colon of a channel.
   const suffix = name.includes('[') ? '' : /\w*$/.exec(name.slice(-SUFFIX_LENGTH_MAX))?.[0];
-  return `__key*${at}*${suffix ?? ''}`;
+  return `__key*@*__:*${suffix ?? ''}`;
 }
 
 /** Returns the RESP2 frame that Redis would send for a subscription, or `null` if it would send none. */
 function encodeEvent(client: Client, topic: Topic<Client>, event: KeyEvent): Buffer | null {
   const { tenant } = client.session;
   const { options } = client.context;
-  const own = toClientKey(event.key, tenant);
-  if (own === null || !isDatabase(own.database, options)) return null;
-  // Without emulated databases, clients use the number in the upstream URL.
-  const database = options.databases === 1 ? (options.upstream?.database ?? 0) : own.database;
+  const key = toClientKey(tenant, event.key);
+  if (key === null || event.database >= options.databases) return null;
+  // Clients know the database in the upstream URL by its number.
+  const database = event.database + (options.upstream?.database ?? 0);
   const [channel, payload] = event.channel.startsWith('__keyspace')
-    ? [`__keyspace@${database}__:${own.key}`, event.payload]
-    : [event.channel.replace(/@\d+/, `@${database}`), own.key];
+    ? [`__keyspace@${database}__:${key}`, event.payload]
+    : [event.channel.replace(/@\d+/, `@${database}`), key];
   const name = toClientChannel(tenant, topic.name);
   const isPattern = topic.kind === 'pattern';
   const isMatch = isPattern ? matchesClientGlob(toBytes(name), toBytes(channel)) : name === channel;

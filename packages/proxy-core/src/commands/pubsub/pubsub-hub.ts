@@ -7,7 +7,7 @@ import {
   getSubscriptionCommand,
   writeConfirmation,
 } from './pubsub-frames.ts';
-import { getEventKey, isClusterWide, isKeyspaceChannel, isServedKey } from './pubsub-scope.ts';
+import { parseKeyEvent, isClusterWide, isKeyspaceChannel, isServedKey } from './pubsub-scope.ts';
 import { errorReply } from '../../protocol/replies.ts';
 import { RESERVED_KEY_PREFIX } from '../../protocol/reserved-names.ts';
 import { type Tenant, toClientChannel } from '../../protocol/tenant.ts';
@@ -43,16 +43,21 @@ export interface PubsubHubOptions extends SubscriberLinksOptions {
   readonly perClientMax: number;
   /** Maximum number of subscriptions across all clients of the event loop. */
   readonly subscriptionsMax: number;
+  readonly upstream: ProxyOptions['upstream'];
 }
 
 export function getPubsubOptions(
   options: ProxyOptions,
-): Pick<PubsubHubOptions, 'perClientMax' | 'subscriptionsMax' | 'messageBytesMax' | 'idleMs'> {
+): Pick<
+  PubsubHubOptions,
+  'perClientMax' | 'subscriptionsMax' | 'messageBytesMax' | 'idleMs' | 'upstream'
+> {
   return {
     perClientMax: options.subscriptionsPerClientMax,
     subscriptionsMax: options.subscriptionsMax,
     messageBytesMax: options.pubsubMessageBytesMax,
     idleMs: options.dedicatedIdleMs,
+    upstream: options.upstream,
   };
 }
 
@@ -211,19 +216,19 @@ export class PubsubHub implements Pubsub, LinkListener {
     const isPeer = link.options.kind.speaksUmctl;
     const isEvent = kind !== 'shard' && isKeyspaceChannel(channel);
     const payload = isEvent ? readMessagePayload(bytes, parts, end) : '';
-    const key = isEvent ? getEventKey(channel, payload, link.options.database) : null;
+    const event = isEvent ? parseKeyEvent(channel, payload, this.#options.upstream) : null;
     const { sharesMessages } = link.options.kind;
     if (sharesMessages && !isEvent && kind !== 'shard' && !this.#isBusSource(link)) return;
     // During a migration, a Redis Cluster node executes commands for slots that it does not own yet.
-    const isServed = key !== null && (sharesMessages || isServedKey(key, address, this.#table));
+    const isServed = event !== null && (sharesMessages || isServedKey(event, address, this.#table));
     if (isEvent && !isPeer && !isServed) return;
     const frames = new SharedFrame(bytes, start, end);
-    const isInternal = key?.startsWith(RESERVED_KEY_PREFIX) === true;
-    if (key !== null) this.#keyEvents.deliver(topic, { channel, payload, key });
+    const isInternal = event?.key.startsWith(RESERVED_KEY_PREFIX) === true;
+    if (event !== null) this.#keyEvents.deliver(topic, event);
     const isForeignEvent = isEvent && isPeer;
     for (const client of topic.members) {
       if (isForeignEvent && !client.context.isStandalone) continue;
-      if (isEvent && translatesEvents(client)) continue;
+      if (isEvent && (event?.database !== 0 || translatesEvents(client))) continue;
       if (isInternal && !seesInternalKeys(client)) continue;
       const frame = frames.viewAs(client.session.tenant)?.encodeFor(client);
       if (frame !== undefined) client.push(frame);

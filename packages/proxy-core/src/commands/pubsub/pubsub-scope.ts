@@ -1,6 +1,7 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { WITNESS_PREFIX } from '@undermoon/migration';
-import { latin1KeySlot } from '@undermoon/slots';
+import { getDatabaseSlot, latin1KeySlot, toClientDatabase } from '@undermoon/slots';
+import type { Upstream } from '../../options/upstream-option.ts';
 import type { RoutingTable } from '../../routing/routing-table.ts';
 import type { TopicKind } from '../../session/subscriptions.ts';
 
@@ -17,11 +18,31 @@ export function isKeyspaceChannel(name: string): boolean {
   return name.startsWith('__keyspace@') || name.startsWith('__keyevent@');
 }
 
-/** Returns the key of a keyspace notification, or `null` if it is about one of the servers' other databases. */
-export function getEventKey(channel: string, payload: string, database = 0): string | null {
-  const keyspace = `__keyspace@${database}__:`;
-  if (channel.startsWith(keyspace)) return channel.slice(keyspace.length);
-  return channel.startsWith(`__keyevent@${database}__:`) ? payload : null;
+/** A keyspace notification as a server publishes it, in latin1 strings. */
+export interface KeyEvent {
+  readonly channel: string;
+  readonly payload: string;
+  /** The stored key. */
+  readonly key: string;
+  /** The database, by the number that sessions have. */
+  readonly database: number;
+}
+
+const EVENT_CHANNEL = /^__key(space|event)@(0|[1-9]\d{0,8})__:/;
+
+/** Parses a keyspace notification. Returns `null` if it is about a server database that clients cannot use. */
+export function parseKeyEvent(
+  channel: string,
+  payload: string,
+  upstream: Pick<Upstream, 'database'> | null,
+): KeyEvent | null {
+  const [head, type, number] = EVENT_CHANNEL.exec(channel) ?? [];
+  if (head === undefined) return null;
+  let database = upstream === null ? toClientDatabase(Number(number)) : Number(number);
+  if (upstream !== null && upstream.database !== 0)
+    database = database === upstream.database ? 0 : null;
+  const key = type === 'space' ? channel.slice(head.length) : payload;
+  return database === null ? null : { channel, payload, key, database };
 }
 
 /**
@@ -29,11 +50,12 @@ export function getEventKey(channel: string, payload: string, database = 0): str
  * records of a slot migration, and for keys that are served elsewhere.
  */
 export function isServedKey(
-  key: string,
+  { key, database }: KeyEvent,
   server: NodeAddress,
   { slots, localNodes }: Pick<RoutingTable, 'slots' | 'localNodes'>,
 ): boolean {
-  return localNodes[slots[latin1KeySlot(key)] ?? -1] === server && !key.startsWith(WITNESS_PREFIX);
+  const slot = database === 0 ? latin1KeySlot(key) : getDatabaseSlot(database);
+  return localNodes[slots[slot] ?? -1] === server && !key.startsWith(WITNESS_PREFIX);
 }
 
 /**

@@ -235,7 +235,8 @@ function withReceivers(client: Client, transaction: Transaction, reply: Buffer):
   for (const queued of published) {
     const { index } = queued;
     // Local commands were not sent to the server, so they are missing from its array.
-    const position = index - locals.filter((local) => local.index < index).length;
+    const position =
+      index - locals.filter((local) => local.index < index && local.isCompletion !== true).length;
     for (; element < position; element++) pos = scanReply(reply, pos, reply.length);
     if (reply[pos] !== INTEGER_MARKER) continue;
     chunks.push(reply.subarray(copied, pos), encodeReceiverCount(countReceivers(client, queued)));
@@ -322,10 +323,12 @@ function assembleReply(
       );
     }
   };
-  transaction.locals.forEach(({ index }, i) => {
-    passElements(index);
+  transaction.locals.forEach(({ index, isCompletion = false }, i) => {
+    const localReply = localReplies[i] ?? Buffer.alloc(0);
+    passElements(isCompletion ? index + 1 : index);
     nextIndex = index + 1;
-    chunks.push(localReplies[i] ?? Buffer.alloc(0));
+    if (!isCompletion) chunks.push(localReply);
+    else if (localReply[0] === ERROR_MARKER) chunks.splice(-1, 1, localReply);
   });
   passElements(transaction.count);
   return Buffer.concat(chunks);

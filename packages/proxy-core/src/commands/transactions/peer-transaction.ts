@@ -22,7 +22,6 @@ import {
 } from './transaction-commands.ts';
 
 const NO_COMMANDS = errorReply('ERR UMCTL TRANSACTION requires at least one command');
-const ONLY_DATABASE_0 = errorReply('ERR UMCTL TRANSACTION is available in database 0 only');
 const FOR_SERVERS = errorReply(
   'ERR UMCTL TRANSACTION only accepts commands that run on a Redis server',
 );
@@ -54,9 +53,8 @@ export function handlePackedTransaction(
   span: Span,
   runner: CommandRunner,
 ): Progress {
-  const error = validateRequest(client, scanner);
-  if (error !== null) {
-    client.reply(error);
+  if (scanner.argc < 3) {
+    client.reply(NO_COMMANDS);
     return 'done';
   }
   const isLong = scanner.argc > ARGS_AT_ONCE_MAX || span.end - span.start > BYTES_AT_ONCE_MAX;
@@ -139,11 +137,6 @@ function execQueued(client: Client, commands: PackedCommands, runner: CommandRun
     client.reply(isMoved ? transaction.error : execAbortReply(transaction.error));
   }
   return 'done';
-}
-
-function validateRequest({ session }: Client, { argc }: RequestScanner): Buffer | null {
-  if (session.database !== 0) return ONLY_DATABASE_0;
-  return argc < 3 ? NO_COMMANDS : null;
 }
 
 /** Queues one command. Returns `false` if the client was parked. */

@@ -10,7 +10,8 @@ import {
 } from '@undermoon/commands';
 import { encodeCommand, type RequestScanner } from '@undermoon/resp';
 import { buildServerConfigGet } from '../fan-out/server-config.ts';
-import { hasValidFlushMode, isForOneDatabase } from '../fan-out/server-commands.ts';
+import { hasValidFlushMode } from '../fan-out/server-commands.ts';
+import { flushOtherDatabases, toFlushPart } from '../cross-shard/database-commands.ts';
 import { recordQueuedScripts } from '../scripts/script-calls.ts';
 import { errorReply, REPLY_QUEUED, REPLY_OK, REPLY_SYNTAX } from '../../protocol/replies.ts';
 import type { Span } from '../../request/client.ts';
@@ -47,7 +48,7 @@ export function queueForwarded(client: Client, id: number, span: Span, slot: num
   const { transaction } = client.session;
   const isQueued = transaction?.queueForwarded(span.bytes, span.start, span.end, slot) === true;
   if (transaction !== null && isQueued && mayWrite(client, id, span)) transaction.isWriting = true;
-  if (transaction !== null && isFannedOut(id)) transaction.isForAll = true;
+  if (transaction !== null && isFannedOut(id) && slot === SLOT_NONE) transaction.isForAll = true;
   if (transaction !== null && id === COMMAND_ID.SCRIPT_FLUSH) transaction.isFlushingScripts = true;
   replyQueued(client, isQueued);
 }
@@ -110,8 +111,7 @@ export function queueKeyless(
   const configGet = buildServerConfigGet(scanner, span, id);
   const args = copyArgs(scanner, span.bytes);
   if (configGet !== null) queueForwarded(client, id, configGet, SLOT_NONE);
-  else if (isForOneDatabase(client, id) && !hasValidFlushMode(args))
-    queueLocal(client, args, REPLY_SYNTAX);
+  else if (id === COMMAND_ID.FLUSHALL) queueFlushAll(client, args);
   else if (id === COMMAND_ID.CLIENT_CACHING && getServerKind(client.context.table).isSingleSlot)
     queueCaching(client, args);
   else if (isForServer(client, id)) {
@@ -119,6 +119,15 @@ export function queueKeyless(
     const bytes = encodeCommand(args);
     queueForwarded(client, id, { bytes, start: 0, end: bytes.length }, SLOT_NONE);
   } else queueLocal(client, args, findExecError(id));
+}
+
+/** Flushes the client's database in the transaction, and the others, which the transaction cannot see, before its reply. */
+function queueFlushAll(client: Client, args: readonly Buffer[]): void {
+  if (!hasValidFlushMode(args)) return queueLocal(client, args, REPLY_SYNTAX);
+  const { transaction, databaseSlot } = client.session;
+  const bytes = encodeCommand(toFlushPart(args));
+  queueForwarded(client, COMMAND_ID.FLUSHDB, { bytes, start: 0, end: bytes.length }, databaseSlot);
+  transaction?.completeLocally(args, () => flushOtherDatabases(client, args));
 }
 
 /**

@@ -1,11 +1,9 @@
-import { copyArgs, isFannedOut, resolveCommand } from '@undermoon/commands';
 import { encodeCommand } from '@undermoon/resp';
 import type { Redirection } from '../../routing/read-redirection.ts';
 import { errorReply } from '../../protocol/replies.ts';
 import type { Transaction } from '../../session/transaction.ts';
 import type { BackendConnection, ReplySink } from '../../backend/backend-connection.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
-import { encodeForServer } from '../fan-out/server-commands.ts';
 import { ExecCall, type ExecOwner, REPLY_MOVING } from './exec-call.ts';
 import type { Client } from '../../request/context.ts';
 import type {
@@ -97,10 +95,7 @@ function writeCommands(
   // If the connection accepts MULTI it accepts the rest, because all are written synchronously.
   if (!request(backend, call, 1, MULTI)) return false;
   if (transaction.forwardedCount > 0) {
-    const queued = transaction.isForAll
-      ? transaction.forwarded.map(({ command }) => command)
-      : [transaction.body];
-    const commands = encodeQueued(client, transaction, backend, queued);
+    const commands = encodeQueued(client, transaction, backend, transaction.body);
     request(backend, call, transaction.forwardedCount, commands);
   }
   request(backend, call, 1, EXEC);
@@ -110,27 +105,14 @@ function writeCommands(
 /**
  * Returns queued commands in the form that `backend` needs. It depends on whether that is a server or another proxy,
  * which can change until the commands are sent.
- * @param commands One command each if the transaction has commands for all servers.
  */
 export function encodeQueued(
-  client: Client,
-  { hasUnguardedScript, isForAll }: Transaction,
+  { context }: Client,
+  { hasUnguardedScript }: Transaction,
   backend: BackendConnection,
-  commands: readonly Buffer[],
+  commands: Buffer,
 ): Buffer {
-  const { context } = client;
-  const guard = (bytes: Buffer): Buffer =>
-    hasUnguardedScript ? guardLate(context, backend, bytes) : bytes;
-  const only = commands.length === 1 ? commands[0] : undefined;
-  if (!isForAll) return guard(only ?? Buffer.concat(commands));
-  const scanner = context.secondScanner;
-  const encoded = commands.map((command) => {
-    scanner.scan(command, 0, command.length);
-    const id = resolveCommand(command, scanner);
-    if (!isFannedOut(id)) return guard(command);
-    return encodeForServer(client, { id, args: copyArgs(scanner, command) }, backend.options, true);
-  });
-  return Buffer.concat(encoded);
+  return hasUnguardedScript ? guardLate(context, backend, commands) : commands;
 }
 
 function request(

@@ -1,0 +1,57 @@
+import { Buffer } from 'node:buffer';
+import { getOrCreate } from '@undermoon/runtime';
+import { keepsDatabaseWhenMoved } from '../../protocol/maintenance-pushes.ts';
+import { errorReply, isError, REPLY_OK } from '../../protocol/replies.ts';
+import type { LocalClient, ProxyContext } from '../../request/context.ts';
+import { parseDatabase } from '../../request/parse-database.ts';
+import { replyAsync, sendByKey } from '../fan-out/send-by-key.ts';
+
+const REPLY_MOVING = errorReply(
+  'TRYAGAIN cannot switch databases while this connection moves to another proxy; reconnect and retry',
+);
+const EMPTY = Buffer.alloc(0);
+/** Part of the error of a connection whose server does not have the database. */
+const NO_SUCH_DATABASE = 'DB index is out of range';
+
+/** The databases that a server has accepted, for each event loop. */
+const CONFIRMED = new WeakMap<ProxyContext['loop'], Set<number>>();
+
+export function select(client: LocalClient, args: readonly Buffer[]): void {
+  const database = parseDatabase(client, args[1] ?? EMPTY);
+  if (typeof database !== 'number') client.reply(database);
+  else if (database === client.session.database) client.reply(REPLY_OK);
+  // Commands in flight are resent and redirected in the session's database.
+  else client.underlying.afterReplies(() => confirmAndSwitch(client, database));
+}
+
+function confirmAndSwitch(client: LocalClient, database: number): void {
+  const confirmed = getOrCreate(CONFIRMED, client.context.loop, () => new Set([0]));
+  if (confirmed.has(database) && !mayLoseDatabase(client)) {
+    client.session.select(database);
+    return client.reply(REPLY_OK);
+  }
+  const probe = sendByKey(client.context.createInternalClient(database), EMPTY, ['DBSIZE']);
+  const onReply = (reply: Buffer): Buffer => {
+    if (reply.includes(NO_SUCH_DATABASE)) return reply;
+    // Any other failure may pass, and a client would continue in its former database.
+    if (!isError(reply)) confirmed.add(database);
+    return switchDatabase(client, database);
+  };
+  replyAsync(client, probe.then(onReply));
+}
+
+/** The client's reply must be deferred. */
+function switchDatabase(client: LocalClient, database: number): Buffer {
+  if (mayLoseDatabase(client)) {
+    // The commands that follow would run in the wrong database, on this connection and on the next one.
+    client.endAfterReplies();
+    return REPLY_MOVING;
+  }
+  client.session.select(database);
+  return REPLY_OK;
+}
+
+/** Checks whether `MOVING` has crossed this SELECT, and the client may connect again without it. */
+function mayLoseDatabase({ session }: LocalClient): boolean {
+  return session.moving === 'sent' && !keepsDatabaseWhenMoved(session.libraryName);
+}
