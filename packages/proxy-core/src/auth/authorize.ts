@@ -19,7 +19,6 @@ import {
   RESERVED_CHANNEL_PREFIX,
   RESERVED_KEY_PREFIX,
 } from '../protocol/reserved-names.ts';
-import { findUserTag } from '../protocol/script-user.ts';
 import { parseMsetex } from '../protocol/split-command.ts';
 import { CONTROL_USER, hasPermissions, PERMISSION, type Principal } from './principal.ts';
 import { getSubcommandPermission } from './umctl-table.ts';
@@ -60,10 +59,7 @@ export function getRequiredPermissions(id: number, bytes: Buffer, frame: Command
   if (id === COMMAND_ID.PUBLISH || id === COMMAND_ID.SPUBLISH) {
     return DATA | getChannelPermissions(bytes, frame, 1);
   }
-  const isInternal =
-    usesReservedKey(id, bytes, frame) ||
-    hasNamespaceArgument(id, bytes, frame) ||
-    findUserTag(id, bytes, frame) !== null;
+  const isInternal = usesReservedKey(id, bytes, frame) || hasNamespaceArgument(id, bytes, frame);
   return isInternal ? DATA | INTERNAL : DATA;
 }
 

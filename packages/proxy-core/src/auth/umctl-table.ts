@@ -39,6 +39,7 @@ const SUBCOMMANDS = {
   YIELD: { permission: 'CONTROL', runsOn: 'control' },
 
   SLOWLOG: { permission: 'DATA', runsOn: 'loop' },
+  BIND: { permission: 'PEER', runsOn: 'loop' },
   CLIENTS: { permission: 'PEER', runsOn: 'loop' },
   FENCE: { permission: 'PEER', runsOn: 'loop' },
   PUBSUB: { permission: 'PEER', runsOn: 'loop' },

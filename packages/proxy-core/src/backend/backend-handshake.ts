@@ -8,6 +8,8 @@ import {
   ValueDecoder,
 } from '@undermoon/resp';
 import type { Logger } from '@undermoon/runtime';
+import { type Binding, DEFAULT_BINDING } from '../protocol/binding.ts';
+import { bindConnection, type BindTarget, type Steps } from './bind-steps.ts';
 
 /** The reason why a handshake fails if the server is not the trusted process. */
 export const UNEXPECTED_RUN = 'unexpected run_id; the server may have restarted without its data';
@@ -153,12 +155,57 @@ export class BackendHandshake {
   }
 }
 
-export interface HandshakeOptions {
+/** The second part of a handshake, in which each step needs the replies to the previous one. */
+class BindHandshake {
+  /** The commands to send next, or `null` while their replies are incomplete. */
+  bytes: Buffer | null = null;
+  failureReason = '';
+  isDone = false;
+  readonly #steps: Steps;
+  readonly #decoder = new ValueDecoder();
+  readonly #replies: RespValue[] = [];
+  #expectedCount = 0;
+
+  constructor(steps: Steps) {
+    this.#steps = steps;
+    this.#advance();
+  }
+
+  /** Like `BackendHandshake.accept`. */
+  accept(bytes: Buffer): boolean {
+    this.bytes = null;
+    try {
+      this.#decoder.push(bytes);
+      for (let reply = this.#decoder.next(); reply !== undefined; reply = this.#decoder.next())
+        this.#replies.push(reply);
+    } catch (error) {
+      if (!(error instanceof RespProtocolError)) throw error;
+      this.failureReason = error.message;
+      return false;
+    }
+    if (this.#replies.length > this.#expectedCount)
+      this.failureReason = 'more replies than requests';
+    else if (this.#replies.length === this.#expectedCount) this.#advance();
+    return this.failureReason === '';
+  }
+
+  #advance(): void {
+    const step = this.#steps.next(this.#replies.splice(0));
+    if (step.done === true) {
+      this.isDone = step.value === null;
+      this.failureReason = step.value ?? '';
+    } else {
+      this.#expectedCount = step.value.length;
+      this.bytes = Buffer.concat(step.value.map((command) => encodeCommand(command)));
+    }
+  }
+}
+
+export interface HandshakeOptions extends BindTarget {
   readonly address: NodeAddress;
   readonly protocol: 2 | 3;
   readonly logins: () => readonly BackendCredentials[];
-  readonly database?: number;
-  readonly isExternal?: boolean;
+  readonly binding: Binding;
   readonly isDedicated?: boolean;
   readonly request: readonly string[] | null;
   readonly getExpectedRunId: ((address: NodeAddress) => string | null | undefined) | null;
@@ -174,7 +221,7 @@ export class HandshakeRunner {
   /** Why the last handshake that failed did so. */
   failureReason = '';
   readonly #options: HandshakeOptions;
-  #handshake: BackendHandshake | null = null;
+  #handshake: BackendHandshake | BindHandshake | null = null;
   #hasLoggedFailure = false;
 
   constructor(options: HandshakeOptions) {
@@ -203,9 +250,18 @@ export class HandshakeRunner {
       checksMulti: isExternal === true && credentials.length > 0,
     });
     this.rejectsMulti = false;
-    if (handshake.isDone) return null;
+    if (handshake.isDone) return this.#beginBinding();
     this.#handshake = handshake;
     return handshake.bytes;
+  }
+
+  #beginBinding(): Buffer | null {
+    const { binding } = this.#options;
+    this.#handshake =
+      binding === DEFAULT_BINDING
+        ? null
+        : new BindHandshake(bindConnection(this.#options, binding));
+    return this.#handshake?.bytes ?? null;
   }
 
   /** Abandons the handshake after the connection was closed. */
@@ -217,7 +273,7 @@ export class HandshakeRunner {
    * Consumes handshake replies. Client commands wait until the handshake is complete.
    * @returns `false` if the handshake failed.
    */
-  accept(bytes: Buffer): boolean {
+  accept(bytes: Buffer, transport: { write(bytes: Buffer): unknown }): boolean {
     const handshake = this.#handshake;
     if (handshake === null) return false;
     if (!handshake.accept(bytes)) {
@@ -227,12 +283,17 @@ export class HandshakeRunner {
       this.#hasLoggedFailure = true;
       return false;
     }
-    if (handshake.isDone) {
-      this.#handshake = null;
-      this.#hasLoggedFailure = false;
+    let next: Buffer | null = null;
+    if (handshake instanceof BindHandshake) {
+      next = handshake.bytes;
+      if (handshake.isDone) this.#handshake = null;
+    } else if (handshake.isDone) {
       this.rejectsMulti = handshake.rejectsMulti;
       this.hasLastLogin = handshake.hasLastLogin;
+      next = this.#beginBinding();
     }
+    if (next !== null) transport.write(next);
+    if (!this.isOn) this.#hasLoggedFailure = false;
     return true;
   }
 }

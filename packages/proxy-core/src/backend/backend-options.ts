@@ -3,10 +3,13 @@ import type { Logger } from '@undermoon/runtime';
 import type { BackendEndpoint } from './backend-endpoint.ts';
 import type { ConnectionGate } from './connection-gate.ts';
 import type { ReplyTimeout } from './reply-timeout.ts';
+import type { Binding } from '../protocol/binding.ts';
 
 export interface BackendOptions extends BackendEndpoint {
   readonly address: NodeAddress;
   readonly protocol: 2 | 3;
+  /** The binding that the handshake establishes. */
+  readonly binding: Binding;
   readonly connectTimeoutMs: number;
   readonly replyTimeout: ReplyTimeout;
   readonly retryDelayMs: number;

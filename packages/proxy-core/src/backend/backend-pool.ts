@@ -7,17 +7,53 @@ import type { DataLoop } from '../event-loop/data-loop.ts';
 import type { ServerGates } from './server-gate.ts';
 import type { BackendStats } from '../stats/proxy-stats.ts';
 import { removeTag } from '../routing/address-tag.ts';
+import { type Binding, DEFAULT_BINDING } from '../protocol/binding.ts';
+import { NOT_BOUND } from '../protocol/failure-replies.ts';
+import {
+  type ConnectionLimits,
+  countFreeClients,
+  countFreeFiles,
+} from '../stats/connection-budget.ts';
+import { BOUND_CONNECTIONS } from '../stats/loop-counters.ts';
+
+/** How long unused connections stay open if their mirror is retired, or there are too many. */
+const SHORT_IDLE_MS = 1000;
+/** An event loop with more connections for bindings than this has too many. */
+const BOUND_CONNECTIONS_SOFT_MAX = 2048;
+const NO_FILES = `${NOT_BOUND}: its database or user needs another connection; raise the proxy's open file limit`;
 
 export interface BackendPoolOptions extends Omit<
   BackendOptions,
-  keyof BackendEndpoint | 'address' | 'protocol' | 'isDedicated' | 'gate'
+  keyof BackendEndpoint | 'address' | 'protocol' | 'binding' | 'isDedicated' | 'gate'
 > {
   readonly connectionsPerNode: number;
   readonly getEndpoint: (address: NodeAddress) => BackendEndpoint;
   readonly gates: ServerGates;
+  readonly limits: ConnectionLimits;
+  /** How long the unused connections of a binding stay open. Those of the default binding always do. */
+  readonly idleMs: number;
 }
 
-/** The shared connections to one Redis server: a fixed number per protocol version, each opened on first use. */
+/**
+ * The connections of one binding. Entries are `null` until first used: creating a connection takes 0.1 ms, and clients
+ * wait while a group is built.
+ */
+class Lanes {
+  readonly resp2: (BackendConnection | null)[];
+  readonly resp3: (BackendConnection | null)[];
+  usedAtMs = 0;
+
+  constructor(count: number) {
+    this.resp2 = Array.from({ length: count }, () => null);
+    this.resp3 = this.resp2.slice();
+  }
+
+  list(): BackendConnection[] {
+    return [...this.resp2, ...this.resp3].filter((connection) => connection !== null);
+  }
+}
+
+/** The shared connections to one Redis server: a fixed number per binding and protocol version, each opened on first use. */
 export class BackendGroup {
   readonly address: NodeAddress;
   /** The address without its tag, for statistics and tracing. */
@@ -35,14 +71,11 @@ export class BackendGroup {
   isUnresponsive = false;
   /** Digests of the scripts that are known to be loaded on the server. */
   readonly scripts: Set<string> = new Set<string>();
-  /**
-   * Entries are `null` until first used: creating a connection takes 0.1 ms, and clients wait while a group is
-   * built.
-   */
-  readonly #resp2: (BackendConnection | null)[];
-  readonly #resp3: (BackendConnection | null)[];
+  readonly #default: Lanes;
+  readonly #bound = new Map<Binding, Lanes>();
+  readonly #limits: ConnectionLimits;
   readonly #loop: DataLoop;
-  readonly #shared: Omit<BackendOptions, 'protocol'>;
+  readonly #shared: Omit<BackendOptions, 'protocol' | 'binding'>;
   #isDraining = false;
 
   constructor(loop: DataLoop, address: NodeAddress, options: BackendPoolOptions) {
@@ -58,13 +91,26 @@ export class BackendGroup {
       gate: endpoint.kind.needsPermit ? options.gates.get(address) : null,
       isDedicated: false,
     };
-    this.#resp2 = Array.from({ length: options.connectionsPerNode }, () => null);
-    this.#resp3 = this.#resp2.slice();
+    this.#limits = options.limits;
+    this.#default = new Lanes(options.connectionsPerNode);
   }
 
-  /** Returns the shared connection with the given index, which must be below `connectionsPerNode`. */
-  connection(protocol: 2 | 3, index: number): BackendConnection {
-    return (protocol === 2 ? this.#resp2 : this.#resp3)[index] ?? this.#open(protocol, index);
+  /** Returns the shared connection with the given index, which must be below `connectionsPerNode`. A mirror has only one. */
+  connection(protocol: 2 | 3, index: number, binding: Binding): BackendConnection {
+    const lanes = binding === DEFAULT_BINDING ? this.#default : this.#useLanes(binding);
+    const connections = protocol === 2 ? lanes.resp2 : lanes.resp3;
+    const lane = binding.mirror === null ? index : 0;
+    return connections[lane] ?? this.#open(connections, lane, { protocol, binding });
+  }
+
+  #useLanes(binding: Binding): Lanes {
+    let lanes = this.#bound.get(binding);
+    if (lanes === undefined) {
+      lanes = new Lanes(binding.mirror === null ? this.#default.resp2.length : 1);
+      this.#bound.set(binding, lanes);
+    }
+    lanes.usedAtMs = this.#loop.nowMs;
+    return lanes;
   }
 
   // Cold path: only while a large reply is arriving or the server is unresponsive.
@@ -72,8 +118,9 @@ export class BackendGroup {
    * Returns the index of a connection that is established, uncongested or at least not paused by a slow client, for
    * when that with `index` is not. Falls back to `index`.
    */
-  findBetterIndex(protocol: 2 | 3, index: number): number {
-    const connections = protocol === 2 ? this.#resp2 : this.#resp3;
+  findBetterIndex(protocol: 2 | 3, index: number, binding: Binding): number {
+    const lanes = this.#bound.get(binding) ?? this.#default;
+    const connections = protocol === 2 ? lanes.resp2 : lanes.resp3;
     if (connections[index]?.hasFailedToConnect === true) {
       // Connections retry independently, so another one may have found that the server is back.
       const ready = connections.findIndex((connection) => connection?.state === 'ready');
@@ -87,26 +134,66 @@ export class BackendGroup {
 
   /** Returns the connections that have been created so far. */
   connections(): readonly BackendConnection[] {
-    return [...this.#resp2, ...this.#resp3].filter((connection) => connection !== null);
+    return [this.#default, ...this.#bound.values()].flatMap((lanes) => lanes.list());
+  }
+
+  /** Checks whether a connection is one of this group's. */
+  has(connection: BackendConnection): boolean {
+    const { resp2, resp3 } = this.#bound.get(connection.binding) ?? this.#default;
+    return resp2.includes(connection) || resp3.includes(connection);
+  }
+
+  /** Closes the connections of the bindings that have not been used for `idleMs`. */
+  closeIdle(idleMs: number): void {
+    for (const [binding, lanes] of this.#bound) {
+      const limitMs = binding.mirror?.isRetired === true ? SHORT_IDLE_MS : idleMs;
+      if (this.#loop.nowMs - lanes.usedAtMs < limitMs) continue;
+      const connections = lanes.list();
+      if (connections.some(({ pending }) => pending > 0)) continue;
+      this.#remove(binding, lanes);
+      for (const connection of connections) connection.destroy();
+      // No connection may be left to notice a restart.
+      this.scripts.clear();
+    }
+  }
+
+  #remove(binding: Binding, lanes: Lanes): void {
+    this.#bound.delete(binding);
+    this.#countBound(-lanes.list().length);
+  }
+
+  #countBound(change: number): void {
+    const { counters } = this.#shared;
+    counters[BOUND_CONNECTIONS] = (counters[BOUND_CONNECTIONS] ?? 0) + change;
   }
 
   /** Closes each connection after its pending replies, and returns the connections. */
   drain(): readonly BackendConnection[] {
     this.#isDraining = true;
     const connections = this.connections();
+    for (const [binding, lanes] of this.#bound) this.#remove(binding, lanes);
     for (const connection of connections) connection.drain();
     return connections;
   }
 
-  #open(protocol: 2 | 3, index: number): BackendConnection {
-    const connections = protocol === 2 ? this.#resp2 : this.#resp3;
+  #open(
+    connections: (BackendConnection | null)[],
+    index: number,
+    own: Pick<BackendOptions, 'protocol' | 'binding'>,
+  ): BackendConnection {
     if (connections[index] !== null) throw new RangeError(`there is no connection ${index}`);
-    const connection = new BackendConnection(this.#loop, { ...this.#shared, protocol });
-    // The server may have restarted, which clears its script cache.
-    connection.onLost = () => this.scripts.clear();
-    connections[index] = connection;
-    // Callers with a stale reference to this group get a connection that rejects requests.
-    if (this.#isDraining) connection.drain();
+    const connection = new BackendConnection(this.#loop, { ...this.#shared, ...own });
+    const isBound = own.binding !== DEFAULT_BINDING;
+    const isOverLimit = isBound && countFreeFiles(this.#limits, this.#shared.counters) <= 0;
+    if (isOverLimit) connection.rejection = NO_FILES;
+    // Callers with a stale reference to this group also get a connection that rejects requests.
+    if (isOverLimit || this.#isDraining) connection.drain();
+    else {
+      // The server may have restarted, which clears its script cache.
+      connection.onLost = () => this.scripts.clear();
+      connections[index] = connection;
+      if (isBound) this.#countBound(1);
+    }
     return connection;
   }
 }
@@ -154,6 +241,11 @@ export class BackendPool {
     return [...(this.#groups.get(address)?.connections() ?? []), ...draining];
   }
 
+  /** Returns the shared connections to all servers, including those that are draining. */
+  connections(): readonly BackendConnection[] {
+    return [...this.groups().flatMap((group) => group.connections()), ...this.#draining];
+  }
+
   /** Has scripts loaded again into a server that may have restarted. */
   forgetScripts(address: NodeAddress): void {
     this.#groups.get(address)?.scripts.clear();
@@ -173,7 +265,12 @@ export class BackendPool {
    */
   tick(): Set<NodeAddress> {
     const late = new Set<NodeAddress>();
+    const { counters, limits, idleMs } = this.#options;
+    const isCrowded =
+      (counters[BOUND_CONNECTIONS] ?? 0) > BOUND_CONNECTIONS_SOFT_MAX ||
+      countFreeClients(limits, counters) <= 0;
     for (const group of this.#groups.values()) {
+      group.closeIdle(isCrowded ? SHORT_IDLE_MS : idleMs);
       group.isUnresponsive = false;
       for (const connection of group.connections()) {
         connection.tick();

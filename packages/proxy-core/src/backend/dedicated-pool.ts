@@ -11,6 +11,8 @@ import { LivenessCheck } from './liveness-check.ts';
 import { POOL_EXHAUSTED } from '../protocol/failure-replies.ts';
 import { type ConnectionLimits, countFreeDedicated } from '../stats/connection-budget.ts';
 import { DEDICATED_CONNECTIONS } from '../stats/loop-counters.ts';
+import { type Binding, DEFAULT_BINDING, getBinding } from '../protocol/binding.ts';
+import { rebind } from './rebind.ts';
 
 /** How long an idle connection stays open if another event loop may need its place. */
 const CROWDED_IDLE_MS = 1000;
@@ -27,7 +29,13 @@ interface SharedConnections {
 
 export interface DedicatedPoolOptions extends Omit<
   BackendOptions,
-  keyof BackendEndpoint | 'address' | 'protocol' | 'resendBytesMax' | 'isDedicated' | 'gate'
+  | keyof BackendEndpoint
+  | 'address'
+  | 'protocol'
+  | 'binding'
+  | 'resendBytesMax'
+  | 'isDedicated'
+  | 'gate'
 > {
   readonly getEndpoint: (address: NodeAddress) => BackendEndpoint;
   readonly shared: SharedConnections;
@@ -148,13 +156,15 @@ export class DedicatedPool {
     return blocked.size;
   }
 
-  /** Reserves a connection, which may still be connecting. Returns `null` if the limit is reached. */
+  /** Reserves a connection as the proxy's own user, which may still be connecting. Returns `null` if the limit is reached. */
   acquire(
     address: NodeAddress,
     protocol: 2 | 3,
+    database: number,
     holder: DedicatedConnectionHolder,
   ): DedicatedConnection | null {
-    const entry = this.#newestIdle(address, protocol);
+    const binding = getBinding(database);
+    const entry = this.#newestIdle(address, protocol, binding);
     if (entry !== null) {
       this.#idle.delete(entry);
       entry.holder = holder;
@@ -165,15 +175,22 @@ export class DedicatedPool {
       this.refusedCount++;
       return null;
     }
-    return this.#open(address, protocol, holder);
+    return this.#open(address, { protocol, binding }, holder);
+  }
+
+  /** Gives the commands that are sent from now on another binding, and returns the connection. */
+  bind({ connection, address }: DedicatedConnection, binding: Binding): BackendConnection {
+    if (connection.binding !== binding) rebind(connection, binding, () => this.control(address));
+    return connection;
   }
 
   /** Returns a connection to the pool. It must have no watched keys and no open transaction. */
   release(dedicated: DedicatedConnection): void {
     if (!this.#reserved.delete(dedicated)) return;
     dedicated.idleSinceMs = this.#loop.nowMs;
-    if (this.#addresses.has(dedicated.address)) this.#idle.add(dedicated);
-    else dedicated.connection.destroy();
+    if (!this.#addresses.has(dedicated.address)) return dedicated.connection.destroy();
+    this.#idle.add(dedicated);
+    this.bind(dedicated, getBinding(dedicated.connection.binding.database));
   }
 
   /**
@@ -266,7 +283,7 @@ export class DedicatedPool {
   ): BackendConnection {
     const fixed = { ...this.#options, ...this.#options.getEndpoint(address) };
     const gate = fixed.kind.needsPermit ? fixed.gates.get(address) : null;
-    const own = { address, gate, resendBytesMax: 0, isDedicated: true };
+    const own = { address, gate, binding: DEFAULT_BINDING, resendBytesMax: 0, isDedicated: true };
     return new BackendConnection(this.#loop, { ...fixed, ...own, ...overrides });
   }
 
@@ -353,10 +370,11 @@ export class DedicatedPool {
     }
   }
 
-  #newestIdle(address: NodeAddress, protocol: 2 | 3): DedicatedConnection | null {
+  #newestIdle(address: NodeAddress, protocol: 2 | 3, binding: Binding): DedicatedConnection | null {
     let newest: DedicatedConnection | null = null;
     for (const entry of this.#idle) {
-      if (entry.address === address && entry.protocol === protocol) newest = entry;
+      const isSame = entry.protocol === protocol && entry.connection.binding === binding;
+      if (entry.address === address && isSame) newest = entry;
     }
     return newest;
   }
@@ -372,10 +390,10 @@ export class DedicatedPool {
 
   #open(
     address: NodeAddress,
-    protocol: 2 | 3,
+    own: Pick<BackendOptions, 'protocol' | 'binding'>,
     holder: DedicatedConnectionHolder,
   ): DedicatedConnection {
-    const connection = this.#createConnection(address, { protocol });
+    const connection = this.#createConnection(address, own);
     const entry = new DedicatedConnection(connection, holder);
     this.#reserved.add(entry);
     this.#publishSize();

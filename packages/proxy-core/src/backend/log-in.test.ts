@@ -1,6 +1,7 @@
 import { expect, test, vi } from 'vitest';
 import type { BackendConnection, ReplySink } from './backend-connection.ts';
 import { renewLogin } from './log-in.ts';
+import { DEFAULT_BINDING } from '../protocol/binding.ts';
 
 test('skips the passwords that expire while a connection is blocked', () => {
   const warn = vi.fn<() => void>();
@@ -9,7 +10,11 @@ test('skips the passwords that expire while a connection is blocked', () => {
     if (bytes.includes('AUTH')) sent.set(String(bytes).split('\r\n').at(-2), sink);
     return true;
   };
-  const connection = { request, options: { logger: { warn } } } as unknown as BackendConnection;
+  const connection = {
+    request,
+    binding: DEFAULT_BINDING,
+    options: { logger: { warn } },
+  } as unknown as BackendConnection;
   const login = { username: null, password: '' };
   for (login.password of ['first', 'second', 'third']) renewLogin(connection, login);
   expect([...sent.keys()]).toEqual(['first']);

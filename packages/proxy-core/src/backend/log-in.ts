@@ -4,8 +4,6 @@ import { type BackendCredentials, logHandshakeFailure } from './backend-handshak
 import { sendOnce } from './reply-text.ts';
 
 const HELLO = encodeCommand(['HELLO']);
-/** The scripts of restricted users repeat the same logins. */
-const encodedLogins = new WeakMap<object, BackendCredentials & { readonly command: Buffer }>();
 /** One renewal at a time, or expired passwords would pile up behind a blocked command. */
 const renewing = new WeakSet<BackendConnection>();
 
@@ -18,18 +16,13 @@ export function logIn(
   login: BackendCredentials,
   callback: (reply: string | null) => void,
 ): boolean {
-  const isSent = sendOnce(connection, encodeLogin(login), callback);
+  const isSent = sendOnce(
+    connection,
+    ['AUTH', login.username ?? 'default', login.password],
+    callback,
+  );
   sendOnce(connection, HELLO);
   return isSent;
-}
-
-function encodeLogin(login: BackendCredentials): Buffer {
-  const { username, password } = login;
-  const cached = encodedLogins.get(login);
-  if (cached?.password === password && cached.username === username) return cached.command;
-  const command = encodeCommand(['AUTH', username ?? 'default', password]);
-  encodedLogins.set(login, { username, password, command });
-  return command;
 }
 
 /**
@@ -37,7 +30,8 @@ function encodeLogin(login: BackendCredentials): Buffer {
  * @param login Updated in place.
  */
 export function renewLogin(connection: BackendConnection, login: BackendCredentials): void {
-  if (renewing.has(connection)) return;
+  // A mirror's connection must not get the rights of the proxy.
+  if (renewing.has(connection) || connection.binding.mirror !== null) return;
   const { username, password } = login;
   const isSent = logIn(connection, login, (reply) => {
     renewing.delete(connection);

@@ -1,8 +1,9 @@
-import { REPLY_NOT_PERMITTED } from '../protocol/replies.ts';
+import { errorReply, REPLY_NOT_PERMITTED } from '../protocol/replies.ts';
 import type { BackendConnection } from './backend-connection.ts';
 import { MAX_CLIENTS_ERROR } from './backend-handshake.ts';
 import type { BackendLoss } from './lost-replies.ts';
 import {
+  NOT_BOUND,
   serverFullReply,
   unknownOutcomeReply,
   unreachableReply,
@@ -17,6 +18,7 @@ export function lossReply(source: BackendConnection, loss: BackendLoss): Buffer 
   // A shared connection can also fail commands that it had sent on an earlier socket.
   if (isServerFull && (isDedicated || loss === 'unreachable')) return serverFullReply(address);
   if (loss !== 'unreachable') return unknownOutcomeReply(address, loss);
+  if (source.rejection.startsWith(NOT_BOUND)) return errorReply(source.rejection);
   const isFenced = gate?.isOpen === false && !gate.isReplica;
   return gate?.refusal.reply ?? (isFenced ? REPLY_NOT_PERMITTED : unreachableReply(address));
 }

@@ -141,8 +141,8 @@ export class UnackedReplies {
       position = this.#scanner.scan(bytes, position, end);
       if (position < 0) return true;
       const id = resolveCommand(bytes, this.#scanner);
-      // AUTH and HELLO surround the scripts of restricted users, including those that only read.
-      if (id === COMMAND_ID.AUTH || id === COMMAND_ID.HELLO) continue;
+      // These change only the connection. See `rebind.ts`.
+      if (id === COMMAND_ID.AUTH || id === COMMAND_ID.HELLO || id === COMMAND_ID.SELECT) continue;
       if (id >= 0 && hasFlag(id, COMMAND_FLAG.READONLY)) continue;
       mayWrite = true;
       if (id < 0 || hasFlag(id, COMMAND_FLAG.WRITE) || isScript(id)) this.#writeCount++;

@@ -18,6 +18,7 @@ import type { PendingInput } from './pending-input.ts';
 import { SLAB_BYTES } from '../sockets/slab.ts';
 import { PushQueue, type PushTarget } from './push-queue.ts';
 import { checkForDemotion } from '../request/refresh-topology.ts';
+import type { Binding } from '../protocol/binding.ts';
 
 const ERROR_MARKER = 0x2d;
 /** Limits a client's split commands in flight by the expected size of their replies, and to 256 in any case. */
@@ -105,17 +106,23 @@ export abstract class ClientReplies
 
   getBackend(group: BackendGroup): BackendConnection {
     if (this.tracking !== null) return this.tracking.getConnection(group);
-    const { lane, protocol } = this.session;
-    if (this.#pendingReplies > 0) return group.connection(protocol, this.#connectionIndex);
+    const { lane, protocol, binding } = this.session;
+    if (this.#pendingReplies > 0) return group.connection(protocol, this.#connectionIndex, binding);
     this.#connectionIndex = lane % this.context.sharedConnectionCount;
-    const preferred = group.connection(protocol, this.#connectionIndex);
+    const preferred = group.connection(protocol, this.#connectionIndex, binding);
     if (!preferred.reader.isCongested && !preferred.hasFailedToConnect) return preferred;
-    this.#connectionIndex = group.findBetterIndex(protocol, this.#connectionIndex);
-    return group.connection(protocol, this.#connectionIndex);
+    this.#connectionIndex = group.findBetterIndex(protocol, this.#connectionIndex, binding);
+    return group.connection(protocol, this.#connectionIndex, binding);
   }
 
-  connectionTo(group: BackendGroup, protocol: 2 | 3): BackendConnection {
-    return group.connection(protocol, this.#connectionIndex);
+  getBackendIn(group: BackendGroup, binding: Binding): BackendConnection {
+    const { session } = this;
+    if (binding === session.binding) return this.getBackend(group);
+    return this.connectionTo(group, session.protocol, binding);
+  }
+
+  connectionTo(group: BackendGroup, protocol: 2 | 3, binding: Binding): BackendConnection {
+    return group.connection(protocol, this.#connectionIndex, binding);
   }
 
   forward(

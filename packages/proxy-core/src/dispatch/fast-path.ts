@@ -37,6 +37,7 @@ import { delayLogin } from '../request/login-delay.ts';
 import { findReadonlyTarget } from '../forwarding/readonly-mode.ts';
 import { canForwardScript } from '../commands/scripts/script-calls.ts';
 import { needsOrderChecks } from '../forwarding/command-order.ts';
+import { mayStayBound } from '../forwarding/bind-client.ts';
 
 /**
  * Parses the commands in `bytes[start, length)` and routes each one. Consecutive commands for the same server are
@@ -141,6 +142,7 @@ function routeKey(
   keyEnd: number,
 ): number {
   if (!isKeyAllowed(client, id, bytes, keyStart, keyEnd)) return -1;
+  if (!mayStayBound(client.session, id)) return -1;
   return client.context.slots[getKeySlot(client.session, bytes, keyStart, keyEnd)]!;
 }
 
@@ -176,7 +178,7 @@ function findLocalTarget(
   const slot = findRoutingSlot(client, id, scanner, bytes);
   const target = slot < 0 ? -1 : slots[slot]!;
   if (target < 0) return target;
-  if (!isAllowed(client, scanner, bytes)) return -1;
+  if (!mayStayBound(client.session, id) || !isAllowed(client, scanner, bytes)) return -1;
   return canForwardScript(client, id, scanner, bytes, target) ? target : -1;
 }
 

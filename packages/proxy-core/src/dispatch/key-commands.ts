@@ -30,6 +30,7 @@ import { isKeyAllowed } from './gate.ts';
 import { hasOnlyPlainKeys, prefixKeys } from './prefix-command.ts';
 import { needsWriteProbe } from './write-probe.ts';
 import { namesDatabase } from './validate-command.ts';
+import { mayStayBound } from '../forwarding/bind-client.ts';
 
 const HANDLED_MODES = SLOW_PATH.NAMESPACE | SLOW_PATH.TRANSACTION;
 
@@ -44,6 +45,7 @@ export function forwardPrefixed(
   if (session.slowPath !== SLOW_PATH.NAMESPACE || context.compression !== null) return false;
   if (id < 0 || singleKeyIndex(id) !== 1 || !isArityOk(id, scanner.argc)) return false;
   if (!hasOnlyPlainKeys(id) || locateKeysInReply(id, session.keyPrefix) !== null) return false;
+  if (!mayStayBound(session, id)) return false;
   const start = scanner.argStart[1]!;
   const end = scanner.argEnd[1]!;
   const { keys, loop, options, slots } = context;
@@ -81,6 +83,7 @@ export function forwardKeyCommand(
   session.lastCommand = id;
   const slot = findRoutingSlot(client, id, scanner, bytes);
   if (session.transaction !== null) return queueInSlot(client, session.transaction, span, id, slot);
+  if (!mayStayBound(session, id)) return false;
   if (slot === SLOTS_DIFFER) {
     const rule = maySplitCommands(client) ? getSplitRule(id) : null;
     if (rule === null || (scanner.argc - 1) % rule.argumentsPerKey !== 0) return false;

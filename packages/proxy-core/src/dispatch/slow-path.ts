@@ -25,6 +25,7 @@ import { waitsForTable } from '../forwarding/waits-for-table.ts';
 import { queueLocal } from '../commands/transactions/queue-commands.ts';
 import { NO_CLUSTER, validateCommand, rejectCommand } from './validate-command.ts';
 import { waitsForReplicaReads } from '../forwarding/replica-reads.ts';
+import { waitsToLeaveMirror } from '../forwarding/bind-client.ts';
 
 /** Runs any command that the fast path did not handle, applying checks in the same order as Redis. */
 export function handleSlowPath(client: Client, scanner: RequestScanner, span: Span): Progress {
@@ -103,7 +104,7 @@ function run(client: Client, scanner: RequestScanner, span: Span): Progress {
   const container = lookupCommand(bytes, scanner.argStart[0]!, scanner.argEnd[0]!);
   const id = resolveSubcommand(container, bytes, scanner);
   client.session.lastCommand = id;
-  if (waitsForReplicaReads(client, id)) return 'parked';
+  if (waitsForReplicaReads(client, id) || waitsToLeaveMirror(client, id)) return 'parked';
   if ((client.session.slowPath & SLOW_PATH.NOTIFICATIONS) !== 0) {
     sendDeferredNotifications(client, container);
   }

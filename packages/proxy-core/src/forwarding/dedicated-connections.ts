@@ -16,7 +16,7 @@ export function reserveConnection(
 ): DedicatedConnection | null {
   const { tracking, context, session } = client;
   if (tracking !== null) return tracking.lend(group, holder);
-  return context.dedicated.acquire(group.address, session.protocol, holder);
+  return context.dedicated.acquire(group.address, session.protocol, session.database, holder);
 }
 
 /** Releases the connection. It must have no watched keys and no open transaction. */

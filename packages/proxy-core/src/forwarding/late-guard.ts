@@ -28,6 +28,8 @@ export function guardLate(
   commands: Buffer,
 ): Buffer {
   const { address, kind } = connection.options;
+  // Any other database is whole on one server.
+  if (connection.binding.database !== 0) return commands;
   // A Redis Cluster node is never in a routing table with proxies, so its scripts are guarded already.
   if (kind.confinesScripts || kind.redirectsPerCommand) return commands;
   const target = context.groups.findIndex((group) => group.address === address);

@@ -16,6 +16,7 @@ import { scriptWrites } from '../lua/script-flags.ts';
 import { SLOW_PATH } from '../session/session.ts';
 import type { Span } from '../request/client.ts';
 import type { Client, LocalClient } from '../request/context.ts';
+import { mayStayBound } from './bind-client.ts';
 
 // Cold path: only for READONLY and READWRITE.
 /** Sets the mode for READONLY, READWRITE and RESET. Takes effect with the next command. */
@@ -45,6 +46,7 @@ export function findReadonlyTarget(client: Client, scanner: RequestScanner, byte
   const id = lookupCommand(bytes, scanner.argStart[0]!, scanner.argEnd[0]!);
   client.session.lastCommand = id;
   if (id < 0 || !isArityOk(id, scanner.argc) || !isForwarded(id) || isScript(id)) return -1;
+  if (!mayStayBound(client.session, id)) return -1;
   const { keys, slots, owners, compression } = client.context;
   if (compression !== null && usesStringValues(id)) return -1;
   if (findKeys(id, bytes, scanner, keys) <= 0) return -1;

@@ -19,7 +19,7 @@ import {
   splitElements,
 } from '../protocol/replies.ts';
 import { findSplitRule, splitBySlot } from '../protocol/split-command.ts';
-import { findUserTag } from '../protocol/script-user.ts';
+import { type Binding, usesDatabase } from '../protocol/binding.ts';
 import type { BackendConnection, ReplySink } from '../backend/backend-connection.ts';
 import type { BackendGroup } from '../backend/backend-pool.ts';
 import { lossReply } from '../backend/loss-reply.ts';
@@ -37,7 +37,7 @@ type ReplyTarget = BackendConnection | Buffer;
 export interface Resender extends ReplySink {
   readonly underlying: Client;
   /** Returns the client's connection to a server. */
-  connectionTo(group: BackendGroup, protocol: 2 | 3): BackendConnection;
+  connectionTo(group: BackendGroup, protocol: 2 | 3, binding: Binding): BackendConnection;
   /** Replaces the last `targets.length` pending replies from `source` with these targets, in order. */
   reassign(source: BackendConnection, targets: readonly (readonly ReplyTarget[])[]): void;
 }
@@ -86,14 +86,15 @@ function resendUnit(
   const { context, hasSplits } = resender.underlying;
   const mayBePart = unit.sink.isPart === true || (hasSplits && unit.count === 1);
   const routes = mayBePart ? (context.splitBy ?? context) : context;
-  const route = router.find(routes, unit);
+  const route = router.find(routes, source.binding, unit);
   // Keyless parts of a split command go to the servers of the client's port.
   const { groups } = route.target === null ? context : routes;
   const group = route.error === null ? findGroup(groups, source, route.target) : undefined;
   if (group === undefined) return route.error ?? REPLY_SLOT_DOWN;
   const { protocol, kind } = source.options;
-  const isSame = group.connections().includes(source);
-  const connection = isSame ? source : resender.connectionTo(group, protocol);
+  const connection = group.has(source)
+    ? source
+    : resender.connectionTo(group, protocol, source.binding);
   // Another proxy expects uncompressed values, whereas a server expects compressed ones.
   const isOtherForm =
     context.compression !== null &&
@@ -104,8 +105,7 @@ function resendUnit(
   }
   if (route.digest !== '') ensureScriptLoaded(resender.underlying, group, connection, route.digest);
   const bytes = kind.confinesScripts ? guardLate(routes, connection, unit.bytes) : unit.bytes;
-  const resend = (): boolean => resendOver(resender, connection, { ...unit, bytes });
-  if (context.mirrors.runAs(connection, route.userTag, resend)) return connection;
+  if (resendOver(resender, connection, { ...unit, bytes })) return connection;
   return lossReply(connection, toFailedReply(unit).loss);
 }
 
@@ -142,8 +142,6 @@ interface Route {
   readonly hasSeveralSlots: boolean;
   /** Digest of the script being called, or an empty string if there is none. */
   readonly digest: string;
-  /** The user tag of the scripts, if their user is restricted. */
-  readonly userTag: string | null;
 }
 
 class Router {
@@ -154,29 +152,23 @@ class Router {
     this.#scanner = new RequestScanner(limits);
   }
 
-  find(context: ProxyContext, { bytes, count }: LostUnit<ReplySink>): Route {
+  find(context: ProxyContext, binding: Binding, { bytes, count }: LostUnit<ReplySink>): Route {
     const scanner = this.#scanner;
     const slots = new Set<number>();
     let digest = '';
-    let userTag: string | null = null;
     let needsOwner = false;
     for (let pos = 0; pos < bytes.length;) {
       pos = scanner.scan(bytes, pos, bytes.length);
       if (pos < 0) break;
       const id = resolveCommand(bytes, scanner);
-      userTag ??= findUserTag(id, bytes, scanner);
       if (isScriptCall(id)) digest = readLowerCaseArg(bytes, scanner, 1);
-      const hasKeys =
-        id < 0
-          ? findSplitRule(bytes, scanner, this.#keys) !== null
-          : findKeys(id, bytes, scanner, this.#keys) > 0;
-      if (!hasKeys) continue;
-      this.#addSlots(bytes, slots);
+      if (binding.slot !== null && usesDatabase(id)) slots.add(binding.slot);
+      else if (!this.#addKeySlots(id, bytes, slots)) continue;
       needsOwner ||= id < 0 || !hasFlag(id, COMMAND_FLAG.READONLY);
     }
     const hasSeveralSlots = slots.size > 1;
     const [slot] = slots;
-    if (slot === undefined) return { target: null, error: null, hasSeveralSlots, digest, userTag };
+    if (slot === undefined) return { target: null, error: null, hasSeveralSlots, digest };
     // Only read-only commands may go to replicas.
     const table = needsOwner ? context.owners : context.table;
     const target = table.slots[slot] ?? -1;
@@ -185,14 +177,22 @@ class Router {
       count > 1 ? execAbortReply(REPLY_CROSS_SHARD_TRANSACTION) : REPLY_CROSSSLOT;
     const error =
       checkSlotServed(context, slot, needsOwner) ?? (isTogether ? null : crossSlotError);
-    return { target, error, hasSeveralSlots, digest, userTag };
+    return { target, error, hasSeveralSlots, digest };
   }
 
-  #addSlots(bytes: Buffer, slots: Set<number>): void {
-    const { argStart, argEnd } = this.#scanner;
+  /** Returns `false` if the command has no keys. */
+  #addKeySlots(id: number, bytes: Buffer, slots: Set<number>): boolean {
+    const scanner = this.#scanner;
+    const hasKeys =
+      id < 0
+        ? findSplitRule(bytes, scanner, this.#keys) !== null
+        : findKeys(id, bytes, scanner, this.#keys) > 0;
+    if (!hasKeys) return false;
+    const { argStart, argEnd } = scanner;
     for (let i = 0; i < this.#keys.count; i++) {
       const index = this.#keys.indexes[i] ?? 0;
       slots.add(keySlot(bytes, argStart[index] ?? 0, argEnd[index] ?? 0));
     }
+    return true;
   }
 }

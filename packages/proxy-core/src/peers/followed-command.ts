@@ -35,9 +35,8 @@ import {
 } from '../forwarding/compressed-values.ts';
 import { getDiscoveredSlot } from '../forwarding/discovered-lookup.ts';
 import { guardLate } from '../forwarding/late-guard.ts';
-import { sendAsUser } from '../forwarding/send-as-user.ts';
 import { collectReplies, splitBySlot } from '../protocol/split-command.ts';
-import { findUserTag } from '../protocol/script-user.ts';
+import { type Binding, usesDatabase } from '../protocol/binding.ts';
 import { sendAsking } from '../backend/reply-text.ts';
 import { ENVELOPE_SIZE, unwrapScriptReply, wrapScript } from './script-envelope.ts';
 import { toRoutingSlot } from '../forwarding/shard-slots.ts';
@@ -68,9 +67,10 @@ export function followCommand(
   { command, redirection }: RedirectedRequest,
   onReply: ReplyCallback,
 ): void {
-  const keySlot = findCommandSlot(client.context, command);
+  const { binding } = source;
+  const keySlot = findCommandSlot(client.context, binding, command);
   if (source.options.kind.fallsBackToMaster || keySlot === SLOTS_DIFFER)
-    return sendToSlotOwner(client, command, onReply);
+    return sendToSlotOwner(client, binding, command, onReply);
   const { redirects } = client.context;
   const slot = redirection.slot ?? keySlot;
   if (slot < 0) {
@@ -78,7 +78,7 @@ export function followCommand(
       followCommand(client, source, { command, redirection: to }, onReply);
     redirects.repeat(new RetriedCommand(client, source, command, { onReply, onMoved }));
   } else {
-    const followed = new FollowedCommand(client, command, slot, onReply);
+    const followed = new FollowedCommand(client, { binding, command, slot }, onReply);
     redirects.follow(followed, source.options, redirection);
   }
 }
@@ -86,16 +86,19 @@ export function followCommand(
 /** Sends a command to the current owner of its slot. A part with several slots is split further. */
 export function sendToSlotOwner(
   client: Client,
+  binding: Binding,
   command: Buffer,
   onReply: ReplyCallback,
-  slot: number = toRoutingSlot(client.context, findCommandSlot(client.context, command)),
+  slot: number = toRoutingSlot(client.context, findCommandSlot(client.context, binding, command)),
 ): void {
   const plan = slot === SLOTS_DIFFER ? splitBySlot(command) : null;
   if (plan === null)
-    return client.context.redirects.again(new FollowedCommand(client, command, slot, onReply));
+    return client.context.redirects.again(
+      new FollowedCommand(client, { binding, command, slot }, onReply),
+    );
   const collect = collectReplies(plan, (reply) => onReply(reply, false));
   for (const [i, part] of plan.parts.entries())
-    sendToSlotOwner(client, part.command, (reply) => collect(i, reply));
+    sendToSlotOwner(client, binding, part.command, (reply) => collect(i, reply));
 }
 
 class FollowedCommand extends BufferingSink implements Redirected<Client> {
@@ -103,13 +106,19 @@ class FollowedCommand extends BufferingSink implements Redirected<Client> {
   readonly slots: readonly [number];
   unitSize = 1;
   readonly retryBudget: RetryBudget;
+  readonly #binding: Binding;
   readonly #command: Buffer;
   readonly #onReply: ReplyCallback;
   /** The codec for decompressing the reply, or `null` if it contains no compressed values. */
   #codec: ValueCodec | null = null;
 
-  constructor(client: Client, command: Buffer, slot: number, onReply: ReplyCallback) {
+  constructor(
+    client: Client,
+    { binding, command, slot }: { binding: Binding; command: Buffer; slot: number },
+    onReply: ReplyCallback,
+  ) {
     super(client);
+    this.#binding = binding;
     this.slots = [slot];
     this.retryBudget = client.context.redirects.createRetryBudget(client);
     this.#command = command;
@@ -118,9 +127,8 @@ class FollowedCommand extends BufferingSink implements Redirected<Client> {
 
   retry(group: BackendGroup, isAsking = false): void {
     const { client } = this;
-    const backend = client.getBackend(group);
+    const backend = client.getBackendIn(group, this.#binding);
     const id = this.#scan();
-    const tag = findUserTag(id, this.#command, client.context.loop.scanner);
     if (isScriptCall(id)) {
       const { scanner } = client.context.loop;
       ensureScriptLoaded(client, group, backend, readLowerCaseArg(this.#command, scanner, 1));
@@ -141,11 +149,8 @@ class FollowedCommand extends BufferingSink implements Redirected<Client> {
     if (isWrapped && client.watching?.connection === backend) client.watching.invalidate();
     this.unitSize = isWrapped ? ENVELOPE_SIZE : 1;
     this.awaitedCount = this.unitSize;
-    const send = (): boolean => {
-      if (isAsking) sendAsking(backend);
-      return backend.request(this, this.unitSize, false, command, 0, command.length);
-    };
-    if (sendAsUser(client, backend, tag, send)) return;
+    if (isAsking) sendAsking(backend);
+    if (backend.request(this, this.unitSize, false, command, 0, command.length)) return;
     this.#onReply(lossReply(backend, 'unreachable'), false);
   }
 
@@ -210,13 +215,14 @@ const NO_CODEC_YET = errorReply(
   'TRYAGAIN the slot has migrated here and the compression codec is still loading',
 );
 
-/** Returns the slot of a command's keys, or a negative value if it has no keys or only a server can locate them. */
-export function findCommandSlot(context: ProxyContext, command: Buffer): number {
+/** Returns the slot of a command's database or keys, or a negative value if it has no keys or only a server can locate them. */
+export function findCommandSlot(context: ProxyContext, binding: Binding, command: Buffer): number {
   const { keys, loop } = context;
   const { scanner } = loop;
   scanner.scan(command, 0, command.length);
   const container = lookupCommand(command, scanner.argStart[0] ?? 0, scanner.argEnd[0] ?? 0);
   const id = resolveSubcommand(container, command, scanner);
+  if (binding.slot !== null && usesDatabase(id)) return binding.slot;
   if (id < 0) return getDiscoveredSlot(context, scanner, command, container);
   return locateKeys(id, command, scanner, keys) > 0
     ? findCommonSlot(command, scanner, keys)

@@ -30,7 +30,7 @@ export class Overtaking {
       if (source.isError && !(id >= 0 && isScript(id))) continue;
       // See `script-envelope.ts`.
       const command = id === COMMAND_ID.EXEC ? source.copyRepliedCommand(back + 1) : replied;
-      this.addSlot(findCommandSlot(this.#context, command), passedCount);
+      this.addSlot(findCommandSlot(this.#context, source.binding, command), passedCount);
       if (!redirectsPerCommand) continue;
       for (const key of this.#findKeys(command)) this.#byKey.set(key, passedCount);
     }

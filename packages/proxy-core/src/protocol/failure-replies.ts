@@ -9,6 +9,8 @@ const LOST = 'ERR connection to';
 const TIMEOUT = 'ERR no reply from';
 /** Starts the errors for a client that needs more dedicated connections than the pool has left. */
 export const POOL_EXHAUSTED = 'ERR max number of dedicated server connections reached';
+/** Starts the errors for a command whose connection could not get its database or user. */
+export const NOT_BOUND = 'ERR the command was not sent';
 
 const UNSENT = `${UNREACHABLE}|${SERVER_FULL}`;
 const NOT_SERVING = 'CLUSTERDOWN|TRYAGAIN|LOADING|MASTERDOWN|BUSY|NOREPLICAS|READONLY|MISCONF';
@@ -24,8 +26,8 @@ export const UNAVAILABLE_ERROR: RegExp = matchPrefixes(
   POOL_EXHAUSTED,
   NOT_SERVING,
 );
-const UNSENT_ERROR = matchPrefixes(UNSENT);
-const NOT_EXECUTED_ERROR = matchPrefixes(UNSENT, 'EXECABORT|CLUSTERDOWN|MOVED');
+const UNSENT_ERROR = matchPrefixes(UNSENT, NOT_BOUND);
+const NOT_EXECUTED_ERROR = matchPrefixes(UNSENT, NOT_BOUND, 'EXECABORT|CLUSTERDOWN|MOVED');
 
 /** Encodes the error for a command that was not sent because its server is unreachable. */
 export function unreachableReply(address: string): Buffer {

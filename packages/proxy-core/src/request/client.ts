@@ -8,6 +8,7 @@ import type { Backpressure } from '../backend/backpressure.ts';
 import type { BackendGroup } from '../backend/backend-pool.ts';
 import type { CommandOwner } from '../backend/lost-replies.ts';
 import type { Waiting } from './waiting.ts';
+import type { Binding } from '../protocol/binding.ts';
 
 export interface Span {
   readonly bytes: Buffer;
@@ -91,6 +92,8 @@ export interface ClientBase extends Waiting, ReplySink {
    * run in order.
    */
   getBackend(group: BackendGroup): BackendConnection;
+  /** Like `getBackend`, for any binding. Commands with different bindings are not ordered. */
+  getBackendIn(group: BackendGroup, binding: Binding): BackendConnection;
   /**
    * Sends the `count` commands in `bytes[start, end)` to a server. Returns `false` if it is known to be
    * unreachable. Only for `forwardOver`: the replies would pass those that wait for a redirected command.

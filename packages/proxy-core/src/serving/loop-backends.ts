@@ -10,6 +10,7 @@ import type { BackendCredentials } from '../backend/backend-handshake.ts';
 import { renewLogin } from '../backend/log-in.ts';
 import type { ServingLoopParts } from './create-context.ts';
 import type { ConnectionCountOptions } from '../event-loop/connection-count.ts';
+import { DEFAULT_BINDING } from '../protocol/binding.ts';
 
 /** The connections of one event loop to Redis servers and other proxies, and the gates that hold back their replies. */
 export class LoopBackends {
@@ -37,6 +38,7 @@ export class LoopBackends {
           ...connection,
           ...connection.getEndpoint(address),
           ...probe,
+          binding: DEFAULT_BINDING,
           address,
         }),
     }));
@@ -46,7 +48,12 @@ export class LoopBackends {
       large: divideAmongLoops(options.backendConnNumLarge, loopCount),
     };
     const connectionsPerNode = Math.max(this.lanes.usual, this.lanes.large);
-    this.pool = new BackendPool(loop, { ...this.options, connectionsPerNode });
+    this.pool = new BackendPool(loop, {
+      ...this.options,
+      connectionsPerNode,
+      limits: options,
+      idleMs: options.dedicatedIdleMs,
+    });
     this.dedicated = new DedicatedPool(loop, {
       ...this.options,
       shared: this.pool,
@@ -61,10 +68,14 @@ export class LoopBackends {
     return [...this.pool.connectionsTo(server), ...this.dedicated.connectionsTo(server)];
   }
 
+  /** Returns the connections to all backends. */
+  listAll(): readonly BackendConnection[] {
+    return [...this.pool.connections(), ...this.dedicated.connections()];
+  }
+
   /** Logs in again on every open connection. */
   renewLogins(login: BackendCredentials): void {
-    const shared = this.pool.groups().flatMap((group) => group.connections());
-    for (const connection of [...shared, ...this.dedicated.connections()]) {
+    for (const connection of this.listAll()) {
       if (connection.state !== 'idle') renewLogin(connection, login);
     }
   }

@@ -1,7 +1,6 @@
 import { Buffer } from 'node:buffer';
 import type { AclUser } from '@undermoon/acl';
 import { SLOT_NONE } from '@undermoon/commands';
-import { getDatabaseSlot } from '@undermoon/slots';
 import { compileRules } from '../auth/grant.ts';
 import {
   type AuthOptions,
@@ -15,10 +14,11 @@ import {
 } from '../auth/principal.ts';
 import type { ProxyUser } from '../auth/user-table.ts';
 import type { UserUsage } from '../auth/user-usage.ts';
-import type { Tenant } from '../protocol/tenant.ts';
+import { isSameTenant, type Tenant } from '../protocol/tenant.ts';
 import type { PortKind } from '../routing/connection-label.ts';
 import type { Subscriptions } from './subscriptions.ts';
 import type { Transaction } from './transaction.ts';
+import { type Binding, DEFAULT_BINDING, getBinding, type ScriptUser } from '../protocol/binding.ts';
 
 /** Bits of `Session.slowPath`. Each is a reason why the session's commands cannot use the fast path. */
 export const SLOW_PATH = {
@@ -48,6 +48,8 @@ export const SLOW_PATH = {
   REDIRECTED: 2048,
   /** The internal option `forcesSlowPath` is set. */
   FORCED: 4096,
+  /** The user or its rules have changed, so the client must leave its mirror before the next command. */
+  REBIND: 8192,
   /** Multi-key commands may be in flight to a Redis Cluster node. See `command-order.ts`. */
   KEY_ORDER: 65_536,
   /** Reads may go to the replicas of an upstream. See `replica-reads.ts`. */
@@ -95,6 +97,10 @@ export class Session {
   database = 0;
   /** The slot of all commands in the selected database, or `SLOT_NONE` in database 0, which is sharded by key. */
   databaseSlot: number = SLOT_NONE;
+  /** The binding of the client's backend connections, in the selected database. Set by `bind`. */
+  binding: Binding = DEFAULT_BINDING;
+  /** Set if the client is another proxy whose scripts on this link run as that user. See UMCTL BIND. */
+  boundUser: ScriptUser | null = null;
   /** The key prefix of the tenant, or the empty string. */
   keyPrefix = '';
   keyPrefixBytes: Buffer = NO_PREFIX;
@@ -197,10 +203,13 @@ export class Session {
     const { grant } = this.#principal;
     this.isSystemUser = hasPermissions(this.#principal, PERMISSION.INTERNAL);
     this.data = grant?.data;
+    const hasSameTenant = isSameTenant(this.tenant, grant?.tenant ?? null);
     this.#useTenant(grant?.tenant ?? null);
     const granted = rules === null ? (user?.acl ?? null) : compileRules(rules);
     const acl = granted?.isUnrestricted === true && this.tenant === null ? null : granted;
     if (this.transaction !== null && acl !== this.acl) this.transaction.hasChangedRules = true;
+    if (this.binding.mirror !== null && !(acl === this.acl && hasSameTenant))
+      this.slowPath |= SLOW_PATH.REBIND;
     this.acl = acl;
     this.limitedUser = user !== null && user.maxCommandsPerSecond > 0 ? user : null;
     if (hasPermissions(this.#principal, PERMISSION.DATA)) this.slowPath &= ~SLOW_PATH.AUTHORIZE;
@@ -277,8 +286,9 @@ export class Session {
     // Clients select their configured database before they ask for maintenance notifications, except for redis-py.
     const isConfigured = this.moving === 'off' || this.libraryName.startsWith('redis-py');
     if (database !== this.database && !isConfigured) this.isStateful = true;
+    if (database !== this.database) this.bind(getBinding(database));
     this.database = database;
-    this.databaseSlot = database === 0 ? SLOT_NONE : getDatabaseSlot(database);
+    this.databaseSlot = this.binding.slot ?? SLOT_NONE;
   }
 
   #useTenant(tenant: Tenant | null): void {
@@ -292,10 +302,18 @@ export class Session {
     else this.slowPath |= SLOW_PATH.NAMESPACE;
   }
 
+  /** No replies may be pending. */
+  bind(binding: Binding): void {
+    this.binding = binding;
+    this.slowPath &= ~SLOW_PATH.REBIND;
+  }
+
   /** Restores the state of a new connection, for RESET. The caller must end the subscriptions first. */
   reset(): void {
     this.endTransaction();
     this.select(0);
+    this.bind(DEFAULT_BINDING);
+    this.boundUser = null;
     this.protocol = 2;
     const name = this.#certificateName;
     this.#logInImplicitly(

@@ -4,6 +4,7 @@ import { copyBytes } from '../protocol/block-pool.ts';
 import type { Compression } from '../protocol/compressed-arguments.ts';
 import type { KeysInReply } from '../protocol/namespaced-reply.ts';
 import { packTransaction } from './packed-transaction.ts';
+import type { MirrorKind } from '../protocol/binding.ts';
 
 export interface TransactionLimits {
   readonly bytesMax: number;
@@ -91,8 +92,8 @@ export class Transaction {
   readonly scripts: string[] = [];
   /** The script bodies in the queued commands. They are cached after EXEC. */
   readonly scriptTexts: Buffer[] = [];
-  /** The user tag of the queued scripts if their user is restricted. The transaction then runs as that user's mirror. */
-  userTag: string | null = null;
+  /** The mirror that the queued scripts need. The whole transaction then runs as that. */
+  mirrorKind: MirrorKind | null = null;
   /** Set if a script was queued without a guard, as it is for another proxy. See `guardLate`. */
   hasUnguardedScript = false;
   readonly #limits: TransactionLimits;

@@ -4,6 +4,7 @@
 // Clients, peers and dedicated connections draw on the same file descriptors, so that none are set aside for a kind
 // that a workload does not use. Dedicated connections are refused first, which leaves room for clients that do not block.
 import {
+  BOUND_CONNECTIONS,
   CONTROL_CONNECTIONS,
   DEDICATED_CONNECTIONS,
   DEDICATED_SHORTFALL,
@@ -28,12 +29,13 @@ const PEER_RESERVE_SHARE = 1 / 64;
 /** The share of `controlConnectionsMax` for peers, which open any number of connections for blocking commands. */
 const PEER_SHARE = 3 / 4;
 
-/** Returns the number of file descriptors left for clients and peers. `counters` are those of any event loop. */
-function countFreeFiles(limits: ConnectionLimits, counters: Float64Array): number {
+/** Returns the number of file descriptors left for clients, peers and bindings. `counters` are those of any event loop. */
+export function countFreeFiles(limits: ConnectionLimits, counters: Float64Array): number {
   const used =
     sumOverLoops(counters, INCOMING_CONNECTIONS) -
     sumOverLoops(counters, CONTROL_CONNECTIONS) +
     sumOverLoops(counters, PEER_CONNECTIONS) +
+    sumOverLoops(counters, BOUND_CONNECTIONS) +
     sumOverLoops(counters, DEDICATED_CONNECTIONS);
   return Math.ceil((1 - CONTROL_SHARE) * limits.connectionFilesMax) - used;
 }

@@ -10,7 +10,6 @@ import {
 } from '@undermoon/testkit';
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import type { ProxyServer, ProxyServerOptions } from '../../src/index.ts';
-import { encodeUserTag } from '../../src/protocol/script-user.ts';
 import { ALL_SLOTS, RELAXED_TIMEOUTS, setCluster } from '../fixture.ts';
 import { createProxyServer } from '../program-proxy.ts';
 import { applyMetadata, type Pair } from '../replicated.ts';
@@ -274,7 +273,7 @@ describe.each([
       },
     );
 
-    test('consecutive scripts share a login, which the next command does not get', async () => {
+    test('scripts run as the user who is logged in, and need no login of their own', async () => {
       await setUser(proxies, '~other:* +@all', 'bob');
       const [server, client] = [await connectToServer(), await connect()];
       const read = (own: string) => ['EVAL', CALL, '1', `${own}:${NEAR}`, 'get', `other:${NEAR}`];
@@ -298,17 +297,18 @@ describe.each([
         client,
         Array.from({ length: 50 }, () => read('app')),
       );
-      expect(await send(server, 'INFO', 'commandstats')).toMatch(/cmdstat_auth:calls=\d,/);
-      await expect.poll(() => send(server, 'CLIENT', 'LIST')).not.toContain('undermoon-mirror');
+      expect(await send(server, 'INFO', 'commandstats')).not.toMatch(
+        /cmdstat_(?:auth|acl\|setuser)/,
+      );
       for (const proxy of proxies) await send(await logIn(proxy.address), 'ACL', 'DELUSER', 'bob');
       await expect.poll(async () => (await listMirrors(server)).join()).not.toContain(':bob');
     });
 
     test('a client cannot name a user, leave its database or run admin commands', async () => {
       await setUser(proxies, '~* &* +@all -incr', 'bob');
-      const tag = encodeUserTag({ name: 'bob', database: 0, rules: null, tenant: null });
       for (const client of [await connect(), await logIn(proxies[0]!.standaloneAddress)]) {
-        expect(await send(client, 'EVAL', CALL, '1', `app:${FAR}`, tag, 'ping')).toMatch(/^NOPERM/);
+        const bind = ['UMCTL', 'BIND', '0', 'strict', 'bob', ''];
+        expect(await send(client, ...bind)).toMatch(/^NO(?:PERM|AUTH)/);
       }
       const steal = ['EVAL', CALL, '1', `app:${FAR}`, 'get', `other:${FAR}`];
       expect(await send(await connect(), 'UMFORWARD', '1', ...steal)).toMatch(DENIED);
@@ -354,23 +354,19 @@ describe.each([
       expect(await send(client, ...read)).toMatch(DENIED);
     });
 
-    test('a script does not run while its mirror is deleted', async () => {
+    test('a mirror that was deleted is created again', async () => {
       const [server, client] = [await connectToServer(), await connect()];
       const steal = ['EVAL', CALL, '1', `app:${NEAR}`, 'get', `other:${NEAR}`];
+      const deleteMirrors = async (): Promise<void> => {
+        await send(server, 'ACL', 'DELUSER', ...(await listMirrors(server)));
+        // The proxy has seen its connection close once this read has been repeated.
+        expect(await send(client, 'GET', `app:${NEAR}`)).toBe('own');
+      };
       expect(await send(client, ...steal)).toMatch(DENIED);
-      await send(server, 'ACL', 'DELUSER', ...(await listMirrors(server)));
-      expect(await send(client, ...steal)).toMatch(/^TRYAGAIN/);
+      await deleteMirrors();
       expect(await send(client, ...steal)).toMatch(DENIED);
-      await send(server, 'ACL', 'DELUSER', ...(await listMirrors(server)));
+      await deleteMirrors();
       expect((await pipeline(client, [['MULTI'], steal, ['EXEC']]))[2]).toMatch(DENIED);
-      // Redis 8 leaves out the reply to a failed AUTH that follows another command.
-      await send(server, 'ACL', 'DELUSER', ...(await listMirrors(server)));
-      const exists = ['EXISTS', `app:none${NEAR}`];
-      expect(await pipeline(client, [exists, steal, exists])).toEqual([
-        '0',
-        expect.stringMatching(/^TRYAGAIN/),
-        '0',
-      ]);
     });
 
     test('rules for commands that the server lacks are left out', async () => {
@@ -530,7 +526,7 @@ describe('one server', () => {
       ['SET', 'app:1', 'x'],
     ]);
     const refusal: unknown = expect.stringContaining(`ACL SETUSER failed: ${reason}`);
-    expect(replies).toEqual([refusal, 'OK', refusal, expect.stringMatching(/^EXECABORT/), 'OK']);
+    expect(replies).toEqual([refusal, 'OK', 'QUEUED', refusal, 'OK']);
   });
 
   test('a restricted user cannot run a script command that the server has renamed', async () => {
@@ -552,9 +548,10 @@ describe('one server', () => {
   test('a connection that cannot leave the mirror is closed', async () => {
     const { redis, client } = await start();
     const server = await logIn(redis.address);
-    expect(await send(client, ...STEAL)).toMatch(DENIED);
+    expect(await pipeline(client, [['WATCH', 'app:1'], STEAL])).toEqual(['OK', A_DENIAL]);
+    expect(await send(server, 'CLIENT', 'LIST')).toContain('user=undermoon-mirror');
     await send(server, 'ACL', 'SETUSER', 'default', '>changed');
-    expect(await send(client, ...STEAL)).toMatch(DENIED);
+    expect(await send(client, 'WATCH', 'app:2')).toMatch(/^CLUSTERDOWN/);
     await expect
       .poll(() => send(server, 'CLIENT', 'LIST'), { timeout: 20_000 })
       .not.toContain('user=undermoon-mirror');

@@ -41,7 +41,7 @@ export function waitForReplicas(client: Client, command: Buffer, timeoutMs: numb
   }
   const call = new WaitCall(client, timeoutMs);
   for (const { address } of servers) {
-    const reservation = context.dedicated.acquire(address, session.protocol, call);
+    const reservation = context.dedicated.acquire(address, session.protocol, 0, call);
     if (reservation !== null) call.reservations.push(reservation);
   }
   if (call.reservations.length === servers.length) call.begin(command);

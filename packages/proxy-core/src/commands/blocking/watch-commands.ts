@@ -111,12 +111,17 @@ class Watch implements Watching, DedicatedConnectionHolder {
   }
 
   get address(): NodeAddress {
-    return this.connection.options.address;
+    return this.#reserved.address;
   }
 
   get connection(): BackendConnection {
+    const { context, session } = this.#client;
+    return context.dedicated.bind(this.#reserved, session.binding);
+  }
+
+  get #reserved(): DedicatedConnection {
     if (this.#reservation === null) throw new Error('WATCH has no dedicated connection');
-    return this.#reservation.connection;
+    return this.#reservation;
   }
 
   /** True if a change to a watched key may have gone undetected, in which case EXEC must fail. */
@@ -220,7 +225,7 @@ class Watch implements Watching, DedicatedConnectionHolder {
 
   end(isClean: boolean): void {
     if (this.#reservation === null) return;
-    if (!isClean) sendTextCommand(this.connection, ['UNWATCH']);
+    if (!isClean) sendTextCommand(this.#reservation.connection, ['UNWATCH']);
     returnConnection(this.#client, this.#reservation, this);
     this.#reservation = null;
   }

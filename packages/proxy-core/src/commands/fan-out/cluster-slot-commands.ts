@@ -104,7 +104,7 @@ async function scanSlotKeys(
   const { slotScanTimeoutMs, slotScanBytesMax } = options;
   const startedMs = clock.monotonicMs();
   await sleep(client.context.clock, 0);
-  const reservation = dedicated.acquire(server, 2, { isBlocking: false });
+  const reservation = dedicated.acquire(server, 2, 0, { isBlocking: false });
   if (reservation === null) return REPLY_NO_CONNECTION;
   // SCAN may return duplicates while the server rehashes.
   const found = new Set<string>();

@@ -5,6 +5,7 @@ import { isMonitored, formatMonitorLine } from './monitor-line.ts';
 import type { AllLoops, Client, Monitoring, ProxyContext } from '../../request/context.ts';
 import type { TurnEnd, TurnFlush } from '../../event-loop/turn-flush.ts';
 import { ScriptMonitor } from './script-monitor.ts';
+import { DEFAULT_BINDING } from '../../protocol/binding.ts';
 
 /** Buffered lines are flushed before the end of the event loop turn once they reach this size. */
 const BATCH_BYTES_MAX = 262_144;
@@ -121,7 +122,7 @@ export class CommandMonitor implements Monitoring, TurnFlush {
     for (const [address, group] of desired) {
       if (this.#servers.has(address)) continue;
       const calls = new ScriptMonitor(loop, {
-        server: group.connection(2, 0).options,
+        server: group.connection(2, 0, DEFAULT_BINDING).options,
         lineBytesMax: options.outputBytesMax,
         onLine: (line) => this.onLines(line),
       });

@@ -8,6 +8,7 @@ import { errorReply, REPLY_OK, REPLY_SYNTAX } from '../../protocol/replies.ts';
 import type { Blocking } from '../../request/client.ts';
 import type { LocalClient, Client } from '../../request/context.ts';
 import type { ConnectHandler, Transport } from '../../sockets/transport.ts';
+import { DEFAULT_BINDING } from '../../protocol/binding.ts';
 
 const SYNC = encodeCommand(['SYNC']);
 /** Makes the server close the connection after the snapshot, so that it never counts as a replica. */
@@ -36,7 +37,7 @@ export function replconf(client: LocalClient, [, ...options]: readonly Buffer[])
 export function sendSnapshot(client: Client): void {
   client.afterReplies(() => {
     const [server, ...others] = client.context.servers;
-    const options = server?.connection(2, 0).options;
+    const options = server?.connection(2, 0, DEFAULT_BINDING).options;
     if (options === undefined || options.kind.redirects || others.length > 0) {
       client.reply(errorReply(NOT_ONE_SERVER));
     } else {

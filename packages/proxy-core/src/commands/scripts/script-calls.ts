@@ -14,17 +14,7 @@ import { ensureScriptLoaded } from '../../forwarding/script-loading.ts';
 import { hashScript } from './script-lookup.ts';
 import { ownSlots } from '../../forwarding/own-slots.ts';
 import { getScriptConnection } from '../../peers/script-envelope.ts';
-import { findUserTag } from '../../protocol/script-user.ts';
-
-/** Checks whether a command runs a script for a restricted user, who is a client of this proxy or of a peer. */
-export function isConfined(
-  { session }: Client,
-  id: number,
-  scanner: RequestScanner,
-  bytes: Buffer,
-): boolean {
-  return isScript(id) && (session.acl !== null || findUserTag(id, bytes, scanner) !== null);
-}
+import { isBoundFor } from '../../forwarding/bind-client.ts';
 
 /**
  * Checks whether the fast path can forward a command as it is: it runs no script, or its script is known and needs
@@ -38,7 +28,7 @@ export function canForwardScript(
   target: number,
 ): boolean {
   if (!isScript(id)) return true;
-  if (isConfined(client, id, scanner, bytes)) return false;
+  if (client.session.acl !== null || !isBoundFor(client.session, null)) return false;
   const { scripts, groups } = client.context;
   if (isScriptText(id)) {
     const start = scanner.argStart[1]!;

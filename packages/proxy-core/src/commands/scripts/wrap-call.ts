@@ -42,24 +42,22 @@ export function wrapSource(
 }
 
 /**
- * Copies a call with another script, and with the wrapper's `argument` inserted at `index`, which must be after the keys.
+ * Copies a call with another script, and with the wrapper's `argument` appended.
  * The caller must release the result.
  */
 export function encodeWrappedCall(
   { context }: Client,
   { scanner, span, id }: ScannedCall,
   script: WrappedScript,
-  argument: string,
-  index: number = scanner.argc,
+  argument: string | null,
 ): Block {
   const isDigest = typeof script === 'string';
   const scriptBytes = isDigest ? script.length : script.wrapper.length + script.source.length;
   const restStart = (scanner.argEnd[1] ?? 0) + CRLF.length;
-  const insertAt = (scanner.argEnd[index - 1] ?? 0) + CRLF.length;
   // A UTF-16 code unit takes at most three bytes.
-  const size = OVERHEAD_BYTES + scriptBytes + 3 * argument.length + span.end - restStart;
+  const size = OVERHEAD_BYTES + scriptBytes + 3 * (argument?.length ?? 0) + span.end - restStart;
   const out = context.loop.arena.blocks.acquire(size);
-  out.appendLine(ARRAY_MARKER, scanner.argc + 1);
+  out.appendLine(ARRAY_MARKER, scanner.argc + (argument === null ? 0 : 1));
   const isReadOnly =
     id === COMMAND_ID.EVAL_RO || id === COMMAND_ID.EVALSHA_RO || id === COMMAND_ID.FCALL_RO;
   if (isDigest) {
@@ -75,9 +73,8 @@ export function encodeWrappedCall(
     out.append(source, codeStart, source.length);
     out.append(CRLF, 0, CRLF.length);
   }
-  out.append(span.bytes, restStart, insertAt);
-  appendText(out, argument);
-  out.append(span.bytes, insertAt, span.end);
+  out.append(span.bytes, restStart, span.end);
+  if (argument !== null) appendText(out, argument);
   return out;
 }
 

@@ -86,14 +86,15 @@ export class TrackedServer implements DedicatedConnectionHolder {
   }
 
   /**
-   * Returns the connection for commands, or `null` if there has never been one. It rejects commands while the
+   * Returns the connection for commands, with the client's binding, or `null` if there has never been one. It rejects commands while the
    * server is unreachable.
    */
   connection(): BackendConnection | null {
     if (this.#data === null && this.#client.context.clock.monotonicMs() >= this.#retryAtMs) {
       this.#reconnect();
     }
-    return this.#data?.connection ?? this.#last;
+    const { context, session } = this.#client;
+    return this.#data === null ? this.#last : context.dedicated.bind(this.#data, session.binding);
   }
 
   lend(holder: DedicatedConnectionHolder): DedicatedConnection | null {
@@ -194,7 +195,7 @@ export class TrackedServer implements DedicatedConnectionHolder {
 
   #acquire(protocol: 2 | 3): DedicatedConnection | null {
     const { context } = this.#client;
-    const reservation = context.dedicated.acquire(this.address, protocol, this);
+    const reservation = context.dedicated.acquire(this.address, protocol, 0, this);
     if (reservation === null) return null;
     const { connection } = reservation;
     const onFrame = (frame: Buffer): void => this.#events.onPush(connection, frame);

@@ -99,7 +99,7 @@ export class Tracking implements ClientTracking, TrackedServerEvents {
     // A READONLY client may use servers that were not known when tracking started.
     const connection = this.#isEnded ? null : this.#getServer(group.address).connection();
     // The connection is only missing while the client is closing.
-    if (connection === null) return group.connection(session.protocol, 0);
+    if (connection === null) return group.connection(session.protocol, 0, session.binding);
     this.announceCaching(connection);
     return connection;
   }

@@ -68,18 +68,12 @@ export function isPacked(transaction: Transaction, { options }: BackendConnectio
   return options.kind.speaksUmctl && transaction.hasSeveralSlots;
 }
 
-function send(client: Client, transaction: Transaction, route: Route): boolean {
-  const { group, backend } = route;
-  for (const digest of transaction.scripts) ensureScriptLoaded(client, group, backend, digest);
-  const write = (): boolean => writeCommands(client, transaction, route);
-  return client.context.mirrors.runAs(backend, transaction.userTag, write, true);
-}
-
-function writeCommands(
+function send(
   client: Client,
   transaction: Transaction,
-  { backend, owner, isAsking }: Route,
+  { group, backend, owner, isAsking }: Route,
 ): boolean {
+  for (const digest of transaction.scripts) ensureScriptLoaded(client, group, backend, digest);
   client.tracking?.announceCaching(backend);
   if (isPacked(transaction, backend)) {
     return request(

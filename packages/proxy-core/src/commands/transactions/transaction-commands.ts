@@ -30,6 +30,9 @@ import { endWatch } from '../blocking/watch-commands.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
 import { lossReply } from '../../backend/loss-reply.ts';
 import { getBackendKind } from '../../routing/backend-kind.ts';
+import { bindToUser, getScriptUser, isBoundFor } from '../../forwarding/bind-client.ts';
+import type { ScriptUser } from '../../protocol/binding.ts';
+import { SLOW_PATH } from '../../session/session.ts';
 
 const EXEC_BEFORE_MULTI = errorReply('ERR EXEC without MULTI');
 const DISCARD_BEFORE_MULTI = errorReply('ERR DISCARD without MULTI');
@@ -104,27 +107,34 @@ export function exec(client: Client): void {
     const { table } = client.context;
     const kind = getBackendKind(table, table.slots[transaction.slot] ?? 0);
     const isLate =
+      !isBoundFor(session, transaction.mirrorKind) ||
       (mayBeRedirected(client, transaction) && !canPipeline(client, transaction, kind)) ||
       isCrossShard(client, transaction) ||
       (transaction.canBeSplit && client.watching !== null);
-    if (isLate) client.afterReplies(() => execLate(client, transaction));
-    else execOn(client, transaction);
+    if (!isLate) return execOn(client, transaction);
+    // The transaction runs as the user that it was authorized for, even if that is deleted while it waits.
+    const user = getScriptUser(session, transaction.mirrorKind);
+    client.afterReplies(() => execLate(client, transaction, user));
   }
   // Local commands may depend on the effects of earlier commands that are still in flight.
   else client.afterReplies(() => execLocally(client, transaction));
 }
 
 /** Runs a delayed EXEC, checking it again because the routing table may have changed in the meantime. */
-function execLate(client: Client, transaction: Transaction): void {
-  const { context } = client;
+function execLate(client: Client, transaction: Transaction, user: ScriptUser | null): void {
+  const { context, session } = client;
   if (isAnySlotBlocked(context, transaction.slots)) {
     context.park(client);
-    client.whenUnparked(() => execLate(client, transaction));
+    client.whenUnparked(() => execLate(client, transaction, user));
     return;
   }
   const error = checkExec(client, transaction);
-  if (error === null) execOn(client, transaction);
-  else rejectExec(client, error);
+  if (error !== null) return rejectExec(client, error);
+  bindToUser(client, user);
+  // The client's rules may have changed since `user` was determined.
+  if (user !== null && user.rules !== getScriptUser(session, user.kind)?.rules)
+    session.slowPath |= SLOW_PATH.REBIND;
+  execOn(client, transaction);
 }
 
 function rejectExec(client: Client, error: Buffer): void {

@@ -1,0 +1,121 @@
+// The exchanges that give a connection its binding. They do no I/O, so the handshake and `rebind.ts` share them.
+import { hashPassword } from '@undermoon/acl';
+import { NEWER_KEY_COMMANDS } from '@undermoon/commands';
+import { omitEchoedArguments, type RespValue } from '@undermoon/resp';
+import { toServerDatabase } from '@undermoon/slots';
+import { buildMirrorRules } from '../lua/mirror-rules.ts';
+import { type Binding, buildBindCommand, type Mirror } from '../protocol/binding.ts';
+import { type DiscoveredCommand, parseCommandInfo } from '../protocol/discovered-command.ts';
+import { NOT_BOUND } from '../protocol/failure-replies.ts';
+import { hideMirrorName } from '../protocol/script-user.ts';
+import type { BackendKind } from '../routing/backend-kind.ts';
+
+/**
+ * Yields commands to send together, and is resumed with their replies. It returns `null` on success, or the error text.
+ * That starts with `NOT_BOUND` unless another attempt may succeed.
+ */
+export type Steps = Generator<readonly (readonly string[])[], string | null, readonly RespValue[]>;
+
+export interface BindTarget {
+  readonly kind: BackendKind;
+  readonly isExternal?: boolean;
+  readonly database?: number;
+}
+
+/** What the proxy itself sends as a mirror. The gate has checked the client's command, and scripts can call none of these. */
+const PROXY_COMMANDS =
+  '(~* resetchannels +eval +eval_ro +evalsha +evalsha_ro +fcall +fcall_ro +multi +exec +asking +unwatch ' +
+  '+script|load +script|exists +client|caching +client|tracking)';
+const NEWER_COMMANDS = [...NEWER_KEY_COMMANDS, 'msetex'];
+/** Errors that say nothing about the backend's support for a binding. */
+const TRANSIENT = /^(?:BUSY|LOADING|MASTERDOWN|NOAUTH|ERR max number of clients) /;
+
+/** Returns the number of a client's database on a server. An upstream server has no bookkeeping database to skip. */
+export function getServerDatabase(target: BindTarget, database: number): number {
+  if (database === 0) return target.database ?? 0;
+  return target.isExternal === true ? database : toServerDatabase(database);
+}
+
+/** Binds a new connection, which is in database 0 as the proxy's own user. */
+export function* bindConnection(target: BindTarget, binding: Binding): Steps {
+  const error = yield* selectAndLogIn(target, binding);
+  if (binding.mirror !== null) binding.mirror.isConfirmed = error === null;
+  return error;
+}
+
+function* selectAndLogIn(target: BindTarget, binding: Binding): Steps {
+  const { database, mirror } = binding;
+  if (target.kind.speaksUmctl) return checkBind(findError(yield [buildBindCommand(binding)]));
+  const serverDatabase = getServerDatabase(target, database);
+  const select = ['SELECT', String(serverDatabase)];
+  const error = database === 0 ? null : checkSelect(findError(yield [select]), serverDatabase);
+  if (error !== null || mirror === null) return error;
+  // AUTH keeps the database. It is sent alone, because Redis 8 may not reply to one that fails in a pipeline.
+  return (
+    (yield* createMirror(mirror, serverDatabase)) ??
+    findError(yield [['AUTH', mirror.name, mirror.password]])
+  );
+}
+
+/**
+ * Creates a mirror, or gives it the same rules again. A server rejects a rule for a command or category that it does not
+ * have, so each name is first tried on a disabled user. The result is never remembered: it can change with a restart.
+ */
+export function* createMirror({ user, name, password }: Mirror, database: number): Steps {
+  const [info] = user.tenant === null ? [] : yield [['COMMAND', 'INFO', ...NEWER_COMMANDS]];
+  const rules = [...buildMirrorRules(user, { database, newer: parseNewer(info) }), PROXY_COMMANDS];
+  const names = [...new Set(rules.flatMap(splitRule).flatMap((rule) => getName(rule) ?? []))];
+  const probe = `${name}:probe`;
+  const probes = names.map((each) => ['ACL', 'SETUSER', probe, 'reset', `+${each}`]);
+  const replies = yield [...probes, ['ACL', 'DELUSER', probe]];
+  const unknown = new Set(names.filter((_, i) => isUnknownName(replies[i])));
+  const known = rules.flatMap((rule) => {
+    const kept = splitRule(rule).filter((each) => !unknown.has(getName(each) ?? ''));
+    return rule.startsWith('(') ? `(${kept.join(' ')})` : kept;
+  });
+  const login = ['reset', 'on', `#${hashPassword(password)}`];
+  return explain(
+    findError(yield [['ACL', 'SETUSER', name, ...login, ...known]]),
+    'scripts need a server on which the proxy can create ACL users, but ACL SETUSER failed',
+  );
+}
+
+/** Explains the error of UMCTL BIND, if there is one. */
+export function checkBind(error: string | null): string | null {
+  return explain(error, 'the proxy that serves it rejected the database or the user');
+}
+
+/** Explains the error of SELECT, if there is one. */
+export function checkSelect(error: string | null, serverDatabase: number): string | null {
+  const needed = `the server must allow SELECT and have "databases ${serverDatabase + 1}" or more`;
+  return explain(error, needed);
+}
+
+function explain(error: string | null, reason: string): string | null {
+  return error === null || TRANSIENT.test(error) ? error : `${NOT_BOUND}: ${reason}: ${error}`;
+}
+
+function findError([reply]: readonly RespValue[]): string | null {
+  if (reply?.type === 'error') return hideMirrorName(omitEchoedArguments(reply.value));
+  return reply?.type === 'simple' && reply.value === 'OK' ? null : 'unexpected reply';
+}
+
+/** After an error, the scripts of tenants are limited to the command table. */
+function parseNewer(info: RespValue | undefined): readonly DiscoveredCommand[] {
+  const commands = info === undefined ? [] : parseCommandInfo(info);
+  // A renamed command has its original name here.
+  return commands.flatMap((each) => (each && NEWER_COMMANDS.includes(each.name) ? each : []));
+}
+
+/** Returns the rules inside a selector, or else the rule itself. */
+function splitRule(rule: string): readonly string[] {
+  return rule.startsWith('(') ? rule.slice(1, -1).split(' ') : [rule];
+}
+
+function getName(rule: string): string | null {
+  return /^[+-]/.test(rule) ? rule.slice(1) : null;
+}
+
+function isUnknownName(reply: RespValue | undefined): boolean {
+  return reply?.type === 'error' && reply.value.endsWith('Unknown command or category name in ACL');
+}

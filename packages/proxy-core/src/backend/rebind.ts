@@ -1,0 +1,108 @@
+// Changes the binding of a dedicated connection in place, which keeps its watched and tracked keys.
+//
+// Invariant: no later command is written until the server has confirmed every step. If one fails, the connection closes.
+import { type Binding, buildBindCommand, type Mirror } from '../protocol/binding.ts';
+import { decodeValue } from '../protocol/decode-value.ts';
+import type { BackendConnection } from './backend-connection.ts';
+import type { BackendCredentials } from './backend-handshake.ts';
+import { checkBind, checkSelect, createMirror, getServerDatabase } from './bind-steps.ts';
+import type { Steps } from './bind-steps.ts';
+import { logIn } from './log-in.ts';
+import { sendOnce } from './reply-text.ts';
+
+const NO_LOGIN: BackendCredentials = { username: null, password: '' };
+const LOST = 'connection lost';
+
+/** Receives the error text, or `null` on success. */
+type Done = (error: string | null) => void;
+
+/** @param getControl Returns another connection to the same server, on which to create a mirror. */
+export function rebind(
+  connection: BackendConnection,
+  to: Binding,
+  getControl: () => BackendConnection,
+): void {
+  const { binding: from, options } = connection;
+  if (from === to || connection.state === 'closed') return;
+  connection.binding = to;
+  const send = (args: readonly string[], explain: typeof checkBind): void =>
+    confirm(connection, (done) =>
+      sendOnce(connection, args, (text) => done(explain(toError(text)))),
+    );
+  const logInAs = (login: BackendCredentials, onError?: () => void): void =>
+    confirm(connection, (done) => logIn(connection, login, (text) => done(toError(text))), onError);
+  if (options.kind.speaksUmctl) return send(buildBindCommand(to), checkBind);
+  const { mirror } = to;
+  const database = getServerDatabase(options, to.database);
+  const selects = to.database !== from.database;
+  if (from.mirror !== null && (mirror === null || selects))
+    logInAs(options.logins()[0] ?? NO_LOGIN);
+  if (selects) send(['SELECT', String(database)], (error) => checkSelect(error, database));
+  if (mirror === null) return;
+  const control = getControl();
+  if (!control.createdMirrors.has(mirror))
+    confirm(connection, (done) => create(control, mirror, database, done));
+  const login = { username: mirror.name, password: mirror.password };
+  logInAs(login, () => control.createdMirrors.delete(mirror));
+}
+
+/**
+ * Starts a step, and holds back all commands that are sent after it until it has succeeded.
+ * @param start Returns `false` if it could not send anything. It must not call `done` synchronously.
+ */
+function confirm(
+  connection: BackendConnection,
+  start: (done: Done) => boolean,
+  onError?: () => void,
+): void {
+  const done: Done = (error) => {
+    if (error === null) return release();
+    onError?.();
+    // The connection may be in the middle of delivering replies.
+    queueMicrotask(() => {
+      if (connection.state === 'closed') return;
+      connection.rejection = error;
+      connection.onLost?.();
+      connection.destroy();
+    });
+  };
+  const isStarted = start(done);
+  const release = connection.holdLaterCommands();
+  if (!isStarted) done(LOST);
+}
+
+function create(control: BackendConnection, mirror: Mirror, database: number, done: Done): boolean {
+  // The set belongs to the socket, so it does not outlive a restart of the server.
+  const { createdMirrors } = control;
+  return runSteps(control, createMirror(mirror, database), [], (error) => {
+    if (error === null) createdMirrors.add(mirror);
+    done(error);
+  });
+}
+
+function runSteps(
+  connection: BackendConnection,
+  steps: Steps,
+  texts: readonly string[],
+  done: Done,
+): boolean {
+  const step = steps.next(
+    texts.map((text) => decodeValue(Buffer.from(`${text}\r\n`, 'latin1')) ?? { type: 'null' }),
+  );
+  if (step.done === true) {
+    done(step.value);
+    return true;
+  }
+  const replies: (string | null)[] = [];
+  const onReply = (text: string | null): void => {
+    if (replies.push(text) < step.value.length) return;
+    const received = replies.filter((reply) => reply !== null);
+    if (received.length < replies.length || !runSteps(connection, steps, received, done))
+      done(LOST);
+  };
+  return step.value.every((args) => sendOnce(connection, args, onReply));
+}
+
+function toError(text: string | null): string | null {
+  return text === '+OK' ? null : (text?.slice(1) ?? LOST);
+}

@@ -1,0 +1,87 @@
+// Moves a client between bindings. It joins a mirror with a script, and stays as long as its commands reach the server as
+// they are and the mirror has them. Everything that the proxy emulates or sends for it runs as the proxy's own user.
+import { COMMAND_ID, isScript, singleKeyIndex } from '@undermoon/commands';
+import { formatScriptRules } from '../backend/mirrored-users.ts';
+import { getBinding, type MirrorKind, type ScriptUser } from '../protocol/binding.ts';
+import type { Client } from '../request/context.ts';
+import { type Session, SLOW_PATH } from '../session/session.ts';
+import { waitsForReplies } from './command-order.ts';
+
+/** Commands that need no particular binding, or choose it themselves. */
+const NEUTRAL: ReadonlySet<number> = new Set([
+  COMMAND_ID.CLIENT_CACHING,
+  COMMAND_ID.ECHO,
+  COMMAND_ID.MULTI,
+  COMMAND_ID.PING,
+]);
+
+/** The fast path's check that a command may use the client's current binding. */
+export function mayStayBound({ binding: { mirror } }: Session, id: number): boolean {
+  return mirror === null || (mirror.isConfirmed && mirror.commands[id] === 1);
+}
+
+/**
+ * Checks whether a script can be sent with the client's current binding.
+ * @param kind The mirror that it needs, or `null` for the proxy's own user. The user of a peer's link takes precedence.
+ */
+export function isBoundFor(session: Session, kind: MirrorKind | null): boolean {
+  const { binding, boundUser, slowPath } = session;
+  const { mirror } = binding;
+  if (mirror === null) return kind === null && boundUser === null;
+  const isCurrent = !mirror.isRetired && (slowPath & SLOW_PATH.REBIND) === 0;
+  return isCurrent && (boundUser !== null || mirror.user.kind === kind);
+}
+
+/**
+ * Gives the client the binding for a script outside a transaction. See `isBoundFor`.
+ * @returns `null` if the script may be sent, 'parked' if it will be dispatched again, or the error reply.
+ */
+export function bindForScript(client: Client, kind: MirrorKind | null): Buffer | 'parked' | null {
+  if (isBoundFor(client.session, kind)) return null;
+  const user = getScriptUser(client.session, kind);
+  const error = user === null ? null : client.context.mirrors.check();
+  if (error !== null) return error;
+  if (waitsForReplies(client)) return 'parked';
+  bindToUser(client, user);
+  return null;
+}
+
+/** Returns whose mirror runs the client's scripts now, or `null` for the proxy's own user. See `isBoundFor`. */
+export function getScriptUser(session: Session, kind: MirrorKind | null): ScriptUser | null {
+  const { acl, boundUser, principal, tenant } = session;
+  if (boundUser !== null || kind === null) return boundUser;
+  // Users with all rights share a mirror, and so do grants that differ only in their labels.
+  if (acl === null) return { kind, name: 'default', rules: null, tenant };
+  const name = (principal.grant?.rules ?? null) === null ? (principal.user ?? '') : 'grant';
+  return { kind, name, rules: formatScriptRules(acl), tenant };
+}
+
+/** No replies may be pending. */
+export function bindToUser({ context, session }: Client, user: ScriptUser | null): void {
+  const { database } = session;
+  session.bind(user === null ? getBinding(database) : context.mirrors.getBinding(database, user));
+}
+
+/**
+ * Returns the client to the proxy's own user if a command in the slow path needs that. Parks the client and returns
+ * `true` if it must first wait for its replies.
+ */
+export function waitsToLeaveMirror(client: Client, id: number): boolean {
+  const { session } = client;
+  const { mirror } = session.binding;
+  if (mirror === null) return false;
+  // The replicas of an upstream get no mirrors.
+  const mustLeave = (session.slowPath & (SLOW_PATH.REBIND | SLOW_PATH.ONLY_READS)) !== 0;
+  if (!mustLeave && !mirror.isRetired && mayStay(session, id)) return false;
+  if (waitsForReplies(client)) return true;
+  bindToUser(client, null);
+  return false;
+}
+
+function mayStay(session: Session, id: number): boolean {
+  // A transaction gets its binding at EXEC.
+  if (session.transaction !== null || NEUTRAL.has(id)) return true;
+  // What a peer sends on a link for a mirror is either safe to send as that, or goes to no server.
+  if (id === COMMAND_ID.UMCTL) return session.boundUser !== null;
+  return id >= 0 && (isScript(id) || (singleKeyIndex(id) > 0 && mayStayBound(session, id)));
+}

@@ -1,0 +1,82 @@
+// A binding is the state that a backend connection gives to its commands: a database, and the proxy's user or a mirror.
+//
+// Invariant: a client's binding changes only while it has no replies pending. So its commands stay in order, and one that
+// is resent or redirected has the binding of the connection that it was first sent on.
+import { COMMAND_FAMILY, COMMAND_ID, FAMILY } from '@undermoon/commands';
+import { getDatabaseSlot } from '@undermoon/slots';
+import type { Tenant } from './tenant.ts';
+
+/** A `strict` mirror confines scripts by its rules alone. A `sandbox` mirror has more commands, which a wrapper checks. */
+export type MirrorKind = 'strict' | 'sandbox';
+
+/** Everything that determines the rules of a mirror, apart from its database. */
+export interface ScriptUser {
+  readonly kind: MirrorKind;
+  readonly name: string;
+  /** The ACL definition without passwords, or `null` for a user with all rights. */
+  readonly rules: string | null;
+  readonly tenant: Tenant | null;
+}
+
+/** A user that the proxy creates on the servers, so that they enforce a client's permissions on its scripts. */
+export interface Mirror {
+  readonly user: ScriptUser;
+  readonly name: string;
+  readonly password: string;
+  /** By command id, 1 if a client may send that command as the mirror. All 0 once the mirror is retired. */
+  readonly commands: Uint8Array;
+  /** True if the last attempt to log in as the mirror succeeded. Otherwise only scripts use it, and risk failing. */
+  isConfirmed: boolean;
+  /** Set when clients must leave the mirror before their next command, so that it can be deleted. */
+  isRetired: boolean;
+}
+
+/** Equal bindings are the same object. */
+export interface Binding {
+  /** The number that clients use. */
+  readonly database: number;
+  /** The slot of the whole database, or `null` for database 0, whose keys have their own. */
+  readonly slot: number | null;
+  readonly mirror: Mirror | null;
+}
+
+/** The proxy's own user in database 0. */
+export const DEFAULT_BINDING: Binding = { database: 0, slot: null, mirror: null };
+
+const bindings = new Map([[0, DEFAULT_BINDING]]);
+
+/** Returns the binding for the proxy's own user in a database. */
+export function getBinding(database: number): Binding {
+  let binding = bindings.get(database);
+  if (binding === undefined) {
+    binding = { database, slot: getDatabaseSlot(database), mirror: null };
+    bindings.set(database, binding);
+  }
+  return binding;
+}
+
+const KEYLESS_DATABASE_COMMANDS: ReadonlySet<number> = new Set([
+  COMMAND_ID.DBSIZE,
+  COMMAND_ID.FLUSHDB,
+  COMMAND_ID.KEYS,
+  COMMAND_ID.RANDOMKEY,
+  COMMAND_ID.SCAN,
+]);
+
+/**
+ * Checks whether a command acts on the selected database, rather than on a server or a channel.
+ * @param id Negative for a command that is not in the command table.
+ */
+export function usesDatabase(id: number): boolean {
+  if (id < 0 || KEYLESS_DATABASE_COMMANDS.has(id)) return true;
+  return COMMAND_FAMILY[id] === FAMILY.KEYS && id !== COMMAND_ID.WAIT && id !== COMMAND_ID.WAITAOF;
+}
+
+/** Returns the command that gives a link to another proxy this binding. */
+export function buildBindCommand({ database, mirror }: Binding): readonly string[] {
+  const command = ['UMCTL', 'BIND', String(database)];
+  if (mirror === null) return command;
+  const { kind, name, rules, tenant } = mirror.user;
+  const prefixes = tenant === null ? [] : [tenant.keyPrefix, tenant.channelPrefix];
+  return [...command, kind, name, rules ?? '', ...prefixes];
+}
