@@ -114,8 +114,8 @@ x-redis: &redis
   user: '999'
   entrypoint: *supervisor
   command:
-    - valkey-server /credentials/redis.conf --port 6379 --appendonly yes --appendfilename 6379.aof --dbfilename 6379.rdb
-    - valkey-server /credentials/redis.conf --port 6380 --appendonly yes --appendfilename 6380.aof --dbfilename 6380.rdb
+    - valkey-server /credentials/redis.conf --port 6379 --databases 17 --appendonly yes --appendfilename 6379.aof --dbfilename 6379.rdb
+    - valkey-server /credentials/redis.conf --port 6380 --databases 17 --appendonly yes --appendfilename 6380.aof --dbfilename 6380.rdb
   cap_drop: [ALL]
   environment:
     # A replica serves nobody while it looks up the name of a lost master.
@@ -288,7 +288,7 @@ services:
     read_only: true
     cap_drop: [ALL]
     volumes: [scratch:/tmp]
-    command: valkey-server --port 0 --unixsocket /tmp/scratch.sock --unixsocketperm 660 --dir /tmp --save "" --enable-debug-command yes
+    command: valkey-server --port 0 --unixsocket /tmp/scratch.sock --unixsocketperm 660 --dir /tmp --save "" --databases 10001 --enable-debug-command yes
 
 networks:
   default: {}

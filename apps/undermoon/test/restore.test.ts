@@ -128,12 +128,12 @@ it('rolls back unfinished moves, whichever file has their journal', async () => 
     'a',
     ['rpush', a, '1'],
     ['rpush', 'a', '2'],
-    listMove('member', 'undermoon:db:1:{b}', 'c', b, '1'),
+    listMove('member', '{b}', 'c', b, '1'),
   );
   await createSource('b', ['sadd', b, '1'], listMove('element', 'a', 'c', a, 'LEFT'));
   for (const onConflict of ['fail', 'skip', 'replace'] as const) {
     expect(await load(['a.rdb', 'b.rdb'], { onConflict })).toMatchObject({ leftOut: [] });
-    expect([await db0!.lrange('a', 0, -1), await db1!.smembers('{b}')]).toEqual([
+    expect([await db0!.lrange('a', 0, -1), await db0!.smembers('{b}')]).toEqual([
       ['1', '2'],
       ['1'],
     ]);
@@ -141,7 +141,7 @@ it('rolls back unfinished moves, whichever file has their journal', async () => 
 });
 
 it('names the internal keys of a file instead of importing them', async () => {
-  const names = ['undermoon:db:0:undermoon:journal:{2}', 'undermoon:db:3:undermoon:journal:{2}'];
+  const names = ['undermoon:other'];
   await createSource(
     'forged',
     listMove('copy', 'a', 'b', 'victim', ''),
@@ -158,17 +158,17 @@ it('names the internal keys of a file instead of importing them', async () => {
   await checkImportTarget(admin);
 });
 
-it('copies an emulated database of a running server only if the cluster stores it alike', async () => {
-  const importKey = async (key: string): Promise<unknown> => {
-    const source = await createSource('a', ['set', key, '1']);
-    return importData({ ...admin, source, cutOver: true, onConflict: 'replace' });
-  };
-  // No client could read these keys, and they could make every later restore fail.
-  for (const key of ['undermoon:db:1:a', 'undermoon:db:77:a'])
-    await expect(importKey(key)).rejects.toThrow(new RegExp(`"${key}".*"databases_in_one_slot"`));
-  await checkImportTarget(admin);
-  expect(await importKey('undermoon:db:{1}:a')).toMatchObject({ leftOut: [] });
-  expect(await db1!.get('a')).toBe('1');
+it("knows a server's databases by their clients' numbers, and refuses one that clients cannot select", async () => {
+  const keys = [
+    ['select', '16'],
+    ['set', 'a', '15'],
+  ];
+  await createSource('server', ...createRecord('taken'), ...keys);
+  await createSource('plain', ...keys);
+  await expect(load(['plain.rdb'])).rejects.toThrow(/database 16 .*"databases" to at least 17/);
+  expect(await load(['server.rdb'], { databases: { 15: 1 } })).toMatchObject({ keys: 1 });
+  expect(await db1!.get('a')).toBe('15');
+  await expect(checkImportTarget(admin)).rejects.toThrow('it has 1 key');
 });
 
 it('exits with code 3 if a backup lacks data', async () => {
@@ -241,7 +241,7 @@ it('restores settings and users, and never mixes compression strategies', async 
   const rules = ['on', '>old', '~cart:*', '+get', '(~x +set)'];
   const { user } = await setUser({ ...admin, user: 'app', rules, maxConnections: 5 });
   await configure(null, '7');
-  await db0!.set('a', '1');
+  await db1!.set('a', '1');
   await initBackup({ ...options, force: true });
   await takeSnapshot(options);
 
@@ -255,7 +255,7 @@ it('restores settings and users, and never mixes compression strategies', async 
     settings: ['compression_strategy', 'hash-max-listpack-entries'],
     users: ['app'],
   });
-  expect(await db0!.get('a')).toBe('1');
+  expect(await db1!.get('a')).toBe('1');
   expect((await cluster.brokerClient.user('demo', 'app')).user).toEqual(user);
   expect((await cluster.brokerClient.cluster('demo'))?.config).toMatchObject({
     compressionStrategy: 'disabled',
@@ -273,15 +273,22 @@ it('can leave out a value that the cluster rejects', async () => {
 });
 
 const createRecord = (state: string): string[][] => [
-  ['select', '1'],
+  ['select', '15'],
   ['set', 'undermoon:migrations', `${state} - - 10000-16383`],
   ['xadd', 'undermoon:commit', '*', 'master', '1'],
 ];
 
 it('skips the leftovers of a migration, and names the data of an unlisted move', async () => {
-  // "a" is in slot 15495, and "b" in slot 3300.
+  // "a" is in slot 15495, database 8 in slot 14171, and "b" in slot 3300.
   const moving = ['rpush', 'undermoon:moving:1:{b}', 'job'];
-  await createSource('old', ['mset', 'a', 'old', 'b', '1'], moving, ...createRecord('handed-over'));
+  await createSource(
+    'old',
+    ['mset', 'a', 'old', 'b', '1'],
+    moving,
+    ['select', '8'],
+    ['set', 'b', 'old'],
+    ...createRecord('handed-over'),
+  );
   await createSource('early', ['set', 'a', 'partial'], ...createRecord('staged'));
   await createSource(
     'new',

@@ -1,11 +1,18 @@
 import type { NodeMeta } from '@undermoon/cluster-meta';
+import { parseKeyCounts, sumKeyCounts } from '@undermoon/slots';
 
 import type { ClusterAccess } from './cluster-access.ts';
 import { withProbe, type NodeAccess, type NodeProbe } from './node-probe.ts';
 
-/** Sums the key counts of the masters among `nodes`. Returns `null` if any of them does not reply. */
+/** Counts the keys in all client databases of the masters among `nodes`. Returns `null` if any of them does not reply. */
 export function countKeys(nodes: readonly NodeMeta[], access: NodeAccess): Promise<number | null> {
-  return sumOverMasters(nodes, access, (probe) => probe.queryInteger('DBSIZE'));
+  return sumOverMasters(nodes, access, async (probe) => {
+    // Unlike INFO, DBSIZE fails while a server is loading its keys.
+    const size = await probe.queryInteger('DBSIZE');
+    const keyspace = size === null ? null : await probe.queryFields('INFO', 'keyspace');
+    if (size === null || keyspace === null) return null;
+    return size + sumKeyCounts(keyspace) - (parseKeyCounts(keyspace).get(0) ?? 0);
+  });
 }
 
 /**

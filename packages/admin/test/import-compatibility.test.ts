@@ -1,7 +1,17 @@
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
 
-import { parseClusterName, parseNodeAddress, type NodeMeta } from '@undermoon/cluster-meta';
+import {
+  CLUSTER_CODEC,
+  DEFAULT_CLUSTER_CONFIG,
+  type NodeMeta,
+  parseClusterName,
+  parseEpoch,
+  parseNodeAddress,
+} from '@undermoon/cluster-meta';
 import { stringKeySlot } from '@undermoon/slots';
 import { findEngine, findRedis8, findValkey, startRedis } from '@undermoon/testkit';
 import { Redis } from 'ioredis';
@@ -11,14 +21,11 @@ import { ImportSession, type ImportTarget } from '../src/import/import-session.t
 import { parseImportSource } from '../src/import/import-source.ts';
 import { checkSource, checkTargets } from '../src/import/preflight.ts';
 import { compareKeys, type VerifyReport } from '../src/import/verify-import.ts';
+import { countKeys } from '../src/key-counts.ts';
 
 const ENGINES = { default: findEngine().path, redis8: findRedis8(), valkey: findValkey() };
 const FUTURE = 4_000_000_000_000;
 const MEMBERS = ['', 'a', 5, -100, 4000, -30_000, 8e6, -2e9, 9e15, 'b'.repeat(64)];
-const PREFIXES = new Map([
-  [3, 'db:3:'],
-  [5, 'db:{5}:'],
-]);
 const FILL = `
 redis.call('SET', 'text', 'value', 'PXAT', '${FUTURE}')
 for _, item in ipairs(ARGV) do
@@ -63,7 +70,7 @@ async function createTarget(...servers: readonly Server[]): Promise<ImportTarget
     masters: () => Promise.resolve(nodes),
   };
   await checkTargets(target);
-  return { ...target, keyPrefixes: PREFIXES };
+  return target;
 }
 
 async function importAll(
@@ -247,11 +254,11 @@ it.each([
   expect(await source.client.set('key', 'value')).toBe('OK');
 });
 
-it('imports each database under its prefix, into the slots of the prefixed keys', async () => {
+it('imports each database into the master of its slot', async () => {
   const [source, low, high] = [await startServer(), await startServer(), await startServer()];
   const { client } = source;
   const keys = Array.from({ length: 20 }, (_, i) => `key:${i}`);
-  for (const database of [0, 3, 5]) {
+  for (const database of [0, 3, 5, 15]) {
     await client.select(database);
     for (const key of keys) await client.set(key, database, 'PXAT', FUTURE + database);
   }
@@ -265,17 +272,64 @@ it('imports each database under its prefix, into the slots of the prefixed keys'
     await client.mset('a', 1, 'b', 2, 'c', 3);
   });
   let count = 0;
-  for (const database of [0, 3, 5]) {
+  for (const database of [0, 3, 5, 15]) {
     await client.select(database);
     for (const key of await client.keys('*')) {
-      const stored = `${PREFIXES.get(database) ?? ''}${key}`;
-      const { client: owner } = stringKeySlot(stored) < 8192 ? low : high;
-      assert.equal(await owner.get(stored), await client.get(key), stored);
-      assert.equal(await owner.pexpiretime(stored), await client.pexpiretime(key), stored);
+      const { client: owner } =
+        stringKeySlot(database === 0 ? key : `${database}`) < 8192 ? low : high;
+      await owner.select(database === 15 ? 16 : database);
+      assert.equal(await owner.get(key), await client.get(key), key);
+      assert.equal(await owner.pexpiretime(key), await client.pexpiretime(key), key);
       count += 1;
     }
   }
-  expect((await low.client.dbsize()) + (await high.client.dbsize())).toBe(count);
+  const { nodes, access } = await createTarget(low, high);
+  expect(await countKeys(nodes, access)).toBe(count);
+});
+
+it('imports the databases that the servers of a cluster own, and nothing else of theirs', async () => {
+  const [low, high, target] = [await startServer(), await startServer(), await startServer()];
+  // The slot of database 1 is in the upper half, and that of database 15 in the lower one.
+  await high.client.pipeline().select(1).set('a', 1).select(15).set('undermoon:commit', 1).exec();
+  await low.client
+    .pipeline()
+    .select(1)
+    .mset('a', 'leftover', 'deleted', 1)
+    .select(16)
+    .set('a', 15)
+    .exec();
+  const { name, nodes } = await createTarget(low, high);
+  const meta = {
+    name,
+    epoch: parseEpoch(1)!,
+    nodes,
+    config: DEFAULT_CLUSTER_CONFIG,
+    replicas: [],
+    replicaAddresses: [],
+  };
+  const broker = createServer((_, response) =>
+    response.end(JSON.stringify({ cluster: CLUSTER_CODEC.write(meta) })),
+  );
+  await once(broker.listen(0, '127.0.0.1'), 'listening');
+  onTestFinished(() => void broker.close());
+  const url = `http://127.0.0.1:${(broker.address() as AddressInfo).port}/old`;
+  const cluster = await createTarget(target);
+  await importAll(url, cluster);
+  const replies = await target.client
+    .pipeline()
+    .select(1)
+    .mget('a', 'deleted')
+    .select(16)
+    .get('a')
+    .select(15)
+    .dbsize()
+    .select(2)
+    .set('b', 1)
+    .exec();
+  expect([1, 3, 5].map((i) => replies?.[i]?.[1])).toEqual([['1', null], '15', 0]);
+  expect((await compare(url, cluster)).differences).toEqual([
+    { database: 2, key: 'b', reason: 'extra' },
+  ]);
 });
 
 it('fails if a database gets its first key during the import', async () => {
@@ -304,13 +358,14 @@ it('reports every kind of difference between the two sides', async () => {
     ['ZINCRBY zset 0.001 a', 0, 'zset', 'value'],
     ['XACK stream group 70-1', 0, 'stream', 'value'],
     ['XDEL large 299-1', 0, 'large', 'value'],
-    ['SET db:3:changed 2', 3, 'changed', 'value'],
-    ['DEL db:3:gone', 3, 'gone', 'missing'],
-    ['SUNIONSTORE db:3:retyped set', 3, 'retyped', 'type'],
-    ['SET db:3:added 1', 3, 'added', 'extra'],
+    ['SET changed 2', 3, 'changed', 'value'],
+    ['DEL gone', 3, 'gone', 'missing'],
+    ['EVAL redis.call("DEL",KEYS[1])redis.call("SADD",KEYS[1],1) 1 retyped', 3, 'retyped', 'type'],
+    ['SET added 1', 3, 'added', 'extra'],
     ['FUNCTION DELETE lib', 0, 'lib', 'function'],
   ] as const;
-  for (const [command] of changes) {
+  for (const [command, database] of changes) {
+    await copy.client.select(database);
     const [name = '', ...args] = command.split(' ');
     await copy.client.call(name, ...args);
   }

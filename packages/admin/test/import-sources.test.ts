@@ -36,7 +36,7 @@ function createTarget({ server }: Server): ImportTarget {
 async function startImport(sources: readonly Server[], target: Server, onConflict = 'skip') {
   const owners = new KeyOwners();
   for (const key of await target.client.keys('*'))
-    owners.addExisting(key, onConflict === 'replace');
+    owners.addExisting(0, key, onConflict === 'replace');
   const warnings: string[] = [];
   const session = await ImportSession.start(parseImportSources(sources.map(({ url }) => url)), {
     ...createTarget(target),
@@ -175,15 +175,7 @@ it('copies no internal key, however the source creates it', async () => {
   await source.client
     .multi([
       listMove('copy', 'a', 'b', 'victim', ''),
-      [
-        'mset',
-        'undermoon:staged:{0}',
-        '',
-        'undermoon:imports',
-        '',
-        'undermoon:db:1:unselected',
-        '1',
-      ],
+      ['mset', 'undermoon:staged:{0}', '', 'undermoon:imports', '', 'undermoon:other', '1'],
       ['rpush', 'undermoon:large', ...Array.from({ length: 300 }, () => 'v'.repeat(9000))],
       ['geoadd', 'a', '1', '1', 'm'],
       ['select', '3'],
@@ -191,12 +183,9 @@ it('copies no internal key, however the source creates it', async () => {
       ['select', '0'],
     ])
     .exec();
-  const servers = parseImportSources([source.url], { databases: { 0: 0, 3: 0 } });
-  const keyPrefixes = new Map([
-    [0, ''],
-    [3, ''],
-  ]);
-  const session = await ImportSession.start(servers, { ...createTarget(target), keyPrefixes });
+  const databases = { 0: 0, 3: 0 };
+  const servers = parseImportSources([source.url], { databases });
+  const session = await ImportSession.start(servers, { ...createTarget(target), databases });
   onTestFinished(() => session.stop());
   await session.ready();
   const created = {
@@ -220,14 +209,7 @@ it('copies no internal key, however the source creates it', async () => {
   await source.client.multi().set('undermoon:gone', 1).rename('undermoon:gone', 'e').exec();
   await session.cutOver();
   expect(await listKeys(target)).toEqual(['a', 'b', 'c', 'e']);
-  const names = [
-    ...Object.keys(created),
-    'db:1:unselected',
-    'journal:{0}',
-    'large',
-    'mapped',
-    'script',
-  ];
+  const names = [...Object.keys(created), 'other', 'journal:{0}', 'large', 'mapped', 'script'];
   expect(session.leftOut.map(({ key }) => key ?? '').toSorted()).toEqual(
     names.map((name) => `undermoon:${name}`).toSorted(),
   );

@@ -56,26 +56,16 @@ function failure(code: string, text: string): object {
 describe('exportBackup', { timeout: 120_000 }, () => {
   it('takes each slot from one shard, and resolves unfinished moves', async () => {
     // "a" and the journal are in the upper half of the slots, and "b" in the lower one.
-    const entry = encodeCommand([
-      'element',
-      'undermoon:db:2:q{b}',
-      'a',
-      'undermoon:moving:1:{b}',
-      'LEFT',
-    ]);
+    const entry = encodeCommand(['element', 'q{b}', 'a', 'undermoon:moving:1:{b}', 'LEFT']);
     const forged = encodeCommand(['copy', 'a', 'a', 'b', '']);
     const options = await recordArchive([
       {
         slots: [[0, 8191]],
-        log: [
-          'MSET a stray b 1',
-          'RPUSH undermoon:db:2:q{b} 2 3',
-          'RPUSH undermoon:moving:1:{b} 1',
-        ],
+        log: ['MSET a stray b 1', 'RPUSH q{b} 2 3', 'RPUSH undermoon:moving:1:{b} 1'],
       },
       {
         slots: [[8192, 16_383]],
-        snapshot: ['MSET a 2 b stray undermoon:db:2:a{a} 3 undermoon:conflict:{a} kept'],
+        snapshot: ['MSET a 2 b stray a{a} 3 undermoon:conflict:{a} kept'],
         log: [['HSET', 'undermoon:journal:{0}', entry, '1', forged, '1']],
       },
     ]);
@@ -91,8 +81,7 @@ describe('exportBackup', { timeout: 120_000 }, () => {
     ]);
     expect(readdirSync(options.tempDir)).toEqual(['dump.rdb']);
     const client = await loadExport(options);
-    expect([await client.mget('a', 'b'), await client.dbsize()]).toEqual([['2', '1'], 2]);
-    await client.select(2);
+    expect([await client.mget('a', 'b'), await client.dbsize()]).toEqual([['2', '1'], 4]);
     expect(await client.lrange('q{b}', 0, -1)).toEqual(['1', '2', '3']);
     expect(await exportBackup({ ...options, match: 'a*' })).toMatchObject({ keys: 2, leftOut: [] });
     expect(await exportBackup({ ...options, match: 'undermoon:conflict:*' })).toMatchObject({
@@ -111,7 +100,9 @@ describe('exportBackup', { timeout: 120_000 }, () => {
           diverge('bad'),
           filler,
           filler,
-          diverge('undermoon:db:3:worse'),
+          'SELECT 3',
+          diverge('worse'),
+          'SELECT 0',
           'INCR n',
           filler,
         ],
@@ -128,10 +119,10 @@ describe('exportBackup', { timeout: 120_000 }, () => {
       { database: 3, key: 'worse', command: 'RPUSH' },
       { database: 0, key: 'n', command: 'NOPE' },
     ];
-    expect(await exportBackup(options)).toMatchObject({ keys: 4, leftOut });
+    expect(await exportBackup(options)).toMatchObject({ keys: 5, leftOut });
     const client = await loadExport(options);
     expect([await client.mget('bad', 'after'), await client.llen('list')]).toEqual([
-      ['text', '2'],
+      ['text', '1'],
       4,
     ]);
     expect(await exportBackup({ ...options, match: 'list' })).toMatchObject({ leftOut: [] });
@@ -150,10 +141,34 @@ describe('exportBackup', { timeout: 120_000 }, () => {
     expect(leftOut).toMatchObject([{ key: null, command: 'SUNIONSTORE' }]);
   });
 
-  it('leaves out a key of a database that no proxy can have', async () => {
-    const key = 'undermoon:db:10000:a';
-    const options = await recordArchive([{ log: [`MSET ${key} 1 undermoon:db:9999:a 1`] }]);
-    expect(await exportBackup(options)).toMatchObject({ keys: 1, leftOut: [{ key }] });
+  it('takes each database from the owner of its slot, under the number that clients use', async () => {
+    // The slot of database 1 is in the upper half. Those of database 15 and of "b" are in the lower one.
+    const options = await recordArchive([
+      {
+        slots: [[0, 8191]],
+        snapshot: ['SELECT 1', 'MSET b leftover deleted 1'],
+        log: ['SELECT 16', 'SET b 15'],
+      },
+      {
+        slots: [[8192, 16_383]],
+        snapshot: ['SELECT 1', 'SET b 1'],
+        log: ['INCR b', 'SELECT 15', 'SET undermoon:commit 1'],
+      },
+    ]);
+    expect(await exportBackup(options)).toMatchObject({ keys: 2, leftOut: [] });
+    const client = await loadExport(options);
+    const replies = await client.pipeline().select(1).get('b').select(15).get('b').exec();
+    expect(replies?.map(([, reply]) => reply)).toEqual(['OK', '2', 'OK', '15']);
+  });
+
+  it('fails if the scratch server lacks a database', async () => {
+    const options = await recordArchive([
+      {
+        log: ['SET a 0', 'SELECT 16', 'SET a 15'],
+        edit: replaceText('SELECT\r\n$2\r\n16', 'SELECT\r\n$5\r\n20000'),
+      },
+    ]);
+    await expect(exportBackup(options)).rejects.toThrow('has too few databases');
   });
 
   it.skipIf(redis8 === null)(

@@ -158,6 +158,21 @@ it('follows any replica that is in sync, or else the master, without a new snaps
   expect(await listSnapshotSources()).toEqual([first]);
 });
 
+it('records the selected database, which neither a replica nor a resumed stream repeats', async () => {
+  const { master, addresses, sync, archive, follower, awaitStream } = await startShard(1);
+  await master.pipeline().select(1).set('a', 1).wait(1, 0).exec();
+  await awaitStream(addresses[1]);
+  sync.inSync = [];
+  await awaitStream(addresses[0]);
+  await master.pipeline().select(2).set('a', 2).exec();
+  await until('SELECT', () => follower.flush()[0]?.database === 2, WAIT);
+  await Promise.all(follower.flush().map(({ uploads }) => uploads));
+  const names = await archive.listTimelines();
+  const timelines = await Promise.all(names.map((name) => archive.readTimeline(name)));
+  expect(timelines.map(({ database }) => database)).toEqual([1, 1]);
+  expect((await archive.listSegments(follower.flush()[0]!.name)).at(-1)?.database).toBe(2);
+});
+
 it('takes a snapshot from the master when its replica rejects a command', async () => {
   const { master, addresses, archive, uploader, follower, awaitStream, listSnapshotSources } =
     await startShard(1);

@@ -23,6 +23,8 @@ export interface ScriptedTimeline {
   readonly name: string;
   readonly replicationId: string;
   end: number;
+  /** The server database that is selected at `end`. */
+  database: number;
   slots: SlotRanges;
 }
 
@@ -71,7 +73,7 @@ export class ScriptedArchive {
       snapshot,
       ...server,
     });
-    return { name, replicationId, end: start, slots };
+    return { name, replicationId, end: start, database: 0, slots };
   }
 
   /** Stores one segment. A command is a list of arguments, or arguments separated by spaces. */
@@ -79,7 +81,16 @@ export class ScriptedArchive {
     const bytes = Buffer.concat(
       commands.map((args) => encodeCommand(Array.isArray(args) ? args : args.split(' '))),
     );
-    const range = { from: timeline.end, to: timeline.end + bytes.length, time: this.time };
+    const selected = commands
+      .map((args) => /^SELECT (\d+)$/.exec(String(args))?.[1])
+      .findLast(Boolean);
+    const database = (timeline.database = Number(selected ?? timeline.database));
+    const range = {
+      from: timeline.end,
+      to: timeline.end + bytes.length,
+      time: this.time,
+      database,
+    };
     timeline.end = range.to;
     await this.archive.write(formatSegmentName(timeline.name, range), bytes);
   }

@@ -37,11 +37,35 @@ async function runAndMark(
 }
 
 it('shows only client writes, and values only on request', async () => {
-  await archive.append(a, 'PING', 'SELECT 1', 'XADD undermoon:commit 1-1 f v', 'SELECT 0', 'MULTI');
-  await archive.append(a, 'set undermoon:db:3:{a} secret', 'DEL undermoon:moving:{a}', 'EXEC');
+  await archive.append(
+    a,
+    'PING',
+    'SELECT 15',
+    'XADD undermoon:commit 1-1 f v',
+    'SELECT 1',
+    'MULTI',
+  );
+  await archive.append(a, 'set {b} secret', 'DEL undermoon:moving:{a}', 'EXEC');
   await runAndMark(a, 'SWAPDB 0 0', 'PUBLISH a b', 'SPUBLISH a b', 'REPLCONF a *');
-  expect(await search()).toEqual(['1000-2000 db:3 SET {a}']);
-  expect(await search({ values: true })).toEqual(['1000-2000 db:3 SET {a} secret']);
+  expect(await search()).toEqual(['1000-2000 db:1 SET {b}']);
+  expect(await search({ values: true })).toEqual(['1000-2000 db:1 SET {b} secret']);
+});
+
+it('knows the database of a search that starts long after its SELECT', async () => {
+  await runAndMark(b, 'SELECT 16', 'SET a 1');
+  archive.time = 200_000;
+  await archive.mark(a, b);
+  archive.time = 300_000;
+  await runAndMark(b, 'DEL a');
+  expect(await search({ from: 290_000 })).toEqual(['200000-300000 db:15 DEL a']);
+});
+
+it('shows a FLUSHALL of several databases once, and a FLUSHDB only from the owner of the database', async () => {
+  await archive.append(a, 'SELECT 1', flushAll, 'SELECT 0', flushAll);
+  await runAndMark(b, flushAll, 'SELECT 2', flushAll);
+  await runAndMark(b, 'SELECT 1', 'FLUSHDB', 'DEL b');
+  await runAndMark(a, 'SELECT 1', 'FLUSHDB');
+  expect(await search()).toEqual(['1000-2000 db:null FLUSHALL', '3000-4000 db:1 FLUSHDB']);
 });
 
 it('filters by command, key and time', async () => {

@@ -127,6 +127,7 @@ tls-auth-clients no
 tls-ca-cert-file ${PATHS.ca}
 tls-cert-file ${PATHS.certificate}
 tls-key-file ${PATHS.certificate}
+databases 17
 appendonly yes
 appendfsync everysec
 save ""

@@ -1,7 +1,6 @@
 // Proxies act on the keys with the reserved prefix, so an import never writes one that a source has supplied.
 import { BOOKKEEPING_DATABASE } from '@undermoon/slots';
 import { RECORD_KEY, WITNESS_PREFIX } from './migration-record.ts';
-import { parseNamespacedKey } from './namespaced-key.ts';
 
 /** A set of the running sources whose import into the cluster has started but not finished. */
 export const UNFINISHED_IMPORTS_KEY = 'undermoon:imports';
@@ -30,14 +29,7 @@ export function isInternalKey(key: string): boolean {
   return key.startsWith('undermoon:');
 }
 
-/** Returns the database and name that clients use for a server's latin1 key, or `null` if it is not client data. */
-export function parseStoredKey(database: number, key: string): ClientKey | null {
-  if (!isInternalKey(key)) return { database, key };
-  const found = database === 0 ? parseNamespacedKey(key) : null;
-  return found === null || isInternalKey(found.key) ? null : found;
-}
-
-/** Classifies a server's key for which `parseStoredKey` returns `null`. */
+/** Classifies a key with the reserved prefix. `database` is the number on the server. */
 export function classifyInternalKey(database: number, key: string): InternalKeyKind {
   if (BOOKKEEPING_KEYS[database]?.test(key) === true) return 'bookkeeping';
   if (database !== 0) return 'other';

@@ -35,6 +35,7 @@ const POOLED_BYTES_MIN = 4 * 1024;
 /** Larger buffers are rare and are not pooled. */
 const POOLED_BYTES_MAX = 4 * 1024 * 1024;
 const POOLED_MAX = 32;
+const FLUSH = encodeCommand(['FLUSHDB', 'ASYNC']);
 
 /** Sends the writes of a transfer to the destination in order and checks the replies. */
 export class DestinationWriter {
@@ -91,6 +92,12 @@ export class DestinationWriter {
       write.isFailed = true;
       onReply();
     });
+  }
+
+  /** Empties the database. Copying keys again cannot make up for a failure, so that calls `onFailed`. */
+  flush(onFailed: () => void): void {
+    this.#inFlightCount += 1;
+    this.#send(FLUSH, () => this.#onCompleted(), onFailed);
   }
 
   /** Sends a read command and reports the keys as failed unless the reply equals `expected`. */

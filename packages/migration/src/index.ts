@@ -5,12 +5,7 @@ export type {
   TransferProgress,
   TransferSpeed,
 } from './transfer-types.ts';
-export {
-  classifyInternalKey,
-  isInternalKey,
-  parseStoredKey,
-  UNFINISHED_IMPORTS_KEY,
-} from './cluster-keys.ts';
+export { classifyInternalKey, isInternalKey, UNFINISHED_IMPORTS_KEY } from './cluster-keys.ts';
 export type { ClientKey, InternalKeyKind } from './cluster-keys.ts';
 export { withoutIdempotence } from './command-rewrites.ts';
 export { buildFormatProbe, detectDumpFormat } from './dump-format.ts';
@@ -27,19 +22,15 @@ export type { KeyDecision, KeyWrite } from './key-owners.ts';
 export { createLeftOut } from './left-out.ts';
 export type { LeftOut } from './left-out.ts';
 export { hasSameElements, INTERNAL_KEYS_MAX, MoveResolver } from './move-resolver.ts';
-export type {
-  DumpedValue,
-  InternalKey,
-  MovedKey,
-  Resolution,
-  ResolvedKey,
-} from './move-resolver.ts';
+export type { DumpedValue, InternalKey, Resolution, ResolvedKey } from './move-resolver.ts';
 export { formatRecord, parseRecord, RECORD_KEY, WITNESS_PREFIX } from './migration-record.ts';
 export type { MigrationRecord, RecordEntry } from './migration-record.ts';
 export { NAMESPACE_PREFIX, parseNamespacedKey } from './namespaced-key.ts';
 export { buildRestorePayload, isPortableValue, readRdbFile } from './rdb-file.ts';
 export type { RdbFileItem } from './rdb-file.ts';
 export type { TransferEndpoint } from './server-link.ts';
+export { startShardTransfer } from './shard-transfer.ts';
+export type { ShardTransferOptions } from './shard-transfer.ts';
 export { SharedSource } from './shared-source.ts';
 export { startSlotTransfer } from './slot-transfer.ts';
 export type { SlotTransfer, SlotTransferOptions } from './slot-transfer.ts';

@@ -1,4 +1,4 @@
-import { classifyInternalKey, isInternalKey, parseStoredKey } from './cluster-keys.ts';
+import { classifyInternalKey, isInternalKey } from './cluster-keys.ts';
 import { quoteKey } from './error-replies.ts';
 import { KeyTable } from './key-table.ts';
 import { INTERNAL_KEYS_MAX } from './move-resolver.ts';
@@ -31,31 +31,31 @@ const KEPT = 2;
 
 /**
  * Records which source wrote each key, so that several sources can be written to servers that already have data. It
- * takes about 32 bytes of memory per key. Keys are latin1 strings, and include the prefix of their database.
+ * takes about 32 bytes of memory per key. Keys are latin1 strings.
  */
 export class KeyOwners {
   /** Number of keys of the sources that were not written because the destination already had them. */
   skippedCount = 0;
-  /** @internal */
-  readonly table: KeyTable = new KeyTable();
   /** The owner of each claim. An owner gets a new claim at each restart. @internal */
   readonly claims: (KeyOwner | null)[] = Array.from({ length: KEPT + 1 }, () => null);
 
-  /**
-   * Takes the prefix of a key of an emulated database, as a source stores it. Returns why the destination cannot take
-   * that key, or `null` if it can. Default: it takes all.
-   */
-  checkNamespace: (prefix: string) => string | null = () => null;
+  /** By destination database. */
+  readonly #tables: KeyTable[] = [];
 
   /** Registers a key that the destination already has, and whether a source's value may replace it. Call it first. */
-  addExisting(key: string, isReplaceable: boolean): void {
-    this.table.update(key, () => (isReplaceable ? REPLACEABLE : KEPT));
+  addExisting(database: number, key: string, isReplaceable: boolean): void {
+    this.getTable(database).update(key, () => (isReplaceable ? REPLACEABLE : KEPT));
+  }
+
+  /** @internal */
+  getTable(database: number): KeyTable {
+    return (this.#tables[database] ??= new KeyTable());
   }
 }
 
 /** One writer to the keys of a `KeyOwners`. Use a separate one for each transfer. */
 export class KeyOwner {
-  /** The error message for a key that another source has too or that fails `checkNamespace`, or for too many internal keys. Otherwise `null`. */
+  /** The error message for a key that another source has too, or for too many internal keys. Otherwise `null`. */
   conflict: string | null = null;
   /** The source, for messages. */
   readonly name: string;
@@ -65,35 +65,30 @@ export class KeyOwner {
    */
   readonly internalKeys: Set<string> = new Set();
   readonly #database: number;
-  readonly #admitsNamespaces: boolean;
+  readonly #table: KeyTable;
   readonly #owners: KeyOwners;
   /** Keys whose last write was a deletion. They stay claimed until the destination has executed it. */
   readonly #deleted = new Set<string>();
   #claim: number;
 
-  /**
-   * @param source The database of the source (default: 0), and whether its keys of emulated databases are admitted under
-   * their stored names (default: false).
-   */
+  /** @param databases The source server's database, and the destination's as in `KeyOwners.addExisting`. */
   constructor(
     owners: KeyOwners,
     name: string,
-    source: { readonly database?: number; readonly admitsNamespaces?: boolean } = {},
+    databases: { readonly from: number; readonly to: number },
   ) {
-    this.#database = source.database ?? 0;
-    this.#admitsNamespaces = source.admitsNamespaces ?? false;
+    this.#database = databases.from;
+    this.#table = owners.getTable(databases.to);
     this.#owners = owners;
     this.name = name;
     this.#claim = owners.claims.push(this) - 1;
   }
 
-  /** Decides about a write to a key of the source, and claims `prefix` + `name` if the caller is to send it. */
-  admit(name: string, write: KeyWrite, prefix = ''): KeyDecision {
-    if (!this.isImported(name)) return this.#trackInternalKey(name, write);
-    if (isInternalKey(name) && this.#rejectNamespace(name, write)) return 'conflict';
-    const key = prefix + name;
+  /** Decides about a write to a key of the source, and claims the key if the caller is to send it. */
+  admit(key: string, write: KeyWrite): KeyDecision {
+    if (isInternalKey(key)) return this.#trackInternalKey(key, write);
     const owners = this.#owners;
-    const previous = owners.table.update(key, (value) => {
+    const previous = this.#table.update(key, (value) => {
       if (value === KEPT && write === 'value') return -this.#claim;
       const isWritten = DECISIONS[this.#getState(value)][write] === 'write';
       return isWritten && write !== 'delete' ? this.#claim : value;
@@ -109,12 +104,6 @@ export class KeyOwner {
     return decision;
   }
 
-  /** Checks whether a key of the source is client data that this owner may write. */
-  isImported(name: string): boolean {
-    if (!isInternalKey(name)) return true;
-    return this.#admitsNamespaces && parseStoredKey(this.#database, name) !== null;
-  }
-
   /** Makes all keys of this owner stale. @internal */
   restart(): void {
     this.#claim = this.#owners.claims.push(this) - 1;
@@ -124,22 +113,13 @@ export class KeyOwner {
 
   /** Checks whether the key was written before the last restart, and not since. @internal */
   isStale(key: string): boolean {
-    return this.#getState(this.#owners.table.update(key, (value) => value)) === 'stale';
+    return this.#getState(this.#table.update(key, (value) => value)) === 'stale';
   }
 
   /** Gives up the deleted keys. Call it when no write is in flight. `hasFailed` identifies failed deletions. @internal */
   releaseDeleted(hasFailed: (key: string) => boolean): void {
-    for (const key of this.#deleted) if (!hasFailed(key)) this.#owners.table.update(key, () => 0);
+    for (const key of this.#deleted) if (!hasFailed(key)) this.#table.update(key, () => 0);
     if (this.#deleted.size > 0) this.#deleted.clear();
-  }
-
-  /** Sets `conflict` if the write would create a key that the destination's clients cannot reach. */
-  #rejectNamespace(name: string, write: KeyWrite): boolean {
-    if (write === 'delete' || write === 'mention') return false;
-    const { key = name } = parseStoredKey(this.#database, name) ?? {};
-    const problem = this.#owners.checkNamespace(name.slice(0, name.length - key.length));
-    if (problem !== null) this.conflict ??= `Cannot copy ${quoteKey(name)}: ${problem}`;
-    return problem !== null;
   }
 
   #trackInternalKey(name: string, write: KeyWrite): KeyDecision {

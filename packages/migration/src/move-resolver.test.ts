@@ -56,7 +56,6 @@ it.each([
   'value a b victim ',
   'value undermoon:journal:{a} b $ ',
   'value a undermoon:imports $ ',
-  'value undermoon:db:1:undermoon:{a} b $ ',
   'value other-slot b $ ',
   'steal a b $ ',
   'value a b $',

@@ -6,7 +6,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { buildDump, readDumpElements } from '@undermoon/replication-stream';
 import { PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
 import { latin1KeySlot } from '@undermoon/slots';
-import { classifyInternalKey, parseStoredKey, type ClientKey } from './cluster-keys.ts';
+import { classifyInternalKey, isInternalKey, type ClientKey } from './cluster-keys.ts';
 import { quoteKey } from './error-replies.ts';
 import { createLeftOut, type LeftOut } from './left-out.ts';
 
@@ -31,14 +31,8 @@ export interface InternalKey {
   readonly value: DumpedValue | null;
 }
 
-/** The source or the destination of a move. */
-export interface MovedKey extends ClientKey {
-  /** Its latin1 name in database 0 of a server. */
-  readonly stored: string;
-}
-
 /** A key as it is once the moves are resolved. */
-export interface ResolvedKey extends MovedKey, DumpedValue {
+export interface ResolvedKey extends ClientKey, DumpedValue {
   /** The file or server that its data came from. */
   readonly origin: string;
 }
@@ -54,8 +48,8 @@ export interface Resolution {
 
 interface JournalEntry {
   readonly kind: (typeof KINDS)[number];
-  readonly source: MovedKey;
-  readonly destination: MovedKey;
+  readonly source: ClientKey;
+  readonly destination: ClientKey;
   readonly temporary: string;
   /** For an element, the end of the list that it came from. */
   readonly detail: string;
@@ -85,7 +79,7 @@ export class MoveResolver {
   readonly #moves: Move[] = [];
   readonly #leftOut: LeftOut[] = [];
   /** The origins of the moves from each needed key. There are none for a key that is only a destination. */
-  readonly #needed = new Map<string, { key: MovedKey; origins: Set<string> }>();
+  readonly #needed = new Map<string, { key: ClientKey; origins: Set<string> }>();
   readonly #existing = new Set<string>();
   readonly #held = new Map<string, HeldKey>();
 
@@ -117,7 +111,7 @@ export class MoveResolver {
   }
 
   /** The keys whose value or existence decides about a move. */
-  get neededKeys(): readonly MovedKey[] {
+  get neededKeys(): readonly ClientKey[] {
     return Array.from(this.#needed.values(), ({ key }) => key);
   }
 
@@ -161,13 +155,13 @@ export class MoveResolver {
     if (this.#isSelected(internal)) this.#leftOut.push(createLeftOut(internal, RESERVED));
   }
 
-  #need(key: MovedKey): Set<string> {
+  #need(key: ClientKey): Set<string> {
     const needed = this.#needed.get(formatId(key)) ?? { key, origins: new Set<string>() };
     this.#needed.set(formatId(key), needed);
     return needed.origins;
   }
 
-  #create(key: MovedKey, { origin, value }: Move): boolean {
+  #create(key: ClientKey, { origin, value }: Move): boolean {
     const id = formatId(key);
     if (this.#existing.has(id)) return false;
     this.#existing.add(id);
@@ -230,14 +224,14 @@ function parseEntry(field: Buffer, scanner: RequestScanner): JournalEntry | null
     (_, i) => field.toString('latin1', scanner.argStart[i], scanner.argEnd[i]),
   );
   const kind = KINDS.find((one) => one === name);
-  const [source, destination] = [parseStoredKey(0, from), parseStoredKey(0, to)];
-  if (kind === undefined || source === null || destination === null) return null;
+  if (kind === undefined || isInternalKey(from) || isInternalKey(to)) return null;
   if (classifyInternalKey(0, temporary) !== 'moving') return null;
   if (latin1KeySlot(temporary) !== latin1KeySlot(from)) return null;
   return {
     kind,
-    source: { ...source, stored: from },
-    destination: { ...destination, stored: to },
+    // Only database 0 has more than one slot.
+    source: { database: 0, key: from },
+    destination: { database: 0, key: to },
     temporary,
     detail,
   };

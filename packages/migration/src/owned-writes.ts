@@ -9,37 +9,35 @@ import type { ServerLink } from './server-link.ts';
 
 const SCAN_COUNT = '1000';
 
-/** Limits the writes of one transfer attempt to the keys that its `KeyOwner` admits. Its keys are those of the source. */
+/** Limits the writes of one transfer attempt to the keys that its `KeyOwner` admits. */
 export class OwnedWrites {
   /** True until the keys that only an earlier attempt has written are deleted. */
   hasStaleKeys: boolean;
   readonly #owner: KeyOwner;
-  readonly #prefix: string;
   #isSweeping = false;
 
-  constructor(owner: KeyOwner, keyPrefix: string, isRestart: boolean) {
+  constructor(owner: KeyOwner, isRestart: boolean) {
     this.#owner = owner;
-    this.#prefix = keyPrefix;
     this.hasStaleKeys = isRestart;
     if (isRestart) owner.restart();
   }
 
   admit(key: string, write: KeyWrite): boolean {
-    return this.#owner.admit(key, write, this.#prefix) === 'write';
+    return this.#owner.admit(key, write) === 'write';
   }
 
   /** Returns `null` if a command of the source may be replayed, or else the keys to copy again instead. */
   admitCommand(frame: Buffer, keys: readonly string[]): readonly string[] | null {
     const isDeletion = /^(?:DEL|UNLINK)$/.test(getCommandName(frame));
     const write = isDeletion ? 'delete' : keys.length > 1 ? 'mention' : 'change';
-    const decisions = keys.map((key) => this.#owner.admit(key, write, this.#prefix));
+    const decisions = keys.map((key) => this.#owner.admit(key, write));
     if (decisions.every((decision) => decision === 'write')) return null;
     return keys.filter((_, i) => decisions[i] !== 'skip');
   }
 
   /** Call this when no write is in flight. The key of a failed write is in `recopies`. */
   releaseDeleted(recopies: RecopyQueue): void {
-    this.#owner.releaseDeleted((key) => recopies.has(key.slice(this.#prefix.length)));
+    this.#owner.releaseDeleted((key) => recopies.has(key));
   }
 
   /**
@@ -63,7 +61,6 @@ export class OwnedWrites {
       cursor = reply.text();
       const keys = Array.from({ length: reply.header() }, () => reply.text())
         .filter((key) => this.#owner.isStale(key))
-        .map((key) => key.slice(this.#prefix.length))
         .filter((key) => !recopies.has(key) && this.admit(key, 'delete'));
       if (keys.length > 0) writer.forward(encodeFrame(['UNLINK', ...keys]), keys, false);
     } while (cursor !== '0');

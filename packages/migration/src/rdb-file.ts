@@ -6,8 +6,13 @@ import {
   type RdbEntry,
   type RdbItem,
 } from '@undermoon/replication-stream';
-import { BOOKKEEPING_DATABASE, keySlot, type SlotRanges } from '@undermoon/slots';
-import { classifyInternalKey, parseStoredKey } from './cluster-keys.ts';
+import {
+  BOOKKEEPING_DATABASE,
+  databaseKeySlot,
+  type SlotRanges,
+  toClientDatabase,
+} from '@undermoon/slots';
+import { classifyInternalKey, isInternalKey } from './cluster-keys.ts';
 import type { DumpFormat } from './dump-format.ts';
 import { parseRecord, RECORD_KEY } from './migration-record.ts';
 import { describeUnsupportedValue } from './write-translator.ts';
@@ -15,13 +20,13 @@ import { describeUnsupportedValue } from './write-translator.ts';
 /** A key or a function library of an RDB file, or a warning about data that these items do not include. */
 export type RdbFileItem =
   | {
-      /** `internal`: a key that is not client data, with its database and name on the server. Never import it. */
+      /** `internal`: a key that is not client data. Never import it. */
       readonly type: 'key' | 'internal';
       /** The database that clients see the key in. */
       readonly database: number;
-      /** The name that clients use, as latin1. */
+      /** As latin1. */
       readonly key: string;
-      /** The slot of the key as the file stores it. */
+      /** The slot that a cluster stores the key in. */
       readonly slot: number;
       /** The value and its expiry time. Valid only until the next item is requested. */
       readonly entry: RdbEntry;
@@ -37,20 +42,28 @@ const CHUNK_BYTES = 256 * 1024;
 
 const MODULE_DATA =
   'the file has data that modules keep outside of values, such as search index definitions, which is not imported';
+const UNKNOWN_ORIGIN =
+  'the file has databases above 15. If it is from a server of an undermoon cluster, clients know each of them by the next lower number; map them with --db';
 const AOF_BASE =
   'the file is the base of an append-only file; later writes in its .incr.aof files are not imported';
 
 /**
- * Reads the contents of an RDB file in batches; finish each before you request the next. In a file of an undermoon
- * cluster, it returns the keys of emulated databases as clients see them, and leaves out the proxies' bookkeeping.
+ * Reads the contents of an RDB file in batches; finish each before you request the next. It leaves out the proxies'
+ * bookkeeping. A file that has some is from a cluster's server, whose databases from 16 up are the clients' from 15 up.
  * @throws Error if the file cannot be read, or is not a complete RDB file
  */
 export async function* readRdbFile(path: string): AsyncGenerator<Iterable<RdbFileItem>> {
   const chunks = createReadStream(path, { highWaterMark: CHUNK_BYTES });
-  for await (const items of readRdbBatches(chunks)) yield translateItems(items);
+  const file: FileState = { origin: 'unknown' };
+  for await (const items of readRdbBatches(chunks)) yield translateItems(items, file);
 }
 
-function* translateItems(items: Iterable<RdbItem>): Generator<RdbFileItem> {
+/** A file has its databases in ascending order, so `BOOKKEEPING_DATABASE` shows its origin before that matters. */
+interface FileState {
+  origin: 'unknown' | 'cluster' | 'other';
+}
+
+function* translateItems(items: Iterable<RdbItem>, file: FileState): Generator<RdbFileItem> {
   for (const item of items) {
     if (item.type === 'function') yield item;
     if (item.type === 'module-data') yield { type: 'warning', message: MODULE_DATA };
@@ -59,16 +72,20 @@ function* translateItems(items: Iterable<RdbItem>): Generator<RdbFileItem> {
     if (item.type !== 'key') continue;
     const { entry } = item;
     const name = entry.keyBytes.toString('latin1', entry.keyStart, entry.keyEnd);
-    if (entry.database === BOOKKEEPING_DATABASE && name === RECORD_KEY) {
-      yield* listLeftovers(entry.string());
+    const isInternal = isInternalKey(name);
+    if (isInternal && classifyInternalKey(entry.database, name) === 'bookkeeping') {
+      if (entry.database === BOOKKEEPING_DATABASE) file.origin = 'cluster';
+      if (name === RECORD_KEY) yield* listLeftovers(entry.string());
       continue;
     }
-    const found = parseStoredKey(entry.database, name);
-    if (found === null && classifyInternalKey(entry.database, name) === 'bookkeeping') continue;
-    const slot = keySlot(entry.keyBytes, entry.keyStart, entry.keyEnd);
-    yield found === null
-      ? { type: 'internal', database: entry.database, key: name, slot, entry }
-      : { type: 'key', database: found.database, key: found.key, slot, entry };
+    if (entry.database >= BOOKKEEPING_DATABASE && file.origin === 'unknown') {
+      if (entry.database > BOOKKEEPING_DATABASE) yield { type: 'warning', message: UNKNOWN_ORIGIN };
+      file.origin = 'other';
+    }
+    const database =
+      (file.origin === 'cluster' ? toClientDatabase(entry.database) : null) ?? entry.database;
+    const slot = databaseKeySlot(database, entry.keyBytes, entry.keyStart, entry.keyEnd);
+    yield { type: isInternal ? 'internal' : 'key', database, key: name, slot, entry };
   }
 }
 

@@ -124,6 +124,11 @@ export class RecopyQueue {
     else this.#deferred.delete(key);
   }
 
+  /** Makes every copy in parts start again, because the parts so far were deleted. */
+  invalidatePartialCopies(): void {
+    for (const state of this.#partialCopies.values()) state.isInvalidated = true;
+  }
+
   mark(key: string): void {
     const state = this.#partialCopies.get(key);
     if (state !== undefined) state.isInvalidated = true;

@@ -1,6 +1,6 @@
 import type { Buffer } from 'node:buffer';
+import { keySlot } from '@undermoon/slots';
 import { KeyFrames, createView } from './key-frames.ts';
-import { getPrefixedSlot } from './prefixed-slot.ts';
 import { ScanPartitions, type ScanPartition } from './scan-partitions.ts';
 import { ReplyReader } from './reply-reader.ts';
 
@@ -10,12 +10,10 @@ export class ScannedKeys {
   scannedCount = 0;
   readonly partitions: ScanPartitions;
   readonly #isMoving: (slot: number) => boolean;
-  readonly #keyPrefix: string;
   readonly #batches: KeyFrames[] = [];
 
   /** @param keyCount The server's key count if it scans in Redis' order, or 0 to disable partitioning. */
-  constructor(isMoving: (slot: number) => boolean, keyCount: number, keyPrefix = '') {
-    this.#keyPrefix = keyPrefix;
+  constructor(isMoving: (slot: number) => boolean, keyCount: number) {
     this.#isMoving = isMoving;
     this.partitions = new ScanPartitions(keyCount);
   }
@@ -39,7 +37,7 @@ export class ScannedKeys {
       const keyStart = reply.at;
       const end = keyStart + length;
       reply.at = end + 2;
-      if (!this.#isMoving(getPrefixedSlot(this.#keyPrefix, bytes, keyStart, end))) continue;
+      if (!this.#isMoving(keySlot(bytes, keyStart, end))) continue;
       if (batch === undefined || batch.count >= keysMax) {
         // Size the buffer after the previous batch.
         batch = new KeyFrames('scanned', batch && batch.end + (batch.end >> 4));

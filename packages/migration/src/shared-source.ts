@@ -20,17 +20,20 @@ export interface SourceShare {
 interface Group {
   readonly runId: string;
   readonly tail: SharedTail;
-  readonly scan: SharedScan;
+  /** By database. */
+  readonly scans: SharedScan[];
   readonly started: Promise<void>;
   readonly start: () => void;
   readonly cancelWait: CancelTimer;
 }
 
 /**
- * Lets transfers from one source to several destinations share one replication stream and one scan, provided that
+ * Lets transfers from one source to several destinations share one replication stream, and one scan per database, provided that
  * they start within two seconds of each other. Each transfer still fails, pauses and finishes independently.
  */
 export class SharedSource {
+  /** Number of further transfers that those counted by `getTransferCount` have started for other databases. @internal */
+  extraTransferCount = 0;
   readonly #getTransferCount: () => number;
   readonly #links = new Set<ServerLink>();
   #sentOverClosed = 0;
@@ -50,10 +53,11 @@ export class SharedSource {
   }
 
   /** Adds a transfer until its `link` closes. `runId` is the `run_id` of the connected server. @internal */
-  join(link: ServerLink, runId: string, options: TailOptions): SourceShare {
+  join(link: ServerLink, runId: string, database: number, options: TailOptions): SourceShare {
     // Offsets and cursors are not valid across a server restart.
     if (this.#openGroup?.runId !== runId) this.#startGroup();
-    const { tail, scan, started } = (this.#openGroup ??= this.#createGroup(runId, options));
+    const { tail, scans, started } = (this.#openGroup ??= this.#createGroup(runId, options));
+    const scan = (scans[database] ??= new SharedScan(options.clock));
     this.#links.add(link);
     scan.join(link);
     void link.closed.then(() => {
@@ -61,7 +65,7 @@ export class SharedSource {
       this.#sentOverClosed += link.sentCount;
       return scan.leave(link);
     });
-    if (this.#links.size >= this.#getTransferCount()) this.#startGroup();
+    if (this.#links.size >= this.#getTransferCount() + this.extraTransferCount) this.#startGroup();
     return { tail: tail.join(options), scan, started };
   }
 
@@ -70,8 +74,7 @@ export class SharedSource {
     let start!: () => void;
     const started = new Promise<void>((resolve) => (start = resolve));
     const cancelWait = clock.after(JOIN_WINDOW_MS, () => this.#startGroup());
-    const [tail, scan] = [new SharedTail(options), new SharedScan(clock)];
-    return { runId, tail, scan, started, start, cancelWait };
+    return { runId, tail: new SharedTail(options), scans: [], started, start, cancelWait };
   }
 
   #startGroup(): void {

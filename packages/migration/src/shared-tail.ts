@@ -9,7 +9,10 @@ const WAITING_BYTES_MAX = 8 * 1024 * 1024;
 const COMMAND_BYTES = 512;
 
 /** A view of the shared stream that behaves like a dedicated `SourceTail`. */
-export type TailReader = Pick<SourceTail, 'open' | 'pause' | 'resume' | 'close'>;
+export type TailReader = Pick<SourceTail, 'open' | 'pause' | 'resume' | 'close'> & {
+  /** Returns the database that a command ran in. */
+  getDatabase(command: ReplicatedCommand): number;
+};
 
 interface Reader {
   readonly options: TailOptions;
@@ -56,6 +59,7 @@ export class SharedTail {
         if (publish !== null) this.#publishers.push(publish);
         return (this.#opened ??= this.#open(publish !== null));
       },
+      getDatabase: ({ database }) => (database < 0 ? this.#tail.initialDatabase : database),
       pause: () => {
         reader.isPaused = true;
         reader.dedicatedTail?.pause();

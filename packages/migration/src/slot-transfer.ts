@@ -9,7 +9,7 @@ import {
   type Outcome,
 } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
-import { SLOT_COUNT, type SlotRanges } from '@undermoon/slots';
+import { countSlots, SLOT_COUNT, type SlotRanges } from '@undermoon/slots';
 import { TransferAttempt, type AttemptEnd } from './transfer-attempt.ts';
 import {
   DEFAULT_TRANSFER_LIMITS,
@@ -32,10 +32,13 @@ export interface SlotTransferOptions {
   readonly shared?: SharedSource;
   readonly destination: TransferEndpoint;
   readonly slots: SlotRanges;
-  /** The source database. Keys are always written to database 0. Transfers that are `shared` must agree on it. Default: 0. */
+  /** The database of the source server. Default: 0. */
   readonly database?: number;
-  /** Prepended to every key that is written. `slots` then refers to the prefixed keys. Default: none. */
-  readonly keyPrefix?: string;
+  /**
+   * The database of the destination server. If it is not 0, `slots` has all slots and there is no `owner`, FLUSHDB is
+   * replayed instead of restarting the transfer. Default: `database`.
+   */
+  readonly destinationDatabase?: number;
   /** Suffix of the client names: `um-copy-<taskId>` on the destination and `um-read-<taskId>` on the source. Default: a UUID. */
   readonly taskId?: string;
   /** Default: the system clock. */
@@ -94,7 +97,7 @@ const OPTION_NAMES = {
   destination: 0,
   slots: 0,
   database: 0,
-  keyPrefix: 0,
+  destinationDatabase: 0,
   taskId: 0,
   clock: 0,
   logger: 0,
@@ -237,9 +240,16 @@ class Transfer implements SlotTransfer {
 
   async #runAttempt(isSwept: boolean): Promise<AttemptEnd & { readonly wasReady: boolean }> {
     const { source, destination, taskId, clock, logger } = this.#options;
+    const { slots, owner = null, database = 0, destinationDatabase = database } = this.#options;
     const name = `um-copy-${taskId}`;
     if (!isSwept) {
-      this.#sweep = sweepSlots({ server: destination, isSwept: this.#isMoving, name, clock });
+      this.#sweep = sweepSlots({
+        server: destination,
+        database: destinationDatabase,
+        isSwept: this.#isMoving,
+        name,
+        clock,
+      });
       const swept = await this.#sweep.done;
       this.#sweep = null;
       if (!swept.ok) {
@@ -254,9 +264,10 @@ class Transfer implements SlotTransfer {
       shared: this.#options.shared ?? new SharedSource(() => 1),
       destination,
       isMoving: this.#isMoving,
-      database: this.#options.database ?? 0,
-      keyPrefix: this.#options.keyPrefix ?? '',
-      owner: this.#options.owner ?? null,
+      database,
+      destinationDatabase,
+      ownsDatabase: destinationDatabase !== 0 && owner === null && countSlots(slots) === SLOT_COUNT,
+      owner,
       isRestart: this.#restarts > 0,
       name,
       sourceName: `um-read-${taskId}`,
@@ -303,7 +314,7 @@ class Transfer implements SlotTransfer {
   }
 }
 
-const NO_PROGRESS: Omit<TransferProgress, 'restarts'> = {
+export const NO_PROGRESS: Omit<TransferProgress, 'restarts'> = {
   phase: 'connecting',
   keysListed: 0,
   keysTotal: 0,

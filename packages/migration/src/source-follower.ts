@@ -67,8 +67,9 @@ export class SourceFollower {
    * @param isCluster True for a cluster node, which has a single database and does not replicate PUBLISH.
    */
   async open(runId: string, isCluster: boolean): Promise<Outcome<FollowStart, TransferErrorCode>> {
-    const { server, name, clock, limits, link, shared, onLost, onRejected } = this.#options;
-    const { tail, scan, started } = shared.join(link, runId, {
+    const { server, name, clock, limits, link, shared, database, onLost, onRejected } =
+      this.#options;
+    const { tail, scan, started } = shared.join(link, runId, database, {
       ...this.#options,
       connectTimeoutMs: limits.connectTimeoutMs,
       busyTimeoutMs: limits.replyTimeoutMs,
@@ -169,11 +170,9 @@ export class SourceFollower {
   #onCommand(command: ReplicatedCommand): void {
     const sequencer = this.#sequencer;
     if (sequencer === null) return;
-    const { kind, database, offset } = command;
-    // Until its first SELECT, the stream reports -1 and is in the database of the marker.
+    const { kind, offset } = command;
     const isOtherDatabase =
-      database >= 0 &&
-      database !== this.#options.database &&
+      this.#tail?.getDatabase(command) !== this.#options.database &&
       !/^(flushall|swapdb|function)$/i.test(command.arg(0).toString());
     if (kind !== 'write') sequencer.advanceTo(offset);
     else if (isOtherDatabase) sequencer.onOtherDatabaseCommand(command);
@@ -195,7 +194,7 @@ export class SourceFollower {
    * default.
    */
   async #openAtMark(tail: TailReader): Promise<Outcome<number, TransferErrorCode>> {
-    const { link } = this.#options;
+    const { link, database } = this.#options;
     const probe = await link.tryCall(
       ['PUBLISH', `${MARK_CHANNEL_PREFIX}probe`, ''],
       UNAVAILABLE_ERROR,
@@ -203,6 +202,6 @@ export class SourceFollower {
     if (probe instanceof ReplyError) {
       return err('SOURCE_REFUSED', describeError('PUBLISH', link.address, probe.message));
     }
-    return tail.open((channel) => void link.call(['PUBLISH', channel, 'begin']));
+    return tail.open((channel) => void link.call(['PUBLISH', channel, `${database}`]));
   }
 }

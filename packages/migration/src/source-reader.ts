@@ -25,7 +25,6 @@ export interface ReaderOptions extends SourceInfo, Pick<LargeValuesOptions, 'evi
   readonly sequencer: WriteSequencer<BatchValues | ValuePart>;
   readonly isMoving: (slot: number) => boolean;
   readonly database: number;
-  readonly keyPrefix: string;
   /** Larger values are copied in parts. */
   readonly valueBytesMax: number;
   /** Fetches the current source offset over the connection that reads keys and values. */
@@ -99,11 +98,7 @@ export class SourceReader {
 
   constructor(options: ReaderOptions) {
     this.#options = options;
-    this.keys = new ScannedKeys(
-      options.isMoving,
-      options.isLikeRedis ? options.keysTotal : 0,
-      options.keyPrefix,
-    );
+    this.keys = new ScannedKeys(options.isMoving, options.isLikeRedis ? options.keysTotal : 0);
     // Only database 0 has the shortcut that checks INFO for keys with a TTL.
     if (options.database !== 0) this.#expiry = options.capabilities.hasExpireTime ? 'at' : 'in';
     // PEXPIRETIME and EVAL_RO were both added in Redis 7.

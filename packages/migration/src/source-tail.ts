@@ -47,6 +47,8 @@ interface Mark {
 
 /** Follows the source's replication stream from the current offset, as a replica that never acknowledges. */
 export class SourceTail {
+  /** The database of the commands that precede the stream's first SELECT. Valid after `open`. */
+  initialDatabase = 0;
   readonly #options: TailOptions;
   #stream: ReplicationStream | null = null;
   /** The source's replication ID. */
@@ -65,9 +67,9 @@ export class SourceTail {
   /**
    * Connects and resolves with the start offset. Commands are delivered only after `resume`.
    *
-   * A partial resync does not reveal the selected database. `publish` therefore sends a marker over a connection in
-   * the transferred database: after the marker, the stream is in that database until the next SELECT. Pass `null` if the source has
-   * only one database.
+   * A partial resync does not reveal the selected database. `publish` therefore sends a marker whose message is the database of
+   * its connection: after the marker, the stream is in that database until the next SELECT. Pass `null` if the source
+   * has only one database.
    */
   async open(
     publish: ((channel: string) => void) | null,
@@ -172,6 +174,7 @@ export class SourceTail {
   #seek(command: ReplicatedCommand, { channel, resolve }: Mark): void {
     if (command.kind !== 'write' || command.arg(1).toString() !== channel) return;
     this.#mark = null;
+    this.initialDatabase = Number(command.arg(2).toString());
     this.pause();
     resolve(command.offset);
   }

@@ -1,11 +1,14 @@
 import { Buffer } from 'node:buffer';
 import { type Clock, err, ok, type Outcome, rejectUnknownOptions, sleep } from '@undermoon/runtime';
+import { getDatabaseSlot, listDatabasesInSlots, toServerDatabase } from '@undermoon/slots';
+import { parseInfo } from '@undermoon/resp';
 import { ScannedKeys } from './scanned-keys.ts';
 import type { KeyFrames } from './key-frames.ts';
 import { DEFAULT_TRANSFER_LIMITS } from './transfer-types.ts';
 import { ServerLink, type TransferEndpoint } from './server-link.ts';
 import { TAGGED_COMMANDS } from './tagged-commands.ts';
 import { validateEndpoint } from './validate-endpoint.ts';
+import { selectDatabase } from './select-database.ts';
 
 /** Why a sweep ended early: the server is unreachable, it rejected a command, or `stop` was called. */
 export type SweepErrorCode = 'LOST' | 'REFUSED' | 'STOPPED';
@@ -15,6 +18,10 @@ export interface SweepOptions {
   readonly server: TransferEndpoint;
   /** Selects the slots whose keys are deleted. */
   readonly isSwept: (slot: number) => boolean;
+  /** The server database whose keys are deleted. Default: 0. */
+  readonly database?: number;
+  /** Also deletes the client databases of an undermoon cluster that belong to the selected slots. Default: false. */
+  readonly includesDatabases?: boolean;
   /** The name of the connection in CLIENT LIST. */
   readonly name: string;
   readonly clock: Clock;
@@ -34,6 +41,8 @@ export interface SlotSweep extends AsyncDisposable {
 const OPTION_NAMES = {
   server: 0,
   isSwept: 0,
+  database: 0,
+  includesDatabases: 0,
   name: 0,
   clock: 0,
   busyShare: 0,
@@ -53,14 +62,13 @@ class Sweep implements SlotSweep {
   readonly done: Promise<Outcome<number, SweepErrorCode>>;
   readonly #options: SweepOptions;
   readonly #link: ServerLink;
-  readonly #keys: ScannedKeys;
+  #keysListed = 0;
   #keysDeleted = 0;
   #isStopped = false;
   #settleLost: (end: Outcome<number, SweepErrorCode>) => void = () => undefined;
 
   constructor(options: SweepOptions) {
     this.#options = options;
-    this.#keys = new ScannedKeys(options.isSwept, 0);
     const { server, name, clock } = options;
     const lost = new Promise<Outcome<number, SweepErrorCode>>((resolve) => {
       this.#settleLost = resolve;
@@ -79,7 +87,7 @@ class Sweep implements SlotSweep {
   }
 
   get progress(): SlotSweep['progress'] {
-    return { keysListed: this.#keys.scannedCount, keysDeleted: this.#keysDeleted };
+    return { keysListed: this.#keysListed, keysDeleted: this.#keysDeleted };
   }
 
   stop(): void {
@@ -92,29 +100,44 @@ class Sweep implements SlotSweep {
   }
 
   async #run(): Promise<Outcome<number, SweepErrorCode>> {
-    const { clock, busyShare = 1 } = this.#options;
+    const { isSwept, database: first = 0, includesDatabases = false } = this.#options;
     const opened = await this.#link.open();
     if (!opened.ok) {
       return err(opened.code === 'REFUSED' ? 'REFUSED' : 'LOST', opened.message);
     }
-    while (!this.#keys.partitions.isEnded && !this.#isStopped) {
+    const info = parseInfo(includesDatabases ? await this.#link.call(['INFO', 'keyspace']) : '');
+    const others = listDatabasesInSlots(info, isSwept).map(
+      (database) => [toServerDatabase(database), () => isSwept(getDatabaseSlot(database))] as const,
+    );
+    for (const [serverDatabase, isSelected] of [[first, isSwept] as const, ...others]) {
+      const lack = await selectDatabase(this.#link, serverDatabase);
+      if (lack !== null) return err('REFUSED', lack);
+      const keys = new ScannedKeys(isSelected, 0);
+      await this.#sweepDatabase(keys);
+      if (!keys.partitions.isEnded) return err('STOPPED', 'the sweep was stopped');
+    }
+    return ok(this.#keysDeleted);
+  }
+
+  async #sweepDatabase(keys: ScannedKeys): Promise<void> {
+    const { clock, busyShare = 1 } = this.#options;
+    while (!keys.partitions.isEnded && !this.#isStopped) {
       const startedAt = clock.monotonicMs();
-      await this.#sweepPage();
+      await this.#sweepPage(keys);
       const pause = Math.min(PAGE_MS_MAX, clock.monotonicMs() - startedAt) * (1 / busyShare - 1);
       if (pause >= 1) await sleep(clock, pause);
     }
-    if (this.#keys.partitions.isEnded) return ok(this.#keysDeleted);
-    return err('STOPPED', 'the sweep was stopped');
   }
 
-  async #sweepPage(): Promise<void> {
-    const part = this.#keys.partitions.next();
+  async #sweepPage(keys: ScannedKeys): Promise<void> {
+    const part = keys.partitions.next();
     if (part === null) return;
     const page = await this.#link.call(['SCAN', part.cursor, 'COUNT', `${part.pageKeys}`]);
-    this.#keys.onPage(part, Buffer.from(`${page}\r\n`, 'latin1'), 0, KEYS_MAX);
+    const listed = keys.scannedCount;
+    keys.onPage(part, Buffer.from(`${page}\r\n`, 'latin1'), 0, KEYS_MAX);
+    this.#keysListed += keys.scannedCount - listed;
     const batches: KeyFrames[] = [];
-    for (let batch = this.#keys.next(); batch !== null; batch = this.#keys.next())
-      batches.push(batch);
+    for (let batch = keys.next(); batch !== null; batch = keys.next()) batches.push(batch);
     await Promise.all(batches.map((batch) => this.#delete(batch)));
   }
 

@@ -33,6 +33,7 @@ import { SourceFollower, type FollowStart } from './source-follower.ts';
 import { SourceReader } from './source-reader.ts';
 import { fetchSourceInfo, type SourceInfo } from './source-info.ts';
 import { WriteTranslator } from './write-translator.ts';
+import { selectDatabase } from './select-database.ts';
 
 export interface AttemptOptions {
   readonly source: TransferEndpoint;
@@ -40,7 +41,9 @@ export interface AttemptOptions {
   readonly destination: TransferEndpoint;
   readonly isMoving: (slot: number) => boolean;
   readonly database: number;
-  readonly keyPrefix: string;
+  readonly destinationDatabase: number;
+  /** True if all keys of the destination database come from this transfer. */
+  readonly ownsDatabase: boolean;
   readonly owner: KeyOwner | null;
   readonly isRestart: boolean;
   /** Client name of the connections to the destination. Transfers are fenced by killing connections with this name. */
@@ -158,7 +161,7 @@ export class TransferAttempt implements SequencerOutput<BatchValues | ValuePart>
     const onRejected = (reason: string): void =>
       this.#fail('DESTINATION_REFUSED', `destination error: ${reason}`, true);
     this.#evictions = new EvictionMonitor(this.#destination, onRejected);
-    this.#translator = new WriteTranslator(options.keyPrefix);
+    this.#translator = new WriteTranslator();
     this.#writer = new DestinationWriter(
       this.#destination,
       {
@@ -168,8 +171,7 @@ export class TransferAttempt implements SequencerOutput<BatchValues | ValuePart>
       },
       this.#translator,
     );
-    this.#owned =
-      options.owner && new OwnedWrites(options.owner, options.keyPrefix, options.isRestart);
+    this.#owned = options.owner && new OwnedWrites(options.owner, options.isRestart);
     const watched = [
       { link: this.#source, transfers: options.shared, probe: createLatencyProbe(source, reading) },
       {
@@ -238,7 +240,9 @@ export class TransferAttempt implements SequencerOutput<BatchValues | ValuePart>
         true,
       );
     }
-    const { database, isMoving } = this.#options;
+    const { database, destinationDatabase, isMoving } = this.#options;
+    const lack = await selectDatabase(this.#destination, destinationDatabase);
+    if (lack !== null) return this.#fail('DESTINATION_REFUSED', lack, true);
     if (database !== 0) await this.#source.call(['SELECT', `${database}`]);
     const sourceInfo = await fetchSourceInfo(this.#source);
     const { runId, isCluster } = sourceInfo;
@@ -374,13 +378,14 @@ export class TransferAttempt implements SequencerOutput<BatchValues | ValuePart>
   }
 
   async #startReading({ offset, scan }: FollowStart, sourceInfo: SourceInfo): Promise<void> {
-    const { isMoving, limits, database, keyPrefix } = this.#options;
+    const { isMoving, limits, database, ownsDatabase } = this.#options;
     const mayEvict = await this.#evictions.begin(this.#source);
     this.#keysTotal = sourceInfo.keysTotal;
+    const onFlushFailed = (): void => this.#fail('DESTINATION_LOST', 'FLUSHDB failed', false);
     const sequencer = new WriteSequencer<BatchValues | ValuePart>(offset, {
       isMoving,
       database,
-      keyPrefix,
+      flush: ownsDatabase ? () => this.#writer.flush(onFlushFailed) : undefined,
       output: this,
       recopyKeysMax: limits.recopyKeysMax,
       bufferedBytesMax: BUFFERED_BYTES_MAX,
@@ -393,7 +398,6 @@ export class TransferAttempt implements SequencerOutput<BatchValues | ValuePart>
       sequencer,
       isMoving,
       database,
-      keyPrefix,
       ...sourceInfo,
       valueBytesMax: limits.valueBytesMax,
       evicting: this.#evictions.isTolerated ? this.#writer : null,

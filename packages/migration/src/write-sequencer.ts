@@ -6,8 +6,7 @@ import {
   locateKeys,
   resolveCommand,
 } from '@undermoon/commands';
-import { latin1KeySlot } from '@undermoon/slots';
-import { getPrefixedSlot } from './prefixed-slot.ts';
+import { keySlot, latin1KeySlot } from '@undermoon/slots';
 import { NOT_STARTED, RecopyQueue } from './recopy-queue.ts';
 import {
   findKeyWrittenToDatabase,
@@ -75,8 +74,8 @@ export interface SequencerOptions<Values> {
   readonly isMoving: (slot: number) => boolean;
   /** The source database. Default: 0. */
   readonly database?: number;
-  /** The prefix that keys get on the destination, which changes their slot. Default: none. */
-  readonly keyPrefix?: string;
+  /** Empties the destination database. Set it if that has no other keys, so that FLUSHDB needs no restart. */
+  readonly flush?: (() => void) | undefined;
   readonly output: SequencerOutput<Values>;
   /** Maximum number of keys queued to be copied again. */
   readonly recopyKeysMax: number;
@@ -212,8 +211,9 @@ export class WriteSequencer<Values> {
     const newerEffect = classifyNewerCommand(id, bytes, command);
     const keys = this.#findMovingKeys(id, command, newerEffect !== null);
     const effect = keys === null ? 'unknown' : this.#classifyCommand(id, command, newerEffect);
-    if (effect === 'keyspace') this.#fail('KEYSPACE_REPLACED');
-    else if (effect === 'unknown' || effect === 'functions')
+    if (effect === 'keyspace' && (id !== COMMAND_ID.FLUSHDB || this.#options.flush === undefined))
+      this.#fail('KEYSPACE_REPLACED');
+    else if (effect === 'unknown' || effect === 'functions' || effect === 'keyspace')
       this.#addWrite(command, id, effect, []);
     else if (effect !== 'none' && keys !== null && keys.length > 0) {
       if (id === COMMAND_ID.XADD && effect !== 'unreplayable') this.#addStreamEntry(command, keys);
@@ -363,10 +363,7 @@ export class WriteSequencer<Values> {
     for (let i = 0; i < positions.count; i++) {
       const index = positions.indexes[i] ?? 0;
       const [start = 0, end = 0] = [argStart[index], argEnd[index]];
-      if (
-        !this.#options.isMoving(getPrefixedSlot(this.#options.keyPrefix ?? '', bytes, start, end))
-      )
-        continue;
+      if (!this.#options.isMoving(keySlot(bytes, start, end))) continue;
       keys.push(bytes.toString('latin1', start, end));
     }
     return keys;
@@ -464,6 +461,11 @@ export class WriteSequencer<Values> {
       output.syncFunctions();
       return;
     }
+    if (effect === 'keyspace') {
+      this.#options.flush?.();
+      this.recopies.invalidatePartialCopies();
+      return;
+    }
     if (effect === 'unknown') {
       this.#keyLookups += 1;
       output.findKeys(frame);
@@ -540,7 +542,7 @@ export class WriteSequencer<Values> {
   }
 
   #isMoving(key: string): boolean {
-    return this.#options.isMoving(latin1KeySlot((this.#options.keyPrefix ?? '') + key));
+    return this.#options.isMoving(latin1KeySlot(key));
   }
 
   #mark(key: string): void {

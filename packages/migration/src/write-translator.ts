@@ -1,5 +1,5 @@
 import { Buffer } from 'node:buffer';
-import { COMMAND_ID, KeyPositions, locateKeys, resolveCommand } from '@undermoon/commands';
+import { COMMAND_ID, resolveCommand } from '@undermoon/commands';
 import { convertDump } from '@undermoon/replication-stream';
 import { encodeCommand, PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
 import type { DumpFormat } from './dump-format.ts';
@@ -16,27 +16,21 @@ export function describeUnsupportedValue(key: Buffer, unsupported: string): stri
   return `Cannot copy ${name}: it has ${unsupported}, which the destination cannot represent. Change or delete the key, or use a destination of the same product and version.`;
 }
 
-/** Rewrites the commands of a transfer for a destination of another version or product, or with a key prefix. */
+/** Rewrites the commands of a transfer for a destination of another version or product. */
 export class WriteTranslator {
   /** The format that values are converted to, or `null` if they need no conversion. */
   format: DumpFormat | null = null;
-  readonly #prefix: Buffer;
   readonly #scanner = new RequestScanner(PASS_THROUGH_LIMITS);
-  readonly #positions = new KeyPositions();
-
-  constructor(keyPrefix: string) {
-    this.#prefix = Buffer.from(keyPrefix, 'latin1');
-  }
 
   /** Returns the same number of commands, or an error message if a value cannot be represented. */
   translate(pipeline: Buffer): Buffer | string {
-    if (this.format === null && this.#prefix.length === 0) return pipeline;
+    if (this.format === null) return pipeline;
     const parts: Buffer[] = [];
     let unchangedFrom = 0;
     for (let at = 0; at < pipeline.length;) {
       const end = this.#scanner.scan(pipeline, at, pipeline.length);
       if (end < 0) return 'Cannot copy a value: its command exceeds the protocol limits.';
-      const command = this.#translateCommand(pipeline);
+      const command = this.#translateCommand(pipeline, this.format);
       if (typeof command === 'string') return command;
       if (command !== null) {
         parts.push(pipeline.subarray(unchangedFrom, at), command);
@@ -49,34 +43,20 @@ export class WriteTranslator {
   }
 
   /** Returns `null` if the scanned command needs no change. */
-  #translateCommand(bytes: Buffer): Buffer | string | null {
+  #translateCommand(bytes: Buffer, format: DumpFormat): Buffer | string | null {
     const scanner = this.#scanner;
-    const { format } = this;
     const getArg = (i: number): Buffer => bytes.subarray(scanner.argStart[i], scanner.argEnd[i]);
-    const id = resolveCommand(bytes, scanner);
-    const replaced = new Map<number, Buffer>();
-    if (format !== null && id === COMMAND_ID.RESTORE) {
-      const payload = getArg(RESTORE_PAYLOAD_INDEX);
-      const converted = convertDump(payload, format.rdbVersion, format.isListpackPadded);
-      if ('unsupported' in converted)
-        return describeUnsupportedValue(getArg(1), converted.unsupported);
-      if (converted.payload !== payload) replaced.set(RESTORE_PAYLOAD_INDEX, converted.payload);
-    } else if (format !== null && getArg(0).toString() === 'XCFGSET') {
+    if (resolveCommand(bytes, scanner) !== COMMAND_ID.RESTORE) {
       const { min, max } = STREAM_CONFIG_VERSIONS;
-      if (format.rdbVersion < min || format.rdbVersion > max) return PING;
+      const lacksConfig = format.rdbVersion < min || format.rdbVersion > max;
+      return lacksConfig && getArg(0).toString() === 'XCFGSET' ? PING : null;
     }
-    for (const index of this.#prefix.length === 0 ? [] : this.#locateKeys(id, bytes))
-      replaced.set(index, Buffer.concat([this.#prefix, getArg(index)]));
-    if (replaced.size === 0) return null;
-    return encodeCommand(
-      Array.from({ length: scanner.argc }, (_, i) => replaced.get(i) ?? getArg(i)),
-    );
-  }
-
-  #locateKeys(id: number, bytes: Buffer): Iterable<number> {
-    const positions = this.#positions;
-    // Unknown commands of the source are never replayed. Those that write parts of a value start with its key.
-    if (id < 0 || locateKeys(id, bytes, this.#scanner, positions) < 0) return [1];
-    return positions.indexes.slice(0, positions.count);
+    const payload = getArg(RESTORE_PAYLOAD_INDEX);
+    const converted = convertDump(payload, format.rdbVersion, format.isListpackPadded);
+    if ('unsupported' in converted)
+      return describeUnsupportedValue(getArg(1), converted.unsupported);
+    if (converted.payload === payload) return null;
+    const args = Array.from({ length: scanner.argc }, (_, i) => getArg(i));
+    return encodeCommand(args.with(RESTORE_PAYLOAD_INDEX, converted.payload));
   }
 }

@@ -26,7 +26,7 @@ it('distrusts the multi-key writes that were in flight when a write failed', asy
       onRejected: (reason) => expect.unreachable(reason),
       onProgress: () => undefined,
     },
-    new WriteTranslator(''),
+    new WriteTranslator(),
   );
   const forward = (command: string, ...keys: string[]): void =>
     writer.forward(encodeCommand(command.split(' ')), keys, false);

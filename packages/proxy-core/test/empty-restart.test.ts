@@ -118,6 +118,18 @@ function promote({ master, replica, proxy, replicaProxy, ...rest }: ManagedPair)
   return { ...rest, master: replica, replica: master, proxy: replicaProxy, replicaProxy: proxy };
 }
 
+test('keeps the keys of a replica that has none in database 0', async () => {
+  const pair = await startPair();
+  await using master = await direct(pair.master);
+  await using replica = await direct(pair.replica);
+  for (const client of [master, replica]) await client.command('SELECT', '1');
+  await master.command('SET', 'job', 'only');
+  await expect.poll(() => query(replica, 'GET job'), POLL).toBe('only');
+  await pair.master.restart();
+  await expect.poll(() => isLost(pair), POLL).toBe(true);
+  expect(await query(replica, 'GET job')).toBe('only');
+});
+
 test(
   'keeps all keys on the replica each time the master is killed and restarts empty',
   { timeout: 120_000 },

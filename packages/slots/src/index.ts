@@ -1,7 +1,11 @@
 export { crc16 } from './crc16.ts';
 export {
   BOOKKEEPING_DATABASE,
+  databaseKeySlot,
   getDatabaseSlot,
+  listDatabasesInSlots,
+  parseKeyCounts,
+  sumKeyCounts,
   toClientDatabase,
   toServerDatabase,
 } from './databases.ts';

@@ -27,9 +27,12 @@ export class ImportClient {
   readonly address: string;
   readonly #client: RedisControlClient;
   readonly #access: NodeAccess;
-  #connected: Promise<ControlResult<null>> | null = null;
+  readonly #serverDatabase: number;
+  #opened: Promise<ControlResult<null>> | null = null;
 
-  constructor(address: string, access: NodeAccess) {
+  /** @param serverDatabase The database in which all commands run. */
+  constructor(address: string, access: NodeAccess, serverDatabase: number) {
+    this.#serverDatabase = serverDatabase;
     this.address = address;
     this.#access = access;
     this.#client = new RedisControlClient({
@@ -44,10 +47,14 @@ export class ImportClient {
    * Sends a command, and retries it while the server replies BUSY or LOADING.
    * @throws AdminError IMPORT for any other error reply, or if there is no reply
    */
-  async call(...command: Command): Promise<SourceReply> {
+  call(...command: Command): Promise<SourceReply> {
+    return this.#retry(command, () => this.tryCall(...command));
+  }
+
+  async #retry(command: Command, send: () => Promise<ControlResult>): Promise<SourceReply> {
     const deadline = performance.now() + REPLY_TIMEOUT_MS;
     for (;;) {
-      const reply = await this.tryCall(...command);
+      const reply = await send();
       if (reply.ok) return reply.value;
       if (!isTransient(reply) || performance.now() > deadline)
         throw new AdminError('IMPORT', describeError(command[0], this.address, reply.message));
@@ -67,8 +74,8 @@ export class ImportClient {
    * @throws AdminError IMPORT if there is no reply
    */
   async tryCall(...command: Command): Promise<ControlResult> {
-    const connected = await (this.#connected ??= this.#client.connect());
-    return this.#checkReplied(connected.ok ? await this.#client.request(command) : connected);
+    const opened = await (this.#opened ??= this.#open());
+    return this.#checkReplied(opened.ok ? await this.#client.request(command) : opened);
   }
 
   /**
@@ -78,7 +85,7 @@ export class ImportClient {
    */
   async tryCallAll(bytes: Uint8Array, ends: readonly number[]): Promise<ControlResult[]> {
     const deadline = performance.now() + REPLY_TIMEOUT_MS;
-    this.#checkReplied(await (this.#connected ??= this.#client.connect()));
+    this.#checkReplied(await (this.#opened ??= this.#open()));
     const results = await this.#client.requestAll(bytes, ends.length);
     for (let i = 0; i < results.length; i++) {
       for (
@@ -92,6 +99,14 @@ export class ImportClient {
       }
     }
     return results.map((result) => this.#checkReplied(result));
+  }
+
+  async #open(): Promise<ControlResult<null>> {
+    const connected = await this.#client.connect();
+    if (!connected.ok || this.#serverDatabase === 0) return connected;
+    const select = ['SELECT', `${this.#serverDatabase}`] as const;
+    await this.#retry(select, async () => this.#checkReplied(await this.#client.request(select)));
+    return connected;
   }
 
   #checkReplied<T>(result: ControlResult<T>): ControlResult<T> {
@@ -123,13 +138,13 @@ function isTransient(result: ControlResult | undefined): boolean {
   return result?.ok === false && TRANSIENT_ERROR.test(result.message);
 }
 
-/** Runs a callback with a client, and closes the client afterwards. */
+/** Runs a callback with a client in database 0, and closes the client afterwards. */
 export async function withClient<T>(
   address: string,
   access: NodeAccess,
   callback: (client: ImportClient) => Promise<T>,
 ): Promise<T> {
-  const client = new ImportClient(address, access);
+  const client = new ImportClient(address, access, 0);
   try {
     return await callback(client);
   } finally {

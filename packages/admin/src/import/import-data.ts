@@ -6,7 +6,7 @@ import { checkNonNegative, runOperation, toClusterName, type Context } from '../
 import { AdminError } from '../errors.ts';
 import { countEvictedKeys, countKeys } from '../key-counts.ts';
 import { hasMigrations } from '../migrations/slot-ownership.ts';
-import { withClient } from './import-client.ts';
+import type { ImportClient } from './import-client.ts';
 import {
   checkImportOptions,
   COMMON_IMPORT_OPTIONS,
@@ -15,9 +15,9 @@ import {
 import { ImportSession, type ImportProgress, type ImportTarget } from './import-session.ts';
 import { parseImportSource, parseImportSources, type ImportSource } from './import-source.ts';
 import { scanPages } from './key-digest.ts';
-import { checkLibraries, checkSource, checkTargets } from './preflight.ts';
+import { checkDatabases, checkLibraries, checkSource, checkTargets } from './preflight.ts';
 import { listDatabases, type SourceServer } from './source-server.ts';
-import { fetchKeyPrefixes, fetchNamespaceCheck } from './target-databases.ts';
+import { TargetClients } from './target-clients.ts';
 import { checkMaySkip, listUnfinished, updateUnfinished } from './unfinished-imports.ts';
 
 /** The state of an import. */
@@ -111,18 +111,12 @@ export function importData(options: ImportOptions): Promise<ImportReport> {
       if (servers.some((server) => target.nodes.some(({ address }) => address === server.address)))
         throw new AdminError('IMPORT', `cannot import cluster ${target.name} into itself`);
       await Promise.all(servers.map((server) => checkSource(server, options.cutOver === true)));
-      const keyPrefixes = await fetchKeyPrefixes(
-        target,
-        context.access.proxies,
-        listDatabases(servers),
-        options.databases,
-      );
-      owners.checkNamespace = await fetchNamespaceCheck(target, context.access.proxies);
+      await checkDatabases(target, context.access.proxies, listDatabases(servers));
       await checkLibraries(servers, onConflict === 'skip' ? target : null);
       if (onConflict !== 'fail')
         await addExistingKeys(target, owners, onConflict === 'replace', signal);
       await updateUnfinished(target, 'SADD', names);
-      return { ...target, keyPrefixes, owners, onWarning };
+      return { ...target, owners, onWarning };
     };
     const session = await startSession(source, target, prepare, signal);
     const createReport = async (): Promise<ImportReport> => {
@@ -171,18 +165,23 @@ export function resolveSource(options: ImportOptions, { access }: Context): Impo
 }
 
 async function addExistingKeys(
-  { nodes, access }: ImportTarget,
+  target: ImportTarget,
   owners: KeyOwners,
   isReplaceable: boolean,
   signal: AbortSignal,
 ): Promise<void> {
-  for (const { address } of nodes) {
-    await withClient(address, access, async (client) => {
-      for await (const keys of scanPages(client, 'SCAN')) {
-        throwIfAborted(signal);
-        for (const key of keys) owners.addExisting(key.toString('latin1'), isReplaceable);
-      }
-    });
+  const clients = new TargetClients(target);
+  const add = async (database: number, client: ImportClient): Promise<void> => {
+    for await (const keys of scanPages(client, 'SCAN')) {
+      throwIfAborted(signal);
+      for (const key of keys) owners.addExisting(database, key.toString('latin1'), isReplaceable);
+    }
+  };
+  try {
+    for (const database of await clients.listDatabases())
+      for (const client of clients.list(database)) await add(database, client);
+  } finally {
+    clients.close();
   }
 }
 
@@ -203,10 +202,10 @@ export async function resolveTarget(context: Context, name: ClusterName): Promis
 /** Like `resolveTarget`, but also checks the cluster's servers. With `onConflict: 'fail'`, they must be empty. */
 export async function resolveWritableTarget(
   context: Context,
-  { cluster, onConflict = 'fail' }: CommonImportOptions,
+  { cluster, databases, onConflict = 'fail' }: CommonImportOptions,
 ): Promise<ImportTarget> {
   const name = toClusterName(cluster);
-  const target = await resolveTarget(context, name);
+  const target = { ...(await resolveTarget(context, name)), databases };
   await unlessAborted(context.signal, INCOMPLETE, () => checkTargets(target));
   if (onConflict === 'skip') await checkMaySkip(target);
   if (onConflict !== 'fail') return target;

@@ -10,9 +10,9 @@ import {
   type CommonImportOptions,
 } from './import-options.ts';
 import { checkTargetOwners, type ImportTarget } from './import-session.ts';
+import { checkDatabases } from './preflight.ts';
 import { checkFiles, trustFile, type RdbSummary } from './rdb-files.ts';
 import { RdbLoader, type RdbImportReport } from './rdb-loader.ts';
-import { fetchKeyPrefixes } from './target-databases.ts';
 import { waitUntilReplicated } from './target-replicas.ts';
 
 /** Options of `importRdbFile`. */
@@ -74,9 +74,9 @@ export function importRdbFile(options: RdbImportOptions): Promise<RdbImportRepor
       .neededKeys.filter(isSelected)
       .map(({ database }) => database);
     const databases = [...new Set([...files.flatMap((file) => [...file.databases]), ...moved])];
-    const prefixes = await fetchKeyPrefixes(target, access.proxies, databases, options.databases);
+    await checkDatabases(target, access.proxies, databases);
     const rejected = options.skipUnsupported === true ? new Map<string, LeftOut>() : null;
-    const common = { prefixes, onConflict, signal, isTrusted, rejected, onProgress, onWarning };
+    const common = { databases, onConflict, signal, isTrusted, rejected, onProgress, onWarning };
     const restore = async (isDryRun: boolean): Promise<RdbImportReport> => {
       const pass = { ...common, isDryRun, resolver: createResolver() };
       const report = await new RdbLoader(pass).load(files, target);

@@ -22,35 +22,36 @@ import {
 } from '@undermoon/migration';
 import { silentLogger } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
-import { hasSlot, intersectRanges, latin1KeySlot } from '@undermoon/slots';
+import { intersectRanges, type SlotRanges, toServerDatabase } from '@undermoon/slots';
 
 import { AdminError, type AdminErrorCode } from '../errors.ts';
-import type { NodeAccess } from '../node-probe.ts';
 import { unlessAborted } from '../abort.ts';
 import { getSlotRanges, type ImportSource } from './import-source.ts';
-import { fetchDumpFormat, withClient } from './import-client.ts';
+import { fetchDumpFormat } from './import-client.ts';
 import { resolveSourceMoves, toKeyBytes } from './source-moves.ts';
 import {
   createOwner,
   listDatabases,
+  locateDatabase,
   retryWhileStalled,
   type SourceServer,
 } from './source-server.ts';
 import { SourceWrites } from './source-writes.ts';
 import { waitUntilReplicated } from './target-replicas.ts';
+import {
+  getTargetDatabase,
+  listOwners,
+  TargetClients,
+  type TargetServers,
+} from './target-clients.ts';
 
 /** The cluster to import into. */
-export interface ImportTarget {
+export interface ImportTarget extends TargetServers {
   readonly name: ClusterName;
-  /** Its masters when the import started. */
-  readonly nodes: readonly NodeMeta[];
-  readonly access: NodeAccess;
   /** The keys that the cluster already has. Default: it is empty. */
   readonly owners?: KeyOwners;
   /** Called when a source is synced again, and for each unfinished move that is resolved. */
   readonly onWarning?: (message: string) => void;
-  /** The key prefix for each source database that is imported. Default: there is only database 0. */
-  readonly keyPrefixes?: ReadonlyMap<number, string>;
   /**
    * Fetches its current masters.
    * @throws BrokerClientError if the broker cannot be queried
@@ -131,28 +132,17 @@ export class ImportSession {
     this.#target = target;
     this.#servers = servers;
     const taskId = `import-${randomBytes(4).toString('hex')}`;
-    const { owners = new KeyOwners(), keyPrefixes, onWarning } = target;
+    const { owners = new KeyOwners(), onWarning } = target;
     this.#owners = owners;
-    const databases = servers.flatMap((server) =>
-      listDatabases([server]).map((database) => ({ server, database })),
-    );
-    this.#transfers = databases.flatMap(({ server, database }) => {
-      const keyPrefix = keyPrefixes?.get(database) ?? (database === 0 ? '' : undefined);
-      assert(keyPrefix !== undefined);
+    this.#transfers = servers.flatMap((server) => {
       const { address, credentials, tls, runId } = server;
-      // The prefix changes the slot, so any master can get keys from this server.
-      const shares = target.nodes
-        .map((node) => ({
-          node,
-          slots:
-            keyPrefix === ''
-              ? intersectRanges(server.slots, getSlotRanges(node))
-              : getSlotRanges(node),
-        }))
-        .filter(({ slots }) => slots.length > 0);
+      const shares = listDatabases([server]).flatMap((database) =>
+        listShares(server, database, target),
+      );
       const shared = new SharedSource(() => shares.length);
-      return shares.map(({ node, slots }) => {
-        const owner = createOwner(owners, server, database);
+      return shares.map(({ node, database, slots }) => {
+        const to = getTargetDatabase(target, database);
+        const owner = createOwner(owners, server, database, to);
         const copy = startSlotTransfer({
           source: { address, credentials, tls, runId },
           shared,
@@ -162,8 +152,8 @@ export class ImportSession {
             tls: target.access.tls,
           },
           slots,
-          database,
-          keyPrefix,
+          database: locateDatabase(server, database).serverDatabase,
+          destinationDatabase: toServerDatabase(to),
           taskId: `${taskId}-${database}`,
           clock: systemClock,
           logger: silentLogger,
@@ -280,35 +270,35 @@ export class ImportSession {
   }
 
   /** Returns the reason if the key cannot be written. */
-  async #writeResolved({
-    origin,
-    stored,
-    payload,
-    expiresAt,
-  }: ResolvedKey): Promise<string | null> {
-    const { nodes, access, keyPrefixes } = this.#target;
-    const prefix = keyPrefixes?.get(0) ?? '';
-    const slot = latin1KeySlot(prefix + stored);
-    const node = nodes.find((one) => hasSlot(getSlotRanges(one), slot));
+  async #writeResolved({ origin, key, payload, expiresAt }: ResolvedKey): Promise<string | null> {
+    const target = getTargetDatabase(this.#target, 0);
     const server = this.#servers.find(({ address }) => address === origin);
-    assert(node !== undefined && server !== undefined);
-    const owner =
-      this.#transfers.find(
-        ({ from, to, database }) => from === origin && to === node.address && database === 0,
-      )?.owner ?? createOwner(this.#owners, server, 0);
-    if (!owner.isImported(stored)) return 'its database is not imported';
-    const decision = owner.admit(stored, 'value', prefix);
-    if (decision === 'skip') return null;
-    if (decision !== 'write')
-      return 'another source has this key, or the cluster lacks its database';
-    return withClient(node.address, access, async (client) => {
+    assert(server !== undefined);
+    const clients = new TargetClients(this.#target);
+    try {
+      const client = clients.locate(target, toKeyBytes(key));
+      const owner =
+        this.#transfers.find(
+          ({ from, to, database }) => from === origin && to === client.address && database === 0,
+        )?.owner ?? createOwner(this.#owners, server, 0, target);
+      const decision = owner.admit(key, 'value');
+      if (decision === 'skip') return null;
+      if (decision !== 'write') return 'another source has this key';
       const format = await fetchDumpFormat(client, `undermoon:import:${randomUUID()}`);
-      const converted = buildRestorePayload(stored, payload, format);
+      const converted = buildRestorePayload(key, payload, format);
       if (typeof converted === 'string') return converted;
-      const [name, time] = [toKeyBytes(prefix + stored), `${Math.max(0, expiresAt)}`];
-      await client.call('RESTORE', name, time, converted, 'ABSTTL', 'REPLACE');
+      await client.call(
+        'RESTORE',
+        toKeyBytes(key),
+        `${Math.max(0, expiresAt)}`,
+        converted,
+        'ABSTTL',
+        'REPLACE',
+      );
       return null;
-    });
+    } finally {
+      clients.close();
+    }
   }
 
   async #finish(timeoutMs: number): Promise<void> {
@@ -408,6 +398,23 @@ export class ImportSession {
     const problem = `the transfer from ${from} to ${to} failed: ${reason.replace(/\.$/, '')}`;
     return new AdminError(code, `${problem}. ${INCOMPLETE_TARGET}`);
   }
+}
+
+/** Lists the masters that get keys from a database of a source server, each with the slots of those keys. */
+function listShares(
+  server: SourceServer,
+  database: number,
+  target: ImportTarget,
+): { node: NodeMeta; database: number; slots: SlotRanges }[] {
+  const to = getTargetDatabase(target, database);
+  const { slots } = locateDatabase(server, database);
+  return listOwners(target, to)
+    .map((node) => ({
+      node,
+      database,
+      slots: to === 0 ? intersectRanges(slots, getSlotRanges(node)) : slots,
+    }))
+    .filter((share) => share.slots.length > 0);
 }
 
 function isScanning({ progress: { phase } }: SlotTransfer): boolean {

@@ -14,7 +14,14 @@ import {
   type NodeMeta,
 } from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
-import { normalizeRanges, SLOT_COUNT, type SlotRanges } from '@undermoon/slots';
+import {
+  getDatabaseSlot,
+  hasSlot,
+  normalizeRanges,
+  SLOT_COUNT,
+  type SlotRanges,
+  toClientDatabase,
+} from '@undermoon/slots';
 
 import type { ClusterAccess } from '../cluster-access.ts';
 import { AdminError } from '../errors.ts';
@@ -114,9 +121,7 @@ function createServerSource(url: URL, settings: SourceSettings): ImportSource | 
       masters === null ||
       [...listDatabases(found), ...(selected ?? [])].every((one) => one === 0)
     )
-      return selected
-        ? found.map((one) => Object.assign(one, { databases: selected, hasSelection: true }))
-        : found;
+      return selected ? found.map((one) => Object.assign(one, { databases: selected })) : found;
     throw new AdminError(
       'IMPORT',
       `the source ${address} is in cluster mode, so only database 0 can be imported, and its other databases must be empty`,
@@ -152,19 +157,21 @@ function createClusterSource(url: URL, settings: SourceSettings): ImportSource |
     const message = 'source: a URL must not contain a token. Set UNDERMOON_SOURCE_TOKEN';
     throw new AdminError('INVALID_ARGUMENT', message);
   }
-  if (settings.databases !== undefined) {
-    const message =
-      'databases: a running undermoon cluster is imported as a whole. To select databases, import its RDB files';
-    throw new AdminError('INVALID_ARGUMENT', message);
-  }
+  const selected = settings.databases && Object.keys(settings.databases).map(Number);
   const credentials = readCredentials(url, settings);
   const tls = isTls ? (settings.access?.servers.tls ?? null) : null;
   const servers = async (): Promise<readonly SourceServer[]> => {
     const meta = await fetchCluster(cluster, `${url.protocol}//${broker}`, settings);
     const masters = getMasters(cluster, meta).map((master) => ({ ...master, credentials, tls }));
-    // Database 0 of these servers has all databases of the clients. The others have the records of the proxies.
     const checked = await Promise.all(masters.map(checkSourceServer));
-    return checked.map((master) => Object.assign(master, { databases: [0] }));
+    return checked.map((master) => {
+      const found = listDatabases([master]).flatMap((one) => toClientDatabase(one) ?? []);
+      // A database in another master's slot is left over from a migration.
+      const databases = (selected ?? found).filter(
+        (database) => database === 0 || hasSlot(master.slots, getDatabaseSlot(database)),
+      );
+      return Object.assign(master, { databases, isShard: true });
+    });
   };
   return { name: `cluster ${cluster} of ${broker}`, servers };
 }

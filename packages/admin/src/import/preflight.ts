@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto';
 
 import { UNAVAILABLE_ERROR } from '@undermoon/migration';
+import { toServerDatabase } from '@undermoon/slots';
 
 import { AdminError } from '../errors.ts';
 import type { NodeAccess } from '../node-probe.ts';
@@ -8,6 +9,7 @@ import { withClient, type ImportClient } from './import-client.ts';
 import type { ImportTarget } from './import-session.ts';
 import { fetchLibraries } from './key-digest.ts';
 import { listDatabases, type SourceServer } from './source-server.ts';
+import { getTargetDatabase, listOwners } from './target-clients.ts';
 
 const SOURCE_MAJOR_MIN = 5;
 /** `SET … PXAT` was added in Redis 6.2. */
@@ -96,6 +98,53 @@ export function checkSource(server: SourceServer, isCutOver: boolean): Promise<v
  */
 export async function checkTargets({ nodes, access }: ImportTarget): Promise<void> {
   for (const { address } of nodes) await checkTarget(address, access);
+}
+
+/**
+ * Checks that clients can select the databases that those of the source are imported into, and that the servers have them.
+ * @throws AdminError IMPORT
+ */
+export async function checkDatabases(
+  target: ImportTarget,
+  proxies: NodeAccess,
+  sourceDatabases: readonly number[],
+): Promise<void> {
+  const databases = sourceDatabases.map((database) => getTargetDatabase(target, database));
+  const highest = Math.max(0, ...databases);
+  if (highest === 0) return;
+  const fail = (database: number, reason: string): never => {
+    throw new AdminError(
+      'IMPORT',
+      `Cannot import database ${database} into "${target.name}": ${reason}`,
+    );
+  };
+  for (const address of new Set(target.nodes.map(({ proxyAddress }) => proxyAddress))) {
+    const count = await withClient(address, proxies, (proxy) =>
+      proxy.callText('UMCTL', 'DATABASES'),
+    );
+    const missing = databases.find((database) => database >= Number(count));
+    if (missing !== undefined)
+      fail(
+        missing,
+        `the proxy ${address} does not have it. Set "databases" to at least ${highest + 1} on all proxies, and "standalone_address" so that clients can select it.`,
+      );
+  }
+  for (const database of new Set(databases.filter((one) => one !== 0))) {
+    const serverDatabase = toServerDatabase(database);
+    for (const { address } of listOwners(target, database)) {
+      await withClient(address, target.access, async (server) => {
+        // It accepts SELECT, but stays in database 0.
+        if (/^kvrocks_version:/m.test(await server.callText('INFO', 'server')))
+          fail(database, `${address} runs Kvrocks, which has only database 0.`);
+        const selected = await server.tryCall('SELECT', `${serverDatabase}`);
+        if (!selected.ok && selected.message.startsWith('ERR DB index'))
+          fail(
+            database,
+            `${address} has too few databases. Restart all Redis servers with "databases ${toServerDatabase(highest) + 1}" or more.`,
+          );
+      });
+    }
+  }
 }
 
 /**

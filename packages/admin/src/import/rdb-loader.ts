@@ -17,7 +17,7 @@ import {
 import { latin1KeySlot, listSlots, SLOT_COUNT } from '@undermoon/slots';
 
 import { AdminError } from '../errors.ts';
-import { fetchDumpFormat, ImportClient } from './import-client.ts';
+import { fetchDumpFormat } from './import-client.ts';
 import type { ConflictPolicy } from './import-options.ts';
 import type { ImportTarget } from './import-session.ts';
 import { getSlotRanges } from './import-source.ts';
@@ -30,6 +30,7 @@ import {
   type RdbKey,
 } from './rdb-files.ts';
 import { RestorePipeline } from './restore-pipeline.ts';
+import { getTargetDatabase, listOwners, TargetClients } from './target-clients.ts';
 
 /** The result of `importRdbFile`. */
 export interface RdbImportReport {
@@ -44,8 +45,8 @@ export interface RdbImportReport {
 }
 
 interface LoadOptions {
-  /** The key prefix of each database. */
-  readonly prefixes: ReadonlyMap<number, string>;
+  /** The databases of the files that are imported. */
+  readonly databases: readonly number[];
   readonly onConflict: ConflictPolicy;
   readonly signal: AbortSignal;
   /**
@@ -57,7 +58,7 @@ interface LoadOptions {
   /** An unused resolver for the internal keys of all files. */
   readonly resolver: MoveResolver;
   /**
-   * The values that the cluster rejects, by their name in it. The dry run adds them, and the next pass skips them. With
+   * The values that the cluster rejects, by database and name. The dry run adds them, and the next pass skips them. With
    * `null`, such a value is an error.
    */
   readonly rejected: Map<string, LeftOut> | null;
@@ -66,15 +67,27 @@ interface LoadOptions {
   readonly onProgress: ((progress: { doneBytes: number; totalBytes: number }) => void) | undefined;
 }
 
+/** A database of the cluster, and its pipeline unless it is database 0. */
+interface Route {
+  readonly to: number;
+  readonly pipeline: RestorePipeline | undefined;
+}
+
 const ONE_BY_ONE = 'To choose a value, import the sources one at a time with --on-conflict.';
 const EXISTS_ERROR = /BUSYKEY |ERR Library '.*' already exists/;
 const VALUE_ERROR = /^ERR (?:Bad data format|DUMP payload version)/;
+
+const formatId = ({ database, key }: ClientKey): string => `${database}:${key}`;
 
 /** One pass over RDB files that sends their contents to the masters of a cluster. */
 export class RdbLoader {
   readonly #options: LoadOptions;
   readonly #counts = { keys: 0, expiredKeys: 0, skippedKeys: 0 };
   readonly #pipelines: RestorePipeline[] = [];
+  /** By database of the files. */
+  readonly #routes = new Map<number, Route>();
+  /** The pipelines of database 0, one per master. */
+  readonly #masters: RestorePipeline[] = [];
   readonly #bySlot = Array.from<RestorePipeline | undefined>({ length: SLOT_COUNT });
   readonly #owners = new KeyOwners();
   readonly #scratchKey = `undermoon:import:${randomUUID()}`;
@@ -86,17 +99,34 @@ export class RdbLoader {
 
   /** @throws AdminError IMPORT or INTERRUPTED */
   async load(files: readonly CheckedFile[], target: ImportTarget): Promise<RdbImportReport> {
-    const { isDryRun, resolver, rejected, onWarning } = this.#options;
+    const { databases, isDryRun, resolver, rejected, onWarning } = this.#options;
     const totalBytes = files.reduce((sum, file) => sum + file.valueBytes, 0);
-    const clients = new Map(
-      target.nodes.map((node) => [node, new ImportClient(node.address, target.access)]),
-    );
+    const clients = new TargetClients(target);
+    const open = (database: number): Promise<RestorePipeline[]> =>
+      Promise.all(
+        listOwners(target, database).map(async (node, index) => {
+          const client = clients.list(database)[index];
+          assert(client !== undefined);
+          const pipeline = new RestorePipeline(
+            node,
+            client,
+            await fetchDumpFormat(client, this.#scratchKey),
+          );
+          this.#pipelines.push(pipeline);
+          if (database === 0)
+            for (const slot of listSlots(getSlotRanges(node))) this.#bySlot[slot] = pipeline;
+          return pipeline;
+        }),
+      );
     try {
-      for (const [node, client] of clients) {
-        const format = await fetchDumpFormat(client, this.#scratchKey);
-        const pipeline = new RestorePipeline(node, client, format);
-        this.#pipelines.push(pipeline);
-        for (const slot of listSlots(getSlotRanges(node))) this.#bySlot[slot] = pipeline;
+      this.#masters.push(...(await open(0)));
+      for (const database of databases) {
+        const to = getTargetDatabase(target, database);
+        const same = [...this.#routes.values()].find((route) => route.to === to);
+        this.#routes.set(
+          database,
+          same ?? { to, pipeline: to === 0 ? undefined : (await open(to))[0] },
+        );
       }
       for (const file of files)
         if (!(isDryRun && file.isPortable)) await this.#loadFile(file, totalBytes);
@@ -105,7 +135,7 @@ export class RdbLoader {
       if (isDryRun) for (const warning of resolution.warnings) onWarning?.(warning);
       return { ...this.#counts, leftOut: [...resolution.leftOut, ...(rejected?.values() ?? [])] };
     } finally {
-      for (const client of clients.values()) client.close();
+      clients.close();
     }
   }
 
@@ -118,12 +148,16 @@ export class RdbLoader {
       if (item.type !== 'key') return;
       this.#doneBytes += item.entry.valueEnd - item.entry.valueStart;
       if (!file.includes(item)) return;
-      const owner = (owners[item.database] ??= new KeyOwner(
-        this.#owners,
-        `${file.path} (database ${item.database})`,
-      ));
       if (hasExpired(item)) this.#counts.expiredKeys += 1;
-      else if (!resolver.hold(file.path, item, () => copyValue(item))) this.#addKey(item, owner);
+      else if (!resolver.hold(file.path, item, () => copyValue(item))) {
+        this.#addKey(
+          item,
+          (owners[item.database] ??= this.#createOwner(
+            `${file.path} (database ${item.database})`,
+            item,
+          )),
+        );
+      }
     };
     // The servers execute one batch while the next is being read.
     let inFlight: Promise<unknown> = Promise.resolve();
@@ -139,27 +173,26 @@ export class RdbLoader {
 
   async #loadResolved(key: ResolvedKey): Promise<void> {
     if (key.expiresAt !== -1 && key.expiresAt <= Date.now()) this.#counts.expiredKeys += 1;
-    else await this.#flush(this.#addKey(key, new KeyOwner(this.#owners, key.origin)), key.origin);
+    else await this.#flush(this.#addKey(key, this.#createOwner(key.origin, key)), key.origin);
   }
 
   /** Returns the pipeline of the key's master. */
   #addKey(item: RdbKey | ResolvedKey, owner: KeyOwner): RestorePipeline {
     const { onConflict, isDryRun, isTrusted, rejected } = this.#options;
-    const prefix = this.#getPrefix(item);
-    const name = prefix + item.key;
+    const { key: name, database } = item;
     const isRead = 'entry' in item;
-    const hasSameName = isRead && prefix === '' && item.database === item.entry.database;
-    const pipeline = this.#bySlot[hasSameName ? item.slot : latin1KeySlot(name)];
+    const { pipeline = this.#bySlot[isRead && database === 0 ? item.slot : latin1KeySlot(name)] } =
+      this.#getRoute(item);
     assert(pipeline !== undefined);
     let problem: string | null = null;
     if (isDryRun) {
-      if (!isTrusted) owner.admit(item.key, 'value', prefix);
+      if (!isTrusted) owner.admit(name, 'value');
       if (owner.conflict !== null)
         throw new AdminError('IMPORT', `${owner.conflict}. ${ONE_BY_ONE}`);
       if (isTrusted && isRead && isPortableValue(item.entry)) return pipeline;
       const payload = isRead ? item.entry.dump() : item.payload;
       problem = pipeline.addRestore(item, payload, this.#scratchKey, 1, false);
-    } else if (rejected === null || rejected.size === 0 || !rejected.has(name)) {
+    } else if (rejected === null || rejected.size === 0 || !rejected.has(formatId(item))) {
       // Without REPLACE, a key that a client has written, or that is in a file twice, is an error.
       const isReplacing = onConflict === 'replace';
       problem = isRead
@@ -170,16 +203,20 @@ export class RdbLoader {
     return pipeline;
   }
 
-  #getPrefix({ database }: ClientKey): string {
-    const prefix = this.#options.prefixes.get(database);
-    assert(prefix !== undefined);
-    return prefix;
+  #getRoute({ database }: ClientKey): Route {
+    const route = this.#routes.get(database);
+    assert(route !== undefined);
+    return route;
+  }
+
+  #createOwner(name: string, key: ClientKey): KeyOwner {
+    return new KeyOwner(this.#owners, name, { from: key.database, to: this.#getRoute(key).to });
   }
 
   /** Returns `false` if a value that the cluster rejects is an error. */
   #leaveOut(item: ClientKey, reason: string): boolean {
     const { rejected } = this.#options;
-    rejected?.set(this.#getPrefix(item) + item.key, createLeftOut(item, reason));
+    rejected?.set(formatId(item), createLeftOut(item, reason));
     return rejected !== null;
   }
 
@@ -203,7 +240,7 @@ export class RdbLoader {
 
   async #loadLibrary(library: Uint8Array, path: string): Promise<void> {
     const args = this.#options.onConflict === 'skip' ? [library] : ['REPLACE', library];
-    for (const { client } of this.#pipelines) {
+    for (const { client } of this.#masters) {
       await client.call('FUNCTION', 'LOAD', ...args).catch((cause: unknown) => {
         if (!this.#isSkipped(String(cause)))
           throw wrapError(`Cannot import a function library of ${path}`, cause);

@@ -21,7 +21,7 @@ export async function resolveSourceMoves(
   found: readonly FoundKey[],
 ): Promise<Resolution> {
   const clients = new Map<string, ImportClient>(
-    servers.map((server) => [server.address, new ImportClient(server.address, server)]),
+    servers.map((server) => [server.address, new ImportClient(server.address, server, 0)]),
   );
   const fetch = async (origin: string, key: string): Promise<DumpedValue | null> => {
     const client = clients.get(origin);
@@ -38,8 +38,8 @@ export async function resolveSourceMoves(
     const resolver = new MoveResolver(internalKeys, () => true);
     for (const key of resolver.neededKeys) {
       for (const { address, slots } of servers) {
-        const isOwner = hasSlot(slots, latin1KeySlot(key.stored));
-        const value = isOwner ? await fetch(address, key.stored) : null;
+        const isOwner = hasSlot(slots, latin1KeySlot(key.key));
+        const value = isOwner ? await fetch(address, key.key) : null;
         if (value !== null) resolver.hold(address, key, () => value);
       }
     }

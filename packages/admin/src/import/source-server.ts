@@ -4,7 +4,7 @@ import type { ConnectionOptions } from 'node:tls';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { describeError, KeyOwner, TRANSIENT_ERROR, type KeyOwners } from '@undermoon/migration';
 import { getReplyText, parseInfo, type RespValue } from '@undermoon/resp';
-import type { SlotRanges } from '@undermoon/slots';
+import { SLOT_COUNT, type SlotRanges, toServerDatabase } from '@undermoon/slots';
 
 import { AdminError } from '../errors.ts';
 import { NodeProbe, type Credentials } from '../node-probe.ts';
@@ -16,10 +16,10 @@ export interface SourceServer {
   /** TLS options, or `null` for an unencrypted connection. */
   readonly tls: ConnectionOptions | null;
   readonly slots: SlotRanges;
-  /** The databases to import. Default: only database 0. */
+  /** The databases to import, as the source's clients number them. Default: only database 0. */
   readonly databases?: readonly number[];
-  /** True if the user chose the databases. The keys of emulated databases in database 0 are then not imported. */
-  readonly hasSelection?: boolean;
+  /** True for a server of an undermoon cluster, which stores databases other than 0 whole, and some under another number. */
+  readonly isShard?: boolean;
   /** Identifies the server process. It is missing if the server reports none. */
   readonly runId?: string | undefined;
 }
@@ -113,11 +113,24 @@ export async function checkSourceServer(server: SourceServer): Promise<SourceSer
   return { ...server, databases, runId: parseInfo(info).get('run_id') };
 }
 
-/** Creates a writer for the keys of one database of a server. */
-export function createOwner(owners: KeyOwners, server: SourceServer, database: number): KeyOwner {
-  const { address, hasSelection = false } = server;
-  const name = database === 0 ? address : `database ${database} of ${address}`;
-  return new KeyOwner(owners, name, { database, admitsNamespaces: !hasSelection });
+/** Returns the number that one of the server's `databases` has on it, and the slots of the keys that it owns there. */
+export function locateDatabase(
+  { isShard = false, slots }: SourceServer,
+  database: number,
+): { serverDatabase: number; slots: SlotRanges } {
+  if (!isShard || database === 0) return { serverDatabase: database, slots };
+  return { serverDatabase: toServerDatabase(database), slots: [[0, SLOT_COUNT - 1]] };
+}
+
+/** Creates a writer for the keys of one database of a server, which go to the cluster's database `to`. */
+export function createOwner(
+  owners: KeyOwners,
+  server: SourceServer,
+  database: number,
+  to: number,
+): KeyOwner {
+  const name = database === 0 ? server.address : `database ${database} of ${server.address}`;
+  return new KeyOwner(owners, name, { from: locateDatabase(server, database).serverDatabase, to });
 }
 
 /** Returns the databases to import from any of the servers. */

@@ -1,11 +1,20 @@
 import assert from 'node:assert/strict';
-import { Buffer } from 'node:buffer';
+import type { Buffer } from 'node:buffer';
 
-import type { NodeAddress } from '@undermoon/cluster-meta';
-import { keySlot } from '@undermoon/slots';
+import type { NodeMeta } from '@undermoon/cluster-meta';
+import {
+  getDatabaseSlot,
+  hasSlot,
+  keySlot,
+  listDatabasesInSlots,
+  SLOT_COUNT,
+  toServerDatabase,
+} from '@undermoon/slots';
+import { parseInfo } from '@undermoon/resp';
 
+import type { NodeAccess } from '../node-probe.ts';
 import { ImportClient } from './import-client.ts';
-import type { ImportTarget } from './import-session.ts';
+import type { DatabaseMap } from './import-options.ts';
 import { getSlotRanges } from './import-source.ts';
 
 const KEY_SHOWN_MAX = 100;
@@ -15,40 +24,64 @@ export function formatKey(key: Buffer): string {
   return key.toString('utf8', 0, KEY_SHOWN_MAX);
 }
 
-/** Where the target stores a key. */
-interface KeyLocation {
-  readonly address: NodeAddress;
-  readonly client: ImportClient;
-  /** The key with the prefix of its database. */
-  readonly key: Buffer;
+/** Where an import writes. */
+export interface TargetServers {
+  /** The cluster's masters when the import started. */
+  readonly nodes: readonly NodeMeta[];
+  readonly access: NodeAccess;
+  /** Its database for each selected one of the source. Default: all are imported, and keep their numbers. */
+  readonly databases?: DatabaseMap | undefined;
 }
 
-/** Connections to all masters of the target. */
-export class TargetClients {
-  readonly all: readonly ImportClient[];
-  readonly #prefixes: ReadonlyMap<number, string>;
-  readonly #bySlot: Omit<KeyLocation, 'key'>[] = [];
+/** Returns the database of the cluster that a database of the source is imported into. */
+export function getTargetDatabase({ databases }: TargetServers, database: number): number {
+  return databases?.[database] ?? database;
+}
 
-  constructor({ nodes, access }: ImportTarget, prefixes: ReadonlyMap<number, string>) {
-    this.#prefixes = prefixes;
-    this.all = nodes.map((node) => {
-      const owner = { address: node.address, client: new ImportClient(node.address, access) };
-      for (const [start, end] of getSlotRanges(node))
-        for (let slot = start; slot <= end; slot++) this.#bySlot[slot] = owner;
-      return owner.client;
-    });
+/** Lists the masters that store a database of the cluster: all of them for database 0, and otherwise one. */
+export function listOwners({ nodes }: TargetServers, database: number): readonly NodeMeta[] {
+  return nodes.filter(
+    (node) => database === 0 || hasSlot(getSlotRanges(node), getDatabaseSlot(database)),
+  );
+}
+
+/** Connections to the masters of the target, one for each of their databases. All numbers are the cluster's. */
+export class TargetClients {
+  readonly #target: TargetServers;
+  readonly #clients: (readonly ImportClient[])[] = [];
+  /** The index of each slot's master. */
+  readonly #owners = new Uint16Array(SLOT_COUNT);
+
+  constructor(target: TargetServers) {
+    this.#target = target;
+    for (const [index, node] of target.nodes.entries())
+      for (const [start, end] of getSlotRanges(node)) this.#owners.fill(index, start, end + 1);
   }
 
-  locate(database: number, sourceKey: Buffer): KeyLocation {
-    const prefix = this.#prefixes.get(database);
-    assert(prefix !== undefined);
-    const key = Buffer.concat([Buffer.from(prefix, 'latin1'), sourceKey]);
-    const owner = this.#bySlot[keySlot(key, 0, key.length)];
-    assert(owner !== undefined);
-    return { ...owner, key };
+  /** Returns a client for each master of `listOwners`. */
+  list(database: number): readonly ImportClient[] {
+    return (this.#clients[database] ??= listOwners(this.#target, database).map(
+      ({ address }) => new ImportClient(address, this.#target.access, toServerDatabase(database)),
+    ));
+  }
+
+  locate(database: number, key: Buffer): ImportClient {
+    const index = database === 0 ? this.#owners[keySlot(key, 0, key.length)] : 0;
+    const client = this.list(database)[index ?? 0];
+    assert(client !== undefined);
+    return client;
+  }
+
+  /** Lists database 0 and the others that have keys. A master's leftovers from a migration do not count. */
+  async listDatabases(): Promise<readonly number[]> {
+    const lists = this.list(0).map(async (client, index) => {
+      const info = parseInfo(await client.callText('INFO', 'keyspace'));
+      return listDatabasesInSlots(info, (slot) => this.#owners[slot] === index);
+    });
+    return [0, ...(await Promise.all(lists)).flat()];
   }
 
   close(): void {
-    for (const client of this.all) client.close();
+    for (const client of this.#clients.flat()) client.close();
   }
 }

@@ -43,6 +43,6 @@ async function withOwner<T>(
   target: ImportTarget,
   callback: (client: ImportClient) => Promise<T>,
 ): Promise<T> {
-  const clients = new TargetClients(target, new Map([[0, '']]));
-  return callback(clients.locate(0, Buffer.from(KEY)).client).finally(() => clients.close());
+  const clients = new TargetClients(target);
+  return callback(clients.locate(0, Buffer.from(KEY))).finally(() => clients.close());
 }

@@ -4,11 +4,10 @@ import {
   classifyInternalKey,
   hasSameElements,
   INTERNAL_KEYS_MAX,
-  KeyOwners,
-  type KeyOwner,
+  isInternalKey,
   type ResolvedKey,
 } from '@undermoon/migration';
-import { keySlot } from '@undermoon/slots';
+import { keySlot, type SlotRanges } from '@undermoon/slots';
 
 import { throwIfAborted } from '../abort.ts';
 import { runOperation, toClusterName } from '../context.ts';
@@ -18,13 +17,13 @@ import { checkTargetOwners, type ImportTarget } from './import-session.ts';
 import { digestKey, fetchLibraries, scanPages, type DigestFeatures } from './key-digest.ts';
 import { fetchValue, resolveSourceMoves, toKeyBytes, type FoundKey } from './source-moves.ts';
 import {
-  createOwner,
   listDatabases,
+  locateDatabase,
   retryWhileStalled,
   type SourceServer,
 } from './source-server.ts';
-import { formatKey, TargetClients } from './target-clients.ts';
-import { fetchKeyPrefixes } from './target-databases.ts';
+import { formatKey, getTargetDatabase, TargetClients } from './target-clients.ts';
+import { checkDatabases } from './preflight.ts';
 
 /** Options of `verifyImport`. */
 export type VerifyOptions = Omit<
@@ -69,20 +68,10 @@ export function verifyImport(options: VerifyOptions): Promise<VerifyReport> {
     const { access, signal } = context;
     const { databases, onConflict = 'fail' } = options;
     const source = resolveSource(options, context);
-    const target = await resolveTarget(context, toClusterName(options.cluster));
+    const target = { ...(await resolveTarget(context, toClusterName(options.cluster))), databases };
     const servers = await retryWhileStalled(() => source.servers());
-    const keyPrefixes = await fetchKeyPrefixes(
-      target,
-      access.proxies,
-      listDatabases(servers),
-      databases,
-    );
-    const report = await compareKeys(
-      servers,
-      { ...target, keyPrefixes },
-      signal,
-      onConflict !== 'fail',
-    );
+    await checkDatabases(target, access.proxies, listDatabases(servers));
+    const report = await compareKeys(servers, target, signal, onConflict !== 'fail');
     await checkTargetOwners(target);
     return report;
   });
@@ -95,19 +84,14 @@ export async function compareKeys(
   signal: AbortSignal,
   allowsExtraKeys = false,
 ): Promise<VerifyReport> {
-  const prefixes = new Map([[0, ''], ...(target.keyPrefixes ?? [])]);
-  const comparison = new Comparison(new TargetClients(target, prefixes), signal);
-  const owners = new KeyOwners();
+  const comparison = new Comparison(target, signal);
   const sources = servers.flatMap((server) =>
     listDatabases([server]).map((database) => {
-      const client = new ImportClient(server.address, server);
-      const owner = createOwner(owners, server, database);
-      return { client, server, database, owner, prefix: prefixes.get(database) ?? '' };
+      const { serverDatabase, slots } = locateDatabase(server, database);
+      return { client: new ImportClient(server.address, server, serverDatabase), database, slots };
     }),
   );
   try {
-    for (const { client, database } of sources)
-      if (database !== 0) await client.call('SELECT', `${database}`);
     await comparison.findUnresolved(servers, sources);
     for (const source of sources) {
       await comparison.findChangedLibraries(source.client);
@@ -124,30 +108,29 @@ export async function compareKeys(
 /** One database of a source server. */
 interface SourceDatabase {
   readonly client: ImportClient;
-  readonly server: SourceServer;
   readonly database: number;
-  /** Decides which of its keys an import copies. */
-  readonly owner: KeyOwner;
-  /** The prefix of its keys in the target. */
-  readonly prefix: string;
+  /** The slots of the keys that the server owns in it. */
+  readonly slots: SlotRanges;
 }
 
 class Comparison {
   readonly report = { keys: 0, differenceCount: 0, differences: [] as KeyDifference[] };
   readonly target: TargetClients;
+  readonly #cluster: ImportTarget;
   readonly #signal: AbortSignal;
   readonly #features = new Map<string, Promise<DigestFeatures>>();
   readonly #comparedLibraries = new Set<string>();
   /** The keys of database 0 that differ from the source because the import resolved a move. */
   readonly #resolved = new Set<string>();
 
-  constructor(target: TargetClients, signal: AbortSignal) {
-    this.target = target;
+  constructor(cluster: ImportTarget, signal: AbortSignal) {
+    this.#cluster = cluster;
+    this.target = new TargetClients(cluster);
     this.#signal = signal;
   }
 
   async findChangedLibraries(source: ImportClient): Promise<void> {
-    const copies = await Promise.all(this.target.all.map(fetchLibraries));
+    const copies = await Promise.all(this.target.list(0).map(fetchLibraries));
     for (const [name, code] of await fetchLibraries(source)) {
       if (this.#comparedLibraries.has(code)) continue;
       this.#comparedLibraries.add(code);
@@ -162,18 +145,18 @@ class Comparison {
     sources: readonly SourceDatabase[],
   ): Promise<void> {
     const found: FoundKey[] = [];
-    for (const { client, server, database, owner } of sources) {
+    for (const { client, database, slots } of sources) {
       const names = new Set<string>();
       for await (const page of scanPages(client, 'SCAN')) {
         throwIfAborted(this.#signal);
         for (const bytes of page) {
           const key = bytes.toString('latin1');
-          if (owner.isImported(key) || !ownsKey(server, bytes)) continue;
+          if (!isInternalKey(key) || !ownsKey(slots, bytes)) continue;
           const isKept = classifyInternalKey(database, key) !== 'bookkeeping';
           if (isKept && names.size < INTERNAL_KEYS_MAX) names.add(key);
         }
       }
-      for (const key of names) found.push({ origin: server.address, database, key });
+      for (const key of names) found.push({ origin: client.address, database, key });
     }
     const { keys, leftOut } = await resolveSourceMoves(servers, found);
     for (const { database, key } of leftOut)
@@ -181,20 +164,20 @@ class Comparison {
     for (const key of keys) await this.#compareResolved(key);
   }
 
-  async #compareResolved({ stored, payload }: ResolvedKey): Promise<void> {
-    this.#resolved.add(stored);
+  async #compareResolved({ key: name, payload }: ResolvedKey): Promise<void> {
+    this.#resolved.add(name);
     this.report.keys += 1;
-    const { client, key } = this.target.locate(0, toKeyBytes(stored));
-    const actual = await fetchValue(client, key);
+    const key = toKeyBytes(name);
+    const actual = await fetchValue(this.#locate(0, key), key);
     if (actual === null || !hasSameElements(payload, actual.payload))
-      this.#add(0, toKeyBytes(stored), actual === null ? 'missing' : 'value');
+      this.#add(0, key, actual === null ? 'missing' : 'value');
   }
 
   /** Checks whether the target should have a key exactly as the source has it. */
-  #isCopied({ server, database, owner }: SourceDatabase, key: Buffer): boolean {
+  #isCopied({ database, slots }: SourceDatabase, key: Buffer): boolean {
     const name = key.toString('latin1');
     if (database === 0 && this.#resolved.has(name)) return false;
-    return owner.isImported(name) && ownsKey(server, key);
+    return !isInternalKey(name) && ownsKey(slots, key);
   }
 
   /** Compares each key of a source database with the target. */
@@ -213,23 +196,25 @@ class Comparison {
 
   /** Finds the keys of the target that a source should have, but none does. */
   async findExtra(sources: readonly SourceDatabase[]): Promise<void> {
-    for (const master of this.target.all) {
-      await this.#forEachKey(master, async (stored) => {
-        const text = stored.toString('latin1');
-        const head =
-          sources.find(({ prefix }) => prefix !== '' && text.startsWith(prefix))?.prefix ?? '';
-        const key = stored.subarray(head.length);
-        const candidates = sources.filter(
-          (source) => source.prefix === head && this.#isCopied(source, key),
-        );
-        const types = await Promise.all(
-          candidates.map(({ client }) => client.callText('TYPE', key)),
-        );
-        const [first] = candidates;
-        if (first === undefined || types.some((type) => type !== 'none')) return;
-        if ((await master.callText('TYPE', stored)) !== 'none')
-          this.#add(first.database, key, 'extra');
-      });
+    for (const database of await this.target.listDatabases()) {
+      const mapped = sources.filter(
+        (source) => getTargetDatabase(this.#cluster, source.database) === database,
+      );
+      // Without a selection, a database that is not among the sources is empty in them.
+      if (mapped.length === 0 && this.#cluster.databases !== undefined) continue;
+      for (const master of this.target.list(database)) {
+        await this.#forEachKey(master, async (key) => {
+          const candidates = mapped.filter((source) => this.#isCopied(source, key));
+          const isCompared =
+            mapped.length === 0 ? !isInternalKey(key.toString('latin1')) : candidates.length > 0;
+          const types = await Promise.all(
+            candidates.map(({ client }) => client.callText('TYPE', key)),
+          );
+          if (!isCompared || types.some((type) => type !== 'none')) return;
+          if ((await master.callText('TYPE', key)) !== 'none')
+            this.#add(candidates[0]?.database ?? database, key, 'extra');
+        });
+      }
     }
   }
 
@@ -238,14 +223,11 @@ class Comparison {
     database: number,
     key: Buffer,
   ): Promise<KeyDifference['reason'] | null> {
-    const stored = this.target.locate(database, key);
-    const [from, to] = await Promise.all([
-      this.#getFeatures(source),
-      this.#getFeatures(stored.client),
-    ]);
+    const target = this.#locate(database, key);
+    const [from, to] = await Promise.all([this.#getFeatures(source), this.#getFeatures(target)]);
     const [expected, actual] = await Promise.all([
       digestKey(source, key, from),
-      digestKey(stored.client, stored.key, to),
+      digestKey(target, key, to),
     ]);
     // `findExtra` reports keys that the source no longer has.
     if (expected.type === 'none') return null;
@@ -254,6 +236,10 @@ class Comparison {
     if (expected.value !== actual.value) return 'value';
     const toleranceMs = from.hasExpireTime && to.hasExpireTime ? 0 : EXPIRY_TOLERANCE_MS;
     return Math.abs(expected.expiresAt - actual.expiresAt) > toleranceMs ? 'expiry' : null;
+  }
+
+  #locate(sourceDatabase: number, key: Buffer): ImportClient {
+    return this.target.locate(getTargetDatabase(this.#cluster, sourceDatabase), key);
   }
 
   #getFeatures(client: ImportClient): Promise<DigestFeatures> {
@@ -277,7 +263,7 @@ class Comparison {
   }
 }
 
-function ownsKey({ slots }: SourceServer, key: Buffer): boolean {
+function ownsKey(slots: SlotRanges, key: Buffer): boolean {
   const slot = keySlot(key, 0, key.length);
   return slots.some(([start, end]) => slot >= start && slot <= end);
 }

@@ -3,7 +3,7 @@
 //   archive.json                                   Manifest, in plain text; also the first line of every other object
 //   timelines/<timeline>                           Timeline, stored after its snapshot and before its log
 //   snapshots/<timeline>/<n>                       a part of the RDB file
-//   logs/<timeline>/<from>-<to>-<time>             whole commands of the replication stream; may be empty
+//   logs/<timeline>/<from>-<to>-<time>[-<db>]      whole commands of the replication stream; may be empty
 //   index/<first>-<last>-<full|partial>-<random>   Index, stored after everything that its marks need
 //   config/<time>-<random>                         ArchivedConfig
 //
@@ -31,6 +31,8 @@ export interface Timeline {
   readonly name: string;
   readonly replicationId: string;
   readonly start: number;
+  /** The server database that the log has selected at `start`. Default: 0. */
+  readonly database?: number;
   readonly parent: string | null;
   /** The size of its own snapshot. Both are 0 if it has a parent. */
   readonly snapshot: { readonly parts: number; readonly bytes: number };
@@ -90,6 +92,8 @@ export interface Segment {
   readonly to: number;
   /** No mark of a timeline is newer than its newest segment. */
   readonly time: number;
+  /** The server database that is selected at `to`, so that a reader can start at the next segment. Default: 0. */
+  readonly database?: number;
 }
 
 const joinNumbers = (...numbers: number[]): string =>
@@ -120,7 +124,8 @@ export function formatPartName(timeline: string, part: number): string {
 }
 
 export function formatSegmentName(timeline: string, segment: Omit<Segment, 'name'>): string {
-  return `logs/${timeline}/${joinNumbers(segment.from, segment.to, segment.time)}`;
+  const { from, to, time, database = 0 } = segment;
+  return `logs/${timeline}/${joinNumbers(from, to, time)}${database === 0 ? '' : `-${database}`}`;
 }
 
 /** Names a missing segment, of which only the start is known. */
@@ -129,8 +134,10 @@ export function formatSegmentPattern(timeline: string, from: number): string {
 }
 
 export function parseSegmentName(name: string): Segment | null {
-  const found = /\/(\d{16})-(\d{16})-(\d{16})$/.exec(name);
-  return found && { name, from: Number(found[1]), to: Number(found[2]), time: Number(found[3]) };
+  const found = /\/(\d{16})-(\d{16})-(\d{16})(?:-(\d{1,9}))?$/.exec(name);
+  if (found === null) return null;
+  const [from, to, time] = [Number(found[1]), Number(found[2]), Number(found[3])];
+  return { name, from, to, time, database: Number(found[4] ?? 0) };
 }
 
 export function createIndexName({ first, last, isFull }: Omit<IndexEntry, 'name'>): string {

@@ -92,8 +92,9 @@ export class Follower {
       if (parseNameTime(name) < oldest) continue;
       const timeline = await this.#unlessDamaged(archive.readTimeline(name));
       if (timeline === null) continue;
-      const end = (await archive.listSegments(name)).at(-1)?.to ?? timeline.start;
-      stored.push({ ...timeline, end, snapshotTime: 0 });
+      const last = (await archive.listSegments(name)).at(-1);
+      const { database = 0 } = last ?? timeline;
+      stored.push({ ...timeline, end: last?.to ?? timeline.start, database, snapshotTime: 0 });
     }
     const resumable = [...samples.values()].flatMap(
       (s) => findResumePoint(stored, s)?.parent ?? [],
@@ -249,6 +250,7 @@ export class Follower {
           replicationId,
           start,
           end,
+          database: writer.database,
           snapshotTime,
           rejectedCount,
           uploads,

@@ -13,6 +13,7 @@ const TIMEOUTS = { connectTimeoutMs: 1000, commandTimeoutMs: 500 };
 /** For a query that is not repeated in the next round. */
 const SINGLE_QUERY_TIMEOUTS = { connectTimeoutMs: 10_000, commandTimeoutMs: 10_000 };
 const TOO_OLD = 'backups need Redis 7 or later, or Valkey';
+const TOO_FEW_DATABASES = 'it has fewer than 16 databases; set "databases 17"';
 const ENCODING_SETTINGS = ['*-max-listpack-*', '*-intset-*', 'stream-node-*', 'hll-sparse-*'];
 
 /** One round of samples. Each server is in exactly one of the maps. */
@@ -86,7 +87,7 @@ export class Servers {
       client.call(['GET', RECORD_KEY]),
       client.call(['INFO', 'server', 'replication', 'memory', 'stats']),
     ]);
-    if (!selected.ok) return selected.message;
+    if (!selected.ok) return selected.message.replace(/^ERR DB index.*/, TOO_FEW_DATABASES);
     if (!recordReply.ok) return recordReply.message;
     if (!infoReply.ok) return infoReply.message.replace('ERR syntax error', TOO_OLD);
     const info = parseInfo(getReplyText(infoReply.value) ?? '');

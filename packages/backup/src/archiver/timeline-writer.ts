@@ -19,6 +19,8 @@ const BATCH = { bytes: 16 * 1024, ms: 20 };
 /** A timeline that another can continue. `uploads` resolves once it is stored up to `end`. */
 export interface Parent extends Extent {
   readonly uploads?: Promise<void>;
+  /** The server database that is selected at `end`. Default: 0. */
+  readonly database?: number;
 }
 
 interface TimelineSource {
@@ -46,6 +48,7 @@ export class TimelineWriter implements Parent {
   start = 0;
   /** The offset up to which the log has been handed to `uploads`. */
   end = 0;
+  database: number;
   uploads: Promise<void>;
   /** On the monotonic clock. */
   establishedAt: number | null = null;
@@ -55,6 +58,8 @@ export class TimelineWriter implements Parent {
 
   readonly #uploader: Uploader;
   readonly #stream: ReplicationStream;
+  /** The server database that is selected after `#chunks`. */
+  #selected: number;
   #chunks: Buffer[] = [];
   #chunkBytes = 0;
   /** Log that was read in this turn of the event loop. */
@@ -68,6 +73,8 @@ export class TimelineWriter implements Parent {
     this.snapshotTime = from?.parent.snapshotTime ?? Date.now();
     this.rejectedCount = from === null ? source.rejectedCount : (from.parent.rejectedCount ?? 0);
     this.uploads = from?.parent.uploads ?? Promise.resolve();
+    // A timeline starts before its parent's end only at a failover, and a new master begins with SELECT.
+    this.database = this.#selected = from?.parent.database ?? 0;
     const parent = from?.parent.name ?? null;
     const { credentials, tls } = access;
     this.#stream = openReplicationStream({
@@ -83,6 +90,13 @@ export class TimelineWriter implements Parent {
         this.replicationId = id;
         this.start = this.end = offset;
         if (!this.isRoot) this.#establish({ parent, encodings });
+      },
+      // A replica passes on its master's stream, so no SELECT follows its snapshot.
+      onField: (name, value) => {
+        if (name === 'repl-stream-db') this.database = this.#selected = Math.max(0, Number(value));
+      },
+      onCommand: ({ kind, database }) => {
+        if (kind === 'select') this.#selected = database;
       },
       // With this handler, a large value is not buffered in full.
       onPart: () => undefined,
@@ -101,8 +115,14 @@ export class TimelineWriter implements Parent {
   flush(): void {
     if (!this.isEstablished || this.isClosed) return;
     const bytes = this.#takeChunks();
-    const range = { from: this.end, to: this.end + bytes.length, time: Date.now() };
+    const range = {
+      from: this.end,
+      to: this.end + bytes.length,
+      time: Date.now(),
+      database: this.#selected,
+    };
     this.end = range.to;
+    this.database = range.database;
     this.#uploader.bufferedBytes += bytes.length;
     this.#enqueue(async () => {
       await this.#uploader.write(formatSegmentName(this.name, range), bytes);
@@ -170,7 +190,7 @@ export class TimelineWriter implements Parent {
   }
 
   #establish(fields: Pick<Timeline, 'parent' | 'encodings'>): void {
-    const { name, replicationId, start, snapshot, rejectedCount } = this;
+    const { name, replicationId, start, database, snapshot, rejectedCount } = this;
     const { address, info } = this.source;
     const product = info.has('valkey_version') ? 'valkey' : 'redis';
     const engine = { name: product, version: info.get(`${product}_version`) ?? '' };
@@ -178,6 +198,7 @@ export class TimelineWriter implements Parent {
       name,
       replicationId,
       start,
+      database,
       snapshot,
       address,
       engine,

@@ -31,8 +31,8 @@ export interface ExportReport extends ExtractReport {
 }
 
 /**
- * Writes the data of one point in time to a standard RDB file, in the format of the scratch server's version. Emulated
- * databases become real ones. Check `leftOut` of the result for data that is missing from the file.
+ * Writes the data of one point in time to a standard RDB file, in the format of the scratch server's version. Databases
+ * have the numbers that clients use. Check `leftOut` of the result for data that is missing from the file.
  * @throws BackupError NOT_COVERED, STALE, REFUSED, DAMAGED, WRONG_KEY, STORE, REPLAY, FILE or INTERRUPTED
  */
 export async function exportBackup(options: ExportOptions): Promise<ExportReport> {

@@ -5,20 +5,18 @@ import { rename, rm } from 'node:fs/promises';
 import { matchesGlob } from '@undermoon/acl';
 import {
   classifyInternalKey,
+  type ClientKey,
   createLeftOut,
+  type InternalKey,
   isInternalKey,
   isPortableValue,
-  MoveResolver,
-  parseStoredKey,
-  readRdbFile,
-  type ClientKey,
-  type InternalKey,
   type LeftOut,
-  type MovedKey,
+  MoveResolver,
+  readRdbFile,
   type ResolvedKey,
 } from '@undermoon/migration';
 import { openReplicationStream, type RdbEntry } from '@undermoon/replication-stream';
-import { hasSlot, keySlot, latin1KeySlot } from '@undermoon/slots';
+import { databaseKeySlot, hasSlot, toClientDatabase } from '@undermoon/slots';
 
 import type { Mark } from '../archive/layout.ts';
 import { BackupError } from '../errors.ts';
@@ -37,7 +35,7 @@ interface CopyOptions {
 }
 
 /** A key of the scratch server whose value is being read. */
-interface CurrentKey extends MovedKey {
+interface CurrentKey extends ClientKey {
   readonly expiresAt: number;
   readonly isInternal: boolean;
   /** The value so far, if it cannot be written before it is complete. */
@@ -73,8 +71,9 @@ export class KeyCopier {
 
   /** Adds the keys of a mark from the server that has replayed it. */
   async copy(server: ScratchServer, mark: Mark, rejections: Rejections): Promise<void> {
-    const isAffected = (key: ClientKey, stored: string): boolean =>
-      hasSlot(mark.slots, latin1KeySlot(stored)) && this.#isMatch(key);
+    const isAffected = (key: ClientKey): boolean =>
+      hasSlot(mark.slots, databaseKeySlot(key.database, Buffer.from(key.key, 'latin1'))) &&
+      this.#isMatch(key);
     this.#leftOut.push(...describeRejections(rejections, isAffected));
     const file = (this.#file ??= new KeyFile(this.#output, await server.fetchRdbVersion()));
     await server.call('CONFIG', 'SET', 'rdbcompression', this.#output.isForImport ? 'no' : 'yes');
@@ -115,7 +114,8 @@ export class KeyCopier {
     await this.#file.finish();
     // A file with an oversized value cannot be read again. Without the journals, the moves are reported as left out.
     const internalKeys = this.#internalKeys.filter(
-      ({ key }) => !this.#hasOversizedValue || classifyInternalKey(0, key) !== 'journal',
+      ({ database, key }) =>
+        !this.#hasOversizedValue || classifyInternalKey(database, key) !== 'journal',
     );
     const resolver = new MoveResolver(internalKeys, (key) => this.#isMatch(key));
     const file = resolver.neededKeys.length > 0 ? await this.#copyAgain(resolver) : null;
@@ -141,30 +141,29 @@ export class KeyCopier {
   #selectKey(entry: RdbEntry, mark: Mark, now: number): CurrentKey | null {
     const { keyBytes, keyStart, keyEnd } = entry;
     let { expiresAt } = entry;
-    if (entry.database !== 0 || (expiresAt !== -1 && expiresAt <= mark.time)) return null;
-    if (!hasSlot(mark.slots, keySlot(keyBytes, keyStart, keyEnd))) return null;
-    const stored = keyBytes.toString('latin1', keyStart, keyEnd);
-    const found = parseStoredKey(0, stored);
-    if (found === null && classifyInternalKey(0, stored) === 'bookkeeping') return null;
-    const { database, key } = found ?? { database: 0, key: stored };
-    const isInternal = found === null && !this.#includesInternalKeys;
+    const database = toClientDatabase(entry.database);
+    if (database === null || (expiresAt !== -1 && expiresAt <= mark.time)) return null;
+    if (!hasSlot(mark.slots, databaseKeySlot(database, keyBytes, keyStart, keyEnd))) return null;
+    const key = keyBytes.toString('latin1', keyStart, keyEnd);
+    const kind = isInternalKey(key) ? classifyInternalKey(entry.database, key) : null;
+    if (kind === 'bookkeeping') return null;
+    const isInternal = kind !== null && !this.#includesInternalKeys;
     const isMatch =
-      this.#pattern === null || matchesGlob(this.#pattern, keyBytes, keyEnd - key.length, keyEnd);
+      this.#pattern === null || matchesGlob(this.#pattern, keyBytes, keyStart, keyEnd);
     if (!isInternal && !isMatch) return null;
     if (expiresAt !== -1 && this.#options.ttl === 'remaining') expiresAt += now - mark.time;
     if (expiresAt !== -1 && expiresAt <= now) {
       if (isMatch) this.#counts.expiredKeys += 1;
       return null;
     }
-    if (isInternal && classifyInternalKey(0, stored) === 'other') {
-      this.#internalKeys.push({ origin: ORIGIN, database: 0, key: stored, value: null });
+    if (isInternal && kind === 'other') {
+      this.#internalKeys.push({ origin: ORIGIN, database, key, value: null });
       return null;
     }
     const isBuffered = isInternal || (this.#output.isForImport && !entry.isLast);
     return {
       database,
       key,
-      stored,
       expiresAt,
       isInternal,
       parts: isBuffered ? [] : null,
@@ -195,7 +194,7 @@ export class KeyCopier {
         Buffer.alloc(DUMP_FOOTER_BYTES),
       ]);
       const value = isOversized ? null : { payload, expiresAt };
-      this.#internalKeys.push({ origin: ORIGIN, database: 0, key: current.stored, value });
+      this.#internalKeys.push({ origin: ORIGIN, database: 0, key: current.key, value });
     } else if (isOversized) {
       const reason =
         'its value exceeds 512 MiB. Export it, load the file into a Redis server, and copy it from there with "undermoon import"';

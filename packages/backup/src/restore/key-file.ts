@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { createWriteStream, type WriteStream } from 'node:fs';
 import { finished } from 'node:stream/promises';
 
-import type { MovedKey } from '@undermoon/migration';
+import type { ClientKey } from '@undermoon/migration';
 import { RdbWriter, type RdbEntry } from '@undermoon/replication-stream';
 import { FILE_MODE } from '@undermoon/runtime/node';
 
@@ -26,12 +26,10 @@ export class KeyFile {
   readonly closed: Promise<BackupError | null>;
   /** Is paused while the disk is behind. */
   source: { pause(): void; resume(): void } | null = null;
-  readonly #isForImport: boolean;
   readonly #stream: WriteStream;
 
   constructor({ file, isForImport }: Output, version: number) {
     this.version = version;
-    this.#isForImport = isForImport;
     this.#stream = createWriteStream(file, {
       mode: FILE_MODE,
       flush: !isForImport,
@@ -48,10 +46,8 @@ export class KeyFile {
   }
 
   /** Starts a key. Its value must follow. */
-  writeKey(value: Pick<RdbEntry, 'type'>, key: MovedKey, expiresAt: number): void {
-    // An import translates stored names itself, and would take database 1 for that of the proxies.
-    if (this.#isForImport) this.writer.writeKey(value, 0, key.stored, expiresAt);
-    else this.writer.writeKey(value, key.database, key.key, expiresAt);
+  writeKey(value: Pick<RdbEntry, 'type'>, key: ClientKey, expiresAt: number): void {
+    this.writer.writeKey(value, key.database, key.key, expiresAt);
   }
 
   /** Adds an encoded value, or its next part. */

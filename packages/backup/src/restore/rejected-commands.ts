@@ -4,16 +4,23 @@ import assert from 'node:assert/strict';
 import type { Buffer } from 'node:buffer';
 
 import { KeyPositions } from '@undermoon/commands';
-import { createLeftOut, parseStoredKey, type ClientKey, type LeftOut } from '@undermoon/migration';
+import { type ClientKey, createLeftOut, isInternalKey, type LeftOut } from '@undermoon/migration';
 import { parseInfo, PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
+import { toClientDatabase } from '@undermoon/slots';
 
 import { findKeyIndexes } from '../search/command-decoder.ts';
-import type { ScratchServer } from './scratch-server.ts';
+import { parseSelect } from '../search/shard-log.ts';
+import { DATABASE_COUNT, ScratchError, type ScratchServer } from './scratch-server.ts';
 
 /** The commands of a log that the scratch server rejected. */
 export interface Rejections {
-  /** Keys are latin1, as the server stores them. There are none if they are unknown or too many. */
-  readonly named: readonly { command: string; keys: readonly string[]; error: string }[];
+  /** Keys are latin1. There are none if they are unknown or too many. */
+  readonly named: readonly {
+    command: string;
+    serverDatabase: number;
+    keys: readonly string[];
+    error: string;
+  }[];
   /** The number of further ones, which a limit kept from being identified. */
   readonly unnamedCount: number;
 }
@@ -30,6 +37,7 @@ export interface LogSender {
   send(commands: Buffer, link: LogLink, server: ScratchServer): Promise<void>;
 }
 
+const TOO_FEW_DATABASES = `has too few databases. Start it with "--databases ${DATABASE_COUNT}"`;
 const SAMPLE_BYTES = 256 * 1024;
 /** Each step takes two round trips, so these bound the time of the second replay. */
 const STEPS_MAX = 200_000;
@@ -59,15 +67,23 @@ export class RejectionSampler implements LogSender {
     [this.count, this.#offset] = [count, offset];
   }
 
-  /** Prepares the second replay. */
-  async createFinder(server: ScratchServer): Promise<RejectionFinder> {
+  /**
+   * Prepares the second replay of a log that starts in `serverDatabase`.
+   * @throws BackupError REPLAY if the server lacks a database, and has therefore run its writes in another
+   */
+  async createFinder(server: ScratchServer, serverDatabase: number): Promise<RejectionFinder> {
     const [succeeded, failed] = [new Set<string>(), new Set<string>()];
     for (const [field, stats] of parseInfo(await server.call('INFO', 'commandstats'))) {
       const name = /^cmdstat_([^|]*)/.exec(field)?.[1]?.toUpperCase() ?? '';
       (/(?:rejected|failed)_calls=[1-9]/.test(stats) ? failed : succeeded).add(name);
     }
+    if (failed.has('SELECT')) throw new ScratchError(TOO_FEW_DATABASES);
     // An unknown command is in neither set.
-    return new RejectionFinder(this.#ranges, (name) => failed.has(name) || !succeeded.has(name));
+    return new RejectionFinder(
+      this.#ranges,
+      serverDatabase,
+      (name) => failed.has(name) || !succeeded.has(name),
+    );
   }
 }
 
@@ -81,8 +97,14 @@ class RejectionFinder implements LogSender {
   #info: ReadonlyMap<string, string> = new Map([['unexpected_error_replies', '0']]);
   #offset = 0;
   #steps = 0;
+  #serverDatabase: number;
 
-  constructor(ranges: [from: number, to: number][], mayFail: (name: string) => boolean) {
+  constructor(
+    ranges: [from: number, to: number][],
+    serverDatabase: number,
+    mayFail: (name: string) => boolean,
+  ) {
+    this.#serverDatabase = serverDatabase;
     this.#ranges = ranges;
     this.#mayFail = mayFail;
   }
@@ -95,6 +117,7 @@ class RejectionFinder implements LogSender {
     for (let at = 0; at < commands.length && this.#isSearching;) {
       at = scanner.scan(commands, at, commands.length);
       assert(at > 0, 'a log segment ends within a command');
+      this.#serverDatabase = parseSelect(commands, scanner) ?? this.#serverDatabase;
       if (scanner.argc === 0 || !this.#isInRange(this.#offset + at)) continue;
       const command = readArg(0).toUpperCase();
       if (!this.#mayFail(command)) continue;
@@ -105,7 +128,7 @@ class RejectionFinder implements LogSender {
       if (error === null) continue;
       const indexes = findKeyIndexes(commands, scanner, this.#positions);
       const keys = indexes.length > COMMAND_KEYS_MAX ? [] : indexes.map(readArg);
-      this.#named.push({ command, keys, error });
+      this.#named.push({ command, serverDatabase: this.#serverDatabase, keys, error });
     }
     await link.send(commands.subarray(sentTo));
     this.#offset += commands.length;
@@ -147,17 +170,19 @@ class RejectionFinder implements LogSender {
 /** Describes the rejected commands that affect a selected key, or whose keys are unknown. */
 export function describeRejections(
   { named, unnamedCount }: Rejections,
-  isSelected: (key: ClientKey, stored: string) => boolean,
+  isSelected: (key: ClientKey) => boolean,
 ): LeftOut[] {
   const unknown = { database: null, key: null };
-  const leftOut = named.flatMap(({ command, keys, error }): LeftOut[] => {
+  const leftOut = named.flatMap(({ command, serverDatabase, keys, error }): LeftOut[] => {
     const reason = `the replay rejected it with ${error}. Either a replica did too, or the scratch server lacks a module`;
     if (keys.length === 0)
       return [{ ...unknown, command, message: `left out ${command}: ${reason}` }];
-    return keys.flatMap((stored) => {
-      const key = parseStoredKey(0, stored);
-      return key !== null && isSelected(key, stored) ? createLeftOut(key, reason, command) : [];
-    });
+    const database = toClientDatabase(serverDatabase);
+    return keys.flatMap((key) =>
+      database !== null && !isInternalKey(key) && isSelected({ database, key })
+        ? createLeftOut({ database, key }, reason, command)
+        : [],
+    );
   });
   const message = `left out ${unnamedCount} more commands that the replay rejected, on unknown keys`;
   return unnamedCount > 0 ? [...leftOut, { ...unknown, command: null, message }] : leftOut;

@@ -67,7 +67,7 @@ export async function withReplay<T>(
     await sampler.sample(server);
     return sampler.count === 0
       ? { result: await work(server, { named: [], unnamedCount: 0 }) }
-      : { finder: await sampler.createFinder(server) };
+      : { finder: await sampler.createFinder(server, history.root.database ?? 0) };
   });
   if (first.finder === undefined) return first.result;
   const { finder } = first;

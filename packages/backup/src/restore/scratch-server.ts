@@ -22,7 +22,8 @@ export interface ScratchOptions {
   readonly engine?: string | undefined;
   /**
    * Instead of `engine`, the directory of a running server, such as a sidecar or one with modules. It must share this
-   * process's loopback interface and run with `--port 0 --unixsocket <directory>/scratch.sock`. Its data is deleted.
+   * process's loopback interface and run with `--port 0 --unixsocket <directory>/scratch.sock`, and have at least the
+   * `databases` of the archived servers. Its data is deleted.
    */
   readonly scratch?: string | undefined;
   /** Where to keep temporary files, which are not encrypted. Default: `scratch`, otherwise the system's directory. */
@@ -30,6 +31,9 @@ export interface ScratchOptions {
 }
 
 export const SCRATCH_OPTIONS = ['engine', 'scratch', 'tempDir'] as const;
+
+/** The most databases that clients can have, and the proxies' own. */
+export const DATABASE_COUNT = 10_001;
 
 const START_TIMEOUT_MS = 60_000;
 const POLL_INTERVAL_MS = 10;
@@ -145,6 +149,7 @@ async function useChild<T>(
     port: '0',
     unixsocket: server.socketPath,
     save: '',
+    databases: `${DATABASE_COUNT}`,
     'enable-debug-command': 'yes',
     'crash-log-enabled': 'no',
   };

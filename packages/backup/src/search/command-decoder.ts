@@ -3,23 +3,24 @@ import { Buffer } from 'node:buffer';
 
 import { matchesGlob } from '@undermoon/acl';
 import { KeyPositions, locateKeys, resolveCommand } from '@undermoon/commands';
-import {
-  isInternalKey,
-  parseNamespacedKey,
-  parseRecord,
-  RECORD_KEY,
-  TAGGED_COMMANDS,
-} from '@undermoon/migration';
+import { isInternalKey, parseRecord, RECORD_KEY, TAGGED_COMMANDS } from '@undermoon/migration';
 import { PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
-import { hasSlot, latin1KeySlot, subtractRanges, unionRanges } from '@undermoon/slots';
+import {
+  databaseKeySlot,
+  getDatabaseSlot,
+  hasSlot,
+  subtractRanges,
+  toClientDatabase,
+  unionRanges,
+} from '@undermoon/slots';
 
-import type { Shard } from './shard-log.ts';
+import { parseSelect, type LogPiece, type Shard } from './shard-log.ts';
 
 /** Selects commands, and how much of them is returned. */
 export interface LogFilter {
   /** A command name in any case. `del` and `unlink` find both commands, as do `flushall` and `flushdb`. */
   readonly command?: string | undefined;
-  /** A glob pattern for keys in any database, including a tenant's prefix. A flush of a whole server always matches. */
+  /** A glob pattern for keys in any database, including a tenant's prefix. A flush of a whole database always matches. */
   readonly match?: string | undefined;
   /** Includes `args`, which contain the stored values. Default: false. */
   readonly values?: boolean | undefined;
@@ -31,7 +32,7 @@ export interface LoggedCommand {
   readonly command: string;
   /** The client's database, or `null` if the command applies to all of them. */
   readonly database: number | null;
-  /** The matching keys, without a database prefix. A flush that ran key by key has the first one that it deleted. */
+  /** The matching keys. A flush that ran key by key has the first one that it deleted. */
   readonly keys: readonly Buffer[];
   /** The arguments after the name, if `values` is set. */
   readonly args?: readonly Buffer[];
@@ -40,6 +41,8 @@ export interface LoggedCommand {
 interface DecodedCommand extends LoggedCommand {
   /** Set for a tenant's flush: the first segment of its prefix. The log does not show how many segments that has. */
   readonly tenant?: string;
+  /** The database of a server's FLUSHDB. A client's FLUSHALL has one such part per database. */
+  readonly part?: number;
 }
 
 const NAMES_BY_TAG: ReadonlyMap<string, string> = new Map([
@@ -71,46 +74,55 @@ export class CommandDecoder {
   }
 
   /** Yields the commands that pass the filter, and keeps `shard.clientSlots` up to date. */
-  *decode(bytes: Buffer, shard: Shard): Generator<DecodedCommand> {
+  *decode({ bytes, serverDatabase }: LogPiece, shard: Shard): Generator<DecodedCommand> {
+    let selected = serverDatabase;
     this.#bytes = bytes;
     for (let at = 0; at < bytes.length;) {
       at = this.#scanner.scan(bytes, at, bytes.length);
       assert(at > 0, 'a log segment ends within a command');
       if (this.#scanner.argc === 0) continue;
+      selected = parseSelect(bytes, this.#scanner) ?? selected;
       const spelling = this.#readArg(0);
       const name = NAMES_BY_TAG.get(spelling) ?? spelling.toUpperCase();
       if (name === 'SET' && this.#readArg(1) === RECORD_KEY) applyRecord(shard, this.#readArg(2));
       if (spelling === TAGGED_COMMANDS.sweepKeys || name === 'SPUBLISH') continue;
-      if (this.#names?.includes(name) !== false) yield* this.#decodeCommand(name, shard);
+      if (this.#names?.includes(name) !== false)
+        yield* this.#decodeCommand(name, toClientDatabase(selected), shard);
     }
   }
 
-  *#decodeCommand(command: string, { clientSlots }: Shard): Generator<DecodedCommand> {
+  /** @param database `null` in the proxies' own database. */
+  *#decodeCommand(
+    command: string,
+    database: number | null,
+    { clientSlots }: Shard,
+  ): Generator<DecodedCommand> {
     const indexes = findKeyIndexes(this.#bytes, this.#scanner, this.#positions);
+    const isOwned =
+      database === 0 || (database !== null && hasSlot(clientSlots, getDatabaseSlot(database)));
+    const isFlushOfOne = this.#readArg(0).toUpperCase() === 'FLUSHDB';
     if (indexes.length === 0 && KEYLESS_WRITES.has(command)) {
-      if (command === 'FUNCTION' && this.#pattern !== null) return;
+      if ((command === 'FUNCTION' && this.#pattern !== null) || (isFlushOfOne && !isOwned)) return;
       yield {
         command,
-        database: command === 'FLUSHDB' ? 0 : null,
+        database: command === 'FLUSHDB' ? database : null,
         keys: [],
-        ...this.#copyArgs([]),
+        ...(isFlushOfOne && { part: database ?? 0 }),
+        ...this.#copyArgs(),
       };
     }
+    if (database === null) return;
     const keys: Buffer[] = [];
-    let database = 0;
     for (const index of indexes) {
-      const stored = this.#readArg(index);
-      const parsed = parseNamespacedKey(stored);
-      if (parsed === null && isInternalKey(stored)) continue;
-      const key = Buffer.from(parsed?.key ?? stored, 'latin1');
+      const name = this.#readArg(index);
+      if (isInternalKey(name)) continue;
+      const key = Buffer.from(name, 'latin1');
       if (this.#pattern !== null && !matchesGlob(this.#pattern, key, 0, key.length)) continue;
-      if (!hasSlot(clientSlots, latin1KeySlot(stored))) continue;
-      database = parsed?.database ?? 0;
-      // A tenant's FLUSHALL can delete keys of several databases with one command.
+      if (!hasSlot(clientSlots, databaseKeySlot(database, key))) continue;
       if (command === 'FLUSHDB') yield this.#createFlushPart(database, key);
       else keys.push(key);
     }
-    if (keys.length > 0) yield { command, database, keys, ...this.#copyArgs(indexes) };
+    if (keys.length > 0) yield { command, database, keys, ...this.#copyArgs() };
   }
 
   #createFlushPart(database: number, key: Buffer): DecodedCommand {
@@ -124,11 +136,9 @@ export class CommandDecoder {
     };
   }
 
-  #copyArgs(keyIndexes: readonly number[]): Pick<LoggedCommand, 'args'> {
+  #copyArgs(): Pick<LoggedCommand, 'args'> {
     if (!this.#hasValues) return {};
     const args = Array.from({ length: this.#scanner.argc }, (_, i) => this.#readArg(i));
-    for (const i of keyIndexes)
-      args[i] = parseNamespacedKey(this.#readArg(i))?.key ?? this.#readArg(i);
     return { args: args.slice(1).map((arg) => Buffer.from(arg, 'latin1')) };
   }
 

@@ -45,6 +45,8 @@ interface Occurrence {
   readonly shard: Shard;
   /** Tells apart the flushes of tenants. Empty for other commands. */
   readonly tenant: string;
+  /** Tells apart the parts of one FLUSHALL on a shard. */
+  readonly part: number;
 }
 
 /** A command for all shards, which can reach them between different marks. */
@@ -52,8 +54,8 @@ interface FanOut {
   first: LogEntry;
   lastSeenAt: number;
   isReported: boolean;
-  /** How often each shard has run it. */
-  readonly counts: Map<Shard, number>;
+  /** How often each shard has run each part of it. */
+  readonly counts: Map<Shard, Map<number, number>>;
 }
 
 /** Parts of a flush that are further apart count as two flushes. */
@@ -93,7 +95,10 @@ export async function* searchLog(options: SearchOptions): AsyncGenerator<LogEntr
 }
 
 /** Only the first part of a flush has a `restoreAt` at which no shard has lost keys yet. */
-function joinFanOut(fanOuts: Map<string, FanOut>, { entry, shard, tenant }: Occurrence): FanOut {
+function joinFanOut(
+  fanOuts: Map<string, FanOut>,
+  { entry, shard, tenant, part }: Occurrence,
+): FanOut {
   const id = `${entry.command} ${entry.database} ${tenant}`;
   let fanOut = fanOuts.get(id);
   if (fanOut === undefined || entry.from - fanOut.lastSeenAt > FAN_OUT_PAUSE_MAX_MS) {
@@ -101,14 +106,15 @@ function joinFanOut(fanOuts: Map<string, FanOut>, { entry, shard, tenant }: Occu
     fanOuts.set(id, fanOut);
   }
   fanOut.lastSeenAt = entry.to;
-  const earlier = fanOut.counts.get(shard) ?? 0;
+  const counts = fanOut.counts.get(shard) ?? new Map<number, number>();
+  const earlier = counts.get(part) ?? 0;
   // A flush that runs key by key has any number of parts on a shard, but no FLUSHDB follows them.
   const count = entry.keys.length > 0 ? Math.max(1, earlier) : earlier + 1;
-  if (count > Math.max(1, ...fanOut.counts.values())) {
+  if (count > Math.max(1, ...[...fanOut.counts.values()].flatMap((parts) => [...parts.values()]))) {
     fanOut.first = entry;
     fanOut.isReported = false;
   }
-  fanOut.counts.set(shard, count);
+  fanOut.counts.set(shard, counts.set(part, count));
   return fanOut;
 }
 
@@ -169,14 +175,19 @@ async function* scanInterval(
 ): AsyncGenerator<Occurrence> {
   const { shard } = log;
   const times = { from: before.startTime, to: mark.time, restoreAt: before.time };
-  for await (const bytes of log.readTo(isRetired ? log.findOffsetAfter(mark.time) : mark.offset)) {
-    for (const { tenant = '', ...command } of decoder.decode(bytes, shard)) {
+  for await (const piece of log.readTo(isRetired ? log.findOffsetAfter(mark.time) : mark.offset)) {
+    for (const { tenant = '', part, ...command } of decoder.decode(piece, shard)) {
       // Proxies flush a server that joins or leaves the cluster.
       const isServing = !isRetired && shard.clientSlots.length > 0;
       if (isServing || command.keys.length > 0)
-        yield { entry: { ...times, ...command }, shard, tenant };
+        yield {
+          entry: { ...times, ...command },
+          shard,
+          tenant,
+          part: part ?? command.database ?? 0,
+        };
     }
-    onBytes(bytes.length);
+    onBytes(piece.bytes.length);
   }
   if (isRetired) shard.clientSlots = [];
   else passMark(log, mark);

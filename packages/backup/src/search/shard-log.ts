@@ -1,7 +1,10 @@
 // Timelines overlap after a snapshot, or with two archivers. A replication ID and an offset identify a byte in any of
 // them, so one cursor per ID visits each command once.
+import assert from 'node:assert/strict';
 import type { Buffer } from 'node:buffer';
 
+import { argumentIs } from '@undermoon/commands';
+import { PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
 import { groupBy } from '@undermoon/runtime';
 import type { SlotRanges } from '@undermoon/slots';
 
@@ -9,7 +12,14 @@ import { readAhead, type Archive } from '../archive/archive.ts';
 import { formatSegmentPattern, type Segment, type Timeline } from '../archive/layout.ts';
 
 type ListedTimeline = Timeline & { readonly segments: readonly Segment[] };
-type LoadedSegment = Segment & { readonly bytes: Buffer };
+type ListedSegment = Segment & { readonly startDatabase: number };
+type LoadedSegment = ListedSegment & { readonly bytes: Buffer };
+
+/** Whole commands of a log, and the server database that is selected before them. */
+export interface LogPiece {
+  readonly bytes: Buffer;
+  readonly serverDatabase: number;
+}
 
 /** What a search knows about a shard at its cursor. It carries over a failover. */
 export interface Shard {
@@ -42,17 +52,19 @@ export class ShardLog {
   readonly #archive: Archive;
   readonly #timelines: readonly Timeline[];
   readonly #shard: Shard = { clientSlots: [] };
-  readonly #segments: Segment[] = [];
+  readonly #segments: ListedSegment[] = [];
   #branch: { readonly parent: ShardLog; readonly offset: number } | null = null;
   #offset: number;
   #reader: AsyncIterator<LoadedSegment, undefined> | undefined;
   #current: LoadedSegment | undefined;
+  /** The server database that is selected at an offset in `#current`, at or before the cursor. */
+  #selected = { offset: -1, serverDatabase: 0 };
 
   constructor(archive: Archive, timelines: readonly ListedTimeline[], since: number) {
     this.#archive = archive;
     this.#timelines = timelines;
     this.#offset = Math.min(...timelines.map(({ start }) => start));
-    const all = timelines.flatMap(({ segments }) => segments).toSorted((a, b) => a.from - b.from);
+    const all = timelines.flatMap(listSegments).toSorted((a, b) => a.from - b.from);
     for (const segment of all) {
       if (segment.time < since) this.#offset = Math.max(this.#offset, segment.to);
       else if (segment.to > (this.#segments.at(-1)?.to ?? 0)) this.#segments.push(segment);
@@ -92,7 +104,7 @@ export class ShardLog {
   }
 
   /** Moves the cursor, and yields the commands that it passes. */
-  async *readTo(offset: number): AsyncGenerator<Buffer> {
+  async *readTo(offset: number): AsyncGenerator<LogPiece> {
     if (this.#branch !== null)
       yield* this.#branch.parent.readTo(Math.min(offset, this.#branch.offset));
     while (this.#offset < offset) {
@@ -102,9 +114,27 @@ export class ShardLog {
         this.#skipGap(Math.min(offset, segment?.from ?? offset));
       } else {
         this.#offset = Math.min(offset, segment.to);
-        yield segment.bytes.subarray(start - segment.from, this.#offset - segment.from);
+        const bytes = segment.bytes.subarray(start - segment.from, this.#offset - segment.from);
+        yield { bytes, serverDatabase: this.#findDatabase(segment, start) };
       }
     }
+  }
+
+  #findDatabase({ bytes, from, startDatabase }: LoadedSegment, offset: number): number {
+    const known =
+      this.#selected.offset > from
+        ? this.#selected
+        : { offset: from, serverDatabase: startDatabase };
+    const passed = bytes.subarray(known.offset - from, offset - from);
+    let { serverDatabase } = known;
+    const scanner = new RequestScanner(PASS_THROUGH_LIMITS);
+    for (let at = 0; at < passed.length;) {
+      at = scanner.scan(passed, at, passed.length);
+      assert(at > 0, 'a mark is within a command');
+      serverDatabase = parseSelect(passed, scanner) ?? serverDatabase;
+    }
+    this.#selected = { offset, serverDatabase };
+    return serverDatabase;
   }
 
   /** Returns the first segment that ends after the cursor. */
@@ -125,4 +155,18 @@ export class ShardLog {
     }
     this.#offset = end;
   }
+}
+
+/** Returns the database that the scanned command selects, or `null` if it is not SELECT. */
+export function parseSelect(bytes: Buffer, scanner: RequestScanner): number | null {
+  if (scanner.argc !== 2 || !argumentIs('SELECT', bytes, scanner, 0)) return null;
+  return Number(bytes.toString('latin1', scanner.argStart[1], scanner.argEnd[1]));
+}
+
+function listSegments(timeline: ListedTimeline): ListedSegment[] {
+  const { segments } = timeline;
+  return segments.map((segment, i) => ({
+    startDatabase: (segments[i - 1] ?? timeline).database ?? 0,
+    ...segment,
+  }));
 }

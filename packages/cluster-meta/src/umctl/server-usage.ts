@@ -1,3 +1,4 @@
+import { sumKeyCounts } from '@undermoon/slots';
 import type { ServerUsage } from './proxy-report.ts';
 
 /** Reads the fields of INFO. `save` is the value of that setting, or `null` if it is unknown. */
@@ -17,7 +18,7 @@ export function parseServerUsage(
     engine,
     version: fields.get(`${engine}_version`) ?? '',
     uptimeSeconds: read('uptime_in_seconds'),
-    keyCount: Number(/^keys=(\d{1,15})/.exec(fields.get('db0') ?? '')?.[1] ?? 0),
+    keyCount: sumKeyCounts(fields),
     usedBytes: Math.max(0, read('used_memory') - read('mem_not_counted_for_evict')),
     startupBytes: read('used_memory_startup'),
     residentBytes: read('used_memory_rss'),

@@ -6,7 +6,7 @@ import { PERMISSION } from './principal.ts';
  * `control` plane (member/umctl-command.ts), and does not compile without a handler there.
  */
 const SUBCOMMANDS = {
-  DBPREFIX: { permission: 'STATUS', runsOn: 'control' },
+  DATABASES: { permission: 'STATUS', runsOn: 'control' },
   GETEPOCH: { permission: 'STATUS', runsOn: 'control' },
   INFO: { permission: 'STATUS', runsOn: 'control' },
   INFOMGR: { permission: 'STATUS', runsOn: 'control' },

@@ -16,21 +16,27 @@ function createScans() {
   const scanner: Pick<MemoryScanner, 'step' | 'measure'> = {
     async step(_, cursor, onKey) {
       const [name, bytes] = Object.entries(SIZES)[Number(cursor)]!;
-      onKey?.(Buffer.from(name), bytes);
+      onKey?.({ database: 0, key: Buffer.from(name), bytes });
       nowMs++;
       const totals = { keyCount: 4, datasetBytes: 1e6, usedBytes: 0, maxBytes: 0 };
       const next = `${(Number(cursor) + 1) % 4}`;
       return ok({ ...totals, cursor: next, scannedKeys: 1, slots: [], isEvicting: false });
     },
     measure: async (_, keys) =>
-      ok(keys.map((key) => ({ key, bytes: SIZES[String(key)]!, type: Buffer.from('string') }))),
+      ok(
+        keys.map((key) => ({
+          ...key,
+          bytes: SIZES[String(key.key)]!,
+          type: Buffer.from('string'),
+        })),
+      ),
   };
   const scans = new KeyScans(scanner as MemoryScanner, {
     ...systemClock,
     monotonicMs: () => nowMs,
   });
   const start = (durationMs: number, sampled: readonly string[] = []) => {
-    const candidates = sampled.map((name) => Buffer.from(name));
+    const candidates = sampled.map((name) => ({ database: 0, key: Buffer.from(name) }));
     return scans.scan(MASTER, durationMs, candidates, new MemoryTally(1, []));
   };
   const scan = async (durationMs: number, sampled?: readonly string[]): Promise<string> => {

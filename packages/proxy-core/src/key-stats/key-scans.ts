@@ -1,9 +1,8 @@
-import type { Buffer } from 'node:buffer';
 import type { KeyMemory, NodeAddress } from '@undermoon/cluster-meta';
 import { escapeBytes } from '@undermoon/resp';
 import { type Clock, err, ok, type Outcome } from '@undermoon/runtime';
-import { keySlot } from '@undermoon/slots';
-import { formatKeyName } from './key-names.ts';
+import { databaseKeySlot } from '@undermoon/slots';
+import { formatKeyName, type StoredKey } from './key-names.ts';
 import type { MemoryTally } from './memory-tally.ts';
 import type { MemoryScanner } from './memory-scanner.ts';
 
@@ -13,7 +12,7 @@ const REMEMBERED_BYTES_MAX = 1024;
 /** What a scan leaves for the next one. */
 interface Progress {
   readonly cursor: string;
-  readonly bigKeys: readonly Buffer[];
+  readonly bigKeys: readonly StoredKey[];
 }
 
 const NO_PROGRESS: Progress = { cursor: '0', bigKeys: [] };
@@ -45,7 +44,7 @@ export class KeyScans {
   async scan(
     master: NodeAddress,
     durationMs: number,
-    candidates: readonly Buffer[],
+    candidates: readonly StoredKey[],
     tally: MemoryTally,
   ): Promise<Outcome<KeyMemory, string>> {
     const progress = this.#progress;
@@ -53,11 +52,9 @@ export class KeyScans {
     const endMs = this.#clock.monotonicMs() + durationMs;
     const measured = await this.#scanner.measure(master, [...bigKeys, ...candidates]);
     if (!measured.ok) return measured;
-    for (const { key, bytes } of measured.value) tally.addCandidate(key, bytes);
+    for (const key of measured.value) tally.addCandidate(key);
     for (let cursor = from; progress === this.#progress;) {
-      const step = await this.#scanner.step(master, cursor, (key, bytes) =>
-        tally.addScanned(key, bytes),
-      );
+      const step = await this.#scanner.step(master, cursor, (key) => tally.addScanned(key));
       if (!step.ok) return step;
       ({ cursor } = step.value);
       const isExact = from === '0' && cursor === '0';
@@ -65,10 +62,10 @@ export class KeyScans {
       const keyCount = isExact ? tally.scannedKeys : step.value.keyCount;
       const isComplete = isExact || (from !== '0' && tally.scannedKeys >= keyCount);
       if (!isComplete && this.#clock.monotonicMs() < endMs) continue;
-      const keys = tally.listBigKeys().map(({ key }) => key);
+      const keys = tally.listBigKeys();
       progress.set(master, {
         cursor: isComplete ? '0' : cursor,
-        bigKeys: keys.filter(({ length }) => length <= REMEMBERED_BYTES_MAX),
+        bigKeys: keys.filter(({ key }) => key.length <= REMEMBERED_BYTES_MAX),
       });
       const described = await this.#describe(master, keys);
       if (!described.ok) return described;
@@ -81,13 +78,18 @@ export class KeyScans {
 
   async #describe(
     master: NodeAddress,
-    keys: readonly Buffer[],
+    keys: readonly StoredKey[],
   ): Promise<Outcome<KeyMemory['bigKeys'], string>> {
     const measured = await this.#scanner.measure(master, keys);
     if (!measured.ok) return measured;
     return ok(
-      measured.value.map(({ key, bytes, type }) => ({
-        ...formatKeyName({ head: key, length: key.length, slot: keySlot(key, 0, key.length) }),
+      measured.value.map(({ database, key, bytes, type }) => ({
+        ...formatKeyName({
+          head: key,
+          length: key.length,
+          database,
+          slot: databaseKeySlot(database, key),
+        }),
         type: escapeBytes(type),
         bytes,
       })),

@@ -17,9 +17,9 @@ const MEASURE = `
     return size
   end`;
 
-/** Takes a cursor. Returns the next one, a page of keys and their sizes. */
+/** Takes a cursor and a page size. Returns the next one, a page of keys and their sizes. */
 export const MEASURE_PAGE: string = toOneLine(`${MEASURE}
-  local page = redis.call('SCAN', ARGV[2], 'COUNT', ${MEASURE_BATCH_KEYS})
+  local page = redis.call('SCAN', ARGV[2], 'COUNT', ARGV[3])
   local sizes = {}
   for i, key in ipairs(page[2]) do sizes[i] = measure(key) end
   return {page[1], page[2], sizes}`);

@@ -2,7 +2,7 @@ import { Buffer } from 'node:buffer';
 import type { AclUser } from '@undermoon/acl';
 import type { KeyMemory, KeyUsage } from '@undermoon/cluster-meta';
 import { escapeBytes } from '@undermoon/resp';
-import { findPrefixEnd, formatKeyPrefix, skipDatabasePrefix } from './key-names.ts';
+import { findPrefixEnd, formatKeyId, parseKeyId, type StoredKey } from './key-names.ts';
 
 const BIG_KEYS_MAX = 100;
 const PREFIXES_MAX = 1024;
@@ -13,8 +13,7 @@ const PREFIXES_MAX = 1024;
 const OUTLIER_SHARE = 0.1;
 
 /** A stored key and its memory usage. */
-export interface MeasuredKey {
-  readonly key: Buffer;
+export interface MeasuredKey extends StoredKey {
   readonly bytes: number;
 }
 
@@ -33,7 +32,7 @@ export class MemoryTally {
   readonly #segments: number;
   readonly #users: readonly (NamedAcl & { readonly usage: Usage })[];
   readonly #total = createUsage();
-  /** By stored name in Latin-1. */
+  /** By `formatKeyId`. */
   readonly #prefixes = new Map<string, Usage>();
   readonly #big = new Map<string, MeasuredKey & { scanCount: number }>();
   /** Keys of up to this size cannot be among the biggest. */
@@ -52,15 +51,15 @@ export class MemoryTally {
   }
 
   /** Adds a key of the random sample. */
-  addScanned(key: Buffer, bytes: number): void {
-    this.#count(key, bytes, 1);
+  addScanned(key: MeasuredKey): void {
+    this.#count(key, 1);
     if (this.#prefixes.size > 2 * PREFIXES_MAX) keepLargest(this.#prefixes, PREFIXES_MAX);
-    this.#offer(key, bytes, 1);
+    this.#offer(key, 1);
   }
 
   /** Adds a key that may be big, but was not chosen at random. */
-  addCandidate(key: Buffer, bytes: number): void {
-    this.#offer(key, bytes, 0);
+  addCandidate(key: MeasuredKey): void {
+    this.#offer(key, 0);
   }
 
   listBigKeys(): readonly MeasuredKey[] {
@@ -72,9 +71,9 @@ export class MemoryTally {
   extrapolate(keyCount: number, datasetBytes: number): Omit<KeyMemory, 'bigKeys'> {
     const { scannedKeys } = this;
     const scale = scannedKeys === 0 ? 1 : keyCount / scannedKeys;
-    for (const { key, bytes, scanCount } of this.#big.values()) {
-      const isOutlier = bytes * scale > OUTLIER_SHARE * datasetBytes;
-      if (isOutlier && scale > 0) this.#count(key, bytes, 1 / scale - scanCount);
+    for (const key of this.#big.values()) {
+      const isOutlier = key.bytes * scale > OUTLIER_SHARE * datasetBytes;
+      if (isOutlier && scale > 0) this.#count(key, 1 / scale - key.scanCount);
     }
     const scaleUp = (usage: Usage): KeyUsage => ({
       keyCount: Math.max(0, Math.round(usage.keyCount * scale)),
@@ -84,10 +83,10 @@ export class MemoryTally {
       keyCount,
       bytes: scaleUp(this.#total).bytes,
       scannedKeys: Math.min(scannedKeys, keyCount),
-      prefixes: [...this.#prefixes].map(([prefix, usage]) => ({
-        ...formatKeyPrefix(Buffer.from(prefix, 'latin1')),
-        ...scaleUp(usage),
-      })),
+      prefixes: [...this.#prefixes].map(([id, usage]) => {
+        const { database, key } = parseKeyId(id);
+        return { prefix: escapeBytes(key), database, ...scaleUp(usage) };
+      }),
       users: this.#users.map(({ name, usage }) => ({
         user: escapeBytes(Buffer.from(name)),
         ...scaleUp(usage),
@@ -95,30 +94,32 @@ export class MemoryTally {
     };
   }
 
-  #count(key: Buffer, bytes: number, weight: number): void {
+  #count({ database, key, bytes }: MeasuredKey, weight: number): void {
     const add = (usage: Usage): void => {
       usage.keyCount += weight;
       usage.bytes += weight * bytes;
     };
     add(this.#total);
-    const prefix = key.toString('latin1', 0, findPrefixEnd(key, 0, key.length, this.#segments));
+    const prefix = formatKeyId({
+      database,
+      key: key.subarray(0, findPrefixEnd(key, 0, key.length, this.#segments)),
+    });
     const usage = this.#prefixes.get(prefix) ?? createUsage();
     this.#prefixes.set(prefix, usage);
     add(usage);
-    const nameStart = skipDatabasePrefix(key, 0, key.length);
     for (const user of this.#users) {
-      if (user.acl.matchesKey(key, nameStart, key.length)) add(user.usage);
+      if (user.acl.matchesKey(key, 0, key.length)) add(user.usage);
     }
   }
 
-  #offer(key: Buffer, bytes: number, scanCount: number): void {
+  #offer({ database, key, bytes }: MeasuredKey, scanCount: number): void {
     if (bytes < this.#smallBytes) return;
-    const name = key.toString('latin1');
+    const name = formatKeyId({ database, key });
     const existing = this.#big.get(name);
     if (existing !== undefined) existing.scanCount += scanCount;
     else if (bytes > this.#smallBytes) {
       // The copy releases the reply that the key is a part of.
-      this.#big.set(name, { key: Buffer.from(key), bytes, scanCount });
+      this.#big.set(name, { database, key: Buffer.from(key), bytes, scanCount });
     }
     if (this.#big.size > 2 * BIG_KEYS_MAX) this.#smallBytes = keepLargest(this.#big, BIG_KEYS_MAX);
   }

@@ -7,7 +7,7 @@ import {
 } from '@undermoon/cluster-meta';
 import { escapeBytes } from '@undermoon/resp';
 import { SLOT_COUNT } from '@undermoon/slots';
-import { findPrefixEnd, formatKeyName, formatKeyPrefix, NAME_BYTES_MAX } from './key-names.ts';
+import { findPrefixEnd, formatKeyId, formatKeyName, NAME_BYTES_MAX } from './key-names.ts';
 import { type Access, SpaceSaving } from './space-saving.ts';
 
 const PERIOD_MS = 2000;
@@ -115,21 +115,23 @@ export class RecentTraffic {
         hotKeys: period.keys
           .list(namesMax)
           .map((entry) => ({ ...formatKeyName(entry), ...toRates(entry) })),
-        prefixes: period.prefixes
-          .list(namesMax)
-          .map((entry) => ({ ...formatKeyPrefix(entry.head), ...toRates(entry) })),
+        prefixes: period.prefixes.list(namesMax).map((entry) => ({
+          prefix: escapeBytes(entry.head),
+          database: entry.database,
+          ...toRates(entry),
+        })),
       })),
     );
   }
 
   // Cold path: runs for a scan.
-  /** Returns the stored names, in Latin-1, of the keys that are tracked and not truncated, busiest first. */
+  /** Returns `formatKeyId` of the keys that are tracked and not truncated, busiest first. */
   listKeys(): readonly string[] {
     const names = this.#periods
       .flatMap(({ keys }) => keys.list(KEYS_MAX))
       .filter(({ length }) => length <= NAME_BYTES_MAX)
       .toSorted((a, b) => b.reads + b.writes - a.reads - a.writes)
-      .map(({ head }) => head.toString('latin1'));
+      .map(({ database, head }) => formatKeyId({ database, key: head }));
     return [...new Set(names)];
   }
 }

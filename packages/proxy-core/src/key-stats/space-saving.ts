@@ -17,6 +17,8 @@ export interface Access {
   /** The number of accesses that the sample stands for. */
   weight: number;
   isWrite: boolean;
+  /** The same name in another database is another name. */
+  database: number;
 }
 
 /**
@@ -38,6 +40,7 @@ export class SpaceSaving {
   readonly #writes: Float64Array;
   readonly #lengths: Uint32Array;
   readonly #slots: Uint16Array;
+  readonly #databases: Uint16Array;
   /** The first `NAME_BYTES_MAX` bytes of each name. */
   readonly #heads: Buffer;
 
@@ -50,11 +53,13 @@ export class SpaceSaving {
     this.#writes = new Float64Array(capacity);
     this.#lengths = new Uint32Array(capacity);
     this.#slots = new Uint16Array(capacity);
+    this.#databases = new Uint16Array(capacity);
     this.#heads = Buffer.alloc(capacity * NAME_BYTES_MAX);
   }
 
   /** Counts an access to the name `bytes[start, end)`. Long names are told apart by their head, length and slot. */
   add(bytes: Uint8Array, start: number, end: number, slot: number, access: Access): void {
+    const { database } = access;
     const length = end - start;
     const headLength = Math.min(length, NAME_BYTES_MAX);
     let hash = length ^ (slot << 16);
@@ -68,7 +73,12 @@ export class SpaceSaving {
     let lowest = index;
     let lowestCount = Infinity;
     for (; index < setEnd; index++) {
-      if (hashes[index] === hash && this.#hasName(index, bytes, start, length, slot)) break;
+      if (
+        hashes[index] === hash &&
+        this.#databases[index] === database &&
+        this.#hasName(index, bytes, start, length, slot)
+      )
+        break;
       if (counts[index]! >= lowestCount) continue;
       lowest = index;
       lowestCount = counts[index]!;
@@ -82,6 +92,7 @@ export class SpaceSaving {
       hashes[index] = hash;
       this.#lengths[index] = length;
       this.#slots[index] = slot;
+      this.#databases[index] = database;
       this.#reads[index] = 0;
       this.#writes[index] = 0;
       const at = index * NAME_BYTES_MAX;
@@ -108,7 +119,14 @@ export class SpaceSaving {
         const at = index * NAME_BYTES_MAX;
         const head = this.#heads.subarray(at, at + Math.min(length, NAME_BYTES_MAX));
         const [reads, writes] = [this.#reads[index]!, this.#writes[index]!];
-        return { head, length, slot: this.#slots[index]!, reads, writes };
+        return {
+          head,
+          length,
+          database: this.#databases[index]!,
+          slot: this.#slots[index]!,
+          reads,
+          writes,
+        };
       });
   }
 

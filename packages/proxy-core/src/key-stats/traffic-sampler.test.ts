@@ -21,7 +21,7 @@ function createLoop(seed: number, budget = BUDGET) {
         if (!sampler.takeSample()) continue;
         const { weight } = sampler;
         const key = Buffer.from(getKey(number));
-        sampler.recent.addKey(key, 0, key.length, 0, 1, { weight, isWrite: false });
+        sampler.recent.addKey(key, 0, key.length, 0, 1, { weight, isWrite: false, database: 0 });
         samples++;
       }
     }

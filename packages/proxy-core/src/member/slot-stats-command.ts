@@ -5,6 +5,7 @@ import { errorReply } from '../protocol/replies.ts';
 import { decodeArg } from '../control/command-args.ts';
 import type { ControlState } from './member-state.ts';
 import { queryLoops } from '../control/key-stats-command.ts';
+import { isMemoryCursor } from '../key-stats/memory-scanner.ts';
 
 const SYNTAX = errorReply('ERR expected UMCTL SLOTSTATS TRAFFIC, or MEMORY <master> <cursor>');
 const NOT_SAMPLING = errorReply('ERR sampling is disabled; set key_samples_per_second above 0');
@@ -17,7 +18,7 @@ export async function handleSlotStats(
   const metric = decodeArg(args, 2)?.toUpperCase();
   if (metric === 'TRAFFIC' && args.length === 3) return reportTraffic(state);
   const cursor = decodeArg(args, 4) ?? '';
-  if (metric !== 'MEMORY' || args.length !== 5 || !/^\d{1,20}$/.test(cursor)) return SYNTAX;
+  if (metric !== 'MEMORY' || args.length !== 5 || !isMemoryCursor(cursor)) return SYNTAX;
   const requested = decodeArg(args, 3);
   const master = state.metadata.localNodes.find((address) => address === requested);
   if (master === undefined) return errorReply('ERR no such local master');

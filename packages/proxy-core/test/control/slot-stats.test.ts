@@ -43,11 +43,10 @@ test.each([false, true])(
     }
     await standalone.command('SELECT', '3');
     await standalone.command('GET', 'c');
-    const prefix = getReplyText(await cluster.command('UMCTL', 'DBPREFIX', '3'));
     const expected = [
       [stringKeySlot('b'), 3],
       [stringKeySlot('a'), activeRedirection ? 5 : 4],
-      [stringKeySlot(`${prefix}c`), 1],
+      [stringKeySlot('3'), 1],
     ].toSorted((left, right) => left[0]! - right[0]!);
     const getSlots = async (proxy: ProxyServer): Promise<unknown> =>
       parseSlotTraffic(await queryStats(proxy, 'TRAFFIC'))?.slots;
@@ -71,6 +70,12 @@ for (const [name, engine] of Object.entries({
       redis.call('HSET', 'b', i, string.rep('x', 1000))
     end`;
       await direct.command('EVAL', fill, '0');
+      await direct.command('SELECT', '16');
+      await direct.command(
+        'EVAL',
+        `for i = 1, 1000 do redis.call('SET', i, string.rep('x', 1000)) end`,
+        '0',
+      );
       await direct.command('CONFIG', 'SET', 'maxmemory', '2000000');
       const proxy = await startProxy();
       await setCluster(proxy, [[server.address, ALL_SLOTS]]);
@@ -80,13 +85,14 @@ for (const [name, engine] of Object.entries({
         const text = await queryStats(proxy, 'MEMORY', server.address, cursor);
         const step = parseSlotMemoryStep(text);
         assert(step !== null, text);
-        expect(step).toMatchObject({ keyCount: 5001, maxBytes: 2_000_000, isEvicting: false });
+        expect(step).toMatchObject({ keyCount: 6001, maxBytes: 2_000_000, isEvicting: false });
         for (const [slot, size] of step.slots) {
           megabytes.set(slot, (megabytes.get(slot) ?? 0) + size / 1e6);
         }
         cursor = step.cursor;
       } while (cursor !== '0');
-      expect(megabytes.size).toBe(2);
+      expect(megabytes.size).toBe(3);
+      expect(megabytes.get(stringKeySlot('15'))).toBeCloseTo(1.1, 0);
       expect(megabytes.get(stringKeySlot('a'))).toBeCloseTo(0.8, 0);
       expect(megabytes.get(stringKeySlot('b'))).toBeCloseTo(5.5, -0.5);
       expect(await queryStats(proxy, 'MEMORY', '127.0.0.1:1', '0')).toBe(

@@ -35,3 +35,30 @@ test.each([1, 3])('migrates slots to another proxy with %i event loops', async (
       Number(getReplyValue(await source.command('DBSIZE'))) === keys.length - moved.length,
   );
 });
+
+test('moves a database with its slot, there and back, and deletes the old copy', async () => {
+  fixture = await MigrationFixture.start(2);
+  await fixture.sendMetadata(['0-16383', null]);
+  await using first = await RawClient.connect(fixture.redis[0]!.address);
+  await using second = await RawClient.connect(fixture.redis[1]!.address);
+  const run = async (server: RawClient, database: number, ...args: string[]): Promise<unknown> => {
+    await server.command('SELECT', `${database}`);
+    return getReplyValue(await server.command(...args));
+  };
+  // The slot of database 1 is in the upper half. Those of database 2 and of the key are in the lower one.
+  for (const database of [1, 2]) await run(first, database, 'SET', 'b', 'job');
+  await run(second, 1, 'SET', 'stale', 'leftover');
+  await fixture.sendMetadata(['0-8191', null], [{ range: '8192-16383', from: 0, to: 1, epoch: 2 }]);
+  await pollUntil(async () => (await fixture.finished(1)).length > 0);
+  expect(
+    [await run(second, 1, 'GET', 'b'), await run(second, 1, 'EXISTS', 'stale')].map(String),
+  ).toEqual(['job', '0']);
+  await fixture.sendMetadata(['0-8191', '8192-16383']);
+  await pollUntil(async () => Number(await run(first, 1, 'DBSIZE')) === 0);
+  expect([await run(first, 2, 'DBSIZE'), await run(second, 2, 'DBSIZE')].map(Number)).toEqual([
+    1, 0,
+  ]);
+  await fixture.sendMetadata(['0-8191', null], [{ range: '8192-16383', from: 1, to: 0, epoch: 4 }]);
+  await pollUntil(async () => (await fixture.finished(0)).length > 0);
+  expect(await run(first, 1, 'GET', 'b')).toBe('job');
+});

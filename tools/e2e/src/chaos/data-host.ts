@@ -36,7 +36,7 @@ export class LabRedis extends HostProcess {
   ) {
     const name = `${host.name}-redis-${port}`;
     const cwd = path.join(parentDir, name);
-    const settings = `--port ${port} --bind ${host.ip} --protected-mode no --appendonly yes --repl-diskless-sync-delay 0`;
+    const settings = `--port ${port} --bind ${host.ip} --protected-mode no --databases 17 --appendonly yes --repl-diskless-sync-delay 0`;
     const args = [
       ...network.on(host),
       serverFile(),

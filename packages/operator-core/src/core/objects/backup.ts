@@ -32,7 +32,7 @@ const INIT_SCRIPT = `if [ ! -s ${TOKEN_FILE} ]; then
 fi
 exec undermoon backup init "$@" --force`;
 
-const SCRATCH_SCRIPT = `exec "$(command -v valkey-server || command -v redis-server)" --port 0 --save '' \\
+const SCRATCH_SCRIPT = `exec "$(command -v valkey-server || command -v redis-server)" --port 0 --save '' --databases 10001 \\
   --dir ${SHARED_MOUNT.mountPath} --unixsocket ${SHARED_MOUNT.mountPath}/scratch.sock --unixsocketperm 660 --enable-debug-command yes "$@"`;
 
 /** Builds the Deployment of the archiver. Only its init container has the brokers' admin token. */
@@ -123,7 +123,10 @@ function buildFlushContainer(resource: Undermoon): Json {
   const script = String.raw`cli=$(command -v valkey-cli || command -v redis-cli)
 export REDISCLI_AUTH="$(tr -d '\r' <${getSecretPath('redis-password')} | grep -m 1 .)"
 for host; do for port in ${getLayout(resource).redisPorts.join(' ')}; do
-  printf 'FLUSHDB ASYNC\nFUNCTION FLUSH\n' | "$cli" -h "$host" -p $port${flags}
+  # Database 15 has the records of the proxies.
+  for db in 0 $("$cli" -h "$host" -p $port${flags} INFO keyspace </dev/null | sed -n '/^db15:/d; s/^db\([1-9][0-9]*\):.*/\1/p'); do
+    printf 'SELECT %s\nFLUSHDB ASYNC\nFUNCTION FLUSH\n' $db | "$cli" -h "$host" -p $port${flags}
+  done
 done; done`;
   const hosts = listStoragePods(resource, getSetSizes(resource)).map((pod) =>
     proxyHost(resource, pod),

@@ -249,6 +249,8 @@ function redisContainer(resource: Undermoon, port: number, number: number): Json
   const flags = {
     ...(tls === undefined ? { port: String(port) } : buildRedisTlsFlags(port)),
     dir: `/data/${name}`,
+    // 16 for clients, and one for the proxies. `redisArgs` can raise it.
+    databases: '17',
     ...buildDataFlags(resource),
   };
   const argv = Object.entries(flags).flatMap(([flag, value]) => [`--${flag}`, value]);

@@ -7,7 +7,7 @@ import {
   type TransferErrorCode,
   type TransferSpeed,
   type SlotTransfer,
-  startSlotTransfer,
+  startShardTransfer,
 } from '@undermoon/migration';
 import type { ControlResult, RedisControlClient } from '@undermoon/resp/node';
 import { type CancelTimer, type Outcome, err } from '@undermoon/runtime';
@@ -307,7 +307,7 @@ export class MigrationSource {
     const { meta, ranges: slots } = this.end;
     const { attempt } = this.#state;
     const taskId = this.#ticket;
-    const transfer = startSlotTransfer({
+    const transfer = startShardTransfer({
       // The proxy rejects SWAPDB from clients, but sends `SWAPDB 0 0` itself to await the replica.
       detectSwapDb: false,
       // A server that was restarted without its data has nothing to copy.

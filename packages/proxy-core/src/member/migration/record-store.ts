@@ -233,9 +233,10 @@ export class RecordStore {
     if (!opened.ok) return opened;
     const selected = await this.#client.request(['SELECT', DATABASE]);
     if (!selected.ok) {
+      const advice = selected.message.startsWith('ERR DB index') ? '. Set "databases 17"' : '';
       return err(
         selected.code,
-        `cannot select database ${DATABASE}, which slot migration needs: ${selected.message}`,
+        `cannot select database ${DATABASE}, which slot migration needs: ${selected.message}${advice}`,
       );
     }
     const run = await readServerRun(this.#client);

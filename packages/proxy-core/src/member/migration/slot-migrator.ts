@@ -305,6 +305,7 @@ export class SlotMigrator {
     const { done } = sweepSlots({
       server: servers.getTransferEndpoint(address),
       isSwept: (slot) => marks[slot] === 1 && shouldContinue(),
+      includesDatabases: true,
       // `endTransfers` finds the connection by this name.
       name: `um-copy-${ticket ?? 'leftovers'}`,
       clock,

@@ -1,6 +1,12 @@
-import { getReplyText, type RespValue } from '@undermoon/resp';
+import { getReplyText, parseInfo, type RespValue } from '@undermoon/resp';
 import type { RedisControlClient } from '@undermoon/resp/node';
-import { hasSlot, keySlot, type SlotRanges, subtractRanges } from '@undermoon/slots';
+import {
+  hasSlot,
+  keySlot,
+  listDatabasesInSlots,
+  type SlotRanges,
+  subtractRanges,
+} from '@undermoon/slots';
 import type { ServerAccess } from './record-store.ts';
 import type { TaskEnd } from './task-end.ts';
 import type { MigrationRecord } from './task-record.ts';
@@ -40,6 +46,10 @@ async function hasKeys(client: RedisControlClient, ranges: SlotRanges): Promise<
   await client.connect();
   const [role] = await request('ROLE');
   if (role === undefined || getReplyText(role) !== 'master') return null;
+  const keyspace = await client.request(['INFO', 'keyspace']);
+  if (!keyspace.ok) return null;
+  const info = parseInfo(getReplyText(keyspace.value) ?? '');
+  if (listDatabasesInSlots(info, (slot) => hasSlot(ranges, slot)).length > 0) return true;
   for (let cursor = '0'; ;) {
     const [next, page] = await request('SCAN', cursor, 'COUNT', '500');
     if (next === undefined || page?.type !== 'array') return null;

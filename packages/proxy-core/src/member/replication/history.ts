@@ -4,14 +4,16 @@ import type { StoredMarker } from '../../protocol/commit-marker.ts';
 
 /** A sample of a server's data set. */
 export interface ServerContents {
-  /** `null` if any part of the sample is unknown, for example while the server is loading. */
+  /** The keys in all client databases. `null` if any part of the sample is unknown, for example while the server is loading. */
   readonly keyCount: number | null;
   /** True while the server is loading its data set from disk. */
   readonly isLoading: boolean;
   readonly history: ReplicationHistory | null;
   readonly hasAof: boolean;
-  /** True if the commit marker was read, even if there is none. That needs a second database. */
+  /** True if the commit marker was read, even if there is none. */
   readonly supportsMarker: boolean;
+  /** Set if the server has too few databases to store the marker. */
+  readonly lacksDatabase?: boolean;
   readonly marker: StoredMarker | null;
 }
 

@@ -1,6 +1,7 @@
 import { getReplyText, parseInfo } from '@undermoon/resp';
 import type { ControlResult, RedisControlClient } from '@undermoon/resp/node';
 import type { Logger } from '@undermoon/runtime';
+import { parseKeyCounts, sumKeyCounts } from '@undermoon/slots';
 import {
   buildMarkerCommand,
   INTERNAL_DATABASE,
@@ -11,6 +12,9 @@ import {
 import { parseHistory, type ServerContents } from './history.ts';
 import type { NodeAssignment } from './replication.ts';
 import { isRejected } from '../../sockets/is-rejected.ts';
+
+export const TOO_FEW_DATABASES =
+  'Redis server has fewer than 16 databases, so it cannot migrate slots, be backed up or store a commit marker; set "databases 17"';
 
 export interface ServerRun {
   readonly id: string;
@@ -44,9 +48,10 @@ export async function readContents(
   const withMarker = leaseMs !== null && (durability !== 'async' || (await mayHaveMarker(client)));
   // Not a transaction, since a server that is above `maxmemory` queues no commands.
   const markerCommands = [['SELECT', INTERNAL_DATABASE], READ_MARKER, ['SELECT', '0']];
-  const [[selected, entries, back], size, replication, persistence] = await Promise.all([
+  const [[selected, entries, back], size, keyspace, replication, persistence] = await Promise.all([
     Promise.all(withMarker ? markerCommands.map((command) => client.request(command)) : []),
     client.request(['DBSIZE']),
+    client.request(['INFO', 'keyspace']),
     client.request(['INFO', 'replication']),
     client.request(['INFO', 'persistence']),
   ]);
@@ -58,12 +63,17 @@ export async function readContents(
   const isWaived =
     durability === 'async' && [selected, entries].some((reply) => reply && isRejected(reply));
   const isMarkerKnown = !withMarker || !hasAof || supportsMarker || lacksDatabase || isWaived;
-  const isComplete = [back, replication, persistence].every(
+  const isComplete = [back, keyspace, replication, persistence].every(
     (reply) => reply === undefined || reply.ok || isRejected(reply),
   );
+  // Only DBSIZE fails while the server is loading, and only INFO covers the other databases.
+  const databases = parseInfo(keyspace.ok ? (getReplyText(keyspace.value) ?? '') : '');
+  const otherKeys = sumKeyCounts(databases) - (parseKeyCounts(databases).get(0) ?? 0);
   return {
+    ...(lacksDatabase && { lacksDatabase }),
     isLoading: !size.ok && size.message.startsWith('LOADING'),
-    keyCount: isComplete && isMarkerKnown && size.ok ? Number(getReplyText(size.value)) : null,
+    keyCount:
+      isComplete && isMarkerKnown && size.ok ? Number(getReplyText(size.value)) + otherKeys : null,
     history: replication.ok ? parseHistory(replication.value) : null,
     hasAof,
     supportsMarker,
