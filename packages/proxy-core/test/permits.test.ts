@@ -33,6 +33,20 @@ const ROUTES: Readonly<Record<string, Route>> = {
   publish: { commands: ['SPUBLISH $ hello'], reply: '0' },
   UMFORWARD: { commands: ['UMFORWARD 0 INCR $'], reply: '1' },
   'fan-out': { commands: ['FUNCTION FLUSH'], reply: 'OK', demoted: DOWN },
+  database: {
+    before: 'SELECT 1',
+    commands: ['INCR $'],
+    reply: '1',
+    isStandalone: true,
+    demoted: /^1$/,
+  },
+  mirror: {
+    before: 'SELECT 2',
+    commands: ["EVAL return(redis.call('INCR',KEYS[1])) 1 $"],
+    reply: '1',
+    isStandalone: true,
+    demoted: /^1$/,
+  },
   standalone: { commands: ['MSET $ 1 $2 2'], reply: 'OK', isStandalone: true, demoted: /^OK$/ },
 };
 

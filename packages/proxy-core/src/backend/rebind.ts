@@ -5,8 +5,13 @@ import { type Binding, buildBindCommand, type Mirror } from '../protocol/binding
 import { decodeValue } from '../protocol/decode-value.ts';
 import type { BackendConnection } from './backend-connection.ts';
 import type { BackendCredentials } from './backend-handshake.ts';
-import { checkBind, checkSelect, createMirror, getServerDatabase } from './bind-steps.ts';
-import type { Steps } from './bind-steps.ts';
+import {
+  checkBind,
+  checkSelect,
+  createMirror,
+  getServerDatabase,
+  type Steps,
+} from './bind-steps.ts';
 import { logIn } from './log-in.ts';
 import { sendOnce } from './reply-text.ts';
 
@@ -29,8 +34,8 @@ export function rebind(
     confirm(connection, (done) =>
       sendOnce(connection, args, (text) => done(explain(toError(text)))),
     );
-  const logInAs = (login: BackendCredentials, onError?: () => void): void =>
-    confirm(connection, (done) => logIn(connection, login, (text) => done(toError(text))), onError);
+  const logInAs = (login: BackendCredentials, onDone?: Done): void =>
+    confirm(connection, (done) => logIn(connection, login, (text) => done(toError(text))), onDone);
   if (options.kind.speaksUmctl) return send(buildBindCommand(to), checkBind);
   const { mirror } = to;
   const database = getServerDatabase(options, to.database);
@@ -43,7 +48,10 @@ export function rebind(
   if (!control.createdMirrors.has(mirror))
     confirm(connection, (done) => create(control, mirror, database, done));
   const login = { username: mirror.name, password: mirror.password };
-  logInAs(login, () => control.createdMirrors.delete(mirror));
+  logInAs(login, (error) => {
+    mirror.isConfirmed = error === null;
+    if (error !== null) control.createdMirrors.delete(mirror);
+  });
 }
 
 /**
@@ -53,11 +61,11 @@ export function rebind(
 function confirm(
   connection: BackendConnection,
   start: (done: Done) => boolean,
-  onError?: () => void,
+  onDone?: Done,
 ): void {
   const done: Done = (error) => {
+    onDone?.(error);
     if (error === null) return release();
-    onError?.();
     // The connection may be in the middle of delivering replies.
     queueMicrotask(() => {
       if (connection.state === 'closed') return;

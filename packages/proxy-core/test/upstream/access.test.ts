@@ -51,6 +51,30 @@ test('renews the login of open connections on all threads, without a temporary d
   expect(proxy.stats().pubsub.linksLostTotal).toBe(0);
 });
 
+test('does not renew the login of a connection that is logged in as a mirror', async () => {
+  const redis = await useRedis();
+  const direct = await useClient(redis);
+  for (const user of ['old', 'new'])
+    await direct('ACL', 'SETUSER', user, 'on', `>${user}`, '~*', '&*', '+@all');
+  let user = 'old';
+  const proxy = await useProxy({
+    upstream: `redis://${redis.address}`,
+    upstreamCredentials: () => ({ username: user, password: user, expiresAt: 0 }),
+    upstreamScriptUsers: true,
+    authenticate: () => ({ rules: '~app +@all' }),
+  });
+  const clients = [await useClient(proxy), await useClient(proxy)];
+  const steal = ['EVAL', "return redis.call('get', 'other')", '1', 'app'];
+  for (const send of clients) await send('AUTH', 'any');
+  await clients[0]!('GET', 'app');
+  await clients[1]!('WATCH', 'app');
+  for (const send of clients) await send(...steal);
+
+  user = 'new';
+  await expect.poll(() => direct('CLIENT', 'LIST'), PATIENT).toMatch(/cmd=hello user=new/);
+  for (const send of clients) expect(await send(...steal)).toMatch(/can't access|no permissions/i);
+});
+
 test('lists the missing permissions without running a command', async () => {
   const shards = await Promise.all([useRedis(), useRedis()]);
   const [first, second] = await Promise.all([useClient(shards[0]), useClient(shards[1])]);
