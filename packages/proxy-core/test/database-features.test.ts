@@ -1,4 +1,4 @@
-// Notifications, tracking and scripts in emulated databases. Each scenario must give the same result as on Redis.
+// Notifications, tracking and scripts in databases other than 0. Each scenario must give the same result as on Redis.
 import { RawClient, startRedis } from '@undermoon/testkit';
 import type { RespValue } from '@undermoon/resp';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
@@ -50,7 +50,6 @@ describe.each([0, 1])('through proxy %i', (index) => {
     'SUBSCRIBE __keyevent@1__:set',
     'SUBSCRIBE __keyevent@0__:set',
     'SUBSCRIBE __keyspace@1__:{1}a',
-    'SUBSCRIBE __keyspace@0__:undermoon:db:{1}:{1}a',
     'PSUBSCRIBE __keyspace@5__:{1}*',
     'PSUBSCRIBE __keyspace@*__:{1}a',
     'PSUBSCRIBE __keyevent@1__:*',
@@ -99,20 +98,29 @@ describe.each([0, 1])('through proxy %i', (index) => {
     expect(actual).toEqual(expected);
   });
 
-  test.each([
-    ['ON', '[invalidate [a]]'],
-    ['ON NOLOOP', '[invalidate null]'],
-  ])('invalidates the keys that FLUSHDB deletes after CLIENT TRACKING %s', async (mode, push) => {
-    await using client = await pair.connect(index);
-    await run(client, `HELLO 3, SELECT 1, SET a 1, CLIENT TRACKING ${mode}, GET a`);
-    await client.send('FLUSHDB\r\n');
-    expect((await client.replies(2)).map(format)).toContain(push);
-  });
+  test.each(['ON', 'ON NOLOOP'])(
+    'invalidates all keys on FLUSHDB after CLIENT TRACKING %s',
+    async (mode) => {
+      await using client = await pair.connect(index);
+      await run(client, `HELLO 3, SELECT 1, SET a 1, CLIENT TRACKING ${mode}, GET a`);
+      await client.send('FLUSHDB\r\n');
+      expect((await client.replies(2)).map(format)).toContain('[invalidate null]');
+    },
+  );
 
-  test('rejects FLUSHDB in a transaction if NOLOOP would hide it', async () => {
+  test('reports database 15 under its own number, and not the bookkeeping database', async () => {
     await using client = await pair.connect(index);
-    await run(client, 'HELLO 3, SELECT 1, CLIENT TRACKING ON NOLOOP, MULTI');
-    expect(await run(client, 'FLUSHDB')).toEqual([expect.stringContaining('outside MULTI')]);
+    await using writer = await pair.connect(index);
+    await run(client, 'SUBSCRIBE __keyspace@15__:a, PSUBSCRIBE __keyevent@*__:set');
+    for (const { address } of pair.redis) {
+      await using server = await RawClient.connect(address);
+      await run(server, 'SELECT 15, APPEND a 1, SET b 1');
+    }
+    await run(writer, 'SELECT 15, SET a 1');
+    expect((await client.replies(2)).map(format)).toEqual([
+      '[message __keyspace@15__:a set]',
+      '[pmessage __keyevent@*__:set __keyevent@15__:set a]',
+    ]);
   });
 
   test('limits commands in a transaction to the database', async () => {

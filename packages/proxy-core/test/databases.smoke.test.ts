@@ -1,11 +1,8 @@
-// Multiple databases on the standalone port, implemented as namespaces in database 0 of the servers. Replies must
-// match those of a Redis server with the same database selected.
+// Multiple databases on the standalone port. Replies must match those of a Redis server with the same database selected.
 import { RawClient, type RedisServer, startRedis, toRedis7Wording } from '@undermoon/testkit';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { TextClient, Shards, TWO_EACH } from './shards.ts';
 
-const SPREAD = 1;
-const SINGLE_SLOT = 2;
 const OPTIONS = { databases: 4 };
 
 type Line = string | readonly string[];
@@ -59,6 +56,45 @@ const PIPELINES: readonly (readonly Line[])[] = [
     ['MULTI', 'FLUSHDB x', 'DBSIZE', 'FLUSHDB ASYNC', 'DBSIZE', 'SET f 1', 'EXEC', 'KEYS *'],
     ['SELECT 1', 'DBSIZE', 'SELECT 2', 'DBSIZE'],
   ].flat(),
+  [
+    'SET a 1',
+    'COPY a b DB x',
+    'COPY a b DB 0 x',
+    'COPY a b DB 1 DB 2',
+    'COPY a c DB 2 DB 1',
+    'KEYS *',
+  ],
+  [
+    'SET a 1',
+    ['COPY', 'a', 'b', 'DB\0', '3'],
+    'MULTI',
+    'COPY a c DB 99',
+    'EXEC',
+    'SELECT 3',
+    'KEYS *',
+  ],
+  [
+    'RPUSH l 2 1',
+    'MSET w1 9 w2 3',
+    'MULTI',
+    'SORT l BY w* GET w*',
+    'SCAN 0 MATCH l COUNT 99',
+    'EXEC',
+  ],
+  [
+    [
+      'SET a 1',
+      'COPY a a DB 0',
+      'COPY a a DB 3',
+      'MULTI',
+      'ECHO 1',
+      'FLUSHALL x',
+      'FLUSHALL',
+      'SET b 1',
+    ],
+    ['ECHO 2', 'DBSIZE', 'EXEC', 'SELECT 0', 'DBSIZE', 'SELECT 3', 'DBSIZE'],
+  ].flat(),
+  ['SET a 1', 'SELECT 0', 'MULTI', 'SET a 1', 'FLUSHALL', 'EXEC', 'DBSIZE', 'SELECT 1', 'DBSIZE'],
   ['SET a 1', 'FLUSHALL', 'GET a', 'SET {a}b 1', 'KEYS *'],
   [
     script('return KEYS[1]', '1', 'a'),
@@ -122,8 +158,8 @@ const PIPELINES: readonly (readonly Line[])[] = [
 ];
 
 describe.each([
-  { threads: 1, place: 'spread over the servers', database: SPREAD, proxy: 0, protocol: 2 },
-  { threads: 2, place: 'in one slot', database: SINGLE_SLOT, proxy: 1, protocol: 3 },
+  { threads: 1, place: 'on another proxy', database: 1, proxy: 0, protocol: 2 },
+  { threads: 2, place: 'on the same proxy', database: 2, proxy: 0, protocol: 3 },
 ])('$threads event loops, database $place', ({ threads, database, proxy, protocol }) => {
   let shards: Shards;
   let redis: RedisServer;
@@ -184,22 +220,6 @@ describe.each([
       'OK',
       '2',
     ]);
-  });
-
-  test('can return every key from RANDOMKEY', async () => {
-    const client = await connect();
-    await client.query('MSET a 1 b 1 c 1 d 1');
-    const found = await client.query(...Array.from({ length: 40 }, () => 'RANDOMKEY'));
-    expect(new Set(found).size).toBe(4);
-  });
-
-  test('keeps the temporary keys of other databases on FLUSHDB', async () => {
-    const client = await connect();
-    await using server = await RawClient.connect(shards.redis[0]?.address ?? '');
-    const direct = new TextClient(server);
-    await direct.query('SET undermoon:moving:1:{b} 1');
-    await client.query('SELECT 0', 'MSET a 1 b 1', 'FLUSHDB');
-    expect(await direct.query('KEYS *')).toEqual(['[undermoon:moving:1:{b}]']);
   });
 
   test('isolates databases and copies keys between them with COPY', async () => {
@@ -267,18 +287,17 @@ describe.each([
     const refused = await client.query(
       'MOVE a 1',
       'SWAPDB 0 1',
-      script("return redis.call('COPY','a','a','DB',0)", '0'),
       'MULTI',
+      'COPY a a DB 0',
       'SELECT 0',
       'DISCARD',
     );
     const errors = refused.filter((reply) => reply !== 'OK');
-    // The server appends the SHA-1 of the rewritten script.
-    expect(errors.map((error) => error.replace(/ script: .*/, ''))).toMatchInlineSnapshot(`
+    expect(errors).toMatchInlineSnapshot(`
       [
         "ERR 'move' is not available through this proxy: a cluster has one database; on the standalone port use COPY with DB, then DEL",
         "ERR 'swapdb' is not available through this proxy: a cluster has one database; on the standalone port use COPY with DB, then DEL",
-        "ERR 'COPY' with DB in a script is available in database 0 only",
+        "ERR 'COPY to another database in MULTI' is not available through this proxy: that database may be on another server; send it outside MULTI",
         "ERR 'SELECT in MULTI' is not available through this proxy: the following commands would still run in the current database; send it before MULTI or after EXEC",
       ]
     `);

@@ -1,14 +1,14 @@
 // The databases of a standalone port with default settings: 0 is sharded, and 1 to 15 are in one slot each.
-import { RawClient } from '@undermoon/testkit';
+import { RawClient, startRedis } from '@undermoon/testkit';
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from 'vitest';
-import { TextClient } from './shards.ts';
+import { Shards, TextClient } from './shards.ts';
 import { replyToString, type StandalonePair, startStandalonePair } from './standalone-fixture.ts';
 
 let pair: StandalonePair;
 let client: RawClient;
 
 beforeAll(async () => {
-  pair = await startStandalonePair({}, ['--enable-debug-command', 'yes']);
+  pair = await startStandalonePair();
   client = await pair.connect();
 });
 
@@ -47,34 +47,53 @@ test.each([
 test('lists the databases of clients in INFO keyspace, and no internal keys', async () => {
   for (const { address } of pair.redis) {
     await using server = await RawClient.connect(address);
-    await server.command('SET', 'undermoon:moving:1', 'x');
-    await server.command('SELECT', '1');
+    await server.command('SELECT', '15');
     await server.command('SET', 'undermoon:commit', 'x');
   }
   expect(await listDatabases(client)).toEqual([]);
-  for (const database of ['10', '2', '3', '0']) {
+  for (const database of ['15', '2', '3', '0']) {
     await send('SELECT', database);
     await send('MSET', 'a', '1', 'b', '1', ...(database === '0' ? ['c', '1'] : []));
   }
   await using other = await pair.connect(1);
-  const expected = ['db0:keys=3', 'db2:keys=2', 'db3:keys=2', 'db10:keys=2'];
+  const expected = ['db0:keys=3', 'db2:keys=2', 'db3:keys=2', 'db15:keys=2'];
   expect(await listDatabases(client)).toEqual(expected);
   expect(await listDatabases(other)).toEqual(expected);
 });
 
-/** Adds keys on every server, whatever their slots. */
-async function populate(count: number, prefix: string): Promise<void> {
-  for (const { address } of pair.redis) {
-    await using server = await RawClient.connect(address);
-    await server.command('DEBUG', 'POPULATE', `${count}`, prefix);
-  }
-}
+test('stores database 15 beyond the bookkeeping database, which no command reaches', async () => {
+  const runOnServers = async (...commands: readonly string[]): Promise<string[]> => {
+    const replies: string[] = [];
+    for (const { address } of pair.redis) {
+      await using server = await RawClient.connect(address);
+      replies.push(...(await new TextClient(server).query(...commands)).slice(1));
+    }
+    return replies.toSorted();
+  };
+  await runOnServers('SELECT 15', 'SET record 1');
+  const text = new TextClient(client);
+  await text.query('SET a 1', 'COPY a b DB 15', 'SELECT 15', 'COPY b c DB 15');
+  expect(await text.query('GET record', 'DBSIZE')).toEqual(['(nil)', '2']);
+  expect(await runOnServers('SELECT 16', 'EXISTS b c')).toEqual(['0', '2']);
+  await text.query('FLUSHDB', 'FLUSHALL', 'SELECT 0', 'FLUSHALL', 'MULTI', 'FLUSHALL', 'EXEC');
+  expect(await runOnServers('SELECT 15', 'EXISTS record b c')).toEqual(['1', '1']);
+});
 
-async function countSearches(): Promise<number> {
-  const stats = await send('INFO', 'commandstats');
-  const calls = [...stats.matchAll(/cmdstat_(?:scan|keys):calls=(\d+)/g)];
-  return calls.reduce((sum, [, count]) => sum + Number(count), 0);
-}
+test('names the setting of a server that lacks the database', async () => {
+  const redis = await startRedis({ args: ['--databases', '16'] });
+  const shards = await Shards.startProxies([redis], {});
+  onTestFinished(() => shards.stop());
+  await shards.sendMetadata([['0-16383', 0, 0]]);
+  for (const index of [0, 1]) {
+    const one = await shards.connect(index);
+    expect(await one.query('SELECT 14', 'SELECT 15', 'CLIENT INFO', 'FLUSHALL')).toEqual([
+      'OK',
+      expect.stringMatching(/^ERR (?=.*DB index is out of range).*\bdatabases\b/),
+      expect.stringContaining(' db=14 '),
+      'OK',
+    ]);
+  }
+});
 
 async function fillOtherDatabases(): Promise<void> {
   for (let database = 1; database < 16; database++) {
@@ -84,33 +103,18 @@ async function fillOtherDatabases(): Promise<void> {
   await send('SELECT', '0');
 }
 
-test('counts a large database 0 exactly, and searches it only after the others have changed', async () => {
-  await populate(3000, 'key');
-  for (const change of [fillOtherDatabases, () => populate(2000, 'undermoon:db:{1}')]) {
-    await change();
-    expect(await send('DBSIZE')).toBe('6000');
-    await expect
-      .poll(async () => {
-        const before = await countSearches();
-        expect(await send('DBSIZE')).toBe('6000');
-        const replies = await new TextClient(client).query('MULTI', 'DBSIZE', 'EXEC');
-        expect(replies).toContain('[6000]');
-        return (await countSearches()) - before;
-      })
-      .toBe(0);
+test('flushes the databases of one node with FLUSHALL on the cluster port', async () => {
+  await fillOtherDatabases();
+  const counts: number[] = [];
+  for (const { address } of pair.proxies) {
+    await using node = await RawClient.connect(address);
+    const own = await listDatabases(node);
+    const before = await listDatabases(client);
+    await node.command('FLUSHALL');
+    expect(await listDatabases(client)).toEqual(before.filter((line) => !own.includes(line)));
+    counts.push(own.length);
   }
-});
-
-test('counts a large database 0 exactly while another one changes', async () => {
-  await populate(3000, 'key');
-  await using writer = await pair.connect();
-  await writer.command('SELECT', '1');
-  for (let i = 0; i < 5; i++) {
-    await writer.command('SET', `job:${i}`, '1');
-    expect(await send('DBSIZE')).toBe('6000');
-    await writer.command('SET', `lock:${i}`, '1');
-    expect(await new TextClient(client).query('MULTI', 'DBSIZE', 'EXEC')).toContain('[6000]');
-  }
+  expect(counts).toEqual([7, 8]);
 });
 
 test.each([
@@ -135,54 +139,6 @@ test.each([
     const others = (await listDatabases(client)).filter((line) => !line.startsWith('db0:'));
     expect(others).toEqual(before);
   }
-});
-
-test('flushes a large database 0 in steps, and finds its only key among many others', async () => {
-  await send('SELECT', '1');
-  await send('MSET', ...Array.from({ length: 22_000 }, (_, i) => `${i}`));
-  await send('SELECT', '0');
-  await send('MSET', 'a', '1', 'b', '1');
-  expect(await send('FLUSHDB')).toBe('OK');
-  await send('SET', '{1}', '1');
-  expect(await send('RANDOMKEY')).toBe('{1}');
-  expect(await new TextClient(client).query('DBSIZE', 'SELECT 1', 'DBSIZE')).toEqual([
-    '1',
-    'OK',
-    '11000',
-  ]);
-});
-
-test('rejects FLUSHDB with an unknown option in a script', async () => {
-  await fillOtherDatabases();
-  await send('MSET', 'a', '1', 'b', '1');
-  await using node = await RawClient.connect(pair.proxies[0]?.address ?? '');
-  const reply = await node.command('EVAL', "return redis.call('flushdb','no')", '0');
-  expect(replyToString(reply)).toMatch('syntax error');
-  expect(await send('DBSIZE')).toBe('2');
-});
-
-test('frees a large database 0 in the background', async () => {
-  await using server = await RawClient.connect(pair.redis[0]?.address ?? '');
-  await server.command('DEBUG', 'POPULATE', '100001');
-  await server.command('CONFIG', 'RESETSTAT');
-  expect(await send('FLUSHDB')).toBe('OK');
-  const getInfo = async (): Promise<string> => replyToString(await server.command('INFO'));
-  await expect.poll(getInfo, { timeout: 20_000 }).toMatch(/lazyfreed_objects:\d{6}/);
-});
-
-test('scans if the servers do not allow scripts', async () => {
-  const setRule = async (rule: string): Promise<void> => {
-    for (const { address } of pair.redis) {
-      await using server = await RawClient.connect(address);
-      await server.command('ACL', 'SETUSER', 'default', rule);
-    }
-  };
-  await fillOtherDatabases();
-  await setRule('-@scripting');
-  onTestFinished(() => setRule('+@all'));
-  const commands = ['SET a 1', 'DBSIZE', 'RANDOMKEY', 'FLUSHDB', 'DBSIZE', 'SELECT 1', 'DBSIZE'];
-  const replies = await new TextClient(client).query(...commands);
-  expect(replies).toEqual(['OK', '1', 'a', 'OK', '0', 'OK', '1']);
 });
 
 test('hides the other databases from scripts and from the cluster port', async () => {

@@ -231,7 +231,7 @@ describe('a server with renamed commands', () => {
     await expect.poll(() => query('my.get k', other)).toBe('null');
   });
 
-  test('rejects a command whose keys cannot be prefixed, for a tenant and in another database', async () => {
+  test('rejects a command whose keys cannot be prefixed for a tenant, and runs it in another database', async () => {
     await using fresh = await startProxy({
       standaloneAddress: '127.0.0.1:0',
       controlPassword: 'control-secret',
@@ -245,7 +245,8 @@ describe('a server with renamed commands', () => {
     await setCluster(open, [[servers[0]!.address, '0-16383']], { roles: false });
     await using selecting = await RawClient.connect(open.standaloneAddress!);
     expect(await query('SELECT 1', selecting)).toBe('OK');
-    expect(await query('my.xread STREAMS s 0', selecting)).toMatch(/only in database 0$/);
+    await query('XADD only-here 1-1 f v', selecting);
+    expect(await query('my.xread STREAMS only-here 0', selecting)).toContain('1-1');
   });
 
   test('discovers at most discoveredCommandsMax commands, and none if it is 0', async () => {

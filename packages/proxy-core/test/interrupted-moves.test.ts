@@ -307,10 +307,10 @@ describe.concurrent('an interrupted move', { timeout: 120_000 }, () => {
     const logIn = async (proxy: ProxyServer) => {
       const client = await bed.connect({ address: proxy.standaloneAddress });
       const login = encodeLogin({
-        rules: '~* +@list +@string +@keyspace +select',
+        rules: '~* +@list +@string +@keyspace',
         keyPrefix: 'acme:',
       });
-      expect(await client.query(login, 'SELECT 2')).toEqual(['OK', 'OK']);
+      expect(await client.query(login)).toEqual(['OK']);
       return client;
     };
     const [client, observer] = [await logIn(mover), await logIn(owner)];

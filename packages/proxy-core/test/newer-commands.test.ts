@@ -118,8 +118,9 @@ describe.each([
     afterEach(() => shards.flush());
     afterAll(() => Promise.all([shards.stop(), redis.stop()]));
 
-    async function listStoredKeys(): Promise<string[]> {
+    async function listStoredKeys(database: number): Promise<string[]> {
       const servers = await Promise.all(shards.redis.map(({ address }) => connect(address)));
+      await Promise.all(servers.map((server) => send(server, 'SELECT', `${database}`)));
       const lists = await Promise.all(servers.map((server) => send(server, 'KEYS', '*')));
       return lists.join('').match(/[^[\] ]+/g) ?? [];
     }
@@ -130,14 +131,14 @@ describe.each([
         name: 'in database 3',
         grant: { rules: '~* &* +@all' },
         database: 3,
-        prefix: 'undermoon:db:3:',
+        prefix: '',
       },
       { name: 'for a restricted user', grant: { rules: '~key:* +@all' }, database: 0, prefix: '' },
       {
         name: 'for a tenant',
         grant: { keyPrefix: 'a:' },
         database: 3,
-        prefix: 'undermoon:db:3:a:',
+        prefix: 'a:',
       },
     ])('newer commands reply like the server $name', async ({ grant, database, prefix }) => {
       forms ??= await listNewerForms(redis.address);
@@ -167,7 +168,7 @@ describe.each([
         actual.push(format(replies[1] ?? []));
       }
       expect(actual).toEqual(expected);
-      const stored = await listStoredKeys();
+      const stored = await listStoredKeys(database);
       expect(stored.length).toBeGreaterThan(0);
       expect(stored.filter((key) => !key.startsWith(`${prefix}key:`))).toEqual([]);
     });

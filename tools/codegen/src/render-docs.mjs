@@ -67,7 +67,7 @@ While no server can reply to the first query, for example because a script block
 - Discovered commands are routed like any other, including \`MOVED\`, \`CROSSSLOT\` and \`MULTI\`. Blocking commands get a dedicated
   connection.
 - The data commands of Redis 8.8 and Valkey 9.1, such as \`HEXPIRE\`, \`DELEX\` and \`VADD\`, work in every database and for
-  tenants, also in scripts. The commands of modules other than vector sets work only in database 0, and not for tenants. A module
+  tenants, also in scripts. The commands of modules other than vector sets do not work for tenants. A module
   can treat any argument as a key, so none of their arguments can start with \`undermoon:\`.
 - Across slots, \`MSETEX\` is split like \`MSET\`. With \`NX\` or \`XX\` it is emulated like \`MSETNX\`: on the standalone port,
   outside transactions, without compression, and not atomically.

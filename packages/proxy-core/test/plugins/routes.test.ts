@@ -183,7 +183,7 @@ describe.each(['sync', 'async', 'wrapping'] as const)('a %s hook', (mode) => {
     expect(seen).toEqual(lines);
   });
 
-  test('sees keys without the prefix of the database', async () => {
+  test('sees the commands of another database', async () => {
     const { proxy, seen, connect } = await start({ databases: 2 }, {}, servers.slice(0, 1));
     const lines = ['select 1', 'set secret secret', 'del secret', 'get secret', 'randomkey'];
     const replies = await run(await connect(proxy.standaloneAddress), ...lines);

@@ -440,14 +440,25 @@ describe('single commands', () => {
   });
 
   test('wrapped commands cannot leave the selected database', async () => {
-    const wrapped = ['UMFORWARD 1 GET k', 'UMCTL TRANSACTION x'];
+    const wrapped = [
+      'UMFORWARD 1 GET k',
+      'UMCTL TRANSACTION *1\r\n$6\r\nDBSIZE\r\n',
+      'UMCTL TRANSACTION *2\r\n$6\r\nSELECT\r\n$1\r\n0\r\n',
+    ];
     // Without passwords, every client may send them.
     const open = await startFixture([ALL_SLOTS], { standaloneAddress: '127.0.0.1:0' });
-    const replies = await converse(open.proxy.standaloneAddress!, 'SELECT 1', ...wrapped);
-    await open.stop();
-    expect(replies.slice(1)).toEqual(
-      wrapped.map((): unknown => expect.stringMatching(/database 0 only/)),
+    const replies = await converse(
+      open.proxy.standaloneAddress!,
+      'SELECT 1',
+      'SET k 1',
+      ...wrapped,
     );
+    await open.stop();
+    expect(replies.slice(2)).toEqual([
+      expect.stringMatching(/database 0 only/),
+      '[1]',
+      expect.stringMatching(/^EXECABORT/),
+    ]);
   });
 
   test('patterns and options with a zero byte do not reach other databases', async () => {

@@ -72,8 +72,11 @@ describe.each([
     return Promise.all(servers.map((server) => send(server, ...args)));
   }
 
-  async function listStoredKeys(): Promise<string[]> {
-    return ((await sendToServers('KEYS', '*')).join('').match(/[^[\] ]+/g) ?? []).toSorted();
+  async function listStoredKeys(database = 0): Promise<string[]> {
+    const script = "redis.call('SELECT', ARGV[1]) return redis.call('KEYS', '*')";
+    return (
+      (await sendToServers('EVAL', script, '0', `${database}`)).join('').match(/[^[\] ]+/g) ?? []
+    ).toSorted();
   }
 
   beforeAll(async () => {
@@ -100,7 +103,8 @@ describe.each([
     );
     expect((await pipeline(a, 'MULTI', 'FLUSHALL', 'EXEC')).at(-1)).toMatch(/^EXECABORT/);
     expect(await send(a, 'FLUSHALL')).toBe('OK');
-    expect(await listStoredKeys()).toEqual(['b:k', 'b:other', 'undermoon:db:1:b:k']);
+    expect(await listStoredKeys()).toEqual(['b:k', 'b:other']);
+    expect(await listStoredKeys(1)).toEqual(['b:k']);
   });
 
   test('sees its own key names in patterns, replies and errors', async () => {

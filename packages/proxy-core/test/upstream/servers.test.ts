@@ -123,6 +123,32 @@ test("uses the URL's login and database, with a user that lacks admin commands",
   expect(await send('WAIT', '0', '0')).toMatch(/^-NOPERM WAIT requires/);
 });
 
+test('passes databases through, with their data and their numbers', async () => {
+  const redis = await useRedis({ args: ['--notify-keyspace-events', 'K$', '--databases', '18'] });
+  const upstream = `redis://${redis.address}`;
+  const [direct, proxy] = await Promise.all([
+    useClient(redis),
+    useProxy({ upstream, databases: 17 }),
+  ]);
+  const [send, subscriber] = await Promise.all([useClient(proxy), useClient(proxy)]);
+  await subscriber('PSUBSCRIBE', '__keyspace@*__:a');
+  for (const database of ['17', '1', '15', '16']) {
+    await direct('SELECT', database);
+    await direct('SET', 'a', database);
+  }
+  for (const database of ['1', '15', '16']) {
+    expect(await send('SELECT', database)).toBe('OK');
+    expect([await send('GET', 'a'), await send('KEYS', '*')]).toEqual([database, ['a']]);
+    expect(await subscriber.next()).toContain(`__keyspace@${database}__:a`);
+  }
+  expect(await send('SELECT', '17')).toBe('-ERR DB index is out of range');
+  expect(await send('FLUSHALL')).toBe('OK');
+  expect(String(await direct('INFO', 'keyspace')).match(/^db\d+/gm)).toEqual(['db17']);
+  await expect(useProxy({ upstream: `${upstream}/1`, databases: 2 })).rejects.toThrow(
+    /^databases: .*URL/,
+  );
+});
+
 test('kills a script in a database other than 0', async () => {
   const redis = await useRedis({ args: ['--busy-reply-threshold', '1'] });
   const proxy = await useProxy({ upstream: `redis://${redis.address}/3` });

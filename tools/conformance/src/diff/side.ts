@@ -24,7 +24,7 @@ export class Side {
   readonly #stores: readonly RawClient[];
   /** The commands that log a new connection in and select its database. */
   readonly #setup: readonly (readonly string[])[];
-  /** What the servers put in front of the keys of that user and database. */
+  /** What the servers put in front of the keys of that user. */
   readonly #keyPrefix: string;
   #connections: ReplyConnection[] = [];
 
@@ -39,9 +39,7 @@ export class Side {
     // expiry depends on timing.
     await Promise.all(stores.map((store) => sendCommand(store, 'DEBUG', 'SET-ACTIVE-EXPIRE', '0')));
     const isProxy = !redisAddresses.includes(address);
-    const isEmulated = database > 0 && isProxy;
-    if (!isEmulated)
-      await Promise.all(stores.map((store) => sendCommand(store, 'SELECT', `${database}`)));
+    await Promise.all(stores.map((store) => sendCommand(store, 'SELECT', `${database}`)));
     const isTenant = user === 'tenant' && isProxy;
     if (user !== 'default' && !isTenant) {
       await using client = await RawClient.connect(address);
@@ -51,8 +49,7 @@ export class Side {
       ...(user === 'default' ? [] : [LOGIN]),
       ...(database === 0 ? [] : [['SELECT', `${database}`]]),
     ];
-    const databasePrefix = isEmulated ? `undermoon:db:{${database}}:` : '';
-    return new Side(address, stores, setup, databasePrefix + (isTenant ? TENANT_PREFIX : ''));
+    return new Side(address, stores, setup, isTenant ? TENANT_PREFIX : '');
   }
 
   private constructor(
@@ -118,7 +115,7 @@ export class Side {
     return new Map(maps.flatMap((map) => [...map]));
   }
 
-  /** Scans all keys through the client port, in small pages. Throws if the DBSIZE of a tenant or an emulated database disagrees. */
+  /** Scans all keys through the client port, in small pages. Throws if the DBSIZE of a tenant disagrees. */
   async scanned(): Promise<string[]> {
     await using client = await RawClient.connect(this.address);
     for (const args of this.#setup) await sendCommand(client, ...args);

@@ -16,7 +16,7 @@ import { runUnit } from './run-unit.ts';
 import { SKIPPED_AT_STANDALONE_PORT, SKIPPED_TAGS, SKIPPED_TESTS } from './skipped-tests.ts';
 import { countShared, findMissing, type UnitReport } from './unit-report.ts';
 
-const USAGE = `usage: pnpm conformance redis-suite [--port cluster|standalone|database1|databases|upstream] [--unit unit/type/list …] [--test NAME …] [--unit-seconds N] [--jobs N] [--failures-max N] [--source DIR] ${SHAPE_USAGE} [--json]`;
+const USAGE = `usage: pnpm conformance redis-suite [--port cluster|standalone|database1|upstream] [--unit unit/type/list …] [--test NAME …] [--unit-seconds N] [--jobs N] [--failures-max N] [--source DIR] ${SHAPE_USAGE} [--json]`;
 
 /** Every test finishes sooner than this on Redis, even on a busy machine. */
 const REDIS_STALL_SECONDS = 300;
@@ -59,15 +59,6 @@ const PAIRS: Readonly<Record<string, Pair>> = {
     skipped: Object.keys({ ...SKIPPED_TESTS, ...SKIPPED_AT_STANDALONE_PORT }),
     startRedis: startPlainRedis,
     startPort: () => (shape ? startShapedCluster(shape, 'standalone') : startStandalonePort()),
-  },
-  databases: {
-    flags: FLAGS,
-    skipped: Object.keys({ ...SKIPPED_TESTS, ...SKIPPED_AT_STANDALONE_PORT }),
-    startRedis: startPlainRedis,
-    startPort: () =>
-      shape
-        ? startShapedCluster(shape, 'standalone', { databases: 16 })
-        : startStandalonePort({ databases: 16 }),
   },
   upstream: {
     flags: ['--singledb', ...FLAGS],
@@ -126,7 +117,7 @@ for (const port of ports) {
   if (pair === undefined)
     exitWithUsage(
       USAGE,
-      `--port: expected cluster, standalone, database1, databases or upstream, got ${port}`,
+      `--port: expected cluster, standalone, database1 or upstream, got ${port}`,
     );
   const result: PortResult = { port, redis: 0, passed: 0, missing: [] };
   const directory = port === 'database1' ? copyForDatabase1(suite) : suite;
