@@ -114,7 +114,7 @@ test('flushes the databases of one node with FLUSHALL on the cluster port', asyn
     expect(await listDatabases(client)).toEqual(before.filter((line) => !own.includes(line)));
     counts.push(own.length);
   }
-  expect(counts).toEqual([7, 8]);
+  expect(counts).toEqual([8, 7]);
 });
 
 test.each([

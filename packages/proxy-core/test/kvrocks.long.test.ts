@@ -138,3 +138,22 @@ describe.skipIf(kvrocks === null)('a Kvrocks replica', { timeout: 60_000 }, () =
     expect(await listDifferences(shard)).toEqual([]);
   });
 });
+
+test.skipIf(kvrocks === null)(
+  'rejects other databases, which Kvrocks would store in database 0',
+  async () => {
+    const { server } = await startSide([], ['kept']);
+    const proxy = createProxyServer({
+      ...RELAXED_TIMEOUTS,
+      address: '127.0.0.1:0',
+      upstream: `redis://${server}`,
+      databases: 2,
+    });
+    onTestFinished(() => proxy.destroy());
+    await proxy.listen();
+    await using client = await RawClient.connect(proxy.address);
+    expect(await query(client, 'SELECT 1')).toMatch(/Kvrocks has only database 0/);
+    expect(await query(client, 'COPY kept copy DB 1')).toMatch(/Kvrocks has only database 0/);
+    expect(await query(client, 'KEYS *')).toBe('[kept]');
+  },
+);

@@ -52,6 +52,25 @@ test.each([1, 2])('shows the commands of all clients on %i event loops', async (
   await fixture.stop();
 });
 
+test('shows the database numbers of clients', async () => {
+  const fixture = await startFixture([ALL_SLOTS], { standaloneAddress: '127.0.0.1:0' });
+  await using monitor = await fixture.connect();
+  await using client = await RawClient.connect(fixture.proxy.standaloneAddress ?? '');
+  await using server = await RawClient.connect(fixture.redis[0]?.address ?? '');
+  await monitor.command('MONITOR');
+  for (const [one, key] of [
+    [server, 'record'],
+    [client, 'own'],
+  ] as const) {
+    await one.command('SELECT', '15');
+    await one.command('EVAL', "return redis.call('get', KEYS[1])", '1', key);
+  }
+  await expect
+    .poll(() => monitor.receivedBytes.toString().match(/\[\d+ lua\].*"/g))
+    .toEqual(['[15 lua] "get" "own"']);
+  await fixture.stop();
+});
+
 test('shows commands called by scripts, also after a server restart', async () => {
   const fixture = await startFixture([ALL_SLOTS]);
   await using monitor = await fixture.connect();

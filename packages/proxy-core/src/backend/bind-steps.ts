@@ -1,7 +1,7 @@
 // The exchanges that give a connection its binding. They do no I/O, so the handshake and `rebind.ts` share them.
 import { hashPassword } from '@undermoon/acl';
 import { NEWER_KEY_COMMANDS } from '@undermoon/commands';
-import { omitEchoedArguments, type RespValue } from '@undermoon/resp';
+import { getReplyText, omitEchoedArguments, type RespValue } from '@undermoon/resp';
 import { toServerDatabase } from '@undermoon/slots';
 import { buildMirrorRules } from '../lua/mirror-rules.ts';
 import { type Binding, buildBindCommand, type Mirror } from '../protocol/binding.ts';
@@ -47,14 +47,25 @@ function* selectAndLogIn(target: BindTarget, binding: Binding): Steps {
   const { database, mirror } = binding;
   if (target.kind.speaksUmctl) return checkBind(findError(yield [buildBindCommand(binding)]));
   const serverDatabase = getServerDatabase(target, database);
-  const select = ['SELECT', String(serverDatabase)];
-  const error = database === 0 ? null : checkSelect(findError(yield [select]), serverDatabase);
+  const error = database === 0 ? null : yield* selectDatabase(serverDatabase);
   if (error !== null || mirror === null) return error;
   // AUTH keeps the database. It is sent alone, because Redis 8 may not reply to one that fails in a pipeline.
   return (
     (yield* createMirror(mirror, serverDatabase)) ??
     findError(yield [['AUTH', mirror.name, mirror.password]])
   );
+}
+
+function* selectDatabase(serverDatabase: number): Steps {
+  const replies = yield [
+    ['SELECT', String(serverDatabase)],
+    ['INFO', 'server'],
+  ];
+  // Kvrocks accepts SELECT, but stays in database 0.
+  const isKvrocks = /^kvrocks_version:/m.test((replies[1] && getReplyText(replies[1])) ?? '');
+  return isKvrocks
+    ? `${NOT_BOUND}: Kvrocks has only database 0`
+    : checkSelect(findError(replies), serverDatabase);
 }
 
 /**

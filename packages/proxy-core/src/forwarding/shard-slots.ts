@@ -1,12 +1,7 @@
-import {
-  COMMAND_ID,
-  findCommonSlot,
-  isDedicated,
-  SLOT_NONE,
-  SLOTS_DIFFER,
-} from '@undermoon/commands';
+import { COMMAND_ID, findCommonSlot, SLOT_NONE, SLOTS_DIFFER } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
 import { keySlot } from '@undermoon/slots';
+import { usesDatabase } from '../protocol/binding.ts';
 import { getSplitRule } from '../protocol/split-command.ts';
 import { REPLY_CROSS_SHARD_TRANSACTION } from '../protocol/replies.ts';
 import { SLOT_BLOCKED, SLOT_UNCOVERED } from '../routing/routing-table.ts';
@@ -52,9 +47,7 @@ export function findRoutingSlot(
 ): number {
   const { context, session } = client;
   const { keys, slots, table } = context;
-  // WAIT and WAITAOF concern the writes to all databases.
-  if (session.database !== 0)
-    return keys.count === 0 && isDedicated(id) ? SLOT_NONE : session.databaseSlot;
+  if (session.database !== 0) return usesDatabase(id) ? session.databaseSlot : SLOT_NONE;
   let slot = toRoutingSlot(context, findCommonSlot(bytes, scanner, keys));
   if (slot !== SLOTS_DIFFER || !isPeerProxy(client)) return slot;
   if (session.transaction !== null || getSplitRule(id) === null) return slot;

@@ -67,6 +67,12 @@ describe('a stable cluster', () => {
     );
   });
 
+  test('has only database 0', async () => {
+    const client = await fixture.connect(await fixture.startProxy({ databases: 16 }));
+    expect(String(await call(client, 'SELECT', 1))).toMatch(/out of range: .*only database 0/);
+    expect(await call(client, 'FLUSHALL')).toBe('OK');
+  });
+
   test('loads scripts and functions on all masters', async () => {
     const client = await fixture.connect();
     const digest = String(await call(client, 'SCRIPT', 'LOAD', INCR_SCRIPT));

@@ -144,9 +144,7 @@ test('passes databases through, with their data and their numbers', async () => 
   expect(await send('SELECT', '17')).toBe('-ERR DB index is out of range');
   expect(await send('FLUSHALL')).toBe('OK');
   expect(String(await direct('INFO', 'keyspace')).match(/^db\d+/gm)).toEqual(['db17']);
-  await expect(useProxy({ upstream: `${upstream}/1`, databases: 2 })).rejects.toThrow(
-    /^databases: .*URL/,
-  );
+  expect(() => useProxy({ upstream: `${upstream}/1`, databases: 2 })).toThrow(/^databases: .*URL/);
 });
 
 test('kills a script in a database other than 0', async () => {

@@ -1,15 +1,15 @@
 // Decides where the commands run that concern a whole database.
 import type { Buffer } from 'node:buffer';
 import { COMMAND_ID } from '@undermoon/commands';
+import { usesDatabase } from '../../protocol/binding.ts';
 import type { Client } from '../../request/context.ts';
 
-const { DBSIZE, FLUSHALL, FLUSHDB, KEYS, RANDOMKEY, SCAN } = COMMAND_ID;
-const FOR_DATABASE: ReadonlySet<number> = new Set([DBSIZE, FLUSHDB, KEYS, RANDOMKEY, SCAN]);
+const { DBSIZE, FLUSHALL, FLUSHDB, RANDOMKEY } = COMMAND_ID;
 const WITHOUT_PATTERN: ReadonlySet<number> = new Set([DBSIZE, FLUSHALL, FLUSHDB, RANDOMKEY]);
 
 /** Checks whether a command that would go to all servers in database 0 goes to the one that has the client's database. */
 export function isForDatabaseSlot({ session }: Client, id: number): boolean {
-  return session.database !== 0 && FOR_DATABASE.has(id);
+  return session.database !== 0 && usesDatabase(id);
 }
 
 /** Checks whether no server can limit a command to the client's tenant, so that the proxy has to scan. */

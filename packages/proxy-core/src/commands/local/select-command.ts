@@ -1,5 +1,6 @@
 import { Buffer } from 'node:buffer';
 import { getOrCreate } from '@undermoon/runtime';
+import { NOT_BOUND } from '../../protocol/failure-replies.ts';
 import { keepsDatabaseWhenMoved } from '../../protocol/maintenance-pushes.ts';
 import { errorReply, isError, REPLY_OK } from '../../protocol/replies.ts';
 import type { LocalClient, ProxyContext } from '../../request/context.ts';
@@ -10,8 +11,6 @@ const REPLY_MOVING = errorReply(
   'TRYAGAIN cannot switch databases while this connection moves to another proxy; reconnect and retry',
 );
 const EMPTY = Buffer.alloc(0);
-/** Part of the error of a connection whose server does not have the database. */
-const NO_SUCH_DATABASE = 'DB index is out of range';
 
 /** The databases that a server has accepted, for each event loop. */
 const CONFIRMED = new WeakMap<ProxyContext['loop'], Set<number>>();
@@ -32,7 +31,7 @@ function confirmAndSwitch(client: LocalClient, database: number): void {
   }
   const probe = sendByKey(client.context.createInternalClient(database), EMPTY, ['DBSIZE']);
   const onReply = (reply: Buffer): Buffer => {
-    if (reply.includes(NO_SUCH_DATABASE)) return reply;
+    if (reply.includes(NOT_BOUND)) return reply;
     // Any other failure may pass, and a client would continue in its former database.
     if (!isError(reply)) confirmed.add(database);
     return switchDatabase(client, database);
