@@ -95,7 +95,7 @@ export async function delayCommit(testbed: BackupTestbed, destination: string): 
 }
 
 function hasRecord(address: string, state: 'staged' | 'taken'): Promise<boolean> {
-  return withClient(`redis://${address}/1`, async (client) => {
+  return withClient(`redis://${address}/15`, async (client) => {
     const record = await client.get('undermoon:migrations');
     return record?.includes(state) === true;
   });
