@@ -30,6 +30,7 @@ const USAGE: ServerUsage = {
   hitsTotal: 0,
   missesTotal: 0,
   hasAof: true,
+  databases: 17,
   save: '',
   hasSaveError: false,
 };

@@ -343,11 +343,12 @@ function checkConfiguration({ servers }: Evidence): Outcome {
     const affected = servers.flatMap((server) => {
       const peer = byAddress.get(server.peer ?? '');
       const differs = peer !== undefined && server.role === 'replica';
-      return differs && read(server) !== read(peer) ? [{ ...server, other: peer }] : [];
+      const isKnown = differs && read(server) !== undefined && read(peer) !== undefined;
+      return isKnown && read(server) !== read(peer) ? [{ ...server, other: peer }] : [];
     });
     return reportPerCluster('SHARD_SETTINGS_DIFFER', 'warning', affected, (names, first) => [
-      `${name} differs between the master and the replica at Redis server ${names} (${String(read(first))}, but ${String(read(first.other))} on ${first.peer}), so a failover changes it`,
-      name === 'appendonly'
+      `${name} differs between the master and the replica at Redis server ${names} (${String(read(first))}, but ${String(read(first.other))} on ${first.peer}), so ${name === 'databases' ? 'writes to a database that a replica lacks end up in another' : 'a failover changes it'}`,
+      name === 'appendonly' || name === 'databases'
         ? `Use one value in every redis.conf, and restart with "undermoon upgrade ${first.cluster}"`
         : `Run "undermoon cluster config set ${first.cluster} ${name} <value>"`,
     ]);
@@ -356,6 +357,7 @@ function checkConfiguration({ servers }: Evidence): Outcome {
     ...compare('maxmemory', ({ maxBytes }) => maxBytes),
     ...compare('maxmemory-policy', ({ evictionPolicy }) => evictionPolicy),
     ...compare('appendonly', ({ hasAof }) => (hasAof ? 'yes' : 'no')),
+    ...compare('databases', ({ databases }) => databases),
   ];
   const summary = `compared ${count(servers.length, 'Redis server')}`;
   return { summary: servers.length === 0 ? null : summary, findings };

@@ -39,6 +39,8 @@ it.each<[ReportChange, string[]]>([
   [{ usage: { hasAof: false } }, ['persistence warning NO_PERSISTENCE', DIFFER]],
   [{ usage: { hasAof: false, save: '3600 1' } }, [DIFFER]],
   [{ usage: { hasAof: false, evictionPolicy: 'allkeys-lru' } }, [DIFFER, DIFFER]],
+  [{ usage: { databases: 16 } }, [DIFFER]],
+  [{ usage: { databases: undefined } }, []],
   [{ openFilesMax: 1024 }, ['limits warning OPEN_FILES_LOW']],
   [{ clientCount: 9000 }, ['limits warning CLIENTS_HIGH']],
   [{ usage: { maxBytes: 0 } }, ['memory warning NO_MAXMEMORY', DIFFER]],

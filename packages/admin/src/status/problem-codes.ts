@@ -504,7 +504,7 @@ export const PROBLEM_KINDS = {
     group: 'doctor',
     severities: ['warning'],
     check: 'configuration',
-    text: '`maxmemory`, `maxmemory-policy` or `appendonly` differs between a master and its replica.',
+    text: '`maxmemory`, `maxmemory-policy`, `appendonly` or `databases` differs between a master and its replica.',
   },
   NO_PASSWORD: {
     group: 'doctor',

@@ -88,6 +88,8 @@ export interface ServerUsage {
   readonly hasAof: boolean;
   /** The `save` setting, which is empty without snapshots. `null` if CONFIG GET is not allowed. */
   readonly save: string | null;
+  /** The `databases` setting. Absent if CONFIG GET is not allowed. */
+  readonly databases?: number | undefined;
   /** The last AOF write or RDB save failed. */
   readonly hasSaveError: boolean;
   /** `repl-backlog-size`, and the replication offset at `time` (Unix milliseconds). Absent if the server lacks one of them. */
@@ -294,6 +296,7 @@ const USAGE = objectOf<ServerUsage>({
   missesTotal: ['misses', AMOUNT],
   hasAof: ['aof', BOOLEAN],
   save: ['save', nullable(TEXT)],
+  databases: ['databases', omissible(AMOUNT)],
   hasSaveError: ['save_error', BOOLEAN],
   backlog: ['backlog', omissible(BACKLOG)],
 });

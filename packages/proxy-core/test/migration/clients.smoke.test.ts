@@ -48,6 +48,21 @@ test('aborts a transaction on a watched key even if its slot has migrated back',
   expect(getReplyValue(await client.command('GET', KEY))).toBe('new');
 });
 
+test('loses no write or flush in database 1 while it migrates there and back', async () => {
+  await using writer = await RawClient.connect(fixture.proxies[0]!.standaloneAddress!);
+  await writer.command('SELECT', '1');
+  const state = { isMigrating: true };
+  const migrated = migrate(0)
+    .then(() => migrate(1))
+    .finally(() => (state.isMigrating = false));
+  for (let count = 0; state.isMigrating; count++) {
+    if (count % 50 === 0) expect(getReplyValue(await writer.command('FLUSHDB'))).toBe('OK');
+    // The key's own slot does not move.
+    expect(Number(getReplyValue(await writer.command('RPUSH', 'b', 'job')))).toBe((count % 50) + 1);
+  }
+  await migrated;
+});
+
 test('invalidates a tracked key', async () => {
   await client.command('HELLO', '3');
   await client.command('CLIENT', 'TRACKING', 'ON');

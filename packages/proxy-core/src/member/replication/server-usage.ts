@@ -13,6 +13,7 @@ export class UsageCache {
   readonly #intervalMs: number;
   #info: string | null = null;
   #save: string | null = null;
+  #databases: string | null = null;
   #infoAt = -Infinity;
   #saveAt = -Infinity;
 
@@ -26,13 +27,15 @@ export class UsageCache {
   /** `null` until the server has replied on the current connection. */
   get usage(): ServerUsage | null {
     if (this.#info === null) return null;
-    return parseServerUsage(parseInfo(this.#info), this.#save);
+    const usage = parseServerUsage(parseInfo(this.#info), this.#save);
+    return this.#databases === null ? usage : { ...usage, databases: Number(this.#databases) || 0 };
   }
 
   /** Called when the connection is lost, because the next one may lead to another process. */
   forget(): void {
     this.#info = null;
     this.#save = null;
+    this.#databases = null;
     this.#infoAt = -Infinity;
     this.#saveAt = -Infinity;
   }
@@ -44,11 +47,13 @@ export class UsageCache {
     const isSaveDue = now - this.#saveAt >= SAVE_INTERVAL_MS;
     this.#infoAt = now;
     if (isSaveDue) this.#saveAt = now;
-    const [info, save] = await Promise.all([
+    const [info, save, databases] = await Promise.all([
       this.#client.request(['INFO']),
       isSaveDue ? readConfig(this.#client, 'save') : null,
+      isSaveDue ? readConfig(this.#client, 'databases') : null,
     ]);
     this.#save = save ?? this.#save;
+    this.#databases = databases ?? this.#databases;
     if (info.ok) this.#info = getReplyText(info.value);
   }
 }
