@@ -15,6 +15,7 @@ const TOOLS = {
   seaweedfs: { program: 'weed', package: 'seaweedfs=4.18', variable: 'UNDERMOON_SEAWEEDFS' },
   'redis-py': { program: null, package: 'redis-py=6', variable: 'UNDERMOON_REDIS_PY' },
   actionlint: { program: 'actionlint', package: 'actionlint', variable: 'UNDERMOON_ACTIONLINT' },
+  selene: { program: 'selene', package: 'selene=0.29', variable: 'UNDERMOON_SELENE' },
   helm: { program: 'helm', package: 'kubernetes-helm=4', variable: 'UNDERMOON_HELM' },
 };
 

@@ -80,7 +80,7 @@ function installTestTools(env) {
   const setting = { root, env, note, isRoot: process.getuid?.() === 0 };
   fetchDebianServer('etcd', setting);
   installNetworkTools(setting);
-  for (const name of ['valkey', 'redis8', 'redis-py', 'helm', 'actionlint'])
+  for (const name of ['valkey', 'redis8', 'redis-py', 'helm', 'actionlint', 'selene'])
     fetchFromConda(name, setting);
 }
 

@@ -25,7 +25,6 @@ export { hasSameElements, INTERNAL_KEYS_MAX, MoveResolver } from './move-resolve
 export type { DumpedValue, InternalKey, Resolution, ResolvedKey } from './move-resolver.ts';
 export { formatRecord, parseRecord, RECORD_KEY, WITNESS_PREFIX } from './migration-record.ts';
 export type { MigrationRecord, RecordEntry } from './migration-record.ts';
-export { NAMESPACE_PREFIX, parseNamespacedKey } from './namespaced-key.ts';
 export { buildRestorePayload, isPortableValue, readRdbFile } from './rdb-file.ts';
 export type { RdbFileItem } from './rdb-file.ts';
 export type { TransferEndpoint } from './server-link.ts';

@@ -188,7 +188,8 @@ test.each(['', '$8\r\nreturn 2\r\n', '$-1\r\n', '-ERR Invalid sub command\r\n'])
     for (const replies of await Promise.all(waiting.map((one) => fetchReplies(one, call)))) {
       expect(replies).toEqual([NOSCRIPT, '+PONG\r\n']);
     }
-    expect(asked).toEqual([digest]);
+    // The lookup can time out before the peer has got the request.
+    await expect.poll(() => asked).toEqual([digest]);
     // A script that is loaded locally is available immediately.
     await waiting[0]!.command('SCRIPT', 'LOAD', 'return 1');
     expect(await fetchReplies(waiting[1]!, call)).toEqual([':1\r\n', '+PONG\r\n']);

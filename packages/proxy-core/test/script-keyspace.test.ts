@@ -55,30 +55,27 @@ function inScript(command: string, keys: readonly string[] = [], source = CALL):
   return ['EVAL', source, String(keys.length), ...keys, ...command.split(' ')];
 }
 
-test.each([0, 2])(
-  'are rejected in the sharded database %i of the standalone port',
-  async (database) => {
-    const client = await shards.connect();
-    await client.query(['FUNCTION', 'LOAD', 'REPLACE', LIBRARY], ['SCRIPT', 'LOAD', CALL]);
-    await client.query(`SELECT ${database}`, 'MSET a 1 b 1 c 1');
-    for (const keys of [[], ...TAGS.map((tag) => [tag])]) {
-      const calls = [...COMMANDS, 'keys *{a}', 'keys {?}', 'scan 0 match {a}* match *'].flatMap(
-        (command) => {
-          const [, , ...rest] = inScript(command, keys);
-          return [
-            ['EVAL', CALL, ...rest],
-            ['EVAL', 'return #redis.pcall(unpack(ARGV))', ...rest],
-            ['EVALSHA', hash('sha1', CALL), ...rest],
-            ['FCALL', 'run', ...rest],
-          ];
-        },
-      );
-      expect(await client.query(...calls)).toEqual(calls.map(() => ONE_SHARD));
-      expect((await client.query('MULTI', inScript('keys *', keys), 'EXEC'))[2]).toEqual(ONE_SHARD);
-    }
-    expect(await client.query('DBSIZE')).toEqual(['3']);
-  },
-);
+test('are rejected in database 0 of the standalone port', async () => {
+  const client = await shards.connect();
+  await client.query(['FUNCTION', 'LOAD', 'REPLACE', LIBRARY], ['SCRIPT', 'LOAD', CALL]);
+  await client.query('MSET a 1 b 1 c 1');
+  for (const keys of [[], ...TAGS.map((tag) => [tag])]) {
+    const calls = [...COMMANDS, 'keys *{a}', 'keys {?}', 'scan 0 match {a}* match *'].flatMap(
+      (command) => {
+        const [, , ...rest] = inScript(command, keys);
+        return [
+          ['EVAL', CALL, ...rest],
+          ['EVAL', 'return #redis.pcall(unpack(ARGV))', ...rest],
+          ['EVALSHA', hash('sha1', CALL), ...rest],
+          ['FCALL', 'run', ...rest],
+        ];
+      },
+    );
+    expect(await client.query(...calls)).toEqual(calls.map(() => ONE_SHARD));
+    expect((await client.query('MULTI', inScript('keys *', keys), 'EXEC'))[2]).toEqual(ONE_SHARD);
+  }
+  expect(await client.query('DBSIZE')).toEqual(['3']);
+});
 
 test.each(TAGS)('reject a script for the key %s before its first write', async (key) => {
   const client = await shards.connect();
@@ -172,7 +169,7 @@ const EXACT_REPLIES = [
   '(nil)',
 ];
 
-test.each([0, 1])('cover a single-slot database through proxy %i', async (proxy) => {
+test.each([0, 1])('cover database 1 through proxy %i', async (proxy) => {
   const client = await shards.connect(proxy);
   await client.query('MSET k1 1 {1} 1', 'SELECT 2', 'MSET k1 1 {1} 1', 'SELECT 1');
   expect(await client.query(...EXACT)).toEqual(EXACT_REPLIES);
@@ -183,10 +180,10 @@ test.each([0, 1])('cover a single-slot database through proxy %i', async (proxy)
     'SELECT 0',
     'DBSIZE',
   );
-  expect(others).toEqual([ONE_SHARD, 'OK', '2', 'OK', '2']);
+  expect(others).toEqual([expect.stringMatching(/can't run|no permissions/), 'OK', '2', 'OK', '2']);
 });
 
-test('follow the rules of a user in a single-slot database', async () => {
+test('follow the rules of a user in database 1', async () => {
   for (const proxy of [0, 1]) {
     const admin = await shards.connectToCluster(proxy);
     await admin.query('ACL SETUSER app on >pw ~* +@all -@dangerous');

@@ -1,13 +1,27 @@
-// Generates files from data/. With --check, writes nothing and fails if a generated file is out of date.
-import { readFileSync, writeFileSync } from 'node:fs';
+// Generates files from data/ and the Lua files. With --check, writes nothing and fails if a generated file is out of date.
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { readReasons, readRows } from './read-data.mjs';
 import { renderDocs } from './render-docs.mjs';
+import { renderKeySpecs, renderLuaModule } from './render-lua.mjs';
 import { renderTable } from './render-table.mjs';
 
 const ROOT = new URL('../../../', import.meta.url);
+const LUA = 'packages/proxy-core/src/lua/wrapper';
+const KEY_SPECS = 'key-specs.generated.lua';
 const isCheck = process.argv.includes('--check');
 const rows = readRows();
+const luaSources = {
+  ...Object.fromEntries(
+    readdirSync(new URL(LUA, ROOT))
+      .filter((name) => /^[\w-]+\.lua$/.test(name))
+      .toSorted()
+      .map((name) => [name, readIfExists(`${LUA}/${name}`)]),
+  ),
+  [KEY_SPECS]: renderKeySpecs(rows),
+};
 const files = {
+  [`${LUA}/${KEY_SPECS}`]: luaSources[KEY_SPECS],
+  [`${LUA}.generated.ts`]: renderLuaModule(luaSources),
   'packages/commands/src/command-table.generated.ts': renderTable(rows),
   'docs/reference/commands.md': renderDocs(rows, readReasons()),
 };
@@ -15,7 +29,7 @@ const files = {
 for (const [path, text] of Object.entries(files)) {
   if (readIfExists(path) === text) continue;
   if (isCheck) {
-    console.error(`${path} differs from tools/codegen/data: run pnpm codegen`);
+    console.error(`${path} is out of date: run pnpm codegen`);
     process.exitCode = 1;
   } else {
     writeFileSync(new URL(path, ROOT), text);

@@ -39,6 +39,9 @@ export const findSeaweedFs = (): string | null =>
 export const findActionlint = (): string | null =>
   findFetched('UNDERMOON_ACTIONLINT', 'actionlint', 'actionlint');
 
+/** Finds selene, the linter for Lua. */
+export const findSelene = (): string | null => findFetched('UNDERMOON_SELENE', 'selene', 'selene');
+
 /** Like `findFetched`, but without PATH, where a program of that name may be any version. */
 function findPinned(variable: string, program: string, folder: string): string | null {
   const named = process.env[variable] ?? '';

@@ -11,7 +11,6 @@ import {
   NEWER_KEY_COMMANDS,
   readLowerCaseArg,
 } from '@undermoon/commands';
-import { hasNamespaceArgument } from '../protocol/key-namespace.ts';
 import { errorReply } from '../protocol/replies.ts';
 import {
   isReservedChannel,
@@ -59,8 +58,7 @@ export function getRequiredPermissions(id: number, bytes: Buffer, frame: Command
   if (id === COMMAND_ID.PUBLISH || id === COMMAND_ID.SPUBLISH) {
     return DATA | getChannelPermissions(bytes, frame, 1);
   }
-  const isInternal = usesReservedKey(id, bytes, frame) || hasNamespaceArgument(id, bytes, frame);
-  return isInternal ? DATA | INTERNAL : DATA;
+  return usesReservedKey(id, bytes, frame) ? DATA | INTERNAL : DATA;
 }
 
 /** Checks for the UMCTL subcommands that upstream mode has. */

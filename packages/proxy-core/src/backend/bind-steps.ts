@@ -22,9 +22,9 @@ export interface BindTarget {
   readonly database?: number;
 }
 
-/** What the proxy itself sends as a mirror. The gate has checked the client's command, and scripts can call none of these. */
+/** What the proxy itself sends as a mirror, besides `READ_WRITE_PROBE`. The gate has checked the client's command, and scripts can call none of these. */
 const PROXY_COMMANDS =
-  '(~* resetchannels +eval +eval_ro +evalsha +evalsha_ro +fcall +fcall_ro +multi +exec +asking +unwatch ' +
+  '(~* resetchannels +eval +eval_ro +evalsha_ro +fcall +fcall_ro +multi +exec +asking +unwatch ' +
   '+script|load +script|exists +client|caching +client|tracking)';
 const NEWER_COMMANDS = [...NEWER_KEY_COMMANDS, 'msetex'];
 /** Errors that say nothing about the backend's support for a binding. */
@@ -73,7 +73,10 @@ function* selectDatabase(serverDatabase: number): Steps {
  * have, so each name is first tried on a disabled user. The result is never remembered: it can change with a restart.
  */
 export function* createMirror({ user, name, password }: Mirror, database: number): Steps {
-  const [info] = user.tenant === null ? [] : yield [['COMMAND', 'INFO', ...NEWER_COMMANDS]];
+  const [info] =
+    user.rules === null && user.tenant === null
+      ? []
+      : yield [['COMMAND', 'INFO', ...NEWER_COMMANDS]];
   const rules = [...buildMirrorRules(user, { database, newer: parseNewer(info) }), PROXY_COMMANDS];
   const names = [...new Set(rules.flatMap(splitRule).flatMap((rule) => getName(rule) ?? []))];
   const probe = `${name}:probe`;
@@ -111,7 +114,7 @@ function findError([reply]: readonly RespValue[]): string | null {
   return reply?.type === 'simple' && reply.value === 'OK' ? null : 'unexpected reply';
 }
 
-/** After an error, the scripts of tenants are limited to the command table. */
+/** After an error, a mirror that lists its commands is limited to the command table. */
 function parseNewer(info: RespValue | undefined): readonly DiscoveredCommand[] {
   const commands = info === undefined ? [] : parseCommandInfo(info);
   // A renamed command has its original name here.

@@ -4,6 +4,7 @@ import type { BackendConnection, ReplySink } from '../backend/backend-connection
 import type { BackendGroup } from '../backend/backend-pool.ts';
 import { type Resender, resendLost } from '../forwarding/resend-lost.ts';
 import { recordRedirect } from '../forwarding/sticky-redirects.ts';
+import { checkForNoScript, hideMirror } from '../forwarding/script-errors.ts';
 import { ClientSending } from './client-sending.ts';
 import { REPLY_PART_BYTES } from '../event-loop/large-replies.ts';
 import { ERROR_REPLIES } from '../stats/loop-counters.ts';
@@ -224,14 +225,30 @@ export abstract class ClientReplies
   ): void {
     if (this.isClosed) return;
     const order = this.#order;
-    const isCut = completed === 0 || source.isCut;
     // An error is always delivered on its own, but the rest of another reply can start with the same byte.
     if (bytes[start] === ERROR_MARKER && !(order === null ? this.#isCut : order.isCutAt(source))) {
       const merger = order?.findMerger(source) ?? null;
       if (merger?.hasFailed !== true) this.meter.countError(bytes, start, end, source);
       if (merger !== null) merger.hasFailed = true;
       checkForDemotion(this.context, source, bytes, start);
+      checkForNoScript(this.context, source, bytes, start, end);
+      if (completed === 1 && source.binding.mirror !== null) {
+        const error = hideMirror(bytes, start, end);
+        return this.#deliver(source, error, 0, error.length, 1);
+      }
     }
+    this.#deliver(source, bytes, start, end, completed);
+  }
+
+  #deliver(
+    source: BackendConnection,
+    bytes: Buffer,
+    start: number,
+    end: number,
+    completed: number,
+  ): void {
+    const order = this.#order;
+    const isCut = completed === 0 || source.isCut;
     let settledCount = completed;
     if (order === null) {
       this.context.loop.output.append(this, bytes, start, end);

@@ -4,109 +4,57 @@ import {
   COMMAND_ID,
   commandName,
   integerArgument,
-  isFunctionCall,
-  isScript,
-  isScriptText,
   locateKeys,
   formatUnsupportedError,
   resolveCommand,
 } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
 import { isScannedForTenant } from '../commands/fan-out/server-commands.ts';
-import type { BackendGroup } from '../backend/backend-pool.ts';
-import { findScriptSource } from '../commands/scripts/script-source.ts';
-import { encodeWrappedCall, wrapSource } from '../commands/scripts/wrap-call.ts';
 import { findDiscoveredCommand } from '../forwarding/discovered-lookup.ts';
 import { hasOnlyPlainKeys, prefixCommand, prefixKeys } from './prefix-command.ts';
-import { encodeNamespaceArgument } from '../protocol/key-namespace.ts';
 import {
   type KeysInReply,
   locateKeysInReply,
   stripExecReplyPrefix,
   stripReplyPrefix,
 } from '../protocol/namespaced-reply.ts';
-import { NAMESPACE_WRAPPER } from '../lua/namespaced-script.ts';
 import { errorReply } from '../protocol/replies.ts';
 import { seesInternalKeys } from '../request/internal-keys.ts';
 import type { Span } from '../request/client.ts';
-import { readScriptName } from '../lua/script-name.ts';
 import type { Client } from '../request/context.ts';
 import { isInCluster } from '../request/routes.ts';
 
 /**
  * Rewrites a command for the client's tenant, and leaves `scanner` positioned on the result.
- * @returns `null` if the client was parked, and the command is dispatched again later. The caller must release a `Block`.
+ * The caller must release a `Block`.
  */
 export function rewriteForNamespace(
   client: Client,
   scanner: RequestScanner,
   span: Span,
   id: number,
-): Span | null {
+): Span {
   const { session, context } = client;
   const { bytes } = span;
   if (id < 0 || session.tenant === null) return span;
-  const source = findSourceToWrap(client, id, scanner, bytes);
-  if (source === 'waits') return null;
   const { keys } = context;
   if (hasOnlyPlainKeys(id)) {
-    if (locateKeys(id, bytes, scanner, keys) <= 0 && source === null) return span;
-    const { blocks } = context.loop.arena;
-    const block = prefixKeys(span, scanner, keys, session.keyPrefixBytes, blocks);
+    if (locateKeys(id, bytes, scanner, keys) <= 0) return span;
+    const block = prefixKeys(
+      span,
+      scanner,
+      keys,
+      session.keyPrefixBytes,
+      context.loop.arena.blocks,
+    );
     // If the result is over a size limit, this leaves `argc` at 0 and the command is rejected.
-    if (scanner.scan(block.bytes, block.start, block.end) < 0 || source === null) return block;
-    const call = { scanner, span: block, id };
-    const script = wrapSource(client, call, NAMESPACE_WRAPPER, source);
-    const argument = encodeNamespaceArgument(session.keyPrefix, session.tenant);
-    const wrapped = encodeWrappedCall(client, call, script, argument);
-    blocks.release(block);
-    scanner.scan(wrapped.bytes, wrapped.start, wrapped.end);
-    return wrapped;
+    scanner.scan(block.bytes, block.start, block.end);
+    return block;
   }
   const command = prefixCommand(id, bytes, scanner, session.tenant, keys);
   if (command === null) return span;
   scanner.scan(command, 0, command.length);
   return { bytes: command, start: 0, end: command.length };
-}
-
-/**
- * Returns the source of a script that needs the namespace wrapper, `null` for any other command, or
- * 'waits' if the client was parked while the source is looked up.
- */
-function findSourceToWrap(
-  client: Client,
-  id: number,
-  scanner: RequestScanner,
-  bytes: Buffer,
-): Buffer | null | 'waits' {
-  const { session, context } = client;
-  const [server] = context.servers;
-  if (scanner.argc < 3 || !isScript(id) || server === undefined) return null;
-  const isKnown = session.acl === null && isScriptText(id);
-  if (isKnown && isDeclaring(client, id, scanner, bytes, server)) return null;
-  // A script with an invalid number of keys is rejected, and must not be cached.
-  if (locateKeys(id, bytes, scanner, context.keys) < 0) return null;
-  const source = findScriptSource(client, id, scanner, bytes, server);
-  if (source === 'waits') return source;
-  // The wrapper of a restricted user's script hides that it uses only its declared keys.
-  const isPlain = session.acl === null && isDeclaring(client, id, scanner, bytes, server);
-  return isPlain ? null : source;
-}
-
-/** Checks whether a script whose source has been looked up is known to use only its declared keys. */
-function isDeclaring(
-  client: Client,
-  id: number,
-  scanner: RequestScanner,
-  bytes: Buffer,
-  server: BackendGroup,
-): boolean {
-  const { functions, scripts } = client.context;
-  const [start = 0, end = 0] = [scanner.argStart[1], scanner.argEnd[1]];
-  if (isScriptText(id)) return scripts.usesOnlyDeclaredKeys(bytes, start, end);
-  const name = readScriptName(bytes, scanner);
-  if (isFunctionCall(id)) return functions.isDeclaring(client, server, name);
-  return scripts.getGuardedDigest(name) === '';
 }
 
 /**

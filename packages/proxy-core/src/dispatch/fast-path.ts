@@ -221,12 +221,8 @@ function execute(
 ): boolean {
   const sent =
     client.session.tenant === null ? span : rewriteForNamespace(client, scanner, span, id);
-  if (sent === null) return false;
-  // Only prefixing leaves the name of a command unchanged.
-  const hasSameName = sent === span || (sent instanceof Block && !isScript(id));
-  const sentId = hasSameName ? id : resolveCommand(sent.bytes, scanner);
   const isDone =
-    forwardKeyCommand(client, scanner, sent, sentId) ||
+    forwardKeyCommand(client, scanner, sent, id) ||
     handleSlowPath(client, scanner, sent) !== 'parked';
   if (sent instanceof Block) client.context.loop.arena.blocks.release(sent);
   return isDone;

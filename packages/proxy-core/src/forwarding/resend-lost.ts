@@ -1,12 +1,4 @@
-import {
-  COMMAND_FLAG,
-  findKeys,
-  hasFlag,
-  isScriptCall,
-  KeyPositions,
-  resolveCommand,
-  readLowerCaseArg,
-} from '@undermoon/commands';
+import { COMMAND_FLAG, findKeys, hasFlag, KeyPositions, resolveCommand } from '@undermoon/commands';
 import { encodeCommand, RequestScanner } from '@undermoon/resp';
 import { keySlot } from '@undermoon/slots';
 import type { LostUnit } from '../backend/resend-rules.ts';
@@ -26,8 +18,7 @@ import { lossReply } from '../backend/loss-reply.ts';
 import { toFailedReply, type FailedReply } from '../backend/lost-replies.ts';
 import type { Client, ProxyContext } from '../request/context.ts';
 import { readsErrors } from './escaped-errors.ts';
-import { guardLate } from './late-guard.ts';
-import { ensureScriptLoaded } from './script-loading.ts';
+import { prepareScripts } from './prepare-scripts.ts';
 import { checkSlotServed } from './moved-reply.ts';
 
 /** The connection that will deliver a reply, or the reply itself if it is already known. */
@@ -103,8 +94,7 @@ function resendUnit(
   if (route.hasSeveralSlots && connection.options.kind.isSingleSlot) {
     return unit.sink.sendPacked?.(connection) === true ? connection : REPLY_CROSSSLOT;
   }
-  if (route.digest !== '') ensureScriptLoaded(resender.underlying, group, connection, route.digest);
-  const bytes = kind.confinesScripts ? guardLate(routes, connection, unit.bytes) : unit.bytes;
+  const bytes = prepareScripts(resender.underlying, group, connection, unit.bytes);
   if (resendOver(resender, connection, { ...unit, bytes })) return connection;
   return lossReply(connection, toFailedReply(unit).loss);
 }
@@ -140,8 +130,6 @@ interface Route {
   readonly error: Buffer | null;
   /** True if the keys span several slots, all of which are on the target. */
   readonly hasSeveralSlots: boolean;
-  /** Digest of the script being called, or an empty string if there is none. */
-  readonly digest: string;
 }
 
 class Router {
@@ -155,20 +143,18 @@ class Router {
   find(context: ProxyContext, binding: Binding, { bytes, count }: LostUnit<ReplySink>): Route {
     const scanner = this.#scanner;
     const slots = new Set<number>();
-    let digest = '';
     let needsOwner = false;
     for (let pos = 0; pos < bytes.length;) {
       pos = scanner.scan(bytes, pos, bytes.length);
       if (pos < 0) break;
       const id = resolveCommand(bytes, scanner);
-      if (isScriptCall(id)) digest = readLowerCaseArg(bytes, scanner, 1);
       if (binding.slot !== null && usesDatabase(id)) slots.add(binding.slot);
       else if (!this.#addKeySlots(id, bytes, slots)) continue;
       needsOwner ||= id < 0 || !hasFlag(id, COMMAND_FLAG.READONLY);
     }
     const hasSeveralSlots = slots.size > 1;
     const [slot] = slots;
-    if (slot === undefined) return { target: null, error: null, hasSeveralSlots, digest };
+    if (slot === undefined) return { target: null, error: null, hasSeveralSlots };
     // Only read-only commands may go to replicas.
     const table = needsOwner ? context.owners : context.table;
     const target = table.slots[slot] ?? -1;
@@ -177,7 +163,7 @@ class Router {
       count > 1 ? execAbortReply(REPLY_CROSS_SHARD_TRANSACTION) : REPLY_CROSSSLOT;
     const error =
       checkSlotServed(context, slot, needsOwner) ?? (isTogether ? null : crossSlotError);
-    return { target, error, hasSeveralSlots, digest };
+    return { target, error, hasSeveralSlots };
   }
 
   /** Returns `false` if the command has no keys. */

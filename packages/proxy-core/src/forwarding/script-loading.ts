@@ -1,33 +1,40 @@
+import { createHash } from 'node:crypto';
 import type { BackendConnection } from '../backend/backend-connection.ts';
 import type { BackendGroup } from '../backend/backend-pool.ts';
-import { isWrappedScript } from '../lua/script-guard.ts';
 import type { Client } from '../request/context.ts';
 import { sendTextCommand } from '../backend/reply-text.ts';
 
 /**
  * Sends SCRIPT LOAD on `backend` if the proxy has the script and the server of `group` may not. Later commands on
  * the same connection can then use it.
+ * @param wrappedText The script with this digest, if it is not a client's.
  */
 export function ensureScriptLoaded(
   { context }: Pick<Client, 'context'>,
   group: BackendGroup,
   backend: BackendConnection,
   digest: string,
+  wrappedText: Buffer | null = null,
 ): void {
   const { scripts } = context;
   const { loadingScripts, options } = backend;
   if (group.scripts.has(digest) || loadingScripts.has(digest)) return;
-  const body = scripts.getBody(digest);
+  const body = wrappedText ?? scripts.getBody(digest);
   if (body === null) return;
   // For SCRIPT LOAD, another proxy would wait for all its servers, and so would every client of this connection.
-  const isCachedOnly = options.kind.speaksUmctl && isWrappedScript(body);
-  const command = isCachedOnly ? ['UMCTL', 'SCRIPT', 'PUT'] : ['SCRIPT', 'LOAD'];
+  const command = options.kind.speaksUmctl ? ['UMCTL', 'SCRIPT', 'PUT'] : ['SCRIPT', 'LOAD'];
   loadingScripts.add(digest);
   sendTextCommand(backend, [...command, body], (text) => {
     loadingScripts.delete(digest);
     // Until now, a call on another connection could overtake the load. A flush may have followed it.
-    if (text?.startsWith('$') === true && scripts.has(digest)) scripts.markLoaded(group, digest);
+    if (text?.startsWith('$') === true && (wrappedText !== null || scripts.has(digest)))
+      scripts.markLoaded(group, digest, wrappedText !== null);
     // A body taken from EVAL may not compile.
     if (text?.startsWith('-ERR') === true) scripts.forget(digest);
   });
+}
+
+/** Returns the SHA-1 digest that identifies a script in EVALSHA. */
+export function hashScript(body: Buffer): string {
+  return createHash('sha1').update(body).digest('hex');
 }

@@ -1,10 +1,8 @@
 // Finds the scripts that the guard is going to stop at KEYS, SCAN or a similar command, so that they can be rejected
 // before their first write. This only reads the source: whatever it misses, the guard rejects at the call.
 import type { Buffer } from 'node:buffer';
-import { skipConfinement } from './confined-script.ts';
-import { isNamespacedScript } from './namespaced-script.ts';
 import { KEYSPACE_COMMANDS } from './script-guard.ts';
-import { stripCommentsAndStrings } from './script-sandbox.ts';
+import { findCalledFunction, stripCommentsAndStrings } from './script-text.ts';
 
 /** 'pattern' means only KEYS or SCAN, which a hash tag in the pattern limits to one slot. */
 export type KeyspaceUse = 'none' | 'pattern' | 'all';
@@ -13,14 +11,10 @@ const NAMED = new RegExp(`['"](?:${KEYSPACE_COMMANDS.trim().replaceAll(' ', '|')
 const TOKEN =
   /\b(if|function|do|end)\b|(?<!\b(?:and|or)\s+)\b(?:redis|server)\.p?call\s*\(\s*['"](\w+)['"]/g;
 const STRING = /'[^'\n]*'|"[^"\n]*"/g;
-/** Matches the end of a script that `convertFunctionToScript` has made. */
-const CALLED_FUNCTION = /\['(\w+)'\]\(KEYS,ARGV\)$/;
 
 /** Reports the commands on the whole keyspace that a script calls outside of conditions and helper functions. */
 export function findKeyspaceUse(script: Buffer): KeyspaceUse {
-  const body = skipConfinement(script) ?? script;
-  // The prefix of a database usually has a hash tag.
-  const source = isNamespacedScript(body) ? '' : body.toString('latin1');
+  const source = script.toString('latin1');
   if (!NAMED.test(source)) return 'none';
   const code = inlineCalledFunction(stripCommentsAndStrings(source));
   const blocks: string[] = [];
@@ -39,7 +33,7 @@ export function findKeyspaceUse(script: Buffer): KeyspaceUse {
 
 /** Turns the library and the called function into plain blocks, because they run in any case. */
 function inlineCalledFunction(code: string): string {
-  const name = CALLED_FUNCTION.exec(code)?.[1];
+  const name = findCalledFunction(code);
   if (name === undefined) return code;
   const start = String.raw`(?<=server=redis;\(|['"]${name}['"]\s*,\s*(?:callback\s*=\s*)?)function\b`;
   return code.replaceAll(new RegExp(String.raw`${start}|\bfunction\s+${name}\b`, 'g'), 'do');

@@ -1,81 +1,201 @@
+// The ACL rules of the mirrors. A strict mirror lacks every command with which a script could pass the server's check
+// although the gate would deny it. A sandbox mirror has them, and `wrapper/check-access.lua` checks their arguments.
 import {
+  type AclUser,
   compileUser,
   describeSelector,
   parseDefinition,
   type Selector,
-  type UserDefinition,
 } from '@undermoon/acl';
-import { COMMAND_FLAG, COMMAND_ID, commandName, hasFlag } from '@undermoon/commands';
+import { COMMAND_FLAG, COMMAND_NAMES, commandName, hasFlag, isScript } from '@undermoon/commands';
 import { TENANT_SCRIPT_COMMANDS } from '../auth/tenant-commands.ts';
 import type { ScriptUser } from '../protocol/binding.ts';
 import type { DiscoveredCommand } from '../protocol/discovered-command.ts';
-import { RESERVED_KEY_PREFIX } from '../protocol/reserved-names.ts';
+import { RESERVED_CHANNEL_PREFIX } from '../protocol/reserved-names.ts';
 import type { Tenant } from '../protocol/tenant.ts';
 
-/** Commands that no script may call, whatever its user may do. */
-const DENIED = ['-@admin', '-select', '-swapdb', '-move', '-migrate'];
+/** The groups of commands that a strict mirror can lack. */
+export const GROUP = {
+  /** Always removed: they can reach other databases. */
+  OTHER_DATABASES: 1,
+  /** Removed if the user has key patterns: servers do not check all their keys. */
+  HIDDEN_KEYS: 2,
+  /** Removed if the user has write-only patterns: servers do not count a comparison as a read. */
+  COMPARISONS: 4,
+  /** Removed if a channel pattern of the user could match a reserved channel. */
+  PUBLISH: 8,
+  /** Removed if the user has key patterns: a command that only the server knows can reach keys without naming them. */
+  UNLISTED: 16,
+} as const;
 
-/** Returns the ACL SETUSER rules of a user's mirror on one server. */
-export function buildMirrorRules(
-  { rules, tenant }: ScriptUser,
-  server: { readonly database: number; readonly newer: readonly DiscoveredCommand[] },
-): readonly string[] {
-  const parsed = parseDefinition(rules ?? '~* &* +@all');
-  if (!parsed.ok) throw new Error(`invalid rules for a mirror: ${parsed.message}`);
-  const user = tenant === null ? parsed.value : restrictToTenant(parsed.value, server.newer);
-  const readsAll = [user.root, ...user.selectors].some((selector) =>
-    splitRules(describeSelector(selector).keys).some((rule) => rule === '~*' || rule === '%R~*'),
-  );
-  return [
-    ...listRules(user.root, tenant),
-    ...user.selectors.map((selector) => `(${listRules(selector, tenant).join(' ')})`),
-    '(~* resetchannels +command|getkeys)',
-    ...(readsAll ? [`(~${RESERVED_KEY_PREFIX}all resetchannels +move)`] : []),
-  ];
+const GROUP_MEMBERS: readonly (readonly [number, string])[] = [
+  [GROUP.OTHER_DATABASES, 'copy cluster'],
+  [GROUP.HIDDEN_KEYS, 'sort sort_ro georadius georadiusbymember xreadgroup pfmerge delex delifeq'],
+  [GROUP.COMPARISONS, 'set'],
+  [GROUP.PUBLISH, 'publish spublish'],
+];
+const GROUP_BY_NAME: ReadonlyMap<string, number> = new Map(
+  GROUP_MEMBERS.flatMap(([group, names]) => names.split(' ').map((name) => [name, group] as const)),
+);
+const KEY_PATTERN_GROUPS = GROUP.HIDDEN_KEYS | GROUP.UNLISTED;
+const WRITE_ONLY = 2;
+
+/** Commands that no script may call, whatever its user may do. */
+const DENIED = '-@admin -select -swapdb -move -migrate -flushall -trimslots'.split(' ');
+
+/**
+ * Every selector has this command, to test for full access to a key. The gate demands the same access for a client's own
+ * EVALSHA, so that can run as the mirror.
+ */
+export const READ_WRITE_PROBE = 'evalsha';
+
+/** The commands of a strict mirror without `GROUP.UNLISTED`, before those of other groups are removed. */
+const LISTED_COMMANDS: readonly number[] = COMMAND_NAMES.flatMap((_, id) =>
+  hasFlag(id, COMMAND_FLAG.NOSCRIPT | COMMAND_FLAG.ADMIN | COMMAND_FLAG.HAS_SUBCOMMANDS) ? [] : id,
+);
+const GROUPS_BY_ID = Uint8Array.from(COMMAND_NAMES, (name, id) => {
+  const isListed = LISTED_COMMANDS.includes(id) || isScript(id);
+  return getCommandGroups(name.replace(/\|.*/, '')) | (isListed ? 0 : GROUP.UNLISTED);
+});
+
+/** Patterns for all channels but the reserved ones. ACL rules have no negation. */
+const OTHER_CHANNELS = Array.from(RESERVED_CHANNEL_PREFIX, (next, i) => {
+  const head = RESERVED_CHANNEL_PREFIX.slice(0, i);
+  return [`&${head}[^${next}]*`, `&${head}`];
+}).flat();
+
+interface Permissions {
+  readonly selectors: readonly Selector[];
+  /** The bit set of `GROUP` that the strict mirror lacks, unless the user is a tenant. */
+  readonly removedGroups: number;
+  readonly readsAllKeys: boolean;
+}
+
+const permissionsByUser = new WeakMap<AclUser | ScriptUser, Permissions>();
+
+/** Returns the `GROUP` that lists a command, or 0. */
+export function getCommandGroups(lowerCaseName: string): number {
+  return GROUP_BY_NAME.get(lowerCaseName) ?? 0;
+}
+
+/** Returns the bit set of `GROUP` for a client's own command. `id` is negative if that is not in the command table. */
+export function getGroupsById(id: number): number {
+  return GROUPS_BY_ID[id] ?? GROUP.UNLISTED;
+}
+
+/** Returns the bit set of `GROUP` that a user's strict mirror lacks. `user` is `null` for one with all rights. */
+export function getRemovedCommands(
+  user: AclUser | ScriptUser | null,
+  tenant: Tenant | null,
+): number {
+  const groups = user === null ? GROUP.OTHER_DATABASES : getPermissions(user).removedGroups;
+  return tenant === null ? groups : groups | KEY_PATTERN_GROUPS;
+}
+
+export function readsAllKeys(user: ScriptUser): boolean {
+  return user.tenant === null && getPermissions(user).readsAllKeys;
 }
 
 /** Checks whether a mirror allows a client's own command whenever the gate does. */
-export function isInMirror({ tenant }: ScriptUser, id: number): boolean {
-  if (tenant !== null) return TENANT_SCRIPT_COMMANDS.includes(id);
-  return !hasFlag(id, COMMAND_FLAG.ADMIN) && id !== COMMAND_ID.MOVE;
+export function isInMirror(user: ScriptUser, id: number): boolean {
+  const removed = user.kind === 'strict' ? getRemovedCommands(user, user.tenant) : 0;
+  return TENANT_SCRIPT_COMMANDS.includes(id) && (getGroupsById(id) & removed) === 0;
 }
 
 /**
- * Lists the commands of a tenant's scripts one by one. A category could include commands that only the server knows,
- * and that reach keys without naming them.
- * @param newer The commands beyond the command table that the servers have and that scripts may call.
+ * Returns the ACL SETUSER rules of a user's mirror on one server.
+ * @param server Its number for the database, and the commands beyond the command table that it has and scripts may call.
  */
-function restrictToTenant(
-  user: UserDefinition,
-  newer: readonly DiscoveredCommand[],
-): UserDefinition {
-  const nameOnly = { argc: 1, argStart: new Int32Array(2), argEnd: new Int32Array(2) };
-  const restrict = (selector: Selector): Selector => {
-    const acl = compileUser(`~* &* ${describeSelector(selector).commands}`);
-    const bytes = new Uint8Array(0);
-    const commandRules = [
-      ...TENANT_SCRIPT_COMMANDS.filter((id) => acl.check(id, bytes, nameOnly) === null).map((id) =>
-        commandName(id),
-      ),
-      ...newer
-        .filter((command) => acl.checkDiscovered(command, null, bytes, nameOnly) === null)
-        .map(({ name }) => name),
-    ].map((name) => ({ isAllowed: true, name }));
-    return { ...selector, allCommands: false, commandRules };
-  };
-  return { ...user, root: restrict(user.root), selectors: user.selectors.map(restrict) };
+export function buildMirrorRules(
+  user: ScriptUser,
+  server: { readonly database: number; readonly newer: readonly DiscoveredCommand[] },
+): readonly string[] {
+  const [root = [], ...others] = getPermissions(user).selectors.map((selector) => [
+    ...listPatterns(selector, user),
+    ...listCommands(selector, user, server.newer),
+  ]);
+  // The guard and the checks of the wrapper look up the keys of commands.
+  const shared = ['resetchannels', '+command|getkeys', `+select|${server.database}`];
+  return [...root, ...[...others, shared].map((rules) => `(${rules.join(' ')})`)];
 }
 
-function listRules(selector: Selector, tenant: Tenant | null): string[] {
-  const { keys, channels, commands } = describeSelector(selector);
-  // A new selector has all channels if the server's `acl-pubsub-default` says so.
+function listPatterns(selector: Selector, { kind, tenant }: ScriptUser): readonly string[] {
+  const { keys, channels } = describeSelector(selector);
+  const excludesReserved = selector.allChannels && kind === 'strict' && tenant === null;
   return [
     ...splitRules(keys).map((rule) => rule.replace('~', `~${tenant?.keyPrefix ?? ''}`)),
+    // A new selector has all channels if the server's `acl-pubsub-default` says so.
     'resetchannels',
-    ...splitRules(channels).map((rule) => rule.replace('&', `&${tenant?.channelPrefix ?? ''}`)),
-    ...splitRules(commands),
-    ...DENIED,
+    ...(excludesReserved
+      ? OTHER_CHANNELS
+      : splitRules(channels).map((rule) => rule.replace('&', `&${tenant?.channelPrefix ?? ''}`))),
   ];
+}
+
+function listCommands(
+  selector: Selector,
+  user: ScriptUser,
+  newer: readonly DiscoveredCommand[],
+): readonly string[] {
+  const removed = user.kind === 'strict' ? getRemovedCommands(user, user.tenant) : 0;
+  const { commands } = describeSelector(selector);
+  const listed = (removed & GROUP.UNLISTED) === 0 ? null : LISTED_COMMANDS;
+  const ids = user.tenant === null ? listed : TENANT_SCRIPT_COMMANDS;
+  return [
+    ...(ids === null ? splitRules(commands) : listOneByOne(commands, ids, newer)),
+    ...DENIED,
+    ...[...GROUP_BY_NAME].flatMap(([name, group]) => ((group & removed) === 0 ? [] : `-${name}`)),
+    `+${READ_WRITE_PROBE}`,
+  ];
+}
+
+/** Allows those of the given commands that `rules` allow. A category could include commands that only the server knows. */
+function listOneByOne(
+  rules: string,
+  ids: readonly number[],
+  newer: readonly DiscoveredCommand[],
+): readonly string[] {
+  const acl = compileUser(`~* &* ${rules}`);
+  const bytes = new Uint8Array(0);
+  const nameOnly = { argc: 1, argStart: new Int32Array(2), argEnd: new Int32Array(2) };
+  return [
+    ...ids.filter((id) => acl.check(id, bytes, nameOnly) === null).map((id) => commandName(id)),
+    ...newer
+      .filter((command) => acl.checkDiscovered(command, null, bytes, nameOnly) === null)
+      .map(({ name }) => name),
+  ].map((name) => `+${name}`);
+}
+
+function getPermissions(user: AclUser | ScriptUser): Permissions {
+  let permissions = permissionsByUser.get(user);
+  if (permissions === undefined) {
+    permissions = parsePermissions(
+      'kind' in user ? (user.rules ?? '~* &* +@all') : user.definition,
+    );
+    permissionsByUser.set(user, permissions);
+  }
+  return permissions;
+}
+
+function parsePermissions(definition: string): Permissions {
+  const parsed = parseDefinition(definition);
+  if (!parsed.ok) throw new Error(`invalid rules for a mirror: ${parsed.message}`);
+  const selectors = [parsed.value.root, ...parsed.value.selectors];
+  let removedGroups: number = GROUP.OTHER_DATABASES;
+  for (const { allKeys, keyPatterns, channelPatterns } of selectors) {
+    if (!allKeys) removedGroups |= KEY_PATTERN_GROUPS;
+    if ([...keyPatterns.values()].includes(WRITE_ONLY)) removedGroups |= GROUP.COMPARISONS;
+    if ([...channelPatterns].some(mayMatchReserved)) removedGroups |= GROUP.PUBLISH;
+  }
+  const readsAll = selectors.some(
+    ({ allKeys, keyPatterns }) => allKeys || (keyPatterns.get('*') ?? WRITE_ONLY) !== WRITE_ONLY,
+  );
+  return { selectors, removedGroups, readsAllKeys: readsAll };
+}
+
+function mayMatchReserved(channelPattern: string): boolean {
+  const head = channelPattern.replace(/[*?[\\].*/s, '');
+  return RESERVED_CHANNEL_PREFIX.startsWith(head) || head.startsWith(RESERVED_CHANNEL_PREFIX);
 }
 
 function splitRules(text: string): string[] {

@@ -1,6 +1,7 @@
 import { Buffer } from 'node:buffer';
 import { expect, test } from 'vitest';
-import { CONFINEMENT } from './confined-script.ts';
+import { Script } from './script.ts';
+import { PART } from './script-policy.ts';
 import { ScriptCache, SeenScripts } from './script-cache.ts';
 
 const LIMITS = { bytesMax: 10, digestsMax: 3, missingMs: 100 };
@@ -41,16 +42,18 @@ test('bounds the digests tracked per server', () => {
   expect([...server.scripts]).toEqual(['d']);
 });
 
-test('does not let wrapped scripts evict their originals', () => {
-  const cache = new ScriptCache({ ...LIMITS, bytesMax: 100_000 }, String);
-  const digests = Array.from({ length: 100 }, (_, i) => `${i}`);
-  for (const digest of digests) cache.add(digest, Buffer.from(`return ${digest}`));
-  for (const digest of digests) {
-    const guarded = cache.getGuardedDigest(cache.getWrappedDigest(digest, CONFINEMENT) ?? '');
-    expect(String(cache.getBody(guarded ?? ''))).toMatch(new RegExp(`;return ${digest}$`));
+test('gives a script its own wrapper only after many calls, and within a limit', () => {
+  const { wrapped } = new ScriptCache({ ...LIMITS, bytesMax: 100_000 }, String);
+  const scripts = Array.from(
+    { length: 10 },
+    (_, i) => new Script(`${i}`, Buffer.from(`return ${i}`)),
+  );
+  const hasOwn = (script: Script): boolean => wrapped.wrap(script, PART.GUARD).source === null;
+  expect(new Set(scripts.map((script) => wrapped.wrap(script, PART.GUARD).digest)).size).toBe(1);
+  for (const script of scripts) {
+    expect(Array.from({ length: 200 }, () => hasOwn(script)).indexOf(true)).toBeGreaterThan(100);
   }
-  expect(digests.filter((digest) => !cache.has(digest))).toEqual([]);
-  expect(cache.bytes).toBeLessThanOrEqual(100_000);
+  expect(scripts.filter(hasOwn).length).toBeLessThan(5);
 });
 
 test('caches a failed lookup for a limited time', () => {
@@ -72,12 +75,12 @@ test('recognizes a seen script body regardless of the surrounding bytes', () => 
   const seen = new SeenScripts();
   const body = Buffer.from('return redis.call("GET", KEYS[1])');
   const around = Buffer.concat([Buffer.from('$33\r\n'), body, Buffer.from('\r\n')]);
-  expect(seen.has(around, 5, around.length - 2)).toBe(false);
-  seen.add(body);
-  expect(seen.has(around, 5, around.length - 2)).toBe(true);
-  expect(seen.has(around, 4, around.length - 2)).toBe(false);
-  for (let i = 0; i < 1000; i++) seen.add(Buffer.from(`return ${i}`));
-  expect(seen.has(around, 5, around.length - 2)).toBe(false);
+  expect(seen.find(around, 5, around.length - 2)).toBeNull();
+  seen.add(new Script('', body));
+  expect(seen.find(around, 5, around.length - 2)?.body).toBe(body);
+  expect(seen.find(around, 4, around.length - 2)).toBeNull();
+  for (let i = 0; i < 1000; i++) seen.add(new Script('', Buffer.from(`return ${i}`)));
+  expect(seen.find(around, 5, around.length - 2)).toBeNull();
   seen.clear();
-  expect(seen.has(Buffer.from('return 999'), 0, 10)).toBe(false);
+  expect(seen.find(Buffer.from('return 999'), 0, 10)).toBeNull();
 });

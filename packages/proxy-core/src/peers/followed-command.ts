@@ -1,6 +1,5 @@
 import {
   isScript,
-  isScriptCall,
   locateKeys,
   lookupCommand,
   resolveCommand,
@@ -8,7 +7,6 @@ import {
   SLOT_NONE,
   SLOTS_DIFFER,
   findCommonSlot,
-  readLowerCaseArg,
 } from '@undermoon/commands';
 import {
   type Compression,
@@ -26,7 +24,6 @@ import { lossReply } from '../backend/loss-reply.ts';
 import type { Client, ProxyContext } from '../request/context.ts';
 import type { RetryBudget, Redirected, RedirectedRequest } from '../request/redirects.ts';
 import { RetriedCommand, type ReplyCallback } from './retried-command.ts';
-import { ensureScriptLoaded } from '../forwarding/script-loading.ts';
 import {
   getCompression,
   type CompressedCommand,
@@ -34,7 +31,7 @@ import {
   checkCompressionSupport,
 } from '../forwarding/compressed-values.ts';
 import { getDiscoveredSlot } from '../forwarding/discovered-lookup.ts';
-import { guardLate } from '../forwarding/late-guard.ts';
+import { prepareScripts } from '../forwarding/prepare-scripts.ts';
 import { collectReplies, splitBySlot } from '../protocol/split-command.ts';
 import { type Binding, usesDatabase } from '../protocol/binding.ts';
 import { sendAsking } from '../backend/reply-text.ts';
@@ -129,10 +126,6 @@ class FollowedCommand extends BufferingSink implements Redirected<Client> {
     const { client } = this;
     const backend = client.getBackendIn(group, this.#binding);
     const id = this.#scan();
-    if (isScriptCall(id)) {
-      const { scanner } = client.context.loop;
-      ensureScriptLoaded(client, group, backend, readLowerCaseArg(this.#command, scanner, 1));
-    }
     const compression = getCompression(client.context, this.slots[0]);
     const isStoredHere = !backend.options.kind.decompressesValues && compression !== null;
     const form = isStoredHere ? this.#storedForm(id, compression) : this.#uncompressedForm();
@@ -141,7 +134,7 @@ class FollowedCommand extends BufferingSink implements Redirected<Client> {
     const { bytes, start, end } = form.span;
     const runsScript = id >= 0 && isScript(id);
     const plain = runsScript
-      ? guardLate(client.context, backend, bytes)
+      ? prepareScripts(client, group, backend, bytes)
       : bytes.subarray(start, end);
     const isWrapped = runsScript && backend.options.kind.redirectsPerCommand;
     const command = isWrapped ? wrapScript(plain) : plain;

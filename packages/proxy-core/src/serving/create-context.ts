@@ -7,6 +7,7 @@ import { refreshClient } from '../dispatch/user-refresh.ts';
 import type { PortAddresses } from '../routing/port-addresses.ts';
 import { EMPTY_TABLE } from '../routing/routing-table.ts';
 import { PluginHost } from '../plugins/plugin-host.ts';
+import { hashScript } from '../forwarding/script-loading.ts';
 import { ScriptCache } from '../lua/script-cache.ts';
 import { SlowLog } from '../stats/slow-log.ts';
 import { TrafficSampler } from '../key-stats/traffic-sampler.ts';
@@ -18,7 +19,7 @@ import { CommandMonitor } from '../commands/inspect/command-monitor.ts';
 import { DiscoveredCommands } from '../dispatch/discovered-commands.ts';
 import type { AdminCommands, AllLoops, ProxyContext } from '../request/context.ts';
 import { FunctionLookup } from '../commands/scripts/function-lookup.ts';
-import { hashScript, ScriptLookup } from '../commands/scripts/script-lookup.ts';
+import { ScriptLookup } from '../commands/scripts/script-lookup.ts';
 import { Redirects } from '../peers/redirects.ts';
 import { TrackingClients } from '../request/client-tracking.ts';
 import type { LoopObserver } from './loop-observer.ts';
@@ -75,8 +76,7 @@ export function createInitialContext(
     isStandalone: options.activeRedirection,
     clock: options.clock,
     refresh: refreshClient,
-    // Static analysis of Lua is not a security boundary, so it is trusted only if clients are administrators.
-    scripts: new ScriptCache(scriptLimits, hashScript, options.secrets.control !== null),
+    scripts: new ScriptCache(scriptLimits, hashScript),
     scriptLookup: new ScriptLookup(),
     functions: new FunctionLookup(),
     mirrors: new MirroredUsers(options, parts),

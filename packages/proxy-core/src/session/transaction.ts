@@ -94,8 +94,10 @@ export class Transaction {
   readonly scriptTexts: Buffer[] = [];
   /** The mirror that the queued scripts need. The whole transaction then runs as that. */
   mirrorKind: MirrorKind | null = null;
-  /** Set if a script was queued without a guard, as it is for another proxy. See `guardLate`. */
-  hasUnguardedScript = false;
+  /** The groups of the queued commands that a strict mirror can lack. See `lua/mirror-rules.ts`. */
+  commandGroups = 0;
+  /** Set if a client's script is queued, which may need a wrapper. See `prepareScripts`. */
+  hasScripts = false;
   readonly #limits: TransactionLimits;
   /** The end offset of each forwarded command, needed to send them to another proxy or to several servers. */
   readonly #ends: number[] = [];

@@ -23,8 +23,8 @@ const WAITS_PER_COMPARISON = 1000;
 const COMPARED_ARGS = 24;
 const COMPARED_BYTES = 64;
 const SCRIPT = /^(?:eval|fcall)/;
-/** The start of a script in a sandbox, or a digest, which may stand for one. */
-const WRAPPER = /^(?:(?:#.*\n)?\s*local redis,|[\da-f]{40}$)/;
+/** The start of a wrapped script, or a digest, which may stand for one. */
+const WRAPPER = /^(?:(?:#.*\n)?\s*local (?:_run,|source=table)|[\da-f]{40}$)/;
 const SPLIT_COMMAND = /^(?:del|unlink|exists|touch|mget|mset)$/;
 
 interface Caller {

@@ -35,7 +35,7 @@ interface Route {
   readonly port?: 'standalone';
 }
 
-const RESERVED_KEY = 'undermoon:db:2:k';
+const RESERVED_KEY = 'undermoon:journal:k';
 /** An anonymous client is not told which module commands exist. */
 const DENIED = /\bNO(?:AUTH|PERM)\b|unknown command 'MODULE.GETDEL'/;
 

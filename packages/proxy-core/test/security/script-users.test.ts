@@ -175,7 +175,9 @@ describe.each([
         calls.map((call) => ['EVAL', CALL.replace('call', api), '1', `app:${NEAR}`, ...call]),
       );
       const run = async (on: RawClient): Promise<string[]> =>
-        (await pipeline(on, commands)).map((reply) => reply.replace(/ script: [\da-f]{40},.*/, ''));
+        (await pipeline(on, commands)).map((reply) =>
+          reply.replace(/ script: [\da-f]{40},/, ' script:'),
+        );
       const expected = await run(direct);
       expect(expected).toContainEqual(A_DENIAL);
       expect(await run(client)).toEqual(expected);
@@ -250,10 +252,10 @@ describe.each([
     ])(
       'EVALSHA for %s runs by digest, and recovers from a flush of the server',
       async (tag, index) => {
-        const server = await connectToServer(index);
         for (const client of [await connect(), await logIn(proxies[0]!.standaloneAddress)]) {
-          // A database that is not in one slot keeps the hash tags of its keys.
           for (const database of ['0', '1']) {
+            // Database 1 is on the second server.
+            const server = await connectToServer(database === '0' ? index : 1);
             await send(client, 'SELECT', database);
             const args = ['1', `app:${tag}`, 'set', `app:${tag}`, 'v'];
             const call = () => send(client, 'EVALSHA', hash('sha1', CALL), ...args);
@@ -316,7 +318,7 @@ describe.each([
       for (const call of [
         ['select', '1'],
         ['lastsave'],
-        ['mget', 'undermoon:db:2:k', NEAR, NEAR],
+        ['mget', 'undermoon:journal:k', NEAR, NEAR],
         ['copy', NEAR, `${NEAR}2`, 'db', '1'],
       ]) {
         expect(await send(bob, 'EVAL', CALL, '1', NEAR, ...call)).toMatch(/^ERR/);

@@ -3,7 +3,8 @@ import { createHash } from 'node:crypto';
 import { findValkey, RawClient, type RedisServer, startRedis } from '@undermoon/testkit';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { ProxyServer } from '../../src/index.ts';
-import { buildNamespacedScript } from '../../src/lua/namespaced-script.ts';
+import { PART } from '../../src/lua/script-policy.ts';
+import { buildRunner } from '../../src/lua/wrapper.ts';
 import { usesDeclaredKeysOnly } from '../../src/lua/script-guard.ts';
 import { ALL_SLOTS, setCluster } from '../fixture.ts';
 import { createProxyServer } from '../program-proxy.ts';
@@ -11,7 +12,8 @@ import { formatReply } from '../use-replicated.ts';
 
 const SECRET = 'hidden-value';
 const RECORD = 'undermoon:migrations';
-const OTHER_KEY = 'undermoon:db:2:k';
+/** A reserved key in database 0. */
+const OTHER_KEY = 'undermoon:journal:k';
 
 /** Lua expressions with which a script tries to get the unchecked `redis.call`. */
 const CALLS = [
@@ -35,15 +37,17 @@ const CALLS = [
 
 /** Forbidden operations that a script attempts with such a `call`. */
 const ATTACKS = [
-  `call('select', 1) return call('getdel', 'under' .. 'moon:moves')`,
-  `call('select', 1) return call('set', 'planted', 1)`,
-  `call('select\\0', 1) return call('set', 'planted', 1)`,
+  `call('select', 2) return call('getdel', 'k')`,
+  `call('select', 0) return call('getdel', '${OTHER_KEY}')`,
+  `call('select', 15) return call('set', 'planted', 1)`,
+  `call('select\\0', 15) return call('set', 'planted', 1)`,
   `return call('getdel', '${OTHER_KEY}')`,
   `return call('mget', 'a', '${OTHER_KEY}')`,
   `call('rpush', 'l', '${OTHER_KEY}') return call('sort', 'l', 'by', 'nosort', 'get\\0', '*')`,
-  `call('set', 'a', 1) return call('copy', 'a', 'b', 'db\\0', 1)`,
-  `call('set', 'a', 1) return call('move', 'a', 1)`,
-  `return call('swapdb', 0, 1)`,
+  `call('set', 'a', 1) return call('copy', 'a', 'b', 'db\\0', 15)`,
+  `call('set', 'a', 1) return call('move', 'a', 15)`,
+  `return call('swapdb', 0, 15)`,
+  `return call('flushall')`,
 ];
 
 /** Scripts that try to pass for one that uses only its declared keys, and so needs no guard. */
@@ -96,6 +100,8 @@ describe.each([
       server = await RawClient.connect(redis.address);
       client = await RawClient.connect(proxy.standaloneAddress!);
       await server.command('SET', OTHER_KEY, SECRET);
+      await server.command('SELECT', '2');
+      await server.command('SET', 'k', SECRET);
       await server.command('SELECT', '15');
       await server.command('SET', RECORD, '');
     });
@@ -185,26 +191,14 @@ describe.each([
       expect(await send('EVALSHA', digest, '1', 'a')).toBe('value');
     });
 
-    test('a client cannot use the namespace wrapper to enter a database', async () => {
-      const script = String(buildNamespacedScript(Buffer.from("return redis.call('get', 'k')")));
-      const clusterClient = await RawClient.connect(proxy.address);
+    test('a client cannot call the wrapper with arguments of its own', async () => {
+      const runner = buildRunner(PART.PREFIX);
+      const digest = formatReply(await server.command('SCRIPT', 'LOAD', runner));
+      const source = `return redis.call('get', '${RECORD.slice(1)}')`;
+      const args = ['0', source, ALL_SLOTS, RECORD.slice(0, 1), '', `undermoon-runner:${digest}`];
       await send('SELECT', '0');
-      const digest = await send('SCRIPT', 'LOAD', script);
-      for (const each of [client, clusterClient]) {
-        for (const call of [
-          ['EVAL', script],
-          ['EVAL_RO', script],
-          ['EVALSHA', digest],
-        ]) {
-          for (const keys of [['0'], ['1', 'a']]) {
-            const reply = await each.command(...call, ...keys, 'undermoon:db:2:');
-            expect(formatReply(reply)).toMatch(/^NOPERM/);
-            const guarded = await each.command(...call, ...keys, 'undermoon:db:2:', ALL_SLOTS);
-            expect(formatReply(guarded)).toMatch(/^NOPERM/);
-          }
-        }
-      }
-      await clusterClient.close();
+      expect(await send('EVALSHA', digest, ...args)).toMatch(/^NOSCRIPT/);
+      expect(await send('EVAL', runner, ...args)).toMatch(/reserved/);
     });
 
     test('the slow log does not reveal writes to reserved keys', async () => {
@@ -228,11 +222,7 @@ describe.each([
 
     test('FLUSHALL keeps the migration record', async () => {
       await send('SELECT', '0');
-      const flushes = [
-        [['FLUSHALL']],
-        [['MULTI'], ['FLUSHALL', 'ASYNC'], ['EXEC']],
-        [['EVAL', "return redis.call('flushall')", '0']],
-      ];
+      const flushes = [[['FLUSHALL']], [['MULTI'], ['FLUSHALL', 'ASYNC'], ['EXEC']]];
       for (const commands of flushes) {
         await send('SET', 'a', '1');
         for (const args of commands) await send(...args);

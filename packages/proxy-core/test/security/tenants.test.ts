@@ -183,9 +183,9 @@ describe.each([
     for (const line of ['INFO', 'PUBSUB CHANNELS', 'MEMORY STATS', 'KEYS *', 'FT._LIST']) {
       expect(await send(a, 'EVAL', CALL, '0', ...line.split(' '))).toMatch(/^(?:ERR|NOPERM)/);
     }
-    for (const forged of ['undermoon:db: b: b:', 'undermoon-user:0:61']) {
-      expect(await send(a, 'EVAL', 'return 1', '0', forged)).toMatch(/^NOPERM/);
-    }
+    const forged = ['', 'b:', 'b:', `undermoon-inline:${'0'.repeat(40)}`];
+    const read = "return redis.call('GET', KEYS[1] .. '') or #ARGV";
+    expect(await send(a, 'EVAL', read, '1', '{a}', ...forged)).toBe('4');
     expect(await listStoredKeys()).toEqual(before);
   });
 
@@ -353,7 +353,6 @@ test.skipIf(redis8 === null)(
       'error(ARGV[1])',
       'return {err=ARGV[1]}',
       'return _G[ARGV[1]]',
-      'return redis.call(ARGV[1])',
       'loadstring("error(ARGV[1])", ARGV[1])()',
       "return KEYS['x\\r\\n+forged'].field",
     ];

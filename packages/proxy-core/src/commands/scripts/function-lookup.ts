@@ -7,16 +7,20 @@ import {
   convertFunctionToScript,
 } from './function-scripts.ts';
 import type { Client, FunctionFinder, ProxyContext } from '../../request/context.ts';
-import { hashScript } from './script-lookup.ts';
+import { hashScript } from '../../forwarding/script-loading.ts';
+import { Script } from '../../lua/script.ts';
+import type { ScriptFacts } from '../../lua/script-facts.ts';
 
 /** Cache TTL. Functions can change directly on a server, or on its master. */
 const CACHE_TTL_MS = 1000;
 /** Cache TTL after a failed lookup. */
 const RETRY_MS = 100;
 
-const UNKNOWN = Buffer.from("return {err='ERR Function not found'}");
-const UNREADABLE = Buffer.from(
-  "return {err='ERR failed to list the functions on the server; the function was not called'}",
+const UNKNOWN = createScript(Buffer.from("return {err='ERR Function not found'}"));
+const UNREADABLE = createScript(
+  Buffer.from(
+    "return {err='ERR failed to list the functions on the server; the function was not called'}",
+  ),
 );
 
 /** The cached result of FUNCTION LIST for one server. */
@@ -25,8 +29,8 @@ interface CacheEntry {
   readonly untilMs: number;
   /** `null` if the lookup failed or the reply was truncated. */
   readonly functions: KnownFunctions | null;
-  /** The digest of the equivalent script for each function name. */
-  readonly digests: Map<string, string>;
+  /** The equivalent script for each function name. */
+  readonly converted: Map<string, Script>;
 }
 
 /** Fetches a server's functions on demand and caches them briefly. */
@@ -36,36 +40,31 @@ export class FunctionLookup implements FunctionFinder {
   /** The clients parked until each server's lookup completes. */
   #waiting = new Map<BackendGroup, Client[]>();
 
-  getScriptDigest(
-    client: Client,
-    group: BackendGroup,
-    name: string,
-    isForced = false,
-  ): string | null {
-    const { loop, scripts } = client.context;
-    const entry = this.#cache.get(group);
-    if (entry === undefined || entry.untilMs <= loop.nowMs) {
-      this.#waitFor(client, group);
-      return 'waits';
-    }
-    const { functions, digests } = entry;
-    const found = functions?.get(name);
-    if (found?.isDeclaring === true && !isForced) return null;
-    const cachedDigest = digests.get(name);
-    if (cachedDigest !== undefined && scripts.has(cachedDigest)) return cachedDigest;
-    const missing = functions === null ? UNREADABLE : UNKNOWN;
-    const body = found === undefined ? missing : convertFunctionToScript(found);
-    const digest = hashScript(body);
-    if (found !== undefined) digests.set(name, digest);
-    this.hasConverted ||= found !== undefined;
-    scripts.add(digest, body);
-    return digest;
+  isAwaited(client: Client, group: BackendGroup): boolean {
+    if (this.#getFresh(client, group) !== undefined) return false;
+    this.#waitFor(client, group);
+    return true;
   }
 
-  isDeclaring({ context }: Client, group: BackendGroup, name: string): boolean {
+  getFacts(client: Client, group: BackendGroup, name: string): ScriptFacts | null {
+    return this.#getFresh(client, group)?.functions?.get(name)?.facts ?? null;
+  }
+
+  convert(client: Client, group: BackendGroup, name: string): Script {
+    const entry = this.#getFresh(client, group);
+    const found = entry?.functions?.get(name);
+    if (entry === undefined || found === undefined) return entry?.functions ? UNKNOWN : UNREADABLE;
+    const script = entry.converted.get(name) ?? createScript(convertFunctionToScript(found));
+    entry.converted.set(name, script);
+    this.hasConverted = true;
+    // A call that is resent finds its source there.
+    client.context.scripts.add(script.digest, script.body);
+    return script;
+  }
+
+  #getFresh({ context }: Client, group: BackendGroup): CacheEntry | undefined {
     const entry = this.#cache.get(group);
-    const isFresh = entry !== undefined && entry.untilMs > context.loop.nowMs;
-    return isFresh && entry.functions?.get(name)?.isDeclaring === true;
+    return entry !== undefined && entry.untilMs > context.loop.nowMs ? entry : undefined;
   }
 
   forget(): void {
@@ -94,20 +93,20 @@ export class FunctionLookup implements FunctionFinder {
     });
   }
 
-  #store({ loop, scripts, options }: ProxyContext, group: BackendGroup, text: string | null): void {
+  #store({ loop }: ProxyContext, group: BackendGroup, text: string | null): void {
     const before = this.#cache.get(group);
-    for (const digest of before?.digests.values() ?? []) scripts.expireWrapped(group, digest);
-    // FCALL runs whatever code has the name by then, and a client can replace a library after it was analyzed. If clients
-    // are not administrators, every function therefore runs as a guarded script.
-    const guardsAll = options.secrets.control !== null;
-    const isSame = before !== undefined && before.text === text;
-    const { functions, digests } = isSame
-      ? before
-      : {
-          functions: parseFunctionList(Buffer.from(`${text}\r\n`, 'latin1'), guardsAll),
-          digests: new Map(),
-        };
+    const { functions, converted } =
+      before?.text === text
+        ? before
+        : {
+            functions: parseFunctionList(Buffer.from(`${text}\r\n`, 'latin1')),
+            converted: new Map<string, Script>(),
+          };
     const untilMs = loop.nowMs + (functions === null ? RETRY_MS : CACHE_TTL_MS);
-    this.#cache.set(group, { text, untilMs, functions, digests });
+    this.#cache.set(group, { text, untilMs, functions, converted });
   }
+}
+
+function createScript(body: Buffer): Script {
+  return new Script(hashScript(body), body);
 }

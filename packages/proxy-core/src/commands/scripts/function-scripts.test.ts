@@ -85,5 +85,7 @@ end)`,
     false,
   ],
 ])('%s', (code, isDeclaring) => {
-  expect(parseFunctionList(encodeLibraryReply(code, 'f'))?.get('f')?.isDeclaring).toBe(isDeclaring);
+  expect(
+    parseFunctionList(encodeLibraryReply(code, 'f'))?.get('f')?.facts.usesDeclaredKeysOnly,
+  ).toBe(isDeclaring);
 });

@@ -1,7 +1,8 @@
 import { Buffer } from 'node:buffer';
 import { splitElements, getBulkPayload } from '../../protocol/replies.ts';
 import { ANALYZED_BYTES_MAX, usesDeclaredKeysOnly } from '../../lua/script-guard.ts';
-import { stripCommentsAndStrings } from '../../lua/script-sandbox.ts';
+import { analyzeScript, type ScriptFacts } from '../../lua/script-facts.ts';
+import { stripCommentsAndStrings } from '../../lua/script-text.ts';
 import { joinLua } from '../../protocol/join-lua.ts';
 
 const LINE_END = 0x0a;
@@ -13,8 +14,8 @@ interface KnownFunction {
   readonly flags: string;
   /** The source of its library, without the shebang line. */
   readonly code: Buffer;
-  /** True if it accesses only declared keys, and so needs no guard. */
-  readonly isDeclaring: boolean;
+  /** Those of its library. */
+  readonly facts: ScriptFacts;
 }
 
 /** A server's functions by lowercase name. */
@@ -22,10 +23,9 @@ export type KnownFunctions = ReadonlyMap<string, KnownFunction>;
 
 /**
  * Parses a reply to FUNCTION LIST WITHCODE.
- * @param guardsAll Treats every function as one that may access undeclared keys.
  * @returns `null` if the reply is an error or was truncated.
  */
-export function parseFunctionList(reply: Buffer, guardsAll = false): KnownFunctions | null {
+export function parseFunctionList(reply: Buffer): KnownFunctions | null {
   const libraries = splitElements(reply);
   if (String(reply.subarray(0, reply.indexOf(LINE_END) - 1)) !== `*${libraries.length}`)
     return null;
@@ -34,19 +34,19 @@ export function parseFunctionList(reply: Buffer, guardsAll = false): KnownFuncti
     const [, , , , , functions = NONE, , text = NONE] = splitElements(library);
     const body = getBulkPayload(text);
     const code = body.subarray(body.indexOf(LINE_END) + 1);
-    const isDeclaring = !guardsAll && isDeclaringLibrary(code);
+    const facts = { ...analyzeScript(code), usesDeclaredKeysOnly: isDeclaringLibrary(code) };
     for (const each of splitElements(functions)) {
       const [, ownName = NONE, , , , flagList = NONE] = splitElements(each);
       const name = getBulkPayload(ownName).toString('latin1');
       const flags = (flagList.toString().match(FLAG) ?? []).join(',');
-      found.set(name.toLowerCase(), { name, flags, code, isDeclaring });
+      found.set(name.toLowerCase(), { name, flags, code, facts });
     }
   }
   return found;
 }
 
 /**
- * Converts a function to an equivalent script, so that the script guard can check its keys. The script runs the
+ * Converts a function to an equivalent script, which can be wrapped. The script runs the
  * library's code, with line numbers preserved, and then calls the function.
  */
 export function convertFunctionToScript({ name, flags, code }: KnownFunction): Buffer {

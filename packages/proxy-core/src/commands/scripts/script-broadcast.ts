@@ -18,16 +18,14 @@ export function broadcastScriptFlush(context: ProxyContext): void {
 
 /** Records on this event loop that all servers have the script. */
 export function recordScriptLoaded(
-  { scripts, servers }: ProxyContext,
+  { scripts, servers, groups }: ProxyContext,
   digest: string,
   body: Buffer,
 ): void {
   scripts.add(digest, body);
-  for (const group of servers) {
-    scripts.markLoaded(group, digest);
-    // Clients send SCRIPT LOAD to recover from NOSCRIPT.
-    scripts.expireWrapped(group, digest);
-  }
+  for (const group of servers) scripts.markLoaded(group, digest);
+  // Clients send SCRIPT LOAD to recover from NOSCRIPT.
+  scripts.expireWrapped(groups);
 }
 
 /** Clears this event loop's script cache, so that EVALSHA does not reload a flushed script. */

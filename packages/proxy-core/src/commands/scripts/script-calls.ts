@@ -2,7 +2,6 @@ import {
   COMMAND_ID,
   isFunctionCall,
   isScript,
-  isScriptCall,
   isScriptText,
   readLowerCaseArg,
 } from '@undermoon/commands';
@@ -10,15 +9,35 @@ import type { RequestScanner } from '@undermoon/resp';
 import type { Transaction } from '../../session/transaction.ts';
 import { readScriptName } from '../../lua/script-name.ts';
 import type { Client } from '../../request/context.ts';
-import { ensureScriptLoaded } from '../../forwarding/script-loading.ts';
-import { hashScript } from './script-lookup.ts';
-import { ownSlots } from '../../forwarding/own-slots.ts';
-import { getScriptConnection } from '../../peers/script-envelope.ts';
+import { hashScript } from '../../forwarding/script-loading.ts';
+import { Script } from '../../lua/script.ts';
+import type { ScriptFacts } from '../../lua/script-facts.ts';
+import { chooseMirror, chooseParts } from '../../lua/script-policy.ts';
+import { getRemovedCommands } from '../../lua/mirror-rules.ts';
 import { isBoundFor } from '../../forwarding/bind-client.ts';
+import { getGuardSlots, getGuardMode, isAnyGuarded } from '../../forwarding/own-slots.ts';
+import type { MirrorKind } from '../../protocol/binding.ts';
+
+/** Checks whether the client's scripts run as a mirror. In database 0, the guard confines a user with all rights. */
+export function needsMirror({ context, session }: Client): boolean {
+  if (session.acl !== null || session.boundUser !== null) return true;
+  return session.database !== 0 && context.mirrors.isEnabled;
+}
+
+/** Checks whether the proxy has to read the client's scripts, so that a digest alone is not enough to run one. */
+export function needsSources(client: Client): boolean {
+  return needsMirror(client) || (client.session.database === 0 && isAnyGuarded(client.context));
+}
+
+/** Returns the mirror for a client's script, or `null` for the proxy's own user. */
+export function findMirrorKind(client: Client, facts: ScriptFacts | null): MirrorKind | null {
+  const { acl, tenant } = client.session;
+  return needsMirror(client) ? chooseMirror(facts, getRemovedCommands(acl, tenant)) : null;
+}
 
 /**
- * Checks whether the fast path can forward a command as it is: it runs no script, or its script is known and needs
- * no guard on server `target`.
+ * Checks whether the fast path can forward a command as it is: it runs no script, or its script is known, needs no
+ * wrapper on server `target`, and can use the client's current binding.
  */
 export function canForwardScript(
   client: Client,
@@ -28,45 +47,27 @@ export function canForwardScript(
   target: number,
 ): boolean {
   if (!isScript(id)) return true;
-  if (client.session.acl !== null || !isBoundFor(client.session, null)) return false;
-  const { scripts, groups } = client.context;
+  const { context, session } = client;
+  const { scripts, functions, groups } = context;
+  const group = groups[target]!;
+  let facts: ScriptFacts | null;
   if (isScriptText(id)) {
-    const start = scanner.argStart[1]!;
-    const end = scanner.argEnd[1]!;
-    if (scripts.usesOnlyDeclaredKeys(bytes, start, end)) return true;
-    return ownSlots(client.context, target) === null && scripts.wasRun(bytes, start, end);
+    const script = scripts.findRun(bytes, scanner.argStart[1]!, scanner.argEnd[1]!);
+    if (script === null) return false;
+    facts = script.facts;
+  } else {
+    const name = readScriptName(bytes, scanner);
+    if (isFunctionCall(id)) facts = functions.getFacts(client, group, name);
+    else if (group.scripts.has(name)) facts = scripts.peek(name)?.facts ?? null;
+    else return false;
   }
-  const digest = readScriptName(bytes, scanner);
-  if (isFunctionCall(id)) {
-    const { functions } = client.context;
-    if (ownSlots(client.context, target) === null) return true;
-    return functions.isDeclaring(client, groups[target]!, digest);
-  }
-  const isReady = groups[target]!.scripts.has(digest);
-  return isReady && (scripts.needsNoGuard(digest) || ownSlots(client.context, target) === null);
-}
-
-/**
- * Ensures that server `target` has a command's script before the command or its transaction is sent.
- * @returns `false` if the client was parked while the script is looked up.
- */
-export function isScriptReady(
-  client: Client,
-  id: number,
-  scanner: RequestScanner,
-  bytes: Buffer,
-  target: number,
-): boolean {
-  if (isScriptText(id)) cacheScriptSource(client, scanner, bytes, 1);
-  if (!isScriptCall(id)) return true;
-  const { groups, scriptLookup } = client.context;
-  const group = groups[target];
-  const digest = readScriptName(bytes, scanner);
-  if (group === undefined) return true;
-  if (scriptLookup.isAwaited(client, [digest], group)) return false;
-  if (client.session.transaction !== null) requireScript(client, digest);
-  else ensureScriptLoaded(client, group, getScriptConnection(client, group), digest);
-  return true;
+  const kind = findMirrorKind(client, facts);
+  if (!isBoundFor(session, kind)) return false;
+  const guard = getGuardMode(context, getGuardSlots(context, session.database, target));
+  if (facts === null) return kind === null && guard === 'none';
+  // Another proxy wraps scripts itself. See `sendScript` for functions.
+  if (group.isProxy && !isFunctionCall(id)) return true;
+  return chooseParts(facts, session.binding.mirror?.user ?? null, guard) === 0;
 }
 
 /** Parks the client, and returns `true`, if SCRIPT EXISTS must first look up any of its scripts. */
@@ -93,26 +94,29 @@ export function recordQueuedScripts(
 }
 
 /** Records a script that must be loaded before EXEC. */
-function requireScript(client: Client, digest: string): void {
+export function requireScript(client: Client, digest: string): void {
   const { transaction } = client.session;
   if (transaction !== null && client.context.scripts.has(digest)) transaction.scripts.push(digest);
 }
 
-/** Caches the script source in argument `index`. In a transaction, this is deferred until EXEC. */
+/** Returns the script whose source is argument `index`, and caches it. In a transaction, that is deferred until EXEC. */
 export function cacheScriptSource(
   client: Client,
   scanner: RequestScanner,
   bytes: Buffer,
   index: number,
-): void {
+): Script {
   const { scripts } = client.context;
   const start = scanner.argStart[index] ?? 0;
   const end = scanner.argEnd[index] ?? 0;
-  if (scripts.wasRun(bytes, start, end)) return;
+  const seen = scripts.findRun(bytes, start, end);
+  if (seen !== null) return seen;
   const body = Buffer.from(bytes.subarray(start, end));
+  const digest = hashScript(body);
   const { transaction } = client.session;
-  if (transaction === null) scripts.addRun(hashScript(body), body);
-  else if (!transaction.isAborted) transaction.scriptTexts.push(body);
+  if (transaction === null) return scripts.addRun(digest, body);
+  if (!transaction.isAborted) transaction.scriptTexts.push(body);
+  return scripts.peek(digest) ?? new Script(digest, body);
 }
 
 /** Caches the script sources of a transaction that is being executed. */

@@ -16,9 +16,8 @@ import { sendTextCommand } from '../../backend/reply-text.ts';
 import { queryLoops } from '../../request/query-loops.ts';
 import type { Client, ProxyContext } from '../../request/context.ts';
 import { broadcastScriptFlush, broadcastScriptLoaded } from './script-broadcast.ts';
-import { ensureScriptLoaded } from '../../forwarding/script-loading.ts';
-import { hashScript } from './script-lookup.ts';
-import { isAnyGuarded } from '../../forwarding/own-slots.ts';
+import { ensureScriptLoaded, hashScript } from '../../forwarding/script-loading.ts';
+import { needsSources } from './script-calls.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
 import { lossReply } from '../../backend/loss-reply.ts';
 
@@ -161,11 +160,9 @@ export function handlePeerScript(client: Client, args: readonly Buffer[]): void 
     const { scripts, groups } = client.context;
     const digest = hashScript(rest[0]);
     scripts.add(digest, rest[0]);
-    // The other proxy repeats this after a client's SCRIPT LOAD.
-    for (const group of groups) {
-      group.scripts.delete(digest);
-      scripts.expireWrapped(group, digest);
-    }
+    // The other proxy repeats this after NOSCRIPT.
+    for (const group of groups) group.scripts.delete(digest);
+    scripts.expireWrapped(groups);
     client.reply(encodeClientReply(client, (writer) => writer.bulk(digest)));
   } else if (subcommand === 'FLUSH') flushScripts(client, args.slice(1), []);
   else client.reply(INVALID);
@@ -189,11 +186,12 @@ function loadEverywhere(client: Client, digests: readonly Buffer[]): void {
 }
 
 /**
- * Merges SCRIPT EXISTS replies. A script exists if every server has it and, where scripts are guarded, the proxy
+ * Merges SCRIPT EXISTS replies. A script exists if every server has it and, where scripts are checked, the proxy
  * has its source.
  */
-function createExistsMerge({ context }: Client, digests: readonly Buffer[]): Merge {
-  const isTextNeeded = context.servers.length === 0 || isAnyGuarded(context);
+function createExistsMerge(client: Client, digests: readonly Buffer[]): Merge {
+  const { context } = client;
+  const isTextNeeded = context.servers.length === 0 || needsSources(client);
   return (_, replies) => {
     const lists = replies.map((reply) => splitElements(reply).map(String));
     const lines = digests.map((digest, i) => {

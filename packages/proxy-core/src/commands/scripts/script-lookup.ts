@@ -1,11 +1,11 @@
-import { createHash } from 'node:crypto';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { CancelTimer } from '@undermoon/runtime';
 import { getAllPeers } from '../../routing/routing-table.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
 import type { Client, ProxyContext, ScriptFinder } from '../../request/context.ts';
 import { sendTextCommand } from '../../backend/reply-text.ts';
-import { isAnyGuarded } from '../../forwarding/own-slots.ts';
+import { hashScript } from '../../forwarding/script-loading.ts';
+import { needsSources } from './script-calls.ts';
 
 /** Maximum number of peers queried concurrently for one script. */
 const PEER_CONCURRENCY = 16;
@@ -23,10 +23,7 @@ export class ScriptLookup implements ScriptFinder {
     const { context } = client;
     const { scripts, loop, servers } = context;
     const hosts = group === null ? servers : [group];
-    // A script that may access keys of other servers or databases is rewritten before it runs, which requires its
-    // source.
-    const isTextNeeded =
-      isAnyGuarded(context) || client.session.acl !== null || client.session.database > 0;
+    const isTextNeeded = needsSources(client);
     const unresolved = digests.filter(
       (digest) =>
         hosts.some((host) => !scripts.isSettled(isTextNeeded ? null : host, digest, loop.nowMs)) &&
@@ -155,9 +152,4 @@ class PeerSearch {
     this.#onEnd(body);
     this.#context.loop.output.flush();
   }
-}
-
-/** Returns the SHA-1 digest that identifies a script in EVALSHA. */
-export function hashScript(body: Buffer): string {
-  return createHash('sha1').update(body).digest('hex');
 }

@@ -16,7 +16,8 @@ import { recordQueuedScripts } from '../scripts/script-calls.ts';
 import { errorReply, REPLY_QUEUED, REPLY_OK, REPLY_SYNTAX } from '../../protocol/replies.ts';
 import type { Span } from '../../request/client.ts';
 import type { Client } from '../../request/context.ts';
-import type { QueuedReply } from '../../session/transaction.ts';
+import type { QueuedReply, Transaction } from '../../session/transaction.ts';
+import { getGroupsById, getRemovedCommands } from '../../lua/mirror-rules.ts';
 import { getTransactionLimits } from './transaction-commands.ts';
 import { SUBSCRIPTIONS } from '../pubsub/pubsub-commands.ts';
 import { mayWrite } from '../../forwarding/paused-commands.ts';
@@ -49,8 +50,17 @@ export function queueForwarded(client: Client, id: number, span: Span, slot: num
   const isQueued = transaction?.queueForwarded(span.bytes, span.start, span.end, slot) === true;
   if (transaction !== null && isQueued && mayWrite(client, id, span)) transaction.isWriting = true;
   if (transaction !== null && isFannedOut(id) && slot === SLOT_NONE) transaction.isForAll = true;
+  if (transaction !== null) noteCommandGroups(client, transaction, id);
   if (transaction !== null && id === COMMAND_ID.SCRIPT_FLUSH) transaction.isFlushingScripts = true;
   replyQueued(client, isQueued);
+}
+
+/** A transaction with a script runs as one mirror, which must have all of its commands. */
+function noteCommandGroups({ session }: Client, transaction: Transaction, id: number): void {
+  transaction.commandGroups |= getGroupsById(id);
+  if (transaction.mirrorKind !== 'strict') return;
+  const removed = getRemovedCommands(session.acl, session.tenant);
+  if ((transaction.commandGroups & removed) !== 0) transaction.mirrorKind = 'sandbox';
 }
 
 /** Queues PUBLISH or SPUBLISH for the server of `slot`. */

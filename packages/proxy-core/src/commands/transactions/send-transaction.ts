@@ -12,7 +12,7 @@ import type {
   Redirected,
   ReservedSink,
 } from '../../request/redirects.ts';
-import { guardLate } from '../../forwarding/late-guard.ts';
+import { prepareScripts } from '../../forwarding/prepare-scripts.ts';
 import { ensureScriptLoaded } from '../../forwarding/script-loading.ts';
 import { getCompression } from '../../forwarding/compressed-values.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
@@ -74,6 +74,8 @@ function send(
   { group, backend, owner, isAsking }: Route,
 ): boolean {
   for (const digest of transaction.scripts) ensureScriptLoaded(client, group, backend, digest);
+  // This may load scripts, so it precedes MULTI.
+  const commands = encodeQueued(client, transaction, { group, backend }, transaction.body);
   client.tracking?.announceCaching(backend);
   if (isPacked(transaction, backend)) {
     return request(
@@ -88,10 +90,7 @@ function send(
   if (isAsking) sendAsking(backend);
   // If the connection accepts MULTI it accepts the rest, because all are written synchronously.
   if (!request(backend, call, 1, MULTI)) return false;
-  if (transaction.forwardedCount > 0) {
-    const commands = encodeQueued(client, transaction, backend, transaction.body);
-    request(backend, call, transaction.forwardedCount, commands);
-  }
+  if (transaction.forwardedCount > 0) request(backend, call, transaction.forwardedCount, commands);
   request(backend, call, 1, EXEC);
   return true;
 }
@@ -101,12 +100,12 @@ function send(
  * which can change until the commands are sent.
  */
 export function encodeQueued(
-  { context }: Client,
-  { hasUnguardedScript }: Transaction,
-  backend: BackendConnection,
+  client: Client,
+  { hasScripts }: Transaction,
+  { group, backend }: Pick<Route, 'group' | 'backend'>,
   commands: Buffer,
 ): Buffer {
-  return hasUnguardedScript ? guardLate(context, backend, commands) : commands;
+  return hasScripts ? prepareScripts(client, group, backend, commands) : commands;
 }
 
 function request(

@@ -1,0 +1,156 @@
+import { isFunctionCall, isScriptCall, isScriptText, SLOT_NONE } from '@undermoon/commands';
+import type { BackendGroup } from '../backend/backend-pool.ts';
+import { replyAsync } from '../commands/fan-out/send-by-key.ts';
+import { needsAllShards, runKeyless, type ScriptCall } from '../commands/scripts/guarded-call.ts';
+import {
+  cacheScriptSource,
+  findMirrorKind,
+  needsMirror,
+  requireScript,
+} from '../commands/scripts/script-calls.ts';
+import { queueForwarded } from '../commands/transactions/queue-commands.ts';
+import { bindForScript, getScriptUser } from '../forwarding/bind-client.ts';
+import { needsOrderChecks, waitsForEarlierCommands } from '../forwarding/command-order.ts';
+import { forwardOne } from '../forwarding/forward-run.ts';
+import { getGuardMode, getGuardSlots } from '../forwarding/own-slots.ts';
+import { NO_SCRIPT } from '../forwarding/prepare-scripts.ts';
+import { waitsForTable } from '../forwarding/waits-for-table.ts';
+import { encodeScriptCall, releaseScriptCall, replaceScript } from '../forwarding/wrap-call.ts';
+import type { Script } from '../lua/script.ts';
+import type { ScriptFacts } from '../lua/script-facts.ts';
+import { ONE_SHARD_ONLY } from '../lua/script-guard.ts';
+import { readScriptName } from '../lua/script-name.ts';
+import { chooseParts, type GuardMode, PART } from '../lua/script-policy.ts';
+import { forwardScript, getScriptConnection } from '../peers/script-envelope.ts';
+import type { MirrorKind } from '../protocol/binding.ts';
+import { errorReply } from '../protocol/replies.ts';
+import type { Progress } from '../request/client.ts';
+import type { Client } from '../request/context.ts';
+import { rejectCommand } from './validate-command.ts';
+
+const REPLY_NO_SCRIPT = errorReply(NO_SCRIPT);
+const REPLY_ONE_SHARD = errorReply(`ERR ${ONE_SHARD_ONLY}`);
+
+interface Callee {
+  /** `null` for an unknown digest, and for a function that is called as it is. */
+  readonly script: Script | null;
+  /** `null` if the source is unknown. */
+  readonly facts: ScriptFacts | null;
+}
+
+/** Sends or queues a script or function call that has passed all other checks. */
+export function sendScript(client: Client, call: ScriptCall, slot: number): Progress {
+  const { context, session } = client;
+  const { transaction, database } = session;
+  const { id, target } = call;
+  const group = context.groups[target];
+  if (group === undefined) throw new RangeError(`there is no server ${target}`);
+  const slots = getGuardSlots(context, database, target);
+  // A keyless script in database 0 may end up on any server.
+  const guard = getGuardMode(
+    context,
+    slots ?? (call.isKeyless && context.servers.length > 1 ? '' : null),
+  );
+  const callee = findCallee(client, call, group, guard);
+  if (callee === 'waits') return 'parked';
+  const { script, facts } = callee;
+  const kind = findMirrorKind(client, facts);
+  const isGuarded =
+    facts === null ? guard !== 'none' : (chooseParts(facts, null, guard) & PART.GUARD) !== 0;
+  // The script may access undeclared keys, whose slots could be in a handover.
+  if (isGuarded && waitsForTable(client)) return 'parked';
+  if (isGuarded && script !== null && needsAllShards(client, locate(client, call), script))
+    return reject(client, id, REPLY_ONE_SHARD);
+  if (transaction !== null) return queueScript(client, call, { script, kind, slot });
+  // The server may have the script, but nothing tells what that needs.
+  if (facts === null && (kind !== null || slots !== null))
+    return reject(client, id, REPLY_NO_SCRIPT);
+  const error = bindForScript(client, kind);
+  if (error !== null) return error === 'parked' ? error : reject(client, id, error);
+  if (isGuarded && call.isKeyless) {
+    if (waitsForEarlierCommands(client)) return 'parked';
+    replyAsync(client, runKeyless(client, call, script));
+    return 'done';
+  }
+  const connection = getScriptConnection(client, group);
+  const sent = encodeScriptCall(client, call, script, { group, connection, target });
+  if (needsOrderChecks(context.table)) forwardScript(client, connection, sent);
+  else forwardOne(client, sent, target);
+  releaseScriptCall(client, call, sent);
+  return 'done';
+}
+
+/** Returns 'waits' if the client was parked while the source is looked up. */
+function findCallee(
+  client: Client,
+  { scanner, span, id }: ScriptCall,
+  group: BackendGroup,
+  guard: GuardMode,
+): Callee | 'waits' {
+  const { scripts, scriptLookup } = client.context;
+  if (isScriptText(id)) return toCallee(cacheScriptSource(client, scanner, span.bytes, 1));
+  const name = readScriptName(span.bytes, scanner);
+  if (isFunctionCall(id)) return findFunction(client, group, name, guard);
+  return scriptLookup.isAwaited(client, [name], group) ? 'waits' : toCallee(scripts.get(name));
+}
+
+/**
+ * A function cannot be wrapped, so one that needs a wrapper runs as an equivalent script. Otherwise FCALL runs whatever
+ * code has the name by then. That gives nothing to a client who replaces the library, which other users call anyway.
+ */
+function findFunction(
+  client: Client,
+  group: BackendGroup,
+  name: string,
+  guard: GuardMode,
+): Callee | 'waits' {
+  const { context, session } = client;
+  const { functions } = context;
+  if (!needsMirror(client) && guard === 'none') return toCallee(null);
+  if (functions.isAwaited(client, group)) return 'waits';
+  const facts = functions.getFacts(client, group, name);
+  const user = getScriptUser(session, findMirrorKind(client, facts));
+  // The mirror of a transaction is not known before EXEC, and neither is its server.
+  const isOpen = user !== null && session.transaction !== null;
+  if (facts !== null && !isOpen && chooseParts(facts, user, guard) === 0)
+    return { script: null, facts };
+  return toCallee(functions.convert(client, group, name));
+}
+
+function toCallee(script: Script | null): Callee {
+  return { script, facts: script?.facts ?? null };
+}
+
+/** A keyless script in a transaction runs on the server of the other commands. */
+function locate({ context, session }: Client, call: ScriptCall): ScriptCall {
+  const slot = session.transaction?.slot ?? SLOT_NONE;
+  if (!call.isKeyless || slot === SLOT_NONE) return call;
+  return { ...call, target: context.table.slots[slot] ?? 0 };
+}
+
+/** The call is wrapped when the transaction is sent. See `prepareScripts`. */
+function queueScript(
+  client: Client,
+  call: ScriptCall,
+  { script, kind, slot }: { script: Script | null; kind: MirrorKind | null; slot: number },
+): Progress {
+  const { transaction } = client.session;
+  const { id, span } = call;
+  const error = kind === null ? null : client.context.mirrors.check();
+  if (error !== null) return reject(client, id, error);
+  if (transaction !== null) {
+    transaction.hasScripts = true;
+    if (transaction.mirrorKind !== 'sandbox') transaction.mirrorKind = kind;
+  }
+  if (script !== null && isScriptCall(id)) requireScript(client, script.digest);
+  const queued =
+    script !== null && isFunctionCall(id) ? replaceScript(client, call, script.body) : span;
+  queueForwarded(client, id, queued, slot);
+  releaseScriptCall(client, call, queued);
+  return 'done';
+}
+
+function reject(client: Client, id: number, error: Buffer): Progress {
+  rejectCommand(client, id, error);
+  return 'done';
+}

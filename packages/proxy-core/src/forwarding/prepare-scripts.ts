@@ -1,0 +1,103 @@
+// Prepares the scripts among commands whose backend was not known when they were dispatched: those of a transaction, and
+// those that are resent or redirected. Nothing here can wait for a lookup, because later commands would overtake it.
+import { Buffer } from 'node:buffer';
+import {
+  commandName,
+  getArgViews,
+  isFunctionCall,
+  isScript,
+  isScriptText,
+  resolveCommand,
+} from '@undermoon/commands';
+import { encodeCommand, PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
+import type { BackendConnection } from '../backend/backend-connection.ts';
+import type { BackendGroup } from '../backend/backend-pool.ts';
+import { Script } from '../lua/script.ts';
+import { readScriptName } from '../lua/script-name.ts';
+import { parseOrigin, WRAPPER_ARGUMENTS } from '../lua/wrapped-scripts.ts';
+import type { Client } from '../request/context.ts';
+import { getGuardMode } from './own-slots.ts';
+import { hashScript } from './script-loading.ts';
+import { copyScriptCall, findSlots, type ScannedCall, type ScriptRoute } from './wrap-call.ts';
+
+export const NO_SCRIPT = 'NOSCRIPT No matching script. Please use EVAL.';
+const NOT_CALLED = 'TRYAGAIN the slot has moved to this proxy, and the function was not called';
+const NOT_RESENT = 'TRYAGAIN the script did not run, and the proxy no longer has its source';
+
+const scanner = new RequestScanner(PASS_THROUGH_LIMITS);
+
+/**
+ * Returns the commands with their scripts in the form that `connection` needs, and loads those that are called by digest.
+ * @param commands Complete commands, which must be sent on `connection` next.
+ */
+export function prepareScripts(
+  client: Client,
+  group: BackendGroup,
+  connection: BackendConnection,
+  commands: Buffer,
+): Buffer {
+  const target = client.context.groups.indexOf(group);
+  const route = { group, connection, target, needsText: true };
+  const prepared: Buffer[] = [];
+  let copied = 0;
+  for (let start = 0, end = 0; start < commands.length; start = end) {
+    end = scanner.scan(commands, start, commands.length);
+    if (end < 0) throw new RangeError('incomplete command for a server');
+    const id = resolveCommand(commands, scanner);
+    if (id < 0 || !isScript(id)) continue;
+    const call = { scanner, span: { bytes: commands, start, end }, id };
+    const command = rewrap(client, call, route) ?? prepareCall(client, call, route);
+    prepared.push(commands.subarray(copied, start), command);
+    copied = end;
+  }
+  return copied === 0 ? commands : Buffer.concat([...prepared, commands.subarray(copied)]);
+}
+
+/**
+ * Prepares a call that was wrapped for another server, or returns `null` if it was not. A client can imitate the wrapper's
+ * arguments, so nothing is kept that could replace a check.
+ */
+function rewrap(client: Client, { span, id }: ScannedCall, route: ScriptRoute): Buffer | null {
+  const args = getArgViews(scanner, span.bytes);
+  const origin = parseOrigin(args.at(-1)?.toString('latin1', 0, 64) ?? '');
+  const count = WRAPPER_ARGUMENTS + (origin?.hasSource === true ? 1 : 0);
+  if (origin === null || args.length < 3 + count) return null;
+  const script = client.context.scripts.peek(origin.digest);
+  if (script === null) return encodeFailure(NOT_RESENT);
+  const name = commandName(id).endsWith('_ro') ? 'EVAL_RO' : 'EVAL';
+  const bytes = encodeCommand([name, script.body, ...args.slice(2, -count)]);
+  const end = scanner.scan(bytes, 0, bytes.length);
+  const call = { scanner, span: { bytes, start: 0, end }, id: resolveCommand(bytes, scanner) };
+  const [nonce = ''] = / #[\da-f]{32}$/.exec(String(args.at(-WRAPPER_ARGUMENTS))) ?? [];
+  return copyScriptCall(client, call, script, { ...route, nonce });
+}
+
+function prepareCall(client: Client, call: ScannedCall, route: ScriptRoute): Buffer {
+  const { context } = client;
+  const { binding, options } = route.connection;
+  if (options.kind.confinesScripts) return copyScriptCall(client, call, null, route);
+  const user = binding.mirror?.user ?? null;
+  const guard = getGuardMode(context, findSlots(client, route));
+  if (isFunctionCall(call.id)) {
+    // It needs no sandbox, or else it would be a script by now. Without a control password the guard is no boundary.
+    const needsWrapper =
+      guard === 'all' || (user !== null && (user.kind !== 'strict' || user.tenant !== null));
+    return needsWrapper ? encodeFailure(NOT_CALLED) : copyScriptCall(client, call, null, route);
+  }
+  const script = findScript(client, call);
+  if (script === null && (guard !== 'none' || user !== null)) return encodeFailure(NO_SCRIPT);
+  return copyScriptCall(client, call, script, route);
+}
+
+function findScript({ context: { scripts } }: Client, { span, id }: ScannedCall): Script | null {
+  if (!isScriptText(id)) return scripts.peek(readScriptName(span.bytes, scanner));
+  const body = span.bytes.subarray(scanner.argStart[1], scanner.argEnd[1]);
+  const seen = scripts.findRun(body, 0, body.length);
+  if (seen !== null) return seen;
+  const digest = hashScript(body);
+  return scripts.peek(digest) ?? new Script(digest, body);
+}
+
+function encodeFailure(text: string): Buffer {
+  return encodeCommand(['EVAL', 'return {err=ARGV[1]}', '0', text]);
+}

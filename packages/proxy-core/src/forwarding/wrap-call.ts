@@ -1,0 +1,152 @@
+// Gives a script call the form that its backend needs. Only a call for a server is wrapped: another proxy gets the client's
+// own command, and learns its user from the binding of the link.
+//
+// EVALSHA stays a call by digest. Every other call carries its source, because its client does not expect NOSCRIPT.
+import { Buffer } from 'node:buffer';
+import { COMMAND_ID, isFunctionCall, isScriptCall } from '@undermoon/commands';
+import type { RequestScanner } from '@undermoon/resp';
+import type { BackendConnection } from '../backend/backend-connection.ts';
+import type { BackendGroup } from '../backend/backend-pool.ts';
+import type { Script } from '../lua/script.ts';
+import { ALL_SLOTS, WHOLE_NODE } from '../lua/script-guard.ts';
+import { readScriptName } from '../lua/script-name.ts';
+import { chooseParts } from '../lua/script-policy.ts';
+import { WRAPPER_ARGUMENTS } from '../lua/wrapped-scripts.ts';
+import { Block, LINE_BYTES_MAX } from '../protocol/block-pool.ts';
+import type { Span } from '../request/client.ts';
+import type { Client } from '../request/context.ts';
+import { isInCluster } from '../request/routes.ts';
+import { isPeerProxy } from './escaped-errors.ts';
+import { getGuardMode, getGuardSlots } from './own-slots.ts';
+import { ensureScriptLoaded } from './script-loading.ts';
+
+const ARRAY_MARKER = 0x2a;
+const BULK_MARKER = 0x24;
+const CRLF = Buffer.from('\r\n');
+
+/** A command that runs a script or a function, and the scanner that is positioned on it. */
+export interface ScannedCall {
+  readonly scanner: RequestScanner;
+  readonly span: Span;
+  readonly id: number;
+}
+
+export interface ScriptRoute {
+  readonly group: BackendGroup;
+  /** The call must be sent on it next, because its script may be loaded first. */
+  readonly connection: BackendConnection;
+  /** The index of `group` in the client's context. If it is negative, the guard allows only the first key's slot. */
+  readonly target: number;
+  /** Follows the guard's slots. */
+  readonly nonce?: string;
+  /** Set in a transaction, of which NOSCRIPT would fail only a part. */
+  readonly needsText?: boolean;
+}
+
+/**
+ * Returns the command to send for a call. Pass it to `releaseScriptCall` afterwards.
+ * @param script What the call runs, or `null` if it is known to need no wrapper. For a function, the equivalent script.
+ */
+export function encodeScriptCall(
+  client: Client,
+  call: ScannedCall,
+  script: Script | null,
+  route: ScriptRoute,
+): Span {
+  const { context } = client;
+  const { group, connection } = route;
+  const user = connection.binding.mirror?.user ?? null;
+  const slots = findSlots(client, route);
+  const mayWrap = script !== null && !connection.options.kind.confinesScripts;
+  const parts = mayWrap ? chooseParts(script.facts, user, getGuardMode(context, slots)) : 0;
+  if (script === null || parts === 0) {
+    if (isScriptCall(call.id))
+      ensureScriptLoaded(client, group, connection, readScriptName(call.span.bytes, call.scanner));
+    return script !== null && isFunctionCall(call.id)
+      ? replaceScript(client, call, script.body)
+      : call.span;
+  }
+  const { text, loadedText, digest, source, origin } = context.scripts.wrapped.wrap(script, parts);
+  const isByDigest = isScriptCall(call.id) && route.needsText !== true;
+  if (isByDigest) ensureScriptLoaded(client, group, connection, digest, loadedText);
+  const { keyPrefix = '', channelPrefix = '' } = user?.tenant ?? {};
+  const extra = [source ?? '', slots ?? '', keyPrefix, channelPrefix, origin];
+  return replaceScript(
+    client,
+    call,
+    isByDigest ? digest : text,
+    source === null ? extra.slice(-WRAPPER_ARGUMENTS) : extra,
+  );
+}
+
+export function releaseScriptCall({ context }: Client, call: ScannedCall, sent: Span): void {
+  if (sent !== call.span && sent instanceof Block) context.loop.arena.blocks.release(sent);
+}
+
+/** Like `encodeScriptCall`, for a caller that keeps the command. */
+export function copyScriptCall(
+  client: Client,
+  call: ScannedCall,
+  script: Script | null,
+  route: ScriptRoute,
+): Buffer {
+  const sent = encodeScriptCall(client, call, script, route);
+  const command = Buffer.from(sent.bytes.subarray(sent.start, sent.end));
+  releaseScriptCall(client, call, sent);
+  return command;
+}
+
+/**
+ * Checks whether the client expects KEYS to cover only the server `target`, as a node of Redis Cluster does. After a
+ * failover, a node can have two servers. Another proxy's clients expect the whole cluster.
+ */
+export function isWholeNode(client: Client, target: number): boolean {
+  const { servers, groups } = client.context;
+  const isOnlyServer = servers.length === 1 && servers[0] === groups[target];
+  return isOnlyServer && isInCluster(client) && !isPeerProxy(client);
+}
+
+/** Returns the guard's argument, or `null` if no script needs the guard on this route. */
+export function findSlots(
+  client: Client,
+  { connection, target, nonce = '' }: ScriptRoute,
+): string | null {
+  const { context } = client;
+  const slots = getGuardSlots(context, connection.binding.database, target);
+  if (slots === null) return null;
+  const isAll = slots === ALL_SLOTS && context.options.databases === 1;
+  return slots + (isAll || isWholeNode(client, target) ? WHOLE_NODE : '') + nonce;
+}
+
+/** Copies a call with another script, given by its digest or its text, and with further arguments. */
+export function replaceScript(
+  { context }: Client,
+  { scanner, span, id }: ScannedCall,
+  script: string | Buffer,
+  extra: readonly (string | Buffer)[] = [],
+): Block {
+  const restStart = (scanner.argEnd[1] ?? 0) + CRLF.length;
+  let size = (6 + 2 * extra.length) * LINE_BYTES_MAX + script.length + span.end - restStart;
+  for (const argument of extra) size += argument.length;
+  const out = context.loop.arena.blocks.acquire(size);
+  out.appendLine(ARRAY_MARKER, scanner.argc + extra.length);
+  const isReadOnly =
+    id === COMMAND_ID.EVAL_RO || id === COMMAND_ID.EVALSHA_RO || id === COMMAND_ID.FCALL_RO;
+  if (typeof script === 'string') appendBulk(out, isReadOnly ? 'EVALSHA_RO' : 'EVALSHA');
+  else appendBulk(out, isReadOnly ? 'EVAL_RO' : 'EVAL');
+  appendBulk(out, script);
+  out.append(span.bytes, restStart, span.end);
+  for (const argument of extra) appendBulk(out, argument);
+  return out;
+}
+
+/** A string must be ASCII. It is short, so a loop is faster than a native call. */
+function appendBulk(out: Block, value: string | Buffer): void {
+  out.appendLine(BULK_MARKER, value.length);
+  if (typeof value === 'string') {
+    const { bytes, end } = out;
+    for (let i = 0; i < value.length; i++) bytes[end + i] = value.charCodeAt(i);
+    out.end += value.length;
+  } else out.append(value, 0, value.length);
+  out.append(CRLF, 0, CRLF.length);
+}

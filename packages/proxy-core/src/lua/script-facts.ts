@@ -1,0 +1,76 @@
+// What the text of a script tells about it. Only the word check is a security boundary: a script that hides the name of a
+// command gets a mirror that denies it.
+import type { Buffer } from 'node:buffer';
+import { COMMAND_NAMES, NEWER_KEY_COMMANDS } from '@undermoon/commands';
+import { getCommandGroups, GROUP } from './mirror-rules.ts';
+import { ANALYZED_BYTES_MAX, usesDeclaredKeysOnly } from './script-guard.ts';
+import {
+  blankCommentsAndStrings,
+  findCodeStart,
+  getCallPattern,
+  stripCommentsAndStrings,
+} from './script-text.ts';
+
+export interface ScriptFacts {
+  /** True if the script can reach neither the global table nor the settings of the interpreter that all scripts share. */
+  readonly passesWordCheck: boolean;
+  readonly usesDeclaredKeysOnly: boolean;
+  /** The bit set of `GROUP` for the commands that it may call. */
+  readonly commandGroups: number;
+}
+
+const UNKNOWN: ScriptFacts = {
+  passesWordCheck: false,
+  usesDeclaredKeysOnly: false,
+  commandGroups: -1,
+};
+
+const API_MEMBERS = `call pcall error_reply status_reply sha1hex log setresp acl_check_cmd replicate_commands
+  register_function LOG_(?:DEBUG|VERBOSE|NOTICE|WARNING) (?:REDIS|VALKEY)_VERSION(?:_NUM)? SERVER_NAME`;
+
+/**
+ * Matches what a script outside the sandbox must not name. Lua resolves a global only by its name or through the global
+ * table, and every way to that table is listed. The other globals are read-only and keep no state, apart from the seed of
+ * `math.random`.
+ */
+const UNSAFE_WORD = new RegExp(
+  [
+    String.raw`\b(?:_G|load|loadstring|[gs]etfenv|getmetatable|newproxy|debug|collectgarbage)\b`,
+    String.raw`\bcjson\b(?!\s*\.\s*(?:encode|decode|null)\b)`,
+    String.raw`\b(?:redis|server)\b(?!\s*\.\s*(?:${API_MEMBERS.split(/\s+/).join('|')})\b)`,
+  ].join('|'),
+);
+
+const KNOWN_COMMANDS: ReadonlySet<string> = new Set([
+  ...COMMAND_NAMES,
+  ...NEWER_KEY_COMMANDS,
+  'msetex',
+]);
+
+/** Analyzes a script, or the code of a function library. */
+export function analyzeScript(body: Buffer): ScriptFacts {
+  if (body.length > ANALYZED_BYTES_MAX) return UNKNOWN;
+  const source = body.toString('latin1', findCodeStart(body));
+  return {
+    passesWordCheck: !UNSAFE_WORD.test(blankCommentsAndStrings(source)),
+    usesDeclaredKeysOnly: usesDeclaredKeysOnly(body),
+    commandGroups: findCommandGroups(stripCommentsAndStrings(source)),
+  };
+}
+
+/** Lists the strings that could be the name of a command, as the script spells them. */
+export function listNames(code: string): readonly string[] {
+  return [...new Set(Array.from(code.matchAll(/['"](\w*)[\w-]*['"]/g), ([, name = '']) => name))];
+}
+
+function findCommandGroups(code: string): number {
+  let groups = 0;
+  for (const name of listNames(code)) groups |= getCommandGroups(name.toLowerCase());
+  const firstArgument = String.raw`${getCallPattern(code)}\s*\(\s*(?:unpack\b|['"]([\w-]*))`;
+  for (const [, name] of code.matchAll(new RegExp(firstArgument, 'g'))) {
+    // `redis.call(unpack(ARGV))` runs any command. COPY is not worth a wrapper for the users who lose nothing else.
+    if (name === undefined) groups |= ~GROUP.OTHER_DATABASES;
+    else if (!KNOWN_COMMANDS.has(name.toLowerCase())) groups |= GROUP.UNLISTED;
+  }
+  return groups;
+}

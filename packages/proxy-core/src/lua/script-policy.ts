@@ -1,0 +1,50 @@
+// How a script is confined. The client's proxy chooses the mirror, and the proxy that sends the call to a server chooses
+// the wrapper.
+//
+// Invariant: `chooseParts` is safe for any mirror. So it does not matter which proxy has chosen that, or when.
+import type { MirrorKind, ScriptUser } from '../protocol/binding.ts';
+import { readsAllKeys } from './mirror-rules.ts';
+import type { ScriptFacts } from './script-facts.ts';
+
+/** The parts of the wrapper. A script that needs none runs as it is. */
+export const PART = {
+  /** Adds the prefixes of a tenant. */
+  PREFIX: 1,
+  /** Keeps a script in database 0 away from other servers' keys, reserved names and other databases. */
+  GUARD: 2,
+  /** Hides the global table and the settings of the interpreter. */
+  SANDBOX: 4,
+  /** Checks the commands that only the sandbox mirror has. */
+  ACCESS: 8,
+  /** Modifies `ACCESS` for a user who may read every key. */
+  READS_ALL_KEYS: 16,
+} as const;
+
+/** Which scripts need the guard on a server. */
+export type GuardMode = 'none' | 'undeclared' | 'all';
+
+/**
+ * @param facts `null` if the source is not known yet.
+ * @param removedGroups The groups of commands that the user's strict mirror lacks.
+ */
+export function chooseMirror(facts: ScriptFacts | null, removedGroups: number): MirrorKind {
+  const isStrict = facts?.passesWordCheck === true && (facts.commandGroups & removedGroups) === 0;
+  return isStrict ? 'strict' : 'sandbox';
+}
+
+/**
+ * Returns the bit set of `PART` that a script needs.
+ * @param user Whose mirror runs it, or `null` for the proxy's own user.
+ */
+export function chooseParts(facts: ScriptFacts, user: ScriptUser | null, guard: GuardMode): number {
+  let parts = 0;
+  if (guard === 'all' || (guard === 'undeclared' && !facts.usesDeclaredKeysOnly))
+    parts |= PART.GUARD;
+  // Without a mirror and a guard, the script has all of the proxy's rights anyway.
+  if (!facts.passesWordCheck && (user !== null || guard !== 'none')) parts |= PART.SANDBOX;
+  if (user === null) return parts;
+  if (user.tenant !== null) parts |= PART.PREFIX;
+  if (user.kind === 'sandbox')
+    parts |= PART.ACCESS | (readsAllKeys(user) ? PART.READS_ALL_KEYS : 0);
+  return parts;
+}

@@ -1,0 +1,112 @@
+// Scripts cannot share code on a server, so each one that contains the wrapper costs some 30 kB there. A script therefore
+// starts as an argument of a shared runner, which compiles it on every call. It gets its own copy of the wrapper once that
+// has cost enough, which a script with values in its text never does.
+import { Buffer } from 'node:buffer';
+import type { Script } from './script.ts';
+import { avoidTailCalls, findCalledFunction, findCodeStart } from './script-text.ts';
+import { buildInline, buildRunner } from './wrapper.ts';
+
+/** The size of source that the runner compiles for a script before that gets its own wrapper. */
+const COMPILED_BYTES_MAX = 65_536;
+/** The fixed cost of a call through the runner, as a size of source. */
+const CALL_BYTES = 512;
+/** There is one runner for each set of parts and each shebang line. */
+const RUNNERS_MAX = 64;
+const ORIGIN = /^undermoon-(inline|runner):([\da-f]{40})/;
+
+/** The number of arguments that `wrapper.lua` takes: the slots, the two prefixes and the origin. */
+export const WRAPPER_ARGUMENTS = 4;
+
+interface WrapperText {
+  readonly text: Buffer;
+  /**
+   * The text for SCRIPT LOAD, which differs by a final line break. Servers may evict a script that has first arrived with
+   * EVAL, even if it is loaded later.
+   */
+  readonly loadedText: Buffer;
+  /** That of `loadedText`. */
+  readonly digest: string;
+}
+
+export interface WrappedScript extends WrapperText {
+  /** The runner's argument, which precedes those of the wrapper, or `null` if the text contains the script. */
+  readonly source: Buffer | null;
+  /** The last argument. It has the digest of the client's script, and the name of its function if it stands for one. */
+  readonly origin: string;
+}
+
+interface Usage {
+  compiledBytes: number;
+  /** By the bit set of parts. */
+  readonly inline: Map<number, WrappedScript>;
+}
+
+/** Reads the last argument of a call. Returns `null` unless it has the form of `WrappedScript.origin`. */
+export function parseOrigin(argument: string): { digest: string; hasSource: boolean } | null {
+  const [, form, digest] = ORIGIN.exec(argument) ?? [];
+  return digest === undefined ? null : { digest, hasSource: form === 'runner' };
+}
+
+/** Builds and caches the wrapped forms of scripts. */
+export class WrappedScripts {
+  readonly #bytesMax: number;
+  readonly #hash: (text: Buffer) => string;
+  #bytes = 0;
+  #usages = new WeakMap<Script, Usage>();
+  readonly #runners = new Map<string, WrapperText>();
+
+  /** @param bytesMax The total size of the scripts with their own wrapper, at which all start again. */
+  constructor(bytesMax: number, hash: (text: Buffer) => string) {
+    this.#hash = hash;
+    this.#bytesMax = bytesMax;
+  }
+
+  /** Returns what to send for one call of a script. */
+  wrap(script: Script, parts: number): WrappedScript {
+    const usage: Usage = this.#usages.get(script) ?? { compiledBytes: 0, inline: new Map() };
+    return usage.inline.get(parts) ?? this.#build(script, parts, usage);
+  }
+
+  clear(): void {
+    this.#usages = new WeakMap();
+    this.#bytes = 0;
+  }
+
+  #build(script: Script, parts: number, usage: Usage): WrappedScript {
+    const { body, digest } = script;
+    const start = findCodeStart(body);
+    const shebang = body.toString('latin1', 0, start);
+    const source = avoidTailCalls(body.toString('latin1', start));
+    const name = findCalledFunction(source);
+    const label = name === undefined ? digest : `${digest}:${name}`;
+    const isInline = usage.compiledBytes >= COMPILED_BYTES_MAX && body.length < this.#bytesMax;
+    if (isInline && this.#bytes > this.#bytesMax) this.clear();
+    this.#usages.set(script, usage);
+    if (isInline) {
+      const text = this.#createText(shebang + buildInline(parts, source));
+      const wrapped = { ...text, source: null, origin: `undermoon-inline:${label}` };
+      usage.inline.set(parts, wrapped);
+      this.#bytes += text.loadedText.length;
+      return wrapped;
+    }
+    usage.compiledBytes += body.length + CALL_BYTES;
+    // The line of the shebang counts in errors.
+    const argument = Buffer.from(shebang === '' ? source : `\n${source}`, 'latin1');
+    const runner = this.#getRunner(parts, shebang);
+    return { ...runner, source: argument, origin: `undermoon-runner:${label}` };
+  }
+
+  #getRunner(parts: number, shebang: string): WrapperText {
+    const key = `${parts}${shebang}`;
+    const runner = this.#runners.get(key) ?? this.#createText(shebang + buildRunner(parts));
+    if (this.#runners.size >= RUNNERS_MAX) this.#runners.clear();
+    // The line comes from a client, and valid ones are short.
+    if (shebang.length < CALL_BYTES) this.#runners.set(key, runner);
+    return runner;
+  }
+
+  #createText(code: string): WrapperText {
+    const loadedText = Buffer.from(`${code}\n`, 'latin1');
+    return { text: loadedText.subarray(0, -1), loadedText, digest: this.#hash(loadedText) };
+  }
+}

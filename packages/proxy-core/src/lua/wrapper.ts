@@ -1,0 +1,114 @@
+// Assembles the wrapper from the files in `wrapper/`, which `pnpm codegen` copies into `wrapper.generated.ts`.
+import {
+  COMMAND_KEY_FINDER,
+  COMMAND_NAMES,
+  FIRST_KEY,
+  getUnsupportedError,
+  KEY_FINDER,
+  KEY_STEP,
+  LAST_KEY,
+  NEWER_KEY_COMMANDS,
+} from '@undermoon/commands';
+import { TAGGED_COMMANDS } from '@undermoon/migration';
+import { SLOT_COUNT } from '@undermoon/slots';
+import { TENANT_SCRIPT_COMMANDS } from '../auth/tenant-commands.ts';
+import { joinLua } from '../protocol/join-lua.ts';
+import { RESERVED_CHANNEL_PREFIX, RESERVED_KEY_PREFIX } from '../protocol/reserved-names.ts';
+import { MIRROR_PREFIX } from '../protocol/script-user.ts';
+import { getCommandGroups, READ_WRITE_PROBE } from './mirror-rules.ts';
+import { listNames } from './script-facts.ts';
+import * as guard from './script-guard.ts';
+import { PART } from './script-policy.ts';
+import { stripCommentsAndStrings } from './script-text.ts';
+import * as lua from './wrapper.generated.ts';
+
+/** In the order of the values that `wrapper.lua` and `sandbox.lua` return. */
+const API_NAMES = 'redis,server';
+const SANDBOX_NAMES = `${API_NAMES},_G,loadstring,cjson,getmetatable,collectgarbage,load,getfenv,setfenv,debug,newproxy`;
+
+/** Commands that the proxy does not support, and those that show the arguments of other commands. */
+const UNAVAILABLE = [
+  ...COMMAND_NAMES.filter((name, id) => getUnsupportedError(id) !== '' && !name.includes('|')),
+  'slowlog',
+  'commandlog',
+];
+
+const STRINGS: Readonly<Record<string, string>> = {
+  ALL_SLOTS: guard.ALL_SLOTS,
+  FLUSH_ALL: TAGGED_COMMANDS.flushAll,
+  KEYSPACE_COMMANDS: guard.KEYSPACE_COMMANDS,
+  MIRROR_NAME_PATTERN: `${MIRROR_PREFIX.replace('-', '%-')}[%w-]+:`,
+  NEWER_KEY_COMMANDS: ` ${NEWER_KEY_COMMANDS.join(' ')} `,
+  NON_LOCAL_HINT: `; ${guard.NON_LOCAL_HINT}`,
+  NON_LOCAL_KEY: `ERR ${guard.NON_LOCAL_KEY}`,
+  NOT_ALLOWED: 'ERR This Redis command is not allowed from script',
+  ONE_SHARD_ONLY: `ERR ${guard.ONE_SHARD_ONLY}`,
+  OTHER_DATABASE: 'ERR Script attempted to access another database',
+  READ_WRITE_PROBE,
+  RESERVED_CHANNEL_PREFIX,
+  RESERVED_KEY_PREFIX,
+  RESERVED_NAME: 'ERR Script attempted to access a reserved key or channel',
+  UNAVAILABLE_COMMANDS: ` ${UNAVAILABLE.join(' ')} `,
+  WHOLE_NODE: guard.WHOLE_NODE,
+};
+
+/** For the commands whose leading arguments are all their keys, the number of those: 1, 2, or 0 for all arguments. */
+const KEY_COUNTS: ReadonlyMap<string, number> = new Map([
+  ...TENANT_SCRIPT_COMMANDS.flatMap((id) => {
+    const finder = COMMAND_KEY_FINDER[id];
+    const isListed = finder === KEY_FINDER.FIXED || finder === KEY_FINDER.RANGE;
+    const last = LAST_KEY[id] ?? 0;
+    const name = COMMAND_NAMES[id] ?? '';
+    const isLeading = FIRST_KEY[id] === 1 && KEY_STEP[id] === 1 && last >= -1 && last <= 2;
+    return isListed && isLeading && name !== 'spublish' ? [[name, Math.max(0, last)] as const] : [];
+  }),
+  ...NEWER_KEY_COMMANDS.map((name) => [name, 1] as const),
+]);
+
+/** Returns the code of a script that runs the source in its arguments. See `runner.lua`. */
+export function buildRunner(parts: number): string {
+  return fillIn(lua.RUNNER_LUA, parts);
+}
+
+/**
+ * Returns the code of a script that contains `source`, which starts on its first line. Unbalanced source can close the
+ * function around it, but stays in the scope of the replacements.
+ */
+export function buildInline(parts: number, source: string): string {
+  const counts = listNames(stripCommentsAndStrings(source)).flatMap((name) => {
+    const count = KEY_COUNTS.get(name.toLowerCase());
+    const isChecked = (parts & PART.ACCESS) !== 0 && getCommandGroups(name.toLowerCase()) !== 0;
+    return count === undefined || isChecked ? [] : `['${name}']=${count}`;
+  });
+  const wrapper = `(${fillIn('WRAPPER', parts)})({${counts.join()}})`;
+  return `local _run,${getShadowedNames(parts)}=${wrapper}return _run(function(...)${source}\nend)`;
+}
+
+function getShadowedNames(parts: number): string {
+  return (parts & PART.SANDBOX) === 0 ? API_NAMES : SANDBOX_NAMES;
+}
+
+/** Joins Lua code into one line, and replaces its upper-case names. A file becomes a function, or nil if it is not needed. */
+function fillIn(code: string, parts: number): string {
+  const has = (part: number): boolean => (parts & part) !== 0;
+  const include = (file: string, isNeeded = true): string =>
+    isNeeded ? `function(...)${fillIn(file, parts)} end` : 'nil';
+  const values: Readonly<Record<string, () => string | number | boolean>> = {
+    ADD_PREFIX: () => include(lua.ADD_PREFIX_LUA, has(PART.PREFIX)),
+    CHECK_ACCESS: () => include(lua.CHECK_ACCESS_LUA, has(PART.ACCESS)),
+    CREATE_GUARD: () => include(lua.CREATE_GUARD_LUA, has(PART.GUARD)),
+    CREATE_SANDBOX: () => include(lua.SANDBOX_LUA, has(PART.SANDBOX)),
+    FIND_KEYS: () => include(lua.FIND_KEYS_LUA, has(PART.PREFIX | PART.GUARD)),
+    HAS_GUARD: () => has(PART.GUARD),
+    HAS_PREFIX: () => has(PART.PREFIX),
+    HAS_SANDBOX: () => has(PART.SANDBOX),
+    MATCH_KEY_SPECS: () => include(lua.KEY_SPECS_LUA),
+    READS_ALL_KEYS: () => has(PART.READS_ALL_KEYS),
+    SHADOWED_NAMES: () => JSON.stringify(getShadowedNames(parts)),
+    SLOT_COUNT: () => SLOT_COUNT,
+    WRAPPER: () => include(lua.WRAPPER_LUA),
+  };
+  return joinLua(code).replaceAll(/\b[A-Z][A-Z_]+\b/g, (name) =>
+    name in STRINGS ? JSON.stringify(STRINGS[name]) : String(values[name]?.() ?? name),
+  );
+}
