@@ -62,6 +62,13 @@ export interface ClusterDocument {
   readonly nodes: readonly NodeDocument[];
 }
 
+/** Returns the first node that lists a slot. */
+export function findMaster({ nodes }: ClusterDocument, slot: number): NodeDocument | undefined {
+  return nodes.find(({ slots }) =>
+    slots.some(({ range_list: ranges }) => ranges.some(([from, to]) => from <= slot && slot <= to)),
+  );
+}
+
 /** Fetches a cluster from the broker. Throws if it does not exist. */
 export async function clusterDocument(brokerUrl: string, name: string): Promise<ClusterDocument> {
   const response = await requestBroker(brokerUrl, 'GET', `/clusters/meta/${name}`);

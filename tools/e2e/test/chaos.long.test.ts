@@ -24,15 +24,20 @@ describe.skipIf(skipReason !== null)('failover on simulated hosts', { timeout: 3
     expect(stdout).toMatch(/ of [1-9]\d* acknowledged writes lost/);
   });
 
-  it('ten random faults: no split brain, and no write is lost', async () => {
-    const { code, stdout, stderr } = await runChaos(
-      '--faults',
-      '10',
-      '--seed',
-      `${printedSeed('chaos')}`,
-    );
-    expect(code, stdout + stderr).toBe(0);
-    expect(stdout).toMatch(/^0 of [1-9]\d* acknowledged writes lost$/m);
-    expect(stdout).toMatch(/^([1-9]\d*) of \1 restores matched the cluster$/m);
-  });
+  it.for(['0', '1'])(
+    'ten random faults in database %s: no split brain, and no write is lost',
+    async (database) => {
+      const { code, stdout, stderr } = await runChaos(
+        '--faults',
+        '10',
+        '--database',
+        database,
+        '--seed',
+        `${printedSeed('chaos')}`,
+      );
+      expect(code, stdout + stderr).toBe(0);
+      expect(stdout).toMatch(/^0 of [1-9]\d* acknowledged writes lost$/m);
+      expect(stdout).toMatch(/^([1-9]\d*) of \1 restores matched the cluster$/m);
+    },
+  );
 });

@@ -15,6 +15,8 @@ export interface ClusterClientOptions {
   readonly seeds: readonly string[];
   /** Password of the default user. Default: none. */
   readonly password?: string | undefined;
+  /** Opens a connection to a node, for example to select a database too. Default: a TCP connection. */
+  readonly connect?: ((address: string) => Promise<RawClient>) | undefined;
   /** Timeout for connecting and for each reply. Default: none. */
   readonly timeoutMs?: number;
   /** Error replies to retry, and for how long. Redirect loops are retried too. Default: no retries. */
@@ -114,10 +116,10 @@ export class ClusterClient {
   }
 
   async #connect(address: string): Promise<RawClient> {
-    const connection = await RawClient.connect(address, this.#options.timeoutMs);
+    const { connect, password, timeoutMs } = this.#options;
+    const connection = await (connect?.(address) ?? RawClient.connect(address, timeoutMs));
     this.#connections.set(address, connection);
     void connection.closed.then(() => this.#connections.delete(address));
-    const { password, timeoutMs } = this.#options;
     if (password === undefined) return connection;
     try {
       const reply = await within('AUTH', connection.command('AUTH', password), timeoutMs);

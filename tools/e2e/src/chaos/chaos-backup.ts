@@ -59,11 +59,12 @@ export class ChaosBackup {
     await this.#stopped;
   }
 
-  /** Writes what the other clients do not: keys with a TTL, and keys outside database 0. */
+  /** Writes what the other clients do not: keys with a TTL, and keys in a second database next to database 0. */
   async writeExpiringKeys(): Promise<void> {
     const write = async (): Promise<true> =>
       withClient(await this.#fetchAddress(), async (client) => {
-        for (const database of DATABASES) {
+        const own = this.#cluster.database;
+        for (const database of own === 0 ? DATABASES : [own]) {
           await client.select(database);
           const writes = Array.from({ length: EXPIRING_KEYS }, (_, index) =>
             client.set(`session:${index}`, `${database} ${Date.now()}`, 'EX', TTL_SECONDS + index),

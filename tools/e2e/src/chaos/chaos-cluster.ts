@@ -9,8 +9,9 @@ import {
 } from '@undermoon/admin';
 import { type BrokerClient, createBrokerClient } from '@undermoon/broker-api/client';
 import type { StoredCluster } from '@undermoon/broker-api';
-import { BackgroundClients, keySlot, until } from '@undermoon/testkit';
-import { clusterDocument, requestBroker, TEST_BROKER_TOKEN } from '../broker-http.ts';
+import { BackgroundClients, until } from '@undermoon/testkit';
+import { clusterDocument, findMaster, requestBroker, TEST_BROKER_TOKEN } from '../broker-http.ts';
+import { getKeySlot } from '../databases.ts';
 import { programFile } from '../programs.ts';
 import { queryText } from '../query-node.ts';
 import { runTool, type ToolRun } from '../run-tool.ts';
@@ -33,6 +34,8 @@ export interface ChaosClusterOptions extends Shape {
   readonly durability: string;
   /** In seconds. */
   readonly failoverMaxLoss?: number | undefined;
+  /** The database that clients write to. Unless it is 0, no other has data. Default: 0. */
+  readonly database?: number | undefined;
   /** Default: 2. */
   readonly coordinators?: number;
   /** Prefix of the host names, for several clusters in one lab. */
@@ -51,6 +54,7 @@ export class ChaosCluster {
   readonly name = 'demo';
   readonly network: Network;
   readonly options: ChaosClusterOptions;
+  readonly database: number;
   readonly brokerAddress: string;
   readonly brokerUrl: string;
   readonly brokerDir: string;
@@ -70,6 +74,7 @@ export class ChaosCluster {
     const { hosts, coordinators = 2, prefix = '' } = options;
     this.network = network;
     this.options = options;
+    this.database = options.database ?? 0;
     this.dataHosts = hosts.map(
       (servers, index) => new DataHost(network, network.host(`${prefix}data${index}`), servers),
     );
@@ -273,15 +278,10 @@ export class ChaosCluster {
     return [...new Set([...members, ...this.dataHosts])];
   }
 
-  /** Fetches the placement of a key. */
+  /** Fetches the placement of a key in the clients' database. */
   async locate(key: string): Promise<Placement> {
-    const slot = keySlot(key);
-    const { nodes } = await clusterDocument(this.brokerUrl, this.name);
-    const node = nodes.find(({ slots }) =>
-      slots.some(({ range_list: ranges }) =>
-        ranges.some(([from, to]) => from <= slot && slot <= to),
-      ),
-    );
+    const slot = getKeySlot(this.database, key);
+    const node = findMaster(await clusterDocument(this.brokerUrl, this.name), slot);
     const master = this.#findHost(node?.proxy_address);
     const masterServer = master.servers.find(({ address }) => address === node?.address);
     if (masterServer === undefined) throw new Error(`no Redis server owns slot ${slot}`);

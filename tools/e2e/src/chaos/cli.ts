@@ -19,7 +19,7 @@ const USAGE = `\
 usage: pnpm e2e chaos [--faults N | --kill-one ROUNDS | --kill-two ROUNDS | --degrade ROUNDS | --drain TIMES]
                       [--shards N] [--replicas 0|1|2] [--servers N] [--chunks 1|2|3]
                       [--durability ${DURABILITIES.join('|')}] [--failover-max-loss SECONDS]
-                      [--seed N] [--bail]
+                      [--database N] [--seed N] [--bail]
        pnpm e2e chaos --compose ROUNDS [--dns-offline]
        pnpm e2e chaos --scenario NAME
        pnpm e2e chaos --list`;
@@ -37,6 +37,7 @@ const { values } = parseToolArguments(USAGE, (args) =>
       replicas: { type: 'string' },
       servers: { type: 'string' },
       chunks: { type: 'string' },
+      database: { type: 'string' },
       compose: { type: 'string' },
       'dns-offline': { type: 'boolean', default: false },
       durability: { type: 'string', default: 'replicated' },
@@ -61,6 +62,7 @@ const faults = numberArgument(USAGE, 'faults', values.faults, { isInteger: true,
 const seed = numberArgument(USAGE, 'seed', values.seed, { isInteger: true, min: 0 });
 const composeRounds = readInteger('compose', 1);
 const failoverMaxLoss = readInteger('failover-max-loss', 0);
+const database = readInteger('database', 0, 15);
 const repeated = (Object.keys(REPEATED_FAULTS) as (keyof typeof REPEATED_FAULTS)[]).find(
   (name) => values[name] !== undefined,
 );
@@ -83,7 +85,7 @@ if (values.scenario !== undefined && scenario === undefined) {
 function run(): Promise<boolean> {
   if (scenario !== undefined) return runScenario(scenario);
   if (composeRounds !== undefined) return measureHostLoss(composeRounds, values['dns-offline']);
-  const options = { durability, seed, failoverMaxLoss, bail, flags };
+  const options = { durability, seed, failoverMaxLoss, database, bail, flags };
   return repeated && rounds
     ? REPEATED_FAULTS[repeated](rounds, options)
     : runChaos(faults, options);

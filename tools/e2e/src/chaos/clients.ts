@@ -1,5 +1,7 @@
 import { setTimeout as wait } from 'node:timers/promises';
-import { ClusterClient, RawClient, slotTags, until, within } from '@undermoon/testkit';
+import { ClusterClient, type RawClient, slotTags, until, within } from '@undermoon/testkit';
+import type { Connect } from '../databases.ts';
+import { connectToProxy } from './data-host.ts';
 import { isAcknowledgedWrite, type Operation } from './history.ts';
 
 export interface ClientsOptions {
@@ -7,7 +9,9 @@ export interface ClientsOptions {
   readonly nodes: readonly string[];
   /** Default: none. */
   readonly password?: string;
-  /** The slot of each list. Default: eight slots, spread evenly. */
+  /** Only proxies in the lab support another than 0, which is the default. */
+  readonly database?: number;
+  /** The slot of each list in database 0. Default: eight slots, spread evenly. */
   readonly slots?: readonly [number, ...number[]];
   /** Pause between the writes of one client. Default: 100. */
   readonly writePauseMs?: number;
@@ -41,6 +45,7 @@ export class Clients {
   readonly histories: Map<string, Operation[]> = new Map();
   readonly #nodes: readonly string[];
   readonly #password: string | undefined;
+  readonly #connect: Connect;
   readonly #timeoutMs: number;
   readonly #retryPauseMs: number;
   readonly #loops: Promise<void>[] = [];
@@ -58,6 +63,7 @@ export class Clients {
     } = options;
     this.#nodes = nodes;
     this.#password = options.password;
+    this.#connect = connectToProxy(options.database ?? 0, timeoutMs);
     this.#timeoutMs = timeoutMs;
     this.#retryPauseMs = options.retryPauseMs ?? 200;
     instances += 1;
@@ -106,6 +112,7 @@ export class Clients {
     const client = new ClusterClient({
       seeds: this.#nodes,
       password: this.#password,
+      connect: this.#connect,
       timeoutMs: this.#timeoutMs,
     });
     const read = (): Promise<unknown> => client.send(key, ['LRANGE', key, '0', '-1']);
@@ -124,7 +131,7 @@ export class Clients {
       let outcome: Pick<Operation, 'length' | 'error'>;
       try {
         if (connection === null) {
-          connection = await RawClient.connect(node, this.#timeoutMs);
+          connection = await this.#connect(node);
           if (this.#password !== undefined)
             await within('AUTH', connection.command('AUTH', this.#password), this.#timeoutMs);
         }

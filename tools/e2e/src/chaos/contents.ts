@@ -43,6 +43,18 @@ export function readContents(url: string): Promise<Contents> {
   });
 }
 
+/** Throws if another database than this one has keys. */
+export function assertOnlyDatabase(url: string, only: number): Promise<void> {
+  return withClient(url, async (client) => {
+    for (let database = 0; database < DATABASES; database++) {
+      await client.select(database);
+      const keys = database === only ? [] : await client.keys('*');
+      if (keys.length > 0)
+        throw new Error(`database ${database} has ${keys.length} keys, such as ${keys[0]}`);
+    }
+  });
+}
+
 /** Does not use DUMP, because equal values can have different encodings. */
 async function readKey(client: Redis, key: string): Promise<KeyState> {
   const [type, expiresAt] = await Promise.all([client.type(key), client.pexpiretime(key)]);

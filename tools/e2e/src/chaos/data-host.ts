@@ -3,6 +3,7 @@ import { existsSync, mkdirSync, readdirSync, rmSync, symlinkSync } from 'node:fs
 import path from 'node:path';
 import { findEngine, RawClient } from '@undermoon/testkit';
 import { TEST_BROKER_TOKEN } from '../broker-http.ts';
+import { type Connect, connectWith } from '../databases.ts';
 import { programFile, type ProgramName } from '../programs.ts';
 import { Disk } from './disk.ts';
 import { LAB_DIR, logEvent } from './enter-lab.ts';
@@ -128,6 +129,19 @@ export class DataHost {
   delayReplication(intervalMs: number): Heal {
     return this.#network.delay(this.host, intervalMs, this.#serverPorts);
   }
+}
+
+/**
+ * Returns a function that connects to the proxy with a cluster address, to use a database. The proxy redirects instead of
+ * forwarding. Outside database 0, it does that only for other proxies, so the connection is opened as one of their links.
+ */
+export function connectToProxy(database: number, timeoutMs: number): Connect {
+  if (database === 0) return (address) => RawClient.connect(address, timeoutMs);
+  const handshake = [
+    ['AUTH', 'undermoon-peer', CONTROL_PASSWORD],
+    ['UMCTL', 'BIND', `${database}`],
+  ];
+  return (address) => connectWith(address.replace(/\d+$/, `${CONTROL_PORT}`), handshake, timeoutMs);
 }
 
 /** Creates the process for one of undermoon's commands, without starting it. */

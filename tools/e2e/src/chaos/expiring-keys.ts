@@ -5,6 +5,7 @@ import { ClusterClient } from '@undermoon/testkit';
 import { queryFields, queryText } from '../query-node.ts';
 import type { ChaosCluster } from './chaos-cluster.ts';
 import type { Clients } from './clients.ts';
+import { connectToProxy } from './data-host.ts';
 import { logEvent } from './enter-lab.ts';
 import { isRedirected } from './history.ts';
 
@@ -76,11 +77,12 @@ export async function drainWithExpiringKeys(
 }
 
 async function writeExpiringKeys(
-  { proxyAddresses }: ChaosCluster,
+  { proxyAddresses, database }: ChaosCluster,
   prefix: string,
   signal: AbortSignal,
 ): Promise<void> {
-  const client = new ClusterClient({ seeds: proxyAddresses, timeoutMs: WAIT_MS });
+  const connect = connectToProxy(database, WAIT_MS);
+  const client = new ClusterClient({ seeds: proxyAddresses, connect, timeoutMs: WAIT_MS });
   const count = (EXPIRIES_PER_SECOND * BATCH_MS) / 1000;
   try {
     for (let at = Date.now(); !signal.aborted; at += BATCH_MS) {

@@ -1,5 +1,6 @@
 import { setTimeout as wait } from 'node:timers/promises';
 import { ClusterClient, slotTags, until } from '@undermoon/testkit';
+import { type Connect, connectToDatabase } from '../databases.ts';
 
 const JOBS = 200;
 /** Spread so that two of the lists are on different hosts in any cluster. */
@@ -17,14 +18,16 @@ export class JobQueue {
   /** Number of moves that were acknowledged. */
   moves = 0;
   readonly #addresses: readonly string[];
+  readonly #connect: Connect;
   readonly #keys: readonly string[];
   readonly #workers: Promise<void>[] = [];
   readonly #stopping = new AbortController();
 
   /** @param addresses The standalone ports. Each gets one worker. */
-  constructor(addresses: readonly string[]) {
+  constructor(addresses: readonly string[], database: number) {
     instances += 1;
     this.#addresses = addresses;
+    this.#connect = connectToDatabase(database, TIMEOUT_MS);
     this.#keys = SLOTS.map((slot) => `{${slotTags()[slot]}}jobs:${instances}`);
   }
 
@@ -64,7 +67,7 @@ export class JobQueue {
   }
 
   async #work(address: string, firstStep: number): Promise<void> {
-    const client = new ClusterClient({ seeds: [address], timeoutMs: TIMEOUT_MS });
+    const client = this.#createClient([address]);
     for (let step = firstStep; !this.#stopping.signal.aborted; step += 1) {
       const [from = '', to = ''] = [step, step + 1].map((at) => this.#keys[at % SLOTS.length]);
       const command =
@@ -77,8 +80,12 @@ export class JobQueue {
     await client.close();
   }
 
+  #createClient(seeds: readonly string[]): ClusterClient {
+    return new ClusterClient({ seeds, connect: this.#connect, timeoutMs: TIMEOUT_MS });
+  }
+
   async #withClient(use: (client: ClusterClient) => Promise<unknown>): Promise<void> {
-    const client = new ClusterClient({ seeds: this.#addresses, timeoutMs: TIMEOUT_MS });
+    const client = this.#createClient(this.#addresses);
     try {
       await use(client);
     } finally {

@@ -1,5 +1,6 @@
 import { setTimeout as wait } from 'node:timers/promises';
-import { RawClient, slotTags, within } from '@undermoon/testkit';
+import { type RawClient, slotTags, within } from '@undermoon/testkit';
+import { type Connect, connectToDatabase } from '../databases.ts';
 import type { Clients } from './clients.ts';
 
 /** Spread so that every proxy has to forward some of them. */
@@ -10,6 +11,7 @@ const PIPELINE_DEPTH = 10;
 const PAUSE_MS = 10;
 const RETRY_PAUSE_MS = 200;
 const TIMEOUT_MS = 5000;
+const PUSH_SCRIPT = "return redis.call('RPUSH', KEYS[1], ARGV[1])";
 
 let instances = 0;
 
@@ -28,16 +30,18 @@ export function findReordering(
   return index < 0 ? null : `write ${values[index]} ran after write ${values[index - 1]}`;
 }
 
-/** Clients of the standalone ports that pipeline commands and transactions. Each appends to lists of its own. */
+/** Clients of the standalone ports that pipeline commands, scripts and transactions. Each appends to lists of its own. */
 export class PipeliningClients {
   /** The numbers that were appended successfully to each list. */
   readonly #acknowledged = new Map<string, Set<number>>();
+  readonly #connect: Connect;
   readonly #loops: Promise<void>[];
   #isRunning = true;
 
   /** Starts one client for each address. */
-  constructor(addresses: readonly string[]) {
+  constructor(addresses: readonly string[], database: number) {
     instances += 1;
+    this.#connect = connectToDatabase(database, TIMEOUT_MS);
     this.#loops = addresses.map((address, index) => {
       const keys = SLOTS.map((slot) => `{${slotTags()[slot]}}pipeline:${instances}:${index}`);
       for (const key of keys) this.#acknowledged.set(key, new Set());
@@ -67,7 +71,7 @@ export class PipeliningClients {
     while (this.#isRunning) {
       first += PIPELINE_DEPTH;
       try {
-        connection ??= await RawClient.connect(address, TIMEOUT_MS);
+        connection ??= await this.#connect(address);
         connection.forgetReceived();
         await this.#sendPipeline(connection, keys, first);
       } catch {
@@ -96,7 +100,7 @@ export class PipeliningClients {
 
   /** Resolves with `false` if the connection closes before the reply. */
   async #append(connection: RawClient, key: string, value: number): Promise<boolean> {
-    const push = ['RPUSH', key, `${value}`];
+    const push = [...(value % 7 === 0 ? ['EVAL', PUSH_SCRIPT, '1'] : ['RPUSH']), key, `${value}`];
     const commands = value % 4 === 0 ? [['MULTI'], push, ['EXEC']] : [push];
     const replies = Promise.all(commands.map((args) => connection.command(...args)));
     const reply = (await replies.catch(() => [])).at(-1);

@@ -1,6 +1,7 @@
 import { setTimeout as wait } from 'node:timers/promises';
 import { getReplyText, type RespValue } from '@undermoon/resp';
 import { ClusterClient } from '@undermoon/testkit';
+import { connectToProxy } from './data-host.ts';
 
 const KEYS = 10_000;
 const TIMEOUT_MS = 5000;
@@ -15,6 +16,14 @@ export interface PreloadedKeyCounts {
   readonly unreadable: number;
 }
 
+export interface PreloadedKeysOptions {
+  /** Default: 10,000. */
+  readonly count?: number;
+  readonly password?: string;
+  /** Only proxies in the lab support another than 0, which is the default. */
+  readonly database?: number;
+}
+
 /** Keys that are loaded before a fault and not modified during it. */
 export class PreloadedKeys {
   readonly #client: ClusterClient;
@@ -26,11 +35,12 @@ export class PreloadedKeys {
   constructor(
     proxies: readonly string[],
     round: number,
-    { count = KEYS, password }: { readonly count?: number; readonly password?: string } = {},
+    { count = KEYS, password, database = 0 }: PreloadedKeysOptions = {},
   ) {
     this.#round = round;
     this.#keys = Array.from({ length: count }, (_, index) => `stock:${round}:${index}`);
-    this.#client = new ClusterClient({ seeds: proxies, password, timeoutMs: TIMEOUT_MS });
+    const connect = connectToProxy(database, TIMEOUT_MS);
+    this.#client = new ClusterClient({ seeds: proxies, password, connect, timeoutMs: TIMEOUT_MS });
   }
 
   /** Gives every key a new value. */

@@ -1,6 +1,7 @@
 import { failOverProxy, getStatus } from '@undermoon/admin';
 import { getReplyItems, getReplyText } from '@undermoon/resp';
-import { RawClient, until } from '@undermoon/testkit';
+import { until } from '@undermoon/testkit';
+import { connectToDatabase, getServerDatabase } from '../databases.ts';
 import type { ChaosCluster } from './chaos-cluster.ts';
 import type { Clients } from './clients.ts';
 import { logEvent } from './enter-lab.ts';
@@ -61,7 +62,7 @@ async function forceFailovers(
   keys: readonly string[],
   { commands, forcedKeys }: Interventions,
 ): Promise<void> {
-  const { servers } = cluster;
+  const { servers, database } = cluster;
   const survivors = servers.filter(({ isLost }) => !isLost).map(({ address }) => address);
   const { blocked } = (await getStatus(cluster.admin())).snapshot;
   for (const { address, node, reason, loss } of blocked) {
@@ -70,8 +71,8 @@ async function forceFailovers(
     for (const key of keys) {
       if ((await cluster.locate(key)).masterServer.address !== node) continue;
       forcedKeys.set(key, {
-        named: await readValues(named, key),
-        all: await readValues(survivors, key),
+        named: await readValues(named, database, key),
+        all: await readValues(survivors, database, key),
       });
     }
     commands.add('proxy failover --force');
@@ -81,9 +82,14 @@ async function forceFailovers(
 }
 
 /** Reads a list directly from Redis servers, and returns the values that any of them has. */
-async function readValues(servers: readonly string[], key: string): Promise<Set<unknown>> {
+async function readValues(
+  servers: readonly string[],
+  database: number,
+  key: string,
+): Promise<Set<unknown>> {
+  const connect = connectToDatabase(getServerDatabase(database), OUTAGE_MS);
   const read = async (server: string): Promise<unknown[]> => {
-    await using client = await RawClient.connect(server);
+    await using client = await connect(server);
     const reply = await client.command('LRANGE', key, '0', '-1');
     if (reply.type === 'error') throw new Error(reply.value);
     return getReplyItems(reply).map(getReplyText);

@@ -6,6 +6,7 @@ import { requestBroker } from '../broker-http.ts';
 import { BACKUP_DIR, type ChaosBackup } from './chaos-backup.ts';
 import type { ChaosCluster } from './chaos-cluster.ts';
 import { Clients, type ClientsOptions } from './clients.ts';
+import { assertOnlyDatabase } from './contents.ts';
 import { LAB_DIR, logEvent } from './enter-lab.ts';
 import {
   checkHistory,
@@ -78,7 +79,8 @@ export async function runRound(options: RoundOptions): Promise<RoundResult> {
   const maxLossMs = cluster.options.durability === 'async' ? options.maxLossMs : null;
   const failures: Failure[] = [];
   const attempt = attemptStep.bind(null, failures);
-  const clients = new Clients({ ...options.clients, nodes: cluster.proxyAddresses });
+  const { database, proxyAddresses: nodes } = cluster;
+  const clients = new Clients({ ...options.clients, nodes, database });
   const { queue, pipelining, background } = options.clients ? {} : startOtherClients(cluster);
   await attempt('expectation', async () => {
     await queue?.start(SETTLE_MS);
@@ -107,6 +109,7 @@ export async function runRound(options: RoundOptions): Promise<RoundResult> {
     // With `async`, a failover may lose the push of a move whose pop survives.
     if (maxLossMs === null && queue) await attempt('lost-job', () => queue.verify(SETTLE_MS));
   }
+  if (isRecovered && database !== 0) await attempt('wrong-database', () => checkDatabases(cluster));
   const isRestored =
     isRecovered && backup ? await attempt('bad-restore', () => backup.verify()) : null;
   // The archive is part of the evidence, and must not change while it is copied.
@@ -153,11 +156,16 @@ async function checkLists(
   return { lists, totals: { ...totals, ...forced } };
 }
 
+async function checkDatabases(cluster: ChaosCluster): Promise<void> {
+  const { master } = await cluster.locate('any key');
+  await assertOnlyDatabase(master.standaloneAddress, cluster.database);
+}
+
 function startOtherClients(cluster: ChaosCluster) {
   const standalonePorts = cluster.dataHosts.map(({ standaloneAddress }) => standaloneAddress);
   return {
-    queue: new JobQueue(standalonePorts),
-    pipelining: new PipeliningClients(standalonePorts),
+    queue: new JobQueue(standalonePorts, cluster.database),
+    pipelining: new PipeliningClients(standalonePorts, cluster.database),
     background: cluster.startBackgroundClients(),
   };
 }

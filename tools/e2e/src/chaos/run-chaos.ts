@@ -15,6 +15,8 @@ import { drawShape, formatShape, type ShapeFlags } from './shapes.ts';
 
 const FAULTS_PER_ROUND = 40;
 const PRELOADED_KEYS = 2000;
+/** Database 15 has another number on the servers. */
+const DATABASES = [0, 0, 0, 0, 0, 1, 1, 15];
 const FILL_MS = 60_000;
 /** What `async` may lose when a replica that is in sync is promoted: 2.5 leases. */
 const IN_SYNC_LOSS_MS = 2500;
@@ -26,6 +28,8 @@ export interface ChaosOptions {
   readonly seed: number;
   /** The cluster setting `failover_max_loss`, in seconds. `undefined` keeps its default. */
   readonly failoverMaxLoss: number | undefined;
+  /** The clients' database. `undefined` draws one for each round of random faults, and is 0 otherwise. */
+  readonly database: number | undefined;
   /** Stops after the first round that fails. */
   readonly bail: boolean;
   readonly flags: ShapeFlags;
@@ -43,6 +47,7 @@ export async function runChaos(faults: number, options: ChaosOptions): Promise<b
   for (let seed = options.seed; applied.length < faults; seed += 1) {
     const random = seededRandom(seed);
     const shape = drawShape(random, flags, durability);
+    const database = options.database ?? random.fork('database').pick(DATABASES);
     const countBefore = applied.length;
     const plan = planFaults(
       random,
@@ -50,7 +55,7 @@ export async function runChaos(faults: number, options: ChaosOptions): Promise<b
       durability,
       Math.min(FAULTS_PER_ROUND, faults - countBefore),
     );
-    const result = await runOnNewCluster(network, { ...options, ...shape }, seed, {
+    const result = await runOnNewCluster(network, { ...options, ...shape, database }, seed, {
       hasBackup: true,
       async inject(cluster, clients) {
         if (plan.hostLoss !== null) {
@@ -62,7 +67,7 @@ export async function runChaos(faults: number, options: ChaosOptions): Promise<b
     });
     results.push(result);
     console.info(
-      `seed ${seed} (${formatShape(shape)}), ${applied.length} of ${faults} faults: ${describeRound(result)}`,
+      `seed ${seed} (${formatShape(shape)}, database ${database}), ${applied.length} of ${faults} faults: ${describeRound(result)}`,
     );
     // A round that cannot inject anything would otherwise repeat forever.
     if (result.failures.length > 0 && (bail || applied.length === countBefore)) break;
@@ -90,10 +95,10 @@ export async function runOnNewCluster(
   const cluster = new ChaosCluster(network, options);
   const backup = round.hasBackup === true ? new ChaosBackup(cluster) : undefined;
   clearLogs();
-  logEvent(`ROUND with seed ${seed}: ${formatShape(options)}`);
+  logEvent(`ROUND with seed ${seed}: ${formatShape(options)}, database ${cluster.database}`);
   try {
     await cluster.start();
-    await using preloaded = new PreloadedKeys(cluster.proxyAddresses, 0, { count: PRELOADED_KEYS });
+    await using preloaded = createPreloadedKeys(cluster);
     await preloaded.fill(FILL_MS);
     await backup?.start();
     await backup?.writeExpiringKeys();
@@ -112,6 +117,10 @@ export async function runOnNewCluster(
   }
 }
 
+function createPreloadedKeys({ proxyAddresses, database }: ChaosCluster): PreloadedKeys {
+  return new PreloadedKeys(proxyAddresses, 0, { count: PRELOADED_KEYS, database });
+}
+
 /** Returns the documented limit of what a failover may lose with `async`. */
 function getMaxLossMs({
   failoverMaxLoss = DEFAULT_FAILOVER_MAX_LOSS,
@@ -124,7 +133,7 @@ export async function runScenario(scenario: Scenario): Promise<boolean> {
   const cluster = new ChaosCluster(new Network(), scenario.cluster);
   await scenario.beforeStart?.(cluster);
   await cluster.start();
-  const preloaded = new PreloadedKeys(cluster.proxyAddresses, 0, { count: PRELOADED_KEYS });
+  const preloaded = createPreloadedKeys(cluster);
   await preloaded.fill(FILL_MS);
   await cluster.untilHealthy(FILL_MS);
   const result = await runRound({
