@@ -1,8 +1,9 @@
 // The exchanges that give a connection its binding. They do no I/O, so the handshake and `rebind.ts` share them.
 import { hashPassword } from '@undermoon/acl';
 import { NEWER_KEY_COMMANDS } from '@undermoon/commands';
-import { getReplyText, omitEchoedArguments, type RespValue } from '@undermoon/resp';
+import { getReplyItems, getReplyText, omitEchoedArguments, type RespValue } from '@undermoon/resp';
 import { toServerDatabase } from '@undermoon/slots';
+import { limitToLogin } from '../lua/login-limits.ts';
 import { buildMirrorRules } from '../lua/mirror-rules.ts';
 import { type Binding, buildBindCommand, type Mirror } from '../protocol/binding.ts';
 import { type DiscoveredCommand, parseCommandInfo } from '../protocol/discovered-command.ts';
@@ -51,7 +52,7 @@ function* selectAndLogIn(target: BindTarget, binding: Binding): Steps {
   if (error !== null || mirror === null) return error;
   // AUTH keeps the database. It is sent alone, because Redis 8 may not reply to one that fails in a pipeline.
   return (
-    (yield* createMirror(mirror, serverDatabase)) ??
+    (yield* createMirror(target, mirror, serverDatabase)) ??
     findError(yield [['AUTH', mirror.name, mirror.password]])
   );
 }
@@ -72,25 +73,58 @@ function* selectDatabase(serverDatabase: number): Steps {
  * Creates a mirror, or gives it the same rules again. A server rejects a rule for a command or category that it does not
  * have, so each name is first tried on a disabled user. The result is never remembered: it can change with a restart.
  */
-export function* createMirror({ user, name, password }: Mirror, database: number): Steps {
+export function* createMirror(
+  target: BindTarget,
+  { user, name, password }: Mirror,
+  database: number,
+): Steps {
+  const limit = target.isExternal === true ? yield* readLoginLimits() : null;
+  if (typeof limit === 'string') return limit;
   const [info] =
     user.rules === null && user.tenant === null
       ? []
       : yield [['COMMAND', 'INFO', ...NEWER_COMMANDS]];
   const rules = [...buildMirrorRules(user, { database, newer: parseNewer(info) }), PROXY_COMMANDS];
-  const names = [...new Set(rules.flatMap(splitRule).flatMap((rule) => getName(rule) ?? []))];
+  const selectors = [
+    rules.filter((rule) => !rule.startsWith('(')),
+    ...rules.filter((rule) => rule.startsWith('(')).map((rule) => rule.slice(1, -1).split(' ')),
+  ].map((selector) => limit?.(selector) ?? selector);
+  const names = [...new Set(selectors.flat().flatMap((rule) => getName(rule) ?? []))];
   const probe = `${name}:probe`;
   const probes = names.map((each) => ['ACL', 'SETUSER', probe, 'reset', `+${each}`]);
   const replies = yield [...probes, ['ACL', 'DELUSER', probe]];
   const unknown = new Set(names.filter((_, i) => isUnknownName(replies[i])));
-  const known = rules.flatMap((rule) => {
-    const kept = splitRule(rule).filter((each) => !unknown.has(getName(each) ?? ''));
-    return rule.startsWith('(') ? `(${kept.join(' ')})` : kept;
+  const known = selectors.flatMap((selector, index) => {
+    const kept = selector.filter((rule) => !unknown.has(getName(rule) ?? ''));
+    return index === 0 ? kept : `(${kept.join(' ')})`;
   });
   const login = ['reset', 'on', `#${hashPassword(password)}`];
   return explain(
     findError(yield [['ACL', 'SETUSER', name, ...login, ...known]]),
     'scripts need a server on which the proxy can create ACL users, but ACL SETUSER failed',
+  );
+}
+
+/** Returns how to limit a mirror to the rights of the connection's user, or the error text. */
+function* readLoginLimits(): Generator<
+  readonly (readonly string[])[],
+  NonNullable<ReturnType<typeof limitToLogin>> | string,
+  readonly RespValue[]
+> {
+  const [whoami] = yield [['ACL', 'WHOAMI']];
+  const [reply] =
+    whoami?.type === 'error' ? [whoami] : yield [['ACL', 'GETUSER', getReplyText(whoami) ?? '']];
+  if (reply?.type === 'error') {
+    const reason = 'scripts need an upstream login that may run ACL WHOAMI and ACL GETUSER';
+    return explain(omitEchoedArguments(reply.value), reason) ?? reason;
+  }
+  const values = reply?.type === 'map' ? reply.entries.flat() : getReplyItems(reply);
+  const items = values.map((value) => getReplyText(value) ?? '');
+  const get = (field: string): string =>
+    items.find((_, i) => i % 2 === 1 && items[i - 1] === field) ?? '';
+  return (
+    limitToLogin({ commands: get('commands'), keys: get('keys'), channels: get('channels') }) ??
+    `${NOT_BOUND}: upstream_script_users needs an upstream login with access to all keys (~*); restrict the keys of the clients' users instead`
   );
 }
 
@@ -119,11 +153,6 @@ function parseNewer(info: RespValue | undefined): readonly DiscoveredCommand[] {
   const commands = info === undefined ? [] : parseCommandInfo(info);
   // A renamed command has its original name here.
   return commands.flatMap((each) => (each && NEWER_COMMANDS.includes(each.name) ? each : []));
-}
-
-/** Returns the rules inside a selector, or else the rule itself. */
-function splitRule(rule: string): readonly string[] {
-  return rule.startsWith('(') ? rule.slice(1, -1).split(' ') : [rule];
 }
 
 function getName(rule: string): string | null {

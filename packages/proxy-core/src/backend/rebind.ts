@@ -82,7 +82,7 @@ function confirm(
 function create(control: BackendConnection, mirror: Mirror, database: number, done: Done): boolean {
   // The set belongs to the socket, so it does not outlive a restart of the server.
   const { createdMirrors } = control;
-  return runSteps(control, createMirror(mirror, database), [], (error) => {
+  return runSteps(control, createMirror(control.options, mirror, database), [], (error) => {
     if (error === null) createdMirrors.add(mirror);
     done(error);
   });

@@ -14,7 +14,7 @@ const ALWAYS = `ping, info, client|id, client|unblock 0, command|info, script|ex
 const ACROSS_SLOTS = `dump K, restore K 0 0, pttl K, exists K, unlink K, rename K K, lmove K K 0 0,
   smove K K 0, hincrby K 0 K, hgetall K, hdel K 0, memory|usage K, eval 0 0`;
 const IN_CLUSTER = 'asking, function|restore 0';
-const FOR_SCRIPT_USERS = 'acl|setuser K 0, acl|deluser K, acl|users';
+const FOR_SCRIPT_USERS = 'acl|setuser K 0, acl|deluser K, acl|users, acl|whoami, acl|getuser K';
 
 const RETRY = { intervalMs: 5000 };
 

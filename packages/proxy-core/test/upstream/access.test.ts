@@ -75,6 +75,32 @@ test('does not renew the login of a connection that is logged in as a mirror', a
   for (const send of clients) expect(await send(...steal)).toMatch(/can't access|no permissions/i);
 });
 
+test.each([
+  '+@all -@dangerous -incr +info +keys +@admin',
+  '-@all +@connection +@scripting +@admin +info +acl|whoami +set +keys +dbsize',
+])('a mirror has no more rights than the upstream login %s', async (rules) => {
+  const redis = await useRedis();
+  const direct = await useClient(redis);
+  await direct('ACL', 'SETUSER', 'app', 'on', '>pw', '~*', 'resetchannels', ...rules.split(' '));
+  const options = { upstream: `redis://app:pw@${redis.address}`, upstreamScriptUsers: true };
+  const send = await useClient(await useProxy({ ...options, databases: 3 }));
+  const run = (...args: string[]) => send('EVAL', 'return redis.call(unpack(ARGV))', '0', ...args);
+  await send('SELECT', '1');
+  expect(await run('SET', 'key', '1')).toBe('OK');
+  expect(await run('KEYS', '*')).toEqual(['key']);
+  for (const args of [['FLUSHDB'], ['INCR', 'key'], ['PUBLISH', 'news', 'text']])
+    expect(await run(...args)).toMatch(/can't run|no permissions/i);
+  expect(await direct('CLIENT', 'LIST')).toContain('user=undermoon-mirror:');
+  expect(await send('INCR', 'key')).toMatch(/^-NOPERM/);
+
+  await send('HELLO', '3');
+  expect(await run('KEYS', '*')).toEqual(['key']);
+
+  await direct('ACL', 'SETUSER', 'app', 'resetkeys', '~app:*');
+  await send('SELECT', '2');
+  expect(await run('SET', 'key', '1')).toMatch(/needs an upstream login with access to all keys/);
+});
+
 test('lists the missing permissions without running a command', async () => {
   const shards = await Promise.all([useRedis(), useRedis()]);
   const [first, second] = await Promise.all([useClient(shards[0]), useClient(shards[1])]);
