@@ -134,7 +134,7 @@ describe.each([0, 1])('through proxy %i', (index) => {
 
   test.each([
     'RPUSH l 1 2, MSET w1 9 w2 3, SORT l BY w* GET # GET w* STORE by, SORT_RO by BY store, KEYS b*',
-    'RPUSH l 1 2 3, LMPOP 2 no l LEFT, COPY l db, LLEN db, LMPOP 1 no LEFT, NOSUCHCOMMAND a',
+    'RPUSH l 1 2 3, LMPOP 2 no l LEFT, LMPOP 1 no LEFT, NOSUCHCOMMAND a',
     'ZADD z 1 a 2 b, ZINTERCARD 1 z, ZMPOP 1 z MIN, SCAN 0 COUNT 1000',
     'RPUSH l 1 2, ZADD z 1 a, BLPOP no l 1, BLMPOP 1 1 l LEFT, BZPOPMIN z 1',
     'XADD x 1 f v, XREAD STREAMS y x 0 0, XGROUP CREATE x streams 0, XREADGROUP GROUP streams db STREAMS x >',

@@ -9,7 +9,7 @@ import {
 } from '@undermoon/acl';
 import { COMMAND_FLAG, COMMAND_NAMES, commandName, hasFlag, isScript } from '@undermoon/commands';
 import { TENANT_SCRIPT_COMMANDS } from '../auth/tenant-commands.ts';
-import type { ScriptUser } from '../protocol/binding.ts';
+import { type ScriptUser, usesDatabase } from '../protocol/binding.ts';
 import type { DiscoveredCommand } from '../protocol/discovered-command.ts';
 import { RESERVED_CHANNEL_PREFIX } from '../protocol/reserved-names.ts';
 import type { Tenant } from '../protocol/tenant.ts';
@@ -100,6 +100,13 @@ export function readsAllKeys(user: ScriptUser): boolean {
 export function isInMirror(user: ScriptUser, id: number): boolean {
   const removed = user.kind === 'strict' ? getRemovedCommands(user, user.tenant) : 0;
   return TENANT_SCRIPT_COMMANDS.includes(id) && (getGroupsById(id) & removed) === 0;
+}
+
+/** Checks whether even a sandbox mirror lacks a forwarded command. `id` is negative if that is not in the command table. */
+export function isBeyondMirrors(id: number, tenant: Tenant | null): boolean {
+  if (id < 0 || isScript(id)) return false;
+  if (hasFlag(id, COMMAND_FLAG.ADMIN)) return true;
+  return tenant !== null && usesDatabase(id) && !TENANT_SCRIPT_COMMANDS.includes(id);
 }
 
 /**

@@ -96,6 +96,8 @@ export class Transaction {
   mirrorKind: MirrorKind | null = null;
   /** The groups of the queued commands that a strict mirror can lack. See `lua/mirror-rules.ts`. */
   commandGroups = 0;
+  /** The id of a queued command that no mirror has, or -1. */
+  commandBeyondMirrors = -1;
   /** Set if a client's script is queued, which may need a wrapper. See `prepareScripts`. */
   hasScripts = false;
   readonly #limits: TransactionLimits;

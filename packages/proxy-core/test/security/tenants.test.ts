@@ -107,6 +107,24 @@ describe.each([
     expect(await listStoredKeys(1)).toEqual(['b:k']);
   });
 
+  test.each(['SCAN 0', 'KEYS *', 'SORT {b}l', 'COPY {b}l {b}m'])(
+    'runs no part of a transaction with a script and %s',
+    async (command) => {
+      const a = await logIn(A);
+      for (const pair of [
+        [command, 'EVAL return(1) 1 {b}'],
+        ['EVAL return(1) 1 {b}', command],
+      ]) {
+        const replies = await pipeline(a, 'MULTI', 'SET {a} 1', 'SET {b} 1', ...pair, 'EXEC');
+        expect(replies.slice(-2)).toEqual([
+          expect.stringContaining('in MULTI with a script'),
+          expect.stringMatching(/^EXECABORT/),
+        ]);
+      }
+      expect(await listStoredKeys()).toEqual([]);
+    },
+  );
+
   test('sees its own key names in patterns, replies and errors', async () => {
     const [a, b] = [await logIn(A), await logIn(B)];
     await pipeline(b, 'MSET x hidden y hidden');

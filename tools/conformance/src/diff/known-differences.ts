@@ -234,9 +234,9 @@ const USER_DIFFERENCES: Readonly<Record<User, readonly KnownDifference[]>> = {
       name: 'a transaction with a script and a command that scripts cannot call',
       reason: "The whole transaction runs with the script's permissions.",
       request: /multi[^]*(?:eval|fcall)/i,
-      ours: /(?:-EXECABORT|rejected its part:) .*no permissions to run the '(?:scan|keys|sort|sort_ro|copy)' command/,
-      theirs: /^\*\d/,
-      example: [LOGIN, ['MULTI'], ['SCAN', '0'], ['EVAL', 'return 1', '1', 'a'], ['EXEC']],
+      ours: /^-ERR '\w+ in MULTI with a script' is not available|^-EXECABORT .* previous errors/,
+      theirs: /^(?:\+QUEUED|\*\d)/,
+      example: [LOGIN, ['MULTI'], ['SCAN', '0'], ['EVAL', 'return 1', '1', 'a']],
     },
     {
       name: "an unknown command in a tenant's script",

@@ -17,7 +17,7 @@ import { errorReply, REPLY_QUEUED, REPLY_OK, REPLY_SYNTAX } from '../../protocol
 import type { Span } from '../../request/client.ts';
 import type { Client } from '../../request/context.ts';
 import type { QueuedReply, Transaction } from '../../session/transaction.ts';
-import { getGroupsById, getRemovedCommands } from '../../lua/mirror-rules.ts';
+import { getGroupsById, getRemovedCommands, isBeyondMirrors } from '../../lua/mirror-rules.ts';
 import { getTransactionLimits } from './transaction-commands.ts';
 import { SUBSCRIPTIONS } from '../pubsub/pubsub-commands.ts';
 import { mayWrite } from '../../forwarding/paused-commands.ts';
@@ -28,6 +28,8 @@ const NO_MONITOR = errorReply("ERR MONITOR isn't allowed for DENY BLOCKING clien
 const OTHER_CONNECTIONS =
   'it switches the backend connections that the queued commands would use; send it before MULTI';
 const OTHER_REPLIES = 'the reply mode cannot change in the middle of the EXEC reply';
+const SCRIPT_PERMISSIONS =
+  "the whole transaction runs with the script's permissions; send it outside MULTI";
 const NO_SSUBSCRIBE = errorReply("ERR SSUBSCRIBE isn't allowed for a DENY BLOCKING client");
 
 /** Queues a Pub/Sub command that has passed all checks. */
@@ -52,15 +54,23 @@ export function queueForwarded(client: Client, id: number, span: Span, slot: num
   if (transaction !== null && isFannedOut(id) && slot === SLOT_NONE) transaction.isForAll = true;
   if (transaction !== null) noteCommandGroups(client, transaction, id);
   if (transaction !== null && id === COMMAND_ID.SCRIPT_FLUSH) transaction.isFlushingScripts = true;
-  replyQueued(client, isQueued);
+  replyQueued(client, isQueued, transaction && checkMirror(transaction));
 }
 
 /** A transaction with a script runs as one mirror, which must have all of its commands. */
 function noteCommandGroups({ session }: Client, transaction: Transaction, id: number): void {
   transaction.commandGroups |= getGroupsById(id);
+  if (isBeyondMirrors(id, session.tenant)) transaction.commandBeyondMirrors = id;
   if (transaction.mirrorKind !== 'strict') return;
   const removed = getRemovedCommands(session.acl, session.tenant);
   if ((transaction.commandGroups & removed) !== 0) transaction.mirrorKind = 'sandbox';
+}
+
+/** A server would reject only its own part of the transaction, and the other parts would run. */
+function checkMirror({ mirrorKind, commandBeyondMirrors, isAborted }: Transaction): Buffer | null {
+  if (mirrorKind === null || commandBeyondMirrors < 0 || isAborted) return null;
+  const name = `${commandName(commandBeyondMirrors)} in MULTI with a script`;
+  return errorReply(formatUnsupportedError(name, SCRIPT_PERMISSIONS));
 }
 
 /** Queues PUBLISH or SPUBLISH for the server of `slot`. */
@@ -97,9 +107,9 @@ export function queueLocal(client: Client, args: readonly Buffer[], reply: Queue
   replyQueued(client, client.session.transaction?.queueLocal(args, reply) === true);
 }
 
-function replyQueued(client: Client, isQueued: boolean): void {
+function replyQueued(client: Client, isQueued: boolean, rejection: Buffer | null = null): void {
   const { transaction } = client.session;
-  const error = isQueued ? null : createTooLargeError(client);
+  const error = isQueued ? rejection : createTooLargeError(client);
   if (error !== null) transaction?.abort(error);
   if (transaction?.isPacked !== true) client.reply(error ?? REPLY_QUEUED);
 }
