@@ -238,14 +238,6 @@ const USER_DIFFERENCES: Readonly<Record<User, readonly KnownDifference[]>> = {
       theirs: /^(?:\+QUEUED|\*\d)/,
       example: [LOGIN, ['MULTI'], ['SCAN', '0'], ['EVAL', 'return 1', '1', 'a']],
     },
-    {
-      name: "an unknown command in a tenant's script",
-      reason: 'The proxy cannot prefix the keys of a command that it does not know.',
-      request: /eval/i,
-      ours: /ERR 'NOSUCHCOMMAND' in a script is not available to tenants/,
-      theirs: /Unknown (?:Redis )?command called from script/,
-      example: [LOGIN, ['EVAL', "return redis.pcall('NOSUCHCOMMAND').err", '0']],
-    },
   ],
 };
 
