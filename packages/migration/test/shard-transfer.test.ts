@@ -45,7 +45,6 @@ const readInfo = async (client: RawClient, section: string): Promise<string> =>
 it('transfers the databases of the slots over one stream, while they are written', async () => {
   for (const database of [0, 1, 2, 15, 16]) await write(database, 'RPUSH', 'a', `${database}`);
   const transfer = startTransfer();
-  // Until the markers, the stream has no SELECT.
   while (transfer.progress.phase !== 'following') await write(1, 'RPUSH', 'b', 'job');
   expect(await transfer.ready).toEqual(DONE);
   for (const database of [1, 2, 16, 0]) await write(database, 'RPUSH', 'a', 'later');
@@ -64,6 +63,11 @@ it('does not finish without a database that has just got its first key', async (
   expect(await transfer.ready).toEqual(DONE);
   await write(5, 'SET', 'b', 'first');
   await vi.waitUntil(async () => (await transfer.finish(FINISH_OPTIONS)).ok, WAIT);
+  await expectEqual(5);
+  // Its stream has started in that database, and therefore has no SELECT.
+  transfer.resume();
+  await write(5, 'APPEND', 'b', 'second');
+  expect(await transfer.finish(FINISH_OPTIONS)).toEqual(DONE);
   await expectEqual(5);
 });
 

@@ -125,9 +125,15 @@ test('keeps the keys of a replica that has none in database 0', async () => {
   for (const client of [master, replica]) await client.command('SELECT', '1');
   await master.command('SET', 'job', 'only');
   await expect.poll(() => query(replica, 'GET job'), POLL).toBe('only');
-  await pair.master.restart();
+  // A replica that has stayed up wins without a count of its keys.
+  await replica.command('SAVE');
+  await pair.master.kill('SIGKILL');
+  await pair.replica.restart();
+  await pair.master.start();
   await expect.poll(() => isLost(pair), POLL).toBe(true);
-  expect(await query(replica, 'GET job')).toBe('only');
+  await using restarted = await direct(pair.replica);
+  await restarted.command('SELECT', '1');
+  expect(await query(restarted, 'GET job')).toBe('only');
 });
 
 test(
