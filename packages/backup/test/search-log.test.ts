@@ -6,7 +6,7 @@ import { ALL_SLOTS } from '../src/archive/periods.ts';
 import { searchLog, type SearchOptions } from '../src/index.ts';
 import { ScriptedArchive, type ScriptedTimeline } from './scripted-archive.ts';
 
-const { flushAll, flushKeys, flushTenantKeys, sweepKeys } = TAGGED_COMMANDS;
+const { flushAll, flushTenantKeys, sweepKeys } = TAGGED_COMMANDS;
 let archive: ScriptedArchive;
 /** The shards of the hash tags `a` and `b`. */
 let a: ScriptedTimeline;
@@ -89,14 +89,14 @@ it('dates each FLUSHALL by the first shard that it reached', async () => {
 });
 
 it('dates a long flush by its start, even if that is before the searched period', async () => {
-  for (let i = 0; i < 10; i++) await runAndMark(a, `${flushKeys} {a}${i}`);
-  await runAndMark(b, 'flushdb');
-  expect(await search({ from: 9000 })).toEqual(['1000-2000 db:0 FLUSHDB {a}0']);
+  for (let i = 0; i < 10; i++) await runAndMark(a, `${flushTenantKeys} t:{a}${i}`);
+  await runAndMark(b, `${flushTenantKeys} t:{b}`);
+  expect(await search({ from: 9000 })).toEqual(['1000-2000 db:0 FLUSHDB t:{a}0']);
 });
 
 it('separates the flushes of a database and of each tenant', async () => {
   await archive.append(a, 'FLUSHDB');
-  await runAndMark(b, `${flushKeys} b`);
+  await runAndMark(b, 'flushdb');
   await runAndMark(b, `${flushTenantKeys} acme:{b}`);
   await runAndMark(a, `${flushTenantKeys} acme:x:{a}`, `${flushTenantKeys} other:{a}`);
   const flushes = [
@@ -106,13 +106,6 @@ it('separates the flushes of a database and of each tenant', async () => {
   ];
   expect(await search()).toEqual(flushes);
   expect(await search({ match: 'acme:*' })).toEqual(flushes.slice(0, 2));
-});
-
-it('starts a new flush when a shard that was flushed key by key runs FLUSHDB', async () => {
-  await runAndMark(a, `${flushKeys} a`);
-  await runAndMark(b, 'FLUSHDB');
-  for (const shard of [a, b]) await runAndMark(shard, 'FLUSHDB');
-  expect(await search()).toEqual(['1000-2000 db:0 FLUSHDB a', '3000-4000 db:0 FLUSHDB']);
 });
 
 it("dates a command in a gap by its own shard's last mark", async () => {

@@ -4,10 +4,8 @@
  * these spellings, so they must not change.
  */
 export const TAGGED_COMMANDS = {
-  /** A client's FLUSHALL, which runs as FLUSHDB. */
+  /** A client's FLUSHALL, which runs as one FLUSHDB per database. */
   flushAll: 'fLUSHDB',
-  /** A part of a flush that runs key by key, because other databases share the server. */
-  flushKeys: 'uNLINK',
   /** A part of a tenant's flush. */
   flushTenantKeys: 'unlINK',
   /** Deletes keys in slots that the server does not own. */

@@ -129,7 +129,7 @@ test('keeps the keys of a replica that has none in database 0', async () => {
   await replica.command('SAVE');
   await pair.master.kill('SIGKILL');
   await pair.replica.restart();
-  await pair.master.start();
+  await pair.master.restart();
   await expect.poll(() => isLost(pair), POLL).toBe(true);
   await using restarted = await direct(pair.replica);
   await restarted.command('SELECT', '1');

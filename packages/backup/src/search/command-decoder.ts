@@ -32,7 +32,7 @@ export interface LoggedCommand {
   readonly command: string;
   /** The client's database, or `null` if the command applies to all of them. */
   readonly database: number | null;
-  /** The matching keys. A flush that ran key by key has the first one that it deleted. */
+  /** The matching keys. A tenant's flush has the first one that it deleted. */
   readonly keys: readonly Buffer[];
   /** The arguments after the name, if `values` is set. */
   readonly args?: readonly Buffer[];
@@ -47,7 +47,6 @@ interface DecodedCommand extends LoggedCommand {
 
 const NAMES_BY_TAG: ReadonlyMap<string, string> = new Map([
   [TAGGED_COMMANDS.flushAll, 'FLUSHALL'],
-  [TAGGED_COMMANDS.flushKeys, 'FLUSHDB'],
   [TAGGED_COMMANDS.flushTenantKeys, 'FLUSHDB'],
 ]);
 const SYNONYMS = [
@@ -126,13 +125,12 @@ export class CommandDecoder {
   }
 
   #createFlushPart(database: number, key: Buffer): DecodedCommand {
-    const isTenant = this.#readArg(0) === TAGGED_COMMANDS.flushTenantKeys;
     return {
       command: 'FLUSHDB',
       database,
       keys: [key],
       ...(this.#hasValues && { args: [] }),
-      ...(isTenant && { tenant: key.toString('latin1', 0, key.indexOf(':') + 1) }),
+      tenant: key.toString('latin1', 0, key.indexOf(':') + 1),
     };
   }
 

@@ -108,8 +108,8 @@ function joinFanOut(
   fanOut.lastSeenAt = entry.to;
   const counts = fanOut.counts.get(shard) ?? new Map<number, number>();
   const earlier = counts.get(part) ?? 0;
-  // A flush that runs key by key has any number of parts on a shard, but no FLUSHDB follows them.
-  const count = entry.keys.length > 0 ? Math.max(1, earlier) : earlier + 1;
+  // A tenant's flush runs key by key, so it has any number of parts on a shard.
+  const count = entry.keys.length > 0 ? 1 : earlier + 1;
   if (count > Math.max(1, ...[...fanOut.counts.values()].flatMap((parts) => [...parts.values()]))) {
     fanOut.first = entry;
     fanOut.isReported = false;
