@@ -3,8 +3,8 @@
 
 import { buildSetCluster, type Epoch } from '@undermoon/cluster-meta';
 import {
+  getInitialOrigin,
   getMasterUse,
-  isRecreatedMaster,
   type KeyOrigin,
   resolveOrigin,
   updateOrigin,
@@ -19,9 +19,8 @@ export class ResetModel {
 
   constructor(node: NodeModel) {
     this.#node = node;
-    const mustEmpty = isRecreatedMaster(node.desired);
-    this.#origin = { cluster: node.desired.clusterName, mustEmpty, freeUntil: null };
     this.#epoch = node.proxy.newestEpoch;
+    this.#origin = getInitialOrigin(node.desired, this.#epoch);
   }
 
   get isDue(): boolean {

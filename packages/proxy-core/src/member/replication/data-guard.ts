@@ -3,7 +3,7 @@ import type { RedisControlClient } from '@undermoon/resp/node';
 import type { ServerSample } from '../lease/shard-state.ts';
 import type { ServerContents } from './history.ts';
 import {
-  isRecreatedMaster,
+  getInitialOrigin,
   type KeyOrigin,
   type MasterUse,
   updateOrigin,
@@ -65,9 +65,8 @@ export class DataGuard {
     this.#options = options;
     this.#masterGuard = new MasterGuard(options);
     this.#login = new ReplicaLogin(options);
-    const mustEmpty = isRecreatedMaster(desired);
-    this.#origin = { cluster: desired.clusterName, mustEmpty, freeUntil: null };
     this.#epoch = options.getEpoch();
+    this.#origin = getInitialOrigin(desired, this.#epoch);
     this.#lastTrust = this.#describeTrust();
   }
 

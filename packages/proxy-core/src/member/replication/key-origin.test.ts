@@ -6,7 +6,7 @@ import {
   UNTRACKED,
 } from '@undermoon/cluster-meta';
 import { expect, test } from 'vitest';
-import { getMasterUse, updateOrigin, resolveOrigin, type KeyOrigin } from './key-origin.ts';
+import { getInitialOrigin, getMasterUse, updateOrigin, resolveOrigin, type KeyOrigin } from './key-origin.ts';
 import type { NodeAssignment } from './replication.ts';
 
 function createEntry(role: string, cluster: string): NodeAssignment {
@@ -96,6 +96,15 @@ test.each([
   const before = { cluster: MASTER.clusterName, ...CLEAN };
   const origin = updateOrigin(before, inShard(MASTER, 1), to, toEpoch(1));
   expect(resolveOrigin(origin, use).mustEmpty).toBe(mustEmpty);
+});
+
+test.each([
+  ['a new shard', inShard(MASTER, 2), 'new', true],
+  ['a shard with slots but no record', inShard(MASTER, 2), 'owner', false],
+  ['a shard with a record', inShard(RESTORED, 2), 'new', false],
+  ['a shard without leases', { ...inShard(MASTER, 2), leaseMs: null }, 'new', false],
+] as const)('a proxy that starts with the master of %s', (_, first, use, mustEmpty) => {
+  expect(resolveOrigin(getInitialOrigin(first, toEpoch(1)), use).mustEmpty).toBe(mustEmpty);
 });
 
 const NODE = MASTER.nodeAddress;

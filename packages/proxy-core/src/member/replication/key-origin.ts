@@ -21,8 +21,8 @@ export interface KeyOrigin {
    */
   readonly mayBeOwn?: boolean;
   /**
-   * For a master that has rejoined its former cluster or was promoted with `mayBeOwn`, the last epoch in which it
-   * cannot have taken slots. Its slots then show whether it needs its keys. `null` once that is resolved.
+   * For a master that has rejoined its former cluster, may be new, or was promoted with `mayBeOwn`, the last epoch in
+   * which it cannot have taken slots. Its slots then show whether it needs its keys. `null` once that is resolved.
    */
   readonly freeUntil: Epoch | null;
 }
@@ -35,6 +35,21 @@ export interface KnownMetadata {
 
 /** A master's relation to slots. See `getMasterUse`. */
 export type MasterUse = 'owner' | 'new' | 'unknown';
+
+/**
+ * Returns the origin of a server's keys when its proxy has just started. They are presumed to be its own, unless its
+ * shard has been recreated, or has no record and turns out to have no slots. `epoch` is that of the first metadata.
+ */
+export function getInitialOrigin(first: NodeAssignment, epoch: Epoch): KeyOrigin {
+  const isManagedMaster =
+    first.role === 'master' && first.leaseMs !== null && first.shard !== undefined;
+  const mayBeNew = isManagedMaster && getServerState(first) === 'untracked';
+  return {
+    cluster: first.clusterName,
+    mustEmpty: isRecreatedMaster(first),
+    freeUntil: mayBeNew ? epoch : null,
+  };
+}
 
 /**
  * Updates the key origin when a server's role changes. A server is reset if it joins another cluster, another
@@ -84,7 +99,7 @@ export function updateOrigin(
 }
 
 /** Checks whether a shard has been recreated on this server, so that any keys it has are outdated. */
-export function isRecreatedMaster({ role, sync }: NodeAssignment): boolean {
+function isRecreatedMaster({ role, sync }: NodeAssignment): boolean {
   return role === 'master' && sync?.isRecreated === true;
 }
 
