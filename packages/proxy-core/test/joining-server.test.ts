@@ -1,5 +1,10 @@
 // Handling of a server's existing keys when it becomes a master in a cluster.
-import { getControlAddress, parseEpoch, UNTRACKED } from '@undermoon/cluster-meta';
+import {
+  getControlAddress,
+  parseEpoch,
+  SHARD_SYNC_CODEC,
+  UNTRACKED,
+} from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
 import { RawClient, startRedis } from '@undermoon/testkit';
 import { beforeEach, expect, test } from 'vitest';
@@ -23,12 +28,15 @@ async function assignCluster(
   proxy: ProxyServer,
   cluster: string,
   hasSlots = cluster !== '',
+  newShardId?: number,
 ): Promise<void> {
   const node = servers[0]!.address;
   await using client = await RawClient.connect(proxy.address);
   const number = `${++epoch}`;
   const slots = hasSlots ? [node, '1', '0-16383'] : [];
-  const roles = ['UMCTL', 'SETREPL', number, 'NOFLAG', 'master', cluster, node, '0'];
+  const flags = newShardId === undefined ? 'NOFLAG' : `LEASE=1000,SHARDS=${newShardId}`;
+  const roles = ['UMCTL', 'SETREPL', number, flags, 'master', cluster, node, '0'];
+  if (newShardId !== undefined) roles.push(JSON.stringify(SHARD_SYNC_CODEC.write(UNTRACKED)));
   const table = ['UMCTL', 'SETCLUSTER', 'v2', number, 'NOFLAG', cluster, ...slots];
   for (const args of [roles, table]) {
     const reply = await client.command(...args);
@@ -85,6 +93,14 @@ test('flushes a server that rejoins without slots, since its keys have migrated'
   await waitForKeyCount(proxy, 0);
   await assignCluster(proxy, 'fifth');
   expect(await firstReply(proxy)).toBe('null');
+});
+
+test('flushes the master of a new shard that is the first role of a restarted proxy', async () => {
+  const proxy = await startProxy();
+  await assignCluster(proxy, 'sixth', false, 3);
+  await waitForKeyCount(proxy, 0);
+  await using server = await RawClient.connect(servers[0]!.address);
+  expect(await query(server, 'GET a')).toBe('null');
 });
 
 async function makeSpare(proxy: ProxyServer, server: { readonly address: string }): Promise<Side> {

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { fitOpenFiles, parseOpenFilesMax } from './open-files-limit.ts';
+import { countServerFiles, fitOpenFiles, parseOpenFilesMax } from './open-files-limit.ts';
 
 const USE = {
   clientsMax: 10_000,
@@ -16,6 +16,14 @@ test.each([
   [10, 1, 2],
 ])('with %i open files', (openFilesMax, clientsMax, connectionFilesMax) => {
   expect(fitOpenFiles(USE, openFilesMax)).toEqual({ clientsMax, connectionFilesMax });
+});
+
+test.each([
+  [2, 0],
+  [16, 280],
+  [64, 448],
+])('sets files aside for %i servers', (servers, files) => {
+  expect(countServerFiles({ ...USE, ...fitOpenFiles(USE, 1024) }, servers)).toBe(files);
 });
 
 test('parses the limit from /proc/self/limits', () => {

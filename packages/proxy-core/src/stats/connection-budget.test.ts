@@ -5,7 +5,12 @@ import {
   countFreePeers,
   getControlLimit,
 } from './connection-budget.ts';
-import { DEDICATED_CONNECTIONS, INCOMING_CONNECTIONS, LoopCounters } from './loop-counters.ts';
+import {
+  DEDICATED_CONNECTIONS,
+  INCOMING_CONNECTIONS,
+  LoopCounters,
+  SERVER_FILES,
+} from './loop-counters.ts';
 
 test.each([
   [65_000, 10_000],
@@ -33,3 +38,11 @@ test.each([
       expect(count(limits, counters.of(1))).toBeGreaterThan(10);
   },
 );
+
+test('clients cannot take the files of additional servers', () => {
+  const limits = { connectionFilesMax: 896, controlConnectionsMax: 8, dedicatedConnectionsMax: 8 };
+  const counters = new LoopCounters(2);
+  const before = countFreeClients(limits, counters.of(1));
+  counters.of(0)[SERVER_FILES] = 280;
+  expect(countFreeClients(limits, counters.of(1))).toBe(before - 280);
+});

@@ -9,6 +9,7 @@ import {
   DEDICATED_SHORTFALL,
   INCOMING_CONNECTIONS,
   PEER_CONNECTIONS,
+  SERVER_FILES,
   sumOverLoops,
 } from './loop-counters.ts';
 
@@ -34,7 +35,8 @@ function countFreeFiles(limits: ConnectionLimits, counters: Float64Array): numbe
     sumOverLoops(counters, INCOMING_CONNECTIONS) -
     sumOverLoops(counters, CONTROL_CONNECTIONS) +
     sumOverLoops(counters, PEER_CONNECTIONS) +
-    sumOverLoops(counters, DEDICATED_CONNECTIONS);
+    sumOverLoops(counters, DEDICATED_CONNECTIONS) +
+    sumOverLoops(counters, SERVER_FILES);
   return Math.ceil((1 - CONTROL_SHARE) * limits.connectionFilesMax) - used;
 }
 

@@ -56,6 +56,8 @@ export const INCOMING_CONNECTIONS = 23;
 export const DEDICATED_CONNECTIONS = 24;
 /** By how much `maxclients` of the local servers lowers the limit on dedicated connections. Set by the first loop. */
 export const DEDICATED_SHORTFALL = 25;
+/** The file descriptors that are set aside for additional local servers. Set by the first loop. */
+export const SERVER_FILES = 26;
 
 /** Includes padding, so that the counters of two event loops never share a cache line. */
 const COUNTER_COUNT = 48;

@@ -15,7 +15,7 @@ const SNAPSHOT_ONLY = ['REPLCONF', 'rdb-only', '1'];
 const EMPTY = Buffer.alloc(0);
 const NOT_ONE_SERVER =
   'ERR SYNC requires exactly one Redis server behind this port: send it to the cluster address ' +
-  'of each proxy, while each proxy has one master';
+  'of a proxy with one master, or to each master directly, or use "undermoon backup"';
 const NO_REPLICA =
   "ERR this proxy only serves snapshots (SYNC), not a replication stream: replication is managed by the cluster's coordinator";
 const ACCEPTED_OPTIONS: ReadonlySet<string> = new Set(['capa', 'rdb-only']);

@@ -6,7 +6,13 @@ import {
   UNTRACKED,
 } from '@undermoon/cluster-meta';
 import { expect, test } from 'vitest';
-import { getInitialOrigin, getMasterUse, updateOrigin, resolveOrigin, type KeyOrigin } from './key-origin.ts';
+import {
+  getInitialOrigin,
+  getMasterUse,
+  updateOrigin,
+  resolveOrigin,
+  type KeyOrigin,
+} from './key-origin.ts';
 import type { NodeAssignment } from './replication.ts';
 
 function createEntry(role: string, cluster: string): NodeAssignment {

@@ -28,7 +28,9 @@ import { getHealth, isInShard, listPeerServers, NOT_OBSERVED } from './replicati
 import type { ServerSettings } from './server-settings.ts';
 
 export type { ReplicationStatus };
-export type ReplicationRunnerOptions = Omit<NodeWorkerOptions, 'now' | 'getJumpedMs'>;
+export interface ReplicationRunnerOptions extends Omit<NodeWorkerOptions, 'now' | 'getJumpedMs'> {
+  readonly onServerCount?: (count: number) => void;
+}
 
 /** Time for the event loops to adopt a routing table and fail the replies that a former master still holds back. */
 const RETIRE_MS = 1000;
@@ -39,7 +41,7 @@ const REVOKED = { until: 0, isReplica: true } as const;
  * the failover protocol of its shard.
  */
 export class ReplicationRunner {
-  readonly #options: NodeWorkerOptions;
+  readonly #options: NodeWorkerOptions & ReplicationRunnerOptions;
   readonly #workers = new Map<NodeAddress, NodeWorker>();
   /** Servers that have left a managed shard. They have no permit until no routing table sends clients to them. */
   readonly #retired = new Set<NodeAddress>();
@@ -289,6 +291,7 @@ export class ReplicationRunner {
       .filter(({ desired }) => desired.clusterName !== null)
       .map(({ capacity }) => capacity.shortfall);
     this.#options.dedicatedLimit?.lowerBy(Math.max(0, ...shortfalls));
+    this.#options.onServerCount?.(shortfalls.length);
   }
 
   /** Roles arrive before routing, so a master that has been replaced would otherwise serve again in between. */
