@@ -6,6 +6,7 @@ import { startCluster } from '@undermoon/local-cluster';
 import { parseToolArguments, SKIPPED_EXIT_CODE } from '@undermoon/testkit';
 import { ConsolePage, findChromium, launchChromium } from './console-page.ts';
 import { SCENARIOS } from './scenarios.ts';
+import { SHAPE_SCENARIOS } from './shape-scenarios.ts';
 import { ShopTraffic } from './shop-traffic.ts';
 
 const SCREENSHOTS = fileURLToPath(new URL('../../../../docs/images/', import.meta.url));
@@ -27,10 +28,30 @@ async function testConsole(executablePath: string): Promise<void> {
   await using browser = await launchChromium(executablePath);
   const screenshots = values.screenshots ? SCREENSHOTS : null;
   const view = await ConsolePage.open(browser, cluster.brokerUrl, screenshots);
-  for (const [title, run] of Object.entries(SCENARIOS)) {
+  await runScenarios(SCENARIOS, { cluster, traffic, view });
+}
+
+async function testShapes(executablePath: string): Promise<void> {
+  await using cluster = await startCluster({
+    shards: 3,
+    replicas: 1,
+    serversPerProxy: 4,
+    spareProxies: 1,
+  });
+  await using browser = await launchChromium(executablePath);
+  const view = await ConsolePage.open(browser, cluster.brokerUrl, null);
+  await runScenarios(SHAPE_SCENARIOS, { cluster, view });
+}
+
+async function runScenarios<Testbed extends { readonly view: ConsolePage }>(
+  scenarios: Record<string, (testbed: Testbed) => Promise<void>>,
+  testbed: Testbed,
+): Promise<void> {
+  const { view } = testbed;
+  for (const [title, run] of Object.entries(scenarios)) {
     const startedAt = performance.now();
     try {
-      await run({ cluster, traffic, view });
+      await run(testbed);
       view.assertWellBehaved();
     } catch (error) {
       console.error(`FAILED: ${title}\n\n${await view.readText()}`);
@@ -44,4 +65,7 @@ const executablePath = findChromium();
 if (executablePath === null) {
   console.info('skipped: Chromium not found (set UNDERMOON_CHROMIUM to its path)');
   process.exitCode = SKIPPED_EXIT_CODE;
-} else await testConsole(executablePath);
+} else {
+  await testShapes(executablePath);
+  await testConsole(executablePath);
+}

@@ -1,0 +1,95 @@
+import assert from 'node:assert/strict';
+import type { LocalCluster } from '@undermoon/local-cluster';
+import type { ConsolePage } from './console-page.ts';
+
+interface Testbed {
+  /** It starts with three shards and one replica each, on two hosts and a spare, with four servers each. */
+  readonly cluster: LocalCluster;
+  readonly view: ConsolePage;
+}
+
+/** The steps for a cluster with the layout `shards`. Each continues where the previous one ended. */
+export const SHAPE_SCENARIOS: Record<string, (testbed: Testbed) => Promise<void>> = {
+  'shows three shards': (testbed) => checkShape(testbed, 3, 1),
+  'explains an impossible shape': async ({ cluster, view }) => {
+    const dialog = await preview(view, `Scale ${cluster.name}`, 5, 2);
+    await dialog.getByText(/more servers/).waitFor();
+    await dialog.getByRole('button', { name: 'Cancel' }).click();
+  },
+  'adds a second replica': (testbed) => scale(testbed, 3, 2, /any 2 hosts can fail/),
+  'removes all replicas': (testbed) =>
+    scale(testbed, 3, 0, /takes shards down/, testbed.cluster.name),
+  'adds a single shard': (testbed) => scale(testbed, 4, 0, /migrate 4096 slots/),
+  'creates a cluster by shards and replicas': async (testbed) => {
+    const { cluster, view } = testbed;
+    await view.show('Overview');
+    await view.openAction(`Delete cluster ${cluster.name}`);
+    await view.confirm('Delete cluster', cluster.name);
+    await view.waitForSuccess(`Delete cluster ${cluster.name}`);
+    await view.page.getByText('No clusters yet').waitFor();
+    await preview(view, 'Create cluster', 5, 1, cluster.name);
+    await view.confirm('Create cluster');
+    await view.waitForSuccess('Create cluster');
+    await checkShape(testbed, 5, 1);
+  },
+};
+
+async function preview(
+  view: ConsolePage,
+  action: string,
+  shards: number,
+  replicas: number,
+  name?: string,
+) {
+  const dialog = await view.openAction(action);
+  if (name !== undefined) await dialog.getByLabel('Name').fill(name);
+  await dialog.getByLabel('Shards', { exact: true }).fill(String(shards));
+  await dialog.getByRole('button', { name: String(replicas || 'None'), exact: true }).click();
+  await dialog.getByRole('button', { name: 'Preview' }).click();
+  return dialog;
+}
+
+async function scale(
+  testbed: Testbed,
+  shards: number,
+  replicas: number,
+  text: RegExp,
+  confirmText?: string,
+): Promise<void> {
+  const { cluster, view } = testbed;
+  const dialog = await preview(view, `Scale ${cluster.name}`, shards, replicas);
+  await dialog.getByText(text).waitFor();
+  await view.confirm('Scale', confirmText);
+  await view.waitForSuccess(`Scale ${cluster.name}`);
+  await checkShape(testbed, shards, replicas);
+}
+
+async function checkShape(
+  { cluster, view }: Testbed,
+  shards: number,
+  replicas: number,
+): Promise<void> {
+  const { page } = view;
+  await cluster.waitUntilHealthy();
+  const { shape } = await cluster.brokerClient.clusterInfo(cluster.name);
+  assert.deepEqual([shape?.shards, shape?.replicas], [shards, replicas]);
+  await view.show('Overview');
+  await page.getByText('Everything is all right').waitFor();
+  await page
+    .getByText(
+      replicas === 0 ? 'has no replicas' : `Replicas ${shards * replicas}/${shards * replicas}`,
+    )
+    .waitFor();
+  await view.show('Topology');
+  await page
+    .locator('.role.master')
+    .nth(shards - 1)
+    .waitFor();
+  assert.equal(await page.locator('.role.replica').count(), shards * replicas);
+  await view.show('Traffic');
+  await page
+    .getByRole('button', { name: `Shard ${shards}`, exact: true })
+    .last()
+    .waitFor();
+  await view.assertAccessible();
+}
