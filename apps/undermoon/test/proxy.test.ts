@@ -69,7 +69,7 @@ it('adds proxies that are then listed and used', { timeout: 60_000 }, async () =
     address: '127.1.0.2:6001',
     replicaAddress: '127.1.0.2:6101',
     redis: ['127.1.0.2:7001', '127.1.0.2:7002'],
-    spareServers: [],
+    freeServers: [],
     host: 'rack',
     zone: 'z',
     weight: 50,

@@ -41,8 +41,25 @@ it('previews and creates a cluster, and refuses one that does not fit', async ()
   expect(await broker.client.clusterNames()).toEqual([]);
   await broker.client.createCluster('demo', { shards: 3 });
   expect((await run('cluster list')).stdout).toMatch(/\ndemo +3 +1 +shards +-\n$/);
-  expect((await run('cluster info demo')).stdout).toMatch(/:700\d +- +spare\n/);
-  expect((await run('proxy list')).stdout.match(/:700\d \(spare\)/g)).toHaveLength(1);
+  expect((await run('cluster info demo')).stdout).toMatch(/:700\d +- +free\n/);
+  expect((await run('proxy list')).stdout.match(/:700\d \(free\)/g)).toHaveLength(1);
+});
+
+it('creates a cache with --recreate-lost-shards, which needs --replicas 0', async () => {
+  await addHosts(1, 1);
+  const create = 'cluster create demo --shards 1 --recreate-lost-shards';
+  expect(await run(create)).toMatchObject({
+    code: 2,
+    stderr: expect.stringContaining('--recreate-lost-shards requires --replicas 0') as string,
+  });
+  expect((await run(`${create} --replicas 0`)).code).toBe(0);
+  expect((await broker.client.cluster('demo'))?.config.recreateLostShards).toBe(true);
+  await broker.client.deleteCluster('demo');
+  await run('cluster create demo --shards 1 --replicas 0');
+  const set = 'cluster config set demo recreate_lost_shards true';
+  expect((await run(set)).stderr).toContain('Pass --yes');
+  expect((await run(`${set} --yes`)).code).toBe(0);
+  expect((await broker.client.cluster('demo'))?.config.recreateLostShards).toBe(true);
 });
 
 it('shows what would be down before it asks to remove replicas', async () => {

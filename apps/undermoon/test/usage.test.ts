@@ -48,6 +48,11 @@ it.each([
     'undermoon: --replicas: expected an integer from 0 to 2, got "3"\n',
   ],
   [
+    ['up', '--recreate-lost-shards'],
+    {},
+    'undermoon: --recreate-lost-shards requires --replicas 0\n',
+  ],
+  [
     ['up', '--nodes=4', '--shards=2'],
     {},
     'undermoon: --nodes and --shards are mutually exclusive\n',

@@ -99,7 +99,7 @@ export {
   getOwnedSlots,
 } from './slot-ranges.ts';
 export type { NodeMigration } from './slot-ranges.ts';
-export { formatReplicaSync, formatShape, nameShards } from './status/shards.ts';
+export { formatReplicaSync, nameShards } from './status/shards.ts';
 export { findMargin } from './status/margin.ts';
 export type { ComponentMargin, Margin } from './status/margin.ts';
 export type { ClusterChange, ClusterEvent } from './status/cluster-events.ts';

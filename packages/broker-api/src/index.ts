@@ -72,6 +72,7 @@ export type {
   ShapeRequest,
   ShapeStatus,
 } from './contract/shapes.ts';
+export { formatShape } from './contract/shapes.ts';
 export { includesRole, TOKEN_ROLES } from './contract/route.ts';
 export type {
   BrokerMethod,

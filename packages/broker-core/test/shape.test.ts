@@ -42,12 +42,12 @@ test('the broker carries out a change of shape by itself', async () => {
   });
   const { events } = await client.events({ cluster: 'demo' });
   expect(events.map(({ message }) => message)).toEqual([
-    'Cluster demo was created with 2 shards with 0 replicas each.',
-    'Cluster demo is changing to 3 shards with 0 replicas each.',
+    'Cluster demo was created with 2 shards without replicas.',
+    'Cluster demo is changing to 3 shards without replicas.',
     'Shard 3 was added to cluster demo.',
     'Slot migration in cluster demo started with 2 tasks.',
     'Slot migration in cluster demo finished.',
-    'Cluster demo has 3 shards with 0 replicas each.',
+    'Cluster demo has 3 shards without replicas.',
   ]);
 });
 

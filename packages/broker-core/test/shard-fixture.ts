@@ -124,20 +124,22 @@ export function syncReplicas(store: CheckedStore): void {
   store.must({ kind: 'sync-shards', requests });
 }
 
-/** Plays the proxies and the coordinator of a healthy `demo` until nothing changes. Returns the broker's events. */
-export function settle(store: CheckedStore): string[] {
+/** Plays the proxies and the coordinator of `demo` for one step. Returns the broker's events. */
+export function playRound(store: CheckedStore, override?: StatusOverride): string[] {
+  syncReplicas(store);
+  const running = clusterMigrations(store.cluster, 0).migrations.find((each) => each.isRunning);
+  if (running) store.must({ kind: 'commit-migration', task: running.task });
+  return store.step(buildReconcile(store.state, override)).events.map(({ kind }) => kind);
+}
+
+/** Plays rounds until nothing changes. Returns the broker's events. */
+export function settle(store: CheckedStore, override?: StatusOverride): string[] {
   const events: string[] = [];
   let before: StoreState | null = null;
   for (let round = 0; before !== store.state; round++) {
     before = store.state;
     assert(round < 200, 'the cluster does not settle');
-    syncReplicas(store);
-    const [running] = clusterMigrations(store.cluster, 0).migrations.filter(
-      (each) => each.isRunning,
-    );
-    if (running) store.must({ kind: 'commit-migration', task: running.task });
-    const step = store.step(buildReconcile(store.state));
-    events.push(...step.events.map(({ kind }) => kind));
+    events.push(...playRound(store, override));
   }
   return events;
 }

@@ -100,14 +100,14 @@ export const ADDED_FIELDS: readonly ConfigField[] = [
     doc: 'Allows MGET, MSET, DEL, UNLINK, EXISTS and TOUCH across slots on the cluster port.',
   }),
   field('durability', 'durability', oneOf(DURABILITIES), {
-    doc: 'When a write is acknowledged. async does not wait for the replica; replicated waits while there is one; replicated_strict fails without one.',
+    doc: 'When a write is acknowledged. async does not wait for replicas; replicated waits for every in-sync replica, if there is one; replicated_strict fails without one.',
     findRisk: ({ durability: from }, { durability: to }) =>
       DURABILITIES.indexOf(to) < DURABILITIES.indexOf(from)
         ? `With ${to}, writes can be acknowledged that no replica has. They are lost with their master.`
         : null,
   }),
   field('failover_max_loss', 'failoverMaxLoss', integerFrom(0), {
-    doc: 'Seconds that a replica may fall behind and still be promoted. replicated_strict loses no writes, so it has no such limit. With 0, the replica must be in sync.',
+    doc: 'Seconds that a replica may fall behind and still be promoted. replicated_strict loses no writes, so it has no such limit. With 0, it must be in sync.',
     canChangeDuringMigration: true,
     findRisk: (before, after) =>
       getLaggingLossSeconds(after) > getLaggingLossSeconds(before)

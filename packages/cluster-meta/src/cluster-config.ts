@@ -6,7 +6,7 @@ export type CompressionStrategy = 'disabled' | 'set_get_only' | 'allow_all';
 /**
  * When a write is acknowledged.
  * - `async`: once the master has it, as in Redis.
- * - `replicated`: once the replica has it too; falls back to `async` while no replica responds.
+ * - `replicated`: once every in-sync replica has it too; falls back to `async` while no replica responds.
  * - `replicated_strict`: like `replicated`, but clients get an error instead of the fallback.
  */
 export type Durability = 'async' | 'replicated' | 'replicated_strict';
@@ -24,7 +24,7 @@ export interface ClusterConfig {
   readonly durability: Durability;
   /**
    * How many seconds a replica may fall behind and still be promoted with `async`. `replicated_strict` has no such
-   * limit. With 0, the replica must be in sync in every mode. Encoded only if it is not the default, 30.
+   * limit. With 0, it must be in sync in every mode. Encoded only if it is not the default, 30.
    */
   readonly failoverMaxLoss: number;
   /**

@@ -112,7 +112,7 @@ export interface ClusterSummary extends Traffic, Usage {
   /** The number of Redis servers in shards. */
   readonly nodeCount: number;
   /** The number of its proxies' servers that are in no shard. */
-  readonly spareCount: number;
+  readonly freeServerCount: number;
   readonly proxyCount: number;
   /** `null` if no slots are migrating. */
   readonly migration: MigrationSummary | null;

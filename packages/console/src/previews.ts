@@ -7,7 +7,6 @@ import {
   describeFaultTolerance,
   drainProxy,
   failOverProxy,
-  formatShape,
   formatSlots,
   listShardChanges,
   planRebalance,
@@ -22,7 +21,7 @@ import {
   type ScalingEvent,
 } from '@undermoon/admin';
 import type { BrokerRouteName, ClusterPlan } from '@undermoon/broker-api';
-import { BrokerClientError, type BrokerClient } from '@undermoon/broker-api/client';
+import { BrokerClientError, formatShape, type BrokerClient } from '@undermoon/broker-api/client';
 import {
   type ClusterMeta,
   getLaggingLossSeconds,

@@ -224,7 +224,7 @@ function listOwners({ monitored }: ClusterFrame): Api.SlotHeat['owners'] {
 }
 
 function summarize(frame: Frame, cluster: ClusterFrame): Api.ClusterSummary {
-  const { name, shape, shards, spareServers, traffic, keyCount, memoryBytes } = cluster.monitored;
+  const { name, shape, shards, freeServers, traffic, keyCount, memoryBytes } = cluster.monitored;
   const nodeCount = shards.reduce((sum, { replicas }) => sum + 1 + replicas.length, 0);
   const limit = shards.reduce((sum, { master }) => sum + (master.maxMemoryBytes ?? NaN), 0);
   return {
@@ -235,7 +235,7 @@ function summarize(frame: Frame, cluster: ClusterFrame): Api.ClusterSummary {
     replicas: shape?.replicas ?? 1,
     plannedShardCount: shape?.plannedShardCount ?? null,
     nodeCount,
-    spareCount: spareServers.length,
+    freeServerCount: freeServers.length,
     proxyCount: frame.snapshot.proxies.filter((proxy) => proxy.cluster === name).length,
     migration: cluster.migration?.summary ?? null,
     sparkline: cluster.history.readSparkline(),

@@ -33,7 +33,7 @@ export function findWitness(
 }
 
 /** Checks whether another host has a running server that could become a replica for the masters of `proxy`. */
-export function hasSpareServer(
+export function hasFreeServer(
   { proxies }: Snapshot,
   proxy: ProxyStatus,
   isRunning: (address: string) => boolean,

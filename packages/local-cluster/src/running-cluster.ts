@@ -26,7 +26,7 @@ import {
   findFailoverProblems,
   findKeyOwner,
   findWitness,
-  hasSpareServer,
+  hasFreeServer,
   listReplicas,
 } from './host-failure.ts';
 import type { ClusterSeed, HostSelector, LocalCluster, WaitOptions } from './local-cluster.ts';
@@ -271,7 +271,7 @@ export class RunningCluster implements LocalCluster {
         if (running.length === 0) {
           if (
             (replicas.length === 0 && witness === undefined) ||
-            !hasSpareServer(snapshot, host, isUp)
+            !hasFreeServer(snapshot, host, isUp)
           ) {
             throw createLastCopyError(proxy, replicas.length > 0);
           }

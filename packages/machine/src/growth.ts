@@ -170,7 +170,7 @@ async function requestGrowth(machine: Machine): Promise<string | null> {
   const recorded = await readKey(machine, SHAPES_KEY);
   const cluster = recorded === undefined ? null : await fetchCluster(machine);
   if (cluster === null) return null;
-  if (!recorded?.split(',').includes(formatShape(cluster))) {
+  if (!recorded?.split(',').includes(encodeShape(cluster))) {
     await recordShapes(machine, []);
     return null;
   }
@@ -180,7 +180,7 @@ async function requestGrowth(machine: Machine): Promise<string | null> {
   const machines = cluster.machines.slice(0, Math.max(EARLY_MACHINES, cluster.members.length));
   const shape = planGrowth({ ...cluster, machines }, bundle.replicas);
   if (shape === null) return null;
-  if (formatShape(shape) !== formatShape(cluster)) {
+  if (encodeShape(shape) !== encodeShape(cluster)) {
     // After an interruption, the broker may have either.
     await recordShapes(machine, [cluster, shape]);
     await machine.withBroker((broker) => broker.changeShape(bundle.cluster, shape));
@@ -224,11 +224,11 @@ function recordShapes(machine: Machine, shapes: readonly Shape[]): Promise<unkno
   return machine.withEtcd<unknown>((etcd) =>
     shapes.length === 0
       ? etcd.delete(SHAPES_KEY)
-      : etcd.put(SHAPES_KEY, shapes.map(formatShape).join()),
+      : etcd.put(SHAPES_KEY, shapes.map(encodeShape).join()),
   );
 }
 
-function formatShape({ shards, replicas }: Shape): string {
+function encodeShape({ shards, replicas }: Shape): string {
   return `${shards} ${replicas}`;
 }
 

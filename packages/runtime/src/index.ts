@@ -3,6 +3,7 @@ export { sleep } from './clock.ts';
 export { CodedError } from './coded-error.ts';
 export { tryParseJson } from './parse-json.ts';
 export { getOrCreate } from './get-or-create.ts';
+export { findMatching } from './find-matching.ts';
 export { groupBy } from './group-by.ts';
 export { getErrorCode, getErrorMessage } from './error-details.ts';
 export { silentLogger } from './logger.ts';

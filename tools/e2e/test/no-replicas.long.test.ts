@@ -37,7 +37,7 @@ async function increment(): Promise<unknown[]> {
 async function listUnusedProxies(): Promise<string[]> {
   const proxies = await listProxies(running().adminOptions);
   return proxies
-    .filter(({ cluster, spareServers }) => cluster === null || spareServers.length > 0)
+    .filter(({ cluster, freeServers }) => cluster === null || freeServers.length > 0)
     .map(({ address }) => address);
 }
 

@@ -4,7 +4,7 @@ import { startIdleCluster } from '../src/test-cluster.ts';
 import { Workload } from '../src/workload.ts';
 import { printedSeed, startNodes, useCluster } from './use-cluster.ts';
 
-// Each of the two hosts has a spare server for the third shard.
+// Each of the two hosts has a free server for the third shard.
 const running = useCluster(() =>
   startIdleCluster({ shards: 2, replicas: 1, serversPerProxy: 3, spareProxies: 0 }),
 );

@@ -1,7 +1,6 @@
 import {
   createCluster,
   DURABILITIES,
-  formatShape,
   formatSlots,
   formatSlotsWithMigrations,
   getNodeMigrations,
@@ -9,7 +8,7 @@ import {
   previewCreation,
   type NodeMigration,
 } from '@undermoon/admin';
-import type { BrokerClient, ClusterInfo } from '@undermoon/broker-api/client';
+import { formatShape, type BrokerClient, type ClusterInfo } from '@undermoon/broker-api/client';
 import {
   clusterConfigFields,
   isShardMaster,
@@ -202,7 +201,7 @@ function getProxies({ nodes }: ClusterMeta): string[] {
 interface NodeJson {
   readonly address: string;
   readonly proxyAddress: string;
-  /** `null` for a spare, and with a broker of undermoon 0.6. */
+  /** `null` for a free server, and with a broker of undermoon 0.6. */
   readonly shard: number | null;
   readonly role: string;
   readonly slots: string;
@@ -216,7 +215,7 @@ function toNodeJson(node: NodeMeta): NodeJson {
     address,
     proxyAddress,
     shard,
-    role: role === 'master' && !isShardMaster(node) ? 'spare' : role,
+    role: role === 'master' && !isShardMaster(node) ? 'free' : role,
     slots: formatSlots(getOwnedSlots(slots)),
     migrations: getNodeMigrations(slots),
     peers: peers.map(({ nodeAddress }) => nodeAddress),

@@ -1,12 +1,11 @@
 import {
   countTaggedSlots,
   describeFaultTolerance,
-  formatShape,
   formatSlots,
   listShardChanges,
   warnOfLastSpare,
 } from '@undermoon/admin';
-import type { ClusterPlan } from '@undermoon/broker-api/client';
+import { formatShape, type ClusterPlan } from '@undermoon/broker-api/client';
 import type { MigrationTask } from '@undermoon/cluster-meta';
 
 import type { Flag } from '../command-line.ts';

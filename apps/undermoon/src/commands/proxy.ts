@@ -85,14 +85,14 @@ async function list({ admin, invocation }: Call): Promise<void> {
   else if (proxies.length === 0) printText(NO_PROXIES);
   else {
     const rows = proxies.map(
-      ({ address, host, zone, weight, cluster, state, redis, spareServers }) => [
+      ({ address, host, zone, weight, cluster, state, redis, freeServers }) => [
         address,
         host,
         zone ?? '-',
         String(weight),
         cluster ?? (state === 'failed' ? '-' : '(spare)'),
         state,
-        redis.map((each) => (spareServers.includes(each) ? `${each} (spare)` : each)).join(' '),
+        redis.map((each) => (freeServers.includes(each) ? `${each} (free)` : each)).join(' '),
       ],
     );
     printText(formatTable(['PROXY', 'HOST', 'ZONE', 'WEIGHT', 'CLUSTER', 'STATE', 'REDIS'], rows));

@@ -2,7 +2,6 @@ import {
   AdminError,
   checkScaleIn,
   convertCluster,
-  formatShape,
   getMigrations,
   planRebalance,
   previewScaling,
@@ -14,6 +13,7 @@ import {
 } from '@undermoon/admin';
 import {
   BrokerClientError,
+  formatShape,
   REBALANCE_LIMITS,
   type BrokerClient,
   type ClusterChange,

@@ -125,7 +125,7 @@ function describeSeedFailure({ address, health }: SurveyedProxy): string {
 
 function describeRole({ role, shard, peers, slots }: SurveyedProxy['nodes'][number]): string {
   if (role === 'replica') return peers[0] === undefined ? role : `replica of ${peers[0]}`;
-  return shard === undefined && peers.length === 0 && slots === '' ? 'spare' : role;
+  return shard === undefined && peers.length === 0 && slots === '' ? 'free' : role;
 }
 
 function formatRows({ address, cluster, epoch, health, nodes }: SurveyedProxy): string[][] {

@@ -1,6 +1,5 @@
 import {
   formatReplicaSync,
-  formatShape,
   getCompletedFraction,
   getProblemKind,
   getProxyHealth,
@@ -10,7 +9,7 @@ import {
   type ClusterSummary,
   type Status,
 } from '@undermoon/admin';
-import { BrokerClientError, isBrokerUnavailable } from '@undermoon/broker-api/client';
+import { BrokerClientError, formatShape, isBrokerUnavailable } from '@undermoon/broker-api/client';
 import { formatDuration, groupBy } from '@undermoon/runtime';
 
 import type { Command } from '../command-line.ts';
@@ -189,7 +188,7 @@ function formatBackup({ backup }: ClusterStatus): string {
 }
 
 function describeShape(
-  { name, shape, shards, spareServers, blocker }: ClusterStatus,
+  { name, shape, shards, freeServers, blocker }: ClusterStatus,
   { problems }: Status,
 ): string[] {
   if (shape === null) return [];
@@ -209,9 +208,9 @@ function describeShape(
                 `${text} in ${groups.length === 1 ? 'every shard' : nameShards(group)}`,
             )
             .join('; ');
-  const spares =
-    spareServers.length === 0 ? '' : `; ${formatAmount(spareServers.length, 'spare server')}`;
-  const lines = [`${sync}${spares}${layout === 'chunks' ? '; laid out in chunks' : ''}`];
+  const free =
+    freeServers.length === 0 ? '' : `; ${formatAmount(freeServers.length, 'free server')}`;
+  const lines = [`${sync}${free}${layout === 'chunks' ? '; laid out in chunks' : ''}`];
   if (plannedShardCount === null) return lines;
   const state =
     blocker === null ? `follow it with "undermoon cluster scale ${name}"` : `blocked: ${blocker}`;

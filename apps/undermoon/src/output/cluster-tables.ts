@@ -1,5 +1,4 @@
 import {
-  formatShape,
   getProxyHealth,
   isUnresponsive,
   isUnused,
@@ -8,6 +7,7 @@ import {
   type ShardMember,
   type ShardView,
 } from '@undermoon/admin';
+import { formatShape } from '@undermoon/broker-api/client';
 import { getAddressHost, getAddressPort } from '@undermoon/cluster-meta';
 import { formatBytes, formatDuration } from '@undermoon/runtime';
 
@@ -147,10 +147,10 @@ function formatMemory(master: ShardMember, style: TableStyle): string {
 
 /** Servers on the host of their proxy are shown by port. */
 function formatServers({ address: proxy, cluster, nodes }: ProxyStatus): string {
-  const spareCount = cluster === null ? 0 : nodes.filter(isUnused).length;
+  const freeServerCount = cluster === null ? 0 : nodes.filter(isUnused).length;
   const names = nodes.map(({ address }) =>
     getAddressHost(address) === getAddressHost(proxy) ? `:${getAddressPort(address)}` : address,
   );
   const text = names.length > SERVERS_LISTED_MAX ? `${names.length} servers` : names.join(' ');
-  return spareCount === 0 ? text : `${text} (${spareCount} spare)`;
+  return freeServerCount === 0 ? text : `${text} (${freeServerCount} free)`;
 }

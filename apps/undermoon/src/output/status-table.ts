@@ -96,7 +96,7 @@ function formatNodeCells(proxy: ProxyStatus, node: NodeStatus, style: TableStyle
   const role = isUnresponsive(node)
     ? paint(node.condition ?? 'unreachable', 'bad', style)
     : isUnused(node)
-      ? paint('spare', 'faint', style)
+      ? paint('free', 'faint', style)
       : node.role;
   return [String(node.shard ?? ''), role, formatSlotsWithMigrations(node.slots, node.migrations)];
 }

@@ -15,7 +15,7 @@ import { createProblem, nameFirst, type Problem } from '../status/problem.ts';
 import { isDevelopmentSetup } from '../status/redundancy.ts';
 import { getShape, listServers, listShards, type Shard } from '../status/shards.ts';
 import { getProxyHealth, isSpare, isUnused, type Snapshot } from '../status/snapshot.ts';
-import { listIrreplaceable, listSpareServers } from '../status/spares.ts';
+import { listIrreplaceable, listFreeServers } from '../status/spares.ts';
 
 interface Located {
   readonly address: string;
@@ -279,10 +279,10 @@ function checkCapacity({ snapshot }: Evidence): Outcome {
       `Start a proxy with ${isChunks ? 'two Redis servers' : 'as many Redis servers as that host has'} on another host, and run "undermoon proxy add <address> --redis <servers>". If the machines were joined, add one with "undermoon machine invite"`,
     ];
   });
-  const unused = listSpareServers(snapshot.proxies).filter(({ proxy }) => proxy.cluster !== null);
+  const unused = listFreeServers(snapshot.proxies).filter(({ proxy }) => proxy.cluster !== null);
   const spares =
     count(snapshot.proxies.filter(isSpare).length, 'spare proxy', 'spare proxies') +
-    (unused.length === 0 ? '' : `, ${count(unused.length, 'spare server')} in clusters`);
+    (unused.length === 0 ? '' : `, ${count(unused.length, 'free server')} in clusters`);
   const caveat = snapshot.controlPlane ? '' : '; not checked with this token or broker';
   return { summary: spares + caveat, findings };
 }

@@ -12,7 +12,7 @@ export interface ProxyInfo {
   readonly replicaAddress: string | null;
   readonly redis: readonly string[];
   /** The servers of a cluster's proxy that are in no shard. */
-  readonly spareServers: readonly string[];
+  readonly freeServers: readonly string[];
   readonly host: string;
   readonly zone: string | null;
   readonly weight: number;
@@ -36,12 +36,12 @@ export function listProxies(options: AdminOptions): Promise<ProxyInfo[]> {
         let state: ProxyState = proxy.isDrained ? 'drained' : 'ok';
         if (reported.includes(address)) state = 'reported';
         if (store.failedProxies.has(address)) state = 'failed';
-        const spareServers = cluster === null ? [] : redis.filter((server) => !used.has(server));
+        const freeServers = cluster === null ? [] : redis.filter((server) => !used.has(server));
         return {
           address,
           replicaAddress,
           redis,
-          spareServers,
+          freeServers,
           host,
           zone,
           weight,
@@ -70,7 +70,7 @@ export function warnOfLastSpare(
     const taken = usable.filter(({ proxyAddress }) => options.proxies.includes(proxyAddress));
     if (enableOrderedProxy || spares.length === 0 || taken.length < spares.length) return [];
     return [
-      'This takes the last spare. Until you add one, a host failure leaves shards without a replica.',
+      'This takes the last spare. Until you add one, a host failure leaves shards with fewer replicas.',
     ];
   });
 }

@@ -18,7 +18,7 @@ import {
   type ShapeInfo,
   type Snapshot,
 } from './snapshot.ts';
-import { isChunkSpare, listSpareServers, type SpareServer } from './spares.ts';
+import { isChunkSpare, listFreeServers, type FreeServer } from './spares.ts';
 import { findSyncFailures } from './sync-failures.ts';
 
 /** What the system can do by itself. It affects only the advice, not which problems are found. */
@@ -30,7 +30,7 @@ export interface FailoverConditions {
 
 interface ClusterConditions extends FailoverConditions {
   readonly layout: ShapeInfo['layout'];
-  readonly spareServers: readonly SpareServer[];
+  readonly freeServers: readonly FreeServer[];
   /** The shard of each of the cluster's Redis servers. */
   readonly shards: ReadonlyMap<string, Shard>;
   /** The cluster's Redis servers that do not reply, or that get no traffic after a restart. */
@@ -69,7 +69,7 @@ export function findAvailabilityProblems(
   const known = {
     ...conditions,
     layout: shape.layout,
-    spareServers: listSpareServers([...proxies, ...conditions.spares]),
+    freeServers: listFreeServers([...proxies, ...conditions.spares]),
     shards: new Map(
       shards.flatMap((shard) => listServers(shard).map(({ address }) => [address, shard])),
     ),
@@ -273,7 +273,7 @@ function adviseOnOutage(
     const state = isProtected
       ? 'with fewer replicas'
       : 'without a replica, and cannot be failed over';
-    const repair = hasSpare && !isDrained ? '. If it stays down, a spare server replaces it' : '';
+    const repair = hasSpare && !isDrained ? '. If it stays down, a free server replaces it' : '';
     const masters =
       peers.length === 1 ? `Its master ${peers.join()} continues` : 'Its masters continue';
     return { remediation: `${masters} ${state}${repair}`, fix };
@@ -297,15 +297,15 @@ function adviseOnOutage(
 
 function hasReplacement(
   lost: readonly NodeStatus[],
-  { layout, spares, spareServers, shards }: ClusterConditions,
+  { layout, spares, freeServers, shards }: ClusterConditions,
 ): boolean {
   if (layout === 'chunks') return spares.some(isChunkSpare);
   const hasHost = ({ address }: NodeStatus): boolean => {
     const shard = shards.get(address);
     const others = shard ? listServers(shard).filter((each) => each.address !== address) : [];
-    return spareServers.some(({ proxy }) => others.every(({ host }) => host !== proxy.host));
+    return freeServers.some(({ proxy }) => others.every(({ host }) => host !== proxy.host));
   };
-  return spareServers.length >= lost.length && lost.every(hasHost);
+  return freeServers.length >= lost.length && lost.every(hasHost);
 }
 
 function findBlockedServerProblem(proxy: ProxyStatus, node: NodeStatus): Problem | null {

@@ -5,17 +5,17 @@ import { groupBy } from '@undermoon/runtime';
 import { nameFirst } from './problem.ts';
 import { sum } from './rates.ts';
 import { getShape, listServers, listShards, nameShards, type Shard } from './shards.ts';
-import { isUnused, type ProxyStatus, type Snapshot } from './snapshot.ts';
-import { findUnusableSpares, listIrreplaceable, listSpareServers } from './spares.ts';
+import type { ProxyStatus, Snapshot } from './snapshot.ts';
+import { findUnusableSpares, listIrreplaceable, listFreeServers } from './spares.ts';
 import { listUnwitnessedShards } from './witnesses.ts';
 
 /** The redundancy of one kind of component. */
 export interface ComponentMargin {
   readonly kind: ControlMember['kind'] | 'replica' | 'spare';
-  /** How many of `total` are running. Replicas must also be in sync. Spares are proxies with usable free servers. */
+  /** How many of `total` are running. Replicas must also be in sync. Spares must be usable. */
   readonly up: number;
   readonly total: number;
-  /** The hosts that it cannot lose. For `spare`, those that no spare could replace, which is not an outage. */
+  /** The hosts that it cannot lose. For `spare`, those that the free servers could not replace, which is not an outage. */
   readonly criticalHosts: readonly string[];
   /** It works now, and would after the failure of any one host. */
   readonly isRedundant: boolean;
@@ -183,12 +183,12 @@ function assessReplicas(snapshot: Snapshot, shards: readonly Shard[]): Component
 }
 
 function assessSpares(snapshot: Snapshot): ComponentMargin {
-  const { proxies } = snapshot;
-  const usable = new Set(listSpareServers(proxies).map(({ proxy }) => proxy));
+  const spares = snapshot.proxies.filter(({ cluster }) => cluster === null);
+  const usable = new Set(listFreeServers(spares).map(({ proxy }) => proxy));
   return toComponent(
     'spare',
     usable.size - findUnusableSpares(snapshot).length,
-    proxies.filter(({ cluster, nodes }) => cluster === null || nodes.some(isUnused)).length,
+    spares.length,
     listIrreplaceable(snapshot).map(({ host }) => host),
   );
 }

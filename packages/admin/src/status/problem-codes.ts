@@ -325,6 +325,12 @@ export const PROBLEM_KINDS = {
     check: 'health',
     text: 'A slot migration is stalled because only one of its two proxies runs undermoon 0.6.',
   },
+  SHAPE_UNFINISHED: {
+    group: 'other',
+    severities: ['warning'],
+    check: 'health',
+    text: 'A shard has no slots or too many replicas, as after a recovery of the metadata during a change of shape.',
+  },
   PROXY_DRAINED: {
     group: 'other',
     severities: ['info'],
@@ -335,7 +341,7 @@ export const PROBLEM_KINDS = {
     group: 'other',
     severities: ['info'],
     check: 'capacity',
-    text: 'A spare proxy or server does not reply, and has not been marked as failed.',
+    text: 'A spare or a free server does not reply, and has not been marked as failed.',
   },
   SPARE_UNUSABLE: {
     group: 'other',

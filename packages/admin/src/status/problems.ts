@@ -13,7 +13,8 @@ import { getProblemKind } from './problem-codes.ts';
 import { createProblem, sortBySeverity, type Problem } from './problem.ts';
 import { findLeaseWarnings, findMemberWarnings, findRedundancyWarnings } from './redundancy.ts';
 import { findSettingWarnings } from './setting-warnings.ts';
-import { getShape } from './shards.ts';
+import { findUnfinishedChange } from './shard-problems.ts';
+import { getShape, listShards } from './shards.ts';
 import {
   getProxyHealth,
   getRunningMigrations,
@@ -55,8 +56,9 @@ export function findProblemsWith(
       const found = [
         ...findAvailabilityProblems(own, cluster, conditions),
         ...findMemoryProblems(own, cluster),
-        ...own.proxies.flatMap(findSpareServerProblems),
+        ...own.proxies.flatMap(findFreeServerProblems),
         ...findMigrationProblems(own, cluster),
+        ...findUnfinishedChange(listShards(own.proxies), getShape(own, cluster)),
       ];
       const hasOutage = found.some(({ severity }) => severity === 'critical');
       return [...found, ...findTrafficProblems(own.proxies, cluster, hasOutage)];
@@ -192,14 +194,14 @@ function findSpareProblems(proxy: ProxyStatus): Problem[] {
   ];
 }
 
-function findSpareServerProblems({ cluster, epoch, isFailed, nodes }: ProxyStatus): Problem[] {
+function findFreeServerProblems({ cluster, epoch, isFailed, nodes }: ProxyStatus): Problem[] {
   if (epoch === null || isFailed) return [];
   return nodes
     .filter((node) => isUnused(node) && isUnresponsive(node))
     .map(({ address }) =>
       createProblem('SPARE_UNREACHABLE', 'info', address, {
         cluster,
-        message: `spare Redis server ${address} is unreachable`,
+        message: `free Redis server ${address} is unreachable`,
         fix: 'Start it, so that it can replace a server that fails',
       }),
     );

@@ -106,7 +106,7 @@ it('names the slots that wait for a host or a server without a replica', () => {
   );
 });
 
-it('does not let a spare server make its cluster unhealthy', () => {
+it('does not let a free server make its cluster unhealthy', () => {
   const snapshot = observe(BARE, { '1.3': { replication: null }, '2.2': { isFull: true } });
   expect(findClusterProblems(snapshot, DEMO)).toEqual([]);
   expect(snapshot.proxies.map(getProxyHealth)).toEqual(['ok', 'ok']);
@@ -142,10 +142,10 @@ it('promises a repair only with a free server on a host that the shard does not 
   const getAdvice = (servers: number[]) =>
     findProblems(observe({ ...TRIPLE, servers }, { '3.1': { replication: null } }))[0]?.remediation;
   expect(getAdvice([3, 2, 2])).toBe('Its master 10.0.0.1:7001 continues with fewer replicas');
-  expect(getAdvice([2, 2, 2, 1])).toContain('a spare server replaces it');
+  expect(getAdvice([2, 2, 2, 1])).toContain('a free server replaces it');
 });
 
-it('matches the shards of each host with spare servers', () => {
+it('matches the shards of each host with free servers', () => {
   expect(listExposed(observe({ ...RING, servers: [3, 3, 3] }))).toEqual([]);
   expect(listExposed(observe({ ...RING, servers: [2, 2, 2, 2] }))).toEqual([]);
   expect(listExposed(observe({ ...RING, servers: [2, 2, 2, 1] }))).toHaveLength(3);
@@ -153,6 +153,11 @@ it('matches the shards of each host with spare servers', () => {
   const spec = { replicas: 1, servers: [2, 1, 2, 2], shards: ['12', '14', '3'] };
   expect(listExposed(observe(spec))).not.toContain('host-1');
   expect(listExposed(observe(spec, { 4: { isDrained: true } }))).toContain('host-1');
+});
+
+it('counts no member as a spare, although its free servers can replace a host', () => {
+  const { components } = findMargin(observe({ ...RING, servers: [3, 3, 3, 1] }))!;
+  expect(components.at(-1)).toMatchObject({ kind: 'spare', up: 1, total: 1, isRedundant: true });
 });
 
 it('warns about a zone that has all in-sync copies of a shard', () => {
@@ -189,4 +194,28 @@ it('counts on the witnesses of a cache only while they run', () => {
   const exposed = observeCache({ '2.2': { replication: null } });
   expect(listCodes(exposed)).toContain('NO_WITNESS');
   expect(findMargin(exposed)?.risk).toContain('no witness for shard 1,');
+});
+
+it('says how to finish a change of shape whose plan was lost', () => {
+  const shards = [
+    { id: 1, servers: [{ address: 'a' }, { address: 'b' }], slots: [[0, 16_383]] },
+    { id: 2, servers: [{ address: 'c' }], slots: [] },
+  ];
+  const stored = { name: DEMO, layout: 'shards', replicas: 0, shards, migrations: [], config: {} };
+  const find = (plan: object) => {
+    const shapes = [toShapeInfo({ ...stored, ...plan } as unknown as StoredCluster)];
+    return findProblems({ ...observe({ ...BARE, shards: ['1', '2'] }), shapes });
+  };
+  expect(find({})).toMatchObject([
+    {
+      code: 'SHAPE_UNFINISHED',
+      message: expect.stringContaining(
+        'no slots in shard 2 and too many replicas in shard 1',
+      ) as string,
+      fix: expect.stringContaining(
+        '"undermoon cluster scale demo --shards 1 --replicas 0"',
+      ) as string,
+    },
+  ]);
+  expect(find({ plannedShards: shards })).toEqual([]);
 });

@@ -30,6 +30,27 @@ export function findMissingReplicas(shards: readonly Shard[], shape: ShapeInfo):
   ];
 }
 
+/** Reports what is left of a change of shape whose plan was lost, as in a recovery of the metadata from the proxies. */
+export function findUnfinishedChange(shards: readonly Shard[], shape: ShapeInfo): Problem[] {
+  const { cluster, replicas, leftovers } = shape;
+  if (leftovers === undefined) return [];
+  const { idleShards, oversizedShards } = leftovers;
+  const describe = (what: string, ids: readonly number[]): string[] =>
+    ids.length === 0 ? [] : [`${what} in ${nameShards(ids.map((id) => ({ id })))}`];
+  const found = [
+    ...describe('no slots', idleShards),
+    ...describe('too many replicas', oversizedShards),
+  ];
+  const scale = `undermoon cluster scale ${cluster} --shards ${shards.length - idleShards.length} --replicas ${replicas}`;
+  return [
+    createProblem('SHAPE_UNFINISHED', 'warning', cluster, {
+      cluster,
+      message: `cluster ${cluster} has ${found.join(' and ')}, but no change of shape is in progress`,
+      fix: `Request the shape that you want again, or remove the surplus with "${scale}"`,
+    }),
+  ];
+}
+
 /**
  * Reports the slots that wait for a master without a replica, with one problem per proxy.
  * @param lost The addresses of the proxies and masters that are down.

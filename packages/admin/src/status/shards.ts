@@ -1,4 +1,4 @@
-import type { StoredCluster } from '@undermoon/broker-api/client';
+import { isIdle, type StoredCluster } from '@undermoon/broker-api/client';
 import { getReplicaState, type ClusterName, type NodeAddress } from '@undermoon/cluster-meta';
 
 import {
@@ -26,6 +26,7 @@ export function toShapeInfo(cluster: StoredCluster): ShapeInfo {
     replicas,
     isStrict: config.durability === 'replicated_strict',
     plannedShardCount: plannedShards?.length ?? null,
+    ...(layout === 'shards' && plannedShards === undefined && findLeftovers(cluster)),
     incomingServers: shards.flatMap(({ servers, master, sync }) => {
       const others = servers.flatMap(({ address }) => (address === master ? [] : address));
       const behind = others.filter((address) => getReplicaState(sync, address) !== 'in-sync');
@@ -36,6 +37,17 @@ export function toShapeInfo(cluster: StoredCluster): ShapeInfo {
     ),
     ...(config.recreateLostShards && { witnesses: Object.fromEntries(listWitnesses(cluster)) }),
   };
+}
+
+function findLeftovers(cluster: StoredCluster): Pick<ShapeInfo, 'leftovers'> {
+  const { shards, replicas } = cluster;
+  const idleShards = shards.filter((shard) => isIdle(cluster, shard)).map(({ id }) => id);
+  const oversizedShards = shards
+    .filter(({ servers }) => servers.length > replicas + 1)
+    .map(({ id }) => id);
+  return idleShards.length + oversizedShards.length === 0
+    ? {}
+    : { leftovers: { idleShards, oversizedShards } };
 }
 
 function listWitnesses({ shards }: StoredCluster): (readonly [NodeAddress, NodeAddress])[] {
@@ -84,16 +96,6 @@ export function listShards(proxies: readonly ProxyStatus[]): Shard[] {
 /** Lists the master of a shard, followed by its replicas. */
 export function listServers({ master, replicas }: Omit<Shard, 'cluster'>): ShardMember[] {
   return [master, ...replicas];
-}
-
-/** Formats a shape, such as `3 shards with 1 replica each`. */
-export function formatShape(shape: { readonly shards: number; readonly replicas: number }): string {
-  const { shards, replicas } = shape;
-  const copies =
-    replicas === 0 ? 'without replicas' : `with ${replicas} replica${replicas === 1 ? '' : 's'}`;
-  return shards === 1
-    ? `1 shard ${copies}`
-    : `${shards} shards ${copies}${replicas > 0 ? ' each' : ''}`;
 }
 
 /**

@@ -165,6 +165,11 @@ export interface ShapeInfo {
   readonly isStrict: boolean;
   /** The number of shards after the change of shape in progress, or `null` if there is none. */
   readonly plannedShardCount: number | null;
+  /** Present if shards without slots or with too many servers are left, although no change of shape is in progress. */
+  readonly leftovers?: {
+    readonly idleShards: readonly number[];
+    readonly oversizedShards: readonly number[];
+  };
   /** The replicas that are not in sync, of shards that have enough others that are. */
   readonly incomingServers: readonly NodeAddress[];
   /** The masters that are not the preferred ones of their shards, as after a failover. */

@@ -4,7 +4,7 @@ import {
   type ClusterName,
   type ServerUsage,
 } from '@undermoon/cluster-meta';
-import { groupBy } from '@undermoon/runtime';
+import { findMatching, groupBy } from '@undermoon/runtime';
 
 import { createProblem, type Problem } from './problem.ts';
 import { getShape, listServers, listShards, type Shard } from './shards.ts';
@@ -18,7 +18,7 @@ import {
 } from './snapshot.ts';
 
 /** A running Redis server that is in no shard. */
-export interface SpareServer {
+export interface FreeServer {
   readonly proxy: ProxyStatus;
   readonly node: NodeStatus;
 }
@@ -37,7 +37,7 @@ export function isChunkSpare(proxy: ProxyStatus): boolean {
 }
 
 /** Lists the servers that a repair could use: those of spare proxies, and the unused ones of working members. */
-export function listSpareServers(proxies: readonly ProxyStatus[]): SpareServer[] {
+export function listFreeServers(proxies: readonly ProxyStatus[]): FreeServer[] {
   return proxies.flatMap((proxy) => {
     const { cluster, epoch, isFailed, isReported, isDrained, nodes } = proxy;
     const isUsable =
@@ -54,7 +54,7 @@ export function listIrreplaceable(snapshot: Snapshot): ClusterHost[] {
   if (snapshot.controlPlane?.usesSpares !== true) return [];
   const proxies = new Map(snapshot.proxies.map((proxy) => [proxy.address, proxy]));
   const chunkSpares = snapshot.proxies.filter(isChunkSpare);
-  const spares = listSpareServers(snapshot.proxies);
+  const free = listFreeServers(snapshot.proxies);
   const members = listShards(snapshot.proxies)
     .filter(({ cluster }) => getShape(snapshot, cluster).replicas > 0)
     .flatMap((shard) => listServers(shard).map((server) => ({ shard, server })));
@@ -81,21 +81,12 @@ export function listIrreplaceable(snapshot: Snapshot): ClusterHost[] {
     }
     const rest = own.filter((each) => !isInChunk(each)).map(({ shard }) => shard);
     for (const [cluster, shards] of groupBy(rest, (shard) => shard.cluster)) {
-      // With as many candidates as there are shards, a shard gets one whatever the others take.
-      const candidates = shards.map((shard) => {
-        const hosts = listServers(shard).map((server) => server.host);
+      const matched = findMatching(shards, free, (shard, { proxy, node }) => {
+        if ((proxy.cluster ?? cluster) !== cluster || taken.has(proxy)) return false;
+        if (listServers(shard).some((server) => server.host === proxy.host)) return false;
         const master = findUsage(proxies.get(shard.master.proxy), shard.master);
-        return findFirst(
-          spares,
-          shards.length,
-          ({ proxy, node }) =>
-            (proxy.cluster ?? cluster) === cluster &&
-            !taken.has(proxy) &&
-            !hosts.includes(proxy.host) &&
-            !findReplicaMisfit(snapshot, cluster, findUsage(proxy, node), master),
-        );
+        return !findReplicaMisfit(snapshot, cluster, findUsage(proxy, node), master);
       });
-      const matched = match(candidates);
       for (const { proxy } of matched) taken.add(proxy);
       if (matched.length < shards.length) exposed.add(cluster);
     }
@@ -107,20 +98,6 @@ function findFirst<T>(items: readonly T[], count: number, isMatch: (item: T) => 
   const found: T[] = [];
   for (const item of items) if (isMatch(item) && found.push(item) === count) break;
   return found;
-}
-
-/** Gives as many lists as possible an item of their own, along augmenting paths. Returns those items. */
-function match<T>(lists: readonly (readonly T[])[]): T[] {
-  const owners = new Map<T, readonly T[]>();
-  const assign = (list: readonly T[], visited: Set<T>): boolean => {
-    const item =
-      list.find((each) => !owners.has(each)) ??
-      list.find((each) => !visited.has(each) && assign(owners.get(each) ?? [], visited.add(each)));
-    if (item !== undefined) owners.set(item, list);
-    return item !== undefined;
-  };
-  for (const list of lists) assign(list, new Set());
-  return [...owners.keys()];
 }
 
 /** Warns about running spare proxies that could not replicate any server of any cluster. */

@@ -31,7 +31,7 @@ export function summarizeCluster(
       replicas: shape.replicas,
       plannedShardCount: shape.plannedShardCount,
     },
-    spareServers: proxies.flatMap(({ nodes }) =>
+    freeServers: proxies.flatMap(({ nodes }) =>
       nodes.filter(isUnused).map(({ address }) => address),
     ),
     traffic: toTraffic(proxies.map(({ address }) => getRates(address)?.clients)),

@@ -55,7 +55,7 @@ export interface ClusterSummary {
   /** `null` for a proxy in upstream mode. */
   readonly shape: Pick<ShapeInfo, 'layout' | 'replicas' | 'plannedShardCount'> | null;
   /** The servers of its proxies that are in no shard. */
-  readonly spareServers: readonly NodeAddress[];
+  readonly freeServers: readonly NodeAddress[];
   /** The commands from clients; `null` until a proxy has reported twice. Redirects and NOSCRIPT are not errors. */
   readonly traffic: Traffic | null;
   /** The same commands by lower-case name, the most frequent first. */

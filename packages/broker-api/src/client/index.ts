@@ -25,7 +25,7 @@ export type {
 } from '../contract/rebalance.ts';
 export { TOKEN_ROLES } from '../contract/route.ts';
 export type { TokenRole } from '../contract/route.ts';
-export { PROXY_SERVERS_MAX, REPLICAS_MAX } from '../contract/stored-cluster.ts';
+export { isIdle, PROXY_SERVERS_MAX, REPLICAS_MAX } from '../contract/stored-cluster.ts';
 export type { PlannedShard, ShardServer, StoredCluster } from '../contract/stored-cluster.ts';
 export { TIMELINE_EVENTS_MAX } from '../contract/timeline.ts';
 export type {
@@ -77,3 +77,4 @@ export type {
   ShapeRequest,
   ShapeStatus,
 } from '../contract/shapes.ts';
+export { formatShape } from '../contract/shapes.ts';

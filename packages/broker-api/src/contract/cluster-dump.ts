@@ -61,6 +61,7 @@ const dumpedClusterSchema = wireObject(
     /** Not in the 0.6.2 dump; written only if the shard with the highest ID has been removed. */
     nextShardId: countSchema.optional(),
     plannedShards: z.array(plannedShardSchema).min(1).max(SLOT_COUNT).optional(),
+    vacatedProxies: z.array(nodeAddressSchema).optional(),
     config: fromJsonCodec(CLUSTER_CONFIG_CODEC),
     /** Not in the 0.6.2 dump; written only if true. */
     isPaused: omitDefault(z.boolean(), false),
@@ -77,8 +78,9 @@ export const storedClusterSchema: z.ZodType<StoredCluster> = convert(
     const shape = decodeShape(dumped, payload);
     if (payload.issues.length > 0) return z.NEVER;
     const { epoch, name, nextShardId = getIdAfter(shape), config, isPaused, users } = dumped;
-    const { plannedShards } = dumped;
-    const optional = { ...(plannedShards && { plannedShards }), ...(users && { users }) };
+    const { plannedShards, vacatedProxies } = dumped;
+    const plan = plannedShards && { plannedShards, ...(vacatedProxies && { vacatedProxies }) };
+    const optional = { ...plan, ...(users && { users }) };
     return { epoch, name, ...shape, nextShardId, config, isPaused, ...optional };
   },
   (cluster) => {

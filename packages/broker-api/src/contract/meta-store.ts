@@ -174,9 +174,9 @@ export function redactMetaStore(store: MetaStore): MetaStore {
   const { globalEpoch, proxies, failedProxies, failures, enableOrderedProxy } = store;
   const clusters = mapValues(store.clusters, (cluster): StoredCluster => {
     const { epoch, name, layout, replicas, shards, nextShardId, migrations } = cluster;
-    const { plannedShards, config, isPaused, users } = cluster;
+    const { plannedShards, vacatedProxies, config, isPaused, users } = cluster;
     const shape = { layout, replicas, proxies: cluster.proxies, shards, nextShardId, migrations };
-    const plan = plannedShards && { plannedShards };
+    const plan = plannedShards && { plannedShards, ...(vacatedProxies && { vacatedProxies }) };
     return { epoch, name, ...shape, ...plan, config, isPaused, users: users && 'redacted' };
   });
   const tokens = new Map<string, StoredToken>();

@@ -25,12 +25,22 @@ export interface ClusterShape {
   readonly replicas?: number | undefined;
 }
 
+/** Formats a shape, such as `3 shards with 1 replica each`. */
+export function formatShape(shape: { readonly shards: number; readonly replicas: number }): string {
+  const { shards, replicas } = shape;
+  const copies =
+    replicas === 0 ? 'without replicas' : `with ${replicas} replica${replicas === 1 ? '' : 's'}`;
+  return shards === 1
+    ? `1 shard ${copies}`
+    : `${shards} shards ${copies}${replicas > 0 ? ' each' : ''}`;
+}
+
 export const shapeRequestSchema = wireObject(
   {
     ...SHAPE_FIELDS,
     /** Converts a cluster of chunks. That moves no data, and cannot be reversed. */
     layout: z.literal('shards').optional(),
-    /** Members that leave the cluster. Their servers are moved to other proxies first. */
+    /** Members that leave the cluster. Their servers are moved to other proxies first. Default: those of the change in progress. */
     vacate: z.array(nodeAddressSchema).optional(),
     /** Removes shards even if the data does not fit into the remaining ones. */
     isForced: omitDefault(z.boolean(), false),
@@ -49,7 +59,7 @@ export const shapeStatusSchema = wireObject({
   desiredShards: countSchema,
   desiredReplicas: countSchema,
   /**
-   * - `complete`: no change is in progress. That says nothing about the cluster's health.
+   * - `complete`: no change is in progress. Unless it was cancelled, the last one ended with every replica in sync.
    * - `syncing`: servers are being added, synced, switched over or removed.
    * - `migrating`: slots are being migrated.
    * - `cleanup`: emptied shards are deleting their keys, and are removed afterwards.

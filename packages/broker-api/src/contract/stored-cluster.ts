@@ -83,7 +83,7 @@ export interface StoredCluster {
   readonly layout: 'chunks' | 'shards';
   /** The desired number of replicas per shard, from 0 to 2. It is 1 for chunks. */
   readonly replicas: number;
-  /** The members, in the order in which they joined. Their servers that are in no shard are the cluster's spares. */
+  /** The members, in the order in which they joined. Their servers that are in no shard are free. */
   readonly proxies: readonly NodeAddress[];
   /** In the order in which they were added. */
   readonly shards: readonly StoredShard[];
@@ -92,6 +92,8 @@ export interface StoredCluster {
   readonly migrations: readonly StoredMigration[];
   /** Present during a change of shape: all shards afterwards. Their proxies are already members. */
   readonly plannedShards?: readonly PlannedShard[];
+  /** The proxies that the change of shape in progress takes out of the cluster. None of their servers gets a new use. */
+  readonly vacatedProxies?: readonly NodeAddress[];
   readonly config: ClusterConfig;
   /** While true, queued migrations are not started. */
   readonly isPaused: boolean;

@@ -78,7 +78,7 @@ export class SpareSurvey {
     const proxies = new Set<NodeAddress>(
       returns.flatMap(({ shard, replica }) => [shard.masterProxy, replica.proxy]),
     );
-    // Any member of such a cluster may have a spare server, or the master that one would replicate.
+    // Any member of such a cluster may have a free server, or the master that one would replicate.
     for (const name of new Set(
       placements.flatMap((event) => ('name' in event ? event.name : [])),
     )) {

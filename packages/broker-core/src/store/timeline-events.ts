@@ -2,11 +2,12 @@
 // `StoreEvent`s of each mutation that passes through the runner. Messages are built from names and addresses, never
 // from whole commands, which can contain password and token hashes.
 
-import type {
-  BlockedFailover,
-  TimelineEvent,
-  TimelineEventKind,
-  TimelineSeverity,
+import {
+  formatShape,
+  type BlockedFailover,
+  type TimelineEvent,
+  type TimelineEventKind,
+  type TimelineSeverity,
 } from '@undermoon/broker-api';
 import { getReplicaState, type NodeAddress } from '@undermoon/cluster-meta';
 import { groupBy } from '@undermoon/runtime';
@@ -17,7 +18,6 @@ import { isMigrating, type StoreState } from '../core/state/model.ts';
 import { findShard } from '../core/state/shard.ts';
 import { getLastEventId, selectNewProblems } from '../core/state/timeline.ts';
 import { isStandbyPush, type Origin } from './mutation.ts';
-import { formatShape } from '../core/placement/proxy-pool.ts';
 
 /** A mutation that is about to be saved. */
 export interface PendingChange {

@@ -13,8 +13,7 @@ import { capitalize, formatInteger, pluralize } from '../lib/format.ts';
 
 const FILTERS = {
   Problems: ({ health }: ProxyView) => health !== 'ok',
-  Spares: ({ isSpare, cluster, servers }: ProxyView) =>
-    isSpare || (cluster !== null && servers.some(({ shard }) => shard === null)),
+  Spares: ({ isSpare }: ProxyView) => isSpare,
 };
 const UNUSED_LISTED_MAX = 2;
 const { compare } = new Intl.Collator('en', { numeric: true });
@@ -104,7 +103,7 @@ function ProxyTile({ proxy }: { proxy: ProxyView }) {
   // Many unused servers would hide the others.
   const unused = servers.filter(({ shard, state }) => shard === null && state === 'ok');
   const folded = unused.length > UNUSED_LISTED_MAX ? unused : [];
-  const idleLabel = isServing || isSpare ? 'Spare' : 'Idle';
+  const idleLabel = isServing || isSpare ? 'Free' : 'Idle';
   return (
     <article
       class={`proxy ${health} ${cluster === null ? 'unused' : ''}`}

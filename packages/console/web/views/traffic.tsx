@@ -226,7 +226,7 @@ function ClusterStats({ cluster }: Pick<ClusterProps, 'cluster'>) {
       <Stat label="Shards" value={formatInteger(cluster.shardCount)}>
         {cluster.replicas === 0 ? 'No replicas' : `${pluralize(cluster.replicas, 'replica')} each`}{' '}
         · {pluralize(cluster.proxyCount, 'proxy', 'proxies')}
-        {cluster.spareCount > 0 && ` · ${pluralize(cluster.spareCount, 'spare server')}`}
+        {cluster.freeServerCount > 0 && ` · ${pluralize(cluster.freeServerCount, 'free server')}`}
       </Stat>
     </dl>
   );

@@ -153,7 +153,7 @@ export const COORDINATOR_OPTIONS = {
     min: 1,
     max: 100,
     unit: 'percent',
-    doc: 'Circuit breaker threshold. While a larger share of the proxies is unreachable, the coordinator itself may be partitioned, so it fails over only proxies whose partner responds. Dead spares do not count. 100 disables it.',
+    doc: 'Circuit breaker threshold. While a larger share of the proxies is unreachable, the coordinator itself may be partitioned, so it fails over only proxies that share a shard with one that responds. Dead spares do not count. 100 disables it.',
   },
   massFailureMin: {
     type: 'int',

@@ -36,7 +36,7 @@ export const COORDINATOR_METRICS: readonly MetricDefinition<CoordinatorStats>[] 
   {
     name: 'undermoon_coordinator_circuit_breaker_open',
     type: 'gauge',
-    help: '1 while so many proxies are unreachable that only those whose partner responds are failed over.',
+    help: '1 while so many proxies are unreachable that only those that share a shard with one that responds are failed over.',
     read: ({ massFailure }) => Number(massFailure !== null),
   },
   {

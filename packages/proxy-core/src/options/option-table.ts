@@ -383,7 +383,7 @@ export const PROXY_OPTIONS = {
     default: 5000,
     min: 1,
     unit: 'milliseconds',
-    doc: 'Maximum time that commands wait while their master has no lease, and that a write waits for the replica with durability `replicated` or `replicated_strict`. After that they fail. Set it to several times the coordinator lease.',
+    doc: 'Maximum time that commands wait while their master has no lease, and that a write waits for its replicas with durability `replicated` or `replicated_strict`. After that they fail. Set it to several times the coordinator lease.',
   },
   backendConnectTimeoutMs: {
     type: 'int',

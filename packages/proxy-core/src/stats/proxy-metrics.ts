@@ -139,7 +139,7 @@ const CLIENT_METRICS = [
   ),
   proxy(
     'solo_writes_total',
-    'Writes with durability "replicated" that were acknowledged without the replica.',
+    'Writes with durability "replicated" that were acknowledged without any replica.',
     ({ commands }) => commands.soloWritesTotal,
   ),
   proxy(
@@ -251,7 +251,7 @@ const SERVER_METRICS = [
   ),
   master(
     'server_lease_held',
-    "1 if the master holds a lease from its replica's proxy.",
+    '1 if the master holds a lease from the proxy of every replica or witness that it needs.',
     ({ mode }) => mode === 'lease',
   ),
   master(

@@ -46,7 +46,7 @@ tests:
         exp_alerts:
           - exp_labels: { cluster: a, severity: critical }
             exp_annotations:
-              summary: A master is down and its replica cannot be promoted safely.
+              summary: A master is down and no replica can be promoted safely.
               description: Cluster a has 1 unavailable shard(s) whose failover could lose data. Bring the master back, or force the failover.
               runbook_url: docs/operations/runbook.md#undermoonfailoverblocked
 

@@ -17,7 +17,7 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: A master is down and its replica cannot be promoted safely.
+          summary: A master is down and no replica can be promoted safely.
           description: >-
             Cluster {{ $labels.cluster }} has {{ $value }} unavailable shard(s) whose failover could lose data. Bring
             the master back, or force the failover.
@@ -116,7 +116,7 @@ groups:
         annotations:
           summary: No broker is available, so there is no failover.
           description: >-
-            No broker is running as the leader with working storage. A master that loses its replica now stops
+            No broker is running as the leader with working storage. A master that loses a replica now stops
             serving.
           runbook_url: docs/operations/runbook.md#undermoonbrokerdown
 
@@ -133,7 +133,7 @@ groups:
         annotations:
           summary: No coordinator is working, so there is no failover.
           description: >-
-            No coordinator reaches both the broker and the proxies. A master that loses its replica now stops serving.
+            No coordinator reaches both the broker and the proxies. A master that loses a replica now stops serving.
           runbook_url: docs/operations/runbook.md#undermooncoordinatorsdown
 
       - alert: UndermoonMetadataConflict

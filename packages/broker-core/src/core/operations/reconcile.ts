@@ -7,7 +7,7 @@
 //   or in the way. A master hands over first, once the planned replicas are in sync.
 // - Slots migrate once all planned shards exist, and the replicas of the new ones are in sync.
 // - A shard that is not planned is removed once it has deleted its keys.
-// - At the end, masters move to their preferred servers, and unused proxies are freed.
+// - Once every replica is in sync, masters move to their preferred servers, and unused proxies are freed.
 
 import { type PlannedShard, type ShardServer, type StoredCluster } from '@undermoon/broker-api';
 import { getReplicaState, nextEpoch, type NodeAddress } from '@undermoon/cluster-meta';
@@ -25,10 +25,11 @@ import { isMigrating, type StoreState } from '../state/model.ts';
 import { findBackendStatus } from '../state/proxy-status.ts';
 import {
   createShard,
+  endShapeChange,
+  hasSameServers,
   hasServer,
   needsMigration,
   storeShards,
-  withoutPlan,
   withServers,
 } from '../state/shape.ts';
 import { isPromoting, listInSyncReplicas, mayReplaceServer } from '../state/shard-record.ts';
@@ -133,7 +134,7 @@ class Change {
       const planned = this.#planned.get(shard.id);
       if (planned === undefined && this.#isEmpty(shard)) removed.add(shard.id);
       const servers = planned ? this.#chooseServers(shard, planned) : shard.servers;
-      if (formatServers(servers) === formatServers(shard.servers)) return [];
+      if (hasSameServers(shard, { ...shard, servers })) return [];
       events.push(...listServerEvents(cluster, shard, { ...shard, servers }));
       return withServers(cluster, shard, servers, version);
     });
@@ -187,18 +188,16 @@ class Change {
   finish(): StoreStep | null {
     const [state, cluster] = [this.#state, this.#cluster];
     const isSettled = (shard: Shard): boolean =>
-      formatServers(shard.servers) === formatServers(this.#planned.get(shard.id)?.servers ?? []) &&
+      hasSameServers(shard, this.#planned.get(shard.id)) &&
       !isPromoting(shard) &&
-      (this.#isDown(shard.masterProxy) || this.#haveSynced(shard, shard.replicas));
+      shard.replicas.every((replica) => this.#isInSync(shard, replica));
     if (isMigrating(cluster) || needsMigration(cluster)) return null;
     if (!this.#shards.every(isSettled)) return null;
     const balanced = balance(state, { ...this.#observation, isForced: false }, this.#context);
     if (balanced.state !== state) return done(balanced.state, balanced.events);
-    // A drained proxy still routes the requests of its clients.
-    const freed = cluster.proxies.filter((proxy) => !state.proxies.get(proxy)?.isDrained);
     const { name, shards, replicas } = cluster;
     const event = { kind: 'shape-reached', name, shards: shards.length, replicas } as const;
-    return done(storeShards(state, withoutPlan(cluster), freed), [event]);
+    return done(endShapeChange(state, cluster), [event]);
   }
 
   /** Returns the next servers of a shard. They get the planned order once they are the planned ones. */
@@ -273,8 +272,4 @@ class Change {
     const isUnreachable = (this.#observation.epochs[proxy] ?? null) === null;
     return isUnreachable && isDown(this.#state, proxy, this.#context);
   }
-}
-
-function formatServers(servers: readonly ShardServer[]): string {
-  return servers.map(({ address }) => address).join();
 }

@@ -4,6 +4,7 @@
 import type { ShardServer, StoredCluster } from '@undermoon/broker-api';
 import { nextEpoch } from '@undermoon/cluster-meta';
 import type { PromotionBlocker } from '../placement/promotion.ts';
+import { listFreeServers } from '../placement/proxy-pool.ts';
 import {
   done,
   type ApplyContext,
@@ -17,7 +18,6 @@ import { findBackendStatus } from '../state/proxy-status.ts';
 import { createRecreated, withRecord } from '../state/shard-record.ts';
 import { withShards, type Shard } from '../state/shard.ts';
 import { storeRoleChange } from './migration-ops.ts';
-import { listFreeServers } from './witnesses.ts';
 
 /** Says why a shard without replicas is not recreated. Returns `null` if it can be, or if its cluster never does that. */
 export function findRecreationBlocker(

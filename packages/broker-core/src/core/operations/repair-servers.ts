@@ -1,6 +1,7 @@
 // Repair by server, for the layout `shards`. A shard that lacks a replica gets a free server, and so does one whose
 // replica has failed. That replica stays in its shard until then, and for as long as it may have the only copy: until
 // the master has dropped it, and while the master is not known to be up. Drained proxies are expected to return.
+// A new shard whose servers all fail before it gets slots is removed, and added again on other servers.
 
 import type { PlannedShard, ShardServer, StoredCluster } from '@undermoon/broker-api';
 import { nextEpoch, type NodeAddress } from '@undermoon/cluster-meta';
@@ -17,6 +18,8 @@ import { listShards, withShards, type Shard } from '../state/shard.ts';
 
 /** A server behind a live proxy gets this long to restart. */
 const SERVER_DOWN_MS = 10_000;
+/** One of a shard without slots has no data to wait for, and holds up the migrations. */
+const EMPTY_SERVER_DOWN_MS = 1000;
 
 /** A step, and what the repair still lacks. */
 export interface RepairStep extends StoreStep {
@@ -35,11 +38,16 @@ export function repairServers(
   const shards = new Map(listShards(cluster).map((shard) => [shard.id, shard]));
   const planned = cluster.plannedShards ?? cluster.shards;
   const failed = new Map<NodeAddress, 'failed'>();
+  const lost = new Set<number>();
   for (const { id, servers } of planned) {
-    for (const server of servers) {
-      if (!hasFailed(state, server, statuses, context)) continue;
-      const shard = shards.get(id);
-      const hasJoined = shard !== undefined && hasServer(shard, server.address);
+    const shard = shards.get(id);
+    const graceMs = shard?.hasSlots ? SERVER_DOWN_MS : EMPTY_SERVER_DOWN_MS;
+    const isFailed = (server: ShardServer): boolean =>
+      hasFailed(state, server, { statuses, context, graceMs });
+    if (cluster.plannedShards && shard?.hasSlots === false && shard.servers.every(isFailed))
+      lost.add(id);
+    for (const server of servers.filter(isFailed)) {
+      const hasJoined = shard !== undefined && !lost.has(id) && hasServer(shard, server.address);
       if (hasJoined && !canDiscard(state, shard, server, { statuses, context })) continue;
       failed.set(server.address, 'failed');
     }
@@ -49,10 +57,10 @@ export function repairServers(
   const changed = (repair?.shards ?? []).filter(({ servers }, index) =>
     servers.some(({ address }) => !hasServer(requireDefined(planned[index]), address)),
   );
-  const { repaired, events } = applyRepair(state, cluster, changed, shards);
+  const { repaired, events } = removeLostShards(applyRepair(state, cluster, changed, shards), lost);
   const used = listUsedProxies(repaired);
   const freed = cluster.proxies.filter((each) => state.failedProxies.has(each) && !used.has(each));
-  const isSame = changed.length === 0 && freed.length === 0;
+  const isSame = repaired === cluster && freed.length === 0;
   const next = isSame ? state : storeShards(state, repaired, freed);
   return { ...done(next, events), shortage: repair?.shortage ?? null };
 }
@@ -70,12 +78,30 @@ export function listServerEvents(
   return [...list('server-removed', before, after), ...list('server-added', after, before)];
 }
 
+interface RepairedCluster {
+  readonly repaired: StoredCluster;
+  readonly events: StoreEvent[];
+}
+
+/** Removes those of the `lost` shards that are planned with another master. Nothing could hand over to it. */
+function removeLostShards(step: RepairedCluster, lost: ReadonlySet<number>): RepairedCluster {
+  const { name, shards, plannedShards = [] } = step.repaired;
+  const removed = shards.filter(
+    ({ id, master }) =>
+      lost.has(id) && !plannedShards.some((each) => each.id === id && hasServer(each, master)),
+  );
+  if (removed.length === 0) return step;
+  const events = removed.map(({ id }) => ({ kind: 'shard-removed', name, shard: id }) as const);
+  const repaired = { ...step.repaired, shards: shards.filter((each) => !removed.includes(each)) };
+  return { repaired, events: [...step.events, ...events] };
+}
+
 function applyRepair(
   state: StoreState,
   cluster: StoredCluster,
   changed: readonly PlannedShard[],
   shards: ReadonlyMap<number, Shard>,
-): { readonly repaired: StoredCluster; readonly events: StoreEvent[] } {
+): RepairedCluster {
   if (changed.length === 0) return { repaired: cluster, events: [] };
   if (cluster.plannedShards !== undefined) {
     const byId = new Map(changed.map((each) => [each.id, each]));
@@ -99,15 +125,18 @@ function applyRepair(
 function hasFailed(
   state: StoreState,
   { address, proxy }: ShardServer,
-  statuses: readonly ProxyStatus[],
-  context: ApplyContext,
+  {
+    statuses,
+    context,
+    graceMs,
+  }: { statuses: readonly ProxyStatus[]; context: ApplyContext; graceMs: number },
 ): boolean {
   if (state.failedProxies.has(proxy)) return true;
   if (statuses.length === 0 || state.proxies.get(proxy)?.isDrained === true) return false;
   // A proxy is never marked as failed while it has a master that cannot be replaced.
   const isUnreachable = statuses.some((each) => each.proxy === proxy && each.servers === null);
   if (isUnreachable) return isReported(state, proxy, context);
-  return (findBackendStatus(statuses, proxy, address)?.downForMs ?? 0) >= SERVER_DOWN_MS;
+  return (findBackendStatus(statuses, proxy, address)?.downForMs ?? 0) >= graceMs;
 }
 
 function canDiscard(
@@ -153,7 +182,7 @@ function plan(
 ): Repair {
   const key = JSON.stringify([
     [...failed.keys()],
-    [cluster.replicas, cluster.plannedShards],
+    [cluster.replicas, cluster.plannedShards, cluster.vacatedProxies],
     cluster.shards.map(({ servers, master, formerReplica }) => [servers, master, formerReplica]),
     listUsableProxies(state, cluster, context).map((proxy) => [
       proxy,

@@ -7,11 +7,13 @@ import {
   addServersCommand,
   buildReconcile,
   formatDemo,
+  playRound,
   settle,
   SHAPES,
   storeWithServers,
   storeWithShards,
   syncReplicas,
+  type StatusOverride,
 } from '../../../test/shard-fixture.ts';
 import {
   addProxyCommand,
@@ -306,6 +308,70 @@ describe('a change of shape', () => {
     expect(formatDemo(store)).toEqual(['1', '3']);
   });
 
+  test.each([0, 1])('with %i replicas continues if all hosts of a new shard fail', (replicas) => {
+    const store = createStore(Array<number>(3 * (replicas + 1)).fill(1), 1, replicas);
+    store.must(change({ shards: 2 }));
+    expect(reconcile(store)).toEqual(['shard-added']);
+    const dead = store.cluster.shards[1]!.servers.map(({ address }) => address);
+    for (const address of dead) store.report(Number(/(\d+):/.exec(address)![1]));
+    const isDead: StatusOverride = ({ node }) => (dead.includes(node) ? null : {});
+    expect(settle(store, isDead).at(-1)).toBe('shape-reached');
+    expect(listSlotCounts(store)).toEqual([8192, 8192]);
+    expect(dead).not.toContain(store.cluster.shards[1]?.master);
+  });
+
+  test('replaces the dead replica of a new shard after a second, by a server that is up', () => {
+    const store = createStore([2, 4], 1, 1);
+    store.must(change({ shards: 2 }));
+    reconcile(store);
+    const dead = store.cluster.shards[1]!.servers[1]!;
+    store.run(addServersCommand(1, 4));
+    const up = { engine: 'redis', version: '7.0', usedBytes: 0, maxBytes: 0, systemBytes: 0 };
+    store.context = { ...store.context, servers: { [dead.proxy]: [up, null, null, up] } };
+    const requests = [buildSyncRequest(listDemoShards(store.state)[1]!, 'mark-out-of-sync')];
+    store.must({ kind: 'sync-shards', requests });
+    const isDead: StatusOverride = ({ node }) =>
+      node === dead.address ? { isUp: false, downForMs: 1000 } : {};
+    for (let round = 0; round < 2; round++) store.must(buildReconcile(store.state, isDead));
+    settle(store, isDead);
+    expect(store.cluster.shards[1]?.servers).toContainEqual({ ...dead, address: '10.0.0.1:7004' });
+    expect(listSlotCounts(store)).toEqual([8192, 8192]);
+  });
+
+  test('is not complete while the proxy of a replica is down, but can be cancelled', () => {
+    const store = createStore([1, 1], 1, 0);
+    store.must(change({ replicas: 1 }));
+    expect(reconcile(store)).toEqual(['server-added']);
+    store.report(2);
+    store.must(buildReconcile(store.state, ({ master }) => (master === null ? {} : null)));
+    expect(getShapeStatus(store.state, store.cluster)).toMatchObject({
+      phase: 'syncing',
+      blocker: 'shard 1 needs 10.0.0.2:6001, which is down; restart it or add a server',
+    });
+    store.must({ kind: 'cancel-migrations', name: DEMO });
+    expect(store.cluster.plannedShards).toBeUndefined();
+  });
+
+  test('plans no server on a vacated proxy again, also after a restart', () => {
+    const first = storeWithShards([3, 1, 1, 2], [[1, 2]]);
+    first.must(change({ vacate: [proxyAt(1)] }));
+    const dump = parseDump(JSON.parse(JSON.stringify(metaStoreToJson(first.state))));
+    assert(dump.ok);
+    const store = new CheckedStore(dump.value);
+    const listPlanned = () =>
+      store.cluster.plannedShards!.flatMap(({ servers }) => servers.map(({ proxy }) => proxy));
+    expect(getMessage(store, change({ shards: 3 }))).toMatch(/need 2 more servers/);
+    store.must(change({ shards: 2 }));
+    reconcile(store);
+    store.report(4);
+    store.must(buildReconcile(store.state, ({ node }) => (node.includes('.4:') ? null : {})));
+    expect(listPlanned()).not.toContain(proxyAt(1));
+    store.run(addServersCommand(4, 2));
+    settle(store);
+    expect(store.cluster.proxies).not.toContain(proxyAt(1));
+    expect(store.cluster.vacatedProxies).toBeUndefined();
+  });
+
   test.each([2, 4])('to %i shards stays cancelled', (shards) => {
     const store = createStore([3, 3, 3], 3, 1);
     const slots = listSlotCounts(store);
@@ -329,6 +395,31 @@ describe('a change of shape', () => {
     store.must({ kind: 'cancel-migrations', name: DEMO });
     stale.must({ kind: 'adopt-roles', reports: buildRoleReports(store.state), isForced: false });
     expect(stale.cluster.plannedShards).toBeUndefined();
+  });
+
+  test.each([
+    [2, 3],
+    [3, 2],
+  ])('from %i to %i shards can be repeated after a recovery at any step', (from, shards) => {
+    const store = createStore([2, 2], 2, 1);
+    store.must(addServersCommand(3, 2));
+    store.must(change({ shards: from }));
+    settle(store);
+    const backup = store.state;
+    store.must(change({ shards }));
+    const listCopies = ({ cluster }: CheckedStore) =>
+      cluster.shards.map(({ id, master, slots, servers }) => [id, master, slots, new Set(servers)]);
+    while (store.cluster.plannedShards !== undefined) {
+      const stale = new CheckedStore(backup);
+      stale.must({ kind: 'adopt-roles', reports: buildRoleReports(store.state), isForced: false });
+      expect(listCopies(stale)).toEqual(listCopies(store));
+      settle(stale);
+      stale.must(change({ shards }));
+      settle(stale);
+      expect(formatDemo(stale).map(({ length }) => length)).toEqual(Array(shards).fill(2));
+      expect(listSlotCounts(stale)).not.toContain(0);
+      playRound(store);
+    }
   });
 });
 

@@ -16,7 +16,13 @@ import {
 } from '../state/command.ts';
 import { storeViolations } from '../state/invariants.ts';
 import { isMigrating, type StoreState } from '../state/model.ts';
-import { findSettingConflict, storeShards } from '../state/shape.ts';
+import {
+  endShapeChange,
+  findSettingConflict,
+  hasSameServers,
+  storeShards,
+  withPlan,
+} from '../state/shape.ts';
 import { listInSyncReplicas } from '../state/shard-record.ts';
 import { listShards } from '../state/shard.ts';
 
@@ -43,18 +49,19 @@ export function changeShape(
   command: StoreCommands['change-shape'],
   context: ApplyContext,
 ): StoreStep {
-  const { name, vacate = [] } = command;
+  const { name } = command;
   const cluster = state.clusters.get(name);
   if (cluster === undefined) {
     return rejected(state, 'CLUSTER_NOT_FOUND', `cluster ${name} does not exist`);
   }
   if (cluster.layout === 'chunks') return convert(state, cluster, command, context);
-  const stranger = vacate.find((proxy) => !cluster.proxies.includes(proxy));
+  const stranger = command.vacate?.find((proxy) => !cluster.proxies.includes(proxy));
   if (stranger !== undefined) {
     return rejected(state, 'PROXY_NOT_FOUND', `proxy ${stranger} is not in cluster ${name}`);
   }
   const desired = cluster.plannedShards ?? cluster.shards;
-  const { shards = desired.length, replicas = cluster.replicas } = command;
+  const { vacatedProxies = [] } = cluster;
+  const { shards = desired.length, replicas = cluster.replicas, vacate = vacatedProxies } = command;
   const isSame =
     shards === desired.length &&
     replicas === cluster.replicas &&
@@ -62,22 +69,28 @@ export function changeShape(
   const isReached = listShards(cluster).every(
     (shard) => shard.hasSlots && shard.replicas.length === replicas,
   );
-  if (isSame && (cluster.plannedShards || (isReached && vacate.length === 0))) {
-    return done(state, []);
+  if (isSame && cluster.plannedShards) {
+    const all = [...new Set([...vacatedProxies, ...vacate])];
+    const isKnown = all.length === vacatedProxies.length;
+    return done(isKnown ? state : storeShards(state, withPlan(cluster, desired, all)), []);
   }
+  if (isSame && isReached && vacate.length === 0) return done(state, []);
   if (isMigrating(cluster)) {
     const message = `cluster ${name} has a slot migration in progress; wait for it or cancel it`;
     return rejected(state, 'MIGRATION_RUNNING', message);
   }
   const plannedShards = planShape(state, cluster, { shards, replicas, vacate }, context);
   if ('code' in plannedShards) return failed(state, plannedShards);
-  const next = storeShards(state, { ...cluster, replicas, plannedShards });
+  const next = storeShards(
+    state,
+    withPlan({ ...cluster, replicas }, plannedShards, [...new Set(vacate)]),
+  );
   return done(next, [{ kind: 'shape-requested', name, shards, replicas }]);
 }
 
 /**
  * Makes the current shards the plan, so that no further slots or servers move. Shards that end up without slots are
- * still removed, and the desired number of replicas stays.
+ * still removed, and the desired number of replicas stays. With nothing to remove, the change ends at once.
  */
 export function cancelShapeChange(state: StoreState, cluster: StoredCluster): StoreStep {
   const receivers = new Set(cluster.migrations.map(({ to }) => to));
@@ -88,7 +101,12 @@ export function cancelShapeChange(state: StoreState, cluster: StoredCluster): St
       const kept = [...best].slice(0, cluster.replicas + 1);
       return { id: shard.id, servers: shard.servers.filter((each) => kept.includes(each)) };
     });
-  const next = storeShards(state, { ...cluster, plannedShards });
+  const isOver =
+    !isMigrating(cluster) &&
+    cluster.shards.every((shard, index) => hasSameServers(shard, plannedShards[index]));
+  const next = isOver
+    ? endShapeChange(state, cluster)
+    : storeShards(state, withPlan(cluster, plannedShards, []));
   return done(next, [{ kind: 'shape-cancelled', name: cluster.name }]);
 }
 

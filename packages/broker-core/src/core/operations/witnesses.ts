@@ -10,7 +10,7 @@ import {
 } from '@undermoon/broker-api';
 import { nextEpoch, type NodeAddress, type Witness } from '@undermoon/cluster-meta';
 import { groupBy } from '@undermoon/runtime';
-import { isAllocatable, isInService, listMembers, toShardServer } from '../placement/proxy-pool.ts';
+import { isInService, listFreeServers } from '../placement/proxy-pool.ts';
 import type { ApplyContext } from '../state/command.ts';
 import { joinCluster } from '../state/epoch.ts';
 import { isDown } from '../state/failure-reports.ts';
@@ -93,19 +93,6 @@ export function reviewWitnesses(state: StoreState): StoreState {
     if (changes.size > 0 || isFreed) next = storeWitnesses(next, cluster, changes);
   }
   return next;
-}
-
-/** Lists the servers in no shard that the cluster has or may claim. Their proxies may be reported, but not failed. */
-export function listFreeServers(state: StoreState, cluster: StoredCluster): ShardServer[] {
-  const { shards, plannedShards = [] } = cluster;
-  const used = new Set(
-    [...shards, ...plannedShards].flatMap(({ servers }) => servers.map(({ address }) => address)),
-  );
-  const spares = [...state.proxies.values()].filter((proxy) => isAllocatable(state, proxy));
-  return [...listMembers(state, cluster), ...spares]
-    .filter(({ proxyAddress, isDrained }) => !isDrained && !state.failedProxies.has(proxyAddress))
-    .flatMap((proxy) => proxy.nodeAddresses.map((address) => toShardServer(proxy, address)))
-    .filter(({ address }) => !used.has(address));
 }
 
 function listCandidates(state: StoreState, cluster: StoredCluster): ShardServer[] {

@@ -76,11 +76,11 @@ class Assigner {
     this.#missing = open.reduce((sum, shard) => sum + countMissing(pool, shard), 0);
     // A cluster that has to claim proxies anyway gets a host for each new master, but none just for a replica.
     const added = open.filter((shard) => shard.master === null).length;
-    const grown = this.#missing > pool.spareCount ? pool.usedHostCount + added : 0;
+    const grown = this.#missing > pool.freeServerCount ? pool.usedHostCount + added : 0;
     this.#hostTarget = isRepair ? 0 : Math.min(shardCount, Math.max(MIN_HOSTS, grown));
   }
 
-  /** Adds one server to a shard: a spare, or else one of a free proxy, or else one that another shard must leave. */
+  /** Adds one server to a shard: a free one of a member, or else one of a spare, or else one that another shard must leave. */
   addServer(shard: Shard, rules: Rules): boolean {
     const pool = this.#pool;
     const getClaimPolicy = this.#getClaimPolicy;
@@ -89,23 +89,23 @@ class Assigner {
       if (!this.#displace(shard, rules)) return false;
     } else {
       const isAvoided = !isClaimed(free.proxy) && getClaimPolicy(free.host) === 'avoid';
-      if (!isAvoided || !this.#exchangeForSpare(shard)) pool.add(shard, free);
+      if (!isAvoided || !this.#exchangeWithShard(shard)) pool.add(shard, free);
     }
     this.#missing--;
     return true;
   }
 
   readonly #getClaimPolicy = (host: Host): 'allow' | 'avoid' => {
-    const { hasSingleServers, spareCount, usedHostCount } = this.#pool;
+    const { hasSingleServers, freeServerCount, usedHostCount } = this.#pool;
     const isSpreading = host.used === 0 && usedHostCount < this.#hostTarget;
-    return hasSingleServers || isSpreading || this.#missing > spareCount ? 'allow' : 'avoid';
+    return hasSingleServers || isSpreading || this.#missing > freeServerCount ? 'allow' : 'avoid';
   };
 
-  /** Takes a new server of another shard, if that one can use a spare instead. */
-  #exchangeForSpare(shard: Shard): boolean {
+  /** Takes a new server of another shard, if that one can use a member's instead. */
+  #exchangeWithShard(shard: Shard): boolean {
     if (this.#optionalWork > MAX_OPTIONAL_WORK) return false;
     const pool = this.#pool;
-    const query = createSpareQuery(pool, pool.hosts);
+    const query = createMemberQuery(pool, pool.hosts);
     const search = new PathSearch(pool, query.rules, isNewlyAssigned);
     const isExtended = search.extend(shard, (other, without) => {
       search.work += query.hosts.length;
@@ -138,7 +138,7 @@ function balanceMemory(pool: ServerPool): void {
     const fullest = findBest(sources, (left, right) => getLoad(right) - getLoad(left));
     if (fullest === undefined) return;
     const emptier = pool.hosts.filter((host) => getLoad(host, 1) < getLoad(fullest));
-    const query = createSpareQuery(pool, emptier);
+    const query = createMemberQuery(pool, emptier);
     if (query.hosts.length === 0) return;
     const isRelieved = search.relieve(fullest, (shard, without) => {
       const free = chooseFreeServer(pool, shard, without, query);
@@ -151,7 +151,7 @@ function balanceMemory(pool: ServerPool): void {
 }
 
 /** Looks for free servers whose use adds no proxy to the cluster. */
-function createSpareQuery(pool: ServerPool, hosts: readonly Host[]): FreeServerQuery {
+function createMemberQuery(pool: ServerPool, hosts: readonly Host[]): FreeServerQuery {
   const { hasSingleServers, strictRules } = pool;
   return {
     hosts: hosts.filter(({ proxies }) =>

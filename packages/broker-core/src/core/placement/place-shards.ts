@@ -1,6 +1,7 @@
 // Chooses the servers of a cluster with the layout `shards`. Nothing here changes the cluster.
 
 import {
+  formatShape,
   getMaster,
   isIdle,
   type PlannedShard,
@@ -22,8 +23,8 @@ import {
   describeShortage,
   findOrderedProxies,
   findPairMisfit,
+  findProfile,
   formatList,
-  formatShape,
   isAllocatable,
   isInService,
   isSpare,
@@ -129,7 +130,7 @@ export function placeRepair(
       replicas: cluster.replicas,
       isRepair: true,
       canMove: false,
-      isSuitable: (server, id) => pool.findMisfit(server, id) === null,
+      isSuitable: (server, id) => pool.isAvailable(server) && pool.findMisfit(server, id) === null,
     });
   const first = repair(planned);
   return first.shortage !== null && pool.releaseFormerReplicas() ? repair(first.shards) : first;
@@ -255,6 +256,16 @@ class ClusterPool {
     );
     for (const [address] of released) this.restrictions.delete(address);
     return released.length > 0;
+  }
+
+  /** Checks whether a repair may use a free server, even for a shard that has no data yet. */
+  isAvailable(address: string): boolean {
+    const server = requireDefined(this.servers.get(address));
+    const isDown = findProfile(this.#state, server, this.#context.servers ?? {}) === null;
+    const isVacated = this.#cluster.vacatedProxies?.includes(server.proxy) === true;
+    if (isDown || isVacated)
+      this.#misfits.set(address, `${address} (it is ${isDown ? 'down' : 'being vacated'})`);
+    return !isDown && !isVacated;
   }
 
   /** Says why a server cannot join a shard, or returns `null` if it can. */

@@ -130,10 +130,16 @@ describe('scaling', () => {
     });
   });
 
-  test('uses its spares before it claims a proxy, once it has three hosts', () => {
+  test('uses its free servers before it claims a proxy, once it has three hosts', () => {
     const hosts = createHosts([8, 8, 8, 8]);
     expect(mustPlace(hosts, [3, 1], parseShards('ab', 'ba')).claimedProxies).toEqual(['c.0']);
     expect(mustPlace(hosts, [6, 1], parseShards('ab', 'bc', 'ca')).claimedProxies).toEqual([]);
+  });
+
+  test('shifts a new replica from the fullest host to one with more servers', () => {
+    const hosts = createHosts([4, 4, 5, 4]);
+    const { shards } = mustPlace(hosts, [3, 2], parseShards('ac', 'db', 'dc'));
+    expect(countByHost(hosts, shards)).toEqual([2, 2, 3, 2]);
   });
 
   test('removes the shards that vacate proxies', () => {
@@ -211,7 +217,7 @@ describe('repair', () => {
     expect(chosen).toEqual(['f.0.0', 'e.0.0', 'a.1.0', 'd.0.0', 'c.0.0', null]);
   });
 
-  test('prefers a spare of the cluster to a free proxy', () => {
+  test('prefers a free server of the cluster to a spare', () => {
     expect(replace([1, 1, 8, { proxies: [2], isMember: true }])).toBe('d.0.0');
   });
 

@@ -33,6 +33,19 @@ export function listMembers(state: StoreState, { proxies }: StoredCluster): Stor
   return proxies.flatMap((address) => state.proxies.get(address) ?? []);
 }
 
+/** Lists the servers in no shard that the cluster has or may claim. Their proxies may be reported, but not failed. */
+export function listFreeServers(state: StoreState, cluster: StoredCluster): ShardServer[] {
+  const { shards, plannedShards = [], vacatedProxies = [] } = cluster;
+  const used = new Set(
+    [...shards, ...plannedShards].flatMap(({ servers }) => servers.map(({ address }) => address)),
+  );
+  const spares = [...state.proxies.values()].filter((proxy) => isAllocatable(state, proxy));
+  return [...listMembers(state, cluster), ...spares]
+    .filter(({ proxyAddress, isDrained }) => !isDrained && !state.failedProxies.has(proxyAddress))
+    .flatMap((proxy) => proxy.nodeAddresses.map((address) => toShardServer(proxy, address)))
+    .filter(({ address, proxy }) => !used.has(address) && !vacatedProxies.includes(proxy));
+}
+
 export function toShardServer(proxy: StoredProxy, address: NodeAddress): ShardServer {
   return { address, proxy: proxy.proxyAddress, host: proxy.host };
 }
@@ -140,16 +153,6 @@ export function describeReserved(state: StoreState): string {
 
 export function noResource(message: string): StoreError {
   return { ok: false, code: 'NO_AVAILABLE_RESOURCE', message };
-}
-
-export function formatShape({
-  shards,
-  replicas,
-}: {
-  readonly shards: number;
-  readonly replicas: number;
-}): string {
-  return `${formatCount(shards, 'shard')} with ${formatCount(replicas, 'replica')} each`;
 }
 
 function formatCount(count: number, noun: string): string {

@@ -39,7 +39,7 @@ export interface ReportedShard {
 /** What the proxies report about all clusters. */
 export interface ReportedLayout {
   readonly shards: readonly ReportedShard[];
-  /** The cluster of each proxy that has a server in a shard, or that is a member with only spare servers. */
+  /** The cluster of each proxy that has a server in a shard, or that is a member with only free servers. */
   readonly members: ReadonlyMap<NodeAddress, ClusterName>;
 }
 
@@ -118,7 +118,7 @@ class ReportMerger {
       moves: new Set(),
     };
     if (known === undefined) {
-      const kept = named.filter((each) => each === master || !this.#isSpare(each, cluster));
+      const kept = named.filter((each) => each === master || !this.#isFree(each, cluster));
       if (!kept.every((each) => this.#isAvailable(each, cluster))) return;
       this.shards.push(shard);
       for (const each of kept) this.#join(shard, each);
@@ -161,8 +161,8 @@ class ReportMerger {
     return isIn(own);
   }
 
-  /** Checks whether a newer report has a server as a spare of the cluster, which means that it has left its shard. */
-  #isSpare({ address, proxy }: NamedServer, cluster: ClusterName): boolean {
+  /** Checks whether a newer report has a server as a free one of the cluster, which means that it has left its shard. */
+  #isFree({ address, proxy }: NamedServer, cluster: ClusterName): boolean {
     const newer = this.#merged.get(proxy);
     return (
       newer?.cluster === cluster &&

@@ -9,8 +9,8 @@
 
 import type { HostRisk, ResourceCheck, StoredCluster } from '@undermoon/broker-api';
 import type { ClusterName, NodeAddress } from '@undermoon/cluster-meta';
-import { getOrCreate } from '@undermoon/runtime';
-import { isAllocatable, isInService, listMembers } from './proxy-pool.ts';
+import { findMatching, getOrCreate } from '@undermoon/runtime';
+import { isAllocatable, listFreeServers } from './proxy-pool.ts';
 import { fitsChunk } from '../state/chunks.ts';
 import type { ApplyContext } from '../state/command.ts';
 import { isDown } from '../state/failure-reports.ts';
@@ -41,32 +41,13 @@ export function checkResources(state: StoreState, context: ApplyContext): Resour
   return risks.toCheck();
 }
 
-/** Matches each host's shards with free servers elsewhere, along augmenting paths. */
+/** Lists the hosts whose shards cannot all be matched with free servers elsewhere. */
 function listIrreplaceableHosts(state: StoreState, cluster: StoredCluster): string[] {
-  const free = new Map<string, number>();
-  const spares = [...state.proxies.values()].filter((proxy) => isAllocatable(state, proxy));
-  const used = new Set(
-    cluster.shards.flatMap(({ servers }) => servers.map(({ address }) => address)),
-  );
-  for (const proxy of [...listMembers(state, cluster), ...spares]) {
-    const count = proxy.nodeAddresses.filter((address) => !used.has(address)).length;
-    if (count > 0 && isInService(state, proxy))
-      free.set(proxy.host, (free.get(proxy.host) ?? 0) + count);
-  }
+  const free = listFreeServers(state, cluster).filter(({ proxy }) => !state.failures.has(proxy));
   const hostLists = cluster.shards.map(({ servers }) => servers.map(({ host }) => host));
   return [...new Set(hostLists.flat())].filter((failed) => {
-    const assigned = new Map<string, string[][]>();
-    const assign = (own: string[], visited: Set<string>): boolean =>
-      [...free].some(([host, count]) => {
-        if (own.includes(host) || visited.has(host)) return false;
-        visited.add(host);
-        const others = getOrCreate(assigned, host, () => []);
-        const at =
-          others.length < count ? others.length : others.findIndex((each) => assign(each, visited));
-        if (at !== -1) others[at] = own;
-        return at !== -1;
-      });
-    return !hostLists.every((own) => !own.includes(failed) || assign(own, new Set()));
+    const lost = hostLists.filter((own) => own.includes(failed));
+    return findMatching(lost, free, (own, { host }) => !own.includes(host)).length < lost.length;
   });
 }
 

@@ -94,7 +94,7 @@ export class ServerPool {
   readonly hasSingleServers: boolean;
   shards: Shard[];
   /** The number of free servers on the cluster's proxies. */
-  spareCount = 0;
+  freeServerCount = 0;
   usedHostCount = 0;
   readonly #byAddress = new Map<string, Server>();
   readonly #ownLinks = new Map<number, number>();
@@ -109,7 +109,7 @@ export class ServerPool {
       .toSorted((left, right) => compareText(left.name, right.name))
       .map((host, index) => this.#createHost(host, index, zones));
     this.shards = request.shards.map((shard) => this.#createShard(shard));
-    this.spareCount = this.proxies.reduce((sum, proxy) => sum + countSpares(proxy), 0);
+    this.freeServerCount = this.proxies.reduce((sum, proxy) => sum + countFreeServers(proxy), 0);
     this.hosts = hosts.filter((host) => host.used + host.free > 0);
     // A chunk cluster has equally many masters on every host, whatever its size.
     for (const host of this.hosts) host.size = isChunks ? 1 : host.used + host.free;
@@ -257,10 +257,10 @@ export class ServerPool {
 
   #count(shard: Shard, { proxy, host, restriction }: Server, sign: 1 | -1): void {
     const freed = restriction === null ? -sign : 0;
-    this.spareCount -= countSpares(proxy);
+    this.freeServerCount -= countFreeServers(proxy);
     proxy.used += sign;
     proxy.free += freed;
-    this.spareCount += countSpares(proxy);
+    this.freeServerCount += countFreeServers(proxy);
     this.usedHostCount += Number(host.used + sign > 0) - Number(host.used > 0);
     host.used += sign;
     host.free += freed;
@@ -332,6 +332,6 @@ export function addTo<Key>(counts: Map<Key, number>, key: Key, amount: number): 
   return count;
 }
 
-function countSpares(proxy: Proxy): number {
+function countFreeServers(proxy: Proxy): number {
   return isClaimed(proxy) ? proxy.free : 0;
 }

@@ -68,8 +68,33 @@ export function withServers(
   return { ...rest, servers, leftSyncAt, formerReplica };
 }
 
-export function withoutPlan({ plannedShards: _planned, ...cluster }: StoredCluster): StoredCluster {
-  return cluster;
+/** Returns the cluster with another plan. */
+export function withPlan(
+  cluster: StoredCluster,
+  plannedShards: readonly PlannedShard[],
+  vacatedProxies: readonly NodeAddress[],
+): StoredCluster {
+  const vacated = vacatedProxies.length > 0 && { vacatedProxies };
+  return { ...withoutPlan(cluster), plannedShards, ...vacated };
+}
+
+export function withoutPlan(cluster: StoredCluster): StoredCluster {
+  const { plannedShards: _planned, vacatedProxies: _vacated, ...rest } = cluster;
+  return rest;
+}
+
+/** Drops the plan of a cluster and frees its unused proxies. A drained one stays, because it still routes requests. */
+export function endShapeChange(state: StoreState, cluster: StoredCluster): StoreState {
+  const freed = cluster.proxies.filter((proxy) => !state.proxies.get(proxy)?.isDrained);
+  return storeShards(state, withoutPlan(cluster), freed);
+}
+
+/** Checks whether two shards have the same servers in the same order. */
+export function hasSameServers(left: PlannedShard, right: PlannedShard | undefined): boolean {
+  return (
+    left.servers.length === right?.servers.length &&
+    left.servers.every(({ address }, index) => address === right.servers[index]?.address)
+  );
 }
 
 export function hasServer({ servers }: PlannedShard, address: NodeAddress): boolean {
@@ -93,7 +118,7 @@ export function findSettingConflict(
   if (!config.recreateLostShards) return null;
   if (enableOrderedProxy)
     return invalidShape(
-      'recreate_lost_shards needs spare servers, which ordered mode (Kubernetes) does not have; a lost pod is restarted instead',
+      'recreate_lost_shards needs free servers, which ordered mode (Kubernetes) does not have; a lost pod is restarted instead',
     );
   if (replicas === 0) return null;
   return invalidShape(
@@ -138,10 +163,12 @@ function findBlocker(
       isIdle(cluster, shard) ||
       shard.servers.length !== servers.length ||
       servers.some(({ address }) => !hasServer(shard, address));
-    for (const { proxy } of isChanging ? servers : []) {
+    for (const { address, proxy } of servers) {
       const isDown = state.failedProxies.has(proxy) || state.failures.has(proxy);
-      if (isDown) return `shard ${id} needs ${proxy}, which is down; restart it or add a server`;
-      if (state.proxies.get(proxy)?.isDrained)
+      const hasData = address === shard?.master && !isIdle(cluster, shard);
+      const advice = hasData ? 'cancel the change' : 'add a server';
+      if (isDown) return `shard ${id} needs ${proxy}, which is down; restart it or ${advice}`;
+      if (isChanging && state.proxies.get(proxy)?.isDrained)
         return `shard ${id} needs ${proxy}, which is drained`;
     }
   }
