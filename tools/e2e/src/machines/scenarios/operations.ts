@@ -25,9 +25,10 @@ export async function inspectCluster(site: Site): Promise<void> {
   const warnings = checks
     .flatMap(({ problems }) => problems)
     .filter(({ severity }) => severity !== 'info');
+  // Three shards and their replicas use all servers.
   assert.deepEqual(
     warnings.map(({ code }) => code),
-    ['NO_BACKUP'],
+    ['NO_BACKUP', 'NO_SPARE'],
   );
 }
 
