@@ -58,6 +58,8 @@ export const DEDICATED_CONNECTIONS = 24;
 export const DEDICATED_SHORTFALL = 25;
 /** Shared backend connections for a mirror, or for a database other than 0. */
 export const BOUND_CONNECTIONS = 26;
+/** The file descriptors that are set aside for additional local servers. Set by the first loop. */
+export const SERVER_FILES = 27;
 
 /** Includes padding, so that the counters of two event loops never share a cache line. */
 const COUNTER_COUNT = 48;
