@@ -53,6 +53,29 @@ describe('the cluster port', () => {
     expect(await query(client, 'GET a')).toBe('1');
   });
 
+  test('checks each key of a script that has its own wrapper', async () => {
+    await using fixture = await disposable(startFixture(['0-8191', '8192-16383']));
+    await using client = await fixture.connect();
+    // A script of this size gets its own wrapper on its second call.
+    const script = `KEYS[1] = 'a' local found = {}
+      for _, args in ipairs({{'get', ARGV[1]}, {'rpoplpush', 'x{b}', ARGV[1]}, {'del', 'x{b}', ARGV[1]}}) do
+        local reply = redis.pcall(args[1], unpack(args, 2))
+        found[#found + 1] = type(reply) == 'table' and 'no' or 'ok'
+      end
+      return found --${'x'.repeat(70_000)}`;
+    // This one names its commands, so its wrapper has no checks for others.
+    const named = `local function check(reply) return type(reply) == 'table' and 'no' or 'ok' end
+      return {check(redis.pcall('get', ARGV[1])), check(redis.pcall('rpoplpush', 'x{b}', ARGV[1])),
+        check(redis.pcall('del', 'x{b}', ARGV[1]))} --${'x'.repeat(70_000)}`;
+    const allowed = ['x{b}', 'x{b}1', 'y{b}', 'b', 'c'];
+    const denied = ['a', '{a}x{b}', 'x{a}', 'x{b', '{}x{b}1', 'undermoon:x{b}'];
+    for (const key of [...allowed, ...denied, ...allowed]) {
+      const expected = allowed.includes(key) ? '[ok ok ok]' : '[no no no]';
+      for (const each of [script, named])
+        expect(await run(client, each, '1', 'x{b}', key), key).toBe(expected);
+    }
+  });
+
   test('checks undeclared keys in a transaction', async () => {
     await using fixture = await disposable(startFixture(['0-8191', '8192-16383']));
     await using client = await fixture.connect();

@@ -13,6 +13,7 @@ const PADDING = `\n--${'x'.repeat(40_000)}`;
 const FAILING = [
   "local key = KEYS[1] .. ':s'\nredis.call('SET', key, 'x')\nreturn redis.call('LPUSH', key, 1)",
   "local call = redis.call\nlocal function f()\nreturn call('nosuch', ARGV[1]) end\nf()",
+  "local function f() return redis.call('INCRBY', KEYS[1] .. '', 'x') end\nf()",
   "#!lua\nredis.call('GET', KEYS[1] .. '')\nredis.call('GET', KEYS[1], nil)",
   "redis.call('GET', KEYS[1] .. '')\nlocal missing\nreturn missing.field",
   "redis.call('GET', KEYS[1] .. '')\nerror('failed')",

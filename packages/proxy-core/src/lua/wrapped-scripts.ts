@@ -1,4 +1,4 @@
-// Scripts cannot share code on a server, so each one that contains the wrapper costs some 30 kB there. A script therefore
+// Scripts cannot share code on a server, so each one that contains the wrapper costs tens of kilobytes there. A script therefore
 // starts as an argument of a shared runner, which compiles it on every call. It gets its own copy of the wrapper once that
 // has cost enough, which a script with values in its text never does.
 import { Buffer } from 'node:buffer';

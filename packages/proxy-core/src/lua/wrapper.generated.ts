@@ -78,44 +78,8 @@ elseif not READS_ALL_KEYS then
 end
 `;
 
-export const CREATE_GUARD_LUA: string = `local base, slots, declaredTag = ...
-local find, try = string.find, base.pcall
-local hasAllSlots, isWholeNode = find(slots, ALL_SLOTS, 1, true) == 1, find(slots, WHOLE_NODE, 1, true)
-local hasRun, abortReply = false, nil
-local remoteSlots = { [declaredTag or false] = false }
-local function isOneOf(names, name)
-  return find(names, ' ' .. name .. ' ', 1, true)
-end
-local function isReserved(key)
-  return find(key, RESERVED_KEY_PREFIX, 1, true) == 1
-end
-local function findRemoteSlot(key)
-  local tag = type(key) == 'number' and string.format('%.17g', key) or string.match(key, '^[^{]*{([^}]+)}') or key
-  if hasAllSlots or remoteSlots[tag] ~= nil then
-    return remoteSlots[tag]
-  end
-  local crc, xor, left, right = 0, bit.bxor, bit.lshift, bit.rshift
-  for i = 1, #tag do
-    local byte = xor(right(crc, 8), string.byte(tag, i))
-    byte = xor(byte, right(byte, 4))
-    crc = xor(left(crc, 8), left(byte, 12), left(byte, 5), byte) % 65536
-  end
-  local slot = crc % SLOT_COUNT
-  remoteSlots[tag] = slot
-  for first, last in string.gmatch(slots, '(%d+)-(%d+)') do
-    if slot >= tonumber(first) and slot <= tonumber(last) then
-      remoteSlots[tag] = false
-    end
-  end
-  return remoteSlots[tag]
-end
-local function rejectSlot(slot)
-  if hasRun or declaredTag then
-    return NON_LOCAL_KEY .. NON_LOCAL_HINT
-  end
-  abortReply = NON_LOCAL_KEY .. ' (slot ' .. slot .. ')' .. (string.match(slots, ' #.*') or '')
-  return abortReply, true
-end
+export const COMMAND_CHECKS_LUA: string = `local isOneOf, isReserved, isWholeNode = ...
+local find, try = string.find, redis.pcall
 local function checkNames(name, args, keys)
   if isOneOf(UNAVAILABLE_COMMANDS, name) then
     return NOT_ALLOWED
@@ -123,9 +87,7 @@ local function checkNames(name, args, keys)
   if name == 'publish' or name == 'spublish' then
     return find(args[1] or '', RESERVED_CHANNEL_PREFIX, 1, true) == 1 and RESERVED_NAME
   end
-  local isExact = keys and not keys.isAmbiguous
-  for i = 1, isExact and #keys or #args do
-    local arg = args[isExact and keys[i] or i]
+  for i, arg in ipairs(keys and not keys.isAmbiguous and {} or args) do
     local head = i > 1 and isOneOf(' sort sort_ro ', name) and string.match(arg, '^([^*]*)%*')
     if isReserved(arg) or head and find(RESERVED_KEY_PREFIX, head, 1, true) == 1 then
       return RESERVED_NAME
@@ -156,28 +118,6 @@ local function listPatterns(name, args)
   end
   return patterns
 end
-local function checkSlots(name, args, keys)
-  for _, pattern in ipairs(keys and {} or listPatterns(name, args)) do
-    if not find(pattern, '^[^{*?%[\\\\]*{[^}*?%[\\\\]+}') then
-      return ONE_SHARD_ONLY, true
-    end
-    if findRemoteSlot(pattern) then
-      return rejectSlot(findRemoteSlot(pattern)), true
-    end
-  end
-  local names = {}
-  for i, index in ipairs(keys or {}) do
-    names[i] = args[index]
-  end
-  if not keys and #args > 0 and name ~= 'publish' and name ~= 'spublish' then
-    names = try('COMMAND', 'GETKEYS', name, unpack(args))
-  end
-  for _, key in ipairs(names) do
-    if findRemoteSlot(key) then
-      return rejectSlot(findRemoteSlot(key))
-    end
-  end
-end
 local function runOnKeyspace(command, name, args)
   if name == 'flushall' then
     return isWholeNode and try(FLUSH_ALL, unpack(args)) or { err = OTHER_DATABASE }
@@ -200,13 +140,86 @@ local function runOnKeyspace(command, name, args)
   end
   return reply
 end
+return checkNames, listPatterns, runOnKeyspace
+`;
+
+export const CREATE_GUARD_LUA: string = `local base, slots, firstKey = ...
+local find, try = string.find, base.pcall
+local hasAllSlots, isWholeNode = find(slots, ALL_SLOTS, 1, true) == 1, find(slots, WHOLE_NODE, 1, true)
+local hasRun, abortReply = false, nil
+local function getTag(key)
+  return type(key) == 'number' and string.format('%.17g', key) or string.match(key, '^[^{]*{([^}]+)}') or key
+end
+local remoteSlots = firstKey and { [getTag(firstKey)] = false } or {}
+local function isOneOf(names, name)
+  return find(names, ' ' .. name .. ' ', 1, true)
+end
+local function isReserved(key)
+  return find(key, RESERVED_KEY_PREFIX, 1, true) == 1
+end
+local function findRemoteSlot(key)
+  local tag = getTag(key)
+  if hasAllSlots or remoteSlots[tag] ~= nil then
+    return remoteSlots[tag]
+  end
+  local crc, xor, left, right = 0, bit.bxor, bit.lshift, bit.rshift
+  for i = 1, #tag do
+    local byte = xor(right(crc, 8), string.byte(tag, i))
+    byte = xor(byte, right(byte, 4))
+    crc = xor(left(crc, 8), left(byte, 12), left(byte, 5), byte) % 65536
+  end
+  local slot = crc % SLOT_COUNT
+  remoteSlots[tag] = slot
+  for first, last in string.gmatch(slots, '(%d+)-(%d+)') do
+    if slot >= tonumber(first) and slot <= tonumber(last) then
+      remoteSlots[tag] = false
+    end
+  end
+  return remoteSlots[tag]
+end
+local function rejectSlot(slot)
+  if hasRun or firstKey then
+    return NON_LOCAL_KEY .. NON_LOCAL_HINT
+  end
+  abortReply = NON_LOCAL_KEY .. ' (slot ' .. slot .. ')' .. (string.match(slots, ' #.*') or '')
+  return abortReply, true
+end
+local checkNames, listPatterns, runOnKeyspace
+if HAS_ANY_COMMAND then
+  checkNames, listPatterns, runOnKeyspace = (COMMAND_CHECKS)(isOneOf, isReserved, isWholeNode)
+end
+local function checkSlots(name, args, keys)
+  for _, pattern in ipairs(keys and {} or listPatterns(name, args)) do
+    if not find(pattern, '^[^{*?%[\\\\]*{[^}*?%[\\\\]+}') then
+      return ONE_SHARD_ONLY, true
+    end
+    if findRemoteSlot(pattern) then
+      return rejectSlot(findRemoteSlot(pattern)), true
+    end
+  end
+  local names = {}
+  for i, index in ipairs(keys or {}) do
+    names[i] = args[index]
+  end
+  if not keys and #args > 0 and name ~= 'publish' and name ~= 'spublish' then
+    names = try('COMMAND', 'GETKEYS', name, unpack(args))
+  end
+  for _, key in ipairs(names) do
+    if findRemoteSlot(key) then
+      return rejectSlot(findRemoteSlot(key))
+    end
+  end
+end
 return function(command, name, args, keys)
   local isKeyspace = not keys and isOneOf(KEYSPACE_COMMANDS, name)
   local err, isFatal = abortReply, abortReply ~= nil
   if not err and isKeyspace and select(2, pcall(base.acl_check_cmd, name, unpack(args))) == false then
     return try(command, unpack(args)) -- The server denies it.
   end
-  err = err or checkNames(name, args, keys)
+  err = err or checkNames and checkNames(name, args, keys)
+  for _, index in ipairs(keys or {}) do
+    err = err or isReserved(args[index]) and RESERVED_NAME
+  end
   if not err and not hasAllSlots then
     err, isFatal = checkSlots(name, args, keys)
   end
@@ -313,118 +326,116 @@ return listValues()
 `;
 
 export const WRAPPER_LUA: string = `local keyCounts = ...
-local base, args = redis, ARGV
-local try, type, select, find, match = base.pcall, type, select, string.find, string.match
-local last = #args
-local slots, prefix, channelPrefix, origin = args[last - 3], args[last - 2], args[last - 1], args[last]
-args[last - 3], args[last - 2], args[last - 1], args[last] = nil, nil, nil, nil
+local type, find = type, string.find
+local argv = ARGV
+local last = #argv
+local slots, prefix, channelPrefix, origin = argv[last - 3], argv[last - 2], argv[last - 1], argv[last]
+argv[last - 3], argv[last - 2], argv[last - 1], argv[last] = nil, nil, nil, nil
 local firstKey = KEYS[1]
-local head, tag = match(HAS_GUARD and firstKey or '', '^([^{]*{([^}]+)})')
+local head = not HAS_GUARD and '' or firstKey and string.match(firstKey, '^[^{]*{[^}]+}')
 if HAS_PREFIX then
   local keys, sub, from = KEYS, string.sub, #prefix + 1
   for i = 1, #keys do
     keys[i] = sub(keys[i], from)
   end
 end
-local function toStoredKey(key)
-  if type(key) ~= 'string' then
-    return false
-  end
-  if HAS_PREFIX then
-    key = prefix .. key
-  end
-  if not HAS_GUARD or key == firstKey or head and find(key, head, 1, true) == 1 then
-    return key
-  end
-  local isLocal = tag and match(key, '^[^{]*{([^}]+)}') == tag or slots == ALL_SLOTS
-  return isLocal and find(key, RESERVED_KEY_PREFIX, 1, true) ~= 1 and key
-end
 local guard
-local function runChecked(run, ...)
-  local command, rest = ..., { select(2, ...) }
+local function runChecked(run, command, ...)
+  local args, count = { ... }, keyCounts[command]
   local isValid = type(command) == 'string'
-  for i = 1, select('#', ...) - 1 do
-    isValid = isValid and (type(rest[i]) == 'string' or type(rest[i]) == 'number')
+  for i = 1, select('#', ...) do
+    isValid = isValid and (type(args[i]) == 'string' or type(args[i]) == 'number')
   end
   if not isValid then
-    return run(...) -- The server rejects it.
-  end
-  if find(command, '%z') then
-    return { err = NOT_ALLOWED }
+    return run(command, ...) -- The server rejects it.
   end
   local name = string.lower(command)
-  local findKeys, addPrefix, checkAccess = FIND_KEYS, ADD_PREFIX, CHECK_ACCESS
-  local keys = findKeys and findKeys(name, rest)
-  local removePrefix = addPrefix and addPrefix(name, rest, keys, prefix, channelPrefix)
-  if run ~= try then
-    return run(command, unpack(rest))
+  local keys = {}
+  if count then
+    for i = 1, count == 0 and #args or math.min(count, #args) do
+      keys[i] = i
+    end
+  else
+    local findKeys = FIND_KEYS
+    keys = findKeys and findKeys(name, args)
   end
-  local reply, isFatal = checkAccess and checkAccess(base, name, rest), false
+  local addPrefix, checkAccess = ADD_PREFIX, CHECK_ACCESS
+  local removePrefix = addPrefix and addPrefix(name, args, keys, prefix, channelPrefix)
+  if run == redis.acl_check_cmd then
+    return run(command, unpack(args))
+  end
+  local isUnknown = find(command, '%z') or not count and not HAS_ANY_COMMAND
+  local reply = isUnknown and { err = NOT_ALLOWED } or checkAccess and checkAccess(redis, name, args)
+  local isFatal = false
   if HAS_GUARD and not reply then
-    guard = guard or (CREATE_GUARD)(base, slots, tag or firstKey)
-    reply, isFatal = guard(command, name, rest, keys)
+    guard = guard or (CREATE_GUARD)(redis, slots, firstKey)
+    reply, isFatal = guard(command, name, args, keys)
   elseif not reply then
-    reply = try(command, unpack(rest))
+    reply = redis.pcall(command, unpack(args))
   end
-  if removePrefix and type(reply) == 'table' and not reply.err then
+  if type(reply) == 'table' and reply.err then
+    if run == redis.call or isFatal then
+      error(reply)
+    end
+  elseif type(reply) == 'table' and removePrefix then
     removePrefix(reply)
   end
-  return reply, isFatal
+  return reply
 end
-local raised
-local function createCall(raises)
-  return function(...)
-    local command, first, second = ...
-    local count, reply, isFatal = keyCounts[command], nil, false
-    first = count and toStoredKey(first)
-    if first and (count == 1 or second == nil) then
-      reply = try(command, first, select(3, ...))
-    else
-      second = first and count == 2 and toStoredKey(second)
-      if second then
-        reply = try(command, first, second, select(4, ...))
-      else
-        reply, isFatal = runChecked(try, ...)
+local function isLocal(key)
+  local hasTag = head and string.match(key, '^[^{]*({[^}]+})') == string.match(head, '{.*')
+  return (hasTag or find(slots, ALL_SLOTS, 1, true) == 1) and find(key, RESERVED_KEY_PREFIX, 1, true) ~= 1
+end
+local function createCall(run)
+  return function(command, key, ...)
+    local count = keyCounts[command]
+    if count and type(key) == 'string' then
+      local stored, second = HAS_PREFIX and prefix .. key or key, ...
+      if stored == firstKey or head and find(stored, head, 1, true) == 1 or isLocal(stored) then
+        if count == 1 or second == nil then
+          return run(command, stored, ...)
+        end
+        second = count == 2 and type(second) == 'string' and prefix .. second
+        if second and (head and find(second, head, 1, true) == 1 or isLocal(second)) then
+          return run(command, stored, second, select(2, ...))
+        end
       end
+    elseif key == nil and not count and select('#', ...) == 0 then
+      return runChecked(run, command)
     end
-    if type(reply) == 'table' and reply.err then
-      reply.err = string.gsub(reply.err, MIRROR_NAME_PATTERN, '')
-      if raises or isFatal then
-        raised = reply
-        error(reply)
-      end
-    end
-    return reply
+    return runChecked(run, command, key, ...)
   end
 end
-local api = setmetatable({ call = createCall(true), pcall = createCall(false) }, {
+local api = setmetatable({ call = createCall(redis.call), pcall = createCall(redis.pcall) }, {
   __index = function(_, name)
     if HAS_PREFIX and name == 'acl_check_cmd' then
       return function(...)
-        return runChecked(base.acl_check_cmd, ...) == true
+        return runChecked(redis.acl_check_cmd, ...)
       end
     end
     if name ~= 'call' and name ~= 'pcall' then
-      return base[name]
+      return redis[name]
     end
   end,
 })
-local function describeError(err)
-  local function findLine(level)
-    return match(select(2, pcall(error, '', level + 3)), ':(%d+): $')
-  end
-  local line = raised and err == raised and findLine(3) or findLine(1) or findLine(2) or 1
-  local reply = type(err) == 'table' and err or { err = 'ERR ' .. tostring(err) }
-  local digest, functionName = match(origin, ':(%x+):?(.*)')
-  local source = functionName == '' and digest .. ', on @user_script:' or functionName .. ', on @user_function:'
-  local text = type(reply.err) == 'string' and reply.err or 'ERR unknown error'
-  return {
-    err = text .. ' script: ' .. source .. line .. '.',
-    ignore_error_stats_update = reply.ignore_error_stats_update,
-  }
-end
 local function runScript(script)
-  local isOk, result = xpcall(script, describeError)
+  local isOk, result = xpcall(script, function(err)
+    local function findLine(level)
+      return string.match(select(2, pcall(error, '', level + 3)), ':(%d+): $')
+    end
+    local line = findLine(1) or findLine(2) or 1
+    if type(err) == 'table' and line == findLine(0) then
+      line = findLine(3) or findLine(4) or line
+    end
+    local reply = type(err) == 'table' and err or { err = 'ERR ' .. tostring(err) }
+    local text = type(reply.err) == 'string' and string.gsub(reply.err, MIRROR_NAME_PATTERN, '') or 'ERR unknown error'
+    local digest, functionName = string.match(origin, ':(%x+):?(.*)')
+    local source = functionName == '' and digest .. ', on @user_script:' or functionName .. ', on @user_function:'
+    return {
+      err = text .. ' script: ' .. source .. line .. '.',
+      ignore_error_stats_update = reply.ignore_error_stats_update,
+    }
+  end)
   if not isOk and type(result) ~= 'table' then
     error(result, 0) -- Lua has run out of memory or stack.
   end

@@ -26,6 +26,9 @@ import * as lua from './wrapper.generated.ts';
 const API_NAMES = 'redis,server';
 const SANDBOX_NAMES = `${API_NAMES},_G,loadstring,cjson,getmetatable,collectgarbage,load,getfenv,setfenv,debug,newproxy`;
 
+/** A further part, which looks up and checks the commands beyond `keyCounts`. Without it, those are denied. */
+const ANY_COMMAND = 1 << 16;
+
 /** Commands that the proxy does not support, and those that show the arguments of other commands. */
 const UNAVAILABLE = [
   ...COMMAND_NAMES.filter((name, id) => getUnsupportedError(id) !== '' && !name.includes('|')),
@@ -67,7 +70,7 @@ const KEY_COUNTS: ReadonlyMap<string, number> = new Map([
 
 /** Returns the code of a script that runs the source in its arguments. See `runner.lua`. */
 export function buildRunner(parts: number): string {
-  return fillIn(lua.RUNNER_LUA, parts);
+  return fillIn(lua.RUNNER_LUA, parts | ANY_COMMAND);
 }
 
 /**
@@ -75,13 +78,21 @@ export function buildRunner(parts: number): string {
  * function around it, but stays in the scope of the replacements.
  */
 export function buildInline(parts: number, source: string): string {
-  const counts = listNames(stripCommentsAndStrings(source)).flatMap((name) => {
-    const count = KEY_COUNTS.get(name.toLowerCase());
+  const code = stripCommentsAndStrings(source);
+  const names = listNames(code).filter((name) => {
     const isChecked = (parts & PART.ACCESS) !== 0 && getCommandGroups(name.toLowerCase()) !== 0;
-    return count === undefined || isChecked ? [] : `['${name}']=${count}`;
+    return KEY_COUNTS.has(name.toLowerCase()) && !isChecked;
   });
-  const wrapper = `(${fillIn('WRAPPER', parts)})({${counts.join()}})`;
+  const counts = names.map((name) => `['${name}']=${KEY_COUNTS.get(name.toLowerCase())}`);
+  const needsAny = (parts & PART.SANDBOX) !== 0 || !callsOnly(code, names);
+  const wrapper = `(${fillIn('WRAPPER', needsAny ? parts | ANY_COMMAND : parts)})({${counts.join()}})`;
   return `local _run,${getShadowedNames(parts)}=${wrapper}return _run(function(...)${source}\nend)`;
+}
+
+/** Checks whether a script uses `redis.call` and its relatives only to call these commands by name. */
+function callsOnly(code: string, names: readonly string[]): boolean {
+  const call = String.raw`\.\s*p?call\s*\(\s*(['"])\b(?:${names.join('|')})\1\s*[,)]`;
+  return !/\b(?:p?call|acl_check_cmd)\b/.test(code.replaceAll(new RegExp(call, 'g'), ''));
 }
 
 function getShadowedNames(parts: number): string {
@@ -96,9 +107,11 @@ function fillIn(code: string, parts: number): string {
   const values: Readonly<Record<string, () => string | number | boolean>> = {
     ADD_PREFIX: () => include(lua.ADD_PREFIX_LUA, has(PART.PREFIX)),
     CHECK_ACCESS: () => include(lua.CHECK_ACCESS_LUA, has(PART.ACCESS)),
+    COMMAND_CHECKS: () => include(lua.COMMAND_CHECKS_LUA, has(ANY_COMMAND)),
     CREATE_GUARD: () => include(lua.CREATE_GUARD_LUA, has(PART.GUARD)),
     CREATE_SANDBOX: () => include(lua.SANDBOX_LUA, has(PART.SANDBOX)),
-    FIND_KEYS: () => include(lua.FIND_KEYS_LUA, has(PART.PREFIX | PART.GUARD)),
+    FIND_KEYS: () => include(lua.FIND_KEYS_LUA, has(PART.PREFIX | PART.GUARD) && has(ANY_COMMAND)),
+    HAS_ANY_COMMAND: () => has(ANY_COMMAND),
     HAS_GUARD: () => has(PART.GUARD),
     HAS_PREFIX: () => has(PART.PREFIX),
     HAS_SANDBOX: () => has(PART.SANDBOX),

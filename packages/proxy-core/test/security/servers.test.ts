@@ -191,6 +191,19 @@ describe.each([
       expect(await send('EVALSHA', digest, '1', 'a')).toBe('value');
     });
 
+    test('a script with its own wrapper is confined', async () => {
+      await send('SELECT', '0');
+      // A script of this size gets its own wrapper on its second call.
+      const padding = `--${'x'.repeat(70_000)}`;
+      const unbalanced = `end, error(redis.call('get', '${OTHER_KEY}')), function()`;
+      const scripts = ATTACKS.map((use) => use.replaceAll('call(', 'redis.call('));
+      for (const script of [...scripts, unbalanced]) {
+        const call = () => send('EVAL', script + padding, '1', 'a');
+        expect([await call(), await call()].join(), script).toMatch(/^ERR .*,ERR /);
+      }
+      await expectRecordOnly();
+    });
+
     test('a client cannot call the wrapper with arguments of its own', async () => {
       const runner = buildRunner(PART.PREFIX);
       const digest = formatReply(await server.command('SCRIPT', 'LOAD', runner));

@@ -3,13 +3,18 @@
 -- If a script has no declared keys and its first key is on another server, it aborts without side effects, so that it
 -- can be retried there. That error repeats the nonce that may end `slots`, after ' #'.
 --
--- `declaredTag` is the hash tag of the first declared key, or that key if it has none.
-local base, slots, declaredTag = ...
+-- The first declared key, if there is one, belongs to this server.
+local base, slots, firstKey = ...
 local find, try = string.find, base.pcall
 local hasAllSlots, isWholeNode = find(slots, ALL_SLOTS, 1, true) == 1, find(slots, WHOLE_NODE, 1, true)
 local hasRun, abortReply = false, nil
+
+local function getTag(key)
+  return type(key) == 'number' and string.format('%.17g', key) or string.match(key, '^[^{]*{([^}]+)}') or key
+end
+
 -- By hash tag, the slot if it is on another server, or else false.
-local remoteSlots = { [declaredTag or false] = false }
+local remoteSlots = firstKey and { [getTag(firstKey)] = false } or {}
 
 local function isOneOf(names, name)
   return find(names, ' ' .. name .. ' ', 1, true)
@@ -20,7 +25,7 @@ local function isReserved(key)
 end
 
 local function findRemoteSlot(key)
-  local tag = type(key) == 'number' and string.format('%.17g', key) or string.match(key, '^[^{]*{([^}]+)}') or key
+  local tag = getTag(key)
   if hasAllSlots or remoteSlots[tag] ~= nil then
     return remoteSlots[tag]
   end
@@ -43,7 +48,7 @@ end
 
 -- Returns the error for a key of another server, and true if the script has to abort.
 local function rejectSlot(slot)
-  if hasRun or declaredTag then
+  if hasRun or firstKey then
     return NON_LOCAL_KEY .. NON_LOCAL_HINT
   end
   -- No command may run any more, even if the script catches the error.
@@ -51,50 +56,9 @@ local function rejectSlot(slot)
   return abortReply, true
 end
 
--- Servers compare options only up to a NUL byte, so they are matched by prefix.
-local function checkNames(name, args, keys)
-  if isOneOf(UNAVAILABLE_COMMANDS, name) then
-    return NOT_ALLOWED
-  end
-  if name == 'publish' or name == 'spublish' then
-    return find(args[1] or '', RESERVED_CHANNEL_PREFIX, 1, true) == 1 and RESERVED_NAME
-  end
-  local isExact = keys and not keys.isAmbiguous
-  -- Otherwise any argument counts as a key.
-  for i = 1, isExact and #keys or #args do
-    local arg = args[isExact and keys[i] or i]
-    -- An element could complete a pattern of SORT to a reserved name.
-    local head = i > 1 and isOneOf(' sort sort_ro ', name) and string.match(arg, '^([^*]*)%*')
-    if isReserved(arg) or head and find(RESERVED_KEY_PREFIX, head, 1, true) == 1 then
-      return RESERVED_NAME
-    end
-  end
-  local isOtherDatabase = name == 'select' and tostring(args[1]) ~= '0'
-  for i = 3, name == 'copy' and #args or 0 do
-    isOtherDatabase = isOtherDatabase or find(args[i], '^[dD][bB]') and tostring(args[i + 1]) ~= '0'
-  end
-  return isOtherDatabase and OTHER_DATABASE
-end
-
--- Lists the patterns with which a command finds keys by itself.
-local function listPatterns(name, args)
-  local patterns = {}
-  if name == 'sort' or name == 'sort_ro' then
-    for i = 3, #args do
-      local option = string.lower(args[i - 1])
-      if (option == 'by' or option == 'get') and find(args[i], '*', 1, true) then
-        patterns[#patterns + 1] = args[i]
-      end
-    end
-  elseif not isWholeNode and isOneOf(KEYSPACE_COMMANDS, name) then
-    patterns[1] = name == 'keys' and args[1] or '*'
-    for i = 3, name == 'scan' and #args or 0, 2 do
-      if string.lower(args[i - 1]) == 'match' then
-        patterns[1] = args[i]
-      end
-    end
-  end
-  return patterns
+local checkNames, listPatterns, runOnKeyspace
+if HAS_ANY_COMMAND then
+  checkNames, listPatterns, runOnKeyspace = (COMMAND_CHECKS)(isOneOf, isReserved, isWholeNode)
 end
 
 local function checkSlots(name, args, keys)
@@ -122,31 +86,6 @@ local function checkSlots(name, args, keys)
   end
 end
 
--- Runs a command on all keys, and leaves the reserved ones out of its reply.
-local function runOnKeyspace(command, name, args)
-  if name == 'flushall' then
-    -- The server's own command would also erase the other databases and the migration record.
-    return isWholeNode and try(FLUSH_ALL, unpack(args)) or { err = OTHER_DATABASE }
-  end
-  local reply = try(command, unpack(args))
-  if name == 'randomkey' then
-    for _ = 1, 100 do
-      if type(reply) ~= 'string' or not isReserved(reply) then
-        return reply
-      end
-      reply = try(command)
-    end
-    return false
-  end
-  local found = name == 'keys' and reply or name == 'scan' and reply[2] or {}
-  for i = #found, 1, -1 do
-    if isReserved(found[i]) then
-      table.remove(found, i)
-    end
-  end
-  return reply
-end
-
 -- Returns the reply, and true if even redis.pcall has to raise it.
 return function(command, name, args, keys)
   local isKeyspace = not keys and isOneOf(KEYSPACE_COMMANDS, name)
@@ -154,7 +93,10 @@ return function(command, name, args, keys)
   if not err and isKeyspace and select(2, pcall(base.acl_check_cmd, name, unpack(args))) == false then
     return try(command, unpack(args)) -- The server denies it.
   end
-  err = err or checkNames(name, args, keys)
+  err = err or checkNames and checkNames(name, args, keys)
+  for _, index in ipairs(keys or {}) do
+    err = err or isReserved(args[index]) and RESERVED_NAME
+  end
   if not err and not hasAllSlots then
     err, isFatal = checkSlots(name, args, keys)
   end

@@ -10,10 +10,12 @@ globals:
   ADD_PREFIX: { any: true }
   ALL_SLOTS: { any: true }
   CHECK_ACCESS: { any: true }
+  COMMAND_CHECKS: { any: true }
   CREATE_GUARD: { any: true }
   CREATE_SANDBOX: { any: true }
   FIND_KEYS: { any: true }
   FLUSH_ALL: { any: true }
+  HAS_ANY_COMMAND: { any: true }
   HAS_GUARD: { any: true }
   HAS_PREFIX: { any: true }
   HAS_SANDBOX: { any: true }

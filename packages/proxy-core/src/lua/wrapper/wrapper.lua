@@ -8,17 +8,19 @@
 
 -- The commands that the script names, with the number of leading arguments that are keys: 1, 2, or 0 for all.
 local keyCounts = ...
-local base, args = redis, ARGV
-local try, type, select, find, match = base.pcall, type, select, string.find, string.match
+-- Only the path of `keyCounts` has locals for its functions: each captured local is an allocation.
+local type, find = type, string.find
 
 -- The proxy's arguments are hidden from the script.
-local last = #args
-local slots, prefix, channelPrefix, origin = args[last - 3], args[last - 2], args[last - 1], args[last]
-args[last - 3], args[last - 2], args[last - 1], args[last] = nil, nil, nil, nil
+local argv = ARGV
+local last = #argv
+local slots, prefix, channelPrefix, origin = argv[last - 3], argv[last - 2], argv[last - 1], argv[last]
+argv[last - 3], argv[last - 2], argv[last - 1], argv[last] = nil, nil, nil, nil
 
--- The script can change KEYS, so the guard relies only on these copies. `head` ends with the hash tag.
+-- The script can change KEYS, so the guard relies only on these copies. A key that starts with `head` has the same hash
+-- tag as the first one. Without the guard, any key does.
 local firstKey = KEYS[1]
-local head, tag = match(HAS_GUARD and firstKey or '', '^([^{]*{([^}]+)})')
+local head = not HAS_GUARD and '' or firstKey and string.match(firstKey, '^[^{]*{[^}]+}')
 if HAS_PREFIX then
   local keys, sub, from = KEYS, string.sub, #prefix + 1
   for i = 1, #keys do
@@ -26,120 +28,118 @@ if HAS_PREFIX then
   end
 end
 
--- Returns the stored name of a key, or false if it needs the guard's full check.
-local function toStoredKey(key)
-  if type(key) ~= 'string' then
-    return false
-  end
-  if HAS_PREFIX then
-    key = prefix .. key
-  end
-  if not HAS_GUARD or key == firstKey or head and find(key, head, 1, true) == 1 then
-    return key
-  end
-  local isLocal = tag and match(key, '^[^{]*{([^}]+)}') == tag or slots == ALL_SLOTS
-  return isLocal and find(key, RESERVED_KEY_PREFIX, 1, true) ~= 1 and key
-end
-
 local guard
 
--- Checks a command and runs it with `run`. Returns its reply, and true if even redis.pcall has to raise that.
-local function runChecked(run, ...)
-  local command, rest = ..., { select(2, ...) }
+-- Runs a command that is not known to be allowed. `run` is the server's call, pcall or acl_check_cmd.
+local function runChecked(run, command, ...)
+  local args, count = { ... }, keyCounts[command]
   local isValid = type(command) == 'string'
-  for i = 1, select('#', ...) - 1 do
-    isValid = isValid and (type(rest[i]) == 'string' or type(rest[i]) == 'number')
+  for i = 1, select('#', ...) do
+    isValid = isValid and (type(args[i]) == 'string' or type(args[i]) == 'number')
   end
   if not isValid then
-    return run(...) -- The server rejects it.
-  end
-  -- Servers compare names only up to a NUL byte.
-  if find(command, '%z') then
-    return { err = NOT_ALLOWED }
+    return run(command, ...) -- The server rejects it.
   end
 
   local name = string.lower(command)
-  local findKeys, addPrefix, checkAccess = FIND_KEYS, ADD_PREFIX, CHECK_ACCESS
-  local keys = findKeys and findKeys(name, rest)
-  local removePrefix = addPrefix and addPrefix(name, rest, keys, prefix, channelPrefix)
-  if run ~= try then
-    return run(command, unpack(rest))
+  local keys = {}
+  if count then
+    for i = 1, count == 0 and #args or math.min(count, #args) do
+      keys[i] = i
+    end
+  else
+    local findKeys = FIND_KEYS
+    keys = findKeys and findKeys(name, args)
   end
-  local reply, isFatal = checkAccess and checkAccess(base, name, rest), false
+  local addPrefix, checkAccess = ADD_PREFIX, CHECK_ACCESS
+  local removePrefix = addPrefix and addPrefix(name, args, keys, prefix, channelPrefix)
+  if run == redis.acl_check_cmd then
+    return run(command, unpack(args))
+  end
+
+  -- Servers compare names only up to a NUL byte.
+  local isUnknown = find(command, '%z') or not count and not HAS_ANY_COMMAND
+  local reply = isUnknown and { err = NOT_ALLOWED } or checkAccess and checkAccess(redis, name, args)
+  local isFatal = false
   if HAS_GUARD and not reply then
-    guard = guard or (CREATE_GUARD)(base, slots, tag or firstKey)
-    reply, isFatal = guard(command, name, rest, keys)
+    guard = guard or (CREATE_GUARD)(redis, slots, firstKey)
+    reply, isFatal = guard(command, name, args, keys)
   elseif not reply then
-    reply = try(command, unpack(rest))
+    reply = redis.pcall(command, unpack(args))
   end
-  if removePrefix and type(reply) == 'table' and not reply.err then
+  if type(reply) == 'table' and reply.err then
+    if run == redis.call or isFatal then
+      error(reply)
+    end
+  elseif type(reply) == 'table' and removePrefix then
     removePrefix(reply)
   end
-  return reply, isFatal
+  return reply
 end
 
-local raised
+-- Checks a key that does not start with `head`. After false, the guard decides.
+local function isLocal(key)
+  local hasTag = head and string.match(key, '^[^{]*({[^}]+})') == string.match(head, '{.*')
+  return (hasTag or find(slots, ALL_SLOTS, 1, true) == 1) and find(key, RESERVED_KEY_PREFIX, 1, true) ~= 1
+end
 
-local function createCall(raises)
-  return function(...)
-    local command, first, second = ...
-    local count, reply, isFatal = keyCounts[command], nil, false
-    first = count and toStoredKey(first)
-    if first and (count == 1 or second == nil) then
-      reply = try(command, first, select(3, ...))
-    else
-      second = first and count == 2 and toStoredKey(second)
-      if second then
-        reply = try(command, first, second, select(4, ...))
-      else
-        reply, isFatal = runChecked(try, ...)
+local function createCall(run)
+  return function(command, key, ...)
+    local count = keyCounts[command]
+    if count and type(key) == 'string' then
+      local stored, second = HAS_PREFIX and prefix .. key or key, ...
+      if stored == firstKey or head and find(stored, head, 1, true) == 1 or isLocal(stored) then
+        if count == 1 or second == nil then
+          return run(command, stored, ...)
+        end
+        second = count == 2 and type(second) == 'string' and prefix .. second
+        if second and (head and find(second, head, 1, true) == 1 or isLocal(second)) then
+          return run(command, stored, second, select(2, ...))
+        end
       end
+    elseif key == nil and not count and select('#', ...) == 0 then
+      return runChecked(run, command)
     end
-    if type(reply) == 'table' and reply.err then
-      reply.err = string.gsub(reply.err, MIRROR_NAME_PATTERN, '')
-      if raises or isFatal then
-        raised = reply
-        error(reply)
-      end
-    end
-    return reply
+    return runChecked(run, command, key, ...)
   end
 end
 
 -- Even if the script removes the replacements, it does not get the originals.
-local api = setmetatable({ call = createCall(true), pcall = createCall(false) }, {
+local api = setmetatable({ call = createCall(redis.call), pcall = createCall(redis.pcall) }, {
   __index = function(_, name)
     if HAS_PREFIX and name == 'acl_check_cmd' then
       return function(...)
-        return runChecked(base.acl_check_cmd, ...) == true
+        return runChecked(redis.acl_check_cmd, ...)
       end
     end
     if name ~= 'call' and name ~= 'pcall' then
-      return base[name]
+      return redis[name]
     end
   end,
 })
 
--- Formats an error as the server does, but with the client's digest, and with the line of the script's own call.
-local function describeError(err)
-  local function findLine(level)
-    return match(select(2, pcall(error, '', level + 3)), ':(%d+): $')
-  end
-  -- Level 1 has raised the error. For a failed command, that is `error`, and level 2 is the replacement of redis.call.
-  local line = raised and err == raised and findLine(3) or findLine(1) or findLine(2) or 1
-  local reply = type(err) == 'table' and err or { err = 'ERR ' .. tostring(err) }
-  local digest, functionName = match(origin, ':(%x+):?(.*)')
-  local source = functionName == '' and digest .. ', on @user_script:' or functionName .. ', on @user_function:'
-  local text = type(reply.err) == 'string' and reply.err or 'ERR unknown error'
-  return {
-    err = text .. ' script: ' .. source .. line .. '.',
-    ignore_error_stats_update = reply.ignore_error_stats_update,
-  }
-end
-
--- The server adds nothing to an error that is returned.
+-- Formats an error as the server does, but with the client's digest and the script's own line, and returns it: the server
+-- adds nothing to an error that is returned.
 local function runScript(script)
-  local isOk, result = xpcall(script, describeError)
+  local isOk, result = xpcall(script, function(err)
+    -- Level 0 is this function, and level 1 has raised the error. A function of the server has no line.
+    local function findLine(level)
+      return string.match(select(2, pcall(error, '', level + 3)), ':(%d+): $')
+    end
+    local line = findLine(1) or findLine(2) or 1
+    -- The error of a command is a table that comes from the wrapper, which is on a single line. A tail call is a level.
+    if type(err) == 'table' and line == findLine(0) then
+      line = findLine(3) or findLine(4) or line
+    end
+    local reply = type(err) == 'table' and err or { err = 'ERR ' .. tostring(err) }
+    local text = type(reply.err) == 'string' and string.gsub(reply.err, MIRROR_NAME_PATTERN, '') or 'ERR unknown error'
+    local digest, functionName = string.match(origin, ':(%x+):?(.*)')
+    local source = functionName == '' and digest .. ', on @user_script:' or functionName .. ', on @user_function:'
+    return {
+      err = text .. ' script: ' .. source .. line .. '.',
+      ignore_error_stats_update = reply.ignore_error_stats_update,
+    }
+  end)
   if not isOk and type(result) ~= 'table' then
     error(result, 0) -- Lua has run out of memory or stack.
   end
