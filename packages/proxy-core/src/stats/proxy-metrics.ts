@@ -261,7 +261,7 @@ const SERVER_METRICS = [
   ),
   master(
     'server_replication_lag_seconds',
-    "Age of the oldest write that the master's replica has not confirmed. Measured a few times per lease.",
+    "Age of the oldest write that the master's slowest in-sync replica (without one, its slowest replica) has not confirmed. Measured a few times per lease.",
     ({ lagMs }) => (lagMs === null ? null : lagMs / 1000),
   ),
 ];

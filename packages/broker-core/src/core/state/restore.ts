@@ -79,7 +79,9 @@ export function withoutInSyncReplicas(state: StoreState): StoreState {
   const clusters = [...state.clusters].map(([name, cluster]) => {
     const reset = mapTrackedShards(cluster, (shard) => {
       const { sync } = shard;
-      if (sync.witness) return createOutOfSync(sync.version);
+      // A recreated master may have served since, and only a cache would rather be emptied again.
+      if (sync.witness || (sync.isRecreated && !cluster.config.recreateLostShards))
+        return createOutOfSync(sync.version);
       return sync.inSync.length === 0 ? shard : createOutOfSync(sync.version);
     });
     return [name, reset] as const;

@@ -13,7 +13,7 @@ import {
   type SyncRequest,
 } from '@undermoon/cluster-meta';
 import type { Position } from './position.ts';
-import { type Backlog, EMPTY_BACKLOG } from './replica-lag.ts';
+import { type Backlog, EMPTY_BACKLOG, getLagMs } from './replica-lag.ts';
 import type { Takeover } from './takeover.ts';
 
 /** What the metadata says about the server. */
@@ -177,7 +177,7 @@ export function getLeaseMs({ assignment }: ShardState): number {
 
 /** Returns the permit at this time. It must reach the data path before the effects of the same step are started. */
 export function getPermit(state: ShardState, at: number): Permit {
-  const { role, leaseMs, durability } = state.assignment;
+  const { role, leaseMs, durability, sync } = state.assignment;
   if (leaseMs === null) {
     // A proxy of undermoon 0.6.2 grants no leases, but its replica still acknowledges writes.
     const isStrict = durability === 'replicated_strict';
@@ -187,7 +187,11 @@ export function getPermit(state: ShardState, at: number): Permit {
   }
   const needed = state.replicas.filter(({ isNeeded }) => isNeeded);
   const isSolo = needed.length === 0;
-  const mayServe = role === 'master' ? isReadyMaster(state) && at >= state.grantedUntil : !isSolo;
+  // While the record says `recreated`, a restarted proxy would empty the server again.
+  const mayServe =
+    role === 'master'
+      ? isReadyMaster(state) && at >= state.grantedUntil && sync.isRecreated !== true
+      : !isSolo;
   // No server is its own replica, so this holds back the replies that a solo master would release.
   if (!mayServe)
     return { until: -Infinity, isSolo: false, replicas: isSolo ? [state.node] : listNodes(needed) };
@@ -202,6 +206,14 @@ export function getPermit(state: ShardState, at: number): Permit {
 
 function listNodes(replicas: readonly Replica[]): NodeAddress[] {
   return replicas.map(({ peer }) => peer.nodeAddress);
+}
+
+/** Returns the lag of a master's slowest replica, or `null` if it has none. One that is out of sync counts only if all are. */
+export function getShardLagMs({ assignment, replicas }: ShardState, at: number): number | null {
+  if (assignment.role !== 'master' || replicas.length === 0) return null;
+  const needed = replicas.filter(({ isNeeded }) => isNeeded);
+  const counted = needed.length > 0 ? needed : replicas;
+  return Math.max(...counted.map(({ backlog }) => getLagMs(backlog, at)));
 }
 
 export function getServingMode(state: ShardState, at: number): ServingMode {

@@ -13,6 +13,7 @@ import { describe, expect, it } from 'vitest';
 import {
   getPermit,
   getServingMode,
+  getShardLagMs,
   type LeaseReply,
   mayPromote,
   type ServerSample,
@@ -364,6 +365,16 @@ describe('a master with two replicas', () => {
     expect(master.wait(500).request).toMatchObject({ inSync: [B], brokerLeaseMs: 0 });
     expect(master.wait(500)).toMatchObject({ mode: 'waiting', needed: [B.node, C.node] });
     expect(master.confirm()).toMatchObject({ mode: 'lease', needed: [B.node], request: null });
+  });
+
+  it('does not count a replica that it has dropped in its lag', () => {
+    const master = start();
+    master.third = null;
+    master.advanceTo(10);
+    master.replica = { runId: 'b1', offset: 20 };
+    master.wait(250).advanceTo(20);
+    expect(getShardLagMs(master.wait(250).state, master.at)).toBeGreaterThan(0);
+    expect(getShardLagMs(master.confirm().wait(5000).state, master.at)).toBe(0);
   });
 
   it('waits for the acknowledgements of a returning replica before it proposes it', () => {

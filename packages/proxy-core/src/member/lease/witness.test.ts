@@ -151,14 +151,19 @@ it.each([
 ])('neither serves nor reports in a recreated shard for %s', (_name, changes, fenceMs) => {
   const master = new Master(RECREATED, changes).wait(fenceMs - 1);
   expect([master.mode, master.state.request]).toEqual(['waiting', null]);
-  expect(master.wait(1).mode).toBe('solo');
-  expect(master.state.request).toMatchObject({ masterRunId: 'a1' });
+  expect(master.wait(1).state.request).toMatchObject({ masterRunId: 'a1' });
+});
+
+it('serves a recreated shard only once a restart of its proxy would no longer empty it', () => {
+  const master = new Master(RECREATED).wait(60_000);
+  expect(master.mode).toBe('waiting');
+  const { id: requestId, masterRunId } = master.state.request!;
+  expect(master.record({ isRecreated: undefined, requestId, masterRunId }).mode).toBe('solo');
 });
 
 it('waits again if it has missed that its shard was elsewhere in between', () => {
-  expect(
-    createWitnessed()
-      .record({ ...RECREATED, witness: undefined, isWitnessed: undefined })
-      .wait(LEASE_MS).mode,
-  ).toBe('waiting');
+  const master = createWitnessed()
+    .record({ ...RECREATED, witness: undefined, isWitnessed: undefined })
+    .wait(LEASE_MS);
+  expect([master.mode, master.state.request]).toEqual(['waiting', null]);
 });
