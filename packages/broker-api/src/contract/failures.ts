@@ -18,11 +18,12 @@ import { defineRoutes } from './route.ts';
  * - `REPLICA_DOWN`: that proxy cannot reach the replica, or the replica is loading its data set.
  * - `REPLICA_OUT_OF_SYNC`: the master may have acknowledged writes without the replica.
  * - `REPLICA_RESTARTED`: the replica is no longer the process that was recorded as in sync.
+ * - `NO_WITNESS`: the shard of a cluster with `recreate_lost_shards` has no witness, or that is down too.
  *
  * Reasons why a proxy without masters is not replaced, which `GET /failovers` does not list:
  * - `DRAINED`: the proxy was drained for maintenance.
- * - `NO_WITNESS`: the shard of a cluster with `recreate_lost_shards` has no witness, or that is down too.
  * - `ONLY_COPY`: the master of one of its replicas is not known to be up, so this proxy may have the only copy of that data.
+ *   It is also the reason why a master without a replica is not replaced.
  */
 export const BLOCKED_REASONS = [
   'PARTNER_DOWN',

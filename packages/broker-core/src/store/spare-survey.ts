@@ -70,7 +70,7 @@ export class SpareSurvey {
     const placements = step.events.filter(
       (event) =>
         PLACEMENTS.has(event.kind) ||
-        (isForced && 'master' in event && step.state.clusters.get(event.name)?.replicas === 0),
+        (isForced && 'master' in event && step.state.clusters.get(event.name)?.layout === 'shards'),
     );
     if (placements.length === 0) return null;
     const balanced = command.kind === 'balance' ? state.clusters.get(command.name) : undefined;

@@ -25,6 +25,7 @@ import {
   type StoreStep,
 } from '../state/command.ts';
 import { bumpGlobal } from '../state/epoch.ts';
+import { isDown } from '../state/failure-reports.ts';
 import { withKey, type StoreState } from '../state/model.ts';
 import type { ServerProfiles } from '../state/proxy-status.ts';
 import {
@@ -82,6 +83,10 @@ export function drain(
 /** Starts to move the masters to free servers. The drain succeeds once the proxy has none left. */
 function drainByMoving(state: StoreState, member: Member, context: ApplyContext): StoreStep {
   const { address, cluster } = member;
+  if (isDown(state, address, context)) {
+    const message = `${address} or one of its masters is down, and no replica has their data; start it, or give up the data with "undermoon proxy failover ${address} --force"`;
+    return rejected(state, 'NO_AVAILABLE_RESOURCE', message);
+  }
   const drained = setDrained(state, address, true);
   const step = moveMasters(drained.state, cluster, listMasterShards(member), context);
   if (!step.outcome.ok) return { ...step, state };

@@ -20,6 +20,7 @@ import { createRecreated, withRecord } from '../state/shard-record.ts';
 import { listShards, withShards, type Shard } from '../state/shard.ts';
 import { storeRoleChange } from './migration-ops.ts';
 import { toPromotionEvent } from './promotion-ops.ts';
+import { toRecreationEvent } from './recreate-shards.ts';
 
 /** Plans to move these masters to free servers, unless that is already planned. */
 export function moveMasters(
@@ -33,7 +34,7 @@ export function moveMasters(
     return planned === undefined || hasServer(planned, master);
   });
   if (unplanned.length === 0) return done(state, []);
-  const plannedShards = planNewMasters(state, cluster, unplanned, context);
+  const plannedShards = planNewMasters(state, cluster, unplanned, context, { keepsData: true });
   if ('code' in plannedShards) return failed(state, plannedShards);
   const { name, replicas } = cluster;
   const event = { kind: 'shape-requested', name, shards: plannedShards.length, replicas } as const;
@@ -56,6 +57,7 @@ export function replaceMasters(
     { ...cluster, ...(plannedShards && { plannedShards }) },
     shards,
     context,
+    { keepsData: false },
   );
   if ('code' in planned) return failed(state, planned);
   const version = nextEpoch(state.globalEpoch);
@@ -80,10 +82,12 @@ export function replaceMasters(
   };
   const stored = storeShards(state, after);
   const next = storeRoleChange(stored, cluster, requireDefined(stored.clusters.get(cluster.name)));
-  return done(
-    next,
-    promotions.map((each) => toPromotionEvent(cluster, each)),
+  const events = promotions.map(({ shard, replica }) =>
+    replica.address === shard.formerReplica
+      ? toPromotionEvent(cluster, { shard, replica })
+      : toRecreationEvent(cluster, shard, replica),
   );
+  return done(next, events);
 }
 
 /** Returns the plan in which free servers take the place of masters without a replica, or says why there is none. */
@@ -92,6 +96,7 @@ function planNewMasters(
   cluster: StoredCluster,
   shards: readonly Shard[],
   context: ApplyContext,
+  { keepsData }: { readonly keepsData: boolean },
 ): readonly PlannedShard[] | StoreError {
   const subject = `shard ${shards.map(({ id }) => id).join(', ')} has no replica`;
   if (state.enableOrderedProxy) return noResource(`${subject}, and ordered mode moves no servers`);
@@ -106,7 +111,13 @@ function planNewMasters(
     const message = `${subject}, and is needed for the change of shape in progress; wait for it or cancel it`;
     return { ok: false, code: 'NODE_NUMBER_CHANGING', message };
   }
-  const repair = placeRepair(state, { ...cluster, plannedShards: planned }, leaving, context);
+  const repair = placeRepair(
+    state,
+    { ...cluster, plannedShards: planned },
+    leaving,
+    context,
+    keepsData ? [] : shards,
+  );
   const isStuck = (each: PlannedShard): boolean => {
     const master: NodeAddress | undefined = byId.get(each.id)?.master;
     return master !== undefined && hasServer(each, master);

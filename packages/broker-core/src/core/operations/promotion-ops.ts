@@ -13,7 +13,6 @@ import {
 } from '../placement/promotion.ts';
 import {
   done,
-  rejected,
   type ApplyContext,
   type StoreCommands,
   type StoreEvent,
@@ -26,6 +25,8 @@ import { block, formatForceCommand } from './blocked-failover.ts';
 import { storeRoleChange } from './migration-ops.ts';
 import { findRecreationBlocker } from './recreate-shards.ts';
 
+type Explanation = Omit<BlockedReason, 'since'>;
+
 /** Fails over the masters of a member, or only `command.node`. Succeeds only if all of them were replaced. */
 export function promoteReplicas(
   state: StoreState,
@@ -37,11 +38,17 @@ export function promoteReplicas(
   const { cluster } = member;
   const shards = listMasterShards(member).filter(({ master }) => node === null || master === node);
   const promotions: Promotion[] = [];
-  const blocked: BlockedReason[] = [];
+  const blocked: Explanation[] = [];
   const events: StoreEvent[] = [];
   const findBlocker = (promotion: Promotion): PromotionBlocker | null =>
     findPromotionBlocker(promotion, statuses) ??
     (isDown(state, address, context) ? null : findLaggingBlocker(promotion, cluster.config));
+  const explain = (shard: Shard, blocker: PromotionBlocker): Explanation => ({
+    ...blocker,
+    loss: blocker.loss + describeFormerReplica(shard),
+    node: shard.master,
+    command: formatForceCommand(command),
+  });
   let next = state;
   for (const shard of shards) {
     const promotion = chooseSuccessor(state, shard, statuses);
@@ -52,7 +59,11 @@ export function promoteReplicas(
           ? null
           : findBlocker(promotion);
     if (blocker === null) {
-      if (promotion === null) continue;
+      if (promotion === null) {
+        // It is not stored, since only the master's return or an administrator can end it.
+        blocked.push(explain(shard, describeOnlyCopy(shard)));
+        continue;
+      }
       promotions.push(promotion);
       events.push(toPromotionEvent(cluster, promotion));
       next = markBlocked(next, address, shard.master, null);
@@ -60,15 +71,9 @@ export function promoteReplicas(
       next = markFailed(next, promotion.replica.proxy, false);
       continue;
     }
-    const loss = blocker.loss + describeFormerReplica(shard);
-    const explanation = {
-      ...blocker,
-      loss,
-      node: shard.master,
-      command: formatForceCommand(command),
-    };
+    const explanation = explain(shard, blocker);
     const entry = { ...explanation, since: context.nowSeconds };
-    blocked.push(entry);
+    blocked.push(explanation);
     // A shard without slots needs no manual action.
     if (!shard.hasSlots) continue;
     const marked = markBlocked(next, address, shard.master, entry);
@@ -88,7 +93,7 @@ export function promoteReplicas(
     const changed = promote(cluster, promotions, statuses, nextEpoch(next.globalEpoch));
     next = storeRoleChange(next, cluster, changed);
   }
-  return { ...decideOutcome(next, shards, blocked), events };
+  return { ...decideOutcome(next, blocked), events };
 }
 
 export function toPromotionEvent(
@@ -99,22 +104,18 @@ export function toPromotionEvent(
   return { kind: 'replica-promoted', name, shard: id, address, master, replica: replica.address };
 }
 
-function decideOutcome(
-  state: StoreState,
-  shards: readonly Shard[],
-  blocked: readonly BlockedReason[],
-): StoreStep {
+function decideOutcome(state: StoreState, blocked: readonly Explanation[]): StoreStep {
   const [first] = blocked;
-  if (first !== undefined) {
-    const reasons = [...new Set(blocked.map(({ message }) => message))].join(', and ');
-    const loss = blocked.map((each) => each.loss).join(', and ');
-    const message = `${reasons}; "${first.command}" would lose ${loss}`;
-    return block(state, first.reason, message, first.command);
-  }
-  const alone = shards.find(({ replicas }) => replicas.length === 0);
-  if (alone === undefined) return done(state, []);
-  const message = `shard ${alone.id} has no replica to promote; restart ${alone.master}`;
-  return rejected(state, 'NO_AVAILABLE_RESOURCE', message);
+  if (first === undefined) return done(state, []);
+  const reasons = [...new Set(blocked.map(({ message }) => message))].join(', and ');
+  const loss = blocked.map((each) => each.loss).join(', and ');
+  const message = `${reasons}; "${first.command}" would lose ${loss}`;
+  return block(state, first.reason, message, first.command);
+}
+
+function describeOnlyCopy({ id, master }: Shard): PromotionBlocker {
+  const message = `shard ${id} has no replica to promote`;
+  return { reason: 'ONLY_COPY', message, loss: `all data of ${master}` };
 }
 
 function describeFormerReplica({ formerReplica }: Shard): string {

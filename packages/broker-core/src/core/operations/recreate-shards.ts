@@ -75,14 +75,15 @@ export function recreateShards(
     const recreated = withRecord({ ...shard, servers, master: server.address }, record);
     changed = { ...withShards(changed, [recreated]), ...(plannedShards && { plannedShards }) };
     next = markBlocked(next, address, master, null);
-    events.push({
-      kind: 'shard-recreated',
-      name: cluster.name,
-      shard: id,
-      address,
-      master,
-      server: server.address,
-    });
+    events.push(toRecreationEvent(cluster, shard, server));
   }
   return done(changed === cluster ? state : storeRoleChange(next, cluster, changed), events);
+}
+
+export function toRecreationEvent(
+  { name }: StoredCluster,
+  { id, masterProxy: address, master }: Shard,
+  server: ShardServer,
+): StoreEvent {
+  return { kind: 'shard-recreated', name, shard: id, address, master, server: server.address };
 }

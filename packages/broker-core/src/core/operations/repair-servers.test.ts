@@ -14,6 +14,7 @@ import {
   buildSyncRequest,
   type CheckedStore,
   DEMO,
+  epoch,
   forceFailover,
   listDemoShards,
   proxyAt,
@@ -144,14 +145,31 @@ describe('a failed replica', () => {
 describe('a master without a replica', () => {
   test('is replaced only by force', () => {
     const store = storeWithShards([2, 2], [[1], [1]]);
-    expect(failOver(store, 1)).toBe('NO_AVAILABLE_RESOURCE');
+    expect(failOver(store, 1)).toBe('FAILOVER_BLOCKED');
     store.must(buildReconcile(store.state, withoutHosts(1)));
     expect(formatDemo(store)).toEqual(['1', '1']);
-    store.must(forceFailover(proxyAt(1)));
+    expect(store.step(forceFailover(proxyAt(1))).events[0]?.kind).toBe('shard-recreated');
     expect(formatDemo(store)).toEqual(['2', '2']);
     expect(store.cluster.proxies).toEqual([proxyAt(2)]);
     // The free servers are emptied, because they may have the keys of another shard or cluster.
     expect(store.cluster.shards.map(({ sync }) => sync.isRecreated)).toEqual([true, true]);
+  });
+
+  test('is not emptied again after the restore of a dump from before its first report', () => {
+    const store = storeWithShards([1, 1], [[1]]);
+    store.must(forceFailover(proxyAt(1)));
+    const dump = { ...store.state, globalEpoch: epoch(99) };
+    syncReplicas(store);
+    store.must({ kind: 'restore', store: dump });
+    expect(store.cluster.shards[0]?.sync.isRecreated).toBeUndefined();
+  });
+
+  test('is not drained while it is down, because it could never be copied', () => {
+    const store = storeWithShards([1, 1], [[1]]);
+    store.report(1);
+    const { state } = store;
+    const drain = { kind: 'drain', address: proxyAt(1), statuses: [] } as const;
+    expect([store.code(drain), store.state]).toEqual(['NO_AVAILABLE_RESOURCE', state]);
   });
 
   test('is drained by moving it to a free server', () => {

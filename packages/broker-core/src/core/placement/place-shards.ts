@@ -94,14 +94,17 @@ export interface Repair {
 /**
  * Replaces as many of the `departing` servers as possible with free ones, and fills up shards that lack replicas. The last
  * resort for a shard is its own former replica. That overwrites its copy, so its failover must not be blocked.
+ * @param discarded The shards that start again without data, so that their new servers need not fit the old master.
  */
 export function placeRepair(
   state: StoreState,
   cluster: StoredCluster,
   departing: ReadonlyMap<NodeAddress, 'failed' | 'leaving'>,
   context: ApplyContext,
+  discarded: readonly Shard[] = [],
 ): Repair {
   const pool = new ClusterPool(state, cluster, context);
+  for (const { id } of discarded) pool.discarded.add(id);
   const planned = cluster.plannedShards ?? cluster.shards;
   const isPlanned = new Set(
     planned.flatMap(({ servers }) => servers.map(({ address }) => address)),
@@ -218,6 +221,7 @@ class ClusterPool {
   readonly servers = new Map<string, ShardServer>();
   readonly shards: ReadonlyMap<number, Shard>;
   readonly restrictions = new Map<string, ServerRestriction>();
+  readonly discarded = new Set<number>();
   readonly #state: StoreState;
   readonly #cluster: StoredCluster;
   readonly #context: ApplyContext;
@@ -274,7 +278,8 @@ class ClusterPool {
     const shard = this.shards.get(id);
     if ((this.#reserved.get(address)?.id ?? id) !== id) return 'it is reserved';
     if (shard === undefined) return null;
-    const pair = [server, getMaster(shard)] as const;
+    // A server fits itself if it is up.
+    const pair = [server, this.discarded.has(id) ? server : getMaster(shard)] as const;
     const isTaken = shard.servers.some(
       (each) =>
         each.proxy === server.proxy &&
@@ -309,7 +314,12 @@ class ClusterPool {
     const legacy = (this.#context.legacyProxies ?? []).map((each) => `${each} (undermoon 0.6)`);
     const unusable = [...this.#misfits.values(), ...legacy];
     const except = unusable.length === 0 ? '' : `; cannot use ${formatList(unusable)}`;
-    const shortage = describeShortage(result.shortage) + except + describeReserved(this.#state);
+    const missing = result.shortage.kind === 'servers' ? result.shortage.missingServers : 0;
+    const { shardCount } = request;
+    const limit =
+      missing > shardCount ? `; the cluster can use at most ${shardCount} per host` : '';
+    const shortage =
+      describeShortage(result.shortage) + limit + except + describeReserved(this.#state);
     return { shards, shortage };
   }
 }
