@@ -62,6 +62,31 @@ it('creates a cache with --recreate-lost-shards, which needs --replicas 0', asyn
   expect((await broker.client.cluster('demo'))?.config.recreateLostShards).toBe(true);
 });
 
+it('previews a creation with its settings', async () => {
+  await addHosts(1);
+  const line = 'cluster create demo --shards 1 --replicas 0 --durability replicated_strict';
+  expect((await run(`${line} --dry-run`)).stderr).toContain('needs at least one replica');
+});
+
+it('replaces a dead master without a replica by force, after showing the loss', async () => {
+  await broker.close();
+  const up = { engine: 'redis', version: '7.0', usedBytes: 0, maxBytes: 0, systemBytes: 0 };
+  let dead = '';
+  const proxyGateway = {
+    fetchServers: (proxy: string) => Promise.resolve(proxy === dead ? null : [up]),
+  };
+  broker = await createBroker({ address: '127.0.0.1:0', storage: 'memory', proxyGateway }).listen();
+  await addHosts(1, 1);
+  await broker.client.createCluster('demo', { shards: 1, replicas: 0 });
+  const findProxy = async () => (await broker.client.cluster('demo'))!.nodes[0]!.proxyAddress;
+  dead = await findProxy();
+  expect(await run(`proxy failover ${dead} --force --yes`)).toMatchObject({
+    code: 0,
+    stderr: expect.stringContaining('would lose all data of') as string,
+  });
+  expect(await findProxy()).not.toBe(dead);
+});
+
 it('shows what would be down before it asks to remove replicas', async () => {
   await addHosts(2, 2);
   await broker.client.createCluster('demo', { shards: 2 });

@@ -60,3 +60,11 @@ test('a scale-in needs enough memory, and no shape uses a proxy of undermoon 0.6
   });
   await client.changeShape('demo', { shards: 1, isForced: true });
 });
+
+test('a request for a shape with an unknown field is rejected', async () => {
+  const { client, ask } = await startWithProxies(2);
+  await client.createCluster('demo', { shards: 1 });
+  for (const body of [{ shard: 2 }, { node_number: 4 }]) {
+    expect(await ask('PUT', '/api/v3/clusters/shape/demo', body)).toMatchObject({ status: 400 });
+  }
+});

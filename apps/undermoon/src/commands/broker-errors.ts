@@ -20,7 +20,7 @@ const EXPLANATIONS: Readonly<Partial<Record<BrokerClientError['code'], string>>>
   NODE_NUMBER_CHANGING: 'the cluster is already being scaled. Try again later',
   SLOTS_ALREADY_EVEN: 'the slots are already balanced',
   FREE_NODE_NOT_FOUND:
-    'no nodes can be removed. Nodes are removed in groups of four, and every group owns slots',
+    'no nodes can be removed: every shard, or in a cluster of chunks every chunk, owns slots',
   FREE_NODE_FOUND: 'some nodes own no slots. Run "undermoon cluster remove-free" to remove them',
   MIGRATION_TASK_NOT_FOUND: 'no slot migration is in progress',
   PROXY_NOT_SYNC:

@@ -197,9 +197,10 @@ async function changeShape(call: Call, { shards, replicas }: ShapeFlags): Promis
   };
   const detach = invocation.has('detach');
   const follow = `To follow it, run "undermoon cluster scale ${name}"`;
+  const keeps = replicas === undefined ? '' : ', which keeps the new number of replicas';
   const hints = {
     afterCancel: `scale ${name} --shards ${target.shards} --replicas ${target.replicas}`,
-    afterInterrupt: `the change continues in the background. ${follow}. To cancel it, run "undermoon cluster migrations ${name} --cancel"`,
+    afterInterrupt: `the change continues in the background. ${follow}. To cancel it, run "undermoon cluster migrations ${name} --cancel"${keeps}`,
   };
   await runScaling(call, hints, (options) => scaleCluster({ ...options, ...request, detach }));
   if (invocation.has('json')) printJson({ scaled: name, ...target });

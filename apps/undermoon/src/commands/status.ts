@@ -199,7 +199,7 @@ function describeShape(
   const groups = [...groupBy(shards, (shard) => formatReplicaSync(shard, replicas))];
   const sync =
     replicas === 0
-      ? 'no host can fail: its slots would be unavailable until it returns'
+      ? 'no shard has a second copy of its data'
       : isUnknown
         ? 'not all replicas could be checked'
         : groups

@@ -1,4 +1,4 @@
-import type { ClusterPlan, ClusterShape } from '@undermoon/broker-api/client';
+import type { ClusterPlan, ClusterShape, InitialSettings } from '@undermoon/broker-api/client';
 import { DURABILITIES as MODES } from '@undermoon/cluster-meta';
 import { invalidArgument, runOperation, toClusterName, type ClusterOptions } from '../context.ts';
 import { AdminError } from '../errors.ts';
@@ -39,15 +39,10 @@ export interface CreatedCluster {
 export function createCluster(options: CreateClusterOptions): Promise<CreatedCluster> {
   return runOperation(options, OPTION_NAMES, async ({ broker, access }) => {
     const size = readSize(options);
-    const durability = MODES.find((mode) => mode === options.durability);
     const name = toClusterName(options.cluster);
-    if (durability !== options.durability) {
-      throw invalidArgument('durability', DURABILITIES.join(', '), options.durability);
-    }
-    const creation = broker.createCluster(name, size, {
-      durability,
-      recreateLostShards: options.recreateLostShards,
-    });
+    const settings = readSettings(options);
+    const { durability } = settings;
+    const creation = broker.createCluster(name, size, settings);
     await (typeof size === 'number' ? creation : creation.catch(rethrowShapeError));
     const meta = await broker.cluster(name);
     if (meta === null) throw new AdminError('REFUSED', `cluster ${name} was deleted concurrently`);
@@ -69,10 +64,19 @@ export function createCluster(options: CreateClusterOptions): Promise<CreatedClu
 export function previewCreation(options: CreateClusterOptions): Promise<ClusterPlan> {
   return runOperation(options, OPTION_NAMES, async ({ broker }) => {
     const size = readSize(options);
-    const change = { kind: 'createCluster', name: toClusterName(options.cluster) } as const;
+    const name = toClusterName(options.cluster);
+    const change = { kind: 'createCluster', name, ...readSettings(options) } as const;
     if (typeof size === 'number') return broker.previewChange({ ...change, nodeNumber: size });
     return broker.previewChange({ ...change, ...size }).catch(rethrowShapeError);
   });
+}
+
+function readSettings(options: CreateClusterOptions): InitialSettings {
+  const durability = MODES.find((mode) => mode === options.durability);
+  if (durability !== options.durability) {
+    throw invalidArgument('durability', DURABILITIES.join(', '), options.durability);
+  }
+  return { durability, recreateLostShards: options.recreateLostShards };
 }
 
 function readSize(options: CreateClusterOptions): ClusterShape | number {

@@ -142,10 +142,7 @@ export interface ClusterCalls {
   createCluster(
     name: string,
     size: ClusterShape | number,
-    options?: {
-      readonly durability?: Durability | undefined;
-      readonly recreateLostShards?: boolean | undefined;
-    },
+    options?: InitialSettings,
   ): Promise<void>;
   /**
    * Starts a change of shape, which the broker completes by itself; `clusterInfo` shows its progress. It replaces a change
@@ -298,15 +295,11 @@ export interface ProxyCalls {
 
 /** A change to a cluster's nodes or slots, for `BrokerClient.previewChange`. */
 export type ClusterChange =
-  | ({ readonly kind: 'createCluster'; readonly name: string } & ClusterShape)
+  | ({ readonly kind: 'createCluster'; readonly name: string } & InitialSettings &
+      (ClusterShape | { readonly nodeNumber: number }))
   | ({ readonly kind: 'changeShape'; readonly name: string } & ShapeRequest)
   | {
-      readonly kind:
-        | 'createCluster'
-        | 'addNodes'
-        | 'addNodesUpTo'
-        | 'shrinkCluster'
-        | 'scaleCluster';
+      readonly kind: 'addNodes' | 'addNodesUpTo' | 'shrinkCluster' | 'scaleCluster';
       readonly name: string;
       readonly nodeNumber: number;
     }
@@ -314,6 +307,12 @@ export type ClusterChange =
       readonly kind: 'deleteFreeNodes' | 'expandCluster' | 'rebalanceCluster';
       readonly name: string;
     };
+
+/** The settings that a cluster has from its creation. The defaults are the broker's. */
+export interface InitialSettings {
+  readonly durability?: Durability | undefined;
+  readonly recreateLostShards?: boolean | undefined;
+}
 
 /** Set `isForced` to skip the safety checks and accept possible data loss. */
 export interface ForceOptions {

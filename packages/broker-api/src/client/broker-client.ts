@@ -180,12 +180,10 @@ function clusterCalls(api: RouteCalls): ClusterCalls {
       // first.
       await call('health');
       // Each route takes the fields that it needs, from either its path or its body.
-      const params = {
-        name: change.name,
-        ...('nodeNumber' in change && { nodeNumber: change.nodeNumber }),
-      };
-      const input = { params, body: change, query: { isDryRun: true } };
-      return (await api.read(change.kind, dryRunResponseSchema, input)).plan;
+      const { kind, name, ...body } = change;
+      const params = { name, ...('nodeNumber' in body && { nodeNumber: body.nodeNumber }) };
+      const input = { params, body, query: { isDryRun: true } };
+      return (await api.read(kind, dryRunResponseSchema, input)).plan;
     },
     migrations: (name) => call('migrations', { params: { name } }),
     pauseMigrations: (name) => call('pauseMigrations', { params: { name } }),

@@ -55,6 +55,7 @@ export type {
   ClusterChange,
   EventsOptions,
   ForceOptions,
+  InitialSettings,
   ProxyCalls,
   TokenCalls,
   UserCalls,

@@ -46,6 +46,8 @@ export const shapeRequestSchema = wireObject(
     isForced: omitDefault(z.boolean(), false),
   },
   { isForced: 'force' },
+  // Every field is optional, so a misspelled one would succeed without changing anything.
+  z.strictObject,
 );
 
 /** A change to the shape of a cluster. An omitted number keeps its desired value. */
@@ -100,7 +102,7 @@ const faultToleranceSchema = wireObject({
   fatalHostPairs: listOf<FatalHostPair>(fatalHostPairSchema),
 });
 
-/** The failures that the data survives once all replicas are in sync. All lists are sorted by name. */
+/** The failures that the data survives once all replicas are in sync, not counting those whose proxy is down. All lists are sorted by name. */
 export interface FaultTolerance extends z.output<typeof faultToleranceSchema> {}
 
 const serverChangeSchema = wireObject({

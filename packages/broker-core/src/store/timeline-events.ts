@@ -274,7 +274,7 @@ function describeClusterEvent(event: ClusterEvent, { command }: PendingChange): 
     case 'user-deleted':
       return { kind, message: `User ${event.user} of cluster ${name} was deleted.` };
     case 'cluster-balanced': {
-      const moved = `Masters of cluster ${name} were moved back to their original proxies`;
+      const moved = `Masters of cluster ${name} were moved to their preferred servers`;
       return isForced(command)
         ? {
             kind,

@@ -11,6 +11,7 @@ import { countSlots } from '@undermoon/slots';
 import { requireDefined } from '@undermoon/runtime';
 import { analyzeFaultTolerance } from '../placement/fault-tolerance.ts';
 import type { ApplyContext } from '../state/command.ts';
+import { isDown } from '../state/failure-reports.ts';
 import { isMigrating, type StoreState } from '../state/model.ts';
 import { clusterMigrations } from '../state/query.ts';
 import { createShard, hasServer, listUsedProxies, needsMigration } from '../state/shape.ts';
@@ -31,6 +32,9 @@ export function planBetween(
   const shards = plannedShards ?? cluster.shards;
   const had = new Set(old?.proxies);
   const used = listUsedProxies({ ...cluster, shards: shards.map(createShard) });
+  for (const { id, sync } of cluster.shards) {
+    if (sync.witness && shards.some((each) => each.id === id)) used.add(sync.witness.proxy);
+  }
   const has = cluster.proxies.filter(
     (proxy) => !plannedShards || used.has(proxy) || after.proxies.get(proxy)?.isDrained,
   );
@@ -44,7 +48,7 @@ export function planBetween(
     removedProxies: [...had].filter((address) => !kept.has(address)),
     slotCount: tasks.reduce((sum, task) => sum + countSlots(task.slots.ranges), 0),
     tasks,
-    ...(cluster.layout === 'shards' && { shape: describeShape(after, cluster, old) }),
+    ...(cluster.layout === 'shards' && { shape: describeShape(after, cluster, old, context) }),
   };
 }
 
@@ -64,6 +68,7 @@ function describeShape(
   state: StoreState,
   cluster: StoredCluster,
   old: StoredCluster | undefined,
+  context: ApplyContext,
 ): ShapePlan {
   const shards = (cluster.plannedShards ?? cluster.shards).map(({ id, servers }) => ({
     id,
@@ -75,6 +80,11 @@ function describeShape(
     const shard = existing.get(planned.id);
     return shard ? [{ shard, planned }] : [];
   });
+  // A failed server stays in the plan until it can be replaced, but is no copy.
+  const running = shards.map(({ id, servers }) => ({
+    id,
+    servers: servers.filter(({ proxy }) => !isDown(state, proxy, context)),
+  }));
   return {
     shards,
     replicas: cluster.replicas,
@@ -88,7 +98,7 @@ function describeShape(
         to: requireDefined(planned.servers[0]),
       }))
       .filter(({ from, to }) => from.address !== to.address),
-    faultTolerance: analyzeFaultTolerance(state, shards),
+    faultTolerance: analyzeFaultTolerance(state, running),
   };
 }
 

@@ -320,7 +320,7 @@ function hasCycle(moves: readonly SlotMigrationPlan[]): boolean {
 }
 
 function notChunks(state: StoreState, name: ClusterName): StoreStep {
-  const message = `cluster ${name} does not consist of chunks; set its number of shards instead of node_number`;
+  const message = `cluster ${name} does not consist of chunks; set its number of shards instead of nodes`;
   return rejected(state, 'LAYOUT_MISMATCH', message);
 }
 

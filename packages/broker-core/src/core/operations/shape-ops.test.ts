@@ -82,6 +82,7 @@ describe('creation', () => {
     { servers: [4], shards: 2, missing: /need 2 more servers and 1 more host/ },
     { servers: [4, 1], shards: 2, missing: /need 1 more server outside host host-1$/ },
     { servers: [2, 2], shards: 3, missing: /3 shards with 1 replica each: need 2 more servers$/ },
+    { servers: [1, 1], shards: 3, missing: /need 4 more servers; .* at most 3 per host$/ },
   ])('says what $servers servers lack', ({ servers, shards, missing }) => {
     expect(getMessage(storeWithServers(servers), create(shards, 1))).toMatch(missing);
   });
@@ -199,6 +200,15 @@ describe('a change of shape', () => {
       );
     },
   );
+
+  test('is previewed without counting a server that is down as a copy', () => {
+    const store = createStore([2, 2, 2], 2, 2);
+    store.report(1);
+    const before = store.state;
+    store.must(change({ shards: 1 }));
+    const plan = planBetween(before, store.state, DEMO, CONTEXT);
+    expect(plan?.shape?.faultTolerance.toleratedHostFailures).toBe(1);
+  });
 
   test('distributes the slots by weight', () => {
     const store = createStore([1], 1, 0);

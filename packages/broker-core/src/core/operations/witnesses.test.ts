@@ -26,6 +26,7 @@ import { proxyView } from '../state/query.ts';
 import { parseDump } from '../state/restore.ts';
 import { listBlockedFailovers } from './blocked-failover.ts';
 import { listProxiesToCheckForFailover } from './failover-ops.ts';
+import { planBetween } from './preview.ts';
 import { listProxiesToCheckForReconcile } from './reconcile.ts';
 
 function configure(value: boolean) {
@@ -161,7 +162,9 @@ describe('witnesses', () => {
 
   test('stay members at the end of a change of shape', () => {
     const store = createCache([2, 2], [1, 1]);
+    const before = store.state;
     store.must({ kind: 'change-shape', name: DEMO, shards: 1 });
+    expect(planBetween(before, store.state, DEMO, store.context)?.removedProxies).toEqual([]);
     expect(settle(store)).toContain('shape-reached');
     expect(store.cluster.shards[0]?.sync.witness?.proxy).toBe(proxyAt(2));
     expect(store.cluster.proxies).toContain(proxyAt(2));

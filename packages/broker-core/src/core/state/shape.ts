@@ -114,7 +114,9 @@ export function findSettingConflict(
   { config, replicas }: Pick<StoredCluster, 'config' | 'replicas'>,
 ): StoreError | null {
   if (config.durability === 'replicated_strict' && replicas === 0)
-    return invalidShape('the durability replicated_strict needs at least one replica per shard');
+    return invalidShape(
+      'the durability replicated_strict needs at least one replica per shard; use replicated or async while there are none',
+    );
   if (!config.recreateLostShards) return null;
   if (enableOrderedProxy)
     return invalidShape(
