@@ -538,6 +538,22 @@ describe('a promoted replica', () => {
     expect(mayPromote(shard.wait(50).state)).toBe(true);
   });
 
+  it('waits longer than the lease for a slow master that has just renewed it', () => {
+    const shard = promote((replica) => {
+      replica.yieldReply = { kind: 'timeout' };
+    });
+    expect(mayPromote(shard.wait(2950).state)).toBe(false);
+    expect(mayPromote(shard.wait(100).state)).toBe(true);
+  });
+
+  it('does not delay the failover of a master that has been silent', () => {
+    const shard = promote((replica) => {
+      replica.yieldReply = { kind: 'timeout' };
+      replica.wait(600);
+    });
+    expect(mayPromote(shard.wait(550).state)).toBe(true);
+  });
+
   it('takes over as soon as it has caught up with a master that yielded', () => {
     const shard = promote((replica) => {
       replica.yieldReply = { kind: 'yielded', position: { history: 'h', offset: 10 } };

@@ -336,7 +336,9 @@ function createTakeover(state: ShardState, { following }: ServerSample, at: numb
   const { peers, sync } = state.assignment;
   const source = [state.formerMaster, ...peers].find((peer) => peer?.nodeAddress === following);
   const rivals = sync.inSync.map(({ node }) => node).filter((node) => node !== following);
-  return beginTakeover(source ?? null, rivals, at);
+  // By the time that a silent master is failed over, its lease has mostly or entirely expired.
+  const isAlive = state.grantedUntil - at > getLeaseMs(state) / 2;
+  return beginTakeover(source ?? null, rivals, isAlive, at);
 }
 
 function onLeaseReply(state: ShardState, replica: Replica, grant: LeaseReply): ShardState {

@@ -52,7 +52,7 @@ export type TakeoverOutcome = 'caught-up' | 'incomplete' | 'master-down' | 'leas
 
 /** Time to wait for the old master's position even if its lease has already expired. */
 const REPLY_WAIT_MS = 500;
-/** The same while its proxy replies that it is busy. */
+/** The same if its proxy is probably alive, or while it replies that it is busy. */
 const BUSY_WAIT_MS = 3000;
 /** Maximum time that clients wait for an old master that has yielded and then become unresponsive. */
 const SILENCE_MS_MAX = 5000;
@@ -63,12 +63,14 @@ const RIVAL_WAIT_MS = 100;
 /** Maximum time to wait for the promotion of a rival that is ahead, which the broker may reject. */
 const PROMOTION_WAIT_MS = 1000;
 
+/** `isAlive` means that the old master was heard from a moment ago, as in a planned switchover. */
 export function beginTakeover(
   source: ReplPeer | null,
   rivals: readonly NodeAddress[],
+  isAlive: boolean,
   at: number,
 ): Takeover {
-  const replyDeadline = source === null ? at : at + REPLY_WAIT_MS;
+  const replyDeadline = source === null ? at : at + (isAlive ? BUSY_WAIT_MS : REPLY_WAIT_MS);
   return { startedAt: at, source, rivals, phase: 'fencing', replyDeadline };
 }
 
