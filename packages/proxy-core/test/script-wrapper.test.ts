@@ -11,6 +11,8 @@ import { HALVES } from './standalone-fixture.ts';
 /** A script of this size gets its own wrapper on its third call. */
 const PADDING = `\n--${'x'.repeat(40_000)}`;
 const FAILING = [
+  "redis.call('GET')",
+  "redis.call('PING', nil)",
   "local key = KEYS[1] .. ':s'\nredis.call('SET', key, 'x')\nreturn redis.call('LPUSH', key, 1)",
   "local call = redis.call\nlocal function f()\nreturn call('nosuch', ARGV[1]) end\nf()",
   "local function f() return redis.call('INCRBY', KEYS[1] .. '', 'x') end\nf()",

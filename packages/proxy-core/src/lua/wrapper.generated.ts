@@ -387,23 +387,24 @@ local function isLocal(key)
   return (hasTag or find(slots, ALL_SLOTS, 1, true) == 1) and find(key, RESERVED_KEY_PREFIX, 1, true) ~= 1
 end
 local function createCall(run)
-  return function(command, key, ...)
-    local count = keyCounts[command]
+  return function(command, ...)
+    local count, key, second = keyCounts[command], ...
     if count and type(key) == 'string' then
-      local stored, second = HAS_PREFIX and prefix .. key or key, ...
+      local stored = HAS_PREFIX and prefix .. key or key
       if stored == firstKey or head and find(stored, head, 1, true) == 1 or isLocal(stored) then
         if count == 1 or second == nil then
-          return run(command, stored, ...)
+          if HAS_PREFIX then
+            return run(command, stored, select(2, ...))
+          end
+          return run(command, ...)
         end
         second = count == 2 and type(second) == 'string' and prefix .. second
         if second and (head and find(second, head, 1, true) == 1 or isLocal(second)) then
-          return run(command, stored, second, select(2, ...))
+          return run(command, stored, second, select(3, ...))
         end
       end
-    elseif key == nil and not count and select('#', ...) == 0 then
-      return runChecked(run, command)
     end
-    return runChecked(run, command, key, ...)
+    return runChecked(run, command, ...)
   end
 end
 local api = setmetatable({ call = createCall(redis.call), pcall = createCall(redis.pcall) }, {
