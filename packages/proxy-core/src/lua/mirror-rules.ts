@@ -151,6 +151,8 @@ function listCommands(
   return [
     ...(ids === null ? splitRules(commands) : listOneByOne(commands, ids, newer)),
     ...DENIED,
+    // The server denies it to scripts until a client sends DEBUG SET-DISABLE-DENY-SCRIPTS, as Redis' test suite does.
+    ...(user.rules === null && user.tenant === null ? ['+debug'] : []),
     ...[...GROUP_BY_NAME].flatMap(([name, group]) => ((group & removed) === 0 ? [] : `-${name}`)),
     `+${READ_WRITE_PROBE}`,
   ];

@@ -215,6 +215,7 @@ describe.each([
           'copy own:1 own:1 db 2',
           'copy own:1 own:2 db 1 db 3',
           'copy own:1 own:2 DB\0x 3',
+          'debug sleep 0',
           'slowlog get',
           'commandlog get 1 slow',
           'publish __undermoon_mark x',
