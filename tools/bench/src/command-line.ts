@@ -92,12 +92,12 @@ pnpm bench proxy [--json] [--quick] [--rounds N] [--only NAME]... [--no-build]
 pnpm bench mix|features|total|apps [--rounds N] [--scale X] [--only NAME]... [--variant NAME]... [--no-build]
   Benchmarks with four shards on Valkey 9. Exits with 1 if a goal is missed.
   mix             proxy CPU time for common commands: upstream mode, the standalone port and nutcracker
-  features        the same commands in upstream mode, with database 1, a tenant, an ACL user and TLS
+  features        CPU time and memory of the proxy and the servers with database 1, a tenant, an ACL user and TLS
   total           CPU time of proxies and servers, compared with Valkey Cluster without a proxy
   apps            BullMQ and a cache on the standalone port, compared with one server
   --scale X       factor for the number of requests per sample (default: 1, or 0.4 for features)
   --only NAME     rows with this name or prefix, such as get-p16, mget, eval, multi or bullmq (repeatable)
-  --variant NAME  for features: database, tenant, acl or tls (repeatable)
+  --variant NAME  for features: database, acl, acl-database, tenant, tenant-database or tls (repeatable)
 
 pnpm bench failover [--json] [--rounds N] [--only NAME]... [--clusters N] [--no-build]
                     [--overload MINUTES] [--control-plane-down MINUTES]
@@ -165,7 +165,7 @@ const QUICK_ROUNDS = 3;
 const ROUNDS = 5;
 const FAILOVER_ROUNDS = 30;
 const BACKUP_MEGABYTES = 1000;
-/** `features` has five subjects per row, so its samples are shorter. */
+/** `features` has seven subjects per row, so its samples are shorter. */
 const FEATURES_SCALE = 0.4;
 const ROUNDS_MAX = 1000;
 

@@ -5,6 +5,7 @@ import {
   DEFAULT_CLUSTER_CONFIG,
   encodeSetCluster,
   EPOCH_ZERO,
+  getControlPort,
   nextEpoch,
   NO_TAG,
   parseClusterName,
@@ -16,7 +17,7 @@ import { SLOT_COUNT } from '@undermoon/slots';
 import { freePort, RawClient, type TestTls, until } from '@undermoon/testkit';
 import { startProcess, type MeasuredProcess } from './measured-process.ts';
 import { nutcrackerConfig, type Pool } from './nutcracker-config.ts';
-import { waitForReply } from './redis-command.ts';
+import { sendAll, waitForReply } from './redis-command.ts';
 import type { Target } from './targets.ts';
 
 /** A proxy counts as started when it returns a value for this key. */
@@ -45,6 +46,8 @@ export interface ProxyPlan extends Pick<
   readonly nodeFlags?: readonly string[];
   /** Additional arguments for undermoon-proxy. Default: none. */
   readonly args?: readonly string[];
+  /** Default: none. */
+  readonly controlPassword?: string;
   /** A command that succeeds once undermoon-proxy is ready. Default: a GET of PROBE_KEY. */
   readonly probe?: readonly string[];
   /** See `ProcessPlan`; default: false. */
@@ -54,8 +57,9 @@ export interface ProxyPlan extends Pick<
 /** Starts undermoon-proxy, with its defaults, and makes it the only member of a cluster. */
 export async function startUndermoon(plan: ProxyPlan): Promise<ProxyInstance> {
   const clusterPort = await freePort();
-  const { isStandalone = false, probe } = plan;
+  const { isStandalone = false, controlPassword, probe } = plan;
   const port = isStandalone ? await freePort() : clusterPort;
+  const controlPort = controlPassword === undefined ? clusterPort : getControlPort(clusterPort);
   const address = `127.0.0.1:${clusterPort}`;
   const start = async (folder: string): Promise<MeasuredProcess> => {
     const { program, cores, threads = 1, nodeFlags = [], hasChannel = false } = plan;
@@ -75,6 +79,7 @@ export async function startUndermoon(plan: ProxyPlan): Promise<ProxyInstance> {
       // The setup uses plaintext. The mode makes no difference to a TLS connection.
       args.push('--tls-mode', 'allow', '--tls-cert-file', certFile, '--tls-key-file', keyFile);
     }
+    if (controlPassword !== undefined) args.push('--control-password', controlPassword);
     args.push(...(plan.args ?? []));
     const server = startProcess({
       command: process.execPath,
@@ -85,7 +90,10 @@ export async function startUndermoon(plan: ProxyPlan): Promise<ProxyInstance> {
     });
     if (plan.isUpstream === true) return server;
     const metadataArgs = encodeSetCluster(buildMetadata(plan.redisPorts), { compress: false });
-    await waitForReply(clusterPort, server, ['UMCTL', 'SETCLUSTER', ...metadataArgs]);
+    const setCluster = ['UMCTL', 'SETCLUSTER', ...metadataArgs];
+    const login = controlPassword === undefined ? null : ['AUTH', 'undermoon', controlPassword];
+    await waitForReply(controlPort, server, login ?? setCluster);
+    if (login !== null) await sendAll({ port: controlPort }, [login, setCluster]);
     return server;
   };
   return startProxy(port, start, probe && ((server) => waitForReply(port, server, probe)));

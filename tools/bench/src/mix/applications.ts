@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict';
 import { EventEmitter, once } from 'node:events';
+import { readFileSync } from 'node:fs';
 import { seededRandom } from '@undermoon/testkit';
 import { Queue, Worker } from 'bullmq';
 import { Redis } from 'ioredis';
+import type { LoadDestination } from '../load.ts';
 
 /** One of the independent instances of an application: a queue with its worker, or a cache client. */
 export interface AppInstance {
@@ -21,25 +23,25 @@ export interface Application {
   readonly instanceCount: number;
   /** Operations in flight per instance. */
   readonly concurrency: number;
-  start(port: number, index: number): Promise<AppInstance>;
+  start(destination: LoadDestination, index: number): Promise<AppInstance>;
 }
 
 /** One hash tag in each quarter of the slots, so that every shard has a queue. */
 const QUEUE_TAGS = ['b', 'c', 'd', 'a'];
 const JOBS_PER_QUEUE = 12;
 const CACHE_KEYS = 200;
-/** A lost connection fails the run. */
-const CONNECTION = { host: '127.0.0.1', retryStrategy: () => null };
+
+export const BULLMQ: Application = {
+  name: 'bullmq',
+  title: 'BullMQ job',
+  operations: 1500,
+  instanceCount: QUEUE_TAGS.length,
+  concurrency: JOBS_PER_QUEUE,
+  start: startQueue,
+};
 
 export const APPLICATIONS: readonly Application[] = [
-  {
-    name: 'bullmq',
-    title: 'BullMQ job',
-    operations: 1500,
-    instanceCount: QUEUE_TAGS.length,
-    concurrency: JOBS_PER_QUEUE,
-    start: startQueue,
-  },
+  BULLMQ,
   {
     name: 'cache',
     title: 'cache lookup of 10 keys',
@@ -50,9 +52,24 @@ export const APPLICATIONS: readonly Application[] = [
   },
 ];
 
+function toConnectionOptions({ port, database = 0, login, caFile }: LoadDestination) {
+  return {
+    host: '127.0.0.1',
+    port,
+    db: database,
+    // A lost connection fails the run.
+    retryStrategy: () => null,
+    ...(login && { username: login.user, password: login.password }),
+    ...(caFile !== undefined && { tls: { ca: readFileSync(caFile) } }),
+  };
+}
+
 /** An operation adds a job and waits until the worker has completed it. */
-async function startQueue(port: number, index: number): Promise<AppInstance> {
-  const options = { connection: { ...CONNECTION, port }, prefix: `{${QUEUE_TAGS[index]}}` };
+async function startQueue(destination: LoadDestination, index: number): Promise<AppInstance> {
+  const options = {
+    connection: toConnectionOptions(destination),
+    prefix: `{${QUEUE_TAGS[index]}}`,
+  };
   const runCounts: number[] = [];
   const work = ({ data }: { data: number }): Promise<number> => {
     runCounts[data] = (runCounts[data] ?? 0) + 1;
@@ -94,8 +111,8 @@ async function startQueue(port: number, index: number): Promise<AppInstance> {
  * An operation reads 10 keys and fills the misses. Every fifth one also invalidates 5 keys, so about 9% of the reads
  * miss. Each client has its own keys, and therefore knows what every reply must be.
  */
-async function startCache(port: number, index: number): Promise<AppInstance> {
-  const redis = new Redis({ ...CONNECTION, port });
+async function startCache(destination: LoadDestination, index: number): Promise<AppInstance> {
+  const redis = new Redis(toConnectionOptions(destination));
   const random = seededRandom(index + 1);
   const cached = new Map<string, string>();
   let version = 0;

@@ -16,6 +16,14 @@ export async function interleave<Subject, Sample>(
   return series.map(({ samples }) => samples.slice(1));
 }
 
+/** Reduces each sample of `interleave` to one of its figures. */
+export function selectFigure<Key extends string>(
+  series: readonly (readonly Record<Key, number>[])[],
+  key: Key,
+): number[][] {
+  return series.map((samples) => samples.map((sample) => sample[key]));
+}
+
 /** Returns the median of the ratios within each round, or NaN if a side was not measured. */
 export function computeRatio(values: readonly number[], bases: readonly number[]): number {
   return median(values.map((value, round) => value / (bases[round] ?? Number.NaN)));

@@ -7,7 +7,7 @@ import { sumCpuUs } from '../os-counters.ts';
 import { median } from '../statistics.ts';
 import { selectByName } from '../workloads.ts';
 import { type AppInstance, type Application, APPLICATIONS } from './applications.ts';
-import { computeRatio, interleave } from './interleave.ts';
+import { computeRatio, interleave, selectFigure } from './interleave.ts';
 import { type Subject, Testbed } from './testbed.ts';
 
 /** A lost job would otherwise block the run forever. */
@@ -19,7 +19,7 @@ const FIGURES = [
   { key: 'cpuUs', title: 'server-side CPU, µs', digits: 1 },
   { key: 'clientCpuUs', title: 'client CPU, µs', digits: 1 },
 ] as const;
-type Sample = Record<(typeof FIGURES)[number]['key'], number>;
+type Sample = Record<(typeof FIGURES)[number]['key'] | 'serverCpuUs', number>;
 
 /** Runs `bench apps` and returns its exit code. */
 export async function runApps(command: MixCommand): Promise<number> {
@@ -37,33 +37,34 @@ export async function runApps(command: MixCommand): Promise<number> {
     process.stderr.write(`${app.name}\n`);
     const series = await measureApp(app, subjects, command);
     for (const { key, title, digits } of FIGURES) {
-      const [plain = [], undermoon = []] = series.map((samples) => samples.map((one) => one[key]));
+      const [plain = [], undermoon = []] = selectFigure(series, key);
       const medians = [plain, undermoon].map((values) => median(values).toFixed(digits));
       rows.push([app.title, title, ...medians, computeRatio(undermoon, plain).toFixed(2)]);
     }
   }
   const title = 'Applications on one server, and on a cluster of four masters and four replicas';
   const head = ['operation', 'figure', 'one server', 'standalone port', 'ratio'];
-  testbed.print({ title, head, rows }, ['bullmq', 'ioredis'].map(describePackage));
+  testbed.print([{ title, head, rows }], ['bullmq', 'ioredis'].map(describePackage));
   return 0;
 }
 
-async function measureApp(
+/** Returns one sample per round for each subject. Rejects if an operation has a wrong result. */
+export async function measureApp(
   app: Application,
   subjects: readonly Subject[],
   { rounds, scale }: MixCommand,
 ): Promise<Sample[][]> {
   const sides = subjects.map((subject) => ({ ...subject, instances: [] as AppInstance[] }));
   try {
-    for (const { port, instances } of sides) {
-      for (let i = 0; i < app.instanceCount; i += 1) instances.push(await app.start(port, i));
+    for (const { instances, ...subject } of sides) {
+      for (let i = 0; i < app.instanceCount; i += 1) instances.push(await app.start(subject, i));
     }
-    const series = await interleave(sides, rounds, ({ instances, pids }) => {
+    const series = await interleave(sides, rounds, ({ instances, ...subject }) => {
       const clients = Array.from({ length: app.concurrency }, () => instances).flat();
       const perClient = Math.ceil((app.operations * scale) / clients.length);
       return within(
         `a sample of ${app.name}`,
-        takeSample(clients, perClient, pids),
+        takeSample(clients, perClient, subject),
         SAMPLE_TIMEOUT_MS,
       );
     });
@@ -78,10 +79,11 @@ async function measureApp(
 async function takeSample(
   clients: readonly AppInstance[],
   operationsPerClient: number,
-  pids: readonly number[],
+  { pids, serverPids = [] }: Subject,
 ): Promise<Sample> {
   const latencies = new LatencyHistogram();
   const beforeUs = sumCpuUs(pids);
+  const serverBeforeUs = sumCpuUs(serverPids);
   const clientBeforeUs = sumCpuUs([process.pid]);
   const startedAt = performance.now();
   await Promise.all(
@@ -98,6 +100,7 @@ async function takeSample(
     p50Ms: latencies.quantileUs(0.5) / 1000,
     p99Ms: latencies.quantileUs(0.99) / 1000,
     cpuUs: (sumCpuUs(pids) - beforeUs) / latencies.count,
+    serverCpuUs: (sumCpuUs(serverPids) - serverBeforeUs) / latencies.count,
     clientCpuUs: (sumCpuUs([process.pid]) - clientBeforeUs) / latencies.count,
   };
 }

@@ -3,10 +3,11 @@ import type { MixCommand } from '../command-line.ts';
 import { ensureProgram, NUTCRACKER } from '../debian-program.ts';
 import { proxyFile, REPOSITORY } from '../programs.ts';
 import { startNutcracker, startUndermoon } from '../proxy-target.ts';
+import { sendAll } from '../redis-command.ts';
 import { readVersion } from '../versions.ts';
 import { selectByName } from '../workloads.ts';
 import { computeRatio, formatMedian, GoalChecker } from './interleave.ts';
-import { checkRow, measureRow, sendAll } from './measure-row.ts';
+import { checkRow, measureRow } from './measure-row.ts';
 import { listFillCommands, MIX_ROWS, MIX_SHARDS } from './mix-rows.ts';
 import { type Subject, Testbed } from './testbed.ts';
 
@@ -30,11 +31,8 @@ export async function runMix(command: MixCommand): Promise<number> {
     // nutcracker does not support transactions.
     const subjects = row.part.command[0] === 'MULTI' ? own : all;
     await checkRow(row, subjects);
-    const [upstream = [], standalone = [], nutcracker = []] = await measureRow(
-      row,
-      subjects,
-      command,
-    );
+    const { cpuUs } = await measureRow(row, subjects, command);
+    const [upstream = [], standalone = [], nutcracker = []] = cpuUs;
     rows.push([
       row.title,
       ...[nutcracker, upstream, standalone].map(formatMedian),
@@ -54,7 +52,7 @@ export async function runMix(command: MixCommand): Promise<number> {
     'standalone / upstream',
     'goal',
   ];
-  testbed.print({ title, head, rows }, [`nutcracker ${readVersion(program, ['--version'])}`]);
+  testbed.print([{ title, head, rows }], [`nutcracker ${readVersion(program, ['--version'])}`]);
   return goals.exitCode;
 }
 

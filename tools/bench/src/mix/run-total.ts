@@ -45,15 +45,17 @@ export async function runTotal(command: MixCommand): Promise<number> {
   for (const subject of subjects) await flood([fill], FILL_REQUESTS, subject);
   const rows: string[][] = [];
   for (const row of selected) {
-    const [valkey = [], undermoon = []] = await measureRow(row, subjects, command);
+    const [valkey = [], undermoon = []] = (await measureRow(row, subjects, command)).cpuUs;
     const ratio = computeRatio(undermoon, valkey).toFixed(2);
     rows.push([row.title, formatMedian(valkey), formatMedian(undermoon), ratio]);
   }
-  testbed.print({
-    title:
-      'Server-side CPU time per request in µs, with four masters, four replicas and 50 clients',
-    head: ['workload', 'Valkey Cluster', 'undermoon, proxies and servers', 'ratio'],
-    rows,
-  });
+  testbed.print([
+    {
+      title:
+        'Server-side CPU time per request in µs, with four masters, four replicas and 50 clients',
+      head: ['workload', 'Valkey Cluster', 'undermoon, proxies and servers', 'ratio'],
+      rows,
+    },
+  ]);
   return 0;
 }

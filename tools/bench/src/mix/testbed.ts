@@ -19,6 +19,8 @@ import { MIX_SHARDS } from './mix-rows.ts';
 /** A destination for load, and the processes whose CPU time is counted. */
 export interface Subject extends LoadDestination {
   readonly pids: readonly number[];
+  /** Servers whose CPU time is counted separately. Default: none. */
+  readonly serverPids?: readonly number[];
 }
 
 interface Cluster {
@@ -88,12 +90,12 @@ export class Testbed implements AsyncDisposable {
     return { clusterPort: seeds[0]?.port ?? 0, standalonePort, proxyPids, serverPids };
   }
 
-  /** Prints a table, followed by the commit, the machine and the versions, including `otherVersions`. */
-  print(section: Section, otherVersions: readonly string[] = []): void {
+  /** Prints tables, followed by the commit, the machine and the versions, including `otherVersions`. */
+  print(sections: readonly Section[], otherVersions: readonly string[] = []): void {
     const { undermoon, node, redis } = readVersions(null, this.#benchmark);
     const { cpu, cores, system, kernel } = this.#machine;
     const { rounds, scale } = this.#command;
-    process.stdout.write(`${renderMarkdown([section])}
+    process.stdout.write(`${renderMarkdown(sections)}
 Commit ${undermoon} on ${new Date().toISOString().slice(0, 10)}, with \`--rounds ${rounds} --scale ${scale}\`.
 ${cpu}, ${cores} cores, ${system}, Linux ${kernel}.
 ${[`Node.js ${node}`, `Valkey ${redis}`, ...otherVersions].join(', ')}.
