@@ -26,7 +26,8 @@ const PROXY_OPTIONS = {
 
 /** Starts a standalone Redis server. */
 export async function startPlainRedis(args: readonly string[] = []): Promise<Target> {
-  const redis = await startRedis({ args: [...DEBUG_ARGS, ...args] });
+  // The testkit's default has one more database, which a proxy keeps for itself.
+  const redis = await startRedis({ args: [...DEBUG_ARGS, '--databases', '16', ...args] });
   return { address: redis.address, redisAddresses: [redis.address], stop: () => redis.stop() };
 }
 

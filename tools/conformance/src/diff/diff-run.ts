@@ -46,9 +46,9 @@ export async function runDiff(options: DiffRunOptions): Promise<DiffResult> {
   const { database = 0, user = 'default' } = options;
   const servers = await startServers(options);
   const all = await addServerCommands(readCommandList(), servers.theirs.address, options.port);
-  // Two of these would leave the database. DBSIZE omits expired keys there, so it is only checked after a sweep.
   const excluded = [
-    ...(database === 0 ? [] : ['select', 'reset', 'dbsize']),
+    // These would leave the database.
+    ...(database === 0 ? [] : ['select', 'reset']),
     ...listExcludedCommands(user),
     // It succeeds with a broker, which stores the users. The reference has no ACL file.
     ...(options.shape === undefined ? [] : ['acl|save']),

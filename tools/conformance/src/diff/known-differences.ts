@@ -96,16 +96,6 @@ const COMMON_DIFFERENCES: readonly KnownDifference[] = [
   },
 ];
 
-const SCRIPT_NAME: KnownDifference = {
-  name: 'the name of a script in its errors',
-  reason: 'A script that may access undeclared keys is wrapped in a guard, which changes its SHA1.',
-  request: /eval/i,
-  servers: ['redis7', 'redis8'],
-  ours: /script: [0-9a-f]{40}, on @user_script/,
-  theirs: /script: [0-9a-f]{40}, on @user_script/,
-  example: [['EVAL', "return redis.call('GET')", '0']],
-};
-
 const CLUSTER_DIFFERENCES: readonly KnownDifference[] = [
   ...COMMON_DIFFERENCES,
   {
@@ -179,7 +169,6 @@ const STANDALONE_DIFFERENCES: readonly KnownDifference[] = [
     theirs: /^(?!-CROSSSLOT)/,
     example: [['EVAL', 'return 1', '2', 'a', 'b']],
   },
-  SCRIPT_NAME,
   {
     name: 'a script that uses keys of several servers',
     reason:
@@ -213,12 +202,7 @@ const NOSCRIPT_WORDING: KnownDifference = {
 
 const USER_DIFFERENCES: Readonly<Record<User, readonly KnownDifference[]>> = {
   default: [],
-  // The scripts of a restricted user are wrapped on the cluster port too.
-  acl: [
-    DENIAL_WORDING,
-    NOSCRIPT_WORDING,
-    { ...SCRIPT_NAME, example: [LOGIN, ...SCRIPT_NAME.example] },
-  ],
+  acl: [DENIAL_WORDING, NOSCRIPT_WORDING],
   tenant: [
     DENIAL_WORDING,
     NOSCRIPT_WORDING,

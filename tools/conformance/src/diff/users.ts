@@ -40,6 +40,6 @@ export function listExcludedCommands(user: User): readonly string[] {
   if (user === 'default') return [];
   // The first three can change the user. ACL LIST prints the rules in an order that depends on the server.
   const names = ['auth', 'hello', 'reset', 'acl|list'];
-  // As in a database other than 0, DBSIZE omits expired keys.
+  // A tenant's DBSIZE omits expired keys.
   return user === 'tenant' ? [...names, 'dbsize'] : names;
 }
