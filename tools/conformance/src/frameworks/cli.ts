@@ -1,5 +1,6 @@
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
+import { chmodSync, cpSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
@@ -11,6 +12,7 @@ const USAGE = `usage: pnpm conformance frameworks [NAME …] ${SHAPE_USAGE}`;
 const CHECKS = fileURLToPath(new URL('checks', import.meta.url));
 const CHECK_MS_MAX = 300_000;
 const NODE_PACKAGES = ['bullmq@6.7.0', 'ioredis@6.0.0', 'redlock@4.2.0'];
+const ASYNQ_MODULE = 'github.com/hibiken/asynq@v0.26.0';
 
 /** The check script and runtime of each framework. */
 const FRAMEWORKS = [
@@ -36,6 +38,7 @@ const FRAMEWORKS = [
   },
   { name: 'Spring Session', file: 'spring_session.java', findRuntime: findJava },
   { name: 'rueidis', file: 'rueidis_cache.go', findRuntime: findGo },
+  { name: 'asynq', file: 'asynq-suite.cjs', findRuntime: findAsynq, needsOneSlot: true },
 ] as const;
 
 /** The targets to check. Redis is the control: a check that fails there says nothing about the proxy. */
@@ -151,6 +154,37 @@ function findGo(): Runtime {
   return succeeds('go', ['version'])
     ? { command: 'go', args: ['run'] }
     : { missing: 'Go not found' };
+}
+
+/** Returns Node.js with the path of asynq's tests in ASYNQ_TESTS, compiling them into .tools on first use. */
+function findAsynq(): Runtime {
+  if (!succeeds('go', ['version'])) return { missing: 'Go not found' };
+  const node = findNode();
+  if ('missing' in node) return node;
+  try {
+    const tests = path.join(installOnce('frameworks-asynq', compileAsynqTests), 'rdb.test');
+    return { ...node, env: { ...node.env, ASYNQ_TESTS: tests } };
+  } catch (error) {
+    return { missing: `its tests could not be compiled: ${String(error)}` };
+  }
+}
+
+/** Compiles the tests of the package that has all of asynq's scripts, changed to take a user and a password as arguments. */
+function compileAsynqTests(directory: string, scratch: string): void {
+  const env = { ...process.env, GOMODCACHE: path.join(scratch, 'modules'), GOFLAGS: '-modcacherw' };
+  const go = (cwd: string, ...args: string[]): string =>
+    execFileSync('go', args, { cwd, env, encoding: 'utf8' });
+  const { Dir } = JSON.parse(go(scratch, 'mod', 'download', '-json', ASYNQ_MODULE)) as {
+    Dir: string;
+  };
+  const source = path.join(scratch, 'source');
+  cpSync(Dir, source, { recursive: true });
+  const file = path.join(source, 'internal', 'rdb', 'rdb_test.go');
+  const text = readFileSync(file, 'utf8');
+  chmodSync(file, 0o644);
+  const login = 'Username: flag.Arg(0), Password: flag.Arg(1),';
+  writeFileSync(file, text.replace(/DB: +redisDB,/, `$& ${login}`));
+  go(source, 'test', '-c', '-vet=off', '-o', directory, './internal/rdb');
 }
 
 function findPhp(): Runtime {
