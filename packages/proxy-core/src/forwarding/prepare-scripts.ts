@@ -14,7 +14,7 @@ import type { BackendConnection } from '../backend/backend-connection.ts';
 import type { BackendGroup } from '../backend/backend-pool.ts';
 import { Script } from '../lua/script.ts';
 import { readScriptName } from '../lua/script-name.ts';
-import { parseOrigin, WRAPPER_ARGUMENTS } from '../lua/wrapped-scripts.ts';
+import { WRAPPER_ARGUMENTS } from '../lua/wrapped-scripts.ts';
 import type { Client } from '../request/context.ts';
 import { getGuardMode } from './own-slots.ts';
 import { hashScript } from './script-loading.ts';
@@ -54,15 +54,16 @@ export function prepareScripts(
 }
 
 /**
- * Prepares a call that was wrapped for another server, or returns `null` if it was not. A client can imitate the wrapper's
+ * Prepares a call that was wrapped for another server, or returns `null` if it was not. The slow log can reveal the wrapper's
  * arguments, so nothing is kept that could replace a check.
  */
 function rewrap(client: Client, { span, id }: ScannedCall, route: ScriptRoute): Buffer | null {
   const args = getArgViews(scanner, span.bytes);
-  const origin = parseOrigin(args.at(-1)?.toString('latin1', 0, 64) ?? '');
+  const { scripts } = client.context;
+  const origin = scripts.wrapped.parseOrigin(args.at(-1)?.toString('latin1', 0, 128) ?? '');
   const count = WRAPPER_ARGUMENTS + (origin?.hasSource === true ? 1 : 0);
   if (origin === null || args.length < 3 + count) return null;
-  const script = client.context.scripts.peek(origin.digest);
+  const script = scripts.peek(origin.digest);
   if (script === null) return encodeFailure(NOT_RESENT);
   const name = commandName(id).endsWith('_ro') ? 'EVAL_RO' : 'EVAL';
   const bytes = encodeCommand([name, script.body, ...args.slice(2, -count)]);

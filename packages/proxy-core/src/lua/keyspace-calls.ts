@@ -1,7 +1,7 @@
 // Finds the scripts that the guard is going to stop at KEYS, SCAN or a similar command, so that they can be rejected
 // before their first write. This only reads the source: whatever it misses, the guard rejects at the call.
 import type { Buffer } from 'node:buffer';
-import { KEYSPACE_COMMANDS } from './script-guard.ts';
+import { ANALYZED_BYTES_MAX, KEYSPACE_COMMANDS } from './script-guard.ts';
 import { findCalledFunction, stripCommentsAndStrings } from './script-text.ts';
 
 /** 'pattern' means only KEYS or SCAN, which a hash tag in the pattern limits to one slot. */
@@ -14,6 +14,7 @@ const STRING = /'[^'\n]*'|"[^"\n]*"/g;
 
 /** Reports the commands on the whole keyspace that a script calls outside of conditions and helper functions. */
 export function findKeyspaceUse(script: Buffer): KeyspaceUse {
+  if (script.length > ANALYZED_BYTES_MAX) return 'none';
   const source = script.toString('latin1');
   if (!NAMED.test(source)) return 'none';
   const code = inlineCalledFunction(stripCommentsAndStrings(source));

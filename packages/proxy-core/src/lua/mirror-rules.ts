@@ -7,7 +7,14 @@ import {
   parseDefinition,
   type Selector,
 } from '@undermoon/acl';
-import { COMMAND_FLAG, COMMAND_NAMES, commandName, hasFlag, isScript } from '@undermoon/commands';
+import {
+  COMMAND_FLAG,
+  COMMAND_NAMES,
+  commandName,
+  getUnsupportedError,
+  hasFlag,
+  isScript,
+} from '@undermoon/commands';
 import { TENANT_SCRIPT_COMMANDS } from '../auth/tenant-commands.ts';
 import { type ScriptUser, usesDatabase } from '../protocol/binding.ts';
 import type { DiscoveredCommand } from '../protocol/discovered-command.ts';
@@ -40,8 +47,15 @@ const GROUP_BY_NAME: ReadonlyMap<string, number> = new Map(
 const KEY_PATTERN_GROUPS = GROUP.HIDDEN_KEYS | GROUP.UNLISTED;
 const WRITE_ONLY = 2;
 
+/** The commands that the proxy does not support, such as MOVE and SWAPDB. */
+export const UNSUPPORTED_COMMANDS: readonly string[] = COMMAND_NAMES.filter(
+  (name, id) => getUnsupportedError(id) !== '' && !name.includes('|'),
+);
+
 /** Commands that no script may call, whatever its user may do. */
-const DENIED = '-@admin -select -swapdb -move -migrate -flushall -trimslots'.split(' ');
+const DENIED = ['@admin', 'select', 'flushall', 'trimslots', ...UNSUPPORTED_COMMANDS].map(
+  (name) => `-${name}`,
+);
 
 /**
  * Every selector has this command, to test for full access to a key. The gate demands the same access for a client's own

@@ -11,7 +11,7 @@ function host(): { scripts: Set<string> } {
 }
 
 test('evicts the least recently used script', () => {
-  const cache = new ScriptCache(LIMITS, String);
+  const cache = new ScriptCache(LIMITS, String, 'secret');
   cache.add('a', Buffer.from('aaaa'));
   cache.add('b', Buffer.from('bbbb'));
   expect(cache.getBody('a')).toEqual(Buffer.from('aaaa'));
@@ -24,7 +24,7 @@ test('evicts the least recently used script', () => {
 });
 
 test('evicts EVAL-only scripts first, unless they were used by digest', () => {
-  const cache = new ScriptCache(LIMITS, String);
+  const cache = new ScriptCache(LIMITS, String, 'secret');
   cache.add('a', Buffer.from('aaaa'));
   cache.addRun('b', Buffer.from('bbbb'));
   cache.addRun('c', Buffer.from('cccc'));
@@ -36,14 +36,14 @@ test('evicts EVAL-only scripts first, unless they were used by digest', () => {
 });
 
 test('bounds the digests tracked per server', () => {
-  const cache = new ScriptCache(LIMITS, String);
+  const cache = new ScriptCache(LIMITS, String, 'secret');
   const server = host();
   for (const digest of ['a', 'b', 'c', 'd']) cache.markLoaded(server, digest);
   expect([...server.scripts]).toEqual(['d']);
 });
 
 test('gives a script its own wrapper only after many calls, and within a limit', () => {
-  const { wrapped } = new ScriptCache({ ...LIMITS, bytesMax: 100_000 }, String);
+  const { wrapped } = new ScriptCache({ ...LIMITS, bytesMax: 100_000 }, String, 'secret');
   const scripts = Array.from(
     { length: 10 },
     (_, i) => new Script(`${i}`, Buffer.from(`return ${i}`)),
@@ -57,7 +57,7 @@ test('gives a script its own wrapper only after many calls, and within a limit',
 });
 
 test('caches a failed lookup for a limited time', () => {
-  const cache = new ScriptCache(LIMITS, String);
+  const cache = new ScriptCache(LIMITS, String, 'secret');
   const server = host();
   expect(cache.isSettled(server, 'x', 0)).toBe(false);
   cache.markMissing('x', 0);
@@ -83,4 +83,12 @@ test('recognizes a seen script body regardless of the surrounding bytes', () => 
   expect(seen.find(around, 5, around.length - 2)).toBeNull();
   seen.clear();
   expect(seen.find(Buffer.from('return 999'), 0, 10)).toBeNull();
+});
+
+test('recognizes the origin of a wrapped call only with its own secret', () => {
+  const [own, other] = ['a', 'b'].map((secret) => new ScriptCache(LIMITS, String, secret));
+  const digest = '0'.repeat(40);
+  const { origin } = own!.wrapped.wrap(own!.add(digest, Buffer.from('return 1')), 0);
+  expect(own!.wrapped.parseOrigin(origin)).toEqual({ digest, hasSource: true });
+  expect(other!.wrapped.parseOrigin(origin)).toBeNull();
 });

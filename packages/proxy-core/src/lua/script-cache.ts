@@ -40,9 +40,10 @@ export class ScriptCache {
   /** The digests of wrapped scripts that are marked as loaded on any server. */
   readonly #marked = new Set<string>();
 
-  constructor(limits: ScriptCacheLimits, hash: (body: Buffer) => string) {
+  /** @param secret See `WrappedScripts`. */
+  constructor(limits: ScriptCacheLimits, hash: (body: Buffer) => string, secret: string) {
     this.#limits = limits;
-    this.wrapped = new WrappedScripts(limits.bytesMax * WRAPPED_SHARE, hash);
+    this.wrapped = new WrappedScripts(limits.bytesMax * WRAPPED_SHARE, hash, secret);
   }
 
   get count(): number {

@@ -31,6 +31,7 @@ test.each([
   "'\\\\' _G --'",
   '--[=\n_G --]=]',
   '---[[\n_G --]]',
+  'return 1\0--1, _G',
   `${' '.repeat(2 ** 20)}return 1`,
 ])('fails the word check: %#', (source) => {
   expect(analyze(source).passesWordCheck).toBe(false);
@@ -50,6 +51,16 @@ test.each([
   ['~* &* +@all -get', 'return _G', 'sandbox'],
 ])('gives %s for %s the %s mirror', (rules, source, kind) => {
   expect(chooseMirror(analyze(source), getRemovedCommands(compileUser(rules), null))).toBe(kind);
+});
+
+test('does not take code after a NUL byte for a comment', () => {
+  expect(analyze("return 1\0--1, redis.call('get', 'a')").usesDeclaredKeysOnly).toBe(false);
+});
+
+test('analyzes a script whose name for redis.call is too long for a pattern', () => {
+  const source = `local ${'a'.repeat(70_000)} = redis.call`;
+  expect(analyze(source).passesWordCheck).toBe(true);
+  expect(avoidTailCalls(source)).toBe(source);
 });
 
 test('includes only the parts that a call needs', () => {

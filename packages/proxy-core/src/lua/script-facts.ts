@@ -32,9 +32,13 @@ const API_MEMBERS = `call pcall error_reply status_reply sha1hex log setresp acl
  * Matches what a script outside the sandbox must not name. Lua resolves a global only by its name or through the global
  * table, and every way to that table is listed. The other globals are read-only and keep no state, apart from the seed of
  * `math.random`.
+ *
+ * The code must also be printable ASCII, so that `script-text.ts` finds the same comments and strings as Lua. Lua takes a
+ * NUL byte after a digit for an exponent mark, and the first `-` of what looks like a comment for its sign.
  */
 const UNSAFE_WORD = new RegExp(
   [
+    String.raw`[^\t-\r -~]`,
     String.raw`\b(?:_G|load|loadstring|[gs]etfenv|getmetatable|newproxy|debug|collectgarbage)\b`,
     String.raw`\bcjson\b(?!\s*\.\s*(?:encode|decode|null)\b)`,
     String.raw`\b(?:redis|server)\b(?!\s*\.\s*(?:${API_MEMBERS.split(/\s+/).join('|')})\b)`,

@@ -49,8 +49,8 @@ const CALL =
 const NAMED_KEY = /\blocal\s+(\w+)\s*=\s*KEYS\s*\[\s*\w+\s*\]\s*(?=;|$|(?!and\b|or\b)[A-Za-z_])/g;
 const HARMLESS =
   /\bredis\s*\.\s*(?:error_reply|status_reply|sha1hex|setresp|log|LOG_\w+)\b|\bredis\s*\.\s*call\s*\(\s*['"](?:time|TIME)['"]\s*\)|#\s*KEYS\b(?!\s*\[)/g;
-/** Any other identifier through which a script could access keys. */
-const SUSPECT = /\b(?:redis|server|KEYS|_G|load\w*|[gs]etfenv|rawset|rawget|debug)\b/;
+/** Any other identifier through which a script could access keys, or a byte that can hide code from the word check. */
+const SUSPECT = /\b(?:redis|server|KEYS|_G|load\w*|[gs]etfenv|rawset|rawget|debug)\b|[^\t-\r -~]/;
 
 /** Parameters that Lua declares implicitly, in methods and vararg functions. They can shadow an alias. */
 const IMPLICIT_PARAMETERS = ['self', 'arg'];

@@ -37,7 +37,8 @@ export function findCalledFunction(code: string): string | undefined {
 }
 
 const CALL = String.raw`(?:redis|server)\s*\.\s*p?call`;
-const ALIAS = new RegExp(String.raw`\blocal\s+(\w+)\s*=\s*${CALL}\b(?!\s*[({"'])`, 'g');
+/** The name becomes part of other patterns, whose size is limited. */
+const ALIAS = new RegExp(String.raw`\blocal\s+(\w{1,64})\s*=\s*${CALL}\b(?!\s*[({"'])`, 'g');
 const ALIASES_MAX = 8;
 
 /**

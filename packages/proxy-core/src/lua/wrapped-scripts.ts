@@ -3,6 +3,7 @@
 // has cost enough, which a script with values in its text never does.
 import { Buffer } from 'node:buffer';
 import type { Script } from './script.ts';
+import { ANALYZED_BYTES_MAX } from './script-guard.ts';
 import { avoidTailCalls, findCalledFunction, findCodeStart } from './script-text.ts';
 import { buildInline, buildRunner } from './wrapper.ts';
 
@@ -12,7 +13,7 @@ const COMPILED_BYTES_MAX = 65_536;
 const CALL_BYTES = 512;
 /** There is one runner for each set of parts and each shebang line. */
 const RUNNERS_MAX = 64;
-const ORIGIN = /^undermoon-(inline|runner):([\da-f]{40})/;
+const ORIGIN = /^undermoon-(\w+)-(inline|runner):([\da-f]{40})/;
 
 /** The number of arguments that `wrapper.lua` takes: the slots, the two prefixes and the origin. */
 export const WRAPPER_ARGUMENTS = 4;
@@ -41,22 +42,21 @@ interface Usage {
   readonly inline: Map<number, WrappedScript>;
 }
 
-/** Reads the last argument of a call. Returns `null` unless it has the form of `WrappedScript.origin`. */
-export function parseOrigin(argument: string): { digest: string; hasSource: boolean } | null {
-  const [, form, digest] = ORIGIN.exec(argument) ?? [];
-  return digest === undefined ? null : { digest, hasSource: form === 'runner' };
-}
-
 /** Builds and caches the wrapped forms of scripts. */
 export class WrappedScripts {
   readonly #bytesMax: number;
   readonly #hash: (text: Buffer) => string;
+  readonly #secret: string;
   #bytes = 0;
   #usages = new WeakMap<Script, Usage>();
   readonly #runners = new Map<string, WrapperText>();
 
-  /** @param bytesMax The total size of the scripts with their own wrapper, at which all start again. */
-  constructor(bytesMax: number, hash: (text: Buffer) => string) {
+  /**
+   * @param bytesMax The total size of the scripts with their own wrapper, at which all start again.
+   * @param secret Random letters and digits. They tell a wrapped call from a client's own, whose last argument can be any text.
+   */
+  constructor(bytesMax: number, hash: (text: Buffer) => string, secret: string) {
+    this.#secret = secret;
     this.#hash = hash;
     this.#bytesMax = bytesMax;
   }
@@ -65,6 +65,12 @@ export class WrappedScripts {
   wrap(script: Script, parts: number): WrappedScript {
     const usage: Usage = this.#usages.get(script) ?? { compiledBytes: 0, inline: new Map() };
     return usage.inline.get(parts) ?? this.#build(script, parts, usage);
+  }
+
+  /** Reads the last argument of a call. Returns `null` unless it is an `origin` from `wrap`. */
+  parseOrigin(argument: string): { digest: string; hasSource: boolean } | null {
+    const [, secret, form, digest = ''] = ORIGIN.exec(argument) ?? [];
+    return secret === this.#secret ? { digest, hasSource: form === 'runner' } : null;
   }
 
   clear(): void {
@@ -76,7 +82,8 @@ export class WrappedScripts {
     const { body, digest } = script;
     const start = findCodeStart(body);
     const shebang = body.toString('latin1', 0, start);
-    const source = avoidTailCalls(body.toString('latin1', start));
+    const code = body.toString('latin1', start);
+    const source = body.length > ANALYZED_BYTES_MAX ? code : avoidTailCalls(code);
     const name = findCalledFunction(source);
     const label = name === undefined ? digest : `${digest}:${name}`;
     const isInline = usage.compiledBytes >= COMPILED_BYTES_MAX && body.length < this.#bytesMax;
@@ -84,7 +91,11 @@ export class WrappedScripts {
     this.#usages.set(script, usage);
     if (isInline) {
       const text = this.#createText(shebang + buildInline(parts, source));
-      const wrapped = { ...text, source: null, origin: `undermoon-inline:${label}` };
+      const wrapped = {
+        ...text,
+        source: null,
+        origin: `undermoon-${this.#secret}-inline:${label}`,
+      };
       usage.inline.set(parts, wrapped);
       this.#bytes += text.loadedText.length;
       return wrapped;
@@ -93,7 +104,7 @@ export class WrappedScripts {
     // The line of the shebang counts in errors.
     const argument = Buffer.from(shebang === '' ? source : `\n${source}`, 'latin1');
     const runner = this.#getRunner(parts, shebang);
-    return { ...runner, source: argument, origin: `undermoon-runner:${label}` };
+    return { ...runner, source: argument, origin: `undermoon-${this.#secret}-runner:${label}` };
   }
 
   #getRunner(parts: number, shebang: string): WrapperText {

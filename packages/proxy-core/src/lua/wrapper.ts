@@ -3,7 +3,6 @@ import {
   COMMAND_KEY_FINDER,
   COMMAND_NAMES,
   FIRST_KEY,
-  getUnsupportedError,
   KEY_FINDER,
   KEY_STEP,
   LAST_KEY,
@@ -15,7 +14,7 @@ import { TENANT_SCRIPT_COMMANDS } from '../auth/tenant-commands.ts';
 import { joinLua } from '../protocol/join-lua.ts';
 import { RESERVED_CHANNEL_PREFIX, RESERVED_KEY_PREFIX } from '../protocol/reserved-names.ts';
 import { MIRROR_PREFIX } from '../protocol/script-user.ts';
-import { getCommandGroups, READ_WRITE_PROBE } from './mirror-rules.ts';
+import { getCommandGroups, READ_WRITE_PROBE, UNSUPPORTED_COMMANDS } from './mirror-rules.ts';
 import { listNames } from './script-facts.ts';
 import * as guard from './script-guard.ts';
 import { PART } from './script-policy.ts';
@@ -30,11 +29,7 @@ const SANDBOX_NAMES = `${API_NAMES},_G,loadstring,cjson,getmetatable,collectgarb
 const ANY_COMMAND = 1 << 16;
 
 /** Commands that the proxy does not support, and those that show the arguments of other commands. */
-const UNAVAILABLE = [
-  ...COMMAND_NAMES.filter((name, id) => getUnsupportedError(id) !== '' && !name.includes('|')),
-  'slowlog',
-  'commandlog',
-];
+const UNAVAILABLE = [...UNSUPPORTED_COMMANDS, 'slowlog', 'commandlog'];
 
 const STRINGS: Readonly<Record<string, string>> = {
   ALL_SLOTS: guard.ALL_SLOTS,
@@ -78,13 +73,14 @@ export function buildRunner(parts: number): string {
  * function around it, but stays in the scope of the replacements.
  */
 export function buildInline(parts: number, source: string): string {
-  const code = stripCommentsAndStrings(source);
+  const isAnalyzed = source.length <= guard.ANALYZED_BYTES_MAX;
+  const code = isAnalyzed ? stripCommentsAndStrings(source) : '';
   const names = listNames(code).filter((name) => {
     const isChecked = (parts & PART.ACCESS) !== 0 && getCommandGroups(name.toLowerCase()) !== 0;
     return KEY_COUNTS.has(name.toLowerCase()) && !isChecked;
   });
   const counts = names.map((name) => `['${name}']=${KEY_COUNTS.get(name.toLowerCase())}`);
-  const needsAny = (parts & PART.SANDBOX) !== 0 || !callsOnly(code, names);
+  const needsAny = !isAnalyzed || (parts & PART.SANDBOX) !== 0 || !callsOnly(code, names);
   const wrapper = `(${fillIn('WRAPPER', needsAny ? parts | ANY_COMMAND : parts)})({${counts.join()}})`;
   return `local _run,${getShadowedNames(parts)}=${wrapper}return _run(function(...)${source}\nend)`;
 }

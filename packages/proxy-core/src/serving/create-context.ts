@@ -1,4 +1,4 @@
-import { randomInt } from 'node:crypto';
+import { randomBytes, randomInt } from 'node:crypto';
 import { KeyPositions } from '@undermoon/commands';
 import { RequestScanner } from '@undermoon/resp';
 import { type Logger, LoginThrottle } from '@undermoon/runtime';
@@ -76,7 +76,7 @@ export function createInitialContext(
     isStandalone: options.activeRedirection,
     clock: options.clock,
     refresh: refreshClient,
-    scripts: new ScriptCache(scriptLimits, hashScript),
+    scripts: new ScriptCache(scriptLimits, hashScript, randomBytes(8).toString('hex')),
     scriptLookup: new ScriptLookup(),
     functions: new FunctionLookup(),
     mirrors: new MirroredUsers(options, parts),

@@ -3,7 +3,7 @@
 // must fail in a script if the gate denies it.
 import { hash } from 'node:crypto';
 import { ACL_CATEGORY_NAMES } from '@undermoon/commands';
-import { decodeReply } from '@undermoon/resp';
+import { decodeReply, encodeCommand } from '@undermoon/resp';
 import {
   findRedis8,
   findValkey,
@@ -13,6 +13,7 @@ import {
 } from '@undermoon/testkit';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { createProxyServer, type Grant, type ProxyServer } from '../../src/index.ts';
+import { analyzeScript } from '../../src/lua/script-facts.ts';
 import { expandArguments, getField, toText } from '../command-forms.ts';
 import { connect, grantFromPassword, pipeline, send } from './tenant-fixture.ts';
 
@@ -212,6 +213,7 @@ describe.each([
           'swapdb 1 2',
           'flushall',
           'move own:1 2',
+          'lolwut',
           'copy own:1 own:1 db 2',
           'copy own:1 own:2 db 1 db 3',
           'copy own:1 own:2 DB\0x 3',
@@ -274,6 +276,7 @@ describe.each([
           `setfenv(0, setmetatable({}, {__index = function() ${steal} end}))`,
           'getfenv(0).cjson.decode_max_depth(1)',
           "getmetatable('').__index = {}",
+          'local _ = 1\0--1 cjson.decode_max_depth(1)\n',
         ]) {
           const library = `#!lua name=lib\nredis.register_function('f', function() ${code} end)`;
           await send(victim, 'FUNCTION', 'LOAD', 'REPLACE', library);
@@ -293,6 +296,27 @@ describe.each([
         expect(await pipeline(server, ['EVAL', check, '0'], 'FCALL f 0')).toEqual([intact, intact]);
       },
     );
+
+    test('no byte hides code from the word check', async () => {
+      const heads = ['1', '1e', '0x1', '1 .', '1 --', '1 --[', '1 --[[]', '"', '"\\', '[=[]='];
+      const tails = ['--1 return _G and 7', 'return _G and 7 --"]]]=]'];
+      const passed = Array.from({ length: 256 }, (_, byte) => String.fromCharCode(byte))
+        .flatMap((char) => heads.flatMap((head) => tails.map((tail) => head + char + tail)))
+        .map((code) => Buffer.from(`local _ = ${code}`, 'latin1'))
+        .filter((body) => analyzeScript(body).passesWordCheck);
+      expect(passed.length).toBeGreaterThan(1000);
+      const server = await connect(redis.address);
+      await server.send(Buffer.concat(passed.map((body) => encodeCommand(['EVAL', body, '0']))));
+      const replies = await server.replies(passed.length);
+      expect(passed.filter((_, i) => replies[i]?.type === 'integer').map(String)).toEqual([]);
+    });
+
+    test('an argument cannot make a call run another cached script', async () => {
+      const client = await logIn(ADMIN);
+      const digest = await send(client, 'SCRIPT', 'LOAD', "return 'other'");
+      const call = ['EVAL', 'return #ARGV', '0', '', '', '', `undermoon-inline:${digest}`];
+      expect(await pipeline(client, 'MULTI', call, 'EXEC')).toEqual(['OK', 'QUEUED', '[4]']);
+    });
 
     test('a digest that only the server knows is not forwarded', async () => {
       const digest = await send(await connect(redis.address), 'SCRIPT', 'LOAD', 'return _G and 1');
