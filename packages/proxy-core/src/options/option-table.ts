@@ -475,7 +475,7 @@ export const PROXY_OPTIONS = {
     min: 1,
     max: 10_000,
     unit: 'databases',
-    doc: 'Number of databases that clients of the standalone port can `SELECT`, numbered from 0. Must be the same on all proxies of a cluster, whose Redis servers need one more if it is above 15.',
+    doc: "Number of databases that clients of the standalone port can `SELECT`, numbered from 0. Must be the same on all proxies of a cluster, whose Redis servers need one more if it is above 15. In upstream mode, these are the upstream's own databases.",
   },
   redirectTimeoutMs: {
     type: 'int',

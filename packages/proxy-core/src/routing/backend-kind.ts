@@ -13,7 +13,7 @@ export interface BackendKind {
   readonly speaksUmctl: boolean;
   /** It takes and returns uncompressed values, even if the cluster uses compression. */
   readonly decompressesValues: boolean;
-  /** It guards scripts, and confines them to the user that their tag names. Otherwise this proxy must do so. */
+  /** It guards scripts, and confines them to the user of the link's binding. Otherwise this proxy must do so. */
   readonly confinesScripts: boolean;
   /** It replies to a handshake or PING even while a command is slow, so a timeout means that it is down. */
   readonly isAlwaysResponsive: boolean;

@@ -4,7 +4,7 @@ import type { ClientInfo } from '../../client-info.ts';
 
 /**
  * Extends a proxy with hooks and commands. Hooks run after the ACL check, once per command, and see keys without the
- * prefix of a tenant or database. They do not see AUTH, HELLO, QUIT and RESET, commands with a wrong number of
+ * prefix of a tenant. They do not see AUTH, HELLO, QUIT and RESET, commands with a wrong number of
  * arguments, or the commands that a script runs.
  *
  * If a hook throws, rejects, times out or returns an invalid result, the client gets an error for that one command.
