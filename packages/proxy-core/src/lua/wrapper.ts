@@ -87,8 +87,12 @@ export function buildInline(parts: number, source: string): string {
 
 /** Checks whether a script uses `redis.call` and its relatives only to call these commands by name. */
 function callsOnly(code: string, names: readonly string[]): boolean {
-  const call = String.raw`\.\s*p?call\s*\(\s*(['"])\b(?:${names.join('|')})\1\s*[,)]`;
-  return !/\b(?:p?call|acl_check_cmd)\b/.test(code.replaceAll(new RegExp(call, 'g'), ''));
+  const known = new Set(names);
+  const others = code.replaceAll(
+    /\.\s*p?call\s*\(\s*(['"])(\w+)\1\s*[,)]/g,
+    (call, _, name: string) => (known.has(name) ? '' : call),
+  );
+  return !/\b(?:p?call|acl_check_cmd)\b/.test(others);
 }
 
 function getShadowedNames(parts: number): string {
