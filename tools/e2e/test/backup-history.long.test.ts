@@ -21,7 +21,9 @@ import {
 } from '../src/backup/faults.ts';
 import { MemoryArchive } from '../src/backup/memory-archive.ts';
 import { GROUPS, type Span, TTL_MS_MAX } from '../src/backup/recorded-writes.ts';
+import { clusterDocument } from '../src/broker-http.ts';
 import { withClient } from '../src/chaos/contents.ts';
+import { getKeySlot } from '../src/databases.ts';
 import { queryText } from '../src/query-node.ts';
 import { startIdleCluster } from '../src/test-cluster.ts';
 import { printedSeed } from './use-cluster.ts';
@@ -31,7 +33,11 @@ const SHAPES = [
   { shards: 3, replicas: 1 },
   { shards: 2, replicas: 2 },
 ] as const;
-const shape = random.fork('shape').pick(SHAPES);
+/** Database 1 moves in both migrations only if the cluster starts with three shards. */
+const VARIANTS = [
+  { name: 'database 0', database: 0, shape: random.fork('shape').pick(SHAPES) },
+  { name: 'database 1', database: 1, shape: SHAPES[0] },
+];
 const engine = findEngine().path;
 let testbed: BackupTestbed;
 const spans = new Map<string, Span & { readonly newSnapshots: number }>();
@@ -45,11 +51,13 @@ const PHASES = {
     await writes.waitForAllGroups();
     archivers.start();
   },
-  'new snapshots': async ({ archivers }) => {
+  'new snapshots': async ({ archivers, cluster }) => {
+    const { nodes } = await clusterDocument(cluster.brokerUrl, cluster.name);
+    const shards = nodes.filter(({ slots }) => slots.length > 0).length;
     const count = archivers.countSnapshots();
     archivers.crash();
     archivers.start({ snapshotIntervalMs: 2000 });
-    const hasTwoEach = (): boolean => archivers.countSnapshots() >= count + 2 * shape.shards;
+    const hasTwoEach = (): boolean => archivers.countSnapshots() >= count + 2 * shards;
     await until('each shard has two', hasTwoEach, WAIT);
   },
   'backlog overflow': async ({ archivers }) => {
@@ -97,9 +105,8 @@ const PHASES = {
 type Phase = keyof typeof PHASES;
 
 const cleanups: (() => Promise<void>)[] = [];
-afterAll(() => Promise.all(cleanups.map((cleanup) => cleanup())));
 
-beforeAll(async () => {
+async function recordHistory({ database, shape }: (typeof VARIANTS)[number]): Promise<void> {
   const settings = { redis: { 'repl-backlog-size': '1mb' } };
   const cluster = await startIdleCluster({
     ...shape,
@@ -109,7 +116,7 @@ beforeAll(async () => {
   });
   cleanups.push(() => cluster.stop());
   await cluster.brokerClient.changeClusterConfig(cluster.name, [['durability', 'async']]);
-  testbed = await startTestbed(cluster, random);
+  testbed = await startTestbed(cluster, database, random);
   const { archivers, writes } = testbed;
   cleanups.push(
     () => archivers.stop(),
@@ -132,7 +139,7 @@ beforeAll(async () => {
   await writes.waitForAllGroups();
   archivers.crash();
   await writes.stop();
-}, 900_000);
+}
 
 function getSpan(phase: Phase): Span & { readonly newSnapshots: number } {
   const span = spans.get(phase);
@@ -147,7 +154,9 @@ async function expectCorrect(
 ): Promise<readonly Mark[]> {
   const { marks, differences, exactGroups } = await compareExport(archive, testbed.writes, at);
   expect(differences, JSON.stringify({ at, marks })).toEqual([]);
-  expect(exactGroups).toBeGreaterThan(GROUPS.length / 3);
+  // A crash makes the states on its shard uncertain, and another database than 0 has no other shard.
+  if (testbed.database === 0 || !testbed.writes.isNearCrash(at))
+    expect(exactGroups).toBeGreaterThan(GROUPS.length / 3);
   const times = archive
     .listMarks()
     .map(({ time }) => time)
@@ -156,10 +165,35 @@ async function expectCorrect(
   return marks;
 }
 
-describe(
-  `a restore equals the clients' history, with ${JSON.stringify(shape)}`,
-  { timeout: 300_000 },
-  () => {
+/** Sends the log to a master as a client would, and returns the resulting RDB file. */
+async function replayOnMaster({ timeline, offset }: Mark): Promise<Buffer> {
+  const { snapshot, log } = testbed.archivers.archive.readHistory(timeline, offset);
+  await using server = await startRedis();
+  const file = path.join(server.dataDir, 'dump.rdb');
+  writeFileSync(file, snapshot);
+  await server.restart();
+  await using client = await RawClient.connect(server.address);
+  // A log starts in the database that the replication stream had selected.
+  await client.command('SELECT', `${testbed.database}`);
+  await client.send(Buffer.concat([log, Buffer.from('QUIT\r\n')]));
+  await client.closed;
+  await queryText(server.address, 'SAVE');
+  return readFileSync(file);
+}
+
+async function findWrongGroups(archive: MemoryArchive, at: number): Promise<string[]> {
+  const { differences } = await compareExport(archive, testbed.writes, at);
+  return differences.filter((text) => text.startsWith('group'));
+}
+
+describe.each(VARIANTS)('$name, $shape.shards shards', (variant) => {
+  const { database } = variant;
+  /** A slot of the shard that has the faults. */
+  const slot = getKeySlot(database, '');
+  beforeAll(() => recordHistory(variant), 900_000);
+  afterAll(() => Promise.all(cleanups.splice(0).map((cleanup) => cleanup())));
+
+  describe("a restore equals the clients' history", { timeout: 300_000 }, () => {
     it.for(Object.keys(PHASES) as Phase[])('at random instants: %s', async (phase) => {
       const { from, to } = getSpan(phase);
       const instants = random.fork(phase);
@@ -178,8 +212,8 @@ describe(
 
     it('with writes that a failover has lost', async () => {
       const { archive } = testbed.archivers;
-      const lost = findMark(await expectCorrect(points.withLostWrites), 0);
-      const later = findMark(await expectCorrect(getSpan('failover that loses writes').to), 0);
+      const lost = findMark(await expectCorrect(points.withLostWrites), slot);
+      const later = findMark(await expectCorrect(getSpan('failover that loses writes').to), slot);
       const branch = archive.listTimelines().find(({ name }) => name === later.timeline);
       expect(branch?.start).toBeLessThan(lost.offset);
     });
@@ -196,6 +230,7 @@ describe(
         engine,
       };
       await withClient(cluster.url, async (client) => {
+        await client.select(database);
         await client.flushall();
         await client.function('FLUSH');
         await restoreBackup({ ...options, match: 'static:1??' });
@@ -206,95 +241,78 @@ describe(
         expect((await compareData(client, writes, marks, Date.now())).differences).toEqual([]);
       });
     });
-  },
-);
-
-describe('the archive', { timeout: 300_000 }, () => {
-  it('has new snapshots only where the log could not be continued', () => {
-    for (const phase of ['archiver crash', 'store outage', 'two archivers'] as const)
-      expect(getSpan(phase).newSnapshots, phase).toBe(0);
-    expect(getSpan('backlog overflow').newSnapshots).toBeGreaterThanOrEqual(2);
   });
 
-  it('has logs that lead from each snapshot to the next', async () => {
-    const report = await verifyBackup({
-      ...testbed.archivers.archive.connect(),
-      replay: true,
-      engine,
+  describe('the archive', { timeout: 300_000 }, () => {
+    it('has new snapshots only where the log could not be continued', () => {
+      for (const phase of ['archiver crash', 'store outage', 'two archivers'] as const)
+        expect(getSpan(phase).newSnapshots, phase).toBe(0);
+      expect(getSpan('backlog overflow').newSnapshots).toBeGreaterThanOrEqual(
+        database === 0 ? 2 : 1,
+      );
     });
-    expect(report.problems).toEqual([]);
-    expect(report.comparisons).toBeGreaterThan(0);
-  });
-});
 
-/** Sends the log to a master as a client would, and returns the resulting RDB file. */
-async function replayOnMaster({ timeline, offset }: Mark): Promise<Buffer> {
-  const { snapshot, log } = testbed.archivers.archive.readHistory(timeline, offset);
-  await using server = await startRedis();
-  const file = path.join(server.dataDir, 'dump.rdb');
-  writeFileSync(file, snapshot);
-  await server.restart();
-  await using client = await RawClient.connect(server.address);
-  await client.send(Buffer.concat([log, Buffer.from('QUIT\r\n')]));
-  await client.closed;
-  await queryText(server.address, 'SAVE');
-  return readFileSync(file);
-}
-
-async function findWrongGroups(archive: MemoryArchive, at: number): Promise<string[]> {
-  const { differences } = await compareExport(archive, testbed.writes, at);
-  return differences.filter((text) => text.startsWith('group'));
-}
-
-describe('a broken backup is detected', { timeout: 300_000 }, () => {
-  it('if it takes the owners of migrating slots from the metadata', async () => {
-    const archive = new MemoryArchive(testbed.archivers.archive);
-    const sources = await expectCorrect(getSpan('scale-out').from);
-    const marks = await expectCorrect(points.beforeCommit);
-    // A source keeps the first of its slots.
-    archive.replaceMarks(
-      sources.map(({ slots }) => ({ ...findMark(marks, slots[0]?.[0] ?? -1), slots })),
-    );
-    expect(await findWrongGroups(archive, points.beforeCommit)).not.toEqual([]);
-  });
-
-  it('if its offsets lag behind its times', async () => {
-    const archive = new MemoryArchive(testbed.archivers.archive);
-    const { from, to } = getSpan('steady writes');
-    const marks = await expectCorrect(from);
-    archive.replaceMarks(marks);
-    // Forging an index does no harm by itself.
-    await expectCorrect(to, archive);
-    archive.replaceMarks(marks.map((mark) => ({ ...mark, startTime: to, time: to })));
-    expect(await findWrongGroups(archive, to)).not.toEqual([]);
-  });
-
-  it('if it replays the log on a master, which expires keys', async () => {
-    const archive = new MemoryArchive(testbed.archivers.archive);
-    const { to } = getSpan('archiver crash');
-    for (const mark of await expectCorrect(to))
-      archive.replaceHistory(mark, await replayOnMaster(mark));
-    const wrong = await findWrongGroups(archive, to);
-    expect(wrong).not.toEqual([]);
-    // Only a sixth of the groups use TTLs.
-    expect(wrong.length).toBeLessThanOrEqual(GROUPS.length / 6);
-  });
-
-  it.for(['altered', 'swapped', 'missing'])('if a part of its log is %s', async (damage) => {
-    const archive = new MemoryArchive(testbed.archivers.archive);
-    const { to } = getSpan('steady writes');
-    const { timeline, offset } = findMark(await expectCorrect(to), 0);
-    const [name = '', other = ''] = archive.list(`logs/${timeline}/`).filter((segment) => {
-      const [start = 0, end = 0] = path.basename(segment).split('-').map(Number);
-      return start < end && start < offset;
+    it('has logs that lead from each snapshot to the next', async () => {
+      const report = await verifyBackup({
+        ...testbed.archivers.archive.connect(),
+        replay: true,
+        engine,
+      });
+      expect(report.problems).toEqual([]);
+      expect(report.comparisons).toBeGreaterThan(0);
     });
-    const bytes = archive.get(name);
-    const altered = Buffer.from(bytes.with(bytes.length - 1, bytes.at(-1)! ^ 1));
-    if (damage === 'missing') archive.objects.delete(name);
-    else archive.objects.set(name, damage === 'altered' ? altered : archive.get(other));
-    await expect(findWrongGroups(archive, to)).rejects.toMatchObject({
-      code: 'DAMAGED',
-      message: expect.stringContaining(`logs/${timeline}/`) as unknown,
+  });
+
+  describe('a broken backup is detected', { timeout: 300_000 }, () => {
+    it('if it takes the owners of migrating slots from the metadata', async () => {
+      const archive = new MemoryArchive(testbed.archivers.archive);
+      const sources = await expectCorrect(getSpan('scale-out').from);
+      const marks = await expectCorrect(points.beforeCommit);
+      // A source keeps the first of its slots.
+      archive.replaceMarks(
+        sources.map(({ slots }) => ({ ...findMark(marks, slots[0]?.[0] ?? -1), slots })),
+      );
+      expect(await findWrongGroups(archive, points.beforeCommit)).not.toEqual([]);
+    });
+
+    it('if its offsets lag behind its times', async () => {
+      const archive = new MemoryArchive(testbed.archivers.archive);
+      const { from, to } = getSpan('steady writes');
+      const marks = await expectCorrect(from);
+      archive.replaceMarks(marks);
+      // Forging an index does no harm by itself.
+      await expectCorrect(to, archive);
+      archive.replaceMarks(marks.map((mark) => ({ ...mark, startTime: to, time: to })));
+      expect(await findWrongGroups(archive, to)).not.toEqual([]);
+    });
+
+    it('if it replays the log on a master, which expires keys', async () => {
+      const archive = new MemoryArchive(testbed.archivers.archive);
+      const { to } = getSpan('archiver crash');
+      for (const mark of await expectCorrect(to))
+        archive.replaceHistory(mark, await replayOnMaster(mark));
+      const wrong = await findWrongGroups(archive, to);
+      expect(wrong).not.toEqual([]);
+      // Only a sixth of the groups use TTLs.
+      expect(wrong.length).toBeLessThanOrEqual(GROUPS.length / 6);
+    });
+
+    it.for(['altered', 'swapped', 'missing'])('if a part of its log is %s', async (damage) => {
+      const archive = new MemoryArchive(testbed.archivers.archive);
+      const { to } = getSpan('steady writes');
+      const { timeline, offset } = findMark(await expectCorrect(to), slot);
+      const [name = '', other = ''] = archive.list(`logs/${timeline}/`).filter((segment) => {
+        const [start = 0, end = 0] = path.basename(segment).split('-').map(Number);
+        return start < end && start < offset;
+      });
+      const bytes = archive.get(name);
+      const altered = Buffer.from(bytes.with(bytes.length - 1, bytes.at(-1)! ^ 1));
+      if (damage === 'missing') archive.objects.delete(name);
+      else archive.objects.set(name, damage === 'altered' ? altered : archive.get(other));
+      await expect(findWrongGroups(archive, to)).rejects.toMatchObject({
+        code: 'DAMAGED',
+        message: expect.stringContaining(`logs/${timeline}/`) as unknown,
+      });
     });
   });
 });

@@ -1,7 +1,8 @@
-import { RawClient, slotTags, within } from '@undermoon/testkit';
+import { within } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
-import { clusterDocument } from '../src/broker-http.ts';
+import { clusterDocument, findMaster } from '../src/broker-http.ts';
 import { servingAddresses } from '../src/cluster-state.ts';
+import { connectToDatabase, getKeySlot } from '../src/databases.ts';
 import { getProxy, startTestCluster } from '../src/test-cluster.ts';
 import { useCluster } from './use-cluster.ts';
 
@@ -16,19 +17,19 @@ const running = useCluster(() =>
   startTestCluster({ spareProxies: 0, standalonePorts: true, settings }),
 );
 
-it(
-  'a proxy restart is invisible to standalone-port clients of another proxy, even before it has metadata',
+// Database 1 is first, so that no other has data.
+it.for([1, 0])(
+  'a proxy restart is invisible to standalone-port clients of another proxy, even before it has metadata (database %i)',
   { timeout: 120_000 },
-  async () => {
+  async (database) => {
     const cluster = running();
     const document = await clusterDocument(cluster.brokerUrl, 'demo');
-    const [victim = '', other = ''] = servingAddresses(document);
-    const slot = document.nodes.find(
-      ({ proxy_address: at, slots }) => at === victim && slots.length > 0,
-    )?.slots[0]?.range_list[0]?.[0];
-    const key = `{${slotTags()[slot ?? 0]}}count`;
+    const key = 'count';
+    const victim = findMaster(document, getKeySlot(database, key))?.proxy_address;
+    const other = servingAddresses(document).find((address) => address !== victim);
     const proxy = getProxy(cluster, victim);
-    await using client = await RawClient.connect(getProxy(cluster, other).standaloneAddress!);
+    const connect = connectToDatabase(database, REPLY_MS);
+    await using client = await connect(getProxy(cluster, other).standaloneAddress!);
     const ask = async (name: string): Promise<string> => {
       const reply = await within('a reply', client.command(name, key), REPLY_MS);
       return 'value' in reply ? String(reply.value) : reply.type;

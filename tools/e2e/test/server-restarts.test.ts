@@ -1,8 +1,10 @@
 // Restarts of Redis servers without persistence, including the lossless procedure in docs/operations/upgrades.md.
 import { slotTags, until } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
-import { requestBroker, clusterDocument } from '../src/broker-http.ts';
+import { requestBroker, clusterDocument, findMaster } from '../src/broker-http.ts';
+import { withClient } from '../src/chaos/contents.ts';
 import { servingAddresses, untilHealthy } from '../src/cluster-state.ts';
+import { getKeySlot } from '../src/databases.ts';
 import { queryText } from '../src/query-node.ts';
 import { getProxy, registerAgain, restartServers, startTestCluster } from '../src/test-cluster.ts';
 import { useCluster } from './use-cluster.ts';
@@ -47,6 +49,37 @@ async function restartDrained(address: string): Promise<void> {
   await until('the roles are balanced', balance, { timeoutMs: HEALTHY_MS });
   expect(servingAddresses(await untilHealthy(cluster, HEALTHY_MS))).toHaveLength(2);
 }
+
+// This test is first, so that no other database has data.
+it(
+  'a master that restarts empty does not wipe a replica whose only keys are in database 1',
+  { timeout: 120_000 },
+  async () => {
+    const cluster = running();
+    const master = findMaster(await untilHealthy(cluster, HEALTHY_MS), getKeySlot(1, 'job'));
+    const [replica] = master?.repl.peers ?? [];
+    const url = `redis://${getProxy(cluster, replica?.proxy_address).standaloneAddress}/1`;
+    const read = (from = url): Promise<string | null> =>
+      withClient(from, (client) => client.get('job'));
+    await withClient(url, (client) => client.set('job', 'only'));
+    await until('the replica has the key', () => read(`redis://${replica?.node_address}/1`), {
+      timeoutMs: HEALTHY_MS,
+    });
+    await cluster.processes.find(({ address }) => address === master?.address)?.restart();
+    const balance = async (): Promise<boolean> => {
+      const current = findMaster(await untilHealthy(cluster, HEALTHY_MS), getKeySlot(1, 'job'));
+      return (
+        current?.address !== master?.address &&
+        (await post('/clusters/balance/demo', 'PUT')) === '200'
+      );
+    };
+    await until('the replica is promoted, and hands the slots back', balance, {
+      timeoutMs: HEALTHY_MS,
+    });
+    await untilHealthy(cluster, HEALTHY_MS);
+    expect(await read()).toBe('only');
+  },
+);
 
 it(
   'restarting the servers of a drained proxy empty loses no key',

@@ -74,6 +74,8 @@ export class Archivers {
 /** A cluster that is archived while clients write. */
 export interface BackupTestbed {
   readonly cluster: LocalCluster;
+  /** The database that clients write to. Unless it is 0, no other has data. */
+  readonly database: number;
   readonly archivers: Archivers;
   readonly writes: RecordedWrites;
 }
@@ -81,6 +83,7 @@ export interface BackupTestbed {
 /** Fills an empty cluster, and starts an archiver and the writers. */
 export async function startTestbed(
   cluster: LocalCluster,
+  database: number,
   random: SeededRandom,
 ): Promise<BackupTestbed> {
   const archivers = new Archivers(cluster);
@@ -94,13 +97,15 @@ export async function startTestbed(
     return archivers.waitForNewPoint();
   };
   try {
-    await withClient(cluster.url, (client) => writeFixedData(client, takeSnapshots));
+    await withClient(cluster.url, (client) => writeFixedData(client, database, takeSnapshots));
   } catch (error) {
     await archivers.stop();
     throw error;
   }
-  const seeds = cluster.proxies.map(({ address }) => address);
-  return { cluster, archivers, writes: new RecordedWrites(seeds, random) };
+  const seeds = cluster.proxies.flatMap(({ address, standaloneAddress }) =>
+    database === 0 ? address : (standaloneAddress ?? []),
+  );
+  return { cluster, database, archivers, writes: new RecordedWrites(seeds, database, random) };
 }
 
 /** Waits until every group has a new write and that is archived. Returns the time of the point. */

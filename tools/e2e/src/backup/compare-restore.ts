@@ -2,10 +2,11 @@ import { createReadStream } from 'node:fs';
 import path from 'node:path';
 import { exportBackup, type Mark } from '@undermoon/backup';
 import { readRdb } from '@undermoon/replication-stream';
-import { findEngine, keySlot, startRedis } from '@undermoon/testkit';
+import { findEngine, startRedis } from '@undermoon/testkit';
 import type { Redis } from 'ioredis';
 import { withClient } from '../chaos/contents.ts';
-import { checkFixedData, FIXED_KEY_COUNT } from './fixed-data.ts';
+import { getKeySlot } from '../databases.ts';
+import { checkFixedData, countFixedKeys } from './fixed-data.ts';
 import type { MemoryArchive } from './memory-archive.ts';
 import {
   expireKeys,
@@ -52,7 +53,7 @@ async function loadFile(client: Redis, file: string): Promise<void> {
     const expiry = entry.expiresAt === -1 ? 0 : entry.expiresAt + DAY_MS;
     pipeline.select(entry.database).restore(entry.key(), expiry, entry.dump(), 'ABSTTL');
   }
-  for (const [error] of (await pipeline.select(0).exec()) ?? []) if (error) throw error;
+  for (const [error] of (await pipeline.exec()) ?? []) if (error) throw error;
 }
 
 /**
@@ -65,15 +66,16 @@ export async function compareData(
   marks: readonly Mark[],
   now?: number,
 ): Promise<Comparison> {
-  const differences = await checkFixedData(client);
+  const { database } = writes;
+  const differences = await checkFixedData(client, database);
   const replies = await Promise.all(
     GROUPS.map((group) => client.eval(READ_SCRIPT, 3, ...getGroupKeys(group))),
   );
-  let [exactGroups, keyCount] = [0, FIXED_KEY_COUNT];
+  let [exactGroups, keyCount] = [0, countFixedKeys(database)];
   for (const group of GROUPS) {
     const actual = JSON.parse(String(replies[group])) as GroupState;
     keyCount += actual.filter(([digest]) => digest !== '').length;
-    const { startTime, time } = findMark(marks, keySlot(getGroupKeys(group)[0]));
+    const { startTime, time } = findMark(marks, getKeySlot(database, getGroupKeys(group)[0]));
     const states = writes.listStates(group, { from: startTime, to: time });
     if (states === null) continue;
     const allowed = new Set(states.map((state) => expireKeys(state, now ?? time).join()));
@@ -85,6 +87,8 @@ export async function compareData(
   }
   const size = await client.dbsize();
   if (size !== keyCount) differences.push(`${size} keys instead of ${keyCount}`);
+  const used = (await client.info('keyspace')).match(/^db\d+/gm)?.join();
+  if (database !== 0 && used !== `db${database}`) differences.push(`there are keys in ${used}`);
   return { marks, differences, exactGroups };
 }
 

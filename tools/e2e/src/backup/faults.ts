@@ -1,17 +1,27 @@
 import { until } from '@undermoon/testkit';
 import { clusterDocument, type NodeDocument } from '../broker-http.ts';
 import { withClient } from '../chaos/contents.ts';
+import { getKeySlot } from '../databases.ts';
 import { queryFields, queryText } from '../query-node.ts';
 import { crashHost, getProxy } from '../test-cluster.ts';
 import { archiveNewWrites, type BackupTestbed, WAIT } from './backup-testbed.ts';
 import { writeStaticKeys } from './fixed-data.ts';
 
-/** Fetches the masters that have slots. */
-export async function fetchMasters({
-  cluster,
-}: BackupTestbed): Promise<[NodeDocument, ...NodeDocument[]]> {
+/** Checks whether clients write to any of the slots from `from` to `to`. */
+function hasData({ database }: BackupTestbed, [from, to]: readonly number[]): boolean {
+  const slot = getKeySlot(database, '');
+  return database === 0 || (Number(from) <= slot && slot <= Number(to));
+}
+
+/** Fetches the masters whose slots have data. */
+export async function fetchMasters(
+  testbed: BackupTestbed,
+): Promise<[NodeDocument, ...NodeDocument[]]> {
+  const { cluster } = testbed;
   const { nodes } = await clusterDocument(cluster.brokerUrl, cluster.name);
-  const [first, ...rest] = nodes.filter(({ slots }) => slots.length > 0);
+  const [first, ...rest] = nodes.filter(({ slots }) =>
+    slots.some(({ range_list: ranges }) => ranges.some((range) => hasData(testbed, range))),
+  );
   if (first === undefined) throw new Error('no master has slots');
   return [first, ...rest];
 }
@@ -26,7 +36,8 @@ export async function overflowBacklogs(testbed: BackupTestbed): Promise<void> {
     const replicas = master.repl.peers.map((peer) => peer.node_address);
     servers.push(...[master.address, ...replicas].map((address) => ({ address, offset })));
   }
-  for (let pass = 0; pass < 2; pass++) await withClient(testbed.cluster.url, writeStaticKeys);
+  for (let pass = 0; pass < 2; pass++)
+    await withClient(testbed.cluster.url, (client) => writeStaticKeys(client, testbed.database));
   // A replica may not have the writes yet, and a backlog keeps what a connected reader has not received.
   for (const { address, offset } of servers) {
     const isTrimmed = async (): Promise<boolean> =>
@@ -75,7 +86,7 @@ export async function scale<T>(
   ]);
   const findDestination = async (): Promise<string | null> => {
     for (const { address } of await fetchMasters(testbed))
-      if (await hasRecord(address, 'staged')) return address;
+      if (await hasRecord(testbed, address, 'staged')) return address;
     return null;
   };
   const started = until('a migration starts', findDestination, WAIT);
@@ -87,16 +98,24 @@ export async function delayCommit(testbed: BackupTestbed, destination: string): 
   const { coordinators } = testbed.cluster;
   for (const coordinator of coordinators) coordinator.pause();
   try {
-    await until('the slots are handed over', () => hasRecord(destination, 'taken'), WAIT);
+    await until('the slots are handed over', () => hasRecord(testbed, destination, 'taken'), WAIT);
     return await archiveNewWrites(testbed);
   } finally {
     for (const coordinator of coordinators) coordinator.resume();
   }
 }
 
-function hasRecord(address: string, state: 'staged' | 'taken'): Promise<boolean> {
+/** Checks whether a server's migration record has slots with data in this state. */
+function hasRecord(
+  testbed: BackupTestbed,
+  address: string,
+  state: 'staged' | 'taken',
+): Promise<boolean> {
   return withClient(`redis://${address}/15`, async (client) => {
     const record = await client.get('undermoon:migrations');
-    return record?.includes(state) === true;
+    return (record ?? '')
+      .split('\n')
+      .flatMap((line) => (line.startsWith(state) ? (line.split(' ')[3]?.split(',') ?? []) : []))
+      .some((range) => hasData(testbed, range.split('-').map(Number)));
   });
 }

@@ -3,7 +3,6 @@ import type { Redis } from 'ioredis';
 import { getGroupKeys, GROUPS, REFERENCE_EXPIRY } from './recorded-writes.ts';
 
 const FIELD_TTL_MS = 30_000;
-const OTHER_DATABASE = 3;
 const LIBRARY = "#!lua name=shop\nredis.register_function('answer', function() return 42 end)";
 
 /** 2 MB of incompressible values. */
@@ -11,11 +10,19 @@ const STATIC_VALUES = Array.from({ length: 500 }, (_, index) =>
   createHash('shake128', { outputLength: 3000 }).update(`${index}`).digest('base64'),
 );
 
-/** The number of keys that `writeFixedData` creates in database 0. */
-export const FIXED_KEY_COUNT: number = STATIC_VALUES.length + GROUPS.length;
+/** Returns the database of the key `fields`. Only a cluster with data in database 0 has a second one. */
+function getFieldsDatabase(database: number): number {
+  return database === 0 ? 3 : database;
+}
+
+/** Returns the number of keys that `writeFixedData` creates in its database. */
+export function countFixedKeys(database: number): number {
+  return STATIC_VALUES.length + GROUPS.length + Number(getFieldsDatabase(database) === database);
+}
 
 /** Writes the keys `static:0` to `static:499`, always with the same values. */
-export async function writeStaticKeys(client: Redis): Promise<void> {
+export async function writeStaticKeys(client: Redis, database: number): Promise<void> {
+  await client.select(database);
   await Promise.all(STATIC_VALUES.map((value, index) => client.set(`static:${index}`, value)));
 }
 
@@ -25,6 +32,7 @@ export async function writeStaticKeys(client: Redis): Promise<void> {
  */
 export async function writeFixedData(
   client: Redis,
+  database: number,
   takeSnapshots: () => Promise<unknown>,
 ): Promise<void> {
   // Redis 7.0 has no TTLs on fields.
@@ -32,12 +40,12 @@ export async function writeFixedData(
     client.call(name, 'fields', ...args).catch((error: unknown) => {
       if (!/unknown command/i.test(String(error))) throw error;
     });
-  await writeStaticKeys(client);
+  await writeStaticKeys(client, database);
   await Promise.all(
     GROUPS.map((group) => client.set(getGroupKeys(group)[2], '', 'PXAT', REFERENCE_EXPIRY)),
   );
   await client.function('LOAD', LIBRARY);
-  await client.select(OTHER_DATABASE);
+  await client.select(getFieldsDatabase(database));
   await client.hset('fields', 'a', 1, 'b', 1);
   await callIfKnown('HPEXPIRE', FIELD_TTL_MS, 'FIELDS', 1, 'a');
   await takeSnapshots();
@@ -46,14 +54,15 @@ export async function writeFixedData(
   await callIfKnown('HPERSIST', 'FIELDS', 2, 'a', 'b');
 }
 
-/** Returns the differences from what `writeFixedData` wrote. */
-export async function checkFixedData(client: Redis): Promise<string[]> {
+/** Returns the differences from what `writeFixedData` wrote, and leaves the client in `database`. */
+export async function checkFixedData(client: Redis, database: number): Promise<string[]> {
+  await client.select(database);
   const values = await client.mget(STATIC_VALUES.map((_, index) => `static:${index}`));
   const wrong = values.filter((value, index) => value !== STATIC_VALUES[index]).length;
   const answer = await client.fcall('answer', 0).catch(String);
-  await client.select(OTHER_DATABASE);
+  await client.select(getFieldsDatabase(database));
   const fields = (await client.hmget('fields', 'a', 'b')).join();
-  await client.select(0);
+  await client.select(database);
   return [
     ...(wrong === 0 ? [] : [`${wrong} static keys are wrong`]),
     ...(answer === 42 ? [] : [`the function returns ${String(answer)}`]),

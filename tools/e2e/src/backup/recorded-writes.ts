@@ -1,5 +1,6 @@
 import { setTimeout as wait } from 'node:timers/promises';
 import { ClusterClient, CommandError, type SeededRandom, until } from '@undermoon/testkit';
+import { connectToDatabase } from '../databases.ts';
 
 /** Each group is two keys in one slot, with a single writer. */
 export const GROUPS: readonly number[] = Array.from({ length: 240 }, (_, group) => group);
@@ -9,6 +10,7 @@ export const REFERENCE_EXPIRY: number = Date.UTC(2100, 0);
 export const TTL_MS_MAX = 6000;
 const WRITERS = 4;
 const PAUSE_MS = 8;
+const CONNECT_MS = 20_000;
 
 /** The digest and the expiry time of both keys of a group. */
 export type GroupState = readonly (readonly [digest: string, expiresAt: number])[];
@@ -71,16 +73,23 @@ export function expireKeys(state: GroupState, time: number): GroupState {
 
 /** Random writes whose replies contain the state before and after them, so no model of Redis is needed. */
 export class RecordedWrites {
+  readonly database: number;
   readonly #histories: Write[][] = GROUPS.map(() => []);
   readonly #crashes: Span[] = [];
   readonly #writers: Promise<void>[];
   readonly #stopping = new AbortController();
 
   /** Starts the writers. The reference keys must exist. */
-  constructor(seeds: readonly string[], random: SeededRandom) {
+  constructor(seeds: readonly string[], database: number, random: SeededRandom) {
+    this.database = database;
+    const connect = connectToDatabase(database, CONNECT_MS);
     this.#writers = Array.from({ length: WRITERS }, (_, writer) => {
       const groups = GROUPS.filter((group) => group % WRITERS === writer);
-      return this.#run(new ClusterClient({ seeds }), groups, random.fork(`writer ${writer}`));
+      return this.#run(
+        new ClusterClient({ seeds, connect }),
+        groups,
+        random.fork(`writer ${writer}`),
+      );
     });
   }
 
@@ -96,6 +105,15 @@ export class RecordedWrites {
     const from = Date.now();
     await crash();
     this.#crashes.push({ from, to: Date.now() });
+  }
+
+  /** Checks whether a crash lies between the acknowledged writes that any group has before and after a time. */
+  isNearCrash(time: number): boolean {
+    return this.#histories.some((writes) => {
+      const from = writes.findLast((write) => write.to < time)?.from ?? 0;
+      const to = writes.find((write) => write.from > time)?.to ?? Infinity;
+      return this.#crashes.some((crash) => crash.from <= to && crash.to >= from);
+    });
   }
 
   async stop(): Promise<void> {
