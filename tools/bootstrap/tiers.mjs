@@ -155,17 +155,17 @@ export const LONG_STEPS = {
     })),
   ),
   database1: [
-    {
-      title: 'differential test in database 1',
-      args: ['run', 'conformance', 'diff', '--database', '1'],
+    ...['default', 'acl', 'tenant'].map((user) => ({
+      title: `differential test in database 1 --user ${user}`,
+      args: ['run', 'conformance', 'diff', '--database', '1', '--user', user],
       ...limitMinutes(0.25, 5),
-    },
+    })),
     {
       title: "Redis' test suite in database 1",
       args: ['run', 'conformance', 'redis-suite', '--port', 'database1', '--jobs', '4'],
       // The limits are the known differences, which docs/reference/compatibility.md lists.
-      size: [...DATABASE_UNITS.flatMap((unit) => ['--unit', unit]), '--failures-max', '39'],
-      campaign: ['--failures-max', '60'],
+      size: [...DATABASE_UNITS.flatMap((unit) => ['--unit', unit]), '--failures-max', '29'],
+      campaign: ['--failures-max', '48'],
     },
   ],
   redis8: listServerSteps('redis8'),
