@@ -182,6 +182,15 @@ describe.each([1, 2])('%i event loops', (threads) => {
     expect(await client.query(`EXISTS ${a} ${b} ${c} ${d}`)).toEqual(['0']);
   });
 
+  test('WATCH guards a transaction on another server of the same peer', async () => {
+    const other = await shards.connect();
+    const transaction = ['MULTI', `INCR ${d}`, 'EXEC'];
+    expect((await client.query(`WATCH ${c}`, ...transaction)).at(-1)).toBe('[1]');
+    await client.query(`WATCH ${c}`);
+    await other.query(`SET ${c} changed`);
+    expect((await client.query(...transaction, `GET ${d}`)).slice(-2)).toEqual(['(nil)', '1']);
+  });
+
   test('rejects WATCH and single commands whose keys span several servers', async () => {
     expect((await client.query(`WATCH ${a} ${c}`))[0]).toMatch(/^CROSSSLOT .* same \{tag\}/);
     expect((await client.query(`WATCH ${a}`, `WATCH ${c}`))[1]).toMatch(

@@ -69,6 +69,8 @@ export class Transaction {
   /** Set if the keys may span several servers, each of which executes its part. */
   canBeSplit = false;
   isForAll = false;
+  /** Set if the client watches keys in another slot, which a peer may have on another of its servers. */
+  watchesOtherSlot = false;
   isWriting = false;
   /** Set if at least one command must run on a master. */
   needsMaster = false;

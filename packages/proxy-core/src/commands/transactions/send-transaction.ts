@@ -65,7 +65,7 @@ interface Route {
  * single slot only.
  */
 export function isPacked(transaction: Transaction, { options }: BackendConnection): boolean {
-  return options.kind.speaksUmctl && transaction.hasSeveralSlots;
+  return options.kind.speaksUmctl && (transaction.hasSeveralSlots || transaction.watchesOtherSlot);
 }
 
 function send(

@@ -244,6 +244,10 @@ function execWatched(client: Client, transaction: Transaction, watching: Watchin
     client.afterReplies(() => endWatch(client, false));
     return;
   }
+  transaction.watchesOtherSlot =
+    transaction.canBeSplit &&
+    transaction.slot !== SLOT_NONE &&
+    [...watching.slots].some((slot) => slot !== transaction.slot);
   const { connection } = watching;
   if (sendOrReject(client, transaction, connection)) {
     // An older proxy that does not support UMCTL TRANSACTION keeps watching, so it needs an UNWATCH.
