@@ -1,6 +1,6 @@
 // Plans the due work of each state slice, and provides helpers to compose their steps.
 
-import type { NodeAddress } from '@undermoon/cluster-meta';
+import { EPOCH_ZERO, type NodeAddress } from '@undermoon/cluster-meta';
 import type { Step } from '@undermoon/runtime';
 import * as view from './broker-view.ts';
 import * as watching from './broker-watch.ts';
@@ -75,9 +75,14 @@ export function planProbes(state: CoordinatorState, event: CoordinatorEvent): Co
 /** Returns where a spare should redirect clients. With several clusters, it cannot know which one they want. */
 function findSeedTarget(state: CoordinatorState, address: NodeAddress): SeedTarget | null {
   const { members, clusterByProxy } = state.broker;
-  if (members.size !== 1 || clusterByProxy.has(address)) return null;
+  const heartbeat = state.detector.targets.get(address)?.heartbeat;
+  // A spare that has been added would disconnect its clients if the suggestion ended before its metadata arrives.
+  const isJoining = heartbeat?.usersEpoch === EPOCH_ZERO && heartbeat.leaseEpoch > EPOCH_ZERO;
+  if (members.size !== 1 || (clusterByProxy.has(address) && !isJoining)) return null;
   for (const [clusterName, proxies] of members) {
-    const member = proxies.find((proxy) => detector.isResponding(state.detector, proxy));
+    const member = proxies.find(
+      (proxy) => proxy !== address && detector.isResponding(state.detector, proxy),
+    );
     if (member !== undefined) return { clusterName, member };
   }
   return null;
