@@ -295,10 +295,13 @@ describe.for([
     for await (const items of readRdbFile(options.file)) {
       for (const item of items) {
         if (item.type !== 'key') continue;
-        const { key, entry } = item;
+        const { database, key, entry } = item;
+        // MOVE and COPY also write to other databases.
+        restores.push(['SELECT', `${database}`]);
         restores.push(['RESTORE', key, `${Math.max(0, entry.expiresAt)}`, entry.dump(), 'ABSTTL']);
       }
     }
+    restores.push(['SELECT', '0']);
     const restored = await runAll(target, restores);
     expect(restores.filter((_, i) => toPlain(restored[i]) !== 'OK').map(([, key]) => key)).toEqual(
       [],

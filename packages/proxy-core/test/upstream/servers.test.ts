@@ -174,7 +174,8 @@ test("kills a restricted user's function through another proxy", async () => {
   const direct = await useClient(redis);
   for (const admin of [send, other])
     await admin('ACL', 'SETUSER', 'app', 'on', 'nopass', '~app:*', '+@all');
-  const library = "#!lua name=lib\nredis.register_function('f', function() while true do end end)";
+  // It names `_G`, so it runs as a sandboxed script.
+  const library = "#!lua name=lib\nredis.register_function('f', function() while _G do end end)";
   await send('FUNCTION', 'LOAD', library);
   expect(await send('AUTH', 'app', 'any')).toBe('OK');
   for (const container of ['FUNCTION', 'SCRIPT']) {
