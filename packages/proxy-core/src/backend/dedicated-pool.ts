@@ -72,7 +72,7 @@ export class DedicatedConnection {
   idleSinceMs = 0;
   /** The result of CLIENT ID, or `null` until it arrives. */
   #serverId: number | null = null;
-  #waiter: ((serverId: number) => void) | null = null;
+  readonly #waiters: ((serverId: number) => void)[] = [];
 
   constructor(connection: BackendConnection, holder: DedicatedConnectionHolder) {
     this.connection = connection;
@@ -81,19 +81,15 @@ export class DedicatedConnection {
     this.holder = holder;
   }
 
-  /**
-   * Calls `callback` with the connection's CLIENT ID as soon as it is known. Passes 0 if the ID could not be
-   * fetched or another callback is already waiting.
-   */
+  /** Calls `callback` with the connection's CLIENT ID as soon as it is known. Passes 0 if it could not be fetched. */
   onceClientId(callback: (serverId: number) => void): void {
-    if (this.#serverId === null && this.#waiter === null) this.#waiter = callback;
-    else callback(this.#serverId ?? 0);
+    if (this.#serverId === null) this.#waiters.push(callback);
+    else callback(this.#serverId);
   }
 
   setClientId(serverId: number): void {
     this.#serverId = serverId;
-    this.#waiter?.(serverId);
-    this.#waiter = null;
+    for (const waiter of this.#waiters.splice(0)) waiter(serverId);
   }
 }
 

@@ -24,6 +24,16 @@ interface HoldingConnection {
   pauseReading(isPaused: boolean): void;
 }
 
+/** These concern only the connection, so their replies need no acknowledgement. */
+const CONNECTION_COMMANDS: readonly number[] = [
+  COMMAND_ID.AUTH,
+  COMMAND_ID.CLIENT_ID,
+  COMMAND_ID.HELLO,
+  COMMAND_ID.SELECT,
+  COMMAND_ID.UNWATCH,
+  COMMAND_ID.WATCH,
+];
+
 /** Buffers the replies of one connection until the replica has acknowledged the corresponding writes. */
 export class UnackedReplies {
   readonly #acks: AckSource;
@@ -141,8 +151,7 @@ export class UnackedReplies {
       position = this.#scanner.scan(bytes, position, end);
       if (position < 0) return true;
       const id = resolveCommand(bytes, this.#scanner);
-      // These change only the connection. See `rebind.ts`.
-      if (id === COMMAND_ID.AUTH || id === COMMAND_ID.HELLO || id === COMMAND_ID.SELECT) continue;
+      if (CONNECTION_COMMANDS.includes(id)) continue;
       if (id >= 0 && hasFlag(id, COMMAND_FLAG.READONLY)) continue;
       mayWrite = true;
       if (id < 0 || hasFlag(id, COMMAND_FLAG.WRITE) || isScript(id)) this.#writeCount++;

@@ -16,7 +16,8 @@ import { formatReply, query } from '../use-replicated.ts';
 import { ManagedShard, type ManagedShardOptions, POLL, type Side } from './managed-shard.ts';
 
 const ENDLESS = 'while true do end';
-const LIBRARY = `#!lua name=endless\nredis.register_function('endless', function() ${ENDLESS} end)`;
+/** It names `_G`, so a restricted user's call runs as a sandboxed script. */
+const LIBRARY = `#!lua name=endless\nredis.register_function('endless', function() local _ = _G ${ENDLESS} end)`;
 const BUSY = /^BUSY \w+ is busy running/;
 
 interface Host extends Side {
@@ -163,6 +164,15 @@ test('SCRIPT KILL gets through while the script delays a switchover', async () =
   await shard.call(master, 'UMCTL', 'YIELD', `${shard.epoch + 1}`, master.server);
   expect(await query(await connect(master.proxy), 'SCRIPT KILL')).toBe('OK');
   await ended;
+});
+
+test('a master ends its blocking commands before it yields', async () => {
+  const { master, shard } = await startShard({}, { backendWaitMs: 600_000 });
+  const [worker, direct] = [await connect(master.proxy), await connect(master.server)];
+  worker.command('BLPOP', 'jobs', '0').catch(() => undefined);
+  await expect.poll(() => query(direct, 'INFO clients'), POLL).toContain('blocked_clients:1');
+  await shard.call(master, 'UMCTL', 'YIELD', `${shard.epoch + 1}`, master.server);
+  await expect.poll(() => query(direct, 'CLIENT LIST'), POLL).not.toMatch(/flags=b .* cmd=blpop/);
 });
 
 test('a master that is loading its data replies LOADING', async () => {

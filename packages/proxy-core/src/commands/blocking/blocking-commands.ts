@@ -172,7 +172,9 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
     const isListed = context.table.localNodes.includes(address);
     if (isListed && connection.options.kind.redirectsPerCommand && connection.state === 'ready')
       return;
-    if ((context.table.handoverSlots?.[this.slot] ?? 0) !== 0) {
+    // A master that yields must end the command first: once it is a replica, no reply can be acknowledged.
+    const isYielding = context.table.awaitedMasters.has(address);
+    if (isYielding || (context.table.handoverSlots?.[this.slot] ?? 0) !== 0) {
       this.#isSuspended = true;
       // Restart the retry deadline: time spent blocked before this handover does not count against it.
       this.#retryBudget = null;

@@ -27,6 +27,7 @@ import type { Client } from '../../request/context.ts';
 import { sendAsking, sendTextCommand } from '../../backend/reply-text.ts';
 import { forwardOver } from '../../forwarding/forward-over.ts';
 import { areTogether } from '../../forwarding/shard-slots.ts';
+import { waitsForSlots } from '../../forwarding/waits-for-table.ts';
 import { checkSlotServed } from '../../forwarding/moved-reply.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
 import { getServerKind } from '../../routing/backend-kind.ts';
@@ -63,6 +64,10 @@ export function endWatch(client: Client, isClean: boolean): void {
 
 function start(client: Client, keys: readonly Buffer[], slots: ReadonlySet<number>): void {
   const { context, session } = client;
+  if (waitsForSlots(client, slots)) {
+    client.whenUnparked(() => start(client, keys, slots));
+    return;
+  }
   const [slot = 0] = slots;
   // The routing table may have changed while earlier replies were pending.
   const isSingleSlot =
@@ -237,6 +242,7 @@ class Watch implements Watching, DedicatedConnectionHolder {
 
   onTableChange(): void {
     const { table, groups } = this.#client.context;
+    if (table.awaitedMasters.has(this.address)) this.#isOutdated = true;
     for (const slot of this.slots) {
       const group = groups[table.slots[slot] ?? -1];
       if (group?.address !== this.address) this.#isOutdated = true;

@@ -83,11 +83,14 @@ export class FunctionLookup implements FunctionFinder {
     const waiting = [client];
     this.#waiting.set(group, waiting);
     const { context } = client;
+    const { table } = context;
     const command = ['FUNCTION', 'LIST', 'WITHCODE'];
     sendTextCommand(context.dedicated.control(group.address), command, (text) => {
       if (this.#waiting.get(group) === waiting) {
         this.#waiting.delete(group);
-        this.#store(context, group, text);
+        // After a switchover, the clients are routed again and need not fail.
+        const isOutdated = text?.startsWith('*') !== true && context.table !== table;
+        if (!isOutdated) this.#store(context, group, text);
       }
       for (const each of waiting) each.unpark();
     });
