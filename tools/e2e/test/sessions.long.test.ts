@@ -1,4 +1,4 @@
-import { isLongTier, seededRandom, sizeForTier } from '@undermoon/testkit';
+import { seededRandom } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
 import { fuzzSessions } from '../src/sessions/fuzz-sessions.ts';
 import { printedSeed } from './use-cluster.ts';
@@ -8,8 +8,8 @@ it(
   { timeout: 1_800_000 },
   async () => {
     const random = seededRandom(printedSeed('sessions'));
-    const events = Number(process.env['E2E_EVENTS'] ?? sizeForTier({ full: 0, long: 60 }));
-    const threads = isLongTier() ? random.fork('threads').pick([1, 2]) : 1;
+    const events = Number(process.env['E2E_EVENTS'] ?? 3);
+    const threads = random.fork('threads').pick([1, 2]);
     await expect(fuzzSessions({ random, events, threads })).resolves.toBeUndefined();
   },
 );

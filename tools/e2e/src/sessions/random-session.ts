@@ -11,7 +11,8 @@ const FIRST_OWN_DATABASE = 4;
 /** Each is on another of three shards. */
 const TAGS = ['a', 'b', 'c'];
 const DENIED = /^NOPERM|can't access|no permissions/i;
-const NOT_EXECUTED = /^(?:CLUSTERDOWN|TRYAGAIN|LOADING|MASTERDOWN|READONLY|NOSCRIPT|EXECABORT)\b|was not (?:called|sent)/;
+const NOT_EXECUTED =
+  /^(?:CLUSTERDOWN|TRYAGAIN|LOADING|MASTERDOWN|READONLY|NOSCRIPT|EXECABORT)\b|was not (?:called|sent)/;
 const MAYBE_EXECUTED = /may have been executed/;
 
 type Args = readonly string[];
