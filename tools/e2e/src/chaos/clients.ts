@@ -46,6 +46,8 @@ export class Clients {
   readonly #nodes: readonly string[];
   readonly #password: string | undefined;
   readonly #connect: Connect;
+  /** Set if the clients connect as another proxy does. */
+  readonly #isPeer: boolean;
   readonly #timeoutMs: number;
   readonly #retryPauseMs: number;
   readonly #loops: Promise<void>[] = [];
@@ -64,6 +66,7 @@ export class Clients {
     this.#nodes = nodes;
     this.#password = options.password;
     this.#connect = connectToProxy(options.database ?? 0, timeoutMs);
+    this.#isPeer = (options.database ?? 0) !== 0;
     this.#timeoutMs = timeoutMs;
     this.#retryPauseMs = options.retryPauseMs ?? 200;
     instances += 1;
@@ -142,6 +145,9 @@ export class Clients {
           reply.type === 'integer'
             ? { length: Number(reply.value) }
             : { length: null, error: reply.type === 'error' ? reply.value : reply.type };
+        // Without a fence, a proxy would go on redirecting a peer even after it has become the master.
+        if (this.#isPeer && outcome.error?.startsWith('MOVED ') === true)
+          await within('a fence', connection.command('UMCTL', 'FENCE'), this.#timeoutMs);
       } catch (error) {
         outcome = { length: null, error: String(error) };
         await connection?.close();
