@@ -87,6 +87,11 @@ export class DedicatedConnection {
     else callback(this.#serverId);
   }
 
+  /** True while a caller of `onceClientId` is waiting. */
+  get isIdAwaited(): boolean {
+    return this.#waiters.length > 0;
+  }
+
   setClientId(serverId: number): void {
     this.#serverId = serverId;
     for (const waiter of this.#waiters.splice(0)) waiter(serverId);
