@@ -114,7 +114,7 @@ async function assign(hosts: readonly Host[], layout: Layout): Promise<void> {
 
 async function listLinks({ direct }: Host): Promise<string[]> {
   const clients = await query(direct, 'CLIENT LIST TYPE replica');
-  return Array.from(clients.matchAll(/^id=\d+/gm), ([id]) => id);
+  return Array.from(clients.matchAll(/^id=\d+/gm), ([id]) => id).toSorted();
 }
 
 function freeze({ server }: Host): () => void {
