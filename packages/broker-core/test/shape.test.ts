@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { addProxies, startBroker, type RunningBroker } from './http-fixture.ts';
-import { proxyAt } from './store-fixture.ts';
+import { buildStatuses, proxyAt } from './store-fixture.ts';
 
 async function startWithProxies(count: number, usedBytes = 0): Promise<RunningBroker> {
   const running: RunningBroker = await startBroker({
@@ -67,4 +67,31 @@ test('a request for a shape with an unknown field is rejected', async () => {
   for (const body of [{ shard: 2 }, { node_number: 4 }]) {
     expect(await ask('PUT', '/api/v3/clusters/shape/demo', body)).toMatchObject({ status: 400 });
   }
+});
+
+test('the broker cancels the migrations to a lost new shard of a cache', async () => {
+  let isLost = false;
+  const { broker, client }: RunningBroker = await startBroker({
+    proxyGateway: {
+      fetchEpoch: async () => (await client.topology()).globalEpoch,
+      fetchServers: () => Promise.resolve([]),
+      fetchStatus: async (proxy) =>
+        isLost && proxy === proxyAt(3)
+          ? null
+          : (buildStatuses(await client.topology()).find((each) => each.proxy === proxy)?.servers ??
+            null),
+      requestCancel: () => Promise.resolve('cancelled'),
+    },
+  });
+  await addProxies(client, 3);
+  await client.createCluster('demo', { shards: 2, replicas: 0 }, { recreateLostShards: true });
+  const started = new Promise((resolve) => broker.once('migration-started', resolve));
+  const cancelled = new Promise((resolve) => broker.once('migration-cancelled', resolve));
+  await client.changeShape('demo', { shards: 3 });
+  await started;
+  isLost = true;
+  await client.reportFailure(proxyAt(3), 'coordinator');
+  await expect(client.failover(proxyAt(3))).rejects.toThrow('no witness');
+  await cancelled;
+  expect((await client.clusterInfo('demo')).shape).toMatchObject({ desiredShards: 3 });
 });

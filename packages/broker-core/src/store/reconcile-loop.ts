@@ -2,6 +2,7 @@ import type { StoredCluster } from '@undermoon/broker-api';
 import type { ClusterName } from '@undermoon/cluster-meta';
 import type { Clock, Logger } from '@undermoon/runtime';
 import { apply } from '../core/operations/apply.ts';
+import { listStrandedTasks } from '../core/operations/migration-control.ts';
 import { listProxiesToCheckForReconcile } from '../core/operations/reconcile.ts';
 import type { ApplyContext } from '../core/state/command.ts';
 import { findBackendStatus, type ProxyStatus } from '../core/state/proxy-status.ts';
@@ -88,12 +89,16 @@ export class ReconcileLoop {
       async (proxy) => [proxy, await proxyGateway.fetchEpoch(proxy)] as const,
     );
     const statuses = await collectStatuses(proxies, proxyGateway.fetchStatus);
+    // Ask last, so that a source's confirmation is stored at once.
+    const stranded = listStrandedTasks(runner.state, cluster, context());
+    const results = await mapInBatches(stranded, proxyGateway.requestCancel);
     const command = {
       kind: 'reconcile',
       name: cluster.name,
       epochs: Object.fromEntries(entries),
       statuses,
       isCleanupStalled: this.#isCleanupStalled(cluster, statuses),
+      agreed: stranded.filter((_, index) => results[index] === 'cancelled'),
     } as const;
     const { state } = runner;
     if (

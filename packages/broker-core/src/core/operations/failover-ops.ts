@@ -56,7 +56,10 @@ export function failover(
   return step.outcome.ok && node === null ? failDemotedMember(step, command, context) : step;
 }
 
-/** Returns the proxies whose status must be fetched before `address` is failed over: those that share a shard with it, and its witnesses. */
+/**
+ * Returns the proxies whose status must be fetched before `address` is failed over: those that share a shard with it,
+ * its witnesses, and the proxy itself if one of its masters could be recreated.
+ */
 export function listProxiesToCheckForFailover(
   state: StoreState,
   address: NodeAddress,
@@ -64,5 +67,6 @@ export function listProxiesToCheckForFailover(
   const member = findMember(state, address);
   if (member === null) return [];
   const witnesses = member.shards.flatMap(({ sync }) => sync.witness?.proxy ?? []);
-  return [...new Set([...listPeerProxies(member), ...witnesses])];
+  const own = listMasterShards(member).some(({ sync }) => sync.witness) ? [address] : [];
+  return [...new Set([...listPeerProxies(member), ...witnesses, ...own])];
 }

@@ -7,12 +7,13 @@
 // - Resume releases the queued migrations and continues the suspended ones.
 // - Cancel drops the migrations that are not visible yet, and the running ones whose source has confirmed that it
 //   will not hand over the slots. Their slots stay at the source.
+// - A new shard of a cache that is lost without a witness has its migrations cancelled in the same way, but stays planned.
 //
 // Without that confirmation a running migration cannot be cancelled, because its destination may already own the
 // slots.
 
 import type { StoredCluster, StoredMigration } from '@undermoon/broker-api';
-import type { ClusterName, TaggedSlots } from '@undermoon/cluster-meta';
+import type { ClusterName, MigrationTask, TaggedSlots } from '@undermoon/cluster-meta';
 import { clusterNotFound } from './cluster-ops.ts';
 import {
   done,
@@ -23,6 +24,7 @@ import {
   type StoreStep,
 } from '../state/command.ts';
 import { bumpCluster } from '../state/epoch.ts';
+import { markBlocked } from '../state/failure-reports.ts';
 import {
   findVisibleMigrations,
   getMigrationEnds,
@@ -31,6 +33,7 @@ import {
   toTaggedSlots,
 } from '../state/migrations.ts';
 import { isMigrating, type StoreState } from '../state/model.ts';
+import { listShards, type Shard } from '../state/shard.ts';
 import { cancelShapeChange } from './shape-ops.ts';
 
 /** Suspends running migrations and starts no new ones. undermoon 0.6 proxies finish their running migrations. */
@@ -72,15 +75,7 @@ export function cancelMigrations(
       ? cancelShapeChange(state, cluster)
       : nothingToMigrate(state, name);
   }
-  const shown = findVisibleMigrations(cluster, context.migrationLimit);
-  // A confirmation is valid only for the same addresses and epoch, so it does not cover a task restarted by a
-  // failover.
-  const confirmed = new Set(
-    agreed.filter((task) => task.clusterName === name).map(({ slots }) => taskIdentity(slots)),
-  );
-  const runs = (entry: StoredMigration): boolean =>
-    shown.has(entry) && !confirmed.has(taskIdentity(toTaggedSlots(cluster, entry, 'migrating')));
-  const dropped = cluster.migrations.filter((entry) => !runs(entry));
+  const dropped = listCancellable(cluster, agreed, context);
   const taskCount = dropped.length;
   if (taskCount === 0) {
     const message = `all migrations of cluster ${name} are already running, and no source agreed to cancel`;
@@ -91,6 +86,85 @@ export function cancelMigrations(
     ? cancelShapeChange(state, rest)
     : done(bumpCluster(state, rest), []);
   return done(step.state, [{ kind: 'migrations-cancelled', name, taskCount }, ...step.events]);
+}
+
+/** Lists the running migrations whose sources must be asked to cancel before a `reconcile` command. */
+export function listStrandedTasks(
+  state: StoreState,
+  cluster: StoredCluster,
+  { migrationLimit }: ApplyContext,
+): MigrationTask[] {
+  const stranded = new Set(listStrandedShards(state, cluster).map(({ id }) => id));
+  return [...findVisibleMigrations(cluster, migrationLimit)]
+    .filter(({ to }) => stranded.has(to))
+    .map((entry) => ({
+      clusterName: cluster.name,
+      slots: toTaggedSlots(cluster, entry, 'migrating'),
+    }));
+}
+
+/**
+ * Leaves the slots that were meant for a stranded shard at their sources. Without migrations, it is replaced like any
+ * new shard that fails, and they are planned again.
+ */
+export function cancelStrandedMigrations(
+  state: StoreState,
+  cluster: StoredCluster,
+  agreed: readonly MigrationTask[],
+  context: ApplyContext,
+): StoreStep {
+  const stranded = listStrandedShards(state, cluster);
+  if (stranded.length + agreed.length === 0) return done(state, []);
+  const cancellable = listCancellable(cluster, agreed, context);
+  const emptied = stranded.filter(({ id }) =>
+    cluster.migrations.every((entry) => entry.to !== id || cancellable.includes(entry)),
+  );
+  // A source that has agreed never continues, even if its destination is back by now.
+  const shown = findVisibleMigrations(cluster, context.migrationLimit);
+  const dropped = cancellable.filter(
+    (entry) => shown.has(entry) || emptied.some(({ id }) => id === entry.to),
+  );
+  if (dropped.length === 0) return done(state, []);
+  const rest = removeMigrations(cluster, dropped, 'from');
+  const unblocked = emptied.reduce(
+    (next, { masterProxy, master }) => markBlocked(next, masterProxy, master, null),
+    state,
+  );
+  const next = bumpCluster(unblocked, { ...rest, isPaused: rest.isPaused && isMigrating(rest) });
+  const { name } = cluster;
+  return done(next, [{ kind: 'migrations-cancelled', name, taskCount: dropped.length }]);
+}
+
+/** Lists the new shards of a cache that own no slots yet, are down, and cannot be recreated. */
+function listStrandedShards(state: StoreState, cluster: StoredCluster): Shard[] {
+  if (!cluster.config.recreateLostShards || !cluster.plannedShards) return [];
+  return listShards(cluster).filter(
+    ({ slots, master, masterProxy }) =>
+      slots.length === 0 &&
+      state.failures
+        .get(masterProxy)
+        ?.blocked.some(({ node, reason }) => node === master && reason === 'NO_WITNESS'),
+  );
+}
+
+/** Lists the migrations that have not started, and those whose source agreed to cancel. */
+function listCancellable(
+  cluster: StoredCluster,
+  agreed: readonly MigrationTask[],
+  context: ApplyContext,
+): StoredMigration[] {
+  const shown = findVisibleMigrations(cluster, context.migrationLimit);
+  // A confirmation is valid only for the same addresses and epoch, so it does not cover a task restarted by a
+  // failover.
+  const confirmed = new Set(
+    agreed
+      .filter(({ clusterName }) => clusterName === cluster.name)
+      .map(({ slots }) => taskIdentity(slots)),
+  );
+  return cluster.migrations.filter(
+    (entry) =>
+      !shown.has(entry) || confirmed.has(taskIdentity(toTaggedSlots(cluster, entry, 'migrating'))),
+  );
 }
 
 /**

@@ -35,6 +35,7 @@ import {
 import { isPromoting, listInSyncReplicas, mayReplaceServer } from '../state/shard-record.ts';
 import { listShards, withShards, type Shard } from '../state/shard.ts';
 import { balance } from './drain-ops.ts';
+import { cancelStrandedMigrations } from './migration-control.ts';
 import { storeRoleChange } from './migration-ops.ts';
 import { toPromotionEvent } from './promotion-ops.ts';
 import { listServerEvents, repairServers } from './repair-servers.ts';
@@ -65,12 +66,14 @@ export function reconcile(
   observation: Observation,
   context: ApplyContext,
 ): StoreStep {
-  const { name, statuses, epochs } = observation;
+  const { name, statuses, epochs, agreed = [] } = observation;
   const cluster = state.clusters.get(name);
   if (cluster?.layout !== 'shards') return done(state, []);
   // Restored metadata must stay behind the proxies' until it has been recovered from them.
   if (Object.values(epochs).some((epoch) => (epoch ?? 0) > state.globalEpoch))
     return done(state, []);
+  const cancelled = cancelStrandedMigrations(state, cluster, agreed, context);
+  if (cancelled.state !== state) return cancelled;
   const repair = repairServers(state, cluster, statuses, context);
   if (repair.state !== state) return done(repair.state, repair.events);
   const witnessed = appointWitnesses(state, cluster, statuses, context);

@@ -19,7 +19,7 @@ import { createRecreated, withRecord } from '../state/shard-record.ts';
 import { withShards, type Shard } from '../state/shard.ts';
 import { storeRoleChange } from './migration-ops.ts';
 
-/** Says why a shard without replicas is not recreated. Returns `null` if it can be, or if its cluster never does that. */
+/** Says why a shard without replicas is not recreated. Returns `null` if it can be, if it is not lost, or if its cluster never does that. */
 export function findRecreationBlocker(
   ...args: Parameters<typeof findRecreationTarget>
 ): PromotionBlocker | null {
@@ -33,8 +33,10 @@ function findRecreationTarget(
   { cluster, shard }: { readonly cluster: StoredCluster; readonly shard: Shard },
   { statuses, isForced }: StoreCommands['failover'],
   context: ApplyContext,
-): ShardServer | PromotionBlocker {
+): ShardServer | PromotionBlocker | null {
   const { id, master, masterProxy, sync } = shard;
+  // A report names only the proxy. It may be about another of its servers, or be wrong.
+  if (!isForced && findBackendStatus(statuses, masterProxy, master)?.isUp === true) return null;
   const loss = `all data of ${master}`;
   const refuse = (cause: string): PromotionBlocker => ({
     reason: 'NO_WITNESS',
@@ -66,7 +68,7 @@ export function recreateShards(
   let [next, changed] = [state, cluster];
   for (const shard of shards) {
     const server = findRecreationTarget(state, { cluster: changed, shard }, command, context);
-    if ('reason' in server) continue;
+    if (server === null || 'reason' in server) continue;
     const { id, master, masterProxy: address } = shard;
     const servers = [server];
     const plannedShards = changed.plannedShards?.map((each) =>

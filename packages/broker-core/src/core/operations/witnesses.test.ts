@@ -12,6 +12,7 @@ import {
   syncReplicas,
 } from '../../../test/shard-fixture.ts';
 import {
+  address,
   buildStatuses,
   buildSyncRequest,
   type CheckedStore,
@@ -22,10 +23,12 @@ import {
   proxyAt,
   storeWithCluster,
 } from '../../../test/store-fixture.ts';
-import { proxyView } from '../state/query.ts';
+import { clusterMigrations, proxyView } from '../state/query.ts';
 import { parseDump } from '../state/restore.ts';
+import { getShapeStatus } from '../state/shape.ts';
 import { listBlockedFailovers } from './blocked-failover.ts';
 import { listProxiesToCheckForFailover } from './failover-ops.ts';
+import { listStrandedTasks } from './migration-control.ts';
 import { planBetween } from './preview.ts';
 import { listProxiesToCheckForReconcile } from './reconcile.ts';
 
@@ -70,7 +73,12 @@ function createCache(serverCounts: readonly number[], masters: readonly number[]
   return store;
 }
 
-function failOver(store: CheckedStore, n: number, override = withoutHosts(n)) {
+function failOver(
+  store: CheckedStore,
+  n: number,
+  override = withoutHosts(n),
+  node: string | null = null,
+) {
   const queried = listProxiesToCheckForFailover(store.state, proxyAt(n));
   const statuses = buildStatuses(store.state, override).filter(({ proxy }) =>
     queried.includes(proxy),
@@ -78,7 +86,7 @@ function failOver(store: CheckedStore, n: number, override = withoutHosts(n)) {
   return store.step({
     kind: 'failover',
     address: proxyAt(n),
-    node: null,
+    node: node === null ? null : address(node),
     statuses,
     isForced: false,
   });
@@ -197,6 +205,20 @@ describe('recreation', () => {
     expect(formatDemo(store)).toEqual(['1']);
   });
 
+  test.each([
+    ['its proxy', null, ['2', '1']],
+    ['that master', '10.0.0.1:7002', ['1', '1']],
+  ])('empties a healthy master only if the failover of %s is forced', (_name, node, masters) => {
+    const store = createCache([2, 2], [1, 1]);
+    store.report(1);
+    const isFirstDown: StatusOverride = (each) => ({ isUp: each.node !== '10.0.0.1:7001' });
+    expect(failOver(store, 1, isFirstDown, node).outcome).toMatchObject({ reason: 'ONLY_COPY' });
+    expect([formatDemo(store), listBlockedFailovers(store.state)]).toEqual([masters, []]);
+    const statuses = buildStatuses(store.state, isFirstDown);
+    store.must({ kind: 'failover', address: proxyAt(1), node: null, statuses, isForced: true });
+    expect(formatDemo(store)).toEqual(['2', '2']);
+  });
+
   test.each<[string, (store: CheckedStore) => unknown]>([
     [
       'the master has dropped its witness',
@@ -239,5 +261,76 @@ describe('recreation', () => {
     const { cluster } = store;
     store.must({ kind: 'sync-shards', requests: [drop] });
     expect([formatDemo(store), store.cluster]).toEqual([['2', '1'], cluster]);
+  });
+});
+
+describe('a new shard that is lost during its migrations', () => {
+  /** Starts to migrate slots from the hosts 1 and 2 to host 3, and reports that. */
+  function loseDestination(prepare: (store: CheckedStore) => void = () => undefined): CheckedStore {
+    const store = createCache([1, 1, 1], [1, 2]);
+    store.must({ kind: 'change-shape', name: DEMO, shards: 3 });
+    for (let round = 0; round < 2; round++) store.must(buildReconcile(store.state));
+    expect(store.cluster.migrations).toHaveLength(2);
+    prepare(store);
+    store.report(3);
+    failOver(store, 3);
+    return store;
+  }
+
+  function listStranded({ state, cluster, context }: CheckedStore) {
+    return listStrandedTasks(state, cluster, context);
+  }
+
+  test('is recreated on its witness', () => {
+    const store = loseDestination((each) => {
+      each.must(addServersCommand(4, 1));
+      syncReplicas(each);
+      appoint(each);
+      confirm(each);
+    });
+    expect(listStranded(store)).toEqual([]);
+    expect(settle(store, withoutHosts(3))).toContain('shape-reached');
+    expect(formatDemo(store)).toEqual(['1', '2', '4']);
+  });
+
+  test('starts again without a witness, once every source has agreed', () => {
+    const store = loseDestination();
+    const [first, second] = listStranded(store);
+    for (const [agreed, left] of [
+      [[], 2],
+      [[first!], 1],
+      [[second!], 0],
+    ] as const) {
+      expect(listBlockedFailovers(store.state)).toHaveLength(1);
+      store.must({ ...buildReconcile(store.state, withoutHosts(3)), agreed });
+      expect(store.cluster.migrations).toHaveLength(left);
+    }
+    expect(listBlockedFailovers(store.state)).toEqual([]);
+    store.must(addServersCommand(4, 1));
+    expect(settle(store, withoutHosts(3))).toContain('shape-reached');
+    expect(formatDemo(store)).toEqual(['1', '2', '4']);
+  });
+
+  test('stays if it already owns slots', () => {
+    const store = loseDestination((each) => {
+      const { task } = clusterMigrations(each.cluster, 0).migrations[0]!;
+      each.must({ kind: 'commit-migration', task });
+    });
+    expect(listStranded(store)).toEqual([]);
+  });
+
+  test.each(['--cancel', '--force'])('waits without the setting, and %s ends that', (flag) => {
+    const store = loseDestination((each) => each.must(configure(false)));
+    expect(listStranded(store)).toEqual([]);
+    expect(getShapeStatus(store.state, store.cluster).blocker).toMatch(
+      /"undermoon cluster migrations demo --cancel".*"undermoon proxy failover 10.0.0.3:6001 --node 10.0.0.3:7001 --force"/,
+    );
+    store.must(addServersCommand(4, 1));
+    const agreed = clusterMigrations(store.cluster, 0).migrations.map(({ task }) => task);
+    const force = { address: proxyAt(3), node: address('10.0.0.3:7001'), statuses: [] };
+    if (flag === '--cancel') store.must({ kind: 'cancel-migrations', name: DEMO, agreed });
+    else store.must({ kind: 'failover', ...force, isForced: true });
+    expect(settle(store, withoutHosts(3))).toContain('shape-reached');
+    expect(formatDemo(store)).toEqual(flag === '--cancel' ? ['1', '2'] : ['1', '2', '4']);
   });
 });

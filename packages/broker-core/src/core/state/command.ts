@@ -66,6 +66,8 @@ export interface StoreCommands {
     statuses: readonly ProxyStatus[];
     /** True if the emptied shards have stopped deleting their keys. */
     isCleanupStalled?: boolean;
+    /** The migrations from `listStrandedTasks` whose source has confirmed that it will keep the slots. */
+    agreed?: readonly MigrationTask[];
   };
   'delete-cluster': { name: ClusterName };
   'change-config': { name: ClusterName; changes: ConfigChanges };

@@ -1,4 +1,5 @@
 import {
+  getMaster,
   isIdle,
   UNTRACKED_RECORD,
   type PlannedShard,
@@ -168,11 +169,22 @@ function findBlocker(
     for (const { address, proxy } of servers) {
       const isDown = state.failedProxies.has(proxy) || state.failures.has(proxy);
       const hasData = address === shard?.master && !isIdle(cluster, shard);
-      const advice = hasData ? 'cancel the change' : 'add a server';
-      if (isDown) return `shard ${id} needs ${proxy}, which is down; restart it or ${advice}`;
+      if (isDown) {
+        const advice = hasData ? suggestCancel(state, cluster, shard) : 'add a server';
+        return `shard ${id} needs ${proxy}, which is down; restart it or ${advice}`;
+      }
       if (isChanging && state.proxies.get(proxy)?.isDrained)
         return `shard ${id} needs ${proxy}, which is drained`;
     }
   }
   return null;
+}
+
+/** A source refuses to cancel once its destination may own the slots. Without a replica, only force then replaces that. */
+function suggestCancel(state: StoreState, cluster: StoredCluster, shard: StoredShard): string {
+  const cancel = `cancel the change with "undermoon cluster migrations ${cluster.name} --cancel"`;
+  const isDestination = cluster.migrations.some(({ to }) => to === shard.id);
+  if (!isDestination || shard.servers.length > 1 || state.enableOrderedProxy) return cancel;
+  const { proxy, address } = getMaster(shard);
+  return `${cancel}. If that is refused, "undermoon proxy failover ${proxy} --node ${address} --force" continues on a free server, without the data of ${address}`;
 }
