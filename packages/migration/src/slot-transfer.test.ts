@@ -4,7 +4,7 @@ import { startSlotTransfer } from './slot-transfer.ts';
 const server = { address: '127.0.0.1:1' };
 
 it.each<[object, string]>([
-  [{ waitForReplicas: true }, 'did you mean "waitForReplica"?'],
+  [{ detectSwapDbs: true }, 'did you mean "detectSwapDb"?'],
   [{ limits: { restartMax: 1 } }, 'did you mean "limits.restartsMax"?'],
   [{ source: { ...server, credential: null } }, 'did you mean "source.credentials"?'],
   [{ destination: { address: 'localhost' } }, 'destination.address must be host:port'],

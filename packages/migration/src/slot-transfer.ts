@@ -45,8 +45,6 @@ export interface SlotTransferOptions {
   readonly clock?: Clock;
   /** Default: no logging. */
   readonly logger?: Logger;
-  /** If set, `finish` also waits for a replica of the destination to acknowledge all writes. Default: `false`. */
-  readonly waitForReplica?: boolean;
   /** Set this if the destination is known to have no keys in these slots. Default: `false` (they are deleted first). */
   readonly isDestinationSwept?: boolean;
   /**
@@ -101,7 +99,6 @@ const OPTION_NAMES = {
   taskId: 0,
   clock: 0,
   logger: 0,
-  waitForReplica: 0,
   isDestinationSwept: 0,
   owner: 0,
   onRestart: 0,
@@ -162,30 +159,13 @@ class Transfer implements SlotTransfer {
   }
 
   async finish(options: FinishOptions): Promise<Outcome<void, TransferErrorCode>> {
-    const { clock, waitForReplica = false } = this.#options;
     const attempt = this.#attempt;
     if (this.#end !== null) return err(this.#end.code, this.#end.message);
     if (attempt === null) return err('TIMED_OUT', 'the transfer is still starting');
-    const startedAt = clock.monotonicMs();
     const finished = await attempt.finish(options);
-    if (!finished.ok) return this.#explainUnfinished(attempt, finished);
-    this.#isFinished = !waitForReplica;
-    if (!waitForReplica) return finished;
-    const elapsedMs = clock.monotonicMs() - startedAt;
-    const { timeoutMs: shortMs, deferredTimeoutMs = 0 } = options;
-    const timeoutMs = elapsedMs > shortMs ? Math.max(shortMs, deferredTimeoutMs) : shortMs;
-    const left = timeoutMs - elapsedMs;
-    if (await attempt.isReplicated(left)) return ok(undefined);
-    attempt.resume();
-    const reason = `no replica of the destination acknowledged the writes within ${timeoutMs} ms`;
-    return this.#explainUnfinished(attempt, err('TIMED_OUT', reason));
-  }
-
-  #explainUnfinished(
-    { end }: TransferAttempt,
-    timeout: Outcome<void, TransferErrorCode>,
-  ): Outcome<void, TransferErrorCode> {
-    if (end === null) return timeout;
+    if (finished.ok) this.#isFinished = true;
+    const { end } = attempt;
+    if (finished.ok || end === null) return finished;
     return err(end.isFinal ? end.code : 'TIMED_OUT', end.message);
   }
 

@@ -21,7 +21,7 @@ import type {
 } from './transfer-types.ts';
 import { DestinationWriter } from './destination-writer.ts';
 import { fetchTargetFormat } from './dump-format.ts';
-import { describeError, quoteKey, TRANSIENT_ERROR } from './error-replies.ts';
+import { describeError, quoteKey } from './error-replies.ts';
 import { EvictionMonitor } from './eviction-monitor.ts';
 import { FunctionSync } from './function-sync.ts';
 import type { KeyOwner } from './key-owners.ts';
@@ -296,16 +296,6 @@ export class TransferAttempt implements SequencerOutput<BatchValues | ValuePart>
       'VALUE_TOO_BUSY',
       `Cannot copy ${value} in time: its writes cannot be replayed, so it has to be copied while they are blocked. Stop writing to it for a while, or make it smaller.`,
     );
-  }
-
-  async isReplicated(timeoutMs: number): Promise<boolean> {
-    const wait = ['WAIT', '1', `${Math.max(1, Math.ceil(timeoutMs))}`];
-    // A retry would exceed the timeout.
-    const count = this.#destination.tryCall(wait, TRANSIENT_ERROR);
-    return Promise.race([
-      count.then((reply) => typeof reply === 'string' && /^:[1-9]/.test(reply)),
-      this.ended.then(() => false),
-    ]);
   }
 
   pause(): void {

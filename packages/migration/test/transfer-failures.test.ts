@@ -262,13 +262,6 @@ it('authenticates with a password', async () => {
   expect(await valueAt(moving)).toBe('secret');
 });
 
-it('does not finish with waitForReplica if the destination has no replica', async () => {
-  const transfer = fixture.startTransfer({ waitForReplica: true });
-  expect(await transfer.ready).toEqual(DONE);
-  const outcome = await transfer.finish({ timeoutMs: 50 });
-  expect(outcome).toMatchObject({ ok: false, code: 'TIMED_OUT' });
-});
-
 it('respects the rate limit and reads nothing while paused', async () => {
   await fillSource();
   const transfer = fixture.startTransfer();
