@@ -72,7 +72,7 @@ export class DedicatedConnection {
   idleSinceMs = 0;
   /** The result of CLIENT ID, or `null` until it arrives. */
   #serverId: number | null = null;
-  readonly #waiters: ((serverId: number) => void)[] = [];
+  #waiter: ((serverId: number) => void) | null = null;
 
   constructor(connection: BackendConnection, holder: DedicatedConnectionHolder) {
     this.connection = connection;
@@ -81,20 +81,22 @@ export class DedicatedConnection {
     this.holder = holder;
   }
 
-  /** Calls `callback` with the connection's CLIENT ID as soon as it is known. Passes 0 if it could not be fetched. */
+  /** Calls `callback` with the connection's CLIENT ID as soon as it is known. Passes 0 if it could not be fetched. Only one caller may wait. */
   onceClientId(callback: (serverId: number) => void): void {
-    if (this.#serverId === null) this.#waiters.push(callback);
+    if (this.#serverId === null) this.#waiter = callback;
     else callback(this.#serverId);
   }
 
   /** True while a caller of `onceClientId` is waiting. */
   get isIdAwaited(): boolean {
-    return this.#waiters.length > 0;
+    return this.#waiter !== null;
   }
 
   setClientId(serverId: number): void {
     this.#serverId = serverId;
-    for (const waiter of this.#waiters.splice(0)) waiter(serverId);
+    const waiter = this.#waiter;
+    this.#waiter = null;
+    waiter?.(serverId);
   }
 }
 

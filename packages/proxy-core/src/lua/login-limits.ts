@@ -1,7 +1,8 @@
 // The proxy's login on an upstream server can be a boundary for all clients, so a mirror must not exceed it. ACL rules
 // have no intersection. Instead, each selector gets the login's denials, and then those commands again that both allow.
-import { compileUser, parseDefinition } from '@undermoon/acl';
+import { parseDefinition } from '@undermoon/acl';
 import { COMMAND_FLAG, COMMAND_NAMES, commandName, hasFlag } from '@undermoon/commands';
+import { compileNameCheck } from './allowed-commands.ts';
 
 /** The fields of a reply to `ACL GETUSER`. Selectors only add rights, so they are left out. */
 export interface LoginRules {
@@ -9,9 +10,6 @@ export interface LoginRules {
   readonly keys: string;
   readonly channels: string;
 }
-
-const NO_BYTES = new Uint8Array(0);
-const NAME_ONLY = { argc: 1, argStart: new Int32Array(2), argEnd: new Int32Array(2) };
 
 /**
  * Returns a function that limits the rules of a selector to the commands of a login, or `null` if the login lacks access
@@ -36,13 +34,8 @@ export function limitToLogin(
 /** Returns the commands of the command table that `rules` allow. Rules for names that only the server knows have no effect on them. */
 function listAllowed(rules: readonly string[]): ReadonlySet<number> {
   const known = rules.filter((rule) => /^[+-]/.test(rule) && parseDefinition(rule).ok);
-  const acl = compileUser(['~*', '&*', ...known].join(' '));
+  const isAllowed = compileNameCheck(known.join(' '));
   const ids = COMMAND_NAMES.map((_, id) => id);
   // Allowing a container such as CLIENT would allow all its subcommands.
-  return new Set(
-    ids.filter(
-      (id) =>
-        !hasFlag(id, COMMAND_FLAG.HAS_SUBCOMMANDS) && acl.check(id, NO_BYTES, NAME_ONLY) === null,
-    ),
-  );
+  return new Set(ids.filter((id) => !hasFlag(id, COMMAND_FLAG.HAS_SUBCOMMANDS) && isAllowed(id)));
 }

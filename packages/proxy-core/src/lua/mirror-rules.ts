@@ -1,12 +1,6 @@
 // The ACL rules of the mirrors. A strict mirror lacks every command with which a script could pass the server's check
 // although the gate would deny it. A sandbox mirror has them, and `wrapper/check-access.lua` checks their arguments.
-import {
-  type AclUser,
-  compileUser,
-  describeSelector,
-  parseDefinition,
-  type Selector,
-} from '@undermoon/acl';
+import { type AclUser, describeSelector, parseDefinition, type Selector } from '@undermoon/acl';
 import {
   COMMAND_FLAG,
   COMMAND_NAMES,
@@ -18,6 +12,7 @@ import {
 import { TENANT_SCRIPT_COMMANDS } from '../auth/tenant-commands.ts';
 import { type ScriptUser, usesDatabase } from '../protocol/binding.ts';
 import type { DiscoveredCommand } from '../protocol/discovered-command.ts';
+import { compileNameCheck } from './allowed-commands.ts';
 import { RESERVED_CHANNEL_PREFIX } from '../protocol/reserved-names.ts';
 import type { Tenant } from '../protocol/tenant.ts';
 
@@ -178,14 +173,10 @@ function listOneByOne(
   ids: readonly number[],
   newer: readonly DiscoveredCommand[],
 ): readonly string[] {
-  const acl = compileUser(`~* &* ${rules}`);
-  const bytes = new Uint8Array(0);
-  const nameOnly = { argc: 1, argStart: new Int32Array(2), argEnd: new Int32Array(2) };
+  const isAllowed = compileNameCheck(rules);
   return [
-    ...ids.filter((id) => acl.check(id, bytes, nameOnly) === null).map((id) => commandName(id)),
-    ...newer
-      .filter((command) => acl.checkDiscovered(command, null, bytes, nameOnly) === null)
-      .map(({ name }) => name),
+    ...ids.filter(isAllowed).map((id) => commandName(id)),
+    ...newer.filter(isAllowed).map(({ name }) => name),
   ].map((name) => `+${name}`);
 }
 
