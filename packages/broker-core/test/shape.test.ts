@@ -95,3 +95,13 @@ test('the broker cancels the migrations to a lost new shard of a cache', async (
   await cancelled;
   expect((await client.clusterInfo('demo')).shape).toMatchObject({ desiredShards: 3 });
 });
+
+test('a creation with an unknown field is rejected, unless it is one of undermoon 0.6', async () => {
+  const { ask } = await startWithProxies(2);
+  const create = (body: object) => ask('POST', '/api/v3/clusters/meta/demo', body);
+  expect(await create({ shards: 1, replica: 0 })).toMatchObject({
+    status: 400,
+    text: expect.stringContaining('replica') as string,
+  });
+  expect(await create({ node_number: 4, comment: '' })).toMatchObject({ status: 200 });
+});

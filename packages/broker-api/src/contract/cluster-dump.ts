@@ -14,6 +14,7 @@ import {
 import { wireObject } from '../payloads/wire-object.ts';
 import { chunkSchema, decodeChunks, encodeChunks } from './chunk-dump.ts';
 import {
+  pickPlan,
   RECORD_FIELDS,
   REPLICAS_MAX,
   SHARD_SERVERS_MAX,
@@ -62,6 +63,7 @@ const dumpedClusterSchema = wireObject(
     nextShardId: countSchema.optional(),
     plannedShards: z.array(plannedShardSchema).min(1).max(SLOT_COUNT).optional(),
     vacatedProxies: z.array(nodeAddressSchema).optional(),
+    previousReplicas: z.int().min(0).max(REPLICAS_MAX).optional(),
     config: fromJsonCodec(CLUSTER_CONFIG_CODEC),
     /** Not in the 0.6.2 dump; written only if true. */
     isPaused: omitDefault(z.boolean(), false),
@@ -78,9 +80,7 @@ export const storedClusterSchema: z.ZodType<StoredCluster> = convert(
     const shape = decodeShape(dumped, payload);
     if (payload.issues.length > 0) return z.NEVER;
     const { epoch, name, nextShardId = getIdAfter(shape), config, isPaused, users } = dumped;
-    const { plannedShards, vacatedProxies } = dumped;
-    const plan = plannedShards && { plannedShards, ...(vacatedProxies && { vacatedProxies }) };
-    const optional = { ...plan, ...(users && { users }) };
+    const optional = { ...pickPlan(dumped), ...(users && { users }) };
     return { epoch, name, ...shape, nextShardId, config, isPaused, ...optional };
   },
   (cluster) => {

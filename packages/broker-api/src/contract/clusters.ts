@@ -92,14 +92,18 @@ export const CLUSTER_ROUTES = defineRoutes('clusters', {
     scope: 'cluster',
     summary:
       'Creates a cluster from free proxies, with a number of shards and replicas or of chunk nodes.',
-    body: wireObject({
-      /** Creates a cluster of chunks, as in undermoon 0.6.2. It excludes `shards` and `replicas`. */
-      nodeNumber: countSchema.optional(),
-      ...SHAPE_FIELDS,
-      /** `null` for the broker's default. */
-      durability: omitNull(z.enum(DURABILITIES).nullable()),
-      recreateLostShards: z.boolean().optional(),
-    }),
+    body: wireObject(
+      {
+        /** Creates a cluster of chunks, as in undermoon 0.6.2. It excludes `shards` and `replicas`. */
+        nodeNumber: countSchema.optional(),
+        ...SHAPE_FIELDS,
+        /** `null` for the broker's default. */
+        durability: omitNull(z.enum(DURABILITIES).nullable()),
+        recreateLostShards: z.boolean().optional(),
+      },
+      {},
+      createCreationObject,
+    ),
     codes: [
       'ONE_CLUSTER_ALREADY_EXISTED',
       'INVALID_CLUSTER_NAME',
@@ -209,3 +213,12 @@ export const CLUSTER_ROUTES = defineRoutes('clusters', {
     hasDryRun: true,
   },
 });
+
+/** Rejects unknown keys, because a misspelled one would silently get its default. undermoon 0.6.2 ignores them, so its requests may have any. */
+function createCreationObject(shape: z.core.$ZodShape): z.ZodType<Record<string, unknown>> {
+  return z.looseObject(shape).check(({ value, issues }) => {
+    const keys = Object.keys(value).filter((key) => !Object.hasOwn(shape, key));
+    if (keys.length > 0 && value['node_number'] === undefined)
+      issues.push({ code: 'unrecognized_keys', keys, input: value });
+  });
+}

@@ -20,7 +20,7 @@ import { wireObject } from '../payloads/wire-object.ts';
 import { storedBackupSchema, type StoredBackup } from './backups.ts';
 import { storedClusterSchema } from './cluster-dump.ts';
 import { blockedReasonSchema, type BlockedReason } from './failures.ts';
-import { PROXY_SERVERS_MAX, type StoredCluster } from './stored-cluster.ts';
+import { pickPlan, PROXY_SERVERS_MAX, type StoredCluster } from './stored-cluster.ts';
 import { timelineEventSchema, type TimelineEvent } from './timeline.ts';
 import { parseTokenName, storedTokenSchema, type StoredToken } from './tokens.ts';
 
@@ -174,9 +174,9 @@ export function redactMetaStore(store: MetaStore): MetaStore {
   const { globalEpoch, proxies, failedProxies, failures, enableOrderedProxy } = store;
   const clusters = mapValues(store.clusters, (cluster): StoredCluster => {
     const { epoch, name, layout, replicas, shards, nextShardId, migrations } = cluster;
-    const { plannedShards, vacatedProxies, config, isPaused, users } = cluster;
+    const { config, isPaused, users } = cluster;
     const shape = { layout, replicas, proxies: cluster.proxies, shards, nextShardId, migrations };
-    const plan = plannedShards && { plannedShards, ...(vacatedProxies && { vacatedProxies }) };
+    const plan = pickPlan(cluster);
     return { epoch, name, ...shape, ...plan, config, isPaused, users: users && 'redacted' };
   });
   const tokens = new Map<string, StoredToken>();

@@ -94,6 +94,8 @@ export interface StoredCluster {
   readonly plannedShards?: readonly PlannedShard[];
   /** The proxies that the change of shape in progress takes out of the cluster. None of their servers gets a new use. */
   readonly vacatedProxies?: readonly NodeAddress[];
+  /** Present if the change of shape in progress has changed `replicas`: the number that a cancellation restores. */
+  readonly previousReplicas?: number;
   readonly config: ClusterConfig;
   /** While true, queued migrations are not started. */
   readonly isPaused: boolean;
@@ -141,4 +143,19 @@ export function listIdleProxies(cluster: StoredCluster): NodeAddress[] {
   const busy = cluster.shards.filter((shard) => !isIdle(cluster, shard));
   const used = new Set(busy.flatMap(({ servers }) => servers.map(({ proxy }) => proxy)));
   return cluster.proxies.filter((proxy) => !used.has(proxy));
+}
+
+type StoredPlan = Pick<StoredCluster, 'plannedShards' | 'vacatedProxies' | 'previousReplicas'>;
+
+/** Returns the fields that describe the change of shape in progress, if there is one. */
+export function pickPlan(cluster: {
+  readonly [K in keyof StoredPlan]?: StoredPlan[K] | undefined;
+}): StoredPlan {
+  const { plannedShards, vacatedProxies, previousReplicas } = cluster;
+  if (plannedShards === undefined) return {};
+  return {
+    plannedShards,
+    ...(vacatedProxies && { vacatedProxies }),
+    ...(previousReplicas !== undefined && { previousReplicas }),
+  };
 }

@@ -20,6 +20,7 @@ import {
   buildRoleReports,
   buildSyncRequest,
   CheckedStore,
+  clusterName,
   CONTEXT,
   DEMO,
   forceFailover,
@@ -359,7 +360,42 @@ describe('a change of shape', () => {
       blocker: 'shard 1 needs 10.0.0.2:6001, which is down; restart it or add a server',
     });
     store.must({ kind: 'cancel-migrations', name: DEMO });
+    settle(store, ({ node }) => (node.startsWith('10.0.0.2:') ? null : {}));
     expect(store.cluster.plannedShards).toBeUndefined();
+  });
+
+  test.each([
+    [1, [2]],
+    [0, [1]],
+    [2, [0]],
+    [1, [0, 2]],
+  ])('restores %i replicas if a change to %j is cancelled at any step', (replicas, requests) => {
+    for (let steps = 0; ; steps++) {
+      const first = createStore([1, 1, 1], 1, replicas);
+      syncReplicas(first);
+      for (const each of requests) first.must(change({ replicas: each }));
+      for (let step = 0; step < steps; step++) playRound(first);
+      if (first.cluster.plannedShards === undefined) break;
+      const dump = parseDump(JSON.parse(JSON.stringify(metaStoreToJson(first.state))));
+      assert(dump.ok);
+      const store = new CheckedStore(dump.value);
+      store.must({ kind: 'cancel-migrations', name: DEMO });
+      settle(store);
+      const shape = { replicas, desiredReplicas: replicas, phase: 'complete' };
+      expect(getShapeStatus(store.state, store.cluster)).toMatchObject(shape);
+      expect(store.cluster.previousReplicas).toBeUndefined();
+    }
+  });
+
+  test('keeps the new replicas when it is cancelled if a setting needs them', () => {
+    const store = createStore([1, 1], 1, 0);
+    store.must(change({ replicas: 1 }));
+    playRound(store);
+    syncReplicas(store);
+    const changes = [['durability', 'replicated_strict']] as const;
+    store.must({ kind: 'change-config', name: DEMO, changes });
+    store.must({ kind: 'cancel-migrations', name: DEMO });
+    expect(store.cluster.replicas).toBe(1);
   });
 
   test('plans no server on a vacated proxy again, also after a restart', () => {
@@ -459,5 +495,24 @@ test('a cluster of chunks must be converted, and then takes no node counts', () 
   expect(store.cluster).toMatchObject({ layout: 'shards', shards });
   for (const kind of ['add-nodes', 'add-nodes-up-to', 'shrink', 'scale'] as const) {
     expect(store.code({ kind, name: DEMO, nodeNumber: 8 })).toBe('LAYOUT_MISMATCH');
+  }
+});
+
+test('a shortage names no proxy of another cluster', () => {
+  const store = storeWithServers([2, 2, 2]);
+  store.must({ kind: 'create-cluster', name: DEMO, nodeNumber: 4 });
+  syncReplicas(store);
+  const [failed, survivor] = store.cluster.proxies;
+  store.must(forceFailover(failed!));
+  store.run(addProxyCommand(Number(/(\d+):/.exec(failed!)?.[1])));
+  const explain = (command: StoreCommand) =>
+    JSON.stringify(apply(store.state, command, { ...CONTEXT, legacyProxies: [survivor!] }).outcome);
+  expect(explain({ kind: 'add-nodes', name: DEMO, nodeNumber: 4 })).toContain(
+    `${failed} is reserved`,
+  );
+  for (const size of [{ nodeNumber: 4 }, { shards: 1, replicas: 0 }]) {
+    const text = explain({ kind: 'create-cluster', name: clusterName('other'), ...size });
+    expect(text).toContain('reserved for other clusters');
+    expect(text).not.toContain('10.0.0.');
   }
 });

@@ -81,18 +81,22 @@ export function changeShape(
   }
   const plannedShards = planShape(state, cluster, { shards, replicas, vacate }, context);
   if ('code' in plannedShards) return failed(state, plannedShards);
+  const previous = replicas !== cluster.replicas && { previousReplicas: cluster.replicas };
   const next = storeShards(
     state,
-    withPlan({ ...cluster, replicas }, plannedShards, [...new Set(vacate)]),
+    withPlan({ ...previous, ...cluster, replicas }, plannedShards, [...new Set(vacate)]),
   );
   return done(next, [{ kind: 'shape-requested', name, shards, replicas }]);
 }
 
 /**
  * Makes the current shards the plan, so that no further slots or servers move. Shards that end up without slots are
- * still removed, and the desired number of replicas stays. With nothing to remove, the change ends at once.
+ * still removed. The previous number of replicas is restored unless a setting now excludes it, so replicas that were
+ * added are removed, and missing ones are repaired. With nothing to remove, the change ends at once.
  */
-export function cancelShapeChange(state: StoreState, cluster: StoredCluster): StoreStep {
+export function cancelShapeChange(state: StoreState, changing: StoredCluster): StoreStep {
+  const restored = { ...changing, replicas: changing.previousReplicas ?? changing.replicas };
+  const cluster = findSettingConflict(state, restored) === null ? restored : changing;
   const receivers = new Set(cluster.migrations.map(({ to }) => to));
   const plannedShards = listShards(cluster)
     .filter(({ id, slots }) => slots.length > 0 || receivers.has(id))

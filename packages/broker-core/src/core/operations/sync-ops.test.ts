@@ -689,7 +689,7 @@ describe('a replica that was replaced', () => {
     const scenario = new Scenario(new CheckedStore(dump.value));
     scenario.store.must(addProxyCommand(4));
     expect(scenario.store.run(createOther)).toMatchObject({
-      message: expect.stringContaining(`${proxyAt(1)} is reserved`) as string,
+      message: expect.stringContaining('reserved for other clusters') as string,
     });
     scenario.store.report(2);
     scenario.failover(2);

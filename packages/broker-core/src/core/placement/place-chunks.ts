@@ -115,7 +115,7 @@ function choosePairs(
   const existing = countChunks(cluster);
   const needed = count * PROXIES_PER_CHUNK;
   const shortage = noResource(
-    `need ${needed} proxies on at least two hosts (and two zones, if zones are set); ${free.length} are free${describeReserved(state)}`,
+    `need ${needed} proxies on at least two hosts (and two zones, if zones are set); ${free.length} are free${describeReserved(state, cluster)}`,
   );
   if (free.length < needed) return shortage;
   const result = place({

@@ -27,6 +27,7 @@ import {
   formatList,
   isAllocatable,
   isInService,
+  isReservedForOthers,
   isSpare,
   listMembers,
   listOtherShards,
@@ -149,9 +150,7 @@ export function listUsableProxies(
     isSpare(state, proxy) &&
     !legacyProxies.includes(proxy.proxyAddress) &&
     // Joining a cluster may empty all servers of a proxy.
-    listFormerShards(state, proxy).every(({ masterProxy }) =>
-      cluster.proxies.includes(masterProxy),
-    );
+    !isReservedForOthers(state, proxy, cluster);
   return [...listMembers(state, cluster), ...[...state.proxies.values()].filter(isUsable)];
 }
 
@@ -311,7 +310,14 @@ class ClusterPool {
       servers: servers.map((address) => requireDefined(this.servers.get(address))),
     }));
     if (result.shortage === null) return { shards, shortage: null };
-    const legacy = (this.#context.legacyProxies ?? []).map((each) => `${each} (undermoon 0.6)`);
+    // The survey also covers other clusters, which the caller may not see.
+    const candidates = listUsableProxies(this.#state, this.#cluster, {
+      ...this.#context,
+      legacyProxies: [],
+    });
+    const legacy = (this.#context.legacyProxies ?? [])
+      .filter((each) => candidates.some(({ proxyAddress }) => proxyAddress === each))
+      .map((each) => `${each} (undermoon 0.6)`);
     const unusable = [...this.#misfits.values(), ...legacy];
     const except = unusable.length === 0 ? '' : `; cannot use ${formatList(unusable)}`;
     const missing = result.shortage.kind === 'servers' ? result.shortage.missingServers : 0;
@@ -319,7 +325,10 @@ class ClusterPool {
     const limit =
       missing > shardCount ? `; the cluster can use at most ${shardCount} per host` : '';
     const shortage =
-      describeShortage(result.shortage) + limit + except + describeReserved(this.#state);
+      describeShortage(result.shortage) +
+      limit +
+      except +
+      describeReserved(this.#state, this.#cluster);
     return { shards, shortage };
   }
 }

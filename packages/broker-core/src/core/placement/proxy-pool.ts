@@ -142,13 +142,26 @@ export function describeShortage(shortage: ServerShortage | ReleaseShortage): st
   return outside.length === 0 ? needed : `${needed} outside ${formatList(outside)}`;
 }
 
-/** Explains why spares with a former replica are not used. */
-export function describeReserved(state: StoreState): string {
-  return [...state.proxies.values()]
-    .filter((proxy) => isSpare(state, proxy) && !isAllocatable(state, proxy))
+/** Explains why spares with a former replica are not used. It does not name those of other clusters, which the caller may not see. */
+export function describeReserved(state: StoreState, cluster: StoredCluster): string {
+  const reserved = [...state.proxies.values()].filter(
+    (proxy) => isSpare(state, proxy) && !isAllocatable(state, proxy),
+  );
+  const own = reserved.filter((proxy) => !isReservedForOthers(state, proxy, cluster));
+  const named = own
     .slice(0, 3)
-    .map(({ proxyAddress }) => `; ${proxyAddress} is reserved until its replacement is in sync`)
-    .join('');
+    .map(({ proxyAddress }) => `; ${proxyAddress} is reserved until its replacement is in sync`);
+  const others = own.length < reserved.length ? '; spares are reserved for other clusters' : '';
+  return named.join('') + others;
+}
+
+/** Checks whether a proxy has a former replica of another cluster. */
+export function isReservedForOthers(
+  state: StoreState,
+  proxy: StoredProxy,
+  { proxies }: StoredCluster,
+): boolean {
+  return listFormerShards(state, proxy).some(({ masterProxy }) => !proxies.includes(masterProxy));
 }
 
 export function noResource(message: string): StoreError {

@@ -76,11 +76,17 @@ export function withPlan(
   vacatedProxies: readonly NodeAddress[],
 ): StoredCluster {
   const vacated = vacatedProxies.length > 0 && { vacatedProxies };
-  return { ...withoutPlan(cluster), plannedShards, ...vacated };
+  const { vacatedProxies: _vacated, ...rest } = cluster;
+  return { ...rest, plannedShards, ...vacated };
 }
 
 export function withoutPlan(cluster: StoredCluster): StoredCluster {
-  const { plannedShards: _planned, vacatedProxies: _vacated, ...rest } = cluster;
+  const {
+    plannedShards: _planned,
+    vacatedProxies: _vacated,
+    previousReplicas: _previous,
+    ...rest
+  } = cluster;
   return rest;
 }
 
