@@ -123,6 +123,32 @@ it('says how to follow an interrupted change, and exits with code 1 if it is can
   });
 }, 60_000);
 
+it('does not say that a change continues if none is in progress', async () => {
+  await broker.client.addProxy({ proxyAddress: '127.0.0.1:1', nodes: ['127.0.0.1:2'] });
+  await broker.client.createCluster('demo', { shards: 1, replicas: 0 });
+  await using scale = startProgram(CLI, toArgv('cluster scale demo'));
+  await vi.waitFor(() => expect(scale.stdout).toContain('checking the servers'), {
+    timeout: 30_000,
+  });
+  scale.kill('SIGINT');
+  expect((await scale.ended).stderr).toContain('no change is in progress');
+}, 60_000);
+
+it('warns if slots would migrate from or to a proxy that is down', async () => {
+  await addHosts(1, 1);
+  await broker.client.createCluster('demo', { shards: 2, replicas: 0 });
+  const line = 'cluster scale demo --shards 1 --force --dry-run';
+  expect((await run(line)).stdout).not.toContain('warning');
+  for (const n of [1, 2]) await broker.client.reportFailure(`10.0.0.${n}:6001`, 'coordinator');
+  // While it is active, this reporter counts as a coordinator of undermoon 0.6, which prevents any change of shape.
+  const { stdout } = await vi.waitUntil(() => run(line).then((end) => end.code === 0 && end), {
+    timeout: 30_000,
+    interval: 250,
+  });
+  for (const n of [1, 2])
+    expect(stdout).toContain(`Proxy 10.0.0.${n}:6001 or one of its servers is down`);
+}, 60_000);
+
 it('takes --nodes until a cluster is converted, and --shards afterwards', async () => {
   await addHosts(2, 2, 2, 2);
   await broker.client.createCluster('demo', 4);

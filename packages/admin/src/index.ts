@@ -16,6 +16,7 @@ export type {
   ScalingOptions,
   ScalingResult,
 } from './clusters/scale-cluster.ts';
+export { warnOfPlan } from './clusters/plan-warnings.ts';
 export { describeFaultTolerance, listShardChanges } from './clusters/shape-plan.ts';
 export type { ShapeOptions } from './clusters/shape-request.ts';
 export { changeSettings, listSettings, planSettings } from './clusters/settings.ts';

@@ -17,6 +17,7 @@ import {
   scaleCluster,
   undrainProxy,
   warnOfLastSpare,
+  warnOfPlan,
   type AdminOptions,
   type ScalingEvent,
 } from '@undermoon/admin';
@@ -151,12 +152,12 @@ async function describePlan(
   { broker }: Admin,
   plan: ClusterPlan,
 ): Promise<Pick<Preview, 'steps' | 'tolerance' | 'warnings'>> {
-  const { shape, addedProxies: proxies } = plan;
+  const { shape } = plan;
   const tolerance = shape ? describeFaultTolerance(shape.faultTolerance) : [];
   return {
     steps: listSteps(plan),
     tolerance: tolerance.map((text) => `${text.charAt(0).toUpperCase()}${text.slice(1)}.`),
-    warnings: shape?.replicas === 0 ? [] : await warnOfLastSpare({ broker, proxies }),
+    warnings: await warnOfPlan({ broker, plan }),
   };
 }
 
@@ -200,7 +201,7 @@ async function planChunks(
     ...common,
     summary: `Scale cluster ${cluster} from ${nodeNumber} to ${nodes} Redis servers, and migrate ${plan.slotCount} slots.`,
     steps,
-    warnings: await warnOfLastSpare({ broker, proxies: plan.addedProxies }),
+    warnings: await warnOfPlan({ broker, plan }),
     run: async (caller, onProgress) => {
       await scaleCluster({ ...caller, cluster, nodes, onProgress });
       return `Cluster ${cluster} has ${nodes} Redis servers.`;

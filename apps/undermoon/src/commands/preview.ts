@@ -3,7 +3,7 @@ import {
   describeFaultTolerance,
   formatSlots,
   listShardChanges,
-  warnOfLastSpare,
+  warnOfPlan,
 } from '@undermoon/admin';
 import { formatShape, type ClusterPlan } from '@undermoon/broker-api/client';
 import type { MigrationTask } from '@undermoon/cluster-meta';
@@ -25,9 +25,7 @@ export async function printPlan(
   desiredNodes: number = plan.nodeNumber,
 ): Promise<void> {
   const { clusterName, addedProxies, removedProxies, nodeNumber, slotCount, tasks, shape } = plan;
-  // A spare cannot replace a master that has no replica.
-  const proxies = shape?.replicas === 0 ? [] : addedProxies;
-  const warnings = await warnOfLastSpare({ broker, proxies });
+  const warnings = await warnOfPlan({ broker, plan });
   if (invocation.has('json')) {
     const changes = { addedProxies, removedProxies, slotCount, migrations: tasks.map(toTaskJson) };
     printJson({ plan: clusterName, nodeNumber, ...changes, shape, warnings });

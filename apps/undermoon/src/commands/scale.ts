@@ -197,10 +197,9 @@ async function changeShape(call: Call, { shards, replicas }: ShapeFlags): Promis
   };
   const detach = invocation.has('detach');
   const follow = `To follow it, run "undermoon cluster scale ${name}"`;
-  const keeps = replicas === undefined ? '' : ', which keeps the new number of replicas';
   const hints = {
     afterCancel: `scale ${name} --shards ${target.shards} --replicas ${target.replicas}`,
-    afterInterrupt: `the change continues in the background. ${follow}. To cancel it, run "undermoon cluster migrations ${name} --cancel"${keeps}`,
+    afterInterrupt: `the change continues in the background. ${follow}. To cancel it, run "undermoon cluster migrations ${name} --cancel"`,
   };
   await runScaling(call, hints, (options) => scaleCluster({ ...options, ...request, detach }));
   if (invocation.has('json')) printJson({ scaled: name, ...target });
@@ -296,7 +295,10 @@ async function runScaling(
     if (error.code === 'INTERRUPTED' && hints.afterInterrupt !== undefined) {
       // Before the first status, the request may or may not have arrived.
       if (printer.phase === null) suggest('the change may not have started', hints.afterCancel);
-      fail(hints.afterInterrupt);
+      if (printer.phase !== 'check') fail(hints.afterInterrupt);
+      fail(
+        'no change is in progress, but the servers have not been checked. Run "undermoon status"',
+      );
     }
     if (error.code === 'INTERRUPTED' && printer.phase === 'cleanup') {
       suggest('the nodes without slots have not been removed yet', hints.afterCleanup);

@@ -21,7 +21,7 @@ const PHASES: Readonly<Record<ShapeStatus['phase'], string>> = {
 /** Prints the progress of a scaling operation as JSON lines, as text, or as a live table on a terminal. */
 export class ScalingPrinter {
   /** What the operation is waiting for, if anything. */
-  phase: 'shape' | 'migration' | 'cleanup' | null = null;
+  phase: 'shape' | 'migration' | 'cleanup' | 'check' | null = null;
   readonly #cluster: string;
   readonly #isJson: boolean;
   readonly #screen: LiveScreen | null;
@@ -41,7 +41,7 @@ export class ScalingPrinter {
         this.phase = event.phase;
         return;
       case 'shape':
-        this.phase = 'shape';
+        this.phase = event.status.phase === 'complete' ? 'check' : 'shape';
         return this.#printShape(event.status);
       case 'progress':
         return this.#printProgress(event.migrations);

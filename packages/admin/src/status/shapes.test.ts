@@ -9,6 +9,7 @@ import { findClusterProblems, findProblems, needsAttention } from './problems.ts
 import { formatReplicaSync, listShards, toShapeInfo } from './shards.ts';
 import { getProxyHealth, type NodeStatus, type ProxyStatus, type Snapshot } from './snapshot.ts';
 import { listIrreplaceable } from './spares.ts';
+import { summarizeCluster } from './summarize.ts';
 
 const RING = { replicas: 1, servers: [2, 2, 2], shards: ['12', '23', '31'] };
 const TRIPLE = { replicas: 2, servers: [2, 2, 2], shards: ['123', '231'] };
@@ -111,6 +112,14 @@ it('does not let a free server make its cluster unhealthy', () => {
   expect(findClusterProblems(snapshot, DEMO)).toEqual([]);
   expect(snapshot.proxies.map(getProxyHealth)).toEqual(['ok', 'ok']);
   expect(listCodes(snapshot)).toEqual(['SPARE_UNREACHABLE']);
+});
+
+it('counts only the free servers that could be used', () => {
+  const listFree = (changes: Parameters<typeof observe>[1]) =>
+    summarizeCluster(DEMO, null, observe(BARE, changes).proxies, () => null).freeServers;
+  expect(listFree({})).toEqual(['10.0.0.1:7003', '10.0.0.2:7002']);
+  for (const change of [DEAD, { isFailed: true }, { isDrained: true }, { replication: null }])
+    expect(listFree({ 1: change })).toEqual(['10.0.0.2:7002']);
 });
 
 it('reports a missing replica, but not one that is being moved in', () => {

@@ -2,7 +2,8 @@ import type { ClusterName, NodeAddress } from '@undermoon/cluster-meta';
 
 import { listErrorRates } from './client-traffic.ts';
 import { listServers, listShards } from './shards.ts';
-import { isUnused, type ProxyStatus, type ShapeInfo } from './snapshot.ts';
+import type { ProxyStatus, ShapeInfo } from './snapshot.ts';
+import { listFreeServers } from './spares.ts';
 import { sum, toTraffic, type ProxyRates } from './rates.ts';
 import type { ClusterSummary, ShardView } from './view.ts';
 
@@ -31,9 +32,7 @@ export function summarizeCluster(
       replicas: shape.replicas,
       plannedShardCount: shape.plannedShardCount,
     },
-    freeServers: proxies.flatMap(({ nodes }) =>
-      nodes.filter(isUnused).map(({ address }) => address),
-    ),
+    freeServers: listFreeServers(proxies).map(({ node }) => node.address),
     traffic: toTraffic(proxies.map(({ address }) => getRates(address)?.clients)),
     commands: [...commands]
       .toSorted((a, b) => b[1] - a[1])

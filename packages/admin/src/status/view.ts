@@ -54,7 +54,7 @@ export interface ClusterSummary {
   readonly name: ClusterName;
   /** `null` for a proxy in upstream mode. */
   readonly shape: Pick<ShapeInfo, 'layout' | 'replicas' | 'plannedShardCount'> | null;
-  /** The servers of its proxies that are in no shard. */
+  /** The running servers in no shard, on those of its proxies that are neither down nor drained. */
   readonly freeServers: readonly NodeAddress[];
   /** The commands from clients; `null` until a proxy has reported twice. Redirects and NOSCRIPT are not errors. */
   readonly traffic: Traffic | null;
