@@ -24,6 +24,8 @@ export type BackupErrorCode =
   | 'NOT_COVERED'
   /** The requested time is in a gap. `allowStale` accepts the older data. */
   | 'STALE'
+  /** A shard has recently lost its data, so there is no default point. The message offers values for `at`. */
+  | 'BREAK'
   /** The scratch server could not be started, or could not replay the log. */
   | 'REPLAY'
   /** The operation made no progress in time. The message says what it waited for. */

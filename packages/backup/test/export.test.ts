@@ -20,7 +20,7 @@ import { findEngine, findRedis8, startRedis } from '@undermoon/testkit';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 
 import { openArchive } from '../src/archive/archive.ts';
-import { planRestore } from '../src/archive/plan-restore.ts';
+import { selectPoint } from '../src/archive/select-point.ts';
 import { exportBackup, verifyBackup } from '../src/index.ts';
 import { extractKeys } from '../src/restore/extract.ts';
 import { KeyCopier } from '../src/restore/key-copier.ts';
@@ -204,7 +204,7 @@ describe('exportBackup', { timeout: 120_000 }, () => {
       { snapshot: [set('fits', 3), set('large', 6), 'SET a 1'] },
     ]);
     const archive = await openArchive(options, ['engine', 'tempDir', 'file']);
-    const mark = (await planRestore(archive, {})).marks[0]!;
+    const mark = (await selectPoint(archive, {})).marks[0]!;
     const copier = new KeyCopier(
       { file: options.file, isForImport: true },
       { valueBytesMax: 4 << 20 },
@@ -228,7 +228,7 @@ describe('exportBackup', { timeout: 120_000 }, () => {
     const before = Date.now();
     expect(await exportBackup({ ...options, ttl: 'remaining' })).toMatchObject({
       keys: 1,
-      expiredKeys: 0,
+      expiredKeys: 1,
     });
     const start = (await (await loadExport(options)).pexpiretime('a')) - DAY_MS;
     expect(start).toBeGreaterThanOrEqual(before);
@@ -330,7 +330,7 @@ describe('exportBackup', { timeout: 120_000 }, () => {
       { snapshot: ['SET a 1', ['SET', 'b', randomBytes(10 << 20)]] },
     ]);
     const archive = await openArchive(options, ['engine', 'tempDir', 'file']);
-    const plan = await planRestore(archive, {});
+    const plan = await selectPoint(archive, {});
     for (const match of ['a', 'b']) {
       const work = extractKeys(
         archive,

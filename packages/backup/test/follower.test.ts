@@ -11,7 +11,7 @@ import { IndexWriter } from '../src/archiver/index-writer.ts';
 import { Servers } from '../src/archiver/servers.ts';
 import { Uploader } from '../src/archiver/uploader.ts';
 import { inspectArchive } from '../src/verify/inspect-archive.ts';
-import { createMemoryArchive } from './memory-archive.ts';
+import { createMark, createMemoryArchive } from './memory-archive.ts';
 
 const WAIT = { timeoutMs: 60_000 };
 vi.setConfig({ testTimeout: 120_000 });
@@ -182,7 +182,7 @@ it('takes a snapshot from the master when its replica rejects a command', async 
   const mark = async (time: number) => {
     const timelines = follower.flush();
     const { replicationId, end: offset } = timelines[0]!;
-    index.add([{ startTime: time, time, replicationId, offset, slots: [], rejectedCount: 1 }], {
+    index.add([{ ...createMark(time, { replicationId, offset, slots: [] }), rejectedCount: 1 }], {
       settings: {},
       users: [],
     });

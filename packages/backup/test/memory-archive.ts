@@ -3,7 +3,15 @@ import { Buffer } from 'node:buffer';
 import type { SlotRanges } from '@undermoon/slots';
 
 import { openArchive, type Archive } from '../src/archive/archive.ts';
-import { formatPartName, formatSegmentName, createName } from '../src/archive/layout.ts';
+import { EMPTY_TREND } from '../src/archive/breaks.ts';
+import {
+  createName,
+  formatIndexName,
+  formatPartName,
+  formatSegmentName,
+  type Mark,
+} from '../src/archive/layout.ts';
+import { ALL_SLOTS, findMissingSlots } from '../src/archive/periods.ts';
 import { IndexWriter } from '../src/archiver/index-writer.ts';
 import { Uploader } from '../src/archiver/uploader.ts';
 import type { ObjectStore } from '../src/index.ts';
@@ -52,28 +60,44 @@ export async function writeTimeline(
   let from = start;
   for (const text of log) {
     const to = from + text.length;
-    await archive.write(formatSegmentName(name, { from, to, time }), Buffer.from(text));
+    await archive.write(formatSegmentName(name, { from, to, sequence: time }), Buffer.from(text));
     from = to;
   }
   return name;
 }
 
+/** Returns a mark whose sequence and times are all `time`. */
+export function createMark(time: number, fields: Partial<Mark> = {}): Mark {
+  const times = { sequence: time, startTime: time, time, serverTime: time };
+  const position = { shard: 1, replicationId: 'id', timeline: 't', offset: 0 };
+  return { ...times, ...position, slots: ALL_SLOTS, keys: {}, bytes: 0, config: '', ...fields };
+}
+
+/** Stores an index with one round, and returns its name. */
+export async function writeRound(
+  archive: Archive,
+  marks: readonly Mark[],
+  previous: string | null = null,
+): Promise<string> {
+  const isFull = findMissingSlots(marks).length === 0;
+  const archiverTime = marks[0]!.time;
+  const name = formatIndexName(marks, { archiverTime, isFull, hasBreak: false, run: 'a' });
+  await archive.write(name, { previous, marks, trend: EMPTY_TREND });
+  return name;
+}
+
 type Round = readonly [time: number, ...marks: SlotRanges[]];
 
-/** Stores one index per list of rounds, as one archiver would. */
+/** Stores each list of rounds in one upload, as one archiver would. A mark's offset is its time. */
 export async function writeIndexes(archive: Archive, ...indexes: Round[][]): Promise<void> {
   const writer = new IndexWriter(new Uploader(archive, false));
   for (const rounds of indexes) {
     for (const [time, ...all] of rounds) {
-      const fields = { startTime: time, time, replicationId: 'id', offset: 0 };
-      writer.add(
-        all.map((slots) => ({ ...fields, slots })),
-        CONFIG,
-      );
+      const create = (slots: SlotRanges): Mark =>
+        createMark(time, { slots, shard: slots === HIGH ? 2 : 1, offset: time });
+      writer.add(all.map(create), CONFIG);
     }
-    await writer.store(
-      [{ name: 't', replicationId: 'id', start: 0, end: 0, snapshotTime: 0 }],
-      false,
-    );
+    const timeline = { name: 't', replicationId: 'id', start: 0, end: Infinity, snapshotTime: 0 };
+    await writer.store([timeline], true);
   }
 }

@@ -13,7 +13,6 @@ import { expect, onTestFinished } from 'vitest';
 
 import { openArchive } from '../src/archive/archive.ts';
 import {
-  createIndexName,
   createName,
   FORMAT,
   formatPartName,
@@ -23,6 +22,7 @@ import {
 } from '../src/archive/layout.ts';
 import { ALL_SLOTS } from '../src/archive/periods.ts';
 import type { ExportOptions } from '../src/index.ts';
+import { createMark, writeRound } from './memory-archive.ts';
 
 /** Arguments separated by spaces, or a list of them. */
 type Command = string | [string, ...(string | Buffer)[]];
@@ -124,7 +124,7 @@ export async function storeArchive(
     const product = info.has('valkey_version') ? 'valkey' : 'redis';
     await archive.write(formatPartName(name, 0), rdb.subarray(0, 50));
     await archive.write(formatPartName(name, 1), rdb.subarray(50));
-    await archive.write(formatSegmentName(name, { from: 0, to: log.length, time }), log);
+    await archive.write(formatSegmentName(name, { from: 0, to: log.length, sequence: time }), log);
     await archive.write(`timelines/${name}`, {
       name,
       replicationId: info.get('master_replid')!,
@@ -135,19 +135,10 @@ export async function storeArchive(
       engine: { name: product, version: options.version ?? info.get(`${product}_version`)! },
       encodings: {},
     });
-    marks.push({
-      startTime: time,
-      time,
-      timeline: name,
-      offset: log.length,
-      slots,
-      config,
-    });
+    const position = { shard: marks.length + 1, timeline: name, offset: log.length };
+    marks.push(createMark(time, { ...position, slots, config }));
   }
-  await archive.write(createIndexName({ first: time, last: time, isFull: true }), {
-    previous: null,
-    marks,
-  });
+  await writeRound(archive, marks);
   return { location, key, engine, tempDir, file: path.join(tempDir, 'dump.rdb') };
 }
 

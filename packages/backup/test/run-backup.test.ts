@@ -85,8 +85,10 @@ it('an archive belongs to one cluster and one key', async () => {
 
   const { time } = await takeSnapshot(options);
   const { periods } = await listBackups({ location: options.location, key: KEY });
-  expect(periods).toMatchObject([{ to: time }]);
-  expect(reports).toMatchObject([{ mode: 'snapshot', newestTime: time, periods, error: null }]);
+  expect(periods).toMatchObject([{ to: time, keys: {} }]);
+  expect(reports).toMatchObject([
+    { mode: 'snapshot', newestTime: time, periods: [{ to: time }], error: null },
+  ]);
 
   // A broker that has lost its metadata does not know the archive, but the server's replication ID proves the owner.
   cluster.config = { ...DEFAULT_CLUSTER_CONFIG };

@@ -6,7 +6,6 @@ import type { SlotRanges } from '@undermoon/slots';
 import { Archive } from '../src/archive/archive.ts';
 import { loadKeys } from '../src/archive/encryption.ts';
 import {
-  createIndexName,
   createName,
   FORMAT,
   formatPartName,
@@ -16,6 +15,7 @@ import {
 } from '../src/archive/layout.ts';
 import { ALL_SLOTS } from '../src/archive/periods.ts';
 import type { ObjectStore } from '../src/index.ts';
+import { createMark, writeRound } from './memory-archive.ts';
 
 const MANIFEST = { format: FORMAT, id: 'id', cluster: 'demo' };
 
@@ -88,7 +88,7 @@ export class ScriptedArchive {
     const range = {
       from: timeline.end,
       to: timeline.end + bytes.length,
-      time: this.time,
+      sequence: this.time,
       database,
     };
     timeline.end = range.to;
@@ -99,18 +99,18 @@ export class ScriptedArchive {
   async mark(...timelines: ScriptedTimeline[]): Promise<void> {
     const { time } = this;
     const config = `config/${createName(time)}`;
-    const marks = timelines.map(({ name, end, slots }) => ({
-      startTime: time - 5,
-      time,
-      timeline: name,
-      offset: end,
-      slots,
-      config,
-    }));
-    const name = createIndexName({ first: time, last: time, isFull: false });
+    const marks = timelines.map(({ name, replicationId, end, slots }) =>
+      createMark(time, {
+        startTime: time - 5,
+        replicationId,
+        timeline: name,
+        offset: end,
+        slots,
+        config,
+      }),
+    );
     await this.archive.write(config, { settings: {}, users: [] });
-    await this.archive.write(name, { previous: this.#previous, marks });
-    this.#previous = name;
+    this.#previous = await writeRound(this.archive, marks, this.#previous);
     this.time += 1000;
   }
 }

@@ -4,10 +4,11 @@ import path from 'node:path';
 import { expect, it } from 'vitest';
 
 import { listParts, openArchive } from '../src/archive/archive.ts';
-import { createIndexName, createName } from '../src/archive/layout.ts';
-import { planRestore } from '../src/archive/plan-restore.ts';
+import { createName } from '../src/archive/layout.ts';
+import { selectPoint } from '../src/archive/select-point.ts';
 import { deleteExpired } from '../src/archiver/retention.ts';
 import { verifyBackup, type Progress } from '../src/index.ts';
+import { writeRound } from './memory-archive.ts';
 import { recordArchive } from './recorded-archive.ts';
 import { ScriptedArchive } from './scripted-archive.ts';
 
@@ -112,17 +113,14 @@ it('replays a single snapshot, and finds a later one that differs from the log',
 
   // The old snapshot poses as one that was taken after the INCR.
   const archive = await openArchive({ location, key });
-  const mark = (await planRestore(archive, {})).marks[0]!;
+  const mark = (await selectPoint(archive, {})).marks[0]!;
   const time = mark.time + 1;
   const original = await archive.readTimeline(mark.timeline);
   const forged = { ...original, name: createName(time), start: mark.offset };
   const parts = await Promise.all(listParts(original).map((name) => archive.read(name)));
   for (const [i, name] of listParts(forged).entries()) await archive.write(name, parts[i]!);
   await archive.write(`timelines/${forged.name}`, forged);
-  await archive.write(createIndexName({ first: time, last: time, isFull: true }), {
-    previous: null,
-    marks: [{ ...mark, time, timeline: forged.name }],
-  });
+  await writeRound(archive, [{ ...mark, sequence: time, time, timeline: forged.name }]);
   expect(await verifyBackup(options)).toMatchObject({
     comparisons: 1,
     problems: [{ object: `snapshots/${forged.name}` }],

@@ -3,7 +3,6 @@ import { toClusterName, type ClusterOptions } from '@undermoon/admin';
 import * as backup from '@undermoon/backup';
 import { escapeBytes } from '@undermoon/resp';
 import { formatBytes, formatDuration, quoteForShell } from '@undermoon/runtime';
-import { formatRanges } from '@undermoon/slots';
 
 import { getOwnCommand, usage, type Invocation } from '../command-line.ts';
 import { readClusterName, runWithBroker } from '../commands/broker-call.ts';
@@ -17,10 +16,10 @@ import {
   reportLeftOut,
 } from '../commands/import.ts';
 import { CommandError } from '../errors.ts';
-import { formatTable } from '../output/status-table.ts';
 import { formatAmount } from '../output/units.ts';
 import { withStopSignals } from '../stop-signals.ts';
 import { readDuration, readTime } from '../time-flags.ts';
+import { formatList } from './list.ts';
 import { BackupOutput, createLogger, explainBackupError, formatTime } from './output.ts';
 
 const NO_BACKUPS =
@@ -100,21 +99,13 @@ export function list(invocation: Invocation): Promise<number> {
     const title = `backup of cluster ${result.cluster} in ${result.location}`;
     const newest = result.periods.at(-1)?.to;
     if (newest === undefined) return output.print(result, `${title}: ${NO_BACKUPS}`);
-    const rows = [
-      ...result.periods.map((period) => formatPeriod(period, 'restorable')),
-      ...result.gaps.map((gap) => formatPeriod(gap, `gap in slots ${formatRanges(gap.slots)}`)),
-    ].toSorted((a, b) => a.join().localeCompare(b.join()));
-    const table = formatTable(['FROM', 'TO', 'LENGTH', 'STATE'], rows);
+    const table = formatList(result);
     output.print(result, `${title}: the newest point is ${formatAge(newest)} old\n`, table);
   });
 }
 
 function formatAge(time: number): string {
   return formatDuration(Math.max(0, Date.now() - time));
-}
-
-function formatPeriod({ from, to }: backup.Period, state: string): string[] {
-  return [formatTime(from), formatTime(to), from === to ? '-' : formatDuration(to - from), state];
 }
 
 /** `undermoon backup log`. */

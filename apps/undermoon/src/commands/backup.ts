@@ -23,7 +23,7 @@ const POINT_FLAGS: readonly Flag[] = [
     value: 'time',
     doc: 'ISO 8601 time with a zone, or a duration ago (default: newest)',
   },
-  { name: 'allow-stale', doc: 'If --at is in a gap, accept the data from before it' },
+  { name: 'allow-stale', doc: "Take each shard's newest data, even from different times" },
   { name: 'match', value: 'pattern', doc: 'Only the keys that match, in any database' },
   { name: 'ttl', value: 'mode', doc: 'Keep "absolute" expiry times (default) or "remaining" TTLs' },
 ];
@@ -92,7 +92,7 @@ export const BACKUP_COMMANDS: readonly Command[] = [
   {
     name: 'backup list',
     args: ['location'],
-    summary: 'Show the restorable periods and their gaps.',
+    summary: 'Show the restorable periods, their sizes, gaps and breaks.',
     flags: [KEY_FLAG, JSON_FLAG],
     examples: ['undermoon backup list s3://backups/demo'],
     run: runLazily('list'),

@@ -4,16 +4,18 @@ import { text } from 'node:stream/consumers';
 import { describe, expect, it } from 'vitest';
 
 import {
+  createMark,
   createMemoryArchive,
   HIGH,
   KEY,
   LOW,
   writeIndexes,
+  writeRound,
   writeTimeline,
 } from '../../test/memory-archive.ts';
 import { openArchive } from './archive.ts';
-import { ALL_SLOTS, readPeriods } from './periods.ts';
-import { planRestore } from './plan-restore.ts';
+import { ALL_SLOTS, listBackups } from './periods.ts';
+import { selectPoint } from './select-point.ts';
 
 describe('objects', () => {
   it.for([
@@ -62,7 +64,7 @@ describe('objects', () => {
     await expect(openArchive(options)).rejects.toThrow('the first line of any other object');
     const [object] = objects.values();
     objects.set('archive.json', object!.subarray(0, object!.indexOf('\n')));
-    expect((await planRestore(await openArchive(options), {})).time).toBe(1000);
+    expect((await selectPoint(await openArchive(options), {})).time).toBe(1000);
   });
 
   it.for([
@@ -100,10 +102,7 @@ async function createArchiveWithGaps(): ReturnType<typeof createMemoryArchive> {
     [
       [6000, LOW],
       [9000, LOW],
-      [10_000, LOW],
-    ],
-    [
-      [10_000, HIGH],
+      [10_000, LOW, HIGH],
       [11_000, LOW, HIGH],
     ],
     [
@@ -117,7 +116,7 @@ async function createArchiveWithGaps(): ReturnType<typeof createMemoryArchive> {
 describe('points in time', () => {
   it('form periods and gaps', async () => {
     const { archive } = await createArchiveWithGaps();
-    expect(await readPeriods(archive)).toEqual({
+    expect(await listBackups({ location: archive.store, key: KEY })).toMatchObject({
       periods: [
         { from: 1000, to: 2000 },
         { from: 10_000, to: 11_000 },
@@ -130,38 +129,62 @@ describe('points in time', () => {
     });
   });
 
-  it('take each slot from one mark, by default from the newest complete round', async () => {
+  it('are complete rounds, which name the newer data that they leave out', async () => {
     const { archive } = await createArchiveWithGaps();
-    expect((await planRestore(archive, {})).marks).toMatchObject([{ time: 20_000 }]);
-    expect((await planRestore(archive, { at: new Date(21_500) })).marks).toMatchObject([
-      { time: 21_000, slots: LOW },
-      { time: 20_000, slots: HIGH },
-    ]);
+    for (const at of [undefined, new Date(21_500)]) {
+      expect(await selectPoint(archive, { at })).toMatchObject({
+        marks: [{ time: 20_000 }],
+        newer: [{ slots: LOW, newerByMs: 1000 }],
+        warnings: [expect.stringContaining('newer data of shard 1 (slots 0-8191)')],
+      });
+    }
+    expect((await selectPoint(archive, { at: 20_500 })).warnings).toEqual([]);
+    expect(await selectPoint(archive, { allowStale: true })).toMatchObject({
+      marks: [
+        { time: 21_000, slots: LOW },
+        { time: 20_000, slots: HIGH },
+      ],
+      isMixed: true,
+      warnings: [expect.stringContaining('(slots 8192-16383) is 1 s older')],
+    });
   });
 
   it('need consent in a gap, and fail before the first mark', async () => {
     const { archive } = await createArchiveWithGaps();
-    await expect(planRestore(archive, { at: 9000 })).rejects.toThrow(
+    await expect(selectPoint(archive, { at: 9000 })).rejects.toThrow(
       '8192-16383 is up to 7 s older',
     );
-    const { marks } = await planRestore(archive, { at: 9000, allowStale: true });
+    const { marks } = await selectPoint(archive, { at: 9000, allowStale: true });
     expect(marks).toMatchObject([{ time: 9000 }, { time: 2000 }]);
-    await expect(planRestore(archive, { at: 999 })).rejects.toMatchObject({ code: 'NOT_COVERED' });
-    await expect(planRestore(archive, { at: NaN })).rejects.toThrow('expected a valid Date');
+    await expect(selectPoint(archive, { at: 999 })).rejects.toMatchObject({ code: 'NOT_COVERED' });
+    await expect(selectPoint(archive, { at: NaN })).rejects.toThrow('expected a valid Date');
   });
 
-  it('in the future are never the default', async () => {
-    const { archive } = await createArchiveWithGaps();
-    const at = Date.now() + 86_400_000;
-    await writeIndexes(archive, [[at, ALL_SLOTS]]);
-    await expect(planRestore(archive, {})).rejects.toThrow('is in the future');
-    expect((await planRestore(archive, { at })).time).toBe(at);
+  it('are ordered by sequence when the clocks were set back', async () => {
+    const { archive } = await createMemoryArchive();
+    for (const [i, time] of [50_000, 90_000, 50_000, 51_000].entries())
+      await writeRound(archive, [createMark(time, { sequence: 1000 * i })]);
+    expect((await selectPoint(archive, {})).time).toBe(51_000);
+    expect((await selectPoint(archive, { at: 90_000 })).sequence).toBe(1000);
+    expect(await selectPoint(archive, { at: 50_000 })).toMatchObject({
+      sequence: 2000,
+      warnings: [expect.stringContaining('occurred more than once')],
+    });
+    const { periods } = await listBackups({ location: archive.store, key: KEY });
+    expect(periods.map(({ to }) => to)).toEqual([50_000, 90_000, 51_000]);
+  });
+
+  it('of two archivers are ordered by their offsets if the sequences disagree', async () => {
+    const { archive } = await createMemoryArchive();
+    await writeRound(archive, [createMark(9000, { offset: 10 })]);
+    await writeIndexes(archive, [[1000, ALL_SLOTS]]);
+    expect((await selectPoint(archive, {})).marks).toMatchObject([{ offset: 1000 }]);
   });
 
   it('name a lost index instead of using older marks', async () => {
     const { archive, objects } = await createArchiveWithGaps();
     const { name } = (await archive.listIndexes())[1]!;
     objects.delete(name);
-    await expect(planRestore(archive, { at: 2500 })).rejects.toThrow(`${name} is missing`);
+    await expect(selectPoint(archive, { at: 2500 })).rejects.toThrow(`${name} is missing`);
   });
 });

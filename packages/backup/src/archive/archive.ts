@@ -15,7 +15,7 @@ import {
   isObjectName,
   MANIFEST_NAME,
   parseIndexName,
-  parseNameTime,
+  parseNameSequence,
   parseSegmentName,
   type ArchivedConfig,
   type Index,
@@ -45,6 +45,8 @@ export interface History {
   readonly root: Timeline;
   /** Contiguous from `root.start` to the offset. `to` is lowered where only the start of an object is needed. */
   readonly segments: readonly Segment[];
+  /** As in `Mark`. */
+  readonly settledOffset?: number | undefined;
 }
 
 /** Hides the latency of a remote store. */
@@ -152,7 +154,7 @@ export class Archive {
 
   /** Returns the names of the timelines, oldest first. */
   async listTimelines(): Promise<string[]> {
-    const names = (await this.list('timelines/')).filter((name) => parseNameTime(name) >= 0);
+    const names = (await this.list('timelines/')).filter((name) => parseNameSequence(name) >= 0);
     return names.map((name) => name.slice('timelines/'.length));
   }
 
@@ -161,7 +163,7 @@ export class Archive {
     return (await this.list(`logs/${timeline}/`)).flatMap((name) => parseSegmentName(name) ?? []);
   }
 
-  /** Sorted by `first`. Their periods can overlap. */
+  /** Sorted by `last`. Those of different archivers can overlap. */
   async listIndexes(): Promise<IndexEntry[]> {
     return (await this.list('index/')).flatMap((name) => parseIndexName(name) ?? []);
   }
@@ -181,7 +183,7 @@ export class Archive {
 
   /** Proves that the key is the archive's, by reading its newest configuration. */
   async checkKey(): Promise<void> {
-    const newest = (await this.list('config/')).findLast((name) => parseNameTime(name) >= 0);
+    const newest = (await this.list('config/')).findLast((name) => parseNameSequence(name) >= 0);
     if (newest === undefined) return;
     await this.read(newest).catch((error: unknown) => {
       if (!isDamage(error)) throw error;
@@ -189,7 +191,7 @@ export class Archive {
   }
 
   /** @throws BackupError DAMAGED if any object that leads to the offset is missing */
-  async findHistory(name: string, offset: number): Promise<History> {
+  async findHistory(name: string, offset: number, settledOffset?: number): Promise<History> {
     const timeline = await this.readTimeline(name);
     const own: Segment[] = [];
     let reached = timeline.start;
@@ -203,12 +205,12 @@ export class Archive {
     }
     if (timeline.parent !== null) {
       const { root, segments } = await this.findHistory(timeline.parent, timeline.start);
-      return { timeline, root, segments: [...segments, ...own] };
+      return { timeline, root, segments: [...segments, ...own], settledOffset };
     }
     const stored = new Set(await this.list(`snapshots/${name}/`));
     const missing = listParts(timeline).find((part) => !stored.has(part));
     if (missing !== undefined) throw this.createMissingError(missing);
-    return { timeline, root: timeline, segments: own };
+    return { timeline, root: timeline, segments: own, settledOffset };
   }
 
   /** Yields the RDB file of a timeline that has no parent. */

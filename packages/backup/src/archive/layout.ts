@@ -3,17 +3,20 @@
 //   archive.json                                   Manifest, in plain text; also the first line of every other object
 //   timelines/<timeline>                           Timeline, stored after its snapshot and before its log
 //   snapshots/<timeline>/<n>                       a part of the RDB file
-//   logs/<timeline>/<from>-<to>-<time>[-<db>]      whole commands of the replication stream; may be empty
-//   index/<first>-<last>-<full|partial>-<random>   Index, stored after everything that its marks need
-//   config/<time>-<random>                         ArchivedConfig
+//   logs/<timeline>/<from>-<to>-<sequence>[-<db>]  whole commands of the replication stream
+//   index/<sequence>-<time>-…                      Index, stored after everything that its marks need; see IndexEntry
+//   config/<sequence>-<random>                     ArchivedConfig
 //
-// Objects never change, and each name has one writer, so two archivers need no lock. Times are milliseconds since the
-// Unix epoch on the archiver's clock. Numbers are padded, so that names sort by them.
+// Objects never change, and each name has one writer, so two archivers need no lock. Everything is ordered by sequence
+// (see archiver/sequence.ts), never by time. Times are milliseconds since the Unix epoch on the servers' clocks. Numbers
+// are padded, so that names sort by them.
 import { Buffer } from 'node:buffer';
-import { randomBytes } from 'node:crypto';
+import { createHash, randomBytes } from 'node:crypto';
 
 import type { UserList } from '@undermoon/broker-api/client';
 import type { SlotRanges } from '@undermoon/slots';
+
+import type { Trend } from './breaks.ts';
 
 export const MANIFEST_NAME = 'archive.json';
 export const FORMAT = 1;
@@ -27,7 +30,7 @@ export interface Manifest {
 
 /** One PSYNC session. It starts with a snapshot, or continues its parent from the offset `start`. */
 export interface Timeline {
-  /** `<time>-<random>`. */
+  /** `<sequence>-<random>`. */
   readonly name: string;
   readonly replicationId: string;
   readonly start: number;
@@ -47,15 +50,29 @@ export interface Timeline {
 
 /** States that, at an instant from `startTime` to `time`, the slots had the contents found at an offset of a timeline. */
 export interface Mark {
-  /** When the masters were queried, in milliseconds since the Unix epoch. */
+  /** Orders the rounds. It counts milliseconds, so a difference is a duration. The marks of a round have the same. */
+  readonly sequence: number;
+  /** When the masters were queried, in milliseconds since the Unix epoch, on the median of the servers' clocks. */
   readonly startTime: number;
   /** When the last master replied. All marks of one round have the same time. */
   readonly time: number;
+  /** The master's own time, by which its keys expire. */
+  readonly serverTime: number;
+  /** The shard's ID. */
+  readonly shard: number;
+  readonly replicationId: string;
   /** The name of an archived replication session. */
   readonly timeline: string;
   /** The master's replication offset. */
   readonly offset: number;
+  /** Its offset before any mark of the round was taken. Later moves may be incomplete on other shards. Default: `offset`. */
+  readonly settledOffset?: number;
+  /** How far the master was beyond `offset` with nothing but pings, which are not worth an object. Default: 0. */
+  readonly idleBytes?: number;
   readonly slots: SlotRanges;
+  /** The master's number of keys by database, and the memory of its data. Both include slots that are migrating. */
+  readonly keys: Readonly<Record<number, number>>;
+  readonly bytes: number;
   /** The name of the object with the cluster's settings and users at that time. */
   readonly config: string;
   /** Set if a replica of the shard has rejected commands since the timeline's snapshot, so a replay will too. */
@@ -65,8 +82,10 @@ export interface Mark {
 export interface Index {
   /** The index that the same process stored before this one, so that its loss is noticed. */
   readonly previous: string | null;
-  /** Oldest first. */
+  /** Whole rounds, oldest first. Their times do not go back, and have no gap. */
   readonly marks: readonly Mark[];
+  /** As of the last round. */
+  readonly trend: Trend;
 }
 
 export interface ArchivedConfig {
@@ -78,11 +97,21 @@ export interface ArchivedConfig {
 /** What the name of an index says about it. */
 export interface IndexEntry {
   readonly name: string;
-  /** The times of its oldest and newest mark. */
+  /** The sequences of its oldest and newest round, and their times. */
   readonly first: number;
   readonly last: number;
-  /** True if all slots can be restored to any time from `first` to `last`. */
+  readonly firstTime: number;
+  readonly lastTime: number;
+  /** When it was stored, on the archiver's clock. Retention uses it only to confirm that time has passed. */
+  readonly archiverTime: number;
+  /** True if all of its rounds are points, and false if none is. */
   readonly isFull: boolean;
+  /** True if there was a break between the previous point and its first round. */
+  readonly hasBreak: boolean;
+  /** The same for indexes whose marks have the same timelines and slots. */
+  readonly references: string;
+  /** Identifies the archiver's process. */
+  readonly run: string;
 }
 
 /** An object with the log between two offsets. */
@@ -90,15 +119,19 @@ export interface Segment {
   readonly name: string;
   readonly from: number;
   readonly to: number;
-  /** No mark of a timeline is newer than its newest segment. */
-  readonly time: number;
+  /** When its last byte had arrived. */
+  readonly sequence: number;
   /** The server database that is selected at `to`, so that a reader can start at the next segment. Default: 0. */
   readonly database?: number;
 }
 
 const joinNumbers = (...numbers: number[]): string =>
   numbers.map((number) => `${number}`.padStart(16, '0')).join('-');
-const createSuffix = (): string => randomBytes(6).toString('hex');
+
+/** Creates the random part of a name. */
+export function createSuffix(): string {
+  return randomBytes(6).toString('hex');
+}
 
 /** Checks whether a name has the form of an encrypted object of an archive. */
 export function isObjectName(name: string): boolean {
@@ -110,12 +143,12 @@ export function formatManifest({ format, id, cluster }: Manifest): Buffer {
 }
 
 /** Creates a name for a timeline or a configuration. */
-export function createName(time: number): string {
-  return `${joinNumbers(time)}-${createSuffix()}`;
+export function createName(sequence: number): string {
+  return `${joinNumbers(sequence)}-${createSuffix()}`;
 }
 
-/** Returns the time in a name from `createName`, which may be in a folder, or NaN for any other name. */
-export function parseNameTime(name: string): number {
+/** Returns the sequence in a name from `createName`, which may be in a folder, or NaN for any other name. */
+export function parseNameSequence(name: string): number {
   return Number(/(?:^|\/)(\d{16})-[\da-f]+$/.exec(name)?.[1]);
 }
 
@@ -124,8 +157,8 @@ export function formatPartName(timeline: string, part: number): string {
 }
 
 export function formatSegmentName(timeline: string, segment: Omit<Segment, 'name'>): string {
-  const { from, to, time, database = 0 } = segment;
-  return `logs/${timeline}/${joinNumbers(from, to, time)}${database === 0 ? '' : `-${database}`}`;
+  const { from, to, sequence, database = 0 } = segment;
+  return `logs/${timeline}/${joinNumbers(from, to, sequence)}${database === 0 ? '' : `-${database}`}`;
 }
 
 /** Names a missing segment, of which only the start is known. */
@@ -136,16 +169,31 @@ export function formatSegmentPattern(timeline: string, from: number): string {
 export function parseSegmentName(name: string): Segment | null {
   const found = /\/(\d{16})-(\d{16})-(\d{16})(?:-(\d{1,9}))?$/.exec(name);
   if (found === null) return null;
-  const [from, to, time] = [Number(found[1]), Number(found[2]), Number(found[3])];
-  return { name, from, to, time, database: Number(found[4] ?? 0) };
+  const [from, to, sequence] = [Number(found[1]), Number(found[2]), Number(found[3])];
+  return { name, from, to, sequence, database: Number(found[4] ?? 0) };
 }
 
-export function createIndexName({ first, last, isFull }: Omit<IndexEntry, 'name'>): string {
-  return `index/${joinNumbers(first, last)}-${isFull ? 'full' : 'partial'}-${createSuffix()}`;
+/** Names the index of these marks, which are oldest first. */
+export function formatIndexName(
+  marks: readonly Mark[],
+  fields: Pick<IndexEntry, 'archiverTime' | 'isFull' | 'hasBreak' | 'run'>,
+): string {
+  const ends = [marks.at(-1), marks[0]].flatMap((mark) => [mark?.sequence ?? 0, mark?.time ?? 0]);
+  const used = new Set(marks.map(({ timeline, slots }) => `${timeline} ${slots.join()}`));
+  const references = createHash('sha256')
+    .update([...used].toSorted().join('\n'))
+    .digest('hex');
+  const kind = `${fields.isFull ? 'full' : 'partial'}${fields.hasBreak ? '-break' : ''}`;
+  return `index/${joinNumbers(...ends, fields.archiverTime)}-${kind}-${references.slice(0, 16)}-${fields.run}`;
 }
 
 export function parseIndexName(name: string): IndexEntry | null {
-  const found = /^index\/(\d{16})-(\d{16})-(full|partial)-[\da-f]+$/.exec(name);
+  const found = /^index\/((?:\d{16}-){5})(full|partial)(-break)?-([\da-f]+)-([\da-f]+)$/.exec(name);
   if (found === null) return null;
-  return { name, first: Number(found[1]), last: Number(found[2]), isFull: found[3] === 'full' };
+  const [, numbers = '', kind, flag, references = '', run = ''] = found;
+  const [last = 0, lastTime = 0, first = 0, firstTime = 0, archiverTime = 0] = numbers
+    .split('-')
+    .map(Number);
+  const flags = { isFull: kind === 'full', hasBreak: flag !== undefined };
+  return { name, first, last, firstTime, lastTime, archiverTime, ...flags, references, run };
 }

@@ -1,16 +1,29 @@
+import { groupBy } from '@undermoon/runtime';
 import { SLOT_COUNT, subtractRanges, unionRanges, type SlotRanges } from '@undermoon/slots';
 
-import { openArchive, readAhead, type Archive, type ArchiveOptions } from './archive.ts';
-import type { IndexEntry, Mark } from './layout.ts';
+import { isDamage, openArchive, readAhead, type ArchiveOptions } from './archive.ts';
+import type { Break } from './breaks.ts';
+import type { Index, IndexEntry, Mark } from './layout.ts';
 
-/** A slot whose newest mark is older than this is in a gap. */
+/** Points that are further apart have a gap between them. */
 export const MARK_AGE_MAX_MS = 5000;
 export const ALL_SLOTS: SlotRanges = [[0, SLOT_COUNT - 1]];
 
-/** A span of time, in milliseconds since the Unix epoch. Both ends are equal for a single snapshot. */
+/** A span of the servers' time, in milliseconds since the Unix epoch. Both ends are equal for a single snapshot. */
 export interface Period {
   readonly from: number;
   readonly to: number;
+}
+
+/** A period in which all slots can be restored, with what the masters reported at its last point. */
+export interface RestorablePeriod extends Period {
+  /**
+   * The number of keys by database, or `null` if the index is damaged. It includes keys that had expired but were not
+   * deleted yet, and a slot migration can make it too high.
+   */
+  readonly keys: Readonly<Record<number, number>> | null;
+  /** The memory that the data took, or `null` if the index is damaged. */
+  readonly bytes: number | null;
 }
 
 /** A span of time in which some slots were not archived. */
@@ -18,106 +31,123 @@ export interface Gap extends Period {
   readonly slots: SlotRanges;
 }
 
-/** What an archive can restore. */
+/** What an archive can restore. Lists are oldest first, even if the servers' clocks were set back. */
 export interface BackupList {
   /** The name of the archived cluster. */
   readonly cluster: string;
   readonly location: string;
-  /** The periods in which all slots can be restored, oldest first. */
-  readonly periods: readonly Period[];
+  /** A period ends at a gap, at a break, or where the servers' clocks were changed. */
+  readonly periods: readonly RestorablePeriod[];
   /** The gaps between the periods, and after the last one if other slots were still archived. */
   readonly gaps: readonly Gap[];
+  readonly breaks: readonly Break[];
 }
 
 /**
- * Lists the restorable periods and their gaps. It reads no data; `verifyBackup` does.
+ * Lists the restorable periods, their gaps and the breaks. It reads a few indexes per period, and no data.
  * @throws BackupError STORE, NO_ARCHIVE, WRONG_KEY or DAMAGED
  */
 export async function listBackups(options: ArchiveOptions): Promise<BackupList> {
   const archive = await openArchive(options);
   await archive.checkKey();
-  const { manifest, store } = archive;
-  return { cluster: manifest.cluster, location: store.location, ...(await readPeriods(archive)) };
-}
-
-/** Opens only the partial indexes, since the name of a full one says enough. */
-export async function readPeriods(archive: Archive): Promise<Pick<BackupList, 'periods' | 'gaps'>> {
   const entries = await archive.listIndexes();
-  const rounds = new Rounds();
-  const partial = entries.filter(({ isFull }) => !isFull);
-  for await (const { marks } of readAhead(partial, ({ name }) => archive.readIndex(name))) {
-    rounds.add(marks);
+  const spans = joinIndexes(entries);
+  const holes = spans.flatMap(({ end }, i) => {
+    const next = spans[i + 1];
+    const until = next?.first ?? Infinity;
+    const partial = entries.filter((e) => !e.isFull && e.last > end.last && e.first < until);
+    const to = next?.from ?? partial.at(-1)?.lastTime ?? 0;
+    return to - end.lastTime > MARK_AGE_MAX_MS ? { from: end.lastTime, to, partial } : [];
+  });
+  const needed = new Set([
+    ...spans.map(({ end }) => end),
+    ...entries.filter(({ hasBreak }) => hasBreak),
+    ...holes.flatMap(({ partial }) =>
+      [...groupBy(partial, (e) => e.references).values()].flatMap(([e]) => e ?? []),
+    ),
+  ]);
+  const indexes = new Map<IndexEntry, Index>();
+  const read = (entry: IndexEntry): Promise<unknown> =>
+    archive.readIndex(entry.name).then(
+      (index) => indexes.set(entry, index),
+      (error: unknown) => {
+        if (!isDamage(error)) throw error;
+      },
+    );
+  for await (const _ of readAhead(needed, read));
+  const periods = spans.map(({ from, end }) => {
+    const marks = indexes.get(end)?.marks.filter(({ sequence }) => sequence === end.last);
+    return { from, to: end.lastTime, ...(marks ? sumMarks(marks) : { keys: null, bytes: null }) };
+  });
+  const gaps = holes.map(({ partial, ...gap }) => {
+    const ends = [...partial, { firstTime: gap.to }];
+    const isSilent = ends.some(
+      ({ firstTime }, i) => firstTime - (partial[i - 1]?.lastTime ?? gap.from) > MARK_AGE_MAX_MS,
+    );
+    const rounds = partial.flatMap((entry) => listRounds(indexes.get(entry)?.marks ?? []));
+    const slots = rounds.map(findMissingSlots).reduce((a, b) => unionRanges(a, b), []);
+    return { ...gap, slots: isSilent || slots.length === 0 ? ALL_SLOTS : slots };
+  });
+  const breaks: Break[] = [];
+  for (const found of [...indexes.values()].flatMap(({ trend }) => trend.breaks)) {
+    // Each archiver sees the same break in a round of its own.
+    const isKnown = ({ shard, kind, sequence }: Break): boolean =>
+      shard === found.shard && kind === found.kind && Math.abs(sequence - found.sequence) < 2000;
+    if (!breaks.some(isKnown)) breaks.push(found);
   }
-  const full = entries.flatMap(({ isFull, first, last }) =>
-    isFull ? { from: first, to: last } : [],
-  );
-  const periods = mergePeriods([...full, ...rounds.listPeriods()]);
-  const end = entries.reduce((newest, { last }) => Math.max(newest, last), 0);
-  const gaps = periods
-    .map(({ to }, i) => ({ from: to, to: periods[i + 1]?.from ?? end }))
-    .filter(({ from, to }) => to - from > MARK_AGE_MAX_MS)
-    .map((gap) => ({ ...gap, slots: rounds.findMissingSlots(gap) }));
-  return { periods, gaps };
+  breaks.sort((a, b) => a.sequence - b.sequence);
+  const { manifest, store } = archive;
+  return { cluster: manifest.cluster, location: store.location, periods, gaps, breaks };
 }
 
-/** Returns the newest time at which these indexes have marks for all slots. */
-export async function findNewestTime(
-  archive: Archive,
+/** Returns the restorable periods, for which the names of the indexes are enough. */
+export function listPeriods(entries: readonly IndexEntry[]): Period[] {
+  return joinIndexes(entries).map(({ from, end }) => ({ from, to: end.lastTime }));
+}
+
+function joinIndexes(
   entries: readonly IndexEntry[],
-): Promise<number | null> {
-  const rounds = new Rounds();
-  let newest = entries.reduce((time, { isFull, last }) => Math.max(time, isFull ? last : 0), 0);
-  for (const { name, last } of entries.toSorted((a, b) => b.last - a.last)) {
-    if (last <= newest) break;
-    rounds.add((await archive.readIndex(name)).marks);
-    newest = Math.max(newest, rounds.listPeriods().at(-1)?.to ?? 0);
+): { first: number; from: number; end: IndexEntry }[] {
+  const spans: ReturnType<typeof joinIndexes> = [];
+  for (const entry of entries
+    .filter(({ isFull }) => isFull)
+    .toSorted((a, b) => a.first - b.first)) {
+    const span = spans.at(-1);
+    const { first, firstTime: from } = entry;
+    const isJoined =
+      span !== undefined &&
+      !entry.hasBreak &&
+      isContinuous(
+        { sequence: span.end.last, time: span.end.lastTime },
+        { sequence: first, time: from },
+      );
+    if (!isJoined) spans.push({ first, from, end: entry });
+    else if (entry.last > span.end.last) span.end = entry;
   }
-  return newest === 0 ? null : newest;
+  return spans;
 }
 
-/** Sorts periods, and joins those with no gap between them. */
-export function mergePeriods(periods: readonly Period[]): Period[] {
-  const merged: { from: number; to: number }[] = [];
-  for (const { from, to } of periods.toSorted((a, b) => a.from - b.from)) {
-    const last = merged.at(-1);
-    if (last === undefined || from - last.to > MARK_AGE_MAX_MS) merged.push({ from, to });
-    else last.to = Math.max(last.to, to);
-  }
-  return merged;
+type Instant = Pick<Mark, 'sequence' | 'time'>;
+
+/** Checks that there is neither a gap nor a change of the servers' clocks between two rounds. */
+export function isContinuous(before: Instant, after: Instant): boolean {
+  const [elapsedMs, shownMs] = [after.sequence - before.sequence, after.time - before.time];
+  return shownMs <= MARK_AGE_MAX_MS && Math.abs(shownMs - elapsedMs) <= MARK_AGE_MAX_MS;
 }
 
-/** Tracks which slots have no mark in each round. The marks of one round can be spread over several indexes. */
-export class Rounds {
-  readonly #missingByTime = new Map<number, SlotRanges>();
+/** Splits the marks of an index into its rounds, oldest first. */
+export function listRounds(marks: readonly Mark[]): Mark[][] {
+  return [...groupBy(marks, ({ sequence }) => sequence).values()];
+}
 
-  add(marks: readonly Mark[]): this {
-    for (const { time, slots } of marks) {
-      const missing = this.#missingByTime.get(time) ?? ALL_SLOTS;
-      this.#missingByTime.set(time, subtractRanges(missing, slots));
-    }
-    return this;
-  }
+/** A round is a point if this is empty. */
+export function findMissingSlots(round: readonly Pick<Mark, 'slots'>[]): SlotRanges {
+  return round.reduce((missing, { slots }) => subtractRanges(missing, slots), ALL_SLOTS);
+}
 
-  isComplete(time: number): boolean {
-    return this.#missingByTime.get(time)?.length === 0;
-  }
-
-  forgetBefore(cutoff: number): void {
-    for (const time of this.#missingByTime.keys()) {
-      if (time < cutoff) this.#missingByTime.delete(time);
-    }
-  }
-
-  /** Returns the periods that the complete rounds form. */
-  listPeriods(): Period[] {
-    const complete = [...this.#missingByTime].filter(([, missing]) => missing.length === 0);
-    return mergePeriods(complete.map(([time]) => ({ from: time, to: time })));
-  }
-
-  findMissingSlots({ from, to }: Period): SlotRanges {
-    const rounds = [...this.#missingByTime].filter(([time]) => time > from && time <= to);
-    const times = [from, to, ...rounds.map(([time]) => time)];
-    if (mergePeriods(times.map((time) => ({ from: time, to: time }))).length > 1) return ALL_SLOTS;
-    return rounds.reduce<SlotRanges>((all, [, missing]) => unionRanges(all, missing), []);
-  }
+function sumMarks(marks: readonly Mark[]): Pick<Mark, 'keys' | 'bytes'> {
+  const keys: Record<string, number> = {};
+  for (const [database, count] of marks.flatMap((mark) => Object.entries(mark.keys)))
+    keys[database] = (keys[database] ?? 0) + count;
+  return { keys, bytes: marks.reduce((sum, { bytes }) => sum + bytes, 0) };
 }

@@ -4,17 +4,21 @@ import { describe, expect, it } from 'vitest';
 
 import {
   CONFIG,
+  createMark,
   createMemoryArchive,
   HIGH,
   LOW,
   writeIndexes,
+  writeRound,
   writeTimeline,
 } from '../../test/memory-archive.ts';
-import { createName, formatPartName, formatSegmentName } from '../archive/layout.ts';
+import type { Archive } from '../archive/archive.ts';
+import { createName, formatPartName, type IndexEntry } from '../archive/layout.ts';
 import { ALL_SLOTS } from '../archive/periods.ts';
 import { findOwnedSlots, findResumePoint, isSnapshotContended } from './decisions.ts';
 import { IndexWriter } from './index-writer.ts';
-import { deleteExpired } from './retention.ts';
+import { deleteExpired, findOldestKept } from './retention.ts';
+import { findReference } from './round.ts';
 import { Uploader } from './uploader.ts';
 
 const DAY = 86_400_000;
@@ -70,18 +74,43 @@ it.for([
 
 describe('a mark', () => {
   const time = Date.now();
-  const mark = { startTime: time, time, replicationId: 'new', offset: 100, slots: ALL_SLOTS };
+  const mark = createMark(time, { replicationId: 'new', offset: 100, settledOffset: 90 });
 
   it('waits for a timeline that covers it', async () => {
     const { archive } = await createMemoryArchive();
     const writer = new IndexWriter(new Uploader(archive, false));
     writer.add([mark], CONFIG);
-    for (const changes of [{ end: 99 }, { start: 101, end: 101 }, { replicationId: 'old' }]) {
-      await writer.store([{ ...TIMELINE, ...changes }], true);
+    for (const changes of [{ end: 99 }, { start: 91 }, { replicationId: 'old' }]) {
+      await writer.store([{ ...TIMELINE, ...changes }], false);
     }
     expect(await archive.listIndexes()).toEqual([]);
     await writer.store([TIMELINE], true);
     expect(await archive.listIndexes()).toMatchObject([{ last: time, isFull: true }]);
+  });
+
+  it('needs no segment for pings', async () => {
+    const { archive } = await createMemoryArchive();
+    const writer = new IndexWriter(new Uploader(archive, false));
+    writer.add([mark], CONFIG);
+    await writer.store([{ ...TIMELINE, end: 86, idleBytes: 14 }], false);
+    const { marks } = await archive.readIndex(writer.newest!.name);
+    expect(marks).toMatchObject([{ offset: 86, idleBytes: 14 }]);
+  });
+
+  it('waits for the rest of its round, except in the last upload', async () => {
+    const { archive } = await createMemoryArchive();
+    const writer = new IndexWriter(new Uploader(archive, false));
+    writer.add(
+      [
+        { ...mark, slots: LOW },
+        { ...mark, slots: HIGH, offset: 101 },
+      ],
+      CONFIG,
+    );
+    await writer.store([TIMELINE], false);
+    expect(await archive.listIndexes()).toEqual([]);
+    await writer.store([], true);
+    expect(await archive.listIndexes()).toMatchObject([{ isFull: false }]);
   });
 
   it('is not stored without its log', async () => {
@@ -94,47 +123,77 @@ describe('a mark', () => {
   });
 });
 
+it.for([
+  ['one of three servers is ahead', [1000, 1001, 9e9], 1000, 1001],
+  ['one of three servers and the archiver are behind', [5, 1000, 1001], 5, 1000],
+  ['one of two hosts is ahead', [1000, 1000, 9e9, 9e9], 1005, 1000],
+  ['one of two hosts is behind', [5, 5, 1000, 1000], 1005, 1000],
+] as const)("the servers' time if %s", ([, times, ownTime, expected]) => {
+  const samples = times.map((time, i) => {
+    const info = new Map([['server_time_usec', `${1000 * time}`]]);
+    return [`${i}`, { address: `${time}`, info, taken: [], repliedAt: 0 }] as const;
+  });
+  expect(findReference(new Map(samples), ownTime)?.address).toBe(`${expected}`);
+});
+
 describe('retention', () => {
-  it('keeps the last days of a stalled backup, and their ancestors', async () => {
+  const HOUR = DAY / 24;
+
+  /** Stores a point every six hours of the tenth day. */
+  async function writeLastDay(archive: Archive, timeline = 't'): Promise<void> {
+    for (let time = 9 * DAY; time <= 10 * DAY; time += 6 * HOUR)
+      await writeRound(archive, [createMark(time, { timeline })]);
+  }
+
+  it('keeps the last day of a stalled backup, and all that it needs', async () => {
     const { archive } = await createMemoryArchive();
-    await writeTimeline(archive, DAY, ['expired']);
+    const expired = await writeTimeline(archive, DAY, ['expired']);
     const root = await writeTimeline(archive, 2 * DAY, ['a']);
-    const parent = await writeTimeline(archive, 3 * DAY, ['b'], { parent: root, start: 1 });
-    const child = await writeTimeline(archive, 10 * DAY, ['c'], { parent, start: 2 });
+    const idle = await writeTimeline(archive, 3 * DAY, [], { parent: root, start: 1 });
     const [abandoned, running] = [DAY, 8.5 * DAY].map((t) => formatPartName(createName(t), 0));
     const [oldConfig, config] = [DAY, 9 * DAY].map((time) => `config/${createName(time)}`);
     for (const name of [abandoned, running, oldConfig, config]) {
       await archive.write(name!, Buffer.alloc(1));
     }
-    for (const day of [1, 2, 9, 10]) await writeIndexes(archive, [[day * DAY, ALL_SLOTS]]);
+    await writeRound(archive, [createMark(DAY, { timeline: expired })]);
+    await writeLastDay(archive, idle);
 
     expect(await deleteExpired(archive, Infinity)).toBe(0);
     await deleteExpired(archive, DAY);
-    expect((await archive.listIndexes()).map(({ last }) => last / DAY)).toEqual([9, 10]);
-    expect(await archive.listTimelines()).toEqual([root, parent, child]);
+    expect((await archive.listIndexes())[0]?.last).toBe(9 * DAY);
+    expect(await archive.listTimelines()).toEqual([root, idle]);
     expect(await archive.list('snapshots/')).toEqual([formatPartName(root, 0), running]);
-    expect((await archive.list('config/'))[0]).toBe(config);
-    expect((await archive.findHistory(child, 3)).segments).toHaveLength(3);
+    expect(await archive.list('config/')).toEqual([config]);
   });
 
-  it('keeps the last point before a long gap', async () => {
-    const { archive } = await createMemoryArchive();
-    const name = await writeTimeline(archive, DAY, []);
-    // The clock is set back before the last segment.
-    for (const [from, time] of [2 * DAY, 0].entries())
-      await archive.write(formatSegmentName(name, { from, to: from + 1, time }), Buffer.alloc(1));
-    for (const day of [1, 2, 30]) await writeIndexes(archive, [[day * DAY, ALL_SLOTS]]);
-    await deleteExpired(archive, 7 * DAY);
-    expect((await archive.listIndexes()).map(({ last }) => last / DAY)).toEqual([2, 30]);
-    expect(await archive.listTimelines()).toEqual([name]);
+  // Each point is the day by its sequence, which follows the servers between runs, and by the archiver's clock.
+  const days = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9];
+  const jump = (from: number, to: number) => days.map((d) => (d >= from && d <= to ? d + 365 : d));
+  it.for<[string, number[], number[], number]>([
+    ['the clocks are right', days, days, 4],
+    ['the archiver is ahead from now on', days, jump(9, 9), 4],
+    ['the archiver was ahead once', days, jump(7, 7), 3],
+    ['the archiver is ahead every other day', days, days.map((d) => d + (d % 2) * 365), 0],
+    ['the archiver runs fast', days, days.map((d) => 100 * d), 4],
+    ['the servers run fast', days.map((d) => 100 * d), days, 4],
+    ['all clocks jump ahead', jump(9, 9), jump(9, 9), 4],
+  ])('keeps five days if %s', ([, sequences, times, oldest]) => {
+    const entries = sequences.map(
+      (day, i) => ({ isFull: true, last: day * DAY, archiverTime: times[i]! * DAY }) as IndexEntry,
+    );
+    expect(findOldestKept(entries, 5 * DAY)).toBe(entries[oldest]);
   });
 
-  it('is not stopped by an expired index that is unreadable', async () => {
+  it('deletes no timeline while it cannot read which are needed', async () => {
     const { archive, objects } = await createMemoryArchive();
-    await writeIndexes(archive, [[DAY, LOW]], [[9 * DAY, ALL_SLOTS]]);
-    objects.set((await archive.listIndexes())[0]!.name, Buffer.alloc(0));
-    await deleteExpired(archive, DAY);
-    expect((await archive.listIndexes()).map(({ last }) => last / DAY)).toEqual([9]);
+    const name = await writeTimeline(archive, DAY, []);
+    await writeLastDay(archive, name);
+    const [first, ...others] = await archive.listIndexes();
+    objects.set(first!.name, Buffer.alloc(0));
+    expect(await deleteExpired(archive, DAY)).toBe(0);
+    for (const other of others) objects.set(other.name, Buffer.alloc(0));
+    await expect(deleteExpired(archive, DAY)).rejects.toMatchObject({ code: 'DAMAGED' });
+    expect(await archive.listTimelines()).toEqual([name]);
   });
 
   it('deletes only objects of the archive', async () => {
@@ -142,19 +201,15 @@ describe('retention', () => {
     const name = await writeTimeline(archive, DAY, ['expired']);
     const planted = [`logs/${name}/../../../other/archive.json`, `snapshots/${name}/notes`];
     for (const object of planted) objects.set(object, Buffer.alloc(0));
-    await writeIndexes(archive, [[9 * DAY, ALL_SLOTS]]);
+    await writeLastDay(archive);
     await deleteExpired(archive, DAY);
     expect([...objects.keys()].filter((object) => object.includes(name))).toEqual(planted);
   });
 
-  it('does not count back from the future, or from a round that lacks slots', async () => {
+  it('does not count back from rounds that lack slots', async () => {
     const { archive } = await createMemoryArchive();
-    await writeIndexes(
-      archive,
-      [[DAY, ALL_SLOTS]],
-      [[9 * DAY, [[0, 1]]]],
-      [[Date.now() + DAY, ALL_SLOTS]],
-    );
+    await writeLastDay(archive);
+    for (let day = 11; day < 20; day++) await writeIndexes(archive, [[day * DAY, LOW]]);
     expect(await deleteExpired(archive, DAY)).toBe(0);
   });
 });

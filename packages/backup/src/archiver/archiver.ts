@@ -6,14 +6,15 @@ import { clusterConfigFields, type ClusterMeta } from '@undermoon/cluster-meta';
 import { getErrorMessage, type Logger } from '@undermoon/runtime';
 
 import { readManifest, type Archive } from '../archive/archive.ts';
-import { MANIFEST_NAME, type ArchivedConfig } from '../archive/layout.ts';
-import { mergePeriods, readPeriods, type Period } from '../archive/periods.ts';
+import { MANIFEST_NAME, type ArchivedConfig, type IndexEntry } from '../archive/layout.ts';
+import { listPeriods } from '../archive/periods.ts';
 import { BackupError } from '../errors.ts';
 import { checkArchiveId, getCluster } from './cluster-archive.ts';
-import { countRejected, findOwnedSlots, mayHaveMovedData } from './decisions.ts';
+import { mayHaveMovedData, type Sample } from './decisions.ts';
 import { Follower } from './follower.ts';
-import { IndexWriter, type PendingMark } from './index-writer.ts';
+import { IndexWriter } from './index-writer.ts';
 import { deleteExpired } from './retention.ts';
+import { createMarks, findReference, findWrongClocks, getServerTime } from './round.ts';
 import { Servers, type Survey } from './servers.ts';
 import { Uploader } from './uploader.ts';
 
@@ -42,7 +43,8 @@ export class Archiver {
   readonly #index: IndexWriter;
   #config: ArchivedConfig = { settings: {}, users: [] };
   #configEpoch = -1;
-  #storedPeriods: readonly Period[] = [];
+  #indexes: readonly IndexEntry[] = [];
+  #wrongClocks: ReadonlyMap<string, string> = new Map();
   #roundError: string | null = null;
   #maintenanceError: string | null = null;
 
@@ -54,9 +56,9 @@ export class Archiver {
     this.follower = new Follower({ ...options, servers: this.#servers, uploader: this.uploader });
   }
 
-  /** The newest time that this process has made restorable. */
+  /** The servers' time of the newest point that this process has stored. */
   get newestTime(): number | null {
-    return this.#index.periods.at(-1)?.to ?? null;
+    return this.#index.newest?.lastTime ?? null;
   }
 
   /** The most serious current problem. */
@@ -68,7 +70,10 @@ export class Archiver {
   async start(): Promise<void> {
     const cluster = await this.#readCluster();
     await this.#options.archive.checkKey();
+    await this.#listIndexes();
+    await this.#index.load(this.#indexes);
     const survey = await this.#servers.survey(cluster.nodes);
+    this.#readClocks(survey);
     const [problem, ...others] = cluster.nodes.map(({ address }) =>
       explainServerTlsFailure(survey.failures.get(address) ?? '', this.#servers.access),
     );
@@ -82,11 +87,18 @@ export class Archiver {
   async mark(): Promise<void> {
     try {
       const cluster = await this.#readCluster();
-      const startTime = Date.now();
+      const masters = cluster.nodes.filter(({ slots }) => slots.length > 0);
+      const settled = masters.length > 1 ? await this.#servers.readOffsets(masters) : null;
+      const startedAt = performance.now();
       const survey = await this.#servers.survey(cluster.nodes);
+      const reference = this.#readClocks(survey);
+      const sequence = this.uploader.sequence.next();
       const after = await getCluster(this.#options.broker, cluster.name);
       if (mayHaveMovedData(cluster, after)) return;
-      this.#index.add(createMarks(cluster, survey, startTime), this.#config);
+      if (reference !== undefined) {
+        const round = { sequence, startedAt, reference, settled };
+        this.#index.add(createMarks(cluster, survey.samples, round), this.#config);
+      }
       const { failures } = survey;
       const failed = cluster.nodes.find((n) => n.slots.length > 0 && failures.has(n.address));
       this.#roundError = failed
@@ -99,15 +111,15 @@ export class Archiver {
     }
   }
 
-  /** Resolves once the log and the marks so far are stored, however long the store is down. */
-  async upload(): Promise<void> {
+  /** Resolves once the log and the marks so far are stored, however long the store is down. Unless it `isLast`, a round may wait for its bytes. */
+  async upload(isLast = false): Promise<void> {
     const { archive } = this.#options;
     // Writes to a volume that was unmounted or emptied would succeed, but nothing could be restored.
     const manifest = await this.uploader.retry(MANIFEST_NAME, () =>
       readManifest(archive.store, archive.signal),
     );
     if (manifest?.id !== archive.manifest.id) throw archive.createMissingError(MANIFEST_NAME);
-    await this.#index.store(this.follower.flush(), this.follower.progress !== null);
+    await this.#index.store(this.follower.flush(), isLast);
   }
 
   /** Looks for lost objects, and applies the retention. A failure shows in `error`. */
@@ -120,7 +132,7 @@ export class Archiver {
     }, getErrorMessage);
     try {
       await this.follower.checkHistories();
-      this.#storedPeriods = (await readPeriods(archive)).periods;
+      await this.#listIndexes();
     } catch (error) {
       this.#maintenanceError = getErrorMessage(error);
     }
@@ -129,24 +141,47 @@ export class Archiver {
   /** Tells the broker what can be restored. */
   report(maxAgeMs: number): Promise<void> {
     const { broker, cluster, archive, mode } = this.#options;
-    const oldest = this.#storedPeriods[0]?.from ?? 0;
-    const own = this.#index.periods
-      .filter(({ to }) => to >= oldest)
-      .map(({ from, to }) => ({ from: Math.max(from, oldest), to }));
-    return broker.reportBackup(cluster, {
-      archiveId: archive.manifest.id,
-      location: archive.store.location,
-      mode,
-      newestTime: this.newestTime,
-      maxAgeMs,
-      periods: mergePeriods([...this.#storedPeriods, ...own]),
-      error: this.error,
-    });
+    const { newest, stored } = this.#index;
+    // The broker takes the point's age from this, so that it depends on no time of day.
+    const now = newest ? newest.lastTime + this.uploader.sequence.now() - newest.last : undefined;
+    return broker.reportBackup(
+      cluster,
+      {
+        archiveId: archive.manifest.id,
+        location: archive.store.location,
+        mode,
+        newestTime: this.newestTime,
+        maxAgeMs,
+        periods: listPeriods([...this.#indexes, ...stored]),
+        error: this.error,
+      },
+      now,
+    );
   }
 
   async close(): Promise<void> {
     this.#servers.close();
     await this.follower.close();
+  }
+
+  async #listIndexes(): Promise<void> {
+    const { archive } = this.#options;
+    const listedCount = this.#index.stored.length;
+    this.#indexes = await archive.listIndexes();
+    this.#index.stored.splice(0, listedCount);
+    await this.uploader.sequence.load(archive, this.#indexes);
+  }
+
+  /** Returns the sample that has the servers' time, and warns once about each clock that differs from it. */
+  #readClocks({ samples }: Survey): Sample | undefined {
+    const reference = findReference(samples, Date.now());
+    if (reference === undefined) return undefined;
+    this.uploader.sequence.addDowntime(getServerTime(reference));
+    const wrong = findWrongClocks(samples, reference, Date.now());
+    for (const [owner, message] of wrong)
+      if (!this.#wrongClocks.has(owner)) this.#options.logger.warn({}, message);
+    this.#wrongClocks = wrong;
+    return reference;
   }
 
   async #readCluster(): Promise<ClusterMeta> {
@@ -160,23 +195,4 @@ export class Archiver {
     this.#configEpoch = cluster.epoch;
     return cluster;
   }
-}
-
-function createMarks(cluster: ClusterMeta, { samples }: Survey, startTime: number): PendingMark[] {
-  const owners = cluster.nodes.flatMap((node) => {
-    const sample = samples.get(node.address);
-    const slots = findOwnedSlots(node, samples);
-    const rejectedCount = countRejected(node, samples) ?? 0;
-    return sample !== undefined && slots.length > 0 ? { ...sample, slots, rejectedCount } : [];
-  });
-  // Rounded up, so that a mark never contains a write that happened after its time.
-  const time = Math.max(...owners.map(({ repliedAt }) => repliedAt)) + 1;
-  return owners.map(({ info, slots, rejectedCount }) => ({
-    startTime,
-    time,
-    replicationId: info.get('master_replid') ?? '',
-    offset: Number(info.get('master_repl_offset')),
-    slots,
-    rejectedCount,
-  }));
 }

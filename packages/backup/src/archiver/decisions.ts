@@ -13,6 +13,7 @@ export interface Sample {
   readonly info: ReadonlyMap<string, string>;
   /** The slots that its migration record lists as taken. They were read before `info`. */
   readonly taken: SlotRanges;
+  /** On the monotonic clock. */
   readonly repliedAt: number;
 }
 
@@ -22,7 +23,7 @@ export interface Extent {
   readonly replicationId: string;
   readonly start: number;
   readonly end: number;
-  /** When the snapshot that it descends from was taken. */
+  /** The sequence at which the snapshot that it descends from was taken. */
   readonly snapshotTime: number;
   /** The number of commands that the shard's replicas had rejected by then. Default: 0. */
   readonly rejectedCount?: number;

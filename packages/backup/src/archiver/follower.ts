@@ -2,7 +2,7 @@ import { getReplicaState, type NodeMeta } from '@undermoon/cluster-meta';
 import type { Logger } from '@undermoon/runtime';
 
 import { isUnreadable } from '../archive/archive.ts';
-import { parseNameTime } from '../archive/layout.ts';
+import { parseNameSequence } from '../archive/layout.ts';
 import type { Progress } from '../progress.ts';
 import {
   countRejected,
@@ -86,10 +86,10 @@ export class Follower {
   async loadParents({ samples, failures }: Survey): Promise<void> {
     const { uploader, snapshotIntervalMs } = this.#options;
     const { archive } = uploader;
-    const oldest = Date.now() - 2 * snapshotIntervalMs;
+    const oldest = uploader.sequence.now() - 2 * snapshotIntervalMs;
     const stored: Parent[] = [];
     for (const name of (await archive.listTimelines()).slice(-PARENTS_MAX)) {
-      if (parseNameTime(name) < oldest) continue;
+      if (parseNameSequence(name) < oldest) continue;
       const timeline = await this.#unlessDamaged(archive.readTimeline(name));
       if (timeline === null) continue;
       const last = (await archive.listSegments(name)).at(-1);
@@ -105,7 +105,7 @@ export class Follower {
     for (const parent of new Set([...resumable, ...longest.values()])) {
       const history = await this.#unlessDamaged(archive.findHistory(parent.name, parent.end));
       if (history)
-        this.#parents.push({ ...parent, snapshotTime: parseNameTime(history.root.name) });
+        this.#parents.push({ ...parent, snapshotTime: parseNameSequence(history.root.name) });
     }
   }
 
@@ -166,7 +166,10 @@ export class Follower {
     const sample = samples.get(followed ?? usable[0] ?? master.address);
     if (next?.isEstablished === true) {
       // The old stream lasts until it reaches the new snapshot, so that no mark falls between them.
-      if (current?.replicationId !== next.replicationId || current.end >= next.start) {
+      if (
+        current?.replicationId !== next.replicationId ||
+        current.end + current.idleBytes >= next.start
+      ) {
         current?.close();
       }
     }
@@ -187,8 +190,8 @@ export class Follower {
       return void (await this.#open(shard, 'resume'));
     }
     if (next !== undefined || !current.isEstablished) return;
-    // The clock may have been set back.
-    const isDue = Math.abs(Date.now() - current.snapshotTime) >= this.#options.snapshotIntervalMs;
+    const { uploader, snapshotIntervalMs } = this.#options;
+    const isDue = uploader.sequence.now() - current.snapshotTime >= snapshotIntervalMs;
     if (isDue) return void (await this.#open(shard, 'refresh'));
     if (rejectedCount > current.rejectedCount) return await this.#repair(shard, master.address);
     for (const address of members) this.#failures.delete(address);
@@ -211,7 +214,7 @@ export class Follower {
     // The replica that is being followed is no longer usable.
     if (current.source.address !== master.address) return true;
     if (this.#countSnapshots() > 0) return false;
-    current.flush();
+    current.flush(true);
     return findResumePoint([current], to) !== null;
   }
 

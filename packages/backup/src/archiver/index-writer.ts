@@ -1,105 +1,204 @@
-import { createIndexName, createName, type ArchivedConfig, type Mark } from '../archive/layout.ts';
-import { mergePeriods, Rounds, type Period } from '../archive/periods.ts';
+import { isUnreadable } from '../archive/archive.ts';
+import { advanceTrend, EMPTY_TREND, type MasterState, type Trend } from '../archive/breaks.ts';
+import {
+  createName,
+  createSuffix,
+  formatIndexName,
+  parseIndexName,
+  type ArchivedConfig,
+  type IndexEntry,
+  type Mark,
+} from '../archive/layout.ts';
+import { findMissingSlots, isContinuous } from '../archive/periods.ts';
 import type { Parent } from './timeline-writer.ts';
 import type { Uploader } from './uploader.ts';
 
-/** A round waits this long for the last of its bytes, so that most indexes are full. */
-const ROUND_WAIT_MS = 1000;
-/** A mark whose bytes have not arrived by then was lost in a failover. */
-const PENDING_MAX_MS = 60_000;
-/** Limits the memory during an outage of the store. */
+/** How long a round waits for a stream to be opened, and for the bytes of one that lags. */
+const WAIT_MS = { opening: 2000, lagging: 60_000 };
+/** Limits the memory during an outage of the store, in marks. */
 const PENDING_MAX = 100_000;
+/** How many damaged indexes are skipped in search of the trend. */
+const TREND_ATTEMPTS = 10;
 /** An unchanged configuration is stored again, so that old copies, and the keys that encrypt them, can expire. */
 export const CONFIG_AGE_MAX_MS = 3_600_000;
 
 /** A mark whose bytes may not have arrived yet. */
-export interface PendingMark extends Omit<Mark, 'timeline' | 'config' | 'hasRejections'> {
-  readonly replicationId: string;
+export interface PendingMark extends Omit<
+  Mark,
+  'timeline' | 'config' | 'hasRejections' | 'idleBytes'
+> {
   /** The number of commands that the shard's replicas had rejected. Default: 0. */
   readonly rejectedCount?: number;
+  readonly state?: MasterState;
 }
 
 interface Config {
   readonly name: string;
-  readonly time: number;
+  readonly sequence: number;
   readonly contents: ArchivedConfig;
   isStored: boolean;
 }
 
-/** Stores each mark once everything that it needs is stored. */
+interface PendingRound extends Pick<Mark, 'sequence' | 'time'> {
+  /** On the monotonic clock. */
+  readonly addedAt: number;
+  readonly config: Config;
+  readonly masters: readonly MasterState[];
+  /** The marks that a timeline covers, and the others. */
+  readonly marks: Mark[];
+  waiting: readonly PendingMark[];
+}
+
+/** The contents of an index. */
+interface Batch {
+  readonly rounds: PendingRound[];
+  readonly hasBreak: boolean;
+  trend: Trend;
+}
+
+/** Stores rounds whole and in order, each once everything that it needs is stored. */
 export class IndexWriter {
-  /** What the marks of this process can restore, oldest first. */
-  periods: Period[] = [];
+  /** The newest index with points that this process has stored. */
+  newest: IndexEntry | null = null;
+  /** The indexes that it has stored. The caller may remove them. */
+  readonly stored: IndexEntry[] = [];
   readonly #uploader: Uploader;
-  readonly #rounds = new Rounds();
-  #pending: (PendingMark & { readonly config: Config })[] = [];
+  readonly #run = createSuffix();
+  readonly #pending: PendingRound[] = [];
   #config: Config | null = null;
   #previous: string | null = null;
+  #trend = EMPTY_TREND;
+  #hasNewBreak = false;
 
   constructor(uploader: Uploader) {
     this.#uploader = uploader;
   }
 
-  /** @param contents The same object for as long as the configuration is unchanged. */
-  add(marks: readonly PendingMark[], contents: ArchivedConfig): void {
-    const time = Date.now();
-    if (this.#config?.contents !== contents || time - this.#config.time > CONFIG_AGE_MAX_MS) {
-      this.#config = { name: `config/${createName(time)}`, time, contents, isStored: false };
+  /** Continues the trend of earlier processes, so that a break while no archiver ran is found too. */
+  async load(entries: readonly IndexEntry[]): Promise<void> {
+    for (const { name } of entries.slice(-TREND_ATTEMPTS).toReversed()) {
+      try {
+        this.#trend = (await this.#uploader.archive.readIndex(name)).trend;
+        return;
+      } catch (error) {
+        if (!isUnreadable(error)) throw error;
+      }
     }
-    for (const mark of marks) this.#pending.push({ ...mark, config: this.#config });
-    this.#pending.splice(0, this.#pending.length - PENDING_MAX);
   }
 
-  /** Waits for the timelines' uploads, then stores the marks that they cover. Calls must not overlap. */
-  async store(timelines: readonly Parent[], isSnapshotRunning: boolean): Promise<void> {
-    const now = Date.now();
-    const matched = this.#pending.map((mark) => ({
-      mark,
-      timeline: timelines.findLast((timeline) => isCovered(mark, timeline)),
-    }));
-    const waiting = matched.find((m) => !m.timeline && now - m.mark.time < ROUND_WAIT_MS);
-    const marks: Mark[] = [];
-    const configs = new Set<Config>();
-    this.#pending = [];
-    for (const { mark, timeline } of matched) {
-      const { startTime, time, offset, slots, config, rejectedCount = 0 } = mark;
-      if (timeline !== undefined && time !== waiting?.mark.time) {
-        marks.push({
-          startTime,
-          time,
-          timeline: timeline.name,
-          offset,
-          slots,
-          config: config.name,
-          ...(rejectedCount > (timeline.rejectedCount ?? 0) && { hasRejections: true }),
-        });
-        if (!config.isStored) configs.add(config);
-      } else if (isSnapshotRunning || now - time < PENDING_MAX_MS) this.#pending.push(mark);
-    }
+  /**
+   * Adds the marks of one round.
+   * @param contents The same object for as long as the configuration is unchanged.
+   */
+  add(waiting: readonly PendingMark[], contents: ArchivedConfig): void {
+    if (waiting[0] === undefined) return;
+    const { sequence, time } = waiting[0];
+    if (this.#config?.contents !== contents || sequence - this.#config.sequence > CONFIG_AGE_MAX_MS)
+      this.#config = {
+        name: `config/${createName(sequence)}`,
+        sequence,
+        contents,
+        isStored: false,
+      };
+    const masters = waiting.flatMap(({ state }) => state ?? []);
+    const [addedAt, config] = [performance.now(), this.#config];
+    this.#pending.push({ sequence, time, addedAt, config, masters, marks: [], waiting });
+    this.#pending.splice(0, this.#pending.length - Math.ceil(PENDING_MAX / waiting.length));
+  }
+
+  /**
+   * Waits for the timelines' uploads, then stores the rounds that need not wait for more. Calls must not overlap.
+   * @param isLast Stores all rounds, without the marks whose bytes have not arrived.
+   */
+  async store(timelines: readonly Parent[], isLast: boolean): Promise<void> {
+    for (const round of this.#pending) cover(round, timelines);
+    // Bytes arrive in order, so a round before a point has nothing to wait for.
+    const lastPoint = this.#pending.findLastIndex(isPoint);
+    const held = this.#pending.findIndex(
+      (round, i) => !isLast && i > lastPoint && shouldWait(round, timelines),
+    );
+    const batches = this.#split(this.#pending.splice(0, held < 0 ? Infinity : held));
     await Promise.all(timelines.flatMap(({ uploads }) => uploads ?? []));
-    for (const config of configs) {
-      await this.#uploader.write(config.name, config.contents);
+    for (const batch of batches) await this.#storeIndex(batch);
+  }
+
+  /** Starts a new index wherever its name could not describe the rounds. */
+  #split(rounds: readonly PendingRound[]): Batch[] {
+    const batches: Batch[] = [];
+    for (const round of rounds) {
+      const trend = (this.#trend = advanceTrend(this.#trend, {
+        ...round,
+        isPoint: isPoint(round),
+      }));
+      this.#hasNewBreak ||= trend.breaks.at(-1)?.sequence === round.sequence;
+      if (round.marks.length === 0) continue;
+      const batch = batches.at(-1);
+      const last = batch?.rounds.at(-1);
+      const isAlike =
+        last &&
+        isPoint(last) === isPoint(round) &&
+        last.time <= round.time &&
+        isContinuous(last, round);
+      if (batch && isAlike && (!this.#hasNewBreak || (batch.hasBreak && !isPoint(round)))) {
+        batch.rounds.push(round);
+        batch.trend = trend;
+      } else batches.push({ rounds: [round], trend, hasBreak: this.#hasNewBreak });
+      // The flag also goes on the first point after the break, where it starts a new period.
+      if (isPoint(round)) this.#hasNewBreak = false;
+    }
+    return batches;
+  }
+
+  async #storeIndex({ rounds, trend, hasBreak }: Batch): Promise<void> {
+    for (const { config } of rounds) {
+      if (!config.isStored) await this.#uploader.write(config.name, config.contents);
       config.isStored = true;
     }
-    // The clock may have been set back.
-    await this.#storeIndex(marks.toSorted((a, b) => a.time - b.time));
-  }
-
-  async #storeIndex(marks: readonly Mark[]): Promise<void> {
-    const [first, last] = [marks[0]?.time, marks.at(-1)?.time];
-    if (first === undefined || last === undefined) return;
-    const [period] = new Rounds().add(marks).listPeriods();
-    const isFull = period?.from === first && period.to === last;
-    const name = createIndexName({ first, last, isFull });
-    await this.#uploader.write(name, { previous: this.#previous, marks });
+    const marks = rounds.flatMap((round) => round.marks);
+    const fields = { isFull: rounds.every(isPoint), hasBreak, run: this.#run };
+    const name = formatIndexName(marks, { ...fields, archiverTime: Date.now() });
+    await this.#uploader.write(name, { previous: this.#previous, marks, trend });
     this.#previous = name;
-    this.periods = mergePeriods([...this.periods, ...this.#rounds.add(marks).listPeriods()]);
-    this.#rounds.forgetBefore(this.#pending[0]?.time ?? Infinity);
+    const entry = parseIndexName(name);
+    if (entry !== null) this.stored.push(entry);
+    if (fields.isFull) this.newest = entry;
   }
 }
 
-function isCovered({ replicationId, offset }: PendingMark, timeline: Parent): boolean {
-  return (
-    replicationId === timeline.replicationId && timeline.start <= offset && offset <= timeline.end
-  );
+function isPoint({ marks }: PendingRound): boolean {
+  return findMissingSlots(marks).length === 0;
+}
+
+/** Moves the marks whose bytes have arrived from `waiting` to `marks`. */
+function cover(round: PendingRound, timelines: readonly Parent[]): void {
+  round.waiting = round.waiting.filter((pending) => {
+    const { rejectedCount = 0, state: _, ...mark } = pending;
+    const timeline = timelines.findLast(
+      (one) => leadsTo(one, pending) && mark.offset <= one.end + (one.idleBytes ?? 0),
+    );
+    if (timeline === undefined) return true;
+    round.marks.push({
+      ...mark,
+      timeline: timeline.name,
+      config: round.config.name,
+      ...(mark.offset > timeline.end && {
+        offset: timeline.end,
+        idleBytes: mark.offset - timeline.end,
+      }),
+      ...(rejectedCount > (timeline.rejectedCount ?? 0) && { hasRejections: true }),
+    });
+    return false;
+  });
+}
+
+function shouldWait({ waiting, addedAt }: PendingRound, timelines: readonly Parent[]): boolean {
+  return waiting.some((mark) => {
+    const isLagging = timelines.some((one) => one.isClosed !== true && leadsTo(one, mark));
+    return performance.now() - addedAt < (isLagging ? WAIT_MS.lagging : WAIT_MS.opening);
+  });
+}
+
+/** A snapshot from after `settledOffset` could lack the data of a move. */
+function leadsTo({ replicationId, start }: Parent, mark: PendingMark): boolean {
+  return replicationId === mark.replicationId && start <= (mark.settledOffset ?? mark.offset);
 }

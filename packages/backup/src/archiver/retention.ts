@@ -1,70 +1,113 @@
+import { groupBy } from '@undermoon/runtime';
+
 import { isUnreadable, readAhead, type Archive } from '../archive/archive.ts';
-import { parseNameTime } from '../archive/layout.ts';
-import { findNewestTime } from '../archive/periods.ts';
+import { parseNameSequence, type IndexEntry } from '../archive/layout.ts';
 import { CONFIG_AGE_MAX_MS } from './index-writer.ts';
 
-/** Allows for a second archiver whose clock or uploads are behind. */
+/** Allows for a second archiver whose uploads are behind. */
 const MARGIN_MS = 3_600_000;
 /** A timeline without a log may be a snapshot that is still running. */
 const SNAPSHOT_DURATION_MAX_MS = 24 * 3_600_000;
+/** A step up to this long is too short to need a second clock. */
+const SHORT_STEP_MS = 120_000;
 
 /**
- * Deletes what is not needed to restore the last `keepMs`. That counts back from the newest restorable point, so a
- * stalled backup never expires. The last point before that period stays too, so that the first backup after a long
- * gap, or a clock that jumps ahead, does not expire all others. Indexes go first, so that an interruption leaves no mark
- * without its data.
+ * Deletes what is not needed to restore the last `keepMs`. That counts back from the newest point, so a stalled backup
+ * never expires. Indexes go first, so that an interruption leaves no mark without its data.
  * @returns The number of deleted objects.
+ * @throws BackupError DAMAGED or WRONG_KEY if a kept index is unreadable and no other shows which timelines it needs
  */
 export async function deleteExpired(archive: Archive, keepMs: number): Promise<number> {
   if (keepMs === Infinity) return 0;
   const indexes = await archive.listIndexes();
-  const findPointBefore = (time: number): Promise<number | null> => {
-    const earlier = indexes.filter(({ last }) => last <= time);
-    return findNewestTime(archive, earlier);
-  };
-  // An index from a clock that was once far ahead must not expire all the others.
-  const start = ((await findPointBefore(Date.now() + 1)) ?? 0) - keepMs;
-  const cutoff = await findPointBefore(start).catch((error: unknown) => {
-    if (!isUnreadable(error)) throw error;
-    return null;
-  });
-  const oldestMark = indexes.find(({ last }) => last >= (cutoff ?? start))?.first;
-  if (oldestMark === undefined) return 0;
-  const unusedBefore = oldestMark - MARGIN_MS;
+  const oldest = findOldestKept(indexes, keepMs);
+  if (oldest === undefined) return 0;
+  const kept = indexes.filter(({ last }) => last >= oldest.last);
+  const unusedBefore = kept.reduce((min, { first }) => Math.min(min, first), Infinity) - MARGIN_MS;
   let count = 0;
   const deleteAll = async (names: readonly string[]): Promise<void> => {
     const { store, signal } = archive;
     for await (const _ of readAhead(names, (name) => store.delete(name, signal))) count++;
   };
   // Strictly in order, because verification reports an index that is missing between two others.
-  for (const { name, first } of indexes) if (first < oldestMark) await deleteAll([name]);
-  for (const name of await findUnusedTimelines(archive, unusedBefore)) {
+  for (const { name, last } of indexes) if (last < oldest.last) await deleteAll([name]);
+  for (const name of await findUnusedTimelines(archive, kept, unusedBefore)) {
     await deleteAll(await archive.list(`logs/${name}/`));
     await deleteAll(await archive.list(`snapshots/${name}/`));
     await deleteAll([`timelines/${name}`]);
   }
   const configs = await archive.list('config/');
-  await deleteAll(configs.filter((name) => parseNameTime(name) + CONFIG_AGE_MAX_MS < unusedBefore));
+  await deleteAll(
+    configs.filter((name) => parseNameSequence(name) + CONFIG_AGE_MAX_MS < unusedBefore),
+  );
   return count;
 }
 
-/** Returns the timelines that ended before a time and have no descendant that ended later, newest first. */
-async function findUnusedTimelines(archive: Archive, before: number): Promise<string[]> {
+/**
+ * Returns the index with the last point that is at least `keepMs` older than the newest, or else the oldest index.
+ *
+ * Age is a sum of the steps between indexes. A long step counts only as far as two clocks agree: the sequence, which is
+ * the monotonic clock within a run and the servers' time between runs, and the archiver's time of day. On one host
+ * those are the same clock, so no step counts for more than the second longest, or than a quarter of `keepMs`.
+ */
+export function findOldestKept(
+  indexes: readonly IndexEntry[],
+  keepMs: number,
+): IndexEntry | undefined {
+  const points = indexes.filter(({ isFull }) => isFull).toReversed();
+  const steps = points.slice(1).map((entry, i) => {
+    const { last, archiverTime } = points[i] ?? entry;
+    const ms = last - entry.last;
+    const agreedMs = Math.max(0, Math.min(ms, archiverTime - entry.archiverTime));
+    return { entry, ms: ms <= SHORT_STEP_MS ? ms : agreedMs };
+  });
+  const [, secondMs = 0] = steps.map(({ ms }) => ms).toSorted((a, b) => b - a);
+  const stepMaxMs = Math.min(secondMs, keepMs / 4);
+  let ageMs = 0;
+  for (const { entry, ms } of steps) {
+    ageMs += Math.min(ms, Math.max(stepMaxMs, SHORT_STEP_MS));
+    if (ageMs >= keepMs) return entry;
+  }
+  return points.length === 0 ? undefined : indexes[0];
+}
+
+/** Returns the timelines that ended before a sequence, and that no kept mark or later timeline needs, newest first. */
+async function findUnusedTimelines(
+  archive: Archive,
+  kept: readonly IndexEntry[],
+  before: number,
+): Promise<string[]> {
   const withHeader = new Set(await archive.listTimelines());
   const withSnapshot = (await archive.list('snapshots/')).map((name) => name.split('/')[1] ?? '');
   const names = [...new Set([...withHeader, ...withSnapshot])].toSorted().toReversed();
   const used = new Set<string>();
   for (const name of names) {
-    const createdAt = parseNameTime(name);
+    const createdAt = parseNameSequence(name);
     const segments = createdAt < before ? await archive.listSegments(name) : [];
-    const mayBeStarting = segments.length === 0 && createdAt + SNAPSHOT_DURATION_MAX_MS >= before;
-    // The last segment is not the newest if the clock was set back.
-    if (mayBeStarting || segments.some(({ time }) => time >= before)) used.add(name);
+    const graceMs = withHeader.has(name) ? 0 : SNAPSHOT_DURATION_MAX_MS;
+    if (createdAt + graceMs >= before || segments.some(({ sequence }) => sequence >= before))
+      used.add(name);
   }
+  if (used.size === names.length) return [];
+  // The timeline of an idle shard gets no segments, so only its marks show that it is in use.
+  for (const alike of groupBy(kept, ({ references }) => references).values())
+    for (const timeline of await readReferences(archive, alike)) used.add(timeline);
   // The loop also visits the ancestors that it adds.
   for (const name of used) {
     const parent = withHeader.has(name) ? (await archive.readTimeline(name)).parent : null;
     if (parent !== null) used.add(parent);
   }
   return names.filter((name) => !used.has(name));
+}
+
+/** Returns the timelines of the first readable index. */
+async function readReferences(archive: Archive, alike: readonly IndexEntry[]): Promise<string[]> {
+  for (const entry of alike) {
+    try {
+      return (await archive.readIndex(entry.name)).marks.map(({ timeline }) => timeline);
+    } catch (error) {
+      if (!isUnreadable(error) || entry === alike.at(-1)) throw error;
+    }
+  }
+  return [];
 }

@@ -24,6 +24,7 @@ const SNAPSHOT_WAIT_MS = 60_000;
 export interface BackupOptions extends ClusterOptions, ArchiveOptions {
   /**
    * Deletes what is this many milliseconds older than the newest restorable point, except for the last such point.
+   * Time that the clocks do not agree on is not counted.
    * Default: nothing is deleted.
    */
   readonly keepMs?: number | undefined;
@@ -72,9 +73,9 @@ export async function runBackup(options: RunBackupOptions): Promise<void> {
       await archiver.mark();
       if (archiver.follower.progress) options.onProgress?.(archiver.follower.progress);
     };
-    const upload = async (): Promise<void> => {
+    const upload = async (isLast = false): Promise<void> => {
       const before = archiver.newestTime;
-      await archiver.upload();
+      await archiver.upload(isLast);
       const time = archiver.newestTime;
       if (time === null || time === before) return;
       if (before === null) await report();
@@ -98,7 +99,7 @@ export async function runBackup(options: RunBackupOptions): Promise<void> {
     // The last point has every write from before the shutdown, if the streams deliver them in time.
     await archiver.mark();
     await sleep(systemClock, Math.min(markIntervalMs, STARTUP_INTERVAL_MS));
-    await upload();
+    await upload(true);
   }).catch((error: unknown) => {
     if (options.signal?.aborted !== true) throw error;
     logger.warn({ error: getErrorMessage(error) }, 'stopped before the last upload');

@@ -14,6 +14,9 @@ const TIMEOUTS = { connectTimeoutMs: 1000, commandTimeoutMs: 500 };
 const SINGLE_QUERY_TIMEOUTS = { connectTimeoutMs: 10_000, commandTimeoutMs: 10_000 };
 const TOO_OLD = 'backups need Redis 7 or later, or Valkey';
 const TOO_FEW_DATABASES = 'it has fewer than 16 databases; set "databases 17"';
+const INFO_SECTIONS = ['memory', 'persistence', 'stats', 'commandstats', 'keyspace'];
+/** A restore rolls back the moves between the two passes of a round, so a slow first pass is repeated. */
+const FIRST_PASS = { fastMs: 20, attempts: 3 };
 const ENCODING_SETTINGS = ['*-max-listpack-*', '*-intset-*', 'stream-node-*', 'hll-sparse-*'];
 
 /** One round of samples. Each server is in exactly one of the maps. */
@@ -53,6 +56,24 @@ export class Servers {
     return { samples, failures };
   }
 
+  /** Returns the replication offsets of the servers that reply, by address. */
+  async readOffsets(nodes: readonly NodeMeta[]): Promise<Map<string, number>> {
+    for (let attempt = 1; ; attempt++) {
+      const startedAt = performance.now();
+      const offsets = new Map<string, number>();
+      await Promise.all(
+        nodes.map(async ({ address }) => {
+          const reply = await this.#getClient(address).call(['INFO', 'replication']);
+          if (!reply.ok) return;
+          const info = parseInfo(getReplyText(reply.value) ?? '');
+          offsets.set(address, Number(info.get('master_repl_offset')));
+        }),
+      );
+      const isFast = performance.now() - startedAt <= FIRST_PASS.fastMs;
+      if (isFast || offsets.size < nodes.length || attempt === FIRST_PASS.attempts) return offsets;
+    }
+  }
+
   /** Returns the settings that decide how values are encoded, or `null` if the server does not reply. */
   async readEncodings(address: string): Promise<Record<string, string> | null> {
     const reply = await this.#getClient(address).call(['CONFIG', 'GET', ...ENCODING_SETTINGS]);
@@ -85,7 +106,7 @@ export class Servers {
     const [selected, recordReply, infoReply] = await Promise.all([
       client.call(['SELECT', `${BOOKKEEPING_DATABASE}`]),
       client.call(['GET', RECORD_KEY]),
-      client.call(['INFO', 'server', 'replication', 'memory', 'stats']),
+      client.call(['INFO', 'server', 'replication', ...INFO_SECTIONS]),
     ]);
     if (!selected.ok) return selected.message.replace(/^ERR DB index.*/, TOO_FEW_DATABASES);
     if (!recordReply.ok) return recordReply.message;
@@ -103,7 +124,7 @@ export class Servers {
     const taken = record
       .filter(({ state }) => state === 'taken')
       .reduce<SlotRanges>((all, { ranges }) => unionRanges(all, ranges), []);
-    return { address, info, taken, repliedAt: Date.now() };
+    return { address, info, taken, repliedAt: performance.now() };
   }
 
   #getClient(address: string): RedisControlClient {

@@ -11,6 +11,8 @@ import { ANNOUNCED_HOST, type Extent, type Sample } from './decisions.ts';
 import type { Uploader } from './uploader.ts';
 
 const OBJECT_BYTES = 4 * 1024 * 1024;
+/** About three hours of pings, and the smallest backlog, from which a restarted archiver must get them again. */
+const IDLE_BYTES_MAX = 16_000;
 /** While a snapshot is paused, the server keeps a forked process and buffers its new writes. */
 const PAUSE_MAX_MS = 30_000;
 /** After reading less than this, the log collects in the socket's buffer for a moment. A backlog is read at full speed. */
@@ -21,6 +23,9 @@ export interface Parent extends Extent {
   readonly uploads?: Promise<void>;
   /** The server database that is selected at `end`. Default: 0. */
   readonly database?: number;
+  /** The size of the pings that have arrived after `end`, with nothing else. Default: 0. */
+  readonly idleBytes?: number;
+  readonly isClosed?: boolean;
 }
 
 interface TimelineSource {
@@ -38,7 +43,7 @@ interface TimelineSource {
  * so WAIT does not count it, and only a snapshot waits for the store.
  */
 export class TimelineWriter implements Parent {
-  readonly name: string = createName(Date.now());
+  readonly name: string;
   readonly source: Sample;
   readonly snapshot = { parts: 0, bytes: 0 };
   readonly isRoot: boolean;
@@ -62,15 +67,18 @@ export class TimelineWriter implements Parent {
   #selected: number;
   #chunks: Buffer[] = [];
   #chunkBytes = 0;
+  /** True while the log in `#chunks` has nothing but pings. */
+  #isIdle = true;
   /** Log that was read in this turn of the event loop. */
   #batchBytes = 0;
 
   constructor(uploader: Uploader, source: TimelineSource) {
     const { sample, access, encodings, from } = source;
     this.#uploader = uploader;
+    this.name = createName(uploader.sequence.now());
     this.source = sample;
     this.isRoot = from === null;
-    this.snapshotTime = from?.parent.snapshotTime ?? Date.now();
+    this.snapshotTime = from?.parent.snapshotTime ?? uploader.sequence.now();
     this.rejectedCount = from === null ? source.rejectedCount : (from.parent.rejectedCount ?? 0);
     this.uploads = from?.parent.uploads ?? Promise.resolve();
     // A timeline starts before its parent's end only at a failover, and a new master begins with SELECT.
@@ -96,6 +104,7 @@ export class TimelineWriter implements Parent {
         if (name === 'repl-stream-db') this.database = this.#selected = Math.max(0, Number(value));
       },
       onCommand: ({ kind, database }) => {
+        if (kind !== 'ping') this.#isIdle = false;
         if (kind === 'select') this.#selected = database;
       },
       // With this handler, a large value is not buffered in full.
@@ -111,14 +120,23 @@ export class TimelineWriter implements Parent {
     return this.establishedAt !== null;
   }
 
-  /** Starts to upload the log that has arrived. Even an empty segment tells retention that the timeline is in use. */
-  flush(): void {
-    if (!this.isEstablished || this.isClosed) return;
+  get idleBytes(): number {
+    return this.#isIdle ? this.#chunkBytes : 0;
+  }
+
+  /**
+   * Starts to upload the log that has arrived. A master pings its replicas every ten seconds, which can wait.
+   * @param isForced Uploads pings too, so that another stream can resume after them.
+   */
+  flush(isForced = false): void {
+    if (!this.isEstablished || this.isClosed || this.#chunkBytes === 0) return;
+    if (this.#isIdle && this.#chunkBytes < IDLE_BYTES_MAX && !isForced) return;
+    this.#isIdle = true;
     const bytes = this.#takeChunks();
     const range = {
       from: this.end,
       to: this.end + bytes.length,
-      time: Date.now(),
+      sequence: this.#uploader.sequence.now(),
       database: this.#selected,
     };
     this.end = range.to;
@@ -133,7 +151,7 @@ export class TimelineWriter implements Parent {
   /** Disconnects. The log that has arrived is still uploaded, but an unfinished snapshot is deleted. */
   close(error: string | null = null): void {
     if (this.isClosed) return;
-    this.flush();
+    this.flush(true);
     this.isClosed = true;
     this.error = error;
     this.#stream.destroy();

@@ -4,6 +4,7 @@ import { getErrorMessage, sleep } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
 
 import type { Archive } from '../archive/archive.ts';
+import { Sequence } from './sequence.ts';
 
 const RETRY_MS = 1000;
 const BUFFERED_BYTES_MAX = 256 * 1024 * 1024;
@@ -11,6 +12,7 @@ const BUFFERED_BYTES_MAX = 256 * 1024 * 1024;
 /** Writes the objects that must not be skipped, and accounts for the log that waits in memory. */
 export class Uploader {
   readonly archive: Archive;
+  readonly sequence: Sequence = new Sequence();
   /** Log that has been received but not stored. */
   bufferedBytes = 0;
   readonly #errors = new Map<string, string>();

@@ -4,7 +4,7 @@ import path from 'node:path';
 import { syncDirectory } from '@undermoon/runtime/node';
 
 import { openArchive } from '../archive/archive.ts';
-import { planRestore } from '../archive/plan-restore.ts';
+import { selectPoint } from '../archive/select-point.ts';
 import { BackupError } from '../errors.ts';
 import { getCompression } from './archived-config.ts';
 import {
@@ -33,7 +33,7 @@ export interface ExportReport extends ExtractReport {
 /**
  * Writes the data of one point in time to a standard RDB file, in the format of the scratch server's version. Databases
  * have the numbers that clients use. Check `leftOut` of the result for data that is missing from the file.
- * @throws BackupError NOT_COVERED, STALE, REFUSED, DAMAGED, WRONG_KEY, STORE, REPLAY, FILE or INTERRUPTED
+ * @throws BackupError NOT_COVERED, BREAK, STALE, REFUSED, DAMAGED, WRONG_KEY, STORE, REPLAY, FILE or INTERRUPTED
  */
 export async function exportBackup(options: ExportOptions): Promise<ExportReport> {
   const archive = await openArchive(options, [
@@ -48,7 +48,7 @@ export async function exportBackup(options: ExportOptions): Promise<ExportReport
       'INVALID_ARGUMENT',
       `file: expected the path of a regular file, got ${JSON.stringify(file)}`,
     );
-  const plan = await planRestore(archive, options);
+  const plan = await selectPoint(archive, options);
   const compression = getCompression(await archive.readConfig(plan.config));
   if (compression !== 'disabled' && options.raw !== true) {
     const message = `the backup has compression_strategy ${compression}, so clients of a plain Redis would read Zstandard frames. Restore it into a cluster, or pass options.raw`;

@@ -8,7 +8,7 @@ import {
   type History,
 } from '../archive/archive.ts';
 import type { Mark } from '../archive/layout.ts';
-import type { PointOptions, RestorePlan } from '../archive/plan-restore.ts';
+import type { PointOptions, Selection } from '../archive/select-point.ts';
 import { BackupError } from '../errors.ts';
 import type { Progress } from '../progress.ts';
 import { KeyCopier } from './key-copier.ts';
@@ -42,7 +42,7 @@ export interface ExtractReport {
   readonly marks: readonly Mark[];
   /** Number of keys written. */
   readonly keys: number;
-  /** Number of keys that existed at that time, but were left out because they have expired since. */
+  /** Number of keys that the servers had at that time, but that were left out because they have expired. */
   readonly expiredKeys: number;
   /**
    * The writes and values of the selected keys that are missing: commands that the replay rejected, as a replica would,
@@ -63,14 +63,14 @@ export const EXTRACT_OPTIONS = [
 /** Replays each mark of a plan, and writes the selected keys of its slots to one new RDB file. */
 export async function extractKeys(
   archive: Archive,
-  { time, marks }: RestorePlan,
+  { time, marks }: Selection,
   output: Output,
   options: ExtractOptions,
 ): Promise<{ report: ExtractReport; summary: RdbSummary }> {
   checkOptions(options);
   const histories = new Map<Mark, History>();
   for (const mark of marks)
-    histories.set(mark, await archive.findHistory(mark.timeline, mark.offset));
+    histories.set(mark, await archive.findHistory(mark.timeline, mark.offset, mark.settledOffset));
   const totalBytes = countHistoryBytes(histories.values());
   let doneBytes = 0;
   const onBytes = (count: number): void => {

@@ -142,7 +142,7 @@ export class KeyCopier {
     const { keyBytes, keyStart, keyEnd } = entry;
     let { expiresAt } = entry;
     const database = toClientDatabase(entry.database);
-    if (database === null || (expiresAt !== -1 && expiresAt <= mark.time)) return null;
+    if (database === null) return null;
     if (!hasSlot(mark.slots, databaseKeySlot(database, keyBytes, keyStart, keyEnd))) return null;
     const key = keyBytes.toString('latin1', keyStart, keyEnd);
     const kind = isInternalKey(key) ? classifyInternalKey(entry.database, key) : null;
@@ -151,8 +151,9 @@ export class KeyCopier {
     const isMatch =
       this.#pattern === null || matchesGlob(this.#pattern, keyBytes, keyStart, keyEnd);
     if (!isInternal && !isMatch) return null;
-    if (expiresAt !== -1 && this.#options.ttl === 'remaining') expiresAt += now - mark.time;
-    if (expiresAt !== -1 && expiresAt <= now) {
+    const hadExpired = expiresAt !== -1 && expiresAt <= mark.serverTime;
+    if (expiresAt !== -1 && this.#options.ttl === 'remaining') expiresAt += now - mark.serverTime;
+    if (hadExpired || (expiresAt !== -1 && expiresAt <= now)) {
       if (isMatch) this.#counts.expiredKeys += 1;
       return null;
     }

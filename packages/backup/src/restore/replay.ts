@@ -154,7 +154,7 @@ function connectReplica(
 async function sendHistory(
   link: Link,
   archive: Archive,
-  { root, segments }: History,
+  { root, segments, settledOffset = Infinity }: History,
   { onBytes, sender, server }: ReplayOptions & { sender: LogSender; server: ScratchServer },
 ): Promise<void> {
   const send = (bytes: string | Buffer): Promise<void> =>
@@ -182,8 +182,10 @@ async function sendHistory(
       await waitForAck(link, awaited);
     },
   };
+  let position = root.start;
   for await (const segment of archive.readLog(segments)) {
-    await sender.send(rewriteLog(segment), log, server);
+    await sender.send(rewriteLog(segment, settledOffset - position), log, server);
+    position += segment.length;
     onBytes?.(segment.length);
   }
   await log.drain();

@@ -11,7 +11,7 @@ import {
 import type { ClusterConfig } from '@undermoon/cluster-meta';
 
 import { openArchive } from '../archive/archive.ts';
-import { planRestore } from '../archive/plan-restore.ts';
+import { selectPoint } from '../archive/select-point.ts';
 import { BackupError } from '../errors.ts';
 import {
   findSettingChanges,
@@ -68,7 +68,7 @@ export function restoreBackup(options: RestoreOptions): Promise<RestoreReport> {
     const warn = (message: string): void => options.onWarning?.(message);
     const target = { broker, cluster, credentials, tls, backendTls, signal };
     const archive = await openArchive({ location, key, signal });
-    const plan = await planRestore(archive, options);
+    const plan = await selectPoint(archive, options);
     const archived = await archive.readConfig(plan.config);
     await checkImportTarget({ ...target, onConflict });
     const config = (await broker.cluster(cluster))?.config;

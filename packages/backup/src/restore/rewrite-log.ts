@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { Buffer } from 'node:buffer';
 
 import { argumentIs } from '@undermoon/commands';
-import { withoutIdempotence } from '@undermoon/migration';
+import { classifyInternalKey, withoutIdempotence } from '@undermoon/migration';
 import { encodeCommand, PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
 
 /** The year 3084, which is within the range that Redis allows for a field. */
@@ -32,20 +32,32 @@ const REWRITES: readonly (readonly [name: string, rewrite: Rewrite])[] = [
 /**
  * Adapts whole commands of a replication stream to a replay that is later and faster than the original, so that timers
  * on the scratch server do not change the result.
+ * @param settledBytes Moves between shards that end after this position stay unfinished. See archiver/round.ts.
  */
-export function rewriteLog(log: Buffer): Buffer {
+export function rewriteLog(log: Buffer, settledBytes = Infinity): Buffer {
   const scanner = new RequestScanner(PASS_THROUGH_LIMITS);
   const parts: Buffer[] = [];
   let unchangedFrom = 0;
   for (let at = 0, end = 0; at < log.length; at = end) {
     end = scanner.scan(log, at, log.length);
     assert(end > at, 'a log segment ends within a command');
-    const replaced = findRewrite(log, scanner)?.(log.subarray(at, end)) ?? null;
+    const rewrite =
+      at >= settledBytes && isEndOfMove(log, scanner) ? drop : findRewrite(log, scanner);
+    const replaced = rewrite?.(log.subarray(at, end)) ?? null;
     if (replaced === null) continue;
     parts.push(log.subarray(unchangedFrom, at), ...replaced);
     unchangedFrom = end;
   }
   return parts.length === 0 ? log : Buffer.concat([...parts, log.subarray(unchangedFrom)]);
+}
+
+/** Recognizes the deletion of a move's temporary key or of its entry in a journal. */
+function isEndOfMove(log: Buffer, scanner: RequestScanner): boolean {
+  if (scanner.argc !== 2 && scanner.argc !== 3) return false;
+  const [name, kind] = scanner.argc === 2 ? ['UNLINK', 'moving'] : ['HDEL', 'journal'];
+  if (!argumentIs(name, log, scanner, 0)) return false;
+  const key = log.toString('latin1', scanner.argStart[1], scanner.argEnd[1]);
+  return classifyInternalKey(0, key) === kind;
 }
 
 function findRewrite(log: Buffer, scanner: RequestScanner): Rewrite | undefined {

@@ -3,8 +3,8 @@ import { equalRanges, intersectRanges, unionRanges } from '@undermoon/slots';
 
 import { openArchive, readAhead, type Archive, type ArchiveOptions } from '../archive/archive.ts';
 import type { IndexEntry, Mark } from '../archive/layout.ts';
-import { readPeriods } from '../archive/periods.ts';
-import { planRestore, selectMarks, toTime } from '../archive/plan-restore.ts';
+import { listPeriods } from '../archive/periods.ts';
+import { selectMarks, selectPoint, toTime } from '../archive/select-point.ts';
 import { BackupError } from '../errors.ts';
 import type { Progress } from '../progress.ts';
 import { CommandDecoder, type LogFilter, type LoggedCommand } from './command-decoder.ts';
@@ -20,7 +20,7 @@ export interface SearchOptions extends ArchiveOptions, LogFilter {
   readonly onProgress?: ((progress: Progress) => void) | undefined;
 }
 
-/** An archived write. Times are milliseconds since the Unix epoch, on the archiver's clock. */
+/** An archived write. Times are milliseconds since the Unix epoch, on the servers' clocks. */
 export interface LogEntry extends LoggedCommand {
   /** The command started no earlier than this. */
   readonly from: number;
@@ -125,15 +125,20 @@ async function* scanArchive(
   from: number,
   to: number,
 ): AsyncGenerator<Occurrence> {
-  const [oldest] = (await readPeriods(archive)).periods;
-  const start = await planRestore(archive, {
+  const [oldest] = listPeriods(await archive.listIndexes());
+  const start = await selectPoint(archive, {
     at: oldest && Math.max(from, oldest.from),
     allowStale: true,
   });
   let owners = start.marks;
   // Indexes are listed before the logs, because a running archiver stores them last.
-  const indexes = (await archive.listIndexes()).filter(({ last }) => last > start.time);
-  const logs = await openShardLogs(archive, Math.min(...owners.map(({ startTime }) => startTime)));
+  const indexes = (await archive.listIndexes())
+    .filter(({ last }) => last > start.sequence)
+    .toSorted((a, b) => a.first - b.first);
+  const logs = await openShardLogs(
+    archive,
+    Math.min(...owners.map(({ sequence, startTime, time }) => sequence - (time - startTime))),
+  );
   const getLog = ({ timeline }: Mark): ShardLog => {
     const log = logs.get(timeline);
     if (log === undefined) throw archive.createMissingError(`timelines/${timeline}`);
@@ -141,16 +146,20 @@ async function* scanArchive(
   };
   for (const mark of owners) passMark(getLog(mark), mark);
   const decoder = new CommandDecoder(options);
-  const estimate = [...new Set(logs.values())].reduce((sum, log) => sum + log.countBytes(to), 0);
+  const estimate = [...new Set(logs.values())].reduce(
+    (sum, log) => sum + log.countBytes(to - start.time + start.sequence),
+    0,
+  );
   let doneBytes = 0;
   const onBytes = (count: number): void => {
     doneBytes += count;
     const totalBytes = Math.max(estimate, doneBytes);
     options.onProgress?.({ phase: 'search', doneBytes, totalBytes });
   };
-  for await (const [time, round] of readRounds(archive, indexes, start.time)) {
+  for await (const [sequence, round] of readRounds(archive, indexes, start.sequence)) {
+    const time = round[0]?.time ?? 0;
     if (owners.every(({ startTime }) => startTime > to)) return;
-    const nextOwners = selectMarks([...round, ...owners], time).marks;
+    const nextOwners = selectMarks([...round, ...owners]);
     const shards = new Set([...round, ...nextOwners].map((mark) => getLog(mark).shard));
     // A shard that has handed over its last slots gets no more marks, but its log has the writes until the handover.
     const retired = owners.filter((mark) => !shards.has(getLog(mark).shard));
@@ -162,7 +171,11 @@ async function* scanArchive(
       const isSuccessor = retired.includes(before) && equalRanges(before.slots, mark.slots);
       if (isSuccessor && log.shard.clientSlots.length === 0) log.shard.clientSlots = mark.slots;
       const isRetired = retired.includes(mark);
-      yield* scanInterval({ log, before, mark: { ...mark, time }, isRetired }, decoder, onBytes);
+      yield* scanInterval(
+        { log, before, mark: { ...mark, sequence, time }, isRetired },
+        decoder,
+        onBytes,
+      );
     }
     owners = nextOwners;
   }
@@ -175,7 +188,9 @@ async function* scanInterval(
 ): AsyncGenerator<Occurrence> {
   const { shard } = log;
   const times = { from: before.startTime, to: mark.time, restoreAt: before.time };
-  for await (const piece of log.readTo(isRetired ? log.findOffsetAfter(mark.time) : mark.offset)) {
+  for await (const piece of log.readTo(
+    isRetired ? log.findOffsetAfter(mark.sequence) : mark.offset,
+  )) {
     for (const { tenant = '', part, ...command } of decoder.decode(piece, shard)) {
       // Proxies flush a server that joins or leaves the cluster.
       const isServing = !isRetired && shard.clientSlots.length > 0;
@@ -198,7 +213,7 @@ function passMark(log: ShardLog, mark: Mark): void {
   log.shard.clientSlots = unionRanges(log.shard.clientSlots, mark.slots);
 }
 
-/** Yields the marks after a time, grouped by time and in order, although the periods of indexes can overlap. */
+/** Yields the marks after a sequence, grouped by round and in order, although the periods of indexes can overlap. */
 async function* readRounds(
   archive: Archive,
   indexes: readonly IndexEntry[],
@@ -211,9 +226,9 @@ async function* readRounds(
   );
   for await (const index of contents) {
     const next = indexes[++count]?.first ?? Infinity;
-    const marks = pending.concat(index?.marks ?? []).toSorted((a, b) => a.time - b.time);
-    const ready = marks.filter(({ time }) => time > after && time < next);
-    pending = marks.filter(({ time }) => time >= next);
-    yield* groupBy(ready, ({ time }) => time);
+    const marks = pending.concat(index?.marks ?? []).toSorted((a, b) => a.sequence - b.sequence);
+    const ready = marks.filter(({ sequence }) => sequence > after && sequence < next);
+    pending = marks.filter(({ sequence }) => sequence >= next);
+    yield* groupBy(ready, ({ sequence }) => sequence);
   }
 }

@@ -27,7 +27,7 @@ export interface Shard {
   clientSlots: SlotRanges;
 }
 
-/** Returns the log of each timeline by its name, without what was archived before the time `since`. */
+/** Returns the log of each timeline by its name, without what was archived before the sequence `since`. */
 export async function openShardLogs(
   archive: Archive,
   since: number,
@@ -66,7 +66,7 @@ export class ShardLog {
     this.#offset = Math.min(...timelines.map(({ start }) => start));
     const all = timelines.flatMap(listSegments).toSorted((a, b) => a.from - b.from);
     for (const segment of all) {
-      if (segment.time < since) this.#offset = Math.max(this.#offset, segment.to);
+      if (segment.sequence < since) this.#offset = Math.max(this.#offset, segment.to);
       else if (segment.to > (this.#segments.at(-1)?.to ?? 0)) this.#segments.push(segment);
     }
   }
@@ -82,19 +82,22 @@ export class ShardLog {
     this.#offset = Math.max(this.#offset, offset);
   }
 
-  /** Estimates the number of bytes from the cursor to a time. */
+  /** Estimates the number of bytes from the cursor to a sequence. */
   countBytes(until: number): number {
-    const ahead = this.#segments.filter(({ to, time }) => to > this.#offset && time <= until);
+    const ahead = this.#segments.filter(
+      ({ to, sequence }) => to > this.#offset && sequence <= until,
+    );
     return ahead.reduce(
       (sum, { from, to }, i) => sum + to - Math.max(from, ahead[i - 1]?.to ?? this.#offset),
       0,
     );
   }
 
-  /** Returns an offset that includes everything that was archived up to a time. */
-  findOffsetAfter(time: number): number {
+  /** Returns an offset that includes everything that was archived up to a sequence. */
+  findOffsetAfter(sequence: number): number {
     return (
-      (this.#segments.find((segment) => segment.time >= time) ?? this.#segments.at(-1))?.to ?? 0
+      (this.#segments.find((segment) => segment.sequence >= sequence) ?? this.#segments.at(-1))
+        ?.to ?? 0
     );
   }
 

@@ -14,7 +14,7 @@ import {
   type Index,
   type Timeline,
 } from '../archive/layout.ts';
-import { Rounds, type Period } from '../archive/periods.ts';
+import { findMissingSlots, listRounds, type Period } from '../archive/periods.ts';
 import type { Progress } from '../progress.ts';
 
 /** The result of reading every object of an archive. */
@@ -34,7 +34,7 @@ export interface Inspection {
 interface Reference {
   /** For a timeline, the highest offset that is needed. */
   readonly offset: number;
-  /** The `first` of the newest index that needs it. Retention deletes indexes in that order, and before their data. */
+  /** The `last` of the newest index that needs it. Retention deletes indexes in that order, and before their data. */
   readonly time: number;
 }
 
@@ -91,7 +91,7 @@ class Inspector implements Inspection {
   async findMissingObjects(): Promise<void> {
     const stored = new Set(await this.#archive.list(''));
     // Listed last, so that nothing that has expired in the meantime counts as missing.
-    const oldest = (await this.#archive.listIndexes())[0]?.first ?? 0;
+    const oldest = (await this.#archive.listIndexes())[0]?.last ?? 0;
     const segments = [...stored].flatMap((name) => parseSegmentName(name) ?? []);
     const logs = groupBy(segments, ({ name }) => name.split('/')[1]);
     const expectObject = (name: string): void => {
@@ -119,13 +119,13 @@ class Inspector implements Inspection {
   }
 
   async findNewestIntactTime(): Promise<number | null> {
-    const rounds = new Rounds();
     for (const name of this.#indexes.toReversed()) {
       const bytes = await this.#read(name);
-      for (const mark of bytes === null ? [] : parseContents<Index>(bytes).marks.toReversed()) {
-        if (this.problems.has(mark.config) || !this.#isIntact(mark.timeline, mark.offset)) continue;
-        if (rounds.add([mark]).isComplete(mark.time)) return mark.time;
-      }
+      const intact = (bytes === null ? [] : parseContents<Index>(bytes).marks).filter(
+        (mark) => !this.problems.has(mark.config) && this.#isIntact(mark.timeline, mark.offset),
+      );
+      const point = listRounds(intact).findLast((round) => findMissingSlots(round).length === 0);
+      if (point?.[0] !== undefined) return point[0].time;
     }
     return null;
   }
@@ -143,7 +143,7 @@ class Inspector implements Inspection {
       this.counts.objects++;
       this.counts.bytes += bytes.length;
       const entry = parseIndexName(name);
-      if (entry !== null) this.#addIndex(parseContents(bytes), entry.first);
+      if (entry !== null) this.#addIndex(parseContents(bytes), entry.last);
       if (name.startsWith('timelines/')) this.#headers.set(name, parseContents(bytes));
       onObject?.();
     }
@@ -161,7 +161,7 @@ class Inspector implements Inspection {
 
   #addIndex({ previous, marks }: Index, time: number): void {
     const entry = parseIndexName(previous ?? '');
-    if (entry !== null) this.#addReference(entry.name, 0, entry.first);
+    if (entry !== null) this.#addReference(entry.name, 0, entry.last);
     this.counts.marks += marks.length;
     for (const { config, timeline, offset, hasRejections, time: at } of marks) {
       if (hasRejections) {

@@ -8,8 +8,8 @@ import {
   type ArchiveOptions,
   type History,
 } from '../archive/archive.ts';
-import { findNewestTime, type Period } from '../archive/periods.ts';
-import { planRestore } from '../archive/plan-restore.ts';
+import type { Period } from '../archive/periods.ts';
+import { selectNewest } from '../archive/select-point.ts';
 import { BackupError } from '../errors.ts';
 import type { Progress } from '../progress.ts';
 import { describeRejections } from '../restore/rejected-commands.ts';
@@ -77,8 +77,7 @@ export async function verifyBackup(options: VerifyOptions): Promise<VerifyReport
   const inspection = await inspectArchive(archive, options.onProgress);
   let replayed: Replayed = { replays: 0, comparisons: 0, leftOut: [] };
   if (inspection.problems.size === 0) {
-    const at = (await findNewestTime(archive, await archive.listIndexes())) ?? undefined;
-    const { marks } = await planRestore(archive, { at });
+    const { marks } = await selectNewest(archive);
     if (options.replay) {
       const newest = await Promise.all(
         marks.map((mark) => archive.findHistory(mark.timeline, mark.offset)),
@@ -167,6 +166,8 @@ async function findPairs(
 /** Rethrows an error, unless retention has started to delete the timeline since it was inspected. */
 async function ignoreExpiry(archive: Archive, timeline: string, error: unknown): Promise<void> {
   if (!isDamage(error)) throw error;
-  const endTime = (await archive.listSegments(timeline)).at(-1)?.time ?? 0;
-  if (endTime >= ((await archive.listIndexes())[0]?.first ?? 0)) throw error;
+  const stored = await archive.listTimelines();
+  const end = (await archive.listSegments(timeline)).at(-1)?.sequence ?? 0;
+  if (stored.includes(timeline) && end >= ((await archive.listIndexes())[0]?.first ?? 0))
+    throw error;
 }

@@ -157,10 +157,11 @@ export interface ClusterCalls {
   /** Returns the backup status of every cluster that has a `backup_archive_id`. */
   backups(): Promise<readonly BackupStatus[]>;
   /**
-   * Records an archiver's progress. The report's times must come from this machine's clock. Long texts and lists are
-   * truncated. Rejects with ARCHIVE_MISMATCH if the cluster has another archive, or none.
+   * Records an archiver's progress. `sentAt` is the current time on the report's clock, by default this machine's. Long
+   * texts and lists are truncated.
+   * Rejects with ARCHIVE_MISMATCH if the cluster has another archive, or none.
    */
-  reportBackup(name: string, report: BackupReport): Promise<void>;
+  reportBackup(name: string, report: BackupReport, sentAt?: number): Promise<void>;
   /**
    * Moves masters back to their preferred servers. Unless `isForced`, it skips shards and rejects with PROXY_NOT_SYNC if a replica
    * is not in sync, or with VERSIONS_DIFFER if a master could not load the data of its successor.

@@ -155,8 +155,8 @@ function clusterCalls(api: RouteCalls): ClusterCalls {
     changeClusterConfig: (name, changes) =>
       call('changeClusterConfig', { params: { name }, body: changes }),
     backups: async () => (await call('backups')).backups,
-    reportBackup: (name, report) => {
-      const body = { ...truncateReport(report), sentAt: Date.now() };
+    reportBackup: (name, report, sentAt = Date.now()) => {
+      const body = { ...truncateReport(report), sentAt };
       return call('reportBackup', { params: { name }, body });
     },
     balanceCluster: (name, query) => call('balanceCluster', { params: { name }, query }),

@@ -34,7 +34,7 @@ const backupReportSchema = wireObject({
   error: textSchema.nullable(),
 });
 
-/** What an archiver tells the broker. Times are Unix milliseconds on the archiver's clock. */
+/** What an archiver tells the broker. Times are Unix milliseconds on the Redis servers' clocks. */
 export interface BackupReport extends z.output<typeof backupReportSchema> {}
 
 export const storedBackupSchema = wireObject({
@@ -87,7 +87,7 @@ export const BACKUP_ROUTES = defineRoutes('clusters', {
     summary: "Records an archiver's progress.",
     body: wireObject({
       ...backupReportSchema.fields,
-      /** The archiver's current time, with which the broker corrects for clock skew. */
+      /** The current time on the same clock as `newestTime`, with which the broker corrects for clock skew. */
       sentAt: timeSchema,
     }),
     codes: [...CLUSTER_CODES, 'ARCHIVE_MISMATCH'],

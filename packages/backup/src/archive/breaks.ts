@@ -1,0 +1,205 @@
+// Finds breaks: events after which the newest point probably lacks the data that someone wants back. The archiver feeds
+// each round to `advanceTrend` and stores the result in every index, so a reader needs one index and no replay.
+import { equalRanges, subtractRanges, type SlotRanges } from '@undermoon/slots';
+
+const MINUTE_MS = 60_000;
+const DAY_MS = 86_400_000;
+/** A loss is sudden if it takes no longer than this, or lies between two consecutive rounds. */
+const SUDDEN_MS = MINUTE_MS;
+/** Clients delete fewer keys than this in the ordinary course of things. */
+const DELETED_KEYS_MIN = 100;
+/** A shard that has been refilled after this many falls of a similar size is a queue. */
+const SWINGS_MIN = 2;
+const SWINGS_KEPT = 8;
+/** How long after a slot migration a server may start to delete the keys that it no longer owns. */
+const SWEEP_MS = 5 * MINUTE_MS;
+/** Over a longer time, two failovers can hide that a history continues. */
+const TRACEABLE_MS = 5 * MINUTE_MS;
+const OPEN_MS = { min: DAY_MS, max: 7 * DAY_MS };
+const OPEN_MAX = 256;
+
+/** A sudden loss of data in one shard. */
+export interface Break {
+  /**
+   * `restarted`: its history does not continue the previous one, as when its servers come back empty or with old data.
+   * `flushed` or `deleted`: it lost more than half of its keys, with or without a flush command.
+   */
+  readonly kind: 'restarted' | 'flushed' | 'deleted';
+  readonly shard: number;
+  readonly slots: SlotRanges;
+  /** The round in which it was seen. */
+  readonly sequence: number;
+  readonly time: number;
+  readonly keysBefore: number;
+  readonly keysAfter: number;
+  /** The `at` that selects the last point before it, or `null` if there was none. */
+  readonly lastPointTime: number | null;
+}
+
+/** What a master reported in one round. */
+export interface MasterState {
+  readonly shard: number;
+  readonly slots: SlotRanges;
+  readonly isMigrating: boolean;
+  readonly address: string;
+  /** The addresses of its in-sync replicas. */
+  readonly inSync: readonly string[];
+  readonly runId: string;
+  readonly replicationId: string;
+  readonly offset: number;
+  /** The history that it was promoted from or loaded, and the offset at which it left that. */
+  readonly fork: { readonly replicationId: string; readonly offset: number };
+  readonly hasAof: boolean;
+  readonly keys: number;
+  readonly expiringKeys: number;
+  /** Counters since the process started. */
+  readonly expiredCount: number;
+  readonly flushCount: number;
+}
+
+/** A recent number of keys. */
+interface Level {
+  readonly sequence: number;
+  readonly lastPointTime: number | null;
+  readonly keys: number;
+  /** How many of them have a TTL, and how many of those may have expired since. */
+  readonly expiringKeys: number;
+  readonly expiredKeys: number;
+  /** True if a fall ended here, so that a further one is the same event. */
+  readonly isAfterFall: boolean;
+}
+
+interface ShardTrend {
+  readonly master: MasterState;
+  /** Oldest and highest first. The last is that of `master`. */
+  readonly levels: readonly Level[];
+  /** The sequence until which it may be deleting the keys of other shards. */
+  readonly sweepsUntil: number;
+  /** The numbers of keys before its latest falls. */
+  readonly swings: readonly number[];
+}
+
+/** Everything about the past that is needed to recognize the next break. */
+export interface Trend {
+  readonly shards: readonly ShardTrend[];
+  /** The breaks that still rule out a default point, oldest first. */
+  readonly breaks: readonly Break[];
+  readonly lastPointTime: number | null;
+}
+
+interface Round {
+  readonly sequence: number;
+  readonly time: number;
+  readonly isPoint: boolean;
+  readonly masters: readonly MasterState[];
+}
+
+export const EMPTY_TREND: Trend = { shards: [], breaks: [], lastPointTime: null };
+
+/** Adds a round. Its new breaks have its sequence. */
+export function advanceTrend(trend: Trend, round: Round): Trend {
+  const { sequence, time, isPoint, masters } = round;
+  const lastPointTime = isPoint ? time : trend.lastPointTime;
+  let breaks = trend.breaks.filter((open) => isOpen(open, round));
+  const shards = masters.map((master): ShardTrend => {
+    const { shard, slots, keys, expiringKeys } = master;
+    const level = { sequence, lastPointTime, keys, expiringKeys, expiredKeys: 0 };
+    const before =
+      trend.shards.find((one) => one.master.shard === shard) ??
+      trend.shards.find((one) => equalRanges(one.master.slots, slots));
+    const sweepsUntil = findSweepEnd(before, master, sequence);
+    const levels = before === undefined ? [] : ageLevels(before, master, sequence);
+    const fall = before && findFall({ ...before, levels, sweepsUntil }, master, sequence);
+    let swings = before?.swings ?? [];
+    if (!fall) {
+      const higher = levels.filter((one) => one.keys > keys);
+      const isAfterFall = levels.some((one) => one.isAfterFall && one.keys === keys);
+      return { master, sweepsUntil, swings, levels: [...higher, { ...level, isAfterFall }] };
+    }
+    const { kind, from } = fall;
+    const isSwing = swings.filter((size) => 4 * size >= from.keys).length >= SWINGS_MIN;
+    const isNew = kind !== 'deleted' || !from.isAfterFall;
+    if (kind === 'deleted' && isNew) swings = [...swings, from.keys].slice(-SWINGS_KEPT);
+    if (kind === 'deleted' && isSwing) {
+      const isSimilar = (open: Break): boolean =>
+        open.shard === shard && open.kind === kind && open.keysBefore <= 4 * from.keys;
+      if (isNew) breaks = breaks.filter((open) => !isSimilar(open));
+    } else if (isNew) {
+      const counts = { keysBefore: from.keys, keysAfter: keys };
+      const { lastPointTime: at } = from;
+      breaks.push({ kind, shard, slots, sequence, time, ...counts, lastPointTime: at });
+    }
+    return { master, sweepsUntil, swings, levels: [{ ...level, isAfterFall: true }] };
+  });
+  const absent = trend.shards.filter(
+    ({ master }) => !isPoint && !masters.some(({ shard }) => shard === master.shard),
+  );
+  return { shards: [...shards, ...absent], breaks: breaks.slice(-OPEN_MAX), lastPointTime };
+}
+
+/** Returns a sentence without a final period. */
+export function describeBreak({ kind, shard, time, keysBefore, keysAfter }: Break): string {
+  const event = {
+    restarted: 'restarted empty or lost part of its history',
+    flushed: 'lost its keys in a flush',
+    deleted: 'suddenly lost most of its keys',
+  }[kind];
+  return `shard ${shard} ${event} before ${new Date(time).toISOString()} (from ${keysBefore} to ${keysAfter} keys)`;
+}
+
+/** New keys do not replace those that a flush or a restart took, so such a break stays open for a while anyway. */
+function isOpen(open: Break, { sequence, masters }: Round): boolean {
+  const ageMs = sequence - open.sequence;
+  const keys = masters.find(({ shard }) => shard === open.shard)?.keys ?? 0;
+  if (keys < 0.9 * open.keysBefore) return ageMs < OPEN_MS.max;
+  return open.kind !== 'deleted' && ageMs < OPEN_MS.min;
+}
+
+function findSweepEnd(before: ShardTrend | undefined, now: MasterState, sequence: number): number {
+  if (before === undefined) return now.isMigrating ? sequence + SWEEP_MS : 0;
+  const { master, sweepsUntil } = before;
+  const hasLostSlots = subtractRanges(master.slots, now.slots).length > 0;
+  if (now.isMigrating || master.isMigrating || hasLostSlots) return sequence + SWEEP_MS;
+  const isSweeping = sequence <= sweepsUntil && now.keys < 0.999 * master.keys;
+  return isSweeping ? Math.max(sweepsUntil, sequence + SUDDEN_MS) : sweepsUntil;
+}
+
+/** Drops the old levels, and accounts for the keys that have expired. Another process has other counters. */
+function ageLevels({ master, levels }: ShardTrend, now: MasterState, sequence: number): Level[] {
+  const expired =
+    now.runId === master.runId ? Math.max(0, now.expiredCount - master.expiredCount) : Infinity;
+  return levels
+    .filter((level, i) => i === levels.length - 1 || sequence - level.sequence <= SUDDEN_MS)
+    .map((level) => ({
+      ...level,
+      expiredKeys: Math.min(level.expiringKeys, level.expiredKeys + expired),
+    }));
+}
+
+function findFall(
+  { master, levels, sweepsUntil }: ShardTrend,
+  now: MasterState,
+  sequence: number,
+): { kind: Break['kind']; from: Level } | null {
+  const last = levels.at(-1);
+  if (last === undefined) return null;
+  if (master.keys > 0 && hasLostHistory(master, now, sequence - last.sequence))
+    return { kind: 'restarted', from: last };
+  const countLost = ({ keys, expiredKeys }: Level): number => keys - expiredKeys - now.keys;
+  const isHalved = (level: Level): boolean => countLost(level) > level.keys / 2;
+  if (now.runId === master.runId && now.flushCount > master.flushCount && isHalved(last))
+    return { kind: 'flushed', from: last };
+  const peak = levels.find((level) => isHalved(level) && countLost(level) >= DELETED_KEYS_MIN);
+  return peak === undefined || sequence <= sweepsUntil ? null : { kind: 'deleted', from: peak };
+}
+
+function hasLostHistory(before: MasterState, now: MasterState, elapsedMs: number): boolean {
+  if (now.runId === before.runId || now.replicationId === before.replicationId) return false;
+  // Replication is asynchronous, so an ordinary failover can lose the last writes too.
+  if (now.fork.replicationId === before.replicationId)
+    return now.fork.offset < before.offset && !before.inSync.includes(now.address);
+  if (now.keys === 0) return true;
+  // An append-only file does not record the replication ID.
+  if (elapsedMs <= TRACEABLE_MS) return !now.hasAof || now.keys < 0.9 * before.keys;
+  return now.keys < before.keys / 2 && equalRanges(before.slots, now.slots);
+}

@@ -1,0 +1,268 @@
+import { formatDuration } from '@undermoon/runtime';
+import { formatRanges, intersectRanges, subtractRanges, type SlotRanges } from '@undermoon/slots';
+
+import { BackupError } from '../errors.ts';
+import { isUnreadable, type Archive } from './archive.ts';
+import { describeBreak, type Break } from './breaks.ts';
+import { parseIndexName, type IndexEntry, type Mark } from './layout.ts';
+import { ALL_SLOTS, findMissingSlots, listRounds, MARK_AGE_MAX_MS } from './periods.ts';
+
+/** The number of archiver processes whose last points are compared. */
+const RUNS_COMPARED = 4;
+
+/** Selects the point in time to restore. */
+export interface PointOptions {
+  /**
+   * A date, or milliseconds since the Unix epoch, on the servers' clocks. It selects the last point at or before that
+   * time. Default: the newest point, unless there has been a break.
+   */
+  readonly at?: Date | number | undefined;
+  /**
+   * Takes each slot from its newest mark, however old that is, even if shards then come from different times. Data that
+   * moved between them can be missing or duplicated. Default: false.
+   */
+  readonly allowStale?: boolean | undefined;
+}
+
+/** Archived writes of a shard that a point leaves out, because another shard was not archived at their time. */
+export interface NewerData {
+  readonly shard: number;
+  readonly slots: SlotRanges;
+  /** The time of the shard's newest mark, and how much later than the point that is. */
+  readonly time: number;
+  readonly newerByMs: number;
+}
+
+/** What to restore, and what its user must know. */
+export interface Selection extends Pick<Mark, 'sequence' | 'time' | 'config'> {
+  /** Newest first, narrowed so that each slot is in exactly one. The fields above are those of the first. */
+  readonly marks: readonly Mark[];
+  /** True if the marks are from different rounds. */
+  readonly isMixed: boolean;
+  readonly newer: readonly NewerData[];
+  /** The recent breaks that the selection comes after. */
+  readonly breaks: readonly Break[];
+  /** Sentences for all of that, and for wrong clocks. */
+  readonly warnings: readonly string[];
+}
+
+/** Marks, and the breaks that were open when they were stored. */
+interface Found {
+  readonly marks: readonly Mark[];
+  readonly breaks: readonly Break[];
+}
+
+/** @throws BackupError INVALID_ARGUMENT, NOT_COVERED, BREAK, STALE, or an error of `Archive.read` */
+export async function selectPoint(archive: Archive, options: PointOptions): Promise<Selection> {
+  const at = options.at === undefined ? null : toTime(options.at, 'at');
+  const selection = await select(archive, at, options.allowStale === true);
+  const { breaks, time } = selection;
+  const [first, last] = [breaks[0], breaks.at(-1)];
+  if (at !== null || first === undefined || last === undefined) return selection;
+  const offer = ({ lastPointTime }: Break, which: string): string =>
+    `For the last point before ${which}, pass options.at ${formatTime(lastPointTime ?? 0)}`;
+  // The shards of one event break within moments, and only the first has a point before all of them.
+  const latest = breaks.find((one) => last.sequence - one.sequence <= 60_000) ?? last;
+  const sentences = [
+    `there is no default point, because ${describeBreak(latest)}`,
+    offer(latest, 'that'),
+    ...(latest === first ? [] : [`Earlier, ${describeBreak(first)}`, offer(first, 'that')]),
+    `For the newest point, pass options.at ${formatTime(time)}`,
+  ];
+  throw new BackupError('BREAK', sentences.join('. '));
+}
+
+/** Returns the newest point, even after a break. */
+export function selectNewest(archive: Archive): Promise<Selection> {
+  return select(archive, null, false);
+}
+
+/** @throws BackupError INVALID_ARGUMENT */
+export function toTime(value: Date | number, label: string): number {
+  const time = value instanceof Date || typeof value === 'number' ? new Date(value).getTime() : NaN;
+  if (!Number.isNaN(time)) return time;
+  const expected = 'a valid Date, or milliseconds since the Unix epoch';
+  throw new BackupError('INVALID_ARGUMENT', `${label}: expected ${expected}, got ${String(value)}`);
+}
+
+/** Gives each slot to its newest mark. */
+export function selectMarks(all: readonly Mark[]): Mark[] {
+  const marks: Mark[] = [];
+  let missing = ALL_SLOTS;
+  for (const mark of all.toSorted((a, b) => b.sequence - a.sequence)) {
+    const slots = intersectRanges(missing, mark.slots);
+    if (slots.length > 0) marks.push({ ...mark, slots });
+    missing = subtractRanges(missing, slots);
+  }
+  return marks;
+}
+
+async function select(archive: Archive, at: number | null, canMix: boolean): Promise<Selection> {
+  const entries = await archive.listIndexes();
+  const full = entries.filter(({ isFull }) => isFull);
+  const point = await (at === null ? findNewest(archive, full) : findAt(archive, full, at));
+  const later = await findLaterMarks(archive, entries, point.marks[0], at);
+  const marks = selectMarks(canMix ? [...later.marks, ...point.marks] : point.marks);
+  const [newest] = marks;
+  if (newest === undefined || findMissingSlots(marks).length > 0) {
+    const problem =
+      at === null
+        ? 'has no complete backup yet. Create one with "undermoon backup run" or "undermoon backup snapshot"'
+        : `has no backup of all slots at or before ${formatTime(at)}. "undermoon backup list" shows the restorable periods`;
+    throw new BackupError('NOT_COVERED', `${archive.store.location} ${problem}`);
+  }
+  const { sequence, time, config } = newest;
+  if (at !== null && !canMix) {
+    await checkForLostIndex(archive, entries, at);
+    checkAge(time, later.marks, at);
+  }
+  const newer = (canMix ? [] : later.marks)
+    .filter((mark) => !marks.some((own) => isSameHistory(mark, own) && !isAhead(mark, own)))
+    .map((mark) => ({
+      shard: mark.shard,
+      slots: mark.slots,
+      time: mark.time,
+      newerByMs: mark.sequence - sequence,
+    }));
+  // Once the point before a break has expired, there is nothing to choose.
+  const breaks = (canMix && later.marks.length > 0 ? later : point).breaks.filter(
+    ({ sequence: seenAt, lastPointTime }) =>
+      seenAt <= sequence && full.some((entry) => isWithin(entry, lastPointTime ?? NaN)),
+  );
+  const isMixed = marks.some((mark) => mark.sequence !== sequence);
+  const selection = { sequence, time, config, marks, isMixed, newer, breaks };
+  const isAmbiguous = full.some(
+    (entry) =>
+      isWithin(entry, at ?? NaN) &&
+      Math.abs(entry.first - entry.firstTime - (sequence - time)) > 1000,
+  );
+  const ambiguity = `the servers' clocks were set back, so ${formatTime(at ?? 0)} occurred more than once. "undermoon backup list" shows the periods in their true order`;
+  return {
+    ...selection,
+    warnings: [...listWarnings(selection), ...(isAmbiguous ? [ambiguity] : [])],
+  };
+}
+
+/** The sequences of archivers that run at once agree only roughly, so their offsets have the last word. */
+async function findNewest(archive: Archive, full: readonly IndexEntry[]): Promise<Found> {
+  const lastByRun = new Map(full.map((entry) => [entry.run, entry]));
+  const [last, ...others] = [...lastByRun.values()].toSorted((a, b) => b.last - a.last);
+  if (last === undefined) return { marks: [], breaks: [] };
+  let newest = await readPoint(archive, last, Infinity);
+  for (const entry of others.slice(0, RUNS_COMPARED - 1)) {
+    const other = await readPoint(archive, entry, Infinity).catch((error: unknown) => {
+      if (!isUnreadable(error)) throw error;
+      return null;
+    });
+    if (other && isAnyAhead(other, newest) && !isAnyAhead(newest, other)) newest = other;
+  }
+  return newest;
+}
+
+async function findAt(archive: Archive, full: readonly IndexEntry[], at: number): Promise<Found> {
+  let best: Found = { marks: [], breaks: [] };
+  const candidates = full.filter(({ firstTime }) => firstTime <= at).toReversed();
+  for (const entry of candidates.toSorted((a, b) => b.lastTime - a.lastTime)) {
+    const time = best.marks[0]?.time ?? -Infinity;
+    if (Math.min(entry.lastTime, at) <= time) break;
+    const point = await readPoint(archive, entry, at);
+    if ((point.marks[0]?.time ?? -Infinity) > time) best = point;
+  }
+  return best;
+}
+
+async function readPoint(archive: Archive, { name }: IndexEntry, at: number): Promise<Found> {
+  const { marks, trend } = await archive.readIndex(name);
+  const round = listRounds(marks.filter(({ time }) => time <= at)).at(-1);
+  return { marks: round ?? [], breaks: trend.breaks };
+}
+
+/** Returns the newest marks of the incomplete rounds after a point. */
+async function findLaterMarks(
+  archive: Archive,
+  entries: readonly IndexEntry[],
+  point: Mark | undefined,
+  at: number | null,
+): Promise<Found> {
+  const isLater = (sequence: number, time: number): boolean =>
+    point === undefined || (sequence > point.sequence && (at === null || time > point.time));
+  const until = at ?? Infinity;
+  const all: Mark[] = [];
+  let breaks: readonly Break[] | undefined;
+  // A shard can be down for days. An index adds nothing to a later one with the same references.
+  const seen = new Set<string>();
+  for (const { name, isFull, last, firstTime, lastTime, references } of entries.toReversed()) {
+    if (isFull || !isLater(last, lastTime) || firstTime > until || seen.has(references)) continue;
+    if (lastTime <= until) seen.add(references);
+    const { marks, trend } = await archive.readIndex(name);
+    all.push(...marks.filter(({ sequence, time }) => isLater(sequence, time) && time <= until));
+    breaks ??= trend.breaks;
+  }
+  return { marks: selectMarks(all), breaks: breaks ?? [] };
+}
+
+function isWithin({ firstTime, lastTime }: IndexEntry, time: number): boolean {
+  return firstTime <= time && time <= lastTime;
+}
+
+function isSameHistory(a: Mark, b: Mark): boolean {
+  return a.shard === b.shard && a.replicationId === b.replicationId;
+}
+
+function isAhead(a: Mark, b: Mark): boolean {
+  return isSameHistory(a, b) && a.offset > b.offset + (b.idleBytes ?? 0);
+}
+
+function isAnyAhead(a: Found, b: Found): boolean {
+  return a.marks.some((mark) => b.marks.some((other) => isAhead(mark, other)));
+}
+
+function listWarnings({ sequence, marks, newer, breaks }: Omit<Selection, 'warnings'>): string[] {
+  const name = ({ shard, slots }: Pick<Mark, 'shard' | 'slots'>): string =>
+    `shard ${shard} (slots ${formatRanges(slots)})`;
+  return [
+    ...newer.map(
+      (data) =>
+        `this point leaves out newer data of ${name(data)}, which was archived for another ${formatDuration(data.newerByMs)} while other shards were not. To take each shard's newest data, pass options.allowStale`,
+    ),
+    ...marks
+      .filter((mark) => mark.sequence !== sequence)
+      .map(
+        (mark) =>
+          `the data of ${name(mark)} is ${formatDuration(sequence - mark.sequence)} older than the rest, from ${formatTime(mark.time)}. What moved between shards since then can be missing or duplicated`,
+      ),
+    ...breaks.map((one) => `this point comes after a break: ${describeBreak(one)}`),
+    ...marks
+      .filter(({ time, serverTime }) => Math.abs(serverTime - time) > MARK_AGE_MAX_MS)
+      .map(
+        (mark) =>
+          `the master of ${name(mark)} had the time ${formatTime(mark.serverTime)}, unlike the other servers, so its keys can have wrong expiry times. To give them the TTLs that they had, pass options.ttl remaining`,
+      ),
+  ];
+}
+
+/** Without this check, a lost index would look like a gap, or silently give slightly older data. */
+async function checkForLostIndex(
+  archive: Archive,
+  entries: readonly IndexEntry[],
+  at: number,
+): Promise<void> {
+  const next = entries.find(({ firstTime }) => firstTime > at);
+  if (next === undefined || entries.some((entry) => isWithin(entry, at))) return;
+  const previous = parseIndexName((await archive.readIndex(next.name)).previous ?? '');
+  if (previous === null || entries.some(({ name }) => name === previous.name)) return;
+  if (previous.firstTime <= at) throw archive.createMissingError(previous.name);
+}
+
+function checkAge(time: number, later: readonly Mark[], at: number): void {
+  if (at - time <= MARK_AGE_MAX_MS) return;
+  const slots = findMissingSlots(later.filter((mark) => at - mark.time <= MARK_AGE_MAX_MS));
+  throw new BackupError(
+    'STALE',
+    `the backup has a gap at ${formatTime(at)}: the data of slots ${formatRanges(slots.length > 0 ? slots : ALL_SLOTS)} is up to ${formatDuration(at - time)} older. For the last point before it, pass options.at ${formatTime(time)}. To take each shard's newest data before that time, pass options.allowStale`,
+  );
+}
+
+function formatTime(time: number): string {
+  return new Date(time).toISOString();
+}

@@ -1,0 +1,125 @@
+// Turns the samples of one round into marks.
+//
+// The masters cannot be sampled at one instant, so they are sampled twice. Between the passes lies an instant T. Each
+// mark's `settledOffset` is from before T, and its `offset` from after T. A move between shards writes its destination
+// before it deletes its temporary key. So if the destination's mark lacks the write, both happened after T, and a
+// replay that ignores such deletions after `settledOffset` still has the data. This holds however slow a server is.
+import type { ClusterMeta, NodeMeta } from '@undermoon/cluster-meta';
+import { formatDuration } from '@undermoon/runtime';
+import { parseKeyCounts, toClientDatabase } from '@undermoon/slots';
+
+import type { MasterState } from '../archive/breaks.ts';
+import { findMissingSlots, MARK_AGE_MAX_MS } from '../archive/periods.ts';
+import { countRejected, findOwnedSlots, type Sample } from './decisions.ts';
+import type { PendingMark } from './index-writer.ts';
+
+type Samples = ReadonlyMap<string, Sample>;
+
+/** What the archiver knows about a round apart from its samples. */
+interface RoundFacts {
+  readonly sequence: number;
+  /** When the second pass started, on the monotonic clock. */
+  readonly startedAt: number;
+  /** The sample whose clock counts as the servers' time. */
+  readonly reference: Sample;
+  /** The offsets of the first pass by address, or `null` if a single master needs none. */
+  readonly settled: ReadonlyMap<string, number> | null;
+}
+
+/** Returns a server's own time when it was sampled. */
+export function getServerTime({ info }: Sample): number {
+  return Math.floor(Number(info.get('server_time_usec')) / 1000);
+}
+
+/** Returns the sample with the median time. Between two, as with two hosts, the archiver's clock decides. */
+export function findReference(samples: Samples, ownTime: number): Sample | undefined {
+  const sorted = [...samples.values()].toSorted((a, b) => getServerTime(a) - getServerTime(b));
+  const middle = sorted.slice(Math.floor((sorted.length - 1) / 2), sorted.length / 2 + 1);
+  const getDistance = (sample: Sample): number => Math.abs(getServerTime(sample) - ownTime);
+  return middle.toSorted((a, b) => getDistance(a) - getDistance(b))[0];
+}
+
+/** Describes the clocks that differ from the servers' time, by their owners. */
+export function findWrongClocks(
+  samples: Samples,
+  reference: Sample,
+  ownTime: number,
+): Map<string, string> {
+  const clocks = [...samples.values()].map(
+    (sample) => [`Redis server ${sample.address}`, getServerTime(sample)] as const,
+  );
+  const wrong = new Map<string, string>();
+  for (const [owner, time] of [...clocks, ['the archiver', ownTime] as const]) {
+    const leadMs = time - getServerTime(reference);
+    const difference = `${formatDuration(Math.abs(leadMs))} ${leadMs > 0 ? 'ahead of' : 'behind'}`;
+    if (Math.abs(leadMs) > MARK_AGE_MAX_MS)
+      wrong.set(owner, `the clock of ${owner} is ${difference} the servers' time`);
+  }
+  return wrong;
+}
+
+export function createMarks(
+  { nodes }: ClusterMeta,
+  samples: Samples,
+  { sequence, startedAt, reference, settled }: RoundFacts,
+): PendingMark[] {
+  const owners = nodes.flatMap((node) => {
+    const sample = samples.get(node.address);
+    const slots = findOwnedSlots(node, samples);
+    if (sample === undefined || slots.length === 0 || settled?.has(node.address) === false)
+      return [];
+    return { node, sample, slots };
+  });
+  const isComplete = findMissingSlots(owners).length === 0;
+  // The reference read its clock between `startedAt` and its reply. Both bounds are rounded outwards, so that a mark
+  // never contains a write that happened after its time.
+  const endedAt = Math.max(...owners.map(({ sample }) => sample.repliedAt));
+  const startTime = Math.floor(getServerTime(reference) - (reference.repliedAt - startedAt));
+  const time = Math.ceil(getServerTime(reference) + (endedAt - startedAt)) + 1;
+  return owners.map(({ node, sample, slots }) => {
+    const state = { ...readState(node, sample), slots };
+    const { shard, replicationId, offset } = state;
+    const settledOffset = isComplete ? (settled?.get(node.address) ?? offset) : offset;
+    return {
+      sequence,
+      startTime,
+      time,
+      serverTime: getServerTime(sample),
+      shard,
+      replicationId,
+      offset,
+      ...(settledOffset < offset && { settledOffset }),
+      slots,
+      keys: Object.fromEntries(parseKeyCounts(sample.info)),
+      bytes: Number(sample.info.get('used_memory_dataset') ?? 0),
+      rejectedCount: countRejected(node, samples) ?? 0,
+      state,
+    };
+  });
+}
+
+function readState(node: NodeMeta, { address, info }: Sample): Omit<MasterState, 'slots'> {
+  const databases = [...info.keys()].filter(
+    (name) => /^db\d+$/.test(name) && toClientDatabase(Number(name.slice(2))) !== null,
+  );
+  const sum = (names: readonly string[], pattern: RegExp): number =>
+    names.reduce((total, name) => total + Number(pattern.exec(info.get(name) ?? '')?.[1] ?? 0), 0);
+  return {
+    shard: node.shard ?? 0,
+    isMigrating: node.slots.some(({ tag }) => tag.kind !== 'none'),
+    address,
+    inSync: node.sync?.inSync?.map((replica) => replica.node) ?? [],
+    runId: info.get('run_id') ?? '',
+    replicationId: info.get('master_replid') ?? '',
+    offset: Number(info.get('master_repl_offset')),
+    fork: {
+      replicationId: info.get('master_replid2') ?? '',
+      offset: Number(info.get('second_repl_offset')) - 1,
+    },
+    hasAof: info.get('aof_enabled') === '1',
+    keys: sum(databases, /^keys=(\d+)/),
+    expiringKeys: sum(databases, /,expires=(\d+)/),
+    expiredCount: Number(info.get('expired_keys') ?? 0),
+    flushCount: sum(['cmdstat_flushall', 'cmdstat_flushdb'], /^calls=(\d+)/),
+  };
+}
