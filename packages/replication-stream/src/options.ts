@@ -32,6 +32,11 @@ export interface ReplicationStreamOptions extends ReplicationHandlers {
    */
   readonly acceptSnapshot?: boolean;
   /**
+   * Passes a command that would need a buffer over `limits.commandBytesMax` only to `onBytes`, as it arrives, instead
+   * of ending the stream. Defaults to `false`.
+   */
+  readonly skipLargeCommands?: boolean;
+  /**
    * `received` acknowledges each command once its handler has returned, like a real replica. `manual` (the default)
    * acknowledges only the offsets passed to `acknowledge`, so WAIT does not count this reader otherwise.
    */
@@ -81,6 +86,7 @@ const OPTION_NAMES = {
   password: 0,
   from: 0,
   acceptSnapshot: 0,
+  skipLargeCommands: 0,
   acknowledge: 0,
   listeningPort: 0,
   announcedHost: 0,
@@ -118,6 +124,7 @@ export function resolveOptions(options: ReplicationStreamOptions): ResolvedOptio
     password: options.password,
     from,
     acceptSnapshot: options.acceptSnapshot ?? from !== 'now',
+    skipLargeCommands: options.skipLargeCommands ?? false,
     acknowledge: options.acknowledge ?? 'manual',
     listeningPort: options.listeningPort,
     announcedHost: options.announcedHost,

@@ -4,6 +4,7 @@ import {
   PASS_THROUGH_LIMITS,
   RequestScanner,
 } from '@undermoon/resp';
+import { CommandSkipper } from './command-skipper.ts';
 import { ReplicationError } from './errors.ts';
 import type { InputBuffer } from './input-buffer.ts';
 import { ReplicatedCommand, type CommandKind } from './replicated-command.ts';
@@ -26,25 +27,40 @@ const CANDIDATES = buildCandidates();
  */
 export class CommandReader {
   readonly command: ReplicatedCommand = new ReplicatedCommand();
-  /** The replication offset of the last byte consumed. */
+  /** The replication offset at the end of the last complete command. */
   offset: number;
 
   readonly #input: InputBuffer;
   readonly #commandBytesMax: number;
+  readonly #skipsLarge: boolean;
   readonly #scanner: RequestScanner;
   // State of a partial command: the minimum size of the complete command, and where the scanner resumes.
   #neededBytes = 0;
   #argsLeft = 0;
   #resumeOffset = 0;
+  #skipper: CommandSkipper | null = null;
 
-  /** The input must start at the byte after `offset`. */
-  constructor(input: InputBuffer, offset: number, database: number, commandBytesMax: number) {
+  /**
+   * The input must start at the byte after `offset`.
+   * @param skipsLarge Skips a command that would need a buffer over `commandBytesMax`, instead of failing.
+   */
+  constructor(
+    input: InputBuffer,
+    offset: number,
+    database: number,
+    commandBytesMax: number,
+    skipsLarge = false,
+  ) {
+    this.#skipsLarge = skipsLarge;
     this.#input = input;
     this.offset = offset;
     this.command.database = database;
     this.#commandBytesMax = commandBytesMax;
     const { arrayLengthMax } = PASS_THROUGH_LIMITS;
-    const bulkBytesMax = Math.min(commandBytesMax, PASS_THROUGH_LIMITS.bulkBytesMax);
+    const bulkBytesMax = Math.min(
+      skipsLarge ? Infinity : commandBytesMax,
+      PASS_THROUGH_LIMITS.bulkBytesMax,
+    );
     this.#scanner = new RequestScanner({ ...DEFAULT_RESP_LIMITS, arrayLengthMax, bulkBytesMax });
   }
 
@@ -53,6 +69,11 @@ export class CommandReader {
     const input = this.#input;
     const scanner = this.#scanner;
     for (;;) {
+      if (this.#skipper !== null) {
+        if (!this.#skipper.skip(input)) return false;
+        this.offset += this.#skipper.byteCount;
+        this.#skipper = null;
+      }
       const { bytes, start, end } = input;
       if (end - start < this.#neededBytes || start === end) return false;
       if (this.#neededBytes > 0) {
@@ -73,10 +94,15 @@ export class CommandReader {
     }
   }
 
-  #wait(result: number): false {
+  #wait(result: number): boolean {
     if (result !== INCOMPLETE) throw malformed(this.#scanner.errorText);
     const { neededBytes, argsLeft, resumeOffset } = this.#scanner;
     if (neededBytes > this.#commandBytesMax) {
+      if (this.#skipsLarge) {
+        this.#skipper = new CommandSkipper();
+        this.#neededBytes = 0;
+        return this.next();
+      }
       const reason = `a command is larger than commandBytesMax (${this.#commandBytesMax})`;
       throw new ReplicationError('LIMIT_EXCEEDED', reason);
     }

@@ -197,3 +197,23 @@ it.for(cases.slice(0, 2))(
     }
   },
 );
+
+it('skips a large command, however it is split', () => {
+  const large = `*3\r\n$3\r\nSET\r\n$0\r\n\r\n$40\r\n${'\r\n*1'.repeat(10)}\r\n`;
+  const log = large + large + COMMANDS;
+  const bytes = text(HANDSHAKE_REPLIES, '+CONTINUE\r\n', log);
+  for (const size of [1, 2, 3, 7, 16]) {
+    const pieces = Array.from({ length: Math.ceil(bytes.length / size) }, (_, i) =>
+      bytes.subarray(i * size, (i + 1) * size),
+    );
+    const raw: Buffer[] = [];
+    const { events } = recordTranscript(pieces, {
+      from: { id: ID, offset: 0 },
+      skipLargeCommands: true,
+      limits: { commandBytesMax: 30 },
+      onBytes: (chunk) => void raw.push(Buffer.from(chunk)),
+    });
+    expect(events.slice(1)).toEqual(commandsFrom(2 * large.length));
+    expect(text(...raw).toString()).toBe(log);
+  }
+});

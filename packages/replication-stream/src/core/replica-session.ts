@@ -244,7 +244,13 @@ export class ReplicaSession {
     database = -1,
   }: Pick<ReplicationPosition, 'offset' | 'database'>): void {
     const { commandBytesMax } = this.#options.limits;
-    this.#commands = new CommandReader(this.input, offset, database, commandBytesMax);
+    this.#commands = new CommandReader(
+      this.input,
+      offset,
+      database,
+      commandBytesMax,
+      this.#options.skipLargeCommands,
+    );
     this.#phase = 'commands';
   }
 

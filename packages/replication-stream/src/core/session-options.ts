@@ -31,6 +31,7 @@ export interface ReplicationHandlers {
   /**
    * Called with the raw bytes that have been parsed: those of the RDB file until `onSnapshotEnd`, and whole commands
    * of the live stream afterwards. It is called after the other handlers of these bytes, even if one has paused.
+   * With `skipLargeCommands`, it can end within a command. The stream's `offset` is the end of the last whole one.
    */
   readonly onBytes?: (bytes: Buffer) => void;
 }
@@ -50,6 +51,7 @@ export interface ReplicationLimits {
 /** The options of a session, independent of its transport. */
 export interface SessionOptions extends HandshakeOptions, ReplicationHandlers {
   readonly acceptSnapshot: boolean;
+  readonly skipLargeCommands: boolean;
   readonly acknowledge: 'received' | 'manual';
   readonly limits: ReplicationLimits;
 }
