@@ -4,7 +4,14 @@ export { CONSOLE_TIME_HEADER } from './console.ts';
 export type { BrokerConsole, ConsoleRequest, ConsoleResponse, ConsoleRoute } from './console.ts';
 export { AUDIT_TEXT_LENGTH_MAX, auditEntrySchema } from './contract/audit.ts';
 export type { AuditEntry, AuditQuery } from './contract/audit.ts';
-export type { BackupReport, BackupStatus, StoredBackup } from './contract/backups.ts';
+export { BACKUP_DAMAGE_MAX } from './contract/backups.ts';
+export type {
+  BackupCheck,
+  BackupDamage,
+  BackupReport,
+  BackupStatus,
+  StoredBackup,
+} from './contract/backups.ts';
 export { controlMembersSchema } from './contract/broker.ts';
 export type {
   BrokerConfig,

@@ -75,7 +75,7 @@ const OPERATE_ONE: Routes = [
   'failover',
   'failoverV2',
 ];
-const BACKUP_ONE: Routes = ['users', 'reportBackup'];
+const BACKUP_ONE: Routes = ['users', 'reportBackup', 'reportBackupCheck'];
 const ADMIN_ONE: Routes = [
   'createCluster',
   'deleteCluster',

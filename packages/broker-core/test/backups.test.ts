@@ -1,7 +1,7 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { BackupReport } from '@undermoon/broker-api';
+import type { BackupCheck, BackupReport } from '@undermoon/broker-api';
 import { expect, onTestFinished, test } from 'vitest';
 import type { BrokerOptions } from '../src/index.ts';
 import { addProxies, BACKUP_REPORT, startBroker } from './http-fixture.ts';
@@ -34,7 +34,7 @@ test.each([0, 4e12])(
   'a backup without progress becomes stale if the archiver clock reads %d',
   async (time) => {
     const { client, clock, report } = await setUp();
-    expect(await client.backups()).toEqual([
+    expect(await client.backups()).toMatchObject([
       { cluster: DEMO, isStale: true, ageMs: null, report: null },
     ]);
     expect(await report(time, time)).toMatchObject({ isStale: false });
@@ -100,4 +100,53 @@ test('reports are limited in size and have no control characters', async () => {
   expect(await client.backups()).toMatchObject([
     { report: { periods: periods.slice(1), error: `a \uFFFD${'b'.repeat(1021)}` } },
   ]);
+});
+
+test('damage lasts until a verification has looked at its object', async () => {
+  const { client, clock, report, setArchive } = await setUp();
+  const verify = async (
+    scope: NonNullable<BackupCheck['verification']>['scope'],
+    objects: string[] = [],
+    resolved: string[] = [],
+  ) => {
+    const damage = objects.map((object) => ({
+      object,
+      message: `${object}\n\u001b`,
+      neededUntil: 0,
+      needsReplay: scope === 'replay',
+    }));
+    const verification = { scope, damage, resolved };
+    await client.reportBackupCheck(DEMO, { archiveId: 'a1', verification });
+    return (await client.backups())[0]?.damage.map(({ object }) => object);
+  };
+  expect(await verify('replay', ['differs'])).toEqual(['differs']);
+  clock.pass(5);
+  expect(await verify('sample', ['a', 'b'])).toEqual(['a', 'b', 'differs']);
+  expect(await report(0, 0)).toMatchObject({
+    damage: [{ message: 'a \uFFFD' }, {}, {}],
+    sampleAgeMs: 0,
+    verificationAgeMs: 5000,
+  });
+  const metrics = await client.call('metrics');
+  expect(metrics).toContain('backup_damaged_objects{cluster="demo"} 3');
+  expect(metrics).toContain('backup_verification_age_seconds{cluster="demo",scope="all"} 5');
+  expect(await verify('sample', ['b'], ['a'])).toEqual(['b', 'differs']);
+  expect(await verify('all', ['c'])).toEqual(['c', 'differs']);
+  expect(await verify('replay')).toEqual([]);
+  await verify('sample', ['a']);
+  const many = Array.from({ length: 40 }, (_, i) => `${i}`);
+  expect(await verify('sample', many)).toHaveLength(32);
+  await setArchive('a2');
+  await expect(verify('all')).rejects.toMatchObject({ code: 'ARCHIVE_MISMATCH' });
+  expect(await client.backups()).toMatchObject([{ damage: [] }]);
+});
+
+test('retention fails until it is reported to succeed', async () => {
+  const { client, report } = await setUp();
+  await client.reportBackupCheck(DEMO, { archiveId: 'a1', retentionError: 'denied' });
+  await client.reportBackupCheck(DEMO, { archiveId: 'a1' });
+  expect(await report(0, 0)).toMatchObject({ retentionError: 'denied' });
+  expect(await client.call('metrics')).toContain('backup_retention_failing{cluster="demo"} 1');
+  await client.reportBackupCheck(DEMO, { archiveId: 'a1', retentionError: null });
+  expect(await client.backups()).toMatchObject([{ retentionError: null }]);
 });

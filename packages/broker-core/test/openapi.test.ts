@@ -241,6 +241,7 @@ const CALLS: readonly Call[] = [
   ['changeClusterConfig', 200, DEMO, { backup_archive_id: 'a1' }],
   ['reportBackup', 400, DEMO, { ...BACKUP_REPORT, newest_time: 9e15 }],
   ['reportBackup', 200, DEMO, BACKUP_REPORT],
+  ['reportBackupCheck', 200, DEMO, { archive_id: 'a1', retention_error: 'access denied' }],
   ['backups', 200],
   ['deleteCluster', 200, DEMO],
   ['deleteCluster', 404, DEMO],

@@ -270,6 +270,12 @@ export interface Backup {
   readonly ageMs: number | null;
   /** The newest 100 restorable periods, oldest first. */
   readonly periods: readonly { readonly from: number; readonly to: number }[];
+  /** True if objects are known to be missing or altered, so that some of those points cannot be restored. */
+  readonly isDamaged: boolean;
+  /** The time since an archiver verified a sample of the objects. */
+  readonly sampleAgeMs: number | null;
+  /** The time since `backup verify` read all of them. */
+  readonly verificationAgeMs: number | null;
 }
 
 /** How far back a history goes. Default: `5m`. */

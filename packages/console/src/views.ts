@@ -140,8 +140,15 @@ export function buildClusterView(frame: Frame, cluster: ClusterFrame): Api.Clust
 function findBackup({ snapshot }: Frame, name: string): Api.Backup | null {
   const backup = snapshot.backups?.find(({ cluster }) => cluster === name);
   if (backup === undefined) return null;
-  const { ageMs, report } = backup;
-  return { location: report?.location ?? null, ageMs, periods: report?.periods ?? [] };
+  const { ageMs, report, damage, sampleAgeMs, verificationAgeMs } = backup;
+  return {
+    location: report?.location ?? null,
+    ageMs,
+    periods: report?.periods ?? [],
+    isDamaged: damage.length > 0,
+    sampleAgeMs,
+    verificationAgeMs,
+  };
 }
 
 /** Builds the heat map of a cluster. */

@@ -184,7 +184,15 @@ function formatBackup({ backup }: ClusterStatus): string {
   if (ageMs === null || report === null) return 'no restorable point yet';
   // BACKUP_STALE has the error of a stale backup.
   const error = isStale || report.error === null ? '' : `; an archiver reports: ${report.error}`;
-  return `${isStale ? 'stale' : report.mode}, newest point ${formatDuration(ageMs)} ago, in ${report.location}${error}`;
+  return `${isStale ? 'stale' : report.mode}, newest point ${formatDuration(ageMs)} ago, in ${report.location}${formatVerification(backup)}${error}`;
+}
+
+function formatVerification(backup: NonNullable<ClusterStatus['backup']>): string {
+  const { damage, sampleAgeMs, verificationAgeMs } = backup;
+  const checks = Object.entries({ sampled: sampleAgeMs, 'verified in full': verificationAgeMs })
+    .flatMap(([name, ageMs]) => (ageMs === null ? [] : `${name} ${formatDuration(ageMs)} ago`))
+    .join(', ');
+  return checks && `; ${checks}: ${damage.length > 0 ? 'damaged' : 'ok'}`;
 }
 
 function describeShape(

@@ -182,8 +182,13 @@ function checkBackup(evidence: Evidence): Outcome {
         fix: `Run "undermoon backup init ${cluster} <location> --key-file <file>", then keep "undermoon backup run ${cluster} <location> --key-file <file>" running. On joined machines, run "undermoon machine backup <location>" instead`,
       });
     });
-  const current = backups.filter(({ isStale }) => !isStale).length;
-  const summary = `up to date for ${current} of ${count(clusters.length, 'cluster')}`;
+  const current = backups.filter(({ isStale, damage }) => !isStale && damage.length === 0);
+  const ages = current.map((one) =>
+    Math.min(one.sampleAgeMs ?? Infinity, one.verificationAgeMs ?? Infinity),
+  );
+  const ageMs = Math.max(...ages);
+  const verified = Number.isFinite(ageMs) ? `; last verified ${formatDuration(ageMs)} ago` : '';
+  const summary = `up to date for ${current.length} of ${count(clusters.length, 'cluster')}${verified}`;
   return { summary, findings: [...missing, ...findSmallBacklogs(evidence)] };
 }
 

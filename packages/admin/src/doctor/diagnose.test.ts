@@ -17,7 +17,16 @@ const REPORT: BackupReport = {
   periods: [],
   error: null,
 };
-const BACKUP: BackupStatus = { cluster: DEMO, isStale: false, ageMs: 0, report: REPORT };
+const BACKUP: BackupStatus = {
+  cluster: DEMO,
+  isStale: false,
+  ageMs: 0,
+  report: REPORT,
+  damage: [],
+  retentionError: null,
+  sampleAgeMs: 0,
+  verificationAgeMs: null,
+};
 
 function listFindings(snapshot: Snapshot): string[] {
   return runChecks({ ...snapshot, backups: snapshot.backups ?? [BACKUP] }).checks.flatMap(
@@ -111,6 +120,18 @@ it.each<[Partial<BackupReport>, string]>([
   expect(problem?.message).toMatch(/2 min old.*disk full/);
   expect(problem?.fix).toContain(command);
   expect(findClusterProblems(snapshot, DEMO)).toEqual([]);
+  expect(needsAttention(snapshot)).toBe(false);
+});
+
+const DAMAGE = { object: 'a', message: 'a is missing', neededUntil: 0, needsReplay: false };
+
+it.each<[string, Partial<BackupStatus>, string]>([
+  ['BACKUP_DAMAGED', { damage: [DAMAGE, DAMAGE] }, 'a is missing (and at least 1 more)'],
+  ['BACKUP_RETENTION_FAILING', { retentionError: 'access denied.' }, 'access denied'],
+])('reports %s, and the cluster stays healthy', (code, change, cause) => {
+  const snapshot = { ...observeLayout(createLayout(2)), backups: [{ ...BACKUP, ...change }] };
+  expect(listFindings(snapshot)).toEqual([`backup warning ${code}`]);
+  expect(findProblems(snapshot)[0]?.message).toContain(cause);
   expect(needsAttention(snapshot)).toBe(false);
 });
 

@@ -288,6 +288,18 @@ export const PROBLEM_KINDS = {
     check: 'backup',
     text: "A cluster's backup has [no recent restorable point](#stale-backups).",
   },
+  BACKUP_DAMAGED: {
+    group: 'other',
+    severities: ['warning'],
+    check: 'backup',
+    text: "Objects of a cluster's backup are [missing or altered](../operations/backup.md#damage).",
+  },
+  BACKUP_RETENTION_FAILING: {
+    group: 'other',
+    severities: ['warning'],
+    check: 'backup',
+    text: 'An archiver with `--keep` cannot delete expired objects.',
+  },
   ERROR_RATE_HIGH: {
     group: 'other',
     severities: ['critical', 'warning'],

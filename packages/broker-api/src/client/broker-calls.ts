@@ -10,7 +10,7 @@ import type {
   SyncRequest,
   UserRequest,
 } from '@undermoon/cluster-meta';
-import type { BackupReport, BackupStatus } from '../contract/backups.ts';
+import type { BackupCheck, BackupReport, BackupStatus } from '../contract/backups.ts';
 import type { BrokerConfig, RunningBroker } from '../contract/broker.ts';
 import type { ClusterInfo, ClusterMemory, ConfigChanges } from '../contract/clusters.ts';
 import type { FailoverOptions, FailoversPayload, ResourceCheck } from '../contract/failures.ts';
@@ -162,6 +162,8 @@ export interface ClusterCalls {
    * Rejects with ARCHIVE_MISMATCH if the cluster has another archive, or none.
    */
   reportBackup(name: string, report: BackupReport, sentAt?: number): Promise<void>;
+  /** Records the result of a verification or of the retention. It truncates and rejects like `reportBackup`. */
+  reportBackupCheck(name: string, check: BackupCheck): Promise<void>;
   /**
    * Moves masters back to their preferred servers. Unless `isForced`, it skips shards and rejects with PROXY_NOT_SYNC if a replica
    * is not in sync, or with VERSIONS_DIFFER if a master could not load the data of its successor.

@@ -1,4 +1,4 @@
-import { truncateReport } from '../contract/backups.ts';
+import { truncateCheck, truncateReport } from '../contract/backups.ts';
 import { metaStoreSchema, type MetaStore } from '../contract/meta-store.ts';
 import { dryRunResponseSchema } from '../contract/migrations.ts';
 import { REBALANCE_LIMITS } from '../contract/rebalance.ts';
@@ -159,6 +159,8 @@ function clusterCalls(api: RouteCalls): ClusterCalls {
       const body = { ...truncateReport(report), sentAt };
       return call('reportBackup', { params: { name }, body });
     },
+    reportBackupCheck: (name, check) =>
+      call('reportBackupCheck', { params: { name }, body: truncateCheck(check) }),
     balanceCluster: (name, query) => call('balanceCluster', { params: { name }, query }),
     addNodes: (name, nodeNumber) => call('addNodes', { params: { name }, body: { nodeNumber } }),
     addNodesUpTo: (name, nodeNumber) =>

@@ -7,6 +7,8 @@ import { defineRoutes } from './route.ts';
 
 const PERIODS_MAX = 100;
 const TEXT_LENGTH_MAX = 1024;
+/** The number of damaged objects that the broker records per cluster. */
+export const BACKUP_DAMAGE_MAX = 32;
 /** The limit of `Date`. */
 const TIME_MAX = 8.64e15;
 
@@ -37,8 +39,54 @@ const backupReportSchema = wireObject({
 /** What an archiver tells the broker. Times are Unix milliseconds on the Redis servers' clocks. */
 export interface BackupReport extends z.output<typeof backupReportSchema> {}
 
+const damageSchema = wireObject({
+  /** The name of the object in the store. The name of a missing part of the log ends with `*`. */
+  object: textSchema,
+  /** What is wrong, including the name. */
+  message: textSchema,
+  /** The sequence of the newest point that is known to need the object, or 0 if none does. */
+  neededUntil: countSchema,
+  /** The object is readable, and only a replay shows the damage. */
+  needsReplay: z.boolean(),
+});
+
+/** An object of an archive that is missing, unreadable or inconsistent. */
+export interface BackupDamage extends z.output<typeof damageSchema> {}
+
+const damageListSchema = z.array(typed<BackupDamage>(damageSchema)).max(BACKUP_DAMAGE_MAX);
+
+const backupCheckSchema = wireObject({
+  /** It must equal the cluster's `backup_archive_id`. */
+  archiveId: textSchema,
+  verification: wireObject({
+    /** An archiver reads a `sample`. `backup verify` reads `all` objects, and can also `replay` them. */
+    scope: z.enum(['sample', 'all', 'replay']),
+    /** What it found, most important first. Unless it is a sample, this replaces the earlier findings. */
+    damage: damageListSchema,
+    /** The objects of earlier findings that are intact again, or no longer needed. */
+    resolved: z.array(textSchema).max(BACKUP_DAMAGE_MAX),
+  }).optional(),
+  /** Why expired objects could not be deleted, or `null` if that succeeded or is turned off. */
+  retentionError: textSchema.nullable().optional(),
+});
+
+/** The result of a verification of an archive, or of its retention. */
+export interface BackupCheck extends z.output<typeof backupCheckSchema> {}
+
+const checksSchema = wireObject({
+  /** The objects that are damaged, as far as is known. At most 32 are recorded. */
+  damage: damageListSchema,
+  /** When an archiver last verified a sample, in Unix milliseconds on the broker's clock. */
+  sampledAt: z.number().nullable(),
+  /** When `backup verify` last read all objects, on the same clock. */
+  verifiedAt: z.number().nullable(),
+  /** Why expired objects are not deleted, or `null`. */
+  retentionError: textSchema.nullable(),
+});
+
 export const storedBackupSchema = wireObject({
-  report: typed<BackupReport>(backupReportSchema),
+  report: typed<BackupReport>(backupReportSchema).nullable(),
+  checks: checksSchema.optional(),
   /** The newest restorable point on the broker's clock, in Unix milliseconds; `null` if none was reported. */
   restorableAt: z.number().nullable(),
 });
@@ -54,6 +102,12 @@ const backupStatusSchema = wireObject({
   ageMs: countSchema.nullable(),
   /** The report with the newest point, and the last error of any archiver since. `null` before the first report. */
   report: typed<BackupReport>(backupReportSchema).nullable(),
+  damage: checksSchema.fields.damage,
+  retentionError: checksSchema.fields.retentionError,
+  /** The time since an archiver last verified a sample of the objects, or `null` if none has. */
+  sampleAgeMs: countSchema.nullable(),
+  /** The time since `backup verify` last reported on all objects, or `null` if it never has. */
+  verificationAgeMs: countSchema.nullable(),
 });
 
 /** The backup of a cluster that has a `backup_archive_id`. */
@@ -66,6 +120,25 @@ export function truncateReport(report: BackupReport): BackupReport {
     location: report.location.slice(0, TEXT_LENGTH_MAX),
     periods: report.periods.slice(-PERIODS_MAX),
     error: report.error?.slice(0, TEXT_LENGTH_MAX) ?? null,
+  };
+}
+
+/** Shortens a check to what the broker accepts. */
+export function truncateCheck({
+  archiveId,
+  verification,
+  retentionError,
+}: BackupCheck): BackupCheck {
+  return {
+    archiveId,
+    verification: verification && {
+      scope: verification.scope,
+      damage: verification.damage
+        .slice(0, BACKUP_DAMAGE_MAX)
+        .map((damage) => ({ ...damage, message: damage.message.slice(0, TEXT_LENGTH_MAX) })),
+      resolved: verification.resolved.slice(0, BACKUP_DAMAGE_MAX),
+    },
+    retentionError: retentionError && retentionError.slice(0, TEXT_LENGTH_MAX),
   };
 }
 
@@ -90,6 +163,15 @@ export const BACKUP_ROUTES = defineRoutes('clusters', {
       /** The current time on the same clock as `newestTime`, with which the broker corrects for clock skew. */
       sentAt: timeSchema,
     }),
+    codes: [...CLUSTER_CODES, 'ARCHIVE_MISMATCH'],
+  },
+  reportBackupCheck: {
+    method: 'POST',
+    path: '/api/v3/clusters/backup/:name',
+    role: 'backup',
+    scope: 'cluster',
+    summary: "Records the result of an archive's verification or retention.",
+    body: backupCheckSchema,
     codes: [...CLUSTER_CODES, 'ARCHIVE_MISMATCH'],
   },
 });

@@ -88,10 +88,28 @@ export const CLUSTER_HANDLERS: RouteHandlers<'clusters'> = {
     ok({ backups: listBackups(getVisibleState(caller, runner.state), options.clock.now()) }),
 
   reportBackup(context, { params: { name }, body: { sentAt, ...body } }) {
-    const error = body.error && sanitize(body.error.replaceAll(/\s+/g, ' '));
+    const error = body.error && toOneLine(body.error);
     const report = { ...body, location: sanitize(body.location), error };
     const receivedAt = context.options.clock.now();
     return mutate(context, { kind: 'report-backup', name, report, sentAt, receivedAt });
+  },
+
+  reportBackupCheck(context, { params: { name }, body }) {
+    const { verification, retentionError } = body;
+    const check = {
+      ...body,
+      verification: verification && {
+        ...verification,
+        damage: verification.damage.map((damage) => ({
+          ...damage,
+          object: sanitize(damage.object),
+          message: toOneLine(damage.message),
+        })),
+      },
+      retentionError: retentionError && toOneLine(retentionError),
+    };
+    const receivedAt = context.options.clock.now();
+    return mutate(context, { kind: 'report-backup-check', name, check, receivedAt });
   },
 
   async balanceCluster(context, { params: { name }, query: { isForced } }) {
@@ -143,4 +161,8 @@ async function addNodes(
   assert(added !== undefined && cluster !== undefined, 'a successful command adds nodes');
   const { nodes } = clusterView(state, cluster, context.options.migrationLimit);
   return ok(nodes.slice(-added.nodeNumber));
+}
+
+function toOneLine(text: string): string {
+  return sanitize(text.replaceAll(/\s+/g, ' '));
 }

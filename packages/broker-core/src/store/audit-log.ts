@@ -108,7 +108,8 @@ export class AuditLog {
   add(mutation: Mutation): void {
     const { command, events = [] } = mutation;
     // Archivers and the monitor report every few seconds, even while they are rejected.
-    if (command.kind === 'report-backup' || command.kind === 'record-problems') return;
+    if (command.kind === 'report-backup' || command.kind === 'report-backup-check') return;
+    if (command.kind === 'record-problems') return;
     // The timeline has the broker's own steps.
     if (command.kind === 'reconcile') return;
     // Every coordinator relays the same requests until they are confirmed, so only the applied ones are logged.

@@ -133,6 +133,35 @@ export const BROKER_GAUGES: readonly Gauge[] = [
       ),
   ),
   leaderGauge(
+    'backup_damaged_objects',
+    ['cluster'],
+    'Objects of the archive that are known to be missing or altered, up to 32.',
+    ({ state, time }) =>
+      listBackups(state, time).map((each) => [[each.cluster], each.damage.length]),
+  ),
+  leaderGauge(
+    'backup_retention_failing',
+    ['cluster'],
+    '1 if the archiver cannot delete expired objects.',
+    ({ state, time }) =>
+      listBackups(state, time).map((each) => [
+        [each.cluster],
+        Number(each.retentionError !== null),
+      ]),
+  ),
+  leaderGauge(
+    'backup_verification_age_seconds',
+    ['cluster', 'scope'],
+    'Time since an archiver verified a `sample` of the archive, or `backup verify` read `all` of it.',
+    ({ state, time }) =>
+      listBackups(state, time).flatMap(({ cluster, sampleAgeMs, verificationAgeMs }) =>
+        Object.entries({ sample: sampleAgeMs, all: verificationAgeMs }).flatMap(
+          ([scope, ageMs]): MetricSample[] =>
+            ageMs === null ? [] : [[[cluster, scope], ageMs / 1000]],
+        ),
+      ),
+  ),
+  leaderGauge(
     'proxies',
     ['state'],
     'Number of proxies by state: member, free (a usable spare), drained or failed.',

@@ -24,14 +24,14 @@ const COLUMNS: Column<Span>[] = [
 export function BackupView({ cluster: { name } }: ClusterProps) {
   const details = usePoll('GET api/clusters/:name', { name });
   const backup = details.data?.backup;
-  const stale = details.data?.problems.find(({ code }) => code === 'BACKUP_STALE');
+  const problems = details.data?.problems.filter(({ code }) => code.startsWith('BACKUP_'));
   return (
     <>
-      {stale && (
-        <Notice tone="warning">
-          <Message text={stale.message} />. <Message text={stale.fix} isFix />
+      {problems?.map(({ code, message, fix }) => (
+        <Notice key={code} tone="warning">
+          <Message text={message} />. <Message text={fix} isFix />
         </Notice>
-      )}
+      ))}
       <Card title="Restorable periods" hint={backup?.location ?? ''}>
         <Loaded from={details}>
           {() =>
@@ -50,7 +50,23 @@ export function BackupView({ cluster: { name } }: ClusterProps) {
   );
 }
 
-function Periods({ backup: { ageMs, periods } }: { backup: Backup }) {
+function Verification({ backup }: { backup: Backup }) {
+  const { isDamaged, sampleAgeMs, verificationAgeMs } = backup;
+  const format = (ageMs: number | null) => (ageMs === null ? 'never' : formatAge(ageMs));
+  return (
+    <p>
+      {(sampleAgeMs ?? verificationAgeMs) !== null && (
+        <Badge tone={isDamaged ? 'warning' : 'ok'}>
+          {isDamaged ? 'Damaged' : 'No damage found'}
+        </Badge>
+      )}{' '}
+      Last sample: {format(sampleAgeMs)}. Last full verification: {format(verificationAgeMs)}.
+    </p>
+  );
+}
+
+function Periods({ backup }: { backup: Backup }) {
+  const { ageMs, periods } = backup;
   if (ageMs === null) {
     return (
       <Empty icon="copy" title="Nothing is restorable yet">
@@ -67,6 +83,7 @@ function Periods({ backup: { ageMs, periods } }: { backup: Backup }) {
     <>
       <div class="backup-summary">
         <p class="stat-value">Newest point: {formatAge(ageMs)}</p>
+        <Verification backup={backup} />
         <div class="backup-periods" aria-hidden="true">
           {spans.map(({ from, to, isGap }, index) => (
             <span key={index} class={isGap ? 'gap' : ''} style={{ flexGrow: to - from }} />

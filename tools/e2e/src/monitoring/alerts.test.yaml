@@ -679,6 +679,27 @@ tests:
           - { labels: '{alertname="UndermoonResourceNotReady"}', value: 1 }
       - { expr: *firing, eval_time: 61m }
 
+  - name: damage and failing retention warn until they end
+    interval: 1m
+    input_series:
+      - *broker
+      - *leader
+      - *storage
+      - { series: 'undermoon_broker_backup_damaged_objects{cluster="a"}', values: 0x3 2x10 0x50 }
+      - { series: 'undermoon_broker_backup_retention_failing{cluster="a"}', values: 0x3 1x40 0x20 }
+    promql_expr_test:
+      - { expr: *firing, eval_time: 8m }
+      - expr: *firing
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{alertname="UndermoonBackupDamaged"}', value: 1 }
+      - { expr: *firing, eval_time: 30m }
+      - expr: *firing
+        eval_time: 40m
+        exp_samples:
+          - { labels: '{alertname="UndermoonBackupRetentionFailing"}', value: 1 }
+      - { expr: *firing, eval_time: 50m }
+
   - name: a stale or missing backup warns, but a restart of the archiver does not
     interval: 1m
     input_series:

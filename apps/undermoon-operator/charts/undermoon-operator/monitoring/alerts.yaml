@@ -318,6 +318,28 @@ groups:
             The backup of cluster {{ $labels.cluster }} has no recent restorable point.
           runbook_url: docs/operations/runbook.md#undermoonbackupstale
 
+      - alert: UndermoonBackupDamaged
+        expr: |
+          max by (namespace, installation, cluster) (undermoon_broker_backup_damaged_objects) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: A backup is damaged.
+          description: >-
+            Objects of the backup of cluster {{ $labels.cluster }} are missing or altered.
+          runbook_url: docs/operations/runbook.md#undermoonbackupdamaged
+
+      - alert: UndermoonBackupRetentionFailing
+        expr: |
+          max by (namespace, installation, cluster) (undermoon_broker_backup_retention_failing) == 1
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: Expired backups are not deleted.
+          description: >-
+            The archiver of cluster {{ $labels.cluster }} cannot delete expired objects.
+          runbook_url: docs/operations/runbook.md#undermoonbackupretentionfailing
+
       - alert: UndermoonBackupMissing
         expr: |
           max by (namespace, installation, cluster) (undermoon_broker_backup_configured) == 0

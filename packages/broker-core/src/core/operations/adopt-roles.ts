@@ -115,6 +115,7 @@ const ALLOWED_WHILE_BEHIND: ReadonlySet<StoreCommand['kind']> = new Set([
   'create-token',
   'revoke-token',
   'report-backup',
+  'report-backup-check',
   'record-problems',
 ]);
 

@@ -1,28 +1,79 @@
 // Reports are part of the stored state, so that every broker has them, also after a restart. They change no epoch,
 // because no proxy or coordinator has to learn about them.
-import type { BackupStatus, StoredBackup } from '@undermoon/broker-api';
+import {
+  BACKUP_DAMAGE_MAX,
+  type BackupCheck,
+  type BackupStatus,
+  type StoredBackup,
+} from '@undermoon/broker-api';
+import type { ClusterName } from '@undermoon/cluster-meta';
 import { done, rejected, type StoreCommands, type StoreStep } from '../state/command.ts';
 import { withBackup, type StoreState } from '../state/model.ts';
 import { clusterNotFound } from './cluster-ops.ts';
 
 type ReportCommand = StoreCommands['report-backup'];
+type Progress = StoredBackup & { readonly report: ReportCommand['report'] };
+type Checks = NonNullable<StoredBackup['checks']>;
+
+const NO_CHECKS: Checks = { damage: [], sampledAt: null, verifiedAt: null, retentionError: null };
 
 /** Merges an archiver's report into the record of its cluster. */
 export function reportBackup(state: StoreState, command: ReportCommand): StoreStep {
-  const { name, report } = command;
+  return updateBackup(state, command.name, command.report.archiveId, (previous) => {
+    const merged = mergeReports(previous, toBrokerTime(command));
+    return merged === previous ? previous : { ...previous, ...merged };
+  });
+}
+
+/** Merges the result of a verification or of the retention into the record of its cluster. */
+export function reportBackupCheck(
+  state: StoreState,
+  { name, check, receivedAt }: StoreCommands['report-backup-check'],
+): StoreStep {
+  return updateBackup(state, name, check.archiveId, (previous) => {
+    const before = previous.checks ?? NO_CHECKS;
+    const { verification, retentionError = before.retentionError } = check;
+    const verified = verification && mergeVerification(before, verification, receivedAt);
+    return { ...previous, checks: { ...before, ...verified, retentionError } };
+  });
+}
+
+function updateBackup(
+  state: StoreState,
+  name: ClusterName,
+  archiveId: string,
+  update: (previous: StoredBackup) => StoredBackup,
+): StoreStep {
   const cluster = state.clusters.get(name);
   if (cluster === undefined) return clusterNotFound(state, name);
-  if (cluster.config.backupArchiveId !== report.archiveId) {
+  if (cluster.config.backupArchiveId !== archiveId) {
     const message = `this archive is not the backup of cluster ${name}; check the location, or run "undermoon backup init"`;
     return rejected(state, 'ARCHIVE_MISMATCH', message);
   }
-  const previous = state.backups?.get(name);
-  const merged = mergeReports(previous, toBrokerTime(command));
-  return done(merged === previous ? state : withBackup(state, name, merged), []);
+  const previous = state.backups?.get(name) ?? { report: null, restorableAt: null };
+  const next = update(previous);
+  return done(next === previous ? state : withBackup(state, name, next), []);
+}
+
+// A finding ends only when a verification has looked at its object. A clean sample says nothing about the others.
+function mergeVerification(
+  previous: Checks,
+  { scope, damage, resolved }: NonNullable<BackupCheck['verification']>,
+  time: number,
+): Partial<Checks> {
+  const checked = new Set([...resolved, ...damage.map(({ object }) => object)]);
+  const unchecked = previous.damage.filter(
+    ({ object, needsReplay }) =>
+      !checked.has(object) && (scope === 'sample' || (scope === 'all' && needsReplay)),
+  );
+  return {
+    damage: [...damage, ...unchecked].slice(0, BACKUP_DAMAGE_MAX),
+    ...(scope === 'sample' ? { sampledAt: time } : { verifiedAt: time }),
+  };
 }
 
 // Only the age of a point is taken from the archiver's clock. A point in its own future would never become stale.
-function toBrokerTime({ report, sentAt, receivedAt }: ReportCommand): StoredBackup {
+function toBrokerTime({ report, sentAt, receivedAt }: ReportCommand): Progress {
   if (report.newestTime === null) return { report, restorableAt: null };
   const ageMs = sentAt - report.newestTime;
   if (ageMs >= 0) return { report, restorableAt: receivedAt - ageMs };
@@ -31,8 +82,8 @@ function toBrokerTime({ report, sentAt, receivedAt }: ReportCommand): StoredBack
 }
 
 // The newest point wins, whichever archiver stored it. A report without progress contributes only its error.
-function mergeReports(previous: StoredBackup | undefined, next: StoredBackup): StoredBackup {
-  if (previous === undefined || previous.restorableAt === null) return next;
+function mergeReports(previous: StoredBackup, next: Progress): StoredBackup {
+  if (previous.report === null || previous.restorableAt === null) return next;
   const { mode, maxAgeMs, newestTime, error } = previous.report;
   if (next.report.newestTime === newestTime || (next.restorableAt ?? 0) < previous.restorableAt) {
     if (next.report.error === null || next.report.error === error) return previous;
@@ -45,12 +96,28 @@ function mergeReports(previous: StoredBackup | undefined, next: StoredBackup): S
 
 /** Returns the status of each cluster that has an archive. Nothing else decides whether a backup is stale. */
 export function listBackups(state: StoreState, nowMs: number): BackupStatus[] {
+  const getAge = (time: number | null): number | null =>
+    time === null ? null : Math.max(0, Math.round(nowMs - time));
   return [...state.clusters.values()]
     .filter(({ config }) => config.backupArchiveId !== undefined)
     .map(({ name: cluster }) => {
-      const { report = null, restorableAt = null } = state.backups?.get(cluster) ?? {};
-      const ageMs = restorableAt === null ? null : Math.max(0, Math.round(nowMs - restorableAt));
+      const {
+        report = null,
+        restorableAt = null,
+        checks = NO_CHECKS,
+      } = state.backups?.get(cluster) ?? {};
+      const { damage, retentionError, sampledAt, verifiedAt } = checks;
+      const ageMs = getAge(restorableAt);
       const isStale = report === null || ageMs === null || ageMs > report.maxAgeMs;
-      return { cluster, isStale, ageMs, report };
+      return {
+        cluster,
+        isStale,
+        ageMs,
+        report,
+        damage,
+        retentionError,
+        sampleAgeMs: getAge(sampledAt),
+        verificationAgeMs: getAge(verifiedAt),
+      };
     });
 }

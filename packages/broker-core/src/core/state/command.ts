@@ -1,4 +1,5 @@
 import type {
+  BackupCheck,
   BackupReport,
   BrokerErrorCode,
   ConfigChanges,
@@ -119,6 +120,7 @@ export interface StoreCommands {
   'create-token': { token: StoredToken };
   'revoke-token': { tokenName: string };
   /** `sentAt` is on the archiver's clock and `receivedAt` on the broker's, in Unix milliseconds. */
+  'report-backup-check': { name: ClusterName; check: BackupCheck; receivedAt: number };
   'report-backup': { name: ClusterName; report: BackupReport; sentAt: number; receivedAt: number };
   /** Changes only the timeline. */
   'record-problems': { events: readonly ProblemEvent[] };
