@@ -283,6 +283,7 @@ it.skipIf(findSeaweedFs() === null)(
     await cluster.stop();
     await using replacement = await startCluster({ ...options, shards: 0 });
     await reader.logIn(replacement);
+    expect(await reader.run()).toMatch(/maxmemory: \(not set\) -> 200mb.*app: created.*Dry run/s);
     expect(await reader.run()).toContain('changed settings: maxmemory');
     expect(await inDatabases(replacement, readAll)).toEqual(expected);
     await reader.run();

@@ -54,6 +54,15 @@ export type { CommonImportOptions, ConflictPolicy, DatabaseMap } from './import/
 export type { LeftOut } from '@undermoon/migration';
 export { checkImportTarget, importRdbFile } from './import/import-rdb-file.ts';
 export type { RdbImportOptions } from './import/import-rdb-file.ts';
+export { applyRdbImport, planRdbImport } from './import/planned-import.ts';
+export type {
+  AppliedImport,
+  DatabaseExceptions,
+  MasterMemory,
+  MemoryEstimate,
+  PlannedImportOptions,
+  RdbImportPlan,
+} from './import/planned-import.ts';
 export type { RdbSummary } from './import/rdb-files.ts';
 export type { RdbImportReport } from './import/rdb-loader.ts';
 export type { ImportProgress } from './import/import-session.ts';

@@ -225,6 +225,7 @@ describe('exportBackup', { timeout: 120_000 }, () => {
       [{ log: ['SET a 1 PXAT 4000000000000', 'SET b 1 PXAT 5000000000000'], edit }],
       { time },
     );
+    await expect(exportBackup(options)).rejects.toThrow(/2 keys .* expired.*options.ttl remaining/);
     const before = Date.now();
     expect(await exportBackup({ ...options, ttl: 'remaining' })).toMatchObject({
       keys: 1,
@@ -242,9 +243,9 @@ describe('exportBackup', { timeout: 120_000 }, () => {
       { ...shard, slots: [[0, 8191]] },
       { ...shard, slots: [[8192, 16_383]] },
     ]);
-    await exportBackup(options);
+    await exportBackup({ ...options, allowEmpty: true });
     expect(await (await loadExport(options)).fcall('answer', 0)).toBe(42);
-    await exportBackup({ ...options, match: '*' });
+    await exportBackup({ ...options, match: '*', allowEmpty: true });
     expect(await (await loadExport(options)).function('LIST')).toEqual([]);
   });
 

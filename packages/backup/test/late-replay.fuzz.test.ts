@@ -290,7 +290,7 @@ describe.for([
     const options = await storeArchive([{ rdb: rdb!, log, info }], { engine });
 
     await untilElapsed(TIMER_MAX_MS);
-    expect((await exportBackup(options)).leftOut).toEqual([]);
+    expect((await exportBackup({ ...options, allowEmpty: true })).leftOut).toEqual([]);
     const restores: Command[] = [];
     for await (const items of readRdbFile(options.file)) {
       for (const item of items) {

@@ -64,7 +64,7 @@ async function startArchivedCluster(archiverCount: number) {
   }
   async function countKeysBefore({ restoreAt: at }: LogEntry): Promise<number> {
     const file = path.join(directory, `${at}.rdb`);
-    return (await exportBackup({ ...archive, at, file, allowStale: true })).keys;
+    return (await exportBackup({ ...archive, at, file, allowStale: true, allowEmpty: true })).keys;
   }
   await waitForPoint();
   return { cluster, archive, options, waitForPoint, search, countKeysBefore };

@@ -82,6 +82,20 @@ describe('restoreBackup', { timeout: 300_000 }, () => {
       },
     });
     await expect(restoreBackup(beforeReplay)).rejects.toThrow('compression_strategy');
+    for (const [role, needed] of [
+      ['backup', 'operate'],
+      ['operate', 'admin'],
+    ] as const) {
+      const token = await cluster.brokerClient.createToken(role, { role, clusters: null });
+      const weak = {
+        ...beforeReplay,
+        broker: cluster.brokerUrl,
+        token,
+        settings: true,
+        users: true,
+      };
+      await expect(restoreBackup(weak)).rejects.toThrow(`needs the role ${needed}`);
+    }
     expect(await restoreBackup({ ...options, settings: true, users: true })).toMatchObject({
       keys: 5,
       settings: ['compression_strategy', 'hash-max-listpack-entries'],

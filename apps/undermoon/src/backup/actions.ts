@@ -7,7 +7,7 @@ import { formatBytes, formatDuration, quoteForShell } from '@undermoon/runtime';
 import { getOwnCommand, usage, type Invocation } from '../command-line.ts';
 import { readClusterName, runWithBroker } from '../commands/broker-call.ts';
 import { BROKER_FLAGS } from '../commands/broker-target.ts';
-import { requireConfirmation } from '../commands/confirm.ts';
+import { requireConfirmation, requireTerminal } from '../commands/confirm.ts';
 import {
   describeLeftOut,
   describeSkipped,
@@ -21,9 +21,13 @@ import { withStopSignals } from '../stop-signals.ts';
 import { readDuration, readTime } from '../time-flags.ts';
 import { formatList } from './list.ts';
 import { BackupOutput, createLogger, explainBackupError, formatTime } from './output.ts';
+import { describeDanger, formatPlan } from './plan.ts';
 
 const NO_BACKUPS =
   'nothing to restore yet. Use "undermoon backup run" or "undermoon backup snapshot"';
+
+/** The restore has finished, but its result is not what the plan said. */
+const DIFFERS_EXIT_CODE = 4;
 
 interface Archive {
   readonly location: string;
@@ -165,28 +169,41 @@ export async function restore(invocation: Invocation): Promise<number> {
     onConflict: readConflictPolicy(invocation),
     settings: invocation.has('settings'),
     users: invocation.has('users'),
+    force: invocation.has('force'),
   };
-  const { cluster, match, at } = options;
-  if (options.onConflict === 'replace') {
-    const keys = match === undefined ? 'all keys' : `the keys that match ${JSON.stringify(match)}`;
-    const time = at === undefined ? 'the newest backup' : formatTime(at);
-    const question = `Overwrite ${keys} in cluster ${cluster} with their values from ${time}? Later writes to them are lost.`;
-    await requireConfirmation(invocation, question);
-  }
+  const { cluster } = options;
+  const isDryRun = invocation.has('dry-run');
+  const isReplacing = options.onConflict === 'replace';
+  // The prompt comes only after the replay, which can be long.
+  if (isReplacing && !isDryRun && !invocation.has('yes')) requireTerminal();
   return runWithBroker(invocation, ({ admin }) =>
     runWithArchive(invocation, async (archive, output) => {
-      const callbacks = { onProgress: output.onProgress, onWarning: output.onWarning };
-      const report = await backup.restoreBackup({ ...admin, ...archive, ...options, ...callbacks });
-      const text = `cluster ${cluster} restored ${describeKeys(report)}${describeSkipped(report.skippedKeys)}${describeLeftOut(report.leftOut)}`;
+      const { onProgress, onWarning } = output;
+      const all = { ...admin, ...archive, ...options, onProgress, onWarning };
+      const title = `restore into cluster ${cluster}`;
+      if (isDryRun) return showDryRun(output, title, { cluster }, await backup.planRestore(all));
+      const onPlan = async (plan: backup.RestorePlan): Promise<void> => {
+        showPlan(output, title, plan);
+        const danger = plan.blockers.length > 0 ? null : describeDanger(plan, isReplacing);
+        if (danger !== null)
+          await requireConfirmation(invocation, `${danger} Restore into cluster ${cluster}?`);
+      };
+      const report = await backup.restoreBackup({ ...all, onPlan });
+      const { leftOut, differences, plan } = report;
+      const outcome =
+        differences.length > 0
+          ? ', but the result differs from the plan'
+          : describeLeftOut(leftOut);
+      const text = `cluster ${cluster} restored ${describeKeys(report)}${describeSkipped(report.skippedKeys)}${outcome}`;
       output.print({ cluster, ...report }, text);
-      if (report.keys === 0 && at === undefined)
-        output.explain(
-          'That is the newest point. To bring back deleted keys, pass an earlier --at; "undermoon backup log" finds it.',
-        );
       if (options.settings)
         output.explain(`changed settings: ${report.settings.join(', ') || 'none'}`);
-      if (options.users) output.explain(`restored users: ${report.users.join(', ') || 'none'}`);
-      return reportLeftOut(report.leftOut);
+      if (options.users) output.explain(`changed users: ${report.users.join(', ') || 'none'}`);
+      const planned = new Set(plan.leftOut.map(({ message }) => message));
+      reportLeftOut(leftOut.filter(({ message }) => !planned.has(message)));
+      for (const difference of differences) onWarning(difference);
+      if (differences.length > 0) return DIFFERS_EXIT_CODE;
+      return leftOut.length > 0 ? INCOMPLETE_EXIT_CODE : 0;
     }),
   );
 }
@@ -197,11 +214,36 @@ export function exportFile(invocation: Invocation): Promise<number> {
   const options = { ...readSelection(invocation), file, raw: invocation.has('raw') };
   return runWithArchive(invocation, async (archive, output) => {
     const { onProgress, onWarning } = output;
-    const report = await backup.exportBackup({ ...archive, ...options, onProgress, onWarning });
+    const all = { ...archive, ...options, onProgress, onWarning };
+    const title = `export to ${file}`;
+    if (invocation.has('dry-run'))
+      return showDryRun(output, title, { file }, await backup.planExport(all));
+    const report = await backup.exportBackup({
+      ...all,
+      onPlan: (plan) => showPlan(output, title, plan),
+    });
     const text = `wrote ${file} (${formatBytes(report.bytes)}) with ${describeKeys(report)}${describeLeftOut(report.leftOut)}`;
     output.print({ file, ...report }, text);
-    return reportLeftOut(report.leftOut);
+    return report.leftOut.length > 0 ? INCOMPLETE_EXIT_CODE : 0;
   });
+}
+
+function showPlan(output: BackupOutput, title: string, plan: backup.ExportPlan): void {
+  output.announce(`${formatPlan(title, plan)}\n`);
+  reportLeftOut(plan.leftOut);
+}
+
+/** Returns the exit code that the command would have if all went as planned. */
+function showDryRun(
+  output: BackupOutput,
+  title: string,
+  target: object,
+  plan: backup.ExportPlan,
+): number {
+  output.print({ ...target, plan }, formatPlan(title, plan), '\nDry run: nothing was changed.');
+  const exitCode = reportLeftOut(plan.leftOut);
+  if (plan.blockers.length > 0) throw new backup.BackupError('REFUSED', plan.blockers.join('. '));
+  return exitCode;
 }
 
 function describeKeys({ keys, time, expiredKeys }: backup.ExtractReport): string {
@@ -285,7 +327,8 @@ function readSelection(invocation: Invocation): Omit<backup.ExtractOptions, keyo
   const at = readTime(invocation, 'at', { needsZone: true });
   const match = invocation.text('match') ?? undefined;
   const allowStale = invocation.has('allow-stale');
-  return { at, allowStale, match, ttl, ...readScratchOptions(invocation) };
+  const allowEmpty = invocation.has('allow-empty');
+  return { at, allowStale, allowEmpty, match, ttl, ...readScratchOptions(invocation) };
 }
 
 function readScratchOptions(invocation: Invocation): backup.ScratchOptions {

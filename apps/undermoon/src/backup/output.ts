@@ -35,6 +35,13 @@ export class BackupOutput {
     if (!this.#isJson) this.print(null, ...lines);
   }
 
+  /** Prints text that must be seen even with JSON output, which is why it then goes to stderr. */
+  announce(text: string): void {
+    this.clearProgress();
+    if (this.#isJson) process.stderr.write(`${toPrintable(text)}\n`);
+    else printText(text);
+  }
+
   readonly onWarning = (message: string): void => {
     this.clearProgress();
     process.stderr.write(`undermoon: ${nameFlags(message)}\n`);
@@ -94,7 +101,8 @@ export function explainBackupError(cause: unknown): never {
 
 const RENAMED: Readonly<Record<string, string>> = { key: 'key-file', from: 'since', to: 'until' };
 
-function nameFlags(message: string): string {
+/** Replaces the names of the library's options with those of the flags. */
+export function nameFlags(message: string): string {
   return toPrintable(message).replaceAll(
     /(?<![^\s(])options\.(\w+?)(?:Ms)?\b/g,
     (_, name: string) => `--${RENAMED[name] ?? name.replaceAll(/[A-Z]/g, '-$&').toLowerCase()}`,

@@ -2,6 +2,7 @@ import type * as Actions from '../backup/actions.ts';
 import type { Command, Flag } from '../command-line.ts';
 import { BROKER_FLAGS, JSON_FLAG } from './broker-target.ts';
 import { YES_FLAG } from './confirm.ts';
+import { DRY_RUN } from './preview.ts';
 
 const KEY_FLAG: Flag = {
   name: 'key-file',
@@ -26,6 +27,8 @@ const POINT_FLAGS: readonly Flag[] = [
   { name: 'allow-stale', doc: "Take each shard's newest data, even from different times" },
   { name: 'match', value: 'pattern', doc: 'Only the keys that match, in any database' },
   { name: 'ttl', value: 'mode', doc: 'Keep "absolute" expiry times (default) or "remaining" TTLs' },
+  { name: 'allow-empty', doc: 'Succeed even if no key is selected' },
+  DRY_RUN,
 ];
 const SCRATCH_FLAGS: readonly Flag[] = [
   {
@@ -121,19 +124,21 @@ export const BACKUP_COMMANDS: readonly Command[] = [
     summary: 'Restore a point in time into a cluster of any size.',
     details:
       'The cluster must be empty unless you pass --on-conflict. A restore never deletes keys.\n' +
-      LEFT_OUT_DETAILS,
+      'It prints a plan first, and asks before it overwrites keys or changes existing users.\n' +
+      `${LEFT_OUT_DETAILS}\nIf the result differs from the plan, the exit code is 4.`,
     flags: [
       ...POINT_FLAGS,
       { name: 'on-conflict', value: 'policy', doc: '"skip" or "replace" the keys that exist' },
       { name: 'settings', doc: 'Also restore the cluster settings' },
       { name: 'users', doc: 'Also restore the ACL users' },
+      { name: 'force', doc: 'Restore even if the keys may not fit into memory' },
       ...SCRATCH_FLAGS,
       KEY_FLAG,
       YES_FLAG,
       ...BROKER_FLAGS,
     ],
     examples: [
-      'undermoon backup restore s3://backups/demo new --at 2027-01-05T09:41:07Z',
+      'undermoon backup restore s3://backups/demo new --at 2027-01-05T09:41:07Z --dry-run',
       "undermoon backup restore s3://backups/demo demo --at 10m --match 'cart:*' --on-conflict skip",
     ],
     run: runLazily('restore'),

@@ -11,8 +11,9 @@ import {
 } from './import-options.ts';
 import { checkTargetOwners, type ImportTarget } from './import-session.ts';
 import { checkDatabases } from './preflight.ts';
-import { checkFiles, trustFile, type RdbSummary } from './rdb-files.ts';
+import { checkFiles } from './rdb-files.ts';
 import { RdbLoader, type RdbImportReport } from './rdb-loader.ts';
+import { fetchTargetClock } from './target-clock.ts';
 import { waitUntilReplicated } from './target-replicas.ts';
 
 /** Options of `importRdbFile`. */
@@ -31,12 +32,6 @@ export interface RdbImportOptions extends CommonImportOptions {
   readonly skipUnsupported?: boolean | undefined;
   /** Called while keys are written, with the size of the values. */
   readonly onProgress?: ((progress: { doneBytes: number; totalBytes: number }) => void) | undefined;
-  /**
-   * Describes a single file that the caller has just written from a server's data, with no key twice and no
-   * internal key. The file is then
-   * not checked in advance, and the dry run covers only values that are not portable. Default: none.
-   */
-  readonly summary?: RdbSummary | undefined;
 }
 
 const OPTIONS = [
@@ -45,9 +40,8 @@ const OPTIONS = [
   'onWarning',
   'onProgress',
   'skipUnsupported',
-  'summary',
 ] as const;
-const NOTHING_WRITTEN = 'Nothing was written.';
+export const NOTHING_WRITTEN = 'Nothing was written.';
 
 /**
  * Loads the keys and function libraries of RDB files into a cluster, including the files of an undermoon cluster of
@@ -58,13 +52,10 @@ const NOTHING_WRITTEN = 'Nothing was written.';
 export function importRdbFile(options: RdbImportOptions): Promise<RdbImportReport> {
   return runOperation(options, OPTIONS, async (context) => {
     const { signal, access } = context;
-    const { onConflict = 'fail', summary, onProgress, onWarning } = options;
+    const { onConflict = 'fail', onProgress, onWarning } = options;
     const paths = checkImportOptions(options, 'path', options.path);
     const target = await resolveWritableTarget(context, options);
-    const isTrusted = summary !== undefined;
-    const files = isTrusted
-      ? [trustFile(paths, summary, options.databases)]
-      : await addOutcome(checkFiles(paths, { ...options, signal }), NOTHING_WRITTEN);
+    const files = await addOutcome(checkFiles(paths, { ...options, signal }), NOTHING_WRITTEN);
     const isSelected = ({ database }: { database: number }): boolean =>
       options.databases === undefined || database in options.databases;
     const internalKeys = files.flatMap((file) => file.internalKeys);
@@ -76,7 +67,15 @@ export function importRdbFile(options: RdbImportOptions): Promise<RdbImportRepor
     const databases = [...new Set([...files.flatMap((file) => [...file.databases]), ...moved])];
     await checkDatabases(target, access.proxies, databases);
     const rejected = options.skipUnsupported === true ? new Map<string, LeftOut>() : null;
-    const common = { databases, onConflict, signal, isTrusted, rejected, onProgress, onWarning };
+    const common = {
+      databases,
+      onConflict,
+      signal,
+      isTrusted: false,
+      rejected,
+      onProgress,
+      onWarning,
+    };
     const restore = async (isDryRun: boolean): Promise<RdbImportReport> => {
       const pass = { ...common, isDryRun, resolver: createResolver() };
       const report = await new RdbLoader(pass).load(files, target);
@@ -91,21 +90,23 @@ export function importRdbFile(options: RdbImportOptions): Promise<RdbImportRepor
       return report;
     };
     await addOutcome(restore(true), NOTHING_WRITTEN);
-    const policy = onConflict === 'replace' ? 'replace' : 'skip';
-    const advice = `The cluster may be incomplete, so do not switch clients. Repeat the command for the same data with --on-conflict ${policy}.`;
-    return addOutcome(load(), advice);
+    return addOutcome(load(), describeRetry(onConflict));
   });
 }
 
 /**
  * Checks what an import requires of the cluster: that no slots are migrating, that its servers allow the necessary
  * commands, and that it is empty unless `onConflict` says otherwise.
+ * @returns How far the masters' clocks are ahead of this host's.
  * @throws AdminError IMPORT, INVALID_ARGUMENT, BROKER or INTERRUPTED
  */
-export function checkImportTarget(options: CommonImportOptions): Promise<void> {
+export function checkImportTarget(
+  options: CommonImportOptions,
+): Promise<{ clockOffsetMs: number }> {
   return runOperation(options, COMMON_IMPORT_OPTIONS, async (context) => {
     checkImportOptions(options, 'cluster', options.cluster);
-    await resolveWritableTarget(context, options);
+    const { clockOffsetMs } = await fetchTargetClock(await resolveWritableTarget(context, options));
+    return { clockOffsetMs };
   });
 }
 
@@ -120,8 +121,14 @@ async function checkEvictions(target: ImportTarget, before: number | null): Prom
   throw new AdminError('IMPORT', `cluster ${target.name} ${problem}`);
 }
 
+/** Says what to do after a failure while keys were written. */
+export function describeRetry(onConflict: CommonImportOptions['onConflict']): string {
+  const policy = onConflict === 'replace' ? 'replace' : 'skip';
+  return `The cluster may be incomplete, so do not switch clients. Repeat the command for the same data with --on-conflict ${policy}.`;
+}
+
 /** Appends to an error what it means for the cluster. */
-async function addOutcome<T>(work: Promise<T>, outcome: string): Promise<T> {
+export async function addOutcome<T>(work: Promise<T>, outcome: string): Promise<T> {
   try {
     return await work;
   } catch (cause) {

@@ -88,17 +88,8 @@ export async function checkFiles(
   return files;
 }
 
-/**
- * Accepts the caller's summary in place of `checkFiles`.
- * @throws AdminError INVALID_ARGUMENT
- */
-export function trustFile(
-  [path, ...others]: readonly string[],
-  summary: RdbSummary,
-  selected: DatabaseMap | undefined,
-): CheckedFile {
-  if (path === undefined || others.length > 0 || selected !== undefined)
-    throw new AdminError('INVALID_ARGUMENT', 'summary: expected one path and no databases');
+/** Accepts the caller's summary in place of `checkFiles`. */
+export function trustFile(path: string, summary: RdbSummary): CheckedFile {
   return {
     ...summary,
     path,
@@ -197,8 +188,8 @@ export function copyValue({ entry }: RdbKey): DumpedValue {
   return { payload: entry.dump(), expiresAt: entry.expiresAt };
 }
 
-export function hasExpired({ entry: { expiresAt } }: RdbKey): boolean {
-  return expiresAt !== -1 && expiresAt <= Date.now();
+export function hasExpired({ entry: { expiresAt } }: RdbKey, clockOffsetMs = 0): boolean {
+  return expiresAt !== -1 && expiresAt <= Date.now() + clockOffsetMs;
 }
 
 export function wrapError(what: string, cause: unknown, advice = ''): AdminError {

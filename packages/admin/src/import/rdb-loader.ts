@@ -55,6 +55,8 @@ interface LoadOptions {
    */
   readonly isDryRun: boolean;
   readonly isTrusted: boolean;
+  /** How far the clock that decides about expiry is ahead of this host's. Default: 0. */
+  readonly clockOffsetMs?: number;
   /** An unused resolver for the internal keys of all files. */
   readonly resolver: MoveResolver;
   /**
@@ -77,7 +79,7 @@ const ONE_BY_ONE = 'To choose a value, import the sources one at a time with --o
 const EXISTS_ERROR = /BUSYKEY |ERR Library '.*' already exists/;
 const VALUE_ERROR = /^ERR (?:Bad data format|DUMP payload version)/;
 
-const formatId = ({ database, key }: ClientKey): string => `${database}:${key}`;
+export const formatId = ({ database, key }: ClientKey): string => `${database}:${key}`;
 
 /** One pass over RDB files that sends their contents to the masters of a cluster. */
 export class RdbLoader {
@@ -148,7 +150,7 @@ export class RdbLoader {
       if (item.type !== 'key') return;
       this.#doneBytes += item.entry.valueEnd - item.entry.valueStart;
       if (!file.includes(item)) return;
-      if (hasExpired(item)) this.#counts.expiredKeys += 1;
+      if (hasExpired(item, this.#options.clockOffsetMs)) this.#counts.expiredKeys += 1;
       else if (!resolver.hold(file.path, item, () => copyValue(item))) {
         this.#addKey(
           item,

@@ -4,18 +4,40 @@ import {
   planSettings,
   setUser,
   type ClusterOptions,
+  type SettingsPlan,
 } from '@undermoon/admin';
+import { BrokerClientError, type BrokerClient } from '@undermoon/broker-api/client';
 import {
   DEFAULT_CLUSTER_CONFIG,
   findLockReason,
   REDIS_FIELD_PREFIX,
   type ClusterConfig,
+  type ClusterUser,
 } from '@undermoon/cluster-meta';
 
 import type { ArchivedConfig } from '../archive/layout.ts';
 
-type Settings = Record<string, string | null>;
+/** How a restore changes an ACL user. */
+export interface UserChange {
+  readonly name: string;
+  /** False for `default`, which always exists. */
+  readonly isNew: boolean;
+  /** What is replaced in a user that exists. `state` is whether it is on or off. */
+  readonly replaced: readonly ('passwords' | 'state' | 'permissions' | 'limits')[];
+  /** True if a client that can log in now may no longer be able to. */
+  readonly endsLogins: boolean;
+}
+
 type Warn = (message: string) => void;
+
+const USER_PARTS = ['passwords', 'state', 'permissions', 'limits'] as const;
+/** Until it is stored, `default` has the proxies' password, which the broker does not know. */
+const IMPLICIT_DEFAULT = {
+  name: 'default',
+  rules: 'on #unknown ~* &* +@all',
+  maxConnections: 0,
+  maxCommandsPerSecond: 0,
+};
 
 /** The rule `reset` would also add `sanitize-payload`. Stored rules always set the state and the commands. */
 const CLEARING_RULES = ['resetpass', 'resetkeys', 'resetchannels', 'clearselectors'];
@@ -29,8 +51,8 @@ export function findSettingChanges(
   { settings }: ArchivedConfig,
   target: ClusterConfig,
   warn: Warn,
-): Settings {
-  const wanted: Settings = {};
+): SettingsPlan {
+  const wanted: Record<string, string | null> = {};
   for (const { name } of listSettings(DEFAULT_CLUSTER_CONFIG)) {
     // Two clusters must never write to one archive.
     if (name !== 'backup_archive_id') wanted[name] = settings[name] ?? null;
@@ -42,25 +64,72 @@ export function findSettingChanges(
     if (lock === null) wanted[name] = value;
     else warn(`${name} is not restored: ${lock}`);
   }
-  return Object.fromEntries(planSettings(target, wanted).changes.map(({ name, to }) => [name, to]));
+  return planSettings(target, wanted);
 }
 
+/** Compares the archived users with those of a cluster. Users that stay as they are are not listed. */
+export function findUserChanges(
+  archived: readonly ClusterUser[],
+  current: readonly ClusterUser[],
+): UserChange[] {
+  const existing = new Map([IMPLICIT_DEFAULT, ...current].map((user) => [user.name, user]));
+  return archived.flatMap((user): UserChange[] => {
+    const { name } = user;
+    const old = existing.get(name);
+    if (old === undefined) return [{ name, isNew: true, replaced: [], endsLogins: false }];
+    const [from, to] = [splitUser(old), splitUser(user)];
+    const replaced = USER_PARTS.filter((part) => from[part].join(' ') !== to[part].join(' '));
+    const keepsPasswords =
+      to.passwords.includes('nopass') || from.passwords.every((one) => to.passwords.includes(one));
+    const endsLogins = from.state.includes('on') && !(to.state.includes('on') && keepsPasswords);
+    return replaced.length === 0 ? [] : [{ name, isNew: false, replaced, endsLogins }];
+  });
+}
+
+function splitUser(user: ClusterUser): Record<(typeof USER_PARTS)[number], string[]> {
+  const select = (pattern: RegExp): string[] =>
+    user.rules.split(' ').filter((rule) => pattern.test(rule));
+  return {
+    passwords: select(/^(?:#|nopass$)/).toSorted(),
+    state: select(/^(?:on|off)$/),
+    permissions: select(/^(?!#|(?:nopass|on|off|(?:skip-)?sanitize-payload)$)/),
+    limits: [`${user.maxConnections}`, `${user.maxCommandsPerSecond}`],
+  };
+}
+
+/** Sends requests that change nothing, but need the same roles as the changes. */
+export async function checkRoles(
+  broker: BrokerClient,
+  cluster: string,
+  changes: { readonly settings: readonly unknown[]; readonly users: readonly unknown[] },
+): Promise<void> {
+  if (changes.settings.length > 0) await broker.changeClusterConfig(cluster, []);
+  if (changes.users.length === 0) return;
+  await broker.user(cluster, 'default').catch((error: unknown) => {
+    if (!(error instanceof BrokerClientError && error.code === 'USER_NOT_FOUND')) throw error;
+  });
+}
+
+/** Returns how the result differs from the changes. */
 export async function restoreSettings(
   target: ClusterOptions,
-  settings: Settings,
+  changes: SettingsPlan['changes'],
   warn: Warn,
-): Promise<void> {
-  if (Object.keys(settings).length === 0) return;
+): Promise<string[]> {
+  if (changes.length === 0) return [];
+  const settings = Object.fromEntries(changes.map(({ name, to }) => [name, to]));
   const { pending, warnings } = await changeSettings({ ...target, settings });
-  for (const { message } of warnings) warn(message);
   for (const address of pending) warn(`proxy ${address} has not applied the settings yet`);
+  return warnings.map(({ message }) => message);
 }
 
+/** Returns how the stored users differ from these. */
 export async function restoreUsers(
   target: ClusterOptions,
-  users: ArchivedConfig['users'],
+  users: readonly ClusterUser[],
   warn: Warn,
-): Promise<void> {
+): Promise<string[]> {
+  const stored: ClusterUser[] = [];
   for (const { name: user, rules, maxConnections, maxCommandsPerSecond } of users) {
     const update = {
       user,
@@ -68,7 +137,12 @@ export async function restoreUsers(
       maxConnections,
       maxCommandsPerSecond,
     };
-    const { pending } = await setUser({ ...target, ...update });
-    if (pending?.length !== 0) warn(`not all proxies have confirmed the user ${user} yet`);
+    const result = await setUser({ ...target, ...update });
+    stored.push(result.user);
+    if (result.pending?.length !== 0) warn(`not all proxies have confirmed the user ${user} yet`);
   }
+  return findUserChanges(users, stored).map(
+    ({ name, replaced }) =>
+      `the user ${name} differs from the backup in its ${replaced.join(', ')}`,
+  );
 }

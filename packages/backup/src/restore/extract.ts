@@ -1,4 +1,3 @@
-import type { RdbSummary } from '@undermoon/admin';
 import type { LeftOut } from '@undermoon/migration';
 
 import {
@@ -13,6 +12,7 @@ import { BackupError } from '../errors.ts';
 import type { Progress } from '../progress.ts';
 import { KeyCopier } from './key-copier.ts';
 import type { Output } from './key-file.ts';
+import type { KeyStats } from './key-stats.ts';
 import { withReplay } from './replay.ts';
 import type { ScratchOptions } from './scratch-server.ts';
 
@@ -28,6 +28,8 @@ export interface ExtractOptions extends ArchiveOptions, PointOptions, ScratchOpt
    * it had, counted from when its shard has been replayed. Hash fields always keep their times. Default: `absolute`.
    */
   readonly ttl?: 'absolute' | 'remaining' | undefined;
+  /** Accepts a selection without any keys. Default: false. */
+  readonly allowEmpty?: boolean | undefined;
   /** Called as the snapshots are loaded, the logs replayed and the keys written. */
   readonly onProgress?: ((progress: Progress) => void) | undefined;
   /** Called for data or settings that need attention, such as an unfinished move between shards that was rolled back. */
@@ -56,6 +58,7 @@ export const EXTRACT_OPTIONS = [
   'allowStale',
   'match',
   'ttl',
+  'allowEmpty',
   'onProgress',
   'onWarning',
 ] as const;
@@ -65,8 +68,8 @@ export async function extractKeys(
   archive: Archive,
   { time, marks }: Selection,
   output: Output,
-  options: ExtractOptions,
-): Promise<{ report: ExtractReport; summary: RdbSummary }> {
+  options: ExtractOptions & { readonly clockOffsetMs?: number },
+): Promise<{ report: ExtractReport; stats: KeyStats }> {
   checkOptions(options);
   const histories = new Map<Mark, History>();
   for (const mark of marks)
@@ -87,7 +90,7 @@ export async function extractKeys(
         { ...options, onBytes, histories: [...histories.values()] },
         (server, rejections) => copier.copy(server, mark, rejections),
       );
-    return { report: { time, marks, ...(await copier.finish()) }, summary: copier.summary };
+    return { report: { time, marks, ...(await copier.finish()) }, stats: copier.stats };
   } finally {
     await copier.close();
   }

@@ -21,6 +21,7 @@ import { databaseKeySlot, hasSlot, toClientDatabase } from '@undermoon/slots';
 import type { Mark } from '../archive/layout.ts';
 import { BackupError } from '../errors.ts';
 import { KeyFile, type Output } from './key-file.ts';
+import { KeyStats, type CountedKey } from './key-stats.ts';
 import { createFileError } from './private-directory.ts';
 import { describeRejections, type Rejections } from './rejected-commands.ts';
 import { ScratchError, type ScratchServer } from './scratch-server.ts';
@@ -30,13 +31,14 @@ interface CopyOptions {
   readonly ttl?: 'absolute' | 'remaining' | undefined;
   readonly signal?: AbortSignal | undefined;
   readonly onWarning?: ((message: string) => void) | undefined;
+  /** How far the clock that decides about expiry is ahead of this host's. Default: 0. */
+  readonly clockOffsetMs?: number;
   /** Larger values cannot be imported. Default: 512 MiB, which is the servers' limit. */
   readonly valueBytesMax?: number;
 }
 
 /** A key of the scratch server whose value is being read. */
-interface CurrentKey extends ClientKey {
-  readonly expiresAt: number;
+interface CurrentKey extends CountedKey {
   readonly isInternal: boolean;
   /** The value so far, if it cannot be written before it is complete. */
   readonly parts: Buffer[] | null;
@@ -50,13 +52,12 @@ const ORIGIN = 'backup';
 
 /** Copies keys from scratch servers to a file. It reads them as a replica, so the servers write nothing to disk. */
 export class KeyCopier {
-  readonly summary = { databases: new Set<number>(), valueBytes: 0, isPortable: true };
+  readonly stats: KeyStats = new KeyStats();
   readonly #output: Output;
   readonly #options: CopyOptions;
   readonly #pattern: Buffer | null;
   /** A pattern for internal keys exports them unchanged, so that an administrator can get at their data. */
   readonly #includesInternalKeys: boolean;
-  readonly #counts = { keys: 0, expiredKeys: 0 };
   readonly #internalKeys: InternalKey[] = [];
   readonly #leftOut: LeftOut[] = [];
   #hasOversizedValue = false;
@@ -77,7 +78,7 @@ export class KeyCopier {
     this.#leftOut.push(...describeRejections(rejections, isAffected));
     const file = (this.#file ??= new KeyFile(this.#output, await server.fetchRdbVersion()));
     await server.call('CONFIG', 'SET', 'rdbcompression', this.#output.isForImport ? 'no' : 'yes');
-    const now = Date.now();
+    const now = Date.now() + (this.#options.clockOffsetMs ?? 0);
     let current: CurrentKey | null = null;
     let isComplete = false;
     const onEntry = (entry: RdbEntry): void => {
@@ -92,7 +93,9 @@ export class KeyCopier {
       onEntry,
       onPart: onEntry,
       onFunction: (library) => {
-        if (this.#pattern === null && hasSlot(mark.slots, 0)) file.writer.writeFunction(library);
+        if (this.#pattern !== null || !hasSlot(mark.slots, 0)) return;
+        file.writer.writeFunction(library);
+        this.stats.libraries += 1;
       },
       onSnapshotEnd: () => {
         isComplete = true;
@@ -102,7 +105,7 @@ export class KeyCopier {
     file.source = stream;
     void file.closed.then((error) => error && stream.destroy(error));
     const { cause, message } = await stream.ended;
-    if (isComplete) return;
+    if (isComplete) return this.stats.measure(server);
     throw cause instanceof BackupError
       ? cause
       : new ScratchError(`did not return its data: ${message}`);
@@ -125,7 +128,11 @@ export class KeyCopier {
       await file.finish();
     }
     for (const warning of warnings) this.#options.onWarning?.(warning);
-    return { ...this.#counts, leftOut: [...this.#leftOut, ...leftOut] };
+    return {
+      keys: this.stats.sum('keys'),
+      expiredKeys: this.stats.sum('expiredKeys'),
+      leftOut: [...this.#leftOut, ...leftOut],
+    };
   }
 
   async close(): Promise<void> {
@@ -143,7 +150,8 @@ export class KeyCopier {
     let { expiresAt } = entry;
     const database = toClientDatabase(entry.database);
     if (database === null) return null;
-    if (!hasSlot(mark.slots, databaseKeySlot(database, keyBytes, keyStart, keyEnd))) return null;
+    const slot = databaseKeySlot(database, keyBytes, keyStart, keyEnd);
+    if (!hasSlot(mark.slots, slot)) return null;
     const key = keyBytes.toString('latin1', keyStart, keyEnd);
     const kind = isInternalKey(key) ? classifyInternalKey(entry.database, key) : null;
     if (kind === 'bookkeeping') return null;
@@ -154,7 +162,7 @@ export class KeyCopier {
     const hadExpired = expiresAt !== -1 && expiresAt <= mark.serverTime;
     if (expiresAt !== -1 && this.#options.ttl === 'remaining') expiresAt += now - mark.serverTime;
     if (hadExpired || (expiresAt !== -1 && expiresAt <= now)) {
-      if (isMatch) this.#counts.expiredKeys += 1;
+      if (isMatch) this.stats.addExpired(database);
       return null;
     }
     if (isInternal && kind === 'other') {
@@ -165,6 +173,8 @@ export class KeyCopier {
     return {
       database,
       key,
+      slot,
+      type: entry.type,
       expiresAt,
       isInternal,
       parts: isBuffered ? [] : null,
@@ -181,7 +191,7 @@ export class KeyCopier {
       file.writer.writeValue(entry);
       this.#hasOversizedValue ||= isOversized;
       if (entry.isLast)
-        this.#count(current, current.bytes, isPortableValue(entry) && entry.isFirst);
+        this.stats.add(current, current.bytes, isPortableValue(entry) && entry.isFirst);
       return;
     }
     if (isOversized) parts.length = 0;
@@ -203,15 +213,8 @@ export class KeyCopier {
     } else {
       file.writeKey(entry, current, expiresAt);
       for (const part of parts) file.writeBytes(part);
-      this.#count(current, current.bytes, false);
+      this.stats.add(current, current.bytes, false);
     }
-  }
-
-  #count({ database }: ClientKey, bytes: number, isPortable: boolean): void {
-    this.#counts.keys += 1;
-    this.summary.databases.add(database);
-    this.summary.valueBytes += bytes;
-    this.summary.isPortable &&= isPortable;
   }
 
   /** Starts the file again, without the keys that the resolver takes. A journal can be in a later shard than those. */
@@ -230,8 +233,10 @@ export class KeyCopier {
           const { entry } = item;
           const { expiresAt } = entry;
           if (resolver.hold(ORIGIN, item, () => ({ payload: entry.dump(), expiresAt }))) {
-            this.#counts.keys -= 1;
-            this.summary.valueBytes -= entry.valueEnd - entry.valueStart;
+            this.stats.remove(
+              { ...item, type: entry.type, expiresAt },
+              entry.valueEnd - entry.valueStart,
+            );
             continue;
           }
           file.writer.writeKey(entry, entry.database, entry.key().toString('latin1'), expiresAt);
@@ -248,8 +253,10 @@ export class KeyCopier {
 
   #writeResolved(file: KeyFile, key: ResolvedKey): void {
     const value = key.payload.subarray(1, -DUMP_FOOTER_BYTES);
-    file.writeKey({ type: key.payload.readUInt8() }, key, key.expiresAt);
+    const type = key.payload.readUInt8();
+    const slot = databaseKeySlot(key.database, Buffer.from(key.key, 'latin1'));
+    file.writeKey({ type }, key, key.expiresAt);
     file.writeBytes(value);
-    this.#count(key, value.length, false);
+    this.stats.add({ ...key, slot, type }, value.length, false);
   }
 }

@@ -2,19 +2,24 @@ import path from 'node:path';
 
 import {
   AdminError,
+  applyRdbImport,
   checkImportTarget,
-  importRdbFile,
+  planRdbImport,
   runOperation,
   type ClusterOptions,
   type ConflictPolicy,
+  type PlannedImportOptions,
+  type RdbImportPlan,
 } from '@undermoon/admin';
-import type { ClusterConfig } from '@undermoon/cluster-meta';
+import type { ClusterConfig, ClusterUser } from '@undermoon/cluster-meta';
 
 import { openArchive } from '../archive/archive.ts';
 import { selectPoint } from '../archive/select-point.ts';
 import { BackupError } from '../errors.ts';
 import {
+  checkRoles,
   findSettingChanges,
+  findUserChanges,
   getCompression,
   restoreSettings,
   restoreUsers,
@@ -25,6 +30,7 @@ import {
   type ExtractOptions,
   type ExtractReport,
 } from './extract.ts';
+import { checkBlockers, createRestorePlan, findDifferences, type RestorePlan } from './plan.ts';
 import { withPrivateDirectory } from './private-directory.ts';
 import { getTempDir, SCRATCH_OPTIONS } from './scratch-server.ts';
 
@@ -39,6 +45,10 @@ export interface RestoreOptions extends ExtractOptions, ClusterOptions {
   readonly settings?: boolean | undefined;
   /** Creates or replaces the archived ACL users after the keys, and keeps other users. Default: false. */
   readonly users?: boolean | undefined;
+  /** Restores even if the keys are estimated not to fit into the masters' memory. Default: false. */
+  readonly force?: boolean | undefined;
+  /** Called with the plan, even one with blockers, before the cluster is changed. Throw to cancel the restore. */
+  readonly onPlan?: ((plan: RestorePlan) => void | Promise<void>) | undefined;
 }
 
 /** The result of `restoreBackup`. */
@@ -47,67 +57,151 @@ export interface RestoreReport extends ExtractReport {
   readonly skippedKeys: number;
   /** The names of the settings that were changed. */
   readonly settings: readonly string[];
-  /** The names of the users that were restored. */
+  /** The names of the users that were created or changed. */
   readonly users: readonly string[];
+  readonly plan: RestorePlan;
+  /** How the result differs from the plan, one sentence each. Keys that have expired since the plan do not count. */
+  readonly differences: readonly string[];
 }
 
-const OWN_OPTIONS = ['location', 'key', 'cluster', 'onConflict', 'settings', 'users'] as const;
+const OWN_OPTIONS = [
+  'location',
+  'key',
+  'cluster',
+  'onConflict',
+  'settings',
+  'users',
+  'force',
+] as const;
+
+/**
+ * Works out what `restoreBackup` would do, and changes nothing. That takes a replay, and the same disk space. To restore
+ * what a plan shows without a second replay, use the `onPlan` option of `restoreBackup`.
+ * @throws the errors of `restoreBackup`, except for the plan's `blockers`
+ */
+export function planRestore(options: Omit<RestoreOptions, 'onPlan'>): Promise<RestorePlan> {
+  return withPlan(options, [], (plan) => Promise.resolve(plan));
+}
 
 /**
  * Restores one point in time into a cluster of any size. The cluster is not changed until all of the data has been
  * authenticated and replayed, so `tempDir` needs room for the selected keys, uncompressed, and twice that if a
- * move between shards was unfinished. Check `leftOut` of the result for data that could not be restored. After a later failure, repeat
- * the call with the same `at` and with `onConflict`.
- * @throws BackupError as `exportBackup` does; AdminError IMPORT if the cluster is not empty, is migrating slots or
- * rejects a write, and AdminError INTERRUPTED
+ * move between shards was unfinished. The result is exactly the selected data only if its `leftOut` and
+ * `differences` are empty. After a later failure, repeat the call with the same `at` and with `onConflict`.
+ * @throws BackupError as `exportBackup` does, and REFUSED if the plan has blockers; AdminError IMPORT if the cluster is
+ * not empty, is migrating slots, lacks a database or rejects a write, and AdminError INTERRUPTED
  */
 export function restoreBackup(options: RestoreOptions): Promise<RestoreReport> {
-  const names = [...OWN_OPTIONS, ...EXTRACT_OPTIONS, ...SCRATCH_OPTIONS];
+  return withPlan(options, ['onPlan'], async (plan, apply) => {
+    await options.onPlan?.(plan);
+    checkBlockers(plan);
+    return apply();
+  });
+}
+
+/** Runs `work` while a temporary file has the planned data. Only `apply` changes the cluster. */
+function withPlan<T>(
+  options: RestoreOptions,
+  moreOptions: readonly (keyof RestoreOptions)[],
+  work: (plan: RestorePlan, apply: () => Promise<RestoreReport>) => Promise<T>,
+): Promise<T> {
+  const names = [...OWN_OPTIONS, ...EXTRACT_OPTIONS, ...SCRATCH_OPTIONS, ...moreOptions];
   return runOperation(options, names, async ({ broker, signal }) => {
     const { location, key, cluster, credentials, tls, backendTls, onConflict } = options;
     const warn = (message: string): void => options.onWarning?.(message);
     const target = { broker, cluster, credentials, tls, backendTls, signal };
     const archive = await openArchive({ location, key, signal });
-    const plan = await selectPoint(archive, options);
-    const archived = await archive.readConfig(plan.config);
-    await checkImportTarget({ ...target, onConflict });
+    const point = await selectPoint(archive, options);
+    const archived = await archive.readConfig(point.config);
+    const { clockOffsetMs } = await checkImportTarget({ ...target, onConflict });
     const config = (await broker.cluster(cluster))?.config;
     if (config === undefined) throw new BackupError('REFUSED', `cluster ${cluster} was deleted`);
     checkCompression(getCompression(archived), config, options);
-    const settings = options.settings === true ? findSettingChanges(archived, config, warn) : {};
-    const users = options.users === true ? archived.users : [];
-    // Fails before the replay if the token has no access to users.
-    if (users.length > 0) await broker.users(cluster);
+    const { changes: settings = [], risks = [] } =
+      options.settings === true ? findSettingChanges(archived, config, warn) : {};
+    const users =
+      options.users === true && archived.users.length > 0
+        ? findUserChanges(archived.users, (await broker.users(cluster)).users)
+        : [];
+    await checkRoles(broker, cluster, { settings, users });
 
     return withPrivateDirectory(getTempDir(options), async (directory) => {
       const output = { file: path.join(directory, 'restore.rdb'), isForImport: true };
-      const { report: extracted, summary } = await extractKeys(archive, plan, output, options);
-      await restoreSettings(target, settings, warn);
-      const imported = await importRdbFile({
-        ...target,
-        path: output.file,
-        onConflict,
-        summary,
-        skipUnsupported: true,
-        onProgress: (progress) => options.onProgress?.({ phase: 'import', ...progress }),
-      }).catch((cause: unknown) => {
-        if (!(cause instanceof AdminError)) throw cause;
-        const advice = `To restore the same data, pass options.at ${new Date(plan.time).toISOString()}`;
-        throw new AdminError(cause.code, `${cause.message.replace(/\.$/, '')}. ${advice}`, {
-          cause,
-        });
+      const { report: extracted, stats } = await extractKeys(archive, point, output, {
+        ...options,
+        clockOffsetMs,
       });
-      await restoreUsers(target, users, warn);
-      return {
-        ...extracted,
-        ...imported,
-        expiredKeys: extracted.expiredKeys + imported.expiredKeys,
-        leftOut: [...extracted.leftOut, ...imported.leftOut],
-        settings: Object.keys(settings),
-        users: users.map(({ name }) => name),
+      const file = {
+        path: output.file,
+        summary: stats.summarize(),
+        memory: stats.estimateMemory(),
       };
+      const importing = { ...target, ...file, onConflict };
+      const preview = await planRdbImport(importing);
+      const plan = createRestorePlan(
+        {
+          point,
+          now: Date.now() + clockOffsetMs,
+          extracted,
+          stats,
+          preview,
+          settings,
+          risks,
+          users,
+        },
+        options,
+      );
+      return work(plan, () =>
+        applyPlan(plan, { target, importing, preview, extracted, users: archived.users }, options),
+      );
     });
   });
+}
+
+/** What a plan was made from. */
+interface Prepared {
+  readonly target: ClusterOptions;
+  readonly importing: PlannedImportOptions;
+  readonly preview: RdbImportPlan;
+  readonly extracted: ExtractReport;
+  /** All archived users. */
+  readonly users: readonly ClusterUser[];
+}
+
+async function applyPlan(
+  plan: RestorePlan,
+  { target, importing, preview, extracted, users }: Prepared,
+  { onConflict, onProgress, onWarning = () => undefined }: RestoreOptions,
+): Promise<RestoreReport> {
+  // A confirmation can take any time, and the settings must not change if the keys are then refused.
+  if (plan.settings.length > 0) await checkImportTarget({ ...target, onConflict });
+  const settingDifferences = await restoreSettings(target, plan.settings, onWarning);
+  const imported = await applyRdbImport(
+    { ...importing, onProgress: (progress) => onProgress?.({ phase: 'import', ...progress }) },
+    preview,
+  ).catch((cause: unknown) => {
+    if (!(cause instanceof AdminError)) throw cause;
+    const advice = `To restore the same data, pass options.at ${new Date(plan.time).toISOString()}`;
+    throw new AdminError(cause.code, `${cause.message.replace(/\.$/, '')}. ${advice}`, { cause });
+  });
+  const userNames = plan.users.map(({ name }) => name);
+  const changed = users.filter(({ name }) => userNames.includes(name));
+  const userDifferences = await restoreUsers(target, changed, onWarning);
+  const result = {
+    keys: imported.keys,
+    skippedKeys: imported.skippedKeys,
+    expiredKeys: extracted.expiredKeys + imported.expiredKeys,
+    leftOut: [...extracted.leftOut, ...imported.leftOut],
+  };
+  const keyDifferences = findDifferences(plan, { ...imported, ...result });
+  return {
+    ...extracted,
+    ...result,
+    settings: plan.settings.map(({ name }) => name),
+    users: userNames,
+    plan,
+    differences: [...keyDifferences, ...settingDifferences, ...userDifferences],
+  };
 }
 
 /** The strategy may change only in an empty cluster, because it decides how existing values are read. */

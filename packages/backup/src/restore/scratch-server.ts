@@ -89,6 +89,16 @@ export class ScratchServer {
     return text;
   }
 
+  /**
+   * Returns an integer reply, or `null` for any other value.
+   * @throws BackupError REPLAY for an error reply
+   */
+  async callInteger(name: string, ...args: (string | Uint8Array)[]): Promise<number | null> {
+    const reply = await this.#client.request([name, ...args]);
+    if (!reply.ok) throw new ScratchError(`failed to run ${name}: ${reply.message}`);
+    return reply.value.type === 'integer' ? Number(reply.value.value) : null;
+  }
+
   /** No command reports the version, but every payload ends with it. */
   async fetchRdbVersion(): Promise<number> {
     const payload = await this.call('FUNCTION', 'DUMP');

@@ -82,7 +82,8 @@ export class ChaosBackup {
     logEvent(`restore ${contents.size} keys as of ${new Date(at).toISOString()}`);
     const engine = serverFile();
     await using target = await startCluster({ engine, timeoutMs: WAIT.timeoutMs });
-    await restoreBackup({ ...target.adminOptions, cluster: target.name, ...ARCHIVE, at, engine });
+    const options = { ...target.adminOptions, cluster: target.name, ...ARCHIVE, at, engine };
+    await restoreBackup({ ...options, allowEmpty: contents.size === 0 });
     assertSameContents(contents, await readContents(target.url));
   }
 

@@ -1,0 +1,47 @@
+import { expect, it } from 'vitest';
+
+import { findUserChanges } from './archived-config.ts';
+import { findDifferences, type RestorePlan } from './plan.ts';
+
+it('accounts for keys that expire after the plan', () => {
+  const plan = { keys: 10, expiredKeys: 2, leftOut: [], databases: [{ skippedKeys: 5 }] };
+  const count = (result: object): number =>
+    findDifferences(plan as unknown as RestorePlan, {
+      keys: 10,
+      skippedKeys: 5,
+      expiredKeys: 2,
+      leftOut: [],
+      evictedKeys: 0,
+      missingKeys: 0,
+      ...result,
+    }).length;
+  expect(count({ keys: 8, skippedKeys: 4, expiredKeys: 5 })).toBe(0);
+  expect(count({ keys: 8 })).toBe(1);
+  expect(count({ keys: 11, skippedKeys: 4 })).toBe(1);
+  expect(count({ keys: 9, leftOut: [{}] })).toBe(1);
+});
+
+const createUser = (name: string, rules: string) => ({
+  name,
+  rules,
+  maxConnections: 0,
+  maxCommandsPerSecond: 0,
+});
+
+it.each([
+  ['on #a ~*', 'on #a #b ~*', ['passwords'], false],
+  ['on #a #b ~*', 'on #a ~*', ['passwords'], true],
+  ['on nopass ~*', 'on #a ~*', ['passwords'], true],
+  ['on #a ~*', 'off #a ~x', ['state', 'permissions'], true],
+  ['off #a ~*', 'on #b ~*', ['passwords', 'state'], false],
+])('compares the user "%s" with "%s"', (from, to, replaced, endsLogins) => {
+  expect(findUserChanges([createUser('app', to)], [createUser('app', from)])).toEqual([
+    { name: 'app', isNew: false, replaced, endsLogins },
+  ]);
+});
+
+it("warns that a stored default user replaces the proxies' password", () => {
+  expect(findUserChanges([createUser('default', 'on #a ~* &* +@all')], [])).toEqual([
+    { name: 'default', isNew: false, replaced: ['passwords'], endsLogins: true },
+  ]);
+});

@@ -1,0 +1,209 @@
+// What a restore or an export will do, whether it may, and whether it did. Nothing here has effects.
+import type { AppliedImport, MasterMemory, RdbImportPlan, SettingsPlan } from '@undermoon/admin';
+import { formatBytes } from '@undermoon/runtime';
+
+import type { Break } from '../archive/breaks.ts';
+import type { NewerData, Selection } from '../archive/select-point.ts';
+import { BackupError } from '../errors.ts';
+import type { UserChange } from './archived-config.ts';
+import type { ExtractOptions, ExtractReport } from './extract.ts';
+import type { KeyStats } from './key-stats.ts';
+
+/** What happens to the selected keys of one database. */
+export interface DatabasePlan {
+  readonly database: number;
+  /** Number of keys that will be written, including the overwritten ones. */
+  readonly keys: number;
+  /** The size of their names and values in RDB encoding, which is compressed in an export. */
+  readonly bytes: number;
+  /** Number of keys that existed at the point, but have expired since. */
+  readonly expiredKeys: number;
+  /** Number of keys that the cluster has and keeps, with `onConflict: 'skip'`. */
+  readonly skippedKeys: number;
+  /** Number of keys that the cluster has and loses its value of, with `onConflict: 'replace'`. */
+  readonly overwrittenKeys: number;
+}
+
+/** What an export will write. The counts come from a replay, and are exact. */
+export interface ExportPlan extends ExtractReport {
+  /** The age of the point when the plan was made: by the cluster's clock for a restore, otherwise by this host's. */
+  readonly ageMs: number;
+  /** True if the shards come from different times, which only `allowStale` accepts. */
+  readonly isMixed: boolean;
+  /** The archived writes that the point leaves out, because other shards were not archived at their time. */
+  readonly newer: readonly NewerData[];
+  /** The recent breaks that the point comes after. */
+  readonly breaks: readonly Break[];
+  /** Sentences for those three, and for wrong clocks, with advice. */
+  readonly warnings: readonly string[];
+  /** The databases with selected keys, in ascending order. */
+  readonly databases: readonly DatabasePlan[];
+  /** Number of function libraries. */
+  readonly libraries: number;
+  /** Why the plan will be refused, each with what to do about it. Empty if it can be carried out. */
+  readonly blockers: readonly string[];
+}
+
+/** What a restore will do to its cluster. */
+export interface RestorePlan extends ExportPlan {
+  /** The memory of each master, with the limit and the policy that it has once the settings are restored. */
+  readonly masters: readonly MasterMemory[];
+  /** The settings that will change. `null` means not stored. */
+  readonly settings: SettingsPlan['changes'];
+  /** How those changes endanger data or clients. */
+  readonly risks: readonly string[];
+  /** The ACL users that will be created or changed. */
+  readonly users: readonly UserChange[];
+}
+
+interface ExportInputs {
+  readonly point: Selection;
+  readonly now: number;
+  readonly extracted: ExtractReport;
+  readonly stats: Pick<KeyStats, 'databases' | 'libraries'>;
+}
+
+interface RestoreInputs extends ExportInputs, Pick<RestorePlan, 'settings' | 'risks' | 'users'> {
+  readonly preview: RdbImportPlan;
+}
+
+interface PlanOptions extends Pick<ExtractOptions, 'allowEmpty'> {
+  readonly onConflict?: string | undefined;
+  readonly force?: boolean | undefined;
+}
+
+const MEMORY_UNITS: Readonly<Record<string, number>> = {
+  k: 1e3,
+  kb: 2 ** 10,
+  m: 1e6,
+  mb: 2 ** 20,
+  g: 1e9,
+  gb: 2 ** 30,
+};
+
+const sumKeys = (databases: readonly DatabasePlan[], name: 'keys' | 'skippedKeys'): number =>
+  databases.reduce((sum, counts) => sum + counts[name], 0);
+const formatKeys = (count: number): string => `${count} ${count === 1 ? 'key' : 'keys'}`;
+
+export function createExportPlan(
+  { point, now, extracted, stats }: ExportInputs,
+  options: PlanOptions,
+): ExportPlan {
+  const { isMixed, newer, breaks, warnings } = point;
+  return {
+    ...extracted,
+    ageMs: Math.max(0, now - point.time),
+    isMixed,
+    newer,
+    breaks,
+    warnings,
+    databases: [...stats.databases]
+      .map(([database, counts]) => ({ database, ...counts, skippedKeys: 0, overwrittenKeys: 0 }))
+      .toSorted((a, b) => a.database - b.database),
+    libraries: stats.libraries,
+    blockers: findEmptyBlockers(extracted, options),
+  };
+}
+
+export function createRestorePlan(inputs: RestoreInputs, options: PlanOptions): RestorePlan {
+  const { preview, settings, risks, users } = inputs;
+  const extracted = createExportPlan(inputs, options);
+  const databases = extracted.databases.map((selected) => {
+    const found = preview.exceptions.get(selected.database);
+    if (found === undefined) return selected;
+    const overwrittenKeys = options.onConflict === 'replace' ? found.existingKeys : 0;
+    const skippedKeys = found.existingKeys - overwrittenKeys;
+    const keys = selected.keys - skippedKeys - found.rejectedKeys;
+    const bytes = selected.bytes - found.unwrittenBytes;
+    return { ...selected, keys, bytes, skippedKeys, overwrittenKeys };
+  });
+  const keys = sumKeys(databases, 'keys');
+  const report = {
+    ...extracted,
+    keys,
+    leftOut: [...extracted.leftOut, ...preview.rejected.values()],
+  };
+  const masters = preview.masters.map((master) => applySettings(master, settings));
+  const blockers = [
+    ...findEmptyBlockers({ ...report, keys: keys + sumKeys(databases, 'skippedKeys') }, options),
+    ...(options.force === true ? [] : findMemoryBlockers(masters, settings)),
+  ];
+  return { ...report, databases, masters, settings, risks, users, blockers };
+}
+
+/** Refuses a selection without keys, which is nearly always a wrong point or pattern. */
+function findEmptyBlockers(report: ExtractReport, options: PlanOptions): string[] {
+  const { keys, expiredKeys, leftOut } = report;
+  if (keys > 0 || options.allowEmpty === true) return [];
+  const time = new Date(report.time).toISOString();
+  let reason = `the point of ${time} has none, or none that match. To bring back deleted keys, choose an earlier point, which "undermoon backup log" finds`;
+  if (leftOut.length > 0) reason = 'all of the data is left out';
+  if (expiredKeys > 0)
+    reason = `${formatKeys(expiredKeys)} of ${time} ${expiredKeys === 1 ? 'has' : 'have'} expired since. To get expired keys, pass options.ttl remaining`;
+  return [`no keys are selected: ${reason}. To accept an empty result, pass options.allowEmpty`];
+}
+
+function applySettings(master: MasterMemory, settings: RestorePlan['settings']): MasterMemory {
+  const find = (setting: string): string | null =>
+    settings.find(({ name }) => name === setting)?.to?.toLowerCase() ?? null;
+  const [, digits, unit = ''] = /^(\d+)([kmg]?b?)$/.exec(find('maxmemory') ?? '') ?? [];
+  return {
+    ...master,
+    maxBytes: digits === undefined ? master.maxBytes : Number(digits) * (MEMORY_UNITS[unit] ?? 1),
+    evictionPolicy: find('maxmemory-policy') ?? master.evictionPolicy,
+  };
+}
+
+function findMemoryBlockers(
+  masters: readonly MasterMemory[],
+  settings: RestorePlan['settings'],
+): string[] {
+  const isRestored = settings.some(({ name }) => name === 'maxmemory');
+  const problems = masters.flatMap((master) => {
+    const { address, usedBytes, addedBytes, maxBytes, systemBytes, evictionPolicy } = master;
+    const limit = Math.min(maxBytes || Infinity, systemBytes || Infinity);
+    if (usedBytes + addedBytes <= limit || (addedBytes <= 0 && !isRestored)) return [];
+    const needs = `${address} would need about ${formatBytes(usedBytes + addedBytes)}`;
+    if (limit !== maxBytes) return `${needs}, but its machine has ${formatBytes(limit)}`;
+    const effect = evictionPolicy === 'noeviction' ? 'reject writes' : 'evict keys';
+    return `${needs}, and would ${effect} at ${formatBytes(limit)}`;
+  });
+  if (problems.length === 0) return [];
+  const advice = isRestored
+    ? 'That is with the maxmemory of the backup, so add shards, or restore without options.settings'
+    : 'Increase maxmemory, add shards, or select fewer keys';
+  return [
+    `not enough memory: ${problems.join('; ')}. ${advice}. To try anyway, pass options.force`,
+  ];
+}
+
+/** @throws BackupError REFUSED */
+export function checkBlockers({ blockers }: ExportPlan): void {
+  if (blockers.length > 0)
+    throw new BackupError('REFUSED', `${blockers.join('. ')}. Nothing was changed`);
+}
+
+/** Compares what the servers accepted and hold with the plan. `result` includes what the plan already left out. */
+export function findDifferences(plan: RestorePlan, result: AppliedImport): string[] {
+  const { keys, skippedKeys, evictedKeys, missingKeys } = result;
+  const plannedSkips = sumKeys(plan.databases, 'skippedKeys');
+  const rejectedKeys = result.leftOut.length - plan.leftOut.length;
+  // A key that has expired since the plan is neither written nor skipped.
+  const handledKeys = keys + skippedKeys + rejectedKeys + result.expiredKeys - plan.expiredKeys;
+  const differences: string[] = [];
+  if (keys > plan.keys || skippedKeys > plannedSkips || handledKeys < plan.keys + plannedSkips)
+    differences.push(
+      `wrote ${formatKeys(keys)} and skipped ${skippedKeys}, instead of ${plan.keys} and ${plannedSkips}. Clients may have created or deleted some since the plan`,
+    );
+  if (rejectedKeys > 0)
+    differences.push(`the servers rejected ${formatKeys(rejectedKeys)} of the plan`);
+  if (evictedKeys !== 0)
+    differences.push(
+      `the masters evicted ${formatKeys(evictedKeys)} during the restore. Increase maxmemory, and repeat it with options.onConflict skip`,
+    );
+  if (missingKeys > 0)
+    differences.push(
+      `the masters no longer have ${formatKeys(missingKeys)} of the plan, because of eviction or deletion`,
+    );
+  return differences;
+}
