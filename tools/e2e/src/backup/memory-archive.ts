@@ -70,9 +70,10 @@ export class MemoryArchive {
   /** Replaces all indexes with one that has these marks. */
   replaceMarks(marks: readonly Mark[]): void {
     for (const name of this.list('index/')) this.objects.delete(name);
-    const times = marks.map(({ time }) => time);
-    const name = `index/${pad(Math.min(...times))}-${pad(Math.max(...times))}-full-0`;
-    this.#write(name, JSON.stringify({ previous: null, marks }));
+    const ends = [marks.at(-1), marks[0]].flatMap((mark) => [mark?.sequence ?? 0, mark?.time ?? 0]);
+    const name = `index/${[...ends, 0].map(pad).join('-')}-full-0-0`;
+    const trend = { shards: [], breaks: [], lastPointTime: null };
+    this.#write(name, JSON.stringify({ previous: null, marks, trend }));
   }
 
   /** Makes the mark's timeline start at the mark, with this RDB file. */

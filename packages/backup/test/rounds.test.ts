@@ -1,0 +1,158 @@
+// Archives two real masters behind a fake broker, one round at a time.
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import path from 'node:path';
+
+import { toAddress, type Context } from '@undermoon/admin';
+import type { BackupReport } from '@undermoon/broker-api/client';
+import { DEFAULT_CLUSTER_CONFIG } from '@undermoon/cluster-meta';
+import { encodeCommand, parseInfo } from '@undermoon/resp';
+import { silentLogger } from '@undermoon/runtime';
+import { findEngine, startRedis, until } from '@undermoon/testkit';
+import { Redis } from 'ioredis';
+import { expect, it, onTestFinished, vi } from 'vitest';
+
+import { selectPoint } from '../src/archive/select-point.ts';
+import { Archiver } from '../src/archiver/archiver.ts';
+import { Servers } from '../src/archiver/servers.ts';
+import { exportBackup } from '../src/index.ts';
+import { createMemoryArchive, HIGH, KEY, LOW } from './memory-archive.ts';
+import { loadExport } from './recorded-archive.ts';
+
+const WAIT = { timeoutMs: 30_000 };
+const YEAR_MS = 365 * 86_400_000;
+
+vi.setConfig({ testTimeout: 120_000 });
+
+async function startCluster() {
+  const { archive } = await createMemoryArchive();
+  const shards = await Promise.all(
+    [LOW, HIGH].map(async (ranges, i) => {
+      const server = await startRedis({ args: ['--repl-diskless-sync', 'no'] });
+      const client = new Redis(server.port, server.host);
+      onTestFinished(() => (client.disconnect(), server.stop()));
+      const sync = { masterRunId: parseInfo(await client.info()).get('run_id'), inSync: [] };
+      const slots = [{ ranges, tag: { kind: 'none' } }];
+      const address = toAddress(server.address);
+      return { client, node: { address, shard: i + 1, role: 'master', slots, peers: [], sync } };
+    }),
+  );
+  const config = { ...DEFAULT_CLUSTER_CONFIG, backupArchiveId: archive.manifest.id };
+  const reportedAges: number[] = [];
+  const broker = {
+    users: async () => ({ users: [] }),
+    cluster: async () => ({ name: 'demo', epoch: 1, config, nodes: shards.map((s) => s.node) }),
+    reportBackup: async (_: string, { newestTime }: BackupReport, sentAt: number) =>
+      void reportedAges.push(sentAt - newestTime!),
+  };
+  const access = { servers: { credentials: null, tls: null } };
+  const startArchiver = async () => {
+    const archiver = new Archiver({
+      ...({ broker, access } as unknown as Context),
+      mode: 'continuous',
+      archive,
+      cluster: 'demo',
+      logger: silentLogger,
+      snapshotIntervalMs: 86_400_000,
+      keepMs: 86_400_000,
+    });
+    onTestFinished(() => archiver.close());
+    await archiver.start();
+    const addPoint = async (): Promise<void> => {
+      const before = archiver.newestTime;
+      const isStored = async (): Promise<boolean> => {
+        await archiver.mark();
+        await archiver.upload();
+        return archiver.newestTime !== before;
+      };
+      await until('a point', isStored, WAIT);
+      await archiver.upload(true);
+    };
+    const hasStreams = async (): Promise<boolean> => {
+      await archiver.mark();
+      return archiver.follower.flush().length === 2;
+    };
+    await until('both streams', hasStreams, WAIT);
+    await archiver.upload(true);
+    return { archiver, addPoint };
+  };
+  onTestFinished(() => void vi.restoreAllMocks());
+  return { archive, low: shards[0]!.client, high: shards[1]!.client, reportedAges, startArchiver };
+}
+
+it('loses no move that runs between the samples of its destination and its source', async () => {
+  const { archive, low, high, startArchiver } = await startCluster();
+  await low.rpush('q{b}', 'settled', 'racing', 'waiting');
+  const move = async (id: number): Promise<void> => {
+    const temporary = `undermoon:moving:${id}:{b}`;
+    const entry = encodeCommand(['element', 'q{b}', 'a', temporary, 'LEFT']);
+    await low.hincrby('undermoon:journal:{2}', entry, 1);
+    await high.rpush('a', await low.lmove('q{b}', temporary, 'LEFT', 'RIGHT'));
+    await low.unlink(temporary);
+    await low.hdel('undermoon:journal:{2}', entry);
+  };
+  const { archiver } = await startArchiver();
+  await move(1);
+  vi.spyOn(Servers.prototype, 'survey').mockImplementationOnce(async function (
+    this: Servers,
+    nodes,
+  ) {
+    const early = await this.survey(nodes);
+    await move(2);
+    const { samples, failures } = await this.survey(nodes);
+    const destination = early.samples.get(nodes[1]!.address)!;
+    return { samples: new Map(samples).set(destination.address, destination), failures };
+  });
+  const before = archiver.newestTime;
+  await archiver.mark();
+  const isStored = () => archiver.upload().then(() => archiver.newestTime !== before);
+  await until('a point', isStored, WAIT);
+
+  const tempDir = mkdtempSync(path.join(tmpdir(), 'rounds-'));
+  onTestFinished(() => rmSync(tempDir, { recursive: true }));
+  const options = { key: KEY, tempDir, engine: findEngine().path, file: path.join(tempDir, 'rdb') };
+  const report = await exportBackup({ ...options, location: archive.store });
+  expect(report.leftOut).toEqual([]);
+  const copy = await loadExport({ ...options, location: '' });
+  expect(await copy.lrange('a', 0, -1)).toEqual(['settled']);
+  expect(await copy.lrange('q{b}', 0, -1)).toEqual(['racing', 'waiting']);
+});
+
+it("an archiver's wrong clock changes neither order, times, staleness nor retention", async () => {
+  const { archive, low, reportedAges, startArchiver } = await startCluster();
+  const now = Date.now.bind(Date);
+  const times: number[] = [];
+  for (const [i, errorMs] of [YEAR_MS, -YEAR_MS, YEAR_MS, 0].entries()) {
+    const startedAt = now();
+    vi.spyOn(Date, 'now').mockImplementation(() => now() + errorMs);
+    const { archiver, addPoint } = await startArchiver();
+    await low.set(`${i}{b}`, 1);
+    await addPoint();
+    await archiver.maintain();
+    await archiver.report(60_000);
+    await archiver.close();
+    const { time, marks } = await selectPoint(archive, {});
+    expect(marks.find(({ shard }) => shard === 1)?.keys).toEqual({ 0: i + 1 });
+    expect(time - startedAt).toSatisfy((ms: number) => ms >= 0 && ms < YEAR_MS / 2);
+    times.push(time);
+  }
+  for (const at of times) expect((await selectPoint(archive, { at })).time).toBe(at);
+  for (const ms of reportedAges) expect(ms >= 0 && ms < YEAR_MS / 2).toBe(true);
+  expect(await archive.list('snapshots/')).toHaveLength(2);
+});
+
+it('an idle shard gets no segments, and a flush leaves no default point', async () => {
+  const { archive, low, startArchiver } = await startCluster();
+  await low.set('b', 1);
+  await low.config('SET', 'repl-ping-replica-period', 1);
+  const { addPoint } = await startArchiver();
+  const hasPing = async (): Promise<boolean> => {
+    await addPoint();
+    return (await selectPoint(archive, {})).marks.some(({ idleBytes }) => idleBytes !== undefined);
+  };
+  await until('a ping', hasPing, WAIT);
+  expect(await archive.list('logs/')).toEqual([]);
+  await low.flushdb();
+  await addPoint();
+  await expect(selectPoint(archive, {})).rejects.toThrow('shard 1 lost its keys in a flush');
+});
