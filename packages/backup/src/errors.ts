@@ -40,3 +40,14 @@ export type BackupErrorCode =
 export class BackupError extends CodedError<BackupErrorCode> {
   override readonly name = 'BackupError';
 }
+
+/** A failure that concerns one object of an archive, rather than the store. */
+export class ObjectError extends BackupError {
+  /** Its name. That of a missing part of the log ends with `*`. */
+  readonly object: string;
+
+  constructor(code: 'DAMAGED' | 'WRONG_KEY', object: string, message: string) {
+    super(code, message);
+    this.object = object;
+  }
+}

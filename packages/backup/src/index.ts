@@ -30,3 +30,5 @@ export type { LogEntry, SearchOptions } from './search/search-log.ts';
 export type { LogFilter, LoggedCommand } from './search/command-decoder.ts';
 export { verifyBackup } from './verify/verify-backup.ts';
 export type { VerifyOptions, VerifyProblem, VerifyReport } from './verify/verify-backup.ts';
+export { recordVerification } from './verify/record-verification.ts';
+export type { RecordVerificationOptions } from './verify/record-verification.ts';

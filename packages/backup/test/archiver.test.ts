@@ -24,6 +24,7 @@ async function startArchiver(change: (epoch: number) => object): Promise<Archive
   const node: NodeMeta = { address, proxyAddress: address, role: 'master', slots, peers: [] };
   let epoch = 0;
   const broker = {
+    reportBackupCheck: () => Promise.resolve(),
     users: () => Promise.resolve({ users: [] }),
     cluster: () => {
       epoch += 1;

@@ -22,7 +22,7 @@ async function startFollower() {
   const client = new Redis(server.port, server.host);
   await client.config('SET', 'requirepass', 'old');
   const credentials = { username: null, password: 'old' };
-  const { archive, objects } = await createMemoryArchive();
+  const { archive } = await createMemoryArchive();
   const [servers, uploader] = [
     new Servers({ credentials, tls: null }),
     new Uploader(archive, false),
@@ -51,7 +51,7 @@ async function startFollower() {
     await client.call('CLIENT', 'KILL', 'TYPE', 'replica');
     await until('the stream ends', () => follower.flush().every(({ isClosed }) => isClosed), WAIT);
   };
-  return { client, credentials, objects, uploader, follower, follow, hasStream, disconnect };
+  return { client, credentials, uploader, follower, follow, hasStream, disconnect };
 }
 
 it('does not fork again at once when a stream ends soon after its snapshot', async () => {
@@ -71,9 +71,8 @@ it('disconnects instead of buffering more log than the limit', async () => {
 });
 
 it('offers no damaged history for marks', async () => {
-  const { objects, follower, hasStream } = await startFollower();
-  for (const name of objects.keys()) if (name.startsWith('snapshots/')) objects.delete(name);
-  await follower.checkHistories();
+  const { follower, hasStream } = await startFollower();
+  follower.avoid(new Set(follower.flush().map(({ name }) => name)));
   expect(follower.flush()).toHaveLength(0);
   await until('a new snapshot', hasStream, WAIT);
 });

@@ -9,8 +9,10 @@ import {
   formatIndexName,
   formatPartName,
   formatSegmentName,
+  parseIndexName,
   type Mark,
 } from '../src/archive/layout.ts';
+import { NEWEST_BOUND } from '../src/archive/lost-indexes.ts';
 import { ALL_SLOTS, findMissingSlots } from '../src/archive/periods.ts';
 import { IndexWriter } from '../src/archiver/index-writer.ts';
 import { Uploader } from '../src/archiver/uploader.ts';
@@ -81,8 +83,16 @@ export async function writeRound(
 ): Promise<string> {
   const isFull = findMissingSlots(marks).length === 0;
   const archiverTime = marks[0]!.time;
-  const name = formatIndexName(marks, { archiverTime, isFull, hasBreak: false, run: 'a' });
+  const position = (parseIndexName(previous ?? '')?.position ?? -1) + 1;
+  const name = formatIndexName(marks, {
+    archiverTime,
+    isFull,
+    hasBreak: false,
+    run: 'a',
+    position,
+  });
   await archive.write(name, { previous, marks, trend: EMPTY_TREND });
+  await archive.write(NEWEST_BOUND, { index: name });
   return name;
 }
 

@@ -2,21 +2,29 @@
 import { randomBytes } from 'node:crypto';
 
 import { toAddress } from '@undermoon/admin';
-import type { BackupReport, BrokerClient } from '@undermoon/broker-api/client';
+import type {
+  BackupCheck,
+  BackupDamage,
+  BackupReport,
+  BrokerClient,
+} from '@undermoon/broker-api/client';
 import { DEFAULT_CLUSTER_CONFIG } from '@undermoon/cluster-meta';
 import { parseInfo } from '@undermoon/resp';
 import { startRedis } from '@undermoon/testkit';
 import { Redis } from 'ioredis';
 import { expect, it, onTestFinished, vi } from 'vitest';
 
+import { LOG_PART_BYTES } from '../src/archive/layout.ts';
 import { ALL_SLOTS } from '../src/archive/periods.ts';
 import {
   initBackup,
   listBackups,
+  recordVerification,
   runBackup,
+  searchLog,
   takeSnapshot,
   verifyBackup,
-  type BackupOptions,
+  type RunBackupOptions,
 } from '../src/index.ts';
 import { createMemoryStore, KEY } from './memory-archive.ts';
 
@@ -36,7 +44,11 @@ async function startCluster() {
   };
   const cluster = { name: 'demo', epoch: 1, config: { ...DEFAULT_CLUSTER_CONFIG }, nodes: [node] };
   const reports: BackupReport[] = [];
+  const checks: BackupCheck[] = [];
+  const damage: BackupDamage[] = [];
   const broker = {
+    backups: async () => [{ cluster: 'demo', damage, report: reports.at(-1) }],
+    reportBackupCheck: async (_: string, check: BackupCheck) => void checks.push(check),
     cluster: async (name: string) => (name === cluster.name ? cluster : null),
     users: async () => ({ users: [] }),
     changeClusterConfig: async (_: string, [[, id]]: [[string, string]]) =>
@@ -45,16 +57,16 @@ async function startCluster() {
   } as unknown as BrokerClient;
   const { location, objects } = createMemoryStore();
   const options = { broker, cluster: 'demo', location, key: KEY };
-  return { server, client, cluster, reports, objects, options };
+  return { server, client, cluster, reports, checks, damage, objects, options };
 }
 
-function startArchiver(options: BackupOptions) {
+function startArchiver(options: RunBackupOptions) {
   const controller = new AbortController();
   let newest = 0;
   const ended = runBackup({
-    ...options,
     markIntervalMs: 50,
     uploadIntervalMs: 50,
+    ...options,
     signal: controller.signal,
     onRestorable: (time) => (newest = time),
   }).catch((error: unknown) => error);
@@ -182,4 +194,128 @@ it('a server that rejects the login fails the start', async () => {
   await initBackup(options);
   await client.config('SET', 'requirepass', 'secret');
   await expect(runBackup(options)).rejects.toThrow('reject the login');
+});
+
+type Cluster = Awaited<ReturnType<typeof startCluster>>;
+
+async function listArchivedKeys({ options: { location } }: Cluster): Promise<string[]> {
+  const keys: string[] = [];
+  for await (const entry of searchLog({ location, key: KEY })) keys.push(...entry.keys.map(String));
+  return keys;
+}
+
+it.for(['a sample', 'a verification'])(
+  'starts a new history after %s has found damage',
+  async (finder) => {
+    const { client, objects, checks, damage, options } = await startCluster();
+    const { location, broker } = options;
+    await initBackup(options);
+    const first = startArchiver(options);
+    await first.reachNow();
+    await client.set('a', 1);
+    await first.stop();
+    const [object = ''] = await location.list('snapshots/');
+    objects.set(object, objects.get(object)!.subarray(0, -1));
+    if (finder === 'a verification') {
+      const report = await verifyBackup({ location, key: KEY });
+      expect(await recordVerification({ broker, report: { ...report, location: 'copy' } })).toBe(
+        false,
+      );
+      expect(await recordVerification({ broker, report })).toBe(true);
+      damage.push(...checks.at(-1)!.verification!.damage);
+      // No sample can find it.
+      const get = location.get.bind(location);
+      location.get = (name) =>
+        name === object ? Promise.reject(new Error('timed out')) : get(name);
+    }
+    const second = startArchiver(options);
+    await expect.poll(() => location.list('snapshots/')).toHaveLength(2);
+    await second.reachNow();
+    await second.stop();
+    expect(checks.flatMap(({ verification }) => verification?.damage ?? [])).toMatchObject([
+      { object },
+    ]);
+    objects.delete(object);
+    location.get = async (name) => objects.get(name) ?? null;
+    const { periods } = await listBackups({ location, key: KEY });
+    expect((await verifyBackup({ location, key: KEY })).newestIntactTime).toBe(periods.at(-1)?.to);
+  },
+);
+
+it('a single snapshot verifies a sample, and reports its retention', async () => {
+  const { objects, checks, options } = await startCluster();
+  await initBackup(options);
+  await takeSnapshot(options);
+  const [object = ''] = await options.location.list('index/');
+  objects.delete(object);
+  await takeSnapshot(options);
+  expect(checks.slice(-2)).toMatchObject([
+    { retentionError: null },
+    { verification: { damage: [{ object }] } },
+  ]);
+});
+
+it.for<[string, string, (running: Cluster) => void]>([
+  ['is deleted', 'does not exist', ({ cluster }) => (cluster.name = 'other')],
+  [
+    'loses its archive',
+    'not the current archive',
+    ({ cluster }) => (cluster.config = { ...DEFAULT_CLUSTER_CONFIG }),
+  ],
+  [
+    'causes a bug',
+    'a bug',
+    ({ options }) => vi.spyOn(options.broker, 'cluster').mockRejectedValue(new Error('a bug')),
+  ],
+])('uploads what it has when its cluster %s', async ([, message, end]) => {
+  const running = await startCluster();
+  const { client, options } = running;
+  await initBackup(options);
+  const archiver = startArchiver({ ...options, uploadIntervalMs: 30_000 });
+  await expect.poll(() => running.reports.at(-1)?.newestTime).toBeTypeOf('number');
+  await client.set('last', 1);
+  const read = vi.spyOn(options.broker, 'cluster');
+  // Each round reads the cluster twice.
+  await expect.poll(() => read.mock.calls.length).toBeGreaterThan(4);
+  end(running);
+  expect(String(await archiver.ended)).toContain(message);
+  expect(await listArchivedKeys(running)).toEqual(['last']);
+});
+
+it('fails if the store does not respond to the last upload', async () => {
+  const { options } = await startCluster();
+  await initBackup(options);
+  const archiver = startArchiver(options);
+  await archiver.reachNow();
+  const put = vi.spyOn(options.location, 'put').mockReturnValue(new Promise(() => undefined));
+  await expect.poll(() => put.mock.calls.length).toBeGreaterThan(0);
+  vi.useFakeTimers({ toFake: ['setTimeout'] });
+  const stopped = archiver.stop();
+  vi.advanceTimersByTime(10_000);
+  vi.useRealTimers();
+  expect(await stopped).toMatchObject({
+    code: 'STORE',
+    message: expect.stringContaining('the last upload failed') as string,
+  });
+});
+
+it('stores a large command in parts as it arrives, and readers join them', async () => {
+  const running = await startCluster();
+  const { client, objects, options } = running;
+  const { location } = options;
+  await initBackup(options);
+  const archiver = startArchiver(options);
+  await archiver.reachNow();
+  const value = randomBytes(2 * LOG_PART_BYTES + 1000);
+  await client.pipeline().set('a', 1).set('large', value).set('z', 1).exec();
+  await archiver.stop();
+  expect(Math.max(...[...objects.values()].map(({ length }) => length))).toBeLessThan(
+    LOG_PART_BYTES + 1000,
+  );
+  expect(await listArchivedKeys(running)).toEqual(['a', 'large', 'z']);
+  for await (const { args } of searchLog({ location, key: KEY, match: 'large', values: true }))
+    expect(args?.[1]?.equals(value)).toBe(true);
+  const object = (await location.list('logs/')).findLast((name) => /\/\d{16}$/.test(name))!;
+  objects.delete(object);
+  expect((await verifyBackup({ location, key: KEY })).problems).toMatchObject([{ object }]);
 });

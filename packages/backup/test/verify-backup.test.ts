@@ -28,19 +28,18 @@ async function findDamage({ options }: ScriptedArchive): Promise<string[]> {
   return (await verifyBackup(options)).problems.map(({ object }) => object).toSorted();
 }
 
-it('names any missing object, except the first and the last index', async () => {
+it('names any missing object', async () => {
   const archive = await addHistory();
   expect(await verifyBackup(archive.options)).toMatchObject({
     objects: 13,
     marks: 3,
     problems: [],
   });
-  const [first, , last] = archive.list('index/');
   for (const name of archive.list('').slice(1)) {
     const bytes = archive.objects.get(name)!;
     archive.objects.delete(name);
     const expected = name.replace(/^(logs.*)-\d+-\d+$/, '$1-*');
-    expect(await findDamage(archive)).toEqual([first, last].includes(name) ? [] : [expected]);
+    expect(await findDamage(archive)).toEqual([expected]);
     archive.objects.set(name, bytes);
   }
 });

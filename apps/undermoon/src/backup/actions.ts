@@ -2,11 +2,11 @@
 import { toClusterName, type ClusterOptions } from '@undermoon/admin';
 import * as backup from '@undermoon/backup';
 import { escapeBytes } from '@undermoon/resp';
-import { formatBytes, formatDuration, quoteForShell } from '@undermoon/runtime';
+import { formatBytes, formatDuration, getErrorMessage, quoteForShell } from '@undermoon/runtime';
 
 import { getOwnCommand, usage, type Invocation } from '../command-line.ts';
 import { readClusterName, runWithBroker } from '../commands/broker-call.ts';
-import { BROKER_FLAGS } from '../commands/broker-target.ts';
+import { BROKER_FLAGS, resolveBrokerTarget, withBroker } from '../commands/broker-target.ts';
 import { requireConfirmation, requireTerminal } from '../commands/confirm.ts';
 import {
   describeLeftOut,
@@ -100,6 +100,7 @@ export function snapshot(invocation: Invocation): Promise<number> {
 export function list(invocation: Invocation): Promise<number> {
   return runWithArchive(invocation, async (archive, output) => {
     const result = await backup.listBackups(archive);
+    result.problems.forEach(output.onWarning);
     const title = `backup of cluster ${result.cluster} in ${result.location}`;
     const newest = result.periods.at(-1)?.to;
     if (newest === undefined) return output.print(result, `${title}: ${NO_BACKUPS}`);
@@ -254,6 +255,7 @@ function describeKeys({ keys, time, expiredKeys }: backup.ExtractReport): string
 /** `undermoon backup verify`. */
 export function verify(invocation: Invocation): Promise<number> {
   const options = { ...readScratchOptions(invocation), replay: invocation.has('replay') };
+  const target = resolveBrokerTarget(invocation);
   return runWithArchive(invocation, async (archive, output) => {
     const { onProgress } = output;
     const report = await backup.verifyBackup({ ...archive, ...options, onProgress });
@@ -267,8 +269,8 @@ export function verify(invocation: Invocation): Promise<number> {
         : `the newest point that can be restored is ${formatAge(time)} old: --at ${formatTime(time)}`,
     );
     if (objects === 0) output.explain('no object is readable, so archive.json may be altered');
-    // A snapshot would not help: an archiver keeps adding newer points that need the altered objects.
-    const damage = `${archive.location} has ${formatAmount(problems.length, 'problem')}. If objects or keys are lost, start a new archive with "undermoon backup init <name> <new location> --force", and back up to that`;
+    await recordVerification(target, report, output);
+    const damage = `${archive.location} has ${formatAmount(problems.length, 'problem')}. Put back the objects or keys, or let their points expire, or start a new archive with "undermoon backup init <name> <new location> --force". A running archiver takes new snapshots once the broker has this result. Without an archiver, run "undermoon backup snapshot"`;
     const { incomplete, leftOut } = report;
     reportLeftOut(leftOut);
     if (incomplete !== null) {
@@ -285,6 +287,27 @@ export function verify(invocation: Invocation): Promise<number> {
     );
     return 0;
   });
+}
+
+/** A verification needs no cluster, so a broker that is unavailable changes no exit code. */
+async function recordVerification(
+  target: ReturnType<typeof resolveBrokerTarget>,
+  report: backup.VerifyReport,
+  output: BackupOutput,
+): Promise<void> {
+  try {
+    const isRecorded = await withBroker(target, (broker) =>
+      backup.recordVerification({ broker, report }),
+    );
+    output.explain(
+      isRecorded
+        ? 'the broker has recorded the result'
+        : `the result is not recorded, because the broker knows no archiver of cluster ${report.cluster} with this archive and location`,
+    );
+  } catch (error) {
+    if (target.chosenBy !== 'the default')
+      output.onWarning(`the broker has not recorded the result: ${getErrorMessage(error)}`);
+  }
 }
 
 /** Runs a command whose arguments are a cluster and a location. */

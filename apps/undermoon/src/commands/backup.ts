@@ -163,12 +163,13 @@ export const BACKUP_COMMANDS: readonly Command[] = [
     args: ['location'],
     summary: 'Check an archive for missing or altered objects.',
     details:
-      'Exits with code 1 if the archive is damaged or has nothing to restore, and with code 3 if some points lack writes.',
+      'Exits with code 1 if the archive is damaged or has nothing to restore, and with code 3 if some points lack writes.\n' +
+      'It reports the result to the broker if it can, which needs the role "backup".',
     flags: [
       { name: 'replay', doc: 'Also replay the logs, and compare them with later snapshots' },
       ...SCRATCH_FLAGS,
       KEY_FLAG,
-      JSON_FLAG,
+      ...BROKER_FLAGS,
     ],
     examples: ['undermoon backup verify s3://backups/demo --replay'],
     run: runLazily('verify'),

@@ -3,7 +3,7 @@ import { Buffer } from 'node:buffer';
 import { findUnknownOption, tryParseJson } from '@undermoon/runtime';
 import type { Secret, SecretSource } from '@undermoon/runtime/node';
 
-import { BackupError } from '../errors.ts';
+import { BackupError, ObjectError } from '../errors.ts';
 import type { ObjectStore } from '../store/object-store.ts';
 import { openStore } from '../store/open-store.ts';
 import { decrypt, encrypt, loadKeys } from './encryption.ts';
@@ -13,11 +13,14 @@ import {
   formatPartName,
   formatSegmentPattern,
   isObjectName,
+  listLogParts,
+  LOG_PART_BYTES,
   MANIFEST_NAME,
   parseIndexName,
   parseNameSequence,
   parseSegmentName,
   type ArchivedConfig,
+  type Bound,
   type Index,
   type IndexEntry,
   type Manifest,
@@ -114,7 +117,15 @@ export class Archive {
     this.#keys = keys;
   }
 
-  async write(name: string, contents: Buffer | Timeline | Index | ArchivedConfig): Promise<void> {
+  /** Returns a view of the same archive through another store. */
+  withStore(store: ObjectStore, signal: AbortSignal): Archive {
+    return new Archive(store, this.manifest, this.#keys, signal);
+  }
+
+  async write(
+    name: string,
+    contents: Buffer | Timeline | Index | ArchivedConfig | Bound,
+  ): Promise<void> {
     const bytes = Buffer.isBuffer(contents) ? contents : Buffer.from(JSON.stringify(contents));
     const encrypted = await encrypt(this.#keys, formatManifest(this.manifest), name, bytes);
     await this.store.put(name, encrypted, this.signal);
@@ -130,7 +141,7 @@ export class Archive {
       DAMAGED: 'is truncated, altered or from another archive',
       WRONG_KEY: 'was encrypted with another key. Use a key file that contains that key',
     }[result];
-    throw new BackupError(result, `${name} in ${this.store.location} ${reason}`);
+    throw new ObjectError(result, name, `${name} in ${this.store.location} ${reason}`);
   }
 
   /** Reads a listed object with `read`. Returns `null` if retention has deleted it since it was listed. */
@@ -143,8 +154,8 @@ export class Archive {
     }
   }
 
-  createMissingError(name: string): BackupError {
-    return new BackupError('DAMAGED', `${name} is missing from ${this.store.location}`);
+  createMissingError(name: string): ObjectError {
+    return new ObjectError('DAMAGED', name, `${name} is missing from ${this.store.location}`);
   }
 
   /** Names are not authenticated. One with `..`, or behind a symbolic link, could lead retention out of the archive. */
@@ -195,8 +206,11 @@ export class Archive {
     const timeline = await this.readTimeline(name);
     const own: Segment[] = [];
     let reached = timeline.start;
-    for (const segment of await this.listSegments(name)) {
+    const logs = new Set(await this.list(`logs/${name}/`));
+    for (const segment of [...logs].flatMap((one) => parseSegmentName(one) ?? [])) {
       if (reached === offset || segment.from !== reached) break;
+      const part = listLogParts(segment.name).find((one) => !logs.has(one));
+      if (part !== undefined) throw this.createMissingError(part);
       reached = Math.min(segment.to, offset);
       if (reached > segment.from) own.push({ ...segment, to: reached });
     }
@@ -218,10 +232,22 @@ export class Archive {
     return readAhead(listParts(root), (name) => this.read(name));
   }
 
+  /** Returns the whole commands of a segment, which can have several objects. */
+  async readSegment(name: string): Promise<Buffer> {
+    const end = await this.read(name);
+    const parts = listLogParts(name);
+    if (parts.length === 0) return end;
+    const bytes = Buffer.alloc(parts.length * LOG_PART_BYTES + end.length);
+    let at = 0;
+    for await (const part of readAhead(parts, (one) => this.read(one))) at += part.copy(bytes, at);
+    end.copy(bytes, at);
+    return bytes;
+  }
+
   /** Yields one buffer of whole commands per segment. */
   readLog(segments: readonly Segment[]): AsyncGenerator<Buffer> {
     return readAhead(segments, async ({ name, from, to }) =>
-      (await this.read(name)).subarray(0, to - from),
+      (await this.readSegment(name)).subarray(0, to - from),
     );
   }
 
@@ -243,8 +269,8 @@ export function isDamage(error: unknown): error is BackupError {
 }
 
 /** Like `isDamage`, but also true for an object whose key was not given. */
-export function isUnreadable(error: unknown): error is BackupError {
-  return error instanceof BackupError && ['DAMAGED', 'WRONG_KEY'].includes(error.code);
+export function isUnreadable(error: unknown): error is ObjectError {
+  return error instanceof ObjectError;
 }
 
 /** Returns the uncompressed size of the snapshots and logs. */

@@ -4,10 +4,13 @@
 //   timelines/<timeline>                           Timeline, stored after its snapshot and before its log
 //   snapshots/<timeline>/<n>                       a part of the RDB file
 //   logs/<timeline>/<from>-<to>-<sequence>[-<db>]  whole commands of the replication stream
+//   logs/<timeline>/<offset>                       a leading part of a segment that is too large for one object
 //   index/<sequence>-<time>-…                      Index, stored after everything that its marks need; see IndexEntry
 //   config/<sequence>-<random>                     ArchivedConfig
+//   bounds/newest, bounds/oldest                   Bound
 //
-// Objects never change, and each name has one writer, so two archivers need no lock. Everything is ordered by sequence
+// Other than the bounds, objects never change, and each name has one writer, so two archivers need no lock.
+// Everything is ordered by sequence
 // (see archiver/sequence.ts), never by time. Times are milliseconds since the Unix epoch on the servers' clocks. Numbers
 // are padded, so that names sort by them.
 import { Buffer } from 'node:buffer';
@@ -20,6 +23,8 @@ import type { Trend } from './breaks.ts';
 
 export const MANIFEST_NAME = 'archive.json';
 export const FORMAT = 1;
+/** The maximum size of an object of the log. */
+export const LOG_PART_BYTES: number = 4.5 * 1024 * 1024;
 
 export interface Manifest {
   readonly format: number;
@@ -80,12 +85,17 @@ export interface Mark {
 }
 
 export interface Index {
-  /** The index that the same process stored before this one, so that its loss is noticed. */
+  /** The index before this one, so that its loss is noticed. That of a process's first index is from `bounds/newest`. */
   readonly previous: string | null;
   /** Whole rounds, oldest first. Their times do not go back, and have no gap. */
   readonly marks: readonly Mark[];
   /** As of the last round. */
   readonly trend: Trend;
+}
+
+/** Names the newest index, or the oldest that retention has kept, so that a loss at either end is noticed. */
+export interface Bound {
+  readonly index: string | null;
 }
 
 export interface ArchivedConfig {
@@ -112,6 +122,8 @@ export interface IndexEntry {
   readonly references: string;
   /** Identifies the archiver's process. */
   readonly run: string;
+  /** Counts the indexes of that process, from 0. */
+  readonly position: number;
 }
 
 /** An object with the log between two offsets. */
@@ -161,6 +173,25 @@ export function formatSegmentName(timeline: string, segment: Omit<Segment, 'name
   return `logs/${timeline}/${joinNumbers(from, to, sequence)}${database === 0 ? '' : `-${database}`}`;
 }
 
+export function formatLogPartName(timeline: string, offset: number): string {
+  return `logs/${timeline}/${joinNumbers(offset)}`;
+}
+
+/** Returns the objects with the start of a segment, whose own object has the rest. Most segments have none. */
+export function listLogParts(segment: string): string[] {
+  const { from = 0, to = 0 } = parseSegmentName(segment) ?? {};
+  // Names are not authenticated, and no command is that large.
+  const count = Math.min(Math.ceil((to - from) / LOG_PART_BYTES) - 1, 10_000);
+  return Array.from({ length: count }, (_, i) =>
+    formatLogPartName(parseTimeline(segment) ?? '', from + i * LOG_PART_BYTES),
+  );
+}
+
+/** Returns the timeline that an object belongs to, if any. */
+export function parseTimeline(name: string): string | null {
+  return /^(?:timelines|snapshots|logs)\/([^/]+)/.exec(name)?.[1] ?? null;
+}
+
 /** Names a missing segment, of which only the start is known. */
 export function formatSegmentPattern(timeline: string, from: number): string {
   return `logs/${timeline}/${joinNumbers(from)}-*`;
@@ -176,7 +207,9 @@ export function parseSegmentName(name: string): Segment | null {
 /** Names the index of these marks, which are oldest first. */
 export function formatIndexName(
   marks: readonly Mark[],
-  fields: Pick<IndexEntry, 'archiverTime' | 'isFull' | 'hasBreak' | 'run'>,
+  fields: Pick<IndexEntry, 'archiverTime' | 'isFull' | 'hasBreak' | 'run'> & {
+    readonly position?: number;
+  },
 ): string {
   const ends = [marks.at(-1), marks[0]].flatMap((mark) => [mark?.sequence ?? 0, mark?.time ?? 0]);
   const used = new Set(marks.map(({ timeline, slots }) => `${timeline} ${slots.join()}`));
@@ -184,16 +217,29 @@ export function formatIndexName(
     .update([...used].toSorted().join('\n'))
     .digest('hex');
   const kind = `${fields.isFull ? 'full' : 'partial'}${fields.hasBreak ? '-break' : ''}`;
-  return `index/${joinNumbers(...ends, fields.archiverTime)}-${kind}-${references.slice(0, 16)}-${fields.run}`;
+  return `index/${joinNumbers(...ends, fields.archiverTime)}-${kind}-${references.slice(0, 16)}-${fields.run}-${fields.position ?? 0}`;
 }
 
 export function parseIndexName(name: string): IndexEntry | null {
-  const found = /^index\/((?:\d{16}-){5})(full|partial)(-break)?-([\da-f]+)-([\da-f]+)$/.exec(name);
+  const found = /^index\/((?:\d{16}-){5})(full|partial)(-break)?-([\da-f]+)-([\da-f]+)-(\d+)$/.exec(
+    name,
+  );
   if (found === null) return null;
-  const [, numbers = '', kind, flag, references = '', run = ''] = found;
+  const [, numbers = '', kind, flag, references = '', run = '', position] = found;
   const [last = 0, lastTime = 0, first = 0, firstTime = 0, archiverTime = 0] = numbers
     .split('-')
     .map(Number);
   const flags = { isFull: kind === 'full', hasBreak: flag !== undefined };
-  return { name, first, last, firstTime, lastTime, archiverTime, ...flags, references, run };
+  return {
+    name,
+    first,
+    last,
+    firstTime,
+    lastTime,
+    archiverTime,
+    ...flags,
+    references,
+    run,
+    position: Number(position),
+  };
 }

@@ -4,6 +4,7 @@ import { SLOT_COUNT, subtractRanges, unionRanges, type SlotRanges } from '@under
 import { isDamage, openArchive, readAhead, type ArchiveOptions } from './archive.ts';
 import type { Break } from './breaks.ts';
 import type { Index, IndexEntry, Mark } from './layout.ts';
+import { findLostIndexes } from './lost-indexes.ts';
 
 /** Points that are further apart have a gap between them. */
 export const MARK_AGE_MAX_MS = 5000;
@@ -41,6 +42,8 @@ export interface BackupList {
   /** The gaps between the periods, and after the last one if other slots were still archived. */
   readonly gaps: readonly Gap[];
   readonly breaks: readonly Break[];
+  /** A message for each index that was found to be missing or unreadable. Its points are not listed, or cannot be restored. */
+  readonly problems: readonly string[];
 }
 
 /**
@@ -96,8 +99,9 @@ export async function listBackups(options: ArchiveOptions): Promise<BackupList> 
     if (!breaks.some(isKnown)) breaks.push(found);
   }
   breaks.sort((a, b) => a.sequence - b.sequence);
+  const problems = (await findLostIndexes(archive, entries)).map(({ message }) => message);
   const { manifest, store } = archive;
-  return { cluster: manifest.cluster, location: store.location, periods, gaps, breaks };
+  return { cluster: manifest.cluster, location: store.location, periods, gaps, breaks, problems };
 }
 
 /** Returns the restorable periods, for which the names of the indexes are enough. */

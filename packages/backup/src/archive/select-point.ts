@@ -5,6 +5,7 @@ import { BackupError } from '../errors.ts';
 import { isUnreadable, type Archive } from './archive.ts';
 import { describeBreak, type Break } from './breaks.ts';
 import { parseIndexName, type IndexEntry, type Mark } from './layout.ts';
+import { findLostIndexes, listChainStarts } from './lost-indexes.ts';
 import { ALL_SLOTS, findMissingSlots, listRounds, MARK_AGE_MAX_MS } from './periods.ts';
 
 /** The number of archiver processes whose last points are compared. */
@@ -101,6 +102,7 @@ async function select(archive: Archive, at: number | null, canMix: boolean): Pro
   const entries = await archive.listIndexes();
   const full = entries.filter(({ isFull }) => isFull);
   const point = await (at === null ? findNewest(archive, full) : findAt(archive, full, at));
+  const losses = await checkForLostIndex(archive, entries, point.marks[0], { at, canMix });
   const later = await findLaterMarks(archive, entries, point.marks[0], at);
   const marks = selectMarks(canMix ? [...later.marks, ...point.marks] : point.marks);
   const [newest] = marks;
@@ -112,10 +114,7 @@ async function select(archive: Archive, at: number | null, canMix: boolean): Pro
     throw new BackupError('NOT_COVERED', `${archive.store.location} ${problem}`);
   }
   const { sequence, time, config } = newest;
-  if (at !== null && !canMix) {
-    await checkForLostIndex(archive, entries, at);
-    checkAge(time, later.marks, at);
-  }
+  if (at !== null && !canMix) checkAge(time, later.marks, at);
   const newer = (canMix ? [] : later.marks)
     .filter((mark) => !marks.some((own) => isSameHistory(mark, own) && !isAhead(mark, own)))
     .map((mark) => ({
@@ -139,7 +138,7 @@ async function select(archive: Archive, at: number | null, canMix: boolean): Pro
   const ambiguity = `the servers' clocks were set back, so ${formatTime(at ?? 0)} occurred more than once. "undermoon backup list" shows the periods in their true order`;
   return {
     ...selection,
-    warnings: [...listWarnings(selection), ...(isAmbiguous ? [ambiguity] : [])],
+    warnings: [...losses, ...listWarnings(selection), ...(isAmbiguous ? [ambiguity] : [])],
   };
 }
 
@@ -241,17 +240,38 @@ function listWarnings({ sequence, marks, newer, breaks }: Omit<Selection, 'warni
   ];
 }
 
-/** Without this check, a lost index would look like a gap, or silently give slightly older data. */
+/**
+ * Throws if a missing index may have a point that is closer to the request, unless older data is accepted. Without this
+ * check, it would look like a gap, or silently give older data.
+ * @returns Warnings.
+ */
 async function checkForLostIndex(
   archive: Archive,
   entries: readonly IndexEntry[],
-  at: number,
-): Promise<void> {
-  const next = entries.find(({ firstTime }) => firstTime > at);
-  if (next === undefined || entries.some((entry) => isWithin(entry, at))) return;
-  const previous = parseIndexName((await archive.readIndex(next.name)).previous ?? '');
-  if (previous === null || entries.some(({ name }) => name === previous.name)) return;
-  if (previous.firstTime <= at) throw archive.createMissingError(previous.name);
+  point: Mark | undefined,
+  { at, canMix }: { readonly at: number | null; readonly canMix: boolean },
+): Promise<string[]> {
+  if (at !== null && entries.some((entry) => entry.isFull && isWithin(entry, at))) return [];
+  const [after, until] = [point?.sequence ?? -1, at ?? Infinity];
+  const end =
+    entries.find(({ last, firstTime }) => last > after && firstTime > until)?.last ?? Infinity;
+  const starts = listChainStarts(entries).filter(({ last }) => last > after && last <= end);
+  const warnings: string[] = [];
+  for (const { object, message } of await findLostIndexes(archive, entries, starts)) {
+    const lost = parseIndexName(object);
+    if (lost === null && end === Infinity) warnings.push(`newer points may be lost: ${message}`);
+    if (lost === null || lost.last <= after || lost.last >= end) continue;
+    const { run, position, firstTime } = lost;
+    const isAlone =
+      position === 0 || entries.some((e) => e.run === run && e.position === position - 1);
+    if (isAlone && firstTime > until) continue;
+    const problem = `${message}, so points up to ${formatTime(lost.lastTime)} are lost`;
+    if (point === undefined) throw new BackupError('DAMAGED', problem);
+    const advice = `For the last point before them, pass options.at ${formatTime(point.time)}`;
+    if (!canMix) throw new BackupError('DAMAGED', `${problem}. ${advice}`);
+    warnings.push(problem);
+  }
+  return warnings;
 }
 
 function checkAge(time: number, later: readonly Mark[], at: number): void {

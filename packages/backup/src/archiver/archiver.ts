@@ -6,10 +6,16 @@ import { clusterConfigFields, type ClusterMeta } from '@undermoon/cluster-meta';
 import { getErrorMessage, type Logger } from '@undermoon/runtime';
 
 import { readManifest, type Archive } from '../archive/archive.ts';
-import { MANIFEST_NAME, type ArchivedConfig, type IndexEntry } from '../archive/layout.ts';
+import {
+  MANIFEST_NAME,
+  parseTimeline,
+  type ArchivedConfig,
+  type IndexEntry,
+} from '../archive/layout.ts';
 import { listPeriods } from '../archive/periods.ts';
 import { BackupError } from '../errors.ts';
 import { checkArchiveId, getCluster } from './cluster-archive.ts';
+import { DamageMonitor } from './damage-monitor.ts';
 import { mayHaveMovedData, type Sample } from './decisions.ts';
 import { Follower } from './follower.ts';
 import { IndexWriter } from './index-writer.ts';
@@ -38,6 +44,7 @@ interface ArchiverOptions extends Context {
 export class Archiver {
   readonly follower: Follower;
   readonly uploader: Uploader;
+  readonly monitor: DamageMonitor;
   readonly #options: ArchiverOptions;
   readonly #servers: Servers;
   readonly #index: IndexWriter;
@@ -47,6 +54,8 @@ export class Archiver {
   #wrongClocks: ReadonlyMap<string, string> = new Map();
   #roundError: string | null = null;
   #maintenanceError: string | null = null;
+  #lastRound = 0;
+  #isClosed = false;
 
   constructor(options: ArchiverOptions) {
     this.#options = options;
@@ -54,6 +63,10 @@ export class Archiver {
     this.uploader = new Uploader(options.archive, options.mode === 'continuous');
     this.#index = new IndexWriter(this.uploader);
     this.follower = new Follower({ ...options, servers: this.#servers, uploader: this.uploader });
+    this.monitor = new DamageMonitor(options, (objects) => {
+      this.follower.avoid(new Set(objects.flatMap((name) => parseTimeline(name) ?? [])));
+      this.#index.avoid(new Set(objects));
+    });
   }
 
   /** The servers' time of the newest point that this process has stored. */
@@ -61,9 +74,26 @@ export class Archiver {
     return this.#index.newest?.lastTime ?? null;
   }
 
+  /** True while a round waits for its bytes. */
+  get isWaiting(): boolean {
+    return this.#index.isWaiting;
+  }
+
+  /** True if the last round succeeded, and has been stored as a point. */
+  get isUpToDate(): boolean {
+    return this.#index.newest?.last === this.#lastRound && this.#roundError === null;
+  }
+
   /** The most serious current problem. */
   get error(): string | null {
-    return this.uploader.error ?? this.#roundError ?? this.follower.error ?? this.#maintenanceError;
+    return (
+      this.uploader.error ??
+      this.#roundError ??
+      this.follower.error ??
+      this.#maintenanceError ??
+      this.#index.error ??
+      this.monitor.error
+    );
   }
 
   /** Throws for anything that is misconfigured, so that it is not retried for ever. */
@@ -80,13 +110,16 @@ export class Archiver {
     if (problem && !others.includes(null)) {
       throw new BackupError('REFUSED', `cannot connect to any Redis server: ${problem}`);
     }
-    if (this.#options.mode === 'continuous') await this.follower.loadParents(survey);
+    if (this.#options.mode !== 'continuous') return;
+    await this.follower.loadParents(survey);
+    await this.monitor.load();
   }
 
   /** Samples the masters, and adjusts the streams. Throws only if waiting cannot help. */
   async mark(): Promise<void> {
     try {
       const cluster = await this.#readCluster();
+      if (this.#isClosed) return;
       const masters = cluster.nodes.filter(({ slots }) => slots.length > 0);
       const settled = masters.length > 1 ? await this.#servers.readOffsets(masters) : null;
       const startedAt = performance.now();
@@ -97,6 +130,7 @@ export class Archiver {
       if (mayHaveMovedData(cluster, after)) return;
       if (reference !== undefined) {
         const round = { sequence, startedAt, reference, settled };
+        this.#lastRound = sequence;
         this.#index.add(createMarks(cluster, survey.samples, round), this.#config);
       }
       const { failures } = survey;
@@ -122,24 +156,26 @@ export class Archiver {
     await this.#index.store(this.follower.flush(), isLast);
   }
 
-  /** Looks for lost objects, and applies the retention. A failure shows in `error`. */
-  async maintain(): Promise<void> {
-    const { archive, keepMs, logger } = this.#options;
-    // First, because it may free a full disk. A store that forbids deletions must still be checked.
-    this.#maintenanceError = await deleteExpired(archive, keepMs).then((objects) => {
+  /** Applies the retention, and tells the broker how that went. Returns false after a failure, which shows in `error`. */
+  async maintain(): Promise<boolean> {
+    const { archive, broker, cluster, keepMs, logger } = this.#options;
+    const retentionError = await deleteExpired(archive, keepMs).then((objects) => {
       if (objects > 0) logger.info({ objects }, 'deleted expired objects');
       return null;
     }, getErrorMessage);
+    if (archive.signal?.aborted === true) return false;
     try {
-      await this.follower.checkHistories();
+      await broker.reportBackupCheck(cluster, { archiveId: archive.manifest.id, retentionError });
       await this.#listIndexes();
+      this.#maintenanceError = retentionError;
     } catch (error) {
-      this.#maintenanceError = getErrorMessage(error);
+      this.#maintenanceError = retentionError ?? getErrorMessage(error);
     }
+    return this.#maintenanceError === null;
   }
 
   /** Tells the broker what can be restored. */
-  report(maxAgeMs: number): Promise<void> {
+  report(maxAgeMs: number, error: string | null = this.error): Promise<void> {
     const { broker, cluster, archive, mode } = this.#options;
     const { newest, stored } = this.#index;
     // The broker takes the point's age from this, so that it depends on no time of day.
@@ -153,13 +189,14 @@ export class Archiver {
         newestTime: this.newestTime,
         maxAgeMs,
         periods: listPeriods([...this.#indexes, ...stored]),
-        error: this.error,
+        error,
       },
       now,
     );
   }
 
   async close(): Promise<void> {
+    this.#isClosed = true;
     this.#servers.close();
     await this.follower.close();
   }

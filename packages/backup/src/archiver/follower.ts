@@ -2,7 +2,7 @@ import { getReplicaState, type NodeMeta } from '@undermoon/cluster-meta';
 import type { Logger } from '@undermoon/runtime';
 
 import { isUnreadable } from '../archive/archive.ts';
-import { parseNameSequence } from '../archive/layout.ts';
+import { parseNameSequence, parseTimeline } from '../archive/layout.ts';
 import type { Progress } from '../progress.ts';
 import {
   countRejected,
@@ -23,9 +23,9 @@ const BACKOFF_MAX_MS = 300_000;
 const SILENCE_MAX_MS = 3000;
 /** Older timelines are unlikely to be within any backlog. */
 const PARENTS_MAX = 1024;
-/** The time between snapshots for rejected commands doubles within these limits, because any script can cause one. */
+/** The time between snapshots for the same reason doubles within these limits, because a script or a store can keep causing them. */
 const REPAIR_DELAY_MS = { min: 5000, max: 3_600_000 };
-/** The `snapshotTime` of a history that has lost an object. Its children inherit it. */
+/** The `snapshotTime` of a history with a missing or altered object. Its children inherit it. */
 const DAMAGED = -Infinity;
 
 interface FollowerOptions {
@@ -57,9 +57,10 @@ export class Follower {
   readonly #failures = new Map<string, string>();
   /** By run ID. Each snapshot forks the server. */
   readonly #backoffs = new Map<string | undefined, { count: number; retryAt: number }>();
-  /** By the master's address, the last snapshot for rejected commands. */
+  /** The last snapshot for a reason other than its age, by the master's address and the reason. */
   readonly #repairs = new Map<string, { startedAt: number; delayMs: number }>();
   readonly #sampledAt = new Map<string, number>();
+  #isClosed = false;
 
   constructor(options: FollowerOptions) {
     this.#options = options;
@@ -104,19 +105,26 @@ export class Follower {
     const longest = new Map(unknown.map((parent) => [parent.replicationId, parent]));
     for (const parent of new Set([...resumable, ...longest.values()])) {
       const history = await this.#unlessDamaged(archive.findHistory(parent.name, parent.end));
-      if (history)
-        this.#parents.push({ ...parent, snapshotTime: parseNameSequence(history.root.name) });
+      if (history === null) continue;
+      const { root, segments } = history;
+      const lineage = [
+        ...new Set([
+          root.name,
+          ...segments.flatMap(({ name }) => parseTimeline(name) ?? []),
+          parent.name,
+        ]),
+      ];
+      this.#parents.push({ ...parent, lineage, snapshotTime: parseNameSequence(root.name) });
     }
   }
 
-  /** Schedules a snapshot for each shard whose history has lost an object, as to a lifecycle rule of the bucket. */
-  async checkHistories(): Promise<void> {
-    for (const writer of this.#writers.filter(({ isEstablished }) => isEstablished)) {
-      const { name, end, uploads } = writer;
-      await uploads;
-      const history = this.#options.uploader.archive.findHistory(name, end);
-      if ((await this.#unlessDamaged(history)) === null) writer.snapshotTime = DAMAGED;
-    }
+  /** Schedules a snapshot for each shard whose history includes one of these timelines. Until then, it gets no marks. */
+  avoid(damaged: ReadonlySet<string>): void {
+    const isDamaged = ({ lineage = [] }: Parent): boolean =>
+      lineage.some((name) => damaged.has(name));
+    for (const writer of [...this.#writers, ...this.#retired].filter(isDamaged))
+      writer.snapshotTime = DAMAGED;
+    this.#parents = this.#parents.filter((parent) => !isDamaged(parent));
   }
 
   /** Opens and closes streams to match the cluster. */
@@ -149,6 +157,7 @@ export class Follower {
 
   /** Disconnects, and waits for the remaining uploads to finish or be aborted. */
   async close(): Promise<void> {
+    this.#isClosed = true;
     for (const writer of this.#writers) writer.close();
     await Promise.allSettled(this.#writers.splice(0).map(({ uploads }) => uploads));
   }
@@ -191,21 +200,29 @@ export class Follower {
     }
     if (next !== undefined || !current.isEstablished) return;
     const { uploader, snapshotIntervalMs } = this.#options;
+    if (current.snapshotTime === DAMAGED)
+      return await this.#repair(shard, master.address, 'the history of this master was damaged');
     const isDue = uploader.sequence.now() - current.snapshotTime >= snapshotIntervalMs;
     if (isDue) return void (await this.#open(shard, 'refresh'));
-    if (rejectedCount > current.rejectedCount) return await this.#repair(shard, master.address);
+    if (rejectedCount > current.rejectedCount)
+      return await this.#repair(
+        shard,
+        master.address,
+        'a replica of this master has rejected commands',
+      );
     for (const address of members) this.#failures.delete(address);
   }
 
-  /** Takes a snapshot, so that later points do not depend on the commands that a replica has rejected. */
-  async #repair(shard: Shard, address: string): Promise<void> {
-    const { startedAt = -Infinity, delayMs = 0 } = this.#repairs.get(address) ?? {};
+  /** Takes a snapshot, so that later points do not depend on damaged objects, or on the commands that a replica has rejected. */
+  async #repair(shard: Shard, address: string, reason: string): Promise<void> {
+    const key = `${address} ${reason}`;
+    const { startedAt = -Infinity, delayMs = 0 } = this.#repairs.get(key) ?? {};
     const elapsedMs = performance.now() - startedAt;
     if (elapsedMs < delayMs || !(await this.#open(shard, 'refresh'))) return;
     const { min, max } = REPAIR_DELAY_MS;
     const nextDelayMs = elapsedMs > 2 * max ? min : Math.min(2 * delayMs, max);
-    this.#repairs.set(address, { startedAt: performance.now(), delayMs: nextDelayMs });
-    this.#options.logger.warn({ address }, 'a replica of this master has rejected commands');
+    this.#repairs.set(key, { startedAt: performance.now(), delayMs: nextDelayMs });
+    this.#options.logger.warn({ address }, reason);
   }
 
   /** A snapshot that still runs, or a stream from the master, is not worth giving up for a new snapshot. */
@@ -232,7 +249,7 @@ export class Follower {
       if (this.#countSnapshots() >= (purpose === 'resume' ? SNAPSHOTS_MAX : 1)) return false;
     }
     const encodings = await servers.readEncodings(address);
-    if (encodings === null) return false;
+    if (encodings === null || this.#isClosed) return false;
     logger.info({ address }, from === null ? 'taking a snapshot' : 'resuming from the backlog');
     const { rejectedCount } = shard;
     const source = { sample, access: servers.access, encodings, rejectedCount, from };
@@ -254,6 +271,7 @@ export class Follower {
           start,
           end,
           database: writer.database,
+          lineage: writer.lineage,
           snapshotTime,
           rejectedCount,
           uploads,

@@ -1,3 +1,5 @@
+import { getErrorMessage } from '@undermoon/runtime';
+
 import { isUnreadable } from '../archive/archive.ts';
 import { advanceTrend, EMPTY_TREND, type MasterState, type Trend } from '../archive/breaks.ts';
 import {
@@ -9,6 +11,7 @@ import {
   type IndexEntry,
   type Mark,
 } from '../archive/layout.ts';
+import { NEWEST_BOUND, readBound } from '../archive/lost-indexes.ts';
 import { findMissingSlots, isContinuous } from '../archive/periods.ts';
 import type { Parent } from './timeline-writer.ts';
 import type { Uploader } from './uploader.ts';
@@ -62,11 +65,14 @@ export class IndexWriter {
   newest: IndexEntry | null = null;
   /** The indexes that it has stored. The caller may remove them. */
   readonly stored: IndexEntry[] = [];
+  /** Why the newest index could not be recorded as such, or `null`. */
+  error: string | null = null;
   readonly #uploader: Uploader;
   readonly #run = createSuffix();
   readonly #pending: PendingRound[] = [];
   #config: Config | null = null;
   #previous: string | null = null;
+  #position = 0;
   #trend = EMPTY_TREND;
   #hasNewBreak = false;
 
@@ -74,8 +80,20 @@ export class IndexWriter {
     this.#uploader = uploader;
   }
 
+  /** True while a round waits to be stored. */
+  get isWaiting(): boolean {
+    return this.#pending.length > 0;
+  }
+
+  /** Stores the configuration again if later points would need a damaged copy. */
+  avoid(damaged: ReadonlySet<string>): void {
+    if (this.#config !== null && damaged.has(this.#config.name)) this.#config = null;
+  }
+
   /** Continues the trend of earlier processes, so that a break while no archiver ran is found too. */
   async load(entries: readonly IndexEntry[]): Promise<void> {
+    const newest = await readBound(this.#uploader.archive, NEWEST_BOUND);
+    this.#previous = (newest ?? entries.at(-1))?.name ?? null;
     for (const { name } of entries.slice(-TREND_ATTEMPTS).toReversed()) {
       try {
         this.#trend = (await this.#uploader.archive.readIndex(name)).trend;
@@ -155,13 +173,26 @@ export class IndexWriter {
       config.isStored = true;
     }
     const marks = rounds.flatMap((round) => round.marks);
-    const fields = { isFull: rounds.every(isPoint), hasBreak, run: this.#run };
+    const fields = {
+      isFull: rounds.every(isPoint),
+      hasBreak,
+      run: this.#run,
+      position: this.#position++,
+    };
     const name = formatIndexName(marks, { ...fields, archiverTime: Date.now() });
+    if (this.#previous === null) await this.#storeBound();
     await this.#uploader.write(name, { previous: this.#previous, marks, trend });
     this.#previous = name;
     const entry = parseIndexName(name);
     if (entry !== null) this.stored.push(entry);
     if (fields.isFull) this.newest = entry;
+    await this.#storeBound();
+  }
+
+  /** An outdated bound is still true, so a store that forbids overwriting does not stop the backup. */
+  async #storeBound(): Promise<void> {
+    const writing = this.#uploader.archive.write(NEWEST_BOUND, { index: this.#previous });
+    this.error = await writing.then(() => null, getErrorMessage);
   }
 }
 

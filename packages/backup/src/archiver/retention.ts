@@ -2,6 +2,7 @@ import { groupBy } from '@undermoon/runtime';
 
 import { isUnreadable, readAhead, type Archive } from '../archive/archive.ts';
 import { parseNameSequence, type IndexEntry } from '../archive/layout.ts';
+import { OLDEST_BOUND, readExpiry } from '../archive/lost-indexes.ts';
 import { CONFIG_AGE_MAX_MS } from './index-writer.ts';
 
 /** Allows for a second archiver whose uploads are behind. */
@@ -29,8 +30,15 @@ export async function deleteExpired(archive: Archive, keepMs: number): Promise<n
     const { store, signal } = archive;
     for await (const _ of readAhead(names, (name) => store.delete(name, signal))) count++;
   };
-  // Strictly in order, because verification reports an index that is missing between two others.
-  for (const { name, last } of indexes) if (last < oldest.last) await deleteAll([name]);
+  const expired = indexes.filter(({ last }) => last < oldest.last);
+  const storeBound = async (): Promise<boolean> => {
+    if (expired.length > 0 && (await readExpiry(archive)) < oldest.last)
+      await archive.write(OLDEST_BOUND, { index: oldest.name });
+    return true;
+  };
+  // It comes first, so that no index counts as lost. A full disk must be freed anyway.
+  const hasBound = await storeBound().catch(() => false);
+  for (const { name } of expired) await deleteAll([name]);
   for (const name of await findUnusedTimelines(archive, kept, unusedBefore)) {
     await deleteAll(await archive.list(`logs/${name}/`));
     await deleteAll(await archive.list(`snapshots/${name}/`));
@@ -40,6 +48,7 @@ export async function deleteExpired(archive: Archive, keepMs: number): Promise<n
   await deleteAll(
     configs.filter((name) => parseNameSequence(name) + CONFIG_AGE_MAX_MS < unusedBefore),
   );
+  if (!hasBound) await storeBound();
   return count;
 }
 

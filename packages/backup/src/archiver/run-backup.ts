@@ -1,4 +1,4 @@
-import { setMaxListeners } from 'node:events';
+import { once, setMaxListeners } from 'node:events';
 
 import { runOperation, type ClusterOptions } from '@undermoon/admin';
 import type { BackupReport } from '@undermoon/broker-api/client';
@@ -9,13 +9,16 @@ import { openArchive, type ArchiveOptions } from '../archive/archive.ts';
 import { BackupError } from '../errors.ts';
 import type { Progress } from '../progress.ts';
 import { Archiver } from './archiver.ts';
+import { uploadRest, waitBriefly, waitUntil } from './shutdown.ts';
 
 const HOUR_MS = 3_600_000;
 const REPORT_INTERVAL_MS = 10_000;
 const STALE_AFTER_MS = 60_000;
 /** The pace until the first restorable point. */
 const STARTUP_INTERVAL_MS = 500;
-/** How long the last uploads may take. */
+const SAMPLE_INTERVAL_MS = 10_000;
+const RETENTION_RETRY_MS = 60_000;
+/** How long the uploads of an exit may take. */
 const SHUTDOWN_MS = 10_000;
 /** How long `takeSnapshot` waits in total while no snapshot is running. */
 const SNAPSHOT_WAIT_MS = 60_000;
@@ -55,7 +58,10 @@ export interface SnapshotOptions extends BackupOptions {
 /**
  * Archives a cluster continuously until `signal` aborts, then uploads what it has and resolves. It keeps no local state.
  * Once it has started, it outlasts failures of the store, the broker and the servers, and reports them to the broker.
- * @throws BackupError NO_ARCHIVE, WRONG_ARCHIVE, WRONG_KEY, REFUSED, DAMAGED if the archive is deleted, or STORE at the start
+ * It also verifies samples of the archive, and takes new snapshots after damage. Every exit, even with an error, spends
+ * up to ten seconds on uploads first.
+ * @throws BackupError NO_ARCHIVE, WRONG_ARCHIVE, WRONG_KEY, REFUSED, DAMAGED if the archive is deleted, or STORE at the
+ * start or if the last uploads fail
  */
 export async function runBackup(options: RunBackupOptions): Promise<void> {
   const { markIntervalMs = 1000, uploadIntervalMs = 10_000, logger = silentLogger } = options;
@@ -67,7 +73,9 @@ export async function runBackup(options: RunBackupOptions): Promise<void> {
     'uploadIntervalMs',
     'onRestorable',
   ] as const;
-  await withArchiver('continuous', options, names, async (archiver, stopping) => {
+  let hasStarted = false;
+  await withArchiver('continuous', options, names, async (archiver, stopping, stop) => {
+    hasStarted = true;
     const report = createReporter(archiver, logger);
     const mark = async (): Promise<void> => {
       await archiver.mark();
@@ -78,7 +86,7 @@ export async function runBackup(options: RunBackupOptions): Promise<void> {
       await archiver.upload(isLast);
       const time = archiver.newestTime;
       if (time === null || time === before) return;
-      if (before === null) await report();
+      if (before === null && !stopping.aborted) await report();
       options.onRestorable?.(time);
     };
     const startupEndsAt = performance.now() + uploadIntervalMs;
@@ -86,23 +94,35 @@ export async function runBackup(options: RunBackupOptions): Promise<void> {
       const isStarting = archiver.newestTime === null && performance.now() < startupEndsAt;
       return Math.min(uploadIntervalMs, isStarting ? STARTUP_INTERVAL_MS : Infinity);
     };
-    await Promise.all([
-      repeat(mark, () => markIntervalMs, stopping),
-      repeat(upload, getUploadPace, stopping),
-      repeat(report, () => REPORT_INTERVAL_MS, stopping),
-      repeat(
-        () => archiver.maintain(),
-        () => HOUR_MS,
-        stopping,
-      ),
+    const failures: unknown[] = [];
+    const fail = (error: unknown): void => {
+      failures.push(error);
+      stop();
+    };
+    const run = (step: () => Promise<number>): Promise<void> => repeat(step, stopping).catch(fail);
+    const marking = run(() => mark().then(() => markIntervalMs));
+    const uploading = run(() => upload().then(getUploadPace));
+    const others = Promise.all([
+      run(() => report().then(() => REPORT_INTERVAL_MS)),
+      run(async () => Math.max(SAMPLE_INTERVAL_MS, await archiver.monitor.check(stopping))),
+      run(async () => ((await archiver.maintain()) ? HOUR_MS : RETENTION_RETRY_MS)),
     ]);
-    // The last point has every write from before the shutdown, if the streams deliver them in time.
-    await archiver.mark();
-    await sleep(systemClock, Math.min(markIntervalMs, STARTUP_INTERVAL_MS));
-    await upload(true);
+    if (!stopping.aborted) await once(stopping, 'abort');
+    // The last point has every write from before the exit, if the broker and the streams respond in time.
+    await waitBriefly(marking.then(() => (failures.length > 0 ? undefined : mark())));
+    const loss = await uploadRest(
+      archiver,
+      (isLast) => uploading.then(() => upload(isLast)),
+      logger,
+    );
+    if (loss !== null && failures.length > 0) logger.error({}, loss.message);
+    if (loss !== null) failures.push(loss);
+    const reporting = archiver.report(STALE_AFTER_MS, failures.map(getErrorMessage)[0]);
+    await waitBriefly(Promise.allSettled([others, reporting]));
+    if (failures.length > 0) throw failures[0];
   }).catch((error: unknown) => {
-    if (options.signal?.aborted !== true) throw error;
-    logger.warn({ error: getErrorMessage(error) }, 'stopped before the last upload');
+    if (hasStarted || options.signal?.aborted !== true) throw error;
+    logger.warn({ error: getErrorMessage(error) }, 'stopped during the start');
   });
 }
 
@@ -125,6 +145,7 @@ export async function takeSnapshot(
       const time = await archiveOnePoint(archiver, stopping, options);
       await archiver.close();
       await archiver.maintain();
+      await archiver.monitor.check(stopping);
       return { time, staleAt: time + maxAgeMs };
     } finally {
       await report();
@@ -164,7 +185,7 @@ function withArchiver<
   mode: BackupReport['mode'],
   options: Options,
   ownOptions: readonly (keyof Options & string)[],
-  run: (archiver: Archiver, stopping: AbortSignal) => Promise<T>,
+  run: (archiver: Archiver, stopping: AbortSignal, stop: () => void) => Promise<T>,
 ): Promise<T> {
   const { cluster, location, key, logger = silentLogger } = options;
   const { keepMs = Infinity, snapshotIntervalMs = 24 * HOUR_MS } = options;
@@ -174,10 +195,12 @@ function withArchiver<
   return runOperation(options, [...common, ...ownOptions], async (context) => {
     const [stopping, stopped] = [new AbortController(), new AbortController()];
     setMaxListeners(0, stopped.signal);
+    let timer: NodeJS.Timeout | undefined;
     const stop = (): void => {
+      if (stopping.signal.aborted) return;
       stopping.abort();
       const reason = new BackupError('INTERRUPTED', 'the store did not accept the last uploads');
-      setTimeout(() => stopped.abort(reason), SHUTDOWN_MS).unref();
+      timer = setTimeout(() => stopped.abort(reason), SHUTDOWN_MS);
     };
     if (context.signal.aborted) stop();
     context.signal.addEventListener('abort', stop, { signal: stopped.signal });
@@ -194,25 +217,21 @@ function withArchiver<
         snapshotIntervalMs,
       });
       await archiver.start();
-      return await run(archiver, stopping.signal);
+      return await run(archiver, stopping.signal, stop);
     } finally {
       stop();
-      await archiver?.close();
+      if (archiver) await waitUntil(archiver.close(), stopped.signal);
+      clearTimeout(timer);
       stopped.abort();
     }
   });
 }
 
-/** Starts `step` once per interval, without overlap. */
-async function repeat(
-  step: () => Promise<void>,
-  getIntervalMs: () => number,
-  stopping: AbortSignal,
-): Promise<void> {
+/** Runs `step` repeatedly, without overlap. It returns the time from its start to the next. */
+async function repeat(step: () => Promise<number>, stopping: AbortSignal): Promise<void> {
   while (!stopping.aborted) {
     const startedAt = performance.now();
-    await step();
-    const leftMs = startedAt + getIntervalMs() - performance.now();
+    const leftMs = startedAt + (await step()) - performance.now();
     await sleep(systemClock, Math.max(0, leftMs), stopping);
   }
 }

@@ -6,14 +6,25 @@ import { openReplicationStream, type ReplicationStream } from '@undermoon/replic
 import { getErrorMessage } from '@undermoon/runtime';
 
 import { listParts } from '../archive/archive.ts';
-import { createName, formatPartName, formatSegmentName, type Timeline } from '../archive/layout.ts';
+import {
+  createName,
+  formatLogPartName,
+  LOG_PART_BYTES,
+  formatPartName,
+  formatSegmentName,
+  type Timeline,
+} from '../archive/layout.ts';
 import { ANNOUNCED_HOST, type Extent, type Sample } from './decisions.ts';
 import type { Uploader } from './uploader.ts';
 
 const OBJECT_BYTES = 4 * 1024 * 1024;
 /** About three hours of pings, and the smallest backlog, from which a restarted archiver must get them again. */
 const IDLE_BYTES_MAX = 16_000;
-/** While a snapshot is paused, the server keeps a forked process and buffers its new writes. */
+/** A larger command is stored as it arrives. */
+const COMMAND_BYTES_MAX = 256 * 1024;
+/** With this much log waiting for a store that works, the stream is paused. */
+const QUEUED_BYTES_MAX = 2 * OBJECT_BYTES;
+/** While a stream is paused, the server buffers its new writes, and keeps the forked process of a snapshot. */
 const PAUSE_MAX_MS = 30_000;
 /** After reading less than this, the log collects in the socket's buffer for a moment. A backlog is read at full speed. */
 const BATCH = { bytes: 16 * 1024, ms: 20 };
@@ -26,6 +37,8 @@ export interface Parent extends Extent {
   /** The size of the pings that have arrived after `end`, with nothing else. Default: 0. */
   readonly idleBytes?: number;
   readonly isClosed?: boolean;
+  /** The timelines that it depends on, including itself. */
+  readonly lineage?: readonly string[];
 }
 
 interface TimelineSource {
@@ -40,10 +53,11 @@ interface TimelineSource {
 
 /**
  * Archives one PSYNC session. Its objects are stored in order: snapshot, header, log. It never acknowledges an offset,
- * so WAIT does not count it, and only a snapshot waits for the store.
+ * so WAIT does not count it, and the server waits for the store for a limited time only.
  */
 export class TimelineWriter implements Parent {
   readonly name: string;
+  readonly lineage: readonly string[];
   readonly source: Sample;
   readonly snapshot = { parts: 0, bytes: 0 };
   readonly isRoot: boolean;
@@ -71,11 +85,19 @@ export class TimelineWriter implements Parent {
   #isIdle = true;
   /** Log that was read in this turn of the event loop. */
   #batchBytes = 0;
+  /** Log after `end` and before `#chunks`, which has been handed to `uploads` as parts of the next segment. */
+  #partBytes = 0;
+  /** Log that has been handed to `uploads` and is not stored yet. */
+  #queuedBytes = 0;
+  /** When the stream first had to wait since `#queuedBytes` was 0, on the monotonic clock. */
+  #behindSince: number | null = null;
+  #isPaused = false;
 
   constructor(uploader: Uploader, source: TimelineSource) {
     const { sample, access, encodings, from } = source;
     this.#uploader = uploader;
     this.name = createName(uploader.sequence.now());
+    this.lineage = [...(from?.parent.lineage ?? []), this.name];
     this.source = sample;
     this.isRoot = from === null;
     this.snapshotTime = from?.parent.snapshotTime ?? uploader.sequence.now();
@@ -94,6 +116,8 @@ export class TimelineWriter implements Parent {
       announcedHost: ANNOUNCED_HOST,
       from: from === null ? 'snapshot' : { id: from.parent.replicationId, offset: from.offset },
       acceptSnapshot: this.isRoot,
+      skipLargeCommands: true,
+      limits: { commandBytesMax: COMMAND_BYTES_MAX },
       onStart: ({ id, offset }) => {
         this.replicationId = id;
         this.start = this.end = offset;
@@ -125,27 +149,26 @@ export class TimelineWriter implements Parent {
   }
 
   /**
-   * Starts to upload the log that has arrived. A master pings its replicas every ten seconds, which can wait.
+   * Starts to upload the whole commands that have arrived. A master pings its replicas every ten seconds, which can wait.
    * @param isForced Uploads pings too, so that another stream can resume after them.
    */
   flush(isForced = false): void {
-    if (!this.isEstablished || this.isClosed || this.#chunkBytes === 0) return;
+    const to = this.#stream.offset;
+    if (!this.isEstablished || this.isClosed || to === this.end) return;
     if (this.#isIdle && this.#chunkBytes < IDLE_BYTES_MAX && !isForced) return;
-    this.#isIdle = true;
-    const bytes = this.#takeChunks();
+    this.#storeLogParts(to);
+    const bytes = this.#takeChunks(to - this.end - this.#partBytes);
+    this.#partBytes = 0;
+    this.#isIdle = this.#chunkBytes === 0;
     const range = {
       from: this.end,
-      to: this.end + bytes.length,
+      to,
       sequence: this.#uploader.sequence.now(),
       database: this.#selected,
     };
     this.end = range.to;
     this.database = range.database;
-    this.#uploader.bufferedBytes += bytes.length;
-    this.#enqueue(async () => {
-      await this.#uploader.write(formatSegmentName(this.name, range), bytes);
-      this.#uploader.bufferedBytes -= bytes.length;
-    });
+    this.#storeLog(formatSegmentName(this.name, range), bytes);
   }
 
   /** Disconnects. The log that has arrived is still uploaded, but an unfinished snapshot is deleted. */
@@ -155,6 +178,7 @@ export class TimelineWriter implements Parent {
     this.isClosed = true;
     this.error = error;
     this.#stream.destroy();
+    this.#takeChunks();
     if (this.isEstablished) return;
     const { store, signal } = this.#uploader.archive;
     this.#enqueue(async () => {
@@ -166,21 +190,65 @@ export class TimelineWriter implements Parent {
   #append(bytes: Buffer): void {
     this.#chunks.push(Buffer.from(bytes));
     this.#chunkBytes += bytes.length;
-    if (this.isEstablished) this.#batchReads(bytes.length);
+    if (!this.isEstablished) {
+      if (this.#chunkBytes >= OBJECT_BYTES) this.#storePart();
+      return;
+    }
+    const received = this.end + this.#partBytes + this.#chunkBytes;
+    if (received > this.#stream.offset) this.#isIdle = false;
+    this.#batchReads(bytes.length);
     if (this.#chunkBytes < OBJECT_BYTES) return;
-    if (!this.isEstablished) this.#storePart();
-    else if (this.#uploader.isFull) this.close('the store does not keep up with the writes');
-    else this.flush();
+    if (this.#uploader.isFull) return this.close('the store does not keep up with the writes');
+    this.flush();
+    this.#storeLogParts(received);
+    if (this.#shouldWaitForStore()) this.#pauseLog();
+  }
+
+  /** Leaves at most one object's worth of the log before an offset in `#chunks`, and never nothing. */
+  #storeLogParts(until: number): void {
+    while (until - this.end - this.#partBytes > LOG_PART_BYTES) {
+      const name = formatLogPartName(this.name, this.end + this.#partBytes);
+      this.#partBytes += LOG_PART_BYTES;
+      this.#storeLog(name, this.#takeChunks(LOG_PART_BYTES));
+    }
+  }
+
+  #storeLog(name: string, bytes: Buffer): void {
+    this.#uploader.bufferedBytes += bytes.length;
+    this.#queuedBytes += bytes.length;
+    this.#enqueue(async () => {
+      await this.#uploader.write(name, bytes);
+      this.#uploader.bufferedBytes -= bytes.length;
+      this.#queuedBytes -= bytes.length;
+      if (this.#queuedBytes === 0) this.#behindSince = null;
+    });
+  }
+
+  /** A burst waits in the server, which has it in memory anyway. During an outage, the log collects here instead. */
+  #shouldWaitForStore(): boolean {
+    if (this.#queuedBytes < QUEUED_BYTES_MAX || this.#uploader.error !== null) return false;
+    this.#behindSince ??= performance.now();
+    return !this.isClosed && performance.now() - this.#behindSince < PAUSE_MAX_MS;
+  }
+
+  /** Pauses for a moment, and then for as long as the store needs. */
+  #pauseLog(): void {
+    if (this.#isPaused) return;
+    this.#isPaused = true;
+    this.#stream.pause();
+    const timer = setInterval(() => {
+      if (this.#shouldWaitForStore()) return;
+      clearInterval(timer);
+      this.#isPaused = false;
+      this.#stream.resume();
+    }, BATCH.ms);
   }
 
   /** Waking up for every small write of a server would cost more CPU time than everything else. */
   #batchReads(byteCount: number): void {
     if (this.#batchBytes === 0) {
       setImmediate(() => {
-        if (this.#batchBytes < BATCH.bytes) {
-          this.#stream.pause();
-          setTimeout(() => this.#stream.resume(), BATCH.ms);
-        }
+        if (this.#batchBytes < BATCH.bytes) this.#pauseLog();
         this.#batchBytes = 0;
       });
     }
@@ -233,10 +301,10 @@ export class TimelineWriter implements Parent {
     this.uploads.catch(() => undefined);
   }
 
-  #takeChunks(): Buffer {
+  #takeChunks(count = this.#chunkBytes): Buffer {
     const bytes = Buffer.concat(this.#chunks, this.#chunkBytes);
-    this.#chunks = [];
-    this.#chunkBytes = 0;
-    return bytes;
+    this.#chunkBytes -= count;
+    this.#chunks = this.#chunkBytes === 0 ? [] : [bytes.subarray(count)];
+    return bytes.subarray(0, count);
   }
 }

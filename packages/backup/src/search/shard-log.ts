@@ -144,7 +144,7 @@ export class ShardLog {
   async #loadSegment(): Promise<LoadedSegment | undefined> {
     this.#reader ??= readAhead(
       this.#segments.filter(({ to }) => to > this.#offset),
-      async (segment) => ({ ...segment, bytes: await this.#archive.read(segment.name) }),
+      async (segment) => ({ ...segment, bytes: await this.#archive.readSegment(segment.name) }),
     );
     if ((this.#current?.to ?? 0) <= this.#offset) this.#current = (await this.#reader.next()).value;
     return this.#current;

@@ -9,11 +9,14 @@ import {
 } from '../archive/archive.ts';
 import {
   formatSegmentPattern,
+  listLogParts,
   parseIndexName,
   parseSegmentName,
+  parseTimeline,
   type Index,
   type Timeline,
 } from '../archive/layout.ts';
+import { findLostIndexes, readExpiry } from '../archive/lost-indexes.ts';
 import { findMissingSlots, listRounds, type Period } from '../archive/periods.ts';
 import type { Progress } from '../progress.ts';
 
@@ -26,6 +29,8 @@ export interface Inspection {
   readonly timelines: (Timeline & { readonly end: number })[];
   /** The times of the first and the last mark that has rejected commands, or `null`. */
   readonly incomplete: Period | null;
+  /** Returns the sequence of the newest index that needs an object, or 0. */
+  findLastUse(name: string): number;
   /** Returns the newest point that needs none of the missing or unreadable objects. */
   findNewestIntactTime(): Promise<number | null>;
 }
@@ -91,7 +96,10 @@ class Inspector implements Inspection {
   async findMissingObjects(): Promise<void> {
     const stored = new Set(await this.#archive.list(''));
     // Listed last, so that nothing that has expired in the meantime counts as missing.
-    const oldest = (await this.#archive.listIndexes())[0]?.last ?? 0;
+    const entries = await this.#archive.listIndexes();
+    for (const { object, message } of await findLostIndexes(this.#archive, entries))
+      this.problems.set(object, message);
+    const oldest = Math.max(entries[0]?.last ?? 0, await readExpiry(this.#archive));
     const segments = [...stored].flatMap((name) => parseSegmentName(name) ?? []);
     const logs = groupBy(segments, ({ name }) => name.split('/')[1]);
     const expectObject = (name: string): void => {
@@ -107,7 +115,9 @@ class Inspector implements Inspection {
       let end = timeline.start;
       let intactEnd = listParts(timeline).some((part) => this.problems.has(part)) ? -1 : end;
       for (const { name: segment, from, to } of logs.get(timeline.name) ?? []) {
-        if (from === intactEnd && !this.problems.has(segment)) intactEnd = to;
+        const objects = [segment, ...listLogParts(segment)];
+        objects.forEach(expectObject);
+        if (from === intactEnd && !objects.some((one) => this.problems.has(one))) intactEnd = to;
         if (from > end && end >= offset) break;
         if (from > end) expectObject(formatSegmentPattern(timeline.name, end));
         end = to;
@@ -116,6 +126,13 @@ class Inspector implements Inspection {
       this.timelines.push({ ...timeline, end });
       this.#intactEnds.set(timeline.name, intactEnd);
     }
+  }
+
+  findLastUse(name: string): number {
+    const timeline = parseTimeline(name);
+    const index = name.startsWith('bounds/') ? this.#indexes.at(-1) : name;
+    const reference = this.#references.get(timeline === null ? name : `timelines/${timeline}`);
+    return parseIndexName(index ?? '')?.last ?? reference?.time ?? 0;
   }
 
   async findNewestIntactTime(): Promise<number | null> {
@@ -159,9 +176,7 @@ class Inspector implements Inspection {
     }
   }
 
-  #addIndex({ previous, marks }: Index, time: number): void {
-    const entry = parseIndexName(previous ?? '');
-    if (entry !== null) this.#addReference(entry.name, 0, entry.last);
+  #addIndex({ marks }: Index, time: number): void {
     this.counts.marks += marks.length;
     for (const { config, timeline, offset, hasRejections, time: at } of marks) {
       if (hasRejections) {

@@ -34,10 +34,18 @@ export interface VerifyProblem {
   readonly object: string;
   /** What is wrong, including the name. */
   readonly message: string;
+  /** The sequence of the newest point that needs the object, or 0 if none does. */
+  readonly neededUntil: number;
+  /** The object is readable, and only a replay shows the problem. */
+  readonly needsReplay: boolean;
 }
 
 /** What {@link verifyBackup} checked and found. */
 export interface VerifyReport {
+  /** The archived cluster, and the archive's ID and location. */
+  readonly cluster: string;
+  readonly archiveId: string;
+  readonly location: string;
   /** The number of intact objects. */
   readonly objects: number;
   /** Their uncompressed size. */
@@ -60,8 +68,7 @@ export interface VerifyReport {
 
 /**
  * Authenticates every object and checks that each mark has a complete history. It can run next to an archiver. Damage
- * is returned in `problems`, not thrown. The loss of the oldest index looks like retention, and that of an archiver's
- * last index like an earlier stop, so neither is reported.
+ * is returned in `problems`, not thrown. {@link recordVerification} passes the result on to the broker.
  * @throws BackupError STORE, NO_ARCHIVE, WRONG_KEY, REPLAY or INTERRUPTED if the check cannot finish, or NOT_COVERED if
  * the archive has nothing to restore
  */
@@ -75,6 +82,7 @@ export async function verifyBackup(options: VerifyOptions): Promise<VerifyReport
   }
   await archive.checkKey();
   const inspection = await inspectArchive(archive, options.onProgress);
+  const unreadable = new Set(inspection.problems.keys());
   let replayed: Replayed = { replays: 0, comparisons: 0, leftOut: [] };
   if (inspection.problems.size === 0) {
     const { marks } = await selectNewest(archive);
@@ -86,9 +94,24 @@ export async function verifyBackup(options: VerifyOptions): Promise<VerifyReport
     }
   }
   const newestIntactTime = await inspection.findNewestIntactTime();
-  const problems = Array.from(inspection.problems, ([object, message]) => ({ object, message }));
+  const problems = Array.from(inspection.problems, ([object, message]) => ({
+    object,
+    message,
+    neededUntil: inspection.findLastUse(object),
+    needsReplay: !unreadable.has(object),
+  }));
+  const { cluster, id: archiveId } = archive.manifest;
   const { counts, incomplete } = inspection;
-  return { ...counts, ...replayed, newestIntactTime, problems, incomplete };
+  return {
+    cluster,
+    archiveId,
+    location: archive.store.location,
+    ...counts,
+    ...replayed,
+    newestIntactTime,
+    problems,
+    incomplete,
+  };
 }
 
 type Replayed = Pick<VerifyReport, 'replays' | 'comparisons' | 'leftOut'>;
