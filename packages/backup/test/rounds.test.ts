@@ -141,7 +141,7 @@ it("an archiver's wrong clock changes neither order, times, staleness nor retent
   expect(await archive.list('snapshots/')).toHaveLength(2);
 });
 
-it('an idle shard gets no segments, and a flush leaves no default point', async () => {
+it('an idle shard gets no segments, and a flush leaves no default point until it is undone', async () => {
   const { archive, low, startArchiver } = await startCluster();
   await low.set('b', 1);
   await low.config('SET', 'repl-ping-replica-period', 1);
@@ -155,4 +155,7 @@ it('an idle shard gets no segments, and a flush leaves no default point', async 
   await low.flushdb();
   await addPoint();
   await expect(selectPoint(archive, {})).rejects.toThrow('shard 1 lost its keys in a flush');
+  await low.set('b', 1);
+  await addPoint();
+  expect((await selectPoint(archive, {})).warnings).toEqual([expect.stringContaining('a flush')]);
 });

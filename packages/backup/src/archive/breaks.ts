@@ -34,6 +34,8 @@ export interface Break {
   readonly keysAfter: number;
   /** The `at` that selects the last point before it, or `null` if there was none. */
   readonly lastPointTime: number | null;
+  /** Set once a flushed shard has its number of keys back, as after an undo. It then allows a default point. */
+  readonly isRefilled?: true;
 }
 
 /** What a master reported in one round. */
@@ -82,7 +84,7 @@ interface ShardTrend {
 /** Everything about the past that is needed to recognize the next break. */
 export interface Trend {
   readonly shards: readonly ShardTrend[];
-  /** The breaks that still rule out a default point, oldest first. */
+  /** The breaks that still matter, oldest first. */
   readonly breaks: readonly Break[];
   readonly lastPointTime: number | null;
 }
@@ -100,7 +102,7 @@ export const EMPTY_TREND: Trend = { shards: [], breaks: [], lastPointTime: null 
 export function advanceTrend(trend: Trend, round: Round): Trend {
   const { sequence, time, isPoint, masters } = round;
   const lastPointTime = isPoint ? time : trend.lastPointTime;
-  let breaks = trend.breaks.filter((open) => isOpen(open, round));
+  let breaks = trend.breaks.flatMap((open) => ageBreak(open, round) ?? []);
   const shards = masters.map((master): ShardTrend => {
     const { shard, slots, keys, expiringKeys } = master;
     const level = { sequence, lastPointTime, keys, expiringKeys, expiredKeys: 0 };
@@ -147,12 +149,13 @@ export function describeBreak({ kind, shard, time, keysBefore, keysAfter }: Brea
   return `shard ${shard} ${event} before ${new Date(time).toISOString()} (from ${keysBefore} to ${keysAfter} keys)`;
 }
 
-/** New keys do not replace those that a flush or a restart took, so such a break stays open for a while anyway. */
-function isOpen(open: Break, { sequence, masters }: Round): boolean {
+/** Returns `null` once it no longer matters. New keys may not be those that a flush or a restart took. */
+function ageBreak(open: Break, { sequence, masters }: Round): Break | null {
   const ageMs = sequence - open.sequence;
   const keys = masters.find(({ shard }) => shard === open.shard)?.keys ?? 0;
-  if (keys < 0.9 * open.keysBefore) return ageMs < OPEN_MS.max;
-  return open.kind !== 'deleted' && ageMs < OPEN_MS.min;
+  if (keys < 0.9 * open.keysBefore && !open.isRefilled) return ageMs < OPEN_MS.max ? open : null;
+  if (open.kind === 'deleted' || ageMs >= OPEN_MS.min) return null;
+  return open.kind === 'flushed' ? { ...open, isRefilled: true } : open;
 }
 
 function findSweepEnd(before: ShardTrend | undefined, now: MasterState, sequence: number): number {

@@ -57,7 +57,8 @@ interface Found {
 export async function selectPoint(archive: Archive, options: PointOptions): Promise<Selection> {
   const at = options.at === undefined ? null : toTime(options.at, 'at');
   const selection = await select(archive, at, options.allowStale === true);
-  const { breaks, time } = selection;
+  const { time } = selection;
+  const breaks = selection.breaks.filter(({ isRefilled }) => !isRefilled);
   const [first, last] = [breaks[0], breaks.at(-1)];
   if (at !== null || first === undefined || last === undefined) return selection;
   const offer = ({ lastPointTime }: Break, which: string): string =>
