@@ -34,7 +34,7 @@ import { Sandbox, until } from './running-up.ts';
 
 const CLI = fileURLToPath(new URL('../dist/cli.js', import.meta.url));
 const GUIDE = readFileSync(new URL('../../../docs/operations/backup.md', import.meta.url), 'utf8');
-const TIMES = /\d{4}-\S+Z/g;
+const TIMES_AND_POSITIONS = /\d{4}-\S+Z|\w+-[\da-f]{6}-\w+ */g;
 const LOCATION = 's3://backups/demo';
 const TIMEOUT_MS = 600_000;
 
@@ -121,7 +121,9 @@ it.skipIf(findProgram('redis-cli') === null)(
       if (line.startsWith('sleep')) await waitForUpload(archive);
       else output = await reader.run(line);
     }
-    expect(output.replaceAll(TIMES, '')).toContain(reader.next().replaceAll(TIMES, ''));
+    expect(output.replaceAll(TIMES_AND_POSITIONS, '')).toContain(
+      reader.next().replaceAll(TIMES_AND_POSITIONS, ''),
+    );
     await reader.run(/undermoon backup restore .*/.exec(output)![0]);
     expect(await reader.run(`redis-cli -p ${port} get greeting`)).toBe('hello\n');
     await waitForUpload(archive);
@@ -263,7 +265,9 @@ it.skipIf(findSeaweedFs() === null)(
     await inDatabases(cluster, (client) => client.del(carts));
     await waitForUpload(archive);
     const [undo] = /undermoon backup restore .*/.exec(await reader.run())!;
-    expect(undo.replaceAll(TIMES, '')).toBe(reader.next().replaceAll(TIMES, ''));
+    expect(undo.replaceAll(TIMES_AND_POSITIONS, '')).toBe(
+      reader.next().replaceAll(TIMES_AND_POSITIONS, ''),
+    );
     expect(await reader.run(undo)).toContain('restored 200 keys');
     expect(await inDatabases(cluster, readAll)).toEqual(expected);
 

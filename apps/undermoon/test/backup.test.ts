@@ -35,12 +35,12 @@ it('finds a deletion in a continuous backup, and undoes it with the printed comm
   expect(await archiver.ended).toMatchObject({ code: 0 });
 
   const { stdout } = await start('backup log archive --command del --key-file key').ended;
-  expect(stdout).toContain(String.raw`Z  3    DEL "cart\x1b[31m\n"`);
+  expect(stdout).toContain(String.raw`  3    DEL "cart\x1b[31m\n"`);
   const restore = /backup restore .*/.exec(stdout)![0];
   const unconfirmed = await start(restore.replace('skip', 'replace')).ended;
   expect(unconfirmed.stderr).toContain('Pass --yes');
   const restored = await start(`${restore} --json`).ended;
   expect(restored.code, restored.stderr).toBe(0);
-  expect(JSON.parse(restored.stdout)).toMatchObject({ keys: 1, skippedKeys: 1 });
+  expect(JSON.parse(restored.stdout)).toMatchObject({ keys: 1, skippedKeys: 0 });
   expect(await client.mget(key, 'other')).toEqual(['apples', 'new']);
 });

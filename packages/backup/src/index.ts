@@ -27,7 +27,9 @@ export type { RestoreOptions, RestoreReport } from './restore/restore-backup.ts'
 export type { ScratchOptions } from './restore/scratch-server.ts';
 export { searchLog } from './search/search-log.ts';
 export type { LogEntry, SearchOptions } from './search/search-log.ts';
-export type { LogFilter, LoggedCommand } from './search/command-decoder.ts';
+export type { LogFilter } from './search/write-filter.ts';
+export type { PositionOptions } from './search/select-before.ts';
+export type { KeyFilterOptions } from './restore/key-filter.ts';
 export { verifyBackup } from './verify/verify-backup.ts';
 export type { VerifyOptions, VerifyProblem, VerifyReport } from './verify/verify-backup.ts';
 export { recordVerification } from './verify/record-verification.ts';

@@ -20,11 +20,11 @@ import { findEngine, findRedis8, startRedis } from '@undermoon/testkit';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 
 import { openArchive } from '../src/archive/archive.ts';
-import { selectPoint } from '../src/archive/select-point.ts';
 import { exportBackup, verifyBackup } from '../src/index.ts';
 import { extractKeys } from '../src/restore/extract.ts';
 import { KeyCopier } from '../src/restore/key-copier.ts';
 import { withReplay } from '../src/restore/replay.ts';
+import { selectData } from '../src/restore/select-data.ts';
 import {
   loadExport,
   recordArchive,
@@ -204,11 +204,11 @@ describe('exportBackup', { timeout: 120_000 }, () => {
       { snapshot: [set('fits', 3), set('large', 6), 'SET a 1'] },
     ]);
     const archive = await openArchive(options, ['engine', 'tempDir', 'file']);
-    const mark = (await selectPoint(archive, {})).marks[0]!;
-    const copier = new KeyCopier(
-      { file: options.file, isForImport: true },
-      { valueBytesMax: 4 << 20 },
-    );
+    const { marks, keys } = await selectData(archive, {});
+    const mark = marks[0]!;
+    const copier = new KeyCopier({ file: options.file, isForImport: true }, keys, {
+      valueBytesMax: 4 << 20,
+    });
     const history = await archive.findHistory(mark.timeline, mark.offset);
     await withReplay(archive, history, options, (server, rejections) =>
       copier.copy(server, mark, rejections),
@@ -331,11 +331,10 @@ describe('exportBackup', { timeout: 120_000 }, () => {
       { snapshot: ['SET a 1', ['SET', 'b', randomBytes(10 << 20)]] },
     ]);
     const archive = await openArchive(options, ['engine', 'tempDir', 'file']);
-    const plan = await selectPoint(archive, {});
     for (const match of ['a', 'b']) {
       const work = extractKeys(
         archive,
-        plan,
+        await selectData(archive, { match }),
         { file: '/dev/full', isForImport: true },
         { ...options, match },
       );

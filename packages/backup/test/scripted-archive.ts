@@ -1,4 +1,5 @@
 import { Buffer } from 'node:buffer';
+import { randomBytes } from 'node:crypto';
 
 import { encodeCommand } from '@undermoon/resp';
 import type { SlotRanges } from '@undermoon/slots';
@@ -22,6 +23,7 @@ const MANIFEST = { format: FORMAT, id: 'id', cluster: 'demo' };
 export interface ScriptedTimeline {
   readonly name: string;
   readonly replicationId: string;
+  readonly shard: number;
   end: number;
   /** The server database that is selected at `end`. */
   database: number;
@@ -51,6 +53,7 @@ export class ScriptedArchive {
   /** The time of the next marks. */
   time = 1000;
   #previous: string | null = null;
+  readonly #timelines: ScriptedTimeline[] = [];
 
   list(folder: string): string[] {
     return [...this.objects.keys()].filter((name) => name.startsWith(folder)).toSorted();
@@ -61,7 +64,7 @@ export class ScriptedArchive {
     slots: SlotRanges = ALL_SLOTS,
   ): Promise<ScriptedTimeline> {
     const name = createName(this.time);
-    const { replicationId = name, start = 0, parent = null } = fields;
+    const { replicationId = randomBytes(20).toString('hex'), start = 0, parent = null } = fields;
     const snapshot = { parts: parent === null ? 1 : 0, bytes: 0 };
     const server = { address: 'a:1', engine: { name: 'redis', version: '7.0.0' }, encodings: {} };
     if (parent === null) await this.archive.write(formatPartName(name, 0), Buffer.alloc(0));
@@ -73,7 +76,12 @@ export class ScriptedArchive {
       snapshot,
       ...server,
     });
-    return { name, replicationId, end: start, database: 0, slots };
+    const { shard = this.#timelines.length + 1 } =
+      this.#timelines.find((one) => one.name === parent || one.replicationId === replicationId) ??
+      {};
+    const timeline = { name, replicationId, shard, end: start, database: 0, slots };
+    this.#timelines.push(timeline);
+    return timeline;
   }
 
   /** Stores one segment. A command is a list of arguments, or arguments separated by spaces. */
@@ -99,10 +107,11 @@ export class ScriptedArchive {
   async mark(...timelines: ScriptedTimeline[]): Promise<void> {
     const { time } = this;
     const config = `config/${createName(time)}`;
-    const marks = timelines.map(({ name, replicationId, end, slots }) =>
+    const marks = timelines.map(({ name, replicationId, shard, end, slots }) =>
       createMark(time, {
         startTime: time - 5,
         replicationId,
+        shard,
         timeline: name,
         offset: end,
         slots,

@@ -6,7 +6,8 @@ import { ALL_SLOTS } from '../src/archive/periods.ts';
 import { searchLog, type SearchOptions } from '../src/index.ts';
 import { ScriptedArchive, type ScriptedTimeline } from './scripted-archive.ts';
 
-const { flushAll, flushTenantKeys, sweepKeys } = TAGGED_COMMANDS;
+const { flushAll, sweepKeys } = TAGGED_COMMANDS;
+const [flushTenantKeys, flushNestedKeys] = TAGGED_COMMANDS.flushTenantKeys;
 let archive: ScriptedArchive;
 /** The shards of the hash tags `a` and `b`. */
 let a: ScriptedTimeline;
@@ -22,11 +23,18 @@ beforeEach(async () => {
 async function search(options: Partial<SearchOptions> = {}): Promise<string[]> {
   const lines = [];
   for await (const entry of searchLog({ ...archive.options, ...options })) {
-    const { restoreAt, to, database, command, keys, args = keys } = entry;
-    lines.push([`${restoreAt}-${to}`, `db:${database}`, command, ...args].join(' '));
+    const { from, to, database, command, keys, args = keys, tenant } = entry;
+    const notes = [tenant ?? [], entry.isDiscarded ? 'lost' : []].flat();
+    lines.push([`${from + 5}-${to}`, `db:${database}`, command, ...args, ...notes].join(' '));
   }
   return lines;
 }
+
+const setRecord = (text: string): (string | string[])[] => [
+  'SELECT 15',
+  ['SET', RECORD_KEY, text],
+  'SELECT 0',
+];
 
 async function runAndMark(
   shard: ScriptedTimeline,
@@ -91,7 +99,7 @@ it('dates each FLUSHALL by the first shard that it reached', async () => {
 it('dates a long flush by its start, even if that is before the searched period', async () => {
   for (let i = 0; i < 10; i++) await runAndMark(a, `${flushTenantKeys} t:{a}${i}`);
   await runAndMark(b, `${flushTenantKeys} t:{b}`);
-  expect(await search({ from: 9000 })).toEqual(['1000-2000 db:0 FLUSHDB t:{a}0']);
+  expect(await search({ from: 9000 })).toEqual(['1000-2000 db:0 FLUSHDB t:']);
 });
 
 it('separates the flushes of a database and of each tenant', async () => {
@@ -101,11 +109,45 @@ it('separates the flushes of a database and of each tenant', async () => {
   await runAndMark(a, `${flushTenantKeys} acme:x:{a}`, `${flushTenantKeys} other:{a}`);
   const flushes = [
     '1000-2000 db:0 FLUSHDB',
-    '2000-3000 db:0 FLUSHDB acme:{b}',
-    '3000-4000 db:0 FLUSHDB other:{a}',
+    '2000-3000 db:0 FLUSHDB acme:',
+    '3000-4000 db:0 FLUSHDB other:',
   ];
   expect(await search()).toEqual(flushes);
   expect(await search({ match: 'acme:*' })).toEqual(flushes.slice(0, 2));
+});
+
+it('separates tenants whose prefixes have the same first segment', async () => {
+  await runAndMark(a, `${flushNestedKeys} org:1:{a}`, `${flushNestedKeys} org:2:{a}`);
+  expect(await search()).toEqual([
+    '1000-2000 db:0 FLUSHDB org:1:',
+    '1000-2000 db:0 FLUSHDB org:2:',
+  ]);
+});
+
+it('lists repeated flushes between two marks once each', async () => {
+  await archive.append(a, 'FLUSHDB', 'FLUSHDB');
+  await runAndMark(b, 'FLUSHDB', 'FLUSHDB');
+  expect(await search()).toEqual(['1000-2000 db:0 FLUSHDB', '1000-2000 db:0 FLUSHDB']);
+});
+
+it("shows a client's deletions in the spellings that proxies use", async () => {
+  await runAndMark(a, `${sweepKeys} a`, `${flushTenantKeys} a`, `${flushTenantKeys} t:{a}`);
+  expect(await search({ command: 'del' })).toEqual([
+    '1000-2000 db:0 UNLINK a',
+    '1000-2000 db:0 UNLINK a',
+    '1000-2000 db:0 UNLINK t:{a} t:',
+  ]);
+});
+
+it('filters by database and shard, and omits keys that were only read', async () => {
+  await archive.append(a, 'SUNIONSTORE {a}1 {a}2', 'SORT {a}2 STORE {a}3', 'RENAME {a}1 {a}4');
+  await runAndMark(b, 'SELECT 3', 'DEL a');
+  expect(await search({ databases: [3] })).toEqual(['1000-2000 db:3 DEL a']);
+  expect(await search({ shards: [a.shard] })).toEqual([
+    '1000-2000 db:0 SUNIONSTORE {a}1',
+    '1000-2000 db:0 SORT {a}3',
+    '1000-2000 db:0 RENAME {a}1 {a}4',
+  ]);
 });
 
 it("dates a command in a gap by its own shard's last mark", async () => {
@@ -126,20 +168,23 @@ it('reads overlapping timelines once, and skips what was never archived', async 
   await archive.mark(second, a, b);
   a = await archive.addTimeline({ replicationId, start: 5000 }, slots);
   await runAndMark(a, 'DEL {a}4');
-  expect((await search()).map((line) => line.at(-1))).toEqual(['1', '2', '3', '4']);
+  const warnings: string[] = [];
+  const lines = await search({ onWarning: (message) => warnings.push(message) });
+  expect(lines.map((line) => line.at(-1))).toEqual(['1', '2', '3', '4']);
+  expect(warnings).toEqual([expect.stringContaining('lacks writes to slots 8192-16383')]);
 });
 
 it('shows both branches of a failover that lost writes', async () => {
   await runAndMark(a, 'DEL {a}lost');
   a = await archive.addTimeline({ parent: a.name }, a.slots);
   await runAndMark(a, 'DEL a');
-  expect(await search()).toEqual(['1000-2000 db:0 DEL {a}lost', '2000-3000 db:0 DEL a']);
+  expect(await search()).toEqual(['1000-2000 db:0 DEL {a}lost lost', '2000-3000 db:0 DEL a']);
 });
 
 it('separates client writes from a slot migration between two marks', async () => {
   await archive.append(a, 'INCR a', `${sweepKeys} a`, 'FLUSHALL ASYNC');
-  await archive.append(b, ['SET', RECORD_KEY, 'staged - - 8192-16383'], 'RESTORE a 0 x', 'INCR a');
-  await archive.append(b, ['SET', RECORD_KEY, 'taken - - 8192-16383'], 'DEL a');
+  await archive.append(b, ...setRecord('staged - - 8192-16383'), 'RESTORE a 0 x', 'INCR a');
+  await archive.append(b, ...setRecord('taken - - 8192-16383'), 'DEL a');
   await archive.mark({ ...b, slots: ALL_SLOTS });
   expect(await search()).toEqual(['1000-2000 db:0 INCR a', '1000-2000 db:0 DEL a']);
 });
@@ -148,7 +193,7 @@ it('omits a migration that began before the snapshot of its new shard', async ()
   const added = await archive.addTimeline({}, [[12_288, 16_383]]);
   a = { ...a, slots: [[8192, 12_287]] };
   await archive.mark(a, b);
-  await archive.append(added, 'MSET a 1', ['SET', RECORD_KEY, 'taken - - 12288-16383'], 'DEL a');
+  await archive.append(added, 'MSET a 1', ...setRecord('taken - - 12288-16383'), 'DEL a');
   await archive.mark(a, b, added);
   expect(await search()).toEqual(['1000-3000 db:0 DEL a']);
 });

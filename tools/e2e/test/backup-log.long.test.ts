@@ -62,16 +62,16 @@ async function startArchivedCluster(archiverCount: number) {
     for await (const entry of searchLog({ ...archive, ...filter })) entries.push(entry);
     return entries;
   }
-  async function countKeysBefore({ restoreAt: at }: LogEntry): Promise<number> {
-    const file = path.join(directory, `${at}.rdb`);
-    return (await exportBackup({ ...archive, at, file, allowStale: true, allowEmpty: true })).keys;
+  async function countKeysBefore({ position: before }: LogEntry): Promise<number> {
+    const file = path.join(directory, `${before}.rdb`);
+    return (await exportBackup({ ...archive, before, file, touched: true })).keys;
   }
   await waitForPoint();
   return { cluster, archive, options, waitForPoint, search, countKeysBefore };
 }
 
 test(
-  'finds every kind of deletion, and the time that undoes it',
+  'finds every kind of deletion, and the position that undoes it',
   { timeout: 300_000 },
   async () => {
     const { cluster, archive, options, waitForPoint, search, countKeysBefore } =
@@ -101,7 +101,7 @@ test(
       { command: 'FLUSHDB', database: 0 },
       { command: 'FLUSHALL', database: null },
     ]);
-    expect(await Promise.all(flushes.map(countKeysBefore))).toEqual([598, 400, 200]);
+    expect(await Promise.all(flushes.map(countKeysBefore))).toEqual([198, 200, 200]);
 
     await client.select(4);
     await client.eval("redis.call('SET', KEYS[1], 1) redis.call('FLUSHDB')", 1, 'scripted');
@@ -125,15 +125,10 @@ test(
       await tenant.flushall();
     }
     const latest = (await search({ command: 'flushall' })).slice(4);
-    expect(latest.map(({ keys }) => keys.join()).toSorted()).toEqual([
-      '',
-      'acme:plan',
-      'other:plan',
-    ]);
-    expect((await search({ command: 'flushall', match: 'acme:*' })).at(-1)).toMatchObject({
-      command: 'FLUSHDB',
-      keys: [Buffer.from('acme:plan')],
-    });
+    expect(latest.map(({ tenant }) => tenant ?? '').toSorted()).toEqual(['', 'acme:', 'other:']);
+    const tenantFlush = (await search({ command: 'flushall', match: 'acme:*' })).at(-1)!;
+    expect(tenantFlush).toMatchObject({ command: 'FLUSHDB', tenant: 'acme:' });
+    expect(await countKeysBefore(tenantFlush)).toBe(1);
 
     const report = await verifyBackup({ ...archive, replay: true });
     expect(report.problems).toEqual([]);
@@ -178,6 +173,16 @@ test(
       return to < sentAt || from > repliedAt;
     });
     expect(mistimed).toEqual([]);
+    // Each key was written once, so no stop may lie after the first write to its slot.
+    const file = path.join(archive.location, '../undo.rdb');
+    const range = { before: entries[0]!.position, through: entries.at(-1)!.position };
+    expect(await exportBackup({ ...archive, ...range, file, allowEmpty: true })).toMatchObject({
+      keys: 0,
+    });
+    const { position: before } = entries.at(-1)!;
+    expect((await exportBackup({ ...archive, before, file })).keys).toBeGreaterThanOrEqual(
+      written.size - 20,
+    );
     expect((await verifyBackup({ ...archive, replay: true })).problems).toEqual([]);
   },
 );

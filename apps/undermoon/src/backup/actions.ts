@@ -1,7 +1,6 @@
 // What the commands of commands/backup.ts do. Each function returns the exit code.
 import { toClusterName, type ClusterOptions } from '@undermoon/admin';
 import * as backup from '@undermoon/backup';
-import { escapeBytes } from '@undermoon/resp';
 import { formatBytes, formatDuration, getErrorMessage, quoteForShell } from '@undermoon/runtime';
 
 import { getOwnCommand, usage, type Invocation } from '../command-line.ts';
@@ -22,6 +21,7 @@ import { readDuration, readTime } from '../time-flags.ts';
 import { formatList } from './list.ts';
 import { BackupOutput, createLogger, explainBackupError, formatTime } from './output.ts';
 import { describeDanger, formatPlan } from './plan.ts';
+import { formatEntry, LOG_HEADER, readLocationFilter, UndoAdvisor } from './undo.ts';
 
 const NO_BACKUPS =
   'nothing to restore yet. Use "undermoon backup run" or "undermoon backup snapshot"';
@@ -118,6 +118,7 @@ export function log(invocation: Invocation): Promise<number> {
   const query = {
     command: invocation.text('command') ?? undefined,
     match: invocation.text('key') ?? undefined,
+    ...readLocationFilter(invocation),
     from: readTime(invocation, 'since', { needsZone: true }),
     to: readTime(invocation, 'until', { needsZone: true }),
     values: invocation.has('values'),
@@ -128,38 +129,22 @@ export function log(invocation: Invocation): Promise<number> {
     if (newest === undefined) return output.explain(NO_BACKUPS);
     const closed = new AbortController();
     process.stdout.once('error', () => closed.abort());
-    let [first, last] = [Infinity, 0];
-    for await (const entry of backup.searchLog({
-      ...archive,
-      ...query,
-      onProgress: output.onProgress,
-    })) {
+    const { onProgress, onWarning } = output;
+    const advisor = new UndoAdvisor(query);
+    for await (const entry of backup.searchLog({ ...archive, ...query, onProgress, onWarning })) {
       if (closed.signal.aborted) return;
-      if (last === 0)
-        output.explain(`${'RESTORE AT'.padEnd(26)}${'RAN BEFORE'.padEnd(26)}DB   COMMAND`);
-      [first, last] = [Math.min(first, entry.restoreAt), entry.restoreAt];
-      printEntry(output, entry);
+      if (advisor.isEmpty) output.explain(LOG_HEADER);
+      advisor.add(entry);
+      output.print(...formatEntry(entry));
     }
-    if (last === 0)
+    if (advisor.isEmpty)
       return output.explain(`no matching writes; the archive ends at ${formatTime(newest)}`);
-    const match = query.match === undefined ? [] : ['--match', query.match];
-    const suggest = (which: string, time: number): void => {
-      const flags = ['--at', formatTime(time), ...match, '--on-conflict', 'skip'];
-      const command = formatCommand(invocation, ['restore', archive.location, cluster, ...flags]);
-      output.explain(`\nTo bring back deleted keys as they were before ${which}:`, command);
-    };
-    if (first !== last) suggest('the first of these writes', first);
-    suggest(first === last ? 'that' : 'the last one', last);
-    output.explain('\nWith --on-conflict replace, keys that still exist get their old values too.');
+    output.explain(
+      ...advisor.listLines((flags) =>
+        formatCommand(invocation, ['restore', archive.location, cluster, ...flags]),
+      ),
+    );
   });
-}
-
-function printEntry(output: BackupOutput, entry: backup.LogEntry): void {
-  const { restoreAt, to, database, command } = entry;
-  const [keys, args] = [entry.keys.map(escapeBytes), entry.args?.map(escapeBytes)];
-  const words = [command, ...(args ?? keys).map((word) => `"${word}"`)].join(' ');
-  const line = `${formatTime(restoreAt)}  ${formatTime(to)}  ${`${database ?? 'all'}`.padEnd(3)}  ${words}`;
-  output.print({ ...entry, keys, args }, line);
 }
 
 /** `undermoon backup restore`. */
@@ -247,9 +232,10 @@ function showDryRun(
   return exitCode;
 }
 
-function describeKeys({ keys, time, expiredKeys }: backup.ExtractReport): string {
+function describeKeys({ keys, time, before, expiredKeys }: backup.ExtractReport): string {
   const expired = ` (${expiredKeys} more had expired; see --ttl)`;
-  return `${formatAmount(keys, 'key')} as of ${formatTime(time)}${expiredKeys > 0 ? expired : ''}`;
+  const point = before === null ? formatTime(time) : `just before ${before}`;
+  return `${formatAmount(keys, 'key')} as of ${point}${expiredKeys > 0 ? expired : ''}`;
 }
 
 /** `undermoon backup verify`. */
@@ -351,7 +337,22 @@ function readSelection(invocation: Invocation): Omit<backup.ExtractOptions, keyo
   const match = invocation.text('match') ?? undefined;
   const allowStale = invocation.has('allow-stale');
   const allowEmpty = invocation.has('allow-empty');
-  return { at, allowStale, allowEmpty, match, ttl, ...readScratchOptions(invocation) };
+  const position = {
+    before: invocation.text('before') ?? undefined,
+    touched: invocation.has('touched'),
+    through: invocation.text('through') ?? undefined,
+    command: invocation.text('command') ?? undefined,
+  };
+  const filter = { match, ...readLocationFilter(invocation) };
+  return {
+    at,
+    allowStale,
+    allowEmpty,
+    ttl,
+    ...position,
+    ...filter,
+    ...readScratchOptions(invocation),
+  };
 }
 
 function readScratchOptions(invocation: Invocation): backup.ScratchOptions {

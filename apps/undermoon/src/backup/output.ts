@@ -99,7 +99,13 @@ export function explainBackupError(cause: unknown): never {
   throw new CommandError(code, nameFlags(cause.message) + advice, { cause });
 }
 
-const RENAMED: Readonly<Record<string, string>> = { key: 'key-file', from: 'since', to: 'until' };
+const RENAMED: Readonly<Record<string, string>> = {
+  key: 'key-file',
+  from: 'since',
+  to: 'until',
+  databases: 'db',
+  shards: 'shard',
+};
 
 /** Replaces the names of the library's options with those of the flags. */
 export function nameFlags(message: string): string {

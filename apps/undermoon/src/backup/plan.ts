@@ -17,11 +17,11 @@ const formatExactly = (count: number): string => count.toLocaleString('en-US');
 
 /** Formats a plan, without its blockers and the names of what it leaves out. */
 export function formatPlan(title: string, plan: ExportPlan | RestorePlan): string {
-  const { time, ageMs, warnings, databases, libraries, leftOut } = plan;
+  const { time, before, ageMs, warnings, databases, libraries, leftOut } = plan;
   const sections = [
     [
       `Plan: ${title}`,
-      `Point: ${formatTime(time)}, ${formatDuration(ageMs)} old`,
+      `Point: ${before === null ? '' : `just before the write ${before}, which ran after `}${formatTime(time)}, ${formatDuration(ageMs)} old`,
       ...warnings.map((warning) => `Warning: ${nameFlags(warning)}`),
     ],
     [databases.length === 0 ? 'No keys are selected.' : formatDatabases(databases)],

@@ -18,14 +18,23 @@ export const SWITCH_FLAG: Flag = {
   name: 'force',
   doc: 'Switch from another archive, which stays restorable',
 };
+const LOCATION_FLAGS: readonly Flag[] = [
+  { name: 'db', value: 'list', doc: 'Only these databases, such as 0,3' },
+  { name: 'shard', value: 'list', doc: 'Only the shards with these IDs' },
+];
 const POINT_FLAGS: readonly Flag[] = [
   {
     name: 'at',
     value: 'time',
     doc: 'ISO 8601 time with a zone, or a duration ago (default: newest)',
   },
+  { name: 'before', value: 'position', doc: 'Stop just before a write that "backup log" lists' },
+  { name: 'touched', doc: 'Only the keys that the write at --before changed' },
+  { name: 'through', value: 'position', doc: 'Like --touched, for all writes up to this one' },
+  { name: 'command', value: 'name', doc: 'With --through, only the writes with this command' },
   { name: 'allow-stale', doc: "Take each shard's newest data, even from different times" },
-  { name: 'match', value: 'pattern', doc: 'Only the keys that match, in any database' },
+  { name: 'match', value: 'pattern', doc: "Only the keys that match, such as a tenant's acme:*" },
+  ...LOCATION_FLAGS,
   { name: 'ttl', value: 'mode', doc: 'Keep "absolute" expiry times (default) or "remaining" TTLs' },
   { name: 'allow-empty', doc: 'Succeed even if no key is selected' },
   DRY_RUN,
@@ -109,6 +118,7 @@ export const BACKUP_COMMANDS: readonly Command[] = [
     flags: [
       { name: 'command', value: 'name', doc: 'Only this command, such as flushall or del' },
       { name: 'key', value: 'pattern', doc: 'Only writes to the keys that match' },
+      ...LOCATION_FLAGS,
       { name: 'since', value: 'time', doc: 'Start at a duration ago (30m) or an ISO 8601 time' },
       { name: 'until', value: 'time', doc: 'End at this time' },
       { name: 'values', doc: 'Print all arguments, not only the keys' },
@@ -140,6 +150,7 @@ export const BACKUP_COMMANDS: readonly Command[] = [
     examples: [
       'undermoon backup restore s3://backups/demo new --at 2027-01-05T09:41:07Z --dry-run',
       "undermoon backup restore s3://backups/demo demo --at 10m --match 'cart:*' --on-conflict skip",
+      'undermoon backup restore s3://backups/demo demo --before mxk2p0a1-3fa9c2-1k2z --touched --on-conflict skip',
     ],
     run: runLazily('restore'),
   },

@@ -4,7 +4,6 @@ import path from 'node:path';
 import { syncDirectory } from '@undermoon/runtime/node';
 
 import { openArchive } from '../archive/archive.ts';
-import { selectPoint } from '../archive/select-point.ts';
 import { BackupError } from '../errors.ts';
 import { getCompression } from './archived-config.ts';
 import {
@@ -16,6 +15,7 @@ import {
 import { checkBlockers, createExportPlan, type ExportPlan } from './plan.ts';
 import { createFileError, withPrivateDirectory } from './private-directory.ts';
 import { SCRATCH_OPTIONS } from './scratch-server.ts';
+import { selectData } from './select-data.ts';
 
 /** Options of `exportBackup`. */
 export interface ExportOptions extends ExtractOptions {
@@ -77,15 +77,15 @@ async function withPlan<T>(
       'INVALID_ARGUMENT',
       `file: expected the path of a regular file, got ${JSON.stringify(file)}`,
     );
-  const point = await selectPoint(archive, options);
-  const compression = getCompression(await archive.readConfig(point.config));
+  const selection = await selectData(archive, options);
+  const compression = getCompression(await archive.readConfig(selection.config));
   if (compression !== 'disabled' && options.raw !== true) {
     const message = `the backup has compression_strategy ${compression}, so clients of a plain Redis would read Zstandard frames. Restore it into a cluster, or pass options.raw`;
     throw new BackupError('REFUSED', message);
   }
   return withPrivateDirectory(path.dirname(file), async (directory) => {
     const output = { file: path.join(directory, path.basename(file)), isForImport: false };
-    const { report, stats } = await extractKeys(archive, point, output, options);
+    const { report, stats, point } = await extractKeys(archive, selection, output, options);
     const plan = createExportPlan({ point, now: Date.now(), extracted: report, stats }, options);
     return work(plan, report, output.file);
   });

@@ -10,19 +10,18 @@ import type { Mark } from '../archive/layout.ts';
 import type { PointOptions, Selection } from '../archive/select-point.ts';
 import { BackupError } from '../errors.ts';
 import type { Progress } from '../progress.ts';
+import { POSITION_OPTIONS, type PositionOptions } from '../search/select-before.ts';
 import { KeyCopier } from './key-copier.ts';
 import type { Output } from './key-file.ts';
+import { KEY_FILTER_OPTIONS, type KeyFilterOptions } from './key-filter.ts';
 import type { KeyStats } from './key-stats.ts';
 import { withReplay } from './replay.ts';
 import type { ScratchOptions } from './scratch-server.ts';
+import type { DataSelection } from './select-data.ts';
 
 /** The options that `exportBackup` and `restoreBackup` share. */
-export interface ExtractOptions extends ArchiveOptions, PointOptions, ScratchOptions {
-  /**
-   * A glob pattern, as in KEYS, that selects keys in all databases. The names of a tenant's keys include its prefix.
-   * Function libraries are then left out. An export includes internal keys only if it starts with `undermoon:`. Default: everything.
-   */
-  readonly match?: string | undefined;
+export interface ExtractOptions
+  extends ArchiveOptions, PointOptions, PositionOptions, KeyFilterOptions, ScratchOptions {
   /**
    * `absolute` keeps expiry times, so keys that have expired since are left out. `remaining` gives each key the TTL that
    * it had, counted from when its shard has been replayed. Hash fields always keep their times. Default: `absolute`.
@@ -40,6 +39,8 @@ export interface ExtractOptions extends ArchiveOptions, PointOptions, ScratchOpt
 export interface ExtractReport {
   /** The time of the newest mark, in milliseconds since the Unix epoch. Pass it as `at` to get the same data again. */
   readonly time: number;
+  /** The position that the data stops before, or `null`. `time` is then that of the last mark before it. */
+  readonly before: string | null;
   /** Where each slot was taken from. */
   readonly marks: readonly Mark[];
   /** Number of keys written. */
@@ -53,23 +54,25 @@ export interface ExtractReport {
   readonly leftOut: readonly LeftOut[];
 }
 
-export const EXTRACT_OPTIONS = [
+export const EXTRACT_OPTIONS: readonly (keyof ExtractOptions)[] = [
   'at',
   'allowStale',
-  'match',
+  ...POSITION_OPTIONS,
+  ...KEY_FILTER_OPTIONS,
   'ttl',
   'allowEmpty',
   'onProgress',
   'onWarning',
-] as const;
+];
 
-/** Replays each mark of a plan, and writes the selected keys of its slots to one new RDB file. */
+/** Replays each mark of a plan, and writes the selected keys of its slots to one new RDB file. `point` has the warnings of the replays too. */
 export async function extractKeys(
   archive: Archive,
-  { time, marks }: Selection,
+  selection: DataSelection,
   output: Output,
   options: ExtractOptions & { readonly clockOffsetMs?: number },
-): Promise<{ report: ExtractReport; stats: KeyStats }> {
+): Promise<{ report: ExtractReport; stats: KeyStats; point: Selection }> {
+  const { time, marks, otherMarks, keys } = selection;
   checkOptions(options);
   const histories = new Map<Mark, History>();
   for (const mark of marks)
@@ -81,30 +84,32 @@ export async function extractKeys(
     options.onProgress?.({ phase: 'replay', doneBytes, totalBytes });
   };
   onBytes(0);
-  const copier = new KeyCopier(output, options);
+  const copier = new KeyCopier(output, keys, options);
+  const copy = (mark: Mark, history: History): Promise<void> =>
+    withReplay(
+      archive,
+      history,
+      { ...options, onBytes, histories: [...histories.values(), history] },
+      (server, rejections) => copier.copy(server, mark, rejections),
+    );
   try {
-    for (const [mark, history] of histories)
-      await withReplay(
-        archive,
-        history,
-        { ...options, onBytes, histories: [...histories.values()] },
-        (server, rejections) => copier.copy(server, mark, rejections),
-      );
-    return { report: { time, marks, ...(await copier.finish()) }, stats: copier.stats };
+    for (const [mark, history] of histories) await copy(mark, history);
+    for (const mark of copier.hasUnfinishedMoves ? otherMarks : [])
+      await copy(mark, await archive.findHistory(mark.timeline, mark.offset, mark.settledOffset));
+    return {
+      report: { time, before: options.before ?? null, marks, ...(await copier.finish()) },
+      stats: copier.stats,
+      point: { ...selection, warnings: [...selection.warnings, ...keys.listWarnings()] },
+    };
   } finally {
     await copier.close();
   }
 }
 
-function checkOptions({ ttl = 'absolute', match = '*' }: ExtractOptions): void {
+function checkOptions({ ttl = 'absolute' }: ExtractOptions): void {
   if (!['absolute', 'remaining'].includes(ttl))
     throw new BackupError(
       'INVALID_ARGUMENT',
       `options.ttl: expected absolute or remaining, got ${JSON.stringify(ttl)}`,
-    );
-  if (typeof match !== 'string' || match === '')
-    throw new BackupError(
-      'INVALID_ARGUMENT',
-      `options.match: expected a pattern, got ${JSON.stringify(match)}`,
     );
 }

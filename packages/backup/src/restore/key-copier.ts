@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { Buffer } from 'node:buffer';
 import { rename, rm } from 'node:fs/promises';
 
-import { matchesGlob } from '@undermoon/acl';
 import {
   classifyInternalKey,
   type ClientKey,
@@ -25,6 +24,7 @@ import { KeyStats, type CountedKey } from './key-stats.ts';
 import { createFileError } from './private-directory.ts';
 import { describeRejections, type Rejections } from './rejected-commands.ts';
 import { ScratchError, type ScratchServer } from './scratch-server.ts';
+import type { KeySelection } from './select-data.ts';
 
 interface CopyOptions {
   readonly match?: string | undefined;
@@ -55,7 +55,7 @@ export class KeyCopier {
   readonly stats: KeyStats = new KeyStats();
   readonly #output: Output;
   readonly #options: CopyOptions;
-  readonly #pattern: Buffer | null;
+  readonly #keys: KeySelection;
   /** A pattern for internal keys exports them unchanged, so that an administrator can get at their data. */
   readonly #includesInternalKeys: boolean;
   readonly #internalKeys: InternalKey[] = [];
@@ -63,11 +63,18 @@ export class KeyCopier {
   #hasOversizedValue = false;
   #file: KeyFile | null = null;
 
-  constructor(output: Output, options: CopyOptions) {
+  constructor(output: Output, keys: KeySelection, options: CopyOptions) {
     this.#output = output;
     this.#options = options;
-    this.#pattern = options.match === undefined ? null : Buffer.from(options.match);
+    this.#keys = keys;
     this.#includesInternalKeys = !output.isForImport && isInternalKey(options.match ?? '');
+  }
+
+  /** True if a selected slot has the data of a move, whose journal can be on any shard. */
+  get hasUnfinishedMoves(): boolean {
+    return this.#internalKeys.some(
+      ({ database, key }) => classifyInternalKey(database, key) === 'moving',
+    );
   }
 
   /** Adds the keys of a mark from the server that has replayed it. */
@@ -93,7 +100,7 @@ export class KeyCopier {
       onEntry,
       onPart: onEntry,
       onFunction: (library) => {
-        if (this.#pattern !== null || !hasSlot(mark.slots, 0)) return;
+        if (!this.#keys.hasFunctions || !hasSlot(mark.slots, 0)) return;
         file.writer.writeFunction(library);
         this.stats.libraries += 1;
       },
@@ -139,9 +146,8 @@ export class KeyCopier {
     await this.#file?.close();
   }
 
-  #isMatch({ key }: ClientKey): boolean {
-    if (this.#pattern === null) return true;
-    return matchesGlob(this.#pattern, Buffer.from(key, 'latin1'), 0, key.length);
+  #isMatch({ database, key }: ClientKey): boolean {
+    return this.#keys.has(database, Buffer.from(key, 'latin1'));
   }
 
   /** Returns `null` unless the key belongs in the file, or is needed to resolve moves. */
@@ -156,8 +162,8 @@ export class KeyCopier {
     const kind = isInternalKey(key) ? classifyInternalKey(entry.database, key) : null;
     if (kind === 'bookkeeping') return null;
     const isInternal = kind !== null && !this.#includesInternalKeys;
-    const isMatch =
-      this.#pattern === null || matchesGlob(this.#pattern, keyBytes, keyStart, keyEnd);
+    if (isInternal && kind === 'moving' && !this.#keys.hasMoves(slot)) return null;
+    const isMatch = this.#keys.take(database, keyBytes, keyStart, keyEnd);
     if (!isInternal && !isMatch) return null;
     const hadExpired = expiresAt !== -1 && expiresAt <= mark.serverTime;
     if (expiresAt !== -1 && this.#options.ttl === 'remaining') expiresAt += now - mark.serverTime;

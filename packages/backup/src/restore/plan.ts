@@ -101,7 +101,7 @@ export function createExportPlan(
       .map(([database, counts]) => ({ database, ...counts, skippedKeys: 0, overwrittenKeys: 0 }))
       .toSorted((a, b) => a.database - b.database),
     libraries: stats.libraries,
-    blockers: findEmptyBlockers(extracted, options),
+    blockers: findEmptyBlockers({ ...extracted, libraries: stats.libraries }, options),
   };
 }
 
@@ -132,11 +132,17 @@ export function createRestorePlan(inputs: RestoreInputs, options: PlanOptions): 
 }
 
 /** Refuses a selection without keys, which is nearly always a wrong point or pattern. */
-function findEmptyBlockers(report: ExtractReport, options: PlanOptions): string[] {
+function findEmptyBlockers(
+  report: ExtractReport & { readonly libraries: number },
+  options: PlanOptions,
+): string[] {
   const { keys, expiredKeys, leftOut } = report;
   if (keys > 0 || options.allowEmpty === true) return [];
+  // Libraries alone undo a FUNCTION command.
+  if (report.before !== null && report.libraries > 0) return [];
   const time = new Date(report.time).toISOString();
   let reason = `the point of ${time} has none, or none that match. To bring back deleted keys, choose an earlier point, which "undermoon backup log" finds`;
+  if (report.before !== null) reason = 'none of them existed before the write';
   if (leftOut.length > 0) reason = 'all of the data is left out';
   if (expiredKeys > 0)
     reason = `${formatKeys(expiredKeys)} of ${time} ${expiredKeys === 1 ? 'has' : 'have'} expired since. To get expired keys, pass options.ttl remaining`;

@@ -14,7 +14,6 @@ import {
 import type { ClusterConfig, ClusterUser } from '@undermoon/cluster-meta';
 
 import { openArchive } from '../archive/archive.ts';
-import { selectPoint } from '../archive/select-point.ts';
 import { BackupError } from '../errors.ts';
 import {
   checkRoles,
@@ -33,6 +32,7 @@ import {
 import { checkBlockers, createRestorePlan, findDifferences, type RestorePlan } from './plan.ts';
 import { withPrivateDirectory } from './private-directory.ts';
 import { getTempDir, SCRATCH_OPTIONS } from './scratch-server.ts';
+import { selectData } from './select-data.ts';
 
 /** Options of `restoreBackup`. */
 export interface RestoreOptions extends ExtractOptions, ClusterOptions {
@@ -111,8 +111,8 @@ function withPlan<T>(
     const warn = (message: string): void => options.onWarning?.(message);
     const target = { broker, cluster, credentials, tls, backendTls, signal };
     const archive = await openArchive({ location, key, signal });
-    const point = await selectPoint(archive, options);
-    const archived = await archive.readConfig(point.config);
+    const selection = await selectData(archive, options);
+    const archived = await archive.readConfig(selection.config);
     const { clockOffsetMs } = await checkImportTarget({ ...target, onConflict });
     const config = (await broker.cluster(cluster))?.config;
     if (config === undefined) throw new BackupError('REFUSED', `cluster ${cluster} was deleted`);
@@ -127,10 +127,11 @@ function withPlan<T>(
 
     return withPrivateDirectory(getTempDir(options), async (directory) => {
       const output = { file: path.join(directory, 'restore.rdb'), isForImport: true };
-      const { report: extracted, stats } = await extractKeys(archive, point, output, {
-        ...options,
-        clockOffsetMs,
-      });
+      const {
+        report: extracted,
+        stats,
+        point,
+      } = await extractKeys(archive, selection, output, { ...options, clockOffsetMs });
       const file = {
         path: output.file,
         summary: stats.summarize(),
@@ -181,7 +182,9 @@ async function applyPlan(
     preview,
   ).catch((cause: unknown) => {
     if (!(cause instanceof AdminError)) throw cause;
-    const advice = `To restore the same data, pass options.at ${new Date(plan.time).toISOString()}`;
+    const point =
+      plan.before === null ? `at ${new Date(plan.time).toISOString()}` : `before ${plan.before}`;
+    const advice = `To restore the same data, pass options.${point}`;
     throw new AdminError(cause.code, `${cause.message.replace(/\.$/, '')}. ${advice}`, { cause });
   });
   const userNames = plan.users.map(({ name }) => name);

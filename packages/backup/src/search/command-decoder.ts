@@ -1,8 +1,7 @@
 import assert from 'node:assert/strict';
 import { Buffer } from 'node:buffer';
 
-import { matchesGlob } from '@undermoon/acl';
-import { KeyPositions, locateKeys, resolveCommand } from '@undermoon/commands';
+import { getKeyFlags, KeyPositions, locateKeys, resolveCommand } from '@undermoon/commands';
 import { isInternalKey, parseRecord, RECORD_KEY, TAGGED_COMMANDS } from '@undermoon/migration';
 import { PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
 import {
@@ -12,47 +11,38 @@ import {
   subtractRanges,
   toClientDatabase,
   unionRanges,
+  type SlotRanges,
 } from '@undermoon/slots';
 
-import { parseSelect, type LogPiece, type Shard } from './shard-log.ts';
+import { parseSelect, type LogPiece, type Shard, type Stop } from './shard-log.ts';
 
-/** Selects commands, and how much of them is returned. */
-export interface LogFilter {
-  /** A command name in any case. `del` and `unlink` find both commands, as do `flushall` and `flushdb`. */
-  readonly command?: string | undefined;
-  /** A glob pattern for keys in any database, including a tenant's prefix. A flush of a whole database always matches. */
-  readonly match?: string | undefined;
-  /** Includes `args`, which contain the stored values. Default: false. */
-  readonly values?: boolean | undefined;
-}
-
-/** A write in the form that Redis replicates: a script appears as its effects, and an expiry as DEL or UNLINK. */
-export interface LoggedCommand {
-  /** The name in upper case. A tenant's FLUSHALL appears as one FLUSHDB per database. */
+/** A client's write in the log of one shard. */
+export interface Write {
+  /** In upper case. The parts of a tenant's flush are still UNLINK. */
   readonly command: string;
   /** The client's database, or `null` if the command applies to all of them. */
   readonly database: number | null;
-  /** The matching keys. A tenant's flush has the first one that it deleted. */
+  /** The keys that it changes. There are none for a flush or FUNCTION. */
   readonly keys: readonly Buffer[];
-  /** The arguments after the name, if `values` is set. */
-  readonly args?: readonly Buffer[];
+  readonly args: readonly Buffer[] | undefined;
+  /** The prefix of the tenant whose flush it belongs to, or `null`. */
+  readonly tenant: string | null;
+  readonly replicationId: string;
+  readonly offset: number;
+  /** Its own start, or that of its transaction. */
+  readonly stop: Stop;
+  /** The slots that the shard had. */
+  readonly slots: SlotRanges;
+  readonly isDiscarded: boolean;
 }
 
-interface DecodedCommand extends LoggedCommand {
-  /** Set for a tenant's flush: the first segment of its prefix. The log does not show how many segments that has. */
-  readonly tenant?: string;
-  /** The database of a server's FLUSHDB. A client's FLUSHALL has one such part per database. */
-  readonly part?: number;
+export interface DecoderOptions {
+  /** The commands to decode, or `null` for all. */
+  readonly names: readonly string[] | null;
+  readonly hasValues: boolean;
 }
 
-const NAMES_BY_TAG: ReadonlyMap<string, string> = new Map([
-  [TAGGED_COMMANDS.flushAll, 'FLUSHALL'],
-  [TAGGED_COMMANDS.flushTenantKeys, 'FLUSHDB'],
-]);
-const SYNONYMS = [
-  ['DEL', 'UNLINK'],
-  ['FLUSHALL', 'FLUSHDB'],
-];
+const TENANT_TAGS: readonly string[] = TAGGED_COMMANDS.flushTenantKeys;
 /** The other commands without keys, such as PING, SELECT and PUBLISH, change no client data. */
 const KEYLESS_WRITES: ReadonlySet<string> = new Set(['FLUSHALL', 'FLUSHDB', 'FUNCTION']);
 
@@ -60,84 +50,88 @@ const KEYLESS_WRITES: ReadonlySet<string> = new Set(['FLUSHALL', 'FLUSHDB', 'FUN
 export class CommandDecoder {
   readonly #scanner = new RequestScanner(PASS_THROUGH_LIMITS);
   readonly #positions = new KeyPositions();
-  readonly #names: readonly string[] | null;
-  readonly #pattern: Buffer | null;
-  readonly #hasValues: boolean;
+  readonly #options: DecoderOptions;
   #bytes: Buffer = Buffer.alloc(0);
 
-  constructor({ command, match, values = false }: LogFilter) {
-    const name = command?.toUpperCase();
-    this.#names = name ? (SYNONYMS.find((names) => names.includes(name)) ?? [name]) : null;
-    this.#pattern = match === undefined ? null : Buffer.from(match);
-    this.#hasValues = values;
+  constructor(options: DecoderOptions) {
+    this.#options = options;
   }
 
-  /** Yields the commands that pass the filter, and keeps `shard.clientSlots` up to date. */
-  *decode({ bytes, serverDatabase }: LogPiece, shard: Shard): Generator<DecodedCommand> {
-    let selected = serverDatabase;
+  /**
+   * Returns the writes of a piece, and keeps `shard` up to date.
+   * @param nextSlots The shard's slots at its next mark.
+   */
+  decode(piece: LogPiece, shard: Shard, nextSlots: SlotRanges): Write[] {
+    const { bytes, timeline, replicationId } = piece;
+    const writes: Write[] = [];
+    let selected = piece.serverDatabase;
     this.#bytes = bytes;
     for (let at = 0; at < bytes.length;) {
+      const offset = piece.offset + at;
       at = this.#scanner.scan(bytes, at, bytes.length);
       assert(at > 0, 'a log segment ends within a command');
       if (this.#scanner.argc === 0) continue;
       selected = parseSelect(bytes, this.#scanner) ?? selected;
       const spelling = this.#readArg(0);
-      const name = NAMES_BY_TAG.get(spelling) ?? spelling.toUpperCase();
-      if (name === 'SET' && this.#readArg(1) === RECORD_KEY) applyRecord(shard, this.#readArg(2));
-      if (spelling === TAGGED_COMMANDS.sweepKeys || name === 'SPUBLISH') continue;
-      if (this.#names?.includes(name) !== false)
-        yield* this.#decodeCommand(name, toClientDatabase(selected), shard);
+      const name = spelling.toUpperCase();
+      const database = toClientDatabase(selected);
+      if (name === 'MULTI') shard.transaction = { timeline, offset };
+      if (name === 'EXEC') shard.transaction = null;
+      if (name === 'SET' && database === null && this.#readArg(1) === RECORD_KEY)
+        applyRecord(shard, this.#readArg(2));
+      if (spelling === TAGGED_COMMANDS.sweepKeys) this.#dropSweptSlots(shard, database, nextSlots);
+      const command = spelling === TAGGED_COMMANDS.flushAll ? 'FLUSHALL' : name;
+      const isTenantFlush = TENANT_TAGS.includes(spelling);
+      if (this.#options.names?.includes(command) === false && !isTenantFlush) continue;
+      const target = KEYLESS_WRITES.has(name)
+        ? findKeylessTarget(name, database, shard.clientSlots, nextSlots)
+        : this.#findKeys(name, database, shard.clientSlots);
+      if (target === null) continue;
+      writes.push({
+        command,
+        ...target,
+        args: this.#options.hasValues ? this.#copyArgs() : undefined,
+        tenant: isTenantFlush ? findTenant(target.keys, TENANT_TAGS.indexOf(spelling) + 1) : null,
+        replicationId,
+        offset,
+        stop: shard.transaction ?? { timeline, offset },
+        slots: shard.clientSlots,
+        isDiscarded: offset >= piece.discardedFrom,
+      });
     }
+    return writes;
   }
 
   /** @param database `null` in the proxies' own database. */
-  *#decodeCommand(
-    command: string,
-    database: number | null,
-    { clientSlots }: Shard,
-  ): Generator<DecodedCommand> {
-    const indexes = findKeyIndexes(this.#bytes, this.#scanner, this.#positions);
-    const isOwned =
-      database === 0 || (database !== null && hasSlot(clientSlots, getDatabaseSlot(database)));
-    const isFlushOfOne = this.#readArg(0).toUpperCase() === 'FLUSHDB';
-    if (indexes.length === 0 && KEYLESS_WRITES.has(command)) {
-      if ((command === 'FUNCTION' && this.#pattern !== null) || (isFlushOfOne && !isOwned)) return;
-      yield {
-        command,
-        database: command === 'FLUSHDB' ? database : null,
-        keys: [],
-        ...(isFlushOfOne && { part: database ?? 0 }),
-        ...this.#copyArgs(),
-      };
-    }
-    if (database === null) return;
+  #findKeys(name: string, database: number | null, slots: SlotRanges): Target | null {
+    if (database === null || name === 'SPUBLISH') return null;
+    const scanner = this.#scanner;
+    const indexes = findKeyIndexes(this.#bytes, scanner, this.#positions);
+    const id = indexes.length > 1 ? resolveCommand(this.#bytes, scanner) : -1;
     const keys: Buffer[] = [];
     for (const index of indexes) {
-      const name = this.#readArg(index);
-      if (isInternalKey(name)) continue;
-      const key = Buffer.from(name, 'latin1');
-      if (this.#pattern !== null && !matchesGlob(this.#pattern, key, 0, key.length)) continue;
-      if (!hasSlot(clientSlots, databaseKeySlot(database, key))) continue;
-      if (command === 'FLUSHDB') yield this.#createFlushPart(database, key);
-      else keys.push(key);
+      const text = this.#readArg(index);
+      if (isInternalKey(text)) continue;
+      if (id >= 0 && getKeyFlags(id, index, scanner.argc).includes('RO')) continue;
+      const key = Buffer.from(text, 'latin1');
+      if (hasSlot(slots, databaseKeySlot(database, key))) keys.push(key);
     }
-    if (keys.length > 0) yield { command, database, keys, ...this.#copyArgs() };
+    return keys.length === 0 ? null : { database, keys };
   }
 
-  #createFlushPart(database: number, key: Buffer): DecodedCommand {
-    return {
-      command: 'FLUSHDB',
-      database,
-      keys: [key],
-      ...(this.#hasValues && { args: [] }),
-      tenant: key.toString('latin1', 0, key.indexOf(':') + 1),
-    };
+  /** A source's log does not show a handover, only the cleanup after it. In a slot that stays, a client sent the tag. */
+  #dropSweptSlots(shard: Shard, database: number | null, nextSlots: SlotRanges): void {
+    const { argc, argStart, argEnd } = this.#scanner;
+    for (let i = 1; i < argc; i++) {
+      const slot = databaseKeySlot(database ?? 0, this.#bytes, argStart[i], argEnd[i]);
+      if (hasSlot(shard.clientSlots, slot) && !hasSlot(nextSlots, slot))
+        shard.clientSlots = subtractRanges(shard.clientSlots, [[slot, slot]]);
+    }
   }
 
-  #copyArgs(): Pick<LoggedCommand, 'args'> {
-    if (!this.#hasValues) return {};
+  #copyArgs(): Buffer[] {
     const args = Array.from({ length: this.#scanner.argc }, (_, i) => this.#readArg(i));
-    return { args: args.slice(1).map((arg) => Buffer.from(arg, 'latin1')) };
+    return args.slice(1).map((arg) => Buffer.from(arg, 'latin1'));
   }
 
   #readArg(index: number): string {
@@ -147,6 +141,31 @@ export class CommandDecoder {
       this.#scanner.argEnd[index],
     );
   }
+}
+
+type Target = Pick<Write, 'database' | 'keys'>;
+
+function findKeylessTarget(
+  name: string,
+  database: number | null,
+  slots: SlotRanges,
+  nextSlots: SlotRanges,
+): Target | null {
+  const target = { database: null, keys: [] };
+  // Proxies reset a server that joins or leaves the cluster, but not with FLUSHDB.
+  if (slots.length === 0) return null;
+  if (name !== 'FLUSHDB') return nextSlots.length === 0 ? null : target;
+  const isOwned =
+    database === 0 || (database !== null && hasSlot(slots, getDatabaseSlot(database)));
+  return isOwned ? { ...target, database } : null;
+}
+
+/** Returns `null` unless the keys have a common prefix of that many segments. */
+function findTenant(keys: readonly Buffer[], segments: number): string | null {
+  const names = keys.map((key) => key.toString('latin1'));
+  const parts = names[0]?.split(':', segments + 1) ?? [];
+  const prefix = `${parts.slice(0, segments).join(':')}:`;
+  return names.every((name) => name.startsWith(prefix)) ? prefix : null;
 }
 
 /** Returns the indexes of the keys among the arguments of the scanned command. */

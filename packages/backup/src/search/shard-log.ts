@@ -12,19 +12,30 @@ import { readAhead, type Archive } from '../archive/archive.ts';
 import { formatSegmentPattern, type Segment, type Timeline } from '../archive/layout.ts';
 
 type ListedTimeline = Timeline & { readonly segments: readonly Segment[] };
-type ListedSegment = Segment & { readonly startDatabase: number };
+type ListedSegment = Segment & { readonly timeline: string; readonly startDatabase: number };
 type LoadedSegment = ListedSegment & { readonly bytes: Buffer };
 
-/** Whole commands of a log, and the server database that is selected before them. */
-export interface LogPiece {
+/** A place between two commands, up to which a replay can run. */
+export interface Stop {
+  readonly timeline: string;
+  readonly offset: number;
+}
+
+/** Whole commands of a log. The other fields describe their start. */
+export interface LogPiece extends Stop {
   readonly bytes: Buffer;
   readonly serverDatabase: number;
+  readonly replicationId: string;
+  /** The offset from which a failover discarded this log, or Infinity. */
+  readonly discardedFrom: number;
 }
 
 /** What a search knows about a shard at its cursor. It carries over a failover. */
 export interface Shard {
   /** The slots in which writes come from clients, and not from a slot migration. */
   clientSlots: SlotRanges;
+  /** The start of the transaction or script that the cursor is in. */
+  transaction: Stop | null;
 }
 
 /** Returns the log of each timeline by its name, without what was archived before the sequence `since`. */
@@ -51,9 +62,10 @@ export async function openShardLogs(
 export class ShardLog {
   readonly #archive: Archive;
   readonly #timelines: readonly Timeline[];
-  readonly #shard: Shard = { clientSlots: [] };
+  readonly #shard: Shard = { clientSlots: [], transaction: null };
   readonly #segments: ListedSegment[] = [];
   #branch: { readonly parent: ShardLog; readonly offset: number } | null = null;
+  readonly #successors = new Set<ShardLog>();
   #offset: number;
   #reader: AsyncIterator<LoadedSegment, undefined> | undefined;
   #current: LoadedSegment | undefined;
@@ -79,6 +91,7 @@ export class ShardLog {
   branchFrom(parent: ShardLog | undefined, offset: number): void {
     if (parent === undefined || parent === this || offset < (this.#branch?.offset ?? 0)) return;
     this.#branch = { parent, offset };
+    parent.#successors.add(this);
     this.#offset = Math.max(this.#offset, offset);
   }
 
@@ -106,8 +119,8 @@ export class ShardLog {
     this.#offset = Math.max(this.#offset, offset);
   }
 
-  /** Moves the cursor, and yields the commands that it passes. */
-  async *readTo(offset: number): AsyncGenerator<LogPiece> {
+  /** Moves the cursor, and yields the commands that it passes, with `null` for those that were never archived. */
+  async *readTo(offset: number): AsyncGenerator<LogPiece | null> {
     if (this.#branch !== null)
       yield* this.#branch.parent.readTo(Math.min(offset, this.#branch.offset));
     while (this.#offset < offset) {
@@ -115,12 +128,27 @@ export class ShardLog {
       const segment = await this.#loadSegment();
       if (segment === undefined || segment.from > start) {
         this.#skipGap(Math.min(offset, segment?.from ?? offset));
+        yield null;
       } else {
         this.#offset = Math.min(offset, segment.to);
         const bytes = segment.bytes.subarray(start - segment.from, this.#offset - segment.from);
-        yield { bytes, serverDatabase: this.#findDatabase(segment, start) };
+        yield {
+          bytes,
+          timeline: segment.timeline,
+          offset: start,
+          serverDatabase: this.#findDatabase(segment, start),
+          replicationId: this.#timelines[0]?.replicationId ?? '',
+          discardedFrom: this.#findDiscardedOffset(),
+        };
       }
     }
+  }
+
+  #findDiscardedOffset(): number {
+    const offsets = [...this.#successors].flatMap((log) =>
+      log.#branch?.parent === this ? log.#branch.offset : [],
+    );
+    return offsets.length === 0 ? Infinity : Math.max(...offsets);
   }
 
   #findDatabase({ bytes, from, startDatabase }: LoadedSegment, offset: number): number {
@@ -169,6 +197,7 @@ export function parseSelect(bytes: Buffer, scanner: RequestScanner): number | nu
 function listSegments(timeline: ListedTimeline): ListedSegment[] {
   const { segments } = timeline;
   return segments.map((segment, i) => ({
+    timeline: timeline.name,
     startDatabase: (segments[i - 1] ?? timeline).database ?? 0,
     ...segment,
   }));

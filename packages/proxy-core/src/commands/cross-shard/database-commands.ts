@@ -102,8 +102,12 @@ async function flushDatabase(
 ): Promise<Buffer> {
   const { tenant, keyPrefix } = client.session;
   if (tenant === null) return sendToAll(sender, COMMAND_ID.FLUSHDB, toFlushPart(args));
+  const segments = keyPrefix.split(':').length - 1;
+  const name = TAGGED_COMMANDS.flushTenantKeys.reduce((last, tag, i) =>
+    i < segments ? tag : last,
+  );
   const error = await scanPages(sender, keyPrefix, (keys) =>
-    unlink(sender, keys.map(getBulkPayload)),
+    unlink(sender, name, keys.map(getBulkPayload)),
   );
   // NOLOOP hides these deletions from the client, but does not apply to a flush.
   if (sender.tracking?.options.isNoLoop === true) sender.tracking.onGap(null);
@@ -173,16 +177,18 @@ async function sendToAll(
   return plan.merge(plan.parts, await fetchReplies(client, plan.parts));
 }
 
-async function unlink(client: Client, keys: readonly Buffer[]): Promise<Buffer | null> {
+async function unlink(
+  client: Client,
+  name: string,
+  keys: readonly Buffer[],
+): Promise<Buffer | null> {
   if (keys.length === 0) return null;
   // Other proxies accept only one slot per command.
   const groups = [
     ...groupBy(keys, (key) => getKeySlot(client.session, key, 0, key.length)).values(),
   ];
   const firstKeys = groups.flatMap((group) => group.slice(0, 1));
-  const commands = groups.map((group) =>
-    encodeCommand([TAGGED_COMMANDS.flushTenantKeys, ...group]),
-  );
+  const commands = groups.map((group) => encodeCommand([name, ...group]));
   for (;;) {
     const replies = await sendEachByKey(client, firstKeys, commands);
     if (replies !== 'blocked') return replies.find((reply) => isError(reply)) ?? null;

@@ -1,0 +1,120 @@
+import type { Buffer } from 'node:buffer';
+
+import {
+  databaseKeySlot,
+  hasSlot,
+  intersectRanges,
+  unionRanges,
+  type SlotRanges,
+} from '@undermoon/slots';
+
+import type { Archive } from '../archive/archive.ts';
+import type { Mark } from '../archive/layout.ts';
+import { selectPoint, type PointOptions, type Selection } from '../archive/select-point.ts';
+import { BackupError } from '../errors.ts';
+import { POSITION_OPTIONS, selectBefore, type PositionOptions } from '../search/select-before.ts';
+import { describeKeySet, type TouchedKeys } from '../search/touched-keys.ts';
+import { KeyFilter, type KeyFilterOptions } from './key-filter.ts';
+
+type DataOptions = PointOptions & PositionOptions & KeyFilterOptions;
+
+/** Its `marks` are those with selected keys. */
+export interface DataSelection extends Selection {
+  readonly keys: KeySelection;
+  /** They are needed only for the journals of unfinished moves. */
+  readonly otherMarks: readonly Mark[];
+}
+
+/**
+ * Decides what a restore or an export replays, and which keys it takes.
+ * @throws BackupError as `selectPoint` and `selectBefore` do
+ */
+export async function selectData(archive: Archive, options: DataOptions): Promise<DataSelection> {
+  const filter = new KeyFilter(options);
+  const { before } = options;
+  checkOptions(options);
+  const { touched, ...selection } =
+    before === undefined
+      ? { ...(await selectPoint(archive, options)), touched: null }
+      : await selectBefore(archive, { ...options, before });
+  const shards = [...new Set(selection.marks.map(({ shard }) => shard))];
+  const unknown = options.shards?.find((shard) => !shards.includes(shard));
+  if (unknown !== undefined && touched === null) {
+    const message = `options.shards: the point has the shards ${shards.toSorted((a, b) => a - b).join(', ')}, but not ${unknown}`;
+    throw new BackupError('INVALID_ARGUMENT', message);
+  }
+  const marks = selection.marks.filter(
+    ({ shard, slots }) => filter.hasShard(shard) && intersectRanges(slots, filter.slots).length > 0,
+  );
+  if (marks.length === 0)
+    throw new BackupError('REFUSED', 'no keys are selected: the filters exclude all of them');
+  const slots = marks.reduce<SlotRanges>((all, mark) => unionRanges(all, mark.slots), []);
+  const isUnfiltered = touched === null && filter.hasAllKeys && options.shards === undefined;
+  return {
+    ...selection,
+    marks,
+    otherMarks: selection.marks.filter((mark) => !marks.includes(mark)),
+    keys: new KeySelection({ filter, touched, slots, isUnfiltered }),
+  };
+}
+
+function checkOptions(options: DataOptions): void {
+  const given = POSITION_OPTIONS.find((name) => (options[name] ?? false) !== false);
+  if (given !== undefined && given !== 'before')
+    throw new BackupError('INVALID_ARGUMENT', `options.${given} needs options.before`);
+  if (given !== undefined && options.at !== undefined)
+    throw new BackupError('INVALID_ARGUMENT', 'pass either options.at or options.before');
+}
+
+interface SelectionParts {
+  readonly filter: KeyFilter;
+  readonly touched: TouchedKeys | null;
+  readonly slots: SlotRanges;
+  readonly isUnfiltered: boolean;
+}
+
+/** The keys that a restore or an export takes from its replays. */
+export class KeySelection {
+  readonly hasFunctions: boolean;
+  readonly #parts: SelectionParts;
+
+  constructor(parts: SelectionParts) {
+    this.#parts = parts;
+    this.hasFunctions = parts.touched?.hasFunctions ?? parts.isUnfiltered;
+  }
+
+  has(database: number, key: Buffer): boolean {
+    const { filter, touched, slots } = this.#parts;
+    return (
+      filter.hasKey(database, key) &&
+      hasSlot(slots, databaseKeySlot(database, key)) &&
+      touched?.has(database, key) !== false
+    );
+  }
+
+  /**
+   * Checks whether an unfinished move from a slot is rolled back. Keys that are restored by name are taken as clients
+   * saw them, because their moves have finished since.
+   */
+  hasMoves(slot: number): boolean {
+    const { filter, touched, slots } = this.#parts;
+    return filter.hasDatabase(0) && hasSlot(slots, slot) && touched?.isFlushed(0, slot) !== false;
+  }
+
+  /** Like `has`, for a key that a replay has found. */
+  take(database: number, bytes: Buffer, start: number, end: number): boolean {
+    if (this.#parts.isUnfiltered) return true;
+    const key = bytes.subarray(start, end);
+    this.#parts.touched?.created.delete(database, key);
+    return this.has(database, key);
+  }
+
+  /** Call this after the replays. */
+  listWarnings(): string[] {
+    const created = this.#parts.touched?.created;
+    if (created === undefined || created.size === 0) return [];
+    return [
+      `a restore never deletes keys. To undo their creation, delete these yourself: ${describeKeySet(created)}`,
+    ];
+  }
+}

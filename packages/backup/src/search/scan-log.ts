@@ -1,0 +1,147 @@
+import { groupBy } from '@undermoon/runtime';
+import { intersectRanges, subtractRanges, unionRanges, type SlotRanges } from '@undermoon/slots';
+
+import { readAhead, type Archive } from '../archive/archive.ts';
+import type { IndexEntry, Mark } from '../archive/layout.ts';
+import { selectMarks } from '../archive/select-point.ts';
+import { BackupError } from '../errors.ts';
+import type { Progress } from '../progress.ts';
+import { CommandDecoder, type DecoderOptions, type Write } from './command-decoder.ts';
+import { openShardLogs, type ShardLog } from './shard-log.ts';
+
+/** A shard's log between two marks. */
+export interface Interval {
+  /** The newest mark of each slot before this round. */
+  readonly owners: readonly Mark[];
+  /** The one of those that the interval starts with. */
+  readonly previous: Mark;
+  /** It has no slots if the shard has left the cluster. */
+  readonly mark: Mark;
+}
+
+/** A part of an interval. */
+export interface Batch {
+  readonly interval: Interval;
+  readonly writes: readonly Write[];
+  /** The slots that may have had other writes, which the archive lacks. */
+  readonly missingSlots: SlotRanges;
+}
+
+interface ScanOptions extends DecoderOptions {
+  /** The sequence of the first round that is needed. */
+  readonly from: number;
+  /** The scan ends once each slot has a mark after this sequence. It is called again for each round. */
+  readonly getEnd: () => number;
+  readonly onProgress?: ((progress: Progress) => void) | undefined;
+}
+
+/** A scan starts this early, to find the start of a flush that was still running. */
+const LOOKBACK_MS = 60_000;
+
+/**
+ * Visits the marks in order, so each write is found at the first mark that includes it.
+ * @param indexes Must be listed before this call, because a running archiver stores them after the logs.
+ * @throws BackupError NOT_COVERED, or an error of `Archive.read`
+ */
+export async function* scanLog(
+  archive: Archive,
+  indexes: readonly IndexEntry[],
+  options: ScanOptions,
+): AsyncGenerator<Batch> {
+  const start = await findStart(archive, indexes, options.from - LOOKBACK_MS);
+  let owners: readonly Mark[] = start.marks;
+  const logs = await openShardLogs(archive, start.sequence - LOOKBACK_MS);
+  const getLog = ({ timeline }: Mark): ShardLog => {
+    const log = logs.get(timeline);
+    if (log === undefined) throw archive.createMissingError(`timelines/${timeline}`);
+    return log;
+  };
+  for (const mark of owners) passMark(getLog(mark), mark);
+  const decoder = new CommandDecoder(options);
+  let [doneBytes, estimate] = [0, 0];
+  for (const log of new Set(logs.values())) estimate += log.countBytes(options.getEnd());
+  for await (const round of readRounds(archive, indexes, start.sequence)) {
+    const [first] = round;
+    if (first === undefined || owners.every(({ sequence }) => sequence > options.getEnd())) return;
+    const nextOwners = selectMarks([...round, ...owners]);
+    const shards = new Set([...round, ...nextOwners].map((mark) => getLog(mark).shard));
+    // A shard that has handed over its last slots gets no more marks, but its log has the writes until the handover.
+    for (const previous of owners.filter((mark) => !shards.has(getLog(mark).shard))) {
+      const { sequence, time } = first;
+      const offset = getLog(previous).findOffsetAfter(sequence);
+      const mark = { ...previous, sequence, time, offset, slots: [] };
+      yield* scanInterval({ owners, previous, mark });
+      getLog(mark).shard.clientSlots = [];
+    }
+    for (const mark of round) {
+      const previous =
+        owners.findLast(({ slots }) => intersectRanges(slots, mark.slots).length > 0) ?? mark;
+      yield* scanInterval({ owners, previous, mark });
+    }
+    owners = nextOwners;
+  }
+
+  async function* scanInterval(interval: Interval): AsyncGenerator<Batch> {
+    const { previous, mark } = interval;
+    const log = getLog(mark);
+    const { shard } = log;
+    // The same shard has a new replication ID, as after a restart.
+    let isIncomplete = previous.shard === mark.shard && getLog(previous).shard !== shard;
+    if (isIncomplete && shard.clientSlots.length === 0) shard.clientSlots = mark.slots;
+    for await (const piece of log.readTo(mark.offset)) {
+      if (piece === null) {
+        isIncomplete = true;
+        shard.transaction = null;
+        continue;
+      }
+      yield { interval, writes: decoder.decode(piece, shard, mark.slots), missingSlots: [] };
+      doneBytes += piece.bytes.length;
+      const totalBytes = Math.max(estimate, doneBytes);
+      options.onProgress?.({ phase: 'search', doneBytes, totalBytes });
+    }
+    const missingSlots = subtractRanges(mark.slots, isIncomplete ? [] : shard.clientSlots);
+    passMark(log, mark);
+    yield { interval, writes: [], missingSlots };
+  }
+}
+
+/** Returns the newest point at or before a sequence, or else the oldest one. */
+async function findStart(
+  archive: Archive,
+  indexes: readonly IndexEntry[],
+  from: number,
+): Promise<{ sequence: number; marks: Mark[] }> {
+  const points = indexes.filter(({ isFull }) => isFull).toSorted((a, b) => a.first - b.first);
+  const entry = points.findLast(({ first }) => first <= from) ?? points[0];
+  if (entry === undefined)
+    throw new BackupError('NOT_COVERED', `${archive.store.location} has no complete backup yet`);
+  const { marks } = await archive.readIndex(entry.name);
+  const sequence = marks.findLast((mark) => mark.sequence <= from)?.sequence ?? entry.first;
+  return { sequence, marks: marks.filter((mark) => mark.sequence === sequence) };
+}
+
+function passMark(log: ShardLog, mark: Mark): void {
+  log.skipTo(mark.offset);
+  log.shard.clientSlots = unionRanges(log.shard.clientSlots, mark.slots);
+}
+
+/** Yields the rounds after a sequence in order, although the periods of indexes can overlap. */
+async function* readRounds(
+  archive: Archive,
+  all: readonly IndexEntry[],
+  after: number,
+): AsyncGenerator<Mark[]> {
+  const indexes = all.filter(({ last }) => last > after).toSorted((a, b) => a.first - b.first);
+  let pending: Mark[] = [];
+  let count = 0;
+  const contents = readAhead(indexes, ({ name }) =>
+    archive.readListed(name, () => archive.readIndex(name)),
+  );
+  for await (const index of contents) {
+    const next = indexes[++count]?.first ?? Infinity;
+    const marks = pending.concat(index?.marks ?? []).toSorted((a, b) => a.sequence - b.sequence);
+    const ready = marks.filter(({ sequence }) => sequence > after && sequence < next);
+    pending = marks.filter(({ sequence }) => sequence >= next);
+    yield* groupBy(ready, ({ sequence }) => sequence).values();
+  }
+}

@@ -1,0 +1,151 @@
+import { formatDuration } from '@undermoon/runtime';
+import {
+  formatRanges,
+  intersectRanges,
+  subtractRanges,
+  unionRanges,
+  type SlotRanges,
+} from '@undermoon/slots';
+
+import type { Archive } from '../archive/archive.ts';
+import type { Mark } from '../archive/layout.ts';
+import { MARK_AGE_MAX_MS } from '../archive/periods.ts';
+import type { PointOptions, Selection } from '../archive/select-point.ts';
+import { BackupError } from '../errors.ts';
+import type { Progress } from '../progress.ts';
+import { KeyFilter, type KeyFilterOptions } from '../restore/key-filter.ts';
+import { findWrites, type Surroundings } from './find-writes.ts';
+import { parsePosition } from './position.ts';
+import { SlotStops, type Found } from './slot-stops.ts';
+import type { TouchedKeys } from './touched-keys.ts';
+import { UndoCollector } from './undo-collector.ts';
+import { WriteFilter } from './write-filter.ts';
+
+/** Selects the data as it was just before a write, instead of at a time. */
+export interface PositionOptions {
+  /**
+   * The `position` of an entry of `searchLog`. Its shard stops just before the write, or before its transaction or
+   * script. For a flush, each shard stops before its own copy. Other shards are taken from their last mark before it.
+   */
+  readonly before?: string | undefined;
+  /** Selects only the keys that the write at `before` has changed. Default: false. */
+  readonly touched?: boolean | undefined;
+  /**
+   * A later position. Like `touched`, for all writes from `before` through this one that pass the filters. Each shard
+   * stops before the first of them.
+   */
+  readonly through?: string | undefined;
+  /** The `command` of the search that listed the writes from `before` through `through`. */
+  readonly command?: string | undefined;
+}
+
+interface BeforeOptions extends PositionOptions, KeyFilterOptions, PointOptions {
+  readonly before: string;
+  readonly onProgress?: ((progress: Progress) => void) | undefined;
+}
+
+export const POSITION_OPTIONS = ['before', 'touched', 'through', 'command'] as const;
+
+/** @throws BackupError INVALID_ARGUMENT, NOT_COVERED, STALE, or an error of `Archive.read` */
+export async function selectBefore(
+  archive: Archive,
+  options: BeforeOptions,
+): Promise<Selection & { readonly touched: TouchedKeys | null }> {
+  const filter = new WriteFilter(options);
+  const isUndo = options.touched === true || options.through !== undefined;
+  const undo = isUndo ? new UndoCollector(filter) : null;
+  const stops = undo?.stops ?? new SlotStops();
+  const stopped = new Set<SlotRanges>();
+  const stopShard = (found: Found): void => {
+    if (!stopped.has(found.write.slots)) stops.addRanges(found, found.write.slots);
+    stopped.add(found.write.slots);
+  };
+  const surroundings = await findWrites(archive, {
+    first: parsePosition(options.before, 'options.before'),
+    last: parsePosition(options.through ?? options.before, 'options.through'),
+    filter,
+    onSelected: undo === null ? stopShard : (found) => undo.add(found),
+    onOther: (found) => undo?.addOther(found),
+    onProgress: options.onProgress,
+  });
+  const { first, isDiscarded } = surroundings;
+  const { owners, previous } = first.interval;
+  const rest = narrowMarks(owners, (slots) => subtractRanges(slots, stops.slots));
+  const inexact = findInexactMarks(rest, surroundings, options, isUndo);
+  const warnings = [
+    ...checkInexact(inexact, first, options, isUndo),
+    ...(undo?.listWarnings() ?? []),
+  ];
+  if (isDiscarded)
+    warnings.push(
+      'a failover has lost the write, and perhaps some before it. The result includes those, although the cluster continued without them',
+    );
+  let marks = [...stops.createMarks(), ...rest];
+  if (undo !== null) {
+    const flushed = isFlush(first) ? inexact : [];
+    const database = first.write.command === 'FLUSHALL' ? null : first.write.database;
+    for (const { slots } of flushed) undo.touched.addFlush(database, slots);
+    marks = [...stops.createMarks(), ...flushed];
+  } else if (rest.length > 0) marks = marks.map((mark) => keepMoves(mark, owners));
+  const { sequence, time, config } = previous;
+  const notes = { isMixed: false, newer: [], breaks: [], warnings };
+  return { sequence, time, config, marks, ...notes, touched: undo?.touched ?? null };
+}
+
+function narrowMarks(marks: readonly Mark[], narrow: (slots: SlotRanges) => SlotRanges): Mark[] {
+  return marks
+    .map((mark) => ({ ...mark, slots: narrow(mark.slots) }))
+    .filter(({ slots }) => slots.length > 0);
+}
+
+function isFlush({ write }: Found): boolean {
+  return write.keys.length === 0 && write.command !== 'FUNCTION';
+}
+
+/** Returns the selected slots that did not stop at a write, but may have changed since their marks. */
+function findInexactMarks(
+  rest: readonly Mark[],
+  { first: { write }, missingSlots, writtenSlots }: Surroundings,
+  options: BeforeOptions,
+  isUndo: boolean,
+): Mark[] {
+  const { command, database, keys, tenant } = write;
+  const isOnOneShard =
+    (command !== 'FLUSHALL' && database !== 0) || (keys.length > 0 && tenant === null);
+  if (isUndo && options.through === undefined && isOnOneShard) return [];
+  const filter = new KeyFilter(options);
+  const changed = isUndo ? missingSlots : unionRanges(missingSlots, writtenSlots);
+  return narrowMarks(
+    rest.filter(({ shard }) => filter.hasShard(shard)),
+    (slots) => intersectRanges(intersectRanges(slots, changed), filter.slots),
+  );
+}
+
+/** Returns a warning for marks that lack less than a gap. */
+function checkInexact(
+  marks: readonly Mark[],
+  { interval }: Found,
+  { allowStale }: BeforeOptions,
+  isUndo: boolean,
+): string[] {
+  const [oldest] = marks.toSorted((a, b) => a.sequence - b.sequence);
+  if (oldest === undefined) return [];
+  const shards = [...new Set(marks.map(({ shard }) => shard))].join(', ');
+  const ageMs = interval.mark.sequence - oldest.sequence;
+  const since = `${new Date(oldest.time).toISOString()}, up to ${formatDuration(ageMs)} before the write`;
+  const slots = marks.reduce<SlotRanges>((all, mark) => unionRanges(all, mark.slots), []);
+  const problem = isUndo
+    ? `the archive lacks writes to slots ${formatRanges(slots)} after ${since}, so not everything may be undone there`
+    : `the order of writes on different shards is unknown, so shard ${shards} is taken from ${since}`;
+  if (ageMs <= MARK_AGE_MAX_MS || allowStale === true) return [problem];
+  const advice = isUndo ? 'Accept' : 'Select the keys of the write with options.touched, or accept';
+  const message = `the backup has a gap: ${problem}. ${advice} the older data with options.allowStale`;
+  throw new BackupError('STALE', message);
+}
+
+/** A move that left this shard after its mark may not have arrived at the mark of another, so it is rolled back. */
+function keepMoves(mark: Mark, owners: readonly Mark[]): Mark {
+  const owner = owners.find(({ shard }) => shard === mark.shard);
+  if (owner === undefined || owner.offset >= mark.offset) return mark;
+  return { ...mark, settledOffset: owner.settledOffset ?? owner.offset };
+}

@@ -1,0 +1,229 @@
+// Scripted logs, which a real server replays.
+import { Buffer } from 'node:buffer';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import path from 'node:path';
+
+import { readRdbFile, RECORD_KEY, TAGGED_COMMANDS } from '@undermoon/migration';
+import { encodeCommand } from '@undermoon/resp';
+import type { SlotRanges } from '@undermoon/slots';
+import { findEngine } from '@undermoon/testkit';
+import { beforeEach, expect, it, onTestFinished } from 'vitest';
+
+import { formatPartName, type Timeline } from '../src/archive/layout.ts';
+import { ALL_SLOTS } from '../src/archive/periods.ts';
+import { exportBackup, searchLog, type ExportOptions, type LogFilter } from '../src/index.ts';
+import { ScriptedArchive, type ScriptedTimeline } from './scripted-archive.ts';
+
+const { flushAll, sweepKeys } = TAGGED_COMMANDS;
+const [flushTenantKeys] = TAGGED_COMMANDS.flushTenantKeys;
+const EMPTY_RDB = Buffer.from(`REDIS0009\u00FF${'\0'.repeat(8)}`, 'latin1');
+let archive: ScriptedArchive;
+/** Has the hash tag `a` and database 1. */
+let a: ScriptedTimeline;
+/** Has the hash tag `b` and database 3. */
+let b: ScriptedTimeline;
+let warnings: string[];
+
+async function addShard(slots: SlotRanges, fields?: Partial<Timeline>): Promise<ScriptedTimeline> {
+  const shard = await archive.addTimeline(fields, slots);
+  await archive.archive.write(formatPartName(shard.name, 0), EMPTY_RDB);
+  return shard;
+}
+
+beforeEach(async () => {
+  archive = new ScriptedArchive();
+  a = await addShard([[8192, 16_383]]);
+  b = await addShard([[0, 8191]]);
+  await archive.mark(a, b);
+});
+
+/** Runs commands, which are separated by commas, on both shards between two marks. */
+async function runRound(onA: string, onB = ''): Promise<void> {
+  if (onA !== '') await archive.append(a, ...onA.split(', '));
+  if (onB !== '') await archive.append(b, ...onB.split(', '));
+  await archive.mark(a, b);
+}
+
+async function findPositions(filter: LogFilter): Promise<string[]> {
+  const positions = [];
+  for await (const { position } of searchLog({ ...archive.options, ...filter }))
+    positions.push(position);
+  return positions;
+}
+
+/** Returns `database key=value` for the exported keys, whose values must be short strings. */
+async function exportKeys(options: Partial<ExportOptions>): Promise<string[]> {
+  const tempDir = mkdtempSync(path.join(tmpdir(), 'undo-'));
+  onTestFinished(() => rmSync(tempDir, { recursive: true }));
+  const file = path.join(tempDir, 'dump.rdb');
+  warnings = [];
+  const report = await exportBackup({
+    ...archive.options,
+    engine: findEngine().path,
+    file,
+    ...options,
+    onWarning: (message) => warnings.push(message),
+  });
+  warnings.push(...report.plan.warnings, ...report.leftOut.map(({ message }) => message));
+  const keys = [];
+  for await (const items of readRdbFile(file)) {
+    for (const item of items) {
+      if (item.type !== 'key') keys.push(item.type);
+      else
+        keys.push(
+          `${item.database} ${item.key}=${item.entry.dump().toString('latin1').slice(2, -10)}`,
+        );
+    }
+  }
+  return keys.toSorted();
+}
+
+/** Exports what undoes all writes that a search lists. */
+async function undo(filter: LogFilter, more: Partial<ExportOptions> = {}): Promise<string[]> {
+  const positions = await findPositions(filter);
+  const through = positions.length > 1 ? positions.at(-1) : undefined;
+  return exportKeys({ before: positions[0], through, touched: true, ...filter, ...more });
+}
+
+it('stops each shard before its own copy of a flush, with the writes of a gap', async () => {
+  archive.time += 60_000;
+  await runRound(`SET a x, SELECT 1, SET k y, SELECT 0, ${flushAll}, SET a late`, 'SET b x');
+  await runRound(`SELECT 1, ${flushAll}`, `SET b y, ${flushAll}, SET {b}late x`);
+  const [before] = await findPositions({ command: 'flushall' });
+  expect(await exportKeys({ before })).toEqual(['0 a=x', '0 b=y', '1 k=y']);
+  expect(warnings).toEqual([]);
+  // This position is that of a later part.
+  const [later] = await findPositions({ command: 'flushall', shards: [b.shard] });
+  expect(await exportKeys({ before: later, touched: true })).toEqual(['0 a=x', '0 b=y', '1 k=y']);
+});
+
+it('undoes the second of two flushes between two marks', async () => {
+  await runRound('SET a x, FLUSHDB, SET a y, FLUSHDB', 'SET b x, FLUSHDB, SET b y, FLUSHDB');
+  const [, before] = await findPositions({ command: 'flushdb' });
+  expect(await exportKeys({ before, touched: true })).toEqual(['0 a=y', '0 b=y']);
+});
+
+it('takes only the database or the tenant that was flushed', async () => {
+  await runRound('SET t:{a} x, SET u:{a} x', 'SET t:{b} x, SELECT 3, SET t:k x');
+  await runRound(`${flushTenantKeys} t:{a}`, `FLUSHDB, SELECT 0, ${flushTenantKeys} t:{b}`);
+  const [tenant, database] = await findPositions({ command: 'flushdb' });
+  expect(await exportKeys({ before: database, touched: true })).toEqual(['3 t:k=x']);
+  expect(await exportKeys({ before: tenant, touched: true })).toEqual(['0 t:{a}=x', '0 t:{b}=x']);
+});
+
+it('stops before the transaction of a write, and takes only its key, whatever its name', async () => {
+  await archive.append(a, 'SET {a}* old', 'SET {a}1 old', 'MULTI', 'SET {a}* new');
+  await runRound('DEL {a}*, DEL {a}1, EXEC');
+  const [before] = await findPositions({ command: 'del' });
+  expect(await exportKeys({ before, touched: true })).toEqual(['0 {a}*=old']);
+});
+
+it('undoes a loop over both shards, and names keys that changed during it', async () => {
+  await runRound('MSET {a}1 x {a}2 x {a}other x', 'MSET {b}1 x {b}2 x');
+  await runRound('DEL {a}1, DEL {a}other, SET {a}2 y', 'SET {b}1 y, UNLINK {b}1');
+  await runRound('DEL {a}2');
+  const positions = await findPositions({ command: 'del', match: '*[12]' });
+  await runRound('', 'DEL {b}2');
+  const range = { before: positions[0], through: positions.at(-1), command: 'del' };
+  expect(await exportKeys({ ...range, match: '*[12]' })).toEqual([
+    '0 {a}1=x',
+    '0 {a}2=x',
+    '0 {b}1=y',
+  ]);
+  expect(warnings).toEqual([expect.stringMatching(/between them to "\{a\}2" in database 0\./)]);
+});
+
+it('names the keys that it cannot delete', async () => {
+  await runRound('SET a x, MSET a y {a}new y');
+  expect(await undo({ command: 'mset' })).toEqual(['0 a=x']);
+  expect(warnings).toEqual([expect.stringMatching(/never deletes.*: "\{a\}new" in database 0$/)]);
+});
+
+it('says that other shards are older, and refuses them across a gap', async () => {
+  await runRound('SET a x, DEL a', 'SET b x');
+  archive.time += 60_000;
+  await runRound('SET a y, DEL a', 'SET b y');
+  const [near, far] = await findPositions({ command: 'del' });
+  expect(await exportKeys({ before: near })).toEqual(['0 a=x']);
+  expect(warnings).toEqual([expect.stringContaining(`shard ${b.shard} is taken from`)]);
+  await expect(exportKeys({ before: far })).rejects.toMatchObject({ code: 'STALE' });
+  expect(await exportKeys({ before: far, shards: [a.shard] })).toEqual(['0 a=y']);
+  expect(await exportKeys({ before: far, allowStale: true })).toEqual(['0 a=y', '0 b=x']);
+});
+
+it('refuses to undo a flush if the archive lacks the log of a shard', async () => {
+  await runRound('SET a x', 'SET b x');
+  archive.time += 60_000;
+  await archive.append(a, flushAll);
+  await archive.mark(a);
+  b = await addShard(b.slots, { replicationId: b.replicationId, start: 5000 });
+  await runRound('');
+  await expect(undo({ command: 'flushall' })).rejects.toMatchObject({ code: 'STALE' });
+  expect(await undo({ command: 'flushall' }, { allowStale: true })).toEqual(['0 a=x', '0 b=x']);
+});
+
+it('takes a migrating slot from the shard that had it', async () => {
+  const record = (state: string): string[] => ['SET', RECORD_KEY, `${state} - - 8192-16383`];
+  await runRound('MSET {a}1 x {a}2 x', 'SET b x');
+  await archive.append(a, 'DEL {a}1', `${sweepKeys} {a}2`);
+  await archive.append(b, 'SELECT 15', record('staged'), 'SELECT 0', 'SET {a}2 copy', 'DEL b');
+  await archive.append(b, 'SELECT 15', record('taken'), 'SELECT 0', 'SET {a}2 y', 'FLUSHDB');
+  await archive.mark({ ...b, slots: ALL_SLOTS });
+  const [onSource, whileStaged, ...others] = await findPositions({ command: 'del' });
+  expect(others).toEqual([]);
+  expect(await exportKeys({ before: onSource, touched: true })).toEqual(['0 {a}1=x']);
+  expect(await exportKeys({ before: whileStaged })).toEqual(['0 b=x', '0 {a}1=x', '0 {a}2=x']);
+  expect(await undo({ command: 'flushdb' })).toEqual(['0 {a}2=y']);
+});
+
+it('tells apart the same offset on both sides of a failover', async () => {
+  const start = a.end;
+  await runRound('SET a x, DEL a');
+  a = await archive.addTimeline({ parent: a.name, start }, a.slots);
+  await runRound('SET a y, DEL a');
+  const [lost, kept] = await findPositions({ command: 'del' });
+  expect(await exportKeys({ before: lost, touched: true })).toEqual(['0 a=x']);
+  expect(warnings).toEqual([expect.stringContaining('a failover has lost the write')]);
+  expect(await exportKeys({ before: kept, touched: true })).toEqual(['0 a=y']);
+  expect(warnings).toEqual([]);
+});
+
+it('selects databases and shards, and finds the journal of a move on another shard', async () => {
+  const temporary = 'undermoon:moving:{a}1';
+  const entry = encodeCommand(['value', 'a', 'b', temporary, '']).toString();
+  await archive.append(b, ['HSET', 'undermoon:journal:{3}', entry, '0']);
+  await runRound(
+    `SET a x, RENAME a ${temporary}, SELECT 1, SET k x`,
+    'SET {b}1 x, SELECT 3, SET k y',
+  );
+  expect(await exportKeys({ databases: [1, 3] })).toEqual(['1 k=x', '3 k=y']);
+  expect(await exportKeys({ shards: [b.shard] })).toEqual(['0 {b}1=x', '3 k=y']);
+  expect(warnings).toEqual([]);
+  expect(await exportKeys({ shards: [a.shard], databases: [0] })).toEqual(['0 a=x']);
+  expect(warnings).toEqual([expect.stringContaining('rolled back')]);
+});
+
+it('undoes FUNCTION FLUSH with the libraries alone', async () => {
+  const code = "#!lua name=lib\nredis.register_function('f', function() end)";
+  for (const shard of [a, b]) await archive.append(shard, ['FUNCTION', 'LOAD', code]);
+  await runRound('FUNCTION FLUSH', 'SET b x, FUNCTION FLUSH');
+  const [, before] = await findPositions({ command: 'function' });
+  expect(await exportKeys({ before, touched: true })).toEqual(['function']);
+});
+
+it('rejects positions and options that select nothing definite', async () => {
+  await runRound('DEL a, DEL a');
+  const [first, second] = await findPositions({});
+  const cases: [Partial<ExportOptions>, string][] = [
+    [{ before: '2027-01-05' }, 'expected a position'],
+    [{ before: `${first}1` }, 'no write at the position'],
+    [{ before: second, through: first }, 'a write after options.before'],
+    [{ before: first, at: 2000 }, 'either options.at or options.before'],
+    [{ touched: true }, 'options.touched needs options.before'],
+    [{ shards: [9] }, 'has the shards 1, 2, but not 9'],
+    [{ databases: [] }, 'expected database numbers'],
+  ];
+  for (const [options, message] of cases)
+    await expect(exportKeys(options)).rejects.toThrow(message);
+});
