@@ -255,6 +255,23 @@ it('a single snapshot verifies a sample, and reports its retention', async () =>
   ]);
 });
 
+it('reports retention as failing until it succeeds', async () => {
+  const { checks, options } = await startCluster();
+  await initBackup(options);
+  await takeSnapshot(options);
+  const list = options.location.list.bind(options.location);
+  const failing = vi
+    .spyOn(options.location, 'list')
+    .mockImplementation((folder) =>
+      folder === 'snapshots/' ? Promise.reject(new Error('denied')) : list(folder),
+    );
+  await takeSnapshot({ ...options, keepMs: 1000 });
+  expect(checks.at(-2)).toMatchObject({ retentionError: 'denied' });
+  failing.mockRestore();
+  await takeSnapshot({ ...options, keepMs: 3_600_000 });
+  expect(checks.at(-2)).toMatchObject({ retentionError: null });
+});
+
 it.for<[string, string, (running: Cluster) => void]>([
   ['is deleted', 'does not exist', ({ cluster }) => (cluster.name = 'other')],
   [
