@@ -41,6 +41,8 @@ async function startCluster() {
   const reportedAges: number[] = [];
   const broker = {
     users: async () => ({ users: [] }),
+    backups: async () => [],
+    reportBackupCheck: async () => undefined,
     cluster: async () => ({ name: 'demo', epoch: 1, config, nodes: shards.map((s) => s.node) }),
     reportBackup: async (_: string, { newestTime }: BackupReport, sentAt: number) =>
       void reportedAges.push(sentAt - newestTime!),
