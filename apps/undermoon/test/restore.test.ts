@@ -7,11 +7,13 @@ import { promisify } from 'node:util';
 import {
   changeSettings,
   checkImportTarget,
+  deleteUser,
   importData,
   importRdbFile,
   scaleCluster,
   setUser,
   verifyImport,
+  type ImportEvent,
   type RdbImportOptions,
 } from '@undermoon/admin';
 import { initBackup, restoreBackup, runBackup, takeSnapshot } from '@undermoon/backup';
@@ -73,13 +75,79 @@ it('merges files into a cluster that has data, unless two have the same key', as
   await db0!.mset('a', 'cluster', 'other', 'cluster');
   await expect(load(['a.rdb'])).rejects.toThrow(/must be empty.*--on-conflict/);
   await expect(load(['a.rdb', 'b.rdb'], { onConflict: 'replace' })).rejects.toThrow(
-    /"both": both .*a\.rdb .* and .*b\.rdb .*Nothing was written/,
+    /^1 key is .*"both" \(.*a\.rdb and .*b\.rdb\).*--on-duplicate first.*Nothing was written/,
   );
   const report = await load(['a.rdb'], { databases: { 0: 0, 3: 1 }, onConflict: 'skip' });
   expect(report).toEqual({ keys: 2, skippedKeys: 1, expiredKeys: 0, leftOut: [] });
   expect(await db1!.get('c')).toBe('3');
   await load(['b.rdb'], { onConflict: 'replace' });
   expect(await db0!.mget('a', 'b', 'both', 'other')).toEqual(['cluster', 'file', 'b', 'cluster']);
+});
+
+it.each(['servers', 'files'])(
+  'names the duplicates of %s first, with advice that works',
+  async (kind) => {
+    const shared = (value: string): string[] =>
+      Array.from({ length: 12 }, (_, i) => [`k${i}`, value]).flat();
+    const urls = [
+      await createSource(
+        'a',
+        ['mset', ...shared('a')],
+        ['select', '3'],
+        ['mset', 'k0', '3', 'c', '3'],
+      ),
+      await createSource('b', ['mset', ...shared('b'), 'b', 'b', 'c', 'b']),
+    ];
+    const files = ['a.rdb', 'b.rdb'].map((name) => path.join(sandbox.directory, name));
+    const sources = kind === 'files' ? files : [...urls, '--cut-over', '--verify'];
+    const run = (...flags: string[]): ReturnType<typeof runCommand> =>
+      runCommand([
+        'import',
+        'demo',
+        ...sources,
+        '--db',
+        '0,3:0',
+        ...flags,
+        '--broker',
+        sandbox.broker,
+      ]);
+    const found = /13 keys are in more than one source: "k0" \(\S+ and database 3 of .* and 3 more/;
+    const refused = await run();
+    expect([refused.code, refused.stderr]).toEqual([1, expect.stringMatching(found)]);
+    expect(await db0!.dbsize()).toBe(0);
+    const advice = /add (--\S+ \S+)/.exec(refused.stderr)![1]!.split(' ');
+    const repeated = await run(...advice);
+    expect([repeated.code, repeated.stderr]).toEqual([0, expect.stringMatching(found)]);
+    expect(await db0!.mget('k0', 'k11', 'b', 'c')).toEqual(['a', 'a', 'b', '3']);
+  },
+);
+
+it('warns about scripts, and about users until the cluster has them', async () => {
+  const source = await createSource(
+    'a',
+    ['acl', 'setuser', 'app', 'on', '>pw', '~a*', '+get'],
+    ['script', 'load', 'return 1'],
+  );
+  const warn = async (): Promise<string[]> => {
+    const [warnings, stop] = [[] as string[], new AbortController()];
+    const onProgress = (event: ImportEvent): void => {
+      if (event.type === 'warning') warnings.push(event.message);
+      if (event.type === 'in-sync') stop.abort();
+    };
+    await importData({ ...admin, source, signal: stop.signal, onProgress });
+    return warnings;
+  };
+  const scripts: unknown = expect.stringMatching(/Lua scripts.*SCRIPT LOAD/);
+  expect(await warn()).toEqual([
+    scripts,
+    expect.stringMatching(/ACL users.*: "app"\. .*user set demo/),
+  ]);
+  const client = new Redis(source);
+  const [line] = (await client.call('ACL', 'LIST').finally(() => client.disconnect())) as string[];
+  const set = ['user', 'set', 'demo', ...line!.split(' ').slice(1), '--broker', sandbox.broker];
+  expect(await runCommand(set)).toMatchObject({ code: 0 });
+  onTestFinished(async () => void (await deleteUser({ ...admin, user: 'app' })));
+  expect(await warn()).toEqual([scripts]);
 });
 
 it('merges and verifies running servers, with their databases swapped', async () => {
@@ -108,6 +176,8 @@ it('refuses to skip keys until each source of an interrupted import is complete'
   await expect(
     importData({ ...options, source: urls, signal: stop.signal, onProgress: () => stop.abort() }),
   ).rejects.toThrow('interrupted');
+  await db0!.set('other', 'cluster');
+  await expect(load(['a.rdb'])).rejects.toThrow(/must be empty(?!.*skip).*replace/);
   for (const source of urls) {
     const refusal = /did not finish.*--on-conflict replace/;
     await expect(importData({ ...options, source, onConflict: 'skip' })).rejects.toThrow(refusal);

@@ -50,7 +50,12 @@ export { AdminError } from './errors.ts';
 export type { AdminErrorCode } from './errors.ts';
 export { importData } from './import/import-data.ts';
 export type { ImportEvent, ImportOptions, ImportReport } from './import/import-data.ts';
-export type { CommonImportOptions, ConflictPolicy, DatabaseMap } from './import/import-options.ts';
+export type {
+  CommonImportOptions,
+  ConflictPolicy,
+  DatabaseMap,
+  DuplicatePolicy,
+} from './import/import-options.ts';
 export type { LeftOut } from '@undermoon/migration';
 export { checkImportTarget, importRdbFile } from './import/import-rdb-file.ts';
 export type { RdbImportOptions } from './import/import-rdb-file.ts';

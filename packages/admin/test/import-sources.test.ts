@@ -1,3 +1,5 @@
+import { randomInt } from 'node:crypto';
+
 import { parseClusterName, parseNodeAddress, type NodeMeta } from '@undermoon/cluster-meta';
 import { KeyOwners } from '@undermoon/migration';
 import { encodeCommand } from '@undermoon/resp';
@@ -5,6 +7,7 @@ import { startRedis, type RedisServerOptions } from '@undermoon/testkit';
 import { Redis } from 'ioredis';
 import { expect, it, onTestFinished } from 'vitest';
 
+import { DUPLICATE_ADVICE } from '../src/import/duplicates.ts';
 import { ImportSession, type ImportTarget } from '../src/import/import-session.ts';
 import { parseImportSources } from '../src/import/import-source.ts';
 import { compareKeys } from '../src/import/verify-import.ts';
@@ -257,9 +260,54 @@ it('fails on a key that two sources have at the same time', async () => {
   await expect.poll(() => target.client.get('moved'), POLL).toBe('2');
   await second.client.append('twice', 'second');
   await expect(session.catchUp(30_000)).rejects.toThrow(
-    `Cannot copy "twice": both ${first.server.address} and ${second.server.address} have this key`,
+    `Cannot copy "twice": both ${first.server.address} and ${second.server.address} have this key. ${DUPLICATE_ADVICE}`,
   );
   expect(await target.client.get('twice')).toBe('first');
+});
+
+it('ends up with the value of the first source that has a key, whatever they write', async () => {
+  const [target, ...sources] = await Promise.all([start(), start(), start(SMALL_BUFFER), start()]);
+  const fill = `for i = ARGV[1], 2999, ARGV[1] do redis.call('RPUSH', 'k' .. i, ARGV[1]) end`;
+  for (const [i, { client }] of sources.entries()) {
+    await client.eval(fill, 0, 3 - i);
+    await client.set('large', `${i}`.repeat(2_700_000));
+  }
+  const source = parseImportSources(sources.map(({ url }) => url));
+  const ranked = { ...createTarget(target), onDuplicate: 'first' } as const;
+  const session = await ImportSession.start(source, ranked);
+  onTestFinished(() => session.stop());
+  const write = (round: number): Promise<unknown> =>
+    Promise.all(
+      sources.map(({ client }, i) => {
+        const pipeline = client.pipeline();
+        for (let n = 0; n < 50; n++) {
+          const [key, other] = [1, 2].map(() => `k${randomInt(10 * (1 + round))}`);
+          const commands = [
+            ['del', key],
+            ['rpush', key, i],
+            ['lpop', key],
+            ['rename', key, other],
+          ];
+          const [name, ...args] = commands[randomInt(commands.length)]!;
+          pipeline.call(`${name}`, ...args.map(String));
+        }
+        return pipeline.exec();
+      }),
+    );
+  for (let round = 0; round < 20; round++) await write(round);
+  await session.ready();
+  await overflow(sources[1], ['del', 'k2', 'k4', 'k2000']);
+  for (let round = 0; round < 40; round++) await write(round);
+  await sources[0].client.del('large');
+  await session.cutOver();
+  const report = await compareKeys(await source.servers(), ranked, new AbortController().signal);
+  expect(report).toEqual({
+    keys: await target.client.dbsize(),
+    differenceCount: 0,
+    differences: [],
+  });
+  expect(await target.client.getrange('large', 0, 0)).toBe('1');
+  expect(await target.client.lrange('k2994', 0, -1)).toEqual(['3']);
 });
 
 it('finds a master through Sentinel, and rejects it as a second source', async () => {

@@ -19,6 +19,7 @@ export {
 } from './error-replies.ts';
 export { KeyOwner, KeyOwners } from './key-owners.ts';
 export type { KeyDecision, KeyWrite } from './key-owners.ts';
+export { KeyTable } from './key-table.ts';
 export { createLeftOut } from './left-out.ts';
 export type { LeftOut } from './left-out.ts';
 export { hasSameElements, INTERNAL_KEYS_MAX, MoveResolver } from './move-resolver.ts';

@@ -8,6 +8,7 @@ import { ReplyReader } from './reply-reader.ts';
 import type { ServerLink } from './server-link.ts';
 
 const SCAN_COUNT = '1000';
+const YIELDED_KEYS_MAX = 1000;
 
 /** Limits the writes of one transfer attempt to the keys that its `KeyOwner` admits. */
 export class OwnedWrites {
@@ -20,6 +21,19 @@ export class OwnedWrites {
     this.#owner = owner;
     this.hasStaleKeys = isRestart;
     if (isRestart) owner.restart();
+  }
+
+  /** True if so many keys wait for another owner that the transfer must let its writes drain. */
+  get isBlockingOthers(): boolean {
+    return this.#owner.yielded.size > YIELDED_KEYS_MAX;
+  }
+
+  /** Returns the keys that other owners have given up since the last call, in any slot. */
+  takeRequested(): readonly string[] {
+    const { requested } = this.#owner;
+    const keys = [...requested];
+    if (keys.length > 0) requested.clear();
+    return keys;
   }
 
   admit(key: string, write: KeyWrite): boolean {
@@ -36,8 +50,8 @@ export class OwnedWrites {
   }
 
   /** Call this when no write is in flight. The key of a failed write is in `recopies`. */
-  releaseDeleted(recopies: RecopyQueue): void {
-    this.#owner.releaseDeleted((key) => recopies.has(key));
+  release(recopies: RecopyQueue): void {
+    this.#owner.release((key) => recopies.has(key));
   }
 
   /**

@@ -44,6 +44,8 @@ const MODULE_DATA =
   'the file has data that modules keep outside of values, such as search index definitions, which is not imported';
 const UNKNOWN_ORIGIN =
   'the file has databases above 15. If it is from a server of an undermoon cluster, clients know each of them by the next lower number; map them with --db';
+const SCRIPTS =
+  'the file has cached Lua scripts, which are not imported. If clients call EVALSHA without handling NOSCRIPT, load their scripts with SCRIPT LOAD on a proxy';
 const AOF_BASE =
   'the file is the base of an append-only file; later writes in its .incr.aof files are not imported';
 
@@ -54,13 +56,14 @@ const AOF_BASE =
  */
 export async function* readRdbFile(path: string): AsyncGenerator<Iterable<RdbFileItem>> {
   const chunks = createReadStream(path, { highWaterMark: CHUNK_BYTES });
-  const file: FileState = { origin: 'unknown' };
+  const file: FileState = { origin: 'unknown', hasScripts: false };
   for await (const items of readRdbBatches(chunks)) yield translateItems(items, file);
 }
 
 /** A file has its databases in ascending order, so `BOOKKEEPING_DATABASE` shows its origin before that matters. */
 interface FileState {
   origin: 'unknown' | 'cluster' | 'other';
+  hasScripts: boolean;
 }
 
 function* translateItems(items: Iterable<RdbItem>, file: FileState): Generator<RdbFileItem> {
@@ -69,6 +72,10 @@ function* translateItems(items: Iterable<RdbItem>, file: FileState): Generator<R
     if (item.type === 'module-data') yield { type: 'warning', message: MODULE_DATA };
     if (item.type === 'field' && item.name === 'aof-base' && item.value === '1')
       yield { type: 'warning', message: AOF_BASE };
+    if (item.type === 'field' && item.name === 'lua' && !file.hasScripts) {
+      file.hasScripts = true;
+      yield { type: 'warning', message: SCRIPTS };
+    }
     if (item.type !== 'key') continue;
     const { entry } = item;
     const name = entry.keyBytes.toString('latin1', entry.keyStart, entry.keyEnd);

@@ -1,6 +1,7 @@
 import type { Buffer } from 'node:buffer';
 import { encodeCommand } from '@undermoon/resp';
 import { err, ok, type Clock, type Outcome } from '@undermoon/runtime';
+import { latin1KeySlot } from '@undermoon/slots';
 import {
   WriteSequencer,
   type Batch,
@@ -443,11 +444,11 @@ export class TransferAttempt implements SequencerOutput<BatchValues | ValuePart>
     this.#evictions.check(finishing.settle);
   }
 
-  #stepOwned(
-    owned: OwnedWrites,
-    { isScanned, recopies }: WriteSequencer<BatchValues | ValuePart>,
-  ): void {
-    if (this.#writer.isIdle) owned.releaseDeleted(recopies);
+  #stepOwned(owned: OwnedWrites, sequencer: WriteSequencer<BatchValues | ValuePart>): void {
+    const { isScanned, recopies } = sequencer;
+    if (this.#writer.isIdle) owned.release(recopies);
+    const { isMoving } = this.#options;
+    sequencer.onFailedWrite(owned.takeRequested().filter((key) => isMoving(latin1KeySlot(key))));
     if (!isScanned || !owned.hasStaleKeys) return;
     void owned
       .deleteStaleKeys(this.#destination, this.#writer, recopies, () => this.#isEnded)
@@ -482,7 +483,7 @@ export class TransferAttempt implements SequencerOutput<BatchValues | ValuePart>
 
   #mayRead(): boolean {
     // A busy destination rejects the values, and all of them would have to be copied again.
-    if (this.#destination.isBusy) return false;
+    if (this.#destination.isBusy || this.#owned?.isBlockingOthers === true) return false;
     return this.#finishing !== null || (!this.#isPaused && this.#rate.mayRead());
   }
 

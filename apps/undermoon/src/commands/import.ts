@@ -39,7 +39,8 @@ export const IMPORT_COMMAND: Command = {
   details:
     'A source is a server or any node of a Redis Cluster (redis[s]://host:port), a master behind Sentinel ' +
     '(redis+sentinel://host:port/name), an undermoon cluster (http[s]://broker:port/name), an RDB file or a backup directory.\n' +
-    'Several sources are merged; a key that two of them have is an error. Do not scale either side during the import.\n' +
+    'Several sources are merged; keys that two of them have are named before anything is written. Do not scale either side during the import.\n' +
+    'ACL users and cached Lua scripts are not imported.\n' +
     'Keys named undermoon:* are never copied. If one may have data, it is named and the exit code is 3.\n' +
     'For logins, set UNDERMOON_SOURCE_PASSWORD, UNDERMOON_SENTINEL_PASSWORD or UNDERMOON_SOURCE_TOKEN (broker). ' +
     'With rediss:// and a private CA, set NODE_EXTRA_CA_CERTS.\n' +
@@ -63,6 +64,11 @@ export const IMPORT_COMMAND: Command = {
       name: 'on-conflict',
       value: 'policy',
       doc: 'For keys that the cluster has: skip or replace them, or fail unless it is empty (default: fail)',
+    },
+    {
+      name: 'on-duplicate',
+      value: 'policy',
+      doc: 'For keys that several sources have: import that of the "first" one, or "fail" (default)',
     },
     {
       name: 'speed',
@@ -90,11 +96,12 @@ async function runImport(call: Call): Promise<number | void> {
     cluster: readClusterName(invocation),
     databases: readDatabases(invocation),
     onConflict: readConflictPolicy(invocation),
+    onDuplicate: readDuplicatePolicy(invocation),
   };
   if (source.every(isPath)) return runFileImport(call, common, source);
   if (source.some(isPath))
     throw usage(
-      'cannot import files and running servers together. Import the files first, then the servers with --on-conflict',
+      'cannot import files and running servers together. Import the files first, then the servers with --on-conflict replace, or with --on-conflict skip to keep the values of the files',
     );
   const options = {
     ...common,
@@ -130,6 +137,12 @@ export function readConflictPolicy(invocation: Invocation): CommonImportOptions[
   const text = invocation.text('on-conflict') ?? 'fail';
   if (text === 'fail' || text === 'skip' || text === 'replace') return text;
   throw usage(`--on-conflict: expected fail, skip or replace, got ${JSON.stringify(text)}`);
+}
+
+function readDuplicatePolicy(invocation: Invocation): CommonImportOptions['onDuplicate'] {
+  const text = invocation.text('on-duplicate') ?? 'fail';
+  if (text === 'fail' || text === 'first') return text;
+  throw usage(`--on-duplicate: expected fail or first, got ${JSON.stringify(text)}`);
 }
 
 async function runFileImport(

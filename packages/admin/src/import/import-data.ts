@@ -6,6 +6,7 @@ import { checkNonNegative, runOperation, toClusterName, type Context } from '../
 import { AdminError } from '../errors.ts';
 import { countEvictedKeys, countKeys } from '../key-counts.ts';
 import { hasMigrations } from '../migrations/slot-ownership.ts';
+import { findDuplicates } from './duplicates.ts';
 import type { ImportClient } from './import-client.ts';
 import {
   checkImportOptions,
@@ -14,7 +15,9 @@ import {
 } from './import-options.ts';
 import { ImportSession, type ImportProgress, type ImportTarget } from './import-session.ts';
 import { parseImportSource, parseImportSources, type ImportSource } from './import-source.ts';
+import { addOutcome, NOTHING_WRITTEN } from './outcome.ts';
 import { scanPages } from './key-digest.ts';
+import { describeLeftBehind } from './left-behind.ts';
 import { checkDatabases, checkLibraries, checkSource, checkTargets } from './preflight.ts';
 import { listDatabases, type SourceServer } from './source-server.ts';
 import { TargetClients } from './target-clients.ts';
@@ -38,7 +41,7 @@ export type ImportEvent =
   | { readonly type: 'progress'; readonly transfers: readonly ImportProgress[] }
   /** `in-sync`: every key was copied or deferred, and writes are being replicated. `stopping`: the last writes are awaited. */
   | ({ readonly type: 'in-sync' | 'stopping' } & ImportReport)
-  /** A source is being synced again, or its unfinished move between shards was resolved. Or rolling back a failed cut-over is taking longer, or has succeeded after all. Or the end of the import could not be recorded. */
+  /** Before anything is written: the sources have duplicates, scripts or ACL users. Later: a source is being synced again, or its unfinished move between shards was resolved. Or rolling back a failed cut-over is taking longer, or has succeeded after all. Or the end of the import could not be recorded. */
   | { readonly type: 'warning'; readonly message: string };
 
 /** Options of `importData`. */
@@ -90,15 +93,15 @@ export const SOURCE_OPTIONS: readonly (keyof Omit<ImportOptions, LiveOption>)[] 
 
 /**
  * Copies running Redis servers or clusters into a cluster and replicates their writes. A source whose replication
- * stream is lost is synced again. Only keys that the same source has written are ever deleted, and a key that two
- * sources have is an error. Internal keys are never copied: see `ImportReport.leftOut`.
+ * stream is lost is synced again. Only keys that the same source has written are ever deleted, and keys that several
+ * sources have follow `onDuplicate`. Internal keys are never copied: see `ImportReport.leftOut`.
  * @throws AdminError IMPORT, SOURCE_SLOW, BROKER or INTERRUPTED
  */
 export function importData(options: ImportOptions): Promise<ImportReport> {
   return runOperation(options, [...SOURCE_OPTIONS, ...LIVE_OPTIONS], async (context) => {
     const { signal } = context;
     const source = resolveSource(options, context);
-    const { onConflict = 'fail', onProgress: emit = () => undefined } = options;
+    const { onConflict = 'fail', onDuplicate, onProgress: emit = () => undefined } = options;
     const onWarning = (message: string): void => emit({ type: 'warning', message });
     const owners = new KeyOwners();
     const names = [options.source].flat().map((url) => parseImportSource(url).name);
@@ -113,10 +116,15 @@ export function importData(options: ImportOptions): Promise<ImportReport> {
       await Promise.all(servers.map((server) => checkSource(server, options.cutOver === true)));
       await checkDatabases(target, context.access.proxies, listDatabases(servers));
       await checkLibraries(servers, onConflict === 'skip' ? target : null);
+      const reportDuplicates = async (): Promise<void> =>
+        (await findDuplicates(servers, target, signal)).report(onDuplicate, onWarning);
+      await addOutcome(reportDuplicates(), NOTHING_WRITTEN);
+      for (const warning of await describeLeftBehind(source, servers, target, context))
+        onWarning(warning);
       if (onConflict !== 'fail')
         await addExistingKeys(target, owners, onConflict === 'replace', signal);
       await updateUnfinished(target, 'SADD', names);
-      return { ...target, owners, onWarning };
+      return { ...target, owners, onDuplicate, onWarning };
     };
     const session = await startSession(source, target, prepare, signal);
     const createReport = async (): Promise<ImportReport> => {
@@ -211,15 +219,19 @@ export async function resolveWritableTarget(
   if (onConflict !== 'fail') return target;
   const keys = await countKeys(target.nodes, target.access);
   if (keys === 0) return target;
-  if (keys === 1 && (await listUnfinished(target)).length > 0) {
+  const isUnfinished = keys !== null && (await listUnfinished(target)).length > 0;
+  if (keys === 1 && isUnfinished) {
     // That list is the only key, so the earlier import left nothing behind.
     await updateUnfinished(target, 'UNLINK');
     return target;
   }
+  const policies = isUnfinished
+    ? 'An earlier import did not finish. To repeat it and overwrite existing keys, pass --on-conflict replace'
+    : 'To add only the missing keys, pass --on-conflict skip; it never updates a key, even one from an earlier import. To also overwrite existing keys, pass --on-conflict replace';
   const reason =
     keys === null
       ? 'cannot verify this because a Redis server is unreachable'
-      : `it has ${keys} ${keys === 1 ? 'key' : 'keys'}. To add only the missing keys, pass --on-conflict skip; it never updates a key, even one from an earlier import. To also overwrite existing keys, pass --on-conflict replace. If none of its data is needed, run FLUSHALL on each of its proxies`;
+      : `it has ${keys} ${keys === 1 ? 'key' : 'keys'}. ${policies}. If none of its data is needed, run FLUSHALL on each of its proxies`;
   throw new AdminError('IMPORT', `cluster ${name} must be empty: ${reason}`);
 }
 

@@ -3,6 +3,9 @@ import { invalidArgument, type ClusterOptions } from '../context.ts';
 /** What an import does with a key that the cluster already has. With `fail`, the cluster must be empty. */
 export type ConflictPolicy = 'fail' | 'skip' | 'replace';
 
+/** What an import does with a key that several of its sources have. */
+export type DuplicatePolicy = 'fail' | 'first';
+
 /** The options of every kind of import. */
 export interface CommonImportOptions extends ClusterOptions {
   /**
@@ -12,12 +15,18 @@ export interface CommonImportOptions extends ClusterOptions {
   readonly databases?: DatabaseMap | undefined;
   /** `skip` keeps the cluster's value and `replace` overwrites it. Neither touches its other keys. Default: `fail`. */
   readonly onConflict?: ConflictPolicy | undefined;
+  /**
+   * For keys that several sources have. `fail` names them before anything is written. `first` names them in a warning,
+   * and imports the value of the first source in the list that has the key; within a source, that of the lowest
+   * database. Default: `fail`.
+   */
+  readonly onDuplicate?: DuplicatePolicy | undefined;
 }
 
 /** The database of the cluster for each database of the source. */
 export type DatabaseMap = Readonly<Record<number, number>>;
 
-export const COMMON_IMPORT_OPTIONS = ['cluster', 'databases', 'onConflict'] as const;
+export const COMMON_IMPORT_OPTIONS = ['cluster', 'databases', 'onConflict', 'onDuplicate'] as const;
 const POLICIES: readonly string[] = ['fail', 'skip', 'replace'];
 
 /**
@@ -25,7 +34,7 @@ const POLICIES: readonly string[] = ['fail', 'skip', 'replace'];
  * @throws AdminError INVALID_ARGUMENT
  */
 export function checkImportOptions(
-  { databases = { 0: 0 }, onConflict = 'fail' }: CommonImportOptions,
+  { databases = { 0: 0 }, onConflict = 'fail', onDuplicate = 'fail' }: CommonImportOptions,
   name: string,
   sources: string | readonly string[],
 ): readonly string[] {
@@ -36,5 +45,7 @@ export function checkImportOptions(
     throw invalidArgument('databases', 'database numbers such as { 0: 0, 3: 1 }', databases);
   if (!POLICIES.includes(onConflict))
     throw invalidArgument('onConflict', 'fail, skip or replace', onConflict);
+  if (!['fail', 'first'].includes(onDuplicate))
+    throw invalidArgument('onDuplicate', 'fail or first', onDuplicate);
   return list;
 }

@@ -3,6 +3,7 @@ import { MoveResolver, type LeftOut } from '@undermoon/migration';
 import { runOperation } from '../context.ts';
 import { AdminError } from '../errors.ts';
 import { countEvictedKeys } from '../key-counts.ts';
+import { Duplicates } from './duplicates.ts';
 import { resolveWritableTarget } from './import-data.ts';
 import {
   checkImportOptions,
@@ -10,6 +11,7 @@ import {
   type CommonImportOptions,
 } from './import-options.ts';
 import { checkTargetOwners, type ImportTarget } from './import-session.ts';
+import { addOutcome, NOTHING_WRITTEN } from './outcome.ts';
 import { checkDatabases } from './preflight.ts';
 import { checkFiles } from './rdb-files.ts';
 import { RdbLoader, type RdbImportReport } from './rdb-loader.ts';
@@ -41,11 +43,10 @@ const OPTIONS = [
   'onProgress',
   'skipUnsupported',
 ] as const;
-export const NOTHING_WRITTEN = 'Nothing was written.';
 
 /**
  * Loads the keys and function libraries of RDB files into a cluster, including the files of an undermoon cluster of
- * any size. Nothing is written unless all files are intact, no two have the same key, and the cluster accepts each
+ * any size. Nothing is written unless all files are intact, no two have the same key (see `onDuplicate`), and the cluster accepts each
  * value. Internal keys are never copied: see `RdbImportReport.leftOut`. No key is ever deleted, so a failed call can be repeated with `onConflict`.
  * @throws AdminError IMPORT, also if the cluster evicts keys meanwhile; INVALID_ARGUMENT, BROKER or INTERRUPTED
  */
@@ -76,9 +77,12 @@ export function importRdbFile(options: RdbImportOptions): Promise<RdbImportRepor
       onProgress,
       onWarning,
     };
+    const mayOverlap = files.length > 1 || options.databases !== undefined;
+    const duplicates = mayOverlap ? new Duplicates() : null;
     const restore = async (isDryRun: boolean): Promise<RdbImportReport> => {
-      const pass = { ...common, isDryRun, resolver: createResolver() };
+      const pass = { ...common, isDryRun, duplicates, resolver: createResolver() };
       const report = await new RdbLoader(pass).load(files, target);
+      if (isDryRun) duplicates?.report(options.onDuplicate, onWarning);
       await checkTargetOwners(target);
       return report;
     };
@@ -125,14 +129,4 @@ async function checkEvictions(target: ImportTarget, before: number | null): Prom
 export function describeRetry(onConflict: CommonImportOptions['onConflict']): string {
   const policy = onConflict === 'replace' ? 'replace' : 'skip';
   return `The cluster may be incomplete, so do not switch clients. Repeat the command for the same data with --on-conflict ${policy}.`;
-}
-
-/** Appends to an error what it means for the cluster. */
-export async function addOutcome<T>(work: Promise<T>, outcome: string): Promise<T> {
-  try {
-    return await work;
-  } catch (cause) {
-    if (!(cause instanceof AdminError)) throw cause;
-    throw new AdminError(cause.code, `${cause.message.replace(/\.$/, '')}. ${outcome}`, { cause });
-  }
 }

@@ -12,10 +12,10 @@ import {
 import {
   buildRestorePayload,
   createLeftOut,
+  KeyOwner,
   KeyOwners,
   SharedSource,
   startSlotTransfer,
-  type KeyOwner,
   type LeftOut,
   type ResolvedKey,
   type SlotTransfer,
@@ -26,14 +26,16 @@ import { intersectRanges, type SlotRanges, toServerDatabase } from '@undermoon/s
 
 import { AdminError, type AdminErrorCode } from '../errors.ts';
 import { unlessAborted } from '../abort.ts';
+import { DUPLICATE_ADVICE } from './duplicates.ts';
+import type { DuplicatePolicy } from './import-options.ts';
 import { getSlotRanges, type ImportSource } from './import-source.ts';
 import { fetchDumpFormat } from './import-client.ts';
 import { resolveSourceMoves, toKeyBytes } from './source-moves.ts';
 import {
-  createOwner,
   listDatabases,
-  locateDatabase,
+  listSourceDatabases,
   retryWhileStalled,
+  type SourceDatabase,
   type SourceServer,
 } from './source-server.ts';
 import { SourceWrites } from './source-writes.ts';
@@ -50,6 +52,8 @@ export interface ImportTarget extends TargetServers {
   readonly name: ClusterName;
   /** The keys that the cluster already has. Default: it is empty. */
   readonly owners?: KeyOwners;
+  /** Default: `fail`. */
+  readonly onDuplicate?: DuplicatePolicy | undefined;
   /** Called when a source is synced again, and for each unfinished move that is resolved. */
   readonly onWarning?: (message: string) => void;
   /**
@@ -95,7 +99,7 @@ interface Transfer {
 
 /** The advice after an import has failed partway. */
 const INCOMPLETE_TARGET =
-  'The cluster may be incomplete, so do not switch clients. To try again, flush it if it had no data of its own, or else repeat the import with --on-conflict replace. That overwrites every key that the source has, and keeps those that it has deleted meanwhile.';
+  'The cluster may be incomplete, so do not switch clients. Once the cause is fixed, flush it if it had no data of its own and start again, or else run the command again with --on-conflict replace. That overwrites every key that the source has, and keeps those that it has deleted meanwhile.';
 
 const POLL_INTERVAL_MS = 500;
 const RESYNC_POLL_MS = 50;
@@ -134,15 +138,17 @@ export class ImportSession {
     const taskId = `import-${randomBytes(4).toString('hex')}`;
     const { owners = new KeyOwners(), onWarning } = target;
     this.#owners = owners;
+    const sources = listSourceDatabases(servers);
     this.#transfers = servers.flatMap((server) => {
       const { address, credentials, tls, runId } = server;
-      const shares = listDatabases([server]).flatMap((database) =>
-        listShares(server, database, target),
+      const shares = sources.flatMap((one) =>
+        one.server === server ? listShares(one, target) : [],
       );
       const shared = new SharedSource(() => shares.length);
-      return shares.map(({ node, database, slots }) => {
+      return shares.map(({ node, from, slots }) => {
+        const { database } = from;
         const to = getTargetDatabase(target, database);
-        const owner = createOwner(owners, server, database, to);
+        const owner = this.#createOwner(from);
         const copy = startSlotTransfer({
           source: { address, credentials, tls, runId },
           shared,
@@ -152,7 +158,7 @@ export class ImportSession {
             tls: target.access.tls,
           },
           slots,
-          database: locateDatabase(server, database).serverDatabase,
+          database: from.serverDatabase,
           destinationDatabase: toServerDatabase(to),
           taskId: `${taskId}-${database}`,
           clock: systemClock,
@@ -167,6 +173,12 @@ export class ImportSession {
         return { from: server.address, to: node.address, database, copy, server, owner };
       });
     });
+  }
+
+  #createOwner({ name, database, serverDatabase: from, rank }: SourceDatabase): KeyOwner {
+    const to = getTargetDatabase(this.#target, database);
+    const isRanked = this.#target.onDuplicate === 'first';
+    return new KeyOwner(this.#owners, name, { from, to }, isRanked ? rank : null);
   }
 
   /**
@@ -272,16 +284,18 @@ export class ImportSession {
   /** Returns the reason if the key cannot be written. */
   async #writeResolved({ origin, key, payload, expiresAt }: ResolvedKey): Promise<string | null> {
     const target = getTargetDatabase(this.#target, 0);
-    const server = this.#servers.find(({ address }) => address === origin);
-    assert(server !== undefined);
+    const source = listSourceDatabases(this.#servers).find(
+      ({ server, database }) => server.address === origin && database === 0,
+    );
+    assert(source !== undefined);
     const clients = new TargetClients(this.#target);
     try {
       const client = clients.locate(target, toKeyBytes(key));
       const owner =
         this.#transfers.find(
           ({ from, to, database }) => from === origin && to === client.address && database === 0,
-        )?.owner ?? createOwner(this.#owners, server, 0, target);
-      const decision = owner.admit(key, 'value');
+        )?.owner ?? this.#createOwner(source);
+      const decision = owner.admitLast(key);
       if (decision === 'skip') return null;
       if (decision !== 'write') return 'another source has this key';
       const format = await fetchDumpFormat(client, `undermoon:import:${randomUUID()}`);
@@ -301,7 +315,17 @@ export class ImportSession {
     }
   }
 
+  /** A transfer that has finished takes over no keys from others. A key passes each source at most once, in two steps. */
   async #finish(timeoutMs: number): Promise<void> {
+    await this.#finishOnce(timeoutMs);
+    for (let left = 2 * this.#transfers.length; left > 0; left--) {
+      if (!this.#transfers.some(({ owner }) => owner.hasHandovers)) return;
+      for (const { copy } of this.#transfers) copy.resume();
+      await this.#finishOnce(timeoutMs);
+    }
+  }
+
+  async #finishOnce(timeoutMs: number): Promise<void> {
     await Promise.all(
       this.#transfers.map(async (transfer) => {
         const outcome = await finishAcrossRestarts(transfer.copy, timeoutMs);
@@ -363,7 +387,7 @@ export class ImportSession {
 
   async #checkTopology(): Promise<void> {
     await this.#checkSource();
-    await checkTargetOwners(this.#target);
+    await checkTargetOwners(this.#target, INCOMPLETE_TARGET);
   }
 
   /**
@@ -390,29 +414,28 @@ export class ImportSession {
    * root cause.
    */
   async #createTransferError(
-    { from, to }: Transfer,
+    { from, to, owner }: Transfer,
     reason: string,
     code: AdminErrorCode = 'IMPORT',
   ): Promise<AdminError> {
-    await checkTargetOwners(this.#target).catch(ignoreTransientError);
+    await checkTargetOwners(this.#target, INCOMPLETE_TARGET).catch(ignoreTransientError);
     const problem = `the transfer from ${from} to ${to} failed: ${reason.replace(/\.$/, '')}`;
-    return new AdminError(code, `${problem}. ${INCOMPLETE_TARGET}`);
+    const advice = owner.hasDuplicate ? `${DUPLICATE_ADVICE}. ` : '';
+    return new AdminError(code, `${problem}. ${advice}${INCOMPLETE_TARGET}`);
   }
 }
 
 /** Lists the masters that get keys from a database of a source server, each with the slots of those keys. */
 function listShares(
-  server: SourceServer,
-  database: number,
+  from: SourceDatabase,
   target: ImportTarget,
-): { node: NodeMeta; database: number; slots: SlotRanges }[] {
-  const to = getTargetDatabase(target, database);
-  const { slots } = locateDatabase(server, database);
+): { node: NodeMeta; from: SourceDatabase; slots: SlotRanges }[] {
+  const to = getTargetDatabase(target, from.database);
   return listOwners(target, to)
     .map((node) => ({
       node,
-      database,
-      slots: to === 0 ? intersectRanges(slots, getSlotRanges(node)) : slots,
+      from,
+      slots: to === 0 ? intersectRanges(from.slots, getSlotRanges(node)) : from.slots,
     }))
     .filter((share) => share.slots.length > 0);
 }
@@ -441,12 +464,12 @@ async function finishAcrossRestarts(
  * Detects slot changes in the target. Imports write directly to Redis servers, which do not check slot
  * ownership.
  */
-export async function checkTargetOwners(target: ImportTarget): Promise<void> {
+export async function checkTargetOwners(target: ImportTarget, advice = ''): Promise<void> {
   const { name, nodes } = target;
   if (serializeOwners(await target.masters()) === serializeOwners(nodes)) return;
   throw new AdminError(
     'IMPORT',
-    `slots of cluster ${name} changed owner during the import (scaling or failover), so later writes would be lost. Wait until "undermoon status" shows it healthy with no migrations, and restart the import`,
+    `slots of cluster ${name} changed owner during the import (scaling or failover), so later writes would be lost. Wait until "undermoon status" shows it healthy with no migrations. ${advice}`.trim(),
   );
 }
 

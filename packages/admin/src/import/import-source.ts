@@ -46,6 +46,8 @@ export interface ImportSource {
    * @throws AdminError IMPORT if a server cannot be imported, or BROKER if the source's broker cannot be queried
    */
   servers(): Promise<readonly SourceServer[]>;
+  /** Lists the ACL users of an undermoon cluster. Resolves with `null` if it may have some that cannot be listed. */
+  users?(): Promise<readonly string[] | null>;
 }
 
 /** The settings of a source that are not part of its URL. */
@@ -97,7 +99,11 @@ export function parseImportSources(
     const message = `the server ${repeated.address} is in the list of sources twice. For a cluster, pass only one node`;
     throw new AdminError('IMPORT', message);
   };
-  return { name: sources.map(({ name }) => name).join(' or '), servers };
+  const users = async (): Promise<readonly string[] | null> => {
+    const lists = await Promise.all(sources.map(async (source) => source.users?.()));
+    return lists.includes(null) ? null : lists.flatMap((names) => names ?? []);
+  };
+  return { name: sources.map(({ name }) => name).join(' or '), servers, users };
 }
 
 function createServerSource(url: URL, settings: SourceSettings): ImportSource | null {
@@ -173,7 +179,28 @@ function createClusterSource(url: URL, settings: SourceSettings): ImportSource |
       return Object.assign(master, { databases, isShard: true });
     });
   };
-  return { name: `cluster ${cluster} of ${broker}`, servers };
+  const users = (): Promise<readonly string[] | null> =>
+    fetchUsers(cluster, `${url.protocol}//${broker}`, settings);
+  return { name: `cluster ${cluster} of ${broker}`, servers, users };
+}
+
+async function fetchUsers(
+  name: ClusterName,
+  address: string,
+  { token, access }: SourceSettings,
+): Promise<readonly string[] | null> {
+  const broker = createBrokerClient({ brokers: [address], token, tls: access?.tls });
+  try {
+    // The role `read` may see only their number.
+    if ((await broker.userStatus(name)).userCount === 0) return [];
+    return (await broker.users(name)).users.map((user) => user.name);
+  } catch (error) {
+    if (!(error instanceof BrokerClientError)) throw error;
+    // The broker of undermoon 0.6 has no users.
+    return error.status === 404 ? [] : null;
+  } finally {
+    await broker.close();
+  }
 }
 
 async function fetchCluster(

@@ -67,7 +67,11 @@ export async function checkFiles(
     const found = await listFiles(given).catch((cause: unknown) => {
       throw wrapError(`Cannot read ${given}`, cause);
     });
-    for (const path of found) files.push(await checkFile(path, libraries, options));
+    for (const path of found) {
+      if (files.some((file) => file.path === path))
+        throw new AdminError('IMPORT', `${path} is in the list of files twice`);
+      files.push(await checkFile(path, libraries, options));
+    }
   }
   for (const file of files) {
     for (const ranges of file.leftovers) {

@@ -5,8 +5,6 @@ import {
   createLeftOut,
   describeError,
   isPortableValue,
-  KeyOwner,
-  KeyOwners,
   quoteKey,
   type ClientKey,
   type LeftOut,
@@ -17,6 +15,7 @@ import {
 import { latin1KeySlot, listSlots, SLOT_COUNT } from '@undermoon/slots';
 
 import { AdminError } from '../errors.ts';
+import type { Duplicates, RankedSource } from './duplicates.ts';
 import { fetchDumpFormat } from './import-client.ts';
 import type { ConflictPolicy } from './import-options.ts';
 import type { ImportTarget } from './import-session.ts';
@@ -57,6 +56,8 @@ interface LoadOptions {
   readonly isTrusted: boolean;
   /** How far the clock that decides about expiry is ahead of this host's. Default: 0. */
   readonly clockOffsetMs?: number;
+  /** The dry run fills it, so that the next pass knows each key's first source. `null` if there is only one source. */
+  readonly duplicates: Duplicates | null;
   /** An unused resolver for the internal keys of all files. */
   readonly resolver: MoveResolver;
   /**
@@ -75,7 +76,6 @@ interface Route {
   readonly pipeline: RestorePipeline | undefined;
 }
 
-const ONE_BY_ONE = 'To choose a value, import the sources one at a time with --on-conflict.';
 const EXISTS_ERROR = /BUSYKEY |ERR Library '.*' already exists/;
 const VALUE_ERROR = /^ERR (?:Bad data format|DUMP payload version)/;
 
@@ -91,7 +91,8 @@ export class RdbLoader {
   /** The pipelines of database 0, one per master. */
   readonly #masters: RestorePipeline[] = [];
   readonly #bySlot = Array.from<RestorePipeline | undefined>({ length: SLOT_COUNT });
-  readonly #owners = new KeyOwners();
+  /** By path and database. */
+  readonly #sources = new Map<string, RankedSource[]>();
   readonly #scratchKey = `undermoon:import:${randomUUID()}`;
   #doneBytes = 0;
 
@@ -130,6 +131,7 @@ export class RdbLoader {
           same ?? { to, pipeline: to === 0 ? undefined : (await open(to))[0] },
         );
       }
+      this.#rankSources(files);
       for (const file of files)
         if (!(isDryRun && file.isPortable)) await this.#loadFile(file, totalBytes);
       const resolution = resolver.finish();
@@ -141,9 +143,21 @@ export class RdbLoader {
     }
   }
 
+  #rankSources(files: readonly CheckedFile[]): void {
+    const databases = this.#options.databases.toSorted((a, b) => a - b);
+    let rank = 0;
+    for (const { path } of files) {
+      const sources: RankedSource[] = [];
+      for (const database of databases) {
+        const name = database === 0 ? path : `database ${database} of ${path}`;
+        sources[database] = { name, rank: rank++ };
+      }
+      this.#sources.set(path, sources);
+    }
+  }
+
   async #loadFile(file: CheckedFile, totalBytes: number): Promise<void> {
     const { signal, isDryRun, resolver, onProgress } = this.#options;
-    const owners: KeyOwner[] = [];
     const libraries: Uint8Array[] = [];
     const onItem = (item: RdbFileItem): void => {
       if (item.type === 'function' && !isDryRun) libraries.push(item.library);
@@ -151,15 +165,8 @@ export class RdbLoader {
       this.#doneBytes += item.entry.valueEnd - item.entry.valueStart;
       if (!file.includes(item)) return;
       if (hasExpired(item, this.#options.clockOffsetMs)) this.#counts.expiredKeys += 1;
-      else if (!resolver.hold(file.path, item, () => copyValue(item))) {
-        this.#addKey(
-          item,
-          (owners[item.database] ??= this.#createOwner(
-            `${file.path} (database ${item.database})`,
-            item,
-          )),
-        );
-      }
+      else if (!resolver.hold(file.path, item, () => copyValue(item)))
+        this.#addKey(item, file.path);
     };
     // The servers execute one batch while the next is being read.
     let inFlight: Promise<unknown> = Promise.resolve();
@@ -175,22 +182,26 @@ export class RdbLoader {
 
   async #loadResolved(key: ResolvedKey): Promise<void> {
     if (key.expiresAt !== -1 && key.expiresAt <= Date.now()) this.#counts.expiredKeys += 1;
-    else await this.#flush(this.#addKey(key, this.#createOwner(key.origin, key)), key.origin);
+    else await this.#flush(this.#addKey(key, key.origin), key.origin);
   }
 
   /** Returns the pipeline of the key's master. */
-  #addKey(item: RdbKey | ResolvedKey, owner: KeyOwner): RestorePipeline {
-    const { onConflict, isDryRun, isTrusted, rejected } = this.#options;
+  #addKey(item: RdbKey | ResolvedKey, path: string): RestorePipeline {
+    const { onConflict, isDryRun, isTrusted, rejected, duplicates } = this.#options;
     const { key: name, database } = item;
     const isRead = 'entry' in item;
-    const { pipeline = this.#bySlot[isRead && database === 0 ? item.slot : latin1KeySlot(name)] } =
-      this.#getRoute(item);
+    const {
+      to,
+      pipeline = this.#bySlot[isRead && database === 0 ? item.slot : latin1KeySlot(name)],
+    } = this.#getRoute(item);
     assert(pipeline !== undefined);
+    if (duplicates !== null) {
+      const source = this.#sources.get(path)?.[database];
+      assert(source !== undefined);
+      if (!duplicates.add(to, name, source)) return pipeline;
+    }
     let problem: string | null = null;
     if (isDryRun) {
-      if (!isTrusted) owner.admit(name, 'value');
-      if (owner.conflict !== null)
-        throw new AdminError('IMPORT', `${owner.conflict}. ${ONE_BY_ONE}`);
       if (isTrusted && isRead && isPortableValue(item.entry)) return pipeline;
       const payload = isRead ? item.entry.dump() : item.payload;
       problem = pipeline.addRestore(item, payload, this.#scratchKey, 1, false);
@@ -209,10 +220,6 @@ export class RdbLoader {
     const route = this.#routes.get(database);
     assert(route !== undefined);
     return route;
-  }
-
-  #createOwner(name: string, key: ClientKey): KeyOwner {
-    return new KeyOwner(this.#owners, name, { from: key.database, to: this.#getRoute(key).to });
   }
 
   /** Returns `false` if a value that the cluster rejects is an error. */

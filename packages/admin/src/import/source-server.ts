@@ -2,7 +2,7 @@ import { setTimeout as wait } from 'node:timers/promises';
 import type { ConnectionOptions } from 'node:tls';
 
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import { describeError, KeyOwner, TRANSIENT_ERROR, type KeyOwners } from '@undermoon/migration';
+import { describeError, TRANSIENT_ERROR } from '@undermoon/migration';
 import { getReplyText, parseInfo, type RespValue } from '@undermoon/resp';
 import { SLOT_COUNT, type SlotRanges, toServerDatabase } from '@undermoon/slots';
 
@@ -113,24 +113,34 @@ export async function checkSourceServer(server: SourceServer): Promise<SourceSer
   return { ...server, databases, runId: parseInfo(info).get('run_id') };
 }
 
-/** Returns the number that one of the server's `databases` has on it, and the slots of the keys that it owns there. */
-export function locateDatabase(
-  { isShard = false, slots }: SourceServer,
-  database: number,
-): { serverDatabase: number; slots: SlotRanges } {
-  if (!isShard || database === 0) return { serverDatabase: database, slots };
-  return { serverDatabase: toServerDatabase(database), slots: [[0, SLOT_COUNT - 1]] };
+/** One of the `databases` of a source server. */
+export interface SourceDatabase {
+  readonly server: SourceServer;
+  readonly database: number;
+  /** The number that it has on the server. */
+  readonly serverDatabase: number;
+  /** The slots of the keys that the server owns in it. */
+  readonly slots: SlotRanges;
+  /** For messages. */
+  readonly name: string;
+  /** Its index in `listSourceDatabases`. */
+  readonly rank: number;
 }
 
-/** Creates a writer for the keys of one database of a server, which go to the cluster's database `to`. */
-export function createOwner(
-  owners: KeyOwners,
-  server: SourceServer,
-  database: number,
-  to: number,
-): KeyOwner {
-  const name = database === 0 ? server.address : `database ${database} of ${server.address}`;
-  return new KeyOwner(owners, name, { from: locateDatabase(server, database).serverDatabase, to });
+/** Lists the databases to import, in the order of precedence. */
+export function listSourceDatabases(servers: readonly SourceServer[]): readonly SourceDatabase[] {
+  const pairs = servers.flatMap((server) =>
+    listDatabases([server])
+      .toSorted((a, b) => a - b)
+      .map((database) => ({ server, database })),
+  );
+  return pairs.map(({ server, database }, rank) => {
+    const name = database === 0 ? server.address : `database ${database} of ${server.address}`;
+    const isWhole = server.isShard === true && database !== 0;
+    const serverDatabase = isWhole ? toServerDatabase(database) : database;
+    const slots: SlotRanges = isWhole ? [[0, SLOT_COUNT - 1]] : server.slots;
+    return { server, database, serverDatabase, slots, name, rank };
+  });
 }
 
 /** Returns the databases to import from any of the servers. */

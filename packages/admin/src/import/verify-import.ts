@@ -18,8 +18,9 @@ import { digestKey, fetchLibraries, scanPages, type DigestFeatures } from './key
 import { fetchValue, resolveSourceMoves, toKeyBytes, type FoundKey } from './source-moves.ts';
 import {
   listDatabases,
-  locateDatabase,
+  listSourceDatabases,
   retryWhileStalled,
+  type SourceDatabase,
   type SourceServer,
 } from './source-server.ts';
 import { formatKey, getTargetDatabase, TargetClients } from './target-clients.ts';
@@ -59,16 +60,20 @@ const CONCURRENT_KEYS_MAX = 64;
 /**
  * Compares the type, value and expiry of every key in a source and a cluster, as well as the source's function libraries, and changes neither. A key that is
  * written meanwhile can be reported as different. With `onConflict: 'skip'` or `'replace'`, keys that only the
- * cluster has are ignored; keys that were skipped are still compared. A key that an import leaves out is `missing`. Of a
+ * cluster has are ignored; keys that were skipped are still compared. With `onDuplicate: 'first'`, a key is compared with the first source that has it. A key that an import leaves out is `missing`. Of a
  * key that gets the data of an unfinished move, only the existence and the elements of a list or set are compared.
  * @throws AdminError IMPORT, SOURCE_SLOW, BROKER or INTERRUPTED if the comparison could not be completed
  */
 export function verifyImport(options: VerifyOptions): Promise<VerifyReport> {
   return runOperation(options, SOURCE_OPTIONS, async (context) => {
     const { access, signal } = context;
-    const { databases, onConflict = 'fail' } = options;
+    const { databases, onDuplicate, onConflict = 'fail' } = options;
     const source = resolveSource(options, context);
-    const target = { ...(await resolveTarget(context, toClusterName(options.cluster))), databases };
+    const target = {
+      ...(await resolveTarget(context, toClusterName(options.cluster))),
+      databases,
+      onDuplicate,
+    };
     const servers = await retryWhileStalled(() => source.servers());
     await checkDatabases(target, access.proxies, listDatabases(servers));
     const report = await compareKeys(servers, target, signal, onConflict !== 'fail');
@@ -84,20 +89,20 @@ export async function compareKeys(
   signal: AbortSignal,
   allowsExtraKeys = false,
 ): Promise<VerifyReport> {
-  const comparison = new Comparison(target, signal);
-  const sources = servers.flatMap((server) =>
-    listDatabases([server]).map((database) => {
-      const { serverDatabase, slots } = locateDatabase(server, database);
-      return { client: new ImportClient(server.address, server, serverDatabase), database, slots };
-    }),
-  );
+  const sources = listSourceDatabases(servers).map((source): OpenSource => {
+    const { server, serverDatabase } = source;
+    return Object.assign(source, {
+      client: new ImportClient(server.address, server, serverDatabase),
+    });
+  });
+  const comparison = new Comparison(sources, target, signal);
   try {
-    await comparison.findUnresolved(servers, sources);
+    await comparison.findUnresolved(servers);
     for (const source of sources) {
       await comparison.findChangedLibraries(source.client);
       await comparison.findChanged(source);
     }
-    if (!allowsExtraKeys) await comparison.findExtra(sources);
+    if (!allowsExtraKeys) await comparison.findExtra();
     return comparison.report;
   } finally {
     comparison.target.close();
@@ -105,17 +110,14 @@ export async function compareKeys(
   }
 }
 
-/** One database of a source server. */
-interface SourceDatabase {
+interface OpenSource extends SourceDatabase {
   readonly client: ImportClient;
-  readonly database: number;
-  /** The slots of the keys that the server owns in it. */
-  readonly slots: SlotRanges;
 }
 
 class Comparison {
   readonly report = { keys: 0, differenceCount: 0, differences: [] as KeyDifference[] };
   readonly target: TargetClients;
+  readonly #sources: readonly OpenSource[];
   readonly #cluster: ImportTarget;
   readonly #signal: AbortSignal;
   readonly #features = new Map<string, Promise<DigestFeatures>>();
@@ -123,7 +125,8 @@ class Comparison {
   /** The keys of database 0 that differ from the source because the import resolved a move. */
   readonly #resolved = new Set<string>();
 
-  constructor(cluster: ImportTarget, signal: AbortSignal) {
+  constructor(sources: readonly OpenSource[], cluster: ImportTarget, signal: AbortSignal) {
+    this.#sources = sources;
     this.#cluster = cluster;
     this.target = new TargetClients(cluster);
     this.#signal = signal;
@@ -140,12 +143,9 @@ class Comparison {
   }
 
   /** Compares the results of the sources' unfinished moves, and reports the internal keys that an import leaves out. */
-  async findUnresolved(
-    servers: readonly SourceServer[],
-    sources: readonly SourceDatabase[],
-  ): Promise<void> {
+  async findUnresolved(servers: readonly SourceServer[]): Promise<void> {
     const found: FoundKey[] = [];
-    for (const { client, database, slots } of sources) {
+    for (const { client, database, slots } of this.#sources) {
       const names = new Set<string>();
       for await (const page of scanPages(client, 'SCAN')) {
         throwIfAborted(this.#signal);
@@ -164,10 +164,12 @@ class Comparison {
     for (const key of keys) await this.#compareResolved(key);
   }
 
-  async #compareResolved({ key: name, payload }: ResolvedKey): Promise<void> {
+  async #compareResolved({ origin, key: name, payload }: ResolvedKey): Promise<void> {
+    const key = toKeyBytes(name);
+    const from = this.#sources.find((one) => one.server.address === origin && one.database === 0);
+    if (from !== undefined && (await this.#isOutranked(from, key))) return;
     this.#resolved.add(name);
     this.report.keys += 1;
-    const key = toKeyBytes(name);
     const actual = await fetchValue(this.#locate(0, key), key);
     if (actual === null || !hasSameElements(payload, actual.payload))
       this.#add(0, key, actual === null ? 'missing' : 'value');
@@ -180,11 +182,23 @@ class Comparison {
     return !isInternalKey(name) && ownsKey(slots, key);
   }
 
+  /** Checks whether a source that takes precedence has the key too. */
+  async #isOutranked({ database, rank }: SourceDatabase, key: Buffer): Promise<boolean> {
+    if (this.#cluster.onDuplicate !== 'first') return false;
+    const to = getTargetDatabase(this.#cluster, database);
+    for (const other of this.#sources.slice(0, rank)) {
+      if (getTargetDatabase(this.#cluster, other.database) !== to) continue;
+      if (ownsKey(other.slots, key) && (await other.client.callText('TYPE', key)) !== 'none')
+        return true;
+    }
+    return false;
+  }
+
   /** Compares each key of a source database with the target. */
-  async findChanged(from: SourceDatabase): Promise<void> {
+  async findChanged(from: OpenSource): Promise<void> {
     const { client: source, database } = from;
     await this.#forEachKey(source, async (key) => {
-      if (!this.#isCopied(from, key)) return;
+      if (!this.#isCopied(from, key) || (await this.#isOutranked(from, key))) return;
       this.report.keys += 1;
       const compare = (): Promise<KeyDifference['reason'] | null> =>
         this.#compare(source, database, key);
@@ -195,9 +209,9 @@ class Comparison {
   }
 
   /** Finds the keys of the target that a source should have, but none does. */
-  async findExtra(sources: readonly SourceDatabase[]): Promise<void> {
+  async findExtra(): Promise<void> {
     for (const database of await this.target.listDatabases()) {
-      const mapped = sources.filter(
+      const mapped = this.#sources.filter(
         (source) => getTargetDatabase(this.#cluster, source.database) === database,
       );
       // Without a selection, a database that is not among the sources is empty in them.

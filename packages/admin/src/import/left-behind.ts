@@ -1,0 +1,55 @@
+// What the clients of a running source rely on besides its keys. An import copies none of it.
+import { getReplyItems, getReplyText, parseInfo } from '@undermoon/resp';
+
+import type { Context } from '../context.ts';
+import { withClient, type ImportClient } from './import-client.ts';
+import type { ImportTarget } from './import-session.ts';
+import type { ImportSource } from './import-source.ts';
+import type { SourceServer } from './source-server.ts';
+
+const NAMED_MAX = 10;
+
+/** Returns warnings about the cached scripts of a source, and about its ACL users that the cluster lacks. */
+export async function describeLeftBehind(
+  source: ImportSource,
+  servers: readonly SourceServer[],
+  { name: cluster }: ImportTarget,
+  { broker }: Context,
+): Promise<string[]> {
+  const users = [await source.users?.()];
+  let scriptCount = 0;
+  for (const server of servers) {
+    await withClient(server.address, server, async (client) => {
+      const info = parseInfo(await client.callText('INFO', 'memory'));
+      scriptCount = Math.max(scriptCount, Number(info.get('number_of_cached_scripts') ?? 0));
+      // The users of a cluster's servers are its proxies.
+      if (server.isShard !== true) users.push(await fetchUsers(client));
+    });
+  }
+  const warnings: string[] = [];
+  if (scriptCount > 0)
+    warnings.push(
+      `the source has cached Lua scripts, which cannot be read and are not imported. If clients call EVALSHA without handling NOSCRIPT, load their scripts with SCRIPT LOAD on a proxy before you switch them`,
+    );
+  const missing = new Set(users.flatMap((names) => names ?? []));
+  missing.delete('default');
+  // Without the permission to list the cluster's users, all are named.
+  const existing = missing.size > 0 ? await broker.users(cluster).catch(() => null) : null;
+  for (const { name } of existing?.users ?? []) missing.delete(name);
+  const advice = `Before you switch clients, create those that they need with "undermoon user set ${cluster} <name> <rules>"; ACL LIST on the source shows the rules`;
+  if (missing.size > 0) {
+    const named = [...missing].slice(0, NAMED_MAX).map((name) => JSON.stringify(name));
+    const more = missing.size > NAMED_MAX ? ` and ${missing.size - NAMED_MAX} more` : '';
+    warnings.push(`the source's ACL users are not imported: ${named.join(', ')}${more}. ${advice}`);
+  }
+  if (users.includes(null))
+    warnings.push(`the source's ACL users are not imported, and cannot be listed. ${advice}`);
+  return warnings;
+}
+
+/** Returns `null` if the server has ACLs, but does not list its users. */
+async function fetchUsers(client: ImportClient): Promise<readonly string[] | null> {
+  const reply = await client.tryCall('ACL', 'USERS');
+  if (reply.ok) return getReplyItems(reply.value).flatMap((item) => getReplyText(item) ?? []);
+  return reply.message.startsWith('ERR unknown command') ? [] : null;
+}
