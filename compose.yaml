@@ -268,7 +268,18 @@ services:
       <<: *backup-environment
       UNDERMOON_CONTROL_PASSWORD_FILE: ''
     volumes: [backup-credentials:/credentials:ro, backup:/var/lib/undermoon]
-    command: [undermoon, backup, run, demo, *location, --keep, '${UNDERMOON_BACKUP_KEEP:-7d}']
+    command:
+      [
+        undermoon,
+        backup,
+        run,
+        demo,
+        *location,
+        --keep,
+        '${UNDERMOON_BACKUP_KEEP:-7d}',
+        --snapshot-from,
+        '${UNDERMOON_BACKUP_SNAPSHOT_FROM:-auto}',
+      ]
 
   # `docker compose run --rm restore [flags]` replays the backup on the scratch server and imports the result.
   restore:

@@ -54,6 +54,7 @@ it(
     await using server = await startRedis({ requirepass: 'secret' });
     const source = new Redis({ host: server.host, port: server.port, password: 'secret' });
     await source.eval(FILL, 0);
+    await source.script('FLUSH');
     const writing = writeUntilRejected(source);
     const url = `redis://:secret@${server.address}`;
     const args = ['import', 'demo', url, '--cut-over', '--broker', sandbox.broker];
@@ -92,6 +93,7 @@ it('imports a managed server without PSYNC or CONFIG, and loses no write on Ctrl
   const source = new Redis({ host: server.host, port: server.port });
   try {
     await source.eval(FILL, 0);
+    await source.script('FLUSH');
     const args = ['import', 'demo', `rediss://127.0.0.1:${port}`, '--broker', sandbox.broker];
     const distrusting = await runCommand(args);
     expect([distrusting.code, distrusting.stderr]).toEqual([

@@ -86,6 +86,8 @@ export type {
 } from './migrations/follow-migrations.ts';
 export { describeMigrationProblem } from './migrations/migration-progress.ts';
 export type { MigrationProgress } from './migrations/migration-progress.ts';
+export { digestKey } from './import/key-digest.ts';
+export type { DigestClient, DigestFeatures, KeyDigest } from './import/key-digest.ts';
 export { explainServerTlsFailure, getConnectOptions, withProbe } from './node-probe.ts';
 export type { Credentials, NodeAccess } from './node-probe.ts';
 export { listProxies, warnOfLastSpare } from './proxies/list-proxies.ts';

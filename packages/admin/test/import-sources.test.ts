@@ -1,7 +1,7 @@
 import { randomInt } from 'node:crypto';
 
 import { parseClusterName, parseNodeAddress, type NodeMeta } from '@undermoon/cluster-meta';
-import { KeyOwners } from '@undermoon/migration';
+import { JOURNAL_BYTES_MAX, KeyOwners } from '@undermoon/migration';
 import { encodeCommand } from '@undermoon/resp';
 import { startRedis, type RedisServerOptions } from '@undermoon/testkit';
 import { Redis } from 'ioredis';
@@ -216,6 +216,20 @@ it('copies no internal key, however the source creates it', async () => {
   expect(session.leftOut.map(({ key }) => key ?? '').toSorted()).toEqual(
     names.map((name) => `undermoon:${name}`).toSorted(),
   );
+});
+
+it('does not read an oversized journal', async () => {
+  const [source, target] = await Promise.all([start(), start()]);
+  const moving = 'undermoon:moving:1:{a}';
+  const entry = listMove('element', 'a', 'b', moving, 'LEFT').with(
+    3,
+    'x'.repeat(JOURNAL_BYTES_MAX),
+  );
+  await source.client.multi([entry, ['rpush', moving, '1']]).exec();
+  const { session } = await startImport([source], target);
+  await session.ready();
+  await session.cutOver();
+  expect(session.leftOut.map(({ key }) => key)).toEqual([JOURNAL, moving]);
 });
 
 it('keeps the keys of a source that restarts empty', async () => {

@@ -34,3 +34,5 @@ export { verifyBackup } from './verify/verify-backup.ts';
 export type { VerifyOptions, VerifyProblem, VerifyReport } from './verify/verify-backup.ts';
 export { recordVerification } from './verify/record-verification.ts';
 export type { RecordVerificationOptions } from './verify/record-verification.ts';
+export type { SnapshotSource } from './archiver/decisions.ts';
+export type { MasterComparison, MasterDifference } from './verify/compare-masters.ts';

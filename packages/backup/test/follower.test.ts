@@ -6,6 +6,11 @@ import { startRedis, until } from '@undermoon/testkit';
 import { Redis } from 'ioredis';
 import { expect, it, onTestFinished, vi } from 'vitest';
 
+import {
+  needsMasterSnapshot,
+  updateRejectedCounts,
+  type SnapshotSource,
+} from '../src/archiver/decisions.ts';
 import { Follower } from '../src/archiver/follower.ts';
 import { IndexWriter } from '../src/archiver/index-writer.ts';
 import { Servers } from '../src/archiver/servers.ts';
@@ -78,7 +83,7 @@ it('offers no damaged history for marks', async () => {
 });
 
 /** Starts a shard whose replicas are all in sync, and a follower. */
-async function startShard(replicaCount: number) {
+async function startShard(replicaCount: number, snapshotFrom?: SnapshotSource) {
   const args = ['--repl-diskless-sync', 'no'];
   const masterServer = await startRedis({ args });
   const replicaServers = await Promise.all(
@@ -97,6 +102,7 @@ async function startShard(replicaCount: number) {
     uploader,
     logger: silentLogger,
     snapshotIntervalMs: Infinity,
+    snapshotFrom,
   });
   onTestFinished(async () => {
     for (const client of clients) client.disconnect();
@@ -199,6 +205,48 @@ it('takes a snapshot from the master when its replica rejects a command', async 
   await awaitStream(replicaAddress, 1);
   expect(await mark(2000)).toEqual({ from: 1000, to: 1000 });
   expect(await listSnapshotSources()).toEqual([replicaAddress, address]);
+});
+
+it.for(['master', 'auto', 'replica'] as const)(
+  'takes its snapshot as %s says, and then follows the replica',
+  async (source) => {
+    const { master, addresses, awaitStream, listSnapshotSources } = await startShard(1, source);
+    // Only Redis 8 has vector sets.
+    const hasVectors = await master
+      .call('VADD', 'v', 'VALUES', 1, 1, 'a')
+      .then(Boolean, () => false);
+    await awaitStream(addresses[1]);
+    const isFromMaster = source === 'master' || (source === 'auto' && hasVectors);
+    expect(await listSnapshotSources()).toEqual([addresses[isFromMaster ? 0 : 1]]);
+  },
+);
+
+it.for([
+  ['8.8.0', 'cmdstat_VADD', true],
+  ['8.8.0', 'cmdstat_set', false],
+  ['7.2.4', 'cmdstat_VADD', false],
+] as const)(
+  'chooses the master of Redis %s with %s for snapshots: %s',
+  ([version, field, isMaster]) => {
+    const idle = { address: 'a', info: new Map<string, string>(), taken: [], repliedAt: 0 };
+    const info = new Map([
+      ['redis_version', version],
+      [field, 'calls=1'],
+    ]);
+    expect(needsMasterSnapshot('auto', { ...idle, info }, idle)).toBe(isMaster);
+  },
+);
+
+it('keeps the count of rejected commands while a replica is not sampled', () => {
+  const master = {
+    address: 'm',
+    role: 'master',
+    sync: { inSync: [{ node: 'r' }] },
+  } as unknown as NodeMeta;
+  const info = new Map([['unexpected_error_replies', '2']]);
+  const samples = new Map([['r', { address: 'r', info, taken: [], repliedAt: 0 }]]);
+  const counts = updateRejectedCounts(new Map(), [master], samples);
+  expect(updateRejectedCounts(counts, [master], new Map()).get('m')).toBe(2);
 });
 
 it('logs in again after the password has changed', async () => {

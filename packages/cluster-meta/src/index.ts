@@ -111,7 +111,7 @@ export {
   getReleaseKey,
   type ServerProfile,
 } from './umctl/server-fit.ts';
-export { formatRelease, parseServerUsage } from './umctl/server-usage.ts';
+export { formatRelease, hasVectorWrites, parseServerUsage } from './umctl/server-usage.ts';
 export { buildSetCluster, buildSetRepl } from './umctl/build-commands.ts';
 export type { CommandOptions } from './umctl/build-commands.ts';
 export { encodeSetCluster, parseSetCluster } from './umctl/set-cluster.ts';

@@ -34,8 +34,8 @@ export function syncMachine(options: MachineOptions = {}): Promise<void> {
  * @throws MachineError FAILED if the location is unusable, or the cluster has another archive
  */
 export function installBackupService(options: BackupServiceOptions): Promise<void> {
-  return runOnHost(options, ['location', 'keep', 'env', 'force'], async (host) => {
-    const { location, keep, env = {} } = options;
+  return runOnHost(options, ['location', 'keep', 'snapshotFrom', 'env', 'force'], async (host) => {
+    const { location, keep, snapshotFrom, env = {} } = options;
     const variables = Object.entries(env).map(([name, value]) => `${name}=${value}`);
     if (
       !/^(?:\/|s3:\/\/)/.test(location) ||
@@ -55,7 +55,7 @@ export function installBackupService(options: BackupServiceOptions): Promise<voi
     await host.step(`create the archive ${location}`, () =>
       host.system.run(node, [script, 'backup', 'init', bundle.cluster, location, ...flags], kept),
     );
-    await machine.configure({ backup: { location, keep, env: kept } });
+    await machine.configure({ backup: { location, keep, snapshotFrom, env: kept } });
     await host.systemctl('enable', 'undermoon-backup');
     await host.systemctl('restart', 'undermoon-backup');
     await host.unlock();

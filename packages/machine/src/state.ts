@@ -37,6 +37,8 @@ export interface BackupService {
   readonly location: string;
   /** The retention period, such as `7d`. Default: nothing is deleted. */
   readonly keep?: string | undefined;
+  /** The value of `--snapshot-from`. Default: `auto`. */
+  readonly snapshotFrom?: 'auto' | 'master' | 'replica' | undefined;
   /** The `AWS_*` variables for S3. */
   readonly env?: Readonly<Record<string, string>> | undefined;
 }

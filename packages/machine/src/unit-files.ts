@@ -72,8 +72,13 @@ Type=notify`;
 /** It runs as root in a sandbox, so that it shares a directory and the credentials with root's own backup commands. */
 function renderBackupUnit({ backup, bundle }: MachineState, cli: string): ManagedFile[] {
   if (backup === undefined) return [];
-  const { location, keep } = backup;
-  const args = quote(bundle.cluster, location, ...(keep === undefined ? [] : ['--keep', keep]));
+  const { location, keep, snapshotFrom } = backup;
+  const args = quote(
+    bundle.cluster,
+    location,
+    ...(keep === undefined ? [] : ['--keep', keep]),
+    ...(snapshotFrom === undefined ? [] : ['--snapshot-from', snapshotFrom]),
+  );
   const directory = location.startsWith('/') ? quote(location) : '';
   // The colon turns off the expansion of variables.
   const service = `ExecStart=:${cli} backup run ${args}

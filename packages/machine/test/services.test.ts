@@ -26,7 +26,7 @@ it('installs and upgrades a backup service, and renews certificates', async () =
   await report(Date.now());
   await site.finish(installing);
 
-  await site.finish(install({ location, keep: '7d' }));
+  await site.finish(install({ location, keep: '7d', snapshotFrom: 'master' }));
   expect(first.files.get(PATHS.cli)).toContain("AWS_REGION='north'");
   first.version = '1.1.0';
   first.isLocked = true;
@@ -35,7 +35,9 @@ it('installs and upgrades a backup service, and renews certificates', async () =
   expect(upgrading.process.step).toBe('wait for another undermoon command on this machine');
   first.isLocked = false;
   await site.finish(upgrading);
-  expect(first.services.get('backup')?.unit).toMatch(/1\.1\.0.* backup run demo \S+ --keep 7d/);
+  expect(first.services.get('backup')?.unit).toMatch(
+    /1\.1\.0.* backup run demo \S+ --keep 7d --snapshot-from master/,
+  );
 
   // Certificates are renewed without a restart, but not while another command runs.
   const readCertificates = () =>

@@ -22,7 +22,12 @@ export type { KeyDecision, KeyWrite } from './key-owners.ts';
 export { KeyTable } from './key-table.ts';
 export { createLeftOut } from './left-out.ts';
 export type { LeftOut } from './left-out.ts';
-export { hasSameElements, INTERNAL_KEYS_MAX, MoveResolver } from './move-resolver.ts';
+export {
+  hasSameElements,
+  INTERNAL_KEYS_MAX,
+  JOURNAL_BYTES_MAX,
+  MoveResolver,
+} from './move-resolver.ts';
 export type { DumpedValue, InternalKey, Resolution, ResolvedKey } from './move-resolver.ts';
 export { formatRecord, parseRecord, RECORD_KEY, WITNESS_PREFIX } from './migration-record.ts';
 export type { MigrationRecord, RecordEntry } from './migration-record.ts';

@@ -14,14 +14,24 @@ export type KeyDecision = 'write' | 'skip' | 'recopy' | 'conflict';
 
 /**
  * Who the key on the destination belongs to. `stale`: this owner, but it is not the value of its current stream.
+ * `shared`: this owner, but another source has had it too. A replayed change could delete it unnoticed, as LPOP does.
  * `foreign`: another owner, which does not take precedence.
  */
-type KeyState = 'absent' | 'own' | 'stale' | 'foreign' | 'outranked' | 'replaceable' | 'kept';
+type KeyState =
+  | 'absent'
+  | 'own'
+  | 'shared'
+  | 'stale'
+  | 'foreign'
+  | 'outranked'
+  | 'replaceable'
+  | 'kept';
 
 /** A change is replayed only on a value that came from the same stream, and an owner deletes only its own keys. */
 const DECISIONS: Record<KeyState, Record<KeyWrite, KeyDecision>> = {
   absent: { value: 'write', delete: 'skip', change: 'write', mention: 'recopy' },
   own: { value: 'write', delete: 'write', change: 'write', mention: 'write' },
+  shared: { value: 'write', delete: 'write', change: 'recopy', mention: 'recopy' },
   stale: { value: 'write', delete: 'write', change: 'recopy', mention: 'recopy' },
   foreign: { value: 'conflict', delete: 'skip', change: 'recopy', mention: 'recopy' },
   outranked: { value: 'skip', delete: 'skip', change: 'recopy', mention: 'recopy' },
@@ -36,6 +46,8 @@ const KEPT = 2;
 const CHANGING_OWNER = 3;
 /** A flag for a key that several sources have had. */
 const SHARED = 1 << 30;
+/** About the number of key names that wait in memory for one owner. */
+const HANDOVERS_MAX = 10_000;
 
 /**
  * Records which source wrote each key, so that several sources can be written to servers that already have data. It
@@ -117,11 +129,28 @@ export class KeyOwner {
     return this.requested.size > 0 || this.yielded.size > 0;
   }
 
+  /**
+   * True if its transfer must stop reading, so that its writes drain or another owner catches up. The owner with the
+   * most requests never waits for another. @internal
+   */
+  get isBlockingOthers(): boolean {
+    if (this.#rank === null) return false;
+    const limit = Math.max(HANDOVERS_MAX, this.requested.size);
+    return (
+      this.yielded.size > HANDOVERS_MAX ||
+      this.#owners.claims.some((other) => (other?.requested.size ?? 0) > limit)
+    );
+  }
+
   /** Decides about a write to a key of the source, and claims the key if the caller is to send it. */
   admit(key: string, write: KeyWrite): KeyDecision {
     if (isInternalKey(key)) return this.#trackInternalKey(key, write);
     const previous = this.#table.update(key, (value) => this.#getNextValue(value, write));
-    const decision = DECISIONS[this.#getState(previous)][write];
+    const state = this.#getState(previous);
+    const decision = DECISIONS[state][write];
+    // Its owner may no longer have it.
+    if (state === 'outranked' && write === 'value' && (previous & SHARED) === 0)
+      this.#findOwner(previous)?.requested.add(key);
     if (previous === KEPT && write === 'value') this.#owners.skippedCount += 1;
     if (decision === 'write' && write === 'delete') this.#deleted.add(key);
     else if (decision === 'write') this.#deleted.delete(key);
@@ -212,7 +241,8 @@ export class KeyOwner {
     if ((value & ~SHARED) === REPLACEABLE) return 'replaceable';
     const owner = this.#findOwner(value);
     if (owner === null || (value < 0 && (owner === this || this.#rank !== null))) return 'kept';
-    if (owner === this) return (value & ~SHARED) === this.#claim ? 'own' : 'stale';
+    if (value === this.#claim) return 'own';
+    if (owner === this) return (value & ~SHARED) === this.#claim ? 'shared' : 'stale';
     return (owner.#rank ?? Infinity) < (this.#rank ?? -Infinity) ? 'outranked' : 'foreign';
   }
 }

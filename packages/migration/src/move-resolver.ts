@@ -13,6 +13,9 @@ import { createLeftOut, type LeftOut } from './left-out.ts';
 /** The number of internal keys in one source, other than bookkeeping, above which its import fails. */
 export const INTERNAL_KEYS_MAX = 100_000;
 
+/** The total size of the journals that are read from one file, or from the running sources. Further ones are left out. */
+export const JOURNAL_BYTES_MAX: number = 8 * 1024 * 1024;
+
 /** A value in the form of a DUMP payload. */
 export interface DumpedValue {
   readonly payload: Buffer;

@@ -8,7 +8,7 @@ import { ReplyReader } from './reply-reader.ts';
 import type { ServerLink } from './server-link.ts';
 
 const SCAN_COUNT = '1000';
-const YIELDED_KEYS_MAX = 1000;
+const QUEUED_KEYS_MAX = 20_000;
 
 /** Limits the writes of one transfer attempt to the keys that its `KeyOwner` admits. */
 export class OwnedWrites {
@@ -23,16 +23,19 @@ export class OwnedWrites {
     if (isRestart) owner.restart();
   }
 
-  /** True if so many keys wait for another owner that the transfer must let its writes drain. */
   get isBlockingOthers(): boolean {
-    return this.#owner.yielded.size > YIELDED_KEYS_MAX;
+    return this.#owner.isBlockingOthers;
   }
 
-  /** Returns the keys that other owners have given up since the last call, in any slot. */
-  takeRequested(): readonly string[] {
+  /** Returns keys that the owner must copy again, in any slot, as far as the queue has room for them. */
+  takeRequested(recopies: RecopyQueue): readonly string[] {
     const { requested } = this.#owner;
-    const keys = [...requested];
-    if (keys.length > 0) requested.clear();
+    const keys: string[] = [];
+    for (const key of requested) {
+      if (recopies.waitingCount + keys.length >= QUEUED_KEYS_MAX) break;
+      keys.push(key);
+      requested.delete(key);
+    }
     return keys;
   }
 

@@ -448,7 +448,8 @@ export class TransferAttempt implements SequencerOutput<BatchValues | ValuePart>
     const { isScanned, recopies } = sequencer;
     if (this.#writer.isIdle) owned.release(recopies);
     const { isMoving } = this.#options;
-    sequencer.onFailedWrite(owned.takeRequested().filter((key) => isMoving(latin1KeySlot(key))));
+    const requested = owned.takeRequested(recopies);
+    sequencer.onFailedWrite(requested.filter((key) => isMoving(latin1KeySlot(key))));
     if (!isScanned || !owned.hasStaleKeys) return;
     void owned
       .deleteStaleKeys(this.#destination, this.#writer, recopies, () => this.#isEnded)
@@ -483,7 +484,8 @@ export class TransferAttempt implements SequencerOutput<BatchValues | ValuePart>
 
   #mayRead(): boolean {
     // A busy destination rejects the values, and all of them would have to be copied again.
-    if (this.#destination.isBusy || this.#owned?.isBlockingOthers === true) return false;
+    if (this.#destination.isBusy) return false;
+    if (this.#finishing === null && this.#owned?.isBlockingOthers === true) return false;
     return this.#finishing !== null || (!this.#isPaused && this.#rate.mayRead());
   }
 

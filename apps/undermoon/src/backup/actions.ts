@@ -1,5 +1,5 @@
 // What the commands of commands/backup.ts do. Each function returns the exit code.
-import { toClusterName, type ClusterOptions } from '@undermoon/admin';
+import { toClusterName, type AdminOptions, type ClusterOptions } from '@undermoon/admin';
 import * as backup from '@undermoon/backup';
 import { formatBytes, formatDuration, getErrorMessage, quoteForShell } from '@undermoon/runtime';
 
@@ -14,11 +14,13 @@ import {
   readConflictPolicy,
   reportLeftOut,
 } from '../commands/import.ts';
+import { readSnapshotSource } from '../commands/snapshot-source.ts';
 import { CommandError } from '../errors.ts';
 import { formatAmount } from '../output/units.ts';
 import { withStopSignals } from '../stop-signals.ts';
 import { readDuration, readTime } from '../time-flags.ts';
 import { formatList } from './list.ts';
+import { printMasterComparison } from './master-comparison.ts';
 import { BackupOutput, createLogger, explainBackupError, formatTime } from './output.ts';
 import { describeDanger, formatPlan } from './plan.ts';
 import { formatEntry, LOG_HEADER, readLocationFilter, UndoAdvisor } from './undo.ts';
@@ -57,6 +59,7 @@ export function init(invocation: Invocation): Promise<number> {
 export function run(invocation: Invocation): Promise<number> {
   const keepMs = readKeep(invocation);
   const snapshotIntervalMs = readDuration(invocation, 'snapshot-interval');
+  const snapshotFrom = readSnapshotSource(invocation);
   return runWithCluster(invocation, async (options, output) => {
     const logger = createLogger((text, record) =>
       output.print(record, `${record.time}  ${record.level.padEnd(5)}  ${text}`),
@@ -72,6 +75,7 @@ export function run(invocation: Invocation): Promise<number> {
       ...options,
       keepMs,
       snapshotIntervalMs,
+      snapshotFrom,
       logger,
       onProgress,
       onRestorable,
@@ -85,10 +89,18 @@ export function run(invocation: Invocation): Promise<number> {
 export function snapshot(invocation: Invocation): Promise<number> {
   const keepMs = readKeep(invocation);
   const maxAgeMs = readDuration(invocation, 'max-age');
+  const snapshotFrom = readSnapshotSource(invocation);
   return runWithCluster(invocation, async (options, output) => {
     const { onProgress, onWarning } = output;
     const logger = createLogger((text, { level }) => level === 'info' || onWarning(text));
-    const result = await backup.takeSnapshot({ ...options, keepMs, maxAgeMs, logger, onProgress });
+    const result = await backup.takeSnapshot({
+      ...options,
+      keepMs,
+      maxAgeMs,
+      snapshotFrom,
+      logger,
+      onProgress,
+    });
     output.print(
       { cluster: options.cluster, ...result },
       `backed up cluster ${options.cluster} as of ${formatTime(result.time)}; without a newer backup, it counts as stale at ${formatTime(result.staleAt)}`,
@@ -240,7 +252,12 @@ function describeKeys({ keys, time, before, expiredKeys }: backup.ExtractReport)
 
 /** `undermoon backup verify`. */
 export function verify(invocation: Invocation): Promise<number> {
-  const options = { ...readScratchOptions(invocation), replay: invocation.has('replay') };
+  if (!invocation.has('replay')) return runVerify(invocation);
+  return runWithBroker(invocation, ({ admin }) => runVerify(invocation, admin));
+}
+
+function runVerify(invocation: Invocation, masters?: AdminOptions): Promise<number> {
+  const options = { ...readScratchOptions(invocation), replay: invocation.has('replay'), masters };
   const target = resolveBrokerTarget(invocation);
   return runWithArchive(invocation, async (archive, output) => {
     const { onProgress } = output;
@@ -259,13 +276,14 @@ export function verify(invocation: Invocation): Promise<number> {
     const damage = `${archive.location} has ${formatAmount(problems.length, 'problem')}. Put back the objects or keys, or let their points expire, or start a new archive with "undermoon backup init <name> <new location> --force". A running archiver takes new snapshots once the broker has this result. Without an archiver, run "undermoon backup snapshot"`;
     const { incomplete, leftOut } = report;
     reportLeftOut(leftOut);
+    const differs = report.masters !== null && printMasterComparison(output, report.masters);
     if (incomplete !== null) {
       const period = `from ${formatTime(incomplete.from)} to ${formatTime(incomplete.to)}`;
       const advice = options.replay ? '' : '. "undermoon backup verify --replay" names them';
       output.onWarning(`points ${period} can lack writes that a replica rejected${advice}`);
     }
     if (problems.length > 0) throw new CommandError('FAILED', damage);
-    if (incomplete !== null || leftOut.length > 0) return INCOMPLETE_EXIT_CODE;
+    if (incomplete !== null || leftOut.length > 0 || differs) return INCOMPLETE_EXIT_CODE;
     output.explain(
       options.replay
         ? `${archive.location} is intact`

@@ -3,6 +3,7 @@ import type { Command, Flag } from '../command-line.ts';
 import { BROKER_FLAGS, JSON_FLAG } from './broker-target.ts';
 import { YES_FLAG } from './confirm.ts';
 import { DRY_RUN } from './preview.ts';
+import { SNAPSHOT_FROM_FLAG } from './snapshot-source.ts';
 
 const KEY_FLAG: Flag = {
   name: 'key-file',
@@ -78,6 +79,7 @@ export const BACKUP_COMMANDS: readonly Command[] = [
     flags: [
       KEY_FLAG,
       KEEP_FLAG,
+      SNAPSHOT_FROM_FLAG,
       {
         name: 'snapshot-interval',
         value: 'duration',
@@ -95,6 +97,7 @@ export const BACKUP_COMMANDS: readonly Command[] = [
     flags: [
       KEY_FLAG,
       KEEP_FLAG,
+      SNAPSHOT_FROM_FLAG,
       { name: 'max-age', value: 'duration', doc: 'Age at which it is stale (default: 25h)' },
       ...BROKER_FLAGS,
     ],
@@ -177,7 +180,10 @@ export const BACKUP_COMMANDS: readonly Command[] = [
       'Exits with code 1 if the archive is damaged or has nothing to restore, and with code 3 if some points lack writes.\n' +
       'It reports the result to the broker if it can, which needs the role "backup".',
     flags: [
-      { name: 'replay', doc: 'Also replay the logs, and compare them with later snapshots' },
+      {
+        name: 'replay',
+        doc: 'Also replay the logs, and compare them with later snapshots and the masters',
+      },
       ...SCRATCH_FLAGS,
       KEY_FLAG,
       ...BROKER_FLAGS,

@@ -3,6 +3,7 @@ import type * as Actions from '../machine/actions.ts';
 import { KEEP_FLAG, SWITCH_FLAG } from './backup.ts';
 import { JSON_FLAG } from './broker-target.ts';
 import { YES_FLAG } from './confirm.ts';
+import { SNAPSHOT_FROM_FLAG } from './snapshot-source.ts';
 
 const DRY_RUN_FLAG: Flag = {
   name: 'dry-run',
@@ -109,7 +110,7 @@ export const MACHINE_COMMANDS: readonly Command[] = [
     summary: 'Run a continuous backup as a service on this machine.',
     details:
       'The location is a directory or s3://bucket/prefix. The AWS_* variables are stored for the service.',
-    flags: [KEEP_FLAG, SWITCH_FLAG, DRY_RUN_FLAG],
+    flags: [KEEP_FLAG, SNAPSHOT_FROM_FLAG, SWITCH_FLAG, DRY_RUN_FLAG],
     examples: ['undermoon machine backup s3://backups/demo --keep 7d'],
     run: runLazily('backup'),
   },

@@ -7,6 +7,7 @@ import { MachineError, PATHS, type MachineOptions } from '@undermoon/machine';
 import type { Invocation } from '../command-line.ts';
 import { readClusterName } from '../commands/broker-call.ts';
 import { requireConfirmation } from '../commands/confirm.ts';
+import { readSnapshotSource } from '../commands/snapshot-source.ts';
 import { CommandError } from '../errors.ts';
 import { printText, toPrintable } from '../output/print.ts';
 import { readDuration } from '../time-flags.ts';
@@ -99,6 +100,7 @@ export const backup: Action = async (invocation, options) => {
     ...options,
     location,
     keep,
+    snapshotFrom: readSnapshotSource(invocation),
     env,
     force: invocation.has('force'),
   });

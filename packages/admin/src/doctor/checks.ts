@@ -144,6 +144,15 @@ function checkVersions({ snapshot, servers }: Evidence): Outcome {
       }),
     );
   }
+  const withVectors = servers.filter(
+    (one) => one.role === 'master' && one.hasVectorWrites === true,
+  );
+  findings.push(
+    ...reportPerCluster('VECTOR_UPDATES_NOT_REPLICATED', 'warning', withVectors, (names, first) => [
+      `clients use vector sets on Redis server ${names}, but ${formatRelease(first)} does not replicate a VADD that updates an element. A failover loses such updates, and a backup has them only from its next snapshot of the master`,
+      'Update an element with VREM and VADD in one transaction, and its attributes with VSETATTR. If clients only add elements, nothing is lost',
+    ]),
+  );
   const engines = listDistinct(servers.map(({ engine, version }) => `${engine} ${version}`));
   const all = [...versions.map((version) => `undermoon ${version}`), ...engines];
   return { summary: all.length === 0 ? null : all.join(', '), findings };

@@ -45,6 +45,7 @@ it.each<[ReportChange, string[]]>([
   [{ version: '0.2.0' }, ['versions warning PROXY_VERSIONS_DIFFER']],
   [{ usage: { version: '7.2.5' } }, []],
   [{ usage: { version: '8.0.1' } }, ['versions warning REDIS_VERSIONS_DIFFER']],
+  [{ usage: { hasVectorWrites: true } }, ['versions warning VECTOR_UPDATES_NOT_REPLICATED']],
   [{ usage: { hasAof: false } }, ['persistence warning NO_PERSISTENCE', DIFFER]],
   [{ usage: { hasAof: false, save: '3600 1' } }, [DIFFER]],
   [{ usage: { hasAof: false, evictionPolicy: 'allkeys-lru' } }, [DIFFER, DIFFER]],

@@ -4,13 +4,22 @@ import { createHash } from 'node:crypto';
 import { getReplyText, type RespValue } from '@undermoon/resp';
 
 import { AdminError } from '../errors.ts';
-import type { Command, ImportClient } from './import-client.ts';
+import type { Command } from './import-client.ts';
 
-/** The commands that a server has. */
+/** A connection to a server. */
+export interface DigestClient {
+  /** Sends a command, and rejects if the reply is an error. */
+  call(name: string, ...args: (string | Uint8Array)[]): Promise<RespValue>;
+}
+
+/** The commands that a server has, and what to read. */
 export interface DigestFeatures {
   /** True if PEXPIRETIME exists. Otherwise an expiry is known only approximately. */
   readonly hasExpireTime: boolean;
+  /** True if HPEXPIRETIME exists. */
   readonly hasFieldExpiry: boolean;
+  /** The elements of a vector set to read. Default: all. */
+  readonly vectorElements?: readonly Buffer[] | undefined;
 }
 
 /** What identifies a key's contents, whatever the server's version and encoding. */
@@ -19,6 +28,9 @@ export interface KeyDigest {
   readonly type: string;
   /** Unix milliseconds, or negative if the key does not expire. */
   readonly expiresAt: number;
+  /** When the key or one of its fields expires first, in Unix milliseconds, or `Infinity`. */
+  readonly firstExpiryAt: number;
+  /** A hash of the value. */
   readonly value: string;
 }
 
@@ -30,22 +42,33 @@ const SCAN_COMMANDS = { set: 'SSCAN', hash: 'HSCAN', zset: 'ZSCAN' } as const;
 
 /** Reads a key. The result is meaningful only if the key is not modified meanwhile. */
 export async function digestKey(
-  client: ImportClient,
+  client: DigestClient,
   key: Buffer,
   features: DigestFeatures,
 ): Promise<KeyDigest> {
   const [type, ttl, now] = await Promise.all([
-    client.callText('TYPE', key),
-    client.callText(features.hasExpireTime ? 'PEXPIRETIME' : 'PTTL', key),
+    fetchText(client, 'TYPE', key),
+    fetchText(client, features.hasExpireTime ? 'PEXPIRETIME' : 'PTTL', key),
     features.hasExpireTime ? 0 : fetchTimeMs(client),
   ]);
   const hash = createHash('sha256');
-  for await (const part of readValue(client, key, type, features)) hash.update(part);
   const expiresAt = clampTime(Number(ttl) < 0 ? -1 : now + Number(ttl));
-  return { type, expiresAt, value: hash.digest('hex') };
+  let firstExpiryAt = Infinity;
+  const onExpiry = (time: number): void => {
+    if (time >= 0) firstExpiryAt = Math.min(firstExpiryAt, time);
+  };
+  onExpiry(expiresAt);
+  for await (const part of readValue(client, key, type, features, onExpiry)) hash.update(part);
+  return { type, expiresAt, firstExpiryAt, value: hash.digest('hex') };
 }
 
-async function fetchTimeMs(client: ImportClient): Promise<number> {
+async function fetchText(client: DigestClient, ...command: Command): Promise<string> {
+  const text = getReplyText(await client.call(...command));
+  if (text === null) throw createReplyError();
+  return text;
+}
+
+async function fetchTimeMs(client: DigestClient): Promise<number> {
   const [seconds, micros] = getItems(await client.call('TIME'));
   return Number(getBytes(seconds).toString()) * 1000 + Number(getBytes(micros).toString()) / 1000;
 }
@@ -56,8 +79,8 @@ function clampTime(time: number): number {
 }
 
 /** Returns the source code of a server's function libraries by name. */
-export async function fetchLibraries(client: ImportClient): Promise<ReadonlyMap<string, string>> {
-  if (!/^number_of_libraries:[1-9]/m.test(await client.callText('INFO', 'memory')))
+export async function fetchLibraries(client: DigestClient): Promise<ReadonlyMap<string, string>> {
+  if (!/^number_of_libraries:[1-9]/m.test(await fetchText(client, 'INFO', 'memory')))
     return new Map();
   return new Map(
     getItems(await client.call('FUNCTION', 'LIST', 'WITHCODE')).map((library) => [
@@ -69,7 +92,7 @@ export async function fetchLibraries(client: ImportClient): Promise<ReadonlyMap<
 
 /** Calls SCAN or one of its relatives until the cursor is 0. A page may repeat elements of an earlier one. */
 export async function* scanPages(
-  client: ImportClient,
+  client: DigestClient,
   ...command: Command
 ): AsyncGenerator<Buffer[]> {
   let cursor = '0';
@@ -81,10 +104,11 @@ export async function* scanPages(
 }
 
 async function* readValue(
-  client: ImportClient,
+  client: DigestClient,
   key: Buffer,
   type: string,
   features: DigestFeatures,
+  onExpiry: (time: number) => void,
 ): AsyncGenerator<Buffer | string> {
   switch (type) {
     case 'none':
@@ -106,11 +130,11 @@ async function* readValue(
     case 'set':
     case 'hash':
     case 'zset':
-      return yield* await digestElements(client, key, type, features);
+      return yield* await digestElements(client, key, type, features, onExpiry);
     case 'stream':
       return yield* readStream(client, key);
     case 'vectorset':
-      return yield* readVectorSet(client, key);
+      return yield* readVectorSet(client, key, features);
     default: {
       const payload = await client.call('DUMP', key);
       if (payload.type !== 'null') yield getBytes(payload).subarray(0, -DUMP_FOOTER_BYTES);
@@ -120,10 +144,11 @@ async function* readValue(
 
 /** Returns the sorted digests of the elements, because their order depends on the server. */
 async function digestElements(
-  client: ImportClient,
+  client: DigestClient,
   key: Buffer,
   type: keyof typeof SCAN_COMMANDS,
   { hasFieldExpiry }: DigestFeatures,
+  onExpiry: (time: number) => void,
 ): Promise<string[]> {
   const digests = new Set<string>();
   const stride = type === 'set' ? 1 : 2;
@@ -139,6 +164,8 @@ async function digestElements(
       const value = type === 'zset' ? `${Number(text.replace('inf', 'Infinity'))}` : text;
       const expiry = expiries[i];
       const expiresAt = expiry === undefined ? -1 : clampTime(Number(getReplyText(expiry)));
+      // -2: the field has expired since the scan.
+      onExpiry(expiresAt === -2 ? 0 : expiresAt);
       const element = [name.toString('latin1'), value, expiresAt];
       digests.add(createHash('sha256').update(JSON.stringify(element)).digest('base64'));
     }
@@ -147,11 +174,16 @@ async function digestElements(
 }
 
 /** Yields each element with its vector and attributes. DUMP would include the search graph, which RESTORE renumbers. */
-async function* readVectorSet(client: ImportClient, key: Buffer): AsyncGenerator<string, void> {
-  const count = await client.callText('VCARD', key);
-  const names = getItems(await client.call('VRANDMEMBER', key, count))
-    .map(getBytes)
-    .toSorted((a, b) => a.compare(b));
+async function* readVectorSet(
+  client: DigestClient,
+  key: Buffer,
+  { vectorElements }: DigestFeatures,
+): AsyncGenerator<string, void> {
+  const count = await fetchText(client, 'VCARD', key);
+  yield count;
+  const names = (
+    vectorElements ?? getItems(await client.call('VRANDMEMBER', key, count)).map(getBytes)
+  ).toSorted((a, b) => a.compare(b));
   const read = async (name: Buffer): Promise<string> =>
     serialize([
       { type: 'bulk', value: name },
@@ -162,7 +194,7 @@ async function* readVectorSet(client: ImportClient, key: Buffer): AsyncGenerator
 }
 
 /** Yields the entries and the last ID, then each group's position and the owners of its pending entries. */
-async function* readStream(client: ImportClient, key: Buffer): AsyncGenerator<string, void> {
+async function* readStream(client: DigestClient, key: Buffer): AsyncGenerator<string, void> {
   const count = `${PAGE_ITEMS}`;
   yield* readIdRange((from) => client.call('XRANGE', key, from, '+', 'COUNT', count));
   yield serialize([getField(await client.call('XINFO', 'STREAM', key), 'last-generated-id')]);

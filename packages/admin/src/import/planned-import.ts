@@ -11,9 +11,10 @@ import { AdminError } from '../errors.ts';
 import { withClient, type ImportClient } from './import-client.ts';
 import { resolveWritableTarget } from './import-data.ts';
 import type { ConflictPolicy } from './import-options.ts';
-import { addOutcome, describeRetry, NOTHING_WRITTEN } from './import-rdb-file.ts';
+import { describeRetry } from './import-rdb-file.ts';
 import { checkTargetOwners, type ImportTarget } from './import-session.ts';
 import { getSlotRanges } from './import-source.ts';
+import { addOutcome, NOTHING_WRITTEN } from './outcome.ts';
 import { checkDatabases } from './preflight.ts';
 import { trustFile, visitItems, type RdbKey, type RdbSummary } from './rdb-files.ts';
 import { formatId, RdbLoader, type RdbImportReport } from './rdb-loader.ts';
@@ -212,6 +213,7 @@ function load(step: Step, isDryRun: boolean): Promise<RdbImportReport> {
     signal,
     isDryRun,
     isTrusted: true,
+    duplicates: null,
     clockOffsetMs: step.clockOffsetMs,
     resolver: new MoveResolver([], () => true),
     rejected,

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import {
   classifyInternalKey,
   INTERNAL_KEYS_MAX,
+  JOURNAL_BYTES_MAX,
   readRdbFile,
   type DumpedValue,
   type InternalKey,
@@ -137,7 +138,7 @@ async function checkFile(
   const includes = ({ database, slot }: RdbKey): boolean =>
     isLeftover[slot] === 0 && (selected === undefined || database in selected);
   const internal: { slot: number; key: InternalKey }[] = [];
-  let valueBytes = 0;
+  let [valueBytes, journalBytes] = [0, 0];
   await visitItems(path, signal, (item) => {
     if (item.type === 'warning') onWarning?.(`${path}: ${item.message}`);
     if (item.type === 'leftovers') leftovers.push(item.slots);
@@ -147,7 +148,11 @@ async function checkFile(
     }
     if (item.type === 'internal' && !hasExpired(item)) {
       const { database, key, slot } = item;
-      const value = classifyInternalKey(database, key) === 'other' ? null : copyValue(item);
+      const kind = classifyInternalKey(database, key);
+      const bytes = kind === 'journal' ? item.entry.dumpBytes : 0;
+      const isRead = kind !== 'other' && journalBytes + bytes <= JOURNAL_BYTES_MAX;
+      if (isRead) journalBytes += bytes;
+      const value = isRead ? copyValue(item) : null;
       if (
         internal.push({ slot, key: { origin: path, database, key, value } }) > INTERNAL_KEYS_MAX
       ) {

@@ -2,11 +2,13 @@ import { Buffer } from 'node:buffer';
 
 import {
   classifyInternalKey,
+  JOURNAL_BYTES_MAX,
   MoveResolver,
   type DumpedValue,
   type InternalKey,
   type Resolution,
 } from '@undermoon/migration';
+import { getReplyText } from '@undermoon/resp';
 import { hasSlot, latin1KeySlot } from '@undermoon/slots';
 
 import { ImportClient } from './import-client.ts';
@@ -29,9 +31,16 @@ export async function resolveSourceMoves(
   };
   try {
     const internalKeys: InternalKey[] = [];
+    let journalBytes = 0;
     for (const one of found) {
       const kind = classifyInternalKey(one.database, one.key);
-      const value = kind === 'other' ? null : await fetch(one.origin, one.key);
+      const bytes = kind === 'journal' ? await measure(clients.get(one.origin), one.key) : 0;
+      if (kind === 'other' || journalBytes + bytes > JOURNAL_BYTES_MAX) {
+        internalKeys.push({ ...one, value: null });
+        continue;
+      }
+      journalBytes += bytes;
+      const value = await fetch(one.origin, one.key);
       // A journal exists only while it has entries.
       if (kind !== 'journal' || value !== null) internalKeys.push({ ...one, value });
     }
@@ -47,6 +56,12 @@ export async function resolveSourceMoves(
   } finally {
     for (const client of clients.values()) client.close();
   }
+}
+
+/** Returns the memory that a key takes. One that cannot be measured counts as too large. */
+async function measure(client: ImportClient | undefined, key: string): Promise<number> {
+  const reply = await client?.tryCall('MEMORY', 'USAGE', toKeyBytes(key), 'SAMPLES', '0');
+  return reply?.ok === true ? Number(getReplyText(reply.value) ?? 0) : Infinity;
 }
 
 /** Returns the bytes of a latin1 key. */

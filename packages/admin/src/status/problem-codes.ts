@@ -458,6 +458,12 @@ export const PROBLEM_KINDS = {
     check: 'versions',
     text: 'The servers of a cluster differ in engine, major or minor version. See [Mixed versions](compatibility.md#mixed-versions).',
   },
+  VECTOR_UPDATES_NOT_REPLICATED: {
+    group: 'doctor',
+    severities: ['warning'],
+    check: 'versions',
+    text: 'Clients use `VADD` on Redis 8, which [does not replicate updates of elements](../operations/failover.md#vector-sets).',
+  },
   NO_PERSISTENCE: {
     group: 'doctor',
     severities: ['warning'],

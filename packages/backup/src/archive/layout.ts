@@ -46,6 +46,8 @@ export interface Timeline {
   readonly snapshot: { readonly parts: number; readonly bytes: number };
   /** The server that was followed. */
   readonly address: string;
+  /** Set if that was the master, whose snapshot also has the writes that it did not replicate. */
+  readonly isMaster?: boolean;
   readonly engine: { readonly name: string; readonly version: string };
   /** The number of commands that the shard's replicas had rejected before the snapshot. Default: 0. */
   readonly rejectedCount?: number;
@@ -82,6 +84,8 @@ export interface Mark {
   readonly config: string;
   /** Set if a replica of the shard has rejected commands since the timeline's snapshot, so a replay will too. */
   readonly hasRejections?: true;
+  /** Set if the master may have updated elements of vector sets without replicating that. */
+  readonly hasVectorWrites?: true;
 }
 
 export interface Index {

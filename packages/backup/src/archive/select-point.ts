@@ -231,6 +231,11 @@ function listWarnings({ sequence, marks, newer, breaks }: Omit<Selection, 'warni
         (mark) =>
           `the data of ${name(mark)} is ${formatDuration(sequence - mark.sequence)} older than the rest, from ${formatTime(mark.time)}. What moved between shards since then can be missing or duplicated`,
       ),
+    ...(marks.some(({ hasVectorWrites }) => hasVectorWrites)
+      ? [
+          'elements of vector sets can have outdated values. Redis 8 does not replicate a VADD that updates an element, so this point has such updates only up to its last snapshot of a master',
+        ]
+      : []),
     ...breaks.map((one) => `this point comes after a break: ${describeBreak(one)}`),
     ...marks
       .filter(({ time, serverTime }) => Math.abs(serverTime - time) > MARK_AGE_MAX_MS)

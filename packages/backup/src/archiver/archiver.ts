@@ -16,7 +16,12 @@ import { listPeriods } from '../archive/periods.ts';
 import { BackupError } from '../errors.ts';
 import { checkArchiveId, getCluster } from './cluster-archive.ts';
 import { DamageMonitor } from './damage-monitor.ts';
-import { mayHaveMovedData, type Sample } from './decisions.ts';
+import {
+  mayHaveMovedData,
+  type Sample,
+  type SnapshotSource,
+  updateRejectedCounts,
+} from './decisions.ts';
 import { Follower } from './follower.ts';
 import { IndexWriter } from './index-writer.ts';
 import { deleteExpired } from './retention.ts';
@@ -31,6 +36,7 @@ interface ArchiverOptions extends Context {
   readonly cluster: string;
   readonly logger: Logger;
   readonly snapshotIntervalMs: number;
+  readonly snapshotFrom?: SnapshotSource | undefined;
   readonly keepMs: number;
 }
 
@@ -52,6 +58,7 @@ export class Archiver {
   #configEpoch = -1;
   #indexes: readonly IndexEntry[] = [];
   #wrongClocks: ReadonlyMap<string, string> = new Map();
+  #rejectedCounts: ReadonlyMap<string, number> = new Map();
   #roundError: string | null = null;
   #maintenanceError: string | null = null;
   #lastRound = 0;
@@ -128,8 +135,19 @@ export class Archiver {
       const sequence = this.uploader.sequence.next();
       const after = await getCluster(this.#options.broker, cluster.name);
       if (mayHaveMovedData(cluster, after)) return;
+      this.#rejectedCounts = updateRejectedCounts(
+        this.#rejectedCounts,
+        cluster.nodes,
+        survey.samples,
+      );
       if (reference !== undefined) {
-        const round = { sequence, startedAt, reference, settled };
+        const round = {
+          sequence,
+          startedAt,
+          reference,
+          settled,
+          rejectedCounts: this.#rejectedCounts,
+        };
         this.#lastRound = sequence;
         this.#index.add(createMarks(cluster, survey.samples, round), this.#config);
       }

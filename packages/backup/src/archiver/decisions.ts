@@ -1,7 +1,12 @@
 // The archiver's decisions, as pure functions of the metadata and of what the servers reported.
 import { isDeepStrictEqual } from 'node:util';
 
-import { type ClusterMeta, getSyncState, type NodeMeta } from '@undermoon/cluster-meta';
+import {
+  type ClusterMeta,
+  getSyncState,
+  hasVectorWrites,
+  type NodeMeta,
+} from '@undermoon/cluster-meta';
 import { subtractRanges, unionRanges, type SlotRanges } from '@undermoon/slots';
 
 /** How archivers appear in a server's `INFO replication`. */
@@ -113,6 +118,37 @@ export function countRejected(
     count = (count ?? 0) + Number(replica.info.get('unexpected_error_replies') ?? 0);
   }
   return count;
+}
+
+/** Returns `countRejected` by master. While it is unknown, the last count stands: the log still has those commands. */
+export function updateRejectedCounts(
+  previous: ReadonlyMap<string, number>,
+  nodes: readonly NodeMeta[],
+  samples: ReadonlyMap<string, Sample>,
+): ReadonlyMap<string, number> {
+  const masters = nodes.filter(({ role }) => role === 'master');
+  return new Map(
+    masters.map((node) => [
+      node.address,
+      countRejected(node, samples) ?? previous.get(node.address) ?? 0,
+    ]),
+  );
+}
+
+/**
+ * The servers that snapshots are taken from. With `auto` and `replica`, it is an in-sync replica if the shard has one
+ * and none has rejected commands. `auto` uses the master if it has run VADD on Redis 8, which does not replicate updates.
+ */
+export type SnapshotSource = 'auto' | 'master' | 'replica';
+
+/** Checks whether a shard's snapshot must come from its master. With `auto`, one that was not sampled may use vector sets. */
+export function needsMasterSnapshot(
+  source: SnapshotSource,
+  master: Sample | undefined,
+  followed: Sample,
+): boolean {
+  if (source !== 'auto') return source === 'master';
+  return master === undefined || hasVectorWrites(master.info) || hasVectorWrites(followed.info);
 }
 
 /** A server that is shutting down pauses writes until its replicas acknowledge, which the archiver never does. */

@@ -9,7 +9,9 @@ import {
   findResumePoint,
   isShuttingDown,
   isSnapshotContended,
+  needsMasterSnapshot,
   type Sample,
+  type SnapshotSource,
 } from './decisions.ts';
 import type { Servers, Survey } from './servers.ts';
 import { TimelineWriter, type Parent } from './timeline-writer.ts';
@@ -33,6 +35,8 @@ interface FollowerOptions {
   readonly uploader: Uploader;
   readonly logger: Logger;
   readonly snapshotIntervalMs: number;
+  /** Default: `auto`. */
+  readonly snapshotFrom?: SnapshotSource | undefined;
 }
 
 /** The servers of a shard that can be read. */
@@ -189,7 +193,11 @@ export class Follower {
       current.rejectedCount = rejected;
     const rejectedCount = rejected ?? current?.rejectedCount ?? 0;
     // A replica that has rejected commands passes on its master's stream unchanged, but its own data is wrong.
-    const snapshotSample = rejectedCount > 0 ? samples.get(master.address) : sample;
+    const masterSample = samples.get(master.address);
+    const { snapshotFrom = 'auto' } = this.#options;
+    const isFromMaster =
+      rejectedCount > 0 || needsMasterSnapshot(snapshotFrom, masterSample, sample);
+    const snapshotSample = isFromMaster ? masterSample : sample;
     const shard = { sample, snapshotSample, rejectedCount };
     if (current === undefined) return void (await this.#open(shard, 'resume'));
     if (current.source.address !== sample.address && this.#shouldSwitch(current, sample, master)) {

@@ -4,13 +4,13 @@
 // mark's `settledOffset` is from before T, and its `offset` from after T. A move between shards writes its destination
 // before it deletes its temporary key. So if the destination's mark lacks the write, both happened after T, and a
 // replay that ignores such deletions after `settledOffset` still has the data. This holds however slow a server is.
-import type { ClusterMeta, NodeMeta } from '@undermoon/cluster-meta';
+import { hasVectorWrites, type ClusterMeta, type NodeMeta } from '@undermoon/cluster-meta';
 import { formatDuration } from '@undermoon/runtime';
 import { parseKeyCounts, toClientDatabase } from '@undermoon/slots';
 
 import type { MasterState } from '../archive/breaks.ts';
 import { findMissingSlots, MARK_AGE_MAX_MS } from '../archive/periods.ts';
-import { countRejected, findOwnedSlots, type Sample } from './decisions.ts';
+import { findOwnedSlots, type Sample } from './decisions.ts';
 import type { PendingMark } from './index-writer.ts';
 
 type Samples = ReadonlyMap<string, Sample>;
@@ -24,6 +24,8 @@ interface RoundFacts {
   readonly reference: Sample;
   /** The offsets of the first pass by address, or `null` if a single master needs none. */
   readonly settled: ReadonlyMap<string, number> | null;
+  /** From `updateRejectedCounts`. Default: none. */
+  readonly rejectedCounts?: ReadonlyMap<string, number>;
 }
 
 /** Returns a server's own time when it was sampled. */
@@ -61,7 +63,7 @@ export function findWrongClocks(
 export function createMarks(
   { nodes }: ClusterMeta,
   samples: Samples,
-  { sequence, startedAt, reference, settled }: RoundFacts,
+  { sequence, startedAt, reference, settled, rejectedCounts }: RoundFacts,
 ): PendingMark[] {
   const owners = nodes.flatMap((node) => {
     const sample = samples.get(node.address);
@@ -92,7 +94,8 @@ export function createMarks(
       slots,
       keys: Object.fromEntries(parseKeyCounts(sample.info)),
       bytes: Number(sample.info.get('used_memory_dataset') ?? 0),
-      rejectedCount: countRejected(node, samples) ?? 0,
+      rejectedCount: rejectedCounts?.get(node.address) ?? 0,
+      ...(hasVectorWrites(sample.info) && { hasVectorWrites: true as const }),
       state,
     };
   });

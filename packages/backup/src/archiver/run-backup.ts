@@ -9,6 +9,7 @@ import { openArchive, type ArchiveOptions } from '../archive/archive.ts';
 import { BackupError } from '../errors.ts';
 import type { Progress } from '../progress.ts';
 import { Archiver } from './archiver.ts';
+import type { SnapshotSource } from './decisions.ts';
 import { uploadRest, waitBriefly, waitUntil } from './shutdown.ts';
 
 const HOUR_MS = 3_600_000;
@@ -25,6 +26,8 @@ const SNAPSHOT_WAIT_MS = 60_000;
 
 /** Options of the operations that write backups. They need a token with the role `backup`, and `credentials.servers`. */
 export interface BackupOptions extends ClusterOptions, ArchiveOptions {
+  /** A master's snapshot has the writes that it does not replicate, but costs it a fork. Default: `auto`. */
+  readonly snapshotFrom?: SnapshotSource | undefined;
   /**
    * Deletes what is this many milliseconds older than the newest restorable point, except for the last such point.
    * Time that the clocks do not agree on is not counted.
@@ -191,7 +194,20 @@ function withArchiver<
   const { keepMs = Infinity, snapshotIntervalMs = 24 * HOUR_MS } = options;
   checkDuration('keepMs', keepMs);
   checkDuration('snapshotIntervalMs', snapshotIntervalMs);
-  const common = ['cluster', 'location', 'key', 'keepMs', 'logger', 'onProgress'] as const;
+  const { snapshotFrom = 'auto' } = options;
+  if (!['auto', 'master', 'replica'].includes(snapshotFrom)) {
+    const message = `options.snapshotFrom: expected auto, master or replica, got ${JSON.stringify(snapshotFrom)}`;
+    throw new BackupError('INVALID_ARGUMENT', message);
+  }
+  const common = [
+    'cluster',
+    'location',
+    'key',
+    'keepMs',
+    'snapshotFrom',
+    'logger',
+    'onProgress',
+  ] as const;
   return runOperation(options, [...common, ...ownOptions], async (context) => {
     const [stopping, stopped] = [new AbortController(), new AbortController()];
     setMaxListeners(0, stopped.signal);
@@ -215,6 +231,7 @@ function withArchiver<
         logger,
         keepMs,
         snapshotIntervalMs,
+        snapshotFrom,
       });
       await archiver.start();
       return await run(archiver, stopping.signal, stop);

@@ -287,6 +287,7 @@ export class TimelineWriter implements Parent {
       database,
       snapshot,
       address,
+      isMaster: info.get('role') === 'master',
       engine,
       rejectedCount,
       ...fields,

@@ -1,3 +1,4 @@
+import type { AdminOptions } from '@undermoon/admin';
 import type { LeftOut } from '@undermoon/migration';
 
 import {
@@ -8,6 +9,7 @@ import {
   type ArchiveOptions,
   type History,
 } from '../archive/archive.ts';
+import type { Mark } from '../archive/layout.ts';
 import type { Period } from '../archive/periods.ts';
 import { selectNewest } from '../archive/select-point.ts';
 import { BackupError } from '../errors.ts';
@@ -15,6 +17,7 @@ import type { Progress } from '../progress.ts';
 import { describeRejections } from '../restore/rejected-commands.ts';
 import { withReplay } from '../restore/replay.ts';
 import { SCRATCH_OPTIONS, type ScratchOptions } from '../restore/scratch-server.ts';
+import { MasterComparer, type MasterComparison } from './compare-masters.ts';
 import { inspectArchive, type Inspection } from './inspect-archive.ts';
 
 /** Options of {@link verifyBackup}. */
@@ -24,6 +27,11 @@ export interface VerifyOptions extends ArchiveOptions, ScratchOptions {
    * same `DEBUG DIGEST` as a replay of the log that leads to it. Default: false.
    */
   readonly replay?: boolean | undefined;
+  /**
+   * With `replay`, how to reach the archived cluster, in order to compare a sample of its masters' keys with the newest
+   * point. It needs a token with the role `read`, and `credentials.servers`. Default: nothing is compared.
+   */
+  readonly masters?: AdminOptions | undefined;
   /** Called as objects are read and replayed. */
   readonly onProgress?: ((progress: Progress) => void) | undefined;
 }
@@ -60,8 +68,10 @@ export interface VerifyReport {
   readonly newestIntactTime: number | null;
   /** Empty if all objects are intact. */
   readonly problems: readonly VerifyProblem[];
-  /** The commands that the replays rejected, and that a restore would therefore leave out. Empty without `replay`. */
+  /** The commands that the replays rejected, and the snapshots that show writes to be missing from the log before them. Empty without `replay`. */
   readonly leftOut: readonly LeftOut[];
+  /** `null` if nothing was replayed. */
+  readonly masters: MasterComparison | null;
   /** From the first to the last point at which the archiver saw that a replica had rejected commands, or `null`. */
   readonly incomplete: Period | null;
 }
@@ -73,24 +83,28 @@ export interface VerifyReport {
  * the archive has nothing to restore
  */
 export async function verifyBackup(options: VerifyOptions): Promise<VerifyReport> {
-  const archive = await openArchive(options, ['replay', 'onProgress', ...SCRATCH_OPTIONS]);
-  if (!options.replay && (options.engine ?? options.scratch) !== undefined) {
+  const archive = await openArchive(options, [
+    'replay',
+    'masters',
+    'onProgress',
+    ...SCRATCH_OPTIONS,
+  ]);
+  if (!options.replay && (options.engine ?? options.scratch ?? options.masters) !== undefined) {
     throw new BackupError(
       'INVALID_ARGUMENT',
-      'options.engine and options.scratch require options.replay',
+      'options.engine, options.scratch and options.masters require options.replay',
     );
   }
   await archive.checkKey();
   const inspection = await inspectArchive(archive, options.onProgress);
   const unreadable = new Set(inspection.problems.keys());
-  let replayed: Replayed = { replays: 0, comparisons: 0, leftOut: [] };
+  let replayed: Replayed = { replays: 0, comparisons: 0, leftOut: [], masters: null };
   if (inspection.problems.size === 0) {
     const { marks } = await selectNewest(archive);
     if (options.replay) {
-      const newest = await Promise.all(
-        marks.map((mark) => archive.findHistory(mark.timeline, mark.offset)),
-      );
-      replayed = await replayAll(archive, newest, inspection, options);
+      const comparer = new MasterComparer(archive, marks);
+      await comparer.sample(options.masters);
+      replayed = await replayAll(archive, comparer, inspection, options);
     }
   }
   const newestIntactTime = await inspection.findNewestIntactTime();
@@ -114,16 +128,22 @@ export async function verifyBackup(options: VerifyOptions): Promise<VerifyReport
   };
 }
 
-type Replayed = Pick<VerifyReport, 'replays' | 'comparisons' | 'leftOut'>;
+type Replayed = Pick<VerifyReport, 'replays' | 'comparisons' | 'leftOut' | 'masters'>;
 
 async function replayAll(
   archive: Archive,
-  newest: readonly History[],
+  comparer: MasterComparer,
   { timelines, problems }: Inspection,
   options: VerifyOptions,
 ): Promise<Replayed> {
+  const newest = await Promise.all(
+    comparer.marks.map(async (mark) => ({
+      mark,
+      history: await archive.findHistory(mark.timeline, mark.offset),
+    })),
+  );
   const pairs = await findPairs(archive, timelines);
-  const histories = [...newest, ...pairs.flat()];
+  const histories = [...newest.map(({ history }) => history), ...pairs.flat()];
   const totalBytes = countHistoryBytes(histories);
   let doneBytes = 0;
   const onBytes = (count: number): void => {
@@ -133,34 +153,37 @@ async function replayAll(
   const replayOptions = { ...options, histories, onBytes };
   // By message, because histories overlap.
   const leftOut = new Map<string, LeftOut>();
-  const replay = (history: History, isDigested: boolean): Promise<string | null> =>
+  /** Compares the result with the master of a mark, or else returns its digest. */
+  const replay = (history: History, mark?: Mark): Promise<string | null> =>
     withReplay(archive, history, replayOptions, async (server, rejections) => {
       const found = describeRejections(rejections, () => true);
       for (const one of found) leftOut.set(one.message, one);
-      return isDigested && found.length === 0 ? server.call('DEBUG', 'DIGEST') : null;
+      if (mark !== undefined) await comparer.compare(mark, server);
+      return mark === undefined && found.length === 0 ? server.call('DEBUG', 'DIGEST') : null;
     });
-  for (const history of newest) await replay(history, false);
+  for (const { history, mark } of newest) await replay(history, mark);
   let [replays, comparisons] = [newest.length, 0];
   for (const [log, snapshot] of pairs) {
     try {
-      const digest = await replay(log, true);
+      const digest = await replay(log);
       replays++;
       // Rejected commands explain a difference.
       if (digest === null) continue;
-      const isEqual = digest === (await replay(snapshot, true));
+      const isEqual = digest === (await replay(snapshot));
       replays++;
       comparisons++;
       if (isEqual) continue;
       const name = `snapshots/${snapshot.root.name}`;
-      problems.set(
-        name,
-        `${name} differs from a replay of logs/${log.timeline.name} up to the same offset`,
-      );
+      const difference = `${name} differs from a replay of logs/${log.timeline.name} up to the same offset`;
+      const message = `points before a snapshot lack writes that the master ${snapshot.root.address} did not replicate: ${difference}`;
+      if (snapshot.root.isMaster === true)
+        leftOut.set(name, { database: null, key: null, command: null, message });
+      else problems.set(name, difference);
     } catch (error) {
       await ignoreExpiry(archive, log.timeline.name, error);
     }
   }
-  return { replays, comparisons, leftOut: [...leftOut.values()] };
+  return { replays, comparisons, leftOut: [...leftOut.values()], masters: comparer.report };
 }
 
 /** Pairs each snapshot with the log that leads to it from an earlier snapshot, if that was archived. */

@@ -96,6 +96,8 @@ export interface ServerUsage {
   readonly backlog?:
     | { readonly sizeBytes: number; readonly offset: number; readonly time: number }
     | undefined;
+  /** Present if it has run VADD, and is of a version that does not replicate updates of elements. */
+  readonly hasVectorWrites?: boolean | undefined;
 }
 
 /** A Redis server that a proxy manages, as the proxy last observed it. */
@@ -299,6 +301,7 @@ const USAGE = objectOf<ServerUsage>({
   databases: ['databases', omissible(AMOUNT)],
   hasSaveError: ['save_error', BOOLEAN],
   backlog: ['backlog', omissible(BACKLOG)],
+  hasVectorWrites: ['vector_writes', omissible(BOOLEAN)],
 });
 
 const SERVER = objectOf<ServerReport>({

@@ -35,7 +35,17 @@ export function parseServerUsage(
       (name) => fields.get(name) === 'err',
     ),
     ...(sizeBytes > 0 && time > 0 && { backlog }),
+    ...(hasVectorWrites(fields) && { hasVectorWrites: true }),
   };
+}
+
+/**
+ * Checks the sections `server` and `commandstats` of INFO for a server whose replicas may lack writes: Redis 8 does not
+ * replicate a VADD that updates an element. No release is known to have fixed that, so later ones count too.
+ */
+export function hasVectorWrites(fields: ReadonlyMap<string, string>): boolean {
+  const major = Number(fields.get('redis_version')?.split('.')[0]);
+  return major >= 8 && (fields.has('cmdstat_VADD') || fields.has('cmdstat_vadd'));
 }
 
 /** Formats a server's product and minor version, such as `redis 7.0`. Replication between releases can lose data. */

@@ -240,6 +240,10 @@ const userSchema = (): Schema => ({
 const backupSchemas = (): Schema => ({
   backup: archiveSchema('Backs up the cluster continuously. Requires Redis 7 or Valkey.', {
     keep: stringField('Retention period.', { pattern: '^[1-9][0-9]*[hd]$', default: '7d' }),
+    snapshotFrom: stringField(
+      'Servers to take snapshots from. If unset, auto: a replica unless vector sets are used.',
+      { enum: ['auto', 'master', 'replica'] },
+    ),
   }),
   restore: archiveSchema('Fills a new cluster from a backup. An existing cluster ignores it.', {
     at: stringField('Time to restore. If unset, the newest is used.', { format: 'date-time' }),

@@ -48,6 +48,8 @@ export interface ArchiveSpec {
 export interface BackupSpec extends ArchiveSpec {
   /** The retention period, such as `7d`. */
   readonly keep: string;
+  /** The servers to take snapshots from: `auto` (the default), `master` or `replica`. */
+  readonly snapshotFrom?: string | undefined;
 }
 
 /** The backup that a new cluster starts with. */
@@ -203,7 +205,9 @@ const specSchema: z.ZodType<UndermoonSpec> = z.object({
   credentialsSecret: z.string().optional(),
   tls: z.object({ secretName: z.string() }).optional(),
   users: z.array(userSchema).default([]),
-  backup: archiveSchema.extend({ keep: z.string() }).optional(),
+  backup: archiveSchema
+    .extend({ keep: z.string(), snapshotFrom: z.string().optional() })
+    .optional(),
   restore: archiveSchema
     .extend({
       at: z.string().optional(),

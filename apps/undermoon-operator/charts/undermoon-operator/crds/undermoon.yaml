@@ -309,6 +309,15 @@
                         "description": "Retention period.",
                         "pattern": "^[1-9][0-9]*[hd]$",
                         "default": "7d"
+                      },
+                      "snapshotFrom": {
+                        "type": "string",
+                        "description": "Servers to take snapshots from. If unset, auto: a replica unless vector sets are used.",
+                        "enum": [
+                          "auto",
+                          "master",
+                          "replica"
+                        ]
                       }
                     },
                     "x-kubernetes-validations": [

@@ -42,9 +42,10 @@ export function buildArchiver(resource: Undermoon, backup: BackupSpec): Kubernet
     ...buildCliContainer(resource, backup, 'init'),
     command: ['sh', '-euc', INIT_SCRIPT, 'init', ...target],
   };
+  const source = backup.snapshotFrom === undefined ? [] : ['--snapshot-from', backup.snapshotFrom];
   const archiver = {
     ...buildCliContainer(resource, backup, 'archiver'),
-    command: ['undermoon', 'backup', 'run', ...target, '--keep', backup.keep],
+    command: ['undermoon', 'backup', 'run', ...target, '--keep', backup.keep, ...source],
   };
   const metadata = ownedMeta(resource, getObjectNames(resource).backup, 'backup');
   return buildObject('apps/v1', 'Deployment', metadata, {

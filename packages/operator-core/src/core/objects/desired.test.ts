@@ -144,6 +144,11 @@ test('gives the archiver access to the brokers and Redis, but no admin credentia
   expect(ports).toEqual(['7001', '7002', '7799']);
 });
 
+test('passes the source of snapshots to the archiver', () => {
+  const objects = build({ backup: { ...ARCHIVE, snapshotFrom: 'master' } });
+  expect(JSON.stringify(objects['Deployment um-backup'])).toContain('"--snapshot-from","master"]');
+});
+
 test('does not replace other pods when a backup is added', () => {
   expect(build({ backup: ARCHIVE })).toMatchObject(build({}));
 });

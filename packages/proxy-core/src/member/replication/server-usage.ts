@@ -47,8 +47,10 @@ export class UsageCache {
     const isSaveDue = now - this.#saveAt >= SAVE_INTERVAL_MS;
     this.#infoAt = now;
     if (isSaveDue) this.#saveAt = now;
+    // For `hasVectorWrites`. Older servers accept only one section.
+    const isRedis8 = /^redis_version:(?:[89]|\d\d)/m.test(this.#info ?? '');
     const [info, save, databases] = await Promise.all([
-      this.#client.request(['INFO']),
+      this.#client.request(isRedis8 ? ['INFO', 'default', 'commandstats'] : ['INFO']),
       isSaveDue ? readConfig(this.#client, 'save') : null,
       isSaveDue ? readConfig(this.#client, 'databases') : null,
     ]);
