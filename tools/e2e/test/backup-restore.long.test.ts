@@ -92,7 +92,7 @@ describe('restoreBackup', { timeout: 300_000 }, () => {
         broker: cluster.brokerUrl,
         token,
         settings: true,
-        users: true,
+        users: needed === 'admin',
       };
       await expect(restoreBackup(weak)).rejects.toThrow(`needs the role ${needed}`);
     }

@@ -101,13 +101,15 @@ function splitUser(user: ClusterUser): Record<(typeof USER_PARTS)[number], strin
 export async function checkRoles(
   broker: BrokerClient,
   cluster: string,
-  changes: { readonly settings: readonly unknown[]; readonly users: readonly unknown[] },
+  restores: { readonly settings: boolean; readonly users: boolean },
 ): Promise<void> {
-  if (changes.settings.length > 0) await broker.changeClusterConfig(cluster, []);
-  if (changes.users.length === 0) return;
-  await broker.user(cluster, 'default').catch((error: unknown) => {
-    if (!(error instanceof BrokerClientError && error.code === 'USER_NOT_FOUND')) throw error;
-  });
+  // The higher role comes first, so that an error names one that is enough.
+  if (restores.users) {
+    await broker.user(cluster, 'default').catch((error: unknown) => {
+      if (!(error instanceof BrokerClientError && error.code === 'USER_NOT_FOUND')) throw error;
+    });
+  }
+  if (restores.settings) await broker.changeClusterConfig(cluster, []);
 }
 
 /** Returns how the result differs from the changes. */

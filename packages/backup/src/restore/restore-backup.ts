@@ -119,11 +119,10 @@ function withPlan<T>(
     checkCompression(getCompression(archived), config, options);
     const { changes: settings = [], risks = [] } =
       options.settings === true ? findSettingChanges(archived, config, warn) : {};
-    const users =
-      options.users === true && archived.users.length > 0
-        ? findUserChanges(archived.users, (await broker.users(cluster)).users)
-        : [];
-    await checkRoles(broker, cluster, { settings, users });
+    const hasUsers = options.users === true && archived.users.length > 0;
+    await checkRoles(broker, cluster, { settings: settings.length > 0, users: hasUsers });
+    const current = hasUsers ? (await broker.users(cluster)).users : null;
+    const users = current === null ? [] : findUserChanges(archived.users, current);
 
     return withPrivateDirectory(getTempDir(options), async (directory) => {
       const output = { file: path.join(directory, 'restore.rdb'), isForImport: true };
