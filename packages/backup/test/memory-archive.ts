@@ -83,13 +83,13 @@ export async function writeRound(
 ): Promise<string> {
   const isFull = findMissingSlots(marks).length === 0;
   const archiverTime = marks[0]!.time;
-  const position = (parseIndexName(previous ?? '')?.position ?? -1) + 1;
+  const ordinal = (parseIndexName(previous ?? '')?.ordinal ?? -1) + 1;
   const name = formatIndexName(marks, {
     archiverTime,
     isFull,
     hasBreak: false,
     run: 'a',
-    position,
+    ordinal,
   });
   await archive.write(name, { previous, marks, trend: EMPTY_TREND });
   await archive.write(NEWEST_BOUND, { index: name });
@@ -107,7 +107,13 @@ export async function writeIndexes(archive: Archive, ...indexes: Round[][]): Pro
         createMark(time, { slots, shard: slots === HIGH ? 2 : 1, offset: time });
       writer.add(all.map(create), CONFIG);
     }
-    const timeline = { name: 't', replicationId: 'id', start: 0, end: Infinity, snapshotTime: 0 };
+    const timeline = {
+      name: 't',
+      replicationId: 'id',
+      start: 0,
+      end: Infinity,
+      snapshotSequence: 0,
+    };
     await writer.store([timeline], true);
   }
 }

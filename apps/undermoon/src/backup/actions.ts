@@ -23,7 +23,7 @@ import { formatList } from './list.ts';
 import { printMasterComparison } from './master-comparison.ts';
 import { BackupOutput, createLogger, explainBackupError, formatTime } from './output.ts';
 import { describeDanger, formatPlan } from './plan.ts';
-import { formatEntry, LOG_HEADER, readLocationFilter, UndoAdvisor } from './undo.ts';
+import { formatEntry, LOG_HEADER, readDatabasesAndShards, UndoAdvisor } from './undo.ts';
 
 const NO_BACKUPS =
   'nothing to restore yet. Use "undermoon backup run" or "undermoon backup snapshot"';
@@ -130,7 +130,7 @@ export function log(invocation: Invocation): Promise<number> {
   const query = {
     command: invocation.text('command') ?? undefined,
     match: invocation.text('key') ?? undefined,
-    ...readLocationFilter(invocation),
+    ...readDatabasesAndShards(invocation),
     from: readTime(invocation, 'since', { needsZone: true }),
     to: readTime(invocation, 'until', { needsZone: true }),
     values: invocation.has('values'),
@@ -361,7 +361,7 @@ function readSelection(invocation: Invocation): Omit<backup.ExtractOptions, keyo
     through: invocation.text('through') ?? undefined,
     command: invocation.text('command') ?? undefined,
   };
-  const filter = { match, ...readLocationFilter(invocation) };
+  const filter = { match, ...readDatabasesAndShards(invocation) };
   return {
     at,
     allowStale,

@@ -25,7 +25,7 @@ const formatRow = (position: string, time: string, shard: string, database: stri
 export const LOG_HEADER: string = `${formatRow('POSITION', 'RAN BEFORE', 'SHARD', 'DB')}COMMAND`;
 
 /** Reads `--db` and `--shard`. */
-export function readLocationFilter(invocation: Invocation): KeyFilterOptions {
+export function readDatabasesAndShards(invocation: Invocation): KeyFilterOptions {
   const read = (flag: string): number[] | undefined => {
     const text = invocation.text(flag);
     if (text === null || /^\d{1,9}(?:,\d{1,9})*$/.test(text)) return text?.split(',').map(Number);
@@ -38,12 +38,12 @@ export function readLocationFilter(invocation: Invocation): KeyFilterOptions {
 export function formatEntry(entry: LogEntry): [json: unknown, line: string] {
   const { position, to, shard, database, command, tenant } = entry;
   const [keys, args] = [entry.keys.map(escapeBytes), entry.args?.map(escapeBytes)];
-  const words = [command, ...(args ?? keys).map((word) => `"${word}"`)];
+  const parts = [command, ...(args ?? keys).map((arg) => `"${arg}"`)];
   if (command === 'FLUSHDB' && tenant !== null)
-    words.push(`(tenant "${escapeBytes(Buffer.from(tenant, 'latin1'))}")`);
-  if (entry.isDiscarded) words.push('(lost in a failover)');
+    parts.push(`(tenant "${escapeBytes(Buffer.from(tenant, 'latin1'))}")`);
+  if (entry.isDiscarded) parts.push('(lost in a failover)');
   const row = formatRow(position, formatTime(to), `${shard ?? '-'}`, `${database ?? 'all'}`);
-  return [{ ...entry, keys, args }, row + words.join(' ')];
+  return [{ ...entry, keys, args }, row + parts.join(' ')];
 }
 
 /** Suggests how to undo all listed writes, and the last ones that look like one loop or one split command. */

@@ -19,11 +19,11 @@ export const SWITCH_FLAG: Flag = {
   name: 'force',
   doc: 'Switch from another archive, which stays restorable',
 };
-const LOCATION_FLAGS: readonly Flag[] = [
+const DB_AND_SHARD_FLAGS: readonly Flag[] = [
   { name: 'db', value: 'list', doc: 'Only these databases, such as 0,3' },
   { name: 'shard', value: 'list', doc: 'Only the shards with these IDs' },
 ];
-const POINT_FLAGS: readonly Flag[] = [
+const SELECTION_FLAGS: readonly Flag[] = [
   {
     name: 'at',
     value: 'time',
@@ -35,7 +35,7 @@ const POINT_FLAGS: readonly Flag[] = [
   { name: 'command', value: 'name', doc: 'With --through, only the writes with this command' },
   { name: 'allow-stale', doc: "Take each shard's newest data, even from different times" },
   { name: 'match', value: 'pattern', doc: "Only the keys that match, such as a tenant's acme:*" },
-  ...LOCATION_FLAGS,
+  ...DB_AND_SHARD_FLAGS,
   { name: 'ttl', value: 'mode', doc: 'Keep "absolute" expiry times (default) or "remaining" TTLs' },
   { name: 'allow-empty', doc: 'Succeed even if no key is selected' },
   DRY_RUN,
@@ -121,7 +121,7 @@ export const BACKUP_COMMANDS: readonly Command[] = [
     flags: [
       { name: 'command', value: 'name', doc: 'Only this command, such as flushall or del' },
       { name: 'key', value: 'pattern', doc: 'Only writes to the keys that match' },
-      ...LOCATION_FLAGS,
+      ...DB_AND_SHARD_FLAGS,
       { name: 'since', value: 'time', doc: 'Start at a duration ago (30m) or an ISO 8601 time' },
       { name: 'until', value: 'time', doc: 'End at this time' },
       { name: 'values', doc: 'Print all arguments, not only the keys' },
@@ -140,7 +140,7 @@ export const BACKUP_COMMANDS: readonly Command[] = [
       'It prints a plan first, and asks before it overwrites keys or changes existing users.\n' +
       `${LEFT_OUT_DETAILS}\nIf the result differs from the plan, the exit code is 4.`,
     flags: [
-      ...POINT_FLAGS,
+      ...SELECTION_FLAGS,
       { name: 'on-conflict', value: 'policy', doc: '"skip" or "replace" the keys that exist' },
       { name: 'settings', doc: 'Also restore the cluster settings' },
       { name: 'users', doc: 'Also restore the ACL users' },
@@ -163,7 +163,7 @@ export const BACKUP_COMMANDS: readonly Command[] = [
     summary: 'Write a point in time to one RDB file.',
     details: LEFT_OUT_DETAILS,
     flags: [
-      ...POINT_FLAGS,
+      ...SELECTION_FLAGS,
       { name: 'raw', doc: 'Accept values that the proxies have compressed' },
       ...SCRATCH_FLAGS,
       KEY_FLAG,

@@ -15,9 +15,9 @@ import {
 } from './import-options.ts';
 import { ImportSession, type ImportProgress, type ImportTarget } from './import-session.ts';
 import { parseImportSource, parseImportSources, type ImportSource } from './import-source.ts';
-import { addOutcome, NOTHING_WRITTEN } from './outcome.ts';
 import { scanPages } from './key-digest.ts';
 import { describeLeftBehind } from './left-behind.ts';
+import { addOutcome, NOTHING_WRITTEN } from './outcome.ts';
 import { checkDatabases, checkLibraries, checkSource, checkTargets } from './preflight.ts';
 import { listDatabases, type SourceServer } from './source-server.ts';
 import { TargetClients } from './target-clients.ts';
@@ -41,7 +41,11 @@ export type ImportEvent =
   | { readonly type: 'progress'; readonly transfers: readonly ImportProgress[] }
   /** `in-sync`: every key was copied or deferred, and writes are being replicated. `stopping`: the last writes are awaited. */
   | ({ readonly type: 'in-sync' | 'stopping' } & ImportReport)
-  /** Before anything is written: the sources have duplicates, scripts or ACL users. Later: a source is being synced again, or its unfinished move between shards was resolved. Or rolling back a failed cut-over is taking longer, or has succeeded after all. Or the end of the import could not be recorded. */
+  /**
+   * Before anything is written: the sources have duplicates, scripts or ACL users. Later: a source is being synced
+   * again, an unfinished move between shards was resolved, the rollback of a failed cut-over is slow or has succeeded
+   * after all, or the end of the import could not be recorded.
+   */
   | { readonly type: 'warning'; readonly message: string };
 
 /** Options of `importData`. */

@@ -11,7 +11,7 @@ import {
   type CommonImportOptions,
 } from './import-options.ts';
 import { checkTargetOwners, type ImportTarget } from './import-session.ts';
-import { addOutcome, NOTHING_WRITTEN } from './outcome.ts';
+import { addOutcome, describeRetry, NOTHING_WRITTEN } from './outcome.ts';
 import { checkDatabases } from './preflight.ts';
 import { checkFiles } from './rdb-files.ts';
 import { RdbLoader, type RdbImportReport } from './rdb-loader.ts';
@@ -46,8 +46,9 @@ const OPTIONS = [
 
 /**
  * Loads the keys and function libraries of RDB files into a cluster, including the files of an undermoon cluster of
- * any size. Nothing is written unless all files are intact, no two have the same key (see `onDuplicate`), and the cluster accepts each
- * value. Internal keys are never copied: see `RdbImportReport.leftOut`. No key is ever deleted, so a failed call can be repeated with `onConflict`.
+ * any size. Nothing is written unless all files are intact, `onDuplicate` allows the keys that several have, and the
+ * cluster accepts each value. Internal keys are never copied: see `RdbImportReport.leftOut`. No key is ever deleted, so
+ * a failed call can be repeated with `onConflict`.
  * @throws AdminError IMPORT, also if the cluster evicts keys meanwhile; INVALID_ARGUMENT, BROKER or INTERRUPTED
  */
 export function importRdbFile(options: RdbImportOptions): Promise<RdbImportReport> {
@@ -123,10 +124,4 @@ async function checkEvictions(target: ImportTarget, before: number | null): Prom
       ? 'did not report whether it evicted keys'
       : `evicted ${after - before} keys because it ran out of memory. Increase maxmemory`;
   throw new AdminError('IMPORT', `cluster ${target.name} ${problem}`);
-}
-
-/** Says what to do after a failure while keys were written. */
-export function describeRetry(onConflict: CommonImportOptions['onConflict']): string {
-  const policy = onConflict === 'replace' ? 'replace' : 'skip';
-  return `The cluster may be incomplete, so do not switch clients. Repeat the command for the same data with --on-conflict ${policy}.`;
 }

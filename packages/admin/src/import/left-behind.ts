@@ -29,7 +29,7 @@ export async function describeLeftBehind(
   const warnings: string[] = [];
   if (scriptCount > 0)
     warnings.push(
-      `the source has cached Lua scripts, which cannot be read and are not imported. If clients call EVALSHA without handling NOSCRIPT, load their scripts with SCRIPT LOAD on a proxy before you switch them`,
+      'the source has cached Lua scripts, which cannot be read and are not imported. If clients call EVALSHA without handling NOSCRIPT, load their scripts with SCRIPT LOAD on a proxy before you switch them',
     );
   const missing = new Set(users.flatMap((names) => names ?? []));
   missing.delete('default');

@@ -136,9 +136,9 @@ export function listSourceDatabases(servers: readonly SourceServer[]): readonly 
   );
   return pairs.map(({ server, database }, rank) => {
     const name = database === 0 ? server.address : `database ${database} of ${server.address}`;
-    const isWhole = server.isShard === true && database !== 0;
-    const serverDatabase = isWhole ? toServerDatabase(database) : database;
-    const slots: SlotRanges = isWhole ? [[0, SLOT_COUNT - 1]] : server.slots;
+    const isUnsharded = server.isShard === true && database !== 0;
+    const serverDatabase = isUnsharded ? toServerDatabase(database) : database;
+    const slots: SlotRanges = isUnsharded ? [[0, SLOT_COUNT - 1]] : server.slots;
     return { server, database, serverDatabase, slots, name, rank };
   });
 }

@@ -58,10 +58,12 @@ const EXPIRY_TOLERANCE_MS = 1000;
 const CONCURRENT_KEYS_MAX = 64;
 
 /**
- * Compares the type, value and expiry of every key in a source and a cluster, as well as the source's function libraries, and changes neither. A key that is
- * written meanwhile can be reported as different. With `onConflict: 'skip'` or `'replace'`, keys that only the
- * cluster has are ignored; keys that were skipped are still compared. With `onDuplicate: 'first'`, a key is compared with the first source that has it. A key that an import leaves out is `missing`. Of a
- * key that gets the data of an unfinished move, only the existence and the elements of a list or set are compared.
+ * Compares the type, value and expiry of every key in a source and a cluster, as well as the source's function
+ * libraries, and changes neither. A key that is written meanwhile can be reported as different. With `onConflict:
+ * 'skip'` or `'replace'`, keys that only the cluster has are ignored; keys that were skipped are still compared. With
+ * `onDuplicate: 'first'`, a key is compared with the first source that has it. A key that an import leaves out is
+ * `missing`. Of a key that gets the data of an unfinished move, only the existence and the elements of a list or set
+ * are compared.
  * @throws AdminError IMPORT, SOURCE_SLOW, BROKER or INTERRUPTED if the comparison could not be completed
  */
 export function verifyImport(options: VerifyOptions): Promise<VerifyReport> {

@@ -149,9 +149,14 @@ export class Archive {
     try {
       return await read();
     } catch (error) {
-      if (isDamage(error) && (await this.store.get(name, this.signal)) === null) return null;
+      if (isDamage(error) && !(await this.has(name))) return null;
       throw error;
     }
+  }
+
+  /** Checks whether an object exists now, which a listing may not show. */
+  async has(name: string): Promise<boolean> {
+    return (await this.store.get(name, this.signal)) !== null;
   }
 
   createMissingError(name: string): ObjectError {
@@ -271,6 +276,13 @@ export function isDamage(error: unknown): error is BackupError {
 /** Like `isDamage`, but also true for an object whose key was not given. */
 export function isUnreadable(error: unknown): error is ObjectError {
   return error instanceof ObjectError;
+}
+
+/** For `catch`. Returns `null` for an unreadable object, whose error it adds to `errors`, and rethrows anything else. */
+export function ignoreUnreadable(error: unknown, errors?: ObjectError[]): null {
+  if (!isUnreadable(error)) throw error;
+  errors?.push(error);
+  return null;
 }
 
 /** Returns the uncompressed size of the snapshots and logs. */

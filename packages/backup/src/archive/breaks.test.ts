@@ -83,7 +83,7 @@ it('a break between two runs is listed, and leaves no default point', async () =
     const mark = createMark(1000 * (i + 1), { keys: { 0: keys }, bytes: keys });
     writer.add([{ ...mark, state: { ...MASTER, keys } }], CONFIG);
     await writer.store(
-      [{ name: 't', replicationId: 'id', start: 0, end: 0, snapshotTime: 0 }],
+      [{ name: 't', replicationId: 'id', start: 0, end: 0, snapshotSequence: 0 }],
       true,
     );
   }

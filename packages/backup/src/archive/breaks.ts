@@ -2,6 +2,8 @@
 // each round to `advanceTrend` and stores the result in every index, so a reader needs one index and no replay.
 import { equalRanges, subtractRanges, type SlotRanges } from '@undermoon/slots';
 
+import { formatTime } from '../time.ts';
+
 const MINUTE_MS = 60_000;
 const DAY_MS = 86_400_000;
 /** A loss is sudden if it takes no longer than this, or lies between two consecutive rounds. */
@@ -146,7 +148,7 @@ export function describeBreak({ kind, shard, time, keysBefore, keysAfter }: Brea
     flushed: 'lost its keys in a flush',
     deleted: 'suddenly lost most of its keys',
   }[kind];
-  return `shard ${shard} ${event} before ${new Date(time).toISOString()} (from ${keysBefore} to ${keysAfter} keys)`;
+  return `shard ${shard} ${event} before ${formatTime(time)} (from ${keysBefore} to ${keysAfter} keys)`;
 }
 
 /** Returns `null` once it no longer matters. New keys may not be those that a flush or a restart took. */

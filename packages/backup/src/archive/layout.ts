@@ -10,9 +10,10 @@
 //   bounds/newest, bounds/oldest                   Bound
 //
 // Other than the bounds, objects never change, and each name has one writer, so two archivers need no lock.
-// Everything is ordered by sequence
-// (see archiver/sequence.ts), never by time. Times are milliseconds since the Unix epoch on the servers' clocks. Numbers
-// are padded, so that names sort by them.
+// Everything is ordered by sequence (see archiver/sequence.ts), never by time. Times are milliseconds since the Unix
+// epoch on the servers' clocks. Numbers are padded, so that names sort by them.
+//
+// A round samples the masters, and gives each that replies a mark. A round whose marks cover all slots is a point.
 import { Buffer } from 'node:buffer';
 import { createHash, randomBytes } from 'node:crypto';
 
@@ -127,7 +128,7 @@ export interface IndexEntry {
   /** Identifies the archiver's process. */
   readonly run: string;
   /** Counts the indexes of that process, from 0. */
-  readonly position: number;
+  readonly ordinal: number;
 }
 
 /** An object with the log between two offsets. */
@@ -143,6 +144,11 @@ export interface Segment {
 
 const joinNumbers = (...numbers: number[]): string =>
   numbers.map((number) => `${number}`.padStart(16, '0')).join('-');
+
+/** Returns the last offset at which a master is known to have had the data of its mark. */
+export function getMasterOffset({ offset, idleBytes = 0 }: Mark): number {
+  return offset + idleBytes;
+}
 
 /** Creates the random part of a name. */
 export function createSuffix(): string {
@@ -212,7 +218,7 @@ export function parseSegmentName(name: string): Segment | null {
 export function formatIndexName(
   marks: readonly Mark[],
   fields: Pick<IndexEntry, 'archiverTime' | 'isFull' | 'hasBreak' | 'run'> & {
-    readonly position?: number;
+    readonly ordinal?: number;
   },
 ): string {
   const ends = [marks.at(-1), marks[0]].flatMap((mark) => [mark?.sequence ?? 0, mark?.time ?? 0]);
@@ -221,7 +227,7 @@ export function formatIndexName(
     .update([...used].toSorted().join('\n'))
     .digest('hex');
   const kind = `${fields.isFull ? 'full' : 'partial'}${fields.hasBreak ? '-break' : ''}`;
-  return `index/${joinNumbers(...ends, fields.archiverTime)}-${kind}-${references.slice(0, 16)}-${fields.run}-${fields.position ?? 0}`;
+  return `index/${joinNumbers(...ends, fields.archiverTime)}-${kind}-${references.slice(0, 16)}-${fields.run}-${fields.ordinal ?? 0}`;
 }
 
 export function parseIndexName(name: string): IndexEntry | null {
@@ -229,7 +235,7 @@ export function parseIndexName(name: string): IndexEntry | null {
     name,
   );
   if (found === null) return null;
-  const [, numbers = '', kind, flag, references = '', run = '', position] = found;
+  const [, numbers = '', kind, flag, references = '', run = '', ordinal] = found;
   const [last = 0, lastTime = 0, first = 0, firstTime = 0, archiverTime = 0] = numbers
     .split('-')
     .map(Number);
@@ -244,6 +250,6 @@ export function parseIndexName(name: string): IndexEntry | null {
     ...flags,
     references,
     run,
-    position: Number(position),
+    ordinal: Number(ordinal),
   };
 }

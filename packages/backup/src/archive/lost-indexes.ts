@@ -1,7 +1,7 @@
 // Each index names the one before it, `bounds/newest` names the last one, and `bounds/oldest` says up to where retention
 // has deleted them. So an archive that has lost indexes cannot pass for a shorter one.
 import type { ObjectError } from '../errors.ts';
-import { isUnreadable, parseContents, readAhead, type Archive } from './archive.ts';
+import { ignoreUnreadable, parseContents, readAhead, type Archive } from './archive.ts';
 import { parseIndexName, type Bound, type IndexEntry } from './layout.ts';
 
 /** Their folder sorts before the indexes, so a copy of a growing archive has the indexes that they name. */
@@ -10,23 +10,19 @@ export const OLDEST_BOUND = 'bounds/oldest';
 
 /** Returns the index that a bound names, or `null` if the bound is missing or unreadable. */
 export async function readBound(archive: Archive, name: string): Promise<IndexEntry | null> {
-  try {
-    return parseIndexName(parseContents<Bound>(await archive.read(name)).index ?? '');
-  } catch (error) {
-    if (!isUnreadable(error)) throw error;
-    return null;
-  }
+  const bytes = await archive.read(name).catch(ignoreUnreadable);
+  return bytes && parseIndexName(parseContents<Bound>(bytes).index ?? '');
 }
 
 /** Returns the sequence below which indexes have expired, or 0. */
-export async function readExpiry(archive: Archive): Promise<number> {
+export async function readOldestKept(archive: Archive): Promise<number> {
   return (await readBound(archive, OLDEST_BOUND))?.last ?? 0;
 }
 
 /** Returns the indexes whose names do not show that the one before them is stored. */
 export function listChainStarts(entries: readonly IndexEntry[]): IndexEntry[] {
-  const stored = new Set(entries.map(({ run, position }) => `${run} ${position}`));
-  return entries.filter(({ run, position }) => !stored.has(`${run} ${position - 1}`));
+  const stored = new Set(entries.map(({ run, ordinal }) => `${run} ${ordinal}`));
+  return entries.filter(({ run, ordinal }) => !stored.has(`${run} ${ordinal - 1}`));
 }
 
 /**
@@ -40,11 +36,7 @@ export async function findLostIndexes(
   starts: readonly IndexEntry[] = listChainStarts(entries),
 ): Promise<ObjectError[]> {
   const errors: ObjectError[] = [];
-  const keep = (error: unknown): null => {
-    if (!isUnreadable(error)) throw error;
-    errors.push(error);
-    return null;
-  };
+  const keep = (error: unknown): null => ignoreUnreadable(error, errors);
   const readLink = async (name: string): Promise<string | null> => {
     if (name === NEWEST_BOUND) return parseContents<Bound>(await archive.read(name)).index;
     return (await archive.readListed(name, () => archive.readIndex(name)))?.previous ?? null;
@@ -55,15 +47,15 @@ export async function findLostIndexes(
   for await (const link of readAhead(names, (name) => readLink(name).catch(keep))) {
     if (link === null || stored.has(link)) continue;
     // It may have been stored since the listing.
-    if ((await archive.store.get(link, archive.signal)) === null) absent.add(link);
+    if (!(await archive.has(link))) absent.add(link);
   }
   // Read last, because retention writes it before it deletes.
   const oldest = await archive
     .readListed(OLDEST_BOUND, () => archive.read(OLDEST_BOUND))
     .catch(keep);
   const kept = oldest === null ? null : parseContents<Bound>(oldest).index;
-  const expiry = parseIndexName(kept ?? '')?.last ?? 0;
-  const lost = [...absent].filter((name) => (parseIndexName(name)?.last ?? 0) >= expiry);
+  const oldestKept = parseIndexName(kept ?? '')?.last ?? 0;
+  const lost = [...absent].filter((name) => (parseIndexName(name)?.last ?? 0) >= oldestKept);
   return [
     ...lost.map((name) => archive.createMissingError(name)),
     // The first index is stored after the bound.

@@ -1,13 +1,14 @@
 import { groupBy } from '@undermoon/runtime';
 import { SLOT_COUNT, subtractRanges, unionRanges, type SlotRanges } from '@undermoon/slots';
 
+import { CLOCK_SKEW_MAX_MS } from '../time.ts';
 import { isDamage, openArchive, readAhead, type ArchiveOptions } from './archive.ts';
 import type { Break } from './breaks.ts';
 import type { Index, IndexEntry, Mark } from './layout.ts';
 import { findLostIndexes } from './lost-indexes.ts';
 
 /** Points that are further apart have a gap between them. */
-export const MARK_AGE_MAX_MS = 5000;
+export const GAP_MS = 5000;
 export const ALL_SLOTS: SlotRanges = [[0, SLOT_COUNT - 1]];
 
 /** A span of the servers' time, in milliseconds since the Unix epoch. Both ends are equal for a single snapshot. */
@@ -55,17 +56,17 @@ export async function listBackups(options: ArchiveOptions): Promise<BackupList> 
   await archive.checkKey();
   const entries = await archive.listIndexes();
   const spans = joinIndexes(entries);
-  const holes = spans.flatMap(({ end }, i) => {
+  const pauses = spans.flatMap(({ end }, i) => {
     const next = spans[i + 1];
     const until = next?.first ?? Infinity;
     const partial = entries.filter((e) => !e.isFull && e.last > end.last && e.first < until);
     const to = next?.from ?? partial.at(-1)?.lastTime ?? 0;
-    return to - end.lastTime > MARK_AGE_MAX_MS ? { from: end.lastTime, to, partial } : [];
+    return to - end.lastTime > GAP_MS ? { from: end.lastTime, to, partial } : [];
   });
   const needed = new Set([
     ...spans.map(({ end }) => end),
     ...entries.filter(({ hasBreak }) => hasBreak),
-    ...holes.flatMap(({ partial }) =>
+    ...pauses.flatMap(({ partial }) =>
       [...groupBy(partial, (e) => e.references).values()].flatMap(([e]) => e ?? []),
     ),
   ]);
@@ -82,14 +83,14 @@ export async function listBackups(options: ArchiveOptions): Promise<BackupList> 
     const marks = indexes.get(end)?.marks.filter(({ sequence }) => sequence === end.last);
     return { from, to: end.lastTime, ...(marks ? sumMarks(marks) : { keys: null, bytes: null }) };
   });
-  const gaps = holes.map(({ partial, ...gap }) => {
+  const gaps = pauses.map(({ partial, ...gap }) => {
     const ends = [...partial, { firstTime: gap.to }];
-    const isSilent = ends.some(
-      ({ firstTime }, i) => firstTime - (partial[i - 1]?.lastTime ?? gap.from) > MARK_AGE_MAX_MS,
+    const hasNoRounds = ends.some(
+      ({ firstTime }, i) => firstTime - (partial[i - 1]?.lastTime ?? gap.from) > GAP_MS,
     );
     const rounds = partial.flatMap((entry) => listRounds(indexes.get(entry)?.marks ?? []));
     const slots = rounds.map(findMissingSlots).reduce((a, b) => unionRanges(a, b), []);
-    return { ...gap, slots: isSilent || slots.length === 0 ? ALL_SLOTS : slots };
+    return { ...gap, slots: hasNoRounds || slots.length === 0 ? ALL_SLOTS : slots };
   });
   const breaks: Break[] = [];
   for (const found of [...indexes.values()].flatMap(({ trend }) => trend.breaks)) {
@@ -136,7 +137,7 @@ type Instant = Pick<Mark, 'sequence' | 'time'>;
 /** Checks that there is neither a gap nor a change of the servers' clocks between two rounds. */
 export function isContinuous(before: Instant, after: Instant): boolean {
   const [elapsedMs, shownMs] = [after.sequence - before.sequence, after.time - before.time];
-  return shownMs <= MARK_AGE_MAX_MS && Math.abs(shownMs - elapsedMs) <= MARK_AGE_MAX_MS;
+  return shownMs <= GAP_MS && Math.abs(shownMs - elapsedMs) <= CLOCK_SKEW_MAX_MS;
 }
 
 /** Splits the marks of an index into its rounds, oldest first. */

@@ -2,11 +2,12 @@ import { formatDuration } from '@undermoon/runtime';
 import { formatRanges, intersectRanges, subtractRanges, type SlotRanges } from '@undermoon/slots';
 
 import { BackupError } from '../errors.ts';
-import { isUnreadable, type Archive } from './archive.ts';
+import { CLOCK_SKEW_MAX_MS, formatTime, toTime } from '../time.ts';
+import { ignoreUnreadable, type Archive } from './archive.ts';
 import { describeBreak, type Break } from './breaks.ts';
-import { parseIndexName, type IndexEntry, type Mark } from './layout.ts';
+import { getMasterOffset, parseIndexName, type IndexEntry, type Mark } from './layout.ts';
 import { findLostIndexes, listChainStarts } from './lost-indexes.ts';
-import { ALL_SLOTS, findMissingSlots, listRounds, MARK_AGE_MAX_MS } from './periods.ts';
+import { ALL_SLOTS, findMissingSlots, listRounds, GAP_MS } from './periods.ts';
 
 /** The number of archiver processes whose last points are compared. */
 const RUNS_COMPARED = 4;
@@ -43,12 +44,12 @@ export interface Selection extends Pick<Mark, 'sequence' | 'time' | 'config'> {
   readonly newer: readonly NewerData[];
   /** The recent breaks that the selection comes after. */
   readonly breaks: readonly Break[];
-  /** Sentences for all of that, and for wrong clocks. */
+  /** Sentences for those three, and for lost indexes, vector sets and wrong clocks. */
   readonly warnings: readonly string[];
 }
 
 /** Marks, and the breaks that were open when they were stored. */
-interface Found {
+interface FoundMarks {
   readonly marks: readonly Mark[];
   readonly breaks: readonly Break[];
 }
@@ -77,14 +78,6 @@ export async function selectPoint(archive: Archive, options: PointOptions): Prom
 /** Returns the newest point, even after a break. */
 export function selectNewest(archive: Archive): Promise<Selection> {
   return select(archive, null, false);
-}
-
-/** @throws BackupError INVALID_ARGUMENT */
-export function toTime(value: Date | number, label: string): number {
-  const time = value instanceof Date || typeof value === 'number' ? new Date(value).getTime() : NaN;
-  if (!Number.isNaN(time)) return time;
-  const expected = 'a valid Date, or milliseconds since the Unix epoch';
-  throw new BackupError('INVALID_ARGUMENT', `${label}: expected ${expected}, got ${String(value)}`);
 }
 
 /** Gives each slot to its newest mark. */
@@ -143,24 +136,25 @@ async function select(archive: Archive, at: number | null, canMix: boolean): Pro
   };
 }
 
-/** The sequences of archivers that run at once agree only roughly, so their offsets have the last word. */
-async function findNewest(archive: Archive, full: readonly IndexEntry[]): Promise<Found> {
+/** The sequences of archivers that run at once agree only roughly, so their offsets decide. */
+async function findNewest(archive: Archive, full: readonly IndexEntry[]): Promise<FoundMarks> {
   const lastByRun = new Map(full.map((entry) => [entry.run, entry]));
   const [last, ...others] = [...lastByRun.values()].toSorted((a, b) => b.last - a.last);
   if (last === undefined) return { marks: [], breaks: [] };
   let newest = await readPoint(archive, last, Infinity);
   for (const entry of others.slice(0, RUNS_COMPARED - 1)) {
-    const other = await readPoint(archive, entry, Infinity).catch((error: unknown) => {
-      if (!isUnreadable(error)) throw error;
-      return null;
-    });
+    const other = await readPoint(archive, entry, Infinity).catch(ignoreUnreadable);
     if (other && isAnyAhead(other, newest) && !isAnyAhead(newest, other)) newest = other;
   }
   return newest;
 }
 
-async function findAt(archive: Archive, full: readonly IndexEntry[], at: number): Promise<Found> {
-  let best: Found = { marks: [], breaks: [] };
+async function findAt(
+  archive: Archive,
+  full: readonly IndexEntry[],
+  at: number,
+): Promise<FoundMarks> {
+  let best: FoundMarks = { marks: [], breaks: [] };
   const candidates = full.filter(({ firstTime }) => firstTime <= at).toReversed();
   for (const entry of candidates.toSorted((a, b) => b.lastTime - a.lastTime)) {
     const time = best.marks[0]?.time ?? -Infinity;
@@ -171,7 +165,7 @@ async function findAt(archive: Archive, full: readonly IndexEntry[], at: number)
   return best;
 }
 
-async function readPoint(archive: Archive, { name }: IndexEntry, at: number): Promise<Found> {
+async function readPoint(archive: Archive, { name }: IndexEntry, at: number): Promise<FoundMarks> {
   const { marks, trend } = await archive.readIndex(name);
   const round = listRounds(marks.filter(({ time }) => time <= at)).at(-1);
   return { marks: round ?? [], breaks: trend.breaks };
@@ -183,7 +177,7 @@ async function findLaterMarks(
   entries: readonly IndexEntry[],
   point: Mark | undefined,
   at: number | null,
-): Promise<Found> {
+): Promise<FoundMarks> {
   const isLater = (sequence: number, time: number): boolean =>
     point === undefined || (sequence > point.sequence && (at === null || time > point.time));
   const until = at ?? Infinity;
@@ -210,10 +204,10 @@ function isSameHistory(a: Mark, b: Mark): boolean {
 }
 
 function isAhead(a: Mark, b: Mark): boolean {
-  return isSameHistory(a, b) && a.offset > b.offset + (b.idleBytes ?? 0);
+  return isSameHistory(a, b) && a.offset > getMasterOffset(b);
 }
 
-function isAnyAhead(a: Found, b: Found): boolean {
+function isAnyAhead(a: FoundMarks, b: FoundMarks): boolean {
   return a.marks.some((mark) => b.marks.some((other) => isAhead(mark, other)));
 }
 
@@ -238,7 +232,7 @@ function listWarnings({ sequence, marks, newer, breaks }: Omit<Selection, 'warni
       : []),
     ...breaks.map((one) => `this point comes after a break: ${describeBreak(one)}`),
     ...marks
-      .filter(({ time, serverTime }) => Math.abs(serverTime - time) > MARK_AGE_MAX_MS)
+      .filter(({ time, serverTime }) => Math.abs(serverTime - time) > CLOCK_SKEW_MAX_MS)
       .map(
         (mark) =>
           `the master of ${name(mark)} had the time ${formatTime(mark.serverTime)}, unlike the other servers, so its keys can have wrong expiry times. To give them the TTLs that they had, pass options.ttl remaining`,
@@ -267,9 +261,9 @@ async function checkForLostIndex(
     const lost = parseIndexName(object);
     if (lost === null && end === Infinity) warnings.push(`newer points may be lost: ${message}`);
     if (lost === null || lost.last <= after || lost.last >= end) continue;
-    const { run, position, firstTime } = lost;
+    const { run, ordinal, firstTime } = lost;
     const isAlone =
-      position === 0 || entries.some((e) => e.run === run && e.position === position - 1);
+      ordinal === 0 || entries.some((e) => e.run === run && e.ordinal === ordinal - 1);
     if (isAlone && firstTime > until) continue;
     const problem = `${message}, so points up to ${formatTime(lost.lastTime)} are lost`;
     if (point === undefined) throw new BackupError('DAMAGED', problem);
@@ -281,14 +275,10 @@ async function checkForLostIndex(
 }
 
 function checkAge(time: number, later: readonly Mark[], at: number): void {
-  if (at - time <= MARK_AGE_MAX_MS) return;
-  const slots = findMissingSlots(later.filter((mark) => at - mark.time <= MARK_AGE_MAX_MS));
+  if (at - time <= GAP_MS) return;
+  const slots = findMissingSlots(later.filter((mark) => at - mark.time <= GAP_MS));
   throw new BackupError(
     'STALE',
     `the backup has a gap at ${formatTime(at)}: the data of slots ${formatRanges(slots.length > 0 ? slots : ALL_SLOTS)} is up to ${formatDuration(at - time)} older. For the last point before it, pass options.at ${formatTime(time)}. To take each shard's newest data before that time, pass options.allowStale`,
   );
-}
-
-function formatTime(time: number): string {
-  return new Date(time).toISOString();
 }

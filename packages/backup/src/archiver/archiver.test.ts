@@ -15,14 +15,14 @@ import {
 import type { Archive } from '../archive/archive.ts';
 import { createName, formatPartName, type IndexEntry } from '../archive/layout.ts';
 import { ALL_SLOTS } from '../archive/periods.ts';
-import { findOwnedSlots, findResumePoint, isSnapshotContended } from './decisions.ts';
+import { findOwnedSlots, findResumeOffset, isSnapshotContended } from './decisions.ts';
 import { IndexWriter } from './index-writer.ts';
 import { deleteExpired, findOldestKept } from './retention.ts';
 import { findReference } from './round.ts';
 import { Uploader } from './uploader.ts';
 
 const DAY = 86_400_000;
-const TIMELINE = { name: 't', replicationId: 'new', start: 0, end: 100, snapshotTime: 0 };
+const TIMELINE = { name: 't', replicationId: 'new', start: 0, end: 100, snapshotSequence: 0 };
 
 describe('resuming on a server that was promoted at offset 80', () => {
   const info = new Map([
@@ -43,7 +43,7 @@ describe('resuming on a server that was promoted at offset 80', () => {
     ['not from a snapshot with lost writes', { replicationId: 'old', start: 81 }, undefined],
     ['not from another history', { replicationId: 'other' }, undefined],
   ] as const)('%s', ([, changes, offset]) => {
-    expect(findResumePoint([{ ...TIMELINE, ...changes }], { info })?.offset).toBe(offset);
+    expect(findResumeOffset([{ ...TIMELINE, ...changes }], { info })?.offset).toBe(offset);
   });
 });
 

@@ -163,7 +163,10 @@ export class Archiver {
     }
   }
 
-  /** Resolves once the log and the marks so far are stored, however long the store is down. Unless it `isLast`, a round may wait for its bytes. */
+  /**
+   * Resolves once the log and the rounds so far are stored, however long the store is down.
+   * @param isLast Does not keep back the rounds that wait for their bytes.
+   */
   async upload(isLast = false): Promise<void> {
     const { archive } = this.#options;
     // Writes to a volume that was unmounted or emptied would succeed, but nothing could be restored.

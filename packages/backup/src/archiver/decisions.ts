@@ -29,7 +29,7 @@ export interface Extent {
   readonly start: number;
   readonly end: number;
   /** The sequence at which the snapshot that it descends from was taken. */
-  readonly snapshotTime: number;
+  readonly snapshotSequence: number;
   /** The number of commands that the shard's replicas had rejected by then. Default: 0. */
   readonly rejectedCount?: number;
 }
@@ -66,10 +66,10 @@ export function findOwnedSlots(node: NodeMeta, samples: ReadonlyMap<string, Samp
 }
 
 /**
- * Returns the highest archived position that is also in a server's history and backlog. This is Redis' own condition
+ * Returns the highest archived offset that is also in a server's history and backlog. This is Redis' own condition
  * for a partial resync. Trying PSYNC instead would make the server fork after every miss.
  */
-export function findResumePoint<T extends Extent>(
+export function findResumeOffset<T extends Extent>(
   timelines: readonly T[],
   { info }: Pick<Sample, 'info'>,
 ): { readonly parent: T; readonly offset: number } | null {
@@ -79,14 +79,16 @@ export function findResumePoint<T extends Extent>(
     [info.get('master_replid'), Number(info.get('master_repl_offset'))],
     [info.get('master_replid2'), Number(info.get('second_repl_offset')) - 1],
   ]);
-  const points = timelines
+  const candidates = timelines
     .map((parent) => ({
       parent,
       offset: Math.min(parent.end, ends.get(parent.replicationId) ?? -1),
     }))
     .filter(({ parent, offset }) => offset >= parent.start && offset >= backlogStart)
-    .toSorted((a, b) => a.offset - b.offset || a.parent.snapshotTime - b.parent.snapshotTime);
-  return points.at(-1) ?? null;
+    .toSorted(
+      (a, b) => a.offset - b.offset || a.parent.snapshotSequence - b.parent.snapshotSequence,
+    );
+  return candidates.at(-1) ?? null;
 }
 
 /**

@@ -6,7 +6,7 @@ import { parseNameSequence, parseTimeline } from '../archive/layout.ts';
 import type { Progress } from '../progress.ts';
 import {
   countRejected,
-  findResumePoint,
+  findResumeOffset,
   isShuttingDown,
   isSnapshotContended,
   needsMasterSnapshot,
@@ -27,7 +27,7 @@ const SILENCE_MAX_MS = 3000;
 const PARENTS_MAX = 1024;
 /** The time between snapshots for the same reason doubles within these limits, because a script or a store can keep causing them. */
 const REPAIR_DELAY_MS = { min: 5000, max: 3_600_000 };
-/** The `snapshotTime` of a history with a missing or altered object. Its children inherit it. */
+/** The `snapshotSequence` of a history with a missing or altered object. Its children inherit it. */
 const DAMAGED = -Infinity;
 
 interface FollowerOptions {
@@ -99,10 +99,10 @@ export class Follower {
       if (timeline === null) continue;
       const last = (await archive.listSegments(name)).at(-1);
       const { database = 0 } = last ?? timeline;
-      stored.push({ ...timeline, end: last?.to ?? timeline.start, database, snapshotTime: 0 });
+      stored.push({ ...timeline, end: last?.to ?? timeline.start, database, snapshotSequence: 0 });
     }
     const resumable = [...samples.values()].flatMap(
-      (s) => findResumePoint(stored, s)?.parent ?? [],
+      (s) => findResumeOffset(stored, s)?.parent ?? [],
     );
     // A server without a sample may have any replication ID, so the longest timeline of each is kept for it.
     const unknown = failures.size > 0 ? stored.toSorted((a, b) => a.end - b.end) : [];
@@ -118,7 +118,7 @@ export class Follower {
           parent.name,
         ]),
       ];
-      this.#parents.push({ ...parent, lineage, snapshotTime: parseNameSequence(root.name) });
+      this.#parents.push({ ...parent, lineage, snapshotSequence: parseNameSequence(root.name) });
     }
   }
 
@@ -127,7 +127,7 @@ export class Follower {
     const isDamaged = ({ lineage = [] }: Parent): boolean =>
       lineage.some((name) => damaged.has(name));
     for (const writer of [...this.#writers, ...this.#retired].filter(isDamaged))
-      writer.snapshotTime = DAMAGED;
+      writer.snapshotSequence = DAMAGED;
     this.#parents = this.#parents.filter((parent) => !isDamaged(parent));
   }
 
@@ -155,7 +155,7 @@ export class Follower {
   flush(): TimelineWriter[] {
     for (const writer of this.#writers) writer.flush();
     return [...this.#retired.splice(0), ...this.#writers].filter(
-      ({ isEstablished, snapshotTime }) => isEstablished && snapshotTime !== DAMAGED,
+      ({ isEstablished, snapshotSequence }) => isEstablished && snapshotSequence !== DAMAGED,
     );
   }
 
@@ -208,9 +208,9 @@ export class Follower {
     }
     if (next !== undefined || !current.isEstablished) return;
     const { uploader, snapshotIntervalMs } = this.#options;
-    if (current.snapshotTime === DAMAGED)
+    if (current.snapshotSequence === DAMAGED)
       return await this.#repair(shard, master.address, 'the history of this master was damaged');
-    const isDue = uploader.sequence.now() - current.snapshotTime >= snapshotIntervalMs;
+    const isDue = uploader.sequence.now() - current.snapshotSequence >= snapshotIntervalMs;
     if (isDue) return void (await this.#open(shard, 'refresh'));
     if (rejectedCount > current.rejectedCount)
       return await this.#repair(
@@ -240,13 +240,13 @@ export class Follower {
     if (current.source.address !== master.address) return true;
     if (this.#countSnapshots() > 0) return false;
     current.flush(true);
-    return findResumePoint([current], to) !== null;
+    return findResumeOffset([current], to) !== null;
   }
 
   /** Returns `false` if the stream has to wait. */
   async #open(shard: Shard, purpose: 'resume' | 'refresh'): Promise<boolean> {
     const { servers, uploader, logger } = this.#options;
-    const from = purpose === 'resume' ? findResumePoint(this.#parents, shard.sample) : null;
+    const from = purpose === 'resume' ? findResumeOffset(this.#parents, shard.sample) : null;
     const sample = from === null ? shard.snapshotSample : shard.sample;
     if (sample === undefined || isShuttingDown(sample) || uploader.isFull) return false;
     const { address, info } = sample;
@@ -267,7 +267,7 @@ export class Follower {
 
   #retire(): void {
     for (const writer of this.#writers.filter(({ isClosed }) => isClosed)) {
-      const { name, replicationId, start, end, snapshotTime, rejectedCount, uploads, error } =
+      const { name, replicationId, start, end, snapshotSequence, rejectedCount, uploads, error } =
         writer;
       const { address } = writer.source;
       if (error !== null) this.#options.logger.warn({ address, error }, 'replication stream ended');
@@ -280,7 +280,7 @@ export class Follower {
           end,
           database: writer.database,
           lineage: writer.lineage,
-          snapshotTime,
+          snapshotSequence,
           rejectedCount,
           uploads,
         });

@@ -1,6 +1,6 @@
 import { getErrorMessage } from '@undermoon/runtime';
 
-import { isUnreadable } from '../archive/archive.ts';
+import { ignoreUnreadable } from '../archive/archive.ts';
 import { advanceTrend, EMPTY_TREND, type MasterState, type Trend } from '../archive/breaks.ts';
 import {
   createName,
@@ -72,7 +72,7 @@ export class IndexWriter {
   readonly #pending: PendingRound[] = [];
   #config: Config | null = null;
   #previous: string | null = null;
-  #position = 0;
+  #ordinal = 0;
   #trend = EMPTY_TREND;
   #hasNewBreak = false;
 
@@ -95,12 +95,10 @@ export class IndexWriter {
     const newest = await readBound(this.#uploader.archive, NEWEST_BOUND);
     this.#previous = (newest ?? entries.at(-1))?.name ?? null;
     for (const { name } of entries.slice(-TREND_ATTEMPTS).toReversed()) {
-      try {
-        this.#trend = (await this.#uploader.archive.readIndex(name)).trend;
-        return;
-      } catch (error) {
-        if (!isUnreadable(error)) throw error;
-      }
+      const index = await this.#uploader.archive.readIndex(name).catch(ignoreUnreadable);
+      if (index === null) continue;
+      this.#trend = index.trend;
+      return;
     }
   }
 
@@ -132,10 +130,12 @@ export class IndexWriter {
     for (const round of this.#pending) cover(round, timelines);
     // Bytes arrive in order, so a round before a point has nothing to wait for.
     const lastPoint = this.#pending.findLastIndex(isPoint);
-    const held = this.#pending.findIndex(
+    const firstWaiting = this.#pending.findIndex(
       (round, i) => !isLast && i > lastPoint && shouldWait(round, timelines),
     );
-    const batches = this.#split(this.#pending.splice(0, held < 0 ? Infinity : held));
+    const batches = this.#split(
+      this.#pending.splice(0, firstWaiting < 0 ? Infinity : firstWaiting),
+    );
     await Promise.all(timelines.flatMap(({ uploads }) => uploads ?? []));
     for (const batch of batches) await this.#storeIndex(batch);
   }
@@ -177,7 +177,7 @@ export class IndexWriter {
       isFull: rounds.every(isPoint),
       hasBreak,
       run: this.#run,
-      position: this.#position++,
+      ordinal: this.#ordinal++,
     };
     const name = formatIndexName(marks, { ...fields, archiverTime: Date.now() });
     if (this.#previous === null) await this.#storeBound();

@@ -2,7 +2,7 @@ import { groupBy } from '@undermoon/runtime';
 
 import { isUnreadable, readAhead, type Archive } from '../archive/archive.ts';
 import { parseNameSequence, type IndexEntry } from '../archive/layout.ts';
-import { OLDEST_BOUND, readExpiry } from '../archive/lost-indexes.ts';
+import { OLDEST_BOUND, readOldestKept } from '../archive/lost-indexes.ts';
 import { CONFIG_AGE_MAX_MS } from './index-writer.ts';
 
 /** Allows for a second archiver whose uploads are behind. */
@@ -32,7 +32,7 @@ export async function deleteExpired(archive: Archive, keepMs: number): Promise<n
   };
   const expired = indexes.filter(({ last }) => last < oldest.last);
   const storeBound = async (): Promise<boolean> => {
-    if (expired.length > 0 && (await readExpiry(archive)) < oldest.last)
+    if (expired.length > 0 && (await readOldestKept(archive)) < oldest.last)
       await archive.write(OLDEST_BOUND, { index: oldest.name });
     return true;
   };
@@ -63,9 +63,9 @@ export function findOldestKept(
   indexes: readonly IndexEntry[],
   keepMs: number,
 ): IndexEntry | undefined {
-  const points = indexes.filter(({ isFull }) => isFull).toReversed();
-  const steps = points.slice(1).map((entry, i) => {
-    const { last, archiverTime } = points[i] ?? entry;
+  const full = indexes.filter(({ isFull }) => isFull).toReversed();
+  const steps = full.slice(1).map((entry, i) => {
+    const { last, archiverTime } = full[i] ?? entry;
     const ms = last - entry.last;
     const agreedMs = Math.max(0, Math.min(ms, archiverTime - entry.archiverTime));
     return { entry, ms: ms <= SHORT_STEP_MS ? ms : agreedMs };
@@ -77,7 +77,7 @@ export function findOldestKept(
     ageMs += Math.min(ms, Math.max(stepMaxMs, SHORT_STEP_MS));
     if (ageMs >= keepMs) return entry;
   }
-  return points.length === 0 ? undefined : indexes[0];
+  return full.length === 0 ? undefined : indexes[0];
 }
 
 /** Returns the timelines that ended before a sequence, and that no kept mark or later timeline needs, newest first. */

@@ -9,14 +9,15 @@ import { formatDuration } from '@undermoon/runtime';
 import { parseKeyCounts, toClientDatabase } from '@undermoon/slots';
 
 import type { MasterState } from '../archive/breaks.ts';
-import { findMissingSlots, MARK_AGE_MAX_MS } from '../archive/periods.ts';
+import { findMissingSlots } from '../archive/periods.ts';
+import { CLOCK_SKEW_MAX_MS } from '../time.ts';
 import { findOwnedSlots, type Sample } from './decisions.ts';
 import type { PendingMark } from './index-writer.ts';
 
 type Samples = ReadonlyMap<string, Sample>;
 
 /** What the archiver knows about a round apart from its samples. */
-interface RoundFacts {
+interface RoundInfo {
   readonly sequence: number;
   /** When the second pass started, on the monotonic clock. */
   readonly startedAt: number;
@@ -54,7 +55,7 @@ export function findWrongClocks(
   for (const [owner, time] of [...clocks, ['the archiver', ownTime] as const]) {
     const leadMs = time - getServerTime(reference);
     const difference = `${formatDuration(Math.abs(leadMs))} ${leadMs > 0 ? 'ahead of' : 'behind'}`;
-    if (Math.abs(leadMs) > MARK_AGE_MAX_MS)
+    if (Math.abs(leadMs) > CLOCK_SKEW_MAX_MS)
       wrong.set(owner, `the clock of ${owner} is ${difference} the servers' time`);
   }
   return wrong;
@@ -63,7 +64,7 @@ export function findWrongClocks(
 export function createMarks(
   { nodes }: ClusterMeta,
   samples: Samples,
-  { sequence, startedAt, reference, settled, rejectedCounts }: RoundFacts,
+  { sequence, startedAt, reference, settled, rejectedCounts }: RoundInfo,
 ): PendingMark[] {
   const owners = nodes.flatMap((node) => {
     const sample = samples.get(node.address);

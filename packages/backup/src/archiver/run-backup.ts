@@ -30,8 +30,7 @@ export interface BackupOptions extends ClusterOptions, ArchiveOptions {
   readonly snapshotFrom?: SnapshotSource | undefined;
   /**
    * Deletes what is this many milliseconds older than the newest restorable point, except for the last such point.
-   * Time that the clocks do not agree on is not counted.
-   * Default: nothing is deleted.
+   * Time that the clocks do not agree on is not counted. Default: nothing is deleted.
    */
   readonly keepMs?: number | undefined;
   /** Default: no logging. */

@@ -1,12 +1,18 @@
 import { getConnectOptions, type NodeAccess } from '@undermoon/admin';
-import { getReplicaRunId, type NodeMeta } from '@undermoon/cluster-meta';
+import {
+  getAddressHost,
+  getAddressPort,
+  getReplicaRunId,
+  type NodeMeta,
+} from '@undermoon/cluster-meta';
 import { parseRecord, RECORD_KEY } from '@undermoon/migration';
+import type { ReplicationStreamOptions } from '@undermoon/replication-stream';
 import { getReplyItems, getReplyText, parseInfo } from '@undermoon/resp';
 import { RedisControlClient } from '@undermoon/resp/node';
 import { BOOKKEEPING_DATABASE, type SlotRanges, unionRanges } from '@undermoon/slots';
 
 import { BackupError } from '../errors.ts';
-import type { Sample } from './decisions.ts';
+import { ANNOUNCED_HOST, type Sample } from './decisions.ts';
 
 /** A server that hangs must not delay the marks of the others. */
 const TIMEOUTS = { connectTimeoutMs: 1000, commandTimeoutMs: 500 };
@@ -146,6 +152,21 @@ export async function readReplicationIds(
   if (!reply.ok) return `${address}: ${reply.message}`;
   const info = parseInfo(getReplyText(reply.value) ?? '');
   return ['master_replid', 'master_replid2'].flatMap((name) => info.get(name) ?? []);
+}
+
+/** Returns the options with which a replication stream connects to a server as an archiver. */
+export function getStreamOptions(
+  address: string,
+  { credentials, tls }: NodeAccess,
+): ReplicationStreamOptions {
+  return {
+    host: getAddressHost(address),
+    port: getAddressPort(address),
+    ...(tls && { tls }),
+    ...(credentials && { password: credentials.password }),
+    ...(credentials?.username && { username: credentials.username }),
+    announcedHost: ANNOUNCED_HOST,
+  };
 }
 
 function createClient(

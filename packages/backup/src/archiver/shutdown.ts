@@ -3,6 +3,7 @@ import { getErrorMessage, sleep, type Logger } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
 
 import { BackupError } from '../errors.ts';
+import { formatTime } from '../time.ts';
 import type { Archiver } from './archiver.ts';
 
 /** The limit of each step that the archive can do without. */
@@ -34,7 +35,7 @@ export async function uploadRest(
   const writes =
     time === null
       ? 'no point was stored'
-      : `the writes after ${new Date(time).toISOString()} are not in the archive`;
+      : `the writes after ${formatTime(time)} are not in the archive`;
   if (failure !== null) {
     const reason = uploader.error ?? failure ?? 'the store did not respond in time';
     return new BackupError('STORE', `the last upload failed, so ${writes}: ${reason}`);

@@ -1,7 +1,6 @@
 import { Buffer } from 'node:buffer';
 
 import type { NodeAccess } from '@undermoon/admin';
-import { getAddressHost, getAddressPort } from '@undermoon/cluster-meta';
 import { openReplicationStream, type ReplicationStream } from '@undermoon/replication-stream';
 import { getErrorMessage } from '@undermoon/runtime';
 
@@ -9,12 +8,13 @@ import { listParts } from '../archive/archive.ts';
 import {
   createName,
   formatLogPartName,
-  LOG_PART_BYTES,
   formatPartName,
   formatSegmentName,
+  LOG_PART_BYTES,
   type Timeline,
 } from '../archive/layout.ts';
-import { ANNOUNCED_HOST, type Extent, type Sample } from './decisions.ts';
+import type { Extent, Sample } from './decisions.ts';
+import { getStreamOptions } from './servers.ts';
 import type { Uploader } from './uploader.ts';
 
 const OBJECT_BYTES = 4 * 1024 * 1024;
@@ -61,7 +61,7 @@ export class TimelineWriter implements Parent {
   readonly source: Sample;
   readonly snapshot = { parts: 0, bytes: 0 };
   readonly isRoot: boolean;
-  snapshotTime: number;
+  snapshotSequence: number;
   rejectedCount: number;
   replicationId = '';
   start = 0;
@@ -100,20 +100,14 @@ export class TimelineWriter implements Parent {
     this.lineage = [...(from?.parent.lineage ?? []), this.name];
     this.source = sample;
     this.isRoot = from === null;
-    this.snapshotTime = from?.parent.snapshotTime ?? uploader.sequence.now();
+    this.snapshotSequence = from?.parent.snapshotSequence ?? uploader.sequence.now();
     this.rejectedCount = from === null ? source.rejectedCount : (from.parent.rejectedCount ?? 0);
     this.uploads = from?.parent.uploads ?? Promise.resolve();
     // A timeline starts before its parent's end only at a failover, and a new master begins with SELECT.
     this.database = this.#selected = from?.parent.database ?? 0;
     const parent = from?.parent.name ?? null;
-    const { credentials, tls } = access;
     this.#stream = openReplicationStream({
-      host: getAddressHost(sample.address),
-      port: getAddressPort(sample.address),
-      ...(tls && { tls }),
-      ...(credentials && { password: credentials.password }),
-      ...(credentials?.username && { username: credentials.username }),
-      announcedHost: ANNOUNCED_HOST,
+      ...getStreamOptions(sample.address, access),
       from: from === null ? 'snapshot' : { id: from.parent.replicationId, offset: from.offset },
       acceptSnapshot: this.isRoot,
       skipLargeCommands: true,

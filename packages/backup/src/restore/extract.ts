@@ -65,7 +65,10 @@ export const EXTRACT_OPTIONS: readonly (keyof ExtractOptions)[] = [
   'onWarning',
 ];
 
-/** Replays each mark of a plan, and writes the selected keys of its slots to one new RDB file. `point` has the warnings of the replays too. */
+/**
+ * Replays each selected mark, and writes the selected keys of its slots to one new RDB file.
+ * @returns As `point`, the selection with the warnings of the replays added.
+ */
 export async function extractKeys(
   archive: Archive,
   selection: DataSelection,

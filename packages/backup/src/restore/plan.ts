@@ -5,6 +5,7 @@ import { formatBytes } from '@undermoon/runtime';
 import type { Break } from '../archive/breaks.ts';
 import type { NewerData, Selection } from '../archive/select-point.ts';
 import { BackupError } from '../errors.ts';
+import { formatTime } from '../time.ts';
 import type { UserChange } from './archived-config.ts';
 import type { ExtractOptions, ExtractReport } from './extract.ts';
 import type { KeyStats } from './key-stats.ts';
@@ -34,7 +35,7 @@ export interface ExportPlan extends ExtractReport {
   readonly newer: readonly NewerData[];
   /** The recent breaks that the point comes after. */
   readonly breaks: readonly Break[];
-  /** Sentences for those three, and for wrong clocks, with advice. */
+  /** Sentences for those three and for anything else that the result can lack, with advice. */
   readonly warnings: readonly string[];
   /** The databases with selected keys, in ascending order. */
   readonly databases: readonly DatabasePlan[];
@@ -140,7 +141,7 @@ function findEmptyBlockers(
   if (keys > 0 || options.allowEmpty === true) return [];
   // Libraries alone undo a FUNCTION command.
   if (report.before !== null && report.libraries > 0) return [];
-  const time = new Date(report.time).toISOString();
+  const time = formatTime(report.time);
   let reason = `the point of ${time} has none, or none that match. To bring back deleted keys, choose an earlier point, which "undermoon backup log" finds`;
   if (report.before !== null) reason = 'none of them existed before the write';
   if (leftOut.length > 0) reason = 'all of the data is left out';
@@ -189,7 +190,7 @@ export function checkBlockers({ blockers }: ExportPlan): void {
     throw new BackupError('REFUSED', `${blockers.join('. ')}. Nothing was changed`);
 }
 
-/** Compares what the servers accepted and hold with the plan. `result` includes what the plan already left out. */
+/** Compares what the servers accepted and still have with the plan. `result` includes what the plan already left out. */
 export function findDifferences(plan: RestorePlan, result: AppliedImport): string[] {
   const { keys, skippedKeys, evictedKeys, missingKeys } = result;
   const plannedSkips = sumKeys(plan.databases, 'skippedKeys');

@@ -182,10 +182,10 @@ async function sendHistory(
       await waitForAck(link, awaited);
     },
   };
-  let position = root.start;
+  let segmentStart = root.start;
   for await (const segment of archive.readLog(segments)) {
-    await sender.send(rewriteLog(segment, settledOffset - position), log, server);
-    position += segment.length;
+    await sender.send(rewriteLog(segment, settledOffset - segmentStart), log, server);
+    segmentStart += segment.length;
     onBytes?.(segment.length);
   }
   await log.drain();

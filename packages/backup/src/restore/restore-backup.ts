@@ -15,6 +15,7 @@ import type { ClusterConfig, ClusterUser } from '@undermoon/cluster-meta';
 
 import { openArchive } from '../archive/archive.ts';
 import { BackupError } from '../errors.ts';
+import { formatTime } from '../time.ts';
 import {
   checkRoles,
   findSettingChanges,
@@ -181,8 +182,7 @@ async function applyPlan(
     preview,
   ).catch((cause: unknown) => {
     if (!(cause instanceof AdminError)) throw cause;
-    const point =
-      plan.before === null ? `at ${new Date(plan.time).toISOString()}` : `before ${plan.before}`;
+    const point = plan.before === null ? `at ${formatTime(plan.time)}` : `before ${plan.before}`;
     const advice = `To restore the same data, pass options.${point}`;
     throw new AdminError(cause.code, `${cause.message.replace(/\.$/, '')}. ${advice}`, { cause });
   });

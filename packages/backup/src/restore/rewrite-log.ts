@@ -32,7 +32,7 @@ const REWRITES: readonly (readonly [name: string, rewrite: Rewrite])[] = [
 /**
  * Adapts whole commands of a replication stream to a replay that is later and faster than the original, so that timers
  * on the scratch server do not change the result.
- * @param settledBytes Moves between shards that end after this position stay unfinished. See archiver/round.ts.
+ * @param settledBytes Moves between shards that end after this many bytes stay unfinished. See archiver/round.ts.
  */
 export function rewriteLog(log: Buffer, settledBytes = Infinity): Buffer {
   const scanner = new RequestScanner(PASS_THROUGH_LIMITS);

@@ -14,7 +14,7 @@ import { toRanges } from '../restore/key-filter.ts';
 import { FanOuts, TENANT_PAUSE_MAX_MS, type FanOut } from './fan-outs.ts';
 import { isAt, type Position } from './position.ts';
 import { scanLog, type Batch } from './scan-log.ts';
-import type { Found } from './slot-stops.ts';
+import type { FoundWrite } from './slot-stops.ts';
 import type { WriteFilter } from './write-filter.ts';
 
 interface WriteRange {
@@ -23,16 +23,16 @@ interface WriteRange {
   /** Selects among the writes after the first. */
   readonly filter: WriteFilter;
   /** Called for each selected write, and for each part of a selected flush. */
-  readonly onSelected: (found: Found) => void;
+  readonly onSelected: (found: FoundWrite) => void;
   /** Called for the other writes from the first on. */
-  readonly onOther: (found: Found) => void;
+  readonly onOther: (found: FoundWrite) => void;
   readonly onProgress?: ((progress: Progress) => void) | undefined;
 }
 
 /** What else the log showed about the time of some writes. */
 export interface Surroundings {
   /** The first write, or the first part of its flush. */
-  readonly first: Found;
+  readonly first: FoundWrite;
   /** The slots whose log is missing for some of that time. */
   readonly missingSlots: SlotRanges;
   /** The slots with keys that were written in the round of the first write. */
@@ -65,11 +65,11 @@ class WriteFinder {
   readonly #fanOuts = new FanOuts();
   readonly #selected = new WeakSet<FanOut>();
   /** A position can name a later part of a flush. */
-  readonly #earlierParts = new WeakMap<FanOut, Found[]>();
+  readonly #earlierParts = new WeakMap<FanOut, FoundWrite[]>();
   readonly #writtenSlots = new Map<number, Set<number>>();
   /** The end of each interval. */
   readonly #ends: Batch[] = [];
-  #first: Found | null = null;
+  #first: FoundWrite | null = null;
   #isLastFound = false;
   #isDiscarded = false;
 
@@ -131,7 +131,7 @@ class WriteFinder {
     };
   }
 
-  #select(found: Found, fanOut: FanOut | null): void {
+  #select(found: FoundWrite, fanOut: FanOut | null): void {
     this.#first ??= found;
     this.#isDiscarded ||= found.write.isDiscarded;
     this.lastSequence = found.interval.mark.sequence;
@@ -139,13 +139,13 @@ class WriteFinder {
     this.#range.onSelected(found);
   }
 
-  #noteEarlierPart(found: Found, fanOut: FanOut): void {
+  #noteEarlierPart(found: FoundWrite, fanOut: FanOut): void {
     const parts = this.#earlierParts.get(fanOut) ?? [];
     parts.push(found);
     this.#earlierParts.set(fanOut, parts);
   }
 
-  #noteSlots({ interval: { mark }, write }: Found): void {
+  #noteSlots({ interval: { mark }, write }: FoundWrite): void {
     if (mark.sequence > (this.#first?.interval.mark.sequence ?? Infinity)) return;
     const keys = this.#range.filter.selectKeys(write, mark.shard);
     if (keys === null) return;

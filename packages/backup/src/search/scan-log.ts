@@ -1,8 +1,8 @@
-import { groupBy } from '@undermoon/runtime';
 import { intersectRanges, subtractRanges, unionRanges, type SlotRanges } from '@undermoon/slots';
 
 import { readAhead, type Archive } from '../archive/archive.ts';
 import type { IndexEntry, Mark } from '../archive/layout.ts';
+import { listRounds } from '../archive/periods.ts';
 import { selectMarks } from '../archive/select-point.ts';
 import { BackupError } from '../errors.ts';
 import type { Progress } from '../progress.ts';
@@ -111,8 +111,8 @@ async function findStart(
   indexes: readonly IndexEntry[],
   from: number,
 ): Promise<{ sequence: number; marks: Mark[] }> {
-  const points = indexes.filter(({ isFull }) => isFull).toSorted((a, b) => a.first - b.first);
-  const entry = points.findLast(({ first }) => first <= from) ?? points[0];
+  const full = indexes.filter(({ isFull }) => isFull).toSorted((a, b) => a.first - b.first);
+  const entry = full.findLast(({ first }) => first <= from) ?? full[0];
   if (entry === undefined)
     throw new BackupError('NOT_COVERED', `${archive.store.location} has no complete backup yet`);
   const { marks } = await archive.readIndex(entry.name);
@@ -125,7 +125,7 @@ function passMark(log: ShardLog, mark: Mark): void {
   log.shard.clientSlots = unionRanges(log.shard.clientSlots, mark.slots);
 }
 
-/** Yields the rounds after a sequence in order, although the periods of indexes can overlap. */
+/** Yields the rounds after a sequence in order, although the indexes of two archivers can overlap. */
 async function* readRounds(
   archive: Archive,
   all: readonly IndexEntry[],
@@ -142,6 +142,6 @@ async function* readRounds(
     const marks = pending.concat(index?.marks ?? []).toSorted((a, b) => a.sequence - b.sequence);
     const ready = marks.filter(({ sequence }) => sequence > after && sequence < next);
     pending = marks.filter(({ sequence }) => sequence >= next);
-    yield* groupBy(ready, ({ sequence }) => sequence).values();
+    yield* listRounds(ready);
   }
 }

@@ -3,10 +3,10 @@ import type { Buffer } from 'node:buffer';
 import { formatRanges } from '@undermoon/slots';
 
 import { openArchive, type ArchiveOptions } from '../archive/archive.ts';
-import { toTime } from '../archive/select-point.ts';
 import { BackupError } from '../errors.ts';
 import type { Progress } from '../progress.ts';
 import { KEY_FILTER_OPTIONS } from '../restore/key-filter.ts';
+import { formatTime, toTime } from '../time.ts';
 import { FanOuts, type FanOut } from './fan-outs.ts';
 import { formatPosition } from './position.ts';
 import { scanLog, type Interval } from './scan-log.ts';
@@ -22,7 +22,7 @@ export interface SearchOptions extends ArchiveOptions, LogFilter {
   readonly values?: boolean | undefined;
   /** Called as the log is read. */
   readonly onProgress?: ((progress: Progress) => void) | undefined;
-  /** Called for each period whose writes the archive lacks. */
+  /** Called for each gap whose writes the archive lacks. */
   readonly onWarning?: ((message: string) => void) | undefined;
 }
 
@@ -88,9 +88,8 @@ export async function* searchLog(options: SearchOptions): AsyncGenerator<LogEntr
     const isInRange =
       Math.max(times.from, times.to) >= from && Math.min(times.from, times.to) <= to;
     if (isInRange && missingSlots.length > 0) {
-      const period = [times.from, times.to].map((time) => new Date(time).toISOString());
       options.onWarning?.(
-        `the archive lacks writes to slots ${formatRanges(missingSlots)} in the gap from ${period.join(' to ')}`,
+        `the archive lacks writes to slots ${formatRanges(missingSlots)} in the gap from ${formatTime(times.from)} to ${formatTime(times.to)}`,
       );
     }
     for (const write of writes) {

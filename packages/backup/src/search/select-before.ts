@@ -9,14 +9,15 @@ import {
 
 import type { Archive } from '../archive/archive.ts';
 import type { Mark } from '../archive/layout.ts';
-import { MARK_AGE_MAX_MS } from '../archive/periods.ts';
+import { GAP_MS } from '../archive/periods.ts';
 import type { PointOptions, Selection } from '../archive/select-point.ts';
 import { BackupError } from '../errors.ts';
 import type { Progress } from '../progress.ts';
 import { KeyFilter, type KeyFilterOptions } from '../restore/key-filter.ts';
+import { formatTime } from '../time.ts';
 import { findWrites, type Surroundings } from './find-writes.ts';
 import { parsePosition } from './position.ts';
-import { SlotStops, type Found } from './slot-stops.ts';
+import { SlotStops, type FoundWrite } from './slot-stops.ts';
 import type { TouchedKeys } from './touched-keys.ts';
 import { UndoCollector } from './undo-collector.ts';
 import { WriteFilter } from './write-filter.ts';
@@ -56,7 +57,7 @@ export async function selectBefore(
   const undo = isUndo ? new UndoCollector(filter) : null;
   const stops = undo?.stops ?? new SlotStops();
   const stopped = new Set<SlotRanges>();
-  const stopShard = (found: Found): void => {
+  const stopShard = (found: FoundWrite): void => {
     if (!stopped.has(found.write.slots)) stops.addRanges(found, found.write.slots);
     stopped.add(found.write.slots);
   };
@@ -98,7 +99,7 @@ function narrowMarks(marks: readonly Mark[], narrow: (slots: SlotRanges) => Slot
     .filter(({ slots }) => slots.length > 0);
 }
 
-function isFlush({ write }: Found): boolean {
+function isFlush({ write }: FoundWrite): boolean {
   return write.keys.length === 0 && write.command !== 'FUNCTION';
 }
 
@@ -124,7 +125,7 @@ function findInexactMarks(
 /** Returns a warning for marks that lack less than a gap. */
 function checkInexact(
   marks: readonly Mark[],
-  { interval }: Found,
+  { interval }: FoundWrite,
   { allowStale }: BeforeOptions,
   isUndo: boolean,
 ): string[] {
@@ -132,12 +133,12 @@ function checkInexact(
   if (oldest === undefined) return [];
   const shards = [...new Set(marks.map(({ shard }) => shard))].join(', ');
   const ageMs = interval.mark.sequence - oldest.sequence;
-  const since = `${new Date(oldest.time).toISOString()}, up to ${formatDuration(ageMs)} before the write`;
+  const since = `${formatTime(oldest.time)}, up to ${formatDuration(ageMs)} before the write`;
   const slots = marks.reduce<SlotRanges>((all, mark) => unionRanges(all, mark.slots), []);
   const problem = isUndo
     ? `the archive lacks writes to slots ${formatRanges(slots)} after ${since}, so not everything may be undone there`
     : `the order of writes on different shards is unknown, so shard ${shards} is taken from ${since}`;
-  if (ageMs <= MARK_AGE_MAX_MS || allowStale === true) return [problem];
+  if (ageMs <= GAP_MS || allowStale === true) return [problem];
   const advice = isUndo ? 'Accept' : 'Select the keys of the write with options.touched, or accept';
   const message = `the backup has a gap: ${problem}. ${advice} the older data with options.allowStale`;
   throw new BackupError('STALE', message);

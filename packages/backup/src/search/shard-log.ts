@@ -15,7 +15,7 @@ type ListedTimeline = Timeline & { readonly segments: readonly Segment[] };
 type ListedSegment = Segment & { readonly timeline: string; readonly startDatabase: number };
 type LoadedSegment = ListedSegment & { readonly bytes: Buffer };
 
-/** A place between two commands, up to which a replay can run. */
+/** An offset between two commands, up to which a replay can run. */
 export interface Stop {
   readonly timeline: string;
   readonly offset: number;

@@ -7,7 +7,7 @@ import type { Write } from './command-decoder.ts';
 import type { Interval } from './scan-log.ts';
 
 /** A write, and where it was found. */
-export interface Found {
+export interface FoundWrite {
   readonly interval: Interval;
   readonly write: Write;
 }
@@ -17,8 +17,8 @@ export interface Found {
  * per shard is enough unless slots migrate.
  */
 export class SlotStops {
-  readonly #stops: Found[] = [];
-  readonly #claims = new Map<number, { stop: Found; sequence: number; rank: number }>();
+  readonly #stops: FoundWrite[] = [];
+  readonly #claims = new Map<number, { stop: FoundWrite; sequence: number; rank: number }>();
 
   /** Checks whether a shard has stopped before its further writes to a slot. */
   hasStopped(shard: number, slot: number): boolean {
@@ -29,7 +29,7 @@ export class SlotStops {
    * Two shards can claim a slot that migrates between two marks. A write to one of its keys proves that the shard had
    * it, and the source had it first. Otherwise the destination wins, because a source's log does not show the handover.
    */
-  add(found: Found, slot: number, hasKey: boolean): void {
+  add(found: FoundWrite, slot: number, hasKey: boolean): void {
     const { owners, mark } = found.interval;
     const stop = this.#find(mark.shard, slot) ?? found;
     if (stop === found && this.#stops.at(-1) !== found) this.#stops.push(found);
@@ -43,7 +43,7 @@ export class SlotStops {
       this.#claims.set(slot, { stop, sequence, rank });
   }
 
-  addRanges(found: Found, slots: SlotRanges): void {
+  addRanges(found: FoundWrite, slots: SlotRanges): void {
     for (const slot of listSlots(slots)) this.add(found, slot, false);
   }
 
@@ -69,7 +69,7 @@ export class SlotStops {
     );
   }
 
-  #find(shard: number, slot: number): Found | undefined {
+  #find(shard: number, slot: number): FoundWrite | undefined {
     return this.#stops.find(
       ({ interval, write }) => interval.mark.shard === shard && hasSlot(write.slots, slot),
     );

@@ -7,7 +7,7 @@ import {
   type SlotRanges,
 } from '@undermoon/slots';
 
-import { SlotStops, type Found } from './slot-stops.ts';
+import { SlotStops, type FoundWrite } from './slot-stops.ts';
 import { describeKeySet, KeySet, TouchedKeys } from './touched-keys.ts';
 import { isDeletion, type WriteFilter } from './write-filter.ts';
 
@@ -30,7 +30,7 @@ export class UndoCollector {
   }
 
   /** Adds a write that is undone. */
-  add(found: Found): void {
+  add(found: FoundWrite): void {
     const { write, interval } = found;
     const { command, database } = write;
     const keys = this.#filter.selectKeys(write, interval.mark.shard);
@@ -43,7 +43,7 @@ export class UndoCollector {
   }
 
   /** Adds a write that is not undone. */
-  addOther({ write, interval }: Found): void {
+  addOther({ write, interval }: FoundWrite): void {
     const { database } = write;
     const { shard } = interval.mark;
     if (database === null || this.#others.size >= OTHER_KEYS_MAX) return;
@@ -62,7 +62,7 @@ export class UndoCollector {
     ];
   }
 
-  #addKey(found: Found, database: number, key: Buffer): void {
+  #addKey(found: FoundWrite, database: number, key: Buffer): void {
     const { named, created } = this.touched;
     if (named.has(database, key)) return;
     named.add(database, key);
@@ -71,7 +71,7 @@ export class UndoCollector {
     this.stops.add(found, databaseKeySlot(database, key), true);
   }
 
-  #addFlush(found: Found): void {
+  #addFlush(found: FoundWrite): void {
     const { database, slots: owned } = found.write;
     const slot = getDatabaseSlot(database ?? 0);
     const slots: SlotRanges = database === null || database === 0 ? owned : [[slot, slot]];

@@ -10,7 +10,6 @@ import {
   type KeyDigest,
   type NodeAccess,
 } from '@undermoon/admin';
-import { getAddressHost, getAddressPort } from '@undermoon/cluster-meta';
 import { quoteKey } from '@undermoon/migration';
 import { openReplicationStream, type ReplicationStream } from '@undermoon/replication-stream';
 import { RedisControlClient } from '@undermoon/resp/node';
@@ -19,10 +18,11 @@ import { systemClock } from '@undermoon/runtime/node';
 import { toClientDatabase } from '@undermoon/slots';
 
 import type { Archive } from '../archive/archive.ts';
-import type { Mark } from '../archive/layout.ts';
+import { getMasterOffset, type Mark } from '../archive/layout.ts';
 import { selectNewest } from '../archive/select-point.ts';
 import { getCluster } from '../archiver/cluster-archive.ts';
-import { ANNOUNCED_HOST, findResumePoint } from '../archiver/decisions.ts';
+import { findResumeOffset } from '../archiver/decisions.ts';
+import { getStreamOptions } from '../archiver/servers.ts';
 import { BackupError } from '../errors.ts';
 import { ScratchError, type ScratchServer } from '../restore/scratch-server.ts';
 import { KeyReader, sampleKeys, type KeySample, type SampledKey } from './key-sample.ts';
@@ -62,7 +62,7 @@ const POLL_INTERVAL_MS = { point: 1000, stream: 20 };
 /** Allows for a difference between the clocks of a master and of this machine. */
 const EXPIRY_MARGIN_MS = 60_000;
 const TOO_OLD =
-  "the newest point is not in its master's replication backlog, so later writes cannot be told from lost ones. Verify while the archiver runs, or right after a snapshot";
+  "the newest point is not in its master's replication backlog, so later writes cannot be distinguished from lost ones. Verify while the archiver runs, or right after a snapshot";
 
 /** Samples the masters first, and then compares them with replays of `marks`. */
 export class MasterComparer {
@@ -265,23 +265,17 @@ class Master {
       .map((mark) => ({
         name: '',
         replicationId: id,
-        start: getEnd(mark),
-        end: getEnd(mark),
-        snapshotTime: 0,
+        start: getMasterOffset(mark),
+        end: getMasterOffset(mark),
+        snapshotSequence: 0,
       }));
     const end = Number(info.get('master_repl_offset'));
-    const resumable = findResumePoint(extents, { info })?.offset;
+    const resumable = findResumeOffset(extents, { info })?.offset;
     // Under load, an offset near the start of the backlog would leave it before PSYNC arrives.
     const isSafe =
       resumable !== undefined && end - resumable < Number(info.get('repl_backlog_size')) / 2;
-    const { credentials, tls } = this.#access;
     this.#stream = openReplicationStream({
-      host: getAddressHost(this.address),
-      port: getAddressPort(this.address),
-      ...(tls && { tls }),
-      ...(credentials && { password: credentials.password }),
-      ...(credentials?.username && { username: credentials.username }),
-      announcedHost: ANNOUNCED_HOST,
+      ...getStreamOptions(this.address, this.#access),
       from: isSafe ? { id, offset: resumable } : 'now',
       acceptSnapshot: false,
       startTimeoutMs: TIMEOUT_MS,
@@ -294,7 +288,7 @@ class Master {
   /** Returns its mark if the stream has every write since then. */
   findMark(marks: readonly Mark[]): Mark | undefined {
     const { id, offset } = this.#start;
-    return marks.find((mark) => mark.replicationId === id && getEnd(mark) >= offset);
+    return marks.find((mark) => mark.replicationId === id && getMasterOffset(mark) >= offset);
   }
 
   /** Reads keys, and waits until `written` has every write up to the end of that. */
@@ -321,11 +315,6 @@ class Master {
     this.#client.destroy();
     this.#stream?.destroy();
   }
-}
-
-/** Returns the last offset at which a master is known to have had the data of its mark. */
-function getEnd({ offset, idleBytes = 0 }: Mark): number {
-  return offset + idleBytes;
 }
 
 /** Checks whether a key or one of its fields may have expired between the reads of the two sides. */

@@ -16,7 +16,7 @@ import {
   type Index,
   type Timeline,
 } from '../archive/layout.ts';
-import { findLostIndexes, readExpiry } from '../archive/lost-indexes.ts';
+import { findLostIndexes, readOldestKept } from '../archive/lost-indexes.ts';
 import { findMissingSlots, listRounds, type Period } from '../archive/periods.ts';
 import type { Progress } from '../progress.ts';
 
@@ -40,7 +40,7 @@ interface Reference {
   /** For a timeline, the highest offset that is needed. */
   readonly offset: number;
   /** The `last` of the newest index that needs it. Retention deletes indexes in that order, and before their data. */
-  readonly time: number;
+  readonly sequence: number;
 }
 
 /** Authenticates every object, and checks that everything that an index refers to exists. */
@@ -99,15 +99,15 @@ class Inspector implements Inspection {
     const entries = await this.#archive.listIndexes();
     for (const { object, message } of await findLostIndexes(this.#archive, entries))
       this.problems.set(object, message);
-    const oldest = Math.max(entries[0]?.last ?? 0, await readExpiry(this.#archive));
+    const oldest = Math.max(entries[0]?.last ?? 0, await readOldestKept(this.#archive));
     const segments = [...stored].flatMap((name) => parseSegmentName(name) ?? []);
     const logs = groupBy(segments, ({ name }) => name.split('/')[1]);
     const expectObject = (name: string): void => {
       if (!stored.has(name))
         this.problems.set(name, this.#archive.createMissingError(name).message);
     };
-    for (const [name, { offset, time }] of this.#references) {
-      if (time < oldest) continue;
+    for (const [name, { offset, sequence }] of this.#references) {
+      if (sequence < oldest) continue;
       expectObject(name);
       const timeline = this.#headers.get(name);
       if (timeline === undefined) continue;
@@ -132,7 +132,7 @@ class Inspector implements Inspection {
     const timeline = parseTimeline(name);
     const index = name.startsWith('bounds/') ? this.#indexes.at(-1) : name;
     const reference = this.#references.get(timeline === null ? name : `timelines/${timeline}`);
-    return parseIndexName(index ?? '')?.last ?? reference?.time ?? 0;
+    return parseIndexName(index ?? '')?.last ?? reference?.sequence ?? 0;
   }
 
   async findNewestIntactTime(): Promise<number | null> {
@@ -176,23 +176,23 @@ class Inspector implements Inspection {
     }
   }
 
-  #addIndex({ marks }: Index, time: number): void {
+  #addIndex({ marks }: Index, sequence: number): void {
     this.counts.marks += marks.length;
-    for (const { config, timeline, offset, hasRejections, time: at } of marks) {
+    for (const { config, timeline, offset, hasRejections, time } of marks) {
       if (hasRejections) {
-        const { from = at, to = at } = this.incomplete ?? {};
-        this.incomplete = { from: Math.min(from, at), to: Math.max(to, at) };
+        const { from = time, to = time } = this.incomplete ?? {};
+        this.incomplete = { from: Math.min(from, time), to: Math.max(to, time) };
       }
-      this.#addReference(config, 0, time);
-      this.#addReference(`timelines/${timeline}`, offset, time);
+      this.#addReference(config, 0, sequence);
+      this.#addReference(`timelines/${timeline}`, offset, sequence);
     }
   }
 
-  #addReference(name: string, offset: number, time: number): void {
-    const known = this.#references.get(name);
-    this.#references.set(name, { offset: Math.max(offset, known?.offset ?? 0), time });
+  #addReference(name: string, offset: number, sequence: number): void {
+    const existing = this.#references.get(name);
+    this.#references.set(name, { offset: Math.max(offset, existing?.offset ?? 0), sequence });
     const header = this.#headers.get(name);
-    if (header?.parent && known?.time !== time)
-      this.#addReference(`timelines/${header.parent}`, header.start, time);
+    if (header?.parent && existing?.sequence !== sequence)
+      this.#addReference(`timelines/${header.parent}`, header.start, sequence);
   }
 }

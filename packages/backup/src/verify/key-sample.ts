@@ -7,7 +7,7 @@ import { isInternalKey } from '@undermoon/migration';
 import { getReplyItems, getReplyText, parseInfo, type RespValue } from '@undermoon/resp';
 import type { RedisControlClient } from '@undermoon/resp/node';
 import { getErrorMessage } from '@undermoon/runtime';
-import { toClientDatabase } from '@undermoon/slots';
+import { parseKeyCounts, toClientDatabase } from '@undermoon/slots';
 
 /** What is read from one master at most. Values are read in pages, so no command takes long. */
 const LIMITS = {
@@ -60,10 +60,8 @@ export class KeyReader {
 
   /** Returns the number of keys in each of the server's databases that clients use. */
   async countKeys(): Promise<ReadonlyMap<number, number>> {
-    const counts = [...(await this.fetchInfo('keyspace'))].map(
-      ([name, value]) => [Number(name.slice(2)), Number(/keys=(\d+)/.exec(value)?.[1])] as const,
-    );
-    return new Map(counts.filter(([one, keys]) => keys > 0 && toClientDatabase(one) !== null));
+    const info = await this.fetchInfo('keyspace');
+    return parseKeyCounts(info, (one) => (toClientDatabase(one) === null ? null : one));
   }
 
   /** Selects a database, and yields its clients' keys from a cursor to the end. */

@@ -3,7 +3,7 @@ import { randomInt } from 'node:crypto';
 
 import type { BackupDamage } from '@undermoon/broker-api/client';
 
-import { isUnreadable, listParts, readManifest, type Archive } from '../archive/archive.ts';
+import { ignoreUnreadable, listParts, readManifest, type Archive } from '../archive/archive.ts';
 import {
   formatSegmentPattern,
   listLogParts,
@@ -12,7 +12,7 @@ import {
   parseTimeline,
   type IndexEntry,
 } from '../archive/layout.ts';
-import { findLostIndexes, listChainStarts, readExpiry } from '../archive/lost-indexes.ts';
+import { findLostIndexes, listChainStarts, readOldestKept } from '../archive/lost-indexes.ts';
 import { listRounds } from '../archive/periods.ts';
 import type { ObjectError } from '../errors.ts';
 import type { ObjectStore } from '../store/object-store.ts';
@@ -84,11 +84,7 @@ class Sampler {
   async #checkIndex(entry: IndexEntry, limits: typeof NEWEST): Promise<void> {
     const archive = this.#archive;
     const errors: ObjectError[] = [];
-    const keep = (error: unknown): null => {
-      if (!isUnreadable(error)) throw error;
-      errors.push(error);
-      return null;
-    };
+    const keep = (error: unknown): null => ignoreUnreadable(error, errors);
     const index = await archive.readIndex(entry.name).catch(keep);
     const marks = pick(listRounds(index?.marks ?? []).at(-1) ?? [], limits.shards);
     const lists = [marks.slice(0, 1).map(({ config }) => config)];
@@ -104,7 +100,7 @@ class Sampler {
     for (const name of pick(lists.flat(), limits.objects))
       if (this.#used.bytes < bytesMax) await archive.read(name).catch(keep);
     // Retention deletes an index before the objects that it needs.
-    if (errors.length === 0 || !(await this.#exists(entry.name))) return;
+    if (errors.length === 0 || !(await archive.has(entry.name))) return;
     for (const error of errors) this.#add(error, entry.last);
   }
 
@@ -114,7 +110,7 @@ class Sampler {
       ({ object }) => /^[a-z]+(?:\/[\w*-]+){1,2}$/.test(object) && !this.#damage.has(object),
     );
     if (unchecked.length === 0) return [];
-    const expiry = await readExpiry(this.#archive);
+    const oldestKept = await readOldestKept(this.#archive);
     const bytesMax = this.#used.bytes + KNOWN.bytes;
     const resolved: string[] = [];
     for (const { object, neededUntil, needsReplay } of pick(unchecked, KNOWN.objects)) {
@@ -122,7 +118,7 @@ class Sampler {
       const timeline = parseTimeline(object);
       // Later points may need a timeline too, and retention deletes its header last.
       const owner = timeline === null || neededUntil === 0 ? object : `timelines/${timeline}`;
-      const hasExpired = neededUntil < Math.max(expiry, 1) && !(await this.#exists(owner));
+      const hasExpired = neededUntil < Math.max(oldestKept, 1) && !(await this.#archive.has(owner));
       if (hasExpired || (!needsReplay && (await this.#isIntact(object)))) resolved.push(object);
     }
     return resolved;
@@ -133,17 +129,7 @@ class Sampler {
     const segments = object.endsWith('*') ? await this.#archive.listSegments(timeline) : [];
     const found = segments.find(({ from }) => formatSegmentPattern(timeline, from) === object);
     if (found === undefined && object.endsWith('*')) return false;
-    try {
-      await this.#archive.read(found?.name ?? object);
-      return true;
-    } catch (error) {
-      if (!isUnreadable(error)) throw error;
-      return false;
-    }
-  }
-
-  async #exists(name: string): Promise<boolean> {
-    return (await this.#archive.store.get(name, this.#archive.signal)) !== null;
+    return (await this.#archive.read(found?.name ?? object).catch(ignoreUnreadable)) !== null;
   }
 
   #add({ object, message }: ObjectError, sequence: number): void {

@@ -68,7 +68,10 @@ export interface VerifyReport {
   readonly newestIntactTime: number | null;
   /** Empty if all objects are intact. */
   readonly problems: readonly VerifyProblem[];
-  /** The commands that the replays rejected, and the snapshots that show writes to be missing from the log before them. Empty without `replay`. */
+  /**
+   * The commands that the replays rejected, and the snapshots that show writes to be missing from the log before them.
+   * Empty without `replay`.
+   */
   readonly leftOut: readonly LeftOut[];
   /** `null` if nothing was replayed. */
   readonly masters: MasterComparison | null;

@@ -158,8 +158,7 @@ export interface ClusterCalls {
   backups(): Promise<readonly BackupStatus[]>;
   /**
    * Records an archiver's progress. `sentAt` is the current time on the report's clock, by default this machine's. Long
-   * texts and lists are truncated.
-   * Rejects with ARCHIVE_MISMATCH if the cluster has another archive, or none.
+   * texts and lists are truncated. Rejects with ARCHIVE_MISMATCH if the cluster has another archive, or none.
    */
   reportBackup(name: string, report: BackupReport, sentAt?: number): Promise<void>;
   /** Records the result of a verification or of the retention. It truncates and rejects like `reportBackup`. */

@@ -72,7 +72,7 @@ function mergeVerification(
   };
 }
 
-// Only the age of a point is taken from the archiver's clock. A point in its own future would never become stale.
+// Only the age of a point is taken from the report. A point in its own future would never become stale.
 function toBrokerTime({ report, sentAt, receivedAt }: ReportCommand): Progress {
   if (report.newestTime === null) return { report, restorableAt: null };
   const ageMs = sentAt - report.newestTime;

@@ -119,9 +119,9 @@ export interface StoreCommands {
   restore: { store: StoreState; withTokens?: boolean | undefined };
   'create-token': { token: StoredToken };
   'revoke-token': { tokenName: string };
-  /** `sentAt` is on the archiver's clock and `receivedAt` on the broker's, in Unix milliseconds. */
-  'report-backup-check': { name: ClusterName; check: BackupCheck; receivedAt: number };
+  /** `sentAt` is on the report's clock and `receivedAt` on the broker's, in Unix milliseconds. */
   'report-backup': { name: ClusterName; report: BackupReport; sentAt: number; receivedAt: number };
+  'report-backup-check': { name: ClusterName; check: BackupCheck; receivedAt: number };
   /** Changes only the timeline. */
   'record-problems': { events: readonly ProblemEvent[] };
 }
