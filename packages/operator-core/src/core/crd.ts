@@ -246,8 +246,14 @@ const backupSchemas = (): Schema => ({
     ),
   }),
   restore: archiveSchema('Fills a new cluster from a backup. An existing cluster ignores it.', {
-    at: stringField('Time to restore. If unset, the newest is used.', { format: 'date-time' }),
-    allowStale: { type: 'boolean', description: 'Accepts older data if that time is in a gap.' },
+    at: stringField(
+      'Time to restore. If unset, the newest point, unless a shard has just lost its keys.',
+      { format: 'date-time' },
+    ),
+    allowStale: {
+      type: 'boolean',
+      description: 'Takes the newest data of each shard, even from different times.',
+    },
     settings: { type: 'boolean', description: "Also restores the cluster's settings." },
   }),
 });

@@ -54,9 +54,9 @@ export interface BackupSpec extends ArchiveSpec {
 
 /** The backup that a new cluster starts with. */
 export interface RestoreSpec extends ArchiveSpec {
-  /** An RFC 3339 time. Defaults to the newest restorable one. */
+  /** An RFC 3339 time. Defaults to the newest point, unless there has been a break. */
   readonly at?: string | undefined;
-  /** Accepts older data for slots that have a gap at that time. */
+  /** Takes the newest data of each shard up to that time, even from different times. */
   readonly allowStale?: boolean | undefined;
   /** Also restores the cluster's settings. */
   readonly settings?: boolean | undefined;

@@ -367,12 +367,12 @@
                       },
                       "at": {
                         "type": "string",
-                        "description": "Time to restore. If unset, the newest is used.",
+                        "description": "Time to restore. If unset, the newest point, unless a shard has just lost its keys.",
                         "format": "date-time"
                       },
                       "allowStale": {
                         "type": "boolean",
-                        "description": "Accepts older data if that time is in a gap."
+                        "description": "Takes the newest data of each shard, even from different times."
                       },
                       "settings": {
                         "type": "boolean",
