@@ -66,7 +66,7 @@ export class BackupCli {
   #listIndexes(): string[] {
     const folder = path.join(this.#location, 'index');
     const names = existsSync(folder) ? readdirSync(folder) : [];
-    return names.filter((name) => /^\d+-\d+-full-\w+$/.test(name));
+    return names.filter((name) => name.includes('-full-'));
   }
 
   async #time(...args: readonly string[]): Promise<number> {
