@@ -79,7 +79,7 @@ const listServerSteps = (server) => [
   },
   {
     title: `point-in-time restores on ${server}`,
-    args: ['exec', 'vitest', 'run', 'tools/e2e/test/backup-history.long.test.ts'],
+    args: ['exec', 'vitest', 'run', 'tools/e2e/test/backup-history'],
     tier: 'long',
     server,
   },

@@ -38,9 +38,17 @@ const VARIANTS = [
   { name: 'database 0', database: 0, shape: random.fork('shape').pick(SHAPES) },
   { name: 'database 1', database: 1, shape: SHAPES[0] },
 ];
+const HOUR_MS = 3_600_000;
+/** A longer time without a point is a gap. */
+const POINT_AGE_MAX_MS = 5000;
 const engine = findEngine().path;
 let testbed: BackupTestbed;
-const spans = new Map<string, Span & { readonly newSnapshots: number }>();
+interface RecordedPhase extends Span {
+  readonly newSnapshots: number;
+  /** What a disaster at its end would have left. */
+  readonly archive: MemoryArchive;
+}
+const spans = new Map<string, RecordedPhase>();
 /** Points in time that are too short-lived to leave to chance. */
 const points = { inOutage: 0, withLostWrites: 0, beforeCommit: 0 };
 
@@ -70,6 +78,15 @@ const PHASES = {
     for (let pass = 0; pass < 4; pass++) await writes.waitForAllGroups();
     points.inOutage = Date.now();
     archivers.isStoreDown = false;
+  },
+  'archiver clock a month ahead': ({ archivers }) => {
+    archivers.crash();
+    archivers.start({ clockOffsetMs: 720 * HOUR_MS, keepMs: HOUR_MS });
+  },
+  // Retention runs at the start, and now finds the points of the other clock.
+  'archiver clock a month behind': ({ archivers }) => {
+    archivers.crash();
+    archivers.start({ clockOffsetMs: -720 * HOUR_MS, keepMs: HOUR_MS });
   },
   'two archivers': ({ archivers }) => archivers.start(),
   'failover that loses writes': async () => {
@@ -128,7 +145,8 @@ async function recordHistory({ database, shape }: (typeof VARIANTS)[number]): Pr
     try {
       await run(testbed);
       const to = await archiveNewWrites(testbed);
-      spans.set(name, { from, to, newSnapshots: archivers.countSnapshots() - count });
+      const newSnapshots = archivers.countSnapshots() - count;
+      spans.set(name, { from, to, newSnapshots, archive: new MemoryArchive(archivers.archive) });
       from = to;
     } catch (cause) {
       const logs = [...archivers.log.slice(-30), cluster.formatLogTails()].join('\n');
@@ -141,27 +159,34 @@ async function recordHistory({ database, shape }: (typeof VARIANTS)[number]): Pr
   await writes.stop();
 }
 
-function getSpan(phase: Phase): Span & { readonly newSnapshots: number } {
+function getSpan(phase: Phase): RecordedPhase {
   const span = spans.get(phase);
   if (span === undefined) throw new Error(`phase "${phase}" has not run`);
   return span;
 }
 
-/** Expects the export of a point in time to equal the history, and returns its marks. */
+/** Expects the export of a time, or of the default point, to equal the history. Returns its marks. */
 async function expectCorrect(
-  at: number,
+  at: number | undefined,
   archive = testbed.archivers.archive,
 ): Promise<readonly Mark[]> {
-  const { marks, differences, exactGroups } = await compareExport(archive, testbed.writes, at);
+  const { writes, database } = testbed;
+  const findLast = (times: readonly number[]): number =>
+    Math.max(...times.filter((time) => time <= (at ?? Infinity)));
+  const pointTime = findLast(archive.listPointTimes());
+  const allowStale = at !== undefined && at - pointTime > POINT_AGE_MAX_MS;
+  if (allowStale)
+    await expect(compareExport(archive, writes, { at })).rejects.toMatchObject({ code: 'STALE' });
+  const point = { at, allowStale };
+  const { marks, differences, exactGroups } = await compareExport(archive, writes, point);
   expect(differences, JSON.stringify({ at, marks })).toEqual([]);
   // A crash makes the states on its shard uncertain, and another database than 0 has no other shard.
-  if (testbed.database === 0 || !testbed.writes.isNearCrash(at))
+  if (database === 0 || !writes.isNearCrash(allowStale ? at : pointTime))
     expect(exactGroups).toBeGreaterThan(GROUPS.length / 3);
-  const times = archive
-    .listMarks()
-    .map(({ time }) => time)
-    .filter((time) => time <= at);
-  expect(Math.max(...marks.map(({ time }) => time))).toBe(Math.max(...times));
+  const times = marks.map(({ time }) => time);
+  if (allowStale)
+    expect(findLast(times)).toBe(findLast(archive.listMarks().map(({ time }) => time)));
+  else expect(new Set(times)).toEqual(new Set([pointTime]));
   return marks;
 }
 
@@ -182,7 +207,7 @@ async function replayOnMaster({ timeline, offset }: Mark): Promise<Buffer> {
 }
 
 async function findWrongGroups(archive: MemoryArchive, at: number): Promise<string[]> {
-  const { differences } = await compareExport(archive, testbed.writes, at);
+  const { differences } = await compareExport(archive, testbed.writes, { at, allowStale: true });
   return differences.filter((text) => text.startsWith('group'));
 }
 
@@ -202,6 +227,12 @@ describe.each(VARIANTS)('$name, $shape.shards shards', (variant) => {
       for (let step = 0; step < count; step++)
         await expectCorrect(from + step * stepMs + instants.int(stepMs));
       for (const { time } of await expectCorrect(to)) expect(time).toBe(to);
+    });
+
+    it.for(Object.keys(PHASES) as Phase[])('at the default point after: %s', async (phase) => {
+      const { to, archive } = getSpan(phase);
+      for (const { time } of await expectCorrect(undefined, archive))
+        expect(time).toBeGreaterThanOrEqual(to);
     });
 
     it('while the store was down', async () => {
@@ -236,9 +267,9 @@ describe.each(VARIANTS)('$name, $shape.shards shards', (variant) => {
         await restoreBackup({ ...options, match: 'static:1??' });
         const names = Array.from({ length: 100 }, (_, index) => `static:${100 + index}`);
         expect((await client.keys('*')).toSorted()).toEqual(names);
-        const { marks } = await restoreBackup({ ...options, onConflict: 'skip' });
-        expect(marks).toHaveLength(4);
-        expect((await compareData(client, writes, marks, Date.now())).differences).toEqual([]);
+        const { plan, differences } = await restoreBackup({ ...options, onConflict: 'skip' });
+        expect([plan.marks.length, differences]).toEqual([4, []]);
+        expect((await compareData(client, writes, plan, Date.now())).differences).toEqual([]);
       });
     });
   });
@@ -250,6 +281,12 @@ describe.each(VARIANTS)('$name, $shape.shards shards', (variant) => {
       expect(getSpan('backlog overflow').newSnapshots).toBeGreaterThanOrEqual(
         database === 0 ? 2 : 1,
       );
+    });
+
+    it('was written by archivers that noticed their wrong clocks', () => {
+      const log = testbed.archivers.log.join('\n');
+      expect(log).toMatch(/the clock of the archiver is .* ahead of/);
+      expect(log).toMatch(/the clock of the archiver is .* behind/);
     });
 
     it('has logs that lead from each snapshot to the next', async () => {
@@ -305,10 +342,9 @@ describe.each(VARIANTS)('$name, $shape.shards shards', (variant) => {
         const [start = 0, end = 0] = path.basename(segment).split('-').map(Number);
         return start < end && start < offset;
       });
-      const bytes = archive.get(name);
-      const altered = Buffer.from(bytes.with(bytes.length - 1, bytes.at(-1)! ^ 1));
       if (damage === 'missing') archive.objects.delete(name);
-      else archive.objects.set(name, damage === 'altered' ? altered : archive.get(other));
+      else if (damage === 'altered') archive.alter(name);
+      else archive.objects.set(name, archive.get(other));
       await expect(findWrongGroups(archive, to)).rejects.toMatchObject({
         code: 'DAMAGED',
         message: expect.stringContaining(`logs/${timeline}/`) as unknown,

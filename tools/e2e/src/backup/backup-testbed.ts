@@ -1,4 +1,5 @@
-import { initBackup, runBackup } from '@undermoon/backup';
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { initBackup, runBackup, type RunBackupOptions } from '@undermoon/backup';
 import type { LocalCluster } from '@undermoon/local-cluster';
 import { type SeededRandom, until } from '@undermoon/testkit';
 import { withClient } from '../chaos/contents.ts';
@@ -10,13 +11,20 @@ export const WAIT: { readonly timeoutMs: number } = { timeoutMs: 120_000 };
 /** Much shorter than the defaults, so that there are marks in the short steps of a migration. */
 const INTERVALS = { markIntervalMs: 100, uploadIntervalMs: 300 };
 
+interface ArchiverOptions extends Pick<RunBackupOptions, 'snapshotIntervalMs' | 'keepMs'> {
+  /** How far its `Date.now()` is ahead of the true time. Default: 0. */
+  readonly clockOffsetMs?: number;
+}
+
 /** The archivers of one cluster, which share an archive. */
 export class Archivers {
   readonly archive: MemoryArchive = new MemoryArchive();
   readonly log: string[] = [];
   isStoreDown = false;
   readonly #cluster: LocalCluster;
-  readonly #running: AbortController[] = [];
+  readonly #running: { readonly stopping: AbortController; hasCrashed: boolean }[] = [];
+  readonly #clockOffset = new AsyncLocalStorage<number>();
+  readonly #readTrueTime = Date.now;
   readonly #ends: Promise<unknown>[] = [];
   #newestTime = 0;
   #failure: unknown = null;
@@ -25,17 +33,29 @@ export class Archivers {
     this.#cluster = cluster;
   }
 
+  /** Makes the archive that of the cluster, in place of any earlier one. */
+  async init(): Promise<void> {
+    const { adminOptions, name } = this.#cluster;
+    await initBackup({ ...adminOptions, cluster: name, ...this.archive.connect(), force: true });
+  }
+
   /** Starts one more archiver. */
-  start(options: { readonly snapshotIntervalMs?: number } = {}): void {
-    const crashing = new AbortController();
-    const { signal } = crashing;
+  start({ clockOffsetMs, ...options }: ArchiverOptions = {}): void {
+    if (clockOffsetMs !== undefined) {
+      Date.now = () => this.#readTrueTime() + (this.#clockOffset.getStore() ?? 0);
+      return this.#clockOffset.run(clockOffsetMs, () => this.start(options));
+    }
+    const archiver = { stopping: new AbortController(), hasCrashed: false };
+    const { signal } = archiver.stopping;
     const number = this.#ends.length;
     const log = (fields: object, message: string): void =>
-      void this.log.push(`${Date.now()} archiver ${number}: ${message} ${JSON.stringify(fields)}`);
+      void this.log.push(
+        `${this.#readTrueTime()} archiver ${number}: ${message} ${JSON.stringify(fields)}`,
+      );
     const end = runBackup({
       ...this.#cluster.adminOptions,
       cluster: this.#cluster.name,
-      ...this.archive.connect(() => signal.aborted || this.isStoreDown),
+      ...this.archive.connect(() => archiver.hasCrashed || this.isStoreDown),
       ...INTERVALS,
       ...options,
       signal,
@@ -44,13 +64,16 @@ export class Archivers {
     }).catch((error: unknown) => {
       if (!signal.aborted) this.#failure = error;
     });
-    this.#running.push(crashing);
+    this.#running.push(archiver);
     this.#ends.push(end);
   }
 
   /** Stops the oldest running archiver. As in a crash, it cannot store what it has buffered. */
   crash(): void {
-    this.#running.shift()?.abort();
+    const archiver = this.#running.shift();
+    if (archiver === undefined) return;
+    archiver.hasCrashed = true;
+    archiver.stopping.abort();
   }
 
   /** Waits for a restorable point that is later than this call, and returns its time. */
@@ -65,9 +88,12 @@ export class Archivers {
     return this.archive.listTimelines().filter(({ parent }) => parent === null).length;
   }
 
+  /** Lets all archivers upload what they have, and waits for them to end. */
   async stop(): Promise<void> {
-    while (this.#running.length > 0) this.crash();
+    for (const { stopping } of this.#running.splice(0)) stopping.abort();
     await Promise.all(this.#ends);
+    Date.now = this.#readTrueTime;
+    this.#clockOffset.disable();
   }
 }
 
@@ -87,11 +113,7 @@ export async function startTestbed(
   random: SeededRandom,
 ): Promise<BackupTestbed> {
   const archivers = new Archivers(cluster);
-  await initBackup({
-    ...cluster.adminOptions,
-    cluster: cluster.name,
-    ...archivers.archive.connect(),
-  });
+  await archivers.init();
   const takeSnapshots = (): Promise<number> => {
     archivers.start();
     return archivers.waitForNewPoint();

@@ -1,12 +1,12 @@
 import { createReadStream } from 'node:fs';
 import path from 'node:path';
-import { exportBackup, type Mark } from '@undermoon/backup';
+import { exportBackup, type ExportPlan, type Mark, type PointOptions } from '@undermoon/backup';
 import { readRdb } from '@undermoon/replication-stream';
 import { findEngine, startRedis } from '@undermoon/testkit';
 import type { Redis } from 'ioredis';
 import { withClient } from '../chaos/contents.ts';
 import { getKeySlot } from '../databases.ts';
-import { checkFixedData, countFixedKeys } from './fixed-data.ts';
+import { checkFixedData, countFixedKeys, getFieldsDatabase } from './fixed-data.ts';
 import type { MemoryArchive } from './memory-archive.ts';
 import {
   expireKeys,
@@ -27,19 +27,19 @@ export interface Comparison {
   readonly exactGroups: number;
 }
 
-/** Exports a point in time, and compares the file with the history. */
+/** Exports a point in time, and compares the file and its plan with the history. */
 export async function compareExport(
   archive: MemoryArchive,
   writes: RecordedWrites,
-  at: number,
+  point: PointOptions,
 ): Promise<Comparison> {
   await using server = await startRedis();
   const file = path.join(server.dataDir, 'export.rdb');
-  const options = { file, at, allowStale: true, engine: findEngine().path };
-  const { marks } = await exportBackup({ ...archive.connect(), ...options, ttl: 'remaining' });
+  const options = { file, ...point, engine: findEngine().path };
+  const { plan } = await exportBackup({ ...archive.connect(), ...options, ttl: 'remaining' });
   return await withClient(server.address, async (client) => {
     await loadFile(client, file);
-    return compareData(client, writes, marks);
+    return compareData(client, writes, plan);
   });
 }
 
@@ -57,16 +57,17 @@ async function loadFile(client: Redis, file: string): Promise<void> {
 }
 
 /**
- * Compares each group with its states while its mark was sampled.
+ * Compares each group with its states while its mark was sampled, and the plan with the keys that were so confirmed.
  * @param now Keys that have expired by then must be absent. Default: the time of their mark.
  */
 export async function compareData(
   client: Redis,
   writes: RecordedWrites,
-  marks: readonly Mark[],
+  plan: ExportPlan,
   now?: number,
 ): Promise<Comparison> {
   const { database } = writes;
+  const { marks } = plan;
   const differences = await checkFixedData(client, database);
   const replies = await Promise.all(
     GROUPS.map((group) => client.eval(READ_SCRIPT, 3, ...getGroupKeys(group))),
@@ -89,6 +90,12 @@ export async function compareData(
   if (size !== keyCount) differences.push(`${size} keys instead of ${keyCount}`);
   const used = (await client.info('keyspace')).match(/^db\d+/gm)?.join();
   if (database !== 0 && used !== `db${database}`) differences.push(`there are keys in ${used}`);
+  const planned = plan.databases.map((one) => `${one.database}: ${one.keys + one.skippedKeys}`);
+  const other = getFieldsDatabase(database);
+  const expected = [`${database}: ${keyCount}`, ...(other === database ? [] : [`${other}: 1`])];
+  if (planned.join() !== expected.join())
+    differences.push(`the plan has the keys ${planned.join()} instead of ${expected.join()}`);
+  differences.push(...plan.leftOut.map(({ message }) => message));
   return { marks, differences, exactGroups };
 }
 

@@ -11,7 +11,7 @@ const STATIC_VALUES = Array.from({ length: 500 }, (_, index) =>
 );
 
 /** Returns the database of the key `fields`. Only a cluster with data in database 0 has a second one. */
-function getFieldsDatabase(database: number): number {
+export function getFieldsDatabase(database: number): number {
   return database === 0 ? 3 : database;
 }
 

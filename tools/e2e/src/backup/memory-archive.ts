@@ -1,8 +1,11 @@
 import { createCipheriv, createDecipheriv, createHash, randomBytes } from 'node:crypto';
+import { mkdirSync, writeFileSync } from 'node:fs';
+import path from 'node:path';
 import { brotliCompressSync, brotliDecompressSync, constants } from 'node:zlib';
 import type { Mark, ObjectStore } from '@undermoon/backup';
 
 const FAST = { params: { [constants.BROTLI_PARAM_QUALITY]: 1 } };
+const SLOT_COUNT = 16_384;
 const KEY = Buffer.alloc(32, 7);
 /** An object is: the manifest, then key ID, nonce, authentication tag, encrypted Brotli stream. */
 const [NONCE_AT, TAG_AT, BODY_AT] = [8, 20, 36];
@@ -56,6 +59,34 @@ export class MemoryArchive {
     return this.list('index/').flatMap((name) => (this.#readJson(name) as { marks: Mark[] }).marks);
   }
 
+  /** Returns the times of the rounds whose marks have all slots, in ascending order. */
+  listPointTimes(): number[] {
+    const times = this.list('index/').flatMap((name) => {
+      const { marks } = this.#readJson(name) as { marks: Mark[] };
+      const countSlots = ({ sequence }: Mark): number =>
+        marks
+          .flatMap((mark) => (mark.sequence === sequence ? mark.slots : []))
+          .reduce((sum, [from, to]) => sum + to - from + 1, 0);
+      return marks.filter((mark) => countSlots(mark) === SLOT_COUNT).map(({ time }) => time);
+    });
+    return [...new Set(times)].toSorted((a, b) => a - b);
+  }
+
+  /** Writes the objects as files, for the command line. */
+  saveTo(directory: string): void {
+    for (const [name, bytes] of this.objects) {
+      mkdirSync(path.dirname(path.join(directory, name)), { recursive: true });
+      writeFileSync(path.join(directory, name), bytes);
+    }
+  }
+
+  /** Flips one bit of an object. */
+  alter(name: string): void {
+    const bytes = this.get(name);
+    const last = bytes.length - 1;
+    this.objects.set(name, Buffer.from(bytes.with(last, bytes.readUInt8(last) ^ 1)));
+  }
+
   /** Returns the RDB file and the log that lead to an offset. */
   readHistory(timeline: string, offset: number): { snapshot: Buffer; log: Buffer } {
     const readAll = (folder: string): Buffer =>
@@ -71,9 +102,10 @@ export class MemoryArchive {
   replaceMarks(marks: readonly Mark[]): void {
     for (const name of this.list('index/')) this.objects.delete(name);
     const ends = [marks.at(-1), marks[0]].flatMap((mark) => [mark?.sequence ?? 0, mark?.time ?? 0]);
-    const name = `index/${[...ends, 0].map(pad).join('-')}-full-0-0`;
+    const name = `index/${[...ends, 0].map(pad).join('-')}-full-0-0-0`;
     const trend = { shards: [], breaks: [], lastPointTime: null };
     this.#write(name, JSON.stringify({ previous: null, marks, trend }));
+    this.#write('bounds/newest', JSON.stringify({ index: name }));
   }
 
   /** Makes the mark's timeline start at the mark, with this RDB file. */
