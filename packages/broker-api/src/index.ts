@@ -8,8 +8,10 @@ export { BACKUP_DAMAGE_MAX } from './contract/backups.ts';
 export type {
   BackupCheck,
   BackupDamage,
+  BackupFindings,
   BackupReport,
   BackupStatus,
+  BackupVerification,
   StoredBackup,
 } from './contract/backups.ts';
 export { controlMembersSchema } from './contract/broker.ts';

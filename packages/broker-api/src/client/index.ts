@@ -1,5 +1,11 @@
 export type { AuditEntry } from '../contract/audit.ts';
-export type { BackupCheck, BackupDamage, BackupReport, BackupStatus } from '../contract/backups.ts';
+export type {
+  BackupCheck,
+  BackupDamage,
+  BackupReport,
+  BackupStatus,
+  BackupVerification,
+} from '../contract/backups.ts';
 export type { ControlMember, ControlPlane, RunningBroker } from '../contract/broker.ts';
 export { fitsInMemory } from '../contract/clusters.ts';
 export type { ClusterInfo } from '../contract/clusters.ts';

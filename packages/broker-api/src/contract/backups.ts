@@ -55,17 +55,22 @@ export interface BackupDamage extends z.output<typeof damageSchema> {}
 
 const damageListSchema = z.array(typed<BackupDamage>(damageSchema)).max(BACKUP_DAMAGE_MAX);
 
+const verificationSchema = wireObject({
+  /** An archiver reads a `sample`. `backup verify` reads `all` objects, and can also `replay` them. */
+  scope: z.enum(['sample', 'all', 'replay']),
+  /** What it found, most important first. Unless it is a sample, this replaces the earlier findings. */
+  damage: damageListSchema,
+  /** The objects of earlier findings that are intact again, or no longer needed. */
+  resolved: z.array(textSchema).max(BACKUP_DAMAGE_MAX),
+});
+
+/** What a verification of an archive has found. */
+export interface BackupVerification extends z.output<typeof verificationSchema> {}
+
 const backupCheckSchema = wireObject({
   /** It must equal the cluster's `backup_archive_id`. */
   archiveId: textSchema,
-  verification: wireObject({
-    /** An archiver reads a `sample`. `backup verify` reads `all` objects, and can also `replay` them. */
-    scope: z.enum(['sample', 'all', 'replay']),
-    /** What it found, most important first. Unless it is a sample, this replaces the earlier findings. */
-    damage: damageListSchema,
-    /** The objects of earlier findings that are intact again, or no longer needed. */
-    resolved: z.array(textSchema).max(BACKUP_DAMAGE_MAX),
-  }).optional(),
+  verification: typed<BackupVerification>(verificationSchema).optional(),
   /** Why expired objects could not be deleted, or `null` if that succeeded or is turned off. */
   retentionError: textSchema.nullable().optional(),
 });
@@ -73,7 +78,7 @@ const backupCheckSchema = wireObject({
 /** The result of a verification of an archive, or of its retention. */
 export interface BackupCheck extends z.output<typeof backupCheckSchema> {}
 
-const checksSchema = wireObject({
+const findingsSchema = wireObject({
   /** The objects that are damaged, as far as is known. At most 32 are recorded. */
   damage: damageListSchema,
   /** When an archiver last verified a sample, in Unix milliseconds on the broker's clock. */
@@ -84,9 +89,12 @@ const checksSchema = wireObject({
   retentionError: textSchema.nullable(),
 });
 
+/** What the checks of an archive have found so far. */
+export interface BackupFindings extends z.output<typeof findingsSchema> {}
+
 export const storedBackupSchema = wireObject({
   report: typed<BackupReport>(backupReportSchema).nullable(),
-  checks: checksSchema.optional(),
+  checks: typed<BackupFindings>(findingsSchema).optional(),
   /** The newest restorable point on the broker's clock, in Unix milliseconds; `null` if none was reported. */
   restorableAt: z.number().nullable(),
 });
@@ -102,8 +110,8 @@ const backupStatusSchema = wireObject({
   ageMs: countSchema.nullable(),
   /** The report with the newest point, and the last error of any archiver since. `null` before the first report. */
   report: typed<BackupReport>(backupReportSchema).nullable(),
-  damage: checksSchema.fields.damage,
-  retentionError: checksSchema.fields.retentionError,
+  damage: findingsSchema.fields.damage,
+  retentionError: findingsSchema.fields.retentionError,
   /** The time since an archiver last verified a sample of the objects, or `null` if none has. */
   sampleAgeMs: countSchema.nullable(),
   /** The time since `backup verify` last reported on all objects, or `null` if it never has. */

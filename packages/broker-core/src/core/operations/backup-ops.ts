@@ -2,8 +2,9 @@
 // because no proxy or coordinator has to learn about them.
 import {
   BACKUP_DAMAGE_MAX,
-  type BackupCheck,
+  type BackupFindings,
   type BackupStatus,
+  type BackupVerification,
   type StoredBackup,
 } from '@undermoon/broker-api';
 import type { ClusterName } from '@undermoon/cluster-meta';
@@ -13,9 +14,13 @@ import { clusterNotFound } from './cluster-ops.ts';
 
 type ReportCommand = StoreCommands['report-backup'];
 type Progress = StoredBackup & { readonly report: ReportCommand['report'] };
-type Checks = NonNullable<StoredBackup['checks']>;
 
-const NO_CHECKS: Checks = { damage: [], sampledAt: null, verifiedAt: null, retentionError: null };
+const NO_FINDINGS: BackupFindings = {
+  damage: [],
+  sampledAt: null,
+  verifiedAt: null,
+  retentionError: null,
+};
 
 /** Merges an archiver's report into the record of its cluster. */
 export function reportBackup(state: StoreState, command: ReportCommand): StoreStep {
@@ -31,7 +36,7 @@ export function reportBackupCheck(
   { name, check, receivedAt }: StoreCommands['report-backup-check'],
 ): StoreStep {
   return updateBackup(state, name, check.archiveId, (previous) => {
-    const before = previous.checks ?? NO_CHECKS;
+    const before = previous.checks ?? NO_FINDINGS;
     const { verification, retentionError = before.retentionError } = check;
     const verified = verification && mergeVerification(before, verification, receivedAt);
     return { ...previous, checks: { ...before, ...verified, retentionError } };
@@ -57,10 +62,10 @@ function updateBackup(
 
 // A finding ends only when a verification has looked at its object. A clean sample says nothing about the others.
 function mergeVerification(
-  previous: Checks,
-  { scope, damage, resolved }: NonNullable<BackupCheck['verification']>,
+  previous: BackupFindings,
+  { scope, damage, resolved }: BackupVerification,
   time: number,
-): Partial<Checks> {
+): Partial<BackupFindings> {
   const checked = new Set([...resolved, ...damage.map(({ object }) => object)]);
   const unchecked = previous.damage.filter(
     ({ object, needsReplay }) =>
@@ -104,7 +109,7 @@ export function listBackups(state: StoreState, nowMs: number): BackupStatus[] {
       const {
         report = null,
         restorableAt = null,
-        checks = NO_CHECKS,
+        checks = NO_FINDINGS,
       } = state.backups?.get(cluster) ?? {};
       const { damage, retentionError, sampledAt, verifiedAt } = checks;
       const ageMs = getAge(restorableAt);
