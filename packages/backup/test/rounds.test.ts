@@ -115,6 +115,7 @@ it('loses no move that runs between the samples of its destination and its sourc
   const options = { key: KEY, tempDir, engine: findEngine().path, file: path.join(tempDir, 'rdb') };
   const report = await exportBackup({ ...options, location: archive.store });
   expect(report.leftOut).toEqual([]);
+  expect(report.plan.warnings).toEqual([expect.stringContaining('can be in both keys')]);
   const copy = await loadExport({ ...options, location: '' });
   expect(await copy.lrange('a', 0, -1)).toEqual(['settled']);
   expect(await copy.lrange('q{b}', 0, -1)).toEqual(['racing', 'waiting']);
@@ -156,7 +157,7 @@ it('an idle shard gets no segments, and a flush leaves no default point until it
   expect(await archive.list('logs/')).toEqual([]);
   await low.flushdb();
   await addPoint();
-  await expect(selectPoint(archive, {})).rejects.toThrow('shard 1 lost its keys in a flush');
+  await expect(selectPoint(archive, {})).rejects.toThrow('shard 1 ran a flush');
   await low.set('b', 1);
   await addPoint();
   expect((await selectPoint(archive, {})).warnings).toEqual([expect.stringContaining('a flush')]);

@@ -20,12 +20,15 @@ const MASTER: MasterState = {
   fork: { replicationId: '0', offset: -2 },
   hasAof: false,
   keys: 1000,
+  databases: {},
   expiringKeys: 0,
   expiredCount: 0,
   flushCount: 0,
 };
 const NEW = { runId: 'new', replicationId: 'new' };
 const FORK = { ...NEW, fork: { replicationId: 'id', offset: 90 } };
+const FILL = { databases: { 3: 5 } };
+const empty = (flushCount: number): Step => ({ databases: {}, flushCount });
 
 /** A number of keys, or what has changed since the previous round. That was a second ago, unless it says otherwise. */
 type Step = number | (Partial<MasterState> & { afterMs?: number });
@@ -37,11 +40,27 @@ it.for<[string, Step[], string[]]>([
   ['a failover to a stale replica', [1000, { ...FORK, address: 'c' }], ['restarted 1']],
   ['a restart between daily snapshots', [1000, { ...NEW, keys: 9, afterMs: DAY }], ['restarted 1']],
   ['an ordinary failover', [1000, { ...FORK, address: 'b' }], []],
-  ['two failovers between daily snapshots', [1000, { ...NEW, afterMs: DAY }], []],
+  ['a refilled restart between daily snapshots', [1000, { ...NEW, afterMs: DAY }], ['restarted 1']],
+  [
+    'two failovers between daily snapshots',
+    [1000, { ...NEW, fork: { replicationId: 'other', offset: 100 }, afterMs: DAY }],
+    [],
+  ],
   ['a restart from an append-only file', [1000, { ...NEW, hasAof: true }], []],
   ['a restart without keys', [0, NEW], []],
   ['a flush', [3, 3, { keys: 0, flushCount: 1 }], ['flushed 2']],
-  ['a flush of a small database', [1000, { keys: 990, flushCount: 1 }], []],
+  ['a flush of a small database', [1000, FILL, empty(1), 5000], ['flushed 2 database 3']],
+  [
+    'flushes of a database that is refilled each time',
+    [FILL, empty(1), FILL, empty(2), FILL],
+    ['flushed 3 database 3 refilled'],
+  ],
+  [
+    'flushes that are refilled at once',
+    [1000, { flushCount: 1 }, { flushCount: 2 }],
+    ['flushed 1 refilled'],
+  ],
+  ['a flush without keys', [0, { flushCount: 1 }], []],
   ['a deletion that takes seconds', [1000, 1000, 800, 600, 400, 150, 0], ['deleted 2']],
   [
     'a slow decline',
@@ -57,11 +76,17 @@ it.for<[string, Step[], string[]]>([
   ['scaling out', [1000, { isMigrating: true }, { isMigrating: false, slots: LOW }, 200], []],
   ['scaling out between snapshots', [1000, { slots: LOW, keys: 200, afterMs: DAY }], []],
   ['a deletion after scaling', [1000, { slots: LOW }, { afterMs: DAY }, 0], ['deleted 3']],
-  ['a small queue', [90, 0], []],
+  ['a deletion in a small cluster', [20, 1], ['deleted 1']],
+  ['a small queue', [90, 20], []],
+  ['a few deletions', [9, 0], []],
   ['a queue', [1000, 0, 300, 0, 500, 0, 2000, 0], []],
-  ['a flush of a queue', [500, 0, 500, 0, 500, { keys: 0, flushCount: 1 }], ['flushed 5']],
+  [
+    'a flush of a queue',
+    [500, 0, 500, 0, 500, { keys: 0, flushCount: 1 }],
+    ['deleted 3 refilled', 'flushed 5'],
+  ],
   ['a deletion far beyond the swings', [200, 0, 200, 0, 9000, 0], ['deleted 5']],
-  ['a deletion that was undone', [1000, 0, 1000], []],
+  ['a deletion that was undone', [1000, 0, 1000], ['deleted 1 refilled']],
   ['a restart, refilled a day ago', [1000, { ...NEW, keys: 0 }, { keys: 950, afterMs: DAY }], []],
   ['a deletion six days ago', [1000, 0, { afterMs: 6 * DAY }], ['deleted 1']],
   ['a deletion a week ago', [1000, 0, { afterMs: 7 * DAY }], []],
@@ -72,12 +97,16 @@ it.for<[string, Step[], string[]]>([
     [master, sequence] = [{ ...master, ...changes }, sequence + afterMs];
     trend = advanceTrend(trend, { sequence, time: i + 1, isPoint: true, masters: [master] });
   }
-  expect(trend.breaks.map((one) => `${one.kind} ${one.lastPointTime}`)).toEqual(expected);
+  const found = trend.breaks.map(
+    ({ kind, lastPointTime, database, isRefilled }) =>
+      `${kind} ${lastPointTime}${database ? ` database ${database}` : ''}${isRefilled ? ' refilled' : ''}`,
+  );
+  expect(found).toEqual(expected);
 });
 
 it('a break between two runs is listed, and leaves no default point', async () => {
   const { archive } = await createMemoryArchive();
-  for (const [i, keys] of [1000, 0, 1].entries()) {
+  for (const [i, keys] of [1000, 1000, 0, 1].entries()) {
     const writer = new IndexWriter(new Uploader(archive, false));
     await writer.load(await archive.listIndexes());
     const mark = createMark(1000 * (i + 1), { keys: { 0: keys }, bytes: keys });
@@ -89,18 +118,22 @@ it('a break between two runs is listed, and leaves no default point', async () =
   }
   expect(await listBackups({ location: archive.store, key: KEY })).toMatchObject({
     periods: [
-      { from: 1000, to: 1000, keys: { 0: 1000 }, bytes: 1000 },
-      { from: 2000, to: 3000, keys: { 0: 1 } },
+      { from: 1000, to: 2000, keys: { 0: 1000 }, bytes: 1000 },
+      { from: 3000, to: 4000, keys: { 0: 1 } },
     ],
     breaks: [{ kind: 'deleted', keysBefore: 1000, keysAfter: 0 }],
   });
   for (const allowStale of [false, true]) {
     await expect(selectPoint(archive, { allowStale })).rejects.toThrow(
-      /shard 1 suddenly lost.*options.at \S+01.000Z.*newest point, pass options.at \S+03.000Z/,
+      /shard 1 suddenly lost.*options.at \S+02.000Z.*newest point, pass options.at \S+04.000Z/,
     );
   }
   expect((await selectPoint(archive, { at: 1000 })).warnings).toEqual([]);
   expect((await selectPoint(archive, { at: 3000 })).breaks).toHaveLength(1);
-  await archive.store.delete((await archive.listIndexes())[0]!.name);
-  expect((await selectPoint(archive, {})).time).toBe(3000);
+  // A lost index does not hide the break, but the expiry of all earlier points ends it.
+  const [oldest, lastBefore] = await archive.listIndexes();
+  await archive.store.delete(lastBefore!.name);
+  await expect(selectPoint(archive, {})).rejects.toMatchObject({ code: 'BREAK' });
+  await archive.store.delete(oldest!.name);
+  expect((await selectPoint(archive, {})).time).toBe(4000);
 });

@@ -8,8 +8,10 @@ const MINUTE_MS = 60_000;
 const DAY_MS = 86_400_000;
 /** A loss is sudden if it takes no longer than this, or lies between two consecutive rounds. */
 const SUDDEN_MS = MINUTE_MS;
-/** Clients delete fewer keys than this in the ordinary course of things. */
-const DELETED_KEYS_MIN = 100;
+/** Clients delete fewer keys than this in the ordinary course of things, or fewer than the second if nearly none remain. */
+const DELETED_KEYS_MIN = { half: 100, all: 10 };
+/** The share of its keys with which a shard or database counts as complete. */
+const REFILLED = 0.9;
 /** A shard that has been refilled after this many falls of a similar size is a queue. */
 const SWINGS_MIN = 2;
 const SWINGS_KEPT = 8;
@@ -24,11 +26,13 @@ const OPEN_MAX = 256;
 export interface Break {
   /**
    * `restarted`: its history does not continue the previous one, as when its servers come back empty or with old data.
-   * `flushed` or `deleted`: it lost more than half of its keys, with or without a flush command.
+   * `flushed`: it ran a flush command. `deleted`: it lost more than half of its keys without one.
    */
   readonly kind: 'restarted' | 'flushed' | 'deleted';
   readonly shard: number;
   readonly slots: SlotRanges;
+  /** Set if a flush left most keys of the shard. The numbers of keys are then those of this database. */
+  readonly database?: number;
   /** The round in which it was seen. */
   readonly sequence: number;
   readonly time: number;
@@ -36,7 +40,7 @@ export interface Break {
   readonly keysAfter: number;
   /** The `at` that selects the last point before it, or `null` if there was none. */
   readonly lastPointTime: number | null;
-  /** Set once a flushed shard has its number of keys back, as after an undo. It then allows a default point. */
+  /** Set once the number of keys is back, as after an undo. It then allows a default point. Never set for `restarted`. */
   readonly isRefilled?: true;
 }
 
@@ -55,6 +59,8 @@ export interface MasterState {
   readonly fork: { readonly replicationId: string; readonly offset: number };
   readonly hasAof: boolean;
   readonly keys: number;
+  /** The number of keys by database. */
+  readonly databases: Readonly<Record<number, number>>;
   readonly expiringKeys: number;
   /** Counters since the process started. */
   readonly expiredCount: number;
@@ -72,6 +78,8 @@ interface Level {
   /** True if a fall ended here, so that a further one is the same event. */
   readonly isAfterFall: boolean;
 }
+
+type Loss = Pick<Break, 'kind' | 'database' | 'keysBefore' | 'keysAfter' | 'isRefilled'>;
 
 interface ShardTrend {
   readonly master: MasterState;
@@ -115,6 +123,13 @@ export function advanceTrend(trend: Trend, round: Round): Trend {
     const levels = before === undefined ? [] : ageLevels(before, master, sequence);
     const fall = before && findFall({ ...before, levels, sweepsUntil }, master, sequence);
     let swings = before?.swings ?? [];
+    const last = levels.at(-1);
+    const add = (loss: Loss, from: Level): void => {
+      const found = { ...loss, shard, slots, sequence, time, lastPointTime: from.lastPointTime };
+      breaks = addBreak(breaks, found);
+    };
+    if (before && last && hasFlushed(before.master, master) && fall?.kind !== 'flushed')
+      for (const loss of listFlushes(before.master, master, last)) add(loss, last);
     if (!fall) {
       const higher = levels.filter((one) => one.keys > keys);
       const isAfterFall = levels.some((one) => one.isAfterFall && one.keys === keys);
@@ -128,11 +143,7 @@ export function advanceTrend(trend: Trend, round: Round): Trend {
       const isSimilar = (open: Break): boolean =>
         open.shard === shard && open.kind === kind && open.keysBefore <= 4 * from.keys;
       if (isNew) breaks = breaks.filter((open) => !isSimilar(open));
-    } else if (isNew) {
-      const counts = { keysBefore: from.keys, keysAfter: keys };
-      const { lastPointTime: at } = from;
-      breaks.push({ kind, shard, slots, sequence, time, ...counts, lastPointTime: at });
-    }
+    } else if (isNew) add({ kind, keysBefore: from.keys, keysAfter: keys }, from);
     return { master, sweepsUntil, swings, levels: [{ ...level, isAfterFall: true }] };
   });
   const absent = trend.shards.filter(
@@ -142,22 +153,40 @@ export function advanceTrend(trend: Trend, round: Round): Trend {
 }
 
 /** Returns a sentence without a final period. */
-export function describeBreak({ kind, shard, time, keysBefore, keysAfter }: Break): string {
+export function describeBreak(one: Break): string {
+  const { kind, shard, database, time, keysBefore, keysAfter } = one;
   const event = {
     restarted: 'restarted empty or lost part of its history',
-    flushed: 'lost its keys in a flush',
+    flushed: database === undefined ? 'ran a flush' : `ran a flush of database ${database}`,
     deleted: 'suddenly lost most of its keys',
   }[kind];
   return `shard ${shard} ${event} before ${formatTime(time)} (from ${keysBefore} to ${keysAfter} keys)`;
 }
 
+/** Regular flushes and deletions must not crowd out the other breaks, so only the latest refilled one is kept. */
+function addBreak(breaks: readonly Break[], added: Break): Break[] {
+  const isAlike = ({ shard, kind }: Break): boolean => shard === added.shard && kind === added.kind;
+  if (added.isRefilled && breaks.some(isAlike)) return [...breaks];
+  const isReplaced = (open: Break): boolean =>
+    isAlike(open) && open.isRefilled === true && open.database === added.database;
+  return [...breaks.filter((open) => !isReplaced(open)), added];
+}
+
 /** Returns `null` once it no longer matters. New keys may not be those that a flush or a restart took. */
 function ageBreak(open: Break, { sequence, masters }: Round): Break | null {
   const ageMs = sequence - open.sequence;
-  const keys = masters.find(({ shard }) => shard === open.shard)?.keys ?? 0;
-  if (keys < 0.9 * open.keysBefore && !open.isRefilled) return ageMs < OPEN_MS.max ? open : null;
-  if (open.kind === 'deleted' || ageMs >= OPEN_MS.min) return null;
-  return open.kind === 'flushed' ? { ...open, isRefilled: true } : open;
+  const { database } = open;
+  // A database other than 0 is on one shard, which can change.
+  const keys = masters
+    .filter(({ shard }) => shard === open.shard || (database ?? 0) > 0)
+    .reduce(
+      (sum, one) => sum + (database === undefined ? one.keys : (one.databases[database] ?? 0)),
+      0,
+    );
+  if (keys < REFILLED * open.keysBefore && !open.isRefilled)
+    return ageMs < OPEN_MS.max ? open : null;
+  if (ageMs >= OPEN_MS.min) return null;
+  return open.kind === 'restarted' ? open : { ...open, isRefilled: true };
 }
 
 function findSweepEnd(before: ShardTrend | undefined, now: MasterState, sequence: number): number {
@@ -192,10 +221,29 @@ function findFall(
     return { kind: 'restarted', from: last };
   const countLost = ({ keys, expiredKeys }: Level): number => keys - expiredKeys - now.keys;
   const isHalved = (level: Level): boolean => countLost(level) > level.keys / 2;
-  if (now.runId === master.runId && now.flushCount > master.flushCount && isHalved(last))
-    return { kind: 'flushed', from: last };
-  const peak = levels.find((level) => isHalved(level) && countLost(level) >= DELETED_KEYS_MIN);
+  if (hasFlushed(master, now) && isHalved(last)) return { kind: 'flushed', from: last };
+  const peak = levels.find((level) => {
+    const isEmptied = countLost(level) >= REFILLED * level.keys;
+    return isHalved(level) && countLost(level) >= DELETED_KEYS_MIN[isEmptied ? 'all' : 'half'];
+  });
   return peak === undefined || sequence <= sweepsUntil ? null : { kind: 'deleted', from: peak };
+}
+
+function hasFlushed(before: MasterState, now: MasterState): boolean {
+  return now.runId === before.runId && now.flushCount > before.flushCount;
+}
+
+/** Finds the databases that a flush has emptied. If none lacks keys, clients may have refilled one between the rounds. */
+function listFlushes(before: MasterState, now: MasterState, { expiredKeys }: Level): Loss[] {
+  const kind = 'flushed';
+  const losses = Object.entries(before.databases).flatMap(([name, keysBefore]): Loss[] => {
+    const database = Number(name);
+    const keysAfter = now.databases[database] ?? 0;
+    const isLost = keysAfter === 0 || keysAfter + expiredKeys < REFILLED * keysBefore;
+    return isLost ? [{ kind, database, keysBefore, keysAfter }] : [];
+  });
+  if (losses.length > 0 || before.keys === 0) return losses;
+  return [{ kind, keysBefore: before.keys, keysAfter: now.keys, isRefilled: true }];
 }
 
 function hasLostHistory(before: MasterState, now: MasterState, elapsedMs: number): boolean {
@@ -205,6 +253,8 @@ function hasLostHistory(before: MasterState, now: MasterState, elapsedMs: number
     return now.fork.offset < before.offset && !before.inSync.includes(now.address);
   if (now.keys === 0) return true;
   // An append-only file does not record the replication ID.
-  if (elapsedMs <= TRACEABLE_MS) return !now.hasAof || now.keys < 0.9 * before.keys;
+  if (elapsedMs <= TRACEABLE_MS) return !now.hasAof || now.keys < REFILLED * before.keys;
+  // The offset continues through any number of failovers.
+  if (!now.hasAof && now.fork.offset < before.offset) return true;
   return now.keys < before.keys / 2 && equalRanges(before.slots, now.slots);
 }

@@ -62,17 +62,19 @@ export async function selectPoint(archive: Archive, options: PointOptions): Prom
   const breaks = selection.breaks.filter(({ isRefilled }) => !isRefilled);
   const [first, last] = [breaks[0], breaks.at(-1)];
   if (at !== null || first === undefined || last === undefined) return selection;
-  const offer = ({ lastPointTime }: Break, which: string): string =>
-    `For the last point before ${which}, pass options.at ${formatTime(lastPointTime ?? 0)}`;
   // The shards of one event break within moments, and only the first has a point before all of them.
   const latest = breaks.find((one) => last.sequence - one.sequence <= 60_000) ?? last;
   const sentences = [
     `there is no default point, because ${describeBreak(latest)}`,
-    offer(latest, 'that'),
-    ...(latest === first ? [] : [`Earlier, ${describeBreak(first)}`, offer(first, 'that')]),
+    offer(latest),
+    ...(latest === first ? [] : [`Earlier, ${describeBreak(first)}`, offer(first)]),
     `For the newest point, pass options.at ${formatTime(time)}`,
   ];
   throw new BackupError('BREAK', sentences.join('. '));
+}
+
+function offer({ lastPointTime }: Break): string {
+  return `For the last point before that, pass options.at ${formatTime(lastPointTime ?? 0)}`;
 }
 
 /** Returns the newest point, even after a break. */
@@ -117,10 +119,10 @@ async function select(archive: Archive, at: number | null, canMix: boolean): Pro
       time: mark.time,
       newerByMs: mark.sequence - sequence,
     }));
-  // Once the point before a break has expired, there is nothing to choose.
+  // Once all points before a break have expired, there is nothing to choose.
   const breaks = (canMix && later.marks.length > 0 ? later : point).breaks.filter(
     ({ sequence: seenAt, lastPointTime }) =>
-      seenAt <= sequence && full.some((entry) => isWithin(entry, lastPointTime ?? NaN)),
+      seenAt <= sequence && lastPointTime !== null && full.some(({ first }) => first < seenAt),
   );
   const isMixed = marks.some((mark) => mark.sequence !== sequence);
   const selection = { sequence, time, config, marks, isMixed, newer, breaks };
@@ -230,7 +232,7 @@ function listWarnings({ sequence, marks, newer, breaks }: Omit<Selection, 'warni
           'elements of vector sets can have outdated values. Redis 8 does not replicate a VADD that updates an element, so this point has such updates only up to its last snapshot of a master',
         ]
       : []),
-    ...breaks.map((one) => `this point comes after a break: ${describeBreak(one)}`),
+    ...breaks.map((one) => `this point comes after a break: ${describeBreak(one)}. ${offer(one)}`),
     ...marks
       .filter(({ time, serverTime }) => Math.abs(serverTime - time) > CLOCK_SKEW_MAX_MS)
       .map(

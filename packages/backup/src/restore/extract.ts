@@ -15,6 +15,7 @@ import { KeyCopier } from './key-copier.ts';
 import type { Output } from './key-file.ts';
 import { KEY_FILTER_OPTIONS, type KeyFilterOptions } from './key-filter.ts';
 import type { KeyStats } from './key-stats.ts';
+import { LogWarnings } from './log-warnings.ts';
 import { withReplay } from './replay.ts';
 import type { ScratchOptions } from './scratch-server.ts';
 import type { DataSelection } from './select-data.ts';
@@ -88,21 +89,29 @@ export async function extractKeys(
   };
   onBytes(0);
   const copier = new KeyCopier(output, keys, options);
+  const logWarnings = new LogWarnings(keys);
   const copy = (mark: Mark, history: History): Promise<void> =>
     withReplay(
       archive,
       history,
-      { ...options, onBytes, histories: [...histories.values(), history] },
+      {
+        ...options,
+        onBytes,
+        onSegment: (index, bytes) => logWarnings.add(mark, history, index, bytes),
+        histories: [...histories.values(), history],
+      },
       (server, rejections) => copier.copy(server, mark, rejections),
     );
   try {
     for (const [mark, history] of histories) await copy(mark, history);
     for (const mark of copier.hasUnfinishedMoves ? otherMarks : [])
       await copy(mark, await archive.findHistory(mark.timeline, mark.offset, mark.settledOffset));
+    // A position is exact, and `selectBefore` has its own warnings.
+    const doubts = options.before === undefined ? logWarnings.list(marks) : [];
     return {
       report: { time, before: options.before ?? null, marks, ...(await copier.finish()) },
       stats: copier.stats,
-      point: { ...selection, warnings: [...selection.warnings, ...keys.listWarnings()] },
+      point: { ...selection, warnings: [...selection.warnings, ...doubts, ...keys.listWarnings()] },
     };
   } finally {
     await copier.close();

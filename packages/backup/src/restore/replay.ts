@@ -28,6 +28,8 @@ interface ReplayOptions extends ScratchOptions {
   readonly histories?: readonly History[];
   /** Called with the size of each piece of the history that was sent. */
   readonly onBytes?: ((count: number) => void) | undefined;
+  /** Called with the contents of each of the history's segments. */
+  readonly onSegment?: ((index: number, bytes: Buffer) => void) | undefined;
 }
 
 /** A connection on which the scratch server has sent PSYNC. */
@@ -74,7 +76,7 @@ export async function withReplay<T>(
   return replay(
     archive,
     history,
-    { ...options, sender: finder, onBytes: undefined },
+    { ...options, sender: finder, onBytes: undefined, onSegment: undefined },
     async (server) => work(server, await finder.finish(server)),
   );
 }
@@ -155,7 +157,12 @@ async function sendHistory(
   link: Link,
   archive: Archive,
   { root, segments, settledOffset = Infinity }: History,
-  { onBytes, sender, server }: ReplayOptions & { sender: LogSender; server: ScratchServer },
+  {
+    onBytes,
+    onSegment,
+    sender,
+    server,
+  }: ReplayOptions & { sender: LogSender; server: ScratchServer },
 ): Promise<void> {
   const send = (bytes: string | Buffer): Promise<void> =>
     new Promise((resolve, reject) => {
@@ -182,10 +189,11 @@ async function sendHistory(
       await waitForAck(link, awaited);
     },
   };
-  let segmentStart = root.start;
+  let [segmentStart, index] = [root.start, 0];
   for await (const segment of archive.readLog(segments)) {
     await sender.send(rewriteLog(segment, settledOffset - segmentStart), log, server);
     segmentStart += segment.length;
+    onSegment?.(index++, segment);
     onBytes?.(segment.length);
   }
   await log.drain();
