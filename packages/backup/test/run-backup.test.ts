@@ -1,5 +1,8 @@
 // Archives one real server behind a fake broker. tools/e2e/test/backup-archiver.long.test.ts has whole clusters.
 import { randomBytes } from 'node:crypto';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import path from 'node:path';
 
 import { toAddress } from '@undermoon/admin';
 import type {
@@ -241,6 +244,23 @@ it.for(['a sample', 'a verification'])(
     expect((await verifyBackup({ location, key: KEY })).newestIntactTime).toBe(periods.at(-1)?.to);
   },
 );
+
+it('a verification that lacks an old key is not recorded as damage', async () => {
+  const { checks, options } = await startCluster();
+  const { broker, location } = options;
+  const key = 'cd'.repeat(32);
+  const directory = mkdtempSync(path.join(tmpdir(), 'keys-'));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const file = path.join(directory, 'backup.key');
+  writeFileSync(file, `${key}\n${KEY}\n`);
+  await initBackup(options);
+  await takeSnapshot(options);
+  await takeSnapshot({ ...options, key: { file } });
+  const report = await verifyBackup({ location, key });
+  expect(report.problems).toContainEqual(expect.objectContaining({ needsKey: true }));
+  expect(await recordVerification({ broker, report })).toBe(false);
+  expect(checks.flatMap(({ verification }) => verification?.damage ?? [])).toEqual([]);
+});
 
 it('a single snapshot verifies a sample, and reports its retention', async () => {
   const { objects, checks, options } = await startCluster();

@@ -18,6 +18,7 @@ import {
 } from '../archive/layout.ts';
 import { findLostIndexes, readOldestKept } from '../archive/lost-indexes.ts';
 import { findMissingSlots, listRounds, type Period } from '../archive/periods.ts';
+import type { ObjectError } from '../errors.ts';
 import type { Progress } from '../progress.ts';
 
 /** The result of reading every object of an archive. */
@@ -25,6 +26,8 @@ export interface Inspection {
   readonly counts: { objects: number; bytes: number; marks: number };
   /** Messages by object name. */
   readonly problems: Map<string, string>;
+  /** Those of the objects that were encrypted with a key that was not given. */
+  readonly locked: ReadonlySet<string>;
   /** The timelines that marks depend on, with the offset up to which their logs are stored. */
   readonly timelines: (Timeline & { readonly end: number })[];
   /** The times of the first and the last mark that has rejected commands, or `null`. */
@@ -57,6 +60,7 @@ export async function inspectArchive(
 class Inspector implements Inspection {
   readonly counts = { objects: 0, bytes: 0, marks: 0 };
   readonly problems = new Map<string, string>();
+  readonly locked = new Set<string>();
   readonly timelines: Inspection['timelines'] = [];
   incomplete: Period | null = null;
   readonly #archive: Archive;
@@ -97,8 +101,7 @@ class Inspector implements Inspection {
     const stored = new Set(await this.#archive.list(''));
     // Listed last, so that nothing that has expired in the meantime counts as missing.
     const entries = await this.#archive.listIndexes();
-    for (const { object, message } of await findLostIndexes(this.#archive, entries))
-      this.problems.set(object, message);
+    for (const error of await findLostIndexes(this.#archive, entries)) this.#addProblem(error);
     const oldest = Math.max(entries[0]?.last ?? 0, await readOldestKept(this.#archive));
     const segments = [...stored].flatMap((name) => parseSegmentName(name) ?? []);
     const logs = groupBy(segments, ({ name }) => name.split('/')[1]);
@@ -171,9 +174,14 @@ class Inspector implements Inspection {
       return await this.#archive.readListed(name, () => this.#archive.read(name));
     } catch (error) {
       if (!isUnreadable(error)) throw error;
-      this.problems.set(name, error.message);
+      this.#addProblem(error);
       return null;
     }
+  }
+
+  #addProblem({ object, message, code }: ObjectError): void {
+    this.problems.set(object, message);
+    if (code === 'WRONG_KEY') this.locked.add(object);
   }
 
   #addIndex({ marks }: Index, sequence: number): void {

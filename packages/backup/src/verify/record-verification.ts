@@ -13,12 +13,14 @@ export interface RecordVerificationOptions extends AdminOptions {
 /**
  * Tells the broker what a verification has found. The cluster then reports `BACKUP_DAMAGED`, or no longer does, and its
  * archivers take new snapshots where they need to.
- * @returns False if the archivers do not write to that archive at that location, as with a copy. Nothing is recorded then.
+ * @returns False if the archivers do not write to that archive at that location, as with a copy, or if the
+ * verification lacked a key. Nothing is recorded then.
  * @throws BrokerClientError
  */
 export function recordVerification(options: RecordVerificationOptions): Promise<boolean> {
   return runOperation(options, ['report'], async ({ broker }) => {
     const { cluster, archiveId, location, problems, replays } = options.report;
+    if (problems.some(({ needsKey }) => needsKey)) return false;
     const current = (await broker.backups()).find((one) => one.cluster === cluster)?.report;
     if (current?.archiveId !== archiveId || current.location !== location) return false;
     // The broker keeps only the first ones, and an archiver needs one for each of its timelines.
@@ -27,7 +29,12 @@ export function recordVerification(options: RecordVerificationOptions): Promise<
     const damage = [
       ...groups.flatMap((group) => group.slice(0, 1)),
       ...groups.flatMap((group) => group.slice(1)),
-    ];
+    ].map(({ object, message, neededUntil, needsReplay }) => ({
+      object,
+      message,
+      neededUntil,
+      needsReplay,
+    }));
     const scope = replays > 0 ? 'replay' : 'all';
     await broker.reportBackupCheck(cluster, {
       archiveId,

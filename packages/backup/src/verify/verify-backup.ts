@@ -46,6 +46,8 @@ export interface VerifyProblem {
   readonly neededUntil: number;
   /** The object is readable, and only a replay shows the problem. */
   readonly needsReplay: boolean;
+  /** The object was encrypted with a key that was not given, so it may well be intact. */
+  readonly needsKey: boolean;
 }
 
 /** What {@link verifyBackup} checked and found. */
@@ -116,6 +118,7 @@ export async function verifyBackup(options: VerifyOptions): Promise<VerifyReport
     message,
     neededUntil: inspection.findLastUse(object),
     needsReplay: !unreadable.has(object),
+    needsKey: inspection.locked.has(object),
   }));
   const { cluster, id: archiveId } = archive.manifest;
   const { counts, incomplete } = inspection;
