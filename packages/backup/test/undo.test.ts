@@ -98,6 +98,56 @@ it('stops each shard before its own copy of a flush, with the writes of a gap', 
   expect(await exportKeys({ before: later, touched: true })).toEqual(['0 a=x', '0 b=y', '1 k=y']);
 });
 
+it('takes a flush as a whole, although a shard got it late or was busy with it', async () => {
+  await runRound('SET a x', 'SET b x, SELECT 3, SET k x, SELECT 0');
+  await runRound('', flushAll);
+  await runRound('');
+  await runRound('');
+  for (let i = 0; i < 10; i++) await archive.mark(b);
+  await archive.append(a, flushAll);
+  await archive.append(b, 'SELECT 3', flushAll);
+  await archive.mark(b, a);
+  const [before, ...others] = await findPositions({ command: 'flushall' });
+  expect(others).toEqual([]);
+  expect(await exportKeys({ before, touched: true })).toEqual(['0 a=x', '0 b=x', '3 k=x']);
+});
+
+it.for([
+  ['logs/', 'missing'],
+  ['logs/', 'altered'],
+  ['index/', 'altered'],
+])(
+  'finds and undoes a write after a new snapshot, although %s has a %s object',
+  async ([folder, kind]) => {
+    await runRound('SET {a}old x');
+    await runRound('SET {a}old y');
+    a = await addShard(a.slots, { replicationId: a.replicationId, start: a.end });
+    await runRound('SET a x, DEL a');
+    const [name = ''] = archive.list(folder!);
+    if (kind === 'missing') archive.objects.delete(name);
+    else archive.objects.get(name)!.fill(0);
+    const positions: string[] = [];
+    const search = async (): Promise<string> => {
+      for await (const { position } of searchLog({ ...archive.options, command: 'del' }))
+        positions.push(position);
+      return 'complete';
+    };
+    expect(await search().catch(String)).toContain(folder === 'logs/' ? 'logs/' : 'complete');
+    expect(await exportKeys({ before: positions[0], touched: true })).toEqual(['0 a=x']);
+  },
+);
+
+it('needs no header of a timeline that ended long before the write', async () => {
+  const header = `timelines/${a.name}`;
+  a = await addShard(a.slots, { replicationId: a.replicationId });
+  await runRound('');
+  archive.time += 100_000;
+  await runRound('SET a x, DEL a');
+  const [before] = await findPositions({ command: 'del' });
+  archive.objects.get(header)!.fill(0);
+  expect(await exportKeys({ before, touched: true })).toEqual(['0 a=x']);
+});
+
 it('undoes the second of two flushes between two marks', async () => {
   await runRound('SET a x, FLUSHDB, SET a y, FLUSHDB', 'SET b x, FLUSHDB, SET b y, FLUSHDB');
   const [, before] = await findPositions({ command: 'flushdb' });
@@ -110,6 +160,15 @@ it('takes only the database or the tenant that was flushed', async () => {
   const [tenant, database] = await findPositions({ command: 'flushdb' });
   expect(await exportKeys({ before: database, touched: true })).toEqual(['3 t:k=x']);
   expect(await exportKeys({ before: tenant, touched: true })).toEqual(['0 t:{a}=x', '0 t:{b}=x']);
+});
+
+it('warns that a point comes after the flush of a selected tenant', async () => {
+  await runRound('SELECT 1, SET t:k x, SET u:k x');
+  await runRound(`${flushTenantKeys} t:k, SET t:new x`);
+  expect(await exportKeys({ databases: [1], match: 't:*' })).toEqual(['1 t:new=x']);
+  expect(warnings).toEqual([expect.stringContaining('after a flush by the tenant "t:"')]);
+  await exportKeys({ match: 'u:*' });
+  expect(warnings).toEqual([]);
 });
 
 it('stops before the transaction of a write, and takes only its key, whatever its name', async () => {

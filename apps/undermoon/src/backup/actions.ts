@@ -136,26 +136,35 @@ export function log(invocation: Invocation): Promise<number> {
     values: invocation.has('values'),
   };
   return runWithArchive(invocation, async (archive, output) => {
-    const { cluster, periods } = await backup.listBackups(archive);
+    const { cluster, periods, problems } = await backup.listBackups(archive);
+    problems.forEach(output.onWarning);
     const newest = periods.at(-1)?.to;
     if (newest === undefined) return output.explain(NO_BACKUPS);
     const closed = new AbortController();
     process.stdout.once('error', () => closed.abort());
     const { onProgress, onWarning } = output;
     const advisor = new UndoAdvisor(query);
-    for await (const entry of backup.searchLog({ ...archive, ...query, onProgress, onWarning })) {
-      if (closed.signal.aborted) return;
-      if (advisor.isEmpty) output.explain(LOG_HEADER);
-      advisor.add(entry);
-      output.print(...formatEntry(entry));
+    const advise = (): void =>
+      output.explain(
+        ...advisor.listLines((flags) =>
+          formatCommand(invocation, ['restore', archive.location, cluster, ...flags]),
+        ),
+      );
+    try {
+      for await (const entry of backup.searchLog({ ...archive, ...query, onProgress, onWarning })) {
+        if (closed.signal.aborted) return;
+        if (advisor.isEmpty) output.explain(LOG_HEADER);
+        advisor.add(entry);
+        output.print(...formatEntry(entry));
+      }
+    } catch (error) {
+      // The writes after a damaged part of the log have been listed too.
+      if (error instanceof backup.BackupError && error.code === 'DAMAGED' && !advisor.isEmpty)
+        advise();
+      throw error;
     }
-    if (advisor.isEmpty)
-      return output.explain(`no matching writes; the archive ends at ${formatTime(newest)}`);
-    output.explain(
-      ...advisor.listLines((flags) =>
-        formatCommand(invocation, ['restore', archive.location, cluster, ...flags]),
-      ),
-    );
+    if (!advisor.isEmpty) return advise();
+    output.explain(`no matching writes; the archive ends at ${formatTime(newest)}`);
   });
 }
 
@@ -272,8 +281,13 @@ function runVerify(invocation: Invocation, masters?: AdminOptions): Promise<numb
         : `the newest point that can be restored is ${formatAge(time)} old: --at ${formatTime(time)}`,
     );
     if (objects === 0) output.explain('no object is readable, so archive.json may be altered');
+    const lockedCount = problems.filter(({ needsKey }) => needsKey).length;
+    if (lockedCount > 0) {
+      const message = `${archive.key.file} lacks the key of ${formatAmount(lockedCount, 'object')}, so the result is incomplete and is not recorded. Add the earlier keys to it, and keep them until those objects have expired`;
+      throw new CommandError('FAILED', message);
+    }
     await recordVerification(target, report, output);
-    const damage = `${archive.location} has ${formatAmount(problems.length, 'problem')}. Put back the objects or keys, or let their points expire, or start a new archive with "undermoon backup init <name> <new location> --force". A running archiver takes new snapshots once the broker has this result. Without an archiver, run "undermoon backup snapshot"`;
+    const damage = `${archive.location} has ${formatAmount(problems.length, 'problem')}. Put back the objects, or let their points expire, or start a new archive with "undermoon backup init <name> <new location> --force". A running archiver takes new snapshots once the broker has this result. Without an archiver, run "undermoon backup snapshot"`;
     const { incomplete, leftOut } = report;
     reportLeftOut(leftOut);
     const differs = report.masters !== null && printMasterComparison(output, report.masters);

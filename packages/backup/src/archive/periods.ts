@@ -1,8 +1,9 @@
 import { groupBy } from '@undermoon/runtime';
 import { SLOT_COUNT, subtractRanges, unionRanges, type SlotRanges } from '@undermoon/slots';
 
+import type { ObjectError } from '../errors.ts';
 import { CLOCK_SKEW_MAX_MS } from '../time.ts';
-import { isDamage, openArchive, readAhead, type ArchiveOptions } from './archive.ts';
+import { ignoreUnreadable, openArchive, readAhead, type ArchiveOptions } from './archive.ts';
 import type { Break } from './breaks.ts';
 import type { Index, IndexEntry, Mark } from './layout.ts';
 import { findLostIndexes } from './lost-indexes.ts';
@@ -71,12 +72,11 @@ export async function listBackups(options: ArchiveOptions): Promise<BackupList> 
     ),
   ]);
   const indexes = new Map<IndexEntry, Index>();
+  const unreadable: ObjectError[] = [];
   const read = (entry: IndexEntry): Promise<unknown> =>
     archive.readIndex(entry.name).then(
       (index) => indexes.set(entry, index),
-      (error: unknown) => {
-        if (!isDamage(error)) throw error;
-      },
+      (error: unknown) => ignoreUnreadable(error, unreadable),
     );
   for await (const _ of readAhead(needed, read));
   const periods = spans.map(({ from, end }) => {
@@ -100,7 +100,8 @@ export async function listBackups(options: ArchiveOptions): Promise<BackupList> 
     if (!breaks.some(isKnown)) breaks.push(found);
   }
   breaks.sort((a, b) => a.sequence - b.sequence);
-  const problems = (await findLostIndexes(archive, entries)).map(({ message }) => message);
+  const errors = [...(await findLostIndexes(archive, entries)), ...unreadable];
+  const problems = [...new Set(errors.map(({ message }) => message))];
   const { manifest, store } = archive;
   return { cluster: manifest.cluster, location: store.location, periods, gaps, breaks, problems };
 }

@@ -11,11 +11,24 @@ export interface FanOut {
   readonly parts: Map<number, Set<number | null>>;
 }
 
-/** A tenant's flush scans for its keys. Parts that are further apart count as two flushes. */
+/** A tenant's flush scans for its keys, and any command can reach a shard late. Parts that are further apart count as two. */
 export const TENANT_PAUSE_MAX_MS = 5000;
-/** Other fan-outs are sent to all shards at once. */
+/** Once all shards have replied, a FLUSHALL continues with the other databases at once. */
 const PAUSE_MAX_MS = 500;
 const RETAINED_MAX = 1000;
+
+function mayBeRunning(
+  { lastSequence, parts }: FanOut,
+  { previous, owners }: Interval,
+  isTenant: boolean,
+): boolean {
+  if (isTenant) return previous.sequence - lastSequence <= TENANT_PAUSE_MAX_MS;
+  // A shard that is busy with its part gets no marks, so that time is no pause.
+  const awaited = owners.filter(({ shard }) => !parts.has(shard));
+  const pauseMs =
+    Math.min(...[previous, ...awaited].map(({ sequence }) => sequence)) - lastSequence;
+  return pauseMs <= (awaited.length > 0 ? TENANT_PAUSE_MAX_MS : PAUSE_MAX_MS);
+}
 
 /** Finds the writes that are parts of one command of a client. */
 export class FanOuts {
@@ -26,19 +39,18 @@ export class FanOuts {
    * @param command The name that the write is shown with.
    */
   join(interval: Interval, write: Write, command: string): FanOut | null {
-    const { previous, mark } = interval;
+    const { mark } = interval;
     const isTenant = write.keys.length > 0;
     if (isTenant && command !== 'FLUSHDB') return null;
     const id = command === 'FLUSHDB' ? `${write.database} ${write.tenant}` : command;
-    const pauseMaxMs = isTenant ? TENANT_PAUSE_MAX_MS : PAUSE_MAX_MS;
     const recent = this.#recent.get(id) ?? [];
     // Shards run them in the same order. A tenant's flush has any number of parts on each.
     const reached = recent.findLastIndex(({ parts }) => parts.has(mark.shard));
     let fanOut = recent.find(
-      ({ lastSequence, parts }, i) =>
+      (one, i) =>
         i >= reached &&
-        previous.sequence - lastSequence <= pauseMaxMs &&
-        (isTenant || parts.get(mark.shard)?.has(write.database) !== true),
+        (isTenant || one.parts.get(mark.shard)?.has(write.database) !== true) &&
+        mayBeRunning(one, interval, isTenant),
     );
     if (fanOut === undefined) {
       fanOut = { interval, lastSequence: 0, parts: new Map() };

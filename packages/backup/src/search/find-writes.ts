@@ -78,8 +78,10 @@ class WriteFinder {
   }
 
   add(batch: Batch): void {
-    const { interval, writes } = batch;
+    const { interval, writes, damage } = batch;
     const { first, last, filter, onOther } = this.#range;
+    // A replay needs an earlier object only if no snapshot follows it, and then fails itself.
+    if (damage && (this.#first !== null || interval.mark.sequence >= first.sequence)) throw damage;
     if (writes.length === 0) this.#ends.push(batch);
     for (const write of writes) {
       const found = { interval, write };

@@ -1,10 +1,10 @@
 import { intersectRanges, subtractRanges, unionRanges, type SlotRanges } from '@undermoon/slots';
 
-import { readAhead, type Archive } from '../archive/archive.ts';
-import type { IndexEntry, Mark } from '../archive/layout.ts';
+import { isDamage, isUnreadable, readAhead, type Archive } from '../archive/archive.ts';
+import type { Index, IndexEntry, Mark } from '../archive/layout.ts';
 import { listRounds } from '../archive/periods.ts';
 import { selectMarks } from '../archive/select-point.ts';
-import { BackupError } from '../errors.ts';
+import { BackupError, type ObjectError } from '../errors.ts';
 import type { Progress } from '../progress.ts';
 import { CommandDecoder, type DecoderOptions, type Write } from './command-decoder.ts';
 import { openShardLogs, type ShardLog } from './shard-log.ts';
@@ -25,6 +25,8 @@ export interface Batch {
   readonly writes: readonly Write[];
   /** The slots that may have had other writes, which the archive lacks. */
   readonly missingSlots: SlotRanges;
+  /** Set if that is because of a missing or unreadable object. The scan continues after it. */
+  readonly damage?: ObjectError | undefined;
 }
 
 interface ScanOptions extends DecoderOptions {
@@ -50,10 +52,11 @@ export async function* scanLog(
 ): AsyncGenerator<Batch> {
   const start = await findStart(archive, indexes, options.from - LOOKBACK_MS);
   let owners: readonly Mark[] = start.marks;
-  const logs = await openShardLogs(archive, start.sequence - LOOKBACK_MS);
+  const { logs, errors } = await openShardLogs(archive, start.sequence - LOOKBACK_MS);
   const getLog = ({ timeline }: Mark): ShardLog => {
     const log = logs.get(timeline);
-    if (log === undefined) throw archive.createMissingError(`timelines/${timeline}`);
+    if (log === undefined)
+      throw errors.get(timeline) ?? archive.createMissingError(`timelines/${timeline}`);
     return log;
   };
   for (const mark of owners) passMark(getLog(mark), mark);
@@ -88,8 +91,10 @@ export async function* scanLog(
     // The same shard has a new replication ID, as after a restart.
     let isIncomplete = previous.shard === mark.shard && getLog(previous).shard !== shard;
     if (isIncomplete && shard.clientSlots.length === 0) shard.clientSlots = mark.slots;
+    let damage: ObjectError | undefined;
     for await (const piece of log.readTo(mark.offset)) {
-      if (piece === null) {
+      if (piece === null || isUnreadable(piece)) {
+        damage ??= piece ?? undefined;
         isIncomplete = true;
         shard.transaction = null;
         continue;
@@ -101,7 +106,7 @@ export async function* scanLog(
     }
     const missingSlots = subtractRanges(mark.slots, isIncomplete ? [] : shard.clientSlots);
     passMark(log, mark);
-    yield { interval, writes: [], missingSlots };
+    yield { interval, writes: [], missingSlots, damage };
   }
 }
 
@@ -112,12 +117,22 @@ async function findStart(
   from: number,
 ): Promise<{ sequence: number; marks: Mark[] }> {
   const full = indexes.filter(({ isFull }) => isFull).toSorted((a, b) => a.first - b.first);
-  const entry = full.findLast(({ first }) => first <= from) ?? full[0];
-  if (entry === undefined)
-    throw new BackupError('NOT_COVERED', `${archive.store.location} has no complete backup yet`);
-  const { marks } = await archive.readIndex(entry.name);
-  const sequence = marks.findLast((mark) => mark.sequence <= from)?.sequence ?? entry.first;
-  return { sequence, marks: marks.filter((mark) => mark.sequence === sequence) };
+  const earlier = full.filter(({ first }) => first <= from).toReversed();
+  for (const entry of [...earlier, ...full.slice(earlier.length)]) {
+    const marks = (await readIntactIndex(archive, entry))?.marks;
+    if (marks === undefined) continue;
+    const sequence = marks.findLast((mark) => mark.sequence <= from)?.sequence ?? entry.first;
+    return { sequence, marks: marks.filter((mark) => mark.sequence === sequence) };
+  }
+  throw new BackupError('NOT_COVERED', `${archive.store.location} has no intact point`);
+}
+
+/** Without an index, its writes are found at the next marks. */
+function readIntactIndex(archive: Archive, { name }: IndexEntry): Promise<Index | null> {
+  return archive.readIndex(name).catch((error: unknown) => {
+    if (!isDamage(error)) throw error;
+    return null;
+  });
 }
 
 function passMark(log: ShardLog, mark: Mark): void {
@@ -134,9 +149,7 @@ async function* readRounds(
   const indexes = all.filter(({ last }) => last > after).toSorted((a, b) => a.first - b.first);
   let pending: Mark[] = [];
   let count = 0;
-  const contents = readAhead(indexes, ({ name }) =>
-    archive.readListed(name, () => archive.readIndex(name)),
-  );
+  const contents = readAhead(indexes, (entry) => readIntactIndex(archive, entry));
   for await (const index of contents) {
     const next = indexes[++count]?.first ?? Infinity;
     const marks = pending.concat(index?.marks ?? []).toSorted((a, b) => a.sequence - b.sequence);

@@ -60,7 +60,7 @@ const OPTIONS = ['command', 'values', 'from', 'to', 'onProgress', 'onWarning'] a
 /**
  * Yields the archived writes of clients, oldest first. Between two marks, the order holds only within a shard. A flush
  * is one entry, however many shards it reached. Writes during a gap are found only if the archiver could resume from
- * the replication backlog.
+ * the replication backlog. If a part of the log is unreadable, it yields the other writes before it throws.
  * @throws BackupError INVALID_OPTION, INVALID_ARGUMENT, STORE, NO_ARCHIVE, WRONG_KEY, NOT_COVERED, DAMAGED or
  * INTERRUPTED, from the loop
  */
@@ -81,12 +81,14 @@ export async function* searchLog(options: SearchOptions): AsyncGenerator<LogEntr
   });
   const fanOuts = new FanOuts();
   const reported = new WeakSet<FanOut>();
-  for await (const { interval, writes, missingSlots } of batches) {
+  let firstDamage: BackupError | undefined;
+  for await (const { interval, writes, missingSlots, damage } of batches) {
     const { mark } = interval;
     const times = getTimes(interval);
     // The servers' clocks may have been set back in between.
     const isInRange =
       Math.max(times.from, times.to) >= from && Math.min(times.from, times.to) <= to;
+    if (isInRange) firstDamage ??= damage;
     if (isInRange && missingSlots.length > 0) {
       options.onWarning?.(
         `the archive lacks writes to slots ${formatRanges(missingSlots)} in the gap from ${formatTime(times.from)} to ${formatTime(times.to)}`,
@@ -113,6 +115,7 @@ export async function* searchLog(options: SearchOptions): AsyncGenerator<LogEntr
       };
     }
   }
+  if (firstDamage !== undefined) throw firstDamage;
 }
 
 function getTimes({ previous, mark }: Interval): Pick<LogEntry, 'from' | 'to'> {

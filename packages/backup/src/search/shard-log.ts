@@ -8,12 +8,13 @@ import { PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
 import { groupBy } from '@undermoon/runtime';
 import type { SlotRanges } from '@undermoon/slots';
 
-import { readAhead, type Archive } from '../archive/archive.ts';
+import { isUnreadable, readAhead, type Archive } from '../archive/archive.ts';
 import { formatSegmentPattern, type Segment, type Timeline } from '../archive/layout.ts';
+import type { ObjectError } from '../errors.ts';
 
 type ListedTimeline = Timeline & { readonly segments: readonly Segment[] };
 type ListedSegment = Segment & { readonly timeline: string; readonly startDatabase: number };
-type LoadedSegment = ListedSegment & { readonly bytes: Buffer };
+type LoadedSegment = ListedSegment & { readonly bytes: Buffer | ObjectError };
 
 /** An offset between two commands, up to which a replay can run. */
 export interface Stop {
@@ -38,15 +39,20 @@ export interface Shard {
   transaction: Stop | null;
 }
 
-/** Returns the log of each timeline by its name, without what was archived before the sequence `since`. */
+/** Returns the log of each timeline by its name, without what was archived before the sequence `since`, or why its header is unreadable. */
 export async function openShardLogs(
   archive: Archive,
   since: number,
-): Promise<Map<string, ShardLog>> {
+): Promise<{ logs: Map<string, ShardLog>; errors: Map<string, ObjectError> }> {
+  const errors = new Map<string, ObjectError>();
   const timelines: ListedTimeline[] = [];
   for (const name of await archive.listTimelines()) {
-    const header = await archive.readListed(`timelines/${name}`, () => archive.readTimeline(name));
-    if (header !== null) timelines.push({ ...header, segments: await archive.listSegments(name) });
+    const header = await archive
+      .readListed(`timelines/${name}`, () => archive.readTimeline(name))
+      .catch(keepUnreadable);
+    if (isUnreadable(header)) errors.set(name, header);
+    else if (header !== null)
+      timelines.push({ ...header, segments: await archive.listSegments(name) });
   }
   const logs = new Map<string, ShardLog>();
   for (const group of groupBy(timelines, ({ replicationId }) => replicationId).values()) {
@@ -55,7 +61,12 @@ export async function openShardLogs(
   }
   for (const { name, parent, start } of timelines)
     logs.get(name)?.branchFrom(logs.get(parent ?? ''), start);
-  return logs;
+  return { logs, errors };
+}
+
+function keepUnreadable(error: unknown): ObjectError {
+  if (!isUnreadable(error)) throw error;
+  return error;
 }
 
 /** A cursor in the archived bytes of one replication ID. */
@@ -119,16 +130,18 @@ export class ShardLog {
     this.#offset = Math.max(this.#offset, offset);
   }
 
-  /** Moves the cursor, and yields the commands that it passes, with `null` for those that were never archived. */
-  async *readTo(offset: number): AsyncGenerator<LogPiece | null> {
+  /** Moves the cursor, and yields the commands that it passes, with `null` for those that were never archived, and an error for those that are lost. */
+  async *readTo(offset: number): AsyncGenerator<LogPiece | ObjectError | null> {
     if (this.#branch !== null)
       yield* this.#branch.parent.readTo(Math.min(offset, this.#branch.offset));
     while (this.#offset < offset) {
       const start = this.#offset;
       const segment = await this.#loadSegment();
       if (segment === undefined || segment.from > start) {
-        this.#skipGap(Math.min(offset, segment?.from ?? offset));
-        yield null;
+        yield this.#skipGap(Math.min(offset, segment?.from ?? offset));
+      } else if (isUnreadable(segment.bytes)) {
+        this.#offset = Math.min(offset, segment.to);
+        yield segment.bytes;
       } else {
         this.#offset = Math.min(offset, segment.to);
         const bytes = segment.bytes.subarray(start - segment.from, this.#offset - segment.from);
@@ -136,7 +149,7 @@ export class ShardLog {
           bytes,
           timeline: segment.timeline,
           offset: start,
-          serverDatabase: this.#findDatabase(segment, start),
+          serverDatabase: this.#findDatabase(segment, segment.bytes, start),
           replicationId: this.#timelines[0]?.replicationId ?? '',
           discardedFrom: this.#findDiscardedOffset(),
         };
@@ -151,7 +164,7 @@ export class ShardLog {
     return offsets.length === 0 ? Infinity : Math.max(...offsets);
   }
 
-  #findDatabase({ bytes, from, startDatabase }: LoadedSegment, offset: number): number {
+  #findDatabase({ from, startDatabase }: ListedSegment, bytes: Buffer, offset: number): number {
     const known =
       this.#selected.offset > from
         ? this.#selected
@@ -172,19 +185,22 @@ export class ShardLog {
   async #loadSegment(): Promise<LoadedSegment | undefined> {
     this.#reader ??= readAhead(
       this.#segments.filter(({ to }) => to > this.#offset),
-      async (segment) => ({ ...segment, bytes: await this.#archive.readSegment(segment.name) }),
+      async (segment) => ({
+        ...segment,
+        bytes: await this.#archive.readSegment(segment.name).catch(keepUnreadable),
+      }),
     );
     if ((this.#current?.to ?? 0) <= this.#offset) this.#current = (await this.#reader.next()).value;
     return this.#current;
   }
 
   /** Bytes may be absent only before a snapshot, which the archiver takes when it cannot resume. */
-  #skipGap(end: number): void {
-    if (!this.#timelines.some(({ parent, start }) => parent === null && start === end)) {
-      const name = this.#timelines.findLast(({ start }) => start <= this.#offset)?.name ?? '*';
-      throw this.#archive.createMissingError(formatSegmentPattern(name, this.#offset));
-    }
+  #skipGap(end: number): ObjectError | null {
+    const from = this.#offset;
     this.#offset = end;
+    if (this.#timelines.some(({ parent, start }) => parent === null && start === end)) return null;
+    const name = this.#timelines.findLast(({ start }) => start <= from)?.name ?? '*';
+    return this.#archive.createMissingError(formatSegmentPattern(name, from));
   }
 }
 
