@@ -28,6 +28,7 @@ export interface ScriptedTimeline {
   /** The server database that is selected at `end`. */
   database: number;
   slots: SlotRanges;
+  hasVectorWrites?: true;
 }
 
 /** An archive in memory, for orders of events that real servers cannot be made to produce reliably. */
@@ -107,7 +108,7 @@ export class ScriptedArchive {
   async mark(...timelines: ScriptedTimeline[]): Promise<void> {
     const { time } = this;
     const config = `config/${createName(time)}`;
-    const marks = timelines.map(({ name, replicationId, shard, end, slots }) =>
+    const marks = timelines.map(({ name, replicationId, shard, end, slots, hasVectorWrites }) =>
       createMark(time, {
         startTime: time - 5,
         replicationId,
@@ -116,6 +117,7 @@ export class ScriptedArchive {
         offset: end,
         slots,
         config,
+        ...(hasVectorWrites && { hasVectorWrites }),
       }),
     );
     await this.archive.write(config, { settings: {}, users: [] });

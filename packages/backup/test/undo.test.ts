@@ -98,7 +98,15 @@ it('stops each shard before its own copy of a flush, with the writes of a gap', 
   expect(await exportKeys({ before: later, touched: true })).toEqual(['0 a=x', '0 b=y', '1 k=y']);
 });
 
-it('takes a flush as a whole, although a shard got it late or was busy with it', async () => {
+it('warns of vector updates that the log lacks', async () => {
+  a.hasVectorWrites = true;
+  await runRound('SET a x');
+  await runRound('DEL a');
+  expect(await undo({ command: 'del' })).toEqual(['0 a=x']);
+  expect(warnings).toEqual([expect.stringContaining('vector sets can have outdated values')]);
+});
+
+it('takes a flush as one write, although a shard got it late or was busy with it', async () => {
   await runRound('SET a x', 'SET b x, SELECT 3, SET k x, SELECT 0');
   await runRound('', flushAll);
   await runRound('');

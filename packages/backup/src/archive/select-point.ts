@@ -214,32 +214,41 @@ function isAnyAhead(a: FoundMarks, b: FoundMarks): boolean {
 }
 
 function listWarnings({ sequence, marks, newer, breaks }: Omit<Selection, 'warnings'>): string[] {
-  const name = ({ shard, slots }: Pick<Mark, 'shard' | 'slots'>): string =>
-    `shard ${shard} (slots ${formatRanges(slots)})`;
   return [
     ...newer.map(
       (data) =>
-        `this point leaves out newer data of ${name(data)}, which was archived for another ${formatDuration(data.newerByMs)} while other shards were not. To take each shard's newest data, pass options.allowStale`,
+        `this point leaves out newer data of ${describeShard(data)}, which was archived for another ${formatDuration(data.newerByMs)} while other shards were not. To take each shard's newest data, pass options.allowStale`,
     ),
     ...marks
       .filter((mark) => mark.sequence !== sequence)
       .map(
         (mark) =>
-          `the data of ${name(mark)} is ${formatDuration(sequence - mark.sequence)} older than the rest, from ${formatTime(mark.time)}. What moved between shards since then can be missing or duplicated`,
+          `the data of ${describeShard(mark)} is ${formatDuration(sequence - mark.sequence)} older than the rest, from ${formatTime(mark.time)}. What moved between shards since then can be missing or duplicated`,
       ),
+    ...breaks.map((one) => `this point comes after a break: ${describeBreak(one)}. ${offer(one)}`),
+    ...listMasterWarnings(marks),
+  ];
+}
+
+/** Returns the warnings about the marks' masters, which apply however the marks were selected. */
+export function listMasterWarnings(marks: readonly Mark[]): string[] {
+  return [
     ...(marks.some(({ hasVectorWrites }) => hasVectorWrites)
       ? [
           'elements of vector sets can have outdated values. Redis 8 does not replicate a VADD that updates an element, so this point has such updates only up to its last snapshot of a master',
         ]
       : []),
-    ...breaks.map((one) => `this point comes after a break: ${describeBreak(one)}. ${offer(one)}`),
     ...marks
       .filter(({ time, serverTime }) => Math.abs(serverTime - time) > CLOCK_SKEW_MAX_MS)
       .map(
         (mark) =>
-          `the master of ${name(mark)} had the time ${formatTime(mark.serverTime)}, unlike the other servers, so its keys can have wrong expiry times. To give them the TTLs that they had, pass options.ttl remaining`,
+          `the master of ${describeShard(mark)} had the time ${formatTime(mark.serverTime)}, unlike the other servers, so its keys can have wrong expiry times. To give them the TTLs that they had, pass options.ttl remaining`,
       ),
   ];
+}
+
+function describeShard({ shard, slots }: Pick<Mark, 'shard' | 'slots'>): string {
+  return `shard ${shard} (slots ${formatRanges(slots)})`;
 }
 
 /**

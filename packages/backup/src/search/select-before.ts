@@ -10,7 +10,7 @@ import {
 import type { Archive } from '../archive/archive.ts';
 import type { Mark } from '../archive/layout.ts';
 import { GAP_MS } from '../archive/periods.ts';
-import type { PointOptions, Selection } from '../archive/select-point.ts';
+import { listMasterWarnings, type PointOptions, type Selection } from '../archive/select-point.ts';
 import { BackupError } from '../errors.ts';
 import type { Progress } from '../progress.ts';
 import { KeyFilter, type KeyFilterOptions } from '../restore/key-filter.ts';
@@ -88,6 +88,7 @@ export async function selectBefore(
     for (const { slots } of flushed) undo.touched.addFlush(database, slots);
     marks = [...stops.createMarks(), ...flushed];
   } else if (rest.length > 0) marks = marks.map((mark) => keepMoves(mark, owners));
+  warnings.push(...listMasterWarnings(marks));
   const { sequence, time, config } = previous;
   const notes = { isMixed: false, newer: [], breaks: [], warnings };
   return { sequence, time, config, marks, ...notes, touched: undo?.touched ?? null };
