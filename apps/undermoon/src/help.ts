@@ -12,7 +12,10 @@ export function buildHelp(all: readonly Command[], topic: Topic, isFull: boolean
   const page = describeTopic(all, topic, isFull);
   const flags = page.flags.filter(({ isAdvanced }) => isFull || !isAdvanced);
   if (flags.length < page.flags.length)
-    flags.push({ name: 'help-all', doc: 'Also show the options for tokens and TLS' });
+    flags.push({
+      name: 'help-all',
+      doc: 'Also show rarely used options, such as those for tokens and TLS',
+    });
   return { ...page, usage: `${page.usage} [options]`, flags };
 }
 

@@ -287,7 +287,7 @@ function runVerify(invocation: Invocation, masters?: AdminOptions): Promise<numb
       throw new CommandError('FAILED', message);
     }
     await recordVerification(target, report, output);
-    const damage = `${archive.location} has ${formatAmount(problems.length, 'problem')}. Put back the objects, or let their points expire, or start a new archive with "undermoon backup init <name> <new location> --force". A running archiver takes new snapshots once the broker has this result. Without an archiver, run "undermoon backup snapshot"`;
+    const damage = `${archive.location} has ${formatAmount(problems.length, 'problem')}. Put back the objects, or let their points expire, or start a new archive with "undermoon backup init <name> <new-location> --force". A running archiver takes new snapshots once the broker has this result. Without an archiver, run "undermoon backup snapshot"`;
     const { incomplete, leftOut } = report;
     reportLeftOut(leftOut);
     const differs = report.masters !== null && printMasterComparison(output, report.masters);

@@ -31,8 +31,18 @@ const SELECTION_FLAGS: readonly Flag[] = [
   },
   { name: 'before', value: 'position', doc: 'Stop just before a write that "backup log" lists' },
   { name: 'touched', doc: 'Only the keys that the write at --before changed' },
-  { name: 'through', value: 'position', doc: 'Like --touched, for all writes up to this one' },
-  { name: 'command', value: 'name', doc: 'With --through, only the writes with this command' },
+  {
+    name: 'through',
+    value: 'position',
+    doc: 'Like --touched, for all writes up to this one',
+    isAdvanced: true,
+  },
+  {
+    name: 'command',
+    value: 'name',
+    doc: 'With --through, only the writes with this command',
+    isAdvanced: true,
+  },
   { name: 'allow-stale', doc: "Take each shard's newest data, even from different times" },
   { name: 'match', value: 'pattern', doc: "Only the keys that match, such as a tenant's acme:*" },
   ...DB_AND_SHARD_FLAGS,
@@ -46,7 +56,12 @@ const SCRATCH_FLAGS: readonly Flag[] = [
     value: 'path',
     doc: 'Server for the replay (default: $UNDERMOON_ENGINE, then PATH)',
   },
-  { name: 'scratch', value: 'path', doc: 'Replay in the running server at <path>/scratch.sock' },
+  {
+    name: 'scratch',
+    value: 'path',
+    doc: 'Replay in the running server at <path>/scratch.sock',
+    isAdvanced: true,
+  },
   { name: 'temp-dir', value: 'path', doc: 'Directory for unencrypted temporary files' },
 ];
 
@@ -153,7 +168,7 @@ export const BACKUP_COMMANDS: readonly Command[] = [
     examples: [
       'undermoon backup restore s3://backups/demo new --at 2027-01-05T09:41:07Z --dry-run',
       "undermoon backup restore s3://backups/demo demo --at 10m --match 'cart:*' --on-conflict skip",
-      'undermoon backup restore s3://backups/demo demo --before mxk2p0a1-3fa9c2-1k2z --touched --on-conflict skip',
+      'undermoon backup restore backups demo --before mxk2p0a1-3fa9c2-1k2z --touched --on-conflict skip',
     ],
     run: runLazily('restore'),
   },

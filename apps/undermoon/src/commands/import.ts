@@ -39,17 +39,17 @@ export const IMPORT_COMMAND: Command = {
   details:
     'A source is a server or any node of a Redis Cluster (redis[s]://host:port), a master behind Sentinel ' +
     '(redis+sentinel://host:port/name), an undermoon cluster (http[s]://broker:port/name), an RDB file or a backup directory.\n' +
-    'Several sources are merged; keys that two of them have are named before anything is written. Do not scale either side during the import.\n' +
-    'ACL users and cached Lua scripts are not imported.\n' +
+    'Several sources are merged; keys that two of them have are named before anything is written. ' +
+    'ACL users and cached Lua scripts are not imported. Do not scale either side during the import.\n' +
     'Keys named undermoon:* are never copied. If one may have data, it is named and the exit code is 3.\n' +
     'For logins, set UNDERMOON_SOURCE_PASSWORD, UNDERMOON_SENTINEL_PASSWORD or UNDERMOON_SOURCE_TOKEN (broker). ' +
     'With rediss:// and a private CA, set NODE_EXTRA_CA_CERTS.\n' +
-    'Writes are replicated until you press Ctrl-C. With --cut-over, the command exits once the cluster has all data.\n' +
+    'Writes are replicated until you press Ctrl-C. With --cut-over, the command exits once the cluster has all data. ' +
     'The source then rejects writes, and you can switch clients to the cluster.',
   flags: [
     {
       name: 'cut-over',
-      doc: 'Once in sync, block writes on the source, wait for the last ones, and exit',
+      doc: "Once in sync, block the source's writes, copy the last ones, and exit",
     },
     {
       name: 'verify',
@@ -68,7 +68,7 @@ export const IMPORT_COMMAND: Command = {
     {
       name: 'on-duplicate',
       value: 'policy',
-      doc: 'For keys that several sources have: import that of the "first" one, or "fail" (default)',
+      doc: 'For keys of several sources: take the "first", or "fail" (default)',
     },
     {
       name: 'speed',

@@ -45,7 +45,7 @@ function findDamage(backup: BackupStatus): Problem[] {
     createProblem('BACKUP_DAMAGED', 'warning', cluster, {
       cluster,
       message: `the backup of cluster ${cluster} is damaged, so some points cannot be restored: ${trimPeriod(first.message)}${others}`,
-      fix: `${snapshot}. "undermoon backup verify ${location}${replay} --key-file <file>" names the objects and the newest intact point. Put them back from a copy and verify again, or let them expire, or run "undermoon backup init ${cluster} <new location> --force --key-file <file>" and back up to that`,
+      fix: `${snapshot}. "undermoon backup verify ${location}${replay} --key-file <file>" names the objects and the newest intact point. Put them back from a copy and verify again, or let them expire, or run "undermoon backup init ${cluster} <new-location> --force --key-file <file>" and back up to that`,
     }),
   ];
 }
