@@ -45,6 +45,11 @@ describe('resuming on a server that was promoted at offset 80', () => {
   ] as const)('%s', ([, changes, offset]) => {
     expect(findResumeOffset([{ ...TIMELINE, ...changes }], { info })?.offset).toBe(offset);
   });
+
+  it('from the newest snapshot, even if the stream that it replaced has come further', () => {
+    const parent = { ...TIMELINE, start: 90, end: 95, snapshotSequence: 1 };
+    expect(findResumeOffset([parent, TIMELINE], { info })).toEqual({ parent, offset: 95 });
+  });
 });
 
 it.for([

@@ -68,6 +68,8 @@ export function findOwnedSlots(node: NodeMeta, samples: ReadonlyMap<string, Samp
 /**
  * Returns the highest archived offset that is also in a server's history and backlog. This is Redis' own condition
  * for a partial resync. Trying PSYNC instead would make the server fork after every miss.
+ *
+ * A newer snapshot takes precedence over a higher offset, because it can have data that the log lacks.
  */
 export function findResumeOffset<T extends Extent>(
   timelines: readonly T[],
@@ -86,7 +88,7 @@ export function findResumeOffset<T extends Extent>(
     }))
     .filter(({ parent, offset }) => offset >= parent.start && offset >= backlogStart)
     .toSorted(
-      (a, b) => a.offset - b.offset || a.parent.snapshotSequence - b.parent.snapshotSequence,
+      (a, b) => a.parent.snapshotSequence - b.parent.snapshotSequence || a.offset - b.offset,
     );
   return candidates.at(-1) ?? null;
 }
