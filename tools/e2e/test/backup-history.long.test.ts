@@ -319,7 +319,9 @@ describe.each(VARIANTS)('$name, $shape.shards shards', (variant) => {
       archive.replaceMarks(marks);
       // Forging an index does no harm by itself.
       await expectCorrect(to, archive);
-      archive.replaceMarks(marks.map((mark) => ({ ...mark, startTime: to, time: to })));
+      archive.replaceMarks(
+        marks.map((mark) => ({ ...mark, startTime: to, time: to, serverTime: to })),
+      );
       expect(await findWrongGroups(archive, to)).not.toEqual([]);
     });
 

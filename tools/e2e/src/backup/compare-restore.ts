@@ -58,7 +58,7 @@ async function loadFile(client: Redis, file: string): Promise<void> {
 
 /**
  * Compares each group with its states while its mark was sampled, and the plan with the keys that were so confirmed.
- * @param now Keys that have expired by then must be absent. Default: the time of their mark.
+ * @param now Keys that have expired by then must be absent. Default: the instant of the round at which their master was sampled.
  */
 export async function compareData(
   client: Redis,
@@ -76,10 +76,12 @@ export async function compareData(
   for (const group of GROUPS) {
     const actual = JSON.parse(String(replies[group])) as GroupState;
     keyCount += actual.filter(([digest]) => digest !== '').length;
-    const { startTime, time } = findMark(marks, getKeySlot(database, getGroupKeys(group)[0]));
+    const mark = findMark(marks, getKeySlot(database, getGroupKeys(group)[0]));
+    const { startTime, time } = mark;
     const states = writes.listStates(group, { from: startTime, to: time });
     if (states === null) continue;
-    const allowed = new Set(states.map((state) => expireKeys(state, now ?? time).join()));
+    const sampledAt = Math.min(Math.max(mark.serverTime, startTime), time);
+    const allowed = new Set(states.map((state) => expireKeys(state, now ?? sampledAt).join()));
     if (allowed.size === 1) exactGroups++;
     if (allowed.has(actual.join())) continue;
     differences.push(
