@@ -95,7 +95,10 @@ export class PreloadedKeys {
       for (const [index, reply] of batch.entries()) {
         if (reply.type !== 'error') replies.set(open[index] ?? '', reply);
       }
-      if (replies.size + open.length === this.#keys.length) await wait(RETRY_MS);
+      if (replies.size + open.length > this.#keys.length) continue;
+      // Another database is read as a peer, whose connection stays redirected even if its proxy becomes the master.
+      await this.#client.close();
+      await wait(RETRY_MS);
     }
     return [...replies.values()];
   }
