@@ -5,6 +5,7 @@ import type { RedisControlClient } from '@undermoon/resp/node';
 import { addTag } from '../routing/address-tag.ts';
 import { isRejected } from '../sockets/is-rejected.ts';
 import { Poller } from './poller.ts';
+import { parseReplicationState, type ReplicationState } from './read-ranking.ts';
 import { createUpstreamClient, fetchIdentity } from './server-identity.ts';
 import type { SourceContext } from './topology-source.ts';
 
@@ -18,6 +19,8 @@ interface Server {
   readonly isMaster: boolean;
   /** `undefined` if the server does not allow INFO. */
   readonly runId: string | undefined;
+  /** `null` if the server does not allow INFO, and for a master unless it is compared with a replica. */
+  readonly replication: ReplicationState | null;
 }
 
 /**
@@ -96,7 +99,7 @@ export class AddressFollower {
   }
 
   async #findReasonToMove(found: Server): Promise<string | null> {
-    const held = await this.#identify(this.#witness);
+    const held = await this.#identify(this.#witness, !found.isMaster);
     if (held === null) return null;
     if (held === 'timeout') {
       // A server that has just become busy does not reply on a new connection either.
@@ -104,16 +107,25 @@ export class AddressFollower {
       return isSame || (await this.#identifyNew()) === null ? null : 'unresponsive';
     }
     this.#runId = held.runId;
-    if (!found.isMaster) return null;
     const isSame = found.runId !== undefined && found.runId === held.runId;
-    if (!held.isMaster) return isSame ? null : 'demoted';
+    if (found.isMaster) {
+      if (!held.isMaster) return isSame ? null : 'demoted';
+    } else {
+      // The address is a reader endpoint, or has moved ahead of a promotion.
+      if (isSame || found.replication?.isConnected !== true) return null;
+      if (!held.isMaster && held.replication?.isConnected === false) return 'disconnected';
+      const isItsMaster =
+        held.replication?.replicationIds[0] === found.replication.replicationIds[0];
+      if (held.isMaster && isItsMaster) return null;
+    }
+    const isDemoted = this.#isReportedDemoted && found.isMaster;
     const nowMs = this.#context.options.clock.monotonicMs();
     const recent = this.#dampedAtMs.filter((atMs) => nowMs - atMs < DAMPING_MS);
     if (recent.length >= 2) return null;
     const isOther = !isSame && found.runId !== undefined && held.runId !== undefined;
-    if (!this.#isReportedDemoted && !(isOther && (await this.#leadsOnlyTo(found)))) return null;
+    if (!isDemoted && !(isOther && (await this.#leadsOnlyTo(found)))) return null;
     this.#dampedAtMs = [...recent, nowMs];
-    return this.#isReportedDemoted ? 'demoted' : 'replaced';
+    return isDemoted ? 'demoted' : 'replaced';
   }
 
   /** Rules out round-robin DNS and load balancing. */
@@ -142,16 +154,27 @@ export class AddressFollower {
     return server === 'timeout' ? null : server;
   }
 
-  async #identify(client: RedisControlClient): Promise<Server | 'timeout' | null> {
+  async #identify(
+    client: RedisControlClient,
+    needsReplication = false,
+  ): Promise<Server | 'timeout' | null> {
     const identity = await fetchIdentity(client);
     if (!identity.ok) return identity.code === 'COMMAND_TIMEOUT' ? 'timeout' : null;
-    const info = this.#allowsInfo ? await client.request(['INFO', 'server']) : null;
-    if (info?.ok === false && info.code === 'COMMAND_TIMEOUT') return 'timeout';
-    // A server that is busy or has closed the connection still has a run ID, which may be the known one.
-    if (info?.ok === false && !isRejected(info)) return null;
-    // Each denial would add to the server's ACL LOG.
-    if (info?.ok === false && info.message.startsWith('NOPERM')) this.#allowsInfo = false;
-    const text = info?.ok === true ? getReplyText(info.value) : null;
-    return { isMaster: identity.value.isMaster, runId: parseInfo(text ?? '').get('run_id') };
+    const { isMaster } = identity.value;
+    let text = '';
+    // Servers before Redis 7 take one section per command.
+    for (const section of isMaster && !needsReplication ? ['server'] : ['server', 'replication']) {
+      if (!this.#allowsInfo) break;
+      const reply = await client.request(['INFO', section]);
+      if (reply.ok) text += getReplyText(reply.value) ?? '';
+      else if (reply.code === 'COMMAND_TIMEOUT') return 'timeout';
+      // A server that is busy or has closed the connection still has a run ID, which may be the known one.
+      else if (!isRejected(reply)) return null;
+      // Each denial would add to the server's ACL LOG.
+      else if (reply.message.startsWith('NOPERM')) this.#allowsInfo = false;
+    }
+    const info = parseInfo(text);
+    const replication = info.has('role') ? parseReplicationState(info) : null;
+    return { isMaster, runId: info.get('run_id'), replication };
   }
 }

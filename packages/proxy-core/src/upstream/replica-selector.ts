@@ -1,24 +1,41 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { getReplyText, parseInfo } from '@undermoon/resp';
 import { Poller } from './poller.ts';
+import {
+  findFreshestReplicas,
+  LAG_MAX_MS,
+  type MasterState,
+  parseReplicationState,
+} from './read-ranking.ts';
 import { describeFailure, UpstreamClients } from './server-identity.ts';
 import type { SourceContext, Topology, TopologySource } from './topology-source.ts';
 
-const POLL = { intervalMs: 1000 };
+const POLL = { intervalMs: 1000, debounceMs: 100 };
 /** A server's distance is the shortest of this many round trips, which leaves out queueing delays. */
 const ROUND_TRIPS_KEPT = 5;
 /** `nearest` switches only to a server that is closer by both margins, so that jitter does not move the reads. */
 const CLOSER_RATIO = 0.8;
 const CLOSER_MS = 0.2;
 
-interface Sample {
-  /** The last known replication ID. A replica has that of its master. */
-  readonly replicationId: string | undefined;
-  /** True for a replica that has loaded its data and is connected to its master. */
-  readonly isInSync: boolean;
-  /** Empty if the last query failed. */
+/** The replies to PING of a server that rejects reads. */
+const NOT_SERVING = /^(?:LOADING|MASTERDOWN|BUSY) /;
+
+interface Sample extends MasterState {
+  /** The offsets that are newer than `earlierOffset`, oldest first, with monotonic times. */
+  readonly recentOffsets: readonly { readonly atMs: number; readonly offset: number }[];
+  /** Empty if the server is not serving. */
   readonly roundTripsMs: readonly number[];
 }
+
+const NOT_SAMPLED: Sample = {
+  isServing: false,
+  isConnected: false,
+  replicationIds: [],
+  offset: 0,
+  earlierOffset: 0,
+  recentOffsets: [],
+  roundTripsMs: [],
+};
 
 /** Narrows the replicas that another source reports to those that should serve reads, by `upstreamReadFrom`. */
 export class ReplicaSelector implements TopologySource {
@@ -51,6 +68,7 @@ export class ReplicaSelector implements TopologySource {
 
   refresh(): void {
     this.#source.refresh();
+    this.#poller.request();
   }
 
   stop(): void {
@@ -60,36 +78,51 @@ export class ReplicaSelector implements TopologySource {
   }
 
   async #check(): Promise<void> {
-    const all = this.#reported.masters.flatMap(({ address, replicas = [] }) => [
-      address,
-      ...replicas,
-    ]);
+    const { masters } = this.#reported;
+    const all = masters.flatMap(({ address, replicas = [] }) => [address, ...replicas]);
     this.#clients.retain(all);
-    const samples = all.map(async (address) => [address, await this.#sample(address)] as const);
-    this.#samples = new Map(await Promise.all(samples));
+    const samples = new Map<NodeAddress, Sample>();
+    const sample = async (address: NodeAddress): Promise<void> =>
+      void samples.set(address, await this.#sample(address));
+    const shards = masters.map(async ({ address, replicas = [] }) => {
+      // In this order, a replica that has lost its master is never compared with a sample from before the failure.
+      await Promise.all(replicas.map(sample));
+      if (!this.#poller.isStopped) await sample(address);
+    });
+    await Promise.all(shards);
+    this.#samples = samples;
     this.#publish();
   }
 
   async #sample(address: NodeAddress): Promise<Sample> {
     const { clock, logger } = this.#context.options;
     const before = this.#samples.get(address);
+    const client = this.#clients.get(address);
     const startMs = clock.monotonicMs();
-    const reply = await this.#clients.get(address).call(['INFO', 'replication']);
+    const [ping, info] = await Promise.all([
+      client.call(['PING']),
+      client.call(['INFO', 'replication']),
+    ]);
+    const reply = !ping.ok && NOT_SERVING.test(ping.message) ? ping : info;
     if (!reply.ok) {
-      if (before?.roundTripsMs.length !== 0 && !this.#poller.isStopped) {
+      if (before?.isServing !== false && !this.#poller.isStopped) {
         logger.warn(
           { address, problem: describeFailure(reply) },
           'cannot check upstream replication',
         );
       }
-      return { replicationId: before?.replicationId, isInSync: false, roundTripsMs: [] };
+      return { ...(before ?? NOT_SAMPLED), isServing: false, roundTripsMs: [] };
     }
-    const roundTripsMs = [...(before?.roundTripsMs ?? []), clock.monotonicMs() - startMs];
-    const info = parseInfo(getReplyText(reply.value) ?? '');
+    const atMs = clock.monotonicMs();
+    const state = parseReplicationState(parseInfo(getReplyText(reply.value) ?? ''));
+    const known = before?.replicationIds[0] === state.replicationIds[0] ? before : undefined;
+    const offsets = [...(known?.recentOffsets ?? []), { atMs, offset: state.offset }];
+    const earlier = offsets.findLast((each) => atMs - each.atMs >= LAG_MAX_MS);
     return {
-      replicationId: info.get('master_replid'),
-      isInSync: info.get('master_link_status') === 'up',
-      roundTripsMs: roundTripsMs.slice(-ROUND_TRIPS_KEPT),
+      ...state,
+      earlierOffset: earlier?.offset ?? known?.earlierOffset ?? 0,
+      recentOffsets: offsets.filter((each) => atMs - each.atMs < LAG_MAX_MS),
+      roundTripsMs: [...(before?.roundTripsMs ?? []), atMs - startMs].slice(-ROUND_TRIPS_KEPT),
     };
   }
 
@@ -103,10 +136,10 @@ export class ReplicaSelector implements TopologySource {
   }
 
   #select(master: NodeAddress, replicas: readonly NodeAddress[]): readonly NodeAddress[] {
-    const usable = replicas.toSorted().filter((address) => {
-      const { isInSync = false, replicationId } = this.#samples.get(address) ?? {};
-      return isInSync && replicationId === this.#samples.get(master)?.replicationId;
-    });
+    const usable = findFreshestReplicas(
+      this.#samples.get(master),
+      new Map(replicas.toSorted().map((each) => [each, this.#samples.get(each) ?? NOT_SAMPLED])),
+    );
     if (this.#context.options.upstreamReadFrom !== 'nearest') return usable;
     const getDistanceMs = (address: NodeAddress): number =>
       Math.min(...(this.#samples.get(address)?.roundTripsMs ?? []));

@@ -5,16 +5,21 @@ import { useEndpoint } from './endpoint.ts';
 import { useClient, useProxy, useRedis, useSentinelGroup } from './helpers.ts';
 import { pipeline } from './redis-cluster-fixture.ts';
 
+function createLogSink() {
+  const logged: unknown[] = [];
+  const log = (...args: unknown[]): void => void logged.push(...args);
+  return { logged, debug: log, info: log, warn: log, error: log };
+}
+
 test('follows a virtual IP from a demoted master, with blocked and subscribed clients', async () => {
   const [old, next] = await Promise.all([useRedis(), useRedis()]);
   let target = old;
   const address = `127.0.0.1:${await useEndpoint(() => target)}`;
-  const logged: unknown[] = [];
-  const log = (...args: unknown[]): void => void logged.push(...args);
+  const logger = createLogSink();
   const proxy = await useProxy({
     upstream: `redis://${address}`,
     redirectTimeoutMs: 50_000,
-    logger: { debug: log, info: log, warn: log, error: log },
+    logger,
   });
   const [send, worker, subscriber, onOld, onNext] = await Promise.all([
     useClient(proxy),
@@ -34,7 +39,7 @@ test('follows a virtual IP from a demoted master, with blocked and subscribed cl
   expect(await popped).toEqual(['jobs', 'job']);
   await expect.poll(() => onNext('PUBLISH', 'news', 'hello')).toBe(1);
   expect(await subscriber.next()).toEqual(['message', 'news', 'hello']);
-  expect(logged).toContain('upstream topology changed');
+  expect(logger.logged).toContain('upstream topology changed');
   await expect.poll(() => proxy.stats().backends).toMatchObject([{ address }]);
 });
 
@@ -76,6 +81,40 @@ test('reads from a replica only where that is safe, and falls back to the master
   await replica.kill();
   expect(await replies).toEqual(['1', 1]);
   expect(await pipeline(client, ['GET at'])).toEqual([null]);
+});
+
+test.for(['prefer-replica', 'nearest'] as const)(
+  '%s reads from the replica while the master is down',
+  async (upstreamReadFrom) => {
+    const { master, onMaster, onReplica, upstream } = await useSentinelGroup();
+    await onMaster('SET', 'k', 'v');
+    expect(await onMaster('WAIT', '1', '0')).toBe(1);
+    const logger = createLogSink();
+    const send = await useClient(await useProxy({ upstream, upstreamReadFrom, logger }));
+    await master.kill();
+    await expect.poll(() => onReplica('INFO', 'replication')).toContain('master_link_status:down');
+    await expect.poll(() => logger.logged).toContain('cannot check upstream replication');
+    await expect.poll(() => send('INFO', 'undermoon')).toContain('upstream_read_replicas:1');
+    expect([await send('GET', 'k'), await send('MGET', 'k', 'b')]).toEqual(['v', ['v', null]]);
+  },
+);
+
+test('follows a reader endpoint from a replica that has lost its master', async () => {
+  const master = await useRedis();
+  const [old, next] = await Promise.all([
+    useRedis({ replicaOf: master }),
+    useRedis({ replicaOf: master }),
+  ]);
+  const [onMaster, onOld] = await Promise.all([useClient(master), useClient(old)]);
+  let target = old;
+  const upstream = `redis://127.0.0.1:${await useEndpoint(() => target)}`;
+  const send = await useClient(await useProxy({ upstream }));
+  await onMaster('SET', 'k', 'old');
+  await expect.poll(() => send('GET', 'k')).toBe('old');
+  await onOld('REPLICAOF', '127.0.0.1', '1');
+  await onMaster('SET', 'k', 'new');
+  target = next;
+  await expect.poll(() => send('GET', 'k')).toBe('new');
 });
 
 test('rejects a read policy for an upstream that lists no replicas', async () => {
