@@ -1,4 +1,7 @@
-/** A client connection, as callbacks, plugins and events see it. The properties always show the current state. */
+/**
+ * A client connection. In callbacks and events, the properties show the current state. Plugins and diagnostics channels
+ * get the state from the time of the command, so they should identify a connection by its `id`.
+ */
 export interface ClientInfo<Data = unknown> {
   /** The value of CLIENT ID. */
   readonly id: number;

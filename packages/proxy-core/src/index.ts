@@ -20,6 +20,7 @@ export type {
   CommandResult,
   CommandTrace,
   CustomCommand,
+  Denial,
   Next,
   PluginContext,
   ProxyPlugin,

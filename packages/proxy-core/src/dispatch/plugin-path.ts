@@ -17,6 +17,7 @@ import {
 } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
 import { isSystemUser } from '../auth/principal.ts';
+import { reportDenial } from '../commands/local/report-denial.ts';
 import { SUBSCRIPTIONS } from '../commands/pubsub/pubsub-commands.ts';
 import { queueLocal } from '../commands/transactions/queue-commands.ts';
 import { abandon } from '../commands/transactions/transaction-commands.ts';
@@ -34,12 +35,12 @@ import {
 import { isDiscoveredArityOk } from '../protocol/discovered-command.ts';
 import { arityReply, errorReply } from '../protocol/replies.ts';
 import { createReplyBudget, tooLargeReply } from '../request/buffering-sink.ts';
-import { getClientInfo } from '../request/client-info.ts';
+import { captureClientInfo } from '../request/client-info.ts';
 import type { Span } from '../request/client.ts';
 import type { Client, ProxyContext } from '../request/context.ts';
 import { SLOW_PATH } from '../session/session.ts';
 import { lookupDiscoveredCommand } from './discovered-path.ts';
-import { authorize, reauthorize } from './gate.ts';
+import { authorize, reauthorizeOrReport } from './gate.ts';
 import { deny } from './slow-path.ts';
 import { validateCommand } from './validate-command.ts';
 
@@ -126,12 +127,22 @@ export function runWithPlugins(
     return send(client, { scanner, span, observer: null, error, execute });
   }
   // The user's rules may have changed while the command was waiting.
-  if (denial !== null) call.decision = { kind: 'error', bytes: denial };
+  if (denial !== null) {
+    call.decision = { kind: 'error', bytes: denial };
+    call.decidedBy = undefined;
+  }
   if (!resume(client, scanner, span, call, execute)) return false;
   client.pluginCall = null;
   client.session.slowPath &= ~SLOW_PATH.PLUGIN;
   if (call.closesClient) client.endAfterReplies();
   return true;
+}
+
+/** Reports the command that the scanner has just read to the plugins, and rejects it. */
+export function refuse(client: Client, scanner: RequestScanner, span: Span, error: Buffer): void {
+  if (client.context.plugins.hasDenialHooks)
+    reportDenial(client, copyArgs(scanner, span.bytes), error, client.pluginCall);
+  deny(client, scanner, span, error);
 }
 
 /** Ends the calls of a client that has disconnected. */
@@ -165,7 +176,7 @@ function beginCall(
   command: LazyCommand,
   isTraced: boolean,
 ): PluginCall {
-  const info = getClientInfo(client);
+  const info = captureClientInfo(client);
   const call = new PluginCall(client.context.plugins, type, command, info, client);
   client.pluginCall = call;
   if (isTraced) call.startTrace();
@@ -235,10 +246,12 @@ function resume(
     const next = runCustom(client, call);
     if (next === null) return false;
     run = next;
-    scanner.scan(span.bytes, span.start, span.end);
   }
+  // A rejected command is reported as the client sent it.
+  const sent = error === null ? span : original;
+  scanner.scan(sent.bytes, sent.start, sent.end);
   const observer = call.isObserved ? call : null;
-  const isDone = send(client, { scanner, span, observer, error, execute: run });
+  const isDone = send(client, { scanner, span: sent, observer, error, execute: run });
   if (isDone && observer === null) call.end();
   return isDone;
 }
@@ -324,7 +337,7 @@ function queueCustom(call: PluginCall): Execute {
   return (client, scanner, { bytes }) => {
     const args = copyArgs(scanner, bytes);
     // A queued AUTH may have changed the user.
-    queueLocal(client, args, async () => reauthorize(client, args) ?? call.runCustom());
+    queueLocal(client, args, async () => reauthorizeOrReport(client, args) ?? call.runCustom());
     return true;
   };
 }
@@ -371,7 +384,7 @@ function send(client: Client, { scanner, span, observer, error, execute }: Reque
   }
   const tap = needsTap ? attachTap(client) : null;
   tap?.expect(getExpectedReply(client, id, observer));
-  if (error !== null) deny(client, scanner, span, error);
+  if (error !== null) refuse(client, scanner, span, error);
   else if (!execute(client, scanner, span)) {
     tap?.cancelLast();
     if (tap?.isIdle === true) client.tap = null;

@@ -9,7 +9,7 @@ import {
 } from '@undermoon/commands';
 import { FAMILIES } from './command-families.ts';
 import { getReplyTransform } from './databases.ts';
-import { authorize, reauthorize } from './gate.ts';
+import { authorize, reauthorizeOrReport } from './gate.ts';
 import type { CommandRunner } from '../commands/transactions/peer-transaction.ts';
 import type { RequestScanner } from '@undermoon/resp';
 import { SLOW_PATH } from '../session/session.ts';
@@ -132,7 +132,7 @@ function rerun(client: Client, command: Buffer): void {
   const end = scanner.scan(command, 0, command.length);
   const span = { bytes: command, start: 0, end };
   const { delayedCommand } = client.session;
-  const denial = delayedCommand === null ? null : reauthorize(client, delayedCommand);
+  const denial = delayedCommand === null ? null : reauthorizeOrReport(client, delayedCommand);
   if (denial !== null) deny(client, scanner, span, denial);
   else if (handleSlowPath(client, scanner, span) === 'parked') {
     client.whenUnparked(() => rerun(client, command), command);

@@ -5,7 +5,7 @@ import { getAnonymousPrincipal, type Principal, refreshPrincipal } from '../auth
 import { type Tenant, toClientChannel } from '../protocol/tenant.ts';
 import type { Client } from '../request/context.ts';
 import type { Subscriptions } from '../session/subscriptions.ts';
-import { reauthorize } from './gate.ts';
+import { reauthorize, reauthorizeOrReport } from './gate.ts';
 
 /**
  * Gives a client the current rights of its user, and ends whatever they no longer allow.
@@ -58,7 +58,7 @@ function allowsSubscriptions(
 function revokeBlocked(client: Client): void {
   const { delayedCommand } = client.session;
   if (delayedCommand === null || client.isAccepting || client.isPaused) return;
-  const error = reauthorize(client, delayedCommand);
+  const error = reauthorizeOrReport(client, delayedCommand);
   if (error === null) return;
   if (client.blocked?.fail === undefined) client.destroy();
   else client.blocked.fail(error);

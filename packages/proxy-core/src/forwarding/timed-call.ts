@@ -111,6 +111,8 @@ export class TimedCall implements ReplySink {
   readonly isReplaceable = true;
   readonly #client: Client;
   readonly #args: readonly Uint8Array[] | null;
+  readonly #name: string;
+  readonly #user: string | undefined;
   readonly #atMs: number;
   readonly #startMs: number;
   #firstReplyUs = -1;
@@ -121,6 +123,8 @@ export class TimedCall implements ReplySink {
     this.owner = client.owner;
     this.#client = client;
     this.#args = args;
+    this.#name = client.session.name;
+    this.#user = isPeerProxy(client) ? undefined : (client.session.principal.user ?? undefined);
     this.#atMs = clock.now();
     this.#startMs = clock.monotonicMs();
   }
@@ -155,8 +159,8 @@ export class TimedCall implements ReplySink {
       args: redactArguments(this.#args),
       session: session.id,
       peer,
-      name: session.name,
-      user: isPeerProxy(this.#client) ? undefined : (session.principal.user ?? undefined),
+      name: this.#name,
+      user: this.#user,
     });
   }
 

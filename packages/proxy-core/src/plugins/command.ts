@@ -22,6 +22,8 @@ export interface CommandType {
   /** The plugins whose hooks match, in order. */
   readonly plugins: readonly Plugin[];
   readonly hasReplyHook: boolean;
+  /** The plugins whose `onDenied` matches, in order. */
+  readonly denialPlugins: readonly Plugin[];
 }
 
 /** A command that a plugin retains pins its whole block, so blocks are as small as those of Node's buffer pool. */

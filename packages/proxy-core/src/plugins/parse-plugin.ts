@@ -18,6 +18,7 @@ const PLUGIN_FIELDS = Object.keys({
   intercept: 0,
   onCommand: 0,
   onReply: 0,
+  onDenied: 0,
   commands: 0,
 } satisfies Record<keyof ProxyPlugin, 0>);
 const COMMAND_FIELDS = Object.keys({
@@ -40,6 +41,7 @@ export interface Plugin {
   readonly intercept: NonNullable<ProxyPlugin['intercept']> | null;
   readonly onCommand: NonNullable<ProxyPlugin['onCommand']> | null;
   readonly onReply: NonNullable<ProxyPlugin['onReply']> | null;
+  readonly onDenied: NonNullable<ProxyPlugin['onDenied']> | null;
   readonly commands: readonly PluginCommand[];
 }
 
@@ -76,7 +78,7 @@ function parsePlugin(plugin: unknown, index: number): Plugin {
   if (!Number.isInteger(timeoutMs) || timeoutMs < 1 || timeoutMs > TIMEOUT_MS_MAX) {
     fail(name, `timeoutMs must be an integer from 1 to ${TIMEOUT_MS_MAX}`);
   }
-  for (const hook of ['setup', 'close', 'intercept', 'onCommand', 'onReply'] as const) {
+  for (const hook of ['setup', 'close', 'intercept', 'onCommand', 'onReply', 'onDenied'] as const) {
     if (!/^(?:function|undefined)$/.test(typeof plugin[hook]))
       fail(name, `${hook} must be a function`);
   }
@@ -93,6 +95,7 @@ function parsePlugin(plugin: unknown, index: number): Plugin {
     intercept: plugin.intercept?.bind(plugin) ?? null,
     onCommand: plugin.onCommand?.bind(plugin) ?? null,
     onReply: plugin.onReply?.bind(plugin) ?? null,
+    onDenied: plugin.onDenied?.bind(plugin) ?? null,
     commands: Object.entries(commands).map(([key, value]) => parseCommand(name, key, value)),
   };
 }

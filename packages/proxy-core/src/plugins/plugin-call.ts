@@ -47,6 +47,8 @@ export class PluginCall implements ReplyObserver {
   readonly client: ClientInfo;
   /** The RESP version at the time of the command. */
   readonly protocol: 2 | 3;
+  /** The command as the client sent it. */
+  readonly original: Command;
   /** The current command, which changes with a rewrite. */
   command: Command;
   type: CommandType;
@@ -56,6 +58,8 @@ export class PluginCall implements ReplyObserver {
   needsType = false;
   /** Set if the command is not to be executed. */
   decision: Decision | null = null;
+  /** The name of the plugin that made `decision`. */
+  decidedBy: string | undefined = undefined;
   /** Set once a custom command has started. */
   customReply: Buffer | 'pending' | null = null;
   /** True if a hook closed the client, which takes effect after this command. */
@@ -86,6 +90,7 @@ export class PluginCall implements ReplyObserver {
   ) {
     this.#host = host;
     this.type = type;
+    this.original = command;
     this.command = command;
     this.client = client;
     this.#connection = connection;
@@ -195,10 +200,7 @@ export class PluginCall implements ReplyObserver {
   }
 
   #intercept(plugin: Plugin): unknown {
-    const { command, protocol } = this;
-    const { id, address, user, keyPrefix, name, database, data } = this.client;
-    const close = (): void => this.client.close();
-    const client = { id, address, user, keyPrefix, name, database, data, close };
+    const { command, client, protocol } = this;
     const run = { plugin, hook: 'intercept', command, calls: this.#createCalls() };
     const context = { client, protocol, call: run.calls.call };
     this.#interception = new Interception(this.#host, run, context);
@@ -245,7 +247,7 @@ export class PluginCall implements ReplyObserver {
     if (decision?.kind === 'rewrite') {
       this.rewritten = decision.bytes;
       this.needsType = true;
-    } else this.decision = decision;
+    } else if (decision !== null) this.#decide(plugin, decision);
     if ((interception ?? plugin.onReply) !== null && this.decision === null) {
       this.#replyHooks = { plugin, command: this.command, interception, next: this.#replyHooks };
     }
@@ -255,7 +257,12 @@ export class PluginCall implements ReplyObserver {
     this.#interception?.end();
     const hook = plugin.intercept === null ? 'onCommand' : 'intercept';
     const bytes = this.#host.fail(plugin, hook, this.command.name, error);
-    this.decision = { kind: 'error', bytes };
+    this.#decide(plugin, { kind: 'error', bytes });
+  }
+
+  #decide(plugin: Plugin, decision: Decision): void {
+    this.decision = decision;
+    this.decidedBy = plugin.name;
   }
 
   #runReplyHook({ plugin, command }: ReplyHook, reply: Buffer): Buffer {

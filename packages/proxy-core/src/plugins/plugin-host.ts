@@ -10,9 +10,10 @@ import {
 import { type CancelTimer, type Clock, type Logger, ThrottledLog } from '@undermoon/runtime';
 import type { DiscoveredCommand } from '../protocol/discovered-command.ts';
 import { errorReply } from '../protocol/replies.ts';
-import type { Command } from './api/plugin.ts';
+import type { ClientInfo } from '../client-info.ts';
+import type { Command, Denial } from './api/plugin.ts';
 import type { CommandType } from './command.ts';
-import { InvalidResult, ReplyError } from './hook-result.ts';
+import { InvalidResult, isThenable, ReplyError } from './hook-result.ts';
 import type { Plugin, PluginCommand } from './parse-plugin.ts';
 import type { Caller, SendRequest, ServerCalls } from './server-calls.ts';
 
@@ -41,11 +42,15 @@ export class PluginHost {
   readonly hasPlugins: boolean;
   readonly hasHooks: boolean;
   readonly hasReplyHooks: boolean;
+  readonly hasDenialHooks: boolean;
+  /** True while an `onDenied` hook runs. */
+  isReportingDenial = false;
   /** The custom commands by name. */
   readonly commands: ReadonlyMap<string, PluginCommand & { readonly plugin: Plugin }>;
   /** Set once the event loop runs. */
   clients: { connect(caller: Caller): SendRequest } | null = null;
   readonly #hooked: readonly Plugin[];
+  readonly #denialPlugins: readonly Plugin[];
   readonly #types: (CommandType | undefined)[] = COMMAND_NAMES.map(() => undefined);
   readonly #timers = new Set<CancelTimer>();
   readonly #log: ThrottledLog;
@@ -60,6 +65,8 @@ export class PluginHost {
     );
     this.hasHooks = this.#hooked.length > 0;
     this.hasReplyHooks = plugins.some(readsReplies);
+    this.#denialPlugins = plugins.filter(({ onDenied }) => onDenied !== null);
+    this.hasDenialHooks = this.#denialPlugins.length > 0;
     this.hasPlugins = this.hasHooks || this.commands.size > 0;
     this.#log = new ThrottledLog(logger, 'plugin failed');
   }
@@ -72,6 +79,21 @@ export class PluginHost {
   /** Returns the type of a module command, a custom command or, without `info`, an unknown command. */
   createType(name: string, id: number, info: DiscoveredCommand | null): CommandType {
     return this.#createType(name, id, info, Object.freeze(info?.categories ?? []));
+  }
+
+  /** Runs the `onDenied` hooks for a command, and logs their failures. */
+  onDenied(type: CommandType, denial: Denial, command: Command, client: ClientInfo): void {
+    this.isReportingDenial = true;
+    for (const plugin of type.denialPlugins) {
+      const fail = (error: unknown): Buffer => this.fail(plugin, 'onDenied', command.name, error);
+      try {
+        const result = plugin.onDenied?.(denial, command, client);
+        if (isThenable(result)) Promise.resolve(result).catch(fail);
+      } catch (error) {
+        fail(error);
+      }
+    }
+    this.isReportingDenial = false;
   }
 
   /** Returns a function that sends commands as `caller`. The first one calls `prepare`, and all wait for it. */
@@ -158,11 +180,12 @@ export class PluginHost {
     const labels = [name, name.replace(/\|.*/s, ''), ...categories];
     // As with ACL rules, nothing can keep a client from logging in or leaving.
     const isExempt = id >= 0 && hasFlag(id, COMMAND_FLAG.NO_AUTH);
-    const plugins = this.#hooked.filter(
-      ({ match }) => !isExempt && (match === null || labels.some((label) => match.has(label))),
-    );
+    const matches = ({ match }: Plugin): boolean =>
+      match === null || labels.some((label) => match.has(label));
+    const plugins = isExempt ? [] : this.#hooked.filter(matches);
+    const denialPlugins = isExempt ? this.#denialPlugins : this.#denialPlugins.filter(matches);
     const hasReplyHook = plugins.some(readsReplies);
-    return { name, id, info, categories, plugins, hasReplyHook };
+    return { name, id, info, categories, plugins, hasReplyHook, denialPlugins };
   }
 }
 

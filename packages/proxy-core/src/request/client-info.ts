@@ -3,12 +3,35 @@ import { isTapRunning } from '../plugins/reply-tap.ts';
 import type { Client } from './context.ts';
 
 const infos = new WeakMap<Client, ClientInfo>();
+const snapshots = new WeakMap<Client, ClientInfo>();
 
 /** Returns the same object for a connection each time, so that it can be the key of a `WeakMap`. */
 export function getClientInfo(client: Client): ClientInfo {
   let info = infos.get(client);
   if (info === undefined) infos.set(client, (info = new LiveClientInfo(client)));
   return info;
+}
+
+/** Returns the client's current state, which later commands do not change. Commands share it while it is up to date. */
+export function captureClientInfo(client: Client): ClientInfo {
+  const { principal, tenant, name, database, data, id } = client.session;
+  const { user } = principal;
+  const keyPrefix = tenant?.keyPrefix ?? null;
+  const last = snapshots.get(client);
+  const isSameUser = last?.user === user && last.keyPrefix === keyPrefix && last.data === data;
+  if (isSameUser && last.name === name && last.database === database) return last;
+  const close = closeClient.bind(null, client);
+  const snapshot = { id, address: client.peer, user, keyPrefix, name, database, data, close };
+  snapshots.set(client, Object.freeze(snapshot));
+  return snapshot;
+}
+
+function closeClient(client: Client): void {
+  const isInHook = isTapRunning() || client.context.plugins.isReportingDenial;
+  // Hooks run in the middle of a command or of a write, which must finish first.
+  if (client.pluginCall !== null) client.pluginCall.closesClient = true;
+  else if (isInHook) queueMicrotask(() => client.endAfterReplies());
+  else client.endAfterReplies();
 }
 
 class LiveClientInfo implements ClientInfo {
@@ -43,10 +66,6 @@ class LiveClientInfo implements ClientInfo {
   }
 
   close(): void {
-    const client = this.#client;
-    // Hooks run in the middle of a command or of a write, which must finish first.
-    if (client.pluginCall !== null) client.pluginCall.closesClient = true;
-    else if (isTapRunning()) queueMicrotask(() => client.endAfterReplies());
-    else client.endAfterReplies();
+    closeClient(this.#client);
   }
 }

@@ -18,6 +18,7 @@ import { DEFAULT_USER } from '../../auth/user-table.ts';
 import { rejectLogin, switchPrincipal, verifyLogin } from './grant-login.ts';
 import { BAD_CLIENT_NAME, isPrintableToken } from './client-command.ts';
 import { checkLoginPort } from './port-logins.ts';
+import { reportDenial, reportFailedLogin } from './report-denial.ts';
 import type { LocalClient } from '../../request/context.ts';
 import { replyWhenDone } from '../../request/reply-when-done.ts';
 import { completeLogin, takeLoginTurn } from '../../request/login-delay.ts';
@@ -56,15 +57,14 @@ export function auth(client: LocalClient, args: readonly Buffer[]): void {
   const { users } = client.context.options;
   if (first === undefined || args.length > 3) client.reply(REPLY_SYNTAX);
   else if (second === undefined && users.defaultUser.acl.hasNoPassword && !usesGrants(client)) {
-    client.reply(errorReply(users.realm === null ? USERS_LOADING : NO_PASSWORD));
+    client.reply(
+      failLogin(client, args, DEFAULT_USER, users.realm === null ? USERS_LOADING : NO_PASSWORD),
+    );
   } else {
     const user = second === undefined ? Buffer.from(DEFAULT_USER) : first;
     const credentials = { user, password: second ?? first };
-    if (usesGrants(client)) logInWithGrants(client, args[0], credentials, () => REPLY_OK);
-    else {
-      const error = logIn(client, args[0], credentials);
-      client.reply(error === null ? REPLY_OK : errorReply(error));
-    }
+    if (usesGrants(client)) logInWithGrants(client, args, credentials, () => REPLY_OK);
+    else client.reply(tryLogIn(client, args, credentials) ?? REPLY_OK);
   }
 }
 
@@ -78,13 +78,16 @@ export function hello(client: LocalClient, args: readonly Buffer[]): void {
   }
   const request = parsed.value;
   if (request.credentials !== null && usesGrants(client)) {
-    logInWithGrants(client, args[0], request.credentials, () => completeHello(client, request));
+    logInWithGrants(client, args, request.credentials, () => completeHello(client, request));
     return;
   }
-  const error = request.credentials === null ? null : logIn(client, args[0], request.credentials);
-  if (error !== null) client.reply(errorReply(error));
-  else if (!session.isAuthenticated)
-    client.reply(errorReply(session.principal.loginError ?? HELLO_NOAUTH));
+  const error = request.credentials === null ? null : tryLogIn(client, args, request.credentials);
+  if (error !== null) client.reply(error);
+  else if (!session.isAuthenticated) {
+    const denial = errorReply(session.principal.loginError ?? HELLO_NOAUTH);
+    reportDenial(client, args, denial);
+    client.reply(denial);
+  }
   // Pending replies are still in the old protocol, so wait for them before switching.
   else if (request.protocol === session.protocol) client.reply(completeHello(client, request));
   else client.afterReplies(() => client.reply(completeHello(client, request)));
@@ -107,10 +110,11 @@ function usesGrants({ context, session }: LocalClient): boolean {
 /** Tries the proxy's own users first, so that they can log in while the application's identity provider is down. */
 function logInWithGrants(
   { underlying: client }: LocalClient,
-  command: Buffer | undefined,
+  args: readonly Buffer[],
   credentials: Credentials,
   succeed: () => Buffer,
 ): void {
+  const [command] = args;
   const { options } = client.context;
   const user = credentials.user.toString('latin1', 0, USER_BYTES_MAX);
   const hasTurn = takeLoginTurn(client, user);
@@ -134,9 +138,32 @@ function logInWithGrants(
   // Earlier commands finish as the previous user.
   client.afterReplies(() =>
     replyWhenDone(client, (done) => {
-      run((error) => done(error === null ? succeed() : errorReply(error)));
+      run((error) =>
+        done(error === null ? succeed() : failLogin(client, args, credentials.user, error)),
+      );
     }),
   );
+}
+
+/** Returns the error reply, or `null` on success. */
+function tryLogIn(
+  client: LocalClient,
+  args: readonly Buffer[],
+  credentials: Credentials,
+): Buffer | null {
+  const error = logIn(client, args[0], credentials);
+  return error === null ? null : failLogin(client, args, credentials.user, error);
+}
+
+/** Reports a failed login to the plugins, and returns the error reply. */
+function failLogin(
+  client: LocalClient,
+  args: readonly Buffer[],
+  user: Buffer | string,
+  error: string,
+): Buffer {
+  reportFailedLogin(client, args, String(user).slice(0, USER_BYTES_MAX), error);
+  return errorReply(error);
 }
 
 /**

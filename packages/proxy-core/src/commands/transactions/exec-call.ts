@@ -19,6 +19,7 @@ import { startExecTimer, type TimedCall } from '../../forwarding/timed-call.ts';
 import { recordDenial } from '../local/acl-log.ts';
 import { handleLocalCommand } from '../local/local-commands.ts';
 import type { BackendKind } from '../../routing/backend-kind.ts';
+import { reportDenial } from '../local/report-denial.ts';
 
 const ARRAY_MARKER = 0x2a;
 const ERROR_MARKER = 0x2d;
@@ -278,10 +279,12 @@ function reauthorize(client: Client, args: readonly Buffer[]): Buffer | null {
   const bytes = encodeCommand(args);
   frame.scan(bytes, 0, bytes.length);
   const id = resolveCommand(bytes, frame);
-  const error = findDenial(session.principal, getRequiredPermissions(id, bytes, frame));
-  if (error !== null || session.acl === null) return error;
-  const denial = checkUserRules(session.acl, id, bytes, frame);
-  return denial === null ? null : recordDenial(client, denial, bytes, frame);
+  let error = findDenial(session.principal, getRequiredPermissions(id, bytes, frame));
+  const denial =
+    error === null && session.acl ? checkUserRules(session.acl, id, bytes, frame) : null;
+  if (denial !== null) error = recordDenial(client, denial, bytes, frame);
+  if (error !== null) reportDenial(client, args, error);
+  return error;
 }
 
 /**

@@ -5,7 +5,9 @@ import type { ClientInfo } from '../../client-info.ts';
 /**
  * Extends a proxy with hooks and commands. Hooks run after the ACL check, once per command, and see keys without the
  * prefix of a tenant. They do not see AUTH, HELLO, QUIT and RESET, commands with a wrong number of
- * arguments, or the commands that a script runs.
+ * arguments, or the commands that a script runs. Only `onDenied` sees refused commands and failed logins.
+ *
+ * Every hook gets `client` as it was when the command was read, whatever the client has sent since.
  *
  * If a hook throws, rejects, times out or returns an invalid result, the client gets an error for that one command.
  * @typeParam Data - The type of `client.data`.
@@ -56,6 +58,12 @@ export interface ProxyPlugin<Data = unknown> {
    */
   onReply?(reply: Reply, command: Command, client: ClientInfo<Data>): ReplyResult | void;
   /**
+   * Observes a command that is refused, whichever plugin or check refuses it. It gets failed logins regardless of `match`.
+   * It cannot change the reply: its result is ignored, and a failure is only logged.
+   * @param command The command as the client sent it.
+   */
+  onDenied?(denial: Denial, command: Command, client: ClientInfo<Data>): unknown;
+  /**
    * Commands that the proxy executes itself, by name. As with Redis modules, a name must contain a dot, as in
    * `app.whoami`, so it never conflicts with a built-in command.
    */
@@ -80,6 +88,23 @@ export interface Command {
   readonly categories: readonly string[];
   /** True if the command was sent after MULTI. */
   readonly inTransaction: boolean;
+}
+
+/** Why a command was refused. */
+export interface Denial {
+  /**
+   * - `unauthenticated`: the client has not logged in.
+   * - `login`: AUTH or HELLO failed.
+   * - `permission`: the rules of the user or tenant forbid the command, or one of its keys is reserved.
+   * - `plugin`: a hook failed or returned an error instead of letting the command continue.
+   */
+  readonly reason: 'unauthenticated' | 'login' | 'permission' | 'plugin';
+  /** The text of the error reply. */
+  readonly error: string;
+  /** The name of the plugin, if `reason` is `plugin`. */
+  readonly plugin: string | undefined;
+  /** The user name that was tried, if `reason` is `login`. */
+  readonly username: string | undefined;
 }
 
 /** What `onReply` sends in place of the reply. */
@@ -133,7 +158,7 @@ export type Call = (...args: readonly CommandArgument[]) => Promise<Reply>;
 
 /** The last argument of an interceptor or a custom command. It stays valid after the reply. */
 export interface CommandContext<Data = unknown> {
-  /** The client. An interceptor gets a snapshot, because a pipelined AUTH or SELECT may run before it has finished. */
+  /** The client as it was when the command was read. */
   readonly client: ClientInfo<Data>;
   /** The client's RESP version, which determines the shape of replies. */
   readonly protocol: 2 | 3;
@@ -159,6 +184,7 @@ export interface PluginContext {
 export interface CommandTrace<Data = unknown> {
   /** The command as the client sent it. */
   readonly command: Command;
+  /** The client as it was when the command was read. */
   readonly client: ClientInfo<Data>;
   /** Milliseconds from the start until the reply was complete, including hooks. Set at the end. */
   readonly durationMs: number | undefined;
