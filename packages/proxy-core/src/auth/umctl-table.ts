@@ -31,6 +31,7 @@ const SUBCOMMANDS = {
   PRECHECK: { permission: 'CONTROL', runsOn: 'control' },
   PRESWITCH: { permission: 'CONTROL', runsOn: 'control' },
   REPLUSER: { permission: 'CONTROL', runsOn: 'control' },
+  SENTINEL: { permission: 'CONTROL', runsOn: 'control' },
   SERVE: { permission: 'CONTROL', runsOn: 'control' },
   SETCLUSTER: { permission: 'CONTROL', runsOn: 'control' },
   SETREPL: { permission: 'CONTROL', runsOn: 'control' },

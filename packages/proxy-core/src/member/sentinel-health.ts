@@ -1,0 +1,76 @@
+// Decides which proxies a Sentinel may name. See docs/decisions/0044-sentinel.md.
+import type { NodeAddress } from '@undermoon/cluster-meta';
+import type { SentinelView } from '../request/sentinel-view.ts';
+
+/** What a proxy says about itself in reply to UMCTL SENTINEL. */
+export interface ProxyStatus {
+  /** Its standalone address, or `null` if it has none. */
+  readonly address: NodeAddress | null;
+  readonly epoch: number;
+  /** True if the coordinators have stopped probing it, so that it gets no more metadata. */
+  readonly isUnmanaged: boolean;
+}
+
+export interface PeerHealth {
+  /** `null` unless the proxy responds, is a member and is not shutting down. */
+  readonly status: ProxyStatus | null;
+  /** True while a probe is overdue but has not timed out. */
+  readonly isSuspect: boolean;
+}
+
+/** All proxies are identified by their cluster addresses. */
+export interface Observations {
+  readonly self: NodeAddress;
+  /** Includes this proxy. */
+  readonly proxies: ReadonlyMap<NodeAddress, PeerHealth>;
+  /** The proxies that have slots. */
+  readonly owners: ReadonlySet<NodeAddress>;
+  /** The proxy of each database, `any` for one that is sharded, or `null` if its slot is unassigned. */
+  readonly databases: readonly (NodeAddress | 'any' | null)[];
+  /** True if a local master may serve clients. */
+  readonly isServing: boolean;
+}
+
+type Decision = Pick<
+  SentinelView,
+  'problem' | 'candidates' | 'suspects' | 'sentinels' | 'databases'
+>;
+
+export function decideMasters(observations: Observations): Decision {
+  const { self, proxies, owners } = observations;
+  const newest = Math.max(...[...proxies.values()].map(({ status }) => status?.epoch ?? 0));
+  const isStale = (status: ProxyStatus | null | undefined): boolean =>
+    status?.isUnmanaged === true && status.epoch < newest;
+  const getStatus = (proxy: NodeAddress): ProxyStatus | null => {
+    const status = proxies.get(proxy)?.status ?? null;
+    return isStale(status) ? null : status;
+  };
+  const isSuspect = (proxy: NodeAddress): boolean => proxies.get(proxy)?.isSuspect === true;
+  const listAddresses = (list: readonly NodeAddress[]): NodeAddress[] => [
+    ...new Set(list.flatMap((proxy) => getStatus(proxy)?.address ?? [])),
+  ];
+  const problem = isStale(proxies.get(self)?.status)
+    ? 'its metadata is outdated'
+    : findPartition(observations);
+  const usable = problem === null ? [...owners] : [];
+  const own = proxies.get(self)?.status?.address;
+  return {
+    problem,
+    candidates: listAddresses(usable.filter((proxy) => !isSuspect(proxy))),
+    suspects: listAddresses(usable.filter(isSuspect)),
+    sentinels: listAddresses([...proxies.keys()]).filter((address) => address !== own),
+    databases: observations.databases.map((owner) => {
+      if (owner === 'any' || owner === null) return owner;
+      const status = problem !== null || isSuspect(owner) ? null : getStatus(owner);
+      return status === null ? null : (status.address ?? 'any');
+    }),
+  };
+}
+
+/** A proxy that reaches no other one cannot tell who has failed, except by the leases of its masters. */
+function findPartition({ self, proxies, owners, isServing }: Observations): string | null {
+  const others = [...owners].filter((proxy) => proxy !== self && proxies.get(proxy)?.status).length;
+  const reached = others + (owners.has(self) ? 1 : 0);
+  if (2 * reached < owners.size) return 'it cannot reach most of the cluster';
+  return others === 0 && !isServing ? 'it reaches no master that is serving' : null;
+}

@@ -1,0 +1,236 @@
+// Probes the other proxies, but only while Sentinel clients use this one. The coordinators' observations are not
+// enough, because a coordinator or the broker may have failed with the same host.
+import { Buffer } from 'node:buffer';
+import { type NodeAddress, parseNodeAddress } from '@undermoon/cluster-meta';
+import { getReplyText, type RespWriter } from '@undermoon/resp';
+import type { ControlResult } from '@undermoon/resp/node';
+import type { CancelTimer } from '@undermoon/runtime';
+import { getDatabaseSlot } from '@undermoon/slots';
+import { findSlotOwners } from '../control/cluster-view.ts';
+import type { ProxyControlOptions } from '../control/control-state.ts';
+import {
+  EMPTY_TABLE,
+  getAllPeers,
+  type RoutingTable,
+  toPeerIndex,
+} from '../routing/routing-table.ts';
+import { ALL_EVENTS, listMasterNames, type SentinelView } from '../request/sentinel-view.ts';
+import { isRejected } from '../sockets/is-rejected.ts';
+import { ProxyCalls } from '../sockets/proxy-calls.ts';
+import type { ReplicationRunner } from './replication/replication-runner.ts';
+import { decideMasters, type PeerHealth, type ProxyStatus } from './sentinel-health.ts';
+
+const PROBE_INTERVAL_MS = 500;
+const PROBE_TIMEOUT_MS = 1500;
+/** Below the timeout by more than one interval, so no proxy still names an address when another announces its failure. */
+const SUSPECT_MS = 700;
+/** How long a lookup waits for the first probes if it can do without them. Clients give Sentinels little time. */
+const FIRST_PROBE_WAIT_MS = 400;
+/** Time for the other proxies' next probe, and for their events to reach the clients. */
+const ANNOUNCE_MS = 800;
+const IDLE_MS = 60_000;
+const UNMANAGED_MS = 2000;
+/** Limits the reply to SENTINEL MASTERS, which redis-py requests for every connection. */
+const NAMED_DATABASES_MAX = 128;
+
+interface LocalState {
+  readonly replication: ReplicationRunner;
+  readonly heartbeatAt: number | null;
+}
+
+interface Peer {
+  status: ProxyStatus | null;
+  isSuspect: boolean;
+  /** When the first probe was sent, or `null` once it has ended. */
+  newSinceMs: number | null;
+  cancel: CancelTimer;
+}
+
+export class SentinelMonitor {
+  readonly #options: ProxyControlOptions;
+  readonly #getState: () => LocalState;
+  readonly #calls: ProxyCalls;
+  readonly #peers = new Map<NodeAddress, Peer>();
+  readonly #requested = new Set<string>();
+  /** Lookups that wait for first probes. */
+  #waiting: ((json: Buffer) => void)[] = [];
+  #cancelWait: CancelTimer = () => undefined;
+  #table = EMPTY_TABLE;
+  #isMember = false;
+  #isLeaving = false;
+  #usedAtMs = -Infinity;
+  #probedAtMs = -Infinity;
+
+  constructor(options: ProxyControlOptions, getState: () => LocalState) {
+    this.#options = options;
+    this.#getState = getState;
+    this.#calls = new ProxyCalls(options.clock, PROBE_TIMEOUT_MS, options.peers);
+  }
+
+  onTable(table: RoutingTable): void {
+    const served = table.formerRoutes ?? table;
+    if (served.clusterName !== this.#table.clusterName) {
+      this.#requested.clear();
+      this.#probeOnly([]);
+    }
+    this.#table = served;
+    this.#isMember = table.clusterName !== null && !table.isSpare;
+    this.#reconcile();
+    this.#flush();
+  }
+
+  /** Calls back asynchronously with a `SentinelView` as JSON, and records that clients use these names. */
+  fetchView(names: readonly string[], callback: (json: Buffer) => void): void {
+    const wasInUse = this.#isInUse();
+    this.#usedAtMs = this.#options.clock.monotonicMs();
+    this.#addRequested(names);
+    if (!wasInUse) this.#reconcile();
+    if (this.#waiting.push(callback) === 1) setImmediate(() => this.#flush());
+  }
+
+  /** Handles UMCTL SENTINEL. */
+  writeStatus([cluster, ...names]: readonly string[], writer: RespWriter): void {
+    const status = cluster === this.#table.clusterName ? this.#getOwnStatus() : null;
+    if (status === null) return void writer.null();
+    this.#probedAtMs = this.#options.clock.monotonicMs();
+    this.#addRequested(names);
+    const { address, epoch, isUnmanaged } = status;
+    const fields = [address ?? '', `${epoch}`, isUnmanaged ? '1' : '0', ...this.#requested];
+    writer.array(fields.length);
+    for (const field of fields) writer.bulk(field);
+  }
+
+  /** Withdraws this proxy, and returns the time in milliseconds until every Sentinel has announced that. */
+  leave(): number {
+    this.#isLeaving = true;
+    const isWatched = this.#options.clock.monotonicMs() - this.#probedAtMs < PROBE_TIMEOUT_MS;
+    return isWatched || this.#isInUse() ? ANNOUNCE_MS : 0;
+  }
+
+  stop(): void {
+    this.onTable(EMPTY_TABLE);
+  }
+
+  #isInUse(): boolean {
+    return this.#options.clock.monotonicMs() - this.#usedAtMs < IDLE_MS;
+  }
+
+  #reconcile(): void {
+    this.#probeOnly(this.#isInUse() ? getAllPeers(this.#table) : []);
+  }
+
+  #probeOnly(proxies: readonly NodeAddress[]): void {
+    for (const [proxy, peer] of this.#peers) {
+      if (proxies.includes(proxy)) continue;
+      peer.cancel();
+      this.#peers.delete(proxy);
+    }
+    this.#calls.retain(proxies);
+    for (const proxy of proxies) {
+      if (this.#peers.has(proxy)) continue;
+      const newSinceMs = this.#options.clock.monotonicMs();
+      const peer: Peer = { status: null, isSuspect: false, newSinceMs, cancel: () => undefined };
+      this.#peers.set(proxy, peer);
+      void this.#probe(proxy, peer);
+    }
+  }
+
+  async #probe(proxy: NodeAddress, peer: Peer, isRetry = false): Promise<void> {
+    const { clock } = this.#options;
+    if (!this.#isInUse()) return this.#probeOnly([]);
+    const startMs = clock.monotonicMs();
+    // After a stall of this event loop, the second timer lets it read the reply first.
+    peer.cancel = clock.after(SUSPECT_MS, () => {
+      peer.cancel = clock.after(10, () => (peer.isSuspect = true));
+    });
+    const command = ['UMCTL', 'SENTINEL', this.#table.clusterName ?? '', ...this.#requested];
+    const reply = await this.#calls.call(proxy, command);
+    peer.cancel();
+    if (this.#peers.get(proxy) !== peer) return;
+    // A lost connection proves nothing yet, and neither does a timeout that fired late because this proxy was stalled.
+    const isTimeout =
+      Math.abs(clock.monotonicMs() - startMs - PROBE_TIMEOUT_MS) < PROBE_INTERVAL_MS;
+    if (!reply.ok && !isTimeout && !isRetry && peer.status !== null)
+      return this.#probe(proxy, peer, true);
+    Object.assign(peer, { status: this.#readStatus(reply), isSuspect: false, newSinceMs: null });
+    peer.cancel = clock.after(PROBE_INTERVAL_MS, () => void this.#probe(proxy, peer));
+    this.#flush();
+  }
+
+  #readStatus(reply: ControlResult): ProxyStatus | null {
+    // A proxy of undermoon 0.6.2 lacks both the command and a standalone port.
+    if (isRejected(reply) || (!reply.ok && reply.message === 'Invalid sub command'))
+      return { address: null, epoch: 0, isUnmanaged: false };
+    if (!reply.ok || reply.value.type !== 'array') return null;
+    const fields = reply.value.items.map((item) => getReplyText(item) ?? '');
+    const [address = '', epoch, isUnmanaged, ...names] = fields;
+    this.#addRequested(names);
+    return {
+      address: parseNodeAddress(address),
+      epoch: Number(epoch),
+      isUnmanaged: isUnmanaged === '1',
+    };
+  }
+
+  #getOwnStatus(): ProxyStatus | null {
+    if (!this.#isMember || this.#isLeaving) return null;
+    const { clock, sentinelAddress = null } = this.#options;
+    const { heartbeatAt } = this.#getState();
+    const isUnmanaged = heartbeatAt !== null && clock.monotonicMs() - heartbeatAt > UNMANAGED_MS;
+    return { address: sentinelAddress, epoch: this.#table.epoch, isUnmanaged };
+  }
+
+  get #databaseCount(): number {
+    return Math.min(this.#options.databases ?? 1, NAMED_DATABASES_MAX);
+  }
+
+  #addRequested(names: readonly string[]): void {
+    const added = names.filter((name) => !this.#requested.has(name));
+    if (added.length === 0) return;
+    const valid = listMasterNames(this.#table.clusterName, this.#databaseCount).slice(1);
+    for (const name of added)
+      if (name === ALL_EVENTS || valid.includes(name)) this.#requested.add(name);
+  }
+
+  #flush(): void {
+    const { clock } = this.#options;
+    this.#cancelWait();
+    if (this.#waiting.length === 0) return;
+    const view = this.#buildView();
+    const pending = [...this.#peers.values()].flatMap(({ newSinceMs }) => newSinceMs ?? []);
+    if (pending.length > 0) {
+      const waitMs = Math.max(...pending) + FIRST_PROBE_WAIT_MS - clock.monotonicMs();
+      if (waitMs > 0) this.#cancelWait = clock.after(waitMs, () => this.#flush());
+      if (waitMs > 0 || view.candidates.length === 0) return;
+    }
+    const json = Buffer.from(JSON.stringify(view));
+    const waiting = this.#waiting;
+    this.#waiting = [];
+    for (const callback of waiting) callback(json);
+  }
+
+  #buildView(): SentinelView {
+    const { announceAddress: self, sentinelAddress = null } = this.#options;
+    const { clusterName, epoch, slots, peers, localNodes } = this.#table;
+    const findOwner = (database: number): NodeAddress | 'any' | null => {
+      if (database === 0) return 'any';
+      const value = slots[getDatabaseSlot(database)] ?? -1;
+      return value >= 0 ? self : (peers[toPeerIndex(value)]?.address ?? null);
+    };
+    const statuses = this.#getState().replication.statuses();
+    const isWaiting = (node: NodeAddress): boolean =>
+      statuses.some(({ desired, mode }) => desired.nodeAddress === node && mode === 'waiting');
+    const decision = decideMasters({
+      self,
+      proxies: new Map<NodeAddress, PeerHealth>([
+        ...this.#peers,
+        [self, { status: this.#getOwnStatus(), isSuspect: false }],
+      ]),
+      owners: findSlotOwners(this.#table, self).addresses,
+      databases: Array.from({ length: this.#databaseCount }, (_, i) => findOwner(i)),
+      isServing: !localNodes.every(isWaiting),
+    });
+    const requested = [...this.#requested];
+    return { ...decision, cluster: clusterName, epoch, self: sentinelAddress, requested };
+  }
+}
