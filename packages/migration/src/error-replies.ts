@@ -1,4 +1,5 @@
 import { Buffer } from 'node:buffer';
+import { omitEchoedArguments } from '@undermoon/resp';
 import { ReplyReader } from './reply-reader.ts';
 
 /** Errors of a server that did not execute the command, but will once a script has ended or its data is loaded. */
@@ -60,7 +61,8 @@ export function quoteKey(key: string): string {
 
 /** Removes the key names from an error message of a transfer, for readers that may not see them. */
 export function redactKeys(message: string, replacement: string): string {
-  return message
-    .replaceAll(/(?<=Cannot copy |RESTORE )"(?:[^"\\]|\\.)*"/gs, () => replacement)
-    .replace(/, with args beginning with:.*/s, '');
+  return omitEchoedArguments(message).replaceAll(
+    /(?<=Cannot copy |RESTORE )"(?:[^"\\]|\\.)*"/gs,
+    () => replacement,
+  );
 }

@@ -75,6 +75,13 @@ test('an error reply is a failure, also within the reply to EXEC', async () => {
   expect(getState()).toEqual([true, 0]);
 });
 
+test('omits the arguments that an error repeats', async () => {
+  const { client } = await setUp([
+    "-ERR unknown command 'CONFIG', with args beginning with: 'SET' 'masterauth' 'pw'\r\n",
+  ]);
+  expect(await client.call(['CONFIG'])).toMatchObject({ message: "ERR unknown command 'CONFIG'" });
+});
+
 test('queues nothing without a connection', async () => {
   const { client, server, getState } = await setUp([]);
   server.close();

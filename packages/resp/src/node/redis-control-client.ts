@@ -27,7 +27,7 @@ export type ControlFailure =
   | 'CONNECTION_LOST'
   /** The reply is malformed, too large or unsolicited. */
   | 'BAD_REPLY'
-  /** The reply is an error, or an array with one among its elements, as from EXEC. `message` is its text. */
+  /** The reply is an error, or an array with one among its elements, as from EXEC. `message` is its text, without echoed arguments. */
   | 'ERROR_REPLY';
 
 /** A successful reply. An error reply is always a failure, so that it cannot be taken for success or an empty result. */
@@ -217,9 +217,8 @@ export class RedisControlClient {
       if (reply.ok) continue;
       if (reply.code !== 'ERROR_REPLY') return reply;
       if (logins || isAuthOptional) continue;
-      const message = omitEchoedArguments(reply.message);
-      this.#close('AUTH_REFUSED', message);
-      return fail('AUTH_REFUSED', message);
+      this.#close('AUTH_REFUSED', reply.message);
+      return fail('AUTH_REFUSED', reply.message);
     }
     return CONNECTED;
   }
@@ -305,9 +304,9 @@ export class RedisControlClient {
 }
 
 function toResult(value: RespValue): ControlResult {
-  if (value.type === 'error') return fail('ERROR_REPLY', value.value);
+  if (value.type === 'error') return fail('ERROR_REPLY', omitEchoedArguments(value.value));
   const error = value.type === 'array' ? value.items.find((item) => item.type === 'error') : null;
-  return error ? fail('ERROR_REPLY', error.value) : { ok: true, value };
+  return error ? toResult(error) : { ok: true, value };
 }
 
 function classifyConnectError(code: string | undefined): ControlFailure {
