@@ -86,7 +86,12 @@ export type { UmctlLimits } from './umctl/limits.ts';
 export { encodeMigrationTask, parseMigrationTask } from './umctl/migration-task.ts';
 export { estimateCopiedFraction, NO_PROGRESS } from './umctl/migration-progress.ts';
 export type { MigrationProgress } from './umctl/migration-progress.ts';
-export { encodeSlowEntries, parseSlowEntries, type SlowEntry } from './umctl/slow-entries.ts';
+export {
+  encodeSlowEntries,
+  parseSlowEntries,
+  REDACTED_ARGUMENT,
+  type SlowEntry,
+} from './umctl/slow-entries.ts';
 export { parseNodeSlots } from './umctl/node-slots.ts';
 export type { NodeSlotsReply } from './umctl/node-slots.ts';
 export {

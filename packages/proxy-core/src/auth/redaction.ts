@@ -1,34 +1,70 @@
 import { Buffer } from 'node:buffer';
+import { REDACTED_ARGUMENT } from '@undermoon/cluster-meta';
+import { COMMAND_NAMES, getArgViews, lookupCommand } from '@undermoon/commands';
+import { encodeCommand, PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
 
-const REDACTED = new TextEncoder().encode('(redacted)');
+/** Checks whether an argument is a credential. `read` returns any argument in lower case. */
+type SecretRule = (index: number, read: (index: number) => string) => boolean;
+
+const REDACTED = new TextEncoder().encode(REDACTED_ARGUMENT);
 const SENSITIVE_PARAMETER = /pass|auth|user|secret|token/;
 /** Longer arguments are neither command names nor options. */
 const NAME_BYTES_MAX = 64;
+/** UMFORWARD and its number of hops. */
+const FORWARD_ARGS = 2;
 
-/** Returns the arguments of a command with its credentials replaced, for the slow log and MONITOR. */
+const SECRET_RULES: ReadonlyMap<string, SecretRule> = new Map<string, SecretRule>([
+  ['auth', (i) => i > 0],
+  ['hello', (i, read) => read(i - 1) === 'auth' || read(i - 2) === 'auth'],
+  ['migrate', (i, read) => /^auth2?$/.test(read(i - 1)) || read(i - 2) === 'auth2'],
+  ['acl', (i, read) => i > 1 && /^(?:setuser|dryrun)$/.test(read(1))],
+  ['config', (i, read) => i > 2 && read(1) === 'set' && SENSITIVE_PARAMETER.test(read(i - 1))],
+  ['sentinel', (i, read) => i > 2 && /^(?:set|config)$/.test(read(1))],
+  ['umctl', (i) => i > 1],
+]);
+
+const HAS_RULE = COMMAND_NAMES.map((name) => SECRET_RULES.has(name) || name === 'umforward');
+const UNLISTED_NAME_LENGTHS = new Set(
+  [...SECRET_RULES.keys()].flatMap((name) => (COMMAND_NAMES.includes(name) ? [] : name.length)),
+);
+const scanner = new RequestScanner(PASS_THROUGH_LIMITS);
+
+/** Returns the arguments of a command with its credentials replaced, or `args` itself if it has none. */
 export function redactArguments(args: readonly Uint8Array[]): readonly Uint8Array[] {
   const readName = (index: number): string =>
     Buffer.from(args[index]?.subarray(0, NAME_BYTES_MAX) ?? [])
       .toString('latin1')
       .toLowerCase();
-  const redact = (isSecret: (index: number) => boolean): readonly Uint8Array[] =>
-    args.map((arg, index) => (isSecret(index) ? REDACTED : arg));
-  switch (readName(0)) {
-    case 'auth':
-      return redact((index) => index > 0);
-    case 'hello':
-      return redact((index) => readName(index - 1) === 'auth' || readName(index - 2) === 'auth');
-    case 'migrate':
-      return redact(
-        (index) => /^auth2?$/.test(readName(index - 1)) || readName(index - 2) === 'auth2',
-      );
-    case 'acl':
-      return /^(?:setuser|dryrun)$/.test(readName(1)) ? redact((index) => index > 1) : args;
-    case 'config':
-      return readName(1) === 'set'
-        ? redact((index) => index > 2 && SENSITIVE_PARAMETER.test(readName(index - 1)))
-        : args;
-    default:
-      return args;
+  let start = 0;
+  while (readName(start) === 'umforward') start += FORWARD_ARGS;
+  const rule = SECRET_RULES.get(readName(start));
+  if (rule === undefined) return args;
+  const read = (index: number): string => readName(start + index);
+  const shown = args.map((arg, i) => (i > start && rule(i - start, read) ? REDACTED : arg));
+  return shown.includes(REDACTED) ? shown : args;
+}
+
+/** Copies a client's input as Latin-1 text without credentials. Inline commands and anything malformed are left out. */
+export function redactInput(bytes: Buffer): string {
+  let text = '';
+  let copied = 0;
+  let pos = 0;
+  for (let end = 0; pos < bytes.length; pos = end) {
+    end = scanner.scan(bytes, pos, bytes.length);
+    if (end < 0) break;
+    if (!scanner.isInline && !mayHaveCredentials(bytes)) continue;
+    text += bytes.toString('latin1', copied, pos);
+    copied = end;
+    if (scanner.isInline) continue;
+    text += encodeCommand(redactArguments(getArgViews(scanner, bytes))).toString('latin1');
   }
+  return text + bytes.toString('latin1', copied, pos);
+}
+
+/** Checks the scanned command without allocating, because every batch is kept while a server is overloaded. */
+function mayHaveCredentials(bytes: Buffer): boolean {
+  if (scanner.argc === 0) return false;
+  const start = scanner.argStart[0] ?? 0;
+  const end = scanner.argEnd[0] ?? 0;
+  return HAS_RULE[lookupCommand(bytes, start, end)] ?? UNLISTED_NAME_LENGTHS.has(end - start);
 }

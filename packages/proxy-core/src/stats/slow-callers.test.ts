@@ -14,6 +14,7 @@ function setUp() {
         waitedMs,
       );
     },
+    callers,
     find: (line: string, ms: number): string[] =>
       callers
         .find([
@@ -56,4 +57,15 @@ test('reveals neither a password nor unknown keys through invented entries', () 
   const guess = (text: string) => find(`EVALSHA ${'0'.repeat(40)} 1 ${text} k`, 10);
   expect(guess('k')).toEqual(['a: EVAL return 1 k']);
   expect([guess('hun'), guess('er2'), find('MSET MSET', 10)]).toEqual([[], [], []]);
+});
+
+test('spends no more of its budget on a correct password than on a wrong one', () => {
+  const { wait, callers } = setUp();
+  wait('a', `AUTH shop hunter2; ${'PING; '.repeat(100)}DEL known`, 10);
+  const entry = { id: 1, second: 0, durationUs: 1, client: '', clientName: '', user: '' };
+  const countFound = (guess: string): number => {
+    const guesses = Array.from({ length: 100 }, () => ({ ...entry, args: ['x', guess] }));
+    return callers.find([...guesses, { ...entry, args: ['DEL', 'known'] }]).length;
+  };
+  expect(['wrong', 'hunter2'].map(countFound)).toEqual([1, 1]);
 });

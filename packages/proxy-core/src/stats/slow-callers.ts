@@ -4,7 +4,7 @@
 import type { SlowEntry } from '@undermoon/cluster-meta';
 import { PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
 import { getOrCreate } from '@undermoon/runtime';
-import { redactArguments } from '../auth/redaction.ts';
+import { redactArguments, redactInput } from '../auth/redaction.ts';
 import { truncateArguments } from '../protocol/truncate-argument.ts';
 
 /** Waits of each order of magnitude have their own memory, so that many short ones cannot evict a long one. */
@@ -36,7 +36,7 @@ interface Caller {
 interface Wait {
   readonly caller: Pick<SlowEntry, 'client' | 'clientName' | 'user'>;
   readonly keyPrefix: string;
-  /** Encoded commands in Latin-1. */
+  /** Encoded commands in Latin-1, without credentials. */
   readonly input: string;
   /** Unix milliseconds. */
   readonly endMs: number;
@@ -59,7 +59,7 @@ export class SlowCallers {
     const { name, keyPrefix, principal } = session;
     if (principal.user === null) return;
     const caller = { client: peer, clientName: name, user: principal.user };
-    const wait = { caller, keyPrefix, input: bytes.toString('latin1'), endMs, waitedMs, isClosed };
+    const wait = { caller, keyPrefix, input: redactInput(bytes), endMs, waitedMs, isClosed };
     const tier = this.#tiers.find(({ limitMs }) => waitedMs < limitMs);
     if (tier === undefined) return;
     tier.waits.push(wait);
@@ -118,7 +118,7 @@ function parseCommands(input: string): string[][] {
   const scanner = new RequestScanner(PASS_THROUGH_LIMITS);
   const commands: string[][] = [];
   for (let pos = 0; pos < bytes.length && (pos = scanner.scan(bytes, pos, bytes.length)) > 0;)
-    if (!scanner.isInline && commands.length < COMPARISONS_MAX)
+    if (commands.length < COMPARISONS_MAX)
       commands.push(decodeArguments(truncateArguments(bytes, scanner)));
   return commands;
 }
@@ -140,7 +140,7 @@ function isRewritten(logged: readonly string[], sent: readonly string[], prefix:
   return own.length === theirs.length && own.every((arg, i) => i < from || arg === theirs[i]);
 }
 
-/** Searches for a whole line. The input is not redacted, so a substring would let a reader guess a password byte by byte. */
+/** Searches for a whole line, which is cheaper than parsing the input. */
 function mayHaveKey({ input, keyPrefix }: Wait, key: string): boolean {
   const [line = ''] = getHead(key, keyPrefix).split('\r', 1);
   return line === '' || input.includes(`\n${line}${line.length < COMPARED_BYTES ? '\r' : ''}`);

@@ -519,7 +519,11 @@ test('the slow log names the caller and its own command on every route', async (
     for (const args of [...calls.slice(0, 3), ['MULTI'], calls[3]!, ['EXEC']])
       await client.command(...args);
     const caller = { client: / addr=(\S+)/.exec(info!)![1], clientName: `c${i}`, user };
-    for (const args of calls) expected.push(expect.objectContaining({ ...caller, args }));
+    for (const args of calls) {
+      const keys = args.includes(key) ? [key, '(redacted)'] : [];
+      const redactedArgs = [args[0], '(redacted)', ...keys];
+      expected.push(expect.objectContaining({ ...caller, args, redactedArgs }));
+    }
   }
   const forwarded = await query(0, 'CALLERS', encodeSlowEntries(await query(1, 'ENTRIES')));
   const entries = [...(await query(0, 'ENTRIES')), ...forwarded];

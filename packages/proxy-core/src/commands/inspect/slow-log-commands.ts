@@ -4,6 +4,7 @@ import type { RespWriter } from '@undermoon/resp';
 import { hasPermissions, PERMISSION } from '../../auth/principal.ts';
 import { errorReply, REPLY_OK } from '../../protocol/replies.ts';
 import { mergeSlowLogs } from './merged-slow-log.ts';
+import { redactValues } from './redact-values.ts';
 import { selectNewest, formatLegacySlowEntry, type SlowCommand } from '../../stats/slow-log.ts';
 import { queryServersAndLoops } from './query-servers-and-loops.ts';
 import { isHiddenKey } from '../../request/internal-keys.ts';
@@ -51,15 +52,20 @@ function writeEntries(writer: RespWriter, entries: readonly SlowEntry[]): void {
   }
 }
 
-function writeJson(writer: RespWriter, entries: readonly SlowEntry[]): void {
-  writer.bulk(Buffer.from(encodeSlowEntries(entries)));
+function writeJson(writer: RespWriter, entries: readonly SlowEntry[], client: LocalClient): void {
+  const { discovered, loop } = client.context;
+  const completed = entries.map((entry) => ({
+    ...entry,
+    redactedArgs: redactValues(entry.args, (name) => discovered.find(name, loop.nowMs)),
+  }));
+  writer.bulk(Buffer.from(encodeSlowEntries(completed)));
 }
 
 /** Queries the servers as well as the event loops: servers time every command, while the proxy times only some. */
 function querySlowLogs(
   client: LocalClient,
   count: number,
-  write: typeof writeEntries,
+  write: typeof writeJson,
   showsInternalKeys = false,
 ): void {
   const { slowLog, loops } = client.context;
@@ -71,7 +77,7 @@ function querySlowLogs(
     loops.query({ kind: 'slow-callers', entries }, (found) => {
       const byId = new Map(found.map((entry) => [entry.id, entry]));
       const named = entries.map((entry) => byId.get(entry.id) ?? entry);
-      done(encodeClientReply(client, (writer) => write(writer, named)));
+      done(encodeClientReply(client, (writer) => write(writer, named, client)));
     });
   });
 }
@@ -81,7 +87,7 @@ function findCallers(client: LocalClient, json: string): void {
   const parsed = parseSlowEntries(json);
   if (!parsed.ok) return client.reply(errorReply('ERR invalid slow log entries'));
   queryLoops(client, { kind: 'slow-callers', entries: parsed.value }, (found) =>
-    encodeClientReply(client, (writer) => writeJson(writer, found)),
+    encodeClientReply(client, (writer) => writeJson(writer, found, client)),
   );
 }
 
