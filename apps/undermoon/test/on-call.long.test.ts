@@ -61,9 +61,11 @@ describe('with only a token', { timeout: 120_000 }, () => {
   it('shows keys to the role operate', async () => {
     await run(tokens.operate, 'hotkeys demo');
     expect(await run(tokens.operate, 'bigkeys demo')).toContain(ESCAPED_KEY);
-    expect(await run(tokens.operate, 'slowlog demo --count 100 --json')).toContain(
-      JSON.stringify(ESCAPED_KEY),
-    );
+    const log = await run(tokens.operate, 'slowlog demo --count 100 --json');
+    expect(log).toContain(JSON.stringify(ESCAPED_KEY));
+    expect(log).not.toContain('canary-value');
+    expect(await run(tokens.admin, 'slowlog demo --count 100 --json')).toContain('canary-value');
+    expect(await run(tokens.read, 'audit --command read')).toMatch(/token:operate.*slow-log/);
   });
 
   it('denies and audits other roles and clusters', async () => {

@@ -23,7 +23,12 @@ export type {
   RunningBroker,
 } from './contract/broker.ts';
 export { fitsInMemory, getFreeBytes } from './contract/clusters.ts';
-export type { ClusterInfo, ClusterMemory, ConfigChanges } from './contract/clusters.ts';
+export type {
+  ClusterInfo,
+  ClusterMemory,
+  ConfigChanges,
+  SlowCommand,
+} from './contract/clusters.ts';
 export { BLOCKED_REASONS, parseMassFailure } from './contract/failures.ts';
 export type {
   BlockedFailover,

@@ -70,6 +70,7 @@ const OPERATE_ONE: Routes = [
   'resumeMigrations',
   'cancelMigrations',
   'proxyKeys',
+  'slowLog',
   'drainProxy',
   'undrainProxy',
   'failover',

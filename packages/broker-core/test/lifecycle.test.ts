@@ -295,7 +295,11 @@ describe('stopping', () => {
     const listening = Promise.allSettled([broker.listen()]);
     await broker.close();
     expect(await listening).toMatchObject([{ reason: { code: 'NOT_RUNNING' } }]);
-    expect(await readdir(directory)).toEqual(['metadata.audit', 'metadata.audit.denied']);
+    expect(await readdir(directory)).toEqual([
+      'metadata.audit',
+      'metadata.audit.denied',
+      'metadata.audit.reads',
+    ]);
   });
 
   test('leaves no timer, socket or server', async () => {
@@ -340,6 +344,7 @@ describe('stopping', () => {
       'metadata',
       'metadata.audit',
       'metadata.audit.denied',
+      'metadata.audit.reads',
     ]);
   });
 });

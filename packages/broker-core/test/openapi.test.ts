@@ -226,6 +226,8 @@ const CALLS: readonly Call[] = [
   ['failoverV2', 200, { address: '10.0.0.1:6001' }],
   ['failedProxies', 200],
   ['proxyKeys', 200, { address: '10.0.0.1:6001' }, { command: ['UMCTL', 'KEYSTATS'] }],
+  ['slowLog', 200, { name: 'demo' }],
+  ['slowLog', 404, { name: 'none' }],
   ['drainProxy', 200, { address: '10.0.0.1:6001' }],
   ['drainProxy', 404, { address: '10.0.0.9:6001' }],
   ['drainedProxies', 200],

@@ -342,7 +342,13 @@ describe('the audit log', () => {
     for (let n = 0; n < 20; n++) await first.client.setEpoch(100 + n);
     await first.broker.close();
     const names = (await readdir(directory)).toSorted();
-    expect(names).toEqual(['audit.log', 'audit.log.1', 'audit.log.2', 'audit.log.denied']);
+    expect(names).toEqual([
+      'audit.log',
+      'audit.log.1',
+      'audit.log.2',
+      'audit.log.denied',
+      'audit.log.reads',
+    ]);
     for (const name of names) {
       expect((await readFile(join(directory, name))).length).toBeLessThanOrEqual(1024);
     }

@@ -42,7 +42,8 @@ export interface Services {
 }
 
 /** A route of the API. Its name in `ConsoleRoutes` gives the method and the path. */
-export interface ApiRoute extends Required<Pick<BrokerRoute, 'role' | 'scope'>> {
+export interface ApiRoute
+  extends Required<Pick<BrokerRoute, 'role' | 'scope'>>, Pick<BrokerRoute, 'reveals'> {
   readonly handle: (services: Services, request: ConsoleRequest) => Promise<Document>;
 }
 
@@ -163,6 +164,7 @@ export const API_ROUTES: Readonly<Record<keyof ConsoleRoutes, ApiRoute>> = {
   },
   'GET api/clusters/:name/keys': {
     ...KEY_NAMES,
+    reveals: 'key-stats',
     handle: async ({ collector, views }, request) => {
       const [, current] = await readCluster(collector, request);
       const sample = await current.sampler.getKeys();
@@ -171,9 +173,10 @@ export const API_ROUTES: Readonly<Record<keyof ConsoleRoutes, ApiRoute>> = {
   },
   'GET api/clusters/:name/slowlog': {
     ...KEY_NAMES,
+    reveals: 'slow-log',
     handle: async ({ collector, views }, request) => {
       const [, current] = await readCluster(collector, request);
-      const log = await current.sampler.getSlowLog();
+      const log = await current.sampler.getSlowLog(request);
       return views.get(log, [], () => log);
     },
   },

@@ -1,5 +1,6 @@
 import { getKeyStats, getSlowLog, type AdminOptions, type KeyStats } from '@undermoon/admin';
-import type { Clock } from '@undermoon/runtime';
+import type { ConsoleRequest, TokenRole } from '@undermoon/broker-api';
+import { getOrCreate, type Clock } from '@undermoon/runtime';
 
 import type { SlowLog } from './api-types.ts';
 import { describeError } from './errors.ts';
@@ -32,8 +33,9 @@ export class KeySampler {
   proxyCount = 0;
   readonly #options: AdminOptions & { readonly cluster: string };
   readonly #clock: Clock;
-  readonly #keys = new SharedQuery(() => this.#queryKeys());
-  readonly #slowLog = new SharedQuery(() => this.#querySlowLog());
+  readonly #keys = new SharedQuery<KeySample>();
+  /** The broker decides by the role what the slow log shows. */
+  readonly #slowLogs = new Map<TokenRole, SharedQuery<SlowLog>>();
   #heatQueriedAt = -Infinity;
   #viewOpenedAt = -Infinity;
   #scan: { readonly at: number; readonly memory: KeyStats['memory'] } | null = null;
@@ -44,11 +46,14 @@ export class KeySampler {
   }
 
   getKeys(): Promise<KeySample> {
-    return this.#keys.get(this.#clock.monotonicMs(), this.#intervalMs);
+    return this.#keys.get(this.#clock.monotonicMs(), this.#intervalMs, () => this.#queryKeys());
   }
 
-  getSlowLog(): Promise<SlowLog> {
-    return this.#slowLog.get(this.#clock.monotonicMs(), this.#intervalMs);
+  getSlowLog(request: ConsoleRequest): Promise<SlowLog> {
+    const shared = getOrCreate(this.#slowLogs, request.caller.role, () => new SharedQuery());
+    return shared.get(this.#clock.monotonicMs(), this.#intervalMs, () =>
+      this.#querySlowLog(request),
+    );
   }
 
   /** Adds a row to `heat`, unless that was attempted within `intervalMs`. It requests no key names. */
@@ -102,8 +107,15 @@ export class KeySampler {
     return { time, stats: { ...stats, memory }, notices };
   }
 
-  async #querySlowLog(): Promise<SlowLog> {
-    const log = await getSlowLog({ ...this.#options, count: SLOW_LOG_COUNT }).catch(toNotice);
+  async #querySlowLog(request: ConsoleRequest): Promise<SlowLog> {
+    const broker = request.createClient();
+    const options = { ...this.#options, broker, count: SLOW_LOG_COUNT };
+    let log;
+    try {
+      log = await getSlowLog(options).catch(toNotice);
+    } finally {
+      await broker.close();
+    }
     const time = this.#clock.now();
     if (typeof log === 'string') return { time, entries: [], notices: [log] };
     const entries = log.entries.map(
@@ -122,20 +134,15 @@ export class KeySampler {
 
 /** Gives all callers the result of one query until it is too old. */
 class SharedQuery<T> {
-  readonly #query: () => Promise<T>;
   #result: Promise<T> | null = null;
   #startedAt = -Infinity;
   #isRunning = false;
 
-  constructor(query: () => Promise<T>) {
-    this.#query = query;
-  }
-
-  get(now: number, intervalMs: number): Promise<T> {
+  get(now: number, intervalMs: number, query: () => Promise<T>): Promise<T> {
     if (this.#result === null || (!this.#isRunning && now - this.#startedAt >= intervalMs)) {
       this.#startedAt = now;
       this.#isRunning = true;
-      this.#result = this.#query().finally(() => (this.#isRunning = false));
+      this.#result = query().finally(() => (this.#isRunning = false));
     }
     return this.#result;
   }

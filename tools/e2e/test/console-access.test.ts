@@ -387,6 +387,30 @@ it('says that the control password is missing', async () => {
   });
 });
 
+it("shows the values of slow commands only to an admin, and audits each caller's polling once", async () => {
+  const entry = { id: 1, second: 1, duration_us: 1, client: '', client_name: '', user: 'shop' };
+  const args = { args: ['SET', 'k', 'secret'], redacted_args: ['SET', 'k', '(redacted)'] };
+  const reply = JSON.stringify([{ ...entry, ...args }]);
+  const proxyGateway = { relayKeys: async () => ({ reply, failure: null }) };
+  await using broker = await startBroker({ token: ADMIN, proxyGateway });
+  await addProxies(broker, 2);
+  await broker.client.createCluster('red', 4);
+  const operate = await broker.client.createToken('on-call', { role: 'operate' });
+  const read = async (token: string, view = 'slowlog') =>
+    (await call(broker, token, `api/clusters/red/${view}`)).text;
+  for (let round = 0; round < 2; round++) {
+    expect(await read(ADMIN)).toContain('["SET","k","secret"]');
+    expect(await read(operate)).toContain('["SET","k","(redacted)"]');
+    await read(operate, 'keys');
+  }
+  const { entries } = await broker.client.call('audit', { query: { command: 'read' } });
+  expect(entries.map(({ actor, cluster, detail }) => `${actor} ${cluster} ${detail}`)).toEqual([
+    'token:on-call red data=key-stats role=operate',
+    'token:on-call red data=slow-log role=operate',
+    'bootstrap red data=slow-log role=admin',
+  ]);
+});
+
 it('says that a standby is one', async () => {
   await using broker = await startBroker();
   await broker.client.restoreMetadata(await broker.client.metadata(), { isStandby: true });

@@ -59,7 +59,7 @@ export const EVENTS_COMMAND: Command = {
 export const AUDIT_COMMAND: Command = {
   name: 'audit',
   args: [],
-  summary: "Show the broker's audit log, including denied requests.",
+  summary: "Show the broker's audit log, including reads and denied requests.",
   details: 'Prints the newest entries first. --json adds the address of the caller and the epochs.',
   flags: [
     ...FILTER_FLAGS,
@@ -67,7 +67,7 @@ export const AUDIT_COMMAND: Command = {
     {
       name: 'command',
       value: 'name',
-      doc: 'Show only this operation, such as create-cluster or denied',
+      doc: 'Show only this operation, such as create-cluster, read or denied',
     },
     { name: 'outcome', value: 'code', doc: 'Show only this outcome: ok, or an error code' },
     {

@@ -69,7 +69,7 @@ export const KEY_COMMANDS: readonly Command[] = [
     args: [],
     optional: 'cluster',
     summary: 'Show the latest slow commands of all proxies and masters.',
-    details: ACCESS,
+    details: `Only the role admin sees values. Others see the names of commands and keys.\n${ACCESS}`,
     flags: [COUNT_FLAG, UPSTREAM_PROXY_FLAG, ...BROKER_FLAGS],
     examples: ['undermoon slowlog demo'],
     run: (invocation) => runWithTarget(invocation, showSlowLog),

@@ -1,6 +1,6 @@
 import { BrokerClientError } from '@undermoon/broker-api/client';
 import type { NodeAddress, NodeMeta } from '@undermoon/cluster-meta';
-import { getReplyItems, getReplyText, type RespValue } from '@undermoon/resp';
+import type { RespValue } from '@undermoon/resp';
 import { RedisControlClient } from '@undermoon/resp/node';
 import { err, explainTlsError, ok, type Outcome } from '@undermoon/runtime';
 
@@ -28,11 +28,6 @@ export interface ProxyFailure {
   readonly reason: string;
 }
 
-interface Query<T> extends ProxyQuery<T> {
-  /** Set it if the reply does not name its cluster. A proxy that has just joined may still have the keys of another. */
-  readonly checksCluster?: boolean;
-}
-
 interface QueryResults<T> {
   readonly nodes: readonly NodeMeta[];
   readonly values: readonly T[];
@@ -53,7 +48,7 @@ const AUTH_ERROR = /\b(?:NOAUTH|NOPERM|WRONGPASS)\b/;
 const REPLY_BYTES_MAX = 8 * 1024 * 1024;
 
 /** Sends a query to the proxies that an operation is about. */
-export type SendQuery = <T>(query: Query<T>) => Promise<QueryResults<T>>;
+type SendQuery = <T>(query: ProxyQuery<T>) => Promise<QueryResults<T>>;
 
 /** Like `runAbortable`, for an operation on the proxies of a cluster or on one proxy in upstream mode. */
 export async function runQueries<Result>(
@@ -81,7 +76,7 @@ export async function runQueries<Result>(
 async function queryProxies<T>(
   context: Context,
   name: string,
-  query: Query<T>,
+  query: ProxyQuery<T>,
 ): Promise<QueryResults<T>> {
   const cluster = await context.broker.cluster(toClusterName(name));
   if (cluster === null) throw new AdminError('REFUSED', `cluster "${name}" does not exist`);
@@ -90,7 +85,7 @@ async function queryProxies<T>(
   const proxies = [...new Set(cluster.nodes.map(({ proxyAddress }) => proxyAddress))];
   for (let from = 0; from < proxies.length; from += BATCH_SIZE) {
     const batch = proxies.slice(from, from + BATCH_SIZE);
-    for (const { proxy, outcome } of await queryBatch(context, name, batch, query)) {
+    for (const { proxy, outcome } of await queryBatch(context, batch, query)) {
       if (outcome.ok) values.push(outcome.value);
       else failures.push({ proxy, reason: explainFailure(outcome.message) });
     }
@@ -103,9 +98,8 @@ async function queryProxies<T>(
 
 async function queryBatch<T>(
   context: Context,
-  cluster: string,
   proxies: readonly NodeAddress[],
-  query: Query<T>,
+  query: ProxyQuery<T>,
 ): Promise<readonly { readonly proxy: NodeAddress; readonly outcome: Outcome<T, string> }[]> {
   const { access, signal } = context;
   throwIfAborted(signal);
@@ -124,8 +118,7 @@ async function queryBatch<T>(
           replyBytesMax: REPLY_BYTES_MAX,
         });
         clients.push(client);
-        const failure = query.checksCluster === true ? await checkCluster(client, cluster) : null;
-        const direct = failure ?? (await client.call(query.command));
+        const direct = await client.call(query.command);
         const reply = direct.ok ? direct : await retryThroughBroker(context, proxy, query, direct);
         return { proxy, outcome: reply.ok ? query.parse(reply.value, proxy) : reply };
       }),
@@ -140,7 +133,7 @@ async function queryBatch<T>(
 async function retryThroughBroker(
   { access, broker, signal }: Context,
   address: NodeAddress,
-  { command, durationMs }: Query<unknown>,
+  { command, durationMs }: ProxyQuery<unknown>,
   direct: Extract<Outcome<never, string>, { ok: false }>,
 ): Promise<Outcome<RespValue, string>> {
   const isDenied = AUTH_ERROR.test(direct.message);
@@ -157,16 +150,6 @@ async function retryThroughBroker(
     const needsRole = isDenied && error.code === 'FORBIDDEN';
     return needsRole ? err('FAILED', error.explanation ?? error.message) : direct;
   }
-}
-
-async function checkCluster(
-  client: RedisControlClient,
-  cluster: string,
-): Promise<Outcome<never, string> | null> {
-  const reply = await client.call(['UMCTL', 'LISTCLUSTER']);
-  if (!reply.ok) return reply;
-  const [name] = getReplyItems(reply.value);
-  return name !== undefined && getReplyText(name) === cluster ? null : OTHER_CLUSTER;
 }
 
 function explainFailure(message: string): string {

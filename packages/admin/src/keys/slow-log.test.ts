@@ -1,38 +1,24 @@
 import type { BrokerClient } from '@undermoon/broker-api/client';
-import { encodeSlowEntries } from '@undermoon/cluster-meta';
-import { startScriptedPeer } from '@undermoon/testkit';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, test } from 'vitest';
 
 import { getSlowLog } from './slow-log.ts';
 
-const bulk = (text: string): string => `$${text.length}\r\n${text}\r\n`;
+const ENTRY = { proxy: 'a:1', id: 1, durationUs: 1, client: '', clientName: '', user: '' };
 
-/** Starts a proxy whose slow log has one entry for each of `seconds`. */
-async function startProxy(cluster: string, key: string, seconds: number[]): Promise<string> {
-  const entry = { id: 1, durationUs: 1, args: [key], client: '', clientName: '', user: 'shop' };
-  const entries = encodeSlowEntries(seconds.map((second) => ({ ...entry, second })));
-  const peer = await startScriptedPeer({
-    connections: [[]],
-    always: ([, name]) =>
-      String(name) === 'LISTCLUSTER' ? `*1\r\n${bulk(cluster)}` : bulk(entries),
-  });
-  onTestFinished(() => peer.close());
-  return peer.address;
+function fetchWith(proxyCount: number) {
+  const entries = [{ ...ENTRY, second: 2, args: ['\x1b\xff'] }];
+  const failures = [{ proxy: 'b:1', reason: 'down\x1b' }];
+  const broker = { call: async () => ({ entries, failures, proxyCount }) };
+  return getSlowLog({ broker: broker as unknown as BrokerClient, cluster: 'demo' });
 }
 
-test('returns the newest entries, truncated, and none of another cluster or with an invalid time', async () => {
-  const proxies = await Promise.all([
-    startProxy('demo', 'a', [3, 1]),
-    startProxy('demo', 'b'.repeat(1000), [2]),
-    startProxy('other', 'secret', [9]),
-    startProxy('demo', 'c', [1e13]),
-  ]);
-  const nodes = proxies.map((proxyAddress) => ({ proxyAddress }));
-  const broker = { cluster: async () => ({ nodes }) } as unknown as BrokerClient;
-  const { entries, failures } = await getSlowLog({ broker, cluster: 'demo', count: 2 });
-  expect(entries.map(({ args }) => args)).toEqual([['a'], ['b'.repeat(256)]]);
-  expect(failures).toEqual([
-    { proxy: proxies[2], reason: 'it has not received the metadata of this cluster' },
-    { proxy: proxies[3], reason: 'its slow log is malformed' },
-  ]);
+test('escapes what the broker returns', async () => {
+  expect(await fetchWith(2)).toEqual({
+    entries: [{ ...ENTRY, atMs: 2000, args: ['\\x1b\\xff'] }],
+    failures: [{ proxy: 'b:1', reason: 'down?' }],
+  });
+});
+
+test('fails if no proxy has replied', async () => {
+  await expect(fetchWith(1)).rejects.toMatchObject({ code: 'REFUSED' });
 });

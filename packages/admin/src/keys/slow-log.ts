@@ -1,19 +1,21 @@
-import {
-  encodeSlowEntries,
-  parseSlowEntries,
-  type NodeAddress,
-  type SlowEntry,
-} from '@undermoon/cluster-meta';
-import { escapeBytes, type RespValue } from '@undermoon/resp';
+import { BrokerClientError, type SlowCommand } from '@undermoon/broker-api/client';
+import { parseSlowEntries, type NodeAddress } from '@undermoon/cluster-meta';
+import { escapeBytes, getReplyText, type RespValue } from '@undermoon/resp';
 import { err, ok, type Outcome } from '@undermoon/runtime';
 
-import { checkPositiveInteger, type ClusterOptions } from '../context.ts';
-import { runQueries, type ProxyFailure, type SendQuery } from './query-proxies.ts';
+import {
+  checkPositiveInteger,
+  runAbortable,
+  toClusterName,
+  type ClusterOptions,
+} from '../context.ts';
+import { AdminError } from '../errors.ts';
+import { runQueries, type ProxyFailure } from './query-proxies.ts';
 import type { UpstreamProxyOptions } from '../upstream-proxy.ts';
 
 /** Options of `getSlowLog`. */
 export interface SlowLogOptions extends ClusterOptions {
-  /** Maximum number of entries. Default: 20. */
+  /** Maximum number of entries, for a cluster at most 1,000. Default: 20. */
   readonly count?: number | undefined;
 }
 
@@ -25,7 +27,7 @@ export interface SlowLogEntry {
   /** When the command started, in Unix milliseconds, rounded down to a second. */
   readonly atMs: number;
   readonly durationUs: number;
-  /** The command name and arguments, truncated as in Redis. Passwords are replaced by `(redacted)`. */
+  /** The command name and arguments, truncated as in Redis. `(redacted)` replaces passwords, and values that the caller may not see. */
   readonly args: readonly string[];
   /** The client's `host:port`. If `user` is empty, it may be that of a proxy's connection. */
   readonly client: string;
@@ -43,81 +45,69 @@ export interface SlowLog {
   readonly failures: readonly ProxyFailure[];
 }
 
-type RawEntry = SlowEntry & { readonly proxy: NodeAddress };
-
 const DEFAULT_COUNT = 20;
 /** Servers truncate arguments to less than this, but not client names. */
 const TEXT_BYTES_MAX = 256;
+/** The broker queries the proxies twice, and waits for each that hangs. */
+const BROKER_WAIT_MS = 60_000;
 
 /**
- * Merges the slow logs of all proxies of a cluster and of their masters. The arguments include key names and values.
- * With `proxy` instead of `broker` and `cluster`, it queries a proxy in upstream mode.
+ * Fetches the merged slow logs of all proxies of a cluster and of their masters from the broker. It needs the role
+ * `operate`, and shows values only to the role `admin`. With `proxy` instead of `broker` and `cluster`, it queries a
+ * proxy in upstream mode.
  * @throws AdminError REFUSED if the cluster does not exist or no proxy replies, or INVALID_ARGUMENT
+ * @throws BrokerClientError
  */
-export function getSlowLog(
+export async function getSlowLog(
   options: SlowLogOptions | (UpstreamProxyOptions & Pick<SlowLogOptions, 'count'>),
 ): Promise<SlowLog> {
-  return runQueries(options, ['count'], async (send) => {
-    const { count = DEFAULT_COUNT } = options;
-    checkPositiveInteger('count', count);
-    // Clients can fill the logs, so only the newest entries are kept, and only those are escaped.
-    let newest: readonly RawEntry[] = [];
-    const { failures } = await send({
-      command: ['UMCTL', 'SLOWLOG', 'ENTRIES', `${count}`],
-      durationMs: 0,
-      checksCluster: true,
-      parse: (reply, proxy) => {
-        const entries = parseEntries(reply, proxy);
-        if (!entries.ok) return entries;
-        newest = [...newest, ...entries.value].toSorted(byAge).slice(0, count);
-        return ok(null);
-      },
-    });
-    const entries = 'proxy' in options ? newest : await findCallers(send, newest);
-    return { entries: entries.map(escapeEntry), failures };
+  const { count = DEFAULT_COUNT } = options;
+  checkPositiveInteger('count', count);
+  if (!('proxy' in options)) return fetchFromBroker(options, count);
+  const command = ['UMCTL', 'SLOWLOG', 'ENTRIES', `${count}`];
+  const { values } = await runQueries(options, ['count'], (send) =>
+    send({ command, durationMs: 0, parse: parseEntries }),
+  );
+  return { entries: values.flat().map(escapeEntry), failures: [] };
+}
+
+function fetchFromBroker(options: SlowLogOptions, count: number): Promise<SlowLog> {
+  return runAbortable(options, ['cluster', 'count'], async ({ broker, signal }) => {
+    const name = toClusterName(options.cluster);
+    const log = await broker
+      .call('slowLog', { params: { name }, query: { count }, signal, waitMs: BROKER_WAIT_MS })
+      .catch((error: unknown) => {
+        const isMissing = error instanceof BrokerClientError && error.code === 'CLUSTER_NOT_FOUND';
+        throw isMissing ? new AdminError('REFUSED', `cluster "${name}" does not exist`) : error;
+      });
+    const failures = log.failures.map(({ proxy, reason }) => ({
+      proxy,
+      reason: reason.replaceAll(/[^ -~]/g, '?'),
+    }));
+    const [first] = failures;
+    if (first === undefined || failures.length < log.proxyCount)
+      return { entries: log.entries.map(escapeEntry), failures };
+    const message = `the broker cannot query any proxy of cluster "${name}": ${first.proxy}: ${first.reason}`;
+    throw new AdminError('REFUSED', message);
   });
 }
 
-/** Only the proxy that a client is connected to knows it, and that may have forwarded the command. */
-async function findCallers(
-  send: SendQuery,
-  entries: readonly RawEntry[],
-): Promise<readonly RawEntry[]> {
-  const unknown = entries
-    .map((entry, id) => ({ ...entry, id, clientName: '' }))
-    .filter(({ user }) => user === '');
-  if (unknown.length === 0) return entries;
-  const command = ['UMCTL', 'SLOWLOG', 'CALLERS', encodeSlowEntries(unknown)];
-  const query = { command, durationMs: 0, checksCluster: true, parse: parseEntries };
-  // Without their callers, the entries are still useful.
-  const results = await send(query).catch(() => null);
-  const found = new Map(results?.values.flat().map((entry) => [entry.id, entry]));
-  return entries.map((entry, i) => ({
-    ...entry,
-    ...found.get(i),
-    id: entry.id,
-    proxy: entry.proxy,
-  }));
-}
-
-function byAge(a: RawEntry, b: RawEntry): number {
-  return b.second - a.second || a.proxy.localeCompare(b.proxy);
-}
-
-function parseEntries(reply: RespValue, proxy: NodeAddress): Outcome<RawEntry[], 'FAILED'> {
-  const parsed = parseSlowEntries(reply.type === 'bulk' ? Buffer.from(reply.value).toString() : '');
+function parseEntries(reply: RespValue, proxy: NodeAddress): Outcome<SlowCommand[], 'FAILED'> {
+  const parsed = parseSlowEntries(getReplyText(reply) ?? '');
   if (!parsed.ok) return err('FAILED', 'its slow log is malformed');
   return ok(parsed.value.map((entry) => ({ ...entry, proxy })));
 }
 
-function escapeEntry({ second, ...entry }: RawEntry): SlowLogEntry {
+function escapeEntry({ proxy, id, second, durationUs, ...texts }: SlowCommand): SlowLogEntry {
   return {
-    ...entry,
+    proxy,
+    id,
     atMs: 1000 * second,
-    args: entry.args.map(escapeText),
-    client: escapeText(entry.client),
-    clientName: escapeText(entry.clientName),
-    user: escapeText(entry.user),
+    durationUs,
+    args: texts.args.map(escapeText),
+    client: escapeText(texts.client),
+    clientName: escapeText(texts.clientName),
+    user: escapeText(texts.user),
   };
 }
 

@@ -8,7 +8,7 @@ export type {
 } from '../contract/backups.ts';
 export type { ControlMember, ControlPlane, RunningBroker } from '../contract/broker.ts';
 export { fitsInMemory } from '../contract/clusters.ts';
-export type { ClusterInfo } from '../contract/clusters.ts';
+export type { ClusterInfo, SlowCommand } from '../contract/clusters.ts';
 export type {
   BlockedFailover,
   FailoverOptions,

@@ -25,7 +25,7 @@ export const auditEntrySchema = wireObject({
   id: countSchema,
   /** Unix milliseconds. */
   time: countSchema,
-  /** The requested operation, such as `create-cluster`, or `denied` for a request that got 401 or 403. */
+  /** The requested operation, such as `create-cluster`; `read` for a read of sensitive data; or `denied` for a request that got 401 or 403. */
   command: text,
   cluster: clusterNameSchema.nullable(),
   proxy: nodeAddressSchema.nullable(),
@@ -47,7 +47,7 @@ export const auditEntrySchema = wireObject({
   userAgent: text.nullable(),
 });
 
-/** One mutation or denied request in the audit log. */
+/** One mutation, read of sensitive data or denied request in the audit log. */
 export interface AuditEntry extends z.output<typeof auditEntrySchema> {}
 
 const auditQuerySchema = wireObject({

@@ -1,7 +1,22 @@
 import { CLUSTER_CODEC, DURABILITIES, NODE_CODEC, type NodeMeta } from '@undermoon/cluster-meta';
 import * as z from 'zod';
-import { entriesOf, fromJsonCodec, omitNull, orNull, typed } from '../payloads/codecs.ts';
-import { clusterNameSchema, countSchema, forceSchema, pageSchema } from '../payloads/primitives.ts';
+import {
+  entriesOf,
+  fromJsonCodec,
+  listOf,
+  omitDefault,
+  omitNull,
+  orNull,
+  typed,
+} from '../payloads/codecs.ts';
+import {
+  clusterNameSchema,
+  countSchema,
+  forceSchema,
+  limitUpTo,
+  nodeAddressSchema,
+  pageSchema,
+} from '../payloads/primitives.ts';
 import { wireObject } from '../payloads/wire-object.ts';
 import { defineRoutes } from './route.ts';
 import { SHAPE_FIELDS, shapeRequestSchema, shapeStatusSchema, type ShapeStatus } from './shapes.ts';
@@ -49,6 +64,25 @@ export function getFreeBytes(usedBytes: number, maxBytes: number): number {
 export type ConfigChanges = readonly (readonly [field: string, value: string])[];
 
 const nodesSchema: z.ZodType<readonly NodeMeta[]> = z.array(fromJsonCodec(NODE_CODEC));
+
+const slowCommandSchema = wireObject({
+  proxy: nodeAddressSchema,
+  /** Unique among the entries of `proxy`. */
+  id: z.number(),
+  /** When the command started, in Unix seconds. */
+  second: z.number(),
+  durationUs: z.number(),
+  /** Truncated as in Redis. Passwords are `(redacted)`, and for the role `operate` so is all but the command and its keys. */
+  args: listOf<string>(z.string()),
+  /** The client's `host:port`. If `user` is empty, it may be that of a proxy's connection. */
+  client: z.string(),
+  clientName: z.string(),
+  /** Empty if no proxy knows the caller. */
+  user: z.string(),
+});
+
+/** An entry in the slow log of a cluster. Its texts are bytes, decoded as Latin-1. */
+export interface SlowCommand extends z.output<typeof slowCommandSchema> {}
 
 export const CLUSTER_CODES = ['INVALID_CLUSTER_NAME', 'CLUSTER_NOT_FOUND'] as const;
 
@@ -162,6 +196,30 @@ export const CLUSTER_ROUTES = defineRoutes('clusters', {
     lookup: 'name',
     response: wireObject({ memory: clusterMemorySchema.nullable() }),
     codes: CLUSTER_CODES,
+  },
+  slowLog: {
+    method: 'GET',
+    path: '/api/v3/clusters/slowlog/:name',
+    role: 'operate',
+    scope: 'cluster',
+    reveals: 'slow-log',
+    summary:
+      'Returns the slow commands of a cluster and their callers. Only the role admin sees values.',
+    lookup: 'name',
+    query: wireObject({
+      /** Maximum number of entries, from 1 to 1000. */
+      count: omitDefault(limitUpTo(1000), 20),
+    }),
+    response: wireObject({
+      /** Newest first. */
+      entries: listOf<SlowCommand>(slowCommandSchema),
+      /** The proxies whose entries are missing. */
+      failures: z.array(wireObject({ proxy: nodeAddressSchema, reason: z.string() })),
+      /** The number of proxies that were queried. */
+      proxyCount: countSchema,
+    }),
+    codes: ['CLUSTER_NOT_FOUND'],
+    isLongRunning: true,
   },
   changeClusterConfig: {
     method: 'PATCH',

@@ -96,6 +96,7 @@ export const METADATA_ROUTES = defineRoutes('broker', {
     method: 'GET',
     path: '/api/v3/metadata',
     role: 'admin',
+    reveals: 'metadata',
     summary: 'Returns a dump of all metadata.',
     response: rawDumpSchema,
     hasEtag: true,

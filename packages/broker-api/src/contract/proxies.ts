@@ -75,9 +75,8 @@ export const STATUS_COMMANDS: readonly string[] = [
   'UMCTL REPORT',
 ];
 
-/** The commands that `POST /proxies/keys` relays. They change nothing, but reveal key names and arguments. */
-const KEY_COMMAND =
-  /^(?:UMCTL KEYSTATS(?: NONAMES| SCAN \d{1,5})?|UMCTL SLOWLOG (?:ENTRIES \d{1,9}|CALLERS .*))$/s;
+/** The commands that `POST /proxies/keys` relays. They change nothing, and reveal key names but no values. */
+const KEY_COMMAND = /^UMCTL KEYSTATS(?: NONAMES| SCAN \d{1,5})?$/;
 
 /** A RESP reply as JSON. Errors become `null`. */
 export type RelayedReply = string | number | null | readonly RelayedReply[];
@@ -141,12 +140,12 @@ export const PROXY_ROUTES = defineRoutes('proxies', {
     path: '/api/v3/proxies/keys/:address',
     role: 'operate',
     scope: 'proxy',
-    summary:
-      "Relays a proxy's key statistics or slow log, for callers without the control password.",
+    reveals: 'key-stats',
+    summary: "Relays a proxy's key statistics, for callers without the control password.",
     body: wireObject({
       command: listOf<string>(z.string())
         .max(4)
-        .refine((args) => KEY_COMMAND.test(args.join(' ')), 'expected KEYSTATS or SLOWLOG'),
+        .refine((args) => KEY_COMMAND.test(args.join(' ')), 'expected UMCTL KEYSTATS'),
     }),
     response: wireObject({
       /** The JSON text that the proxy sent. */

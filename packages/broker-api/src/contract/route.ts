@@ -9,7 +9,8 @@ export const TOKEN_ROLES = ['read', 'backup', 'operate', 'admin'] as const;
 /**
  * - `read`: status, metrics and the audit log, without secrets.
  * - `backup`: `read`, plus the users of a cluster with their password hashes, and backup reports.
- * - `operate`: `read`, plus scaling, migrations, drain, failover, cluster configuration, key statistics and the slow log.
+ * - `operate`: `read`, plus scaling, migrations, drain, failover, cluster configuration, key statistics, and the slow log
+ *   without values.
  * - `admin`: everything above, and all other administration.
  * - `join`: only fetching the payload that is stored with the token.
  */
@@ -35,6 +36,8 @@ export interface RouteAccess {
    * - `filtered`: always, because the handler omits other clusters from its response.
    */
   readonly scope?: 'cluster' | 'proxy' | 'filtered' | undefined;
+  /** The key names, values or password hashes in its response. The audit log records who reads them, under this name. */
+  readonly reveals?: 'key-stats' | 'slow-log' | 'users' | 'metadata' | undefined;
 }
 
 /** A route's method and path template. Path parameters are written as `:name`. */

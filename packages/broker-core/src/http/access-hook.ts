@@ -23,7 +23,7 @@ import {
 } from './access-policy.ts';
 import { isDiagnosticRead, tryRefresh } from './diagnostic-reads.ts';
 import { identifyCaller } from './identify-caller.ts';
-import { findDelegatingSender, isInProcess } from './in-process-client.ts';
+import { findDelegatingSender, isInProcess, MONITOR } from './in-process-client.ts';
 import { isMounted } from './mount.ts';
 import { FORWARDED_HEADER, getOrigin, getPeerAddress, getRemoteAddress } from './request-origin.ts';
 import type { ServerContext } from './route-definition.ts';
@@ -42,7 +42,7 @@ const UNKNOWN_ROUTE: RouteAccess = { role: 'read', scope: 'filtered' };
 /** The results of the application's `authorize` callback. */
 const identities = new WeakMap<FastifyRequest, Caller | null>();
 
-/** Authorizes every request to the server before its body is read, and audits those that are denied. */
+/** Authorizes every request to the server before its body is read, and audits denials and reads of sensitive data. */
 export function addAccessHook(
   app: FastifyInstance,
   context: ServerContext,
@@ -55,7 +55,9 @@ export function addAccessHook(
     try {
       await refreshTokens(context, request);
       await identify(context, request);
-      const { role, clusters } = getCaller(context, request);
+      const caller = getCaller(context, request);
+      const { role, clusters } = caller;
+      auditRead(context, request, caller);
       if (getAccess(request).role !== 'public') {
         throttle.recordSuccess(request.raw.socket);
         limit.authenticate(request.raw.socket);
@@ -128,8 +130,7 @@ function auditDenial(context: ServerContext, request: FastifyRequest, error: unk
   if (error.code !== 'UNAUTHORIZED' && error.code !== 'FORBIDDEN') return;
   const { options, runner, audit } = context;
   const { clusters, proxies, globalEpoch }: MetaSnapshot = runner.state;
-  // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- the router produces it for every request
-  const { name = '', address = '' } = request.params as AccessRequest['params'];
+  const { name = '', address = '' } = getParams(request);
   const caller = findDeniedCaller(options, runner.state, getSender(context, request));
   audit.addDenial(getOrigin(request, caller, options.token), error.code, globalEpoch, {
     cluster: clusters.get(name)?.name ?? null,
@@ -137,6 +138,22 @@ function auditDenial(context: ServerContext, request: FastifyRequest, error: unk
     reporter: null,
     detail: `method=${request.method} route=${request.routeOptions.url ?? 'unknown'}`,
   });
+}
+
+function auditRead(context: ServerContext, request: FastifyRequest, caller: Caller): void {
+  const { reveals } = getAccess(request);
+  if (reveals === undefined || findDelegatingSender(request.raw.socket) === MONITOR) return;
+  const { options, runner, audit } = context;
+  const { clusters, proxies, globalEpoch }: MetaSnapshot = runner.state;
+  const { name = '', address = '' } = getParams(request);
+  const cluster = clusters.get(name)?.name ?? proxies.get(address)?.cluster ?? null;
+  const detail = `data=${reveals} role=${caller.role}`;
+  audit.addRead(getOrigin(request, caller, options.token), globalEpoch, cluster, detail);
+}
+
+function getParams({ params }: FastifyRequest): AccessRequest['params'] {
+  // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- the router produces it for every request
+  return params as AccessRequest['params'];
 }
 
 function getEntry({ raw }: FastifyRequest): AccessRequest['entry'] {

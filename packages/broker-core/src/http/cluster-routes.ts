@@ -1,12 +1,14 @@
 import assert from 'node:assert/strict';
 import { fitsInMemory, isIdle, type StoredCluster } from '@undermoon/broker-api';
 import { parseClusterName } from '@undermoon/cluster-meta';
+import { omitEchoedArguments } from '@undermoon/resp';
 import { ok } from '@undermoon/runtime';
 import { listBackups } from '../core/operations/backup-ops.ts';
 import { listProxiesToCheckForBalance } from '../core/operations/drain-ops.ts';
 import type { StoreError } from '../core/state/command.ts';
 import { clusterInfo, clusterView, paginate } from '../core/state/query.ts';
 import { fetchClusterMemory } from '../proxies/fetch-memory.ts';
+import { fetchSlowLog } from '../proxies/fetch-slow-log.ts';
 import { collectStatuses } from '../proxies/fetch-status.ts';
 import { sanitize } from '../store/timeline-events.ts';
 import { getVisibleState } from './access-policy.ts';
@@ -79,6 +81,12 @@ export const CLUSTER_HANDLERS: RouteHandlers<'clusters'> = {
     return ok({
       memory: await fetchClusterMemory(cluster, context.options.proxyGateway.fetchMemory),
     });
+  },
+
+  async slowLog(context, { params, query: { count } }) {
+    const { isAdmin: showsValues, options } = context;
+    const cluster = requireCluster(context, params.name);
+    return ok(await fetchSlowLog(cluster, { count, showsValues }, options.proxyGateway.relayKeys));
   },
 
   changeClusterConfig: (context, { params, body }) =>
@@ -163,6 +171,7 @@ async function addNodes(
   return ok(nodes.slice(-added.nodeNumber));
 }
 
+/** Every role sees these errors, and that of a failed replay can quote the arguments of a command. */
 function toOneLine(text: string): string {
-  return sanitize(text.replaceAll(/\s+/g, ' '));
+  return sanitize(omitEchoedArguments(text).replaceAll(/\s+/g, ' '));
 }

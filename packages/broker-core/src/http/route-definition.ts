@@ -59,7 +59,7 @@ export interface RouteContext extends ServerContext {
   readonly caller: Caller;
   /** The sender's details for the audit log. */
   readonly origin: Origin;
-  /** True if the caller may see secrets, such as the password hashes of ACL users. */
+  /** True if the caller may see secrets, such as the password hashes of ACL users and the values in commands. */
   readonly isAdmin: boolean;
   /** Checks whether the caller has closed the connection. */
   readonly isAbandoned: () => boolean;

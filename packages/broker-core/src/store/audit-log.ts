@@ -32,6 +32,9 @@ const REPEAT_MS = 60_000;
 const DENIALS_PER_ACTOR_MAX = 30;
 const DENIALS_PER_ADDRESS_MAX = 10;
 
+/** The console and archivers poll, so the same read by the same caller is logged once in this interval. */
+const READ_REPEAT_MS = 10 * 60_000;
+
 const REPEATED = 'repeated';
 
 type Subject = Pick<AuditEntry, 'cluster' | 'proxy' | 'reporter' | 'detail'>;
@@ -52,12 +55,16 @@ interface LoggedBlock {
   readonly count: number;
 }
 
-/** Records mutations and denied requests with their callers and outcomes. The most recent entries can be queried. */
+/** Records mutations, sensitive reads and denied requests with their callers. The most recent entries can be queried. */
 export class AuditLog {
   readonly #options: AuditLogOptions;
   readonly #mutations: Partition;
   /** Kept apart, so that no number of denied requests can push a mutation out of memory or off the disk. */
   readonly #denials: Partition;
+  /** Kept apart from both, so that denied requests cannot hide a read either. */
+  readonly #reads: Partition;
+  /** When each recent read was logged, oldest first, on the monotonic clock. */
+  readonly #recentReads = new Map<string, number>();
   /** The denials that each actor had logged in the current interval. */
   readonly #recentDenials = new Map<string, { address: string; request: string }[]>();
   #intervalStartedAt = -Infinity;
@@ -70,11 +77,16 @@ export class AuditLog {
     this.#options = options;
     this.#mutations = { entries: [], file: options.file };
     this.#denials = { entries: [], file: options.file?.withSuffix('.denied') ?? null };
+    this.#reads = { entries: [], file: options.file?.withSuffix('.reads') ?? null };
+  }
+
+  get #partitions(): readonly Partition[] {
+    return [this.#mutations, this.#denials, this.#reads];
   }
 
   /** Loads the recent entries from the file and continues their IDs. Rejects with AUDIT_UNREADABLE. */
   async open(): Promise<void> {
-    for (const partition of [this.#mutations, this.#denials]) {
+    for (const partition of this.#partitions) {
       partition.entries = (await partition.file?.open(this.#options.entriesMax)) ?? [];
       this.#nextId = Math.max(this.#nextId, (partition.entries.at(-1)?.id ?? 0) + 1);
     }
@@ -102,6 +114,24 @@ export class AuditLog {
     const command = { kind: 'denied' };
     const attempt = { command, origin, outcome, epochBefore: epoch, epochAfter: epoch };
     this.#append(attempt, { ...subject, detail: `${subject.detail}${suffix}` }, this.#denials);
+  }
+
+  /** Records an authorized request for key names, values or password hashes, unless it is a recent repeat. */
+  addRead(origin: Origin, epoch: Epoch, cluster: AuditEntry['cluster'], detail: string): void {
+    const now = this.#options.clock.monotonicMs();
+    for (const [key, at] of this.#recentReads) {
+      if (now - at < READ_REPEAT_MS) break;
+      this.#recentReads.delete(key);
+    }
+    const key = JSON.stringify([origin.actor, origin.remoteAddress, cluster, detail]);
+    if (this.#recentReads.has(key)) return;
+    this.#recentReads.set(key, now);
+    const command = { kind: 'read' };
+    this.#append(
+      { command, origin, outcome: 'ok', epochBefore: epoch, epochAfter: epoch },
+      { cluster, proxy: null, reporter: null, detail },
+      this.#reads,
+    );
   }
 
   /** Records a mutation without waiting for the file write. */
@@ -201,7 +231,7 @@ export class AuditLog {
 
   /** Returns the entries that match the query, newest first. */
   list(query: AuditQuery): AuditEntry[] {
-    return [this.#mutations, this.#denials]
+    return this.#partitions
       .flatMap(({ entries }) => entries.slice(-this.#options.entriesMax))
       .filter((entry) => matches(entry, query))
       .toSorted((a, b) => b.id - a.id)
@@ -210,7 +240,7 @@ export class AuditLog {
 
   /** Flushes pending entries and closes the files. */
   async close(): Promise<void> {
-    await Promise.all([this.#mutations.file?.close(), this.#denials.file?.close()]);
+    await Promise.all(this.#partitions.map(async ({ file }) => file?.close()));
   }
 }
 

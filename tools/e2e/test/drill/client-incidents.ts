@@ -53,7 +53,7 @@ export const CLIENT_INCIDENTS: readonly Incident[] = [
       expect(problem.message).toMatch(/nightly.*shard 1/);
       const log = await onCall.runFix(problem, 'undermoon slowlog', 'on-call');
       const line = log.split('\n').find((each) => each.includes('EVAL'));
-      for (const text of [address, 'nightly', 'local report']) expect(line).toContain(text);
+      for (const text of [address, 'nightly', KEY]) expect(line).toContain(text);
       const { entries } = await onCall.view<SlowLog>(`clusters/${CLUSTER}/slowlog`);
       expect(entries).toContainEqual(expect.objectContaining({ client: address, user: 'nightly' }));
       await onCall.capture('Slow log');
