@@ -59,7 +59,9 @@ async function startCluster(options: ProxyServerOptions = {}) {
   /** Splits the proxies into the one that a name resolves to, and the others. */
   const split = async (name = 'test') => {
     const all = () => Promise.all(proxies.map((proxy) => lookUp(proxy, name)));
-    await expect.poll(async () => new Set(await all()).size, SOON).toBe(1);
+    await expect
+      .poll(async () => [...new Set(await all())].join(' '), SOON)
+      .toMatch(/^[\d.]+:\d+$/);
     const address = await lookUp(proxies[0]!, name);
     const used = proxies.find((proxy) => addressOf(proxy) === address)!;
     const [second, third] = proxies.filter((proxy) => proxy !== used);
@@ -131,6 +133,8 @@ test('replies as a Sentinel in both protocols, on the standalone port only', asy
   expect(await text('GET-MASTER-ADDR-BY-NAME', 'other')).toMatch(/null/i);
   await client.command('HELLO', '3');
   expect(await client.command('SENTINEL', 'MASTER', 'test')).toHaveProperty('type', 'map');
+  await client.command('CLIENT', 'SETINFO', 'LIB-NAME', 'SE.Redis');
+  expect(await text('MASTERS')).toMatch(/^ERR unknown command/);
   const main = await connect(used.address);
   expect(replyToString(await main.command('SENTINEL', 'MASTERS'))).toMatch(/^ERR unknown command/);
   const owner =
@@ -174,10 +178,14 @@ test('announces a failed proxy without any Redis server, and only to Sentinel cl
   expect(late[0]).toBe(early[0]);
   expect([...application, ...lettuce]).toEqual(['+switch-master forged', '+switch-master forged']);
   third.destroy();
-  await expect.poll(() => lookUp(second), SOON).toMatch(/^IDONTKNOW .* most of the cluster/);
+  await expect.poll(() => lookUp(second), SOON).toMatch(/null/i);
+  const client = await connect(addressOf(second));
+  expect(await client.command('SENTINEL', 'MASTERS')).toHaveProperty('items', []);
+  const reason = replyToString(await client.command('SENTINEL', 'MASTER', 'test'));
+  expect(reason).toMatch(/^IDONTKNOW .* most of the cluster/);
 });
 
-test('ioredis and node-redis leave a drained proxy, and stay away when it returns', async () => {
+test('ioredis and node-redis leave a drained proxy, and get no event when it returns', async () => {
   const { proxies, assign, split } = await startCluster();
   const { used, second } = await split();
   const client = new Redis({ name: 'test', sentinels: [toNode(second)], failoverDetector: true });
@@ -248,7 +256,7 @@ test('stops naming a proxy that no longer responds', async () => {
   await expect.poll(() => lookUp(proxy, 'test-db1'), SOON).toBe(addressOf(hung));
   for (const socket of sockets) socket.unpipe();
   relay.removeAllListeners('connection').on('connection', (socket) => sockets.push(socket));
-  await expect.poll(() => lookUp(proxy, 'test-db1'), SOON).toMatch(/^IDONTKNOW/);
+  await expect.poll(() => lookUp(proxy, 'test-db1'), SOON).toMatch(/null/i);
   const client = await connect(addressOf(proxy));
   await expect
     .poll(() => client.command('SENTINEL', 'SENTINELS', 'test'), SOON)

@@ -66,7 +66,12 @@ export function validateCommand(
   container: number,
   id: number,
 ): Buffer | null {
-  if (container === COMMAND_ID.SENTINEL && !isSentinelPort(client)) return NO_SENTINEL;
+  if (container === COMMAND_ID.SENTINEL) {
+    if (!isSentinelPort(client)) return NO_SENTINEL;
+    // StackExchange.Redis probes every server with it, and would send no data to a Sentinel.
+    if (client.session.libraryName.startsWith('SE.Redis'))
+      return unknownCommandReply(copyArgs(scanner, bytes));
+  }
   if (id < 0) {
     // No server has said whether it has the command. A client would take "unknown command" as final.
     const { table, servers } = client.context;

@@ -158,20 +158,13 @@ function listCommands(
   const listed = (removed & GROUP.UNLISTED) === 0 ? null : LISTED_COMMANDS;
   const ids = user.tenant === null ? listed : TENANT_SCRIPT_COMMANDS;
   return [
-    ...(ids === null
-      ? splitRules(commands).filter(isServerRule)
-      : listOneByOne(commands, ids, newer)),
+    ...(ids === null ? splitRules(commands) : listOneByOne(commands, ids, newer)),
     ...DENIED,
     // The server denies it to scripts until a client sends DEBUG SET-DISABLE-DENY-SCRIPTS, as Redis' test suite does.
     ...(user.rules === null && user.tenant === null ? ['+debug'] : []),
     ...[...GROUP_BY_NAME].flatMap(([name, group]) => ((group & removed) === 0 ? [] : `-${name}`)),
     `+${READ_WRITE_PROBE}`,
   ];
-}
-
-/** A server that is no Sentinel would reject the rules for that command. */
-function isServerRule(rule: string): boolean {
-  return !/^[+-]sentinel(?:\||$)/i.test(rule);
 }
 
 /** Allows those of the given commands that `rules` allow. A category could include commands that only the server knows. */

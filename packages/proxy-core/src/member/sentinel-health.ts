@@ -19,7 +19,7 @@ export interface PeerHealth {
 }
 
 /** All proxies are identified by their cluster addresses. */
-export interface Observations {
+interface Observations {
   readonly self: NodeAddress;
   /** Includes this proxy. */
   readonly proxies: ReadonlyMap<NodeAddress, PeerHealth>;
@@ -69,7 +69,10 @@ export function decideMasters(observations: Observations): Decision {
 
 /** A proxy that reaches no other one cannot tell who has failed, except by the leases of its masters. */
 function findPartition({ self, proxies, owners, isServing }: Observations): string | null {
-  const others = [...owners].filter((proxy) => proxy !== self && proxies.get(proxy)?.status).length;
+  const others = [...proxies].filter(
+    ([proxy, { status, isSuspect }]) =>
+      proxy !== self && owners.has(proxy) && status !== null && !isSuspect,
+  ).length;
   const reached = others + (owners.has(self) ? 1 : 0);
   if (2 * reached < owners.size) return 'it cannot reach most of the cluster';
   return others === 0 && !isServing ? 'it reaches no master that is serving' : null;

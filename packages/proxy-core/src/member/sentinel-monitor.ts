@@ -58,6 +58,7 @@ export class SentinelMonitor {
   #table = EMPTY_TABLE;
   #isMember = false;
   #isLeaving = false;
+  #isStopped = false;
   #usedAtMs = -Infinity;
   #probedAtMs = -Infinity;
 
@@ -108,11 +109,12 @@ export class SentinelMonitor {
   }
 
   stop(): void {
+    this.#isStopped = true;
     this.onTable(EMPTY_TABLE);
   }
 
   #isInUse(): boolean {
-    return this.#options.clock.monotonicMs() - this.#usedAtMs < IDLE_MS;
+    return !this.#isStopped && this.#options.clock.monotonicMs() - this.#usedAtMs < IDLE_MS;
   }
 
   #reconcile(): void {

@@ -64,7 +64,7 @@ export const PROXY_OPTIONS = {
     group: 'Addresses',
     default: null,
     unset: '`standalone_address`, if it has a specific host and no TLS',
-    doc: 'Address at which clients reach the standalone port, for `MOVING` notifications. Behind a load balancer, set it to the address of the load balancer.',
+    doc: 'Address at which clients reach the standalone port, for Sentinel clients and `MOVING` notifications. Behind a load balancer, set it to the address of the load balancer.',
   },
   clientHost: {
     type: 'string',

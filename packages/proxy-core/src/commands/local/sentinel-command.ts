@@ -21,7 +21,7 @@ export function sentinelCommand(client: LocalClient, args: readonly Buffer[]): v
     .replace('primary', 'master');
   const name = args[2]?.toString('latin1', 0, 256);
   const names = name === undefined || name === ALL_EVENTS ? [] : [name];
-  // StackExchange.Redis sends SENTINEL MASTERS on its data connections, so only a name marks the connection.
+  // Some clients probe with SENTINEL MASTERS on their data connections, so only a name marks the connection.
   if (name !== undefined) session.usesSentinel = true;
   if (LIST_REPLICAS.has(subcommand) && isLettuce(session)) names.push(ALL_EVENTS);
   replyWhenDone(client, (done) =>
@@ -48,8 +48,9 @@ function writeReply(
   }
   const address = masters.get(name);
   const isLookup = subcommand === 'get-master-addr-by-name';
-  if (address === undefined)
-    return isLookup ? writer.nullArray() : writer.error('ERR No such master with that name');
+  // Likewise, redis-rb 4 tries the next one only after a null.
+  if (isLookup && !address) return writer.nullArray();
+  if (address === undefined) return writer.error('ERR No such master with that name');
   if (LIST_REPLICAS.has(subcommand)) return writer.array(0);
   if (subcommand === 'sentinels')
     return writeInstances(writer, view.sentinels.map(describeSentinel));

@@ -1,0 +1,63 @@
+import { type NodeAddress, parseNodeAddress } from '@undermoon/cluster-meta';
+import { expect, it } from 'vitest';
+import { decideMasters, type PeerHealth } from './sentinel-health.ts';
+
+const at = (host: string): NodeAddress => parseNodeAddress(`${host}:1`)!;
+const STATES = {
+  up: {},
+  slow: { isSuspect: true },
+  down: null,
+  behind: { epoch: 1 },
+  stale: { epoch: 1, isUnmanaged: true },
+  portless: { address: null },
+};
+
+/** Decides on proxy a. The letters in `owners` have slots, and b has the only database. */
+function decide(states: Record<string, keyof typeof STATES>, owners = 'abc', isServing = true) {
+  const proxies = Object.entries(states).map(([host, state]): [NodeAddress, PeerHealth] => {
+    const status = { address: at(host), epoch: 2, isUnmanaged: false, ...STATES[state] };
+    return [at(host), { status: state === 'down' ? null : status, isSuspect: state === 'slow' }];
+  });
+  return decideMasters({
+    self: at('a'),
+    proxies: new Map(proxies),
+    owners: new Set(owners.split('').map(at)),
+    databases: [at('b')],
+    isServing,
+  });
+}
+
+it.each([
+  ['down', 'ac', null],
+  ['slow', 'ac', null],
+  ['stale', 'ac', null],
+  ['behind', 'abc', 'b:1'],
+  ['portless', 'ac', 'any'],
+] as const)('with a proxy that is %s, names %s', (b, named, database) => {
+  expect(decide({ a: 'up', b, c: 'up' })).toMatchObject({
+    candidates: named.split('').map(at),
+    suspects: b === 'slow' ? ['b:1'] : [],
+    databases: [database],
+  });
+});
+
+it('lists a proxy without slots as a Sentinel, but never names it', () => {
+  expect(decide({ a: 'up', b: 'up', c: 'up' }, 'b', false)).toMatchObject({
+    candidates: ['b:1'],
+    sentinels: ['b:1', 'c:1'],
+  });
+});
+
+it('names nothing while it is outdated or in a minority, even before the probes time out', () => {
+  expect(decide({ a: 'stale', b: 'up', c: 'up' }).candidates).toEqual([]);
+  expect(decide({ a: 'up', b: 'down', c: 'down' }).candidates).toEqual([]);
+  expect(decide({ a: 'up', b: 'slow', c: 'slow' }).candidates).toEqual([]);
+});
+
+it.each(['a', 'ab'])(
+  'alone among the owners %s, names itself only while a master serves',
+  (owners) => {
+    expect(decide({ a: 'up', b: 'down' }, owners, true).candidates).toEqual(['a:1']);
+    expect(decide({ a: 'up', b: 'down' }, owners, false).candidates).toEqual([]);
+  },
+);

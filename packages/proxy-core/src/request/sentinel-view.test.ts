@@ -1,0 +1,26 @@
+import { parseNodeAddress } from '@undermoon/cluster-meta';
+import { expect, it } from 'vitest';
+import { resolveMasters } from './sentinel-view.ts';
+
+const CLIENTS = Array.from({ length: 240 }, (_, i) => `10.0.0.${i}:5000`);
+
+function resolve(hosts: string, peer: string): string | null | undefined {
+  const candidates = hosts.split('').flatMap((host) => parseNodeAddress(`${host}:1`) ?? []);
+  const lists = { suspects: [], sentinels: [], databases: [], requested: [] };
+  const view = { cluster: 'demo', epoch: 1, self: null, problem: null, candidates, ...lists };
+  return resolveMasters(view, peer).get('demo');
+}
+
+it('spreads clients, and moves only those of a lost proxy', () => {
+  for (const proxy of ['a:1', 'b:1', 'c:1'])
+    expect(CLIENTS.filter((peer) => resolve('abc', peer) === proxy).length).toBeGreaterThan(60);
+  const moved = CLIENTS.filter((peer) => resolve('abc', peer) !== resolve('ba', peer));
+  expect(new Set(moved.map((peer) => resolve('abc', peer)))).toEqual(new Set(['c:1']));
+});
+
+it('ignores the port of a client, and whether the listener is dual-stack', () => {
+  const mapped = CLIENTS.map((peer) => `[::ffff:${peer.replace(':5000', '')}]:6000`);
+  expect(mapped.map((peer) => resolve('abc', peer))).toEqual(
+    CLIENTS.map((peer) => resolve('abc', peer)),
+  );
+});
