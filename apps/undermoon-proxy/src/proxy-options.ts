@@ -1,4 +1,4 @@
-import { PROXY_OPTIONS, type ProxyServerOptions } from '@undermoon/proxy-core';
+import { PROXY_OPTIONS, type ProxyServerOptions, type StockPlugin } from '@undermoon/proxy-core';
 import { SettingsError, type SettingValues, toOptions, toTlsOptions } from '@undermoon/settings';
 
 import type { PROXY_SETTINGS } from './settings.ts';
@@ -9,7 +9,7 @@ export function toProxyOptions(values: SettingValues<typeof PROXY_SETTINGS>): Pr
   return {
     ...toOptions(PROXY_OPTIONS, values),
     upstream: toUpstream(values),
-    plugins: values.plugin,
+    plugins: [...values.plugin, ...listStockPlugins(values)],
     tls: toTlsOptions(values),
     slowLog: {
       slowerThanUs: values.slowlog_log_slower_than,
@@ -21,6 +21,42 @@ export function toProxyOptions(values: SettingValues<typeof PROXY_SETTINGS>): Pr
     sockets: 'raw-handle',
     pausesWhenBusy: values.backend_batch_strategy !== 'disabled',
   };
+}
+
+function listStockPlugins(values: SettingValues<typeof PROXY_SETTINGS>): readonly StockPlugin[] {
+  const {
+    cache_keys: keys,
+    mirror_url: url,
+    audit_log_path: path,
+    audit_log_match: match,
+  } = values;
+  const plugins: StockPlugin[] = [];
+  if (keys.length > 0)
+    plugins.push({
+      use: 'cache',
+      keys,
+      ttlMs: values.cache_ttl_ms,
+      bytesMax: values.cache_bytes_max,
+    });
+  if (url !== null) {
+    plugins.push({
+      use: 'mirror',
+      url,
+      caFile: values.mirror_ca_file ?? undefined,
+      scriptUsers: values.mirror_script_users,
+      bytesMax: values.mirror_bytes_max,
+    });
+  }
+  if (path !== null) {
+    plugins.push({
+      use: 'audit-log',
+      path,
+      match: match.length === 0 ? undefined : match,
+      args: values.audit_log_args,
+      bytesMax: values.audit_log_bytes_max,
+    });
+  }
+  return plugins;
 }
 
 function toUpstream(values: SettingValues<typeof PROXY_SETTINGS>): ProxyServerOptions['upstream'] {

@@ -26,6 +26,13 @@ export type {
   ProxyPlugin,
   ReplyResult,
 } from './plugins/api/plugin.ts';
+export type {
+  AuditLogPlugin,
+  CachePlugin,
+  MirrorPlugin,
+  StockPlugin,
+} from './plugins/api/stock-plugin.ts';
+export type { PluginStats } from './stats/plugin-counters.ts';
 export type { Reply } from '@undermoon/resp';
 export { createProxyServer } from './proxy-server.ts';
 export type { ClientInfo } from './client-info.ts';

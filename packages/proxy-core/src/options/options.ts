@@ -15,6 +15,12 @@ import { UserTable } from '../auth/user-table.ts';
 import type { SlowLogSettings } from '../stats/slow-log.ts';
 import { ProxyError } from '../errors.ts';
 import type { ProxyPlugin } from '../plugins/api/plugin.ts';
+import type { StockPlugin } from '../plugins/api/stock-plugin.ts';
+import {
+  isStockPlugin,
+  resolveStockPlugins,
+  type StockPluginSettings,
+} from './stock-plugin-options.ts';
 import { type PluginSource, resolvePluginOption } from '../plugins/load-plugins.ts';
 import {
   checkControlPassword,
@@ -117,7 +123,7 @@ export interface ProxyServerOptions<Data = unknown>
    * an array of plugins; paths and package names are resolved from the working directory. With more than one thread,
    * all must be modules, and each thread imports its own copy. Default: none.
    */
-  plugins?: readonly (ProxyPlugin<NoInfer<Data>> | string | URL)[] | undefined;
+  plugins?: readonly (ProxyPlugin<NoInfer<Data>> | StockPlugin | string | URL)[] | undefined;
   /** Sends every command through the slow path, for tests that compare it with the fast path. @internal */
   forcesSlowPath?: boolean | undefined;
   /** Overrides limits, for tests. @internal */
@@ -174,6 +180,7 @@ export type ProxyOptions = Omit<TableOptions, 'backendConnNumLarge' | 'databases
     readonly slowLog: SlowLogSettings;
     readonly limits: RespLimits;
     readonly plugins: readonly PluginSource[];
+    readonly stockPlugins: StockPluginSettings;
   };
 
 /**
@@ -236,7 +243,7 @@ export function resolveOptions<Data>(input: ProxyServerOptions<Data>): ProxyOpti
     replicationCheckIntervalMs,
     tls: input.tls ?? {},
     pausesWhenBusy: input.pausesWhenBusy ?? false,
-    plugins: resolvePluginOption(input.plugins, table.threads),
+    ...resolvePlugins(input, { ...table, databases: resolveDatabases(table) }),
     users: new UserTable(secrets.client),
     secrets,
     upstreamCredentials,
@@ -247,6 +254,17 @@ export function resolveOptions<Data>(input: ProxyServerOptions<Data>): ProxyOpti
     logger,
     clock,
     onShutdown: input.onShutdown ?? null,
+  };
+}
+
+function resolvePlugins(
+  { plugins, address }: { readonly plugins?: unknown; readonly address?: unknown },
+  proxy: Omit<Parameters<typeof resolveStockPlugins>[1], 'hasMainPort'>,
+): Pick<ProxyOptions, 'plugins' | 'stockPlugins'> {
+  const others = Array.isArray(plugins) ? plugins.filter((each) => !isStockPlugin(each)) : plugins;
+  return {
+    plugins: resolvePluginOption(others, proxy.threads),
+    stockPlugins: resolveStockPlugins(plugins, { ...proxy, hasMainPort: address !== null }),
   };
 }
 

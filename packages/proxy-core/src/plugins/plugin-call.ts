@@ -1,10 +1,11 @@
-import type { Buffer } from 'node:buffer';
+import { Buffer } from 'node:buffer';
 import { decodeReply } from '@undermoon/resp';
 import type { CancelTimer } from '@undermoon/runtime';
 import { errorReply, isError } from '../protocol/replies.ts';
 import type { ClientInfo } from '../client-info.ts';
 import type { Command, CommandTrace } from './api/plugin.ts';
 import type { CommandType } from './command.ts';
+import type { CommandObserver } from './command-observer.ts';
 import {
   type Decision,
   InvalidResult,
@@ -36,6 +37,8 @@ interface ReplyHook {
   readonly command: Command;
   /** `null` for `onReply`. */
   readonly interception: Interception | null;
+  /** Set for a stock plugin. */
+  readonly observer?: CommandObserver;
   readonly next: ReplyHook | null;
 }
 
@@ -113,7 +116,9 @@ export class PluginCall implements ReplyObserver {
   }
 
   get needsBytes(): boolean {
-    return this.#replyHooks !== null;
+    let hook = this.#replyHooks;
+    while (hook?.observer?.needsBytes === false) hook = hook.next;
+    return hook !== null;
   }
 
   startTrace(): void {
@@ -134,6 +139,10 @@ export class PluginCall implements ReplyObserver {
       if (plugin.index < this.#nextIndex) continue;
       this.#nextIndex = plugin.index + 1;
       try {
+        if (plugin.observe !== null) {
+          this.#observe(plugin, plugin.observe(this, this.#connection));
+          continue;
+        }
         const result =
           plugin.intercept === null
             ? plugin.onCommand?.(this.command, this.client)
@@ -173,8 +182,10 @@ export class PluginCall implements ReplyObserver {
 
   onReply(reply: Buffer | null): TappedReply {
     let bytes = reply;
-    for (let hook = this.#replyHooks; hook !== null && bytes !== null; hook = hook.next) {
+    for (let hook = this.#replyHooks; hook !== null; hook = hook.next) {
       this.#replyHooks = hook.next;
+      hook.observer?.onReply(bytes);
+      if (hook.observer !== undefined || bytes === null) continue;
       if (hook.interception !== null)
         return hook.interception.onReply(bytes).then((result) => this.onReply(result));
       bytes = this.#runReplyHook(hook, bytes);
@@ -189,14 +200,24 @@ export class PluginCall implements ReplyObserver {
     this.#cancelTimer = null;
     this.#releaseCalls?.();
     this.#interception?.end(error);
-    for (let hook = this.#replyHooks; hook !== null; hook = hook.next)
+    for (let hook = this.#replyHooks; hook !== null; hook = hook.next) {
       hook.interception?.end(error);
+      hook.observer?.end(error);
+    }
+    this.#replyHooks = null;
     const trace = this.#trace;
     if (trace === null) return;
     this.#trace = null;
     trace.durationMs = this.#host.clock.monotonicMs() - this.#startMs;
     trace.error = error;
     END_CHANNEL.publish(trace);
+  }
+
+  #observe(plugin: Plugin, observer: Buffer | CommandObserver | null): void {
+    const { command } = this;
+    if (Buffer.isBuffer(observer)) this.#decide(plugin, { kind: 'reply', bytes: observer });
+    else if (observer !== null)
+      this.#replyHooks = { plugin, command, interception: null, observer, next: this.#replyHooks };
   }
 
   #intercept(plugin: Plugin): unknown {

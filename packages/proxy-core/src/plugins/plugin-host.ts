@@ -189,6 +189,6 @@ export class PluginHost {
   }
 }
 
-function readsReplies({ onReply, intercept }: Plugin): boolean {
-  return onReply !== null || intercept !== null;
+function readsReplies({ onReply, intercept, observe }: Plugin): boolean {
+  return onReply !== null || intercept !== null || observe !== null;
 }

@@ -171,6 +171,41 @@ const CLIENT_METRICS = [
   ),
 ];
 
+const mirrored = defineFor(
+  ({ plugins }): [string, number | null][] => [
+    ['sent', plugins.mirrorSentTotal],
+    ['failed', plugins.mirrorFailedTotal],
+    ['dropped', plugins.mirrorDroppedTotal],
+  ],
+  { result: ([name]) => name },
+);
+const audited = defineFor(
+  ({ plugins }): [string, number | null][] => [
+    ['written', plugins.auditWrittenTotal],
+    ['dropped', plugins.auditDroppedTotal],
+  ],
+  { result: ([name]) => name },
+);
+
+const PLUGIN_METRICS = [
+  proxy(
+    'cache_hits_total',
+    'Reads that the cache plugin answered.',
+    (s) => s.plugins.cacheHitsTotal,
+  ),
+  proxy(
+    'cache_misses_total',
+    'Cacheable reads that it did not.',
+    (s) => s.plugins.cacheMissesTotal,
+  ),
+  mirrored(
+    'mirror_writes_total',
+    'Writes and transactions: sent, failed or dropped.',
+    ([, n]) => n,
+  ),
+  audited('audit_records_total', 'Audit records: written or dropped.', ([, n]) => n),
+];
+
 const BACKEND_METRICS = [
   backend(
     'backend_requests_total',
@@ -306,6 +341,7 @@ const NODE_METRICS = [
  */
 export const PROXY_METRICS: readonly MetricDefinition<ProxyStats>[] = [
   ...CLIENT_METRICS,
+  ...PLUGIN_METRICS,
   ...BACKEND_METRICS,
   ...SERVER_METRICS,
   ...NODE_METRICS,

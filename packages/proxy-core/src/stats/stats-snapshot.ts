@@ -1,3 +1,4 @@
+import type { PluginStats } from './plugin-counters.ts';
 import type { BackendTraffic, MigrationProgress, ServerState } from '@undermoon/cluster-meta';
 import * as counter from './loop-counters.ts';
 import { addCounts, type BackendStats, type StatsSource } from './proxy-stats.ts';
@@ -121,6 +122,8 @@ export interface ProxyStats extends NodeStats {
     /** Requests that failed because of `dedicatedConnectionsMax`. CONFIG RESETSTAT does not reset it. */
     readonly rejectedTotal: number;
   };
+  /** The counters of the stock plugins. CONFIG RESETSTAT does not reset them. */
+  readonly plugins: PluginStats;
   /** The servers and other proxies to which this proxy forwards commands. */
   readonly backends: readonly BackendStats[];
   /** The event loops that are running, starting with the main thread's. */
@@ -130,7 +133,7 @@ export interface ProxyStats extends NodeStats {
 export function createSnapshot(
   source: StatsSource,
   traffic: readonly TrafficCounters[],
-  own: NodeStats & Pick<ProxyStats, 'epoch' | 'version' | 'certificateExpiresAt'>,
+  own: NodeStats & Pick<ProxyStats, 'epoch' | 'plugins' | 'version' | 'certificateExpiresAt'>,
 ): ProxyStats {
   const { count, dedicated, pubsub } = source;
   return {

@@ -27,12 +27,18 @@ import { warmUp, warmUpSwap } from '../serving/warm-up.ts';
 import { loadSecrets } from '../options/credentials.ts';
 import { type StartedPlugins, startPlugins } from '../plugins/start-plugins.ts';
 import { fromSharedTable } from '../routing/shared-table.ts';
+import { addStockPlugins } from '../stock-plugins/add-stock-plugins.ts';
+import type { CreateProxy } from '../stock-plugins/mirror-target.ts';
 import { createNetwork } from '../serving/network.ts';
 
 const STATS_INTERVAL_MS = 100;
 
 /** Runs one event loop of the proxy in this worker thread until the thread is terminated. */
-export async function serveInThread(port: MessagePort, boot: LoopBoot): Promise<void> {
+export async function serveInThread(
+  port: MessagePort,
+  boot: LoopBoot,
+  createProxy: CreateProxy,
+): Promise<void> {
   const report = (message: MessageFromWorker): void => port.postMessage(message);
   const logger = createForwardingLogger(report);
   const secrets = loadSecrets(boot.options, logger);
@@ -57,7 +63,10 @@ export async function serveInThread(port: MessagePort, boot: LoopBoot): Promise<
     report({ kind: 'start-failed', reason: 'raw socket handles are not available' });
     return;
   }
-  const plugins = await startPlugins(options, boot.loopIndex);
+  const plugins = await startPlugins(
+    addStockPlugins(options, boot.loopIndex, createProxy),
+    boot.loopIndex,
+  );
   const admin = new RemoteAdmin(port);
   const broadcaster = new RemoteBroadcaster((requestId, request) => {
     report({ kind: 'broadcast', requestId, request });

@@ -46,6 +46,17 @@ export class ScriptLookup implements ScriptFinder {
     return true;
   }
 
+  async findBody(context: ProxyContext, digest: string): Promise<Buffer | null> {
+    const { scripts, loop } = context;
+    if (DIGEST.test(digest) && !scripts.isSettled(null, digest, loop.nowMs)) {
+      await new Promise<void>((resolve) => {
+        this.#search(context, digest, resolve);
+        loop.output.flush();
+      });
+    }
+    return scripts.getBody(digest);
+  }
+
   /** Checks the server first, and starts a search only if it lacks the script. */
   #probe(client: Client, group: BackendGroup, digest: string, done: () => void): void {
     sendTextCommand(client.getBackend(group), ['SCRIPT', 'EXISTS', digest], (text, loss) => {

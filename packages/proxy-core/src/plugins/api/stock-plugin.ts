@@ -1,0 +1,48 @@
+/**
+ * A plugin that the proxy creates itself on every thread. Each can be used once. Wherever they are listed, the audit log
+ * runs before all other plugins, and the cache and the mirror after them.
+ */
+export type StockPlugin = CachePlugin | MirrorPlugin | AuditLogPlugin;
+
+/** Answers repeated reads from the proxy's memory. A write through this proxy invalidates them on all of its threads. */
+export interface CachePlugin {
+  readonly use: 'cache';
+  /** The keys to cache, as clients name them: exact names, or prefixes followed by `*`. */
+  readonly keys: readonly string[];
+  /** How long a reply is used, in milliseconds. This bounds staleness after changes that bypass this proxy. Default: 1000. */
+  readonly ttlMs?: number | undefined;
+  /** The memory for replies, shared equally by the threads. Default: 64 MiB. */
+  readonly bytesMax?: number | undefined;
+}
+
+/** Repeats successful writes on another server or cluster, without making clients wait for it. */
+export interface MirrorPlugin {
+  readonly use: 'mirror';
+  /**
+   * The target, in the format of the `upstream` option. With a database, only the writes to database 0 are mirrored, to
+   * that database. Without one, each database is mirrored to the one with the same number.
+   */
+  readonly url: string | URL;
+  /** The CA certificates (PEM) for a `rediss://` target. Default: those of the proxy's `tls` option. */
+  readonly caFile?: string | undefined;
+  /**
+   * Confines scripts to their database and their user's rules, by creating ACL users on the target. If false, the scripts
+   * of restricted users and tenants fail there, and all others run unconfined. Default: true.
+   */
+  readonly scriptUsers?: boolean | undefined;
+  /** The memory for writes that wait for the target, shared equally by the threads. The excess is dropped. Default: 32 MiB. */
+  readonly bytesMax?: number | undefined;
+}
+
+/** Writes one JSON line for each command, denied command and failed login. */
+export interface AuditLogPlugin {
+  readonly use: 'audit-log';
+  /** The file to append to, which is created with mode 0600, or `-` for stdout. */
+  readonly path: string;
+  /** The commands to record, as in `ProxyPlugin.match`. Denials are always recorded. Default: all commands. */
+  readonly match?: readonly string[] | undefined;
+  /** Also records arguments, which contain values. Passwords stay redacted. Default: false. */
+  readonly args?: boolean | undefined;
+  /** The memory for records that wait for the disk, shared equally by the threads. The excess is dropped. Default: 16 MiB. */
+  readonly bytesMax?: number | undefined;
+}

@@ -1,0 +1,34 @@
+import type { ProxyOptions } from '../options/options.ts';
+import { type InternalPlugin, OBSERVE } from '../plugins/command-observer.ts';
+import { countOnThread } from '../stats/plugin-counters.ts';
+import { createAuditLog } from './audit-log.ts';
+import { Mirror } from './mirror.ts';
+import type { CreateProxy } from './mirror-target.ts';
+import { ReadCache } from './read-cache.ts';
+
+/**
+ * Creates the stock plugins of one event loop, and lists them with the application's. The audit log sees commands as the
+ * client sent them. The cache and the mirror see them as the servers do, so that no other plugin is bypassed.
+ * @throws ProxyError INVALID_OPTION.
+ */
+export function addStockPlugins(
+  options: ProxyOptions,
+  thread: number,
+  createProxy: CreateProxy,
+): ProxyOptions {
+  const { cache, mirror, auditLog, counters } = options.stockPlugins;
+  const count = countOnThread(counters, thread);
+  const first = auditLog === null ? [] : createAuditLog(auditLog, options, count);
+  const last = [
+    ...(cache === null ? [] : [new ReadCache(cache, options.clock, count)]),
+    ...(mirror === null ? [] : [new Mirror(mirror, options, count, createProxy)]),
+  ];
+  return {
+    ...options,
+    plugins: [...first.map(toSource), ...options.plugins, ...last.map(toSource)],
+  };
+}
+
+function toSource(internal: InternalPlugin): object {
+  return { ...internal.plugin, [OBSERVE]: internal.observe?.bind(internal) };
+}

@@ -1,0 +1,100 @@
+import type { Buffer } from 'node:buffer';
+import { escapeBytes } from '@undermoon/resp';
+import type { ClientInfo } from '../client-info.ts';
+import { isOutcomeUnknown } from '../commands/fan-out/send-by-key.ts';
+import type { ProxyOptions } from '../options/options.ts';
+import type { AuditLogSettings } from '../options/stock-plugin-options.ts';
+import type { Command, Denial } from '../plugins/api/plugin.ts';
+import type { CommandObserver, InternalPlugin, ObservedCall } from '../plugins/command-observer.ts';
+import { isError } from '../protocol/replies.ts';
+import type { CountEvent } from '../stats/plugin-counters.ts';
+import { AuditFile } from './audit-file.ts';
+import { mayHaveRun } from './unknown-outcome.ts';
+
+const ITEMS_MAX = 256;
+const ITEM_BYTES_MAX = 256;
+/** The text of an error can quote arguments, and a script can make up its code. */
+const ERROR_CODE = /^[A-Z]{2,16}(?=\s|$)/;
+
+interface Outcome {
+  readonly outcome: 'ok' | 'error' | 'denied' | 'unknown';
+  readonly error?: string | undefined;
+  readonly reason?: Denial['reason'];
+  readonly plugin?: string | undefined;
+  readonly username?: string | undefined;
+}
+
+/** Creates the audit log of one thread, as two plugins, because `match` does not apply to denials. */
+export function createAuditLog(
+  settings: AuditLogSettings,
+  { logger, clock }: ProxyOptions,
+  count: CountEvent,
+): readonly InternalPlugin[] {
+  const file = new AuditFile(settings, logger, count);
+  const denied = new WeakSet<Command>();
+  const record = (command: Command, client: ClientInfo, timeMs: number, outcome: Outcome): void => {
+    const { name, keys, args, categories } = command;
+    // What the servers do not know as a command is often a password that was typed in the wrong place.
+    const isUnknown = categories.length === 0 && outcome.outcome !== 'ok';
+    const line = JSON.stringify({
+      time: new Date(timeMs),
+      client: client.address,
+      clientId: client.id,
+      user: client.user,
+      tenant: client.keyPrefix,
+      database: client.database,
+      command: isUnknown ? null : name,
+      keys: formatItems(keys),
+      keyCount: keys.length > ITEMS_MAX ? keys.length : undefined,
+      args: settings.args && !isUnknown ? formatItems(args) : undefined,
+      ...outcome,
+    });
+    file.append(`${line.replaceAll(/[^ -~]/g, escapeCharacter)}\n`);
+  };
+  const onDenied = (denial: Denial, command: Command, client: ClientInfo): void => {
+    const { reason, plugin, username } = denial;
+    denied.add(command);
+    const error = findCode(denial.error);
+    record(command, client, clock.now(), { outcome: 'denied', error, reason, plugin, username });
+  };
+  const observe = ({ command, client }: ObservedCall): CommandObserver => {
+    const timeMs = clock.now();
+    const finish = (outcome: Outcome): void => {
+      if (!denied.has(command)) record(command, client, timeMs, outcome);
+    };
+    return {
+      needsBytes: false,
+      onReply(reply) {
+        if (reply === null || !isError(reply)) finish({ outcome: 'ok' });
+        else
+          finish({
+            outcome: isOutcomeUnknown(reply) ? 'unknown' : 'error',
+            error: findCode(reply.toString('latin1', 1, 20)),
+          });
+      },
+      end(error) {
+        finish({ outcome: mayHaveRun(error) ? 'unknown' : 'error' });
+      },
+    };
+  };
+  const name = 'audit-log';
+  return [
+    { plugin: { name, setup: () => file.check(), close: () => file.close(), onDenied } },
+    { plugin: { name, match: settings.match }, observe },
+  ];
+}
+
+function findCode(error: string): string {
+  return ERROR_CODE.exec(error)?.[0] ?? 'ERR';
+}
+
+function formatItems(items: readonly Buffer[]): readonly string[] {
+  return items.slice(0, ITEMS_MAX).map((item) => {
+    const text = escapeBytes(item.subarray(0, ITEM_BYTES_MAX));
+    return item.length > ITEM_BYTES_MAX ? `${text}... (${item.length} bytes)` : text;
+  });
+}
+
+function escapeCharacter(character: string): string {
+  return `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`;
+}

@@ -1,0 +1,496 @@
+import { mkdtemp, readFile, rename, rm, stat, symlink, unlink } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import path from 'node:path';
+import { silentLogger } from '@undermoon/runtime';
+import {
+  createTestTls,
+  findOpenssl,
+  freePort,
+  type RawClient,
+  startRedisCluster,
+} from '@undermoon/testkit';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import {
+  formatProxyMetrics,
+  type PluginStats,
+  type ProxyServer,
+  type ProxyServerOptions,
+  type StockPlugin,
+} from '../../src/index.ts';
+import { denyCommands, rateLimit } from '../../src/plugins/stock/index.ts';
+import { createProxyServer } from '../program-proxy.ts';
+import { useProxy, useRedis } from '../upstream/helpers.ts';
+import { useServers } from '../use-servers.ts';
+import { encodeLines, open, run, startProxy } from './plugin-fixture.ts';
+
+const WAIT = { timeout: 20_000, interval: 10 };
+const servers = useServers(2);
+const url = (index: number): string => `redis://${servers[index]!.address}`;
+const like = (pattern: RegExp): unknown => expect.stringMatching(pattern);
+/** Logs in `tenant…` as a tenant, and `limited` with access to one key. */
+const authenticate: ProxyServerOptions['authenticate'] = ({ username, password }) => {
+  if (password !== 'pw') return null;
+  if (username.startsWith('tenant')) return { keyPrefix: `${username}:` };
+  return { user: username, rules: `${username === 'limited' ? '~own' : '~*'} &* +@all` };
+};
+
+async function start(plugin: StockPlugin, options: ProxyServerOptions = {}) {
+  const warnings: string[] = [];
+  const warn = (fields: object, message: string): void =>
+    void warnings.push(`${message} ${JSON.stringify(fields)}`);
+  const proxy = await useProxy({
+    upstream: url(0),
+    databases: 4,
+    logger: { ...silentLogger, warn, error: warn },
+    ...options,
+    plugins: [plugin, ...(options.plugins ?? [])],
+  });
+  const [client, source, target] = await Promise.all([
+    open(proxy.address),
+    open(servers[0]!.address),
+    open(servers[1]!.address),
+  ]);
+  return { proxy, client, source, target, warnings };
+}
+
+function untilCounted(
+  proxy: ProxyServer,
+  counter: keyof PluginStats,
+  count: number,
+): Promise<unknown> {
+  return expect.poll(() => proxy.stats().plugins[counter], WAIT).toBeGreaterThanOrEqual(count);
+}
+
+/** Sends the commands one at a time. */
+async function step(client: RawClient, ...lines: readonly string[]): Promise<string[]> {
+  const replies: string[] = [];
+  for (const line of lines) replies.push(...(await run(client, line)));
+  return replies;
+}
+
+test.each<[object, RegExp]>([
+  [{ use: 'cach' }, /use must be one of .*"cache"/],
+  [{ use: 'cache', keys: ['a*b'] }, /^cache: keys must/],
+  [{ use: 'cache', keys: ['*'], ttl: 1 }, /^cache: .*ttl/],
+  [{ use: 'audit-log', path: '-', bytesMax: 1 }, /^audit-log: bytesMax must/],
+  [{ use: 'mirror', url: 'http://:secret@a' }, /^mirror: url: (?!.*secret)/],
+  [{ use: 'mirror', url: 'redis://localhost:7000' }, /address of this proxy/],
+  [{ use: 'mirror', url: 'redis://localhost:7001/0' }, /upstream of this proxy/],
+])('rejects %j', (plugin, message) => {
+  const options = { address: '127.0.0.1:7000', upstream: 'redis://127.0.0.1:7001' };
+  expect(() => createProxyServer({ ...options, plugins: [plugin as StockPlugin] })).toThrow(
+    message,
+  );
+});
+
+describe('cache', () => {
+  const cache = { use: 'cache', keys: ['k*'], ttlMs: 600_000 } as const;
+
+  test('answers repeated reads of matching keys, but keeps no errors', async () => {
+    const { proxy, client, source } = await start(cache);
+    await run(source, 'set k 1', 'set other 1', 'sadd k2 a');
+    const reads = ['get k', 'get other', 'mget k other', 'get k2'];
+    await step(client, ...reads);
+    await run(source, 'set k 2', 'set other 2', 'set k2 2');
+    expect(await step(client, ...reads)).toEqual(['1', '2', '[2 2]', '2']);
+    expect(formatProxyMetrics(proxy.stats())).toMatch(
+      /cache_hits_total\S* 1\n[^]*cache_misses_total\S* 3\n/,
+    );
+  });
+
+  test('stops using a reply after ttlMs', async () => {
+    const { client, source } = await start({ ...cache, ttlMs: 20 });
+    await run(client, 'get k');
+    await run(source, 'set k new');
+    await expect.poll(() => run(client, 'get k'), WAIT).toEqual(['new']);
+  });
+
+  test.each([
+    [['set k new'], 'new'],
+    [['multi', 'set k new', 'exec'], 'new'],
+    [["eval return(redis.call('set','k','new')) 0"], 'new'],
+    [['set other new', 'select 1', 'set x new', 'copy x k db 0 replace', 'select 0'], 'new'],
+    [['flushdb'], 'null'],
+    [['sort none store k'], 'null'],
+  ])('sees a pipelined %j', async (lines, value) => {
+    const { client } = await start(cache);
+    await step(client, 'set k old', 'get k');
+    const replies = await run(client, 'get k', ...lines, 'get k');
+    expect([replies[0], replies.at(-1), ...(await run(client, 'get k'))]).toEqual([
+      'old',
+      value,
+      value,
+    ]);
+  });
+
+  test('does not keep a reply that a write has overtaken', async () => {
+    const { client } = await start(cache);
+    expect(await run(client, 'get k', 'set k new')).toEqual(['null', 'OK']);
+    expect(await run(client, 'get k')).toEqual(['new']);
+  });
+
+  test('sees a write on another thread', async () => {
+    const { proxy, client } = await start(cache, { threads: 2, sockets: 'raw-handle' });
+    const clients = [client, await open(proxy.address)];
+    for (let i = 0; i < 20; i++) {
+      await run(clients[i % 2]!, `set k ${i}`);
+      for (const each of clients)
+        expect(await step(each, 'get k', 'get k')).toEqual([`${i}`, `${i}`]);
+    }
+    await expect.poll(() => proxy.stats().threads, WAIT).toEqual([{ clients: 1 }, { clients: 1 }]);
+    expect(proxy.stats().plugins.cacheHitsTotal).toBe(40);
+  });
+
+  test('keeps tenants, databases and protocols apart, behind the ACL check', async () => {
+    const { client, source } = await start(cache, { authenticate });
+    await run(source, 'set k 0', 'set tenant1:k a', 'set tenant2:k b', 'zadd kz 1 m');
+    const lines = [
+      'auth tenant1 pw',
+      'get k',
+      'auth tenant2 pw',
+      'get k',
+      'auth admin pw',
+      'get k',
+    ];
+    lines.push('select 1', 'get k', 'select 0', 'auth limited pw', 'get k');
+    for (let i = 0; i < 2; i++) {
+      const replies = (await run(client, ...lines)).filter((reply) => reply !== 'OK');
+      expect(replies).toEqual(['a', 'b', '0', 'null', like(/^NOPERM/)]);
+    }
+    const lastReplies = await step(
+      client,
+      'auth admin pw',
+      'set tenant1:k c',
+      'auth tenant1 pw',
+      'get k',
+    );
+    expect(lastReplies.at(-1)).toBe('c');
+    await step(client, 'auth admin pw', 'zscore kz m', 'hello 3', 'zscore kz m');
+    expect(await client.command('zscore', 'kz', 'm')).toMatchObject({ type: 'double' });
+  });
+
+  test.each([['watch k'], ['client tracking on']])('is bypassed after %s', async (line) => {
+    const { client, source } = await start(cache);
+    await step(client, 'hello 3', 'get k');
+    await run(source, 'set k new');
+    expect(await step(client, line, 'get k')).toEqual(['OK', 'new']);
+  });
+
+  test('is bypassed after a write without a reply', async () => {
+    const { proxy, client } = await start(cache);
+    await run(client, 'get k');
+    await client.send(encodeLines(['client reply skip', 'set k new']));
+    expect(await step(client, 'get k', 'get k')).toEqual(['new', 'new']);
+    expect(proxy.stats().plugins.cacheHitsTotal).toBe(0);
+  });
+
+  test('evicts the oldest replies at bytesMax', async () => {
+    const { proxy, client } = await start({ ...cache, bytesMax: 10_000 });
+    await run(client, ...Array.from({ length: 100 }, (_, i) => `get k${i}`));
+    await step(client, 'get k99', 'get k0');
+    expect(proxy.stats().plugins).toMatchObject({ cacheHitsTotal: 1, cacheMissesTotal: 101 });
+  });
+});
+
+describe('mirror', () => {
+  test('keeps to the database of its URL', async () => {
+    const { proxy, client, source, target } = await start({ use: 'mirror', url: `${url(1)}/5` });
+    await run(target, 'set k foreign');
+    await run(client, 'set gone 1', 'flushall', 'set k 0', 'select 1', 'set k 1', 'select 0');
+    const script = "if redis.call('exists', KEYS[1]) == 0 then redis.call('flushall') end return 1";
+    await run(source, 'set only-here 1');
+    expect(await client.command('eval', script, '1', 'only-here')).toMatchObject({ value: 1 });
+    await proxy.close();
+    expect(await run(target, 'get k', 'select 5', 'keys *', 'get k')).toEqual([
+      'foreign',
+      'OK',
+      '[k]',
+      '0',
+    ]);
+    expect(proxy.stats().plugins).toMatchObject({
+      mirrorSentTotal: 3,
+      mirrorDroppedTotal: 1,
+      mirrorFailedTotal: 1,
+    });
+  });
+
+  test('keeps databases and tenants apart, and flushes only those', async () => {
+    const options = { authenticate, upstreamScriptUsers: true };
+    const { proxy, client, target } = await start({ use: 'mirror', url: url(1) }, options);
+    await run(target, 'select 4', 'set k foreign', 'select 0');
+    await run(
+      client,
+      'auth admin pw',
+      'select 2',
+      'set gone 1',
+      'select 0',
+      'flushall',
+      'set k 0',
+      'select 2',
+      'set k 2',
+    );
+    await run(
+      client,
+      'auth tenant1 pw',
+      'set gone 1',
+      'flushdb',
+      "eval return(redis.call('set','k','a')) 0",
+    );
+    await run(client, 'auth limited pw', "eval redis.pcall('set','k','denied') 0");
+    await proxy.close();
+    const replies = await run(
+      target,
+      'get k',
+      'select 2',
+      'dbsize',
+      'mget k tenant1:k',
+      'select 4',
+      'get k',
+    );
+    expect(replies).toEqual(['0', 'OK', '2', '[2 a]', 'OK', 'foreign']);
+    expect(proxy.stats().plugins).toMatchObject({ mirrorDroppedTotal: 0, mirrorFailedTotal: 0 });
+  });
+
+  test('repeats only what has been executed, in order', async () => {
+    const plugins = [denyCommands(['lpush'], { allowScripts: true })];
+    const { proxy, client, source, target } = await start(
+      { use: 'mirror', url: url(1) },
+      { plugins },
+    );
+    const [digest] = await run(client, "script load return(redis.call('rpush',KEYS[1],'script'))");
+    await run(target, 'config resetstat');
+    await run(source, 'set text x');
+    await run(
+      client,
+      'rpush l 0 1',
+      'lpush l denied',
+      'incr text',
+      'blpop l 0',
+      'blpop none 0.01',
+      `evalsha ${digest} 1 l`,
+    );
+    await run(
+      client,
+      'multi',
+      'rpush l 2',
+      'incr text',
+      'rpush l 3',
+      'exec',
+      'multi',
+      'rpush l no',
+      'discard',
+    );
+    await run(client, 'watch text', 'set text y', 'multi', 'rpush l no', 'exec');
+    await client.send(encodeLines(['client reply skip', 'rpush l 4']));
+    await run(client, 'get text');
+    await proxy.close();
+    expect(await run(target, 'lrange l 0 -1', 'get text')).toEqual(['[1 script 2 3 4]', 'y']);
+    expect((await run(target, 'info commandstats'))[0]).toMatch(
+      /^(?![^]*cmdstat_incr:)[^]*cmdstat_exec:calls=2,/,
+    );
+  });
+
+  test('finds a script that another thread has loaded, and flushes every thread', async () => {
+    const options = { threads: 2, sockets: 'raw-handle' } as const;
+    const { proxy, client, target } = await start({ use: 'mirror', url: url(1) }, options);
+    const other = await open(proxy.address);
+    const [digest] = await run(client, "script load return(redis.call('incr',KEYS[1]))");
+    await run(other, `evalsha ${digest} 1 n`);
+    await untilCounted(proxy, 'mirrorSentTotal', 1);
+    await run(client, 'incr n');
+    await untilCounted(proxy, 'mirrorSentTotal', 2);
+    await Promise.all([client, other].map((each) => run(each, 'incr n')));
+    await proxy.close();
+    expect(await run(target, 'get n')).toEqual(['4']);
+  });
+
+  test('writes to a Redis Cluster, which has only database 0', async () => {
+    await using cluster = await startRedisCluster({
+      slots: [
+        [0, 8191],
+        [8192, 16_383],
+      ],
+    });
+    const { proxy, client } = await start({
+      use: 'mirror',
+      url: `redis://${cluster.nodes[0].address}`,
+    });
+    await run(client, 'mset a 1 b 2', 'select 1', 'set a other');
+    await untilCounted(proxy, 'mirrorFailedTotal', 1);
+    const [first, second] = await Promise.all(cluster.nodes.map(({ address }) => open(address)));
+    expect([await run(first!, 'get b'), await run(second!, 'get a')]).toEqual([['2'], ['1']]);
+  });
+
+  test('mirrors both ports of a cluster member, except a flush of one node', async () => {
+    const plugins = [{ use: 'mirror', url: url(1) }] as const;
+    const { proxy, client, connect } = await startProxy(servers.slice(0, 1), { plugins });
+    await run(client, 'set a 1', 'flushall');
+    await run(await connect(proxy.standaloneAddress), 'set b 2');
+    await proxy.close();
+    expect(await run(await open(servers[1]!.address), 'mget a b')).toEqual(['[1 2]']);
+  });
+
+  test.skipIf(findOpenssl() === null)(
+    'logs in over TLS, and does not start with a wrong password',
+    async () => {
+      await using tls = await createTestTls();
+      const { address } = await useRedis({
+        tls: tls.options,
+        requirepass: 'other',
+        args: ['--user', 'u', 'on', '>p@ss', '~*', '+@all'],
+      });
+      const { caFile } = tls.options;
+      const options = {
+        tls: { clientCertFile: tls.options.certFile, clientKeyFile: tls.options.keyFile },
+      };
+      const wrong = start({ use: 'mirror', url: `rediss://u:secret@${address}`, caFile }, options);
+      await expect(wrong).rejects.toThrow(/^(?!.*secret).*"mirror".*Check the login/);
+      const { proxy, client } = await start(
+        { use: 'mirror', url: `rediss://u:p%40ss@${address}`, caFile },
+        options,
+      );
+      await run(client, 'set k 1');
+      await untilCounted(proxy, 'mirrorSentTotal', 1);
+    },
+  );
+
+  test('buffers a limited amount until the target is up', async () => {
+    const port = await freePort();
+    const { proxy, client, warnings } = await start({
+      use: 'mirror',
+      url: `redis://127.0.0.1:${port}`,
+      bytesMax: 1024,
+    });
+    await run(client, 'incr n', 'multi', 'incr n', 'incr n', 'exec', 'incr n', 'incr n');
+    expect(proxy.stats().plugins.mirrorDroppedTotal).toBe(2);
+    expect(warnings).toContainEqual(like(/buffer is full/));
+    const target = await open((await useRedis({ port })).address);
+    await untilCounted(proxy, 'mirrorSentTotal', 2);
+    expect(await run(target, 'get n')).toEqual(['2']);
+  });
+
+  test('serves clients and shuts down while the target hangs', async () => {
+    const server = await useRedis();
+    const { proxy, client } = await start({ use: 'mirror', url: `redis://${server.address}` });
+    await run(client, 'incr n');
+    await untilCounted(proxy, 'mirrorSentTotal', 1);
+    await run(await open(server.address), 'client pause 600000 write');
+    expect(await step(client, 'incr n', 'incr n')).toEqual(['2', '3']);
+    await proxy.close();
+    const { mirrorFailedTotal, mirrorDroppedTotal } = proxy.stats().plugins;
+    expect(mirrorFailedTotal! + mirrorDroppedTotal!).toBe(2);
+  });
+
+  test('refuses another way to the same data', async () => {
+    const other = await useProxy({ upstream: url(0) });
+    const { proxy, client, source, warnings } = await start({ use: 'mirror', url: other.url });
+    await run(client, 'incr n');
+    await untilCounted(proxy, 'mirrorDroppedTotal', 1);
+    expect(await run(source, 'get n', 'dbsize')).toEqual(['1', '1']);
+    expect(warnings).toEqual([like(/^mirroring is disabled/)]);
+  });
+});
+
+describe('audit log', () => {
+  async function useFile(): Promise<string> {
+    const folder = await mkdtemp(path.join(tmpdir(), 'undermoon-audit-'));
+    onTestFinished(() => rm(folder, { recursive: true }));
+    return path.join(folder, 'audit.log');
+  }
+
+  async function readRecords(file: string): Promise<Record<string, unknown>[]> {
+    const lines = (await readFile(file, 'utf8')).split('\n').slice(0, -1);
+    return lines.map((line) => JSON.parse(line) as Record<string, unknown>);
+  }
+
+  test('records each command and denial once, without values or passwords', async () => {
+    const file = await useFile();
+    const options = { authenticate, plugins: [denyCommands(['del'])] };
+    const { proxy, client } = await start({ use: 'audit-log', path: file }, options);
+    await step(
+      client,
+      'get k',
+      'auth é\u2028 secret',
+      'auth tenant1 pw',
+      'select 1',
+      'set a\n"b secret',
+    );
+    await step(client, 'incr a\n"b', 'del k', 'config get save', 'secret', 'multi');
+    await run(client, 'set k secret', 'reset');
+    await proxy.close();
+    const sender = { client: like(/^127/), user: 'default', tenant: 'tenant1:', database: 1 };
+    expect(await readRecords(file)).toMatchObject([
+      { user: null, command: 'get', outcome: 'denied', reason: 'unauthenticated' },
+      { command: 'auth', outcome: 'denied', reason: 'login', username: like(/./) },
+      { command: 'select', outcome: 'ok' },
+      { ...sender, time: like(/Z$/), command: 'set', keys: ['a\\n\\"b'], outcome: 'ok' },
+      { command: 'incr', outcome: 'error', error: 'ERR' },
+      { command: 'del', outcome: 'denied', plugin: 'deny-commands' },
+      { command: 'config|get', outcome: 'denied', error: 'NOPERM' },
+      { command: null },
+      { command: 'multi' },
+      { ...sender, command: 'set', outcome: 'error' },
+    ]);
+    expect(await readFile(file, 'utf8')).not.toMatch(/secret|[^\n -~]/);
+    expect((await stat(file)).mode & 0o777).toBe(0o600);
+  });
+
+  test('loses nothing from two threads through a rotation', async () => {
+    const file = await useFile();
+    const plugin = { use: 'audit-log', path: file, match: ['@write'], args: true } as const;
+    const { proxy, client } = await start(plugin, { threads: 2, sockets: 'raw-handle' });
+    const clients = [client, await open(proxy.address)];
+    const lines = Array.from({ length: 500 }, () => ['set k v', 'get k']).flat();
+    await Promise.all(clients.map((each) => run(each, ...lines)));
+    await untilCounted(proxy, 'auditWrittenTotal', 1000);
+    await rename(file, `${file}.1`);
+    await Promise.all(clients.map((each) => run(each, ...lines)));
+    await proxy.close();
+    for (const name of [file, `${file}.1`]) {
+      const records = await readRecords(name);
+      expect(records.map(({ args }) => String(args))).toEqual(Array(1000).fill('k,v'));
+    }
+  });
+
+  test.runIf(process.platform === 'linux')(
+    'buffers, then drops and says so, while the disk is full',
+    async () => {
+      const file = await useFile();
+      await symlink('/dev/full', file);
+      const { proxy, client, warnings } = await start({
+        use: 'audit-log',
+        path: file,
+        bytesMax: 1024,
+      });
+      await run(client, ...Array.from({ length: 20 }, () => 'incr n'));
+      await expect.poll(() => warnings, WAIT).toContainEqual(like(/ENOSPC/));
+      await unlink(file);
+      await untilCounted(proxy, 'auditWrittenTotal', 1);
+      const records = await readRecords(file);
+      const dropped = proxy.stats().plugins.auditDroppedTotal!;
+      expect([records.length - 1 + dropped, records.at(-1)?.['dropped']]).toEqual([20, dropped]);
+    },
+  );
+
+  test('does not start without its folder', async () => {
+    await expect(start({ use: 'audit-log', path: '/no/such/folder' })).rejects.toThrow(
+      /ENOENT.*Set path/,
+    );
+  });
+});
+
+test('rateLimit spares health checks and handshakes, but nothing that is queued, large or frequent', async () => {
+  const proxy = await useProxy({ upstream: url(0), plugins: [rateLimit({ perSecond: 0.001 })] });
+  const client = await open(proxy.address);
+  const limited = like(/^RATELIMIT/);
+  expect(await run(client, 'get k', 'get k')).toEqual(['null', limited]);
+  const spared = [...Array<string>(50).fill('ping'), 'select 0', 'client setname a', 'info server'];
+  expect(await run(client, ...spared)).not.toContainEqual(limited);
+  expect(await run(client, `ping ${'x'.repeat(300)}`, 'multi', 'ping', 'discard')).toEqual([
+    limited,
+    'OK',
+    limited,
+    'OK',
+  ]);
+  expect(await run(client, ...Array<string>(200).fill('echo a'))).toContainEqual(limited);
+});
