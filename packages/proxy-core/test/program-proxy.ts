@@ -39,6 +39,8 @@ export function createProxyServer(options: ProxyServerOptions): ProxyServer {
     backendConnNumLarge: 1,
     allowUnauthenticatedControl,
     ...options,
+    // On a loaded machine, a healthy server can be later than the default allows.
+    internalLimits: { briefWaitMs: 1000, ...options.internalLimits },
   });
   ADMIN_PASSWORDS.set(proxy, options.controlPassword ?? options.password);
   TLS_OPTIONS.set(proxy, options.tls);

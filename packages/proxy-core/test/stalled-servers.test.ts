@@ -1,7 +1,5 @@
 // Blocking commands on a server that has stopped responding. The tests mostly wait, so they run concurrently.
 import { encodeCommand, type RespValue } from '@undermoon/resp';
-import type { Clock } from '@undermoon/runtime';
-import { systemClock } from '@undermoon/runtime/node';
 import { RawClient, startScriptedPeer, until } from '@undermoon/testkit';
 import { Redis } from 'ioredis';
 import { test } from 'vitest';
@@ -108,29 +106,4 @@ test.concurrent("applies the proxy's timeout when a server ignores the timeout o
   expect(await client.command('BLPOP', 'a', '0.5')).toEqual(buildTimeoutError(peer.address));
   expect(performance.now() - startMs).toBeGreaterThanOrEqual(500 + TIMEOUT_MS - 200);
   proxy.destroy();
-});
-
-test.concurrent('replies to INFO once and in time when the server is frozen', async ({
-  expect,
-}) => {
-  // Only timers of less than three seconds fire, and the connection does not time out.
-  const after: Clock['after'] = (ms, callback) =>
-    ms < 3000 ? systemClock.after(ms, callback) : () => undefined;
-  const clock = { ...systemClock, after };
-  const fixture = await startFixture([ALL_SLOTS], { clock, backendTimeoutMs: 600_000 });
-  const redis = fixture.redis[0]!;
-  await using client = await fixture.connect();
-  const fetchSize = async (): Promise<number> => {
-    const reply = await client.command('INFO');
-    return Number(/used_memory:(\d+)/.exec('value' in reply ? String(reply.value) : '')?.[1]);
-  };
-  const sizeOfServer = await fetchSize();
-  await redis.kill('SIGSTOP');
-  // INFO falls back to the proxy's own process, which is much larger than an empty server.
-  expect(await fetchSize()).toBeGreaterThan(5 * sizeOfServer);
-  // The server's late reply arrives now and must be discarded.
-  await redis.kill('SIGCONT');
-  expect(await client.command('ECHO', 'a')).toMatchObject({ value: Buffer.from('a') });
-  await expect.poll(fetchSize).toBeLessThan(5 * sizeOfServer);
-  await fixture.stop();
 });

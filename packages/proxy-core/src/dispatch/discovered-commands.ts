@@ -15,6 +15,7 @@ import type { BackendConnection } from '../backend/backend-connection.ts';
 import type { BackendGroup } from '../backend/backend-pool.ts';
 import type { Client, ProxyContext, ServerCommands } from '../request/context.ts';
 import type { Routes } from '../request/routes.ts';
+import { LONGER_WAIT_FACTOR, startBriefWait } from '../backend/brief-wait.ts';
 import { ReplyText } from '../backend/reply-text.ts';
 import { decodeValue } from '../protocol/decode-value.ts';
 import { isRejected } from '../sockets/is-rejected.ts';
@@ -90,10 +91,12 @@ export class DiscoveredCommands implements ServerCommands {
   discoverAll(context: ProxyContext, done: () => void): boolean {
     if (this.#isComplete || this.#max === 0) return false;
     const names = new Set<string>();
+    // Clients list the commands when they connect. If no server replies in time, they get those known so far.
+    let end = done;
     const discoverNames = (): void => {
-      if (!this.discover(context, [...names], done)) done();
+      if (!this.discover(context, [...names], () => end())) end();
     };
-    return this.#lookUp(context, LIST, discoverNames, (reply) => {
+    const isSent = this.#lookUp(context, LIST, discoverNames, (reply) => {
       this.#isComplete = true;
       for (const item of reply.type === 'array' ? reply.items : []) {
         const name = item.type === 'bulk' ? item.value.toString('latin1').toLowerCase() : '';
@@ -101,6 +104,9 @@ export class DiscoveredCommands implements ServerCommands {
         if (!isKnown && names.size < this.#max) names.add(name);
       }
     });
+    const { clock, options } = context;
+    if (isSent) end = startBriefWait(clock, this, options.briefWaitMs * LONGER_WAIT_FACTOR, done);
+    return isSent;
   }
 
   takeReply(client: Client, request: Buffer): RespValue | null | undefined {
@@ -163,30 +169,45 @@ export class DiscoveredCommands implements ServerCommands {
       done();
     };
     return this.#queryServers(context, command, finish, (reply) => {
-      if (reply.type === 'error' && !isRejected(err('ERROR_REPLY', reply.value))) return;
+      if (!isUsable(reply)) return;
       hasReply = true;
       onReply(reply);
     });
   }
 
+  /** Calls `done` when all servers have replied, or when one has and the others are late. */
   #queryServers(
     context: ProxyContext,
     command: Buffer,
     done: () => void,
     onReply: (reply: RespValue) => void,
   ): boolean {
-    let left = 0;
-    const settle = (reply: RespValue | null): void => {
-      if (reply !== null) onReply(reply);
-      left--;
-      if (left === 0) done();
+    const { clock, options } = context;
+    let [unanswered, awaited, hasReply, isDone] = [0, 0, false, false];
+    const check = (): void => {
+      if (isDone || (hasReply ? awaited : unanswered) > 0) return;
+      isDone = true;
+      done();
     };
     for (const { address } of getServersToQuery(context)) {
       const control = this.#getControlConnection(context, address);
-      const sink = new ReplyText((text) => settle(text === null ? null : parseReplyText(text)));
-      if (control.request(sink, 1, false, command, 0, command.length)) left++;
+      const sink = new ReplyText((text) => {
+        const reply = text === null || isDone ? null : parseReplyText(text);
+        if (reply !== null) onReply(reply);
+        hasReply ||= reply !== null && isUsable(reply);
+        unanswered--;
+        end();
+        check();
+      });
+      if (!control.request(sink, 1, false, command, 0, command.length)) continue;
+      unanswered++;
+      awaited++;
+      const end = startBriefWait(clock, control, options.briefWaitMs, () => {
+        awaited--;
+        check();
+      });
     }
-    return left > 0;
+    return unanswered > 0;
   }
 
   #getControlConnection({ dedicated }: ProxyContext, address: NodeAddress): BackendConnection {
@@ -209,6 +230,10 @@ export class DiscoveredCommands implements ServerCommands {
 function getServersToQuery({ servers, table }: Routes): readonly BackendGroup[] {
   const own = servers.slice(0, table.peerStart);
   return own.length > 0 ? own : servers.slice(0, 1);
+}
+
+function isUsable(reply: RespValue): boolean {
+  return reply.type !== 'error' || isRejected(err('ERROR_REPLY', reply.value));
 }
 
 /** Decodes a reply. Returns `null` if it is malformed or was truncated. */

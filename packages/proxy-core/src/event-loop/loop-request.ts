@@ -52,8 +52,8 @@ const KINDS = {
     boolean,
     { client: number; tenant: string | null; payload: Uint8Array }
   >,
-  /** Announces that the script was loaded into all servers. */
-  'script-loaded': ignore as Action<{ digest: string; body: Uint8Array }>,
+  /** Announces that the script was loaded into some or all servers. */
+  'script-loaded': ignore as Action<{ digest: string; body: Uint8Array; isOnAll: boolean }>,
   /** Returns the body of a script, or `null` if it is unknown. */
   'script-body': findFirst as Query<Uint8Array | null, { digest: string }>,
   /** Announces that all scripts were flushed from every server. */

@@ -525,6 +525,8 @@ export const PROXY_OPTIONS = {
 
 /** Limits that only tests change, through the option `internalLimits`. */
 export const INTERNAL_LIMITS = {
+  /** How long INFO and other commands that clients send when they connect wait for a server that they do not need. */
+  briefWaitMs: 250,
   /**
    * Maximum number of script digests tracked per Redis server. Also limits the cache of digests that no proxy knows.
    */

@@ -59,8 +59,8 @@ function createHandlers({ clients, gates, getContext, getConnections }: LoopPart
       else client.blocked.unblock(reason, (isEnded) => respond(isEnded ? 1 : 0));
     },
     invalidate: sync((request) => pushInvalidation(clients.find(request.client), request)),
-    'script-loaded': sync(({ digest, body }, context) =>
-      recordScriptLoaded(context, digest, Buffer.from(body)),
+    'script-loaded': sync(({ digest, body, isOnAll }, context) =>
+      recordScriptLoaded(context, digest, Buffer.from(body), isOnAll),
     ),
     'script-body': sync(({ digest }, { scripts }) => copyBytes(scripts.getBody(digest))),
     'scripts-flushed': sync((_, context) => clearScriptCache(context)),

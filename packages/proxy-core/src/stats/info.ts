@@ -32,6 +32,9 @@ import type { BackendStats, StatsSource } from './proxy-stats.ts';
 /** The Redis version that the proxy emulates. */
 export const REDIS_VERSION = '7.2.0';
 
+/** The section of INFO that is added to any others while the current data of some server is unavailable. */
+export const FRESHNESS = 'Freshness';
+
 export interface ProcessInfo {
   readonly processId: number;
   readonly os: string;
@@ -92,6 +95,7 @@ const SECTIONS: readonly Section[] = [
   { title: 'Keyspace', fields: keyspaceFields },
   { title: 'Undermoon', fields: undermoonFields },
   { title: 'Limits', fields: ({ stats }) => stats.limits },
+  { title: FRESHNESS, fields: ({ collected }) => getSectionFields(collected, FRESHNESS) },
 ];
 
 /** As in Redis, only `all` and `everything` include these sections by default. */
@@ -101,6 +105,7 @@ const SERVER_SECTIONS: ReadonlySet<string> = new Set([
   'Commandstats',
   'Errorstats',
   'Latencystats',
+  FRESHNESS,
 ]);
 
 /**
@@ -112,7 +117,7 @@ export function renderInfo(info: InfoSnapshot, sections: readonly string[]): str
   const isAll = requested.has('all') || requested.has('everything');
   const isDefault = requested.size === 0 || requested.has('default');
   return SECTIONS.flatMap(({ title, fields }) => {
-    const isNamed = requested.has(title.toLowerCase());
+    const isNamed = title === FRESHNESS || requested.has(title.toLowerCase());
     if (!isNamed && !isAll && (!isDefault || ONLY_IN_ALL.has(title))) return [];
     const lines = fields(info).map(([name, value]) => `${name}:${value}\r\n`);
     return lines.length === 0 && SERVER_SECTIONS.has(title)

@@ -21,12 +21,14 @@ import { replyAsync, sendEachByKey } from '../fan-out/send-by-key.ts';
 import { planOnAll } from './fan-out-commands.ts';
 import { hasValidFlushMode } from '../fan-out/server-commands.ts';
 import { fetchReplies } from '../fan-out/fan-out-call.ts';
+import { isOutdated, KEYS_UNKNOWN } from '../inspect/info-snapshots.ts';
 import { listDatabases, toClientInfo } from '../inspect/keyspace-info.ts';
 
 const KEYS_PER_PAGE = '1000';
 /** RANDOMKEY stops scanning once it has this many candidates. */
 const RANDOM_CANDIDATES = 100;
 const BLOCKED_RETRY_MS = 5;
+const OUTDATED_RETRY_MS = 100;
 const INFO_KEYSPACE = encodeCommand(['INFO', 'keyspace']);
 
 type Handler = (client: Client, args: readonly Buffer[]) => Promise<Buffer>;
@@ -63,7 +65,12 @@ export async function flushOtherDatabases(
   const { context, session } = client;
   const { upstream, databases } = context.options;
   if (upstream !== null && databases === 1) return REPLY_OK;
-  const used = await fetchUsedDatabases(client);
+  const endAtMs = context.clock.monotonicMs() + context.replyTimeout.ms;
+  let used = await fetchUsedDatabases(client);
+  while (used === KEYS_UNKNOWN && context.clock.monotonicMs() < endAtMs) {
+    await sleep(context.clock, OUTDATED_RETRY_MS);
+    used = await fetchUsedDatabases(client);
+  }
   if (Buffer.isBuffer(used)) return used;
   const others = [...used].filter(
     (database) => database !== session.database && (upstream === null || database < databases),
@@ -87,6 +94,8 @@ async function fetchUsedDatabases(client: Client): Promise<ReadonlySet<number> |
     reader,
     parts.filter(({ target }) => isCovered(target)),
   );
+  // Another proxy waits only briefly for its servers, and their last replies may lack a database.
+  if (replies.some(isOutdated)) return KEYS_UNKNOWN;
   const found = replies.flatMap((reply, i) => listDatabases(toClientInfo(context, i, reply)));
   return (
     replies.find((reply) => isError(reply)) ??

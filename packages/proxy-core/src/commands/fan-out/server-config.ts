@@ -6,13 +6,7 @@ import {
 } from '@undermoon/cluster-meta';
 import { COMMAND_ID } from '@undermoon/commands';
 import { encodeCommand, type RequestScanner } from '@undermoon/resp';
-import {
-  type FanOutPart,
-  pickFirstReply,
-  type Merge,
-  unlessError,
-} from '../../protocol/split-command.ts';
-import { ERROR_PREFIX_BYTES, UNAVAILABLE_ERROR } from '../../protocol/failure-replies.ts';
+import { pickFirstReply, type Merge, unlessError } from '../../protocol/split-command.ts';
 import { errorReply, REPLY_SLOT_DOWN } from '../../protocol/replies.ts';
 import {
   findReadableName,
@@ -25,7 +19,9 @@ import { formatSetFailure } from '../../control/config-table.ts';
 import { STORE_SETTINGS } from '../../control/redis-settings.ts';
 import { startFanOutTimer } from '../../forwarding/timed-call.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
-import { getPartConnections, FanOutCall, sendParts } from './fan-out-call.ts';
+import { failClient } from '../../request/fail-client.ts';
+import { fetchFromAny, isUnavailable } from './available-servers.ts';
+import { fetchReplies, getPartConnections, sendParts } from './fan-out-call.ts';
 import type { Span } from '../../request/client.ts';
 import type { Client } from '../../request/context.ts';
 
@@ -70,8 +66,7 @@ export function handleServerConfig(
   const groups = getConfigTargets(client);
   if (shared === null || groups.length === 0) return false;
   if (rejectIfInvalid(client, shared)) return true;
-  const parts = groups.map((_, target) => ({ target, command: encodeConfigSet(shared) }));
-  queryServersFirst(client, scanner, span, { groups, parts, isRequired: false });
+  replyAfterServers(client, span, fetchFromAll(client, groups, encodeConfigSet(shared)), false);
   return true;
 }
 
@@ -160,19 +155,17 @@ function setOnServers(client: Client, command: Buffer): void {
   sendParts(client, parts, merge, getPartConnections(client, groups, parts));
 }
 
-/** Replies to CONFIG GET with the values of the proxy and of its first server. */
+/** Replies to CONFIG GET with the values of the proxy and of its first available server. */
 function getFromServer(client: Client, scanner: RequestScanner, span: Span): boolean {
   const patterns: string[] = [];
   for (let i = 2; i < scanner.argc; i++) patterns.push(getArgText(scanner, span, i));
   const serverPatterns = patternsForServers(patterns);
-  const [group] = getConfigTargets(client);
-  if (serverPatterns.length === 0 || group === undefined) return false;
-  const parts = serverPatterns.map((pattern) => {
-    return { target: 0, command: encodeCommand(['CONFIG', 'GET', pattern]) };
-  });
+  const groups = getConfigTargets(client);
+  if (serverPatterns.length === 0 || groups.length === 0) return false;
+  const commands = serverPatterns.map((pattern) => encodeCommand(['CONFIG', 'GET', pattern]));
   // A glob pattern lists whatever is available, so that the proxy's own parameters can be read during an outage.
   const isRequired = serverPatterns.some((pattern) => findReadableName(pattern) !== null);
-  queryServersFirst(client, scanner, span, { groups: [group], parts, isRequired });
+  replyAfterServers(client, span, fetchFromAny(client, groups, commands), isRequired);
   return true;
 }
 
@@ -181,45 +174,38 @@ function resetStats(client: Client, scanner: RequestScanner, span: Span): boolea
   const groups = getConfigTargets(client);
   if (scanner.argc !== 2 || groups.length === 0) return false;
   const command = encodeCommand(['CONFIG', 'RESETSTAT']);
-  const parts = groups.map((_, target) => ({ target, command }));
-  queryServersFirst(client, scanner, span, { groups, parts, isRequired: true });
+  replyAfterServers(client, span, fetchFromAll(client, groups, command), true);
   return true;
 }
 
-interface ServerQuery {
-  readonly groups: readonly BackendGroup[];
-  readonly parts: readonly FanOutPart[];
-  /** Fails the command if a server is unavailable. One that rejects CONFIG, as managed services do, is skipped. */
-  readonly isRequired: boolean;
+function fetchFromAll(
+  client: Client,
+  groups: readonly BackendGroup[],
+  command: Buffer,
+): Promise<readonly Buffer[]> {
+  const parts = groups.map((_, target) => ({ target, command }));
+  return fetchReplies(client, parts, getPartConnections(client, groups, parts));
 }
 
-/** Sends `parts` to the servers, then passes the command and their replies to the admin handler. */
-function queryServersFirst(
+/**
+ * Passes the command and the replies of the servers to the admin handler.
+ * @param isRequired Fails the command if a server is unavailable. One that rejects CONFIG, as managed services do, is skipped.
+ */
+function replyAfterServers(
   client: Client,
-  scanner: RequestScanner,
   span: Span,
-  { groups, parts, isRequired }: ServerQuery,
+  fromServers: Promise<readonly Buffer[]>,
+  isRequired: boolean,
 ): void {
   const { admin } = client.context;
   const frame = Buffer.from(span.bytes.subarray(span.start, span.end));
-  const findFailure = (replies: readonly Buffer[]): Buffer | undefined =>
-    replies.find(
-      (reply) =>
-        isRequired && UNAVAILABLE_ERROR.test(reply.toString('latin1', 0, ERROR_PREFIX_BYTES)),
-    );
-  const finish = {
-    atOnce: (replies: readonly Buffer[]) => {
-      const failure = findFailure(replies);
-      if (failure === undefined) admin.handle(client, scanner, span);
-      else client.reply(failure);
-    },
-    later: (replies: readonly Buffer[]) => {
-      const failure = findFailure(replies);
-      if (failure === undefined) admin.handleDeferred(client, frame, parseServerValues(replies));
-      else client.replyDeferred(failure);
-    },
+  client.deferReply();
+  const onReplies = (replies: readonly Buffer[]): void => {
+    const failure = isRequired ? replies.find(isUnavailable) : undefined;
+    if (failure === undefined) admin.handleDeferred(client, frame, parseServerValues(replies));
+    else client.replyDeferred(failure);
   };
-  new FanOutCall(client, parts, finish, getPartConnections(client, groups, parts)).start();
+  void fromServers.then(onReplies).catch((error: unknown) => failClient(client, error));
 }
 
 const CLUSTER_PORT = {

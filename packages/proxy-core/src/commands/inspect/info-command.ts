@@ -1,10 +1,9 @@
 import { argumentIs } from '@undermoon/commands';
-import { encodeCommand, type RequestScanner } from '@undermoon/resp';
-import type { FanOutPart } from '../../protocol/split-command.ts';
-import type { Fields } from '../../stats/info.ts';
-import { toClientInfo } from './keyspace-info.ts';
-import { mergeInfo } from './server-info.ts';
-import { FanOutCall, type PartConnections } from '../fan-out/fan-out-call.ts';
+import type { RequestScanner } from '@undermoon/resp';
+import { LONGER_WAIT_FACTOR } from '../../backend/brief-wait.ts';
+import { type Fields, FRESHNESS } from '../../stats/info.ts';
+import { fetchServerFields, KEYS_UNKNOWN } from './info-snapshots.ts';
+import { failClient } from '../../request/fail-client.ts';
 import type { Span } from '../../request/client.ts';
 import type { Client } from '../../request/context.ts';
 
@@ -19,10 +18,13 @@ const SERVER_SECTIONS: readonly string[] = [
   'ERRORSTATS',
   'LATENCYSTATS',
 ];
-const ALL = encodeCommand(['INFO', 'all']);
-const DEFAULT_INFO = encodeCommand(['INFO']);
-/** Cluster clients use a bare INFO as a health check, so it waits only this long for the servers. */
-const DEFAULT_INFO_TIMEOUT_MS = 500;
+/** What clients request when they connect or check health. */
+const HEALTH_CHECKS: ReadonlySet<string> = new Set([
+  'DEFAULT',
+  'SERVER',
+  'PERSISTENCE',
+  'REPLICATION',
+]);
 /** Arguments that select all sections. */
 const ALL_SECTIONS: readonly string[] = ['ALL', 'EVERYTHING'];
 /** Equivalent to passing no section. */
@@ -36,77 +38,38 @@ const DISTINCT_COUNTS = [
 ] as const;
 const NAMES: readonly string[] = [...SERVER_SECTIONS, 'REPLICATION', ...ALL_SECTIONS, DEFAULT];
 
-/** Handles INFO, merging in the servers' data where the requested sections need it. */
+/**
+ * Handles INFO, merging in the servers' data where the requested sections need it. No replies may be pending, because the
+ * servers are queried on other connections than the client's.
+ */
 export function handleInfo(client: Client, scanner: RequestScanner, span: Span): void {
-  const { admin, servers, options } = client.context;
+  const { context } = client;
+  const { admin, servers, options } = context;
   const requested = parseSections(scanner, span.bytes);
-  const command = buildServerCommand(client, requested);
+  const section = servers.length === 0 ? null : chooseServerSection(client, requested);
   const isCounting =
     options.threads > 1 && (isDefault(requested) || isRequested(requested, 'STATS'));
-  if ((servers.length === 0 || command === null) && !isCounting) {
+  if (section === null && !isCounting) {
     admin.handle(client, scanner, span);
     return;
   }
   const frame = Buffer.from(span.bytes.subarray(span.start, span.end));
-  const parts = command === null ? [] : servers.map((_, target) => ({ target, command }));
-  const merge = (replies: readonly Buffer[]): ReturnType<typeof mergeInfo> =>
-    mergeInfo(replies.map((reply, target) => toClientInfo(client.context, target, reply)));
-  const waitsForServers = client.context.isStandalone || !isDefault(requested);
-  const createCall = (counts: Fields): FanOutCall => {
-    const sendReply = (replies: readonly Buffer[]): void =>
-      admin.handleDeferred(client, frame, [...merge(replies), ...counts]);
-    const isInTime = waitsForServers ? always : startTimeout(client, () => sendReply([]));
-    const finish = {
-      atOnce: () => {
-        if (isInTime()) admin.handle(client, scanner, span);
-      },
-      later: (replies: readonly Buffer[]) => {
-        if (isInTime()) sendReply(replies);
-      },
-    };
-    return new FanOutCall(
-      client,
-      parts,
-      finish,
-      waitsForServers ? null : getControlConnections(client, parts),
-    );
+  const waitMs = options.briefWaitMs * (HEALTH_CHECKS.has(section ?? '') ? 1 : LONGER_WAIT_FACTOR);
+  const onFields = ([fields, counts]: [Fields, Fields]): void => {
+    if (section === 'KEYSPACE' && lacksServer(fields)) client.replyDeferred(KEYS_UNKNOWN);
+    else if (!client.isClosed) admin.handleDeferred(client, frame, [...fields, ...counts]);
   };
-  if (!isCounting) createCall([]).start();
-  else {
-    client.deferReply();
-    countDistinctTopics(client, (counts) => {
-      if (!client.isClosed) createCall(counts).start(true);
-    });
-  }
+  client.deferReply();
+  void Promise.all([
+    section === null ? [] : fetchServerFields(context, section, waitMs),
+    isCounting ? new Promise<Fields>((resolve) => countDistinctTopics(client, resolve)) : [],
+  ])
+    .then(onFields)
+    .catch((error: unknown) => failClient(client, error));
 }
 
-/**
- * Returns the control connections, so that an abandoned INFO does not queue ahead of client commands on an
- * unresponsive server.
- */
-function getControlConnections({ context }: Client, parts: readonly FanOutPart[]): PartConnections {
-  const connections = context.servers.map(({ address }) => context.dedicated.control(address));
-  return parts.map(({ target }) => connections[target] ?? null);
-}
-
-/**
- * Starts a timer that calls `onLate`. The returned function cancels it, and returns `false` if it has already
- * fired.
- */
-function startTimeout({ context }: Client, onLate: () => void): () => boolean {
-  let isLate = false;
-  const cancel = context.clock.after(DEFAULT_INFO_TIMEOUT_MS, () => {
-    isLate = true;
-    onLate();
-  });
-  return () => {
-    cancel();
-    return !isLate;
-  };
-}
-
-function always(): boolean {
-  return true;
+function lacksServer(fields: Fields): boolean {
+  return fields.some(([name, value]) => name === `${FRESHNESS}.missing_servers` && value !== '0');
 }
 
 /** Counts the distinct channels and patterns across all event loops. */
@@ -138,14 +101,12 @@ function isRequested(requested: ReadonlySet<string>, name: string): boolean {
   return requested.has(name) || ALL_SECTIONS.some((alias) => requested.has(alias));
 }
 
-/** Returns the INFO command to send to each server, or `null` if none is needed. */
-function buildServerCommand({ context }: Client, requested: ReadonlySet<string>): Buffer | null {
-  if (isDefault(requested)) return context.isStandalone ? ALL : DEFAULT_INFO;
+/** Returns the argument of the INFO that each server gets, or `null` if none is needed. */
+function chooseServerSection({ context }: Client, requested: ReadonlySet<string>): string | null {
+  if (isDefault(requested) && requested.size <= 1) return DEFAULT;
   const names = SERVER_SECTIONS.filter((name) => isRequested(requested, name));
   if (context.table.isSingleServer && isRequested(requested, 'REPLICATION'))
     names.push('REPLICATION');
-  const [only] = names;
-  if (only === undefined) return null;
   // Redis before 7.0 accepts only one section.
-  return names.length === 1 ? encodeCommand(['INFO', only]) : ALL;
+  return names.length > 1 || isDefault(requested) ? 'ALL' : (names[0] ?? null);
 }

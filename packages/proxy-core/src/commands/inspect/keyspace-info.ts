@@ -9,7 +9,7 @@ const DATABASE_LINE = /^db(\d+)(:keys=(\d+).*\r\n)/gm;
  * database. Other proxies do so themselves, and the databases of an upstream are reported as they are.
  */
 export function toClientInfo(
-  { options, table }: ProxyContext,
+  { options, table }: Pick<ProxyContext, 'options' | 'table'>,
   target: number,
   info: Buffer,
 ): Buffer {

@@ -10,7 +10,7 @@ const NUMBER = /^-?\d{1,18}(\.\d+)?$/;
  * instead.
  */
 const NON_ADDITIVE =
-  /(_ratio|_perc|_time|_sec|_age|_version|_in_progress|_enabled|_scheduled|^loading|^async_loading|^total_system_memory|^hz|^configured_hz|^arch_bits|^lru_clock|^process_id|^tcp_port|^uptime_in_\w+|^number_of_\w+|^tracking_total_prefixes)$/;
+  /(_ratio|_perc|_time|_sec|_age|_version|_in_progress|_enabled|_scheduled|^async_loading|^total_system_memory|^hz|^configured_hz|^arch_bits|^lru_clock|^process_id|^tcp_port|^uptime_in_\w+|^number_of_\w+|^tracking_total_prefixes)$/;
 const PERCENTILE = /^p[\d.]+$/;
 const NO_EVICTION = 'noeviction';
 
@@ -49,6 +49,8 @@ function formatBytes(bytes: number): string {
 function mergeValues(name: string, values: Values): string {
   const [first = ''] = values;
   if (values.length === 1) return first;
+  // Clients such as ioredis send nothing while this is 1, although the other shards could serve them.
+  if (name === 'loading') return values.includes('0') ? '0' : first;
   if (name === 'maxmemory' && values.includes('0')) return '0';
   if (name === 'maxmemory_policy') return values.find((value) => value !== NO_EVICTION) ?? first;
   if (values.every((value) => NUMBER.test(value))) return mergeNumbers(name, values);

@@ -1,4 +1,5 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
+import { startBriefWait } from '../../backend/brief-wait.ts';
 import { sendTextCommand } from '../../backend/reply-text.ts';
 import { arityReply, REPLY_PONG } from '../../protocol/replies.ts';
 import { replyWhenDone } from '../../request/reply-when-done.ts';
@@ -6,11 +7,6 @@ import { encodeClientReply } from '../../request/encode-reply.ts';
 import type { LocalClient } from '../../request/context.ts';
 
 const EMPTY = Buffer.alloc(0);
-/**
- * A server that is running a script replies BUSY immediately. One that does not reply must not make the proxy look
- * dead as well.
- */
-const BUSY_CHECK_TIMEOUT_MS = 500;
 
 /**
  * Handles PING. The proxy replies itself, unless a server is stuck in a long script; then it returns that server's
@@ -50,26 +46,27 @@ function encodePong(client: LocalClient, [, message]: readonly Buffer[]): Buffer
     : encodeClientReply(client, (writer) => writer.bulk(message));
 }
 
-/** Pings the servers, and calls `callback` with the first BUSY error, or with `null` if none arrives in time. */
+/**
+ * Pings the servers, and calls `callback` with the first BUSY error, or with `null` if none arrives in time. A server that is
+ * running a script replies immediately. One that does not reply must not make the proxy look dead as well.
+ */
 function checkBusy(
   { context }: LocalClient,
   addresses: readonly NodeAddress[],
   callback: (busy: Buffer | null) => void,
 ): void {
   let remaining = addresses.length;
-  const end = (busy: Buffer | null): void => {
-    if (remaining === 0) return;
-    remaining = 0;
-    cancel();
-    callback(busy);
-  };
-  const cancel = context.clock.after(BUSY_CHECK_TIMEOUT_MS, () => end(null));
-  const onText = (text: string | null): void => {
-    if (remaining === 0) return;
-    if (text?.startsWith('-BUSY ') === true) end(Buffer.from(`${text}\r\n`, 'latin1'));
-    else if (remaining === 1) end(null);
-    else remaining--;
-  };
-  for (const address of addresses)
-    sendTextCommand(context.dedicated.control(address), ['PING'], onText);
+  for (const address of addresses) {
+    const connection = context.dedicated.control(address);
+    let busy: Buffer | null = null;
+    const end = startBriefWait(context.clock, connection, context.options.briefWaitMs, () => {
+      if (remaining === 0) return;
+      remaining = busy === null ? remaining - 1 : 0;
+      if (remaining === 0) callback(busy);
+    });
+    sendTextCommand(connection, ['PING'], (text) => {
+      if (text?.startsWith('-BUSY ') === true) busy = Buffer.from(`${text}\r\n`, 'latin1');
+      end();
+    });
+  }
 }

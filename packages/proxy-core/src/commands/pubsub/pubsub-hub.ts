@@ -51,13 +51,14 @@ export function getPubsubOptions(
   options: ProxyOptions,
 ): Pick<
   PubsubHubOptions,
-  'perClientMax' | 'subscriptionsMax' | 'messageBytesMax' | 'idleMs' | 'upstream'
+  'perClientMax' | 'subscriptionsMax' | 'messageBytesMax' | 'idleMs' | 'briefWaitMs' | 'upstream'
 > {
   return {
     perClientMax: options.subscriptionsPerClientMax,
     subscriptionsMax: options.subscriptionsMax,
     messageBytesMax: options.pubsubMessageBytesMax,
     idleMs: options.dedicatedIdleMs,
+    briefWaitMs: options.briefWaitMs,
     upstream: options.upstream,
   };
 }

@@ -3,6 +3,7 @@ import { latin1KeySlot } from '@undermoon/slots';
 import { toPeerIndex, type RoutingTable, SLOT_UNCOVERED } from '../../routing/routing-table.ts';
 import type { Topic, TopicRegistry } from '../../session/topic-registry.ts';
 import type { BackendEndpoint } from '../../backend/backend-endpoint.ts';
+import { LONGER_WAIT_FACTOR, startBriefWait } from '../../backend/brief-wait.ts';
 import type { DataLoop } from '../../event-loop/data-loop.ts';
 import {
   type LinkOwner,
@@ -21,6 +22,7 @@ export interface SubscriberLinksOptions extends Omit<
   readonly getEndpoint: (address: NodeAddress) => BackendEndpoint;
   /** Idle time after which an unused link is closed. */
   readonly idleMs: number;
+  readonly briefWaitMs: number;
 }
 
 export interface LinkListener {
@@ -110,13 +112,15 @@ export class SubscriberLinks<S> implements LinkOwner {
   }
 
   /**
-   * Calls `done` asynchronously once all reachable servers have confirmed these subscriptions.
+   * Calls `done` asynchronously once all reachable servers have confirmed these subscriptions. One of several servers
+   * is awaited only briefly, unless it owns a shard channel: its link subscribes as soon as it can.
    * @returns `false`, without calling `done`, if they already have.
    */
   awaitConfirmations(topics: readonly Topic<S>[], done: () => void): boolean {
     const isSubscribedLocally = topics.some((topic) => topic.isSubscribedLocally);
     const isSubscribedOnPeers = topics.some((topic) => topic.isSubscribedOnPeers);
     const owners = new Set(topics.map(({ owner }) => owner));
+    const waitMs = this.#options.briefWaitMs * LONGER_WAIT_FACTOR;
     let remaining = 0;
     const onConfirmed = (): void => {
       remaining--;
@@ -126,7 +130,11 @@ export class SubscriberLinks<S> implements LinkOwner {
       const isInvolved =
         owners.has(address) ||
         (link.options.kind.speaksUmctl ? isSubscribedOnPeers : isSubscribedLocally);
-      if (isInvolved && link.awaitConfirmations(onConfirmed)) remaining++;
+      let end = onConfirmed;
+      if (!isInvolved || !link.awaitConfirmations(() => end())) continue;
+      remaining++;
+      if (this.#links.size > 1 && !owners.has(address))
+        end = startBriefWait(this.#loop.clock, link, waitMs, onConfirmed);
     }
     return remaining > 0;
   }

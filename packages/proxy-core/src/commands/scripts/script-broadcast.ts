@@ -2,11 +2,19 @@ import type { ProxyContext } from '../../request/context.ts';
 
 // These broadcasts are not awaited: the servers are already up to date, whatever an event loop has cached.
 
-/** Notifies every event loop that all servers have the script. `digest` must be lowercase. */
-export function broadcastScriptLoaded(context: ProxyContext, digest: string, body: Buffer): void {
-  recordScriptLoaded(context, digest, body);
+/**
+ * Caches a script on every event loop. `digest` must be lowercase.
+ * @param isOnAll Whether all servers have the script.
+ */
+export function broadcastScriptLoaded(
+  context: ProxyContext,
+  digest: string,
+  body: Buffer,
+  isOnAll: boolean,
+): void {
+  recordScriptLoaded(context, digest, body, isOnAll);
   // A small Buffer is a view into Node's pool, which would be copied in full to the other threads.
-  const request = { kind: 'script-loaded', digest, body: new Uint8Array(body) } as const;
+  const request = { kind: 'script-loaded', digest, body: new Uint8Array(body), isOnAll } as const;
   context.loops.query(request, () => undefined);
 }
 
@@ -16,14 +24,18 @@ export function broadcastScriptFlush(context: ProxyContext): void {
   context.loops.query({ kind: 'scripts-flushed' }, () => undefined);
 }
 
-/** Records on this event loop that all servers have the script. */
+/** Does this event loop's part of `broadcastScriptLoaded`. */
 export function recordScriptLoaded(
   { scripts, servers, groups }: ProxyContext,
   digest: string,
   body: Buffer,
+  isOnAll: boolean,
 ): void {
   scripts.add(digest, body);
-  for (const group of servers) scripts.markLoaded(group, digest);
+  for (const group of servers) {
+    if (isOnAll) scripts.markLoaded(group, digest);
+    else group.scripts.delete(digest);
+  }
   // Clients send SCRIPT LOAD to recover from NOSCRIPT.
   scripts.expireWrapped(groups);
 }

@@ -6,13 +6,21 @@ import {
   type Merge,
   unlessError,
 } from '../../protocol/split-command.ts';
-import { errorReply, REPLY_OK, REPLY_SLOT_DOWN, splitElements } from '../../protocol/replies.ts';
+import {
+  errorReply,
+  isError,
+  REPLY_OK,
+  REPLY_SLOT_DOWN,
+  splitElements,
+} from '../../protocol/replies.ts';
 import { getAllPeers } from '../../routing/routing-table.ts';
 import type { BackendConnection } from '../../backend/backend-connection.ts';
+import { fetchFromAny, fetchFromAvailable } from '../fan-out/available-servers.ts';
 import { replyAsync } from '../fan-out/send-by-key.ts';
 import { fetchReplies, sendParts } from '../fan-out/fan-out-call.ts';
 import { forwardOver } from '../../forwarding/forward-over.ts';
 import { sendTextCommand } from '../../backend/reply-text.ts';
+import { startFanOutTimer } from '../../forwarding/timed-call.ts';
 import { queryLoops } from '../../request/query-loops.ts';
 import type { Client, ProxyContext } from '../../request/context.ts';
 import { broadcastScriptFlush, broadcastScriptLoaded } from './script-broadcast.ts';
@@ -43,7 +51,13 @@ const MERGE_IDENTICAL: Merge = unlessError(pickFirstReply);
 export function scriptsCommand(client: Client, name: string, args: readonly Buffer[]): void {
   if (name === 'script') scriptCommand(client, args);
   else if (name === 'function') functionCommand(client, args);
-  else sendToFirst(client, args);
+  else {
+    const replies = fetchFromAny(client, client.context.servers, [encodeCommand(args)]);
+    replyAsync(
+      client,
+      replies.then((all) => pickFirstReply([], all)),
+    );
+  }
 }
 
 function scriptCommand(client: Client, args: readonly Buffer[]): void {
@@ -53,23 +67,30 @@ function scriptCommand(client: Client, args: readonly Buffer[]): void {
       // A proxy without servers only caches the script. Other proxies fetch it on demand.
       if (servers.length === 0 && table.clusterName !== null) {
         const body = args[2] ?? Buffer.alloc(0);
-        announceScript(client, body);
+        announceScript(client, body, true);
         client.reply(encodeClientReply(client, (writer) => writer.bulk(hashScript(body))));
         return;
       }
-      sendToAll(client, args, (parts, replies) => {
-        const reply = MERGE_IDENTICAL(parts, replies);
-        if (reply[0] === DOLLAR) announceScript(client, args[2] ?? Buffer.alloc(0));
+      // The other servers get the script with its first call.
+      sendToAvailable(client, args, (replies, isComplete) => {
+        const reply = MERGE_IDENTICAL([], replies);
+        if (reply[0] === DOLLAR) announceScript(client, args[2] ?? Buffer.alloc(0), isComplete);
         return reply;
       });
       break;
     case 'exists':
       loadEverywhere(client, args.slice(2));
       if (servers.length === 0 && table.clusterName !== null) {
-        client.reply(createExistsMerge(client, args.slice(2))([], []));
+        client.reply(mergeExists(client, args.slice(2), [], false));
         return;
       }
-      sendToAll(client, args, unlessError(createExistsMerge(client, args.slice(2))));
+      sendToAvailable(
+        client,
+        args,
+        (replies, isComplete) =>
+          replies.find((reply) => isError(reply)) ??
+          mergeExists(client, args.slice(2), replies, isComplete),
+      );
       break;
     case 'show':
       loadEverywhere(client, args.slice(2));
@@ -109,8 +130,8 @@ async function changeFunctions(client: Client, args: readonly Buffer[]): Promise
   return MERGE_IDENTICAL(parts, replies);
 }
 
-function announceScript({ context }: Client, body: Buffer): void {
-  broadcastScriptLoaded(context, hashScript(body), body);
+function announceScript({ context }: Client, body: Buffer, isOnAll: boolean): void {
+  broadcastScriptLoaded(context, hashScript(body), body, isOnAll);
 }
 
 /**
@@ -186,20 +207,22 @@ function loadEverywhere(client: Client, digests: readonly Buffer[]): void {
 }
 
 /**
- * Merges SCRIPT EXISTS replies. A script exists if every server has it and, where scripts are checked, the proxy
- * has its source.
+ * Merges SCRIPT EXISTS replies. A script exists if every server that has replied has it. The proxy must also have its
+ * source if scripts are checked, or if some server may lack it.
  */
-function createExistsMerge(client: Client, digests: readonly Buffer[]): Merge {
-  const { context } = client;
-  const isTextNeeded = context.servers.length === 0 || needsSources(client);
-  return (_, replies) => {
-    const lists = replies.map((reply) => splitElements(reply).map(String));
-    const lines = digests.map((digest, i) => {
-      const isKnown = !isTextNeeded || context.scripts.has(String(digest).toLowerCase());
-      return isKnown && lists.every((list) => list[i] === YES) ? YES : NO;
-    });
-    return Buffer.from(`*${lines.length}\r\n${lines.join('')}`);
-  };
+function mergeExists(
+  client: Client,
+  digests: readonly Buffer[],
+  replies: readonly Buffer[],
+  isComplete: boolean,
+): Buffer {
+  const isTextNeeded = !isComplete || needsSources(client);
+  const lists = replies.map((reply) => splitElements(reply).map(String));
+  const lines = digests.map((digest, i) => {
+    const isKnown = !isTextNeeded || client.context.scripts.has(String(digest).toLowerCase());
+    return isKnown && lists.every((list) => list[i] === YES) ? YES : NO;
+  });
+  return Buffer.from(`*${lines.length}\r\n${lines.join('')}`);
 }
 
 function kill(client: Client, args: readonly Buffer[]): void {
@@ -283,6 +306,22 @@ function sendToAll(
 ): void {
   if (client.context.servers.length === 0) client.reply(REPLY_SLOT_DOWN);
   else sendParts(client, createParts(client, args), merge, connections);
+}
+
+/** Like `sendToAll`, for a command that does not need a server that is late or down. */
+function sendToAvailable(
+  client: Client,
+  args: readonly Buffer[],
+  merge: (replies: readonly Buffer[], isComplete: boolean) => Buffer,
+): void {
+  const command = encodeCommand(args);
+  const { servers } = client.context;
+  const timed = startFanOutTimer(client, command);
+  const reply = fetchFromAvailable(client, command).then((replies) => {
+    timed?.end();
+    return merge(replies, replies.length === servers.length && servers === client.context.servers);
+  });
+  replyAsync(client, reply);
 }
 
 /** Creates one identical part per server. */

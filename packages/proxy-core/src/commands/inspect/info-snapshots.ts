@@ -1,0 +1,131 @@
+// The servers' part of INFO. Concurrent requests share a refresh, and a server that is late or down is represented by
+// its last reply. Nothing is sent while no client runs INFO.
+import { Buffer } from 'node:buffer';
+import { err, getOrCreate } from '@undermoon/runtime';
+import type { BackendGroup } from '../../backend/backend-pool.ts';
+import { waitBriefly } from '../../backend/brief-wait.ts';
+import { sendTextCommand } from '../../backend/reply-text.ts';
+import { errorReply } from '../../protocol/replies.ts';
+import type { ProxyContext } from '../../request/context.ts';
+import { isRejected } from '../../sockets/is-rejected.ts';
+import { type Fields, FRESHNESS } from '../../stats/info.ts';
+import { toClientInfo } from './keyspace-info.ts';
+import { mergeInfo } from './server-info.ts';
+
+/** The reply to INFO KEYSPACE if nothing is known about the keys of some server. */
+export const KEYS_UNKNOWN: Buffer = errorReply(
+  'TRYAGAIN cannot count the keys: a Redis server does not respond',
+);
+
+const FRESHNESS_HEADER = `# ${FRESHNESS}\r\n`;
+const MISSING = Buffer.from(
+  `${FRESHNESS_HEADER}stale_servers:0\r\nmissing_servers:1\r\nstale_max_sec:0\r\n`,
+);
+
+/** Sends INFO, and passes on its text, or `null` if the server is unavailable. */
+type Send = (callback: (info: Buffer | null) => void) => void;
+
+/** What one event loop knows about one server or other proxy. */
+class InfoSnapshot {
+  /** The last text of each section, by its name in upper case. */
+  readonly #sections = new Map<string, { readonly text: string; readonly atMs: number }>();
+  /** For each argument of an INFO in flight, the callers that wait for the next one. */
+  readonly #waiting = new Map<string, ((info: Buffer | null) => void)[]>();
+
+  /** Resolves with a reply that was requested after this call, so that it includes the caller's earlier commands. */
+  refresh(section: string, send: Send): Promise<Buffer | null> {
+    const start = (callers: readonly ((info: Buffer | null) => void)[]): void => {
+      const next: ((info: Buffer | null) => void)[] = [];
+      this.#waiting.set(section, next);
+      send((info) => {
+        for (const resolve of callers) resolve(info);
+        // The connection may be in the middle of failing.
+        queueMicrotask(() => (next.length > 0 ? start(next) : this.#waiting.delete(section)));
+      });
+    };
+    return new Promise((resolve) => {
+      const waiting = this.#waiting.get(section);
+      if (waiting === undefined) start([resolve]);
+      else waiting.push(resolve);
+    });
+  }
+
+  store(info: Buffer, atMs: number): void {
+    if (isOutdated(info)) return;
+    for (const text of info.toString('latin1').split(/^(?=# )/m)) {
+      const [, name] = /^# (\w+)/.exec(text) ?? [];
+      if (name !== undefined) this.#sections.set(name.toUpperCase(), { text, atMs });
+    }
+  }
+
+  /** Returns the last text for an argument of INFO, with a section that gives its age. */
+  recall(section: string, nowMs: number): Buffer {
+    const isSeveral = section === 'DEFAULT' || section === 'ALL';
+    const main = this.#sections.get(isSeveral ? 'KEYSPACE' : section);
+    if (main === undefined) return MISSING;
+    const texts = (isSeveral ? [...this.#sections.values()] : [main]).map(({ text }) => text);
+    const seconds = Math.ceil((nowMs - main.atMs) / 1000);
+    const age = `stale_servers:1\r\nmissing_servers:0\r\nstale_max_sec:${seconds}\r\n`;
+    return Buffer.from([...texts, FRESHNESS_HEADER + age].join('\r\n'), 'latin1');
+  }
+}
+
+const SNAPSHOTS = new WeakMap<BackendGroup, InfoSnapshot>();
+/** The last merge for each port, which the requests that share a refresh also share. */
+const MERGED = new WeakMap<ProxyContext, { infos: readonly Buffer[]; fields: Fields }>();
+
+/**
+ * Resolves with the merged INFO fields of a port's servers. Never rejects.
+ * @param section The argument of INFO, in upper case.
+ */
+export async function fetchServerFields(
+  context: ProxyContext,
+  section: string,
+  waitMs: number,
+): Promise<Fields> {
+  const { clock, servers } = context;
+  const infos = await Promise.all(
+    servers.map(async (group, target) => {
+      const snapshot = getOrCreate(SNAPSHOTS, group, () => new InfoSnapshot());
+      const reply = snapshot.refresh(section, createSender(context, target, snapshot, section));
+      const info = await waitBriefly(clock, snapshot, waitMs, reply);
+      return info ?? snapshot.recall(section, clock.monotonicMs());
+    }),
+  );
+  const last = MERGED.get(context);
+  if (last?.infos.length === infos.length && last.infos.every((info, i) => infos[i]?.equals(info)))
+    return last.fields;
+  const fields = mergeInfo(infos);
+  MERGED.set(context, { infos, fields });
+  return fields;
+}
+
+/** Checks whether a proxy's reply to INFO lacks the current data of some server. */
+export function isOutdated(reply: Buffer): boolean {
+  return reply.includes(FRESHNESS_HEADER) || reply.equals(KEYS_UNKNOWN);
+}
+
+/** Uses the control connection, where an INFO that is no longer awaited does not delay the commands of clients. */
+function createSender(
+  context: ProxyContext,
+  target: number,
+  snapshot: InfoSnapshot,
+  section: string,
+): Send {
+  const { clock, dedicated, options, servers, table } = context;
+  const group = servers[target];
+  return (callback) => {
+    // A connection to a server that has left the routing table would never be closed.
+    if (group === undefined || !context.servers.includes(group)) return callback(null);
+    const args = section === 'DEFAULT' ? ['INFO'] : ['INFO', section];
+    sendTextCommand(dedicated.control(group.address), args, (text) => {
+      if (text === null) return callback(null);
+      // A server that does not allow INFO has no fields.
+      if (text.startsWith('-'))
+        return callback(isRejected(err('ERROR_REPLY', text.slice(1))) ? Buffer.alloc(0) : null);
+      const info = toClientInfo({ options, table }, target, Buffer.from(text, 'latin1'));
+      snapshot.store(info, clock.monotonicMs());
+      callback(info);
+    });
+  };
+}
