@@ -426,7 +426,7 @@ describe('COMMAND', () => {
     expect(names).toContain('object|encoding');
     expect(names).toContain('subscribe');
     expect(names).not.toContain('shutdown');
-    expect(names).not.toContain('config|rewrite');
+    expect(names).not.toContain('module|load');
     decoder.push(ours(3, ['COMMAND']));
     const entries = getItems(decoder.next() ?? { type: 'null' });
     expect(entries.map((entry) => getReplyText(getItems(entry)[0]))).toEqual(

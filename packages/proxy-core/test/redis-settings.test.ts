@@ -23,7 +23,8 @@ async function start(options: ProxyServerOptions = {}) {
   await proxy.listen();
   onTestFinished(() => proxy.destroy());
   const coordinator = await connect(proxy.address);
-  await coordinator.query('UMCTL HEARTBEAT');
+  const heartbeat = async (): Promise<string> => String(await coordinator.query('UMCTL HEARTBEAT'));
+  await heartbeat();
   let epoch = 0;
   const join = async (cluster: string, config = ''): Promise<void> => {
     const replies = await coordinator.query(
@@ -32,7 +33,7 @@ async function start(options: ProxyServerOptions = {}) {
     );
     expect(replies).toEqual(['OK', 'OK']);
   };
-  return { proxy, server: await connect(redis.address), join };
+  return { proxy, server: await connect(redis.address), join, heartbeat };
 }
 
 test('asks the broker to store CONFIG SET, whichever event loop receives it', async () => {
@@ -46,6 +47,45 @@ test('asks the broker to store CONFIG SET, whichever event loop receives it', as
       expect.stringContaining('set it in redis.conf'),
     ]);
   }
+});
+
+test('needs no broker for a value that is stored, however it is spelled', async () => {
+  const { proxy, server, join, heartbeat } = await start();
+  await join('demo', 'redis.maxmemory 1gb redis.notify-keyspace-events AE redis.timeout 600');
+  await expect
+    .poll(() => server.query('CONFIG GET maxmemory'), SOON)
+    .toEqual(['[maxmemory 1073741824]']);
+  const client = await connect(proxy.address);
+  await server.query('CONFIG SET maxmemory 5gb');
+  for (const line of [
+    'SET MAXMEMORY 1024mb',
+    'SET notify-keyspace-events EA timeout 600',
+    'REWRITE',
+  ]) {
+    await heartbeat();
+    expect(await client.query(`CONFIG ${line}`)).toEqual(['OK']);
+  }
+  expect(await server.query('CONFIG GET maxmemory')).toEqual(['[maxmemory 1073741824]']);
+});
+
+test.for([
+  ['is in effect but not stored', 'hz', '15'],
+  ['differs in a flag that CONFIG GET may hide', 'notify-keyspace-events', 'AEn'],
+])('stores a value that %s', async ([, name, value]) => {
+  const { proxy, server, join, heartbeat } = await start();
+  await join('demo', 'redis.notify-keyspace-events AE');
+  await expect
+    .poll(() => server.query('CONFIG GET notify-*'), SOON)
+    .toEqual(['[notify-keyspace-events AE]']);
+  void (await connect(proxy.address)).query(`CONFIG SET ${name} ${value}`).catch(() => undefined);
+  await expect.poll(heartbeat, SOON).toContain(`"${name}":"${value}"`);
+});
+
+test('rejects CONFIG REWRITE where nothing is stored', async () => {
+  const client = await connect((await start()).proxy.address);
+  expect(await client.query('CONFIG REWRITE')).toEqual([
+    expect.stringContaining('without a config file'),
+  ]);
 });
 
 test('does not pass the settings of one cluster on to the next', async () => {

@@ -38,6 +38,24 @@ async function untilWarning(code: string, text: string): Promise<void> {
   await until(code, isReported, { timeoutMs: WAIT_MS });
 }
 
+it('concurrent changes through several proxies each get their own reply', async () => {
+  const members = await running().getMembers();
+  const sendAll = (toLine: (i: number) => string): Promise<string[]> =>
+    Promise.all(
+      Array.from({ length: 150 }, (_, i) => send(members[i % members.length]!.address, toLine(i))),
+    );
+  const created = await sendAll((i) => `ACL SETUSER u${i} ${i === 75 ? 'nosuch' : 'on'}`);
+  expect(created.splice(75, 1)).toEqual([expect.stringContaining('Syntax error')]);
+  expect(new Set(created)).toEqual(new Set(['OK']));
+  const deleted = await sendAll((i) => `ACL DELUSER u${i % 100}`);
+  expect(deleted.toSorted().join('')).toBe('0'.repeat(51) + '1'.repeat(99));
+  const set = await sendAll((i) => `CONFIG SET maxmemory ${i === 75 ? 'many' : `${500 + i}mb`}`);
+  expect(set.splice(75, 1)).toEqual([expect.stringContaining('CONFIG SET failed')]);
+  expect(new Set(set)).toEqual(new Set(['OK']));
+  const stored = (await running().brokerClient.cluster('demo'))?.config.redis?.['maxmemory'];
+  await untilSetEverywhere('maxmemory', String(Number.parseInt(stored ?? '', 10) * 2 ** 20));
+});
+
 it(
   'Redis settings reach servers that restart or join, and status reports those that differ',
   { timeout: 300_000 },

@@ -62,7 +62,7 @@ export const USER_HANDLERS: RouteHandlers<'users'> = {
     return ok({ version, userCount: users.length, proxies });
   },
 
-  async relayUserRequest({ runner, origin }, { params: { address }, body: request }) {
+  async relayUserRequest({ runner, origin, options }, { params: { address }, body: request }) {
     checkUsers(request.set);
     request.remove.forEach(checkUserName);
     const { state, outcome } = await runner.run(
@@ -71,7 +71,14 @@ export const USER_HANDLERS: RouteHandlers<'users'> = {
     );
     if (!outcome.ok) return outcome;
     // A superseded request is reported too, because the proxy needs the new users in order to retry.
-    const isChanged = getVersion(state, request.cluster) > request.version;
+    const version = getVersion(state, request.cluster);
+    const isChanged = version > request.version;
+    // A proxy withdraws its request long before it expires.
+    if (version === request.version)
+      options.logger.warn(
+        { proxy: address },
+        "ignored an expired CONFIG SET or ACL change; check that the proxy's clock agrees with the broker's",
+      );
     return ok({ cluster: isChanged ? request.cluster : null });
   },
 };

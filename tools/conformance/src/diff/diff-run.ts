@@ -50,8 +50,8 @@ export async function runDiff(options: DiffRunOptions): Promise<DiffResult> {
     // These would leave the database.
     ...(database === 0 ? [] : ['select', 'reset']),
     ...listExcludedCommands(user),
-    // It succeeds with a broker, which stores the users. The reference has no ACL file.
-    ...(options.shape === undefined ? [] : ['acl|save']),
+    // They succeed with a broker, which stores users and settings. The reference has no files for them.
+    ...(options.shape === undefined ? [] : ['acl|save', 'config|rewrite']),
   ];
   const supported = all.supported.filter(({ name }) => !excluded.includes(name));
   const list = { ...all, supported, ...(user === 'tenant' && { notInTransaction: TENANT_SCANS }) };

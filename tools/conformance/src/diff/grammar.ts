@@ -330,6 +330,7 @@ command|list => type
 config|get (maxclients | save | appendonly | maxmemory | <v>) => pairs
 config|help => type
 config|resetstat
+config|rewrite
 config|set <v> <v>
 config|set (cluster-enabled | databases) <v>
 echo <v>

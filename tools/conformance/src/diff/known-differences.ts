@@ -78,6 +78,14 @@ const COMMON_DIFFERENCES: readonly KnownDifference[] = [
     example: [['ACL', 'LOAD']],
   },
   {
+    name: 'CONFIG REWRITE without a config file',
+    reason: 'The proxy adds where to send the command.',
+    request: /config"? "?rewrite/i,
+    ours: /without a config file\. No broker/,
+    theirs: /without a config file/,
+    example: [['CONFIG', 'REWRITE']],
+  },
+  {
     name: 'CONFIG GET of all parameters',
     reason: 'The proxy lists its own settings, and only some of those of its servers.',
     request: /config"? "?get\b.* "?\*/i,

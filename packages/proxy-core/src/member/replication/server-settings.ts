@@ -1,4 +1,5 @@
 import {
+  findRedisSettingName,
   findRedisSettingScope,
   OUTPUT_LIMIT_SETTING,
   type RedisSettingProblem,
@@ -6,7 +7,7 @@ import {
 } from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
 import type { ControlResult, RedisControlClient } from '@undermoon/resp/node';
-import { type Clock, type Logger, ok } from '@undermoon/runtime';
+import { type Clock, getOrCreate, type Logger, ok } from '@undermoon/runtime';
 import {
   findReplicaLimit,
   UNSTORED_SERVER_PARAMETERS,
@@ -40,6 +41,9 @@ export class ServerSettings {
   /** The parameters that a cluster can change, as they were when this proxy first saw the process. */
   #originals: ReadonlyMap<string, string> | null = null;
   #queue: Promise<unknown> = Promise.resolve();
+  /** The calls of `set` and `reapply` that have not started, by their arguments. */
+  readonly #queuedSets = new Map<string, Promise<ControlResult<RedisSettings>>>();
+  readonly #queuedReads = new Map<string, Promise<void>>();
 
   constructor(
     client: RedisControlClient,
@@ -78,6 +82,20 @@ export class ServerSettings {
   /** Makes `apply` send these settings again; by default, all of them. */
   forget(names: readonly string[] = [...this.#attempts.keys()]): void {
     for (const name of names) this.#attempts.delete(name);
+  }
+
+  /** Sends those of these stored settings again that the server does not have, and any that are due. Never rejects. */
+  async reapply(names: readonly string[]): Promise<void> {
+    await this.#enqueueShared(this.#queuedReads, names, async () => {
+      const stored = names.filter((name) => this.#attempts.has(name));
+      const values = await this.#read(stored);
+      this.forget(
+        stored.filter(
+          (name, i) => values[i] === null || values[i] !== this.#attempts.get(name)?.expected,
+        ),
+      );
+    });
+    await this.apply();
   }
 
   /** Sends the settings that are due. Resolves when none are left or the server does not reply. Never rejects. */
@@ -127,13 +145,25 @@ export class ServerSettings {
     });
   }
 
-  /** Runs a client's CONFIG SET. Resolves to the server's error, `null` on success, or `undefined` without a reply. */
-  set(args: readonly string[]): Promise<string | null | undefined> {
-    return this.#enqueue(async () => {
+  /**
+   * Runs a client's CONFIG SET. Resolves to the stored settings that it has only spelled differently, such as `1gb` for
+   * `1024mb`, which the server decides.
+   */
+  set(args: readonly string[]): Promise<ControlResult<RedisSettings>> {
+    return this.#enqueueShared(this.#queuedSets, args, async () => {
       await this.#saveOriginals();
       const reply = await this.#client.request(['CONFIG', 'SET', ...args]);
-      if (reply.ok) return null;
-      return reply.code === 'ERROR_REPLY' ? reply.message : undefined;
+      if (!reply.ok) return reply;
+      const getGiven = (name: string): string | undefined =>
+        args.find((_, i) => i % 2 === 1 && findRedisSettingName(args[i - 1] ?? '') === name);
+      const applied = [...this.#attempts].filter(([name, { value, expected }]) => {
+        const given = getGiven(name);
+        const isKnown = value === this.#desired[name] && expected !== null;
+        return given !== undefined && isKnown && !differsInHiddenFlag(name, given, value);
+      });
+      const values = await this.#read(applied.map(([name]) => name));
+      const same = applied.filter(([, { expected }], i) => values[i] === expected);
+      return ok(Object.fromEntries(same.map(([name, { value }]) => [name, value])));
     });
   }
 
@@ -141,6 +171,21 @@ export class ServerSettings {
     const result = this.#queue.then(task);
     this.#queue = result;
     return result;
+  }
+
+  /** Like `#enqueue`, but joins a task with the same arguments that has not started. */
+  #enqueueShared<T>(
+    queued: Map<string, Promise<T>>,
+    args: readonly string[],
+    task: () => Promise<T>,
+  ): Promise<T> {
+    const key = JSON.stringify(args);
+    return getOrCreate(queued, key, () =>
+      this.#enqueue(() => {
+        queued.delete(key);
+        return task();
+      }),
+    );
   }
 
   #listDue(): Setting[] {
@@ -207,6 +252,11 @@ export class ServerSettings {
       }),
     );
   }
+}
+
+/** CONFIG GET of Redis 7 omits the event class `n` if the value has `A`, which does not include it. */
+function differsInHiddenFlag(name: string, one: string, other: string): boolean {
+  return name === 'notify-keyspace-events' && one.includes('n') !== other.includes('n');
 }
 
 function isForServers(name: string): boolean {
