@@ -3,7 +3,7 @@ import { encodeCommand } from '@undermoon/resp';
 import type { RespValue } from '@undermoon/resp';
 import { RawClient } from '@undermoon/testkit';
 import { Redis } from 'ioredis';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import { ALL_SLOTS, setCluster, startFixture } from './fixture.ts';
 import { startReferencePair, recordTranscript } from './reference.ts';
 
@@ -260,3 +260,28 @@ async function fetchSlowestMs(client: RawClient): Promise<number> {
   const [latest] = toStrings(await client.command('LATENCY', 'LATEST'));
   return Number(/^\[command \d+ \d+ (\d+)\]$/.exec(latest ?? '')?.[1]);
 }
+
+test.each([
+  ['timed', 1, 'RESET'],
+  ['timed', 1, 'CLIENT SETNAME later'],
+  ['found', 1e9, 'RESET'],
+  ['found', 1e9, 'CLIENT SETNAME later'],
+  ['found', 1e9, 'HELLO 2 SETNAME later'],
+])('names the sender of a command that is %s (rate %i) before %s', async (_, sampleRate, line) => {
+  const fixture = await startFixture([ALL_SLOTS], { slowLog: { ...ALL, sampleRate } });
+  onTestFinished(() => fixture.stop());
+  await using client = await fixture.connect();
+  // The first command is always timed.
+  await client.command('GET', 'a');
+  const script =
+    "local function now() local t = redis.call('time') return t[1] * 1e6 + t[2] end " +
+    'local from = now() while now() - from < 40000 do end';
+  const slow = (key: string) => ['EVAL', script, '1', key];
+  const commands = [['CLIENT', 'SETNAME', 'first'], slow('a'), line.split(' '), slow('b')];
+  await client.send(Buffer.concat(commands.map((args) => encodeCommand(args))));
+  await client.replies(commands.length);
+  const reply = await client.command('SLOWLOG', 'GET', '-1');
+  const entries = reply.type === 'array' ? reply.items.map(toStrings) : [];
+  const getName = (key: string) => entries.find((each) => each[3]?.endsWith(` 1 ${key}]`))?.[5];
+  expect([getName('a'), getName('b')]).toEqual(['first', line === 'RESET' ? '' : 'later']);
+});

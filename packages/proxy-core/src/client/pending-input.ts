@@ -1,5 +1,7 @@
+import type { Principal } from '../auth/principal.ts';
 import type { Block } from '../protocol/block-pool.ts';
 import type { Client } from '../request/context.ts';
+import type { Session } from '../session/session.ts';
 
 /** A batch of up to this size is kept even beyond `KEPT_BYTES_MAX`. */
 const SMALL_BYTES = 4096;
@@ -10,6 +12,8 @@ const BATCHES_MAX = 2048;
 /** Limits the input in those batches, which blocked clients can hold for ever. */
 const KEPT_BYTES_MAX = 16 * 1024 * 1024;
 
+const NOBODY: Principal = { user: null, permissions: 0 };
+
 class Batch {
   block: Block | null = null;
   capacity = 0;
@@ -18,6 +22,10 @@ class Batch {
   /** The batch is complete when the client has had this many replies. */
   dueAt = 0;
   next: Batch | null = null;
+  /** Who sent the commands. */
+  principal: Principal = NOBODY;
+  name = '';
+  keyPrefix = '';
 }
 
 let freeBatches: Batch | null = null;
@@ -41,7 +49,9 @@ export class PendingInput {
   add(bytes: Buffer, length: number): void {
     const { loop, slowLog } = this.#client.context;
     if (slowLog.settings.slowerThanUs < 0) return;
-    const batch = (this.#open ??= acquireBatch(loop.clock.monotonicMs()));
+    const { session } = this.#client;
+    if (this.#open !== null && !hasSameSender(this.#open, session)) this.#end(this.#open, 0);
+    const batch = (this.#open ??= acquireBatch(loop.clock.monotonicMs(), session));
     if (batch === null || batch.length + length > BATCH_BYTES_MAX) return;
     const end = batch.length + length;
     if (end > SMALL_BYTES && keptBytes + length > KEPT_BYTES_MAX) return;
@@ -62,9 +72,13 @@ export class PendingInput {
   /** Must be called when no command of the client waits to be dispatched. */
   endBatch(): void {
     const batch = this.#open;
-    if (batch === null || this.#client.session.transaction !== null) return;
+    if (batch !== null && this.#client.session.transaction === null)
+      this.#end(batch, this.#client.pendingReplies);
+  }
+
+  #end(batch: Batch, pendingReplies: number): void {
     this.#open = null;
-    batch.dueAt = this.#replied + this.#client.pendingReplies;
+    batch.dueAt = this.#replied + pendingReplies;
     if (this.#first === null || this.#last === null) this.#first = batch;
     else this.#last.next = batch;
     this.#last = batch;
@@ -87,31 +101,48 @@ export class PendingInput {
   }
 
   #release(batch: Batch): void {
-    const { clock, loop, slowLog } = this.#client.context;
+    const { loop, slowLog, clock } = this.#client.context;
     const { block } = batch;
     const waitedMs = clock.monotonicMs() - batch.startMs;
-    if (block !== null && waitedMs >= slowLog.callerWaitMs)
-      slowLog.callers.record(
-        this.#client,
-        block.bytes.subarray(block.start, block.end),
-        clock.now(),
-        waitedMs,
-      );
+    if (block !== null && waitedMs >= slowLog.callerWaitMs) this.#record(batch, block, waitedMs);
     keptBytes -= batch.length;
     if (block !== null) loop.arena.blocks.release(block);
     batch.block = null;
+    batch.principal = NOBODY;
     batch.capacity = 0;
     batch.length = 0;
     batch.next = freeBatches;
     freeBatches = batch;
   }
+
+  // Cold path: the client has had to wait.
+  #record(batch: Batch, block: Block, waitedMs: number): void {
+    const { peer, isClosed, context } = this.#client;
+    const input = block.bytes.subarray(block.start, block.end);
+    context.slowLog.callers.record(
+      { peer, isClosed, session: batch },
+      input,
+      context.clock.now(),
+      waitedMs,
+    );
+  }
 }
 
-function acquireBatch(startMs: number): Batch | null {
+/** A command that changes the sender waits for earlier replies, so it never follows a pending command of the same input. */
+function hasSameSender(batch: Batch, { principal, name, keyPrefix }: Session): boolean {
+  return (
+    batch.principal.user === principal.user && batch.name === name && batch.keyPrefix === keyPrefix
+  );
+}
+
+function acquireBatch(startMs: number, session: Session): Batch | null {
   const batch = freeBatches ?? (batchCount++ < BATCHES_MAX ? new Batch() : null);
   if (batch === null) return null;
   freeBatches = batch.next;
   batch.next = null;
   batch.startMs = startMs;
+  batch.principal = session.principal;
+  batch.name = session.name;
+  batch.keyPrefix = session.keyPrefix;
   return batch;
 }
