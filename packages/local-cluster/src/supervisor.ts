@@ -49,6 +49,8 @@ export class Supervisor {
   async stop(): Promise<void> {
     this.#stopping.abort();
     await terminate([...this.#children].filter(({ spec }) => spec.kind === 'coordinator'));
+    // Proxies need their servers until the last reply, and for the `close` hooks of plugins.
+    await terminate([...this.#children].filter(({ spec }) => spec.kind === 'proxy'));
     await terminate([...this.#children]);
     await this.#watchdog.stop();
   }
