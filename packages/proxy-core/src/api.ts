@@ -29,8 +29,8 @@ export interface ProxyEvents<Data = unknown> {
   /** The proxy has accepted new metadata or has learned a new upstream topology. */
   routingChange: [routing: { readonly epoch: number }];
   /**
-   * The proxy has been destroyed because one of its worker threads died. `close` follows. As with every
-   * `EventEmitter`, an error without a listener is an uncaught exception.
+   * The proxy has been destroyed because one of its worker threads died, or the `setup` of a plugin failed after
+   * `listen`. `close` follows. As with every `EventEmitter`, an error without a listener is an uncaught exception.
    */
   error: [error: Error];
   /** All ports, connections and threads are closed. This is the last event. */

@@ -1,23 +1,15 @@
 import { Buffer } from 'node:buffer';
-import {
-  COMMAND_FAMILY,
-  COMMAND_FLAG,
-  COMMAND_ID,
-  FAMILY,
-  hasFlag,
-  resolveCommand,
-} from '@undermoon/commands';
+import { resolveCommand } from '@undermoon/commands';
 import { getAnonymousPrincipal } from '../auth/principal.ts';
 import { createTap, TOO_LARGE } from '../dispatch/plugin-path.ts';
+import { isCallable } from '../dispatch/plugin-redirects.ts';
 import { refreshClient } from '../dispatch/user-refresh.ts';
-import type { Caller, SendRequest } from '../plugins/server-calls.ts';
+import { type Caller, PENDING_CALLS_MAX, type SendRequest } from '../plugins/server-calls.ts';
 import { errorReply } from '../protocol/replies.ts';
 import type { Client, ProxyContext } from '../request/context.ts';
 import { Session, SLOW_PATH } from '../session/session.ts';
 import { ClientConnection } from './client-connection.ts';
 
-/** Backpressure does not limit the calls that a plugin does not await. */
-const PENDING_CALLS_MAX = 65_536;
 const TOO_MANY = errorReply(`ERR plugins have ${PENDING_CALLS_MAX} calls in flight on this thread`);
 const NOT_CALLABLE = errorReply('ERR call() supports only data commands that do not block');
 const CLOSED = errorReply('ERR call() failed because the proxy has closed or the user was deleted');
@@ -88,9 +80,8 @@ class PluginClient extends ClientConnection {
 }
 
 function createClient({ options, getContext }: ProxyContext, caller: Caller): PluginClient {
-  // The standalone port also reaches the keys of other proxies.
-  const hasStandalone = options.standaloneAddress !== null || options.upstream !== null;
-  const port = hasStandalone ? 'standalone' : caller.port;
+  // These routes reach the keys of other proxies, and exist even if that port is not open.
+  const port = 'standalone';
   const principal = getAnonymousPrincipal(options);
   const session = new Session({ ...caller, id: 0, createdMs: 0, auth: options, port, principal });
   // A closed session does not count towards its user's connections.
@@ -101,11 +92,4 @@ function createClient({ options, getContext }: ProxyContext, caller: Caller): Pl
   // CLIENT PAUSE marks only listed clients, so this one always checks.
   session.slowPath |= SLOW_PATH.PAUSE;
   return new PluginClient(getContext(session), session);
-}
-
-/** Checks that a command has one reply and leaves the connection as it is. */
-function isCallable(id: number): boolean {
-  if (id < 0 || id === COMMAND_ID.PUBLISH || id === COMMAND_ID.SPUBLISH) return true;
-  if (id === COMMAND_ID.WATCH || hasFlag(id, COMMAND_FLAG.BLOCKING)) return false;
-  return COMMAND_FAMILY[id] === FAMILY.KEYS || COMMAND_FAMILY[id] === FAMILY.ALL_SERVERS;
 }

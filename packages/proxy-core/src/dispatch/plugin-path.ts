@@ -41,6 +41,7 @@ import type { Client, ProxyContext } from '../request/context.ts';
 import { SLOW_PATH } from '../session/session.ts';
 import { lookupDiscoveredCommand } from './discovered-path.ts';
 import { authorize, reauthorizeOrReport } from './gate.ts';
+import { findRedirect } from './plugin-redirects.ts';
 import { deny } from './slow-path.ts';
 import { validateCommand } from './validate-command.ts';
 
@@ -49,6 +50,7 @@ const NO_QUEUED_UNSUBSCRIBE = errorReply(
   'ERR unsubscribing in MULTI is not available with plugins that read replies; send it before MULTI or after EXEC',
 );
 const CLOSING = errorReply('ERR the command was not run because the connection is closing');
+const NOT_SET_UP = errorReply('LOADING the plugins are set up once this proxy serves a cluster');
 export const TOO_LARGE: Buffer = errorReply(
   'ERR the command that a plugin created exceeds the protocol limits',
 );
@@ -91,6 +93,7 @@ export function passesPlugins(
     client.tap?.expect(null);
     return true;
   }
+  if (client.context.plugins.pendingSetup !== null) return false;
   const isObserved = isTraced || type.hasReplyHook;
   if (isObserved && client.tap === null) {
     if (!isFirst || client.pendingReplies > 0 || client.dropsReplies) return false;
@@ -160,13 +163,35 @@ function begin(client: Client, scanner: RequestScanner, span: Span): boolean {
   if (found === 'waits') return false;
   if (found === null) return true;
   const isSystem = isSystemUser(client.session.principal.user);
-  const type = isSystem ? { ...found, plugins: [] } : found;
+  const isForPlugins = !isSystem && (found.plugins.length > 0 || found.info?.isCustom === true);
+  if (isForPlugins && waitsForSetup(client)) return false;
+  let error: Buffer | null = null;
+  if (isForPlugins) {
+    const isSetUp = client.context.plugins.pendingSetup === null;
+    error = isSetUp ? findRedirect(client, scanner, span, found) : NOT_SET_UP;
+  }
+  const type = isSystem || error !== null ? { ...found, plugins: [] } : found;
   // UMCTL carries the credentials of a cluster's users.
   const isTraced = !isSystem && type.id !== COMMAND_ID.UMCTL && isTracing();
-  if (type.plugins.length > 0 || isTraced || type.info?.isCustom === true) {
+  if (isForPlugins || isTraced || type.info?.isCustom === true) {
     client.session.slowPath |= SLOW_PATH.PLUGIN;
-    beginCall(client, type, createCommand(client, type, span), isTraced);
+    const call = beginCall(client, type, createCommand(client, type, span), isTraced);
+    if (error !== null) call.decision = { kind: 'error', bytes: error };
   }
+  return true;
+}
+
+/** Parks the client and returns `true` while a `setup` hook is running, or may be about to get its servers. */
+function waitsForSetup(client: Client): boolean {
+  const { plugins, loop } = client.context;
+  if (plugins.pendingSetup === null) return false;
+  if (!plugins.isServing) return waitsForTable(client);
+  client.park();
+  void plugins.pendingSetup.then((isSetUp) => {
+    if (isSetUp) client.unpark();
+    else client.destroy();
+    return loop.output.flush();
+  });
   return true;
 }
 
@@ -242,8 +267,8 @@ function resume(
   let error = call.decision?.kind === 'error' ? call.decision.bytes : null;
   if (call.decision === null) error = checkResult(client, scanner, span, call);
   let run = call.decision === null ? execute : replyWith(call.decision.bytes);
-  if (call.decision === null && error === null && call.type.info?.isCustom === true) {
-    const next = runCustom(client, call);
+  if (call.decision === null && error === null) {
+    const next = chooseStep(client, scanner, span, call, execute);
     if (next === null) return false;
     run = next;
   }
@@ -289,9 +314,9 @@ function checkResult(
   client: Client,
   scanner: RequestScanner,
   { bytes }: Span,
-  { type, rewritten, closesClient, customReply }: PluginCall,
+  { type, rewritten, closesClient, ownReply }: PluginCall,
 ): Buffer | null {
-  if (closesClient && customReply === null) return CLOSING;
+  if (closesClient && ownReply === null) return CLOSING;
   if (rewritten !== null) {
     const error = authorize(client, scanner, bytes) ?? checkRoute(client, scanner, bytes);
     if (error !== null) return error;
@@ -315,20 +340,43 @@ function waitFor(client: Client, call: PluginCall): void {
   };
 }
 
-/** Runs a custom command. Returns the step that sends or queues its reply, or `null` if the client must wait. */
-function runCustom(client: Client, call: PluginCall): Execute | null {
-  if (client.session.transaction !== null) return queueCustom(call);
-  if (call.customReply === null) {
-    const reply = call.runCustom();
-    call.customReply = reply instanceof Promise ? 'pending' : reply;
+/** Returns the step for a command that the hooks have let continue, or `null` if the client must wait. */
+function chooseStep(
+  client: Client,
+  scanner: RequestScanner,
+  span: Span,
+  call: PluginCall,
+  execute: Execute,
+): Execute | null {
+  const { type, rewritten, ownReply } = call;
+  if (type.info?.isCustom === true) {
+    if (client.session.transaction !== null) return queueCustom(call);
+    return runOnce(client, call, () => call.runCustom());
+  }
+  const hasRunHooks = rewritten !== null || type.plugins.length > 0;
+  if (ownReply === null && (!hasRunHooks || findRedirect(client, scanner, span, type) === null))
+    return execute;
+  const { bytes, start, end } = span;
+  return runOnce(client, call, () => call.relay(Buffer.from(bytes.subarray(start, end))));
+}
+
+/** Runs a command outside the client's connection. Returns the step that sends its reply, or `null` until there is one. */
+function runOnce(
+  client: Client,
+  call: PluginCall,
+  run: () => Buffer | Promise<Buffer>,
+): Execute | null {
+  if (call.ownReply === null) {
+    const reply = run();
+    call.ownReply = reply instanceof Promise ? 'pending' : reply;
     if (reply instanceof Promise) {
       void reply.then((bytes) => {
-        call.customReply = bytes;
+        call.ownReply = bytes;
         return call.wake?.();
       });
     }
   }
-  if (call.customReply !== 'pending') return replyWith(call.customReply);
+  if (call.ownReply !== 'pending') return replyWith(call.ownReply);
   waitFor(client, call);
   return null;
 }

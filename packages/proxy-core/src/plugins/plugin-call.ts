@@ -18,7 +18,7 @@ import type { Plugin } from './parse-plugin.ts';
 import { END_CHANNEL, type PluginHost, START_CHANNEL } from './plugin-host.ts';
 import type { ReplyObserver, TappedReply } from './reply-tap.ts';
 import { restoreTypes } from './reply-types.ts';
-import { type Caller, ServerCalls } from './server-calls.ts';
+import { type Caller, type SendRequest, ServerCalls } from './server-calls.ts';
 
 const CALL_IN_MULTI = errorReply('ERR this command is not available in a transaction');
 
@@ -63,8 +63,8 @@ export class PluginCall implements ReplyObserver {
   decision: Decision | null = null;
   /** The name of the plugin that made `decision`. */
   decidedBy: string | undefined = undefined;
-  /** Set once a custom command has started. */
-  customReply: Buffer | 'pending' | null = null;
+  /** Set once a custom command or `relay` has started. */
+  ownReply: Buffer | 'pending' | null = null;
   /** True if a hook closed the client, which takes effect after this command. */
   closesClient = false;
   /** Called when a promise has settled. */
@@ -180,6 +180,11 @@ export class PluginCall implements ReplyObserver {
     }
   }
 
+  /** Sends the command as a `call` would, and resolves with its reply. It never rejects. */
+  relay(request: Buffer): Promise<Buffer> {
+    return this.#connect()(request);
+  }
+
   onReply(reply: Buffer | null): TappedReply {
     let bytes = reply;
     for (let hook = this.#replyHooks; hook !== null; hook = hook.next) {
@@ -229,8 +234,12 @@ export class PluginCall implements ReplyObserver {
   }
 
   #createCalls(): ServerCalls {
-    const { principal, database, protocol, port, lane } = this.#connection.session;
-    const caller = { principal, database, protocol, port, lane };
+    return new ServerCalls(this.protocol, this.#connect());
+  }
+
+  #connect(): SendRequest {
+    const { principal, database, protocol, lane } = this.#connection.session;
+    const caller = { principal, database, protocol, lane };
     // Calls use another connection, but must see the client's earlier writes.
     const prepare = (): Promise<void> | null => {
       if (this.#connection.pluginCall !== this) return null;
@@ -239,7 +248,7 @@ export class PluginCall implements ReplyObserver {
         this.#connection.afterReplies(resolve);
       }));
     };
-    return new ServerCalls(protocol, this.#host.connect(caller, prepare));
+    return this.#host.connect(caller, prepare);
   }
 
   #awaitHook(plugin: Plugin, promise: PromiseLike<unknown>): void {

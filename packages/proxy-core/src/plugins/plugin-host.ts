@@ -39,7 +39,10 @@ export interface PluginRun {
 /** The plugins of one event loop. */
 export class PluginHost {
   readonly clock: Clock;
+  /** True if commands must pass the plugins. */
   readonly hasPlugins: boolean;
+  /** True if a plugin gets `call`. */
+  readonly hasCalls: boolean;
   readonly hasHooks: boolean;
   readonly hasReplyHooks: boolean;
   readonly hasDenialHooks: boolean;
@@ -49,6 +52,11 @@ export class PluginHost {
   readonly commands: ReadonlyMap<string, PluginCommand & { readonly plugin: Plugin }>;
   /** Set once the event loop runs. */
   clients: { connect(caller: Caller): SendRequest } | null = null;
+  /** True from the first routing table with a cluster on. */
+  isServing = false;
+  onServing: (() => void) | null = null;
+  /** Set while the proxy runs although a `setup` hook has not finished. Resolves with `true` if all succeed. */
+  pendingSetup: Promise<boolean> | null = null;
   readonly #hooked: readonly Plugin[];
   readonly #denialPlugins: readonly Plugin[];
   readonly #types: (CommandType | undefined)[] = COMMAND_NAMES.map(() => undefined);
@@ -68,7 +76,16 @@ export class PluginHost {
     this.#denialPlugins = plugins.filter(({ onDenied }) => onDenied !== null);
     this.hasDenialHooks = this.#denialPlugins.length > 0;
     this.hasPlugins = this.hasHooks || this.commands.size > 0;
+    this.hasCalls =
+      this.commands.size > 0 ||
+      plugins.some(({ setup, close, intercept }) => (setup ?? close ?? intercept) !== null);
     this.#log = new ThrottledLog(logger, 'plugin failed');
+  }
+
+  /** Releases the calls that have waited for servers. */
+  beginServing(): void {
+    this.isServing = true;
+    this.onServing?.();
   }
 
   /** Returns the type of a command in the command table. */

@@ -6,7 +6,10 @@ import { encodeArguments, encodeValue, isRecord, markHandled, ReplyError } from 
 import { restoreTypes } from './reply-types.ts';
 
 /** The state of a client that a plugin's commands inherit. */
-export type Caller = Pick<Session, 'principal' | 'database' | 'protocol' | 'port' | 'lane'>;
+export type Caller = Pick<Session, 'principal' | 'database' | 'protocol' | 'lane'>;
+
+/** Limits the calls in flight on one thread. Backpressure does not limit those that a plugin does not await. */
+export const PENDING_CALLS_MAX = 65_536;
 
 /** Sends an encoded command, and resolves with its encoded reply. */
 export type SendRequest = (request: Buffer) => Promise<Buffer>;

@@ -25,3 +25,10 @@ export function decodeLabel(text: string): ConnectionLabel {
   const kind = KINDS[Math.floor(number / KIND_STEP)] ?? 'trial';
   return { kind, id: number % KIND_STEP };
 }
+
+/** The connections that a stopping proxy ends: all of them, or all except those to the control port. */
+export type DrainScope = 'all' | 'clients';
+
+export function isDrained(scope: DrainScope | null, port: PortKind): boolean {
+  return scope === 'all' || (scope === 'clients' && port !== 'control');
+}

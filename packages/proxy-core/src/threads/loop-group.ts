@@ -1,5 +1,5 @@
 import type { ClusterUser } from '@undermoon/cluster-meta';
-import type { PortKind } from '../routing/connection-label.ts';
+import type { DrainScope, PortKind } from '../routing/connection-label.ts';
 import type { RoutingTable } from '../routing/routing-table.ts';
 import type {
   LoopCallback,
@@ -159,14 +159,14 @@ export class LoopGroup {
     all.query(request, callback);
   }
 
-  endClients(): void {
-    this.#own.endClients();
-    for (const thread of this.#threads) thread.send({ kind: 'drain' });
+  endClients(scope: DrainScope): void {
+    this.#own.endClients(scope);
+    for (const thread of this.#threads) thread.send({ kind: 'drain', scope });
   }
 
   /** Destroys the remaining clients, and resolves when the worker threads have closed their plugins. */
   async stopServing(): Promise<void> {
-    this.#own.destroyClients();
+    this.#own.destroyClients('clients');
     await Promise.all(this.#threads.map((thread) => thread.closePlugins()));
   }
 

@@ -11,6 +11,7 @@ import type { TrafficCounters } from '../stats/traffic-counters.ts';
 import type { BackendStats, DedicatedStats, PubsubStats } from '../stats/proxy-stats.ts';
 import type { ClientChange, ClientSnapshot } from '../serving/loop-observer.ts';
 import type { SharedTable } from '../routing/shared-table.ts';
+import type { DrainScope } from '../routing/connection-label.ts';
 
 /** The proxy options that can be sent to a worker thread. Functions and objects with methods cannot be cloned. */
 export type LoopOptions = Omit<
@@ -58,8 +59,8 @@ export type MessageToWorker = Variants<{
   /** A new result of `upstreamCredentials`. */
   'upstream-login': { login: RedisCredentials };
   /** Tells the loop to close each client after its pending replies, and to accept no new ones. */
-  drain: object;
-  /** Tells the loop to destroy its remaining clients and close its plugins. */
+  drain: { scope: DrainScope };
+  /** Tells the loop to destroy its remaining clients, except on the control port, and close its plugins. */
   'close-plugins': object;
   /** The reply to an admin command that this loop forwarded. */
   'admin-reply': { requestId: number; bytes: Uint8Array };

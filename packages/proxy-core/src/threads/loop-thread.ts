@@ -149,7 +149,10 @@ export class LoopThread {
   /** Terminates the thread and closes its connections, including those in transit. */
   async end(): Promise<void> {
     this.#isServing = false;
-    if (this.#closeMs > 0) await this.closePlugins();
+    if (this.#closeMs > 0) {
+      this.send({ kind: 'drain', scope: 'all' });
+      await this.closePlugins();
+    }
     this.#sender.close();
     this.#signalPort.close();
     await this.#worker.terminate();

@@ -2,7 +2,7 @@ import { type MessagePort, receiveMessageOnPort } from 'node:worker_threads';
 import type { LogFields, Logger } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
 import { UserTable } from '../auth/user-table.ts';
-import type { PortKind } from '../routing/connection-label.ts';
+import { type DrainScope, isDrained, type PortKind } from '../routing/connection-label.ts';
 import type { ProxyOptions } from '../options/options.ts';
 import { chooseTransports } from '../sockets/choose-transports.ts';
 import { DataLoop } from '../event-loop/data-loop.ts';
@@ -63,10 +63,13 @@ export async function serveInThread(
     report({ kind: 'start-failed', reason: 'raw socket handles are not available' });
     return;
   }
-  const plugins = await startPlugins(
-    addStockPlugins(options, boot.loopIndex, createProxy),
-    boot.loopIndex,
-  );
+  const withStock = addStockPlugins(options, boot.loopIndex, createProxy);
+  const plugins = await startPlugins(withStock, boot.loopIndex, (error) => {
+    // An uncaught exception ends this thread, and thereby the proxy.
+    process.nextTick(() => {
+      throw error;
+    });
+  });
   const admin = new RemoteAdmin(port);
   const broadcaster = new RemoteBroadcaster((requestId, request) => {
     report({ kind: 'broadcast', requestId, request });
@@ -101,7 +104,7 @@ class ThreadLoop {
   readonly #plugins: StartedPlugins;
   readonly #signal: ControlSignal;
   readonly #report: (message: MessageFromWorker) => void;
-  #isDraining = false;
+  #drainScope: DrainScope | null = null;
   /**
    * Guards against re-entry. Handling a message may resume clients, which check the signal too, and the next
    * message must wait until this one is finished.
@@ -174,8 +177,8 @@ class ThreadLoop {
         this.serving.useUpstreamLogin(message.login);
         break;
       case 'drain':
-        this.#isDraining = true;
-        this.serving.endClients();
+        this.#drainScope = message.scope;
+        this.serving.endClients(message.scope);
         break;
       case 'close-plugins':
         void this.#closePlugins();
@@ -194,7 +197,7 @@ class ThreadLoop {
    * sees a closed connection.
    */
   onConnection(connection: AcceptedConnection | null, port: PortKind, id: number): void {
-    if (connection !== null && !this.#isDraining) {
+    if (connection !== null && !isDrained(this.#drainScope, port)) {
       this.serving.accept(connection, port, id);
       return;
     }
@@ -204,8 +207,7 @@ class ThreadLoop {
   }
 
   async #closePlugins(): Promise<void> {
-    this.#isDraining = true;
-    this.serving.destroyClients();
+    this.serving.destroyClients('clients');
     await this.#plugins.close();
     // A worker's output is asynchronous, and lost when the thread is terminated.
     for (const stream of [process.stdout, process.stderr])

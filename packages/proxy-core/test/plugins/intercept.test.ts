@@ -189,18 +189,13 @@ describe('call', () => {
     expect(await run(client, 'auth reader pw', 'get n')).toEqual(['OK', like(/^NOPERM.*'incr'/)]);
   });
 
-  test('follows redirects to other proxies, whereas next returns those of the cluster port', async () => {
-    const plugins = [
-      wrap('get', async (_, next, { call }) => [
-        await call('INCR', high[0]!),
-        await next().catch(String),
-      ]),
-    ];
+  test('follows redirects to other proxies', async () => {
+    const plugins = [wrap('ping', (_, _next, { call }) => call('INCR', high[0]!))];
     const moving = await startMovingSlots(servers, { plugins, controlPassword: CONTROL_PASSWORD });
     onTestFinished(() => moving.stop());
     await moving.makeFirstStale();
     const client = await open(moving.proxies[0]!.address);
-    expect(await run(client, `get ${high[0]}`)).toEqual([like(/^\[1 ReplyError: MOVED/)]);
+    expect(await run(client, 'ping')).toEqual(['1']);
   });
 });
 
@@ -275,10 +270,11 @@ describe('setup and close', () => {
 
   test('close the earlier plugins if a setup fails', async () => {
     const events: string[] = [];
-    const failing: ProxyPlugin = { ...record(events, 'b'), setup: ({ call }) => call('GET', 'a') };
-    await expect(start([record(events, 'a'), failing])).rejects.toThrow(
-      /"b" failed in setup.*has started/,
-    );
+    const failing: ProxyPlugin = {
+      ...record(events, 'b'),
+      setup: () => Promise.reject(new Error('no')),
+    };
+    await expect(start([record(events, 'a'), failing])).rejects.toThrow(/"b" failed in setup: no/);
     expect(events).toEqual(['setup a', 'close a']);
   });
 });

@@ -248,5 +248,5 @@ test('every thread sets up and closes plugin modules, and runs their hooks', asy
   expect(threads.size).toBe(2);
   await proxy.close();
   const direct = await open(servers[0]!.address);
-  expect(await run(direct, 'get billed', 'smembers threads')).toEqual(['200', '[0 1]']);
+  expect(await run(direct, 'get billed', 'sort threads')).toEqual(['200', '[0 1]']);
 });

@@ -14,6 +14,6 @@ export default [
     setup: () => (count = 0),
     intercept: (command, next) => next().finally(() => count++),
     close: ({ call, thread }) =>
-      call('INCRBY', 'billed', count).then(() => call('SADD', 'threads', thread)),
+      Promise.all([call('INCRBY', 'billed', count), call('RPUSH', 'threads', thread)]),
   },
 ];

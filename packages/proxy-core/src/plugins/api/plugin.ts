@@ -25,7 +25,10 @@ export interface ProxyPlugin<Data = unknown> {
    * `next`, and this long again once the reply has arrived. Default: 5000.
    */
   readonly timeoutMs?: number | undefined;
-  /** Runs on each thread before the proxy accepts clients, in plugin order. If it fails on thread 0, `listen` rejects. */
+  /**
+   * Runs on each thread before any other hook, in plugin order. If it fails on thread 0, `listen` rejects. If it awaits a
+   * `call`, the proxy starts meanwhile, and a failure destroys it with an `error` event.
+   */
   setup?(context: PluginContext): unknown;
   /**
    * Runs on each thread after its last client has gone, in reverse plugin order, unless `setup` failed. The proxy's
@@ -151,8 +154,9 @@ export interface CustomCommand<Data = unknown> {
 export type Next = (command?: Command | readonly CommandArgument[]) => Promise<Reply>;
 
 /**
- * Runs a data command that does not block, outside any transaction. Hooks do not see it. The calls of one context run in
- * order, but not atomically. It rejects with an error reply, which goes to the client unless it is caught.
+ * Runs a data command that does not block, outside any transaction, on the whole cluster as the standalone port would.
+ * Hooks do not see it. The calls of one context run in order,
+ * but not atomically. It rejects with an error reply, which goes to the client unless it is caught.
  */
 export type Call = (...args: readonly CommandArgument[]) => Promise<Reply>;
 
@@ -174,8 +178,8 @@ export interface PluginContext {
   /** The index of the proxy's thread, starting at 0. */
   readonly thread: number;
   /**
-   * Runs a command in database 0 with RESP2, all permissions and no key prefix. It rejects during `setup`, when the
-   * proxy has no servers yet, and after `destroy`.
+   * Runs a command in database 0 with RESP2, all permissions and no key prefix. It waits until the proxy serves a
+   * cluster for the first time, and rejects after `destroy`.
    */
   readonly call: Call;
 }

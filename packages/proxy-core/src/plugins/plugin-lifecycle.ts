@@ -1,0 +1,124 @@
+import assert from 'node:assert/strict';
+import { setImmediate } from 'node:timers/promises';
+import { getErrorMessage } from '@undermoon/runtime';
+import { parseGrant } from '../auth/grant.ts';
+import { createGrantedPrincipal } from '../auth/principal.ts';
+import { ProxyError } from '../errors.ts';
+import { errorReply } from '../protocol/replies.ts';
+import type { PluginContext } from './api/plugin.ts';
+import { markHandled } from './hook-result.ts';
+import type { Plugin } from './parse-plugin.ts';
+import type { PluginHost } from './plugin-host.ts';
+import { type Caller, PENDING_CALLS_MAX, type SendRequest, ServerCalls } from './server-calls.ts';
+
+const NO_CLUSTER = errorReply('ERR call() failed because the proxy has not served a cluster yet');
+
+/** Runs the `setup` and `close` hooks of one event loop. */
+export class PluginLifecycle {
+  readonly #host: PluginHost;
+  readonly #thread: number;
+  readonly #send: SendRequest;
+  /** The plugins that have been set up. */
+  readonly #started = new Map<Plugin, PluginContext>();
+  /** Resolves when the proxy serves a cluster or closes. */
+  readonly #ready: Promise<unknown>;
+  #endWait: (() => void) | undefined;
+  #waitingCount = 0;
+  /** Resolves with the failure of a `setup` hook, or `null`. */
+  #setup: Promise<Error | null> | undefined;
+  #closing: Promise<void> | undefined;
+
+  constructor(host: PluginHost, thread: number) {
+    this.#host = host;
+    this.#thread = thread;
+    this.#send = host.connect(createCaller());
+    this.#ready = new Promise<void>((resolve) => (this.#endWait = host.onServing = resolve));
+  }
+
+  /** See `startPlugins`. */
+  async start(plugins: readonly Plugin[], onFailure: (error: Error) => void): Promise<void> {
+    const result = await new Promise<Error | null | 'waits'>((resolve) => {
+      this.#setup = this.#setUpAll(plugins, () => resolve('waits'));
+      void this.#setup.then(resolve);
+    });
+    if (result === 'waits') this.#host.pendingSetup = this.#finishSetup(onFailure);
+    else if (result !== null) {
+      await this.close();
+      throw result;
+    }
+  }
+
+  close(): Promise<void> {
+    return (this.#closing ??= this.#closeAll());
+  }
+
+  /** Resolves with whether every plugin has been set up. */
+  async #finishSetup(onFailure: (error: Error) => void): Promise<boolean> {
+    const error = (await this.#setup) ?? null;
+    if (this.#closing !== undefined) return false;
+    if (error === null) this.#host.pendingSetup = null;
+    else onFailure(error);
+    return error === null;
+  }
+
+  async #setUpAll(plugins: readonly Plugin[], onWait: () => void): Promise<Error | null> {
+    for (const plugin of plugins) {
+      if (this.#closing !== undefined) break;
+      try {
+        await this.#setUp(plugin, onWait);
+      } catch (cause) {
+        const message = `plugin "${plugin.name}" failed in setup: ${getErrorMessage(cause)}`;
+        return new ProxyError('LISTEN_FAILED', message, { cause });
+      }
+    }
+    return null;
+  }
+
+  async #setUp(plugin: Plugin, onWait: () => void): Promise<void> {
+    const host = this.#host;
+    let onCall: (() => void) | undefined;
+    const called = new Promise<void>((resolve) => (onCall = resolve));
+    const { call } = new ServerCalls(2, (request) => {
+      onCall?.();
+      return this.#sendWhenReady(request);
+    });
+    const context = { thread: this.#thread, call };
+    const done = markHandled((async () => plugin.setup?.(context))().then(() => true));
+    // A hook that does not await its call is done by the next turn.
+    const waits = called.then(() => setImmediate(false));
+    if ((await host.limit(plugin, () => Promise.race([done, waits]))) === false) {
+      onWait();
+      await this.#ready;
+      await host.limit(plugin, () => done);
+    }
+    this.#started.set(plugin, context);
+  }
+
+  async #sendWhenReady(request: Buffer): Promise<Buffer> {
+    if (!this.#host.isServing && ++this.#waitingCount > PENDING_CALLS_MAX) return NO_CLUSTER;
+    await this.#ready;
+    return this.#host.isServing ? this.#send(request) : NO_CLUSTER;
+  }
+
+  async #closeAll(): Promise<void> {
+    const host = this.#host;
+    this.#endWait?.();
+    await this.#setup;
+    for (const [plugin, context] of [...this.#started].toReversed()) {
+      if (plugin.close === null) continue;
+      // Interceptors first learn that their clients are gone.
+      await setImmediate();
+      await host
+        .limit(plugin, () => plugin.close?.(context))
+        .catch((error: unknown) => host.fail(plugin, 'close', '', error));
+    }
+    host.destroy();
+  }
+}
+
+function createCaller(): Caller {
+  const grant = parseGrant({ rules: '~* &* +@all' }, 1);
+  assert(grant.ok);
+  const principal = createGrantedPrincipal(grant.value);
+  return { principal, database: 0, protocol: 2, lane: 0 };
+}

@@ -1,0 +1,49 @@
+import type { Clock } from '@undermoon/runtime';
+import type { ProxyControl } from '../control/control-plane.ts';
+import type { StartedPlugins } from '../plugins/start-plugins.ts';
+import type { Ports } from '../sockets/ports.ts';
+import type { LoopGroup } from './loop-group.ts';
+
+const CHECK_INTERVAL_MS = 10;
+/** Another proxy whose clients stay until the drain timeout runs its `close` hooks only then. */
+const PEER_GRACE_MS = 500;
+
+/** The shutdown of a proxy. */
+interface Drain {
+  readonly clock: Clock;
+  /** The monotonic time at which the remaining clients are destroyed. */
+  readonly deadline: number;
+  readonly isClosed: () => boolean;
+}
+
+/** Waits for a condition, but not beyond the deadline or the end of the proxy. */
+export async function drainUntil(drain: Drain, isDone: () => boolean): Promise<void> {
+  const { clock, deadline, isClosed } = drain;
+  while (!isDone() && !isClosed() && clock.monotonicMs() < deadline)
+    await new Promise<void>((resolve) => clock.after(CHECK_INTERVAL_MS, resolve));
+}
+
+/**
+ * Asks the other proxies to stay for this one's `close` hooks.
+ * @returns A function that ends the clients and closes the plugins, while the control port still serves the plugins of
+ * other proxies. `null` if there are no such hooks, and in upstream mode.
+ */
+export function announceClosing(
+  drain: Drain,
+  running: { readonly control: ProxyControl; readonly loops: LoopGroup } | null,
+  plugins: StartedPlugins | null,
+): ((ports: Ports) => Promise<void>) | null {
+  const peers = running?.control.closingPeers;
+  if (running === null || peers === undefined || plugins === null || plugins.closeMs === 0)
+    return null;
+  const { control, loops } = running;
+  peers.begin(control.table, drain.deadline - drain.clock.monotonicMs() + plugins.closeMs);
+  return async (ports) => {
+    for (const port of ['cluster', 'standalone', 'replica'] as const) ports.closeListener(port);
+    loops.endClients('clients');
+    await drainUntil(drain, () => loops.clientCount === 0);
+    await Promise.all([loops.stopServing(), plugins.close()]);
+    await peers.end();
+    await drainUntil({ ...drain, deadline: drain.deadline + PEER_GRACE_MS }, () => !peers.isNeeded);
+  };
+}
