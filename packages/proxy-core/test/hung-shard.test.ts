@@ -1,6 +1,6 @@
 // What clients send when they connect or check health, while one of two shards is frozen or dead. Backend timeouts are
 // longer than the tests, so a command that waits for that shard never gets its reply.
-import type { RedisServer } from '@undermoon/testkit';
+import { RawClient, type RedisServer } from '@undermoon/testkit';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { startStandalonePair } from './standalone-fixture.ts';
 import { type Send, useClient, useProxy, useRedis } from './upstream/helpers.ts';
@@ -12,6 +12,7 @@ const KEYS = ['b', 'a'] as const;
 
 interface Shards {
   readonly servers: readonly RedisServer[];
+  readonly address: string;
   readonly connect: () => Promise<Send>;
 }
 
@@ -19,14 +20,14 @@ async function startUpstream(internalLimits = LIMITS): Promise<Shards> {
   const servers = await Promise.all([useRedis(), useRedis()]);
   const upstream = { shards: servers.map(({ address }) => `redis://${address}`) };
   const proxy = await useProxy({ ...OPTIONS, upstream, internalLimits });
-  return { servers, connect: () => useClient(proxy) };
+  return { servers, address: proxy.address, connect: () => useClient(proxy) };
 }
 
 async function startCluster(internalLimits = LIMITS): Promise<Shards> {
   const pair = await startStandalonePair({ ...OPTIONS, internalLimits });
   onTestFinished(() => pair.stop());
   const address = pair.proxies[0]!.standaloneAddress!;
-  return { servers: pair.redis, connect: () => useClient({ address }) };
+  return { servers: pair.redis, address, connect: () => useClient({ address }) };
 }
 
 async function freeze(server: RedisServer): Promise<void> {
@@ -79,6 +80,16 @@ describe.for([
       .poll(() => client('INFO', 'keyspace'))
       .toMatch(/db0:keys=3,[^]*stale_servers:1\r\nmissing_servers:0\r\nstale_max_sec:\d+/);
   });
+});
+
+test('enables tracking without a frozen shard, and invalidates all keys once that has joined', async () => {
+  const { servers, address } = await startUpstream();
+  await freeze(servers[1]!);
+  await using client = await RawClient.connect(address);
+  await client.command('HELLO', '3');
+  expect(await client.command('CLIENT', 'TRACKING', 'ON', 'BCAST')).toMatchObject({ value: 'OK' });
+  await servers[1]!.kill('SIGCONT');
+  expect(await client.reply()).toMatchObject({ type: 'push', items: [{}, { type: 'null' }] });
 });
 
 test('INFO is current, and concurrent requests share their queries', async () => {

@@ -175,16 +175,19 @@ export class TrackedServer implements DedicatedConnectionHolder {
     if (wasOn) this.#events.onGap(null);
   }
 
-  #reconnect(): void {
-    if (this.#state === 'retired' || this.#state === 'failed') return;
+  /** Handles the outcome of a start for which the client has not waited. */
+  onLateStart(outcome: TrackingOutcome): void {
     // The new connection enables tracking before its first read, so its own reads are safe. Keys that were read
     // over other connections may have changed in the meantime.
     const hasGap = this.#options.isBroadcast || this.#options.redirect !== 0;
-    this.start(this.#options, (outcome) => {
-      if (outcome === 'full') this.#events.onFailure('dedicated connection limit reached');
-      else if (typeof outcome === 'object') this.#events.onFailure(outcome.error);
-      else if (outcome === 'on' && hasGap) this.#events.onGap(this.#data?.connection ?? null);
-    });
+    if (outcome === 'full') this.#events.onFailure('dedicated connection limit reached');
+    else if (typeof outcome === 'object') this.#events.onFailure(outcome.error);
+    else if (outcome === 'on' && hasGap) this.#events.onGap(this.#data?.connection ?? null);
+  }
+
+  #reconnect(): void {
+    if (this.#state === 'retired' || this.#state === 'failed') return;
+    this.start(this.#options, (outcome) => this.onLateStart(outcome));
   }
 
   #acquireData(): DedicatedConnection | null {

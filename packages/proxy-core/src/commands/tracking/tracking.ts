@@ -20,6 +20,7 @@ import type {
 } from '../../backend/dedicated-pool.ts';
 import type { ClientTracking } from '../../request/client-tracking.ts';
 import type { Client } from '../../request/context.ts';
+import { LONGER_WAIT_FACTOR, startBriefWait } from '../../backend/brief-wait.ts';
 import { sendTextCommand } from '../../backend/reply-text.ts';
 import { toClientKeys, toStoredPrefixes } from './tracked-keys.ts';
 import { TrackedServer, type TrackedServerEvents, type TrackingOutcome } from './tracked-server.ts';
@@ -84,13 +85,31 @@ export class Tracking implements ClientTracking, TrackedServerEvents {
     let remaining = groups.length;
     let worst: TrackingOutcome = 'on';
     if (remaining === 0) done('on');
-    for (const { address } of groups) {
-      this.#getServer(address).start(this.#getServerOptions(), (outcome) => {
+    for (const group of groups) {
+      this.#startServer(group, (outcome) => {
         // An unreachable server is not a failure; it is retried later.
         if (outcome !== 'lost' && worst !== 'full') worst = outcome === 'on' ? worst : outcome;
         if (--remaining === 0) done(worst);
       });
     }
+  }
+
+  /** One of several servers counts as `lost` if it is late, and its start continues like a reconnect. */
+  #startServer(group: BackendGroup, done: (outcome: TrackingOutcome) => void): void {
+    const { clock, groups, options } = this.#client.context;
+    const server = this.#getServer(group.address);
+    if (groups.length === 1) return server.start(this.#getServerOptions(), done);
+    let result: TrackingOutcome = 'lost';
+    let isReported = false;
+    const end = startBriefWait(clock, group, options.briefWaitMs * LONGER_WAIT_FACTOR, () => {
+      isReported = true;
+      done(result);
+    });
+    server.start(this.#getServerOptions(), (outcome) => {
+      result = outcome;
+      if (isReported) server.onLateStart(outcome);
+      end();
+    });
   }
 
   getConnection(group: BackendGroup): BackendConnection {
