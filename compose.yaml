@@ -3,6 +3,7 @@
 #   export REDISCLI_AUTH=$(docker compose exec -T control-c cat /credentials/password)
 #                                                  read the client password, which the first start generates
 #   redis-cli -c -p 7001 set a 1                   connect any cluster client to port 7001, 7002 or 7003
+#   redis-cli -p 7004 get a                        other clients use 7004, 7005 or 7006, or all as Sentinels of the master "demo"
 #   docker compose exec control-c undermoon status
 #                                                  show the topology and any problems
 #   docker compose exec -T control-c cat /credentials/broker-token
@@ -187,8 +188,8 @@ services:
 
   proxy-a:
     <<: *proxy
-    command: undermoon-proxy --address 0.0.0.0:7001 --announce-address proxy-a:7001
-    ports: [127.0.0.1:7001:7001]
+    command: undermoon-proxy --address 0.0.0.0:7001 --announce-address proxy-a:7001 --standalone-address 0.0.0.0:7004
+    ports: [127.0.0.1:7001:7001, 127.0.0.1:7004:7004]
   redis-a:
     <<: *redis
     volumes: [redis-a:/data, redis-credentials:/credentials:ro]
@@ -204,8 +205,8 @@ services:
 
   proxy-b:
     <<: *proxy
-    command: undermoon-proxy --address 0.0.0.0:7002 --announce-address proxy-b:7002
-    ports: [127.0.0.1:7002:7002]
+    command: undermoon-proxy --address 0.0.0.0:7002 --announce-address proxy-b:7002 --standalone-address 0.0.0.0:7005
+    ports: [127.0.0.1:7002:7002, 127.0.0.1:7005:7005]
   redis-b:
     <<: *redis
     volumes: [redis-b:/data, redis-credentials:/credentials:ro]
@@ -221,8 +222,8 @@ services:
 
   proxy-c:
     <<: *proxy
-    command: undermoon-proxy --address 0.0.0.0:7003 --announce-address proxy-c:7003
-    ports: [127.0.0.1:7003:7003]
+    command: undermoon-proxy --address 0.0.0.0:7003 --announce-address proxy-c:7003 --standalone-address 0.0.0.0:7006
+    ports: [127.0.0.1:7003:7003, 127.0.0.1:7006:7006]
   redis-c:
     <<: *redis
     volumes: [redis-c:/data, redis-credentials:/credentials:ro]

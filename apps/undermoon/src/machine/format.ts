@@ -3,6 +3,9 @@ import { formatBytes } from '@undermoon/runtime';
 
 import { formatTable } from '../output/status-table.ts';
 
+/** Clients learn the other Sentinels from these. */
+const SENTINELS_SHOWN = 3;
+
 export function formatMachineList(result: MachineList): string {
   const rows = result.machines.map((each) => [
     each.address,
@@ -34,12 +37,19 @@ export function formatJoinResult(result: MachineList): string {
   const lastRedis = PORTS.firstRedis + Math.max(...machines.map(({ servers }) => servers)) - 1;
   const redis = [...new Set([PORTS.firstRedis, lastRedis])].join('-');
   const internal = [PORTS.etcd, PORTS.etcdPeer, redis, PORTS.broker, PORTS.coordinatorMetrics];
+  const name = result.cluster?.name;
+  const members = machines.filter(({ cluster }) => cluster === name).slice(0, SENTINELS_SHOWN);
+  const sentinels = members.map(({ address }) => `${address}:${PORTS.standalone}`).join(' ');
+  const sentinel =
+    members.length === 0
+      ? ''
+      : `\n  Sentinels        ${sentinels} (master "${name}", same CA and password)`;
   return `
 Machine ${self} is ready. ${role}.
 ${formatSummary(result)}
 
   cluster clients  rediss://${self}:${PORTS.proxy}
-  other clients    rediss://${self}:${PORTS.standalone}
+  other clients    rediss://${self}:${PORTS.standalone} (or Sentinel, to survive the loss of this machine)${sentinel}
   CA               ${PATHS.ca}
   password         ${PATHS.password}
   console          https://${machines.find(({ isControl }) => isControl)?.address}:${PORTS.broker}/ (log in with "undermoon token create <you> --role operate")

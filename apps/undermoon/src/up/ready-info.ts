@@ -108,6 +108,9 @@ export function formatReadyMessage(
   const standalone = info.proxies.find(
     ({ address }) => address === (members[1] ?? seed),
   )?.standaloneAddress;
+  const sentinels = info.proxies.flatMap(({ address, standaloneAddress }) =>
+    members.includes(address) ? (standaloneAddress ?? []) : [],
+  );
   const tokenFile = info.connect?.brokerTokenFile;
   const login =
     tokenFile === undefined ? 'open it in a browser' : `log in with the token in ${tokenFile}`;
@@ -116,6 +119,7 @@ export function formatReadyMessage(
     '',
     `  cluster       ${scheme}://${seed} (for cluster clients)`,
     `  standalone    ${scheme}://${standalone} (for all other clients)`,
+    `  sentinels     ${sentinels.slice(0, 3).join(' ')} (master name: ${info.cluster})`,
     `  shape         ${formatShape(info)}`,
     `  proxies       ${members.join(' ')}`,
     ...(spares.length === 0 ? [] : [`  spare         ${spares.join(' ')}`]),

@@ -33,7 +33,7 @@ export async function testCompose(tool: ComposeTool, image: string): Promise<voi
   const folder = mkdtempSync(path.join(tmpdir(), 'undermoon-compose-'));
   const file = path.join(folder, 'compose.yaml');
   const text = readFileSync(path.join(REPOSITORY, 'compose.yaml'), 'utf8');
-  writeFileSync(file, text.replaceAll(/\b700(?=[123]\b)/g, PORTS).replace(':7799:', `:${PORTS}9:`));
+  writeFileSync(file, text.replaceAll(/\b700(?=[1-6]\b)/g, PORTS).replace(':7799:', `:${PORTS}9:`));
   const variables = { UNDERMOON_IMAGE: image };
   const project = new ComposeProject({ tool, name: 'undermoon-test', file, variables });
   project.remove();

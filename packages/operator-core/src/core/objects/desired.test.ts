@@ -73,10 +73,11 @@ test("adds pod settings to the operator's own", () => {
   });
 });
 
-test('opens the standalone port only with external access', () => {
-  expect(JSON.stringify(build({}))).not.toMatch(/standalone|7004/i);
-  const objects = build({ externalAccess: { type: 'NodePort' } });
-  expect(objects['Service um-external']).toMatchObject({
+test('opens the standalone port, and exposes it only with external access', () => {
+  const objects = build({});
+  expect(objects['Service um']).toMatchObject({ ports: [{ port: 5299 }, { port: 7004 }] });
+  expect(objects['Service um-external']).toBeUndefined();
+  expect(build({ externalAccess: { type: 'NodePort' } })['Service um-external']).toMatchObject({
     type: 'NodePort',
     ports: [{ targetPort: 'standalone' }],
   });

@@ -19,15 +19,14 @@ const REDIS_CLIENTS: readonly Component[] = ['storage', 'backup', 'restore'];
 /** Builds the PodDisruptionBudgets and NetworkPolicies of a cluster. */
 export function buildProtectionObjects(resource: Undermoon, sizes: SetSizes): KubernetesObject[] {
   const { redisPorts } = getLayout(resource);
-  const { port, externalAccess } = resource.spec;
-  const clientPorts = externalAccess === undefined ? [port] : [port, PORTS.standalone];
+  const { port } = resource.spec;
   const controlPlane = [
     ...COMPONENTS.map((component) => selectPods(resource, component)),
     OPERATOR,
   ];
   return [
     buildNetworkPolicy(resource, 'storage', [
-      { ports: clientPorts.map(tcp) },
+      { ports: [port, PORTS.standalone].map(tcp) },
       { from: controlPlane, ports: [tcp(getControlPort(port))] },
       { from: REDIS_CLIENTS.map((one) => selectPods(resource, one)), ports: redisPorts.map(tcp) },
     ]),

@@ -54,7 +54,11 @@ export const buildClientServices = (resource: Undermoon): KubernetesObject[] => 
 ];
 
 function buildProxyService(resource: Undermoon, name: string, fields: Json): KubernetesObject {
-  const ports = [{ name: 'redis', port: resource.spec.port, targetPort: resource.spec.port }];
+  const ports = [
+    { name: 'redis', port: resource.spec.port, targetPort: resource.spec.port },
+    // With a named target port, pods of 0.6.2 get no traffic.
+    { name: 'standalone', port: PORTS.standalone, targetPort: 'standalone' },
+  ];
   return buildObject('v1', 'Service', ownedMeta(resource, name, 'storage'), {
     spec: { ...fields, selector: getSelector(resource, 'storage'), ports },
   });
@@ -69,7 +73,6 @@ function buildExternalService(resource: Undermoon): KubernetesObject[] {
     ...ownedMeta(resource, getObjectNames(resource).external, 'storage'),
     annotations,
   };
-  // With a named target port, pods that do not have the port yet get no traffic.
   const ports = [{ name: 'redis', port: EXTERNAL_PORT, targetPort: 'standalone' }];
   const selector = getSelector(resource, 'storage');
   return [
@@ -169,8 +172,7 @@ function buildAffinity(resource: Undermoon): Json {
 }
 
 function proxyContainer(resource: Undermoon): Json {
-  const { port, tls, externalAccess } = resource.spec;
-  const isExposed = externalAccess !== undefined;
+  const { port, tls } = resource.spec;
   const broker = `${serviceHost(resource, getObjectNames(resource).broker)}:${PORTS.broker}`;
   const address = `${proxyHost(resource, '$(POD_NAME)')}:${port}`;
   const first = proxyHost(resource, `${storageSetName(resource, 'a')}-0`);
@@ -182,7 +184,7 @@ function proxyContainer(resource: Undermoon): Json {
       POD_NAME: fieldRef('metadata.name'),
       UNDERMOON_ADDRESS: wildcardAddress(port),
       UNDERMOON_READY_ADDRESS: wildcardAddress(PORTS.ready),
-      ...(isExposed ? { UNDERMOON_STANDALONE_ADDRESS: wildcardAddress(PORTS.standalone) } : {}),
+      UNDERMOON_STANDALONE_ADDRESS: wildcardAddress(PORTS.standalone),
       UNDERMOON_ANNOUNCE_ADDRESS: address,
       UNDERMOON_DEFAULT_REDIRECTION_ADDRESS: `${first}:${port}`,
       UNDERMOON_PASSWORD_FILE: getSecretPath('password'),
@@ -198,7 +200,7 @@ function proxyContainer(resource: Undermoon): Json {
       { name: 'redis', containerPort: port },
       { name: 'control', containerPort: getControlPort(port) },
       METRICS_PORT,
-      ...(isExposed ? [{ name: 'standalone', containerPort: PORTS.standalone }] : []),
+      { name: 'standalone', containerPort: PORTS.standalone },
     ],
     // The operator registers a proxy only once it listens. Otherwise the coordinators would report it as down.
     startupProbe: { tcpSocket: { port }, periodSeconds: 1, failureThreshold: 300 },
