@@ -1,7 +1,7 @@
 import { parseServerUsage, type ServerState } from '@undermoon/cluster-meta';
 import { getReplyText, parseInfo } from '@undermoon/resp';
 import type { ControlResult } from '@undermoon/resp/node';
-import { countSlots } from '@undermoon/slots';
+import { countSlots, parseKeyCounts } from '@undermoon/slots';
 import { UpstreamClients } from './server-identity.ts';
 import type { SourceContext, Topology } from './topology-source.ts';
 
@@ -11,14 +11,17 @@ const TIMEOUT_MS = 3000;
 /** Describes the masters for UMCTL REPORT. They are queried only on request. */
 export class ServerStates {
   readonly #clients: UpstreamClients;
-  readonly #database: number;
+  /** Checks whether the proxy serves a database of the upstream. */
+  readonly #isServed: (database: number) => boolean;
   /** The query in flight, which concurrent reports share. */
   #query: Promise<ServerState[]> | null = null;
 
   constructor(context: SourceContext) {
     const timeouts = { connectTimeoutMs: TIMEOUT_MS, commandTimeoutMs: TIMEOUT_MS };
     this.#clients = new UpstreamClients(context, timeouts);
-    this.#database = context.upstream.database;
+    const first = context.upstream.database;
+    this.#isServed = (database) =>
+      database >= first && database < first + context.options.databases;
   }
 
   /** Never rejects. */
@@ -27,7 +30,7 @@ export class ServerStates {
     this.#clients.retain(masters.map(({ address }) => address));
     const states = masters.map(async (master) => {
       const reply = await this.#clients.get(master.address).call(['INFO']);
-      return describeMaster(master, reply, this.#database);
+      return describeMaster(master, reply, this.#isServed);
     });
     this.#query = Promise.all(states).finally(() => (this.#query = null));
     return this.#query;
@@ -41,11 +44,12 @@ export class ServerStates {
 function describeMaster(
   { address, slots }: Topology['masters'][number],
   reply: ControlResult,
-  database: number,
+  isServed: (database: number) => boolean,
 ): ServerState {
   const isUp = reply.ok || reply.code === 'ERROR_REPLY';
-  const info = reply.ok ? new Map(parseInfo(getReplyText(reply.value) ?? '')) : null;
-  info?.set('db0', info.get(`db${database}`) ?? '');
+  const info = reply.ok ? parseInfo(getReplyText(reply.value) ?? '') : null;
+  const counts = info && parseKeyCounts(info, (each) => (isServed(each) ? each : null));
+  const keyCount = [...(counts?.values() ?? [])].reduce((sum, count) => sum + count, 0);
   return {
     address,
     role: 'master',
@@ -60,6 +64,6 @@ function describeMaster(
     mode: 'unmanaged',
     sync: 'untracked',
     lagMs: null,
-    usage: info && parseServerUsage(info, null),
+    usage: info && { ...parseServerUsage(info, null), keyCount },
   };
 }

@@ -42,6 +42,7 @@ export interface SourceContext {
   readonly options: Pick<
     ProxyOptions,
     | 'clock'
+    | 'databases'
     | 'logger'
     | 'backendConnectTimeoutMs'
     | 'backendTimeoutMs'
