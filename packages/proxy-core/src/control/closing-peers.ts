@@ -12,7 +12,7 @@ import { decodeArg, writeError } from './command-args.ts';
 
 /** Proxies that stop within this time of each other are sure to wait for each other. */
 const SKEW_MS = 250;
-const CALL_TIMEOUT_MS = 250;
+const CALL_TIMEOUT_MS = 1000;
 const PEERS_MAX = 1024;
 
 /** Tracks the proxies whose plugins have yet to close, and tells the others about this one. */
