@@ -141,7 +141,7 @@ module.exports = {
   ],
   options: {
     doNotFollow: { path: 'node_modules' },
-    exclude: { path: '(^|/)dist/|/frameworks/checks/' },
+    exclude: { path: '(^|/)dist/|/frameworks/checks/|/conformance/src/sentinel/clients/' },
     tsConfig: { fileName: 'tsconfig.base.json' },
     tsPreCompilationDeps: true,
     skipAnalysisNotInRules: true,

@@ -55,6 +55,10 @@ const SUITES = {
       summary: 'job queues, caches and other frameworks',
       install: (setting) => installMissingPackages(setting, FRAMEWORK_PACKAGES),
     },
+    sentinel: {
+      summary: 'stock clients that know only Sentinel addresses',
+      install: (setting) => installMissingPackages(setting, ['ruby-sidekiq']),
+    },
   },
 };
 

@@ -172,6 +172,7 @@ export const LONG_STEPS = {
   valkey: listServerSteps('valkey'),
   console: { title: 'web console in Chromium', args: ['run', 'e2e', 'console'] },
   frameworks: { title: 'frameworks', args: ['run', 'conformance', 'frameworks'] },
+  sentinel: { title: 'stock clients with Sentinel', args: ['run', 'conformance', 'sentinel'] },
   monitoring: { title: 'alerts and dashboard in Prometheus', args: ['run', 'e2e', 'monitoring'] },
   kubernetes: { title: 'Kubernetes scenarios', args: ['run', 'e2e', 'kubernetes'] },
   compose: { title: 'Docker Compose', args: ['run', 'e2e', 'compose'] },

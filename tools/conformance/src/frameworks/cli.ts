@@ -1,17 +1,25 @@
-import { execFileSync, spawn, spawnSync } from 'node:child_process';
+import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { chmodSync, cpSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { installOnce, parseToolArguments } from '@undermoon/testkit';
 import { parseShape, SHAPE_FLAGS, SHAPE_USAGE, startShapedCluster } from '../shaped-cluster.ts';
 import { startStandalonePort, startPlainRedis, type Target } from '../targets.ts';
+import {
+  CHECKS,
+  findGo,
+  findJava,
+  findNode,
+  findPython,
+  findRuby,
+  type Interpreter,
+  type Runtime,
+  succeeds,
+} from './runtimes.ts';
 
 const USAGE = `usage: pnpm conformance frameworks [NAME …] ${SHAPE_USAGE}`;
-const CHECKS = fileURLToPath(new URL('checks', import.meta.url));
 const CHECK_MS_MAX = 300_000;
-const NODE_PACKAGES = ['bullmq@6.7.0', 'ioredis@6.0.0', 'redlock@4.2.0'];
 const ASYNQ_MODULE = 'github.com/hibiken/asynq@v0.26.0';
 
 /** The check script and runtime of each framework. */
@@ -95,67 +103,6 @@ async function runChecks(
   return child.exitCode === 0;
 }
 
-interface Interpreter {
-  readonly command: string;
-  /** The arguments that precede the file name. */
-  readonly args?: readonly string[];
-  readonly env?: NodeJS.ProcessEnv;
-}
-
-type Runtime = Interpreter | { readonly missing: string };
-
-/** Returns a Python with the frameworks from requirements.txt, installing them into .tools on first use. */
-function findPython(): Runtime {
-  if (!succeeds('python3', ['--version'])) return { missing: 'python3 not found' };
-  try {
-    return {
-      command: path.join(installOnce('frameworks-python', createVirtualEnv), 'bin', 'python'),
-    };
-  } catch {
-    return { missing: 'pip install failed' };
-  }
-}
-
-function createVirtualEnv(directory: string): void {
-  console.info('installing frameworks for Python (pip install)');
-  const pip = ['-m', 'pip', 'install', '-q', '-r', path.join(CHECKS, 'requirements.txt')];
-  execFileSync('python3', ['-m', 'venv', directory], { stdio: 'inherit' });
-  execFileSync(path.join(directory, 'bin', 'python'), pip, { stdio: 'inherit' });
-}
-
-/** Returns Node.js with `NODE_PACKAGES`, installing them into .tools on first use. */
-function findNode(): Runtime {
-  try {
-    const directory = installOnce('frameworks-node', (prefix) => {
-      const args = ['install', '--ignore-scripts', '--no-audit', '--prefix', prefix];
-      execFileSync('npm', [...args, ...NODE_PACKAGES], { stdio: 'inherit' });
-    });
-    return { command: process.execPath, env: { NODE_PATH: path.join(directory, 'node_modules') } };
-  } catch {
-    return { missing: 'npm install failed' };
-  }
-}
-
-/** Returns Java with the libraries from pom.xml, downloading them into .tools on first use. */
-function findJava(): Runtime {
-  if (!succeeds('mvn', ['--version'])) return { missing: 'Maven not found' };
-  try {
-    const directory = installOnce('frameworks-java', (output) => {
-      const args = ['-q', '-B', 'dependency:copy-dependencies', `-DoutputDirectory=${output}`];
-      execFileSync('mvn', args, { cwd: CHECKS, stdio: 'inherit' });
-    });
-    return { command: 'java', args: ['-cp', path.join(directory, '*')] };
-  } catch {
-    return { missing: 'Maven could not download the libraries' };
-  }
-}
-
-function findGo(): Runtime {
-  return succeeds('go', ['version'])
-    ? { command: 'go', args: ['run'] }
-    : { missing: 'Go not found' };
-}
-
 /** Returns Node.js with the path of asynq's tests in ASYNQ_TESTS, compiling them into .tools on first use. */
 function findAsynq(): Runtime {
   if (!succeeds('go', ['version'])) return { missing: 'Go not found' };
@@ -193,13 +140,4 @@ function findPhp(): Runtime {
   if (succeeds('php', ['-r', probe])) return { command: 'php' };
   const packages = 'php-cli php-redis php-illuminate-queue php-illuminate-redis';
   return { missing: `PHP with Laravel not found (apt-get install ${packages})` };
-}
-
-function findRuby(): Runtime {
-  if (succeeds('ruby', ['-e', 'require "sidekiq"'])) return { command: 'ruby' };
-  return { missing: 'Ruby with Sidekiq not found (apt-get install ruby-sidekiq)' };
-}
-
-function succeeds(file: string, argv: readonly string[]): boolean {
-  return spawnSync(file, argv, { stdio: ['ignore', 'ignore', 'inherit'] }).status === 0;
 }

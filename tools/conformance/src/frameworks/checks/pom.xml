@@ -1,4 +1,4 @@
-<!-- The libraries of spring_session.java. -->
+<!-- The libraries of spring_session.java and of the Lettuce client in ../../sentinel. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>undermoon</groupId>

@@ -1,0 +1,46 @@
+// client-process.ts describes the environment and the output.
+package main
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+)
+
+func main() {
+	database, _ := strconv.Atoi(os.Getenv("DATABASE"))
+	options := &redis.FailoverOptions{
+		SentinelAddrs:    strings.Split(os.Getenv("SENTINELS"), ","),
+		MasterName:       os.Getenv("MASTER_NAME"),
+		DB:               database,
+		Password:         os.Getenv("PASSWORD"),
+		SentinelPassword: os.Getenv("PASSWORD"),
+	}
+	if ca, err := os.ReadFile(os.Getenv("CA_FILE")); err == nil {
+		options.TLSConfig = &tls.Config{RootCAs: x509.NewCertPool()}
+		options.TLSConfig.RootCAs.AppendCertsFromPEM(ca)
+	}
+	if os.Getenv("TIMEOUTS") != "" {
+		options.DialTimeout = time.Second
+		options.ReadTimeout = 3 * time.Second
+	}
+	client := redis.NewFailoverClient(options)
+
+	fmt.Println("version", redis.Version())
+	for number := 0; ; number++ {
+		key := fmt.Sprintf("%s{%c}", os.Getenv("KEY_PREFIX"), "abc"[number%3])
+		if err := client.RPush(context.Background(), key, number).Err(); err != nil {
+			fmt.Println("failed", err)
+		} else {
+			fmt.Println("acknowledged", number)
+		}
+		time.Sleep(100 * time.Millisecond)
+	}
+}

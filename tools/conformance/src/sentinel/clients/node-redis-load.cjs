@@ -1,0 +1,27 @@
+const { createSentinel } = require('redis');
+const {
+  db,
+  hasTimeouts,
+  logError,
+  name,
+  password,
+  runLoad,
+  sentinels,
+  tls,
+} = require('./load.cjs');
+
+const options = {
+  password,
+  socket: {
+    ...(tls && { tls: true, ...tls }),
+    ...(hasTimeouts && { connectTimeout: 1000, socketTimeout: 3000 }),
+  },
+  ...(hasTimeouts && { pingInterval: 1000 }),
+};
+const redis = createSentinel({
+  name,
+  sentinelRootNodes: sentinels,
+  sentinelClientOptions: options,
+  nodeClientOptions: { ...options, database: db },
+}).on('error', logError);
+void redis.connect().then(() => runLoad('redis', (key, number) => redis.rPush(key, number)));
