@@ -15,7 +15,7 @@ import {
   NET_INPUT_BYTES,
 } from '../stats/loop-counters.ts';
 import { failClient } from '../request/fail-client.ts';
-import type { Blocking, Watching } from '../request/client.ts';
+import { type Blocking, NO_REPLY, type Watching } from '../request/client.ts';
 import type { Client, ProxyContext } from '../request/context.ts';
 import type { TransportHandler } from '../sockets/transport.ts';
 
@@ -111,6 +111,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
   // would copy a large one.
   replyDeferred(bytes: Buffer): void {
     if (this.isClosed) return;
+    if (bytes === NO_REPLY) return this.destroy();
     const before = this.#afterReplies ?? noop;
     const resume = (): void => this.afterReplies(before);
     this.#afterReplies = inOrder(() => this.replyShared(bytes), resume);
@@ -155,11 +156,12 @@ export class ClientConnection extends ClientReplies implements Client, Transport
   }
 
   endAfterReplies(): void {
-    if (this.blocked !== null || this.isPaused) {
-      // The reply could be delayed indefinitely, so do not wait for it.
-      this.destroy();
-      return;
-    }
+    // The reply could be delayed indefinitely, so do not wait for it.
+    if (this.isPaused) return this.destroy();
+    // The server may already have popped an element for a blocked client, which would be lost with the connection.
+    if (this.blocked?.fail !== undefined) this.blocked.fail(NO_REPLY);
+    else if (this.blocked !== null) this.destroy();
+    if (this.isClosed) return;
     // The client still receives the replies to everything it has already sent.
     this.#endsWhenUnparked = this.#isParked;
     if (this.#isParked) return;
@@ -205,6 +207,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
 
   onEnd(): void {
     if (this.#cancelsOnDisconnect) this.#isParked = false;
+    if (this.blocked !== null) this.destroy();
     // A client may half-close the connection and still read its pending replies.
     if (!this.isClosed) this.endAfterReplies();
   }

@@ -21,6 +21,7 @@ export function refreshClient(client: Client, before: Principal = client.session
   if (!mayKeepListening(client)) client.destroy();
   // A command that waits for earlier replies must not run without the prefix.
   else if (tenant !== null && session.tenant === null) client.destroy();
+  else if (principal === null && client.blocked !== null) client.destroy();
   // The client may be waiting for the reply to the command that deleted its own user.
   else if (principal === null) client.endAfterReplies();
   else if (!isUnchanged) revokeBlocked(client);

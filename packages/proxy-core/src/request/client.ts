@@ -34,6 +34,9 @@ export interface PausedClient {
   isStillPaused(): boolean;
 }
 
+/** Passed to `Blocking.fail` to close the connection instead of replying, so that the client resends the command. */
+export const NO_REPLY: Buffer = Buffer.alloc(0);
+
 /** A command that is blocked on its server, such as BLPOP. */
 export interface Blocking {
   /** Implements CLIENT UNBLOCK. `callback` receives whether the command was unblocked, possibly synchronously. */

@@ -17,7 +17,7 @@ import {
 import { isForcedUnblock, unblockClient } from '../../backend/unblock-client.ts';
 import { lossReply } from '../../backend/loss-reply.ts';
 import type { BackendLoss } from '../../backend/lost-replies.ts';
-import type { Blocking, Span } from '../../request/client.ts';
+import { type Blocking, NO_REPLY, type Span } from '../../request/client.ts';
 import type { Client } from '../../request/context.ts';
 import type { RetryBudget, Redirected } from '../../request/redirects.ts';
 import { checkSlotServed } from '../../forwarding/moved-reply.ts';
@@ -262,6 +262,7 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
   }
 
   reject(reply: Buffer): void {
+    if (this.#failure === NO_REPLY) return this.client.destroy();
     if (this.#replyConnection !== null)
       this.client.onReplyBytes(this.#replyConnection, reply, 0, reply.length, 1);
     this.client.context.loop.output.flush();
