@@ -43,6 +43,7 @@ const SUBCOMMANDS = {
   SLOWLOG: { permission: 'DATA', runsOn: 'loop' },
   BIND: { permission: 'PEER', runsOn: 'loop' },
   CLIENTS: { permission: 'PEER', runsOn: 'loop' },
+  EXISTS: { permission: 'PEER', runsOn: 'loop' },
   FENCE: { permission: 'PEER', runsOn: 'loop' },
   PUBSUB: { permission: 'PEER', runsOn: 'loop' },
   REDIRECT: { permission: 'PEER', runsOn: 'loop' },

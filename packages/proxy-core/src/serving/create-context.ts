@@ -60,7 +60,7 @@ export function createInitialContext(
     | 'sharedConnectionCount'
     | 'replyTimeout'
   >,
-): Omit<ProxyContext, 'getContext' | 'moves' | 'createInternalClient'> {
+): Omit<ProxyContext, 'getContext' | 'moves' | 'keyWatcher' | 'createInternalClient'> {
   const { options } = parts;
   const { plugins = new PluginHost([], options) } = parts;
   const customCommands = Array.from(plugins.commands.values(), ({ info }) => info);

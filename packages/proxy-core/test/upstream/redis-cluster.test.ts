@@ -272,6 +272,19 @@ describe('a migrating slot', () => {
     expect(await call(client, 'GET', tag)).toBe('7');
   });
 
+  test('wakes a pop across slots whose key appears on the importing node', async () => {
+    const [client, other] = [await fixture.connect(), await fixture.connect()];
+    const [first, tag, last] = createKeys();
+    const popped = call(client, 'BLPOP', first, tag, last, 0);
+    const isTracking = async (): Promise<boolean> =>
+      /flags=t .*cmd=exists/.test(await callNode(fixture.node(0), 'CLIENT', 'LIST'));
+    await until('the keys are tracked', isTracking, PATIENT);
+    const migration = await fixture.beginMigration(tag, fixture.node(0), fixture.node(1));
+    await call(other, 'RPUSH', tag, 'job');
+    expect(await popped).toEqual([tag, 'job']);
+    await migration.finish();
+  });
+
   test('follows ASK for scripts without losing a WATCH or the commands behind them', async () => {
     const proxy = await fixture.startProxy();
     const [client, other] = [await fixture.connect(proxy), await fixture.connect(proxy)];

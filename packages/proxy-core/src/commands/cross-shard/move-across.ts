@@ -25,6 +25,7 @@ import {
   restoreFrom,
   type RestoreOptions,
 } from '../fan-out/send-by-key.ts';
+import type { PollResult } from './polling-call.ts';
 import { pollAcross } from './pop-across.ts';
 
 const ONE = Buffer.from(':1\r\n');
@@ -101,7 +102,7 @@ function moveElement(
   }
   const push = readKeyword(to) === 'LEFT' ? 'LPUSH' : 'RPUSH';
   const timeoutReply = () => encodeClientReply(client, (writer) => writer.null());
-  pollAcross(client, timeout, timeoutReply, async () => {
+  const poll = async (): Promise<PollResult> => {
     const lengths = await sendEachByKey(client, [source], [encodeCommand(['LLEN', source])]);
     if (lengths === 'blocked') return lengths;
     const [length = REPLY_SLOT_DOWN] = lengths;
@@ -125,7 +126,8 @@ function moveElement(
       },
     );
     return isNothing(reply) ? 'empty' : reply;
-  });
+  };
+  pollAcross(client, timeout, { keys: [source], maySkipPoll: true, poll, timeoutReply });
 }
 
 async function moveMember(client: Client, keys: MovedKeys, member: Buffer): Promise<Buffer> {

@@ -3,9 +3,13 @@ import type { CancelTimer } from '@undermoon/runtime';
 import { errorReply } from '../../protocol/replies.ts';
 import type { Blocking } from '../../request/client.ts';
 import type { Client } from '../../request/context.ts';
+import type { AwaitedKeys, KeyWaiter, KeyWatch } from '../../request/key-watch.ts';
 
-const PAUSE_MIN_MS = 5;
-const PAUSE_MAX_MS = 100;
+const BLOCKED_RETRY_MS = 5;
+/** The interval for a command that can find data although its keys have not changed on their masters. */
+const UNSHARED_POLL_MS = 100;
+/** Longer delays overflow a timer. */
+const DELAY_MAX_MS = 2 ** 31 - 1;
 const UNBLOCKED = errorReply('UNBLOCKED client unblocked via CLIENT UNBLOCK');
 
 /**
@@ -14,21 +18,38 @@ const UNBLOCKED = errorReply('UNBLOCKED client unblocked via CLIENT UNBLOCK');
  */
 export type PollResult = Buffer | 'empty' | 'blocked';
 
-/**
- * Emulates a blocking command across servers by polling with exponential backoff until there is data or the timeout
- * expires. Blocking on all servers at once could pop more than one element.
- */
-export class PollingCall implements Blocking {
-  readonly #client: Client;
+/** The command-specific parts of a `PollingCall`. */
+export interface PolledCommand extends AwaitedKeys {
+  /** True if a poll of absent keys has no effect and cannot fail, so that it may be skipped. */
+  readonly maySkipPoll: boolean;
+  /** True if the passing of time alone can give the command a result. */
+  readonly dependsOnTime?: boolean;
+  /** Runs the command once, without blocking. */
+  readonly poll: (call: PollingCall) => Promise<PollResult>;
   /** Builds the reply for a timeout. */
-  readonly #timeoutReply: () => Buffer;
-  #cancelPause: CancelTimer | null = null;
+  readonly timeoutReply: () => Buffer;
+}
+
+/**
+ * Emulates a blocking command across servers, by polling whenever `key-watcher.ts` finds that a key may have data.
+ * Blocking on all servers at once could pop more than one element.
+ */
+export class PollingCall implements Blocking, KeyWaiter {
+  readonly #client: Client;
+  readonly #command: PolledCommand;
+  /** `woken` is about to poll, and `retrying` waits for a blocked slot. */
+  #state: 'idle' | 'woken' | 'polling' | 'retrying' | 'ended' = 'idle';
+  #watch: KeyWatch | null = null;
+  #untilMs = 0;
+  #cancelTimer: CancelTimer | null = null;
+  /** The callers of `wake` that wait for the next poll. */
+  #wakers: ((foundNothing: boolean) => void)[] = [];
   /** The reply requested by a CLIENT UNBLOCK that arrived during a poll. */
   #unblockReply: Buffer | null = null;
 
-  constructor(client: Client, timeoutReply: () => Buffer) {
+  constructor(client: Client, command: PolledCommand) {
     this.#client = client;
-    this.#timeoutReply = timeoutReply;
+    this.#command = command;
   }
 
   /** True once the client has disconnected or been unblocked. */
@@ -36,61 +57,92 @@ export class PollingCall implements Blocking {
     return this.#client.isClosed || this.#unblockReply !== null;
   }
 
+  get isIdle(): boolean {
+    return this.#state === 'idle' || this.#state === 'woken';
+  }
+
   /**
-   * Starts polling once the client's earlier commands have completed.
-   * @param timeoutMs 0 polls forever; `null` polls once.
+   * Starts once the client's earlier commands have completed.
+   * @param timeoutMs 0 waits forever; `null` polls once.
    */
-  begin(timeoutMs: number | null, poll: () => Promise<PollResult>): void {
+  begin(timeoutMs: number | null): void {
     const client = this.#client;
     client.afterReplies(() => {
       if (client.isEnding) return;
       client.blocked = this;
       client.deferReply();
-      const endMs = client.context.clock.monotonicMs() + (timeoutMs ?? 0);
-      void this.#run(timeoutMs === 0 ? Number.POSITIVE_INFINITY : endMs, poll);
+      const { clock, keyWatcher } = client.context;
+      const endMs = clock.monotonicMs() + (timeoutMs ?? 0);
+      this.#untilMs = timeoutMs === 0 ? Number.POSITIVE_INFINITY : endMs;
+      if (timeoutMs !== null) this.#watch = keyWatcher.watch(this, this.#command);
+      if (this.#command.maySkipPoll && this.#watch?.isUnchanged === true)
+        this.#wait(Number.NEGATIVE_INFINITY);
+      else void this.#poll();
     });
   }
 
+  wake(): Promise<boolean> {
+    if (this.#state === 'idle') {
+      this.#state = 'woken';
+      // Keys that are checked together share the poll.
+      queueMicrotask(() => this.#state === 'woken' && void this.#poll());
+    }
+    return new Promise((resolve) => this.#wakers.push(resolve));
+  }
+
   unblock(reason: 'TIMEOUT' | 'ERROR', callback: (isEnded: boolean) => void): void {
-    this.fail(reason === 'ERROR' ? UNBLOCKED : this.#timeoutReply());
+    this.fail(reason === 'ERROR' ? UNBLOCKED : this.#command.timeoutReply());
     callback(true);
   }
 
   fail(reply: Buffer): void {
-    if (this.#cancelPause === null) this.#unblockReply = reply;
+    if (this.#state === 'polling') this.#unblockReply = reply;
     else this.#finish(reply);
   }
 
   cancel(): void {
-    this.#cancelPause?.();
-    this.#cancelPause = null;
+    this.#state = 'ended';
+    this.#cancelTimer?.();
+    this.#watch?.end();
+    this.#watch = null;
+    for (const resolve of this.#wakers.splice(0)) resolve(false);
   }
 
-  async #run(untilMs: number, poll: () => Promise<PollResult>): Promise<void> {
-    const { clock } = this.#client.context;
-    for (let pauseMs = PAUSE_MIN_MS; ;) {
-      const result = await poll();
-      const remainingMs = untilMs - clock.monotonicMs();
-      if (this.#client.isClosed) return;
-      if (typeof result !== 'string') return this.#finish(result);
-      if (this.#unblockReply !== null) return this.#finish(this.#unblockReply);
-      if (result === 'blocked') await this.#pause(PAUSE_MIN_MS);
-      else if (remainingMs <= 0) return this.#finish(this.#timeoutReply());
-      else {
-        await this.#pause(Math.min(pauseMs, remainingMs));
-        pauseMs = Math.min(PAUSE_MAX_MS, 2 * pauseMs);
-      }
-    }
+  async #poll(): Promise<void> {
+    const { clock, table, owners } = this.#client.context;
+    const wakers = this.#wakers.splice(0);
+    this.#state = 'polling';
+    this.#cancelTimer?.();
+    const polledMs = clock.monotonicMs();
+    const result = await this.#command.poll(this);
+    // A poll that is cut short, or that reads replicas, says nothing about what other clients would find.
+    for (const resolve of wakers) resolve(result === 'empty' && !this.isOver && table === owners);
+    if (this.#client.isClosed) return;
+    if (typeof result !== 'string') this.#finish(result);
+    else if (this.#unblockReply !== null) this.#finish(this.#unblockReply);
+    else if (result === 'blocked') {
+      this.#state = 'retrying';
+      this.#cancelTimer = clock.after(BLOCKED_RETRY_MS, () => void this.#poll());
+    } else if (clock.monotonicMs() >= this.#untilMs) this.#finish(this.#command.timeoutReply());
+    else if (this.#wakers.length === 0) this.#wait(polledMs);
+    else void this.#poll();
   }
 
-  /** Never resolves if the call is cancelled in the meantime. */
-  #pause(ms: number): Promise<void> {
-    return new Promise((resolve) => {
-      this.#cancelPause = this.#client.context.clock.after(ms, () => {
-        this.#cancelPause = null;
-        resolve();
-      });
+  #wait(polledMs: number): void {
+    const { clock, table, owners } = this.#client.context;
+    const remainingMs = Math.max(0, Math.ceil(this.#untilMs - clock.monotonicMs()));
+    // A READONLY client's replicas get a change after their masters have reported it.
+    const isUnshared = table !== owners || this.#command.dependsOnTime === true;
+    const delayMs = Math.min(remainingMs, isUnshared ? UNSHARED_POLL_MS : DELAY_MAX_MS);
+    this.#state = 'idle';
+    this.#cancelTimer = clock.after(delayMs, () => {
+      if (isUnshared) void this.#poll();
+      else if (clock.monotonicMs() < this.#untilMs) this.#wait(polledMs);
+      else if (this.#watch?.isUnchanged === true && this.#watch.isConfirmed)
+        this.#finish(this.#command.timeoutReply());
+      else void this.#poll();
     });
+    this.#watch?.onIdle(polledMs);
   }
 
   #finish(reply: Buffer): void {

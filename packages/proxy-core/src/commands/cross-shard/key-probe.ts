@@ -1,0 +1,206 @@
+// Finds out which keys exist, with as few commands as possible, and has the servers report their next change.
+import type { NodeAddress } from '@undermoon/cluster-meta';
+import { keySlot } from '@undermoon/slots';
+import type { BackendConnection } from '../../backend/backend-connection.ts';
+import type { BackendGroup } from '../../backend/backend-pool.ts';
+import type {
+  DedicatedConnection,
+  DedicatedConnectionHolder,
+} from '../../backend/dedicated-pool.ts';
+import { PushFrames } from '../../backend/push-frames.ts';
+import { sendTextCommand } from '../../backend/reply-text.ts';
+import { getBulkPayload, REPLY_INVALID_SUBCOMMAND, splitElements } from '../../protocol/replies.ts';
+import type { Client, ProxyContext } from '../../request/context.ts';
+import { getServerKind } from '../../routing/backend-kind.ts';
+import { replyAsync } from '../fan-out/send-by-key.ts';
+import { isAllKeys, parseInvalidation } from '../tracking/invalidation.ts';
+
+/** The state of one key. The result of a probe has one such character per key. */
+export const KEY_STATE = { ABSENT: '0', PRESENT: '1', UNKNOWN: '?' } as const;
+
+const BATCH_KEYS_MAX = 512;
+/** EXISTS returns only a count, so a batch with a mixed result is repeated in this many parts. */
+const PART_COUNT = 8;
+/** The delay before a link that has never worked is tried again. */
+const RETRY_MS = 10_000;
+const UNUSED_MS = 15_000;
+
+/** Keys that one command can check. */
+interface KeyBatch<T> {
+  /** `undefined` if their slots are blocked or have no owner. */
+  readonly group: BackendGroup | undefined;
+  readonly items: T[];
+}
+
+/** Divides keys by their server or proxy, and on a Redis Cluster by their slot. */
+export function batchKeys<T extends { readonly key: Buffer }>(
+  { slots, groups, table }: ProxyContext,
+  items: Iterable<T>,
+): readonly KeyBatch<T>[] {
+  const batches: KeyBatch<T>[] = [];
+  const open = new Map<number, KeyBatch<T>>();
+  for (const item of items) {
+    const slot = keySlot(item.key, 0, item.key.length);
+    const target = slots[slot] ?? -1;
+    const id = getServerKind(table).isSingleSlot ? slot : target;
+    let batch = open.get(id);
+    if (batch === undefined || batch.items.length === BATCH_KEYS_MAX) {
+      batch = { group: groups[target], items: [] };
+      open.set(id, batch);
+      batches.push(batch);
+    }
+    batch.items.push(item);
+  }
+  return batches;
+}
+
+/** Resolves with a `KEY_STATE` for each key. Any failure, including a redirect, makes it unknown. */
+async function probeKeys(connection: BackendConnection, keys: readonly Buffer[]): Promise<string> {
+  const { speaksUmctl } = connection.options.kind;
+  const command = [...(speaksUmctl ? ['UMCTL'] : []), 'EXISTS', ...keys];
+  const reply = await new Promise<string>((resolve) => {
+    sendTextCommand(connection, command, (text) => resolve(text ?? ''));
+  });
+  if (reply.startsWith('+') && reply.length === 1 + keys.length) return reply.slice(1);
+  if (speaksUmctl || !reply.startsWith(':')) return KEY_STATE.UNKNOWN.repeat(keys.length);
+  const count = Number(reply.slice(1));
+  if (count === 0) return KEY_STATE.ABSENT.repeat(keys.length);
+  if (!(count < keys.length)) return KEY_STATE.PRESENT.repeat(keys.length);
+  const size = Math.ceil(keys.length / PART_COUNT);
+  const parts = Array.from({ length: Math.ceil(keys.length / size) }, (_, i) =>
+    probeKeys(connection, keys.slice(i * size, (i + 1) * size)),
+  );
+  return (await Promise.all(parts)).join('');
+}
+
+/**
+ * Handles UMCTL EXISTS, another proxy's probe for keys in any slots. Unlike EXISTS, it does not count as an access to
+ * the keys. They are tracked if the connection has CLIENT TRACKING on.
+ */
+export function handlePeerProbe(client: Client, args: readonly Buffer[]): void {
+  if (args.length < 3) return client.reply(REPLY_INVALID_SUBCOMMAND);
+  const items = args.slice(2).map((key) => ({ key, state: KEY_STATE.UNKNOWN as string }));
+  const probes = batchKeys(client.context, items).map(async ({ group, items: batch }) => {
+    if (group === undefined || group.isProxy) return;
+    const keys = batch.map(({ key }) => key);
+    const states = await probeKeys(client.getBackend(group), keys);
+    for (const [i, item] of batch.entries()) item.state = states.charAt(i);
+  });
+  const encode = (): Buffer => Buffer.from(`+${items.map(({ state }) => state).join('')}\r\n`);
+  replyAsync(client, Promise.all(probes).then(encode));
+}
+
+/** Receives the latin1 names of keys that have changed, or `null` if any may have. */
+type ChangeListener = (names: readonly string[] | null) => void;
+
+/** An event loop's connections for probes: up to two per server or proxy, one of them with CLIENT TRACKING. */
+export class ProbeLinks {
+  readonly #context: ProxyContext;
+  readonly #onChange: ChangeListener;
+  readonly #untracked = new Map<NodeAddress, ProbeLink>();
+  readonly #tracked = new Map<NodeAddress, ProbeLink>();
+
+  constructor(context: ProxyContext, onChange: ChangeListener) {
+    this.#context = context;
+    this.#onChange = onChange;
+  }
+
+  /** Checks whether probes of a server can be tracked. If not, it tries to make that possible for later ones. */
+  canTrack({ address }: BackendGroup): boolean {
+    const link = this.#use(address, true);
+    return link.connection !== null && link.hasWorked;
+  }
+
+  /** See `probeKeys`. With `isTracked`, the next change of each key whose state is known will be reported. */
+  async probe(group: BackendGroup, keys: readonly Buffer[], isTracked: boolean): Promise<string> {
+    const link = this.#use(group.address, isTracked);
+    if (link.connection === null) return KEY_STATE.UNKNOWN.repeat(keys.length);
+    const states = await probeKeys(link.connection, keys);
+    if (!isTracked && !states.includes(KEY_STATE.UNKNOWN)) link.hasWorked = true;
+    return states;
+  }
+
+  /** Closes the links that are no longer used, and returns how many are left. */
+  sweep(): number {
+    const { loop, groups } = this.#context;
+    for (const links of [this.#untracked, this.#tracked]) {
+      for (const [address, link] of links) {
+        const isListed = groups.some((group) => group.address === address);
+        if (isListed && loop.runningMs - link.usedMs < UNUSED_MS) continue;
+        links.delete(address);
+        link.close();
+      }
+    }
+    return this.#untracked.size + this.#tracked.size;
+  }
+
+  #use(address: NodeAddress, isTracked: boolean): ProbeLink {
+    const { runningMs } = this.#context.loop;
+    const links = isTracked ? this.#tracked : this.#untracked;
+    let link = links.get(address);
+    const isDue = link?.hasWorked === true || runningMs - (link?.openedMs ?? 0) >= RETRY_MS;
+    if (link === undefined || (link.connection === null && isDue)) {
+      link = new ProbeLink(this.#context, address, isTracked ? this.#onChange : null);
+      links.set(address, link);
+    }
+    link.usedMs = runningMs;
+    return link;
+  }
+}
+
+/** A dedicated connection, because another proxy runs nothing else on it during a probe. It never reconnects. */
+class ProbeLink implements DedicatedConnectionHolder {
+  readonly isBlocking = false;
+  readonly openedMs: number;
+  usedMs = 0;
+  /** True once the server has accepted CLIENT TRACKING or, on a link without it, a probe. */
+  hasWorked = false;
+  readonly #context: ProxyContext;
+  readonly #onChange: ChangeListener | null;
+  #reservation: DedicatedConnection | null;
+
+  /** @param onChange Turns tracking on. */
+  constructor(context: ProxyContext, address: NodeAddress, onChange: ChangeListener | null) {
+    this.#context = context;
+    this.#onChange = onChange;
+    this.openedMs = context.loop.runningMs;
+    this.#reservation = context.dedicated.acquire(address, onChange === null ? 2 : 3, 0, this);
+    const { connection } = this;
+    if (connection === null || onChange === null) return;
+    const onFrame = (frame: Buffer): void => {
+      const payload = parseInvalidation(frame);
+      if (payload !== null) onChange(isAllKeys(payload) ? null : readNames(Buffer.from(payload)));
+    };
+    connection.setPushHandler(new PushFrames(context.options.outputBytesMax, onFrame));
+    sendTextCommand(connection, ['CLIENT', 'TRACKING', 'ON'], (text) => {
+      if (text === '+OK') this.hasWorked = true;
+      else this.close();
+    });
+  }
+
+  /** `null` once the link is closed, or if no connection was available. */
+  get connection(): BackendConnection | null {
+    return this.#reservation?.connection ?? null;
+  }
+
+  close(): void {
+    const reservation = this.#reservation;
+    if (reservation === null) return;
+    this.onLost();
+    this.#context.dedicated.drop(reservation);
+  }
+
+  onLost(): void {
+    this.#reservation = null;
+    if (this.hasWorked) this.#onChange?.(null);
+  }
+
+  /** The former owner of a slot does not report changes on the new one. */
+  onTableChange(): void {
+    this.#onChange?.(null);
+  }
+}
+
+function readNames(payload: Buffer): readonly string[] {
+  return splitElements(payload).map((key) => getBulkPayload(key).toString('latin1'));
+}
