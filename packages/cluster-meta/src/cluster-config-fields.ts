@@ -10,6 +10,7 @@ import {
   findLockReason,
   findRedisSettingName,
   formatLockedSettings,
+  mergeRedisSetting,
   REDIS_FIELD_PREFIX,
   REDIS_UNSET_FIELD,
 } from './redis-settings.ts';
@@ -234,9 +235,8 @@ export function applyRedisSetting(
   }
   const problem = checkRedisSettingValue(canonical, value);
   if (problem !== null) return err('INVALID_VALUE', `${canonical}: ${problem}`);
-  return ok(
-    withRedisSettings(config, Object.entries({ ...config.redis, [canonical]: String(value) })),
-  );
+  const merged = mergeRedisSetting(canonical, config.redis?.[canonical], String(value));
+  return ok(withRedisSettings(config, Object.entries({ ...config.redis, [canonical]: merged })));
 }
 
 function unsetRedisSettings(

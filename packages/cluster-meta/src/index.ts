@@ -39,12 +39,23 @@ export type { NodeAddress } from './node-address.ts';
 export { isShardMaster, SHARD_ID_MAX } from './node.ts';
 export type { NodeMeta, ReplPeer, Role } from './node.ts';
 export {
+  type OutputLimit,
+  type OutputLimits,
+  parseClientMemoryLimit,
+  parseMemorySize,
+  parseOutputLimits,
+  parseRequestLimit,
+  splitOutputLimits,
+} from './client-limits.ts';
+export {
   findLockReason,
   checkRedisSettingValue,
   findRedisSettingName,
   findRedisSettingScope,
+  findServerValue,
   formatLockedSettings,
   formatRedisSettingProblems,
+  mergeRedisSetting,
   OUTPUT_LIMIT_SETTING,
   REDIS_FIELD_PREFIX,
   REDIS_SETTING_NAMES,

@@ -1,4 +1,11 @@
 // The Redis server parameters that a cluster can store. See docs/operations/redis-settings.md.
+import type { Outcome } from '@undermoon/runtime';
+import {
+  parseClientMemoryLimit,
+  parseOutputLimits,
+  parseRequestLimit,
+  splitOutputLimits,
+} from './client-limits.ts';
 
 /** Redis server parameters of a cluster, by canonical name. Values are text, as `CONFIG SET` takes it. */
 export type RedisSettings = Readonly<Record<string, string>>;
@@ -17,6 +24,16 @@ const PROXY_SETTINGS = new Map<string, { min: number; max?: number; isShared?: t
 
 /** Only the `replica` class of this parameter belongs to the servers. The proxies limit the output to clients. */
 export const OUTPUT_LIMIT_SETTING = 'client-output-buffer-limit';
+
+const BULK_BYTES_MAX = 2 ** 29;
+
+/** The limits on clients, with their parsers. Proxies enforce them, because a server sees only shared connections. */
+const CLIENT_LIMITS = new Map<string, (text: string) => Outcome<unknown, 'INVALID_VALUE'>>([
+  [OUTPUT_LIMIT_SETTING, parseOutputLimits],
+  ['client-query-buffer-limit', parseRequestLimit],
+  ['maxmemory-clients', parseClientMemoryLimit],
+  ['proto-max-bulk-len', (text) => parseRequestLimit(text, BULK_BYTES_MAX)],
+]);
 
 /**
  * The Redis parameters that a cluster can store.
@@ -38,8 +55,8 @@ export const REDIS_SETTING_NAMES: readonly string[] = `
   stream-node-max-bytes stream-node-max-entries zset-max-listpack-entries zset-max-listpack-value
   lazyfree-lazy-eviction lazyfree-lazy-expire lazyfree-lazy-server-del lazyfree-lazy-user-del
   lazyfree-lazy-user-flush lfu-decay-time lfu-log-factor
-  maxmemory maxmemory-clients maxmemory-eviction-tenacity maxmemory-policy maxmemory-samples
-  repl-backlog-size replica-lazy-flush ${OUTPUT_LIMIT_SETTING} ${[...PROXY_SETTINGS.keys()].join(' ')}
+  maxmemory maxmemory-eviction-tenacity maxmemory-policy maxmemory-samples
+  repl-backlog-size replica-lazy-flush ${[...CLIENT_LIMITS.keys(), ...PROXY_SETTINGS.keys()].join(' ')}
 `
   .trim()
   .split(/\s+/);
@@ -67,16 +84,31 @@ export function findRedisSettingName(name: string): string | null {
   const canonical = CANONICAL_NAMES.get(name.toLowerCase().replaceAll('_', '-'));
   if (canonical === undefined) return null;
   // A proxy's own parameters are also spelled with underscores. Redis' are not.
-  return PROXY_SETTINGS.has(canonical) || !name.includes('_') ? canonical : null;
+  const isOwn = PROXY_SETTINGS.has(canonical) || canonical === 'maxmemory-clients';
+  return isOwn || !name.includes('_') ? canonical : null;
 }
 
 /** Returns where a stored parameter takes effect, or `null` if a cluster cannot store it. */
 export function findRedisSettingScope(name: string): 'servers' | 'proxies' | 'both' | null {
   const canonical = findRedisSettingName(name);
   if (canonical === null) return null;
+  if (CLIENT_LIMITS.has(canonical)) return canonical === OUTPUT_LIMIT_SETTING ? 'both' : 'proxies';
   const setting = PROXY_SETTINGS.get(canonical);
   if (setting === undefined) return 'servers';
   return setting.isShared ? 'both' : 'proxies';
+}
+
+/** Returns the part of a valid value that the servers get, or `null` if they get none. */
+export function findServerValue(name: string, value: string): string | null {
+  if (findRedisSettingName(name) === OUTPUT_LIMIT_SETTING)
+    return splitOutputLimits(value).get('replica') ?? null;
+  return findRedisSettingScope(name) === 'proxies' ? null : value;
+}
+
+/** Returns the value to store when a valid one is set. As in Redis, the classes of clients that it omits keep theirs. */
+export function mergeRedisSetting(name: string, stored: string | undefined, value: string): string {
+  if (name !== OUTPUT_LIMIT_SETTING || stored === undefined) return value;
+  return [...splitOutputLimits(`${stored} ${value}`).values()].join(' ');
 }
 
 /** Formats parameter names as a value of `ClusterConfig.redisLocked`. */
@@ -98,8 +130,8 @@ export function checkRedisSettingValue(name: string, value: unknown): string | n
   if (typeof value !== 'string' || !/^[ -~]{0,256}$/.test(value))
     return 'not printable ASCII text of at most 256 characters';
   const canonical = toCanonicalName(name);
-  if (canonical === OUTPUT_LIMIT_SETTING && !/^(?:replica|slave)(?: \w+){3}$/i.test(value))
-    return 'expected "replica <hard> <soft> <seconds>"; for other clients, start the proxies with output_bytes_max, output_soft_bytes and output_soft_ms';
+  const limit = CLIENT_LIMITS.get(canonical)?.(value);
+  if (limit !== undefined) return limit.ok ? null : limit.message;
   const { min, max = Number.MAX_SAFE_INTEGER } = PROXY_SETTINGS.get(canonical) ?? {};
   if (min === undefined) return null;
   if (!/^(?:0|-?[1-9]\d*)$/.test(value)) return "argument couldn't be parsed into an integer";

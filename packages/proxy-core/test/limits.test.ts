@@ -2,7 +2,6 @@
 import { encodeCommand } from '@undermoon/resp';
 import { jumpingClock, RawClient } from '@undermoon/testkit';
 import { expect, test } from 'vitest';
-import { createProxyServer } from './program-proxy.ts';
 import { ALL_SLOTS, startFixture } from './fixture.ts';
 
 async function fetchInfo(address: string, section: string): Promise<Map<string, string>> {
@@ -120,10 +119,4 @@ test('reports the limits in INFO and CONFIG', async () => {
     items: [{}, { value: Buffer.from('7') }],
   });
   await fixture.stop();
-});
-
-test('rejects a soft output limit below the pause threshold', () => {
-  expect(() => createProxyServer({ outputSoftBytes: 1000 })).toThrow(
-    'outputSoftBytes: expected an integer of at least 1048576',
-  );
 });

@@ -3,7 +3,7 @@ import { getReplyText } from '@undermoon/resp';
 import { RawClient, startRedis } from '@undermoon/testkit';
 import { expect, onTestFinished, test } from 'vitest';
 import type { ProxyServerOptions } from '../src/index.ts';
-import { RELAXED_TIMEOUTS } from './fixture.ts';
+import { ALL_SLOTS, RELAXED_TIMEOUTS, setCluster } from './fixture.ts';
 import { createProxyServer } from './program-proxy.ts';
 import { TextClient } from './shards.ts';
 
@@ -33,7 +33,7 @@ async function start(options: ProxyServerOptions = {}) {
     );
     expect(replies).toEqual(['OK', 'OK']);
   };
-  return { proxy, server: await connect(redis.address), join, heartbeat };
+  return { proxy, redis, server: await connect(redis.address), join, heartbeat };
 }
 
 test('asks the broker to store CONFIG SET, whichever event loop receives it', async () => {
@@ -117,6 +117,29 @@ test('applies stored proxy parameters to the proxy, until they are unset', async
   expect(await client.query('CONFIG GET timeout')).toEqual(['[timeout 900]']);
 });
 
+test('keeps stored client limits from the servers, except for the replica class', async () => {
+  const { proxy, redis, server, join } = await start();
+  await using raw = await RawClient.connect(proxy.address);
+  await join('demo');
+  const config = [
+    ['redis.maxmemory-clients', '8mb'],
+    ['redis.client-output-buffer-limit', 'normal 1k 0 0 replica 1g 0 0'],
+    ['redis.client-output-buffer-limit', 'pubsub 3k 2k 1'],
+  ] as const;
+  await setCluster(proxy, [[redis.address, ALL_SLOTS]], { name: 'demo', epoch: 2, config });
+  const read = ['CONFIG GET maxmemory-clients', 'CONFIG GET client-output-buffer-limit'];
+  await expect
+    .poll(() => server.query(...read), SOON)
+    .toEqual([
+      '[maxmemory-clients 0]',
+      '[client-output-buffer-limit normal 0 0 0 slave 1000000000 0 0 pubsub 1073741824 268435456 60]',
+    ]);
+  expect(await new TextClient(raw).query(...read)).toEqual([
+    '[maxmemory-clients 8388608]',
+    '[client-output-buffer-limit normal 1000 0 0 slave 1000000000 0 0 pubsub 3000 2000 1]',
+  ]);
+});
+
 test('rejects every parameter that the broker cannot store, and CONFIG SET in a transaction', async () => {
   const { proxy, join } = await start();
   await join('demo');
@@ -131,8 +154,6 @@ test('rejects every parameter that the broker cannot store, and CONFIG SET in a 
       'error',
     ]);
   }
-  const reply = await raw.command('CONFIG', 'SET', 'client-output-buffer-limit', 'normal 1 1 1');
-  expect('value' in reply && String(reply.value)).toContain('output_bytes_max');
   const replies = await new TextClient(raw).query('MULTI', 'CONFIG SET timeout 5', 'EXEC');
   expect(replies[2]).toContain('outside MULTI');
 });

@@ -10,6 +10,7 @@ import {
 import type { Logger } from '@undermoon/runtime';
 import { type Binding, DEFAULT_BINDING } from '../protocol/binding.ts';
 import { bindConnection, type BindTarget, type Steps } from './bind-steps.ts';
+import { READ_LIMITS, type ServerLimits } from './server-limits.ts';
 
 /** The reason why a handshake fails if the server is not the trusted process. */
 export const UNEXPECTED_RUN = 'unexpected run_id; the server may have restarted without its data';
@@ -41,6 +42,9 @@ export class BackendHandshake {
   hasLastLogin = false;
   /** The value of `#pendingReplies` when the reply to that MULTI is due, or -1. */
   readonly #multiAt: number;
+  /** Likewise for CLIENT NO-EVICT. The reply to `READ_LIMITS` follows if there are `#limits`. */
+  readonly #noEvictAt: number;
+  readonly #limits: ServerLimits | undefined;
   readonly #decoder = new ValueDecoder();
   #pendingReplies: number;
   readonly #checksRole: boolean;
@@ -55,7 +59,8 @@ export class BackendHandshake {
    * @param last An additional command. See `MASTER_CHECK`.
    * @param isLastOptional Tolerates an error reply to `last`.
    * @param server The database to select, and the `run_id` that the server must report. See `ServerRuns`.
-   * `checksMulti` adds an empty transaction, which may fail.
+   * `checksMulti` adds an empty transaction, which may fail. So may CLIENT NO-EVICT, which `avoidsEviction` adds unless
+   * there would be no handshake, and the command that fills `limits`.
    */
   constructor(
     protocol: 2 | 3,
@@ -66,10 +71,14 @@ export class BackendHandshake {
       run,
       database = 0,
       checksMulti = false,
+      avoidsEviction = false,
+      limits,
     }: {
       run?: string | null | undefined;
       database?: number | undefined;
       checksMulti?: boolean;
+      avoidsEviction?: boolean;
+      limits?: ServerLimits | undefined;
     } = {},
   ) {
     const commands: (readonly string[])[] = logins.map(({ username, password }) =>
@@ -79,6 +88,11 @@ export class BackendHandshake {
     this.#isLoggedIn = logins.every(({ isOptional }) => isOptional === true);
     if (protocol === 3) commands.push(['HELLO', '3']);
     if (database !== 0) commands.push(['SELECT', `${database}`]);
+    const noEvictIndex = commands.length;
+    const hasNoEvict = avoidsEviction && (noEvictIndex > 0 || last !== null || run !== undefined);
+    if (hasNoEvict) commands.push(['CLIENT', 'NO-EVICT', 'ON']);
+    this.#limits = hasNoEvict ? limits : undefined;
+    if (this.#limits !== undefined) commands.push(READ_LIMITS);
     const multiIndex = commands.length;
     if (checksMulti) commands.push(['MULTI'], ['EXEC']);
     if (last !== null) commands.push(last);
@@ -86,6 +100,7 @@ export class BackendHandshake {
     this.bytes = Buffer.concat(commands.map((command) => encodeCommand(command)));
     this.#pendingReplies = commands.length;
     this.#multiAt = checksMulti ? commands.length - multiIndex : -1;
+    this.#noEvictAt = hasNoEvict ? commands.length - noEvictIndex : -1;
     this.#checksRole = last === MASTER_CHECK;
     this.#isLastOptional = isLastOptional;
     this.#expectedRunId = run;
@@ -103,6 +118,7 @@ export class BackendHandshake {
         if (reply.type === 'error' && reply.value.startsWith(MAX_CLIENTS_ERROR)) {
           return this.#fail(reply.value);
         }
+        if (this.#acceptLimits(reply)) continue;
         const isLogin = this.#loginsLeft > 0;
         if (isLogin) this.#recordLogin(reply.type !== 'error');
         if (reply.type === 'error' && !(isLogin ? this.#mayLogIn : this.#isAllowed(reply.value))) {
@@ -121,6 +137,18 @@ export class BackendHandshake {
       if (error instanceof RespProtocolError) return this.#fail(error.message);
       throw error;
     }
+  }
+
+  /** Consumes the reply if it is the one to CLIENT NO-EVICT or to `READ_LIMITS`. */
+  #acceptLimits(reply: RespValue): boolean {
+    const limits = this.#limits;
+    if (this.#pendingReplies === this.#noEvictAt) {
+      if (limits !== undefined) limits.isEvictionOff = reply.type !== 'error';
+    } else if (limits !== undefined && this.#pendingReplies === this.#noEvictAt - 1) {
+      limits.accept(reply);
+    } else return false;
+    this.#pendingReplies--;
+    return true;
   }
 
   #recordLogin(isDone: boolean): void {
@@ -207,6 +235,7 @@ export interface HandshakeOptions extends BindTarget {
   readonly logins: () => readonly BackendCredentials[];
   readonly binding: Binding;
   readonly isDedicated?: boolean;
+  readonly serverLimits?: ServerLimits | undefined;
   readonly request: readonly string[] | null;
   readonly getExpectedRunId: ((address: NodeAddress) => string | null | undefined) | null;
   readonly logger: Logger;
@@ -248,6 +277,8 @@ export class HandshakeRunner {
       database,
       // The user on an upstream server is often restricted.
       checksMulti: isExternal === true && credentials.length > 0,
+      avoidsEviction: !this.#options.kind.speaksUmctl,
+      limits: this.#options.serverLimits,
     });
     this.rejectsMulti = false;
     if (handshake.isDone) return this.#beginBinding();

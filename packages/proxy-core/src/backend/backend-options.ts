@@ -3,6 +3,7 @@ import type { Logger } from '@undermoon/runtime';
 import type { BackendEndpoint } from './backend-endpoint.ts';
 import type { ConnectionGate } from './connection-gate.ts';
 import type { ReplyTimeout } from './reply-timeout.ts';
+import type { ServerLimits } from './server-limits.ts';
 import type { Binding } from '../protocol/binding.ts';
 
 export interface BackendOptions extends BackendEndpoint {
@@ -21,6 +22,8 @@ export interface BackendOptions extends BackendEndpoint {
   readonly redirectBytesMax: number;
   /** Enforces the server's permit, or `null` for other proxies and for the proxy's own commands. */
   readonly gate: ConnectionGate | null;
+  /** Set for a shared connection to an upstream server. */
+  readonly serverLimits?: ServerLimits | undefined;
   /** True for a dedicated connection. Its in-flight commands are never resent on a new connection. */
   readonly isDedicated: boolean;
   /** Reading from clients pauses while more than this many bytes are queued for the socket. */

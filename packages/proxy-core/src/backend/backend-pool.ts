@@ -14,12 +14,17 @@ import {
   countFreeClients,
   countFreeFiles,
 } from '../stats/connection-budget.ts';
-import { BOUND_CONNECTIONS } from '../stats/loop-counters.ts';
+import { BOUND_CONNECTIONS, NET_INPUT_BYTES } from '../stats/loop-counters.ts';
+import { decodeValue } from '../protocol/decode-value.ts';
+import { sendOnce } from './reply-text.ts';
+import { READ_LIMITS, ServerLimits } from './server-limits.ts';
 
 /** How long unused connections stay open if their mirror is retired, or there are too many. */
 const SHORT_IDLE_MS = 1000;
 /** An event loop with more connections for bindings than this has too many. */
 const BOUND_CONNECTIONS_SOFT_MAX = 2048;
+/** The number of connections per binding and protocol up to which `isolatesClients` applies. */
+const ISOLATED_CONNECTIONS_MAX = 64;
 const NO_FILES = `${NOT_BOUND}: its database or user needs another connection; raise the proxy's open file limit`;
 
 export interface BackendPoolOptions extends Omit<
@@ -69,6 +74,8 @@ export class BackendGroup {
   acceptedWritesAtMs = -1;
   /** True if a connection was unresponsive at the last tick, e.g. because a script is running. */
   isUnresponsive = false;
+  /** True if clients should not share a connection at the same time, because the server may close it for one of them. */
+  isolatesClients = false;
   /** Digests of the scripts that are known to be loaded on the server. */
   readonly scripts: Set<string> = new Set<string>();
   readonly #default: Lanes;
@@ -90,12 +97,14 @@ export class BackendGroup {
       address,
       gate: endpoint.kind.needsPermit ? options.gates.get(address) : null,
       isDedicated: false,
+      serverLimits:
+        endpoint.isExternal === true ? new ServerLimits(() => this.#updateIsolation()) : undefined,
     };
     this.#limits = options.limits;
     this.#default = new Lanes(options.connectionsPerNode);
   }
 
-  /** Returns the shared connection with the given index, which must be below `connectionsPerNode`. A mirror has only one. */
+  /** Returns the shared connection with the given index. A mirror has only one. */
   connection(protocol: 2 | 3, index: number, binding: Binding): BackendConnection {
     const lanes = binding === DEFAULT_BINDING ? this.#default : this.#useLanes(binding);
     const connections = protocol === 2 ? lanes.resp2 : lanes.resp3;
@@ -113,7 +122,7 @@ export class BackendGroup {
     return lanes;
   }
 
-  // Cold path: only while a large reply is arriving or the server is unresponsive.
+  // Cold path: only while a large reply is arriving, the server is unresponsive, or clients are isolated.
   /**
    * Returns the index of a connection that is established, uncongested or at least not paused by a slow client, for
    * when that with `index` is not. Falls back to `index`.
@@ -126,10 +135,36 @@ export class BackendGroup {
       const ready = connections.findIndex((connection) => connection?.state === 'ready');
       return ready < 0 ? index : ready;
     }
+    if (this.isolatesClients && binding.mirror === null) {
+      const idle = connections.findIndex((connection) => connection === null || isIdle(connection));
+      if (idle >= 0) return idle;
+      if (connections.length < ISOLATED_CONNECTIONS_MAX) return connections.length;
+      if (connections[index]?.reader.isCongested !== true) return index;
+    }
     const free = connections.findIndex((connection) => connection?.reader.isCongested !== true);
     if (free >= 0) return free;
     const flowing = connections.findIndex((connection) => connection?.reader.isStopped !== true);
     return flowing < 0 ? index : flowing;
+  }
+
+  /** Reads the limits of an upstream server again if that is due. Called on every tick. */
+  refreshLimits(): void {
+    const { serverLimits, counters } = this.#shared;
+    if (serverLimits?.beginRead(this.#loop.nowMs, counters[NET_INPUT_BYTES] ?? 0) !== true) return;
+    this.#updateIsolation();
+    // The other bindings may belong to users that lack the permission.
+    const ready = this.#default.list().find(({ state }) => state === 'ready');
+    if (ready === undefined || serverLimits.isHidden) return;
+    sendOnce(ready, READ_LIMITS, (text) => {
+      const reply = text === null ? null : decodeValue(Buffer.from(`${text}\r\n`, 'latin1'));
+      if (reply) serverLimits.accept(reply);
+    });
+  }
+
+  #updateIsolation(): void {
+    const { serverLimits } = this.#shared;
+    this.isolatesClients = serverLimits?.needsIsolation(this.#loop.nowMs) === true;
+    if (serverLimits?.evicts === true) this.#loop.hasEvictingServer = true;
   }
 
   /** Returns the connections that have been created so far. */
@@ -181,7 +216,7 @@ export class BackendGroup {
     index: number,
     own: Pick<BackendOptions, 'protocol' | 'binding'>,
   ): BackendConnection {
-    if (connections[index] !== null) throw new RangeError(`there is no connection ${index}`);
+    while (connections.length <= index) connections.push(null);
     const connection = new BackendConnection(this.#loop, { ...this.#shared, ...own });
     const isBound = own.binding !== DEFAULT_BINDING;
     const isOverLimit = isBound && countFreeFiles(this.#limits, this.#shared.counters) <= 0;
@@ -189,8 +224,11 @@ export class BackendGroup {
     // Callers with a stale reference to this group also get a connection that rejects requests.
     if (isOverLimit || this.#isDraining) connection.drain();
     else {
-      // The server may have restarted, which clears its script cache.
-      connection.onLost = () => this.scripts.clear();
+      connection.onLost = () => {
+        // The server may have restarted, which clears its script cache.
+        this.scripts.clear();
+        if (connection.sentCount > 0) this.#shared.serverLimits?.onLoss(this.#loop.nowMs);
+      };
       connections[index] = connection;
       if (isBound) this.#countBound(1);
     }
@@ -271,6 +309,7 @@ export class BackendPool {
       countFreeClients(limits, counters) <= 0;
     for (const group of this.#groups.values()) {
       group.closeIdle(isCrowded ? SHORT_IDLE_MS : idleMs);
+      group.refreshLimits();
       group.isUnresponsive = false;
       for (const connection of group.connections()) {
         connection.tick();
@@ -308,6 +347,10 @@ export class BackendPool {
     this.#groups.clear();
     this.#draining.clear();
   }
+}
+
+function isIdle({ pending, state, isFailing }: BackendConnection): boolean {
+  return pending === 0 && (state === 'ready' || !isFailing);
 }
 
 export function getBackendStats(group: BackendGroup): BackendStats {

@@ -5,6 +5,7 @@ import { ClientReplies } from './client-replies.ts';
 import { dispatch, failProtocol } from '../dispatch/fast-path.ts';
 import { endPluginCalls } from '../dispatch/plugin-path.ts';
 import type { PluginCall } from '../plugins/plugin-call.ts';
+import { PipelineWindow } from './pipeline-window.ts';
 import { QueryBuffer } from './query-buffer.ts';
 import { wouldBlock } from './would-block.ts';
 import {
@@ -48,6 +49,8 @@ export class ClientConnection extends ClientReplies implements Client, Transport
   #isParked = false;
   #afterPark: (() => void) | null = null;
   #endsWhenUnparked = false;
+  /** True if the client has closed its side while some of its commands still wait. */
+  #endsAfterInput = false;
   #cancelsOnDisconnect = false;
   #wasHeld = false;
   #isEnding = false;
@@ -97,6 +100,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     if (!this.isClosed) this.#resume(action);
     if (this.#queryBuffer !== null && this.isAccepting) this.#runBuffered(this.#queryBuffer);
     if (this.#endsWhenUnparked && !this.#isParked) this.endAfterReplies();
+    else if (this.#endsAfterInput) this.onEnd();
     this.updateReading();
   }
 
@@ -192,7 +196,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     }
     if (this.#queryBuffer !== null) this.#limitInput(this.#queryBuffer);
     this.context.loop.output.flush();
-    if (this.session.slowPath !== 0) this.#limitUnauthenticatedOutput();
+    if (this.session.slowPath !== 0) this.#limitSlowPath();
     if (!this.isReading || this.isBackendFull || this.#afterReplies === endHold)
       this.updateReading();
   }
@@ -208,8 +212,10 @@ export class ClientConnection extends ClientReplies implements Client, Transport
   onEnd(): void {
     if (this.#cancelsOnDisconnect) this.#isParked = false;
     if (this.blocked !== null) this.destroy();
-    // A client may half-close the connection and still read its pending replies.
-    if (!this.isClosed) this.endAfterReplies();
+    // A client may half-close the connection and still read its pending replies. Streams report that even while paused.
+    const mayWaitForever = this.isPaused || this.#cancelsOnDisconnect;
+    this.#endsAfterInput = this.#isStalled && this.#queryBuffer !== null && !mayWaitForever;
+    if (!this.isClosed && !this.#endsAfterInput) this.endAfterReplies();
   }
 
   onClose(): void {
@@ -247,6 +253,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     if (this.pendingReplies === 0) this.tracking?.release();
     if (this.#isEnding && this.pendingReplies === 0) this.#finish();
     else if (this.#queryBuffer !== null && this.isAccepting) this.#runBuffered(this.#queryBuffer);
+    if (this.#endsAfterInput) this.onEnd();
     this.updateReading();
   }
 
@@ -261,7 +268,8 @@ export class ClientConnection extends ClientReplies implements Client, Transport
 
   /** Closes the connection if the incomplete command, or its announced length, exceeds the limit. */
   #limitInput(queryBuffer: QueryBuffer): void {
-    const { queryBufferBytesMax, unauthenticatedBytesMax } = this.context.options;
+    const { limiter, options } = this.context;
+    const { queryBufferBytesMax, unauthenticatedBytesMax } = options;
     const bytesMax = Math.min(queryBufferBytesMax, unauthenticatedBytesMax);
     const { isAuthenticated, principal } = this.session;
     // Commands may be pipelined behind a login. No more input is read until it has been verified.
@@ -269,14 +277,17 @@ export class ClientConnection extends ClientReplies implements Client, Transport
       isAuthenticated ||
       this.session.abortLogin !== null ||
       (hasPermissions(principal, PERMISSION.CONTROL) && queryBuffer.isControl);
-    const error = isTrusted ? null : checkUnauthenticatedLimits(queryBuffer, bytesMax);
-    if (error === null && queryBuffer.length <= queryBufferBytesMax) return;
+    const error =
+      (isTrusted ? null : checkUnauthenticatedLimits(queryBuffer, bytesMax)) ??
+      limiter.findInputError(this.session, queryBuffer.length, queryBuffer.argumentBytes);
+    if (error === null) return limiter.checkMemory(this);
     this.context.counters[CLIENTS_OVER_INPUT]!++;
-    failProtocol(this, `Protocol error: ${error ?? 'command exceeds the query buffer limit'}`);
+    failProtocol(this, `Protocol error: ${error}`);
   }
 
-  /** Without this, anyone could pin `output_bytes_max` per connection by never reading the error replies. */
-  #limitUnauthenticatedOutput(): void {
+  #limitSlowPath(): void {
+    if (this.session.transaction !== null) this.context.limiter.checkMemory(this);
+    // Without this, anyone could pin `output_bytes_max` per connection by never reading the error replies.
     if (this.session.principal.permissions !== 0) return;
     if (this.outputBytes <= MAX_UNAUTHENTICATED_OUTPUT_BYTES) return;
     this.context.counters[CLIENTS_OVER_OUTPUT]!++;
@@ -288,7 +299,9 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     this.isOverlapping = this.pendingReplies > 0;
     this.meter.beginBatch(this.pendingReplies);
     try {
-      consumed = dispatch(this, bytes, 0, length);
+      consumed = this.context.limiter.boundsPipeline(this.session)
+        ? (this.window ??= new PipelineWindow()).dispatch(this, bytes, length)
+        : dispatch(this, bytes, 0, length);
     } catch (error) {
       failClient(this, error);
     }

@@ -111,7 +111,8 @@ export abstract class ClientReplies
     if (this.#pendingReplies > 0) return group.connection(protocol, this.#connectionIndex, binding);
     this.#connectionIndex = lane % this.context.sharedConnectionCount;
     const preferred = group.connection(protocol, this.#connectionIndex, binding);
-    if (!preferred.reader.isCongested && !preferred.hasFailedToConnect) return preferred;
+    const isAvoided = preferred.reader.isCongested || preferred.hasFailedToConnect;
+    if (!isAvoided && !group.isolatesClients) return preferred;
     this.#connectionIndex = group.findBetterIndex(protocol, this.#connectionIndex, binding);
     return group.connection(protocol, this.#connectionIndex, binding);
   }
@@ -260,7 +261,7 @@ export abstract class ClientReplies
     }
     this.#pushes?.flush();
     if (completed > 0) this.releaseServer();
-    else if (isCut) this.slowDown(source.reader);
+    else if (isCut) this.slowDown(source.reader, end - start);
     this.settle(settledCount, source);
     if (!this.isReading) this.updateReading();
   }

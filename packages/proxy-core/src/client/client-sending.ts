@@ -1,15 +1,15 @@
 import { SLOW_PATH, type Session } from '../session/session.ts';
 import { LargeReply, type LargeReplyTarget } from '../event-loop/large-replies.ts';
-import { CLIENTS_OVER_OUTPUT, NET_OUTPUT_BYTES } from '../stats/loop-counters.ts';
+import { NET_OUTPUT_BYTES } from '../stats/loop-counters.ts';
 import { ClientMeter } from '../stats/traffic-meter.ts';
 import type { HeldOutput, ReplyTap } from '../plugins/reply-tap.ts';
 import type { ProxyContext } from '../request/context.ts';
 import { ChangedReply } from './changed-reply.ts';
+import type { PipelineWindow } from './pipeline-window.ts';
 import type { Backpressure } from '../backend/backpressure.ts';
 import type { Slab } from '../sockets/slab.ts';
 import { UNKNOWN_PEER, type Transport } from '../sockets/transport.ts';
 
-const OUTPUT_LIMIT_REACHED = 'client closed: output limit reached';
 /** Fraction of the output buffer limit above which the backend sending the current reply is paused. */
 const THROTTLE_RATIO = 7 / 8;
 const MUTED = { OFF: 1, SKIP: 2, CHANGED: 4 } as const;
@@ -20,9 +20,13 @@ export abstract class ClientSending implements LargeReplyTarget {
   readonly session: Session;
   readonly meter: ClientMeter;
   isClosed = false;
+  /** See `LimitedClient`. */
+  replyBytes = 0;
   tap: ReplyTap | null = null;
   protected transport: Transport | null = null;
   protected isReading = true;
+  /** Set once a limit on the memory of clients has applied. */
+  protected window: PipelineWindow | null = null;
   /** The large reply that is currently being written in parts. */
   #large: LargeReply | null = null;
   /** Flow control of the backend connection that is streaming a large reply to this client. */
@@ -46,6 +50,7 @@ export abstract class ClientSending implements LargeReplyTarget {
 
   /** Number of bytes queued for the socket or buffered behind earlier replies. */
   abstract get outputBytes(): number;
+  abstract get inputBytes(): number;
   abstract destroy(): void;
   /** Pauses or resumes reading from the client according to its state. */
   protected abstract updateReading(): void;
@@ -175,6 +180,7 @@ export abstract class ClientSending implements LargeReplyTarget {
     const transport = this.transport;
     if (transport === null || this.isClosed) return true;
     this.context.counters[NET_OUTPUT_BYTES]! += bytes.length;
+    if (this.window !== null) this.window.outputBytes += bytes.length;
     if (transport.write(bytes, slab)) return true;
     const waitingBytes = this.sendingBytes;
     this.#updateSharedBudget();
@@ -184,7 +190,7 @@ export abstract class ClientSending implements LargeReplyTarget {
 
   /** Applies the output limits to replies that are buffered behind earlier ones. */
   protected limitBuffered(bufferedBytes: number): void {
-    if (bufferedBytes <= this.context.options.outputPauseBytes && this.sharedBytes === 0) return;
+    if (bufferedBytes <= this.context.limiter.checkBytes && this.sharedBytes === 0) return;
     this.#updateSharedBudget();
     this.limitOutput(bufferedBytes - this.sharedBytes);
   }
@@ -194,8 +200,9 @@ export abstract class ClientSending implements LargeReplyTarget {
    * bytes that are no longer needed.
    */
   #updateSharedBudget(): void {
-    const { loop, options } = this.context;
-    const neededBytes = this.isClosed ? 0 : this.outputBytes - options.outputBytesMax;
+    const { loop, limiter } = this.context;
+    const ownBytes = limiter.getOutputBytesMax(this.session);
+    const neededBytes = this.isClosed ? 0 : this.outputBytes - ownBytes;
     const moreBytes = Math.max(0, neededBytes) - this.sharedBytes;
     if (moreBytes === 0 || moreBytes > loop.spareOutputBytes) return;
     loop.spareOutputBytes -= moreBytes;
@@ -222,16 +229,19 @@ export abstract class ClientSending implements LargeReplyTarget {
   }
 
   /** Throttles the backend to the client's speed when a reply is about to exceed the output buffer limit. */
-  protected slowDown(server: Backpressure): void {
+  protected slowDown(server: Backpressure, partBytes: number): void {
     if (this.isClosed) return;
     // Otherwise the other connection would count as congested for ever.
     if (this.#server !== server) this.releaseServer();
     server.recordPartialReply();
     this.#server = server;
-    const { options, loop } = this.context;
-    const nearBytes = options.outputBytesMax * THROTTLE_RATIO;
-    if (this.sendingBytes - this.sharedBytes < nearBytes) return;
-    if (loop.spareOutputBytes > options.outputBytesMax - nearBytes) return;
+    const { limiter, loop } = this.context;
+    if (!this.dropsReplies) this.replyBytes += partBytes;
+    if (this.replyBytes > limiter.checkBytes) limiter.checkOutput(this);
+    const ownBytes = limiter.getOutputBytesMax(this.session);
+    const nearBytes = ownBytes * THROTTLE_RATIO;
+    if (this.isClosed || this.sendingBytes - this.sharedBytes < nearBytes) return;
+    if (loop.spareOutputBytes > ownBytes - nearBytes) return;
     server.begin();
   }
 
@@ -245,6 +255,7 @@ export abstract class ClientSending implements LargeReplyTarget {
   protected resumeBackend(): void {
     this.#updateSharedBudget();
     this.#server?.end();
+    this.context.limiter.checkMemory(this);
   }
 
   /** Stops throttling the backend, because the reply is complete or the client has disconnected. */
@@ -252,20 +263,17 @@ export abstract class ClientSending implements LargeReplyTarget {
     if (this.#server === null) return;
     this.#server.reset();
     this.#server = null;
+    this.replyBytes = 0;
+    this.context.limiter.checkMemory(this);
   }
 
   /** Pauses reading from a client with too much pending output, or closes it at the hard limit. */
   protected limitOutput(waitingBytes: number): void {
-    const { outputBytesMax, outputPauseBytes, outputSoftBytes } = this.context.options;
-    if (waitingBytes <= outputPauseBytes || this.isClosed) return;
-    if (waitingBytes > outputBytesMax) {
-      this.context.logger.warn({ client: this.peer, waitingBytes }, OUTPUT_LIMIT_REACHED);
-      this.context.counters[CLIENTS_OVER_OUTPUT]!++;
-      this.destroy();
-      return;
-    }
-    if (outputSoftBytes > 0 && waitingBytes > outputSoftBytes)
-      this.context.directory.watchOutput(this);
-    this.updateReading();
+    const { limiter, options } = this.context;
+    if (waitingBytes + this.sharedBytes <= limiter.checkBytes) return;
+    limiter.checkOutput(this);
+    if (waitingBytes <= options.outputPauseBytes || this.isClosed) return;
+    limiter.checkUnborrowed(this, waitingBytes);
+    if (!this.isClosed) this.updateReading();
   }
 }

@@ -30,6 +30,11 @@ export class QueryBuffer {
     return this.#neededBytes;
   }
 
+  /** Announced size of the incomplete argument, including its length line and its CRLF. */
+  get argumentBytes(): number {
+    return this.#neededBytes - this.#resumeOffset;
+  }
+
   /** True if the buffer starts with UMCTL. undermoon 0.6 coordinators send long commands without authenticating. */
   get isControl(): boolean {
     return /^\*\d+\r\n\$5\r\numctl\r/i.test(this.bytes.toString('latin1', 0, CONTROL_HEAD_BYTES));

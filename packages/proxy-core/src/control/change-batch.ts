@@ -3,6 +3,7 @@ import {
   applyUserChange,
   type ClusterUser,
   diffUsers,
+  mergeRedisSetting,
   type RedisSettings,
 } from '@undermoon/cluster-meta';
 import { err, type Outcome } from '@undermoon/runtime';
@@ -59,7 +60,8 @@ export function planBatch<T extends Change>(
     }
     batch.accepted.push(change);
     batch.users = applied.value;
-    if (change.redis !== undefined) batch.redis = { ...batch.redis, ...change.redis };
+    for (const [name, value] of Object.entries(change.redis ?? {}))
+      batch.redis = { ...batch.redis, [name]: mergeRedisSetting(name, batch.redis?.[name], value) };
     for (const name of remove) removed.add(name);
     for (const { rules } of set) rulesLength += rules.length;
     if (rulesLength >= RULES_LENGTH_MAX) break;

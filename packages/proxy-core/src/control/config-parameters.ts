@@ -76,15 +76,20 @@ export function createLiveParameters(
         write: (value) => change(value * unit),
         validate: setting === 'clientsMax' ? validateClientsMax : undefined,
       });
+      let own = initial[setting];
       let stored: string | undefined;
       const useStored = (text: string | undefined): void => {
         if (text === stored) return;
         stored = text;
-        const value = text === undefined ? initial[setting] : Number(text) * unit;
+        const value = text === undefined ? own : Number(text) * unit;
         // The proxy that accepted the value may have a higher open file limit.
         change(setting === 'clientsMax' ? Math.min(value, clientsLimit) : value);
       };
-      return { ...parameter, useStored };
+      const useServerValue = (text: string): void => {
+        own = Number(text) * unit;
+        if (stored === undefined) change(own);
+      };
+      return { ...parameter, useStored, useServerValue };
     },
   );
 }

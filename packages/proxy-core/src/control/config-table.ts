@@ -21,6 +21,8 @@ export interface ConfigParameter {
   readonly write: ((text: string) => ConfigValueOutcome) | string;
   /** Puts the cluster's stored value in force, or with `undefined`, the proxy's own again. */
   readonly useStored?: (text: string | undefined) => void;
+  /** Makes a value that was found on a Redis server the proxy's own. A stored value still overrides it. */
+  readonly useServerValue?: (text: string) => void;
 }
 
 export type ConfigSource = readonly ConfigParameter[];

@@ -1,5 +1,9 @@
 import type { Buffer } from 'node:buffer';
-import { findRedisSettingName, findRedisSettingScope } from '@undermoon/cluster-meta';
+import {
+  findRedisSettingName,
+  findRedisSettingScope,
+  OUTPUT_LIMIT_SETTING,
+} from '@undermoon/cluster-meta';
 import { type ConfigSource, foldName, isSameName, readOnlyParameter } from './config-table.ts';
 import { splitElements } from '../protocol/replies.ts';
 import {
@@ -41,7 +45,8 @@ export function findWritableName(name: string): string | null {
 /** Returns the servers' name for a parameter that clients may read there, or `null`. */
 export function findReadableName(name: string): string | null {
   const folded = foldName(name);
-  return READ_ONLY_SERVER_PARAMETERS.has(folded) ? folded : findWritableName(name);
+  const isReadable = READ_ONLY_SERVER_PARAMETERS.has(folded) || folded === OUTPUT_LIMIT_SETTING;
+  return isReadable ? folded : findWritableName(name);
 }
 
 /** Returns the servers' name for a parameter that both they and the proxy have, or `null`. */

@@ -1,4 +1,5 @@
 import type { Epoch, KeyTraffic, NodeAddress, SlowEntry } from '@undermoon/cluster-meta';
+import type { ClientLimits } from '../options/client-limits.ts';
 import type { ClientFilter } from '../session/client-filter.ts';
 import { type DenialEntry, mergeDenied } from '../auth/denial-log.ts';
 import { type LatencyEvent, mergeLatency } from '../stats/latency-events.ts';
@@ -75,6 +76,7 @@ const KINDS = {
   'sampled-keys': union as ListQuery<string>,
   /** Applies the settings after CONFIG SET. */
   settings: ignore as Action<{ settings: LiveSettings }>,
+  'client-limits': ignore as Action<{ limits: ClientLimits }>,
   /** LATENCY: returns one entry for each event name. */
   latency: mergeEvents as ListQuery<LatencyEvent>,
   /** LATENCY RESET: removes the named events, or all if `names` is `null`, and returns them. */

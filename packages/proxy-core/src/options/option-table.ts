@@ -174,6 +174,14 @@ export const PROXY_OPTIONS = {
     isLimit: true,
     doc: 'Maximum number of connections to the control port. They do not count toward `clients_max`. Commands that other proxies forward may take three quarters. Lowered if the open file limit is too low.',
   },
+  maxmemoryClients: {
+    type: 'int',
+    group: 'Clients',
+    default: 0,
+    min: 0,
+    unit: 'bytes',
+    doc: 'Maximum size of the buffers of all clients together. Above it, the largest clients are evicted. 0 disables the limit.',
+  },
   outputBytesMax: {
     type: 'int',
     group: 'Clients',
@@ -217,7 +225,7 @@ export const PROXY_OPTIONS = {
     min: 0,
     unit: 'bytes',
     isLimit: true,
-    doc: 'Soft limit of the output buffer of a client. A client that exceeds it for `output_soft_ms` is disconnected. 0 disables the limit; other values must be at least `output_pause_bytes`.',
+    doc: 'Soft limit of the output buffer of a client. A client that exceeds it for `output_soft_ms` is disconnected. 0 disables the limit.',
   },
   outputSoftMs: {
     type: 'int',

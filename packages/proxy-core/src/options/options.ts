@@ -191,7 +191,7 @@ export function resolveOptions<Data>(input: ProxyServerOptions<Data>): ProxyOpti
   const values = validator.resolve(PROXY_OPTIONS, input, OTHER_OPTIONS);
   checkNestedOptionNames(input);
   const table = { ...values, upstream: resolveUpstream(input) };
-  const { backendConnNum, backendConnNumLarge, outputPauseBytes, outputSoftBytes } = table;
+  const { backendConnNum, backendConnNumLarge } = table;
   if (table.announceReplicaAddress !== null && table.replicaAddress === null) {
     throw invalid('announceReplicaAddress', 'requires replicaAddress');
   }
@@ -213,9 +213,6 @@ export function resolveOptions<Data>(input: ProxyServerOptions<Data>): ProxyOpti
   const { upstreamCredentials } = input;
   if (upstreamCredentials) checkUpstreamCredentials(upstreamCredentials, table.upstream, secrets);
   checkProtectedMode({ ...table, ...logins }, secrets);
-  // The soft limit is only checked for clients that are paused.
-  if (outputSoftBytes !== 0)
-    validator.checkInteger('outputSoftBytes', outputSoftBytes, outputPauseBytes);
   const {
     backendRetryDelayMs = 100,
     loopHoldTimeoutMs = 1000,

@@ -22,12 +22,6 @@ export interface Span {
  */
 export type Progress = 'done' | 'parked' | 'paused';
 
-export interface OutputReader {
-  readonly peer: string;
-  readonly outputBytes: number;
-  destroy(): void;
-}
-
 /** A client that is not being read because of output backpressure. */
 export interface PausedClient {
   /** Polled periodically. The client may resume reading during the call. */
@@ -83,6 +77,8 @@ export interface ClientBase extends Waiting, ReplySink {
   /** Sizes of the unprocessed input and of the unsent output. */
   readonly inputBytes: number;
   readonly outputBytes: number;
+  /** See `LimitedClient`. */
+  readonly replyBytes: number;
   readonly isClosed: boolean;
   /** True if the connection will close after its pending replies. */
   readonly isEnding: boolean;

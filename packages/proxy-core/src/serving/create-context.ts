@@ -21,6 +21,7 @@ import type { AdminCommands, AllLoops, ProxyContext } from '../request/context.t
 import { FunctionLookup } from '../commands/scripts/function-lookup.ts';
 import { ScriptLookup } from '../commands/scripts/script-lookup.ts';
 import { Redirects } from '../peers/redirects.ts';
+import { ClientLimiter } from '../request/client-limiter.ts';
 import { TrackingClients } from '../request/client-tracking.ts';
 import type { LoopObserver } from './loop-observer.ts';
 import type { Network } from './network.ts';
@@ -76,6 +77,7 @@ export function createInitialContext(
     isStandalone: options.activeRedirection,
     clock: options.clock,
     refresh: refreshClient,
+    limiter: new ClientLimiter(parts),
     scripts: new ScriptCache(scriptLimits, hashScript, randomBytes(8).toString('hex')),
     scriptLookup: new ScriptLookup(),
     functions: new FunctionLookup(),

@@ -75,6 +75,7 @@ function createHandlers({ clients, gates, getContext, getConnections }: LoopPart
     ]),
     'sampled-keys': sync((_, { sampler }) => sampler.recent.listKeys()),
     settings: sync(({ settings }, context) => applySettings(context, clients, settings)),
+    'client-limits': sync(({ limits }, { limiter }) => limiter.setLimits(limits, clients.all())),
     latency: sync((_, { loop }) => loop.latency.events),
     'latency-reset': sync(({ names }, { loop }) => loop.latency.reset(names)),
     denied: sync((_, { denialLog }) => denialLog.entries),

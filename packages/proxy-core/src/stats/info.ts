@@ -1,4 +1,5 @@
 import {
+  CLIENTS_EVICTED,
   CLIENTS_OVER_INPUT,
   CLIENTS_OVER_OUTPUT,
   COMMANDS_LOST,
@@ -221,6 +222,7 @@ function statsFields({ stats, collected }: InfoSnapshot): Fields {
     ['total_net_input_bytes', stats.count(NET_INPUT_BYTES)],
     ['total_net_output_bytes', stats.count(NET_OUTPUT_BYTES)],
     ['rejected_connections', stats.connectionsRejected],
+    ['evicted_clients', stats.count(CLIENTS_EVICTED)],
     ['total_error_replies', stats.count(ERROR_REPLIES) + serverErrors],
     ['acl_access_denied_auth', stats.count(LOGINS_DENIED)],
     ['acl_access_denied_cmd', stats.count(COMMANDS_DENIED)],

@@ -61,6 +61,13 @@ export const BOUND_CONNECTIONS = 26;
 /** The file descriptors that are set aside for additional local servers. Set by the first loop. */
 export const SERVER_FILES = 27;
 
+/** The memory that counts toward `maxmemory-clients`, and that of the largest client. */
+export const CLIENT_MEMORY = 32;
+export const LARGEST_CLIENT = 33;
+
+/** Clients that were closed because of `maxmemory-clients`. */
+export const CLIENTS_EVICTED = 34;
+
 /** Includes padding, so that the counters of two event loops never share a cache line. */
 const COUNTER_COUNT = 48;
 
@@ -70,6 +77,11 @@ export function sumOverLoops({ buffer }: Float64Array, counter: number): number 
   let sum = 0;
   for (let i = counter; i < all.length; i += COUNTER_COUNT) sum += all[i] ?? 0;
   return sum;
+}
+
+/** Like `sumOverLoops`, for the maximum. */
+export function maxOverLoops({ buffer }: Float64Array, counter: number): number {
+  return Math.max(...new Float64Array(buffer).filter((_, i) => i % COUNTER_COUNT === counter));
 }
 
 /** The counters of a proxy. Each event loop writes only to its own array. */

@@ -160,6 +160,11 @@ const CLIENT_METRICS = [
     ({ clients }) => clients.rejectedTotal,
   ),
   proxy(
+    'evicted_clients_total',
+    'Clients that were disconnected because of maxmemory-clients.',
+    ({ clients }) => clients.evictedTotal,
+  ),
+  proxy(
     'network_received_bytes_total',
     'Bytes from clients and other proxies, without TLS overhead.',
     ({ network }) => network.inputBytesTotal,

@@ -79,6 +79,8 @@ export interface ProxyStats extends NodeStats {
     readonly overInputLimitTotal: number;
     /** Clients that were disconnected for not reading their replies. */
     readonly overOutputLimitTotal: number;
+    /** Clients that were disconnected because of `maxmemory-clients`. */
+    readonly evictedTotal: number;
   };
   /** Commands from all connections, including those of coordinators and other proxies. */
   readonly commands: {
@@ -151,6 +153,7 @@ export function createSnapshot(
       rejectedTotal: source.connectionsRejected,
       overInputLimitTotal: count(counter.CLIENTS_OVER_INPUT),
       overOutputLimitTotal: count(counter.CLIENTS_OVER_OUTPUT),
+      evictedTotal: count(counter.CLIENTS_EVICTED),
     },
     commands: {
       processedTotal: count(counter.COMMANDS_PROCESSED),

@@ -2,6 +2,7 @@ import {
   checkRedisSettingValue,
   findLockReason,
   findRedisSettingName,
+  findServerValue,
   OUTPUT_LIMIT_SETTING,
 } from '@undermoon/cluster-meta';
 import { COMMAND_ID } from '@undermoon/commands';
@@ -49,11 +50,12 @@ export function handleServerConfig(
   if (id === COMMAND_ID.CONFIG_RESETSTAT) return resetStats(client, scanner, span);
   if (id !== COMMAND_ID.CONFIG_SET) return false;
   const { hasBroker, isSpare } = client.context.table;
-  const args = readServerArgs(
-    scanner,
-    span,
-    (name) => findWritableName(name) ?? (hasBroker ? findRedisSettingName(name) : null),
-  );
+  const args = readServerArgs(scanner, span, (name, value) => {
+    const stored = findRedisSettingName(name);
+    const isReplicaLimit =
+      stored === OUTPUT_LIMIT_SETTING && findServerValue(name, value) === value;
+    return findWritableName(name) ?? (hasBroker || isReplicaLimit ? stored : null);
+  });
   if (args !== null) {
     if (rejectIfInvalid(client, args)) return true;
     // A spare forwards the command to the members.
@@ -66,7 +68,12 @@ export function handleServerConfig(
   const groups = getConfigTargets(client);
   if (shared === null || groups.length === 0) return false;
   if (rejectIfInvalid(client, shared)) return true;
-  replyAfterServers(client, span, fetchFromAll(client, groups, encodeConfigSet(shared)), false);
+  const forServers = shared.flatMap((name, i) => {
+    const value = typeof name === 'string' ? findServerValue(name, String(shared[i + 1])) : null;
+    return value === null ? [] : [name, value];
+  });
+  if (forServers.length === 0) return false;
+  replyAfterServers(client, span, fetchFromAll(client, groups, encodeConfigSet(forServers)), false);
   return true;
 }
 
@@ -98,13 +105,13 @@ export function buildServerConfigGet(scanner: RequestScanner, span: Span, id: nu
 function readServerArgs(
   scanner: RequestScanner,
   span: Span,
-  resolveName: (name: string) => string | null,
+  resolveName: (name: string, value: string) => string | null,
 ): ConfigArgs | null {
   const args: (string | Buffer)[] = [];
   if (scanner.argc < 4 || scanner.argc % 2 !== 0) return null;
   for (let i = 2; i < scanner.argc; i += 2) {
     const given = getArgText(scanner, span, i);
-    const name = resolveName(given);
+    const name = resolveName(given, getArgText(scanner, span, i + 1));
     if (name === null) return null;
     // Server errors quote the name, so keep the client's spelling where the server accepts it.
     args.push(given.toLowerCase() === name ? given : name, getArgBytes(scanner, span, i + 1));

@@ -4,7 +4,7 @@ import { type ClientInfo, renderClient } from '../../session/client-line.ts';
 import { getPortAddress } from '../../routing/port-addresses.ts';
 import type { ClientLine } from '../../event-loop/loop-request.ts';
 import { SLOW_PATH } from '../../session/session.ts';
-import type { OutputReader, PausedClient } from '../../request/client.ts';
+import type { PausedClient } from '../../request/client.ts';
 import type { Client, ClientDirectory } from '../../request/context.ts';
 
 interface ClientPause {
@@ -12,16 +12,6 @@ interface ClientPause {
   readonly isForAll: boolean;
   /** The end of the pause, on the monotonic clock. */
   readonly untilMs: number;
-}
-
-/** Limits after which idle or slow clients are disconnected. */
-export interface ClientLimits {
-  readonly clientsMax: number;
-  /** The idle timeout. 0 disables it. */
-  readonly sessionTimeoutMs: number;
-  readonly outputSoftBytes: number;
-  readonly outputSoftMs: number;
-  onSlow(client: OutputReader): void;
 }
 
 /** The registry of one event loop's clients, used by commands such as CLIENT LIST and CLIENT KILL. */
@@ -34,16 +24,12 @@ export class LoopClients implements ClientDirectory {
   /** Clients whose next command is blocked by CLIENT PAUSE. */
   readonly #blocked = new Set<Client>();
   #pause: ClientPause | null = null;
-  /** The time at which each client's output buffer exceeded the soft limit. */
-  readonly #slow = new Map<OutputReader, number>();
   readonly #paused = new Set<PausedClient>();
-  readonly #limits: ClientLimits;
   clientsMax: number;
+  /** The idle timeout. 0 disables it. */
   sessionTimeoutMs: number;
-  #nowMs = 0;
 
-  constructor(limits: ClientLimits) {
-    this.#limits = limits;
+  constructor(limits: { readonly clientsMax: number; readonly sessionTimeoutMs: number }) {
     this.clientsMax = limits.clientsMax;
     this.sessionTimeoutMs = limits.sessionTimeoutMs;
   }
@@ -64,7 +50,6 @@ export class LoopClients implements ClientDirectory {
   delete(client: Client): void {
     this.#remove(client);
     this.#blocked.delete(client);
-    this.#slow.delete(client);
   }
 
   /** Iterates over all clients in no particular order. The caller may delete the current client. */
@@ -140,10 +125,6 @@ export class LoopClients implements ClientDirectory {
     return true;
   }
 
-  watchOutput(client: OutputReader): void {
-    if (!this.#slow.has(client)) this.#slow.set(client, this.#nowMs);
-  }
-
   watchPaused(client: PausedClient): void {
     this.#paused.add(client);
   }
@@ -158,13 +139,8 @@ export class LoopClients implements ClientDirectory {
   }
 
   tick(nowMs: number): void {
-    this.#nowMs = nowMs;
     for (const client of iterateSnapshot(this.#paused)) {
       if (!client.isStillPaused()) this.#paused.delete(client);
-    }
-    for (const [client, sinceMs] of this.#slow) {
-      if (client.outputBytes <= this.#limits.outputSoftBytes) this.#slow.delete(client);
-      else if (nowMs - sinceMs >= this.#limits.outputSoftMs) this.#limits.onSlow(client);
     }
     if (this.#pause !== null && nowMs >= this.#pause.untilMs) this.unpause();
   }

@@ -180,6 +180,8 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
       expiringLogin ? 3 : 2,
       logins(),
       kind.speaksUmctl ? LINK_COMMAND : serverCommand,
+      false,
+      { avoidsEviction: !kind.speaksUmctl },
     );
     this.#lastReadMs = this.#loop.runningMs;
     this.#state = 'handshake';

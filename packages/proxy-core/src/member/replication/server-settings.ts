@@ -1,6 +1,7 @@
 import {
   findRedisSettingName,
   findRedisSettingScope,
+  findServerValue,
   OUTPUT_LIMIT_SETTING,
   type RedisSettingProblem,
   type RedisSettings,
@@ -74,7 +75,10 @@ export class ServerSettings {
   /** Replaces the stored settings. A removed one keeps its value on the server. */
   setDesired(settings: RedisSettings): void {
     this.#desired = Object.fromEntries(
-      Object.entries(settings).filter(([name]) => isForServers(name)),
+      Object.entries(settings).flatMap(([name, stored]) => {
+        const value = isForServers(name) ? findServerValue(name, stored) : null;
+        return value === null ? [] : [[name, value]];
+      }),
     );
     this.forget([...this.#attempts.keys()].filter((name) => settings[name] === undefined));
   }
@@ -239,7 +243,7 @@ export class ServerSettings {
     for (let index = 0; index + 1 < items.length; index += 2) {
       const name = items[index] ?? '';
       if (UNSTORED_SERVER_PARAMETERS.has(name) || isForServers(name))
-        values.set(name, items[index + 1] ?? '');
+        values.set(name, findServerValue(name, items[index + 1] ?? '') ?? '');
     }
     return ok(values);
   }

@@ -31,6 +31,11 @@ export class UsageCache {
     return this.#databases === null ? usage : { ...usage, databases: Number(this.#databases) || 0 };
   }
 
+  /** The server's last reply to INFO on the current connection. */
+  get info(): string | null {
+    return this.#info;
+  }
+
   /** Called when the connection is lost, because the next one may lead to another process. */
   forget(): void {
     this.#info = null;

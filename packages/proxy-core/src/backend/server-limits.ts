@@ -1,0 +1,139 @@
+// The client limits of an upstream server. The proxy may not change them, and to the server a shared connection is one
+// client, which it closes with the commands of all. So the proxy keeps its clients' commands from reaching the limits
+// where it can, and otherwise gives them connections of their own.
+import { OUTPUT_LIMIT_SETTING, parseOutputLimits } from '@undermoon/cluster-meta';
+import {
+  encodeCommand,
+  getReplyItems,
+  getReplyText,
+  PASS_THROUGH_LIMITS,
+  RequestScanner,
+  type RespValue,
+} from '@undermoon/resp';
+
+/** Reads the limits. */
+export const READ_LIMITS: readonly string[] = [
+  'CONFIG',
+  'GET',
+  OUTPUT_LIMIT_SETTING,
+  'client-query-buffer-limit',
+  'maxmemory-clients',
+  'proto-max-bulk-len',
+];
+/** No server rejects a request of up to this size. */
+export const SAFE_REQUEST_BYTES = 524_288;
+
+/** What a server may have read beyond a transaction when it checks `client-query-buffer-limit`. */
+const READ_AHEAD_BYTES = 65_536;
+const READ_INTERVAL_MS = 1000;
+/** How long a lost connection is blamed on a limit, if the server does not reveal its limits. */
+const SUSPICION_MS = 600_000;
+const SCANNER = new RequestScanner(PASS_THROUGH_LIMITS);
+// Unknown commands: the server replies with an error that quotes the name, and aborts an open transaction.
+const OVER_BULK_LIMIT = encodeCommand(['(argument exceeds proto-max-bulk-len of the server)']);
+const OVER_QUERY_LIMIT = encodeCommand([
+  '(request exceeds client-query-buffer-limit of the server)',
+]);
+
+/** What one event loop knows about the limits of one server. */
+export class ServerLimits {
+  /** False if the server has rejected CLIENT NO-EVICT. */
+  isEvictionOff = true;
+  /** True if the server has rejected `READ_LIMITS`. */
+  isHidden = false;
+  /** True if the server has `maxmemory-clients`. */
+  evicts = false;
+  readonly #onChange: () => void;
+  #limitsOutput = false;
+  #bulkBytesMax = Infinity;
+  #queryBytesMax = Infinity;
+  #lostAtMs = -Infinity;
+  #readAtMs = -Infinity;
+  #inputBytes = 0;
+
+  /** @param onChange Called when the result of `needsIsolation` may have changed. */
+  constructor(onChange: () => void) {
+    this.#onChange = onChange;
+  }
+
+  /** Checks whether one client's replies can make the server close a connection. */
+  needsIsolation(nowMs: number): boolean {
+    if (this.isHidden) return nowMs - this.#lostAtMs < SUSPICION_MS;
+    return this.#limitsOutput || (this.evicts && !this.isEvictionOff);
+  }
+
+  /** Records that a connection broke with commands in flight. */
+  onLoss(nowMs: number): void {
+    this.#lostAtMs = nowMs;
+    this.#onChange();
+  }
+
+  /**
+   * Returns `true` if the caller should check the limits again now.
+   * @param inputBytes The total input from clients. Nothing is read while it stays the same.
+   */
+  beginRead(nowMs: number, inputBytes: number): boolean {
+    if (this.#readAtMs < 0) this.#readAtMs = nowMs;
+    const isDue = nowMs - this.#readAtMs >= READ_INTERVAL_MS && inputBytes !== this.#inputBytes;
+    if (!isDue) return false;
+    this.#readAtMs = nowMs;
+    this.#inputBytes = inputBytes;
+    return true;
+  }
+
+  /** Consumes the reply to `READ_LIMITS`. */
+  accept(reply: RespValue): void {
+    if (reply.type === 'error') {
+      this.isHidden ||= !/^(?:BUSY|LOADING|MASTERDOWN) /.test(reply.value);
+      this.#onChange();
+      return;
+    }
+    const values = reply.type === 'map' ? reply.entries.flat() : getReplyItems(reply);
+    const items = values.map((value) => getReplyText(value));
+    const get = (name: string): string =>
+      items.find((_, i) => i % 2 === 1 && items[i - 1] === name) ?? '';
+    const output = parseOutputLimits(get(OUTPUT_LIMIT_SETTING));
+    const { hardBytes = 0, softBytes = 0 } = (output.ok && output.value.normal) || {};
+    // Some managed services reply with an empty list.
+    this.isHidden = !output.ok;
+    this.#limitsOutput = hardBytes > 0 || softBytes > 0;
+    this.evicts = Number.parseInt(get('maxmemory-clients'), 10) > 0;
+    this.#bulkBytesMax = Number(get('proto-max-bulk-len')) || Infinity;
+    this.#queryBytesMax = Number(get('client-query-buffer-limit')) || Infinity;
+    this.#onChange();
+  }
+
+  /**
+   * Replaces each command for which the server would close the connection with one that it replies to with an error.
+   * @param sink If its unit has several commands, they are a transaction, whose total size counts.
+   * @returns `null` if no command has to be replaced.
+   */
+  replaceOversized(commands: Buffer, sink: { readonly unitSize?: number }): Buffer | null {
+    const isTransaction = (sink.unitSize ?? 1) > 1;
+    const queuedBytesMax = this.#queryBytesMax - READ_AHEAD_BYTES;
+    if (commands.length <= Math.min(this.#bulkBytesMax, queuedBytesMax)) return null;
+    const parts: Buffer[] = [];
+    let keptBytes = 0;
+    for (let start = 0; start < commands.length;) {
+      const end = SCANNER.scan(commands, start, commands.length);
+      if (end < 0) return null;
+      // One replacement aborts a transaction, of which the server then queues no more. MULTI and EXEC must stay.
+      const isIntact = keptBytes === start;
+      const isOverQueue = isTransaction && isIntact && SCANNER.argc > 1 && end > queuedBytesMax;
+      const replacement = this.#checkArguments() ?? (isOverQueue ? OVER_QUERY_LIMIT : null);
+      parts.push(replacement ?? commands.subarray(start, end));
+      if (replacement === null) keptBytes += end - start;
+      start = end;
+    }
+    return keptBytes === commands.length ? null : Buffer.concat(parts);
+  }
+
+  #checkArguments(): Buffer | null {
+    for (let i = 0; i < SCANNER.argc; i++) {
+      const size = (SCANNER.argEnd[i] ?? 0) - (SCANNER.argStart[i] ?? 0);
+      if (size > this.#bulkBytesMax) return OVER_BULK_LIMIT;
+      if (size + 2 > this.#queryBytesMax) return OVER_QUERY_LIMIT;
+    }
+    return null;
+  }
+}

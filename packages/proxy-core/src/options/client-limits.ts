@@ -1,0 +1,26 @@
+import type { OutputLimit } from '@undermoon/cluster-meta';
+import type { ProxyOptions } from './options.ts';
+
+/** The limits on the memory of clients, which CONFIG SET can change too. */
+export interface ClientLimits {
+  /** `maxmemory-clients` in bytes. Negative for a percentage of `maxmemory`, and 0 for no limit. */
+  readonly maxmemoryClients: number;
+  /** The classes of `client-output-buffer-limit`. `hardBytes` is -1 until it is set. */
+  readonly normalOutput: OutputLimit;
+  readonly pubsubOutput: OutputLimit;
+  readonly queryBufferBytesMax: number;
+  readonly bulkBytesMax: number;
+}
+
+/** Returns the client limits that apply until CONFIG SET changes them. */
+export function getClientLimits(options: ProxyOptions): ClientLimits {
+  const { maxmemoryClients, queryBufferBytesMax, outputSoftBytes, outputSoftMs } = options;
+  const output = { hardBytes: -1, softBytes: outputSoftBytes, softMs: outputSoftMs };
+  return {
+    maxmemoryClients,
+    normalOutput: output,
+    pubsubOutput: output,
+    queryBufferBytesMax,
+    bulkBytesMax: options.limits.bulkBytesMax,
+  };
+}
