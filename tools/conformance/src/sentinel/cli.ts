@@ -30,6 +30,7 @@ const CLIENTS = [
     file: 'celery_load.py',
     findRuntime: findPython,
     isQueue: true,
+    redeliveryMs: 20_000,
     lostPerFailureMax: 1,
   },
   // A job's lock lasts 30 seconds, and two checks that are 30 seconds apart find it stalled.

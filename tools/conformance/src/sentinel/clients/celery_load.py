@@ -9,7 +9,9 @@ url = ";".join(f"sentinel://{login}{address}/{DATABASE}" for address in SENTINEL
 options = {"master_name": MASTER_NAME, "sentinel_kwargs": SENTINEL_OPTIONS}
 
 app = celery.Celery(broker=url, backend=url)
-app.conf.broker_transport_options = {**options, **TIMEOUTS}
+# By default, a task that a worker had reserved before it lost its server runs an hour later.
+redelivery = {"visibility_timeout": 5, "unacked_restore_interval": 1}
+app.conf.broker_transport_options = {**options, **redelivery, **TIMEOUTS}
 if TIMEOUTS:
     # The worker does not apply socket_timeout to BRPOP.
     app.conf.broker_transport_options["health_check_interval"] = 2
@@ -27,4 +29,8 @@ def work(number):
 
 if os.fork() == 0:
     run_load(celery.__version__, lambda key, number: work.delay(number))
+# Celery 5.7 exits with an AttributeError if it cannot give back its reserved tasks. Restart it, as a service manager does.
+while (pid := os.fork()) != 0:
+    os.waitpid(pid, 0)
+    report("failed the worker exited")
 app.worker_main(["--quiet", "worker", "--concurrency=1", "--loglevel=warning"])
