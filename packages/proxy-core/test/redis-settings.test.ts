@@ -26,10 +26,10 @@ async function start(options: ProxyServerOptions = {}) {
   const heartbeat = async (): Promise<string> => String(await coordinator.query('UMCTL HEARTBEAT'));
   await heartbeat();
   let epoch = 0;
-  const join = async (cluster: string, config = ''): Promise<void> => {
+  const join = async (cluster: string, config = '', slots = '0-16383'): Promise<void> => {
     const replies = await coordinator.query(
       `UMCTL SETREPL ${++epoch} NOFLAG master ${cluster} ${redis.address} 0`,
-      `UMCTL SETCLUSTER v2 ${epoch} NOFLAG ${cluster} ${redis.address} 1 0-16383 USERS ${encodeUserSet(NO_USERS)} CONFIG ${config}`.trim(),
+      `UMCTL SETCLUSTER v2 ${epoch} NOFLAG ${cluster} ${redis.address} 1 ${slots} USERS ${encodeUserSet(NO_USERS)} CONFIG ${config}`.trim(),
     );
     expect(replies).toEqual(['OK', 'OK']);
   };
@@ -67,6 +67,24 @@ test('needs no broker for a value that is stored, however it is spelled', async 
   }
   expect(await server.query('CONFIG GET maxmemory')).toEqual(['[maxmemory 1073741824]']);
 });
+
+test.for(['has newer metadata', 'does not reply'])(
+  'leaves a change that seems to have no effect to the broker if a peer %s',
+  async (condition) => {
+    const [own, peer] = await Promise.all([start(), start()]);
+    await own.join('demo', 'redis.timeout 600', `0-99 PEER ${peer.proxy.address} 1 100-16383`);
+    await peer.join('demo', 'redis.timeout 600');
+    const client = await connect(own.proxy.address);
+    const unchanged = ['ACL DELUSER app', 'CONFIG SET timeout 600'];
+    expect(await client.query(...unchanged)).toEqual(['0', 'OK']);
+
+    if (condition === 'does not reply') peer.proxy.destroy();
+    else await peer.join('demo', 'redis.timeout 700');
+    await own.heartbeat();
+    void client.query(...unchanged).catch(() => undefined);
+    await expect.poll(own.heartbeat, SOON).toContain('"remove":[]');
+  },
+);
 
 test.for([
   ['is in effect but not stored', 'hz', '15'],
