@@ -99,7 +99,7 @@ const OWN_SETTINGS = {
     item: 'command',
     group: 'Plugins',
     default: [],
-    doc: 'Limits the audit log to denials and these commands or categories, such as `@write`.',
+    doc: 'Limits the audit log to logins, denials and these commands or categories, such as `@write`.',
   },
   audit_log_args: {
     type: 'bool',

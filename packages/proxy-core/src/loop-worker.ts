@@ -1,6 +1,5 @@
 // Entry point of the proxy's worker threads. See threads/loop-thread.ts.
 import { parentPort, workerData } from 'node:worker_threads';
-import { createProxyServer } from './proxy-server.ts';
 import { isLoopBoot } from './threads/loop-messages.ts';
 import { serveInThread } from './threads/serve-in-thread.ts';
 
@@ -8,4 +7,8 @@ const boot: unknown = workerData;
 if (parentPort === null || !isLoopBoot(boot)) {
   throw new Error('this module must run in a worker thread started by the proxy');
 }
-await serveInThread(parentPort, boot, createProxyServer);
+await serveInThread(
+  parentPort,
+  boot,
+  async () => (await import('./proxy-server.ts')).createMirrorProxy,
+);

@@ -25,7 +25,6 @@ import { isUnservedName } from '../forwarding/discovered-lookup.ts';
 import { waitsForTable } from '../forwarding/waits-for-table.ts';
 import { type CommandType, LazyCommand } from '../plugins/command.ts';
 import { PluginCall } from '../plugins/plugin-call.ts';
-import { isTracing } from '../plugins/plugin-host.ts';
 import {
   type ExpectedReply,
   type ReplyObserver,
@@ -69,7 +68,8 @@ type Execute = (client: Client, scanner: RequestScanner, span: Span) => boolean;
 /** Checks whether the client's commands must go through this module. */
 export function usesPlugins(client: Client): boolean {
   const { context, tap, pluginCall, session } = client;
-  const isUsed = context.plugins.hasPlugins || tap !== null || pluginCall !== null || isTracing();
+  const { plugins } = context;
+  const isUsed = plugins.hasPlugins || tap !== null || pluginCall !== null || plugins.isTracing;
   return isUsed && !session.isPlugin;
 }
 
@@ -88,7 +88,7 @@ export function passesPlugins(
 ): boolean {
   if (hasFlag(id, COMMAND_FLAG.HAS_SUBCOMMANDS)) return false;
   const type = client.context.plugins.getType(id);
-  const isTraced = isTracing();
+  const isTraced = client.context.plugins.isTracing;
   if ((type.plugins.length === 0 && !isTraced) || isSystemUser(client.session.principal.user)) {
     client.tap?.expect(null);
     return true;
@@ -172,7 +172,7 @@ function begin(client: Client, scanner: RequestScanner, span: Span): boolean {
   }
   const type = isSystem || error !== null ? { ...found, plugins: [] } : found;
   // UMCTL carries the credentials of a cluster's users.
-  const isTraced = !isSystem && type.id !== COMMAND_ID.UMCTL && isTracing();
+  const isTraced = !isSystem && type.id !== COMMAND_ID.UMCTL && client.context.plugins.isTracing;
   if (isForPlugins || isTraced || type.info?.isCustom === true) {
     client.session.slowPath |= SLOW_PATH.PLUGIN;
     const call = beginCall(client, type, createCommand(client, type, span), isTraced);

@@ -181,6 +181,8 @@ export type ProxyOptions = Omit<TableOptions, 'backendConnNumLarge' | 'databases
     readonly limits: RespLimits;
     readonly plugins: readonly PluginSource[];
     readonly stockPlugins: StockPluginSettings;
+    /** False for the proxy inside a mirror, which shares the diagnostics channels of its thread. Default: true. */
+    readonly isTraceable?: boolean;
   };
 
 /**

@@ -165,7 +165,7 @@ function resolveAuditLog(plugin: AuditLogPlugin, proxy: Proxy): AuditLogSettings
     match,
     args,
     bytesMax: shareBytes(plugin, 16 * MIB, proxy),
-    memory: new SharedArrayBuffer(2 * Int32Array.BYTES_PER_ELEMENT),
+    memory: new SharedArrayBuffer(3 * Int32Array.BYTES_PER_ELEMENT),
   };
 }
 

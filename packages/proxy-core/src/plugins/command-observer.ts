@@ -1,5 +1,5 @@
-// The hook of the stock plugins. Unlike the public hooks, it works on encoded replies, needs no promise, and always
-// learns how a command has ended.
+// The hooks of the stock plugins. Unlike the public hooks, `observe` works on encoded replies, needs no promise,
+// and always learns how a command has ended.
 import type { Buffer } from 'node:buffer';
 import type { ClientInfo } from '../client-info.ts';
 import type { DiscoveredCommand } from '../protocol/discovered-command.ts';
@@ -29,7 +29,9 @@ export interface InternalPlugin {
    * @param connection The `Client`, which this folder cannot import.
    */
   observe?(call: ObservedCall, connection: object): Buffer | CommandObserver | null;
+  /** Observes a successful login with a password, a grant or a certificate. It must not throw. */
+  onLogin?(client: ClientInfo): void;
 }
 
-/** The property of a plugin object that has its `observe` hook. Applications cannot name it. */
-export const OBSERVE: unique symbol = Symbol('observe');
+/** The property of a plugin object that has its `InternalPlugin`. Applications cannot name it. */
+export const INTERNAL: unique symbol = Symbol('internal');

@@ -4,7 +4,7 @@ import { findUnknownOption, suggestion } from '@undermoon/runtime';
 import { ProxyError } from '../errors.ts';
 import { type DiscoveredCommand, isCommandName } from '../protocol/discovered-command.ts';
 import type { CustomCommand, ProxyPlugin } from './api/plugin.ts';
-import { type InternalPlugin, OBSERVE } from './command-observer.ts';
+import { INTERNAL, type InternalPlugin } from './command-observer.ts';
 
 const DEFAULT_TIMEOUT_MS = 5000;
 /** The longest delay that timers support. */
@@ -44,6 +44,7 @@ export interface Plugin {
   readonly onReply: NonNullable<ProxyPlugin['onReply']> | null;
   readonly onDenied: NonNullable<ProxyPlugin['onDenied']> | null;
   readonly observe: NonNullable<InternalPlugin['observe']> | null;
+  readonly onLogin: NonNullable<InternalPlugin['onLogin']> | null;
   readonly commands: readonly PluginCommand[];
 }
 
@@ -98,7 +99,8 @@ function parsePlugin(plugin: unknown, index: number): Plugin {
     onCommand: plugin.onCommand?.bind(plugin) ?? null,
     onReply: plugin.onReply?.bind(plugin) ?? null,
     onDenied: plugin.onDenied?.bind(plugin) ?? null,
-    observe: plugin[OBSERVE] ?? null,
+    observe: plugin[INTERNAL]?.observe?.bind(plugin[INTERNAL]) ?? null,
+    onLogin: plugin[INTERNAL]?.onLogin?.bind(plugin[INTERNAL]) ?? null,
     commands: Object.entries(commands).map(([key, value]) => parseCommand(name, key, value)),
   };
 }
@@ -200,7 +202,7 @@ function checkFields(plugin: string, value: object, known: readonly string[], pa
 }
 
 /** Checks only the name, which the errors about the other fields need. */
-function isNamed(value: unknown): value is ProxyPlugin & { [OBSERVE]?: Plugin['observe'] } {
+function isNamed(value: unknown): value is ProxyPlugin & { [INTERNAL]?: InternalPlugin } {
   return isObject(value) && 'name' in value && typeof value.name === 'string' && value.name !== '';
 }
 

@@ -22,10 +22,8 @@ const NOT_STARTED = errorReply('ERR call() is not available until the proxy has 
 export const START_CHANNEL: Channel = channel('undermoon:command:start');
 export const END_CHANNEL: Channel = channel('undermoon:command:end');
 
-/** Checks whether a diagnostics channel has subscribers in this thread. */
-export function isTracing(): boolean {
-  return START_CHANNEL.hasSubscribers || END_CHANNEL.hasSubscribers;
-}
+/** The flags that imply the category of the same name. Modules often set only the flag. */
+const CATEGORY_FLAGS = ['write', 'blocking'];
 
 /** One run of an interceptor or a custom command. */
 export interface PluginRun {
@@ -34,6 +32,12 @@ export interface PluginRun {
   readonly hook: string;
   readonly command: Command;
   readonly calls: ServerCalls;
+}
+
+export interface HostOptions {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly isTraceable?: boolean;
 }
 
 /** The plugins of one event loop. */
@@ -57,13 +61,16 @@ export class PluginHost {
   onServing: (() => void) | null = null;
   /** Set while the proxy runs although a `setup` hook has not finished. Resolves with `true` if all succeed. */
   pendingSetup: Promise<boolean> | null = null;
+  readonly #isTraceable: boolean;
   readonly #hooked: readonly Plugin[];
+  readonly #loginHooks: readonly NonNullable<Plugin['onLogin']>[];
   readonly #denialPlugins: readonly Plugin[];
   readonly #types: (CommandType | undefined)[] = COMMAND_NAMES.map(() => undefined);
   readonly #timers = new Set<CancelTimer>();
   readonly #log: ThrottledLog;
 
-  constructor(plugins: readonly Plugin[], { clock, logger }: { clock: Clock; logger: Logger }) {
+  constructor(plugins: readonly Plugin[], { clock, logger, isTraceable = true }: HostOptions) {
+    this.#isTraceable = isTraceable;
     this.clock = clock;
     this.#hooked = plugins.filter((plugin) => plugin.onCommand !== null || readsReplies(plugin));
     this.commands = new Map(
@@ -74,12 +81,18 @@ export class PluginHost {
     this.hasHooks = this.#hooked.length > 0;
     this.hasReplyHooks = plugins.some(readsReplies);
     this.#denialPlugins = plugins.filter(({ onDenied }) => onDenied !== null);
+    this.#loginHooks = plugins.flatMap(({ onLogin }) => onLogin ?? []);
     this.hasDenialHooks = this.#denialPlugins.length > 0;
     this.hasPlugins = this.hasHooks || this.commands.size > 0;
     this.hasCalls =
       this.commands.size > 0 ||
       plugins.some(({ setup, close, intercept }) => (setup ?? close ?? intercept) !== null);
     this.#log = new ThrottledLog(logger, 'plugin failed');
+  }
+
+  /** True if commands must be published on the diagnostics channels. */
+  get isTracing(): boolean {
+    return (START_CHANNEL.hasSubscribers || END_CHANNEL.hasSubscribers) && this.#isTraceable;
   }
 
   /** Releases the calls that have waited for servers. */
@@ -95,7 +108,16 @@ export class PluginHost {
 
   /** Returns the type of a module command, a custom command or, without `info`, an unknown command. */
   createType(name: string, id: number, info: DiscoveredCommand | null): CommandType {
-    return this.#createType(name, id, info, Object.freeze(info?.categories ?? []));
+    const implied = CATEGORY_FLAGS.filter((flag) => info?.flags.has(flag)).map(
+      (flag) => `@${flag}`,
+    );
+    const categories = new Set([...(info?.categories ?? []), ...implied]);
+    return this.#createType(name, id, info, Object.freeze([...categories]));
+  }
+
+  /** Tells the stock plugins that a client has logged in. */
+  onLogin(getClient: () => ClientInfo): void {
+    for (const hook of this.#loginHooks) hook(getClient());
   }
 
   /** Runs the `onDenied` hooks for a command, and logs their failures. */

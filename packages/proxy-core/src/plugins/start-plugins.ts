@@ -1,6 +1,5 @@
-import type { Clock, Logger } from '@undermoon/runtime';
 import { loadPlugins, type PluginSource } from './load-plugins.ts';
-import { PluginHost } from './plugin-host.ts';
+import { type HostOptions, PluginHost } from './plugin-host.ts';
 import { PluginLifecycle } from './plugin-lifecycle.ts';
 
 /** The plugins of one event loop. */
@@ -19,7 +18,7 @@ export interface StartedPlugins {
  * @throws ProxyError INVALID_OPTION, or LISTEN_FAILED after closing the plugins before the one that failed.
  */
 export async function startPlugins(
-  options: { plugins: readonly PluginSource[]; clock: Clock; logger: Logger },
+  options: HostOptions & { readonly plugins: readonly PluginSource[] },
   thread: number,
   onFailure: (error: Error) => void,
 ): Promise<StartedPlugins> {

@@ -7,6 +7,7 @@ import type { Buffer } from 'node:buffer';
 import { argumentIs, COMMAND_ID, type CommandFrame, resolveCommand } from '@undermoon/commands';
 import { isSystemUser, type Principal } from '../auth/principal.ts';
 import { DEFAULT_USER } from '../auth/user-table.ts';
+import { captureClientInfo } from './client-info.ts';
 import type { Client, LocalClient } from './context.ts';
 
 /** Sessions whose next login has already waited. */
@@ -51,11 +52,13 @@ export function recordFailedLogin(client: LocalClient): void {
 
 /** Logs a client in whose credentials are correct. Returns the error text, or `null` on success. */
 export function completeLogin(
-  { session, context }: LocalClient,
+  { session, context, underlying }: LocalClient,
   principal: Principal,
 ): string | null {
   context.loginThrottle.recordSuccess(session);
-  return session.tryLogIn(principal);
+  const error = session.tryLogIn(principal);
+  if (error === null) context.plugins.onLogin(() => captureClientInfo(underlying));
+  return error;
 }
 
 /** Returns the start of the user name if the command is a login, otherwise `null`. */

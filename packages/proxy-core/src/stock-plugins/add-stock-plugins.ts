@@ -1,5 +1,5 @@
 import type { ProxyOptions } from '../options/options.ts';
-import { type InternalPlugin, OBSERVE } from '../plugins/command-observer.ts';
+import { INTERNAL, type InternalPlugin } from '../plugins/command-observer.ts';
 import { countOnThread } from '../stats/plugin-counters.ts';
 import { createAuditLog } from './audit-log.ts';
 import { Mirror } from './mirror.ts';
@@ -9,19 +9,20 @@ import { ReadCache } from './read-cache.ts';
 /**
  * Creates the stock plugins of one event loop, and lists them with the application's. The audit log sees commands as the
  * client sent them. The cache and the mirror see them as the servers do, so that no other plugin is bypassed.
+ * @param loadCreateProxy Called only for a mirror, because worker threads otherwise do not need the control plane's code.
  * @throws ProxyError INVALID_OPTION.
  */
-export function addStockPlugins(
+export async function addStockPlugins(
   options: ProxyOptions,
   thread: number,
-  createProxy: CreateProxy,
-): ProxyOptions {
+  loadCreateProxy: () => CreateProxy | Promise<CreateProxy>,
+): Promise<ProxyOptions> {
   const { cache, mirror, auditLog, counters } = options.stockPlugins;
   const count = countOnThread(counters, thread);
   const first = auditLog === null ? [] : createAuditLog(auditLog, options, count);
   const last = [
     ...(cache === null ? [] : [new ReadCache(cache, options.clock, count)]),
-    ...(mirror === null ? [] : [new Mirror(mirror, options, count, createProxy)]),
+    ...(mirror === null ? [] : [new Mirror(mirror, options, count, await loadCreateProxy())]),
   ];
   return {
     ...options,
@@ -30,5 +31,5 @@ export function addStockPlugins(
 }
 
 function toSource(internal: InternalPlugin): object {
-  return { ...internal.plugin, [OBSERVE]: internal.observe?.bind(internal) };
+  return { ...internal.plugin, [INTERNAL]: internal };
 }

@@ -1,5 +1,5 @@
 import { Buffer } from 'node:buffer';
-import { constants, write } from 'node:fs';
+import { closeSync, constants, fstatSync, openSync, write, writeSync } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
@@ -11,14 +11,28 @@ import { waitAtMost } from './wait-at-most.ts';
 /** Indexes into the memory that the threads share. One writes at a time, because a write can be partial. */
 const IS_LOCKED = 0;
 const ENDS_MID_LINE = 1;
+/** Set from a write that fails or is slow until one succeeds promptly. */
+const IS_STALLED = 2;
 
 const { O_APPEND, O_CREAT, O_NONBLOCK, O_WRONLY } = constants;
+const FLAGS = O_WRONLY | O_APPEND | O_CREAT | O_NONBLOCK;
+const MODE = 0o600;
 const STDOUT = 1;
 const BATCH_MS = 20;
 const RETRY_MS = 500;
 const CLOSE_WAIT_MS = 2000;
+/** A write is slow after this many ticks. Unlike elapsed time, their number does not grow while the thread is busy. */
+const SLOW_TICKS = 10;
+const TICK_MS = 100;
 
 const writeToFd = promisify(write);
+
+/** Lines that have left the queue to be written. */
+interface Batch {
+  readonly bytes: Buffer;
+  /** Takes the number of bytes written. A line that was written only in part is queued again. */
+  finish(offset: number): void;
+}
 
 /** Appends ASCII lines from one thread. It opens the file for each batch, so rotation needs no signal. */
 export class AuditFile {
@@ -26,8 +40,10 @@ export class AuditFile {
   readonly #shared: Int32Array;
   readonly #count: CountEvent;
   readonly #log: ThrottledLog;
-  readonly #lines: string[] = [];
+  #lines: string[] = [];
+  /** These two include the lines that are being written. */
   #bytes = 0;
+  #lineCount = 0;
   /** The dropped records that the file does not mention yet. */
   #dropped = 0;
   #writing: Promise<void> | null = null;
@@ -51,12 +67,16 @@ export class AuditFile {
   }
 
   append(line: string): void {
-    if (this.#bytes + line.length > this.#settings.bytesMax) {
+    this.#lines.push(line);
+    this.#bytes += line.length;
+    this.#lineCount++;
+    const { bytesMax } = this.#settings;
+    if (this.#bytes > bytesMax) this.#writeNow();
+    if (this.#bytes > bytesMax && this.#lines.pop() !== undefined) {
+      this.#bytes -= line.length;
+      this.#lineCount--;
       this.#dropped++;
       this.#drop(1, 'the buffer is full');
-    } else {
-      this.#lines.push(line);
-      this.#bytes += line.length;
     }
     this.#writing ??= this.#writeAll();
   }
@@ -64,8 +84,7 @@ export class AuditFile {
   async close(): Promise<void> {
     await waitAtMost(CLOSE_WAIT_MS, this.#writing);
     this.#isClosed = true;
-    const { length } = this.#lines.splice(0);
-    if (length > 0) this.#drop(length, 'the proxy has shut down');
+    if (this.#lineCount > 0) this.#drop(this.#lineCount, 'the proxy has shut down');
   }
 
   #drop(count: number, reason: string): void {
@@ -75,7 +94,7 @@ export class AuditFile {
 
   async #open(): Promise<FileHandle | null> {
     const { path } = this.#settings;
-    return path === null ? null : open(path, O_WRONLY | O_APPEND | O_CREAT | O_NONBLOCK, 0o600);
+    return path === null ? null : open(path, FLAGS, MODE);
   }
 
   async #writeAll(): Promise<void> {
@@ -86,13 +105,19 @@ export class AuditFile {
       delayMs = 1 + Math.random() * BATCH_MS;
       if (this.#isClosed || Atomics.compareExchange(this.#shared, IS_LOCKED, 0, 1) !== 0) continue;
       let file: FileHandle | null = null;
+      let ticks = 0;
+      const timer = setInterval(() => {
+        if (++ticks === SLOW_TICKS) Atomics.store(this.#shared, IS_STALLED, 1);
+      }, TICK_MS).unref();
       try {
         file = await this.#open();
         await this.#writeBatch(file?.fd ?? STDOUT);
+        if (ticks < SLOW_TICKS) Atomics.store(this.#shared, IS_STALLED, 0);
       } catch (error) {
-        this.#log.warn('write', { reason: getErrorMessage(error) });
+        this.#onFailure(error);
         delayMs = RETRY_MS;
       }
+      clearInterval(timer);
       await file?.close().catch((error: unknown) => {
         this.#log.warn('write', { reason: getErrorMessage(error) });
       });
@@ -101,25 +126,66 @@ export class AuditFile {
     this.#writing = null;
   }
 
-  /** A line that was written only in part stays in the buffer, and is repeated on a new line. */
   async #writeBatch(fd: number): Promise<void> {
-    const head = Atomics.load(this.#shared, ENDS_MID_LINE) === 1 ? '\n' : '';
-    const dropped = this.#dropped;
-    const tail = dropped === 0 ? '' : `${JSON.stringify({ time: new Date(), dropped })}\n`;
-    const lines = [...this.#lines];
-    const bytes = Buffer.from(head + lines.join('') + tail, 'latin1');
+    const batch = this.#takeBatch();
+    const { bytes } = batch;
     let offset = 0;
     try {
       while (offset < bytes.length && !this.#isClosed) offset += await writeSome(fd, bytes, offset);
-      this.#dropped -= dropped;
     } finally {
+      batch.finish(offset);
+    }
+  }
+
+  /**
+   * Empties the queue synchronously if the disk is keeping up. Otherwise a client could hide a command behind a burst,
+   * such as a large transaction, whose records all arrive in one turn of the event loop. It needs no lock, because
+   * appends to a regular file are atomic unless they fail.
+   */
+  #writeNow(): void {
+    if (this.#isClosed || Atomics.load(this.#shared, IS_STALLED) === 1) return;
+    const { path } = this.#settings;
+    try {
+      const fd = path === null ? STDOUT : openSync(path, FLAGS, MODE);
+      let batch: Batch | null = null;
+      let offset = 0;
+      try {
+        if (fstatSync(fd).isFile()) batch = this.#takeBatch();
+        if (batch !== null) offset = writeSync(fd, batch.bytes);
+      } finally {
+        batch?.finish(offset);
+        if (path !== null) closeSync(fd);
+      }
+      if (offset !== batch?.bytes.length) Atomics.store(this.#shared, IS_STALLED, 1);
+    } catch (error) {
+      this.#onFailure(error);
+    }
+  }
+
+  #takeBatch(): Batch {
+    const head = Atomics.load(this.#shared, ENDS_MID_LINE) === 1 ? '\n' : '';
+    const dropped = this.#dropped;
+    const tail = dropped === 0 ? '' : `${JSON.stringify({ time: new Date(), dropped })}\n`;
+    const lines = this.#lines.splice(0);
+    const bytes = Buffer.from(head + lines.join('') + tail, 'latin1');
+    this.#dropped = 0;
+    const finish = (offset: number): void => {
       if (offset > 0)
         Atomics.store(this.#shared, ENDS_MID_LINE, Number(bytes[offset - 1] !== 0x0a));
+      if (offset < bytes.length) this.#dropped += dropped;
       let end = head.length;
       const written = lines.filter(({ length }) => (end += length) <= offset);
       for (const { length } of written) this.#bytes -= length;
-      this.#count('auditWrittenTotal', this.#lines.splice(0, written.length).length);
-    }
+      this.#lines = [...lines.slice(written.length), ...this.#lines];
+      this.#lineCount -= written.length;
+      if (!this.#isClosed) this.#count('auditWrittenTotal', written.length);
+    };
+    return { bytes, finish };
+  }
+
+  #onFailure(error: unknown): void {
+    Atomics.store(this.#shared, IS_STALLED, 1);
+    this.#log.warn('write', { reason: getErrorMessage(error) });
   }
 }
 

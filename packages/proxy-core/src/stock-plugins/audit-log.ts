@@ -24,7 +24,11 @@ interface Outcome {
   readonly username?: string | undefined;
 }
 
-/** Creates the audit log of one thread, as two plugins, because `match` does not apply to denials. */
+type Recorded = Pick<Command, 'name' | 'keys' | 'args' | 'categories'>;
+
+const LOGIN: Recorded = { name: 'auth', keys: [], args: [], categories: [] };
+
+/** Creates the audit log of one thread, as two plugins, because `match` does not apply to logins and denials. */
 export function createAuditLog(
   settings: AuditLogSettings,
   { logger, clock }: ProxyOptions,
@@ -32,7 +36,12 @@ export function createAuditLog(
 ): readonly InternalPlugin[] {
   const file = new AuditFile(settings, logger, count);
   const denied = new WeakSet<Command>();
-  const record = (command: Command, client: ClientInfo, timeMs: number, outcome: Outcome): void => {
+  const record = (
+    command: Recorded,
+    client: ClientInfo,
+    timeMs: number,
+    outcome: Outcome,
+  ): void => {
     const { name, keys, args, categories } = command;
     // What the servers do not know as a command is often a password that was typed in the wrong place.
     const isUnknown = categories.length === 0 && outcome.outcome !== 'ok';
@@ -77,9 +86,11 @@ export function createAuditLog(
       },
     };
   };
+  const onLogin = (client: ClientInfo): void =>
+    record(LOGIN, client, clock.now(), { outcome: 'ok' });
   const name = 'audit-log';
   return [
-    { plugin: { name, setup: () => file.check(), close: () => file.close(), onDenied } },
+    { plugin: { name, setup: () => file.check(), close: () => file.close(), onDenied }, onLogin },
     { plugin: { name, match: settings.match }, observe },
   ];
 }

@@ -13,7 +13,7 @@ const LINKS_MAX = 256;
 const CLIENTS_MAX = 2048;
 const CLOSED: RespValue = { type: 'error', value: 'ERR the connection to the target has closed' };
 
-/** `createProxyServer`, which this folder cannot import. */
+/** `createMirrorProxy`, which this folder cannot import. */
 export type CreateProxy = (options: ProxyServerOptions) => {
   listen(): Promise<unknown>;
   handle(stream: Duplex, options: { grant: Grant | undefined }): void;

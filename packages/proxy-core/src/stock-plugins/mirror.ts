@@ -32,6 +32,8 @@ const ALL_RULES = '~* &* +@all';
 /** A link needs these commands. Denying one makes the user restricted, so that its scripts are confined. */
 const LINK_RULES = '+multi +exec +select +script|load -debug';
 const NULL_REPLY = /^(?:_|[$*]-1)/;
+/** Errors with which a script is refused before it runs. */
+const NOT_STARTED = /^-(?:NOSCRIPT|MOVED|ASK|TRYAGAIN|CROSSSLOT|CLUSTERDOWN|BUSY|LOADING)\b/;
 const [MULTI = '', EXEC = ''] = ['MULTI', 'EXEC'].map((name) => encodeText([name]));
 const UNKNOWN = 'the outcome of the write is unknown';
 const WRITE_OVERHEAD_BYTES = 384;
@@ -97,10 +99,11 @@ export class Mirror implements InternalPlugin {
     if (type.info?.isCustom === true || NOT_MIRRORED.test(command.name)) return null;
     const { transaction, tenant, acl } = client.session;
     const isBlocking = command.categories.includes('@blocking');
+    const isScript = SCRIPTS.includes(command.name);
     const mirror = (): void => {
       const write = this.#findWrite(call, client, { transaction, tenant }, isBlocking);
       if (write === null) return;
-      if (acl !== null && SCRIPTS.includes(command.name)) write.rules = formatScriptRules(acl);
+      if (acl !== null && isScript) write.rules = formatScriptRules(acl);
       this.#append(write, command);
     };
     return {
@@ -109,6 +112,8 @@ export class Mirror implements InternalPlugin {
         const isEmpty = isBlocking && NULL_REPLY.test(reply?.toString('latin1', 0, 3) ?? '');
         if (reply === null || !(isError(reply) || isEmpty)) mirror();
         else if (isOutcomeUnknown(reply)) this.#drop(1, UNKNOWN);
+        else if (isScript && !NOT_STARTED.test(reply.toString('latin1', 0, 16)))
+          this.#drop(1, 'a script failed, and may have written before that');
       },
       end: (error) => {
         if (error === undefined && transaction === null && !isBlocking) mirror();

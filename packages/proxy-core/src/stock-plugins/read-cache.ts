@@ -71,7 +71,7 @@ export class ReadCache implements InternalPlugin {
     // Scripts and the commands of plugins can write to keys that they do not name.
     const isOpaque =
       SCRIPTS.has(name) || (info?.isCustom === true && (isWrite || !categories.includes('@read')));
-    if (!isOpaque && !isWrite && info?.flags.has('write') !== true) return null;
+    if (!isOpaque && !isWrite) return null;
     const buckets = isOpaque ? [] : this.#findBuckets(call);
     return this.#write(buckets.length === 0 ? [ALL_KEYS] : buckets, client.session);
   }

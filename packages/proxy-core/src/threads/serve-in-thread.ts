@@ -37,7 +37,7 @@ const STATS_INTERVAL_MS = 100;
 export async function serveInThread(
   port: MessagePort,
   boot: LoopBoot,
-  createProxy: CreateProxy,
+  loadCreateProxy: () => Promise<CreateProxy>,
 ): Promise<void> {
   const report = (message: MessageFromWorker): void => port.postMessage(message);
   const logger = createForwardingLogger(report);
@@ -63,7 +63,7 @@ export async function serveInThread(
     report({ kind: 'start-failed', reason: 'raw socket handles are not available' });
     return;
   }
-  const withStock = addStockPlugins(options, boot.loopIndex, createProxy);
+  const withStock = await addStockPlugins(options, boot.loopIndex, loadCreateProxy);
   const plugins = await startPlugins(withStock, boot.loopIndex, (error) => {
     // An uncaught exception ends this thread, and thereby the proxy.
     process.nextTick(() => {

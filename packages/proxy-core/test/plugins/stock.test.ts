@@ -1,3 +1,4 @@
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { mkdtemp, readFile, rename, rm, stat, symlink, unlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
@@ -11,6 +12,7 @@ import {
 } from '@undermoon/testkit';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import {
+  type CommandTrace,
   formatProxyMetrics,
   type PluginStats,
   type ProxyServer,
@@ -381,6 +383,23 @@ describe('mirror', () => {
     expect(mirrorFailedTotal! + mirrorDroppedTotal!).toBe(2);
   });
 
+  test('counts a script that fails, because it may have written', async () => {
+    const { proxy, client } = await start({ use: 'mirror', url: url(1) });
+    await run(client, `evalsha ${'0'.repeat(40)} 0`, "eval redis.call('set','k',1)error() 0");
+    expect(proxy.stats().plugins.mirrorDroppedTotal).toBe(1);
+  });
+
+  test('does not trace its own commands', async () => {
+    const { proxy, client } = await start({ use: 'mirror', url: url(1) });
+    const names: string[] = [];
+    const onStart = (trace: unknown): void => void names.push((trace as CommandTrace).command.name);
+    subscribe('undermoon:command:start', onStart);
+    onTestFinished(() => void unsubscribe('undermoon:command:start', onStart));
+    await run(client, 'incr n');
+    await untilCounted(proxy, 'mirrorSentTotal', 1);
+    expect(names).toEqual(['incr']);
+  });
+
   test('refuses another way to the same data', async () => {
     const other = await useProxy({ upstream: url(0) });
     const { proxy, client, source, warnings } = await start({ use: 'mirror', url: other.url });
@@ -422,6 +441,7 @@ describe('audit log', () => {
     expect(await readRecords(file)).toMatchObject([
       { user: null, command: 'get', outcome: 'denied', reason: 'unauthenticated' },
       { command: 'auth', outcome: 'denied', reason: 'login', username: like(/./) },
+      { ...sender, database: 0, command: 'auth', outcome: 'ok' },
       { command: 'select', outcome: 'ok' },
       { ...sender, time: like(/Z$/), command: 'set', keys: ['a\\n\\"b'], outcome: 'ok' },
       { command: 'incr', outcome: 'error', error: 'ERR' },
@@ -433,6 +453,27 @@ describe('audit log', () => {
     ]);
     expect(await readFile(file, 'utf8')).not.toMatch(/secret|[^\n -~]/);
     expect((await stat(file)).mode & 0o777).toBe(0o600);
+  });
+
+  test('records logins regardless of match', async () => {
+    const file = await useFile();
+    const { proxy, client } = await start({ use: 'audit-log', path: file, match: ['del'] });
+    await step(client, 'acl setuser a on >secret', 'hello 3 auth a secret', 'auth default x');
+    await proxy.close();
+    expect(await readRecords(file)).toMatchObject([
+      { user: 'a', command: 'auth', outcome: 'ok' },
+      { user: 'default', command: 'auth', outcome: 'ok' },
+    ]);
+  });
+
+  test('loses nothing in a burst that exceeds the buffer', async () => {
+    const file = await useFile();
+    const { proxy, client } = await start({ use: 'audit-log', path: file, bytesMax: 1024 });
+    await run(client, 'multi', ...Array<string>(100).fill('exists k'), 'del hidden', 'exec');
+    await proxy.close();
+    const records = await readRecords(file);
+    expect(records).toHaveLength(103);
+    expect(records).toContainEqual(expect.objectContaining({ command: 'del', keys: ['hidden'] }));
   });
 
   test('loses nothing from two threads through a rotation', async () => {

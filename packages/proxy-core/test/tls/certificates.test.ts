@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { copyFileSync, writeFileSync } from 'node:fs';
+import { copyFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { connect, type ConnectionOptions } from 'node:tls';
 import {
   createTestTls,
@@ -45,9 +45,11 @@ function findLine(logger: RecordingLogger, message: string): string {
 
 test('a client needs a certificate of the CA, and is then the user that it names', async () => {
   const logger = new RecordingLogger();
+  const auditFile = `${tls.options.certFile}.audit`;
   const proxy = await startProxy({
     tls: { ...tls.options, authClients: 'yes' },
     tlsAuthClientsUser: 'cn',
+    plugins: [{ use: 'audit-log', path: auditFile }],
     password: 'secret',
     controlPassword: 'control-secret',
     logger,
@@ -71,6 +73,9 @@ test('a client needs a certificate of the CA, and is then the user that it names
   await expect
     .poll(() => findLine(logger, 'TLS handshake failed'), POLL)
     .toContain('client certificate rejected');
+  await expect
+    .poll(() => readFileSync(auditFile, 'utf8'), POLL)
+    .toMatch(/"user":"alice".*"command":"auth"/);
 });
 
 test('an optional certificate can name its user by URI', async () => {

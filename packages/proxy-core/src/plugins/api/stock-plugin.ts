@@ -34,15 +34,15 @@ export interface MirrorPlugin {
   readonly bytesMax?: number | undefined;
 }
 
-/** Writes one JSON line for each command, denied command and failed login. */
+/** Writes one JSON line for each command and login, including those that are refused. */
 export interface AuditLogPlugin {
   readonly use: 'audit-log';
   /** The file to append to, which is created with mode 0600, or `-` for stdout. */
   readonly path: string;
-  /** The commands to record, as in `ProxyPlugin.match`. Denials are always recorded. Default: all commands. */
+  /** The commands to record, as in `ProxyPlugin.match`. Logins and denials are always recorded. Default: all commands. */
   readonly match?: readonly string[] | undefined;
   /** Also records arguments, which contain values. Passwords stay redacted. Default: false. */
   readonly args?: boolean | undefined;
-  /** The memory for records that wait for the disk, shared equally by the threads. The excess is dropped. Default: 16 MiB. */
+  /** The memory for records that wait for the disk, shared equally by the threads. The excess is dropped if the disk is full or slow. Default: 16 MiB. */
   readonly bytesMax?: number | undefined;
 }
