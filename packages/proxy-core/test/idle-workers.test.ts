@@ -269,6 +269,53 @@ test('workers share their checks on upstream shards that do not allow tracking',
   expect(new Set(await Promise.all(replies))).toEqual(new Set([`[${keys[3]} x]`]));
 });
 
+describe('the tracking table of a server', () => {
+  async function start(clock: Clock = systemClock) {
+    const servers = await Promise.all([useRedis(), useRedis()]);
+    const upstream = servers.map(({ address }) => `redis://${address}`).join(',');
+    const proxy = await useProxy({ upstream, clock });
+    return { servers, open: (): Promise<TextClient> => connect(proxy) };
+  }
+
+  const listKeys = (prefix: string, length: number): string =>
+    Array.from({ length }, (_, i) => `${prefix}${i}`).join(' ');
+
+  test('does not fill up with keys that are awaited only once', async () => {
+    let skippedMs = 0;
+    const { servers, open } = await start({
+      now: () => systemClock.now(),
+      monotonicMs: () => systemClock.monotonicMs() + skippedMs,
+      after: (delayMs, callback) => systemClock.after(delayMs, callback),
+    });
+    const [reply] = await block(open, [`BLPOP ${listKeys('first', 1000)} 0`]);
+    await untilTracked(servers, 1000);
+    const client = await open();
+    await client.query('RPUSH first0 x');
+    expect(await reply).toBe('[first0 x]');
+    skippedMs = 60_000;
+    // This leaves time for the sweep that forgets the keys.
+    await client.query(`BLPOP ${listKeys('pause', 2)} 0.4`);
+    await queryAll(servers, 'FLUSHALL');
+    await client.query(`BLPOP ${listKeys('second', 10)} 0.9`);
+    await untilTracked(servers, 0);
+    const [lasting] = await block(open, [`BLPOP ${listKeys('lasting', 10)} 0`]);
+    skippedMs += 60_000;
+    await untilTracked(servers, 10);
+    await client.query('RPUSH lasting0 y');
+    expect(await lasting).toBe('[lasting0 y]');
+  });
+
+  test('causes no busy loop if it is too small', async () => {
+    const { servers, open } = await start();
+    await queryAll(servers, 'CONFIG SET tracking-table-max-keys 1');
+    const startMs = performance.now();
+    await (await open()).query(`BLPOP ${listKeys('queue', 8)} 1.5`);
+    const perSecond =
+      ((await countCalls(servers, /^exists$/)) / (performance.now() - startMs)) * 1000;
+    expect(perSecond).toBeLessThan(250);
+  });
+});
+
 test('tenants with the same key names wait separately, whatever else their rules allow', async () => {
   const servers = await Promise.all([useRedis(), useRedis()]);
   const proxy = await useProxy({

@@ -19,7 +19,17 @@ const SHARED = { waiters: 4, intervalMs: 25 } as const;
 const TRACKED_MS = { pop: 1000, stream: 5000 } as const;
 /** Keys are tracked from this age on, because a server remembers a tracked key until it changes. */
 const TRACK_AFTER_MS = 500;
-/** How long a key of that age is kept without waiters, for the next command of a worker. */
+/**
+ * Each tracked key that is no longer awaited delays the tracking of new keys by this much more. It may never change,
+ * like a queue for replies with a unique name, and a server would keep a million of them.
+ */
+const DELAY_PER_ABANDONED_KEY_MS = 10;
+/**
+ * After this many notifications in a row that brought no data, each further one suspends tracking. A server whose
+ * tracking table is too small invalidates a key for every key that is tracked.
+ */
+const FUTILE = { notifications: 16, suspendMs: 1000 } as const;
+/** How long a key older than `TRACK_AFTER_MS` is kept without waiters, for the next command of a worker. */
 const RETAIN_MS = 10_000;
 /** A probe or poll that takes longer is no longer waited for, so that a slow server does not delay the others' keys. */
 const STALLED_MS = 250;
@@ -44,6 +54,10 @@ class WatchedKey {
   isDrained = false;
   /** True if its next change will be reported. */
   isTracked = false;
+  /** Earlier checks do not track it. */
+  trackFromMs = 0;
+  /** The number of notifications since it last had data or, for a stream, lost a waiter. */
+  futileCount = 0;
 
   constructor(key: Buffer, name: string, isStream: boolean, nowMs: number) {
     this.key = key;
@@ -88,6 +102,7 @@ export class KeyWatcher implements KeyWatching {
   #ownLinks: ProbeLinks | null = null;
   #timer: { readonly atMs: number; readonly cancel: CancelTimer } | null = null;
   #sweptMs = 0;
+  #trackAfterMs = TRACK_AFTER_MS;
 
   /** @param getContext Returns the context of the standalone port. */
   constructor(getContext: () => ProxyContext) {
@@ -132,8 +147,11 @@ export class KeyWatcher implements KeyWatching {
     if (nowMs - this.#sweptMs < SWEEP_MS) return;
     this.#sweptMs = nowMs;
     for (const keys of [this.#popKeys, this.#streams]) {
-      for (const { name, waiters, usedMs } of keys.values())
-        if (waiters.size === 0 && nowMs - usedMs >= RETAIN_MS) keys.delete(name);
+      for (const { name, waiters, usedMs, trackFromMs } of keys.values()) {
+        if (waiters.size > 0 || nowMs - usedMs < RETAIN_MS) continue;
+        keys.delete(name);
+        if (usedMs >= trackFromMs) this.#trackAfterMs += DELAY_PER_ABANDONED_KEY_MS;
+      }
     }
     if (this.#ownLinks?.sweep() === 0) this.#ownLinks = null;
   }
@@ -142,8 +160,12 @@ export class KeyWatcher implements KeyWatching {
     const isStream = awaited.getPosition !== undefined;
     const keys = isStream ? this.#streams : this.#popKeys;
     const name = bytes.toString('latin1');
-    const key = keys.get(name) ?? new WatchedKey(bytes, name, isStream, nowMs);
-    keys.set(name, key);
+    let key = keys.get(name);
+    if (key === undefined) {
+      key = new WatchedKey(bytes, name, isStream, nowMs);
+      key.trackFromMs = nowMs + this.#trackAfterMs;
+      keys.set(name, key);
+    }
     key.waiters.set(waiter, awaited);
     key.usedMs = nowMs;
     if (key.isTracked) return key;
@@ -155,6 +177,7 @@ export class KeyWatcher implements KeyWatching {
   #remove(waiter: KeyWaiter, keys: readonly WatchedKey[]): void {
     const nowMs = this.#clock.monotonicMs();
     for (const key of keys) {
+      if (key.isStream) key.futileCount = 0;
       if (!key.waiters.delete(waiter) || key.waiters.size > 0) continue;
       this.#scheduled.delete(key);
       key.usedMs = nowMs;
@@ -170,7 +193,10 @@ export class KeyWatcher implements KeyWatching {
     const changed = [this.#popKeys, this.#streams].flatMap((keys) =>
       names === null ? [...keys.values()] : names.flatMap((name) => keys.get(name) ?? []),
     );
+    const nowMs = this.#clock.monotonicMs();
     for (const key of changed) {
+      if (names !== null && ++key.futileCount > FUTILE.notifications)
+        key.trackFromMs = nowMs + FUTILE.suspendMs;
       key.isDirty = true;
       key.isDrained = key.isTracked = false;
       key.dueMs = 0;
@@ -214,7 +240,7 @@ export class KeyWatcher implements KeyWatching {
       key.isChecking = true;
       key.isDirty = false;
     }
-    const byAge = groupBy(needed, ({ createdMs }) => startMs - createdMs >= TRACK_AFTER_MS);
+    const byAge = groupBy(needed, ({ trackFromMs }) => startMs >= trackFromMs);
     for (const [mayTrack, aged] of byAge) {
       for (const { group, items } of batchKeys(this.#getContext(), aged)) {
         const isTracked = mayTrack && group !== undefined && this.#links.canTrack(group);
@@ -251,6 +277,7 @@ export class KeyWatcher implements KeyWatching {
     if (isEmpty) key.emptyMs = Math.max(key.emptyMs, startMs);
     else {
       if (!key.isStream) key.isDrained = false;
+      if (!key.isStream && state === KEY_STATE.PRESENT) key.futileCount = 0;
       const queues = groupBy(key.waiters.keys(), (one) =>
         key.waiters.get(one)?.getPosition?.(key.name),
       );
