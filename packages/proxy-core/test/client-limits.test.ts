@@ -202,12 +202,16 @@ test('moves limits that are set directly on a server to the proxy', async () => 
 });
 
 describe('in upstream mode', () => {
+  // Newer servers do not copy the value for GET, and may not count it.
+  const READ_LARGE = ['GETRANGE', 'large', '0', '-1'];
+
   async function startUpstream(args: readonly string[], rules = '') {
     const redis = await useRedis({ args });
     const onServer = await useClient(redis);
     await onServer(...`ACL SETUSER proxy on >pw ~* &* +@all ${rules}`.trim().split(' '));
     await onServer('CLIENT', 'NO-EVICT', 'ON');
-    await onServer('EVAL', `redis.call('SET', 'large', string.rep('x', ${4 * MIB}))`, '0');
+    // A server evicts a client only for the part of a reply that the socket has not taken.
+    await onServer('EVAL', `redis.call('SET', 'large', string.rep('xxxxxxxx', ${3 * MIB}))`, '0');
     const upstream = `redis://proxy:pw@${redis.address}`;
     const proxy = await useProxy({ ...SHARED, upstream, backendResendBytesMax: 0 });
     const send = await useClient(proxy);
@@ -229,7 +233,7 @@ describe('in upstream mode', () => {
     const clients = await onServer('CLIENT', 'LIST');
     expect(clients).toMatch(/flags=Pe /);
     expect(clients).toMatch(/flags=e .* cmd=watch /);
-    expect(await race('GET', 'large')).toEqual([expect.stringMatching(/^xx/), 1]);
+    expect(await race(...READ_LARGE)).toEqual([expect.stringMatching(/^xx/), 1]);
   });
 
   test.each([
@@ -237,16 +241,13 @@ describe('in upstream mode', () => {
     [['--maxmemory-clients', '2mb'], '-client|no-evict'],
   ])('separates clients with %s %s', async (args, rules) => {
     const { race } = await startUpstream(args, rules);
-    expect(await race('GET', 'large')).toEqual([expect.stringMatching(/^-ERR/), 1]);
+    expect(await race(...READ_LARGE)).toEqual([expect.stringMatching(/^-ERR/), 1]);
   });
 
   test('separates clients after a loss if the limits are hidden', async () => {
     const { race } = await startUpstream([`--${OUTPUT}`, 'normal 2mb 0 0'], '-config');
-    await race('GET', 'large');
-    expect(await race('GET', 'large')).toEqual([
-      expect.stringMatching(/^-ERR/),
-      expect.any(Number),
-    ]);
+    await race(...READ_LARGE);
+    expect(await race(...READ_LARGE)).toEqual([expect.stringMatching(/^-ERR/), expect.any(Number)]);
   });
 
   test.each(['proto-max-bulk-len', 'client-query-buffer-limit'])(
@@ -264,10 +265,13 @@ describe('in upstream mode', () => {
   );
 
   test('aborts a transaction above client-query-buffer-limit', async () => {
-    const { send } = await startUpstream(['--client-query-buffer-limit', '1mb']);
+    const { send, onServer } = await startUpstream(['--client-query-buffer-limit', '1mb']);
     await send('MULTI');
     for (let i = 0; i < 4; i++) await send('SET', 'n', 'x'.repeat(MIB / 2));
     expect(await send('EXEC')).toMatch(/^-EXECABORT/);
     expect(await send('GET', 'n')).toBe('0');
+    // Newer servers would close the connection for the input that follows a queued command.
+    const received = /total_net_input_bytes:(\d+)/.exec(String(await onServer('INFO', 'stats')));
+    expect(Number(received?.[1])).toBeLessThan(MIB / 2);
   });
 });

@@ -112,20 +112,20 @@ export class ServerLimits {
     const isTransaction = (sink.unitSize ?? 1) > 1;
     const queuedBytesMax = this.#queryBytesMax - READ_AHEAD_BYTES;
     if (commands.length <= Math.min(this.#bulkBytesMax, queuedBytesMax)) return null;
+    // The server also counts the input of an aborted transaction, so all commands but MULTI and EXEC are replaced.
+    const isOverQueue = isTransaction && commands.length > queuedBytesMax;
     const parts: Buffer[] = [];
-    let keptBytes = 0;
+    let isIntact = true;
     for (let start = 0; start < commands.length;) {
       const end = SCANNER.scan(commands, start, commands.length);
       if (end < 0) return null;
-      // One replacement aborts a transaction, of which the server then queues no more. MULTI and EXEC must stay.
-      const isIntact = keptBytes === start;
-      const isOverQueue = isTransaction && isIntact && SCANNER.argc > 1 && end > queuedBytesMax;
-      const replacement = this.#checkArguments() ?? (isOverQueue ? OVER_QUERY_LIMIT : null);
+      const replacement =
+        this.#checkArguments() ?? (isOverQueue && SCANNER.argc > 1 ? OVER_QUERY_LIMIT : null);
       parts.push(replacement ?? commands.subarray(start, end));
-      if (replacement === null) keptBytes += end - start;
+      isIntact &&= replacement === null;
       start = end;
     }
-    return keptBytes === commands.length ? null : Buffer.concat(parts);
+    return isIntact ? null : Buffer.concat(parts);
   }
 
   #checkArguments(): Buffer | null {
