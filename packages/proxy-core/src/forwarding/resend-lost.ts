@@ -20,6 +20,7 @@ import type { Client, ProxyContext } from '../request/context.ts';
 import { readsErrors } from './escaped-errors.ts';
 import { prepareScripts } from './prepare-scripts.ts';
 import { checkSlotServed } from './moved-reply.ts';
+import { findReadReplica } from './replica-reads.ts';
 
 /** The connection that will deliver a reply, or the reply itself if it is already known. */
 type ReplyTarget = BackendConnection | Buffer;
@@ -80,8 +81,11 @@ function resendUnit(
   const route = router.find(routes, source.binding, unit);
   // Keyless parts of a split command go to the servers of the client's port.
   const { groups } = route.target === null ? context : routes;
-  const group = route.error === null ? findGroup(groups, source, route.target) : undefined;
-  if (group === undefined) return route.error ?? REPLY_SLOT_DOWN;
+  const owner = route.error === null ? findGroup(groups, source, route.target) : undefined;
+  if (owner === undefined) return route.error ?? REPLY_SLOT_DOWN;
+  // Reads that a replica has lost fall back to its master. The others use the replica that is selected by now.
+  const mayUseReplica = owner.has(source) || source.state === 'connecting';
+  const group = (mayUseReplica ? findReadReplica(resender.underlying, owner) : null) ?? owner;
   const { protocol, kind } = source.options;
   const connection = group.has(source)
     ? source

@@ -90,8 +90,13 @@ test.for(['prefer-replica', 'nearest'] as const)(
     await onMaster('SET', 'k', 'v');
     expect(await onMaster('WAIT', '1', '0')).toBe(1);
     const logger = createLogSink();
-    const send = await useClient(await useProxy({ upstream, upstreamReadFrom, logger }));
+    const proxy = await useProxy({ upstream, upstreamReadFrom, logger });
+    const send = await useClient(proxy);
+    const other = await useClient(proxy);
     await master.kill();
+    // With `nearest`, these wait for the master until the proxy has noticed.
+    const early = await Promise.all([send('GET', 'k'), other('MGET', 'k', 'b')]);
+    expect(early).toEqual(['v', ['v', null]]);
     await expect.poll(() => onReplica('INFO', 'replication')).toContain('master_link_status:down');
     await expect.poll(() => logger.logged).toContain('cannot check upstream replication');
     await expect.poll(() => send('INFO', 'undermoon')).toContain('upstream_read_replicas:1');
