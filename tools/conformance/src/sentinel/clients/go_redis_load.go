@@ -28,8 +28,9 @@ func main() {
 		options.TLSConfig.RootCAs.AppendCertsFromPEM(ca)
 	}
 	if os.Getenv("TIMEOUTS") != "" {
-		options.DialTimeout = time.Second
-		options.ReadTimeout = 3 * time.Second
+		// go-redis gives up a silent Sentinel only if a lookup fails before the dial that needs it times out.
+		options.ReadTimeout = time.Second
+		options.MaxRetries = -1
 	}
 	client := redis.NewFailoverClient(options)
 
