@@ -353,8 +353,11 @@ test('a tenant cannot use up the rate limit of another', async () => {
   const plugins = [rateLimit({ perSecond: 0.001, burst: 1 })];
   await using proxy = await startUpstreamProxy(redis, { plugins });
   const [a, b] = [await connect(proxy.address, A), await connect(proxy.address, B)];
-  expect(await pipeline(a, 'PING', 'PING')).toEqual(['PONG', expect.stringMatching(/^RATELIMIT/)]);
-  expect(await send(b, 'PING')).toBe('PONG');
+  expect(await pipeline(a, 'GET k', 'GET k')).toEqual([
+    'null',
+    expect.stringMatching(/^RATELIMIT/),
+  ]);
+  expect(await send(b, 'GET k')).toBe('null');
 });
 
 const redis8 = findRedis8();

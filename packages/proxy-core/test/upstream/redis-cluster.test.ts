@@ -277,7 +277,7 @@ describe('a migrating slot', () => {
     const [first, tag, last] = createKeys();
     const popped = call(client, 'BLPOP', first, tag, last, 0);
     const isTracking = async (): Promise<boolean> =>
-      /flags=t .*cmd=exists/.test(await callNode(fixture.node(0), 'CLIENT', 'LIST'));
+      /flags=\w*t\w* .*cmd=exists/.test(await callNode(fixture.node(0), 'CLIENT', 'LIST'));
     await until('the keys are tracked', isTracking, PATIENT);
     const migration = await fixture.beginMigration(tag, fixture.node(0), fixture.node(1));
     await call(other, 'RPUSH', tag, 'job');
