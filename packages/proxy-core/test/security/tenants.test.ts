@@ -357,7 +357,7 @@ test('a tenant cannot use up the rate limit of another', async () => {
     'null',
     expect.stringMatching(/^RATELIMIT/),
   ]);
-  expect(await send(b, 'GET k')).toBe('null');
+  expect(await send(b, 'GET', 'k')).toBe('null');
 });
 
 const redis8 = findRedis8();
