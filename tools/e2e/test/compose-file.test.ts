@@ -144,12 +144,13 @@ it.skipIf(!hasOpenssl)(
   },
 );
 
-it('each proxy publishes the port it announces and is registered with its servers', () => {
+it('each proxy publishes the ports it announces and is registered with its servers', () => {
   const proxies = Object.entries(services).filter(([name]) => name.startsWith('proxy-'));
   expect(proxies).toHaveLength(3);
   for (const [name, { command, ports }] of proxies) {
-    const port = new RegExp(`--announce-address ${name}:(\\d+)$`).exec(String(command))?.[1];
-    expect(ports).toEqual([`127.0.0.1:${port}:${port}`]);
+    const port = new RegExp(`--announce-address ${name}:(\\d+) `).exec(String(command))?.[1];
+    const standalone = /--standalone-address \S+:(\d+)/.exec(String(command))?.[1];
+    expect(ports).toEqual([port, standalone].map((one) => `127.0.0.1:${one}:${one}`));
     const service = name.replace('proxy', 'redis');
     const serverPorts = String(services[service]?.command).match(/(?<=--port )\d+/g) ?? [];
     expect(new Set(serverPorts).size).toBe(2);
