@@ -124,8 +124,12 @@ test('does not block clients behind a slow one, even if a script occupies the ot
 });
 
 test('does not queue a new request behind a long run of large replies', async () => {
-  const options = { backendConnNumLarge: 2, outputBytesMax: 2 * VALUE.length };
-  const fixture = await startShared(options);
+  const fixture = await startShared({
+    backendConnNumLarge: 2,
+    outputBytesMax: 2 * VALUE.length,
+    // The server is stopped for a second, and then buffers 600 MB of replies before it sends any.
+    backendTimeoutMs: 60_000,
+  });
   const server = await RawClient.connect(fixture.redis[0]?.address ?? '');
   const lazy = await Promise.all(Array.from({ length: 30 }, () => fixture.connect()));
   for (const client of lazy) client.pause();
