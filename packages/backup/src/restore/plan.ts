@@ -1,5 +1,6 @@
 // What a restore or an export will do, whether it may, and whether it did. Nothing here has effects.
 import type { AppliedImport, MasterMemory, RdbImportPlan, SettingsPlan } from '@undermoon/admin';
+import { parseMemorySize } from '@undermoon/cluster-meta';
 import { formatBytes } from '@undermoon/runtime';
 
 import type { Break } from '../archive/breaks.ts';
@@ -73,15 +74,6 @@ interface PlanOptions extends Pick<ExtractOptions, 'allowEmpty'> {
   readonly force?: boolean | undefined;
 }
 
-const MEMORY_UNITS: Readonly<Record<string, number>> = {
-  k: 1e3,
-  kb: 2 ** 10,
-  m: 1e6,
-  mb: 2 ** 20,
-  g: 1e9,
-  gb: 2 ** 30,
-};
-
 const sumKeys = (databases: readonly DatabasePlan[], name: 'keys' | 'skippedKeys'): number =>
   databases.reduce((sum, counts) => sum + counts[name], 0);
 const formatKeys = (count: number): string => `${count} ${count === 1 ? 'key' : 'keys'}`;
@@ -153,10 +145,9 @@ function findEmptyBlockers(
 function applySettings(master: MasterMemory, settings: RestorePlan['settings']): MasterMemory {
   const find = (setting: string): string | null =>
     settings.find(({ name }) => name === setting)?.to?.toLowerCase() ?? null;
-  const [, digits, unit = ''] = /^(\d+)([kmg]?b?)$/.exec(find('maxmemory') ?? '') ?? [];
   return {
     ...master,
-    maxBytes: digits === undefined ? master.maxBytes : Number(digits) * (MEMORY_UNITS[unit] ?? 1),
+    maxBytes: parseMemorySize(find('maxmemory') ?? '') ?? master.maxBytes,
     evictionPolicy: find('maxmemory-policy') ?? master.evictionPolicy,
   };
 }

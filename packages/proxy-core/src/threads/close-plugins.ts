@@ -1,4 +1,4 @@
-import type { Clock } from '@undermoon/runtime';
+import { type Clock, sleep } from '@undermoon/runtime';
 import type { ProxyControl } from '../control/control-plane.ts';
 import type { StartedPlugins } from '../plugins/start-plugins.ts';
 import type { Ports } from '../sockets/ports.ts';
@@ -20,7 +20,7 @@ interface Drain {
 export async function drainUntil(drain: Drain, isDone: () => boolean): Promise<void> {
   const { clock, deadline, isClosed } = drain;
   while (!isDone() && !isClosed() && clock.monotonicMs() < deadline)
-    await new Promise<void>((resolve) => clock.after(CHECK_INTERVAL_MS, resolve));
+    await sleep(clock, CHECK_INTERVAL_MS);
 }
 
 /**

@@ -54,9 +54,10 @@ export function findFreshestReplicas(
     ({ replicationIds }) => replicationIds.some((each) => master.replicationIds.includes(each)),
     ({ offset }) => id === undefined && offset > 1,
   ];
-  const related = tiers
-    .map((isInTier) => serving.filter(([, state]) => isInTier(state)))
-    .find((tier) => tier.length > 0);
-  const highest = Math.max(...(related ?? []).map(([, { offset }]) => offset));
-  return (related ?? []).filter(([, { offset }]) => offset === highest).map(([address]) => address);
+  const related =
+    tiers
+      .map((isInTier) => serving.filter(([, state]) => isInTier(state)))
+      .find((tier) => tier.length > 0) ?? [];
+  const highest = Math.max(...related.map(([, { offset }]) => offset));
+  return related.filter(([, { offset }]) => offset === highest).map(([address]) => address);
 }

@@ -1,5 +1,6 @@
 // Tells the `onDenied` hooks of plugins about refused commands.
 import type { Buffer } from 'node:buffer';
+import { REDACTED_ARGUMENT } from '@undermoon/cluster-meta';
 import { lookupCommand, readLowerCaseArg, resolveCommand } from '@undermoon/commands';
 import { encodeCommand, PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
 import { findDiscoveredCommand, getDiscoveryName } from '../../forwarding/discovered-lookup.ts';
@@ -56,7 +57,7 @@ function report(
   const { context, session } = client;
   if (!context.plugins.hasDenialHooks || session.isPlugin) return;
   const isOpaque = OPAQUE_COMMAND.test(String(args[0]));
-  const bytes = encodeCommand(args.map((arg, i) => (isOpaque && i > 1 ? '(redacted)' : arg)));
+  const bytes = encodeCommand(args.map((arg, i) => (isOpaque && i > 1 ? REDACTED_ARGUMENT : arg)));
   const type = findType(client, bytes);
   const isQueued = session.transaction !== null;
   // A plugin can recognize the object that its other hooks have seen.
