@@ -16,11 +16,15 @@ export interface Problem {
   readonly remediation: string | null;
   /** What an administrator can do. Capitalized, without a final period; commands are in double quotes. */
   readonly fix: string;
+  /** The hosts that are at fault, by name or IP address. Absent if `subject` says it all, or if they are unknown. */
+  readonly hosts?: readonly string[];
+  /** The IDs of the affected shards of `cluster`. Absent if `subject` says it all, or if they are unknown. */
+  readonly shards?: readonly number[];
 }
 
-/** The texts of a problem, and its cluster. */
+/** The texts of a problem, and its place. */
 export type ProblemDetails = Pick<Problem, 'message' | 'fix'> &
-  Partial<Pick<Problem, 'cluster' | 'remediation'>>;
+  Partial<Pick<Problem, 'cluster' | 'remediation' | 'hosts' | 'shards'>>;
 
 const SEVERITIES: readonly Severity[] = ['critical', 'warning', 'info'];
 
@@ -29,9 +33,10 @@ export function createProblem<Code extends ProblemCode>(
   code: Code,
   severity: SeverityOf<Code>,
   subject: string,
-  { cluster = null, message, remediation = null, fix }: ProblemDetails,
+  { cluster = null, message, remediation = null, fix, hosts, shards }: ProblemDetails,
 ): Problem {
-  return { code, severity, subject, cluster, message, remediation, fix };
+  const place = { ...(hosts && { hosts }), ...(shards && { shards }) };
+  return { code, severity, subject, cluster, message, remediation, fix, ...place };
 }
 
 /** Puts the most severe problems first, and otherwise keeps the order. */
