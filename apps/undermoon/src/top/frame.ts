@@ -129,10 +129,13 @@ function formatClusters(
 }
 
 function formatRates({ errors, commands }: ClusterView): string[] {
-  const failed = errors.slice(0, 3).map(({ type, perSecond, users: [user, other] }) => {
-    const who = user === undefined ? '' : ` (${user}${other === undefined ? '' : ', ...'})`;
-    return `${type} ${formatCount(perSecond)}${who}`;
-  });
+  const failed = errors
+    .slice(0, 3)
+    .map(({ type, perSecond, sampleCommand, users: [user, other] }) => {
+      const who = user === undefined ? '' : ` (${user}${other === undefined ? '' : ', ...'})`;
+      const sample = sampleCommand === null ? '' : ` on ${sampleCommand.toUpperCase()}`;
+      return `${type} ${formatCount(perSecond)}${sample}${who}`;
+    });
   const sent = commands
     .slice(0, 5)
     .map(({ name, perSecond }) => `${name.toUpperCase()} ${formatCount(perSecond)}`);

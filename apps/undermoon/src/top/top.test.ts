@@ -74,13 +74,17 @@ const FRAME: Frame = {
 };
 
 it('shows errors by type and traffic by command within the same rows', () => {
-  const errors = [{ type: 'NOPERM', perSecond: 660, users: ['shop', 'blog'], shards: [1] }];
+  const errors = [
+    { type: 'NOPERM', perSecond: 660, sampleCommand: 'set', users: ['shop', 'blog'], shards: [1] },
+  ];
   const clusters = [{ ...CLUSTER, errors, commands: [{ name: 'set', perSecond: 700 }] }];
   const lines = formatFrame(
     { ...FRAME, view: { ...FRAME.view, clusters } },
     { hasColor: false, columns: 100, rows: 20 },
   );
-  expect(lines.join('\n')).toContain('errors/s:   NOPERM 660 (shop, ...)\ncommands/s: SET 700');
+  expect(lines.join('\n')).toContain(
+    'errors/s:   NOPERM 660 on SET (shop, ...)\ncommands/s: SET 700',
+  );
   expect(lines).toHaveLength(20);
 });
 

@@ -29,6 +29,7 @@ test('names the error, the user and the shard, also during an outage', () => {
   expect(problem?.message).toBe(
     '66% of the commands in cluster demo fail with NOPERM (user shop; shard 3)',
   );
+  expect(find({ sample: 'set' })[0]?.message).toContain('NOPERM (such as SET; user shop;');
   expect(problem?.fix).toContain('"undermoon user set demo shop +set"');
   expect(find({ user: '$(reboot)' })[0]?.fix).toContain('demo <user> +set');
 });

@@ -26,7 +26,8 @@ export function listErrorRates(proxies: readonly ProxyStatus[]): ErrorRate[] {
   const errors = listRows(proxies).filter(isError);
   return rank(errors, ({ type }) => [type]).map((type) => {
     const rows = errors.filter((row) => row.type === type);
-    return { type, perSecond: count(rows) / RECENT_SECONDS, ...findAffected(rows) };
+    const perSecond = count(rows) / RECENT_SECONDS;
+    return { type, perSecond, sampleCommand: findSample(rows), ...findAffected(rows) };
   });
 }
 
@@ -48,11 +49,11 @@ export function findTrafficProblems(
   const problems: Problem[] = [];
   if (errors !== null) {
     const types = rank(errors.rows, ({ type }) => [type]);
-    const message = `${errors.text} cluster ${cluster} fail with ${formatNames(types)} (${describeAffected(errors.rows)})`;
-    const fix = suggestFix(
-      cluster,
-      errors.rows.filter(({ type }) => type === types[0]),
-    );
+    const commonest = errors.rows.filter(({ type }) => type === types[0]);
+    const sample = findSample(commonest);
+    const example = sample === null ? '' : `such as ${sample.toUpperCase()}; `;
+    const message = `${errors.text} cluster ${cluster} fail with ${formatNames(types)} (${example}${describeAffected(errors.rows)})`;
+    const fix = suggestFix(cluster, commonest);
     const severity = errors.share >= CRITICAL_SHARE ? 'critical' : 'warning';
     problems.push(createProblem('ERROR_RATE_HIGH', severity, cluster, { cluster, message, fix }));
   }
@@ -134,6 +135,12 @@ function suggestFix(cluster: ClusterName, rows: readonly Row[]): string {
   return CLIENT_ERROR.test(type)
     ? 'Correct or roll back the application of these users, which gets the full error message'
     : "Check the shard's Redis servers and the network between the proxies. docs/operations/troubleshooting.md explains the error that the clients get";
+}
+
+function findSample(rows: readonly Row[]): string | null {
+  return (
+    rank(rows, ({ sample = '' }) => (/^[\w.|-]{1,64}$/.test(sample) ? [sample] : []))[0] ?? null
+  );
 }
 
 function findAffected(rows: readonly Row[]): Pick<ErrorRate, 'users' | 'shards'> {

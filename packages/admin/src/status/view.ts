@@ -17,6 +17,8 @@ export interface ErrorRate {
   /** Such as `NOPERM`. Uncommon types count as `OTHER`. */
   readonly type: string;
   readonly perSecond: number;
+  /** The lower-case name of a command that got this error, such as `lpush`; `null` if none is known. */
+  readonly sampleCommand: string | null;
   /** The most affected first, like `shards`. Unprintable characters are replaced. */
   readonly users: readonly string[];
   /** An error from a proxy counts for the shards of that proxy's masters. */

@@ -161,6 +161,8 @@ export interface RecentCount {
   readonly backend: string;
   /** The command that the user may not run, or an empty string. */
   readonly command: string;
+  /** The lower-case name of a command that got this error, if one is known. It is never text from a client. */
+  readonly sample?: string | undefined;
   /** One count for each of the last `RECENT_SECONDS` whole seconds, newest first. */
   readonly counts: readonly number[];
 }
@@ -355,6 +357,7 @@ const RECENT = objectOf<RecentCount>({
   user: ['user', TEXT],
   backend: ['backend', TEXT],
   command: ['command', TEXT],
+  sample: ['sample', omissible(TEXT)],
   counts: ['counts', arrayOf(AMOUNT, RECENT_SECONDS)],
 });
 

@@ -31,7 +31,7 @@ export class SentLog {
   #bytes = 0;
   /** Sequence number of the command preceding the oldest batch. */
   #start = 0;
-  /** The command that `copyCommand` found last: its sequence number, and its end within its batch. */
+  /** The command that `findCommand` found last: its sequence number, and its end within its batch. */
   #found = -1;
   #foundEnd = 0;
 
@@ -97,6 +97,14 @@ export class SentLog {
   // Cold path: once per redirect.
   /** Returns a copy of a retained command. Consecutive commands are found without scanning their batch again. */
   copyCommand(sequenceNumber: number, scanner: RequestScanner): Buffer {
+    const command = this.findCommand(sequenceNumber, scanner);
+    if (command === null) throw new RangeError(`command ${sequenceNumber} was not retained`);
+    return Buffer.from(command);
+  }
+
+  // Cold path: once per redirect or error.
+  /** Like `copyCommand`, but returns a view, or `null` if the command was not retained. */
+  findCommand(sequenceNumber: number, scanner: RequestScanner): Buffer | null {
     let before = this.#start;
     for (let i = 0; i < this.#count && sequenceNumber > before; i++) {
       const index = (this.#head + i) & this.#mask;
@@ -114,9 +122,9 @@ export class SentLog {
       }
       this.#found = sequenceNumber;
       this.#foundEnd = end;
-      return Buffer.from(bytes.subarray(start, end));
+      return bytes.subarray(start, end);
     }
-    throw new RangeError(`command ${sequenceNumber} was not retained`);
+    return null;
   }
 
   /** Releases everything and restarts the sequence numbers at 0. */

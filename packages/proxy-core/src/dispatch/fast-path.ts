@@ -121,7 +121,10 @@ export function dispatch(client: Client, bytes: Buffer, start: number, length: n
 
 /** Sends a protocol error after all pending replies and closes the connection. */
 export function failProtocol(client: Client, text: string): void {
+  // The error does not belong to the previous command.
+  client.meter.beginCommand(-1);
   client.reply(errorReply(`ERR ${text}`));
+  client.meter.endCommand(false);
   client.endAfterReplies();
 }
 

@@ -8,22 +8,26 @@ const USER_LENGTH_MAX = 128;
 const OUTAGE_TYPES = new Set(['slow', ...TYPES_BY_CLASS.unavailable.split(' ')]);
 const NO_DETAILS = { user: '', backend: '', command: '' };
 
+type Row = RecentCount & { readonly counts: number[]; sample?: string | undefined };
+
 /** A sliding window of the errors and slow commands of one event loop. */
 export class RecentCounts {
   /** The first count of each row is that of the current second. */
-  readonly #rows = new Map<string, RecentCount & { readonly counts: number[] }>();
+  readonly #rows = new Map<string, Row>();
   #totals: ReadonlyMap<string, number> = new Map();
 
   /** Adds `count` to the current second and to the `earlierSeconds` before it. */
   add(labels: Omit<RecentCount, 'counts'>, count: number, earlierSeconds = 0): void {
-    const { type, backend, command } = labels;
+    const { type, backend, command, sample } = labels;
     const user = labels.user.slice(0, USER_LENGTH_MAX);
     const key = `${type} ${backend} ${command} ${user}`;
     const fits = type === 'all' || this.#rows.size < DETAILED_ROWS_MAX || this.#rows.has(key);
-    const { counts } = getOrCreate(this.#rows, fits ? key : type, () => ({
+    const row = getOrCreate(this.#rows, fits ? key : type, (): Row => ({
       ...(fits ? { ...labels, user } : { ...NO_DETAILS, type }),
       counts: Array.from({ length: RECENT_SECONDS + 1 }, () => 0),
     }));
+    if (sample !== undefined) row.sample = sample;
+    const { counts } = row;
     for (let age = 0; age <= earlierSeconds; age++) counts[age] = (counts[age] ?? 0) + count;
   }
 

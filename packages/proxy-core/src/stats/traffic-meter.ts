@@ -1,5 +1,5 @@
 // Counts every request and error, and times a sample of the batches: reading the clock costs more than routing a command.
-import { COMMAND_ID } from '@undermoon/commands';
+import { COMMAND_ID, COMMAND_NAMES } from '@undermoon/commands';
 import type { Clock } from '@undermoon/runtime';
 import {
   BLOCKING_FAMILY,
@@ -48,7 +48,10 @@ interface MeteredSession {
 }
 
 /** The connection that a reply came from, or `null` if the proxy has produced it. */
-type ReplySource = { readonly options: { readonly address: string } } | null;
+type ReplySource = {
+  readonly options: { readonly address: string };
+  findFailedCommand(): number;
+} | null;
 
 /** Picks batches pseudo-randomly, at an interval that follows the load. */
 class BatchSampler {
@@ -187,6 +190,8 @@ export class ClientMeter {
   readonly #session: MeteredSession;
   /** A bit for each family that the client has sent since it last had no pending replies. */
   #families = 0;
+  /** The id of those commands if they all have the same, or else -1. */
+  #soleId = -1;
   /** The family of the command that is running on the slow path, or -1. */
   #running = -1;
   #runningId = -1;
@@ -303,7 +308,19 @@ export class ClientMeter {
     // Only the proxy denies a command while it is dispatched. A script could forge the text.
     const command = this.#running < 0 ? '' : (DENIED_COMMAND.exec(text)?.[1] ?? '');
     const user = this.#session.principal.user ?? '';
-    this.#loop.window.add({ type, user, backend: source?.options.address ?? '', command }, 1);
+    const backend = source?.options.address ?? '';
+    const sample = COMMAND_NAMES[this.#findFailedCommand(source)];
+    this.#loop.window.add({ type, user, backend, command, sample }, 1);
+  }
+
+  /** Returns the id of the command that an error belongs to, or -1 if that is uncertain. */
+  #findFailedCommand(source: ReplySource): number {
+    if (this.#running >= 0) return this.#runningId;
+    if (this.#families === 0) return -1;
+    if (this.#soleId >= 0) return this.#soleId;
+    // The proxy may have sent another command in place of the client's.
+    const id = source?.findFailedCommand() ?? -1;
+    return (this.#families & (1 << getCommandFamily(id))) === 0 ? -1 : id;
   }
 
   // Cold path: only after a wait of 100 ms or more.
@@ -332,6 +349,7 @@ export class ClientMeter {
       this.mayBeSlow |= MAY_BE_SLOW[id]!;
     }
     this.#counters[family * ROW_LENGTH + REQUESTS]! += count;
+    this.#soleId = this.#families === 0 || this.#soleId === id ? id : -1;
     this.#families |= 1 << family;
     if (this.#current !== null) this.#current.counts[family]! += count;
   }

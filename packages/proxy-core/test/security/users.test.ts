@@ -546,9 +546,11 @@ test('the report has the recent errors, and names their users only to administra
     await send(client, `SET ${LOW} 1`, `LPOP ${LOW}`, `INCR ${LOW}`, `GET ${HIGH}`);
     const report = parseProxyReport((await send(admin, 'UMCTL REPORT'))[0]!);
     const rows = report.ok ? report.value.recent!.filter(({ type }) => /^[A-Z]/.test(type)) : [];
-    return rows.map((row) => `${row.type} ${row.user} ${row.backend}${row.command}`).toSorted();
+    return rows
+      .map((row) => `${row.type} ${row.sample} ${row.user} ${row.backend}${row.command}`)
+      .toSorted();
   };
-  const rows = ['NOPERM app incr', `WRONGTYPE app ${servers[0]!.address}`];
+  const rows = ['NOPERM incr app incr', `WRONGTYPE lpop app ${servers[0]!.address}`];
   await expect.poll(listErrors, { timeout: 20_000 }).toEqual(rows);
   expect((await send(client, 'UMCTL REPORT'))[0]).not.toContain('"app"');
 });
