@@ -1,0 +1,249 @@
+// A link is a connection that one component needs to another, now or after a failover or a repair.
+import { explainTlsError } from '@undermoon/runtime';
+import { getControlAddress } from './control-address.ts';
+import {
+  AMOUNT,
+  arrayOf,
+  type JsonCodec,
+  type JsonOutcome,
+  namedObject,
+  nullable,
+  objectOf,
+  omissible,
+  oneOf,
+  readJsonText,
+  scalar,
+} from './json/form.ts';
+
+/** What listens at the end of a link: one of a proxy's four ports, a Redis server, a broker or an etcd member. */
+export type LinkPort =
+  | 'control'
+  | 'cluster'
+  | 'standalone'
+  | 'replica'
+  | 'redis'
+  | 'broker'
+  | 'etcd';
+
+/** The end of a link. */
+export interface LinkTarget {
+  readonly port: LinkPort;
+  /** The address under which the proxy, Redis server or broker is known, or the name of the etcd member. */
+  readonly name: string;
+  /** The `host:port` to connect to. That of a broker may be a URL. */
+  readonly address: string;
+}
+
+/** Why a link does not work. With `rejected`, the connection was accepted, and then closed or given an error reply. */
+export interface LinkError {
+  readonly kind: 'refused' | 'timeout' | 'unreachable' | 'dns' | 'tls' | 'login' | 'rejected';
+  readonly message: string;
+}
+
+/** The outcome of checking a link once. */
+export interface LinkResult extends LinkTarget {
+  /** `null` if the link works. */
+  readonly error: LinkError | null;
+  /** How far the target's clock is at least ahead of the source's, or behind if negative. Absent if not measured. */
+  readonly clockOffsetMs?: number | undefined;
+}
+
+/** A link whose last check failed. */
+export interface BrokenLink extends LinkTarget {
+  readonly error: LinkError;
+  /** The time from the start of the first failed check to the end of the latest. */
+  readonly failingForMs: number;
+}
+
+/** A component that opens connections. */
+export interface LinkSource {
+  readonly kind: 'proxy' | 'coordinator' | 'broker';
+  /** The address of a proxy or a broker, or the reporter ID of a coordinator. */
+  readonly name: string;
+}
+
+/** The broken links of one component. Those that work are not listed. */
+export interface LinkReport extends LinkSource {
+  readonly links: readonly BrokenLink[];
+}
+
+/** A proxy's reply to `UMCTL CHECKLINKS`. */
+export interface LinkCheck {
+  /** Its clock when it received the command, in Unix milliseconds. */
+  readonly time: number;
+  /** How long the checks took. */
+  readonly durationMs: number;
+  readonly results: readonly LinkResult[];
+}
+
+/** The maximum number of targets in one check, and of links in one report. */
+export const LINKS_MAX = 256;
+
+const TEXT_LENGTH_MAX = 300;
+
+/** Returns the target for the control port or the cluster port of a proxy, for a Redis server, or for a broker. */
+export function toLinkTarget(
+  port: 'control' | 'cluster' | 'redis' | 'broker',
+  name: string,
+): LinkTarget {
+  return { port, name, address: port === 'control' ? getControlAddress(name) : name };
+}
+
+/** Classifies a failure of a `RedisControlClient`, a broker client or a socket. */
+export function toLinkError(failure: {
+  readonly code: string;
+  readonly message: string;
+}): LinkError {
+  const tlsProblem = explainTlsError(failure.message);
+  const message = (tlsProblem ?? failure.message).slice(0, TEXT_LENGTH_MAX);
+  if (tlsProblem !== null) return { kind: 'tls', message };
+  const text = `${failure.code} ${message}`;
+  return { kind: ERROR_KINDS.find(([pattern]) => pattern.test(text))?.[1] ?? 'rejected', message };
+}
+
+const ERROR_KINDS: readonly (readonly [RegExp, LinkError['kind']])[] = [
+  [/ENOTFOUND|EAI_AGAIN/, 'dns'],
+  [/CONNECT_REFUSED|ECONNREFUSED/, 'refused'],
+  [/TIMEOUT|ETIMEDOUT/, 'timeout'],
+  [/AUTH_|NOAUTH|WRONGPASS|UNAUTHORIZED/, 'login'],
+  [/\bTLS\b|\bSSL\b/, 'tls'],
+  [/CONNECT_FAILED|UNREACH/, 'unreachable'],
+];
+
+/**
+ * Estimates how far another clock is ahead from one exchange, as NTP does. The result is reduced by the uncertainty of
+ * half the round trip, so that a slow reply never looks like a wrong clock.
+ */
+export function estimateClockOffset(
+  sentAt: number,
+  remoteTime: number,
+  roundTripMs: number,
+): number {
+  return Math.round(
+    Math.max(0, remoteTime - sentAt - roundTripMs) + Math.min(0, remoteTime - sentAt),
+  );
+}
+
+/** Remembers since when the links of one component have been failing. Times are monotonic milliseconds. */
+export class LinkTracker {
+  readonly #broken = new Map<string, { readonly link: BrokenLink; readonly since: number }>();
+
+  /** Records the outcome of a check or of regular traffic. `error` is `null` if it succeeded. */
+  record(target: LinkTarget, error: LinkError | null, startedAt: number, endedAt: number): void {
+    const { port, name, address } = target;
+    const key = `${port} ${name}`;
+    if (error === null) return void this.#broken.delete(key);
+    const since = this.#broken.get(key)?.since ?? startedAt;
+    const failingForMs = Math.max(0, Math.round(endedAt - since));
+    this.#broken.set(key, { link: { port, name, address, error, failingForMs }, since });
+  }
+
+  /** Forgets the links that are no longer needed. */
+  retain(isNeeded: (target: LinkTarget) => boolean): void {
+    for (const [key, { link }] of this.#broken) if (!isNeeded(link)) this.#broken.delete(key);
+  }
+
+  /** Lists at most `LINKS_MAX` broken links, those that failed first. */
+  list(): BrokenLink[] {
+    return [...this.#broken.values()].slice(0, LINKS_MAX).map(({ link }) => link);
+  }
+}
+
+const TEXT = scalar(
+  (value) => (typeof value === 'string' && value.length <= TEXT_LENGTH_MAX ? value : null),
+  `a string of at most ${TEXT_LENGTH_MAX} characters`,
+  { type: 'string' },
+);
+const OFFSET = scalar(
+  (value) => (typeof value === 'number' && Number.isFinite(value) ? value : null),
+  'a number',
+  { type: 'number' },
+);
+const TARGET_FIELDS = {
+  port: ['port', oneOf(['control', 'cluster', 'standalone', 'replica', 'redis', 'broker', 'etcd'])],
+  name: ['name', TEXT],
+  address: ['address', TEXT],
+} as const;
+const ERROR = namedObject<LinkError>('LinkError', {
+  kind: ['kind', oneOf(['refused', 'timeout', 'unreachable', 'dns', 'tls', 'login', 'rejected'])],
+  message: ['message', TEXT],
+});
+
+/** The JSON form of a list of targets. */
+export const LINK_TARGETS_CODEC: JsonCodec<readonly LinkTarget[]> = arrayOf(
+  objectOf<LinkTarget>(TARGET_FIELDS),
+  LINKS_MAX,
+);
+
+/** The JSON form of a `LinkReport`. */
+export const LINK_REPORT_CODEC: JsonCodec<LinkReport> = namedObject<LinkReport>('LinkReport', {
+  kind: ['kind', oneOf(['proxy', 'coordinator', 'broker'])],
+  name: ['name', TEXT],
+  links: [
+    'links',
+    arrayOf(
+      objectOf<BrokenLink>({
+        ...TARGET_FIELDS,
+        error: ['error', ERROR],
+        failingForMs: ['failing_for_ms', AMOUNT],
+      }),
+      LINKS_MAX,
+    ),
+  ],
+});
+
+const CHECK = objectOf<LinkCheck>({
+  time: ['time', AMOUNT],
+  durationMs: ['duration_ms', AMOUNT],
+  results: [
+    'results',
+    arrayOf(
+      objectOf<LinkResult>({
+        ...TARGET_FIELDS,
+        error: ['error', nullable(ERROR)],
+        clockOffsetMs: ['clock_offset_ms', omissible(OFFSET)],
+      }),
+      LINKS_MAX,
+    ),
+  ],
+});
+
+/** Encodes the argument of `UMCTL CHECKLINKS`. */
+export function encodeLinkTargets(targets: readonly LinkTarget[]): string {
+  return JSON.stringify(LINK_TARGETS_CODEC.write(targets));
+}
+
+/** Parses the argument of `UMCTL CHECKLINKS`. */
+export function parseLinkTargets(text: string): JsonOutcome<readonly LinkTarget[]> {
+  return readJsonText(LINK_TARGETS_CODEC, text);
+}
+
+/** Encodes the reply to `UMCTL CHECKLINKS`, which is JSON in a bulk string. */
+export function encodeLinkCheck(check: LinkCheck): string {
+  return JSON.stringify(CHECK.write(check));
+}
+
+/** Parses the reply to `UMCTL CHECKLINKS`. */
+export function parseLinkCheck(text: string): JsonOutcome<LinkCheck> {
+  return readJsonText(CHECK, text);
+}
+
+const PORT_NAMES: Readonly<Record<LinkPort, string>> = {
+  control: 'the control port of proxy',
+  cluster: 'the cluster port of proxy',
+  standalone: 'the standalone port of proxy',
+  replica: 'the replica port of proxy',
+  redis: 'Redis server',
+  broker: 'broker',
+  etcd: 'etcd member',
+};
+
+/** Names the end of a link, as in `the control port of proxy h:6001 (h:16001)` or `Redis server h:7001`. */
+export function describeLinkTarget({ port, name, address }: LinkTarget): string {
+  return `${PORT_NAMES[port]} ${name}${name === address ? '' : ` (${address})`}`;
+}
+
+/** Describes a broken link, as in `proxy a:6001 cannot reach Redis server b:7001: no connection within 1200 ms`. */
+export function describeLink({ kind, name }: LinkSource, link: BrokenLink): string {
+  return `${kind} ${name} cannot reach ${describeLinkTarget(link)}: ${link.error.message}`;
+}
