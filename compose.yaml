@@ -41,6 +41,7 @@ x-undermoon: &undermoon
   volumes: [credentials:/credentials:ro]
   environment: &environment
     UNDERMOON_BROKER: http://control-a:7799,http://control-b:7799,http://control-c:7799
+    UNDERMOON_INSTALLATION: compose
     UNDERMOON_BROKER_TOKEN_FILE: /credentials/broker-token
     UNDERMOON_CONTROL_PASSWORD_FILE: /credentials/control-password
     UNDERMOON_BACKEND_PASSWORD_FILE: /credentials/redis-password

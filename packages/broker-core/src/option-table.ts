@@ -105,6 +105,13 @@ export const BROKER_OPTIONS = {
     unit: 'reporters',
     doc: 'Number of coordinators that must report a proxy before it is considered failed. A coordinator is active if it was seen in the last 1.5 seconds.',
   },
+  installation: {
+    type: 'string',
+    group: 'Clusters',
+    default: null,
+    unset: 'set up by hand',
+    doc: 'What manages the processes, so that fixes name its commands: `machines`, `compose`, `up` or `kubernetes/<namespace>/<name>`. Each of them sets it.',
+  },
   enableOrderedProxy: {
     type: 'bool',
     group: 'Clusters',

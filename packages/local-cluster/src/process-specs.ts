@@ -81,6 +81,7 @@ export function createSpecFactory(context: SpecContext): SpecFactory {
   return {
     broker: () =>
       program('broker', plan.broker, {
+        installation: 'up',
         storage_type: 'file',
         meta_filename: path.join(directory.createDataDirectory('broker'), 'metadata.json'),
       }),

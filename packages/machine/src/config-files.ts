@@ -53,6 +53,7 @@ function renderCliDefaults(state: MachineState): string {
     status_proxies: [...new Set([state.address, ...state.controlMachines])]
       .map((host) => `${host}:${PORTS.proxy}`)
       .join(),
+    installation: 'machines',
     broker: listBrokers(state).join(),
     broker_token_file: PATHS.brokerToken,
     control_password_file: PATHS.controlPassword,
@@ -100,6 +101,7 @@ export function renderConfigs(state: MachineState): ManagedFile[] {
     renderProgram('broker', {
       token_file: PATHS.brokerToken,
       audit_file: '/var/lib/undermoon-broker/audit.log',
+      installation: 'machines',
       storage_type: 'etcd',
       etcd_endpoints: at(PORTS.etcd),
       etcd_tls: true,

@@ -77,6 +77,7 @@ export async function printStatusWithoutBroker(
     credentials,
     tls,
     seeds: await readSeeds(invocation),
+    installation: invocation.env['UNDERMOON_INSTALLATION'],
     hasFailed: failure !== undefined,
     timeoutMs: Math.round(BROKER_WAIT_MS * getSlowdown()),
   });

@@ -129,7 +129,7 @@ function checkVersions({ snapshot, servers }: Evidence): Outcome {
     findings.push(
       createProblem('PROXY_VERSIONS_DIFFER', 'warning', running[0]?.address ?? '', {
         message: `the proxies run different versions of undermoon: ${versions.join(', ')}`,
-        fix: 'Install one version everywhere. Restart the spares, and the other proxies with "undermoon upgrade <cluster>". On joined machines, run "undermoon machine upgrade" instead',
+        fix: 'Install one version everywhere. Restart the spares, and the other proxies with "undermoon upgrade <cluster>"',
       }),
     );
   }
@@ -188,7 +188,7 @@ function checkBackup(evidence: Evidence): Outcome {
       return createProblem('NO_BACKUP', isCache ? 'info' : 'warning', cluster, {
         cluster,
         message: `cluster ${cluster} has no backup, so deleted or lost data cannot be restored`,
-        fix: `Run "undermoon backup init ${cluster} <location> --key-file <file>", then keep "undermoon backup run ${cluster} <location> --key-file <file>" running. On joined machines, run "undermoon machine backup <location>" instead`,
+        fix: `Run "undermoon backup init ${cluster} <location> --key-file <file>", then keep "undermoon backup run ${cluster} <location> --key-file <file>" running`,
       });
     });
   const current = backups.filter(({ isStale, damage }) => !isStale && damage.length === 0);
@@ -290,7 +290,7 @@ function checkCapacity({ snapshot }: Evidence): Outcome {
     const isChunks = getShape(snapshot, cluster).layout === 'chunks';
     return [
       `no spare could replace host ${names} in cluster ${cluster}, so its failure would leave shards with a replica less`,
-      `Start a proxy with ${isChunks ? 'two Redis servers' : 'as many Redis servers as that host has'} on another host, and run "undermoon proxy add <address> --redis <servers>". If the machines were joined, add one with "undermoon machine invite"`,
+      `Start a proxy with ${isChunks ? 'two Redis servers' : 'as many Redis servers as that host has'} on another host, and run "undermoon proxy add <address> --redis <servers>"`,
     ];
   });
   const unused = listFreeServers(snapshot.proxies).filter(({ proxy }) => proxy.cluster !== null);

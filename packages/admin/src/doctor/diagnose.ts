@@ -1,6 +1,7 @@
 import { sleep, throwIfAborted } from '../abort.ts';
 import { runAbortable, type AdminOptions } from '../context.ts';
 import { takeFullSnapshot, takeSnapshot } from '../status/inspector.ts';
+import { adaptFixes } from '../status/installation-fixes.ts';
 import { getProblemKind, type CheckName, type Severity } from '../status/problem-codes.ts';
 import { sortBySeverity, type Problem } from '../status/problem.ts';
 import { findProblems } from '../status/problems.ts';
@@ -50,9 +51,10 @@ export function runChecks(snapshot: Snapshot, later?: Snapshot): Diagnosis {
   const outcomes = CHECKS.map(({ name, run }) => ({ name, ...run(evidence) }));
   const all = sortBySeverity([
     ...findProblems(snapshot),
-    ...outcomes
-      .flatMap(({ findings }) => findings)
-      .map((each): Problem => (isDevelopment ? { ...each, severity: 'info' } : each)),
+    ...adaptFixes(
+      outcomes.flatMap(({ findings }) => findings),
+      snapshot,
+    ).map((each): Problem => (isDevelopment ? { ...each, severity: 'info' } : each)),
   ]);
   const checks = outcomes.map(({ name, summary }): CheckResult => {
     const problems = all.filter(({ code }) => getProblemKind(code).check === name);

@@ -2,9 +2,10 @@ import type { BlockedFailover } from '@undermoon/broker-api/client';
 import { type ClusterName, getControlAddress } from '@undermoon/cluster-meta';
 import { SLOT_COUNT } from '@undermoon/slots';
 
+import { getInstructions, type Instructions } from './installation.ts';
 import { getProblemKind } from './problem-codes.ts';
 import { createProblem, type Problem, type ProblemDetails } from './problem.ts';
-import { ADD_SPARE, findDownShards, findMissingReplicas } from './shard-problems.ts';
+import { findDownShards, findMissingReplicas } from './shard-problems.ts';
 import { getShape, listServers, listShards, type Shard } from './shards.ts';
 import {
   findBlockingCondition,
@@ -29,6 +30,7 @@ export interface FailoverConditions {
 }
 
 interface ClusterConditions extends FailoverConditions {
+  readonly how: Instructions;
   readonly layout: ShapeInfo['layout'];
   readonly freeServers: readonly FreeServer[];
   /** The shard of each of the cluster's Redis servers. */
@@ -68,6 +70,7 @@ export function findAvailabilityProblems(
   const shards = listShards(proxies);
   const known = {
     ...conditions,
+    how: getInstructions(snapshot),
     layout: shape.layout,
     freeServers: listFreeServers([...proxies, ...conditions.spares]),
     shards: new Map(
@@ -92,10 +95,10 @@ export function findAvailabilityProblems(
   const problems = [
     ...findSlotProblems(proxies, cluster),
     ...blocked.map(describeBlockedFailover),
-    ...findDownShards(unblocked, lost, snapshot.controlPlane?.usesSpares !== false),
+    ...findDownShards(unblocked, lost, snapshot.controlPlane?.usesSpares !== false, known.how),
     ...findSyncFailures(proxies),
     ...found,
-    ...findMissingReplicas(shards, shape),
+    ...findMissingReplicas(shards, shape, known.how),
   ];
   return problems.map((problem) => ({ ...problem, cluster }));
 }
@@ -103,6 +106,7 @@ export function findAvailabilityProblems(
 /** Explains what a failed proxy needs before it is used again. */
 export function findFailedProxyProblem(
   { address, cluster, epoch, nodes }: ProxyStatus,
+  how: Instructions,
   shards?: ClusterConditions['shards'],
 ): Problem {
   const masters = nodes.flatMap((node) =>
@@ -121,15 +125,16 @@ export function findFailedProxyProblem(
       fix,
     });
   if (epoch === null) {
-    const other =
-      cluster === null
-        ? `unregister it with "undermoon proxy remove ${address}" (a joined machine with "undermoon machine remove <address>")`
-        : ADD_SPARE;
-    return create(`Start the proxy and its Redis servers, or ${other}`);
+    const other = cluster === null ? how.remove(address) : how.addSpare;
+    return create(
+      `Start the proxy and its Redis servers${how.start('host', address)}, or ${other}`,
+    );
   }
   const down = nodes.filter(isUnresponsive).map((node) => node.address);
   if (down.length > 0) {
-    return create(`The proxy is running, but Redis is down. Start ${down.join(' and ')}`);
+    return create(
+      `The proxy is running, but Redis is down. Start ${down.join(' and ')}${down.length > 1 ? how.start('host', address) : how.start('redis', down[0])}`,
+    );
   }
   const full = nodes.find(({ hasSaveError }) => hasSaveError);
   if (full) return create(`Redis server ${full.address} cannot write to disk. ${FREE_DISK}`);
@@ -179,7 +184,7 @@ function describeBlockedFailover(failover: BlockedFailover): Problem {
 function findProxyProblems(proxy: ProxyStatus, conditions: ClusterConditions): Problem[] {
   const { address, epoch, desiredEpoch } = proxy;
   const label = `proxy ${address}`;
-  if (proxy.isFailed) return [findFailedProxyProblem(proxy, conditions.shards)];
+  if (proxy.isFailed) return [findFailedProxyProblem(proxy, conditions.how, conditions.shards)];
   const denied = findAccessProblem(proxy, label, 'UNDERMOON_CONTROL_PASSWORD');
   if (denied !== null) return [denied];
   const nodes = proxy.nodes.filter((node) => !isUnused(node));
@@ -255,19 +260,21 @@ function adviseOnOutage(
   conditions: ClusterConditions,
 ): Pick<Problem, 'remediation' | 'fix'> {
   const { address, cluster, epoch, isReported, isDrained, nodes } = proxy;
-  const { canFailOver, layout, shards, down } = conditions;
+  const { canFailOver, layout, shards, down, how } = conditions;
+  const component = epoch === null ? 'host' : 'redis';
+  const target = epoch === null ? address : lost[0]?.address;
   const isMasterLost = lost.some(({ role }) => role === 'master');
   // To a running proxy, a master that a command blocks looks like a dead one. A replica exits on a disk error.
   const cause = isMasterLost
     ? `If it is running, a slow command may block it: see "undermoon slowlog ${cluster}"`
-    : 'If it has exited, check its log and its disk space';
-  const start = `Start it, or restore connectivity${epoch === null ? '' : `. ${cause}`}`;
+    : `If it has exited, check its log${how.log(component, target)} and its disk space`;
+  const start = `Start it${how.start(component, target)}, or restore connectivity${epoch === null ? '' : `. ${cause}`}`;
   const peers = lost.flatMap((node) => node.peers);
   const hasSpare = hasReplacement(lost, conditions);
   // A spare comes up empty, so it helps only once another server of the shard is a working master.
   if (!canFailOver || peers.every((peer) => down.has(peer)))
     return { remediation: null, fix: start };
-  const fix = hasSpare || isDrained ? start : `${start}. If it is gone for good, ${ADD_SPARE}`;
+  const fix = hasSpare || isDrained ? start : `${start}. If it is gone for good, ${how.addSpare}`;
   if (!isMasterLost && layout === 'shards') {
     const isProtected = lost.every((node) => hasInSyncReplica(shards.get(node.address)));
     const state = isProtected
@@ -281,7 +288,7 @@ function adviseOnOutage(
   if (!isMasterLost && nodes.some(({ role }) => role === 'master')) {
     // The proxy of a chunk is replaced only once it has no masters.
     const remediation = `Its master ${peers.join()} continues without a replica, and cannot be failed over`;
-    if (!hasSpare) return { remediation, fix: `${start}. If it is gone for good, ${ADD_SPARE}` };
+    if (!hasSpare) return { remediation, fix: `${start}. If it is gone for good, ${how.addSpare}` };
     return {
       remediation: `${remediation}. If it stays down, a spare replaces its proxy`,
       fix: `${start}. To replace its proxy now, run "undermoon proxy failover ${address}"`,
@@ -382,7 +389,7 @@ function findServerProblem(
     return createProblem('WRONG_ROLE', severity, address, {
       message,
       remediation: 'Its proxy assigns the role as soon as that is safe',
-      fix: `If this lasts, look for the reason in the log of proxy ${proxy.address}`,
+      fix: `If this lasts, look for the reason in the log of proxy ${proxy.address}${conditions.how.log('proxy', proxy.address)}`,
     });
   }
   const isMasterDown = master !== null && conditions.down.has(master);
@@ -403,7 +410,7 @@ function findServerProblem(
     : {
         message,
         remediation: 'It is synchronizing with its master',
-        fix: `If this lasts, check its log, and that it can connect and log in to ${master}`,
+        fix: `If this lasts, check its log${conditions.how.log('redis', address)}, and that it can connect and log in to ${master}`,
       };
   return createProblem('REPLICA_OUT_OF_SYNC', 'warning', address, details);
 }

@@ -18,6 +18,7 @@ import {
 import { createClusterAccess } from '../cluster-access.ts';
 import { describeUnreachableBroker } from './control-plane.ts';
 import { findDownSlots } from './down-slots.ts';
+import { adaptFixes } from './installation-fixes.ts';
 import type { ProblemCode } from './problem-codes.ts';
 import { surveyProxies, type SurveyedProxy } from './survey-proxies.ts';
 
@@ -34,6 +35,8 @@ export interface BrokerOutageOptions extends Pick<AdminOptions, 'token' | 'crede
   readonly hasFailed?: boolean | undefined;
   /** A broker counts as unavailable after this long, provided that there is something else to report. Default: 2000. */
   readonly timeoutMs?: number | undefined;
+  /** The brokers' `installation` setting, which decides the commands in fixes. Default: set up by hand. */
+  readonly installation?: string | undefined;
 }
 
 /** What is known while no broker is available. */
@@ -58,6 +61,7 @@ export async function findBrokerOutage(options: BrokerOutageOptions): Promise<Br
     'broker',
     'token',
     'credentials',
+    'installation',
     'tls',
     'seeds',
     'hasFailed',
@@ -84,7 +88,7 @@ export async function findBrokerOutage(options: BrokerOutageOptions): Promise<Br
     // A broker that reports no trouble with its storage may only have been slow.
     const mayBeSlow = !hasFailed && relayed !== null && !lacksStorage(relayed);
     if (mayBeSlow && (await isAnyAvailable(brokers))) return null;
-    const outage = describeOutage(relayed, proxies);
+    const outage = describeOutage(relayed, proxies, options.installation);
     return outage.hasReports || hasFailed ? outage : null;
   } finally {
     await Promise.all(brokers.map((broker) => broker.close()));
@@ -127,6 +131,7 @@ async function isOutageConfirmed(
 function describeOutage(
   relayed: readonly ReportedProblem[] | null,
   proxies: readonly SurveyedProxy[],
+  installation: string | undefined,
 ): BrokerOutage {
   const reason = relayed === null ? 'is unavailable' : 'cannot access its storage';
   // The broker's own list may be a moment older than the outage.
@@ -134,5 +139,10 @@ function describeOutage(
     ({ code }) => !relayed?.some((other) => other.code === code),
   );
   const hasReports = relayed !== null || proxies.some(({ epoch }) => epoch !== null);
-  return { reason, hasReports, problems: [...own, ...(relayed ?? [])], proxies };
+  return {
+    reason,
+    hasReports,
+    problems: [...adaptFixes(own, { installation }), ...(relayed ?? [])],
+    proxies,
+  };
 }

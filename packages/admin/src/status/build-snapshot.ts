@@ -48,6 +48,7 @@ export function buildSnapshot(sources: SnapshotSources): Snapshot {
     differences,
     backups: failures.backups,
     controlPlane: failures.controlPlane,
+    installation: failures.installation,
     clustersWithMaxmemory: [...layout.clusters].flatMap(([name, { config }]) =>
       config.redis?.['maxmemory'] === undefined ? [] : name,
     ),

@@ -31,7 +31,13 @@ export interface Layout extends Pick<Snapshot, 'dataLosses' | 'shapes'> {
 /** What the broker knows about failures. It changes without a new epoch. */
 export interface Failures extends Pick<
   Snapshot,
-  'unreadiness' | 'blocked' | 'massFailures' | 'differences' | 'backups' | 'controlPlane'
+  | 'unreadiness'
+  | 'blocked'
+  | 'massFailures'
+  | 'differences'
+  | 'backups'
+  | 'controlPlane'
+  | 'installation'
 > {
   readonly failed: ReadonlySet<NodeAddress>;
   readonly reported: ReadonlySet<NodeAddress>;
@@ -116,6 +122,7 @@ export async function fetchFailures(broker: BrokerClient): Promise<Failures> {
     unreadiness,
     backups,
     controlPlane: members?.controlPlane ?? undefined,
+    installation: members?.installation,
     ...failovers,
   };
 }

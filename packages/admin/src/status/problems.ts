@@ -8,6 +8,8 @@ import { findCertificateWarnings, listCertificates } from './certificates.ts';
 import { findTrafficProblems } from './client-traffic.ts';
 import { findControlPlaneProblems } from './control-plane.ts';
 import { findDataLossProblems } from './data-loss.ts';
+import { adaptFixes } from './installation-fixes.ts';
+import { getInstructions, type Instructions } from './installation.ts';
 import { findWitnessWarnings } from './witnesses.ts';
 import { getProblemKind } from './problem-codes.ts';
 import { createProblem, sortBySeverity, type Problem } from './problem.ts';
@@ -49,14 +51,15 @@ export function findProblemsWith(
     spares: proxies.filter(isSpare),
   };
   const members = groupBy(proxies, ({ cluster }) => cluster);
-  return sortBySeverity([
+  const how = getInstructions(snapshot);
+  const problems = sortBySeverity([
     ...controlPlane,
     ...snapshot.clusters.flatMap((cluster) => {
       const own = { ...snapshot, proxies: members.get(cluster) ?? [] };
       const found = [
         ...findAvailabilityProblems(own, cluster, conditions),
         ...findMemoryProblems(own, cluster),
-        ...own.proxies.flatMap(findFreeServerProblems),
+        ...own.proxies.flatMap((proxy) => findFreeServerProblems(proxy, how)),
         ...findMigrationProblems(own, cluster),
         ...findUnfinishedChange(listShards(own.proxies), getShape(own, cluster)),
       ];
@@ -67,7 +70,7 @@ export function findProblemsWith(
     ...findMemberWarnings(snapshot),
     ...findUnusableSpares(snapshot),
     ...(snapshot.backups ?? []).flatMap(findBackupWarnings),
-    ...(members.get(null) ?? []).flatMap(findSpareProblems),
+    ...(members.get(null) ?? []).flatMap((proxy) => findSpareProblems(proxy, how)),
     ...proxies.filter(({ isDrained }) => isDrained).map(describeDrainedProxy),
     ...findRedundancyWarnings(snapshot, deployment?.brokers ?? null),
     ...findWitnessWarnings(snapshot),
@@ -78,6 +81,7 @@ export function findProblemsWith(
     ),
     ...findCertificateWarnings(listCertificates(snapshot), snapshot.time / 1000),
   ]);
+  return adaptFixes(problems, snapshot);
 }
 
 /**
@@ -180,8 +184,8 @@ function findVersionMismatch(
   });
 }
 
-function findSpareProblems(proxy: ProxyStatus): Problem[] {
-  if (proxy.isFailed) return [findFailedProxyProblem(proxy)];
+function findSpareProblems(proxy: ProxyStatus, how: Instructions): Problem[] {
+  if (proxy.isFailed) return [findFailedProxyProblem(proxy, how)];
   const { address } = proxy;
   const health = getProxyHealth(proxy);
   if (health !== 'unreachable' && health !== 'Redis down') return [];
@@ -189,12 +193,15 @@ function findSpareProblems(proxy: ProxyStatus): Problem[] {
   return [
     createProblem('SPARE_UNREACHABLE', 'info', address, {
       message: `spare proxy ${address} ${what}`,
-      fix: `Start the proxy and its Redis servers, or unregister it with "undermoon proxy remove ${address}"`,
+      fix: `Start the proxy and its Redis servers${how.start('host', address)}, or ${how.remove(address)}`,
     }),
   ];
 }
 
-function findFreeServerProblems({ cluster, epoch, isFailed, nodes }: ProxyStatus): Problem[] {
+function findFreeServerProblems(
+  { cluster, epoch, isFailed, nodes }: ProxyStatus,
+  how: Instructions,
+): Problem[] {
   if (epoch === null || isFailed) return [];
   return nodes
     .filter((node) => isUnused(node) && isUnresponsive(node))
@@ -202,7 +209,7 @@ function findFreeServerProblems({ cluster, epoch, isFailed, nodes }: ProxyStatus
       createProblem('SPARE_UNREACHABLE', 'info', address, {
         cluster,
         message: `free Redis server ${address} is unreachable`,
-        fix: 'Start it, so that it can replace a server that fails',
+        fix: `Start it${how.start('redis', address)}, so that it can replace a server that fails`,
       }),
     );
 }

@@ -35,7 +35,7 @@ export function findMemberWarnings({ controlPlane }: Snapshot): Problem[] {
     if (kind === 'etcd') {
       return createProblem('ETCD_MEMBER_DOWN', 'warning', name, {
         message: `etcd member ${state}`,
-        fix: `Start etcd on ${host}. If it is gone for good, remove it with "etcdctl member remove <id>" (a joined machine with "undermoon machine remove ${host}"), and add another`,
+        fix: `Start etcd on ${host}. If it is gone for good, remove it with "etcdctl member remove <id>", and add another`,
       });
     }
     const details = {
@@ -75,8 +75,7 @@ function findBrokerWarnings(brokers: readonly RunningBroker[]): Problem[] {
   const risk = 'failover is unavailable and a master that loses its replica stops serving';
   if (brokers.length === 1) {
     const message = `only one broker is running. While it is down, ${risk}`;
-    const fix =
-      'Run three brokers on different hosts with --storage-type etcd. If this machine was set up with init, add others with "undermoon machine invite" instead';
+    const fix = 'Run three brokers on different hosts with --storage-type etcd';
     return [createProblem('SINGLE_BROKER', 'warning', 'broker', { message, fix })];
   }
   const message = `all ${brokers.length} running brokers are on host ${host}. While it is down, ${risk}`;

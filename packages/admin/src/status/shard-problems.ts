@@ -1,15 +1,16 @@
 import { groupBy } from '@undermoon/runtime';
 
+import type { Instructions } from './installation.ts';
 import { createProblem, type Problem } from './problem.ts';
 import { nameShards, type Shard } from './shards.ts';
 import type { ShapeInfo } from './snapshot.ts';
 
-/** The advice for a shard that needs another server. */
-export const ADD_SPARE =
-  'add a spare with "undermoon proxy add <address> --redis <servers>" (a joined machine with "undermoon machine invite")';
-
 /** Reports the shards with fewer replicas than the cluster asks for. A replica that is down has its own problem. */
-export function findMissingReplicas(shards: readonly Shard[], shape: ShapeInfo): Problem[] {
+export function findMissingReplicas(
+  shards: readonly Shard[],
+  shape: ShapeInfo,
+  how: Instructions,
+): Problem[] {
   const { cluster, replicas, plannedShardCount, isStrict } = shape;
   const lacking = shards.filter(({ master }) => master.peers.length < replicas);
   if (lacking.length === 0) return [];
@@ -25,7 +26,7 @@ export function findMissingReplicas(shards: readonly Shard[], shape: ShapeInfo):
         plannedShardCount === null
           ? 'A free server on another host becomes a replica as soon as there is one'
           : 'The change of shape in progress adds them',
-      fix: `If this lasts, ${ADD_SPARE}${lower}`,
+      fix: `If this lasts, ${how.addSpare}${lower}`,
     }),
   ];
 }
@@ -59,6 +60,7 @@ export function findDownShards(
   shards: readonly Shard[],
   lost: ReadonlySet<string>,
   usesSpares: boolean,
+  how: Instructions,
 ): Problem[] {
   const down = shards.filter(
     ({ master: { address, proxy, peers, slotCount } }) =>
@@ -76,7 +78,7 @@ export function findDownShards(
     const lastResort = `. If it is gone for good, run ${command}, which needs a free server for each shard and loses all keys of these slots`;
     return createProblem('SHARD_DOWN', 'critical', subject, {
       message: `slots ${slots} (${nameShards(group)}) have no replica, and are unavailable until ${subject} on host ${master.host} is back`,
-      fix: `Start it with its data${usesSpares ? lastResort : ''}`,
+      fix: `Start it with its data${how.start(subject === master.proxy ? 'host' : 'redis', subject).replace(' with', ', using')}${usesSpares ? lastResort : ''}`,
     });
   });
 }

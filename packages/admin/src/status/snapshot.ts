@@ -148,6 +148,8 @@ export interface Snapshot {
   readonly backups?: readonly BackupStatus[] | undefined;
   /** Absent if the broker runs undermoon 0.6, or the token is limited to clusters. */
   readonly controlPlane?: ControlPlane | undefined;
+  /** The broker's `installation` setting, which decides the commands in fixes. Absent if it was set up by hand. */
+  readonly installation?: string | undefined;
   /** The clusters whose settings replace the `maxmemory` of a spare that joins them. */
   readonly clustersWithMaxmemory?: readonly ClusterName[] | undefined;
   /** Absent in the snapshots of an `Inspector`, because it takes longer to collect. */

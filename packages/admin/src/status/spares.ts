@@ -6,6 +6,7 @@ import {
 } from '@undermoon/cluster-meta';
 import { findMatching, groupBy } from '@undermoon/runtime';
 
+import { getInstructions } from './installation.ts';
 import { createProblem, type Problem } from './problem.ts';
 import { getShape, listServers, listShards, type Shard } from './shards.ts';
 import {
@@ -110,7 +111,7 @@ export function findUnusableSpares(snapshot: Snapshot): Problem[] {
     if (members[0] === undefined || !members.every(explain)) return [];
     return createProblem('SPARE_UNUSABLE', 'warning', spare.address, {
       message: `spare proxy ${spare.address} cannot replace any proxy: ${explain(members[0])}`,
-      fix: `${suggestFit(snapshot, spare, members[0])}, or unregister it with "undermoon proxy remove ${spare.address}"`,
+      fix: `${suggestFit(snapshot, spare, members[0])}, or ${getInstructions(snapshot).remove(spare.address)}`,
     });
   });
 }
@@ -118,7 +119,7 @@ export function findUnusableSpares(snapshot: Snapshot): Problem[] {
 function suggestFit(snapshot: Snapshot, spare: ProxyStatus, { cluster }: ProxyStatus): string {
   return cluster !== null && getShape(snapshot, cluster).layout === 'chunks' && !isChunkSpare(spare)
     ? `Let the cluster use any server with "undermoon cluster convert ${cluster}"`
-    : `Restart its Redis servers with the version and memory of the cluster's (on a joined machine, with "undermoon machine upgrade")`;
+    : `Restart its Redis servers with the version and memory of the cluster's${getInstructions(snapshot).kind === 'machines' ? ' with "undermoon machine upgrade"' : ''}`;
 }
 
 function findProxyMisfit(

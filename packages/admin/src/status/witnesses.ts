@@ -1,7 +1,7 @@
 import type { ClusterName } from '@undermoon/cluster-meta';
 
+import { getInstructions } from './installation.ts';
 import { createProblem, type Problem } from './problem.ts';
-import { ADD_SPARE } from './shard-problems.ts';
 import { getShape, listShards, nameShards, type Shard } from './shards.ts';
 import { isUnresponsive, type Snapshot } from './snapshot.ts';
 
@@ -30,7 +30,7 @@ export function findWitnessWarnings(snapshot: Snapshot): Problem[] {
       message: `cluster ${cluster} has no witness for ${nameShards(shards)}, so a recreation would have to be forced: nothing could stop a master that is only cut off from serving outdated data`,
       remediation:
         'A free server on another host becomes the witness. Each master of a host needs its own',
-      fix: `If this lasts, ${ADD_SPARE}`,
+      fix: `If this lasts, ${getInstructions(snapshot).addSpare}`,
     });
   });
 }

@@ -113,7 +113,11 @@ export const OPERATION_ROUTES = defineRoutes('broker', {
     scope: 'filtered',
     summary:
       'Lists the etcd members, brokers and coordinators, including those that are down. A token that is limited to clusters gets null.',
-    response: wireObject({ controlPlane: controlPlaneSchema.nullable() }),
+    response: wireObject({
+      controlPlane: controlPlaneSchema.nullable(),
+      /** The broker's `installation` setting, if it is set. */
+      installation: z.string().optional(),
+    }),
   },
   forgetMember: {
     method: 'POST',

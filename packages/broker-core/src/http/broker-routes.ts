@@ -46,13 +46,18 @@ export const BROKER_HANDLERS: RouteHandlers<'broker'> = {
   certificate: ({ options: { tls } }) =>
     ok({ expiresAt: tls.expiresAt === null ? null : Math.floor(tls.expiresAt / 1000) }),
 
-  async members({ caller, options: { storage, failureQuorum }, runner, memberWatch }) {
-    if (caller.clusters !== null) return ok({ controlPlane: null });
+  async members({ caller, options, runner, memberWatch }) {
+    const { storage, failureQuorum, installation } = options;
+    const kind = installation === null ? {} : { installation };
+    if (caller.clusters !== null) return ok({ controlPlane: null, ...kind });
     const store = isShared(storage) ? storage.members : undefined;
     const members = memberWatch.members ?? (await store?.load()) ?? [];
     const usesSpares = !runner.state.enableOrderedProxy;
     const etcd = store?.security ?? null;
-    return ok({ controlPlane: { members, failureQuorum: failureQuorum ?? 1, usesSpares, etcd } });
+    return ok({
+      controlPlane: { members, failureQuorum: failureQuorum ?? 1, usesSpares, etcd },
+      ...kind,
+    });
   },
 
   forgetMember(context, { body: { name: member } }) {

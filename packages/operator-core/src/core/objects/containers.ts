@@ -88,6 +88,7 @@ export function buildEnv(
 ): readonly Json[] {
   const all: Record<string, string | Json> = {
     ...variables,
+    UNDERMOON_INSTALLATION: `kubernetes/${resource.namespace}/${resource.name}`,
     UNDERMOON_METRICS_ADDRESS: wildcardAddress(PORTS.metrics),
     ...buildTlsVariables(resource),
   };
