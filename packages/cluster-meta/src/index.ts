@@ -205,3 +205,11 @@ export {
   type LinkSource,
   type LinkTarget,
 } from './links.ts';
+export {
+  encodeProbeReply,
+  isProbeUnsupported,
+  parseProbeReply,
+  PROBE_COMMAND,
+  PROBE_WAIT_MS,
+} from './umctl/service-probe.ts';
+export type { ProbedBackend, ProbeReply } from './umctl/service-probe.ts';

@@ -197,6 +197,8 @@ export interface ProxyReport {
   readonly coordinatorSeenMs: number | null;
   /** Where the proxy serves `/metrics`. Absent if it does not. */
   readonly metricsAddress?: NodeAddress | undefined;
+  /** The address of the standalone port that clients are given. Absent without that port. */
+  readonly standaloneAddress?: NodeAddress | undefined;
   readonly threadCount: number;
   /** The resident memory of the proxy process. */
   readonly residentBytes: number;
@@ -379,6 +381,7 @@ const REPORT = objectOf<ProxyReport>({
   peers: ['peers', arrayOf(ADDRESS)],
   coordinatorSeenMs: ['coordinator_seen_ms', nullable(AMOUNT)],
   metricsAddress: ['metrics_address', omissible(ADDRESS)],
+  standaloneAddress: ['standalone_address', omissible(ADDRESS)],
   threadCount: ['threads', AMOUNT],
   residentBytes: ['resident_bytes', AMOUNT],
   cpuSeconds: ['cpu_seconds', AMOUNT],

@@ -61,6 +61,11 @@ export function getRequiredPermissions(id: number, bytes: Buffer, frame: Command
   return usesReservedKey(id, bytes, frame) ? DATA | INTERNAL : DATA;
 }
 
+/** Checks for UMCTL PROBE, to which neither the rules nor the rate limit of a user apply. */
+export function isServiceProbe(id: number, bytes: Buffer, frame: CommandFrame): boolean {
+  return id === COMMAND_ID.UMCTL && frame.argc === 2 && argumentIs('PROBE', bytes, frame, 1);
+}
+
 /** Checks for the UMCTL subcommands that upstream mode has. */
 export function isReportQuery(id: number, bytes: Buffer, frame: CommandFrame): boolean {
   if (id !== COMMAND_ID.UMCTL || frame.argc < 2) return false;

@@ -4,6 +4,8 @@ import { DEFAULT_USER, type ProxyUser, type UserTable } from './user-table.ts';
 
 /** Bits of `Principal.permissions`. */
 export const PERMISSION = {
+  /** What every connection may do, even without a login. */
+  NONE: 0,
   /** Redis commands, as far as the user's ACL rules allow them. */
   DATA: 1,
   /** UMCTL subcommands that report state and reveal no secret. */

@@ -40,6 +40,7 @@ const SUBCOMMANDS = {
   SLOTSTATS: { permission: 'CONTROL', runsOn: 'control' },
   YIELD: { permission: 'CONTROL', runsOn: 'control' },
 
+  PROBE: { permission: 'NONE', runsOn: 'loop' },
   SLOWLOG: { permission: 'DATA', runsOn: 'loop' },
   BIND: { permission: 'PEER', runsOn: 'loop' },
   CLIENTS: { permission: 'PEER', runsOn: 'loop' },

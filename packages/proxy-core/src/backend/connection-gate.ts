@@ -1,4 +1,5 @@
 import type { Durability } from '@undermoon/cluster-meta';
+import type { PermitView } from '../event-loop/server-permits.ts';
 import type { ServerRefusal } from './server-refusal.ts';
 import type { AckSource } from './unacked-replies.ts';
 
@@ -14,7 +15,7 @@ export interface GateWaiter {
 
 /** The part of `ServerGate` that a connection needs. */
 export interface ConnectionGate {
-  readonly acks: AckSource;
+  readonly acks: AckSource & Pick<PermitView, 'isReplicated'>;
   readonly refusal: ServerRefusal;
   readonly durability: Durability;
   readonly isOpen: boolean;

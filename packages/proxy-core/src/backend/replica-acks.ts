@@ -110,6 +110,11 @@ export class ReplicaAcks implements AckSource, TurnFlush, ReplySink {
     return this.#covered.replies.length + this.#next.replies.length > 0;
   }
 
+  /** See `PermitView.isReplicated`. */
+  isReplicated(replicas: readonly ListedAck[]): boolean {
+    return this.#permit.isReplicated(replicas);
+  }
+
   cover(unacked: UnackedReplies): void {
     if (this.#next.replies.push(unacked) === 1) this.#next.sinceMs = this.#loop.runningMs;
     this.#gate.startPolling();

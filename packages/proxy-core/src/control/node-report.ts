@@ -34,6 +34,7 @@ export function writeProxyReport(
     ...fields,
     cluster: table.clusterName,
     epoch: table.epoch,
+    standaloneAddress: options.sentinelAddress ?? undefined,
     threadCount: stats.threads.length,
     residentBytes: process.memoryUsage.rss(),
     cpuSeconds: (user + system) / 1e6,

@@ -2,6 +2,7 @@
 import { hrtime } from 'node:process';
 import { COMMAND_FLAG, COMMAND_ID, hasFlag, lookupCommand } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
+import { isServiceProbe } from '../auth/authorize.ts';
 import { hasPermissions, PERMISSION } from '../auth/principal.ts';
 import type { UserUsage } from '../auth/user-usage.ts';
 import type { Client } from '../request/context.ts';
@@ -39,6 +40,7 @@ function isExempt({ session }: Client, scanner: RequestScanner, bytes: Buffer): 
   if (scanner.isInline || scanner.argc === 0) return true;
   // Peers and coordinators can start out as the default user, whose limit must not delay them.
   const id = lookupCommand(bytes, scanner.argStart[0] ?? 0, scanner.argEnd[0] ?? 0);
+  if (isServiceProbe(id, bytes, scanner)) return true;
   if (id === COMMAND_ID.UMCTL) return hasPermissions(session.principal, PERMISSION.CONTROL);
   return id >= 0 && hasFlag(id, COMMAND_FLAG.NO_AUTH);
 }

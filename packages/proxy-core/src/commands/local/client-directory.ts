@@ -119,10 +119,14 @@ export class LoopClients implements ClientDirectory {
   }
 
   deferIfPaused(client: Client, isWrite: boolean, action: () => void): boolean {
-    if (this.#pause === null || (!isWrite && !this.#pause.isForAll)) return false;
+    if (!this.isPaused(isWrite)) return false;
     this.#blocked.add(client);
     client.pause(action);
     return true;
+  }
+
+  isPaused(isWrite: boolean): boolean {
+    return this.#pause !== null && (isWrite || this.#pause.isForAll);
   }
 
   watchPaused(client: PausedClient): void {

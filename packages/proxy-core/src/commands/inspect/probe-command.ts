@@ -1,0 +1,151 @@
+// UMCTL PROBE: finds out whether a client of this port could read and write, without changing or replicating anything.
+//
+// The read is DBSIZE, which counts as neither a hit nor a miss. It goes over a connection of the clients, and so needs
+// the lease. The write is an empty SETRANGE, which passes the server's checks (OOM, MISCONF, NOREPLICAS, READONLY) and
+// does nothing. It goes over the control connection, because on a shared one the reads of clients would queue behind it
+// until a replica has acknowledged it. The replicas are judged by their periodic acknowledgements instead.
+//
+// Anyone may send it, so all callers on an event loop share one result, and that contains no address.
+import { encodeProbeReply, PROBE_WAIT_MS, type ProbedBackend } from '@undermoon/cluster-meta';
+import { RespWriter } from '@undermoon/resp';
+import type { CancelTimer } from '@undermoon/runtime';
+import type { BackendConnection } from '../../backend/backend-connection.ts';
+import type { BackendGroup } from '../../backend/backend-pool.ts';
+import { lossReply } from '../../backend/loss-reply.ts';
+import { sendOnce } from '../../backend/reply-text.ts';
+import { DEFAULT_BINDING } from '../../protocol/binding.ts';
+import { RESERVED_KEY_PREFIX } from '../../protocol/reserved-names.ts';
+import type { Client, ProxyContext } from '../../request/context.ts';
+import { findLocalRanges } from '../../routing/departures.ts';
+import { SLOT_BLOCKED } from '../../routing/routing-table.ts';
+
+const CACHE_MS = 500;
+/** Limits the size of the reply. */
+const RANGES_MAX = 16;
+/** A replica acknowledges once per second. INFO gives the age of the last one in whole seconds. */
+const ACK_AGE_SECONDS_MAX = 2;
+const REPLICA_LINE = /^slave\d+:ip=([^,]*),port=([1-9]\d*),state=(\w+),offset=\d+,lag=(\d+)/gm;
+const WRITE = ['SETRANGE', `${RESERVED_KEY_PREFIX}probe`, '0', ''];
+const NO_REPLY = `no reply from the backend within ${PROBE_WAIT_MS} ms`;
+const PAUSED = 'commands wait for the end of CLIENT PAUSE';
+
+/** Resolves to the reply, or to an error that stands for a lost or late one. */
+type Send = (connection: BackendConnection, args: readonly string[]) => Promise<string>;
+
+const results = new WeakMap<ProxyContext, Promise<Buffer>>();
+/** These are still busy with an earlier probe. Sending more would let their queues grow. */
+const awaited = new WeakSet<BackendConnection>();
+
+/** Handles UMCTL PROBE. */
+export function handleProbe(client: Client): void {
+  const { context } = client;
+  const result = results.get(context) ?? probePort(context);
+  results.set(context, result);
+  client.deferReply();
+  void result.then((reply) => client.replyDeferred(reply));
+}
+
+async function probePort(context: ProxyContext): Promise<Buffer> {
+  const { clock, groups, table } = context;
+  let cancelTimer: CancelTimer | undefined;
+  const late = new Promise<string>((resolve) => {
+    cancelTimer = clock.after(PROBE_WAIT_MS, () => resolve(`-${NO_REPLY}`));
+  });
+  const send: Send = (connection, args) => Promise.race([request(connection, args), late]);
+  const probes = groups.flatMap((group, index) => {
+    const address = table.localNodes[index];
+    // Checking every peer would take time quadratic in the size of the cluster.
+    if (address === undefined || (group.isProxy && !isSuspect(group))) return [];
+    const slots = findLocalRanges(table, [address]);
+    return slots.length === 0 ? [] : probeBackend(context, group, slots, send);
+  });
+  const backends = (await Promise.all(probes)).filter(
+    ({ isPeer, readError }) => !isPeer || readError !== null,
+  );
+  cancelTimer?.();
+  clock.after(CACHE_MS, () => results.delete(context));
+  return new RespWriter(2).bulk(encodeProbeReply({ backends })).take();
+}
+
+function isSuspect(group: BackendGroup): boolean {
+  return (
+    group.isUnresponsive ||
+    group.connections().some((connection) => connection.isFailing || connection.hasFailedToConnect)
+  );
+}
+
+async function probeBackend(
+  context: ProxyContext,
+  group: BackendGroup,
+  slots: ProbedBackend['slots'],
+  send: Send,
+): Promise<ProbedBackend> {
+  const { isProxy: isPeer } = group;
+  const shared = group.connection(2, group.findBetterIndex(2, 0, DEFAULT_BINDING), DEFAULT_BINDING);
+  const readError =
+    findBlocker(context, shared, slots) ??
+    toError(await send(shared, [isPeer ? 'PING' : 'DBSIZE']));
+  const writeError = readError ?? (isPeer ? null : await probeWrite(context, shared, group, send));
+  return { slots: slots.slice(0, RANGES_MAX), isPeer, readError, writeError };
+}
+
+/** Returns what a command would wait for in the proxy. A probe must not, or the clients' time limit would start early. */
+function findBlocker(
+  { slots, table, directory }: ProxyContext,
+  connection: BackendConnection,
+  ranges: ProbedBackend['slots'],
+): string | null {
+  const isBlocked =
+    slots !== table.slots &&
+    ranges.some(([start, end]) => slots.subarray(start, end + 1).includes(SLOT_BLOCKED));
+  if (isBlocked) return 'commands wait for a handover of slots';
+  if (directory.isPaused(false)) return PAUSED;
+  const { gate } = connection.options;
+  if (gate === null || gate.isOpen || gate.isReplica) return null;
+  gate.refusal.probe();
+  return toError(lossReply(connection, 'unreachable').toString('latin1'));
+}
+
+async function probeWrite(
+  { dedicated, directory }: ProxyContext,
+  { options: { gate } }: BackendConnection,
+  { address }: BackendGroup,
+  send: Send,
+): Promise<string | null> {
+  if (gate?.isReplica === true) return null;
+  if (directory.isPaused(true)) return PAUSED;
+  const control = dedicated.control(address);
+  const error = toError(await send(control, WRITE));
+  // A server at `maxclients` rejects this connection, but still serves those of the clients.
+  if (control.hasFailedToConnect) return null;
+  if (error !== null || gate?.acks.isRequired !== true) return error;
+  const info = await send(control, ['INFO', 'replication']);
+  const replicas = Array.from(info.matchAll(REPLICA_LINE), ([, host = '', port, state, lag]) => ({
+    host,
+    port: Number(port),
+    hasReached: state === 'online' && Number(lag) <= ACK_AGE_SECONDS_MAX,
+  }));
+  if (!gate.acks.isRequired || gate.acks.isReplicated(replicas)) return null;
+  return toError(info) ?? "no replica acknowledges writes, which the cluster's durability requires";
+}
+
+function request(connection: BackendConnection, args: readonly string[]): Promise<string> {
+  return new Promise((resolve) => {
+    if (awaited.has(connection)) return resolve(`-${NO_REPLY}`);
+    const finish = (reply: string | null): void => {
+      awaited.delete(connection);
+      resolve(reply ?? lossReply(connection, 'unreachable').toString('latin1'));
+    };
+    awaited.add(connection);
+    if (sendOnce(connection, args, finish)) connection.flushTurn();
+    else finish(null);
+  });
+}
+
+function toError(reply: string): string | null {
+  if (!reply.startsWith('-')) return null;
+  return reply
+    .slice(1)
+    .trimEnd()
+    .replaceAll(/\S+:\d+/g, 'the backend');
+}
