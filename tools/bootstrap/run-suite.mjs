@@ -26,6 +26,10 @@ const FRAMEWORK_PACKAGES = [
 const SUITES = {
   e2e: {
     chaos: { summary: 'host failures and network partitions' },
+    drill: {
+      summary: 'what status says about random faults',
+      install: (setting) => installMissingPackages(setting, ['gcc', 'libc6-dev']),
+    },
     faults: { summary: 'faults of one broker or proxy', file: 'fault-test.ts' },
     migration: { summary: 'slot migration under faults' },
     maintenance: { summary: 'stock clients during planned maintenance' },

@@ -103,6 +103,12 @@ const repeatFault = (fault, size, campaign, ...flags) => ({
 export const LONG_STEPS = {
   tests: vitestStep('long'),
   drill: { ...vitestStep('drill'), args: ['exec', 'vitest', 'run', '--no-file-parallelism'] },
+  'generated-drill': {
+    title: 'status during random faults',
+    args: ['run', 'e2e', 'drill'],
+    size: ['--rounds', '20', '--seed', '1'],
+    campaign: ['--rounds', '100'],
+  },
   packages: { title: 'package contents and types', args: ['run', 'check:packages'] },
   docs: { title: 'documentation site', args: ['run', 'docs:build'] },
   guard: { title: 'performance regression guard', args: ['run', 'bench', 'guard'] },

@@ -153,7 +153,8 @@ export function createProgram(
 ): HostProcess {
   // All hosts share one machine, and V8's optimizer would use a quarter of the CPU time of these short-lived processes.
   const args = [...network.on(host), process.execPath, '--no-opt', programFile(program), ...flags];
-  const name = program === 'undermoon-proxy' ? `${host.name}-proxy` : host.name;
+  const kind = program.replace('undermoon-', '');
+  const name = host.name.includes(kind) ? host.name : `${host.name}-${kind}`;
   const env = { UNDERMOON_CONTROL_PASSWORD: CONTROL_PASSWORD, ...CREDENTIALS[program] };
   return new HostProcess({ name, env, args: [...args, '--exit-with-parent'] });
 }
