@@ -14,7 +14,7 @@ export type {
   BackupVerification,
   StoredBackup,
 } from './contract/backups.ts';
-export { controlMembersSchema } from './contract/broker.ts';
+export { controlMembersSchema, MEMBERS_ANNOTATION } from './contract/broker.ts';
 export type {
   BrokerConfig,
   ControlMember,

@@ -70,6 +70,15 @@ describe.skipIf(findKubernetes() === null)(
       expect(await (await start('empty')).proxyAddresses()).toHaveLength(1);
     });
 
+    test('list the members that the operator has recorded', async () => {
+      const member = { kind: 'broker', name: 'um-broker-0', host: 'node1' };
+      const annotations = { 'undermoon.io/members': JSON.stringify([{ ...member, is_up: true }]) };
+      const metadata = { name: 'members', namespace: NAMESPACE, annotations };
+      await kubernetes.create(KINDS.configMap, { apiVersion: 'v1', kind: 'ConfigMap', metadata });
+      const { controlPlane } = await (await start('members')).call('members');
+      expect(controlPlane?.members).toEqual([{ ...member, isUp: true }]);
+    });
+
     test('restore a deleted ConfigMap', async () => {
       const client = await start('deleted');
       await add(client, 1);

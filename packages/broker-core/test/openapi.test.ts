@@ -234,6 +234,8 @@ const CALLS: readonly Call[] = [
   ['addProxy', 200, {}, { ...proxyBody(7), zone: 'z', weight: 5, metrics_address: '10.0.0.7:9' }],
   ['addProxy', 400, {}, { ...proxyBody(7), nodes: ['a:1', 'a:1'] }],
   ['addProxy', 400, {}, { ...proxyBody(7), proxy_address: 'a' }],
+  ['locateProxy', 404, { address: '10.0.0.9:6001' }, { host: 'h', zone: null }],
+  ['locateProxy', 200, { address: '10.0.0.7:6001' }, { host: '10.0.0.7', zone: 'z' }],
   ['topology', 200],
   ['scrapeTargets', 200],
   ['undrainProxy', 200, { address: '10.0.0.1:6001' }],

@@ -14,6 +14,7 @@ import type { CheckName, ProblemCode, SeverityOf, WarningCode } from '../status/
 import { createProblem, nameFirst, type Problem } from '../status/problem.ts';
 import { isDevelopmentSetup } from '../status/redundancy.ts';
 import { getShape, listServers, listShards, type Shard } from '../status/shards.ts';
+import { describeSharedMachine, mergeSharedHosts } from '../status/shared-machines.ts';
 import { getProxyHealth, isSpare, isUnused, type Snapshot } from '../status/snapshot.ts';
 import { listIrreplaceable, listFreeServers } from '../status/spares.ts';
 
@@ -301,7 +302,8 @@ function checkCapacity({ snapshot }: Evidence): Outcome {
   return { summary: spares + caveat, findings };
 }
 
-function checkPlacement({ snapshot }: Evidence): Outcome {
+function checkPlacement(evidence: Evidence): Outcome {
+  const snapshot = mergeSharedHosts(evidence.snapshot);
   const shards = listShards(snapshot.proxies);
   const colocated = (isDevelopmentSetup(snapshot) ? [] : shards).flatMap((shard) => {
     const shared = listServers(shard).find((server, index, all) =>
@@ -343,6 +345,7 @@ function checkPlacement({ snapshot }: Evidence): Outcome {
   const hosts = count(listDistinct(members.map(({ host }) => host)).length, 'host');
   const summary = [
     zones.length === 0 ? hosts : `${hosts} in ${count(zones.length, 'zone')}`,
+    ...describeSharedMachine(snapshot),
     ...snapshot.clusters
       .filter((name) => getShape(snapshot, name).replicas === 0)
       .map((name) => describeBareCluster(snapshot, name)),

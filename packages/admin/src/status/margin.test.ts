@@ -108,3 +108,24 @@ it('does not count a spare with an older Redis', () => {
     expect.objectContaining({ code: 'SPARE_UNUSABLE', subject: '10.0.0.3:6001' }),
   );
 });
+
+it.each<[string | undefined, string[], string]>([
+  [undefined, ['k1 n', 'k2 n'], SAFE],
+  [undefined, ['k n', 'k n'], 'losing host-1+host-2 would leave etcd without a quorum and a shard'],
+  [undefined, ['k n1', 'k n2'], `${SAFE}; host-1 and host-2 are containers on one machine`],
+  ['up', ['k n', 'k n'], `${SAFE}; the hosts are simulated on one machine`],
+  ['compose', ['k n1', 'k n2'], `${SAFE}; the hosts are simulated on one machine`],
+])('judges the installation %s with the kernels and networks %j', (installation, ids, summary) => {
+  const snapshot = install();
+  const proxies = snapshot.proxies.map((proxy, index) => {
+    const [kernelId, networkId] = ids[index]?.split(' ') ?? [];
+    return { ...proxy, report: { ...proxy.report!, kernelId, networkId } };
+  });
+  const found = findMargin({ ...snapshot, proxies, installation })?.summary;
+  expect(summary === SAFE ? found : found?.slice(0, summary.length)).toBe(summary);
+});
+
+it('says that a node with both pods of a shard cannot fail', () => {
+  const snapshot = install({ proxy1: { host: 'node' }, proxy2: { host: 'node' } });
+  expect(findMargin(snapshot)?.risk).toMatch(/^losing node would leave .*a shard without/);
+});

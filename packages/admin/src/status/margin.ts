@@ -5,6 +5,7 @@ import { groupBy } from '@undermoon/runtime';
 import { nameFirst } from './problem.ts';
 import { sum } from './rates.ts';
 import { getShape, listServers, listShards, nameShards, type Shard } from './shards.ts';
+import { describeSharedMachine, mergeSharedHosts } from './shared-machines.ts';
 import type { ProxyStatus, Snapshot } from './snapshot.ts';
 import { findUnusableSpares, listIrreplaceable, listFreeServers } from './spares.ts';
 import { listUnwitnessedShards } from './witnesses.ts';
@@ -44,7 +45,8 @@ const CONSEQUENCES = {
  * Determines what could fail now without an outage. Everything on one host is assumed to fail together.
  * @returns `null` if that is unknown: the broker is impaired or runs undermoon 0.6, or a token or password is insufficient.
  */
-export function findMargin(snapshot: Snapshot): Margin | null {
+export function findMargin(observed: Snapshot): Margin | null {
+  const snapshot = mergeSharedHosts(observed);
   const { controlPlane, unreadiness, differences, proxies } = snapshot;
   const isLocked = proxies.some((proxy) =>
     [proxy, ...proxy.nodes].some((each) => each.requiresAuth),
@@ -79,7 +81,7 @@ export function findMargin(snapshot: Snapshot): Margin | null {
   const describe = (name: ClusterName): string => describeBareCluster(snapshot, name);
   const exposed = bare.filter((name) => !caches.includes(name));
   const risk = [...exposed.map(describe), ...risks].join('; ') || null;
-  notes.unshift(...caches.map(describe));
+  notes.unshift(...describeSharedMachine(snapshot), ...caches.map(describe));
   if (risk !== null) {
     return { risk, toleratedHostFailures: 0, summary: [risk, ...notes].join('; '), components };
   }

@@ -172,6 +172,15 @@ export const PROXY_ROUTES = defineRoutes('proxies', {
     summary: 'Unregisters a proxy whose servers are in no shard.',
     codes: ['PROXY_NOT_FOUND', 'IN_USE'],
   },
+  locateProxy: {
+    method: 'PUT',
+    path: '/api/v3/proxies/location/:address',
+    role: 'admin',
+    summary:
+      'Records the host and zone that a proxy has moved to, as when its pod is rescheduled. A proxy in a cluster can move only in ordered mode.',
+    body: wireObject({ host: z.string().min(1).max(255), zone: zoneSchema.nullable() }),
+    codes: ['PROXY_NOT_FOUND', 'IN_USE'],
+  },
   drainProxy: {
     method: 'PUT',
     path: '/api/v3/proxies/drain/:address',

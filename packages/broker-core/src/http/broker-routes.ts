@@ -51,7 +51,8 @@ export const BROKER_HANDLERS: RouteHandlers<'broker'> = {
     const kind = installation === null ? {} : { installation };
     if (caller.clusters !== null) return ok({ controlPlane: null, ...kind });
     const store = isShared(storage) ? storage.members : undefined;
-    const members = memberWatch.members ?? (await store?.load()) ?? [];
+    const recorded = isShared(storage) ? storage.recordedMembers : undefined;
+    const members = memberWatch.members ?? (await store?.load()) ?? recorded ?? [];
     const usesSpares = !runner.state.enableOrderedProxy;
     const etcd = store?.security ?? null;
     return ok({

@@ -67,6 +67,9 @@ export const PROXY_HANDLERS: RouteHandlers<'proxies'> = {
 
   removeProxy: (context, { params }) => mutate(context, { kind: 'remove-proxy', ...params }),
 
+  locateProxy: (context, { params, body }) =>
+    mutate(context, { kind: 'locate-proxy', ...params, ...body }),
+
   async drainProxy(context, { params: { address } }) {
     const { runner, options } = context;
     const statuses = await collectStatuses(

@@ -1,4 +1,4 @@
-import { metaStoreToJson, type MetaStore } from '@undermoon/broker-api';
+import { metaStoreToJson, type ControlMember, type MetaStore } from '@undermoon/broker-api';
 import type { CancelTimer, Clock, Logger } from '@undermoon/runtime';
 import { parseDump } from '../core/state/restore.ts';
 import { emptyStore } from '../core/state/model.ts';
@@ -20,6 +20,8 @@ export interface StoredDocument {
 export interface DocumentStore {
   /** A description of the store for logs and error messages. */
   readonly title: string;
+  /** See `SharedStorage`. It is as old as the last `get`. */
+  readonly recordedMembers?: readonly ControlMember[] | undefined;
   /** Returns the document, or `null` if the store is empty. */
   get(): Promise<StoredDocument | null>;
   /** Stores the dump only if the store is empty. */
@@ -71,6 +73,10 @@ export class DocumentStorage implements SharedStorage {
 
   get state(): MetaStore | null {
     return this.#state;
+  }
+
+  get recordedMembers(): readonly ControlMember[] | undefined {
+    return this.#store.recordedMembers;
   }
 
   async load(): Promise<MetaStore | null> {

@@ -48,6 +48,8 @@ export interface SharedStorage extends MetaStorage {
   listBrokers?(): Promise<readonly string[]>;
   /** Omit it if the storage elects no leader. Brokers and coordinators that are down are then not reported. */
   readonly members?: MemberStore;
+  /** Without `members`: the running brokers and coordinators, if whatever starts them records them in the storage. */
+  readonly recordedMembers?: readonly ControlMember[] | undefined;
 }
 
 /** Finds the members of the control plane, and remembers them across leaders. Calls reject like `refresh`. */

@@ -217,7 +217,7 @@ function describeProxyEvent(
     case 'proxy-labelled':
       return {
         kind: 'proxy-updated',
-        message: `${proxy} has a new zone, weight or metrics address.`,
+        message: `${proxy} has a new host, zone, weight or metrics address.`,
       };
     case 'proxy-servers-changed':
       return { kind: 'proxy-updated', message: `${proxy} has other Redis servers.` };

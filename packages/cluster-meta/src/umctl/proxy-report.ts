@@ -204,6 +204,10 @@ export interface ProxyReport {
   readonly residentBytes: number;
   /** The user and system CPU time of the proxy process. */
   readonly cpuSeconds: number;
+  /** Identifies its running kernel, which containers on one machine share. Linux only, like `networkId`. */
+  readonly kernelId?: string | undefined;
+  /** Identifies its network namespace within that kernel. */
+  readonly networkId?: string | undefined;
   /** The open file limit, or `null` if it is unknown or unlimited. */
   readonly openFilesMax: number | null;
   /** Open connections, including those of coordinators and other proxies. */
@@ -385,6 +389,8 @@ const REPORT = objectOf<ProxyReport>({
   threadCount: ['threads', AMOUNT],
   residentBytes: ['resident_bytes', AMOUNT],
   cpuSeconds: ['cpu_seconds', AMOUNT],
+  kernelId: ['kernel_id', omissible(ID)],
+  networkId: ['network_id', omissible(ID)],
   openFilesMax: ['open_files_max', nullable(AMOUNT)],
   clientCount: ['clients', AMOUNT],
   clientsMax: ['clients_max', AMOUNT],

@@ -38,12 +38,14 @@ import {
   isMissingPods,
 } from '../core/plan/creation-failure.ts';
 import { findLayoutChange } from '../core/plan/layout-change.ts';
+import { listControlMembers } from '../core/plan/locations.ts';
 import { listColocatedPods, parseAvailableNode } from '../core/plan/separation.ts';
 import { computeStatus, type UndermoonStatus } from '../core/plan/status.ts';
 import { type ReconcileStep, planSteps, computeSetSizes } from '../core/plan/steps.ts';
 import { listManagedUsers } from '../core/plan/users.ts';
 import type { Undermoon } from '../core/resource.ts';
 import { getLayout } from '../core/shape.ts';
+import { LocationSync } from './location-sync.ts';
 import {
   applyDesired,
   checkNamesAreFree,
@@ -78,6 +80,7 @@ export interface ReconcileResult {
 export class Reconciler {
   readonly #kubernetes: KubernetesClient;
   readonly #logger: Logger;
+  readonly #locations = new LocationSync();
   #broker: { readonly settings: string; readonly client: BrokerClient } | null = null;
 
   constructor(kubernetes: KubernetesClient, logger: Logger) {
@@ -100,7 +103,7 @@ export class Reconciler {
     const tooSmall = findShrinkBlocker(initial);
     const state = tooSmall === null ? initial : { ...initial, resource: tooSmall.resource };
     const sizes = computeSetSizes(state);
-    const desired = buildDesiredObjects(state.resource, sizes, backup);
+    const desired = buildDesiredObjects(state.resource, sizes, backup, listControlMembers(state));
     const needed = [...desired, ...listDerivedObjects(resource, sizes)];
     await checkNamesAreFree(this.#kubernetes, resource, needed, owned);
     const credentials = await this.#generateCredentials(state, secrets);
@@ -118,6 +121,7 @@ export class Reconciler {
     steps.push(...backup.steps);
     const stepError = await this.#executeSteps(resource, steps);
     const broker = this.#broker?.client ?? null;
+    if (broker !== null) await this.#locations.run(this.#kubernetes, broker, state, this.#logger);
     const users = backup.isRestoring
       ? await lockOutClients(broker, state)
       : await syncUsers(broker, state, secrets, this.#logger);

@@ -74,6 +74,9 @@ export const RESTORE_ANNOTATION = 'undermoon.io/restore';
 /** Annotation of the metadata ConfigMap, with the layout of the data. The cluster chart reads it too. */
 export const LAYOUT_ANNOTATION = 'undermoon.io/layout';
 
+/** The label of a node that names its zone. */
+export const ZONE_LABEL = 'topology.kubernetes.io/zone';
+
 /** Name of the volume with a storage pod's data. Its claim is named `<volume>-<pod>`. */
 export const DATA_VOLUME = 'data';
 

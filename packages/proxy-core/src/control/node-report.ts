@@ -7,6 +7,7 @@ import type { NodeStats } from '../stats/stats-snapshot.ts';
 import { readBackend } from '../stats/traffic-counters.ts';
 import { writeError } from './command-args.ts';
 import type { ControlCall, ProxyControlOptions } from './control-state.ts';
+import { getMachineIdentity } from './machine-identity.ts';
 import { readOpenFileLimit } from './open-files.ts';
 
 /** The fields of a report that depend on the kind of control plane. `servers` defaults to those of `stats()`. */
@@ -32,6 +33,7 @@ export function writeProxyReport(
     ...stats,
     ...own,
     ...fields,
+    ...getMachineIdentity(),
     cluster: table.clusterName,
     epoch: table.epoch,
     standaloneAddress: options.sentinelAddress ?? undefined,

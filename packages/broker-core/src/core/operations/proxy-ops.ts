@@ -1,15 +1,16 @@
-import { DEFAULT_WEIGHT, type StoredProxy } from '@undermoon/broker-api';
+import { DEFAULT_WEIGHT, type ShardServer, type StoredProxy } from '@undermoon/broker-api';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import {
   done,
   rejected,
   type StoreCommand,
+  type StoreCommands,
   type StoreEvent,
   type StoreStep,
 } from '../state/command.ts';
 import { bumpCluster, bumpGlobal } from '../state/epoch.ts';
 import { dropReports, markFailed } from '../state/failure-reports.ts';
-import { findProxyCluster, withKey, type StoreState } from '../state/model.ts';
+import { findProxyCluster, withCluster, withKey, type StoreState } from '../state/model.ts';
 import { listUsedProxies, storeShards } from '../state/shape.ts';
 
 type AddProxy = Extract<StoreCommand, { kind: 'add-proxy' }>;
@@ -74,6 +75,34 @@ export function removeProxy(state: StoreState, address: NodeAddress): StoreStep 
   const cleared = markFailed(dropReports(freed, address), address, false);
   const removed = { ...cleared, proxies: withKey(cleared.proxies, address, null) };
   return done(bumpGlobal(removed), [{ kind: 'proxy-removed', address }]);
+}
+
+/** Changes the host and the zone of a proxy. Unlike a new registration, it leaves the failure state alone. */
+export function locateProxy(
+  state: StoreState,
+  { address, host, zone }: StoreCommands['locate-proxy'],
+): StoreStep {
+  const proxy = state.proxies.get(address);
+  if (proxy === undefined) {
+    return rejected(state, 'PROXY_NOT_FOUND', `proxy ${address} is not registered`);
+  }
+  if (proxy.host === host && proxy.zone === zone) return done(state, []);
+  const cluster = findProxyCluster(state, address);
+  // Only placement by index can cope with two servers of a shard on one host.
+  if (cluster !== null && !state.enableOrderedProxy) {
+    return rejected(state, 'IN_USE', `proxy ${address} belongs to cluster ${cluster.name}`);
+  }
+  const move = <T extends { readonly servers: readonly ShardServer[] }>(shard: T): T => ({
+    ...shard,
+    servers: shard.servers.map((each) => (each.proxy === address ? { ...each, host } : each)),
+  });
+  let next = { ...state, proxies: withKey(state.proxies, address, { ...proxy, host, zone }) };
+  if (cluster !== null) {
+    const { name, shards, plannedShards } = cluster;
+    const planned = plannedShards && { plannedShards: plannedShards.map(move) };
+    next = withCluster(next, name, { ...cluster, shards: shards.map(move), ...planned });
+  }
+  return done(bumpGlobal(next), [{ kind: 'proxy-labelled', address }]);
 }
 
 interface Reregistration {

@@ -516,3 +516,27 @@ test('a shortage names no proxy of another cluster', () => {
     expect(text).not.toContain('10.0.0.');
   }
 });
+
+test('in ordered mode, proxies can move, and all of them to one host', () => {
+  const locate = (n: number, host: string) =>
+    ({ kind: 'locate-proxy', address: proxyAt(n), host, zone: 'z' }) as const;
+  const store = storeWithServers(Array<number>(6).fill(1), true);
+  for (let n = 1; n <= 6; n++) store.must(locate(n, 'node1'));
+  store.must(create(1, 1));
+  store.must(change({ shards: 2, replicas: 1 }));
+  store.must(locate(5, 'node2'));
+  settle(store);
+  expect(formatDemo(store)).toEqual(['12', '54']);
+  store.report(2);
+  const { failures } = store.state;
+  store.must(locate(2, 'node3'));
+  expect(store.state.failures).toBe(failures);
+  const hosts = store.cluster.shards.map(({ servers }) => servers.map(({ host }) => host).join());
+  expect(hosts).toEqual(['node1,node3', 'node2,node1']);
+
+  const chunks = storeWithServers([2, 2], true);
+  for (const n of [1, 2]) chunks.must(locate(n, 'node1'));
+  chunks.must({ kind: 'create-cluster', name: DEMO, nodeNumber: 4 });
+  chunks.must(locate(2, 'node2'));
+  expect(storeWithCluster(2, 4).code(locate(1, 'host-2'))).toBe('IN_USE');
+});

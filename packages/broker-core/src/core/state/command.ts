@@ -45,6 +45,7 @@ export interface StoreCommands {
     /** See `StoredProxy`. */
     needsRecovery?: boolean | undefined;
   };
+  'locate-proxy': { address: NodeAddress; host: string; zone: string | null };
   'remove-proxy': { address: NodeAddress };
   'create-cluster': {
     name: ClusterName;

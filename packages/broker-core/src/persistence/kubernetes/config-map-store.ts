@@ -1,5 +1,10 @@
 import { gunzipSync, gzipSync } from 'node:zlib';
 import {
+  controlMembersSchema,
+  MEMBERS_ANNOTATION,
+  type ControlMember,
+} from '@undermoon/broker-api';
+import {
   createKubernetesClient,
   KINDS,
   type KubernetesClient,
@@ -28,6 +33,7 @@ const PACKED_BYTES_MAX = 1000 * 1024;
 /** Stores the document in a ConfigMap, using its `resourceVersion` for optimistic concurrency. */
 export class ConfigMapStore implements DocumentStore {
   readonly title: string;
+  recordedMembers: readonly ControlMember[] | undefined;
   readonly #options: ConfigMapStoreOptions;
   readonly #client: KubernetesClient;
   /** The last document read, cached because decompressing it dominates the cost of a read. */
@@ -40,7 +46,9 @@ export class ConfigMapStore implements DocumentStore {
   }
 
   async get(): Promise<StoredDocument | null> {
-    const packed = readPacked(await this.#read());
+    const object = await this.#read();
+    this.recordedMembers = readMembers(object);
+    const packed = readPacked(object);
     if (packed === null) return null;
     if (packed.version !== this.#last?.version) {
       this.#last = { version: packed.version, dump: this.#unpack(packed.text), text: packed.text };
@@ -127,6 +135,16 @@ function pack(dump: unknown): Buffer {
   const timeline: unknown = 'timeline' in dump ? dump.timeline : null;
   if (!Array.isArray(timeline) || timeline.length === 0) return packed;
   return pack({ ...dump, timeline: timeline.slice(Math.ceil(timeline.length / 2)) });
+}
+
+// Anyone who may edit the ConfigMap can damage the annotation, which must not stop the broker.
+function readMembers(object: KubernetesObject | null): readonly ControlMember[] | undefined {
+  const text = object?.metadata.annotations?.[MEMBERS_ANNOTATION];
+  try {
+    return text === undefined ? undefined : controlMembersSchema.parse(JSON.parse(text));
+  } catch {
+    return undefined;
+  }
 }
 
 interface Packed {

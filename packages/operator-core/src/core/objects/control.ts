@@ -6,6 +6,7 @@ import {
   PORTS,
   getSelector,
   serviceHost,
+  ZONE_LABEL,
 } from '../names.ts';
 import type { Undermoon } from '../resource.ts';
 import {
@@ -24,7 +25,6 @@ type Json = Readonly<Record<string, unknown>>;
 type ControlComponent = 'broker' | 'coordinator';
 
 const HOSTNAME = 'kubernetes.io/hostname';
-const ZONE = 'topology.kubernetes.io/zone';
 
 /** Evicts a pod without local state from a failed node quickly. */
 export const FAST_EVICTION_TOLERATIONS: readonly Json[] = ['not-ready', 'unreachable'].map(
@@ -194,7 +194,7 @@ function buildPlacement(resource: Undermoon, component: ControlComponent): Json 
     [],
     [
       { weight: 100, podAffinityTerm: { labelSelector, topologyKey: HOSTNAME } },
-      { weight: 50, podAffinityTerm: { labelSelector, topologyKey: ZONE } },
+      { weight: 50, podAffinityTerm: { labelSelector, topologyKey: ZONE_LABEL } },
     ],
   );
   if (separateNodes === 'Preferred' || replicas === 1) return { affinity };

@@ -1,3 +1,8 @@
+import {
+  type ControlMember,
+  controlMembersSchema,
+  MEMBERS_ANNOTATION,
+} from '@undermoon/broker-api';
 import type { KubernetesObject } from '@undermoon/kubernetes-client';
 import {
   buildObject,
@@ -35,6 +40,7 @@ export function buildDesiredObjects(
   resource: Undermoon,
   sizes: SetSizes = getSetSizes(resource),
   plan: BackupPlan = { stage: 'None', isRestoring: false, createsJob: false, hasArchiver: true },
+  members: readonly ControlMember[] = [],
 ): readonly KubernetesObject[] {
   const { backup, restore } = resource.spec;
   const metadata = {
@@ -42,6 +48,7 @@ export function buildDesiredObjects(
     annotations: {
       [RESTORE_ANNOTATION]: plan.stage,
       [LAYOUT_ANNOTATION]: getLayout(resource).name,
+      [MEMBERS_ANNOTATION]: JSON.stringify(controlMembersSchema.encode([...members])),
     },
   };
   return [

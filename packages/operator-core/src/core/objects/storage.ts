@@ -12,6 +12,7 @@ import {
   serviceHost,
   type Side,
   storageSetName,
+  ZONE_LABEL,
 } from '../names.ts';
 import type { Undermoon } from '../resource.ts';
 import { getLayout, type SetSizes } from '../shape.ts';
@@ -162,7 +163,7 @@ function buildAffinity(resource: Undermoon): Json {
     ...(isRequired
       ? []
       : [{ weight: 100, podAffinityTerm: sameOrdinal('kubernetes.io/hostname') }]),
-    { weight: 50, podAffinityTerm: sameOrdinal('topology.kubernetes.io/zone') },
+    { weight: 50, podAffinityTerm: sameOrdinal(ZONE_LABEL) },
   ];
   return mergeAffinity(
     resource,
