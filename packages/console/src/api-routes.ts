@@ -1,6 +1,5 @@
 import { setMaxListeners } from 'node:events';
 
-import { listSettings } from '@undermoon/admin';
 import {
   BROKER_ROUTES,
   CONSOLE_TIME_HEADER,
@@ -24,6 +23,8 @@ import { Document, ViewCache } from './document.ts';
 import { ConsoleError, describeError } from './errors.ts';
 import { Operations } from './operations.ts';
 import { ACTION_ROUTES } from './previews.ts';
+import { buildSettings } from './settings-view.ts';
+import { RANGES } from './track.ts';
 import {
   buildClusterView,
   buildKeysView,
@@ -75,14 +76,14 @@ const actionSchema = z.discriminatedUnion('kind', [
     node: address.optional(),
     force: z.boolean().optional(),
   }),
-  z.object({ kind: z.literal('delete'), cluster }),
+  z.object({ kind: z.enum(['delete', 'pause', 'resume', 'cancel']), cluster }),
 ]);
 const confirmationSchema = z.object({ previewId: z.string(), confirmText: z.string().optional() });
 const eventsSchema = z.object({
   limit: z.coerce.number().int().positive().max(TIMELINE_EVENTS_MAX).default(TIMELINE_EVENTS_MAX),
 });
 const historySchema = z.object({
-  range: z.enum(['5m', '1h']).default('5m'),
+  range: z.enum(RANGES).default('5m'),
   shard: z.coerce.number().int().positive().optional(),
 });
 
@@ -155,11 +156,13 @@ export const API_ROUTES: Readonly<Record<keyof ConsoleRoutes, ApiRoute>> = {
   },
   'GET api/clusters/:name/settings': {
     ...ONE_CLUSTER,
-    handle: async ({ host, views }, { params }) => {
+    handle: async ({ host, collector, views }, { params }) => {
+      const frame = await collector.read();
       const name = parseClusterName(params['name']);
       const config = name && host.state().clusters.get(name)?.config;
       if (!config) throw new ConsoleError('CLUSTER_NOT_FOUND', 'cluster not found');
-      return views.get(config, [], () => ({ settings: listSettings(config) }));
+      const proxies = frame.snapshot.proxies.filter((proxy) => proxy.cluster === name);
+      return views.get(frame, ['settings', name, config], () => buildSettings(config, proxies));
     },
   },
   'GET api/clusters/:name/keys': {

@@ -17,13 +17,13 @@ export interface ConsoleRoutes {
   /** Without `limit`, all events that the broker keeps. */
   'GET api/events': { query: { limit?: number }; response: Timeline };
   'GET api/clusters/:name': { response: ClusterView };
-  /** Without `shard`: the cluster's totals and its busiest shards. With it: the totals and that shard. */
+  /** Without `shard`: the cluster's totals and up to eight shards. With it: the totals and that shard. */
   'GET api/clusters/:name/history': {
     query: { range?: HistoryRange; shard?: number };
     response: History;
   };
   'GET api/clusters/:name/heat': { response: SlotHeat };
-  'GET api/clusters/:name/settings': { response: { settings: readonly SettingView[] } };
+  'GET api/clusters/:name/settings': { response: Settings };
   /** Needs `Session.canSeeKeys`. */
   'GET api/clusters/:name/keys': { response: KeysView };
   /** Needs `Session.canSeeKeys`. */
@@ -248,15 +248,8 @@ export interface ClusterView {
   readonly summary: ClusterSummary;
   readonly problems: readonly ProblemView[];
   readonly shards: readonly ShardView[];
-  /** The most frequent first, like `errors`. */
+  /** The most frequent first. */
   readonly commands: readonly { readonly name: string; readonly perSecond: number }[];
-  /** The error replies of the last eight seconds, with the most affected users and shards first. */
-  readonly errors: readonly {
-    readonly type: string;
-    readonly perSecond: number;
-    readonly users: readonly string[];
-    readonly shards: readonly number[];
-  }[];
   /** Running ones first, at most 100. */
   readonly migrations: readonly MigrationView[];
   /** `null` if the cluster has no archive. */
@@ -279,24 +272,57 @@ export interface Backup {
 }
 
 /** How far back a history goes. Default: `5m`. */
-export type HistoryRange = '5m' | '1h';
+export type HistoryRange = '5m' | '1h' | '24h';
 
-/** Columns with one value per entry of `History.times`. `null` is a gap. */
-export interface Series {
-  readonly opsPerSecond: readonly (number | null)[];
-  readonly errorsPerSecond: readonly (number | null)[];
-  readonly p50Ms: readonly (number | null)[];
-  readonly p99Ms: readonly (number | null)[];
-  readonly memoryBytes: readonly (number | null)[];
+/**
+ * Columns with one value per entry of `History.times`, to three digits. `null` is a gap. `opsPerSecond` and `hitRate`
+ * are the means of a step, and the others its peaks.
+ */
+export type Series = Readonly<
+  Record<
+    | 'opsPerSecond'
+    | 'lowestOpsPerSecond'
+    | 'highestOpsPerSecond'
+    | 'errorsPerSecond'
+    | 'p99Ms'
+    | 'memoryBytes'
+    // For a shard, those of its master's proxy.
+    | 'connections'
+    // From 0 to 1.
+    | 'hitRate'
+    | 'evictionsPerSecond'
+    | 'lagMs',
+    readonly (number | null)[]
+  >
+>;
+
+/** The error replies of one type in a period. */
+export interface ErrorView {
+  readonly type: string;
+  /** An estimate. */
+  readonly count: number;
+  /** Up to eight seconds after the last one. */
+  readonly lastAt: number;
+  /** The name of a command that failed. */
+  readonly sample: string | null;
+  /** At most 8, the most recently affected first, like `shards`. */
+  readonly users: readonly string[];
+  readonly shards: readonly number[];
 }
 
-/** Traffic and memory over time, with at most 360 points. The points are not evenly spaced. */
+/** A cluster over time. */
 export interface History {
-  /** Ascending. */
+  /** The samples within one step are merged into one point. */
+  readonly stepMs: number;
+  /** Ascending, and not evenly spaced. */
   readonly times: readonly number[];
   readonly total: Series;
-  /** At most 8, in shard order. */
+  /** The number of shards in the period. */
+  readonly shardCount: number;
+  /** The 8 with the most errors and then the most traffic in the period, in shard order. */
   readonly shards: readonly (Series & { readonly shard: number })[];
+  /** Of all shards, the most frequent first. */
+  readonly errors: readonly ErrorView[];
 }
 
 /** Key accesses by slot over the last hour. */
@@ -374,7 +400,7 @@ export interface Timeline {
   }[];
 }
 
-/** A cluster setting, or a stored Redis setting, whose `default` is `null`. */
+/** A cluster setting, or a Redis setting, whose `default` is `null`, like its `value` unless it is stored. */
 export interface SettingView {
   readonly name: string;
   readonly value: string | null;
@@ -382,6 +408,20 @@ export interface SettingView {
   readonly description: string;
   /** All accepted values, or `null` if there are many. */
   readonly choices: readonly string[] | null;
+  /** The values that proxies and servers use, the most common first. Empty if none has reported. */
+  readonly inForce: readonly {
+    readonly value: string | null;
+    /** The first addresses that have it, or `null` for all the others. */
+    readonly where: string | null;
+    /** Why the stored value is not in force there. */
+    readonly problem: 'pending' | 'rejected' | 'drift' | null;
+  }[];
+}
+
+/** The settings of a cluster. Those that only undermoon 0.6 reads are listed if it has such a proxy. */
+export interface Settings {
+  readonly settings: readonly SettingView[];
+  readonly notices: readonly string[];
 }
 
 /** The size of a cluster. A cluster of chunks has `nodes` instead, a number of Redis servers that is a multiple of 4. */
@@ -412,6 +452,8 @@ export type Action =
       readonly node?: string | undefined;
       readonly force?: boolean | undefined;
     }
+  /** These apply to all slot migrations of the cluster. */
+  | { readonly kind: 'pause' | 'resume' | 'cancel'; readonly cluster: string }
   | { readonly kind: 'delete'; readonly cluster: string };
 
 /** The name of an action. */
@@ -452,7 +494,7 @@ export interface Operation {
   /** The `summary` of its preview. */
   readonly summary: string;
   readonly actor: string;
-  readonly state: 'running' | 'succeeded' | 'failed';
+  readonly state: 'running' | 'succeeded' | 'failed' | 'cancelled';
   /** The current step, the result, or the error. The progress of migrations is in `ClusterSummary.migration`. */
   readonly message: string;
   readonly startedAt: number;

@@ -1,9 +1,10 @@
 import { once } from 'node:events';
 import { createServer, type AddressInfo } from 'node:net';
 
-import type { ClusterView, ProxyStatus } from '@undermoon/admin';
+import type { ProxyStatus } from '@undermoon/admin';
 import { expect, it, onTestFinished } from 'vitest';
 
+import { createSample, toClusterSample } from '../test/samples.ts';
 import { ChartStore } from './chart-store.ts';
 import { ClusterHistory } from './history.ts';
 
@@ -36,7 +37,7 @@ async function startHolder(charts: string): Promise<Holder> {
 
 function createHistory(time: number): ClusterHistory {
   const history = new ClusterHistory();
-  history.record(time, { traffic: null, memoryBytes: time, shards: [] } as unknown as ClusterView);
+  history.record(time, toClusterSample([createSample(time)]), []);
   return history;
 }
 

@@ -12,6 +12,7 @@ import { ConsoleError, describeError } from './errors.ts';
 import { ClusterHistory } from './history.ts';
 import { KeySampler } from './key-sampler.ts';
 import { trackMigrations, type MigrationState } from './migrations.ts';
+import { ShardMeter } from './shard-meter.ts';
 
 /** With and without an open page, the heat map is sampled once per `heatMs`, or per `heatMsPerProxy`. */
 const RATES = {
@@ -29,6 +30,7 @@ export interface ClusterFrame {
   readonly createdAt: number;
   readonly migration: MigrationState | null;
   readonly history: ClusterHistory;
+  readonly meter: ShardMeter;
   readonly sampler: KeySampler;
 }
 
@@ -74,6 +76,7 @@ export class Collector {
         .filter(({ kind }) => kind === 'cluster-created')
         .map((event) => [event.cluster, event.time]),
     );
+    const members = groupBy(view.snapshot.proxies, ({ cluster }) => cluster);
     const clusters = new Map<string, ClusterFrame>();
     for (const [index, monitored] of view.clusters.entries()) {
       const { name: cluster, migrations } = monitored;
@@ -88,11 +91,13 @@ export class Collector {
       };
       const history = previous?.history ?? new ClusterHistory();
       const sampler = previous?.sampler ?? new KeySampler(options, this.#host.clock);
-      history.record(view.time, monitored);
+      const meter = previous?.meter ?? new ShardMeter();
+      const sample = meter.measure(monitored, members.get(cluster) ?? []);
+      history.record(view.time, sample, monitored.errors);
       sampler.proxyCount = this.#host.state().clusters.get(cluster)?.proxies.length ?? 0;
       const [plan = null, last = null] = [plans[index], previous?.migration];
       const migration = plan === null ? last : trackMigrations(last, view, plan, migrations);
-      clusters.set(cluster, { monitored, createdAt, migration, history, sampler });
+      clusters.set(cluster, { monitored, createdAt, migration, history, meter, sampler });
     }
     this.#frame = { ...view, clusters };
     this.#visitClusters(this.#frame).catch((error: unknown) =>

@@ -1,183 +1,219 @@
-import { deflateSync, inflateSync } from 'node:zlib';
-
-import type { ClusterView as MonitoredCluster, Traffic } from '@undermoon/admin';
+import type { ErrorRate } from '@undermoon/admin';
+import { getOrCreate } from '@undermoon/runtime';
 import * as z from 'zod';
 
 import type { History, HistoryRange, Series } from './api-types.ts';
+import { ErrorHistory, savedErrorsSchema } from './error-history.ts';
 import { round } from './round.ts';
+import type { ClusterSample } from './shard-meter.ts';
+import { mapRanges, RANGES, TIERS, Track, type Field } from './track.ts';
 
-/** Samples within one step are merged into one point. */
-const TIERS = {
-  '5m': { stepMs: 1000, length: 300, offset: 0 },
-  '1h': { stepMs: 10_000, length: 360, offset: 300 },
-} as const;
-const POINT_COUNT = 660;
-const FIELD = { ops: 0, errors: 1, p50: 2, p99: 3, memory: 4 } as const;
-const FIELD_COUNT = 5;
 const SHARDS_MAX = 8;
+/** The charts of this many shards are kept after they have left the cluster. */
+const REMOVED_SHARDS_MAX = 16;
 const SPARKLINE_LENGTH = 60;
-/** This many tracks fit into UMCTL CHARTS even if they cannot be compressed. */
-const SAVED_SHARDS_MAX = 48;
+const SAVED_SHARDS_MAX = 32;
+/** The limit of UMCTL CHARTS. */
+const SAVED_BYTES_MAX = 1_000_000;
+/** Views can be 15 seconds apart. A much longer time without one is a gap. */
+const GAP_MS = 45_000;
 
-const timesSchema = z.array(z.number()).max(POINT_COUNT);
+const trackSchema = z.string().transform((text) => Track.parse(text));
 const savedSchema = z.object({
-  times: z.object({ '5m': timesSchema, '1h': timesSchema }),
-  total: z.string().transform(decodeTrack),
-  shards: z.array(z.tuple([z.number(), z.string().transform(decodeTrack)])).max(SAVED_SHARDS_MAX),
+  times: z.object(mapRanges((range) => z.array(z.number()).max(TIERS[range].length))),
+  errors: savedErrorsSchema,
+  total: trackSchema,
+  shards: z.array(z.tuple([z.number(), trackSchema])).max(SAVED_SHARDS_MAX),
 });
 
-/** The points of one shard, or of the whole cluster, in both tiers: 13 kB. NaN is a gap. */
-type Track = Float32Array;
+interface Point {
+  readonly time: number;
+  readonly position: number;
+}
 
 /** The times of one tier's points, in a ring that all tracks of a cluster share. */
 class Ring {
+  /** The position of the latest point. */
+  head: number;
   readonly #tier: (typeof TIERS)[HistoryRange];
   #times: number[];
-  #head: number;
-  #sampleCount = 0;
 
   constructor(range: HistoryRange, times: number[] = []) {
     this.#tier = TIERS[range];
     this.#times = times;
-    this.#head = times.indexOf(Math.max(...times));
+    this.head = times.indexOf(Math.max(...times));
   }
 
   toJSON(): readonly number[] {
     return this.#times;
   }
 
-  /** Selects the point that `write` adds to. If the clock has gone back, that is the latest point. */
-  advance(time: number): void {
+  /** Returns `true` if the time starts a new point. If the clock has gone back, it belongs to the latest one. */
+  advance(time: number): boolean {
     const { stepMs, length } = this.#tier;
-    const latest = this.#times[this.#head] ?? -Infinity;
-    if (Math.floor(time / stepMs) > Math.floor(latest / stepMs)) {
-      this.#head = (this.#head + 1) % length;
-      this.#times[this.#head] = time;
-      this.#sampleCount = 0;
-    }
-    this.#sampleCount++;
+    const latest = this.#times[this.head] ?? -Infinity;
+    if (Math.floor(time / stepMs) <= Math.floor(latest / stepMs)) return false;
+    this.head = (this.head + 1) % length;
+    this.#times[this.head] = time;
+    return true;
   }
 
-  write(track: Track, sample: readonly number[]): void {
-    const start = (this.#tier.offset + this.#head) * FIELD_COUNT;
-    for (const [field, value] of sample.entries()) {
-      const old = track[start + field] ?? NaN;
-      if (this.#sampleCount === 1 || Number.isNaN(old)) track[start + field] = value;
-      else if (Number.isNaN(value)) continue;
-      // An average would hide the spikes that the 99th percentile is meant to show.
-      else if (field === FIELD.p99) track[start + field] = Math.max(old, value);
-      else track[start + field] = old + (value - old) / this.#sampleCount;
-    }
-  }
-
-  /** Adds the points of `other` in steps that have none. `tracks` maps each track of this ring to its counterpart. */
-  merge(other: Ring, tracks: ReadonlyMap<Track, Track | undefined>): void {
-    const { stepMs, length, offset } = this.#tier;
-    const byStep = new Map(
-      [other, this].flatMap((ring) =>
-        ring.list().map((point) => [Math.floor(point.time / stepMs), { ...point, ring }] as const),
-      ),
-    );
-    const points = [...byStep.values()].toSorted((a, b) => a.time - b.time).slice(-length);
-    for (const [track, counterpart] of tracks) {
-      const own = track.slice();
-      for (const [position, { index, ring }] of points.entries()) {
-        const source = ring === this ? own : counterpart;
-        const start = (offset + position) * FIELD_COUNT;
-        for (let field = 0; field < FIELD_COUNT; field++)
-          track[start + field] = source?.[index * FIELD_COUNT + field] ?? NaN;
-      }
-    }
-    this.#times = points.map(({ time }) => time);
-    this.#head = points.length - 1;
+  /** Adds the earlier points of `other`, and returns where each point was in the two rings, for `Track.merge`. */
+  merge(other: Ring): { readonly own: number; readonly other: number }[] {
+    const { stepMs, length } = this.#tier;
+    const index = (ring: Ring): Map<number, Point> =>
+      new Map(ring.list().map((point) => [Math.floor(point.time / stepMs), point]));
+    const [own, theirs] = [index(this), index(other)];
+    // Points from a broker whose clock is ahead would stop the chart until then.
+    const latest = Math.floor((this.#times[this.head] ?? Infinity) / stepMs);
+    const points = [...new Map([...own, ...theirs])]
+      .filter(([step]) => step <= latest)
+      .toSorted(([a], [b]) => a - b)
+      .slice(-length);
+    this.#times = points.map(([, { time }]) => time);
+    this.head = points.length - 1;
+    return points.map(([step]) => ({
+      own: own.get(step)?.position ?? -1,
+      other: theirs.get(step)?.position ?? -1,
+    }));
   }
 
   /** Lists the points within the tier's range, oldest first. */
-  list(): { readonly time: number; readonly index: number }[] {
-    const { stepMs, length, offset } = this.#tier;
-    const since = (this.#times[this.#head] ?? 0) - stepMs * length;
+  list(): Point[] {
+    const { stepMs, length } = this.#tier;
+    const since = (this.#times[this.head] ?? 0) - stepMs * length;
     return this.#times
-      .map((time, index) => ({ time, index: offset + index }))
+      .map((time, position) => ({ time, position }))
       .filter(({ time }) => time > since)
       .toSorted((a, b) => a.time - b.time);
   }
 }
 
-/** The last hour of a cluster's traffic and memory, in a fixed amount of memory per shard. */
+/** The last 24 hours of a cluster, in a fixed amount of memory per shard. */
 export class ClusterHistory {
-  readonly #rings = { '5m': new Ring('5m'), '1h': new Ring('1h') };
-  readonly #total = createTrack();
-  #shards: readonly { readonly shard: number; readonly ops: number; readonly track: Track }[] = [];
+  readonly #rings = mapRanges((range) => new Ring(range));
+  readonly #errors = new ErrorHistory();
+  readonly #total = new Track();
+  readonly #shards = new Map<number, { readonly track: Track; seenAt: number }>();
+  #time = 0;
 
-  record(time: number, cluster: MonitoredCluster): void {
-    const rings = Object.values(this.#rings);
-    const write = (track: Track, traffic: Traffic | null, memoryBytes: number | null): void => {
-      const { opsPerSecond, errorsPerSecond, p50Ms, p99Ms } = traffic ?? {};
-      const sample = [opsPerSecond, errorsPerSecond, p50Ms, p99Ms, memoryBytes].map(
-        (v) => v ?? NaN,
-      );
-      for (const ring of rings) ring.write(track, sample);
-    };
-    for (const ring of rings) ring.advance(time);
-    write(this.#total, cluster.traffic, cluster.memoryBytes);
-    const tracks = new Map(this.#shards.map(({ shard, track }) => [shard, track]));
-    this.#shards = cluster.shards.map(({ id, master, traffic }) => {
-      const track = tracks.get(id) ?? createTrack();
-      write(track, traffic, master.memoryBytes);
-      return { shard: id, ops: traffic?.opsPerSecond ?? 0, track };
-    });
+  record(time: number, { total, shards }: ClusterSample, errors: readonly ErrorRate[]): void {
+    this.#time = time;
+    for (const id of shards.keys()) this.#getShard(id).seenAt = time;
+    const removed = [...this.#shards].filter(([id]) => !shards.has(id));
+    for (const [id] of removed
+      .toSorted(([, a], [, b]) => b.seenAt - a.seenAt)
+      .slice(REMOVED_SHARDS_MAX))
+      this.#shards.delete(id);
+    for (const range of RANGES) {
+      const ring = this.#rings[range];
+      if (ring.advance(time)) {
+        this.#total.startPoint(range, ring.head);
+        for (const { track } of this.#shards.values()) track.startPoint(range, ring.head);
+      }
+      this.#total.add(range, ring.head, total);
+      for (const [id, sample] of shards) this.#getShard(id).track.add(range, ring.head, sample);
+    }
+    this.#errors.record(time, errors);
   }
 
-  /** Returns the totals with one shard, or with the busiest shards. */
+  /** Returns the totals with one shard, or with those that had the most errors and then the most traffic. */
   read(range: HistoryRange, onlyShard?: number): History {
-    const points = this.#rings[range].list();
-    const toSeries = (track: Track): Series => ({
-      opsPerSecond: readColumn(track, points, FIELD.ops),
-      errorsPerSecond: readColumn(track, points, FIELD.errors),
-      p50Ms: readColumn(track, points, FIELD.p50),
-      p99Ms: readColumn(track, points, FIELD.p99),
-      memoryBytes: readColumn(track, points, FIELD.memory),
+    const { stepMs } = TIERS[range];
+    const points = this.#rings[range].list().flatMap((point, index, all) => {
+      const previous = all[index - 1]?.time ?? point.time;
+      const isAfterGap = point.time - previous > Math.max(GAP_MS, 1.9 * stepMs);
+      return isAfterGap ? [{ time: previous + stepMs, position: -1 }, point] : point;
     });
-    const shards = this.#shards
+    const positions = points.map(({ position }) => position);
+    const ranked = this.#rank(range);
+    const shards = ranked
       .filter(({ shard }) => onlyShard === undefined || shard === onlyShard)
-      .toSorted((a, b) => b.ops - a.ops)
       .slice(0, SHARDS_MAX)
       .toSorted((a, b) => a.shard - b.shard);
     return {
+      stepMs,
       times: points.map(({ time }) => time),
-      total: toSeries(this.#total),
-      shards: shards.map(({ shard, track }) => ({ shard, ...toSeries(track) })),
+      total: toSeries(this.#total, range, positions),
+      shardCount: ranked.length,
+      shards: shards.map(({ shard, track }) => ({ shard, ...toSeries(track, range, positions) })),
+      errors: this.#errors.read(range),
     };
   }
 
-  /** Encodes the totals and the busiest shards for `restore`. */
+  /** Encodes the totals, the errors and the first shards of the day's ranking for `restore`. */
   save(): string {
-    const shards = this.#shards
-      .toSorted((a, b) => b.ops - a.ops)
+    const saved = { times: this.#rings, errors: this.#errors, total: this.#total.toJSON() };
+    let bytesLeft = SAVED_BYTES_MAX - Buffer.byteLength(JSON.stringify({ ...saved, shards: [] }));
+    const shards = this.#rank('24h')
       .slice(0, SAVED_SHARDS_MAX)
-      .map(({ shard, track }) => [shard, encodeTrack(track)]);
-    return JSON.stringify({ times: this.#rings, total: encodeTrack(this.#total), shards });
+      .map(({ shard, track }) => [shard, track.toJSON()] as const)
+      .filter(([shard, text]) => (bytesLeft -= `[${shard},""],`.length + text.length) >= 0);
+    return JSON.stringify({ ...saved, shards });
   }
 
-  /** Fills the gaps with the points of some saved histories, the newest first. It ignores invalid ones. */
+  /** Adds some saved histories, the newest first. It ignores invalid ones. */
   restore(texts: readonly string[]): void {
     const histories = [...new Set(texts)]
       .flatMap(parseSaved)
       .toSorted((a, b) => Math.max(...b.times['5m']) - Math.max(...a.times['5m']));
-    for (const { times, total, shards } of histories) {
-      const tracks = new Map<Track, Track | undefined>([[this.#total, total]]);
-      for (const { shard, track } of this.#shards) {
-        const saved = shards.find(([id]) => id === shard);
-        tracks.set(track, saved?.[1] ?? tracks.get(track));
+    for (const { times, errors, total, shards } of histories) {
+      const saved = new Map(shards);
+      for (const id of saved.keys()) this.#getShard(id);
+      for (const range of RANGES) {
+        const points = this.#rings[range].merge(new Ring(range, times[range]));
+        this.#total.merge(range, total, points);
+        for (const [id, { track }] of this.#shards) track.merge(range, saved.get(id), points);
       }
-      for (const range of ['5m', '1h'] as const)
-        this.#rings[range].merge(new Ring(range, times[range]), tracks);
+      this.#errors.restore(errors);
     }
   }
 
   readSparkline(): (number | null)[] {
-    return readColumn(this.#total, this.#rings['5m'].list().slice(-SPARKLINE_LENGTH), FIELD.ops);
+    return this.#total.read('5m', 'ops', this.#listPositions('5m').slice(-SPARKLINE_LENGTH));
   }
+
+  #getShard(id: number): { readonly track: Track; seenAt: number } {
+    return getOrCreate(this.#shards, id, () => ({ track: new Track(), seenAt: 0 }));
+  }
+
+  #listPositions(range: HistoryRange): number[] {
+    return this.#rings[range].list().map(({ position }) => position);
+  }
+
+  /** A shard that has left is included while the period has some of its data. */
+  #rank(range: HistoryRange): { readonly shard: number; readonly track: Track }[] {
+    const positions = this.#listPositions(range);
+    return [...this.#shards]
+      .filter(
+        ([, { track, seenAt }]) =>
+          seenAt === this.#time || track.findPeak(range, 'memory', positions) > 0,
+      )
+      .map(([shard, { track }]) => {
+        const errors = track.findPeak(range, 'errors', positions);
+        return { shard, track, errors, ops: track.findPeak(range, 'opsHigh', positions) };
+      })
+      .toSorted((a, b) => b.errors - a.errors || b.ops - a.ops);
+  }
+}
+
+function toSeries(track: Track, range: HistoryRange, positions: readonly number[]): Series {
+  const read = (field: Field): (number | null)[] => track.read(range, field, positions);
+  const misses = read('misses');
+  return {
+    opsPerSecond: read('ops'),
+    lowestOpsPerSecond: read('opsLow'),
+    highestOpsPerSecond: read('opsHigh'),
+    errorsPerSecond: read('errors'),
+    p99Ms: read('p99'),
+    memoryBytes: read('memory'),
+    connections: read('connections'),
+    hitRate: read('hits').map((hits, index) =>
+      hits === null ? null : round(hits / (hits + (misses[index] ?? 0))),
+    ),
+    evictionsPerSecond: read('evictions'),
+    lagMs: read('lag'),
+  };
 }
 
 function parseSaved(text: string): z.output<typeof savedSchema>[] {
@@ -186,27 +222,4 @@ function parseSaved(text: string): z.output<typeof savedSchema>[] {
   } catch {
     return [];
   }
-}
-
-function encodeTrack(track: Track): string {
-  return deflateSync(track, { level: 1 }).toString('base64');
-}
-
-function decodeTrack(text: string): Track {
-  const track = createTrack();
-  const bytes = inflateSync(Buffer.from(text, 'base64'), { maxOutputLength: track.byteLength });
-  new Uint8Array(track.buffer).set(bytes);
-  return track;
-}
-
-function createTrack(): Track {
-  return new Float32Array(POINT_COUNT * FIELD_COUNT).fill(NaN);
-}
-
-function readColumn(
-  track: Track,
-  points: readonly { readonly index: number }[],
-  field: number,
-): (number | null)[] {
-  return points.map(({ index }) => round(track[index * FIELD_COUNT + field]));
 }

@@ -6,7 +6,8 @@ import type { ConsoleRequest, MonitorHost } from '@undermoon/broker-api';
 
 import type { Action, Confirmation, Operation, Preview } from './api-types.ts';
 import { ConsoleError, describeError } from './errors.ts';
-import { ACTION_ROUTES, planAction, type Admin, type Plan } from './previews.ts';
+import type { Admin, Plan } from './plan.ts';
+import { ACTION_ROUTES, planAction } from './previews.ts';
 
 const STEPS_MAX = 50;
 const PREVIEW_TTL_MS = 300_000;
@@ -144,7 +145,8 @@ export class Operations {
       const failure = describeError(error);
       if (failure === null) logger.error({ error }, 'an action of the console failed');
       const message = failure?.message ?? 'internal error; see the broker log for details';
-      this.#store({ ...operation, state: 'failed', message, endedAt: clock.now() });
+      const state = failure?.error === 'MIGRATION_CANCELLED' ? 'cancelled' : 'failed';
+      this.#store({ ...operation, state, message, endedAt: clock.now() });
     }
   }
 
@@ -207,7 +209,8 @@ function checkAccess(sender: Sender, action: Action): void {
 }
 
 function describeStep(event: ScalingEvent): string | null {
-  if (event.type === 'progress' && event.migrations.length > 0) return 'Migrating slots.';
+  if (event.type === 'progress' && event.migrations.length > 0)
+    return event.migrations.some(({ state }) => state === 'paused') ? 'Paused.' : PHASES.migrating;
   if (event.type === 'shape') {
     const { blocker, phase } = event.status;
     return blocker === null ? PHASES[phase] : `Blocked: ${blocker}.`;

@@ -18,8 +18,6 @@ import {
   undrainProxy,
   warnOfLastSpare,
   warnOfPlan,
-  type AdminOptions,
-  type ScalingEvent,
 } from '@undermoon/admin';
 import type { BrokerRouteName, ClusterPlan } from '@undermoon/broker-api';
 import { BrokerClientError, formatShape, type BrokerClient } from '@undermoon/broker-api/client';
@@ -34,35 +32,23 @@ import { quoteForShell } from '@undermoon/runtime';
 
 import type { Action, ActionKind, Preview, Size } from './api-types.ts';
 import { ConsoleError } from './errors.ts';
+import { planMigrationControl } from './migration-previews.ts';
+import type { Admin, Plan } from './plan.ts';
 
 /** The broker route whose access rule applies to each action and to its preview. */
 export const ACTION_ROUTES: Readonly<Record<ActionKind, BrokerRouteName>> = {
   create: 'createCluster',
   scale: 'scaleCluster',
   rebalance: 'rebalanceCluster',
+  pause: 'pauseMigrations',
+  resume: 'resumeMigrations',
+  cancel: 'cancelMigrations',
   drain: 'drainProxy',
   undrain: 'undrainProxy',
   failover: 'failover',
   configure: 'changeClusterConfig',
   delete: 'deleteCluster',
 };
-
-/** The options for `@undermoon/admin`, with a client that has the caller's identity. */
-export type Admin = AdminOptions & { readonly broker: BrokerClient };
-
-/** The preview of an action, and the function that carries it out. */
-export interface Plan
-  extends
-    Pick<Preview, 'summary' | 'command'>,
-    Partial<Pick<Preview, 'steps' | 'tolerance' | 'warnings'>> {
-  readonly cluster: string | null;
-  /** What may be lost, and the text that confirms it. */
-  readonly risk?: { readonly dataLoss: string; readonly confirmText: string } | undefined;
-  /** Resolves to the result in one sentence. `null` if there is nothing to do. */
-  readonly run:
-    | ((admin: Admin, onProgress: (event: ScalingEvent) => void) => Promise<string>)
-    | null;
-}
 
 type Of<Kind extends ActionKind> = Action & { readonly kind: Kind };
 type Sized = { readonly cluster: string } & Size;
@@ -82,6 +68,10 @@ export function planAction(admin: Admin, action: Action): Promise<Plan> {
       return action.by === 'slots'
         ? planEvenSlots(admin, action.cluster)
         : planEvenLoad(admin, action.cluster, action.by);
+    case 'pause':
+    case 'resume':
+    case 'cancel':
+      return planMigrationControl(admin, action);
     case 'drain':
       return planDrain(admin, action.proxy);
     case 'undrain':
@@ -142,7 +132,7 @@ async function planShape(admin: Admin, action: Exclude<Sized, { nodes: number }>
         : undefined,
     summary: `Scale cluster ${cluster} to ${shape}${plan.slotCount === 0 ? '' : `, and migrate ${plan.slotCount} slots`}.`,
     run: async (caller, onProgress) => {
-      await scaleCluster({ ...caller, cluster, ...size, onProgress });
+      await scaleCluster({ ...caller, cluster, ...size, onProgress, waitWhilePaused: true });
       return `Cluster ${cluster} has ${shape}.`;
     },
   };
@@ -203,7 +193,7 @@ async function planChunks(
     steps,
     warnings: await warnOfPlan({ broker, plan }),
     run: async (caller, onProgress) => {
-      await scaleCluster({ ...caller, cluster, nodes, onProgress });
+      await scaleCluster({ ...caller, cluster, nodes, onProgress, waitWhilePaused: true });
       return `Cluster ${cluster} has ${nodes} Redis servers.`;
     },
   };
@@ -218,7 +208,7 @@ async function planEvenSlots({ broker }: Admin, cluster: string): Promise<Plan> 
       summary: `Migrate ${plan.slotCount} slots so that every master of cluster ${cluster} has its share.`,
       steps: listSteps(plan),
       run: async (admin, onProgress) => {
-        await rebalanceCluster({ ...admin, cluster, onProgress });
+        await rebalanceCluster({ ...admin, cluster, onProgress, waitWhilePaused: true });
         return `The slots of cluster ${cluster} are balanced.`;
       },
     };
@@ -258,7 +248,7 @@ async function planEvenLoad(
       return `Migrate ${move.slotCount} slots (${load}) from ${move.from} to ${move.to}`;
     }),
     run: async (caller, onProgress) => {
-      await rebalanceCluster({ ...caller, cluster, plan, onProgress });
+      await rebalanceCluster({ ...caller, cluster, plan, onProgress, waitWhilePaused: true });
       return `${slotCount} slots of cluster ${cluster} were migrated.`;
     },
   };

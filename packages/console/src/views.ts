@@ -132,7 +132,6 @@ export function buildClusterView(frame: Frame, cluster: ClusterFrame): Api.Clust
     }),
     migrations: cluster.migration?.migrations.slice(0, LIST_LENGTH_MAX) ?? [],
     commands: cluster.monitored.commands,
-    errors: cluster.monitored.errors,
     backup: findBackup(frame, name),
   };
 }

@@ -88,17 +88,33 @@ it('shows traffic, keys and heat, and follows a scale-out', TIMEOUT, async () =>
   expect(keys).toMatchObject({ hotKeys: [key], bigKeys: [key], prefixes: [{ name: 'hot:' }] });
   await waitFor<Api.SlowLog>('clusters/demo/slowlog', ({ notices }) => notices.length === 0);
 
+  const setSpeed = (bytesPerSecond: number) =>
+    running().brokerClient.changeClusterConfig('demo', [
+      ['migration_fixed_bytes_per_second', `${bytesPerSecond}`],
+    ]);
+  await Promise.all(Array.from({ length: 500 }, (_, n) => client.set(`k${n}`, 'x'.repeat(10_000))));
+  await setSpeed(1000);
   const preview = await start({ kind: 'scale', cluster: 'demo', nodes: 8 });
   expect(preview.summary).toBe(
     'Scale cluster demo from 4 to 8 Redis servers, and migrate 8192 slots.',
   );
+  await waitFor<Api.ClusterView>('clusters/demo', ({ summary }) => summary.migration);
+  await start({ kind: 'pause', cluster: 'demo' });
+  await waitFor<Api.Overview>('overview', ({ operations }) => operations[1]!.message === 'Paused.');
+  await setSpeed(0);
+  await start({ kind: 'resume', cluster: 'demo' });
+  await waitFor<Api.Overview>('overview', ({ operations }) => operations[2]!.state === 'succeeded');
   await expectSuccess();
   await waitFor<Api.ClusterView>(
     'clusters/demo',
     ({ summary }) => summary.shardCount === 4 && summary.migration === null,
   );
-  await waitFor<Api.History>('clusters/demo/history', ({ total }) =>
-    total.opsPerSecond.some(Boolean),
+  await expect(client.lpush(HOT_KEY, 'x')).rejects.toThrow('WRONGTYPE');
+  await waitFor<Api.History>(
+    'clusters/demo/history?range=24h',
+    ({ total, errors }) =>
+      [total.opsPerSecond, total.hitRate, total.connections].every((each) => each.some(Boolean)) &&
+      errors.some(({ type, sample }) => type === 'WRONGTYPE' && sample === 'lpush'),
   );
   await waitFor<Api.SlotHeat>('clusters/demo/heat', ({ rows, slotsPerBucket }) =>
     rows.some((row) => row[Math.floor(slot / slotsPerBucket)]! > 0),

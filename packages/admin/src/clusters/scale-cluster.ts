@@ -33,6 +33,8 @@ import { checkShapeOptions, rethrowShapeError, type ShapeOptions } from './shape
 export interface ScalingOptions extends ClusterOptions {
   /** Called as the slot migrations make progress. */
   readonly onProgress?: ((event: ScalingEvent) => void) | undefined;
+  /** Waits for paused migrations to be resumed, instead of throwing MIGRATION_PAUSED. Default: false. */
+  readonly waitWhilePaused?: boolean | undefined;
 }
 
 /** Options of `planRebalance`. */
@@ -237,12 +239,22 @@ function runScaling<Options extends ScalingOptions, Result>(
   ownOptions: readonly (keyof Options & string)[],
   operation: (context: ScalingContext) => Promise<Result>,
 ): Promise<Result> {
-  return runAbortable(options, ['cluster', 'onProgress', ...ownOptions], async (context) => {
-    const emit = (event: ScalingEvent): void => {
-      if (!context.signal.aborted) options.onProgress?.(event);
-    };
-    return operation({ ...context, cluster: toClusterName(options.cluster), emit });
-  });
+  return runAbortable(
+    options,
+    ['cluster', 'onProgress', 'waitWhilePaused', ...ownOptions],
+    async (context) => {
+      const emit = (event: ScalingEvent): void => {
+        if (!context.signal.aborted) options.onProgress?.(event);
+      };
+      const { waitWhilePaused } = options;
+      return operation({
+        ...context,
+        cluster: toClusterName(options.cluster),
+        emit,
+        waitWhilePaused,
+      });
+    },
+  );
 }
 
 /** Checks whether pending migrations already lead to a cluster of this size. */

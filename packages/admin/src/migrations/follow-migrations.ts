@@ -52,6 +52,7 @@ export type ScalingEvent =
 export interface ScalingContext extends Context {
   readonly cluster: ClusterName;
   readonly emit: (event: ScalingEvent) => void;
+  readonly waitWhilePaused?: boolean | undefined;
 }
 
 const POLL_INTERVAL_MS = 500;
@@ -104,7 +105,8 @@ export async function followMigrations(context: ScalingContext): Promise<number>
       }
       emit({ type: 'progress', migrations });
       if (migrations.length === 0) break;
-      if (isPaused) throw new AdminError('MIGRATION_PAUSED', 'the migrations are paused');
+      if (isPaused && context.waitWhilePaused !== true)
+        throw new AdminError('MIGRATION_PAUSED', 'the migrations are paused');
       previous = migrations;
       await sleep(POLL_INTERVAL_MS, signal);
       throwIfAborted(signal);

@@ -9,6 +9,9 @@ const VERBS: Record<ActionKind, string> = {
   create: 'Create cluster',
   scale: 'Scale',
   rebalance: 'Rebalance',
+  pause: 'Pause migrations',
+  resume: 'Resume migrations',
+  cancel: 'Cancel migrations',
   drain: 'Drain',
   undrain: 'Undrain',
   failover: 'Fail over',
@@ -33,6 +36,7 @@ export function describeAction(action: Action): string {
   if (action.kind === 'create') return VERBS.create;
   if (action.kind === 'configure') return `${getVerb(action)} ${action.name}`.trim();
   if (action.kind === 'failover') return `${getVerb(action)} ${action.node ?? action.proxy}`;
+  if (['pause', 'resume', 'cancel'].includes(action.kind)) return VERBS[action.kind];
   return `${VERBS[action.kind]} ${'proxy' in action ? action.proxy : action.cluster}`;
 }
 

@@ -100,7 +100,7 @@ function Dialog({ initial }: { initial: Draft }) {
             {isBusy.value && (preview ? 'Starting…' : 'Planning…')}
           </span>
           <button type="button" class="button" onClick={close}>
-            Cancel
+            {initial.kind === 'cancel' ? 'Close' : 'Cancel'}
           </button>
           {preview && hasFields && (
             <button type="button" class="button" onClick={steps.back}>

@@ -8,9 +8,14 @@ import { Message, Progress } from '../components/shared.tsx';
 import { capitalize } from '../lib/format.ts';
 import { describeAction } from './action-button.tsx';
 
-const TONES = { running: 'info', succeeded: 'ok', failed: 'critical' } as const;
+const TONES = {
+  running: 'info',
+  succeeded: 'ok',
+  failed: 'critical',
+  cancelled: 'neutral',
+} as const;
 /** How long an operation stays on screen after it has ended. */
-const LINGER_MS = { running: Infinity, succeeded: 10_000, failed: 600_000 };
+const LINGER_MS = { running: Infinity, succeeded: 10_000, failed: 600_000, cancelled: 10_000 };
 
 export function OperationBadge({ operation: { state } }: { operation: Operation }) {
   return <Badge tone={TONES[state]}>{capitalize(state)}</Badge>;

@@ -7,6 +7,7 @@ type Value = number | null | undefined;
 
 const integer = new Intl.NumberFormat('en-US', { maximumFractionDigits: 0 });
 const timeOfDay = new Intl.DateTimeFormat('en-GB', { timeStyle: 'medium' });
+const weekday = new Intl.DateTimeFormat('en-GB', { weekday: 'short' });
 const day = new Intl.DateTimeFormat('en-GB', { dateStyle: 'full' });
 
 /** Formats an exact count: `16,384`. */
@@ -39,6 +40,12 @@ export function formatAge(ms: number): string {
 /** Formats Unix milliseconds as the local time of day: `21:04:59`. */
 export function formatTime(timeMs: number): string {
   return timeOfDay.format(timeMs);
+}
+
+/** Formats a recent time like `formatTime`, with its weekday unless that is today: `Tue 21:04:59`. */
+export function formatMoment(timeMs: number, nowMs: number): string {
+  const isToday = formatDay(timeMs) === formatDay(nowMs);
+  return isToday ? formatTime(timeMs) : `${weekday.format(timeMs)} ${formatTime(timeMs)}`;
 }
 
 /** Formats Unix milliseconds as the local date. */

@@ -1,6 +1,9 @@
+import { useSignal } from '@preact/signals';
+import { quoteForShell } from '@undermoon/runtime';
+
 import type { Backup } from '../../src/api-types.ts';
 import { usePoll } from '../api.ts';
-import { Badge, Card, Command, Empty, Notice } from '../components/basics.tsx';
+import { Badge, Card, Command, Empty, Notice, Segmented } from '../components/basics.tsx';
 import { Loaded, Message } from '../components/shared.tsx';
 import { type Column, Table } from '../components/table.tsx';
 import { formatAge, formatWholeSeconds } from '../lib/format.ts';
@@ -20,6 +23,12 @@ const COLUMNS: Column<Span>[] = [
   { header: 'To (UTC)', render: ({ to }) => <code>{new Date(to).toISOString()}</code> },
   { header: 'Length', isNumeric: true, render: ({ from, to }) => formatWholeSeconds(to - from) },
 ];
+
+const CONFLICT_OPTIONS = [
+  ['skip', 'Keep'],
+  ['replace', 'Replace'],
+] as const;
+const UTC_TIME = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d{3})?Z$/;
 
 export function BackupView({ cluster: { name } }: ClusterProps) {
   const details = usePoll('GET api/clusters/:name', { name });
@@ -46,7 +55,58 @@ export function BackupView({ cluster: { name } }: ClusterProps) {
           }
         </Loaded>
       </Card>
+      {backup && backup.ageMs !== null && <Restore cluster={name} backup={backup} />}
     </>
+  );
+}
+
+function Restore({ cluster, backup }: { cluster: string; backup: Backup }) {
+  const typed = useSignal('');
+  const policy = useSignal<'skip' | 'replace'>('skip');
+  const location = backup.location === null ? '<location>' : quoteForShell(backup.location);
+  const at = typed.value.trim();
+  const time = UTC_TIME.test(at) ? Date.parse(at) : NaN;
+  const isListed = at === '' || backup.periods.some(({ from, to }) => from <= time && time <= to);
+  const flags = `${at && ` --at ${at}`} --on-conflict ${policy.value} --dry-run`;
+  return (
+    <Card title="Restore">
+      <div class="restore">
+        <div class="row">
+          <label class="field">
+            Point in time (UTC)
+            <input
+              placeholder="Newest"
+              autocomplete="off"
+              value={typed.value}
+              onInput={({ currentTarget }) => (typed.value = currentTarget.value)}
+            />
+          </label>
+          <div class="field">
+            Existing keys
+            <Segmented
+              label="Existing keys"
+              options={CONFLICT_OPTIONS}
+              value={policy.value}
+              onChange={(value) => (policy.value = value)}
+            />
+          </div>
+        </div>
+        {isListed ? (
+          <Command text={`undermoon backup restore ${location} ${cluster}${flags}`} />
+        ) : (
+          <Notice tone="warning">
+            Enter a time within a restorable period, such as{' '}
+            <code>{new Date(backup.periods.at(-1)?.to ?? 0).toISOString()}</code>.
+          </Notice>
+        )}
+        <p class="muted">
+          This prints the plan. To restore, repeat it without <code>--dry-run</code>. Run it on a
+          machine that has the archive’s credentials and key. To undo particular writes instead,
+          find them first:
+        </p>
+        <Command text={`undermoon backup log ${location} --since 1h`} />
+      </div>
+    </Card>
   );
 }
 

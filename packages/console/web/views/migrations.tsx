@@ -1,6 +1,6 @@
 import { formatBytes } from '@undermoon/runtime';
 import type { MigrationSummary, MigrationView, Operation } from '../../src/api-types.ts';
-import { describeAction } from '../actions/action-button.tsx';
+import { ActionButton, describeAction } from '../actions/action-button.tsx';
 import { OperationBadge } from '../actions/operations.tsx';
 import { usePoll } from '../api.ts';
 import { Badge, Card, Empty } from '../components/basics.tsx';
@@ -50,9 +50,19 @@ const OPERATION_COLUMNS: Column<Operation>[] = [
 export function MigrationsView({ cluster: { name }, overview }: ClusterProps) {
   const details = usePoll('GET api/clusters/:name', { name });
   const operations = overview.operations.filter(({ cluster }) => cluster === name);
+  const state = details.data?.summary.migration?.state;
+  const controls = state && (
+    <span class="actions">
+      <ActionButton
+        look="small"
+        action={{ kind: state === 'paused' ? 'resume' : 'pause', cluster: name }}
+      />
+      <ActionButton look="small" action={{ kind: 'cancel', cluster: name }} />
+    </span>
+  );
   return (
     <>
-      <Card title="Slot migrations">
+      <Card title="Slot migrations" aside={controls}>
         <Loaded from={details}>
           {({ summary: { migration }, migrations }) =>
             migration === null ? (

@@ -1,16 +1,26 @@
+import { formatBytes } from '@undermoon/runtime';
+
 import type { SettingView } from '../../src/api-types.ts';
 import { ActionButton } from '../actions/action-button.tsx';
 import { usePoll } from '../api.ts';
-import { Card } from '../components/basics.tsx';
-import { Loaded } from '../components/shared.tsx';
+import { Badge, Card } from '../components/basics.tsx';
+import { Loaded, Notices } from '../components/shared.tsx';
 import { type Column, Table } from '../components/table.tsx';
 import type { ClusterProps } from './cluster-page.tsx';
+
+const PROBLEMS = { pending: 'Not applied yet', rejected: 'Rejected', drift: 'Changed' };
+const SIZES = new Set(['maxmemory', 'repl-backlog-size']);
 
 export function SettingsView({ cluster }: ClusterProps) {
   const polled = usePoll('GET api/clusters/:name/settings', { name: cluster.name });
   const blank = { kind: 'configure', cluster: cluster.name, name: '', value: '' } as const;
   const renderActions = (setting: SettingView) => {
-    const action = { ...blank, name: setting.name, value: setting.value, setting };
+    const action = {
+      ...blank,
+      name: setting.name,
+      value: setting.value ?? setting.inForce[0]?.value ?? '',
+      setting,
+    };
     return (
       <span class="actions">
         {setting.value !== setting.default && (
@@ -22,8 +32,8 @@ export function SettingsView({ cluster }: ClusterProps) {
   };
   const columns: Column<SettingView>[] = [
     { header: 'Setting', render: ({ name }) => <code>{name}</code> },
-    { header: 'Value', render: ({ value }) => <strong>{value}</strong> },
-    { header: 'Default', render: (setting) => setting.default ?? '–' },
+    { header: 'In force', render: (setting) => <InForce setting={setting} /> },
+    { header: 'Default', render: (setting) => setting.default || '–' },
     {
       header: 'Description',
       render: ({ description }) => <p class="prose muted">{description}</p>,
@@ -31,18 +41,47 @@ export function SettingsView({ cluster }: ClusterProps) {
     { header: 'Actions', isAction: true, render: renderActions },
   ];
   return (
-    <Card title="Cluster and Redis settings" aside={<ActionButton look="small" action={blank} />}>
-      <Loaded from={polled}>
-        {({ settings }) => (
-          <Table
-            label="Settings"
-            columns={columns}
-            rows={settings}
-            getKey={({ name }) => name}
-            pageSize={100}
-          />
-        )}
-      </Loaded>
-    </Card>
+    <>
+      <Notices messages={polled.data?.notices ?? []} />
+      <Card title="Cluster and Redis settings" aside={<ActionButton look="small" action={blank} />}>
+        <Loaded from={polled}>
+          {({ settings }) => (
+            <Table
+              label="Settings"
+              columns={columns}
+              rows={settings}
+              getKey={({ name }) => name}
+              pageSize={100}
+            />
+          )}
+        </Loaded>
+      </Card>
+    </>
+  );
+}
+
+function InForce({ setting: { name, value: stored, inForce } }: { setting: SettingView }) {
+  const format = (text: string) => {
+    if (!SIZES.has(name) || !/^\d+$/.test(text)) return text || 'none';
+    return text === '0' ? 'no limit' : formatBytes(Number(text));
+  };
+  const isStoredShown = inForce.some(({ value }) => value === stored);
+  return (
+    <div class="prose">
+      {inForce.length === 0 && <p>Unknown</p>}
+      {inForce.map(({ value, where, problem }) => (
+        <p>
+          {value !== null && <strong>{format(value)}</strong>}{' '}
+          {where !== null && (
+            <>
+              <Badge tone="warning">{problem === null ? 'Differs' : PROBLEMS[problem]}</Badge> on{' '}
+              {where}
+            </>
+          )}
+        </p>
+      ))}
+      {!isStoredShown && stored !== null && <p class="muted">Stored as {stored}</p>}
+      {stored === null && <p class="muted">From the local configuration</p>}
+    </div>
   );
 }

@@ -1,27 +1,25 @@
 import { useSignal } from '@preact/signals';
 import { formatBytes, formatDuration } from '@undermoon/runtime';
 
-import type { ClusterView, History, HistoryRange, Series, ShardView } from '../../src/api-types.ts';
+import type { ClusterView, HistoryRange, ShardView } from '../../src/api-types.ts';
 import { ActionButton } from '../actions/action-button.tsx';
-import { usePoll } from '../api.ts';
+import { getServerTime, usePoll } from '../api.ts';
 import { Card, Segmented, Stat } from '../components/basics.tsx';
-import { Chart } from '../components/chart.tsx';
+import { Chart, MarkerLabel } from '../components/chart.tsx';
 import { HealthBadge, Loaded, Memory, ServerState } from '../components/shared.tsx';
 import { createNumberColumn, Table, type Column } from '../components/table.tsx';
 import { capitalize, formatCount, formatInteger, pluralize } from '../lib/format.ts';
+import { listMarkers } from '../lib/markers.ts';
 import type { ClusterProps } from './cluster-page.tsx';
+import { TrafficCharts } from './traffic-charts.tsx';
 
+const PERIODS = { '5m': '5 minutes', '1h': 'hour', '24h': '24 hours' };
+const SPANS_MS = { '5m': 300_000, '1h': 3_600_000, '24h': 86_400_000 };
 const RANGES = [
   ['5m', '5 minutes'],
   ['1h', '1 hour'],
+  ['24h', '24 hours'],
 ] as const;
-
-const CHARTS: { title: string; hint: string; field: keyof Series; format: typeof formatCount }[] = [
-  { title: 'Throughput', hint: 'Commands per second', field: 'opsPerSecond', format: formatCount },
-  { title: 'Latency', hint: '99th percentile', field: 'p99Ms', format: formatDuration },
-  { title: 'Errors', hint: 'Per second', field: 'errorsPerSecond', format: formatCount },
-  { title: 'Memory', hint: 'Masters', field: 'memoryBytes', format: formatBytes },
-];
 
 const SHARD_COLUMNS: Column<ShardView>[] = [
   { header: 'Health', render: ({ health }) => <HealthBadge health={health} /> },
@@ -81,19 +79,8 @@ const COMMAND_COLUMNS: Column<ClusterView['commands'][number]>[] = [
   createNumberColumn('Commands/s', 'perSecond', formatCount),
 ];
 
-const ERROR_COLUMNS: Column<ClusterView['errors'][number]>[] = [
-  { header: 'Error', render: ({ type }) => type },
-  { header: 'Users', render: ({ users }) => <span class="name">{formatFirst(users)}</span> },
-  { header: 'Shards', render: ({ shards }) => formatFirst(shards) },
-  createNumberColumn('Errors/s', 'perSecond', formatCount),
-];
-
-function formatFirst(names: readonly (string | number)[]): string {
-  return names.slice(0, 3).join(', ') + (names.length > 3 ? ` and ${names.length - 3} more` : '');
-}
-
 export function TrafficView({ cluster }: ClusterProps) {
-  const { name, shardCount } = cluster;
+  const { name } = cluster;
   const range = useSignal<HistoryRange>('5m');
   const shard = useSignal<number | undefined>(undefined);
   const history = usePoll('GET api/clusters/:name/history', {
@@ -101,7 +88,10 @@ export function TrafficView({ cluster }: ClusterProps) {
     range: range.value,
     shard: shard.value,
   });
-  const charted = history.data?.shards.length ?? shardCount;
+  const timeline = usePoll('GET api/events');
+  const { shards = [], shardCount = 0, stepMs = 0 } = history.data ?? {};
+  const since = getServerTime() - SPANS_MS[range.value];
+  const markers = { ...timeline, data: timeline.data && listMarkers(timeline.data, name, since) };
   return (
     <>
       <ClusterStats cluster={cluster} />
@@ -113,10 +103,9 @@ export function TrafficView({ cluster }: ClusterProps) {
           onChange={(value) => (range.value = value)}
         />
         {shard.value === undefined ? (
-          charted > 0 &&
-          charted < shardCount && (
+          shards.length < shardCount && (
             <span class="muted">
-              The {charted} busiest of {shardCount} shards
+              The {shards.length} of {shardCount} shards with the most errors or traffic
             </span>
           )
         ) : (
@@ -124,23 +113,15 @@ export function TrafficView({ cluster }: ClusterProps) {
             Show all shards
           </button>
         )}
+        <span class="grow muted">
+          {stepMs > 1000 &&
+            `Peaks of every ${formatDuration(stepMs)}; throughput and hit rate are averages`}
+        </span>
+        <MarkerLabel kind="failover" />
+        <MarkerLabel kind="scaling" />
+        <MarkerLabel kind="incident" />
       </div>
-      <div class="columns">
-        {CHARTS.map(({ title, hint, field, format }) => (
-          <Card key={title} title={title} hint={hint}>
-            <Loaded from={history}>
-              {(data) => (
-                <Chart
-                  label={title}
-                  times={data.times}
-                  series={toSeries(data, field)}
-                  format={format}
-                />
-              )}
-            </Loaded>
-          </Card>
-        ))}
-      </div>
+      <TrafficCharts history={history} markers={markers} period={PERIODS[range.value]} />
       <Details name={name} onSelect={(selected) => (shard.value = selected)} />
     </>
   );
@@ -166,28 +147,8 @@ function Details({ name, onSelect }: { name: string; onSelect: (shard: number) =
   };
   return (
     <Loaded from={details}>
-      {({ commands, errors, shards }) => (
+      {({ commands, shards }) => (
         <>
-          <div class="columns">
-            <Card title="Traffic by command">
-              <Table
-                label="Commands"
-                columns={COMMAND_COLUMNS}
-                rows={commands}
-                empty="No commands"
-                pageSize={6}
-              />
-            </Card>
-            <Card title="Errors by type" hint="Last 8 seconds">
-              <Table
-                label="Error types"
-                columns={ERROR_COLUMNS}
-                rows={errors}
-                empty="No errors"
-                pageSize={6}
-              />
-            </Card>
-          </div>
           <Card title="Shards">
             <Table
               label="Shards"
@@ -197,17 +158,19 @@ function Details({ name, onSelect }: { name: string; onSelect: (shard: number) =
               pageSize={16}
             />
           </Card>
+          <Card title="Traffic by command" hint="Now">
+            <Table
+              label="Commands"
+              columns={COMMAND_COLUMNS}
+              rows={commands}
+              empty="No commands"
+              pageSize={6}
+            />
+          </Card>
         </>
       )}
     </Loaded>
   );
-}
-
-function toSeries({ shards, total }: History, field: keyof Series) {
-  const lines = shards.map((series) => ({ label: `Shard ${series.shard}`, values: series[field] }));
-  if (field !== 'errorsPerSecond') return lines;
-  // The errors that proxies return themselves, as during a failover, belong to no shard.
-  return [...lines, { label: 'All clients', values: total[field], color: 'critical' }];
 }
 
 function ClusterStats({ cluster }: Pick<ClusterProps, 'cluster'>) {
@@ -238,10 +201,11 @@ export function TotalChart({ cluster }: { cluster: string }) {
   return (
     <Card title="Throughput" hint={`${cluster} · last 5 minutes`}>
       <Loaded from={history}>
-        {({ times, total }) => (
+        {({ times, stepMs, total }) => (
           <Chart
             label="Throughput"
             times={times}
+            stepMs={stepMs}
             format={formatCount}
             series={[
               { label: 'Commands/s', values: total.opsPerSecond },

@@ -110,6 +110,14 @@ export class ConsolePage {
     await toast.getByRole('button', { name: 'Dismiss' }).click();
   }
 
+  /** Carries out an action without parameters, and waits for its success. `text` is as for `confirm`. */
+  async perform(verb: string, target?: string, text?: string): Promise<void> {
+    const name = target === undefined ? verb : `${verb} ${target}`;
+    await this.openAction(name);
+    await this.confirm(verb, text);
+    await this.waitForSuccess(name);
+  }
+
   /** Checks the current view with axe in both themes, that it fits a phone, and that its tables fit a laptop. */
   async assertAccessible(): Promise<void> {
     const { page } = this;

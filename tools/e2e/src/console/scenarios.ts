@@ -38,6 +38,7 @@ export const SCENARIOS: Record<string, (testbed: Testbed) => Promise<void>> = {
   'shows a missing, a stale and a current backup': showBackup,
   'shows the failover of a killed host': watchFailover,
   'scales out and follows the migration': scaleOut,
+  'cancels a scale-in': cancelScaleIn,
   'fails over, drains and rebalances': maintain,
   'every view passes axe and fits a phone': checkViews,
   'stops showing a healthy status while the broker is frozen': freezeBroker,
@@ -81,7 +82,8 @@ async function findSlowCommand({ traffic, view }: Testbed): Promise<void> {
 async function changeSettings({ cluster, view }: Testbed): Promise<void> {
   const fetchConfig = async () => (await cluster.brokerClient.cluster(cluster.name))?.config;
   await view.show('Settings');
-  await view.page.getByRole('row', { name: /migration_scan_count.*0\.6 proxies/ }).waitFor();
+  await view.page.getByRole('row', { name: /^maxmemory 256 MiB/ }).waitFor();
+  assert.equal(await view.page.getByText('migration_scan_count').count(), 0);
   const dialog = await view.openAction('Change durability');
   const preview = () => dialog.getByRole('button', { name: 'Preview' }).click();
   await dialog.getByRole('button', { name: 'replicated', exact: true }).click();
@@ -117,6 +119,11 @@ async function showBackup({ cluster, view }: Testbed): Promise<void> {
   const warning = view.page.getByText('The backup of cluster shop is');
   await warning.waitFor();
   await view.page.getByRole('row', { name: /Gap.*1 h/ }).waitFor();
+  const time = new Date(Date.now() - 3_600_000).toISOString();
+  await view.page.getByLabel('Point in time').fill('2001-01-01T00:00:00Z');
+  await view.page.getByText('Enter a time within a restorable period').waitFor();
+  await view.page.getByLabel('Point in time').fill(time);
+  await view.page.getByText(`backup restore s3://backups/shop shop --at ${time}`).waitFor();
   await view.assertAccessible();
   await reportBackup(cluster);
   await warning.waitFor({ state: 'detached' });
@@ -155,17 +162,16 @@ async function watchFailover({ cluster, view }: Testbed): Promise<void> {
     .getByRole('group', { name: 'Legend of Errors' })
     .getByText('All clients')
     .waitFor();
+  await view.page.getByRole('button', { name: '24 hours' }).click();
+  await view.page.getByRole('table', { name: 'Markers' }).getByText(failover.message).waitFor();
+  await view.page.getByRole('table', { name: 'Error types' }).waitFor();
   await cluster.restartHost(killed);
   await waitUntilAllRight(view);
 }
 
 async function scaleOut({ cluster, view }: Testbed): Promise<void> {
-  const { brokerClient, name } = cluster;
-  const setSpeed = (bytesPerSecond: number) =>
-    brokerClient.changeClusterConfig(name, [
-      ['migration_fixed_bytes_per_second', String(bytesPerSecond)],
-    ]);
-  await setSpeed(200_000);
+  const { name } = cluster;
+  await setSpeed(cluster, 200_000);
   await view.show('Migrations');
   const dialog = await view.openAction(`Scale ${name}`);
   await dialog.getByLabel('Nodes').fill('8');
@@ -185,19 +191,38 @@ async function scaleOut({ cluster, view }: Testbed): Promise<void> {
   await view.page.getByText(/^About .+ left$/).waitFor();
   await view.capture('migration');
   await view.assertAccessible();
-  await setSpeed(0);
+  await view.perform('Pause migrations');
+  await assertRecorded(cluster, 'migration-paused');
+  await view.perform('Resume migrations');
+  await setSpeed(cluster, 0);
   await view.waitForSuccess(`Scale ${name}`);
   await view.page.getByText('No slots are migrating').waitFor();
   assert.equal((await cluster.getMembers()).length, 4);
   await assertRecorded(cluster, 'migration-started');
 }
 
+async function cancelScaleIn({ cluster, view }: Testbed): Promise<void> {
+  await setSpeed(cluster, 1000);
+  const dialog = await view.openAction(`Scale ${cluster.name}`);
+  await dialog.getByLabel('Nodes').fill('4');
+  await dialog.getByRole('button', { name: 'Preview' }).click();
+  await view.confirm('Scale');
+  await view.perform('Cancel migrations');
+  await view.page.getByText('No slots are migrating').waitFor();
+  const toast = view.page.locator('.toast', { hasText: 'Cancelled' });
+  await toast.getByRole('button', { name: 'Dismiss' }).click();
+  await assertRecorded(cluster, 'migration-cancelled');
+  assert.equal((await cluster.getMembers()).length, 4);
+  await setSpeed(cluster, 0);
+}
+
+function setSpeed({ brokerClient, name }: LocalCluster, bytesPerSecond: number): Promise<unknown> {
+  return brokerClient.changeClusterConfig(name, [
+    ['migration_fixed_bytes_per_second', String(bytesPerSecond)],
+  ]);
+}
+
 async function maintain({ cluster, view }: Testbed): Promise<void> {
-  const perform = async (verb: string, target: string, text?: string) => {
-    await view.openAction(`${verb} ${target}`);
-    await view.confirm(verb, text);
-    await view.waitForSuccess(`${verb} ${target}`);
-  };
   const findMasters = async () =>
     (await cluster.brokerClient.cluster(cluster.name))?.nodes.filter(
       ({ role }) => role === 'master',
@@ -213,16 +238,16 @@ async function maintain({ cluster, view }: Testbed): Promise<void> {
   await cluster.waitUntilHealthy();
   const [master] = await findMasters();
   assert.ok(master);
-  await perform('Fail over', master.address, master.address);
+  await view.perform('Fail over', master.address, master.address);
   assert.ok((await findMasters()).every(({ address }) => address !== master.address));
 
   await cluster.waitUntilHealthy();
   await view.show('Topology');
   const proxy = (await findMasters())[0]?.proxyAddress ?? '';
-  await perform('Drain', proxy);
+  await view.perform('Drain', proxy);
   assert.ok((await findMasters()).every(({ proxyAddress }) => proxyAddress !== proxy));
   await assertRecorded(cluster, 'proxy-drained');
-  await perform('Undrain', proxy);
+  await view.perform('Undrain', proxy);
   await cluster.waitUntilHealthy();
   await cluster.brokerClient.balanceCluster(cluster.name);
 }

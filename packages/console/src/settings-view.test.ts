@@ -1,0 +1,46 @@
+import type { ProxyStatus } from '@undermoon/admin';
+import { DEFAULT_CLUSTER_CONFIG } from '@undermoon/cluster-meta';
+import { expect, it } from 'vitest';
+
+import { buildSettings } from './settings-view.ts';
+
+function createProxy(address: string, maxBytes: number, fields: object = {}): ProxyStatus {
+  const usage = { maxBytes, evictionPolicy: 'noeviction', save: null };
+  const report = { clientsMax: 10, servers: [{ address: `${address}-redis`, shard: 1, usage }] };
+  return { address, epoch: 1, desiredEpoch: 1, report, ...fields } as unknown as ProxyStatus;
+}
+
+function listInForce(proxies: readonly ProxyStatus[], redis = {}) {
+  const { settings } = buildSettings({ ...DEFAULT_CLUSTER_CONFIG, redis }, proxies);
+  return Object.fromEntries(settings.map(({ name, inForce }) => [name, inForce]));
+}
+
+it('shows the values that servers use, and where they differ', () => {
+  const settingProblems = [{ server: 'c-redis', name: 'hz', kind: 'drift', detail: '50' }];
+  const proxies = [
+    createProxy('a', 1),
+    createProxy('b', 2),
+    createProxy('c', 2, { settingProblems }),
+  ];
+  expect(listInForce(proxies, { hz: '20' })).toMatchObject({
+    durability: [{ value: 'async', where: null }],
+    maxmemory: [
+      { value: '2', where: null },
+      { value: '1', where: 'a-redis' },
+    ],
+    hz: [
+      { value: '20', where: null },
+      { value: '50', where: 'c-redis', problem: 'drift' },
+    ],
+    save: [],
+  });
+});
+
+it('lists the settings of undermoon 0.6 only if such a proxy replies', () => {
+  const [legacy, down] = [1, null].map((epoch) =>
+    createProxy('b', 1, { epoch, report: undefined }),
+  );
+  expect(listInForce([createProxy('a', 1), down!])).not.toHaveProperty('migration_scan_count');
+  expect(listInForce([createProxy('a', 1), legacy!])).toHaveProperty('migration_scan_count');
+  expect(buildSettings(DEFAULT_CLUSTER_CONFIG, [down!]).notices).toHaveLength(1);
+});

@@ -1,0 +1,95 @@
+// The settings of a cluster, with the values that its proxies and Redis servers report.
+import { listSettings, type ProxyStatus } from '@undermoon/admin';
+import {
+  findConfigField,
+  type ClusterConfig,
+  type ProxyReport,
+  type ServerUsage,
+} from '@undermoon/cluster-meta';
+import { groupBy } from '@undermoon/runtime';
+
+import type { Settings, SettingView } from './api-types.ts';
+
+const NAMED_MAX = 3;
+const VALUES_MAX = 5;
+
+type Reported = readonly { readonly address: string; readonly value: string }[];
+
+/** The Redis parameters whose values the proxies report, whether or not the cluster stores them. */
+const REPORTED: Readonly<Record<string, (report: ProxyReport, proxy: string) => Reported>> = {
+  maxclients: ({ clientsMax }, address) => [{ address, value: `${clientsMax}` }],
+  maxmemory: readServers(({ maxBytes }) => maxBytes),
+  'maxmemory-policy': readServers(({ evictionPolicy }) => evictionPolicy),
+  'repl-backlog-size': readServers(({ backlog }) => backlog?.sizeBytes),
+  save: readServers(({ save }) => save),
+};
+
+/** Lists the settings that have an effect on these proxies, which are those of the cluster. */
+export function buildSettings(config: ClusterConfig, proxies: readonly ProxyStatus[]): Settings {
+  const hasLegacyProxy = proxies.some(({ epoch, report }) => epoch !== null && !report);
+  const stored = listSettings(config).filter(
+    ({ name }) => hasLegacyProxy || !findConfigField(name)?.isLegacy,
+  );
+  const others = Object.keys(REPORTED).filter((name) => config.redis?.[name] === undefined);
+  const settings = [...stored, ...(others.length === 0 ? [] : listSettings(config, others))];
+  const unconfirmed = proxies
+    .filter(({ epoch, desiredEpoch }) => epoch === null || epoch < desiredEpoch)
+    .map(({ address }) => address);
+  return {
+    settings: settings.map((setting) => ({ ...setting, inForce: listInForce(setting, proxies) })),
+    notices:
+      unconfirmed.length === 0
+        ? []
+        : [
+            `Other values may be in force on ${formatNames(unconfirmed)}, which cannot be reached or ${unconfirmed.length === 1 ? 'has' : 'have'} older metadata.`,
+          ],
+  };
+}
+
+function listInForce(
+  { name, value: stored }: Pick<SettingView, 'name' | 'value'>,
+  proxies: readonly ProxyStatus[],
+): SettingView['inForce'] {
+  const reported = proxies.flatMap(({ address, report }) =>
+    report ? (REPORTED[name]?.(report, address) ?? []) : [],
+  );
+  const problems = proxies
+    .flatMap(({ settingProblems = [] }) => settingProblems)
+    .filter((problem) => problem.name === name);
+  const values = new Map<string, string | null>(reported.map((each) => [each.address, each.value]));
+  for (const { server, kind, detail } of problems)
+    if (!values.has(server)) values.set(server, kind === 'drift' ? detail : null);
+  const kinds = new Map(problems.map(({ server, kind }) => [server, kind]));
+  const rows = [...values].map(([address, value]) => ({
+    address,
+    value,
+    problem: kinds.get(address) ?? null,
+  }));
+  const groups = [...groupBy(rows, ({ value, problem }) => `${problem} ${value}`).values()]
+    .toSorted((a, b) => b.length - a.length)
+    .slice(0, VALUES_MAX);
+  // Only the exceptions are reported for most settings.
+  const usual = reported.length === 0 && stored !== null ? [stored] : [];
+  return [
+    ...usual.map((value) => ({ value, where: null, problem: null })),
+    ...groups.map((group, index) => {
+      const [{ value, problem }] = group;
+      const isUsual = index === 0 && problem === null;
+      const where = isUsual ? null : formatNames(group.map(({ address }) => address));
+      return { value, where, problem };
+    }),
+  ];
+}
+
+function readServers(read: (usage: ServerUsage) => string | number | null | undefined) {
+  return ({ servers }: ProxyReport): Reported =>
+    servers.flatMap(({ address, usage, shard }) => {
+      const value = (shard === undefined ? null : usage && read(usage)) ?? null;
+      return value === null ? [] : { address, value: `${value}` };
+    });
+}
+
+function formatNames(names: readonly string[]): string {
+  const more = names.length > NAMED_MAX ? ` and ${names.length - NAMED_MAX} more` : '';
+  return names.slice(0, NAMED_MAX).join(', ') + more;
+}

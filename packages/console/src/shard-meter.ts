@@ -1,0 +1,94 @@
+// Turns the views of a cluster into the samples of its charts.
+import type { ClusterView as MonitoredCluster, ProxyStatus, Traffic } from '@undermoon/admin';
+import type { ServerUsage } from '@undermoon/cluster-meta';
+
+import type { Sample } from './track.ts';
+
+type Rates = Pick<Sample, 'hits' | 'misses' | 'evictions'>;
+
+interface Reading {
+  readonly usage: ServerUsage;
+  readonly runId: string | null;
+  readonly rates: Rates | null;
+}
+
+/** The samples of one view. */
+export interface ClusterSample {
+  readonly total: Sample;
+  readonly shards: ReadonlyMap<number, Sample>;
+}
+
+/** Remembers the counters of a cluster's Redis servers, to derive their rates. */
+export class ShardMeter {
+  #readings = new Map<string, Reading>();
+
+  /** `proxies` are those of the cluster. */
+  measure(cluster: MonitoredCluster, proxies: readonly ProxyStatus[]): ClusterSample {
+    const previous = this.#readings;
+    this.#readings = new Map();
+    for (const { address, usage, runId } of proxies.flatMap(({ report }) => report?.servers ?? []))
+      if (usage !== null) this.#readings.set(address, advance(previous.get(address), usage, runId));
+    const clientCounts = new Map(proxies.map(({ address, clientCount }) => [address, clientCount]));
+    const shards = new Map<number, Sample>();
+    for (const { id, master, replicas, traffic } of cluster.shards) {
+      const rates = [master, ...replicas].map(({ address }) => this.#readings.get(address)?.rates);
+      // Without clients, the only lookups are undermoon's own.
+      const lookups = traffic?.opsPerSecond ? rates : [];
+      shards.set(id, {
+        ...toTrafficFields(traffic, master.replication === null),
+        memory: master.memoryBytes,
+        connections: clientCounts.get(master.proxy) ?? null,
+        hits: sumKnown(lookups.map((each) => each?.hits)),
+        misses: sumKnown(lookups.map((each) => each?.misses)),
+        evictions: rates[0]?.evictions ?? null,
+        lag: master.lagMs,
+      });
+    }
+    const all = [...shards.values()];
+    const lags = all.flatMap(({ lag }) => lag ?? []);
+    const total = {
+      ...toTrafficFields(
+        cluster.traffic,
+        all.every(({ opsLow }) => opsLow === 0),
+      ),
+      memory: cluster.memoryBytes,
+      connections: sumKnown([...clientCounts.values()]),
+      hits: sumKnown(all.map(({ hits }) => hits)),
+      misses: sumKnown(all.map(({ misses }) => misses)),
+      evictions: sumKnown(all.map(({ evictions }) => evictions)),
+      lag: lags.length === 0 ? null : Math.max(...lags),
+    };
+    return { total, shards };
+  }
+}
+
+/** A server that is down reports nothing, but must still lower the minimum of its point. */
+function toTrafficFields(traffic: Traffic | null, isDown: boolean) {
+  const { opsPerSecond: ops = null, errorsPerSecond: errors = null, p99Ms = null } = traffic ?? {};
+  return { ops, opsLow: ops ?? (isDown ? 0 : null), opsHigh: ops, errors, p99: p99Ms };
+}
+
+function advance(last: Reading | undefined, usage: ServerUsage, runId: string | null): Reading {
+  if (last?.runId !== runId) return { usage, runId, rates: null };
+  const before = last.usage;
+  const seconds =
+    usage.backlog && before.backlog
+      ? (usage.backlog.time - before.backlog.time) / 1000
+      : usage.uptimeSeconds - before.uptimeSeconds;
+  // The proxy has not been polled since, or has not read the counters again.
+  if (seconds === 0) return last;
+  const rates = {
+    hits: (usage.hitsTotal - before.hitsTotal) / seconds,
+    misses: (usage.missesTotal - before.missesTotal) / seconds,
+    evictions: (usage.evictedKeysTotal - before.evictedKeysTotal) / seconds,
+  };
+  // CONFIG RESETSTAT, or a step of the clock.
+  const isReset = Math.min(seconds, ...Object.values(rates)) < 0;
+  return { usage, runId, rates: isReset ? null : rates };
+}
+
+function sumKnown(values: readonly (number | null | undefined)[]): number | null {
+  let sum: number | null = null;
+  for (const value of values) if (typeof value === 'number') sum = (sum ?? 0) + value;
+  return sum;
+}

@@ -1,0 +1,113 @@
+import { formatBytes, formatDuration } from '@undermoon/runtime';
+
+import type { ErrorView, History, Series } from '../../src/api-types.ts';
+import { getServerTime, type Polled } from '../api.ts';
+import { Card } from '../components/basics.tsx';
+import { Chart, MarkerLabel } from '../components/chart.tsx';
+import { Loaded } from '../components/shared.tsx';
+import { createNumberColumn, Table, type Column } from '../components/table.tsx';
+import { formatCount, formatMoment, formatPercent, UNKNOWN } from '../lib/format.ts';
+import type { Marker } from '../lib/markers.ts';
+
+const formatRatio: typeof formatCount = (value) =>
+  typeof value === 'number' ? formatPercent(value) : UNKNOWN;
+
+const CHARTS: (readonly [string, hint: string, keyof Series, typeof formatCount])[] = [
+  ['Throughput', 'Commands per second', 'opsPerSecond', formatCount],
+  ['Latency', '99th percentile', 'p99Ms', formatDuration],
+  ['Errors', 'Per second', 'errorsPerSecond', formatCount],
+  ['Memory', 'Masters', 'memoryBytes', formatBytes],
+  ['Connections', 'To the proxy of each master', 'connections', formatCount],
+  ['Hit rate', 'Reads that found their key', 'hitRate', formatRatio],
+  ['Evictions', 'Keys per second', 'evictionsPerSecond', formatCount],
+  ['Replication lag', 'The slowest replica', 'lagMs', formatDuration],
+];
+
+const ERROR_COLUMNS: Column<ErrorView>[] = [
+  { header: 'Error', render: ({ type }) => type },
+  { header: 'Sample command', render: ({ sample }) => sample?.toUpperCase() ?? UNKNOWN },
+  { header: 'Users', render: ({ users }) => <span class="name">{formatFirst(users)}</span> },
+  { header: 'Shards', render: ({ shards }) => formatFirst(shards) },
+  { header: 'Last seen', render: ({ lastAt }) => formatMoment(lastAt, getServerTime()) },
+  createNumberColumn('Errors', 'count', formatCount),
+];
+
+const MARKER_COLUMNS: Column<Marker>[] = [
+  { header: 'Time', render: ({ from }) => formatMoment(from, getServerTime()) },
+  { header: 'Marker', render: ({ kind }) => <MarkerLabel kind={kind} /> },
+  { header: 'Event', render: ({ text }) => <p class="prose">{text}</p> },
+];
+
+/** The charts of a period, followed by its errors and its events. */
+export function TrafficCharts(props: {
+  history: Polled<History>;
+  markers: Polled<readonly Marker[]>;
+  period: string;
+}) {
+  const { history, markers, period } = props;
+  return (
+    <>
+      <div class="columns">
+        {CHARTS.map(([title, hint, field, format]) => (
+          <Card key={title} title={title} hint={hint}>
+            <Loaded from={history}>
+              {(data) => (
+                <Chart
+                  label={title}
+                  times={data.times}
+                  stepMs={data.stepMs}
+                  series={toSeries(data, field)}
+                  markers={markers.data ?? []}
+                  format={format}
+                  max={field === 'hitRate' ? 1 : undefined}
+                />
+              )}
+            </Loaded>
+          </Card>
+        ))}
+      </div>
+      <Card title="Errors by type" hint={`Last ${period}, all shards, estimated`}>
+        <Loaded from={history}>
+          {({ errors }) => (
+            <Table
+              label="Error types"
+              columns={ERROR_COLUMNS}
+              rows={errors}
+              empty="No errors"
+              pageSize={6}
+            />
+          )}
+        </Loaded>
+      </Card>
+      <Card title="Marked events" hint={`Last ${period}`}>
+        <Loaded from={markers}>
+          {(rows) => (
+            <Table
+              label="Markers"
+              columns={MARKER_COLUMNS}
+              rows={rows}
+              empty="No failovers, scaling or incidents"
+              pageSize={6}
+            />
+          )}
+        </Loaded>
+      </Card>
+    </>
+  );
+}
+
+function toSeries({ shards, total, stepMs }: History, field: keyof Series) {
+  const hasBand = field === 'opsPerSecond' && stepMs > 1000;
+  const lines = shards.map((series) => ({
+    label: `Shard ${series.shard}`,
+    values: series[field],
+    ...(hasBand && { band: [series.highestOpsPerSecond, series.lowestOpsPerSecond] as const }),
+  }));
+  if (field !== 'errorsPerSecond') return lines;
+  // The errors that proxies return themselves, as during a failover, belong to no shard.
+  return [...lines, { label: 'All clients', values: total[field], color: 'critical' }];
+}
+
+function formatFirst(names: readonly (string | number)[]): string {
+  return names.slice(0, 3).join(', ') + (names.length > 3 ? ` and ${names.length - 3} more` : '');
+}
