@@ -15,6 +15,8 @@ export type {
   StoredBackup,
 } from './contract/backups.ts';
 export { controlMembersSchema, MEMBERS_ANNOTATION } from './contract/broker.ts';
+export { CLOCK_OFFSET_MS_MIN, LINK_SOURCES_MAX } from './contract/links.ts';
+export type { ClockOffset, LinkFindings } from './contract/links.ts';
 export type {
   BrokerConfig,
   ControlMember,

@@ -5,6 +5,7 @@ import { BACKUP_ROUTES } from './contract/backups.ts';
 import { OPERATION_ROUTES } from './contract/broker.ts';
 import { CLUSTER_ROUTES } from './contract/clusters.ts';
 import { FAILURE_ROUTES } from './contract/failures.ts';
+import { LINK_ROUTES } from './contract/links.ts';
 import { METADATA_ROUTES } from './contract/metadata.ts';
 import { MIGRATION_ROUTES } from './contract/migrations.ts';
 import { listParameters, type ParameterNames, type ParameterValue } from './contract/parameters.ts';
@@ -46,7 +47,8 @@ export type BrokerContract = typeof OPERATION_ROUTES &
   typeof USER_ROUTES &
   typeof BACKUP_ROUTES &
   typeof PROXY_ROUTES &
-  typeof FAILURE_ROUTES;
+  typeof FAILURE_ROUTES &
+  typeof LINK_ROUTES;
 
 /** The `RouteContract` of each route of the broker's HTTP API, by name. */
 export const BROKER_ROUTES: BrokerContract = {
@@ -62,6 +64,7 @@ export const BROKER_ROUTES: BrokerContract = {
   ...BACKUP_ROUTES,
   ...PROXY_ROUTES,
   ...FAILURE_ROUTES,
+  ...LINK_ROUTES,
 };
 
 /** The name of a route, which is its `operationId` in the OpenAPI document. */

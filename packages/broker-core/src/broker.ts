@@ -28,7 +28,8 @@ import type { BrokerStats } from './store/metric-definitions.ts';
 import { BrokerMetrics } from './store/metrics.ts';
 import type { Mutation } from './store/mutation.ts';
 import { isShared } from './persistence/meta-storage.ts';
-import { MemberWatch } from './store/member-watch.ts';
+import { LinkSurvey } from './store/link-survey.ts';
+import { MemberWatch, toOwnMember } from './store/member-watch.ts';
 import { ReporterRegistry } from './store/reporter-registry.ts';
 import { Replicator } from './store/standby-push.ts';
 import { RoleRecovery } from './store/role-recovery.ts';
@@ -99,6 +100,7 @@ interface Components {
   readonly forwarding: Forwarding | null;
   readonly recovery: RoleRecovery;
   readonly reconciler: ReconcileLoop;
+  readonly links: LinkSurvey;
 }
 
 const DRAIN_TIMEOUT_MS = 10_000;
@@ -191,6 +193,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
     running.reconciler.wake();
     if (isShared(storage)) storage.announce(this.#advertisedUrl ?? '');
     void this.#memberWatch.run(this.#options, running.reporters, this.#advertisedUrl);
+    if (this.#options.monitor) void running.links.run();
     const epoch = running.runner.state.globalEpoch;
     logger.info(hasPort ? { address: this.address, epoch } : { epoch }, 'broker ready');
     return this;
@@ -296,6 +299,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
     recovery.stop();
     running.reconciler.stop();
     this.#memberWatch.stop();
+    running.links.stop();
     this.#monitor?.stop();
     await Promise.all([this.#mount.close(), app.close()]);
     await runner.drain();
@@ -344,7 +348,8 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
     const hub = createWatchHub(initial, options);
     const metrics = new BrokerMetrics({
       storage,
-      stats: () => getStats(options, { runner, hub, reporters, recovery }, this.#memberWatch),
+      stats: () =>
+        getStats(options, { runner, hub, reporters, recovery, links }, this.#memberWatch),
       connectionCount: () => countConnections(app),
     });
     const onMutation = (mutation: Mutation): void => {
@@ -370,6 +375,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
     const recovery: RoleRecovery = new RoleRecovery({ ...options, runner });
     const isActive = (): boolean => runner.isWriter && !metrics.isStandby;
     const reconciler = new ReconcileLoop({ ...options, runner, context: applyContext, isActive });
+    const links = this.#createLinkSurvey(runner, isActive);
     const replicator = createReplicator(options, runner);
     const cache = new DocumentCache(options.migrationLimit, options.cacheBytesMax);
     const scaleJobs = new ScaleJobs({ ...options, runner });
@@ -385,6 +391,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
       measuredClusters: new Set<ClusterName>(),
       reporters,
       memberWatch: this.#memberWatch,
+      links,
       recovery,
       metrics,
       audit,
@@ -400,7 +407,17 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
     app.addHook('preClose', async () => spares.stop());
     this.#closeConnectionsWhenClosing(app);
     const forwarding = this.#installForwarding(app);
-    return { app, runner, replicator, metrics, audit, recovery, forwarding, reporters, reconciler };
+    return { ...context, app, forwarding, reconciler };
+  }
+
+  #createLinkSurvey(runner: StoreRunner, isLeader: () => boolean): LinkSurvey {
+    return new LinkSurvey({
+      ...this.#options,
+      isLeader,
+      getState: () => runner.state,
+      getMembers: () => this.#memberWatch.members ?? [],
+      getName: () => toOwnMember(this.#advertisedUrl).name,
+    });
   }
 
   #notify(event: TimelineEvent): void {
@@ -437,6 +454,7 @@ function getStats(
     hub: WatchHub;
     reporters: ReporterRegistry;
     recovery: RoleRecovery;
+    links: LinkSurvey;
   },
   { members }: MemberWatch,
 ): BrokerStats {
@@ -451,6 +469,8 @@ function getStats(
     suspendedCoordinatorCount: reporters.listSuspended().length,
     members: members ?? [],
     redundancy: monitor?.getRedundancy() ?? [],
+    links: parts.links.getFindings(),
+    isTargetDown: (target) => parts.links.isTargetDown(target),
     queueLength: runner.queueLength,
     watcherCount: hub.watcherCount,
     certificateExpiresAt: tls.expiresAt,

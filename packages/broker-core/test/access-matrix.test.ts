@@ -24,7 +24,7 @@ import { clusterName, DEMO } from './store-fixture.ts';
 
 type Routes = readonly BrokerRouteName[];
 
-const PUBLIC: Routes = ['health', 'ready', 'openApi'];
+const PUBLIC: Routes = ['health', 'ready', 'openApi', 'clock'];
 const READ_FILTERED: Routes = [
   'version',
   'brokers',

@@ -73,6 +73,8 @@ export interface LinkCheck {
   readonly time: number;
   /** How long the checks took. */
   readonly durationMs: number;
+  /** Where other hosts reach its standalone port, or `null`. */
+  readonly standaloneAddress: string | null;
   readonly results: readonly LinkResult[];
 }
 
@@ -138,6 +140,11 @@ export class LinkTracker {
     this.#broken.set(key, { link: { port, name, address, error, failingForMs }, since });
   }
 
+  /** Checks whether a link is broken. */
+  has({ port, name }: Pick<LinkTarget, 'port' | 'name'>): boolean {
+    return this.#broken.has(`${port} ${name}`);
+  }
+
   /** Forgets the links that are no longer needed. */
   retain(isNeeded: (target: LinkTarget) => boolean): void {
     for (const [key, { link }] of this.#broken) if (!isNeeded(link)) this.#broken.delete(key);
@@ -195,6 +202,7 @@ export const LINK_REPORT_CODEC: JsonCodec<LinkReport> = namedObject<LinkReport>(
 const CHECK = objectOf<LinkCheck>({
   time: ['time', AMOUNT],
   durationMs: ['duration_ms', AMOUNT],
+  standaloneAddress: ['standalone_address', nullable(TEXT)],
   results: [
     'results',
     arrayOf(

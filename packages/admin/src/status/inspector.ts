@@ -6,7 +6,13 @@ import { createClusterAccess, type ClusterAccess } from '../cluster-access.ts';
 import { NodeProbe, type NodeAccess } from '../node-probe.ts';
 import { withBrokerRelay } from './broker-relay.ts';
 import { buildSnapshot } from './build-snapshot.ts';
-import { fetchDeployment, fetchFailures, fetchLayout, type Assignment } from './metadata.ts';
+import {
+  fetchDeployment,
+  fetchFailures,
+  fetchLayout,
+  orElse,
+  type Assignment,
+} from './metadata.ts';
 import {
   observeProxy,
   observeServer,
@@ -14,6 +20,8 @@ import {
   type Observation,
 } from './observe.ts';
 import type { Snapshot } from './snapshot.ts';
+
+const LINKS_WAIT_MS = 3000;
 
 /** Takes repeated snapshots over persistent connections. Call `close` when done. */
 export class Inspector {
@@ -106,14 +114,15 @@ export async function takeSnapshot(broker: BrokerClient, access: ClusterAccess):
   }
 }
 
-/** Like `takeSnapshot`, but includes the `Deployment`. */
+/** Like `takeSnapshot`, but includes the `Deployment`, and has the proxies check their links first. */
 export async function takeFullSnapshot(
   broker: BrokerClient,
   access: ClusterAccess,
 ): Promise<Snapshot> {
-  const [snapshot, deployment] = await Promise.all([
+  const [snapshot, deployment, members] = await Promise.all([
     takeSnapshot(broker, access),
     fetchDeployment(broker),
+    orElse(null, broker.call('members', { query: { checkLinks: true }, waitMs: LINKS_WAIT_MS })),
   ]);
-  return { ...snapshot, deployment };
+  return { ...snapshot, deployment, controlPlane: members?.controlPlane ?? snapshot.controlPlane };
 }

@@ -1,12 +1,14 @@
 import type { ControlMember } from '@undermoon/broker-api/client';
-import { type ClusterName, getAddressHost } from '@undermoon/cluster-meta';
+import type { ClusterName } from '@undermoon/cluster-meta';
 import { groupBy } from '@undermoon/runtime';
 
+import { findLinkRisks, withoutCutOffSpares, type LinkRisk } from './link-margin.ts';
+import { findHostName, listBrokenLinks } from './links.ts';
 import { nameFirst } from './problem.ts';
 import { sum } from './rates.ts';
 import { getShape, listServers, listShards, nameShards, type Shard } from './shards.ts';
 import { describeSharedMachine, mergeSharedHosts } from './shared-machines.ts';
-import type { ProxyStatus, Snapshot } from './snapshot.ts';
+import type { Snapshot } from './snapshot.ts';
 import { findUnusableSpares, listIrreplaceable, listFreeServers } from './spares.ts';
 import { listUnwitnessedShards } from './witnesses.ts';
 
@@ -42,7 +44,8 @@ const CONSEQUENCES = {
 };
 
 /**
- * Determines what could fail now without an outage. Everything on one host is assumed to fail together.
+ * Determines what could fail now without an outage. Everything on one host is assumed to fail together. Broken links
+ * and wrong clocks count as far as the broker has found them.
  * @returns `null` if that is unknown: the broker is impaired or runs undermoon 0.6, or a token or password is insufficient.
  */
 export function findMargin(observed: Snapshot): Margin | null {
@@ -68,8 +71,11 @@ export function findMargin(observed: Snapshot): Margin | null {
     return toComponent(kind, hosts.length, own.length, critical, hosts.length >= needed);
   });
   const shards = listShards(proxies);
-  const spares = usesSpares ? [assessSpares(snapshot)] : [];
-  const components = [...control, assessReplicas(snapshot, shards), ...spares];
+  const spares = usesSpares ? [assessSpares(withoutCutOffSpares(snapshot))] : [];
+  const linkRisks = findLinkRisks(snapshot);
+  const components = [...control, assessReplicas(snapshot, shards), ...spares].map((component) =>
+    addRisks(component, linkRisks),
+  );
   const bare = snapshot.clusters.filter((name) => getShape(snapshot, name).replicas === 0);
   const replicated = shards.filter(({ cluster }) => !bare.includes(cluster));
   const { risks, notes } = describeWeaknesses([
@@ -80,14 +86,16 @@ export function findMargin(observed: Snapshot): Margin | null {
   const caches = bare.filter((name) => listUnwitnessedShards(snapshot, name)?.length === 0);
   const describe = (name: ClusterName): string => describeBareCluster(snapshot, name);
   const exposed = bare.filter((name) => !caches.includes(name));
-  const risk = [...exposed.map(describe), ...risks].join('; ') || null;
+  const risk =
+    [...exposed.map(describe), ...risks, ...describeLinkRisks(linkRisks)].join('; ') || null;
   notes.unshift(...describeSharedMachine(snapshot), ...caches.map(describe));
   if (risk !== null) {
     return { risk, toleratedHostFailures: 0, summary: [risk, ...notes].join('; '), components };
   }
   const copies = Math.min(...shards.map((shard) => listCopyHosts(shard).length));
   const hasThreeCopies = shards.length > 0 && copies > 2;
-  const toleratedHostFailures = hasThreeCopies && fragile.length === 0 ? 2 : 1;
+  const isIntact = fragile.length === 0 && listBrokenLinks(snapshot).length === 0;
+  const toleratedHostFailures = hasThreeCopies && isIntact ? 2 : 1;
   const parts = [
     `any ${toleratedHostFailures === 2 ? 'two hosts' : 'one host'} can fail without an outage`,
   ];
@@ -122,11 +130,7 @@ function describeWeaknesses(
 ): Record<'risks' | 'notes', string[]> {
   const weak = components
     .filter(({ isRedundant }) => !isRedundant)
-    .map(({ kind, criticalHosts: all }) => {
-      const hosts =
-        all.length > 2 ? nameFirst(all.map((address) => ({ address }))) : all.join(' or ');
-      return { kind, hosts: all.length > 2 ? `any of ${hosts}` : hosts };
-    });
+    .map(({ kind, criticalHosts }) => ({ kind, hosts: nameAlternatives(criticalHosts) }));
   const risks = [...groupBy(weak, ({ hosts }) => hosts)].flatMap(([hosts, group]) => {
     const effects = group.flatMap(({ kind }) => (kind === 'spare' ? [] : CONSEQUENCES[kind]));
     const cause = hosts === '' ? 'the installation has' : `losing ${hosts} would leave`;
@@ -137,6 +141,28 @@ function describeWeaknesses(
   for (const { kind, hosts } of weak)
     if (kind === 'spare') notes.push(`no spare could replace ${hosts}`);
   return { risks, notes };
+}
+
+/** Describes the first cause. The problems list the others. */
+function describeLinkRisks(risks: readonly LinkRisk[]): string[] {
+  const [first] = risks;
+  if (first === undefined) return [];
+  const others = risks.length > 1 ? nameAlternatives(risks.slice(1).map(({ host }) => host)) : null;
+  const rest = others === null ? '' : `, and losing ${others} is not safe either`;
+  return [`losing ${first.host} could ${first.consequence}${rest}`];
+}
+
+function nameAlternatives(hosts: readonly string[]): string {
+  if (hosts.length <= 2) return hosts.join(' or ');
+  return `any of ${nameFirst(hosts.map((address) => ({ address })))}`;
+}
+
+function addRisks(component: ComponentMargin, risks: readonly LinkRisk[]): ComponentMargin {
+  const { kind, up, total, criticalHosts } = component;
+  const hosts = risks.flatMap((risk) => (risk.kind === kind ? risk.host : []));
+  return hosts.length === 0
+    ? component
+    : toComponent(kind, up, total, [...criticalHosts, ...hosts]);
 }
 
 function toComponent(
@@ -154,13 +180,6 @@ function toComponent(
     criticalHosts: isWorking ? [...new Set(hosts)].toSorted() : [],
     isRedundant,
   };
-}
-
-/** Returns the `host` that the proxies at an address were registered with, if they agree. */
-function findHostName(proxies: readonly ProxyStatus[], address: string): string {
-  const local = proxies.filter((proxy) => getAddressHost(proxy.address) === address);
-  const [name = address, other] = new Set(local.map(({ host }) => host));
-  return other === undefined ? name : address;
 }
 
 /** Lists the distinct hosts that have all data of a shard. */

@@ -397,6 +397,18 @@ const STATUS_PROBLEM_KINDS = {
     check: 'placement',
     text: 'All in-sync copies of a shard are in the same zone.',
   },
+  LINK_DOWN: {
+    group: 'other',
+    severities: ['warning'],
+    check: 'health',
+    text: 'A component [cannot connect](../operations/monitoring.md#links-and-clocks) to a running one that it needs now, or would after a failover.',
+  },
+  CLOCK_SKEW: {
+    group: 'other',
+    severities: ['warning'],
+    check: 'health',
+    text: "A host's clock is off by 2 seconds or more, so keys would expire early or late after a failover.",
+  },
   NO_WITNESS: {
     group: 'other',
     severities: ['warning'],

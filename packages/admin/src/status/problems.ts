@@ -10,6 +10,7 @@ import { findControlPlaneProblems } from './control-plane.ts';
 import { findDataLossProblems } from './data-loss.ts';
 import { adaptFixes } from './installation-fixes.ts';
 import { getInstructions, type Instructions } from './installation.ts';
+import { addLinkProblems } from './link-problems.ts';
 import { findWitnessWarnings } from './witnesses.ts';
 import { getProblemKind } from './problem-codes.ts';
 import { createProblem, sortBySeverity, type Problem } from './problem.ts';
@@ -52,7 +53,7 @@ export function findProblemsWith(
   };
   const members = groupBy(proxies, ({ cluster }) => cluster);
   const how = getInstructions(snapshot);
-  const problems = sortBySeverity([
+  const problems = [
     ...controlPlane,
     ...snapshot.clusters.flatMap((cluster) => {
       const own = { ...snapshot, proxies: members.get(cluster) ?? [] };
@@ -80,8 +81,8 @@ export function findProblemsWith(
       findUserWarnings(cluster, status),
     ),
     ...findCertificateWarnings(listCertificates(snapshot), snapshot.time / 1000),
-  ]);
-  return adaptFixes(problems, snapshot);
+  ];
+  return adaptFixes(sortBySeverity(addLinkProblems(snapshot, problems)), snapshot);
 }
 
 /**

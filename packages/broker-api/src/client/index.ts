@@ -70,6 +70,8 @@ export type {
 export { createBrokerClient } from './broker-client.ts';
 export { isBrokerUnavailable } from './broker-list.ts';
 export { createConnector, isConnectFailure, toBrokerUrl } from './connector.ts';
+export { LinkReporter, type LinkReporterOptions } from './link-reporter.ts';
+export type { ClockOffset, LinkFindings } from '../contract/links.ts';
 export { BrokerClientError } from './errors.ts';
 export type { BrokerClientErrorCode, BrokerClientErrorDetail } from './errors.ts';
 export type { BrokerClientOptions, BrokerHeaders, BrokerTransportOptions } from './options.ts';

@@ -1,7 +1,9 @@
 import * as z from 'zod';
 import { brokerAddressSchema } from '../payloads/broker-address.ts';
 import { listOf } from '../payloads/codecs.ts';
+import { flagSchema } from '../payloads/primitives.ts';
 import { wireObject } from '../payloads/wire-object.ts';
+import { linkFindingsSchema } from './links.ts';
 import { defineRoutes } from './route.ts';
 
 const statusSchema = wireObject({ status: z.enum(['ok', 'ready']) });
@@ -56,6 +58,8 @@ const controlPlaneSchema = wireObject({
   usesSpares: z.boolean(),
   /** Whether the broker connects to etcd with TLS, and with a password or a certificate. `null` without etcd. */
   etcd: etcdSecuritySchema.nullable(),
+  /** Absent if no link is broken and no clock is wrong, or if the broker has no monitor. */
+  links: linkFindingsSchema.optional(),
 });
 
 /** What automatic failover depends on. */
@@ -115,7 +119,11 @@ export const OPERATION_ROUTES = defineRoutes('broker', {
     role: 'read',
     scope: 'filtered',
     summary:
-      'Lists the etcd members, brokers and coordinators, including those that are down. A token that is limited to clusters gets null.',
+      'Lists the etcd members, brokers and coordinators, including those that are down, and the broken links and wrong clocks. A token that is limited to clusters gets null.',
+    query: wireObject({
+      /** Has the proxies check their links first, which takes up to three seconds. */
+      checkLinks: flagSchema,
+    }),
     response: wireObject({
       controlPlane: controlPlaneSchema.nullable(),
       /** The broker's `installation` setting, if it is set. */

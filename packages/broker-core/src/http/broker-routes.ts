@@ -46,17 +46,24 @@ export const BROKER_HANDLERS: RouteHandlers<'broker'> = {
   certificate: ({ options: { tls } }) =>
     ok({ expiresAt: tls.expiresAt === null ? null : Math.floor(tls.expiresAt / 1000) }),
 
-  async members({ caller, options, runner, memberWatch }) {
+  async members({ caller, options, runner, memberWatch, links }, { query }) {
     const { storage, failureQuorum, installation } = options;
     const kind = installation === null ? {} : { installation };
     if (caller.clusters !== null) return ok({ controlPlane: null, ...kind });
+    if (query.checkLinks) await links.refresh();
     const store = isShared(storage) ? storage.members : undefined;
     const recorded = isShared(storage) ? storage.recordedMembers : undefined;
     const members = memberWatch.members ?? (await store?.load()) ?? recorded ?? [];
     const usesSpares = !runner.state.enableOrderedProxy;
     const etcd = store?.security ?? null;
     return ok({
-      controlPlane: { members, failureQuorum: failureQuorum ?? 1, usesSpares, etcd },
+      controlPlane: {
+        members,
+        failureQuorum: failureQuorum ?? 1,
+        usesSpares,
+        etcd,
+        links: links.getFindings(),
+      },
       ...kind,
     });
   },

@@ -6,7 +6,7 @@ import { hasExpiredReports, reportedProxies } from '../core/state/failure-report
 import { proxyView, redactUsers } from '../core/state/query.ts';
 import { collectStatuses } from '../proxies/fetch-status.ts';
 import { getVisibleState } from './access-policy.ts';
-import { mutate, type RouteHandler, type RouteHandlers } from './route-definition.ts';
+import { EMPTY, mutate, type RouteHandler, type RouteHandlers } from './route-definition.ts';
 
 /** Replaces the list of metadata conflicts for a token that is limited to clusters, because it can name others. */
 export const HIDDEN_CONFLICTS =
@@ -67,6 +67,17 @@ export const FAILURE_HANDLERS: RouteHandlers<'failures'> = {
     context.reporters.markActive(params.reporterId);
     return mutate(context, { kind: 'withdraw-report', ...params });
   },
+
+  clock: ({ options, runner, metrics }) =>
+    ok({ time: options.clock.now(), isLeader: runner.isWriter && !metrics.isStandby }),
+
+  reportLinks({ links }, { body: { report, clockOffsetMs } }) {
+    links.add(report, clockOffsetMs);
+    return EMPTY;
+  },
+
+  checkLinks: async ({ links }, { body: { targets, sources } }) =>
+    ok({ reports: await links.check(targets, sources) }),
 
   checkResources: (context) => ok(checkResources(context.runner.state, context.applyContext())),
 };

@@ -239,6 +239,7 @@ const LOCAL_PATHS: ReadonlySet<string> = new Set([
   BROKER_ROUTES.config.path,
   BROKER_ROUTES.health.path,
   BROKER_ROUTES.certificate.path,
+  BROKER_ROUTES.clock.path,
   // The readiness route queries the storage itself, so that it can report why that fails.
   BROKER_ROUTES.ready.path,
 ]);

@@ -18,6 +18,7 @@ import type { DocumentCache } from '../store/document-cache.ts';
 import type { JsonDocument } from '../store/document.ts';
 import type { BrokerMetrics } from '../store/metrics.ts';
 import type { Mutation, Origin } from '../store/mutation.ts';
+import type { LinkSurvey } from '../store/link-survey.ts';
 import type { MemberWatch } from '../store/member-watch.ts';
 import type { ReporterRegistry } from '../store/reporter-registry.ts';
 import type { RoleRecovery } from '../store/role-recovery.ts';
@@ -37,6 +38,7 @@ export interface ServerContext {
   readonly measuredClusters: Set<ClusterName>;
   readonly reporters: ReporterRegistry;
   readonly memberWatch: MemberWatch;
+  readonly links: LinkSurvey;
   readonly recovery: RoleRecovery;
   readonly metrics: BrokerMetrics;
   readonly audit: AuditLog;

@@ -1,4 +1,6 @@
-import type { MigrationTask, NodeAddress } from '@undermoon/cluster-meta';
+import type { LinkTarget, MigrationTask, NodeAddress } from '@undermoon/cluster-meta';
+import type { Clock } from '@undermoon/runtime';
+import { checkLinks } from './check-links.ts';
 import { fetchProxyEpoch } from './fetch-epoch.ts';
 import { fetchMemory } from './fetch-memory.ts';
 import { fetchRoles } from './fetch-roles.ts';
@@ -28,6 +30,11 @@ export interface ProxyGateway {
     cluster: string,
     command: readonly string[],
   ) => ReturnType<typeof relayKeys>;
+  readonly checkLinks: (
+    proxy: NodeAddress,
+    targets: readonly LinkTarget[],
+    clock: Clock,
+  ) => ReturnType<typeof checkLinks>;
   readonly requestCancel: (task: MigrationTask) => ReturnType<typeof requestCancel>;
 }
 
@@ -43,6 +50,7 @@ export function createProxyGateway(access: ProxyAccess): ProxyGateway {
     fetchSlotStats: (proxy, args) => fetchSlotStats(proxy, args, access),
     relayStatus: (proxy) => relayStatus(proxy, access),
     relayKeys: (proxy, cluster, command) => relayKeys(proxy, cluster, command, access),
+    checkLinks: (proxy, targets, clock) => checkLinks(proxy, targets, access, clock),
     requestCancel: (task) => requestCancel(task, access),
   };
 }

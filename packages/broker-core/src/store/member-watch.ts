@@ -7,6 +7,12 @@ import type { ReporterRegistry } from './reporter-registry.ts';
 
 const SURVEY_MS = 1000;
 
+/** Describes this broker, given its own URL. */
+export function toOwnMember(url: string | null): ControlMember {
+  const known = url ?? 'http://0.0.0.0';
+  return toMember('broker', known.replace(/(?<=\/\/)(0\.0\.0\.0|\[::\])/, hostname()));
+}
+
 /** Surveys the control plane while this broker is the leader. With etcd, the next leader continues from its list. */
 export class MemberWatch {
   /** `null` on a follower, and if the storage does not track members. */
@@ -23,14 +29,13 @@ export class MemberWatch {
     const store = shared?.members;
     // Without a leader, each broker sees only some of the coordinators.
     if (shared && !store) return;
-    const ownUrl = (url ?? 'http://0.0.0.0').replace(/(?<=\/\/)(0\.0\.0\.0|\[::\])/, hostname());
     const { signal } = this.#stopping;
     for (let count = 1; !signal.aborted; count++) {
       const pause = sleep(clock, SURVEY_MS, signal);
       try {
         if (shared && shared.writer.kind !== 'self') this.members = null;
         else {
-          const running = (await store?.survey()) ?? [toMember('broker', ownUrl)];
+          const running = (await store?.survey()) ?? [toOwnMember(url)];
           const known: readonly ControlMember[] = this.members ?? (await store?.load()) ?? [];
           this.members = updateMembers(known, [...running, ...reporters.listMembers()], count);
           await store?.save(this.members);

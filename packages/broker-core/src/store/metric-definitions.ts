@@ -1,5 +1,10 @@
-import { getReplicaState } from '@undermoon/cluster-meta';
-import type { ControlMember, ShardServer, StoredCluster } from '@undermoon/broker-api';
+import { getReplicaState, type LinkTarget } from '@undermoon/cluster-meta';
+import type {
+  ControlMember,
+  LinkFindings,
+  ShardServer,
+  StoredCluster,
+} from '@undermoon/broker-api';
 import type { MetricDefinition, MetricSample } from '@undermoon/runtime';
 import { listBackups } from '../core/operations/backup-ops.ts';
 import { listBlockedFailovers } from '../core/operations/blocked-failover.ts';
@@ -20,6 +25,8 @@ export interface BrokerStats {
   readonly suspendedCoordinatorCount: number;
   readonly members: readonly ControlMember[];
   readonly redundancy: readonly { readonly kind: string; readonly isRedundant: boolean }[];
+  readonly links: LinkFindings | undefined;
+  readonly isTargetDown: (target: LinkTarget) => boolean;
   readonly queueLength: number;
   readonly watcherCount: number;
   /** Unix milliseconds, or `null` without TLS. */
@@ -196,6 +203,24 @@ export const BROKER_GAUGES: readonly Gauge[] = [
     ['component'],
     '1 if a component (etcd, broker, coordinator, replica or spare) can lose any one host, otherwise 0. An embedded broker needs a monitor.',
     ({ redundancy }) => redundancy.map(({ kind, isRedundant }) => [[kind], Number(isRedundant)]),
+  ),
+  leaderGauge(
+    'link_down',
+    ['source', 'target', 'port'],
+    '1 for each broken link to a component that is running.',
+    ({ links, isTargetDown }) =>
+      (links?.reports ?? []).flatMap((report) =>
+        report.links
+          .filter((link) => !isTargetDown(link))
+          .map(({ address, port }): MetricSample => [[report.name, address, port], 1]),
+      ),
+  ),
+  leaderGauge(
+    'clock_offset_seconds',
+    ['kind', 'name'],
+    'How far a clock is ahead of the others, or behind if negative. Only from 2 seconds on.',
+    ({ links }) =>
+      (links?.clocks ?? []).map(({ kind, name, offsetMs }) => [[kind, name], offsetMs / 1000]),
   ),
   gauge('is_leader', [], '0 on a follower on etcd and on a standby broker, otherwise 1.', (stats) =>
     Number(stats.isLeader),

@@ -1,5 +1,5 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import { BrokerClientError, createBrokerClient } from '@undermoon/broker-api/client';
+import { BrokerClientError, createBrokerClient, LinkReporter } from '@undermoon/broker-api/client';
 import type { BrokerClient } from '@undermoon/broker-api/client';
 import { formatMetrics } from '@undermoon/runtime';
 import { serveMetrics, type HealthReport, type MetricsServer } from '@undermoon/runtime/node';
@@ -67,6 +67,7 @@ class CoordinatorServer implements Coordinator {
   readonly #client: BrokerClient;
   readonly #proxies: ProxyGateway;
   readonly #runner: Runner;
+  readonly #links: LinkReporter;
   #reporterId: string;
   #metrics: MetricsServer | null = null;
   #phase: 'new' | 'listening' | 'closed' = 'new';
@@ -91,7 +92,15 @@ class CoordinatorServer implements Coordinator {
         massFailure: () => this.#runner.state.detector.circuitBreaker,
       }),
     );
+    const { brokerToken: token, tls, headers, dispatcher } = options;
+    this.#links = new LinkReporter({
+      clock,
+      client: { token, tls, headers, dispatcher },
+      getSource: () => ({ kind: 'coordinator', name: this.reporterId }),
+      listBrokers: () => this.brokers,
+    });
     this.#proxies = new ProxyGateway({
+      links: this.#links.tracker,
       clock,
       timeoutMs: proxyTimeoutMs,
       controlPassword: options.controlPassword,
@@ -158,6 +167,7 @@ class CoordinatorServer implements Coordinator {
     const fields = { reporterId: this.#reporterId, metricsAddress, brokers };
     this.#options.logger.info(fields, 'coordinator started');
     this.#runner.start();
+    void this.#links.run();
     return this;
   }
 
@@ -235,6 +245,7 @@ class CoordinatorServer implements Coordinator {
 
   async #closeAll(): Promise<void> {
     this.#runner.stop();
+    this.#links.stop();
     this.#proxies.destroy();
     await Promise.all([this.#client.close(), this.#metrics?.close()]);
     await this.#runner.idle();

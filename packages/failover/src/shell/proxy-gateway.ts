@@ -1,10 +1,12 @@
 import type { ConnectionOptions } from 'node:tls';
-import type { Heartbeat, NodeAddress, ProxyMeta } from '@undermoon/cluster-meta';
+import type { Heartbeat, LinkTracker, NodeAddress, ProxyMeta } from '@undermoon/cluster-meta';
 import {
   encodeSetCluster,
   encodeSetRepl,
   buildSetCluster,
   buildSetRepl,
+  toLinkError,
+  toLinkTarget,
 } from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
 import type { ControlResult } from '@undermoon/resp/node';
@@ -43,6 +45,8 @@ export interface ProxyGatewayOptions {
   readonly controlPassword?: Secret | null;
   /** Default: plaintext. */
   readonly tls?: ConnectionOptions | null;
+  /** Receives the outcome of each probe. */
+  readonly links?: LinkTracker;
 }
 
 /**
@@ -79,11 +83,14 @@ export class ProxyGateway {
     const channel = this.#getChannels(address).probe;
     const args = ['UMCTL', 'HEARTBEAT', ...(downSlots > 0 ? ['DOWN', String(downSlots)] : [])];
     if (seed !== undefined) args.push('SEED', seed.clusterName, seed.member);
+    const startedAt = this.#options.clock.monotonicMs();
     try {
       const reply = await channel.callWithin(args, this.#options.probeTimeoutMs);
+      this.#recordProbe(address, null, startedAt);
       if (!reply.ok) return parseProbeReply(reply.message, true);
       return parseProbeReply(getReplyText(reply.value) ?? '', false);
     } catch (error) {
+      if (error instanceof FailoverError) this.#recordProbe(address, error, startedAt);
       if (!(error instanceof FailoverError) || error.code !== 'PROXY_AUTH_FAILED') throw error;
       return err(error.code, error.message);
     }
@@ -142,6 +149,7 @@ export class ProxyGateway {
   forget(address: NodeAddress): void {
     const channels = this.#channels.get(address);
     this.#channels.delete(address);
+    this.#options.links?.retain(({ name }) => name !== address);
     channels?.probe.destroy();
     channels?.work.destroy();
   }
@@ -150,6 +158,16 @@ export class ProxyGateway {
   destroy(): void {
     this.#isDestroyed = true;
     for (const address of this.#channels.keys()) this.forget(address);
+  }
+
+  #recordProbe(address: NodeAddress, failure: FailoverError | null, startedAt: number): void {
+    const { links, clock } = this.#options;
+    // A probe that `forget` has aborted must not bring the proxy back.
+    if (!this.#channels.has(address)) return;
+    const error =
+      failure &&
+      toLinkError({ code: failure.code, message: failure.message.replace(`${address}: `, '') });
+    links?.record(toLinkTarget('control', address), error, startedAt, clock.monotonicMs());
   }
 
   async #send(address: NodeAddress, args: readonly string[]): Promise<PushReply> {

@@ -21,6 +21,7 @@ const SUBCOMMANDS = {
   ATTACH: { permission: 'CONTROL', runsOn: 'control' },
   CANCELMGR: { permission: 'CONTROL', runsOn: 'control' },
   CHARTS: { permission: 'CONTROL', runsOn: 'control' },
+  CHECKLINKS: { permission: 'CONTROL', runsOn: 'control' },
   CLOSING: { permission: 'CONTROL', runsOn: 'control' },
   ENDPOINT: { permission: 'CONTROL', runsOn: 'control' },
   FINALSWITCH: { permission: 'CONTROL', runsOn: 'control' },

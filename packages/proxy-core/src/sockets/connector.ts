@@ -36,7 +36,10 @@ export interface ConnectorOptions {
 export type ControlClientOptions = Omit<
   RedisControlClientOptions,
   'fallbackAddress' | 'tls' | 'onError'
->;
+> & {
+  /** Connects to `address` itself, even if it is that of a proxy. */
+  readonly isDirect?: boolean;
+};
 
 /** The two connectors of an event loop. */
 export interface Connectors {
@@ -74,7 +77,7 @@ export class Connector {
     const { isAuthOptional, replyBytesMax, pendingMax, onMessage } = options;
     const { credentials, logins } = { ...this.#options, ...options };
     return new RedisControlClient({
-      ...this.#resolve(address),
+      ...(options.isDirect ? { address, fallbackAddress: null } : this.#resolve(address)),
       socketPath: undefined,
       connectTimeoutMs,
       commandTimeoutMs,

@@ -434,6 +434,26 @@ tests:
       - { expr: *firing, eval_time: 25m }
       - { expr: *firing, eval_time: 50m, exp_samples: *margin }
 
+  - name: a broken link and a wrong clock warn once they last
+    interval: 1m
+    input_series:
+      - *broker
+      - *leader
+      - *storage
+      - {
+          series: 'undermoon_broker_link_down{source="a:1",target="b:2",port="redis"}',
+          values: 1x7 stale,
+        }
+      - { series: 'undermoon_broker_clock_offset_seconds{kind="redis",name="b:2"}', values: -60x20 }
+    promql_expr_test:
+      - { expr: *firing, eval_time: 4m }
+      - expr: *firing
+        eval_time: 6m
+        exp_samples: [{ labels: '{alertname="UndermoonLinkDown"}', value: 1 }]
+      - expr: *firing
+        eval_time: 15m
+        exp_samples: [{ labels: '{alertname="UndermoonClockSkew"}', value: 1 }]
+
   - name: a forgotten drain warns
     interval: 1m
     input_series:

@@ -208,6 +208,28 @@ groups:
             not fail now.
           runbook_url: docs/operations/runbook.md#undermoonfailuremarginreduced
 
+      - alert: UndermoonLinkDown
+        expr: group by (namespace, installation, target, port) (undermoon_broker_link_down)
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: A component cannot connect to one that is running.
+          description: >-
+            {{ $labels.target }} ({{ $labels.port }}) is unreachable from some hosts, so a failover or a repair may fail.
+            Run "undermoon status" to see the sources and the error.
+          runbook_url: docs/operations/runbook.md#undermoonlinkdown
+
+      - alert: UndermoonClockSkew
+        expr: max by (namespace, installation) (abs(undermoon_broker_clock_offset_seconds))
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: The clock of a host is wrong.
+          description: >-
+            A clock is off by {{ $value | humanizeDuration }}, so keys may expire early or late after a failover. Run
+            "undermoon status" to see the host.
+          runbook_url: docs/operations/runbook.md#undermoonclockskew
+
       - alert: UndermoonDrainedTooLong
         expr: |
           group by (namespace, installation, cluster, shard) (undermoon_broker_shard_replica_state{state="drained"})

@@ -1,0 +1,171 @@
+import {
+  describeLink,
+  describeLinkTarget,
+  getAddressPort,
+  type ClusterName,
+  type LinkError,
+} from '@undermoon/cluster-meta';
+import { formatDuration, groupBy } from '@undermoon/runtime';
+
+import {
+  findLinkFaults,
+  isClientPort,
+  listBrokenLinks,
+  listWrongClocks,
+  type LinkEnd,
+  type LinkFault,
+  type PlacedLink,
+} from './links.ts';
+import type { ProblemCode } from './problem-codes.ts';
+import { createProblem, type Problem } from './problem.ts';
+import { listServers, listShards, type Shard } from './shards.ts';
+import type { Snapshot } from './snapshot.ts';
+
+/** A proxy that shuts down refuses clients for a moment. */
+const FAILING_MS_MIN = 2000;
+const NAMED_MAX = 3;
+
+/** The problems whose own advice cannot work while a link of their shard is broken. */
+const SYMPTOMS: ReadonlySet<ProblemCode> = new Set([
+  'FULL_SYNC_FAILING',
+  'MASTER_NOT_SERVING',
+  'REPLICA_LAGGING',
+  'REPLICA_OUT_OF_SYNC',
+  'WRONG_ROLE',
+]);
+
+const LIST = new Intl.ListFormat('en');
+
+/** Adds the broken links and the wrong clocks to the other problems, and corrects the advice of those that they cause. */
+export function addLinkProblems(snapshot: Snapshot, problems: readonly Problem[]): Problem[] {
+  const links = listBrokenLinks(snapshot).filter((link) => link.failingForMs >= FAILING_MS_MIN);
+  const shards = links.length === 0 ? [] : listShards(snapshot.proxies);
+  return [
+    ...findLinkFaults(links).map((fault) => describeFault(fault, shards)),
+    ...problems.map((problem) => {
+      const cause = links.length === 0 ? undefined : findCause(problem, links, shards);
+      if (cause === undefined) return problem;
+      const message = `${problem.message}; ${describeLink(cause.from, cause)}`;
+      return { ...problem, message, remediation: null, fix: suggestFix('path', [cause]) };
+    }),
+    ...findClockProblems(snapshot),
+  ];
+}
+
+function findCause(
+  { code, subject }: Problem,
+  links: readonly PlacedLink[],
+  shards: readonly Shard[],
+): PlacedLink | undefined {
+  if (code === 'PROXY_BEHIND' || code === 'PROXY_NOT_SERVING')
+    return links.find(
+      (link) =>
+        link.port === 'control' && link.from.kind === 'coordinator' && link.name === subject,
+    );
+  if (
+    code === 'REPLICA_UNREACHABLE' ||
+    code === 'MASTER_UNREACHABLE' ||
+    code === 'SPARE_UNREACHABLE'
+  )
+    return links.find(({ port, name }) => port === 'redis' && name === subject);
+  if (!SYMPTOMS.has(code)) return undefined;
+  const shard = shards.find((each) => listServers(each).some(({ address }) => address === subject));
+  if (shard === undefined) return undefined;
+  const { master } = shard;
+  const replicas = shard.replicas.filter(
+    ({ address }) => subject === address || subject === master.address,
+  );
+  return links.find(({ port, name, from }) =>
+    replicas.some(({ proxy }) =>
+      port === 'control'
+        ? (from.name === proxy && name === master.proxy) ||
+          (from.name === master.proxy && name === proxy)
+        : port === 'redis' && from.name === proxy && name === master.address,
+    ),
+  );
+}
+
+function describeFault({ culprit, links }: LinkFault, shards: readonly Shard[]): Problem {
+  const [{ from, to, error }] = links;
+  const sources = nameSome(links.map((link) => `${link.from.kind} ${link.from.name}`));
+  const targets = nameSome(links.map(describeLinkTarget));
+  const blamed = { source: [from], target: [to], path: [to, from] }[culprit];
+  const cause = {
+    source: `. The cause is probably on host ${from.host}`,
+    target: `. The cause is probably on host ${to.host}`,
+    path: '',
+  }[culprit];
+  const cluster = findCluster(links.flatMap((link) => [link.from, link.to]));
+  const affected = shards.filter(
+    (shard) => shard.cluster === cluster && links.some((link) => isUsedBy(shard, link)),
+  );
+  return createProblem('LINK_DOWN', 'warning', culprit === 'source' ? from.host : to.name, {
+    cluster,
+    hosts: [...new Set(blamed.map(({ host }) => host))],
+    shards: affected.map(({ id }) => id),
+    message: `${sources} cannot reach ${targets}: ${error.message}${cause}`,
+    fix: suggestFix(culprit, links),
+  });
+}
+
+/** A problem that names proxies of several clusters belongs to none, so that limited tokens do not see it. */
+function findCluster(ends: readonly LinkEnd[]): ClusterName | null {
+  const [cluster = null, other] = new Set(ends.flatMap(({ proxy }) => proxy?.cluster ?? []));
+  return other === undefined ? cluster : null;
+}
+
+function isUsedBy(shard: Shard, link: PlacedLink): boolean {
+  const servers = isClientPort(link) ? [shard.master] : listServers(shard);
+  return servers.some(({ address, proxy }) => link.name === address || link.name === proxy);
+}
+
+function suggestFix(culprit: LinkFault['culprit'], links: LinkFault['links']): string {
+  const [{ from, to, error }] = links;
+  const numbers = [...new Set(links.flatMap(({ address }) => getAddressPort(address) || []))];
+  const ports =
+    numbers.length === 0
+      ? 'the port'
+      : `TCP port${numbers.length > 1 ? 's' : ''} ${nameSome(numbers.map(String))}`;
+  const hosts = nameSome(links.map((link) => link.from.host));
+  const network =
+    culprit === 'source'
+      ? `Allow connections from ${from.host} to ${ports} of the other hosts, and check its routes and its open file limit`
+      : `Allow connections from ${hosts} to ${ports} on ${to.host}, and check that ${to.name} listens on an address that they can reach`;
+  const fixes: Partial<Record<LinkError['kind'], string>> = {
+    dns: `Check name resolution on ${hosts}`,
+    tls: `Check the certificates and the TLS settings of ${from.name} and ${to.name}`,
+    login: `Give ${from.name} and ${to.name} the same password`,
+    rejected: `Check the connection limit, the open file limit and the log of ${to.name}`,
+  };
+  return fixes[error.kind] ?? network;
+}
+
+/** Returns one warning per host, because its components share a clock. */
+function findClockProblems(snapshot: Snapshot): Problem[] {
+  const byHost = groupBy(listWrongClocks(snapshot), ({ host }) => host);
+  return [...byHost].map(([host, clocks]) => {
+    const servers = clocks.filter(({ kind }) => kind === 'redis');
+    const { offsetMs } = servers[0] ?? clocks[0];
+    const offset = formatDuration(Math.abs(offsetMs));
+    const names = clocks.map(
+      ({ kind, name }) => `${kind === 'redis' ? 'Redis server' : kind} ${name}`,
+    );
+    const [early, late] = offsetMs > 0 ? ['to', 'from'] : ['from', 'to'];
+    const effect =
+      servers.length === 0
+        ? 'its times in logs and events are wrong, and so would be the TTLs of a Redis server there'
+        : `keys with a TTL expire that much early after a failover or a migration ${early} it, and late after one ${late} it`;
+    return createProblem('CLOCK_SKEW', 'warning', host, {
+      cluster: findCluster(clocks),
+      hosts: [host],
+      message: `the clock of host ${host} (${nameSome(names)}) is ${offset} ${offsetMs > 0 ? 'ahead of' : 'behind'} the others: ${effect}`,
+      fix: `Synchronize the clock of ${host} with NTP`,
+    });
+  });
+}
+
+function nameSome(items: readonly string[]): string {
+  const unique = [...new Set(items)];
+  const more = unique.length - NAMED_MAX;
+  return LIST.format(more > 1 ? [...unique.slice(0, NAMED_MAX), `${more} more`] : unique);
+}

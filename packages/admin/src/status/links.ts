@@ -1,0 +1,144 @@
+// Places the broken links and the wrong clocks that the broker has found in the installation.
+import type { ClockOffset } from '@undermoon/broker-api/client';
+import {
+  getAddressHost,
+  type BrokenLink,
+  type LinkSource,
+  type LinkTarget,
+} from '@undermoon/cluster-meta';
+import { groupBy } from '@undermoon/runtime';
+
+import { isUnresponsive, type ProxyStatus, type Snapshot } from './snapshot.ts';
+
+/** One end of a link. */
+export interface LinkEnd {
+  readonly name: string;
+  readonly host: string;
+  /** The proxy that it is or belongs to. Absent for the control plane. */
+  readonly proxy?: ProxyStatus;
+}
+
+/** A broken link between two running components. */
+export interface PlacedLink extends BrokenLink {
+  readonly from: LinkSource & LinkEnd;
+  readonly to: LinkEnd;
+}
+
+/** Broken links that probably have one cause. */
+export interface LinkFault {
+  /** `path` means that the links do not tell which end is at fault. */
+  readonly culprit: 'source' | 'target' | 'path';
+  readonly links: readonly [PlacedLink, ...PlacedLink[]];
+}
+
+/** After a restart, the failures of the checks before it are reported for a few seconds longer. */
+const RESTART_MS = 5000;
+
+/** Checks whether clients use the port at the end of a link. */
+export function isClientPort({ port }: LinkTarget): boolean {
+  return port === 'cluster' || port === 'standalone' || port === 'replica';
+}
+
+/** Lists the broken links whose ends are both running. A component that is down has its own problem. */
+export function listBrokenLinks(snapshot: Snapshot): PlacedLink[] {
+  const reports = snapshot.controlPlane?.links?.reports ?? [];
+  if (reports.length === 0) return [];
+  const locate = createLocator(snapshot);
+  return reports.flatMap(({ kind, name, links }) => {
+    const source = locate(kind, name);
+    if (source === null) return [];
+    return links.flatMap((link) => {
+      const { port } = link;
+      const to = locate(
+        port === 'broker' || port === 'etcd' || port === 'redis' ? port : 'proxy',
+        link.name,
+      );
+      if (to === null || getUptimeMs(to) < Math.min(RESTART_MS, link.failingForMs)) return [];
+      return { ...link, from: { kind, ...source }, to };
+    });
+  });
+}
+
+/** Lists the wrong clocks of running components. */
+export function listWrongClocks(snapshot: Snapshot): (ClockOffset & LinkEnd)[] {
+  const clocks = snapshot.controlPlane?.links?.clocks ?? [];
+  if (clocks.length === 0) return [];
+  const locate = createLocator(snapshot);
+  return clocks.flatMap((clock) => {
+    const end = locate(clock.kind, clock.name);
+    return end === null ? [] : { ...clock, ...end };
+  });
+}
+
+/** Groups links by their likely cause: a target that several hosts cannot reach, or a host that cannot reach several. */
+export function findLinkFaults(links: readonly PlacedLink[]): LinkFault[] {
+  const faults: LinkFault[] = [];
+  const blame = (
+    candidates: readonly PlacedLink[],
+    culprit: LinkFault['culprit'],
+    getKey: (link: PlacedLink) => string,
+    getOtherHost: ((link: PlacedLink) => string) | null,
+  ): PlacedLink[] =>
+    [...groupBy(candidates, getKey).values()].flatMap((group) => {
+      if (getOtherHost !== null && new Set(group.map(getOtherHost)).size < 2) return group;
+      faults.push({ culprit, links: group });
+      return [];
+    });
+  const rest = blame(
+    links,
+    'target',
+    ({ to }) => to.name,
+    ({ from }) => from.host,
+  );
+  const single = blame(
+    rest,
+    'source',
+    ({ from }) => from.host,
+    ({ to }) => to.host,
+  );
+  blame(single, 'path', ({ to }) => to.name, null);
+  return faults;
+}
+
+/** Returns the `host` that the proxies at an address were registered with, if they agree. */
+export function findHostName(proxies: readonly ProxyStatus[], address: string): string {
+  const local = proxies.filter((proxy) => getAddressHost(proxy.address) === address);
+  const [name = address, other] = new Set(local.map(({ host }) => host));
+  return other === undefined ? name : address;
+}
+
+/** Creates a function that finds a component, and returns `null` if it is unknown or down. */
+function createLocator({
+  proxies,
+  controlPlane,
+}: Snapshot): (kind: ClockOffset['kind'] | 'etcd', name: string) => LinkEnd | null {
+  const members = controlPlane?.members ?? [];
+  const running = new Map<string, LinkEnd>();
+  for (const proxy of proxies) {
+    const { address, host, epoch, requiresAuth, nodes, report } = proxy;
+    if (epoch === null && !requiresAuth) continue;
+    running.set(address, { name: address, host, proxy });
+    for (const node of nodes) {
+      // Only its proxy can tell a server that is down from one behind a firewall.
+      const reported = report?.servers.find((server) => server.address === node.address);
+      const isDown = reported === undefined ? isUnresponsive(node) : reported.downForMs > 0;
+      if (!isDown) running.set(node.address, { name: node.address, host, proxy });
+    }
+  }
+  return (kind, name) => {
+    if (kind === 'proxy' || kind === 'redis') return running.get(name) ?? null;
+    const plain = name.replace(/^https?:\/\//, '');
+    const member = members.find((each) => each.kind === kind && [name, plain].includes(each.name));
+    if (member === undefined) {
+      // Some storages do not track members, and some clients know a broker by another address.
+      return members.length === 0 ? { name, host: name } : null;
+    }
+    return member.isUp ? { name: member.name, host: findHostName(proxies, member.host) } : null;
+  };
+}
+
+function getUptimeMs({ name, proxy }: LinkEnd): number {
+  if (name === proxy?.address) return proxy.report?.uptimeMs ?? Infinity;
+  const server = proxy?.report?.servers.find(({ address }) => address === name);
+  return (server?.usage?.uptimeSeconds ?? Infinity) * 1000;
+}

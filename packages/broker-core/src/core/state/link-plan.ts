@@ -1,0 +1,88 @@
+// Which links each proxy needs, now or after a failover or a repair. The cost per proxy does not grow with the
+// installation: beyond its own shards, it checks a rotating sample.
+import type { ClockOffset, StoredProxy } from '@undermoon/broker-api';
+import { CLOCK_OFFSET_MS_MIN } from '@undermoon/broker-api';
+import { toLinkTarget, type LinkTarget, type NodeAddress } from '@undermoon/cluster-meta';
+import type { StoreState } from './model.ts';
+import { findMember } from './shard.ts';
+
+const PARTNERS_MAX = 8;
+const SERVERS_PER_PEER_MAX = 4;
+
+/** What a plan depends on besides the metadata. */
+export interface LinkPlanOptions {
+  /** Counts the proxy's checks. Each has a different sample. */
+  readonly round: number;
+  /** How many proxies to check that share no shard with it. */
+  readonly sampleSize: number;
+  readonly getStandaloneAddress: (proxy: NodeAddress) => string | null;
+}
+
+/** Checks whether two proxies are in one cluster, or could be after a repair. */
+export function mayCooperate(one: StoredProxy, other: StoredProxy): boolean {
+  return one.cluster === null || other.cluster === null || one.cluster === other.cluster;
+}
+
+/** Lists the targets of one check: the proxy's own servers, then the ports and servers of its partners and of a sample. */
+export function planLinks(
+  state: StoreState,
+  source: StoredProxy,
+  { round, sampleSize, getStandaloneAddress }: LinkPlanOptions,
+): LinkTarget[] {
+  const self = source.proxyAddress;
+  const shards = findMember(state, self)?.shards ?? [];
+  const partnerServers = shards.flatMap(({ servers }) => servers);
+  const witnesses = shards.flatMap(({ sync }) => sync.witness?.proxy ?? []);
+  const partners = new Set([...partnerServers.map(({ proxy }) => proxy), ...witnesses]);
+  const all = [...state.proxies.values()].filter((proxy) => mayCooperate(source, proxy));
+  // Each proxy starts after itself, so that all of them are checked equally often.
+  const index = all.indexOf(source);
+  const others = [...all.slice(index + 1), ...all.slice(0, index)];
+  const isPartner = ({ proxyAddress }: StoredProxy): boolean => partners.has(proxyAddress);
+  const strangers = others.filter((proxy) => !isPartner(proxy));
+  const peers = [
+    ...rotate(others.filter(isPartner), PARTNERS_MAX, round),
+    ...rotate(strangers, sampleSize, round),
+  ];
+  const targets = peers.flatMap(({ proxyAddress: name, nodeAddresses }): LinkTarget[] => {
+    const address = getStandaloneAddress(name);
+    const shared = partnerServers.flatMap((server) =>
+      server.proxy === name ? server.address : [],
+    );
+    // The turn differs from `round`, or a peer could get the same servers whenever it is in the sample.
+    const turn = Math.floor((round * sampleSize) / Math.max(sampleSize, strangers.length));
+    const servers = new Set([
+      ...rotate(shared, SERVERS_PER_PEER_MAX, round),
+      ...rotate(nodeAddresses, SERVERS_PER_PEER_MAX, turn),
+    ]);
+    return [
+      toLinkTarget('control', name),
+      toLinkTarget('cluster', name),
+      ...(address === null ? [] : [{ port: 'standalone', name, address } as const]),
+      ...[...servers].map((server) => toLinkTarget('redis', server)),
+    ];
+  });
+  return [...source.nodeAddresses.map((server) => toLinkTarget('redis', server)), ...targets];
+}
+
+function rotate<T>(items: readonly T[], count: number, round: number): readonly T[] {
+  if (items.length <= count) return items;
+  const start = (round * count) % items.length;
+  return [...items.slice(start, start + count), ...items.slice(0, count)].slice(0, count);
+}
+
+/**
+ * Selects the clocks that are far from the median, given the offsets of all components from any one clock. Redis
+ * servers do not count for the median, because a host with many of them would outvote the others.
+ */
+export function findWrongClocks(offsets: readonly ClockOffset[]): ClockOffset[] {
+  const sorted = offsets
+    .flatMap(({ kind, offsetMs }) => (kind === 'redis' ? [] : offsetMs))
+    .toSorted((a, b) => a - b);
+  const lower = sorted[Math.floor((sorted.length - 1) / 2)] ?? 0;
+  const upper = sorted[Math.floor(sorted.length / 2)] ?? 0;
+  const median = Math.abs(lower) < Math.abs(upper) ? lower : upper;
+  return offsets
+    .map((clock) => ({ ...clock, offsetMs: clock.offsetMs - median }))
+    .filter(({ offsetMs }) => Math.abs(offsetMs) >= CLOCK_OFFSET_MS_MIN);
+}

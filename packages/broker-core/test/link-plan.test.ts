@@ -1,0 +1,39 @@
+import { expect, test } from 'vitest';
+import { findWrongClocks, planLinks } from '../src/core/state/link-plan.ts';
+import { emptyStore } from '../src/core/state/model.ts';
+import type { StoredProxy } from '@undermoon/broker-api';
+import { address } from './store-fixture.ts';
+
+test('a proxy checks a bounded sample, and in turn every port and server', () => {
+  const proxies = Array.from({ length: 100 }, (_, index): StoredProxy => ({
+    proxyAddress: address(`h${index}:6001`),
+    nodeAddresses: Array.from({ length: 8 }, (__, port) => address(`h${index}:${7000 + port}`)),
+    host: `h${index}`,
+    index,
+    cluster: null,
+    zone: null,
+    weight: 1,
+    replicaAddress: null,
+    isDrained: false,
+    needsRecovery: false,
+  }));
+  const state = {
+    ...emptyStore(false),
+    proxies: new Map(proxies.map((proxy) => [proxy.proxyAddress, proxy])),
+  };
+  const plans = Array.from({ length: 66 }, (_, round) =>
+    planLinks(state, proxies[7]!, { round, sampleSize: 3, getStandaloneAddress: () => null }),
+  );
+  expect(new Set(plans.map(({ length }) => length))).toEqual(new Set([8 + 3 * 6]));
+  expect(new Set(plans.flat().map((target) => target.address)).size).toBe(8 + 99 * 10);
+});
+
+test.each([
+  [[0, 0, 5000], [5000]],
+  [[0, 5000, 5000], [-5000]],
+  [[0, -5000], [-5000]],
+  [[0, 1500, -1500], []],
+])('of the clocks %j, those with the offsets %j are wrong', (offsets, wrong) => {
+  const clocks = offsets.map((offsetMs) => ({ kind: 'proxy', name: 'p', offsetMs }) as const);
+  expect(findWrongClocks(clocks).map(({ offsetMs }) => offsetMs)).toEqual(wrong);
+});

@@ -1,0 +1,122 @@
+// The broker decides which links a proxy needs, because only it knows the spares and the servers of other proxies.
+import type { Buffer } from 'node:buffer';
+import {
+  encodeLinkCheck,
+  estimateClockOffset,
+  getAddressHost,
+  type LinkResult,
+  type LinkTarget,
+  parseLinkTargets,
+  toLinkError,
+} from '@undermoon/cluster-meta';
+import { getReplyText } from '@undermoon/resp';
+import type { ControlResult, RedisControlClient } from '@undermoon/resp/node';
+import { type Clock, sleep } from '@undermoon/runtime';
+import { decodeArg, writeError } from '../control/command-args.ts';
+import type { ControlCall } from '../control/control-state.ts';
+import type { Connector, ControlClientOptions } from '../sockets/connector.ts';
+import type { ControlState } from './member-state.ts';
+
+/** The timeouts allow for one lost SYN, which is sent again after a second. */
+const LIMITS = { connectTimeoutMs: 1200, commandTimeoutMs: 1200, replyBytesMax: 4096 };
+const ANONYMOUS = { credentials: null, logins: null };
+/** Spreads the TLS handshakes, so that they do not delay clients. */
+const SPACING_MS = 5;
+
+interface Contact {
+  readonly reply: ControlResult;
+  readonly clockOffsetMs?: number;
+}
+
+/** Handles UMCTL CHECKLINKS: opens a new connection to each target, and tries a second time if that fails. */
+export function handleCheckLinks(
+  state: ControlState,
+  { args, writer }: ControlCall,
+): Promise<Buffer> | void {
+  const targets = parseLinkTargets(decodeArg(args, 2) ?? '');
+  if (!targets.ok) return writeError(writer, `ERR invalid targets: ${targets.message}`);
+  const { clock, announceAddress, sentinelAddress: standalone } = state.options;
+  // A port on another interface, such as the loopback one, is not meant for the other hosts.
+  const isShared = standalone && getAddressHost(standalone) === getAddressHost(announceAddress);
+  const standaloneAddress = isShared ? standalone : null;
+  const [time, startedAt] = [clock.now(), clock.monotonicMs()];
+  const checks = targets.value.map(async (target, index) => {
+    await sleep(clock, index * SPACING_MS);
+    const first = await checkLink(state, target);
+    return first.error === null ? first : checkLink(state, target);
+  });
+  return Promise.all(checks).then((results) => {
+    const durationMs = clock.monotonicMs() - startedAt;
+    return writer.bulk(encodeLinkCheck({ time, durationMs, standaloneAddress, results })).take();
+  });
+}
+
+async function checkLink(state: ControlState, target: LinkTarget): Promise<LinkResult> {
+  const { reply, clockOffsetMs } = await contact(state, target);
+  const isDenied = target.port === 'control' ? isNotLegacy : isConnectionDenied;
+  const works = reply.ok || (reply.code === 'ERROR_REPLY' && !isDenied(reply.message));
+  return { ...target, error: works ? null : toLinkError(reply), clockOffsetMs };
+}
+
+async function contact(state: ControlState, { port, name, address }: LinkTarget): Promise<Contact> {
+  const { clock, peers, servers } = state.options;
+  const connect = async (
+    connector: Connector,
+    options: Partial<ControlClientOptions>,
+    use: (client: RedisControlClient) => Promise<Contact>,
+  ): Promise<Contact> => {
+    const client = connector.createClient({
+      ...LIMITS,
+      clock,
+      address,
+      isDirect: true,
+      ...options,
+    });
+    const result = await use(client);
+    client.destroy();
+    return result;
+  };
+  if (port === 'redis') {
+    if (state.replication.statuses().some(({ desired }) => desired.nodeAddress === address))
+      return connect(servers, {}, (client) => measureClock(client, clock));
+    // Replicas log in with credentials that only their master's proxy has. QUIT needs none, and logs nothing.
+    return connect(servers, ANONYMOUS, send('QUIT'));
+  }
+  // Without a subcommand, it needs no login and is in no statistic.
+  if (port !== 'control') return connect(peers, ANONYMOUS, send('UMCTL'));
+  // It needs the same permission as a lease.
+  const query = send('UMCTL', 'ENDPOINT');
+  const direct = await connect(peers, {}, query);
+  if (direct.reply.ok || direct.reply.code !== 'CONNECT_REFUSED') return direct;
+  // A proxy of undermoon 0.6 has only its cluster port.
+  const { reply } = await connect(peers, { address: name, isDirect: false }, query);
+  return reply.ok || isNotLegacy(reply.message) ? direct : { reply };
+}
+
+function send(...args: string[]): (client: RedisControlClient) => Promise<Contact> {
+  return async (client) => ({ reply: await client.call(args) });
+}
+
+function isNotLegacy(error: string): boolean {
+  return error !== 'Invalid sub command';
+}
+
+/** Any other error reply shows that the port is served. */
+function isConnectionDenied(error: string): boolean {
+  return /^DENIED|max number of clients|TLS required/.test(error);
+}
+
+async function measureClock(client: RedisControlClient, clock: Clock): Promise<Contact> {
+  const opened = await client.connect();
+  if (!opened.ok) return { reply: opened };
+  const [sentAt, startedAt] = [clock.now(), clock.monotonicMs()];
+  const reply = await client.request(['TIME']);
+  if (!reply.ok || reply.value.type !== 'array') return { reply };
+  const [seconds = NaN, micros = NaN] = reply.value.items.map((item) => Number(getReplyText(item)));
+  const time = seconds * 1000 + micros / 1000;
+  if (!Number.isFinite(time)) return { reply };
+  return {
+    reply,
+    clockOffsetMs: estimateClockOffset(sentAt, time, clock.monotonicMs() - startedAt),
+  };
+}
