@@ -113,6 +113,7 @@ export {
 } from './umctl/proxy-report.ts';
 export type {
   BackendTraffic,
+  DirectChange,
   ErrorClass,
   LatencyHistogram,
   ProxyReport,

@@ -100,6 +100,14 @@ export interface ServerUsage {
   readonly hasVectorWrites?: boolean | undefined;
 }
 
+/** A command that changed a Redis server without passing through a proxy. */
+export interface DirectChange {
+  /** `FLUSHALL`, `FLUSHDB`, or `REPLICAOF` with its arguments. */
+  readonly command: string;
+  /** When the proxy noticed it, in Unix milliseconds. */
+  readonly time: number;
+}
+
 /** A Redis server that a proxy manages, as the proxy last observed it. */
 export interface ServerState {
   readonly address: NodeAddress;
@@ -139,6 +147,8 @@ export interface ServerState {
   readonly lagMs: number | null;
   /** For a master, the full syncs that its replicas have failed since they were last in sync. Absent if fewer than two. */
   readonly failedSyncCount?: number | undefined;
+  /** The latest ones, oldest first. Absent if there were none. */
+  readonly directChanges?: readonly DirectChange[] | undefined;
   /** About a second old. `null` while the server is unreachable. */
   readonly usage: ServerUsage | null;
 }
@@ -312,6 +322,11 @@ const USAGE = objectOf<ServerUsage>({
   hasVectorWrites: ['vector_writes', omissible(BOOLEAN)],
 });
 
+const DIRECT_CHANGE = objectOf<DirectChange>({
+  command: ['command', TEXT],
+  time: ['time', AMOUNT],
+});
+
 const SERVER = objectOf<ServerReport>({
   address: ['address', ADDRESS],
   role: ['role', oneOf(['master', 'replica'])],
@@ -332,6 +347,7 @@ const SERVER = objectOf<ServerReport>({
   sync: ['sync', SYNC_STATE],
   lagMs: ['lag_ms', nullable(AMOUNT)],
   failedSyncCount: ['failed_syncs', omissible(AMOUNT)],
+  directChanges: ['direct_changes', omissible(arrayOf(DIRECT_CHANGE))],
   usage: ['usage', nullable(USAGE)],
   traffic: ['traffic', TRAFFIC],
 });

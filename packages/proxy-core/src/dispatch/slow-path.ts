@@ -13,6 +13,7 @@ import { authorize, reauthorizeOrReport } from './gate.ts';
 import type { CommandRunner } from '../commands/transactions/peer-transaction.ts';
 import type { RequestScanner } from '@undermoon/resp';
 import { SLOW_PATH } from '../session/session.ts';
+import { FLUSH_REQUESTS } from '../stats/loop-counters.ts';
 import { runDiscoveredCommand, lookupDiscoveredCommand } from './discovered-path.ts';
 import { isUnservedName } from '../forwarding/discovered-lookup.ts';
 import { endSkipAfterReplies } from '../forwarding/paused-commands.ts';
@@ -104,6 +105,8 @@ function run(client: Client, scanner: RequestScanner, span: Span): Progress {
   const container = lookupCommand(bytes, scanner.argStart[0]!, scanner.argEnd[0]!);
   const id = resolveSubcommand(container, bytes, scanner);
   client.session.lastCommand = id;
+  if (id === COMMAND_ID.FLUSHDB || id === COMMAND_ID.FLUSHALL)
+    client.context.counters[FLUSH_REQUESTS]!++;
   if (waitsForReplicaReads(client, id) || waitsToLeaveMirror(client, id)) return 'parked';
   if ((client.session.slowPath & SLOW_PATH.NOTIFICATIONS) !== 0) {
     sendDeferredNotifications(client, container);

@@ -68,6 +68,9 @@ export const LARGEST_CLIENT = 33;
 /** Clients that were closed because of `maxmemory-clients`. */
 export const CLIENTS_EVICTED = 34;
 
+/** FLUSHALL and FLUSHDB commands from clients and other proxies. */
+export const FLUSH_REQUESTS = 39;
+
 /** Includes padding, so that the counters of two event loops never share a cache line. */
 const COUNTER_COUNT = 48;
 

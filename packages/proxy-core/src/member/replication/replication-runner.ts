@@ -6,7 +6,6 @@ import type {
   NodeAddress,
   RedisSettings,
   ReplEntry,
-  ServerState,
 } from '@undermoon/cluster-meta';
 import type { CancelTimer } from '@undermoon/runtime';
 import { LOCAL_NODES_MAX } from '../../event-loop/server-permits.ts';
@@ -21,7 +20,8 @@ import {
   mayBeReplicated,
 } from '../lease/shard-state.ts';
 import { grantWitnessLease } from '../lease/witness.ts';
-import { NodeWorker, type NodeWorkerOptions, type ReplicationStatus } from './node-worker.ts';
+import { NodeWorker, type ReplicationStatus, type ServerLoad } from './node-worker.ts';
+import type { NodeWorkerOptions } from './worker-options.ts';
 import { UNKNOWN_CONTENTS } from './history.ts';
 import type { ReplicationUser, UserRequest } from './partner-link.ts';
 import { getHealth, isInShard, listPeerServers, NOT_OBSERVED } from './replication.ts';
@@ -137,9 +137,7 @@ export class ReplicationRunner {
   }
 
   /** Returns the cached figures about a server that only monitoring needs. */
-  getLoad(
-    server: NodeAddress,
-  ): Pick<ServerState, 'lagMs' | 'usage' | 'reason' | 'failedSyncCount'> {
+  getLoad(server: NodeAddress): ServerLoad {
     return this.#workers.get(server)?.load ?? { lagMs: null, usage: null };
   }
 
