@@ -117,6 +117,8 @@ export {
 } from './slot-ranges.ts';
 export type { NodeMigration } from './slot-ranges.ts';
 export { formatReplicaSync, nameShards } from './status/shards.ts';
+export { findIncidents } from './incidents/find-incidents.ts';
+export type { Incident, IncidentEffect, ShardOutage } from './incidents/incident.ts';
 export { findMargin } from './status/margin.ts';
 export type { ComponentMargin, Margin } from './status/margin.ts';
 export type { ClusterChange, ClusterEvent } from './status/cluster-events.ts';

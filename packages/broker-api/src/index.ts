@@ -116,7 +116,7 @@ export type {
   StoredShard,
 } from './contract/stored-cluster.ts';
 export type { BrokerMonitor, MonitorHost, ProblemEvent } from './monitor.ts';
-export { TIMELINE_EVENT_KINDS, TIMELINE_EVENTS_MAX } from './contract/timeline.ts';
+export { getProblemKey, TIMELINE_EVENT_KINDS, TIMELINE_EVENTS_MAX } from './contract/timeline.ts';
 export type {
   ReportedProblem,
   TimelineEvent,

@@ -37,8 +37,12 @@ export interface MonitorHost {
   recordProblems(events: readonly ProblemEvent[]): Promise<boolean>;
 }
 
-/** The start or the end of a problem, or a past outage. */
+/** The start, the change or the end of a problem, or something else that a monitor has seen. */
 export interface ProblemEvent extends Pick<TimelineEvent, 'severity' | 'message' | 'cluster'> {
-  readonly kind: 'problem-started' | 'problem-ended' | 'outage';
+  readonly kind:
+    | `problem-${'started' | 'changed' | 'ended'}`
+    | 'outage'
+    | 'commands-failed'
+    | 'direct-change';
   readonly problem: NonNullable<TimelineEvent['problem']>;
 }

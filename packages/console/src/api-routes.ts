@@ -24,6 +24,7 @@ import { ConsoleError, describeError } from './errors.ts';
 import { Operations } from './operations.ts';
 import { ACTION_ROUTES } from './previews.ts';
 import { buildSettings } from './settings-view.ts';
+import { buildTimeline } from './timeline.ts';
 import { RANGES } from './track.ts';
 import {
   buildClusterView,
@@ -250,12 +251,7 @@ function describeSession({ isAuthenticating }: MonitorHost, { caller }: ConsoleR
 async function fetchTimeline(request: ConsoleRequest, limit: number): Promise<Timeline> {
   const client = request.createClient();
   try {
-    const page = await client.events({ limit });
-    const events = page.events.toReversed().map((event) => {
-      const { id, time, kind: type, severity, actor, message } = event;
-      return { id, time, type, severity, cluster: event.cluster, actor, message };
-    });
-    return { events };
+    return buildTimeline((await client.events({ limit: TIMELINE_EVENTS_MAX })).events, limit);
   } finally {
     await client.close();
   }

@@ -14,7 +14,7 @@ export interface ConsoleRoutes {
   'GET api/session': { response: Session };
   'GET api/overview': { response: Overview };
   'GET api/topology': { response: Topology };
-  /** Without `limit`, all events that the broker keeps. */
+  /** `limit` counts an incident with its events as one. Without it, all that the broker keeps. */
   'GET api/events': { query: { limit?: number }; response: Timeline };
   'GET api/clusters/:name': { response: ClusterView };
   /** Without `shard`: the cluster's totals and up to eight shards. With it: the totals and that shard. */
@@ -388,6 +388,8 @@ export interface SlowLog {
 
 /** The latest events of the broker's timeline, newest first. */
 export interface Timeline {
+  /** The incidents that `events` belong to. With a limit, the latest incident is always among them. */
+  readonly incidents: readonly IncidentView[];
   readonly events: readonly {
     readonly id: number;
     readonly time: number;
@@ -397,7 +399,27 @@ export interface Timeline {
     /** Who caused it, if known. */
     readonly actor: string | null;
     readonly message: string;
+    /** The ID of the incident that it belongs to, if any. */
+    readonly incident: number | null;
   }[];
+}
+
+/** An `Incident` of `@undermoon/admin`, without its events. */
+export interface IncidentView {
+  readonly id: number;
+  readonly severity: Severity;
+  readonly state: 'ongoing' | 'mitigated' | 'resolved';
+  readonly startedAt: number;
+  /** `null` while it is ongoing. */
+  readonly endedAt: number | null;
+  readonly hosts: readonly string[];
+  readonly clusters: readonly string[];
+  readonly title: string;
+  readonly resolution: string;
+  /** The title, the effect and the resolution in one line. */
+  readonly summary: string;
+  /** The effect on clients in words, or `none`. */
+  readonly effect: string;
 }
 
 /** A cluster setting, or a Redis setting, whose `default` is `null`, like its `value` unless it is stored. */

@@ -82,7 +82,7 @@ it('promotes a lagging replica, and states what may be lost', { timeout: 240_000
   expect(await undermoon('status')).toMatch(
     /may have lost up to 606 s of the writes that \S+ has acknowledged since about \S+, because a lagging replica was promoted/,
   );
-  expect(await undermoon('events', '--since', '1h')).toMatch(
+  expect(await undermoon('events', '--raw', '--since', '1h')).toMatch(
     /is lagging.*while lagging, and up to 606 s of/,
   );
 });

@@ -11,6 +11,7 @@ import {
 } from '@undermoon/broker-api/client';
 
 import { readInteger, type Command, type Invocation } from '../command-line.ts';
+import { EventPrinter } from '../output/event-printer.ts';
 import { printJson, printText } from '../output/print.ts';
 import { formatTable } from '../output/status-table.ts';
 import { withStopSignals } from '../stop-signals.ts';
@@ -36,15 +37,17 @@ const FILTER_FLAGS = [
 export const EVENTS_COMMAND: Command = {
   name: 'events',
   args: [],
-  summary: 'Show failovers, migrations and other changes, and who made them.',
-  details: `Prints the newest events of the broker's timeline, oldest first, with times in UTC.\nThe broker keeps up to ${TIMELINE_EVENTS_MAX} events.`,
+  summary: 'Show incidents, failovers and other changes, and who made them.',
+  details: `Prints the newest events of the broker's timeline, oldest first, with times in UTC.\nThe events of one cause are folded into an incident, with its effect and its resolution.\nThe broker keeps up to ${TIMELINE_EVENTS_MAX} events.`,
   flags: [
     { name: 'follow', short: 'f', doc: 'Keep printing new events, also across broker restarts' },
+    { name: 'expand', doc: 'List the events of each incident under it' },
+    { name: 'raw', doc: 'Print single events only, without incidents' },
     ...FILTER_FLAGS,
     {
       name: 'limit',
       value: 'number',
-      doc: `Number of past events (default: ${DEFAULT_LIMIT}, or all with --since)`,
+      doc: `Number of past entries (default: ${DEFAULT_LIMIT}, or all with --since)`,
     },
     ...BROKER_FLAGS,
   ],
@@ -113,30 +116,40 @@ function readQuery(
   };
 }
 
-async function showEvents({ broker, invocation }: Call, query: TimelineQuery): Promise<void> {
+async function showEvents(
+  { broker, invocation }: Call,
+  query: ReturnType<typeof readQuery>,
+): Promise<void> {
   const isJson = invocation.has('json');
-  const print = (event: TimelineEvent): void =>
-    isJson ? printJson(event) : printText(formatEvent(event));
-  const { events, cursor } = await broker.events(query);
+  const isRaw = invocation.has('raw');
+  const printer = new EventPrinter({
+    ...query,
+    isJson,
+    isRaw,
+    isExpanded: invocation.has('expand'),
+  });
+  // An incident needs its earlier events too, and those that belong to no cluster.
+  const source = isRaw ? query : { limit: TIMELINE_EVENTS_MAX };
+  const { events, cursor } = await broker.events(source);
   if (!invocation.has('follow')) {
-    for (const event of events) print(event);
-    if (events.length === 0 && !isJson) printText('no events');
+    if (printer.printPast(events) === 0 && !isJson) printText('no events');
     return;
   }
   await withStopSignals(async ({ signal }) => {
     // A closed pipe is noticed only when the next event is written.
     const closed = new AbortController();
     process.stdout.once('error', () => closed.abort());
-    for (const event of events) print(event);
+    printer.printPast(events);
     const stop = AbortSignal.any([signal, closed.signal]);
-    await followEvents(broker, { ...query, cursor, limit: TIMELINE_EVENTS_MAX }, print, stop);
+    const next = { ...source, cursor, limit: TIMELINE_EVENTS_MAX };
+    await followEvents(broker, next, (page) => printer.printNew(page), stop);
   });
 }
 
 async function followEvents(
   broker: BrokerClient,
   query: TimelineQuery,
-  onEvent: (event: TimelineEvent) => void,
+  onEvents: (events: readonly TimelineEvent[]) => void,
   signal: AbortSignal,
 ): Promise<void> {
   let { cursor } = query;
@@ -154,7 +167,7 @@ async function followEvents(
         process.stderr.write('lost the position in the timeline; events may repeat\n');
       isConnected = true;
       cursor = page.cursor;
-      for (const event of page.events) onEvent(event);
+      if (page.events.length > 0) onEvents(page.events);
     } catch (error) {
       if (signal.aborted) return;
       if (!(error instanceof BrokerClientError) || !isTransient(error)) throw error;
@@ -168,9 +181,4 @@ async function followEvents(
 // A load balancer in front of a restarting broker responds with a 5xx status of its own.
 function isTransient(error: BrokerClientError): boolean {
   return isBrokerUnavailable(error) || (error.status ?? 0) >= 500;
-}
-
-function formatEvent({ time, severity, message, actor }: TimelineEvent): string {
-  const timestamp = new Date(time).toISOString().replace(/\.\d+/, '');
-  return `${timestamp}  ${severity.padEnd(8)}  ${message}${actor === null ? '' : `  (by ${actor})`}`;
 }

@@ -35,12 +35,68 @@ class Driver {
       cluster: null,
       message: 'it is busy',
     }));
+    await this.show(seconds, problems);
+  }
+
+  async show(
+    seconds: number,
+    problems: readonly object[],
+    proxies: readonly object[] = [],
+  ): Promise<void> {
     for (let second = 0; second < seconds; second++, this.time += 1000) {
       const { time, brokerError } = this;
-      await this.recorder.update({ time, brokerError, problems } as unknown as MonitorView);
+      const view = { time, brokerError, problems, snapshot: { proxies } };
+      await this.recorder.update(view as unknown as MonitorView);
     }
   }
 }
+
+const PROXY = { address: 'h:1', host: 'a', cluster: 'demo', nodes: [{ address: 'h:2', shard: 3 }] };
+
+function createDown(code: string, subject: string, severity = 'warning'): object {
+  return { code, subject, severity, cluster: 'demo', message: `${subject} is down` };
+}
+
+it('never says that a proxy that stays dead has stopped being down', async () => {
+  const driver = new Driver();
+  await driver.show(10, [createDown('PROXY_UNREACHABLE', 'h:1')], [PROXY]);
+  await driver.show(20, [createDown('PROXY_FAILED', 'h:1')], [PROXY]);
+  await driver.show(10, [], []);
+  expect(driver.timeline.map(({ kind, message }) => `${kind} ${message}`)).toEqual([
+    'problem-started Since 00:00:00 UTC: h:1 is down.',
+    'problem-started Since 00:00:10 UTC: h:1 is down.',
+    'problem-changed Continues as PROXY_FAILED after 10 s: h:1 is down.',
+    'problem-ended Removed from the installation after 20 s: h:1 is down.',
+  ]);
+  expect(driver.timeline[0]?.problem).toMatchObject({ hosts: ['a'], shards: [3], proxy: 'h:1' });
+});
+
+it('follows a dead server that is no longer in a shard until it is back', async () => {
+  const driver = new Driver();
+  await driver.show(10, [createDown('REPLICA_UNREACHABLE', 'h:2')], [PROXY]);
+  await driver.show(20, [createDown('SPARE_UNREACHABLE', 'h:2', 'info')], [PROXY]);
+  await driver.show(10, [], [PROXY]);
+  expect(driver.timeline.slice(2).map(({ message }) => message)).toEqual([
+    'Continues as SPARE_UNREACHABLE after 10 s: h:2 is down.',
+    'Ended after 20 s: h:2 is down.',
+  ]);
+});
+
+it('counts the commands that fail during a problem, and records a direct change once', async () => {
+  const driver = new Driver();
+  const servers = [{ address: 'h:2', directChanges: [{ command: 'FLUSHALL', time: 500 }] }];
+  const fail = (unavailable: number): object[] => [
+    { ...PROXY, report: { cluster: 'demo', bootId: 'x', errors: { unavailable }, servers } },
+  ];
+  await driver.show(1, [], fail(100));
+  await driver.show(10, [], fail(101));
+  await driver.show(1, [createDown('SERVER_BUSY', 'h:2', 'critical')], fail(111));
+  await driver.show(10, [], fail(131));
+  expect(driver.timeline).toMatchObject([
+    { kind: 'direct-change', problem: { code: 'FLUSHALL', hosts: ['a'], shards: [3] } },
+    { kind: 'commands-failed', problem: { count: 30 } },
+  ]);
+});
 
 it('ignores a blip, and records a problem once across a change of the leader', async () => {
   const driver = new Driver();

@@ -1,11 +1,20 @@
 // Turns the list of problems into timeline events. The broker drops those that it already has, so any broker may submit
 // what it has seen, and submit it again after a failure.
-import type { MonitorHost, ProblemEvent, TimelineEvent } from '@undermoon/broker-api/client';
+import {
+  getProblemKey,
+  type MonitorHost,
+  type ProblemEvent,
+  type TimelineEvent,
+} from '@undermoon/broker-api/client';
 import { formatDuration, groupBy } from '@undermoon/runtime';
 
+import { DOWN_CODES, getProblemText } from '../incidents/facts.ts';
 import type { ProblemCode } from '../status/problem-codes.ts';
+import type { Problem } from '../status/problem.ts';
 import type { ProxyStatus } from '../status/snapshot.ts';
 import type { MonitorView } from '../status/view.ts';
+import { FailedCommands } from './failed-commands.ts';
+import { ProblemLocator } from './problem-place.ts';
 
 /** A problem must be seen for this long, which takes at least two polls. */
 const START_MS = 1500;
@@ -33,11 +42,12 @@ interface Episode {
   } | null;
 }
 
-/** Records the start and the end of every warning and critical problem, and the outages that proxies remember. */
+/** Records the start and the end of every warning and critical problem, the commands that failed meanwhile, and what proxies remember. */
 export class ProblemRecorder {
   readonly #host: Pick<MonitorHost, 'state' | 'getRole' | 'recordProblems'>;
   readonly #episodes = new Set<Episode>();
-  #recordedOutages = new Set<string>();
+  readonly #failed = new FailedCommands();
+  #recordedReports = new Set<string>();
   #timeline: readonly TimelineEvent[] | undefined;
   #past: ReadonlyMap<string, readonly TimelineEvent[]> = new Map();
   #storageDownAt = -Infinity;
@@ -53,15 +63,24 @@ export class ProblemRecorder {
     const isActive = this.#host.getRole() === 'active';
     if (brokerError !== null) this.#storageDownAt = time;
     if (!isActive && time - this.#storageDownAt > ELECTION_MS) return this.#episodes.clear();
-    this.#track(view);
+    const locator = new ProblemLocator(view.snapshot);
+    const proxies = view.snapshot?.proxies ?? [];
+    this.#track(view, locator);
+    this.#failed.update(proxies, time, (since) =>
+      [...this.#episodes].some(
+        ({ start }) => start.severity === 'critical' || start.problem.startedAt >= since,
+      ),
+    );
     if (!isActive || brokerError !== null || this.#isSaving) return;
     const started = [...this.#episodes].filter((each) => each.hasLasted && !each.isRecorded);
     const ended = [...this.#episodes].filter((each) => hasEnded(each, time));
-    const outages = listOutages(view.snapshot?.proxies ?? [], time);
+    const reports = [...listOutages(proxies, time), ...listDirectChanges(proxies, locator)];
+    const failures = [...this.#failed.events];
     const events = [
       ...started.map(({ start }) => start),
-      ...ended.map(describeEnd),
-      ...outages.filter(({ message }) => !this.#recordedOutages.has(message)),
+      ...ended.map((episode) => describeEnd(episode, this.#findSuccessor(episode), locator)),
+      ...failures,
+      ...reports.filter((report) => !this.#recordedReports.has(getReportKey(report))),
     ].toSorted((a, b) => getTime(a) - getTime(b));
     if (events.length === 0) return;
     this.#isSaving = true;
@@ -70,7 +89,24 @@ export class ProblemRecorder {
     if (!isSaved) return;
     for (const episode of started) episode.isRecorded = true;
     for (const episode of ended) this.#episodes.delete(episode);
-    this.#recordedOutages = new Set(outages.map(({ message }) => message));
+    for (const event of failures) this.#failed.events.delete(event);
+    this.#recordedReports = new Set(reports.map(getReportKey));
+  }
+
+  /** Finds the problem that has taken the place of one that is gone, or that hides it. */
+  #findSuccessor({ key, start, absence }: Episode): ProblemEvent | undefined {
+    const { subject, proxy, access, shards = [] } = start.problem;
+    const since = absence?.since ?? 0;
+    const others = [...this.#episodes].filter((each) => each.key !== key && each.hasLasted);
+    return others.find(({ start: { problem: other }, absence: end }) => {
+      if (other.startedAt > since + END_MS || (end !== null && end.since <= since)) return false;
+      if (DOWN_CODES.has(other.code)) return other.subject === subject || other.subject === proxy;
+      // A component that has another problem is no longer down.
+      if (DOWN_CODES.has(start.problem.code) || other.startedAt < since) return false;
+      if (other.subject !== subject) return false;
+      if (access === undefined) return subject !== start.cluster;
+      return other.access !== undefined && shards.every((shard) => other.shards?.includes(shard));
+    })?.start;
   }
 
   // The timeline is immutable, and changes far less often than it is polled.
@@ -78,13 +114,13 @@ export class ProblemRecorder {
     const { timeline } = this.#host.state();
     if (timeline !== this.#timeline) {
       const events = (timeline ?? []).filter(({ kind }) => kind.startsWith('problem-'));
-      this.#past = groupBy(events, getKey);
+      this.#past = groupBy(events, getProblemKey);
       this.#timeline = timeline;
     }
     return this.#past;
   }
 
-  #track({ time, problems }: MonitorView): void {
+  #track({ time, problems }: MonitorView, locator: ProblemLocator): void {
     const past = this.#groupPastEvents();
     const known = new Set([...this.#episodes].map(({ key }) => key));
     // Continues the problems whose start another broker has recorded.
@@ -95,10 +131,14 @@ export class ProblemRecorder {
       const absence = { since: time, until: time + TAKEOVER_MS, isInherited: true };
       this.#episodes.add({ key, start, isRecorded: true, hasLasted: true, absence });
     }
+    // A server that is dropped from its shard is as down as before, although that is no longer a warning.
+    const isFollowed = ({ code, subject }: Problem): boolean =>
+      DOWN_CODES.has(code) &&
+      [...this.#episodes].some(({ start }) => start.problem.subject === subject);
     const starts = problems
-      .filter(({ severity }) => severity !== 'info')
-      .map((problem) => describeStart(problem, time));
-    const current = new Map(starts.map((start) => [getKey(start), start]));
+      .filter((problem) => problem.severity !== 'info' || isFollowed(problem))
+      .map((problem) => describeStart(problem, time, locator));
+    const current = new Map(starts.map((start) => [getProblemKey(start), start]));
     for (const episode of this.#episodes) {
       if (hasEnded(episode, time)) continue;
       if (current.delete(episode.key)) {
@@ -108,7 +148,7 @@ export class ProblemRecorder {
         const recent = past
           .get(episode.key)
           ?.filter(
-            (event) => event.kind === 'problem-ended' && time - event.time < FLAPPING_WINDOW_MS,
+            (event) => event.kind !== 'problem-started' && time - event.time < FLAPPING_WINDOW_MS,
           );
         const holdMs = END_MS * 2 ** Math.max(0, (recent?.length ?? 0) - 2);
         episode.absence ??= { since: time, until: time + holdMs };
@@ -124,12 +164,12 @@ export class ProblemRecorder {
   }
 }
 
-function getKey({ cluster, problem }: Pick<TimelineEvent, 'cluster' | 'problem'>): string {
-  return `${problem?.code} ${problem?.subject} ${cluster}`;
+function getReportKey({ message, problem }: ProblemEvent): string {
+  return `${problem.startedAt} ${message}`;
 }
 
 function getTime({ kind, problem }: ProblemEvent): number {
-  return problem.startedAt + (kind === 'outage' ? 0 : (problem.durationMs ?? 0));
+  return problem.startedAt + (kind.startsWith('problem-') ? (problem.durationMs ?? 0) : 0);
 }
 
 function hasEnded({ absence }: Episode, time: number): boolean {
@@ -140,22 +180,60 @@ function formatTime(time: number): string {
   return `${new Date(time).toISOString().slice(11, 19)} UTC`;
 }
 
-function describeStart(
-  { code, subject, severity, cluster, message }: MonitorView['problems'][number],
-  startedAt: number,
-): ProblemEvent {
-  const problem = { code, subject, startedAt, durationMs: null };
+function describeStart(found: Problem, startedAt: number, locator: ProblemLocator): ProblemEvent {
+  const { code, subject, severity, cluster, message, access } = found;
+  const place = { ...locator.locate(found), ...(access && { access }) };
+  const problem = { code, subject, startedAt, durationMs: null, ...place };
   const text = `Since ${formatTime(startedAt)}: ${message}.`;
   return { kind: 'problem-started', severity, cluster, message: text, problem };
 }
 
-function describeEnd({ start, absence }: Episode): ProblemEvent {
+function describeEnd(
+  { start, absence }: Episode,
+  successor: ProblemEvent | undefined,
+  locator: ProblemLocator,
+): ProblemEvent {
   const durationMs = Math.max(0, (absence?.since ?? 0) - start.problem.startedAt);
   // Nobody saw it end while no broker was running.
   const duration = `${absence?.isInherited ? 'at most ' : ''}${formatDuration(durationMs)}`;
-  const message = start.message.replace(/^.*?: /, `Ended after ${duration}: `);
   const problem = { ...start.problem, durationMs };
-  return { kind: 'problem-ended', severity: 'info', cluster: start.cluster, message, problem };
+  const common = { severity: 'info', cluster: start.cluster, problem } as const;
+  const text = getProblemText(start);
+  if (successor !== undefined) {
+    const message = `Continues as ${successor.problem.code} after ${duration}: ${text}.`;
+    return { ...common, kind: 'problem-changed', message };
+  }
+  if (!DOWN_CODES.has(problem.code) || locator.has(problem.subject))
+    return { ...common, kind: 'problem-ended', message: `Ended after ${duration}: ${text}.` };
+  const message = `Removed from the installation after ${duration}: ${text}.`;
+  return { ...common, kind: 'problem-ended', message, problem: { ...problem, isRemoved: true } };
+}
+
+function listDirectChanges(
+  proxies: readonly ProxyStatus[],
+  locator: ProblemLocator,
+): ProblemEvent[] {
+  return proxies.flatMap(({ cluster, report }) => {
+    if (cluster === null || report?.cluster !== cluster) return [];
+    return report.servers.flatMap(({ address: subject, directChanges = [] }) =>
+      directChanges.map(({ command, time }): ProblemEvent => {
+        const [code = ''] = command.split(' ', 1);
+        return {
+          kind: 'direct-change',
+          severity: code === 'REPLICAOF' ? 'warning' : 'critical',
+          cluster,
+          message: `${command} was sent directly to Redis server ${subject} of cluster ${cluster}, bypassing its proxy.`,
+          problem: {
+            code,
+            subject,
+            startedAt: Math.floor(time),
+            durationMs: 0,
+            ...locator.locate({ subject }),
+          },
+        };
+      }),
+    );
+  });
 }
 
 // Of the reports of one outage, the broker keeps the one that starts first. It names its proxy, which may have been partitioned.

@@ -20,11 +20,13 @@ export interface Problem {
   readonly hosts?: readonly string[];
   /** The IDs of the affected shards of `cluster`. Absent if `subject` says it all, or if they are unknown. */
   readonly shards?: readonly number[];
+  /** Present if clients cannot use `shards`: what fails. */
+  readonly access?: 'all' | 'reads' | 'writes';
 }
 
 /** The texts of a problem, and its place. */
 export type ProblemDetails = Pick<Problem, 'message' | 'fix'> &
-  Partial<Pick<Problem, 'cluster' | 'remediation' | 'hosts' | 'shards'>>;
+  Partial<Pick<Problem, 'cluster' | 'remediation' | 'hosts' | 'shards' | 'access'>>;
 
 const SEVERITIES: readonly Severity[] = ['critical', 'warning', 'info'];
 
@@ -33,9 +35,9 @@ export function createProblem<Code extends ProblemCode>(
   code: Code,
   severity: SeverityOf<Code>,
   subject: string,
-  { cluster = null, message, remediation = null, fix, hosts, shards }: ProblemDetails,
+  { cluster = null, message, remediation = null, fix, hosts, shards, access }: ProblemDetails,
 ): Problem {
-  const place = { ...(hosts && { hosts }), ...(shards && { shards }) };
+  const place = { ...(hosts && { hosts }), ...(shards && { shards }), ...(access && { access }) };
   return { code, severity, subject, cluster, message, remediation, fix, ...place };
 }
 

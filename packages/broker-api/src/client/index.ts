@@ -33,7 +33,7 @@ export { TOKEN_ROLES } from '../contract/route.ts';
 export type { TokenRole } from '../contract/route.ts';
 export { isIdle, PROXY_SERVERS_MAX, REPLICAS_MAX } from '../contract/stored-cluster.ts';
 export type { PlannedShard, ShardServer, StoredCluster } from '../contract/stored-cluster.ts';
-export { TIMELINE_EVENTS_MAX } from '../contract/timeline.ts';
+export { getProblemKey, TIMELINE_EVENTS_MAX } from '../contract/timeline.ts';
 export type {
   ReportedProblem,
   TimelineEvent,

@@ -58,8 +58,11 @@ export const TIMELINE_EVENT_KINDS = [
   'token-created',
   'token-revoked',
   'problem-started',
+  'problem-changed',
   'problem-ended',
   'outage',
+  'commands-failed',
+  'direct-change',
 ] as const;
 
 /** The kind of a timeline event. */
@@ -75,6 +78,18 @@ const timelineProblemSchema = wireObject({
   startedAt: countSchema.describe('Unix milliseconds.'),
   /** `null` for `problem-started`. */
   durationMs: countSchema.nullable(),
+  /** The proxy that `subject` is or belongs to. */
+  proxy: z.string().optional(),
+  /** The hosts at fault, if they are known. */
+  hosts: listOf<string>(z.string()).optional(),
+  /** The IDs of the affected shards, if they are known. */
+  shards: listOf<number>(countSchema).optional(),
+  /** Present if probes found that clients cannot use `shards`: what fails. */
+  access: z.enum(['all', 'reads', 'writes']).optional(),
+  /** For `commands-failed`, their number. */
+  count: countSchema.optional(),
+  /** For `problem-ended`: `subject` was down, and was removed from the installation instead of coming back. */
+  isRemoved: z.boolean().optional(),
 });
 
 /** The problem or outage that an event is about. */
@@ -117,12 +132,30 @@ export const timelineEventSchema = wireObject({
   reason: z.string().optional(),
   /** For a failover to a lagging replica, the writes that may have been lost, in words. */
   loss: z.string().optional(),
-  /** Present for `problem-started`, `problem-ended` and `outage`, which are recorded some time after they happen. */
+  /** For `failover`, the cluster's `durability` at that time. */
+  durability: z.string().optional(),
+  /** The host of `proxy` or `server`. */
+  host: z.string().optional(),
+  /** The `host:port` of the Redis server of `server-added`, `server-removed` or `shard-recreated`. */
+  server: z.string().optional(),
+  /** For `proxy-replaced`, the `host:port` of the spare. */
+  replacement: z.string().optional(),
+  /** Present for the kinds that a monitor records, some time after they happen: `problem-*`, `outage`, `commands-failed` and `direct-change`. */
   problem: z.optional<z.ZodType<TimelineProblem>>(timelineProblemSchema),
 });
 
 /** Something that happened to a cluster, a proxy or the broker's metadata. It never contains secrets. */
 export interface TimelineEvent extends z.output<typeof timelineEventSchema> {}
+
+/** Returns what the events of one problem have in common, and those of any other problem do not. */
+export function getProblemKey({
+  cluster,
+  problem,
+}: Pick<TimelineEvent, 'cluster' | 'problem'>): string {
+  const failure =
+    problem?.access === undefined ? '' : ` ${problem.access} ${problem.shards?.join()}`;
+  return `${problem?.code} ${problem?.subject} ${cluster}${failure}`;
+}
 
 /** With `warning`, something failed or redundancy is reduced. With `critical`, data is unavailable or may be lost. */
 export type TimelineSeverity = TimelineEvent['severity'];

@@ -5,6 +5,7 @@
 import {
   formatShape,
   type BlockedFailover,
+  type StoredProxy,
   type TimelineEvent,
   type TimelineEventKind,
   type TimelineSeverity,
@@ -29,7 +30,15 @@ export interface PendingChange {
 
 interface Draft extends Pick<
   TimelineEvent,
-  'master' | 'shard' | 'replica' | 'reason' | 'loss' | 'problem'
+  | 'master'
+  | 'shard'
+  | 'replica'
+  | 'reason'
+  | 'loss'
+  | 'durability'
+  | 'server'
+  | 'replacement'
+  | 'problem'
 > {
   readonly kind: TimelineEventKind;
   readonly message: string;
@@ -54,14 +63,15 @@ export function describeChange(change: PendingChange, nowMs: number): TimelineEv
   const caller = getActor(change);
   return summarize(createDrafts(change)).map((draft, index) => {
     const { kind, severity = 'info', proxy = null, actor = caller } = draft;
-    const owner = proxy && (before.proxies.get(proxy) ?? step.state.proxies.get(proxy))?.cluster;
+    const stored = proxy && (before.proxies.get(proxy) ?? step.state.proxies.get(proxy));
+    const host = (stored ?? findOwner(before, draft.server))?.host;
     return {
       id: firstId + index,
       time: Math.floor(nowMs),
       kind,
       severity,
       message: sanitize(draft.message, MESSAGE_LENGTH_MAX),
-      cluster: draft.cluster ?? owner ?? null,
+      cluster: draft.cluster ?? stored?.cluster ?? null,
       proxy,
       actor: actor === null ? null : sanitize(actor, ACTOR_LENGTH_MAX),
       epoch: step.state.globalEpoch,
@@ -70,9 +80,20 @@ export function describeChange(change: PendingChange, nowMs: number): TimelineEv
       ...(draft.replica && { replica: draft.replica }),
       ...(draft.reason && { reason: draft.reason }),
       ...(draft.loss && { loss: draft.loss }),
+      ...(draft.durability && { durability: draft.durability }),
+      ...(host && { host }),
+      ...(draft.server && { server: draft.server }),
+      ...(draft.replacement && { replacement: draft.replacement }),
       ...(draft.problem && { problem: draft.problem }),
     };
   });
+}
+
+function findOwner({ proxies }: StoreState, server: string | undefined): StoredProxy | undefined {
+  if (server === undefined) return undefined;
+  return [...proxies.values()].find(({ nodeAddresses }) =>
+    nodeAddresses.some((each) => each === server),
+  );
 }
 
 function createDrafts(change: PendingChange): Draft[] {
@@ -156,6 +177,7 @@ function describeShardEvent(
       master,
       replica,
       message,
+      durability: config?.durability,
       ...(loss && !isForced(command) && { loss }),
     };
   }
@@ -199,7 +221,7 @@ function describeRestart(event: Extract<StoreEvent, { kind: 'master-restarted' }
 function describeRecreation(event: Extract<StoreEvent, { kind: 'shard-recreated' }>): Draft {
   const { kind, name: cluster, shard, address: proxy, master, server } = event;
   const message = `Shard ${shard} of cluster ${cluster} was recreated on ${server} without its data, because its master ${master} was lost.`;
-  return { kind, severity: 'warning', cluster, proxy, master, shard, message };
+  return { kind, severity: 'warning', cluster, proxy, master, shard, server, message };
 }
 
 function describeProxyEvent(
@@ -238,7 +260,12 @@ function describeProxyEvent(
     case 'proxy-replaced': {
       const message = `${proxy} was replaced by the spare ${event.replacement}.`;
       const isRequested = command.kind === 'failover' && command.address === address;
-      return isRequested ? { kind, message } : { kind, message, actor: null };
+      return {
+        kind,
+        message,
+        replacement: event.replacement,
+        ...(!isRequested && { actor: null }),
+      };
     }
     default:
       return null;
@@ -317,7 +344,8 @@ function describeShapeEvent(event: ClusterEvent): Draft | null {
         'server' in event
           ? `Server ${event.server} was ${verb} shard ${shard} of`
           : `Shard ${shard} was ${verb}`;
-      return { kind, shard, message: `${subject} cluster ${name}.`, actor: null };
+      const server = 'server' in event ? event.server : undefined;
+      return { kind, shard, server, message: `${subject} cluster ${name}.`, actor: null };
     }
     default:
       return null;
@@ -427,7 +455,14 @@ function summarize(drafts: readonly Draft[]): Draft[] {
   return [...groups.values()].flatMap((group) => {
     const [first] = group;
     if (group.length <= REPEATS_MAX) return group;
-    const { proxy: _proxy, master: _master, shard: _shard, replica: _replica, ...shared } = first;
+    const {
+      proxy: _proxy,
+      master: _master,
+      shard: _shard,
+      replica: _replica,
+      server: _server,
+      ...shared
+    } = first;
     const [noun, ...words] = first.kind.split('-');
     const state = `${noun === 'replica' ? 'are' : 'were'} ${words.join(' ')}`;
     return {

@@ -18,7 +18,7 @@ import { capitalize, formatCount, formatInteger, formatTime, pluralize } from '.
 import { toSparklinePath } from '../lib/scales.ts';
 import { linkTo } from '../route.ts';
 import { findCurrentCluster, NoCluster } from './cluster-page.tsx';
-import { EventList } from './timeline.tsx';
+import { EntryList, listEntries } from './timeline.tsx';
 import { TotalChart } from './traffic.tsx';
 
 const CLUSTER_COLUMNS: Column<ClusterSummary>[] = [
@@ -265,7 +265,7 @@ function RecentEvents() {
   );
   return (
     <Card title="Recent events" aside={link}>
-      <Loaded from={timeline}>{({ events }) => <EventList events={events} isBrief />}</Loaded>
+      <Loaded from={timeline}>{(data) => <EntryList entries={listEntries(data)} isBrief />}</Loaded>
     </Card>
   );
 }

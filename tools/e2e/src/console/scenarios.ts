@@ -140,7 +140,7 @@ async function watchFailover({ cluster, view }: Testbed): Promise<void> {
   );
   await view.page.getByRole('heading', { level: 1, name: 'attention' }).waitFor();
   const events = view.page.getByRole('region', { name: 'Recent events' });
-  await events.getByText(failover.message).waitFor();
+  await events.getByText(`Failed over to ${failover.replica}`).waitFor();
   const delayMs = Date.now() - failover.time;
   console.info(`the page showed the failover ${delayMs} ms after the broker recorded it`);
   assert.ok(delayMs <= FAILOVER_DELAY_MS_MAX);
@@ -291,7 +291,11 @@ async function restartBroker({ cluster, view }: Testbed): Promise<void> {
   await cluster.broker.start();
   await waitUntilAllRight(view);
   await view.show('Timeline');
-  await view.page.getByText(failover.message).first().waitFor();
+  const incident = view.page.getByRole('listitem').filter({ hasText: failover.message }).first();
+  await incident.getByText(`Failed over to ${failover.replica}`).waitFor();
+  await incident.getByText(/^\d+ events$/).click();
+  await incident.getByText(failover.message).first().waitFor();
+  await view.assertAccessible();
 }
 
 async function useReadToken({ cluster, view }: Testbed): Promise<void> {

@@ -95,7 +95,7 @@ export class OnCall {
     about?: Pick<ReportedProblem, 'code' | 'subject'>,
   ): Promise<TimelineEvent> {
     const isMatch = ({ kind: actual, problem }: TimelineEvent) =>
-      actual === kind &&
+      (actual === kind || (kind === 'problem-ended' && actual === 'problem-changed')) &&
       (about === undefined || (problem?.code === about.code && problem.subject === about.subject));
     const probe = async () => (await this.listEvents()).find(isMatch);
     return until(`the timeline has ${kind} ${about?.code ?? ''}`, probe, WAIT);
@@ -131,7 +131,7 @@ export class OnCall {
       for (const { kind, problem } of await this.listEvents()) {
         if (problem === undefined || !isCurrent(problem)) continue;
         if (kind === 'problem-started') open.add(`${problem.code} ${problem.subject}`);
-        if (kind === 'problem-ended') open.delete(`${problem.code} ${problem.subject}`);
+        else if (kind.startsWith('problem-')) open.delete(`${problem.code} ${problem.subject}`);
       }
       if (open.size > 0) throw new Error(`no end of ${[...open].join(', ')}`);
       const shown = summarize(Object.values(await this.listProblems()).flat());

@@ -5,6 +5,7 @@
 // IDs after the storage is lost or rolled back, or a standby takes over, and readers would then skip new events.
 
 import {
+  getProblemKey,
   TIMELINE_EVENTS_MAX,
   type ProblemEvent,
   type TimelineEvent,
@@ -64,18 +65,18 @@ export function selectNewProblems(
 ): ProblemEvent[] {
   const known: Pick<TimelineEvent, 'kind' | 'cluster' | 'problem'>[] = [...(state.timeline ?? [])];
   return events.filter((event) => {
-    const { code, subject, startedAt, durationMs } = event.problem;
+    const { startedAt, durationMs } = event.problem;
+    const key = getProblemKey(event);
     const isFormer = state.timeline?.some(
       ({ kind, cluster, time }) =>
         kind === 'cluster-created' && cluster === event.cluster && time > startedAt,
     );
     if (isFormer) return false;
     const last = known.findLast(
-      ({ kind, cluster, problem }) =>
-        problem?.code === code &&
-        problem.subject === subject &&
-        cluster === event.cluster &&
-        (kind === 'outage') === (event.kind === 'outage'),
+      (other) =>
+        other.problem?.code === event.problem.code &&
+        getProblemKey(other) === key &&
+        (other.kind === 'outage') === (event.kind === 'outage'),
     )?.problem;
     const isNew =
       last === undefined ||

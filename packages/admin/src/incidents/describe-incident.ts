@@ -1,0 +1,178 @@
+// Tells the story of one group of facts. It says that something is back only if an event says so.
+import { formatDuration } from '@undermoon/runtime';
+
+import { nameFirst } from '../status/problem.ts';
+import { findEffect, isPlanned } from './effect.ts';
+import { DOWN_CODES, getProblemText, isAftermath, isFailure, type Fact } from './facts.ts';
+import type { Incident } from './incident.ts';
+
+/** The events that put something else in the place of a failed component. */
+const REPLACEMENT_KINDS = new Set(['proxy-replaced', 'server-removed', 'shard-recreated']);
+
+/** Describes a group, whose first fact is the one that it was formed around. */
+export function describeIncident(group: readonly [Fact, ...Fact[]]): Incident {
+  const facts = group.toSorted((a, b) => a.start - b.start);
+  const events = facts.flatMap((fact) => fact.events).toSorted((a, b) => a.id - b.id);
+  const faults = facts.filter(({ part }) => part !== 'note');
+  const found = facts.filter(({ part }) => part === 'cause' || part === 'act');
+  const causes = found.length > 0 ? found : [group[0]];
+  const { effect, end: effectEnd } = findEffect(facts);
+  // Until a problem or a failover follows a coordinator's report, only its withdrawal shows that it is over.
+  const isSuspected =
+    causes.every(({ name }) => name === 'proxy-down') && events.at(-1)?.kind === 'proxy-down';
+  const faultEnd = isSuspected ? Infinity : Math.max(...faults.map(({ end }) => end));
+  const replacedAt = facts.find(({ name }) => REPLACEMENT_KINDS.has(name))?.start ?? Infinity;
+  const causeEnd = isSuspected ? Infinity : Math.max(...causes.map(({ end }) => end));
+  const end = effectEnd > -Infinity ? effectEnd : Math.min(replacedAt, causeEnd);
+  const startedAt = Math.min(...faults.map(({ start }) => start));
+  const hosts = [...new Set(causes.flatMap((fact) => fact.hosts))];
+  const { title, noun } = describeCause(causes, hosts, facts);
+  const resolution = [
+    ...describeSteps(facts),
+    ...describeOutcome(causes, facts, { noun, startedAt, causeEnd }),
+  ].join('; ');
+  const hasEffect = effect.outages.length + effect.failedCommands + effect.losses.length > 0;
+  const isCritical = hasEffect || events.some(({ severity }) => severity === 'critical');
+  const impact = effect.summary === 'none' ? 'no effect on clients' : effect.summary;
+  return {
+    id: events[0]?.id ?? 0,
+    severity: isCritical ? 'critical' : 'warning',
+    state: end === Infinity ? 'ongoing' : faultEnd === Infinity ? 'mitigated' : 'resolved',
+    startedAt,
+    endedAt: end === Infinity ? null : Math.max(startedAt, end),
+    hosts,
+    clusters: [...new Set(events.flatMap(({ cluster }) => cluster ?? []))],
+    title,
+    effect,
+    resolution,
+    summary: [title, impact, resolution]
+      .flatMap((text) => (text ? `${capitalize(text)}.` : []))
+      .join(' '),
+    events,
+  };
+}
+
+/** `noun` is set if something went down. */
+function describeCause(
+  causes: readonly Fact[],
+  hosts: readonly string[],
+  facts: readonly Fact[],
+): { title: string; noun?: string } {
+  const [first] = causes;
+  if (first === undefined) return { title: '' };
+  const place = hosts.length === 0 ? '' : ` on host ${hosts.join(' and ')}`;
+  if (isPlanned(facts))
+    return { title: `Proxy ${first.subject}${place} was failed over by ${first.event.actor}` };
+  const down = causes.filter(({ name }) => DOWN_CODES.has(name));
+  // A proxy is also marked as failed if only its servers are down, and its servers are unreachable along with it.
+  const specific = down.filter((fact) => !isAftermath(fact));
+  const other = causes.find((fact) => !isFailure(fact));
+  const isMasked = other !== undefined && specific.every(({ start }) => start > other.start);
+  const restart = causes.find(({ name }) => name === 'master-restarted');
+  if (!causes.some(isFailure) || (isMasked && specific.length === 0)) {
+    const { event, part } = other ?? first;
+    const text = getProblemText(event);
+    if (part === 'symptom' && hosts.length === 0) return { title: capitalize(text) };
+    return {
+      title: hosts.length === 0 ? capitalize(text) : `Host ${hosts.join(' and ')}: ${text}`,
+    };
+  }
+  if (restart !== undefined && specific.length === 0)
+    return { title: `Redis server ${restart.event.master}${place} restarted` };
+  const known = specific.length > 0 ? specific : down;
+  const parts = new Map(known.map(({ subject, name }) => [subject, DOWN_CODES.get(name) ?? '']));
+  for (const { subject, proxy } of known)
+    if (subject !== proxy && proxy !== null && parts.has(proxy)) parts.delete(subject);
+  const names = [...parts].map(([subject, noun]) => `${noun} ${subject}`);
+  const nouns = new Set(parts.values());
+  const hasProxy = specific.length > 0 ? nouns.has('proxy') : causes.some(isAftermath);
+  if (hosts.length > 0 && (hasProxy || nouns.size > 1)) {
+    const what = names.length > 0 ? listNames(names) : `proxy ${first.subject}`;
+    return { title: `Host ${hosts.join(' and ')} failed (${what})`, noun: 'it' };
+  }
+  const master = causes.find(({ event }) => event.master !== undefined)?.event.master;
+  if (names.length === 0 && master === undefined)
+    return { title: `Proxy ${first.subject}${place} was reported as down`, noun: 'it' };
+  const what = names.length > 0 ? listNames(names) : `master ${master}`;
+  return { title: `${capitalize(what)}${place} failed`, noun: 'it' };
+}
+
+function describeSteps(facts: readonly Fact[]): string[] {
+  const list = (
+    kind: string,
+    verb: string,
+    field: 'replica' | 'server' | 'replacement',
+  ): string[] => {
+    const events = facts.filter(({ name }) => name === kind).map(({ event }) => event);
+    if (events.length === 0) return [];
+    const targets = listNames([...new Set(events.flatMap((event) => event[field] ?? []))]);
+    const actor = events.find((event) => event.actor !== null)?.actor;
+    const by = actor && !isPlanned(facts) ? ` (by ${actor})` : '';
+    return [`${verb} ${targets || 'other servers'}${by}`];
+  };
+  const last = (pattern: RegExp): string | undefined =>
+    facts.findLast(({ name }) => pattern.test(name))?.name;
+  const remedies = facts.filter(
+    ({ part, event }) =>
+      part === 'note' && event.actor !== null && !event.kind.startsWith('proxy-re'),
+  );
+  return [
+    ...(last(/^failover(?:-(?:un)?blocked)?$/) === 'failover-blocked'
+      ? ['the failover is blocked']
+      : []),
+    ...list('failover', 'failed over to', 'replica'),
+    ...list('shard-recreated', 'recreated on', 'server'),
+    ...list('proxy-replaced', 'it was replaced by', 'replacement'),
+    ...list('server-added', 'it was replaced by', 'server'),
+    ...(last(/^(?:spare-missing|proxy-re|server-added)/) === 'spare-missing'
+      ? ['no spare could replace it']
+      : []),
+    ...remedies.slice(-1).map(({ event }) => {
+      const text = getProblemText(event);
+      return `${text.charAt(0).toLowerCase()}${text.slice(1)} (by ${event.actor})`;
+    }),
+  ];
+}
+
+function describeOutcome(
+  causes: readonly Fact[],
+  facts: readonly Fact[],
+  { noun, startedAt, causeEnd }: { noun: string | undefined; startedAt: number; causeEnd: number },
+): string[] {
+  if (causes.every(({ part }) => part === 'act')) return [];
+  const hasProblem = causes.some(({ name, end }) => DOWN_CODES.has(name) && end === Infinity);
+  if (causeEnd === Infinity) {
+    const isDown = causes.some(
+      (fact) => fact.end === Infinity && !/^proxy.failed$/i.test(fact.name),
+    );
+    if (noun === undefined && !hasProblem) return ['it has not ended'];
+    return [noun !== undefined && isDown ? 'it is still down' : 'it is still out of service'];
+  }
+  const after = `after ${formatDuration(Math.max(1000, Math.round((causeEnd - startedAt) / 1000) * 1000))}`;
+  const removal = facts.findLast(({ name }) => name === 'proxy-removed')?.event;
+  const final = causes
+    .filter(({ event }) => event.problem !== undefined)
+    .toSorted((a, b) => a.end - b.end)
+    .at(-1)
+    ?.events.at(-1);
+  const left = facts.find(({ part, end }) => part === 'symptom' && end === Infinity);
+  const rest = left === undefined ? [] : [getProblemText(left.event)];
+  if (removal !== undefined || final?.problem?.isRemoved)
+    return [`it was removed ${after}${removal?.actor ? ` (by ${removal.actor})` : ''}`, ...rest];
+  const isBack = facts.some(({ name }) => name === 'proxy-recovered');
+  if (!isBack && final?.kind === 'problem-changed') return [`another problem followed ${after}`];
+  if (isBack || final !== undefined)
+    return [`it ${noun !== undefined || isBack ? 'came back' : 'ended'} ${after}`, ...rest];
+  // A report also ends when a failover has made it pointless.
+  const isWithdrawn =
+    causes.every(({ name }) => name === 'proxy-down') && facts.at(-1)?.name === 'proxy-up';
+  return isWithdrawn ? ['the report was withdrawn', ...rest] : rest;
+}
+
+function listNames(names: readonly string[]): string {
+  return names.length > 3 ? nameFirst(names.map((address) => ({ address }))) : names.join(', ');
+}
+
+function capitalize(text: string): string {
+  return text.charAt(0).toUpperCase() + text.slice(1);
+}

@@ -1,0 +1,131 @@
+import { formatDuration, groupBy } from '@undermoon/runtime';
+
+import { sum } from '../status/rates.ts';
+import { nameShards } from '../status/shards.ts';
+import { isFailure, type Fact } from './facts.ts';
+import type { IncidentEffect, ShardOutage } from './incident.ts';
+
+interface Period extends Omit<ShardOutage, 'durationMs'> {
+  readonly start: number;
+  readonly end: number;
+}
+
+const FAILURES = {
+  all: 'be read or written',
+  reads: 'be read',
+  writes: 'be written',
+};
+
+/** Returns what the facts of an incident have meant for clients, and when that ended: `-Infinity` if it never began. */
+export function findEffect(facts: readonly Fact[]): { effect: IncidentEffect; end: number } {
+  const periods = listPeriods(facts);
+  const byShard = groupBy(periods, ({ cluster, shard, access }) => `${cluster} ${shard} ${access}`);
+  const outages = [...byShard.values()].map((own): ShardOutage => {
+    const [{ cluster, shard, access, isInferred }] = own;
+    return { cluster, shard, access, durationMs: measure(own), isInferred };
+  });
+  const failedCommands = sum(facts.map(({ event }) => event.problem?.count ?? 0));
+  const losses = [...new Set(facts.flatMap((fact) => describeLoss(fact, facts) ?? []))];
+  const erring = facts.filter(({ name }) => name === 'ERROR_RATE_HIGH' || name === 'LATENCY_HIGH');
+  const symptoms = erring.map(({ name }) =>
+    name === 'LATENCY_HIGH' ? 'commands were slow' : 'many commands failed',
+  );
+  const parts = [
+    ...describeOutages(outages),
+    ...(failedCommands > 0
+      ? [`at least ${failedCommands} command${failedCommands === 1 ? '' : 's'} failed`]
+      : []),
+    ...(outages.length + failedCommands === 0 ? new Set(symptoms) : []),
+    ...losses,
+  ];
+  const end = Math.max(...(periods.length > 0 ? periods : erring).map((each) => each.end));
+  return { effect: { outages, failedCommands, losses, summary: parts.join('; ') || 'none' }, end };
+}
+
+/** Probes are the best evidence. A failover can be over before they notice, and without a broker there are none. */
+function listPeriods(facts: readonly Fact[]): Period[] {
+  const toPeriods = ({ event, start, end }: Fact, shards: readonly (number | null)[]): Period[] =>
+    shards.map((shard) => {
+      const access = event.problem?.access ?? 'all';
+      return { cluster: event.cluster ?? '', shard, access, start, end, isInferred: false };
+    });
+  const probed = facts.flatMap((fact) =>
+    fact.event.problem?.access ? toPeriods(fact, fact.shards) : [],
+  );
+  const down = facts.flatMap((fact) =>
+    fact.name === 'outage' || fact.name === 'SLOTS_DOWN' ? toPeriods(fact, [null]) : [],
+  );
+  const onset = Math.min(...facts.filter(isFailure).map(({ start }) => start));
+  const inferred = facts
+    .filter(
+      (fact) =>
+        ['SHARD_DOWN', 'FAILOVER_BLOCKED', 'shard-recreated', 'master-restarted'].includes(
+          fact.name,
+        ) ||
+        (fact.name === 'failover' && !isPlanned(facts)),
+    )
+    .flatMap((fact) => toPeriods(fact, fact.shards))
+    .filter(
+      ({ cluster, shard }) =>
+        !probed.some((each) => each.cluster === cluster && each.shard === shard),
+    )
+    .map((period) => {
+      const starts = down.filter(({ end }) => end >= onset).map(({ start }) => start);
+      return { ...period, start: Math.min(period.start, onset, ...starts), isInferred: true };
+    });
+  const named = [...probed, ...inferred];
+  return [
+    ...named,
+    ...down.filter(({ cluster }) => named.every((each) => each.cluster !== cluster)),
+  ];
+}
+
+/** Checks whether an administrator took a component out of service before anything was wrong with it. */
+export function isPlanned(facts: readonly Fact[]): boolean {
+  const first = facts.find(({ part }) => part === 'cause');
+  return first !== undefined && first.event.actor !== null;
+}
+
+function measure(periods: readonly Period[]): number | null {
+  let total = 0;
+  let coveredUntil = -Infinity;
+  for (const { start, end } of periods.toSorted((a, b) => a.start - b.start)) {
+    if (end === Infinity) return null;
+    total += Math.max(0, end - Math.max(start, coveredUntil));
+    coveredUntil = Math.max(coveredUntil, end);
+  }
+  return total;
+}
+
+function describeOutages(outages: readonly ShardOutage[]): string[] {
+  const groups = groupBy(outages, (each) =>
+    [each.cluster, each.access, each.durationMs === null].join(),
+  );
+  return [...groups.values()].map((group) => {
+    const [{ cluster, access, durationMs }] = group;
+    const ids = group.flatMap(({ shard }) => shard ?? []).toSorted((a, b) => a - b);
+    const subject = `${ids.length === 0 ? 'some slots' : nameShards(ids.map((id) => ({ id })))} of ${cluster}`;
+    if (durationMs === null) return `${subject} cannot ${FAILURES[access]}`;
+    const seconds = group.map((each) => Math.round((each.durationMs ?? 0) / 1000));
+    const longest = Math.max(...seconds);
+    const isInferred = group.some((each) => each.isInferred);
+    if (longest === 0) return `${subject} could not ${FAILURES[access]} until it was noticed`;
+    const bound = Math.min(...seconds) < longest ? 'up to ' : isInferred ? 'at least ' : '';
+    return `${subject} could not ${FAILURES[access]} for ${bound}${formatDuration(longest * 1000)}`;
+  });
+}
+
+function describeLoss({ name, event, shards }: Fact, facts: readonly Fact[]): string | null {
+  const shard = shards.length === 0 ? 'the shard' : `shard ${shards.join()}`;
+  if (name === 'shard-recreated') return `all data of ${shard} was lost`;
+  if (name === 'master-restarted') return `unsaved writes to ${shard} may have been lost`;
+  if (name === 'direct-change') {
+    const isFlush = event.problem?.code.startsWith('FLUSH');
+    return isFlush ? `keys of ${shard} were deleted` : null;
+  }
+  if (name !== 'failover') return null;
+  if (event.severity === 'critical') return 'writes may have been lost in a forced failover';
+  if (event.loss !== undefined) return `${event.loss} may have been lost`;
+  const isLossy = event.durability === 'async' && !isPlanned(facts);
+  return isLossy ? 'the last writes may have been lost (durability async)' : null;
+}

@@ -1,0 +1,196 @@
+import type { TimelineEvent } from '@undermoon/broker-api/client';
+import { expect, it } from 'vitest';
+
+import { findIncidents } from './find-incidents.ts';
+
+type Details = Partial<NonNullable<TimelineEvent['problem']>> &
+  Partial<Pick<TimelineEvent, 'severity' | 'cluster'>> & { readonly endsAs?: string };
+
+const HOUR = 3600;
+
+/** Times are in seconds. A host `a` has the proxy `a:1` and the server `a:2`. */
+function at(seconds: number, kind: string, fields: Partial<TimelineEvent> = {}): TimelineEvent {
+  const time = seconds * 1000;
+  const host = (fields.proxy ?? fields.server)?.split(':')[0];
+  const common = { message: `${kind}.`, cluster: 'demo', proxy: null, actor: null, epoch: 0 };
+  return { id: time, time, kind, severity: 'warning', host, ...common, ...fields };
+}
+
+function during(
+  from: number,
+  to: number | null,
+  code: string,
+  subject: string,
+  details: Details = {},
+): TimelineEvent[] {
+  const { severity = 'warning', cluster = 'demo', endsAs = 'problem-ended', ...rest } = details;
+  const [host = '', port] = subject.split(':');
+  const place = port === undefined ? {} : { hosts: [host], proxy: `${host}:1` };
+  const problem = { code, subject, startedAt: from * 1000, durationMs: null, ...place, ...rest };
+  const message = `Since then: ${subject} has ${code}.`;
+  const start = at(from + 2, 'problem-started', { severity, cluster, message, problem });
+  if (to === null) return [start];
+  const ended = { ...problem, durationMs: (to - from) * 1000 };
+  return [start, at(to + 5, endsAs, { severity: 'info', cluster, message, problem: ended })];
+}
+
+function unavailable(
+  from: number,
+  to: number | null,
+  shard: number,
+  access: 'all' | 'writes' = 'all',
+) {
+  return during(from, to, 'SHARD_UNAVAILABLE', 'demo', {
+    severity: 'critical',
+    shards: [shard],
+    access,
+  });
+}
+
+function killHost(time: number, host: string, shard: number): TimelineEvent[] {
+  const proxy = `${host}:1`;
+  const down = { severity: 'critical', shards: [shard], endsAs: 'problem-changed' } as const;
+  return [
+    ...during(time, time + 12, 'PROXY_UNREACHABLE', proxy, down),
+    ...unavailable(time, time + 12, shard),
+    ...during(time + 1, time + 12, 'REPLICA_OUT_OF_SYNC', `r${host}:2`, { shards: [shard] }),
+    at(time + 12, 'proxy-down', { proxy }),
+    at(time + 12, 'failover', { proxy, shard, master: `${host}:2`, replica: `r${host}:2` }),
+    at(time + 12, 'proxy-failed', { proxy }),
+    at(time + 12, 'proxy-replaced', { proxy, replacement: `s${host}:1` }),
+    at(time + 15, 'replica-in-sync', { proxy: `s${host}:1`, shard }),
+    ...during(time + 12, null, 'PROXY_FAILED', proxy, { cluster: null }),
+  ];
+}
+
+function toTimeline(parts: readonly (TimelineEvent | TimelineEvent[])[]): TimelineEvent[] {
+  return parts
+    .flat()
+    .toSorted((a, b) => a.time - b.time)
+    .map((event, id) => ({ ...event, id }));
+}
+
+function tell(...parts: (TimelineEvent | TimelineEvent[])[]): string[] {
+  return findIncidents(toTimeline(parts)).map(({ state, summary }) => `${state}: ${summary}`);
+}
+
+const DEAD_HOST =
+  'Host a failed (proxy a:1). Shard 1 of demo could not be read or written for 12 s. Failed over to ra:2; it was replaced by sa:1';
+
+it('folds everything that follows from a dead host into one incident, which ends with the effect', () => {
+  const errors = {
+    code: 'COMMANDS_FAILED',
+    subject: 'demo',
+    startedAt: 1000,
+    durationMs: 11_000,
+    count: 70,
+  };
+  const events = toTimeline([
+    killHost(0, 'a', 1),
+    at(17, 'commands-failed', { problem: errors }),
+    during(13, HOUR, 'RECENT_DATA_LOSS', 'demo'),
+  ]);
+  expect(findIncidents(events)).toMatchObject([
+    {
+      state: 'mitigated',
+      startedAt: 0,
+      endedAt: 12_000,
+      hosts: ['a'],
+      effect: { outages: [{ shard: 1, access: 'all', durationMs: 12_000 }], failedCommands: 70 },
+      events,
+    },
+  ]);
+});
+
+it('says that a host came back only if it did', () => {
+  const end = (isRemoved: boolean) =>
+    during(12, HOUR, 'PROXY_FAILED', 'a:1', { cluster: null, isRemoved }).slice(1);
+  const dead = killHost(0, 'a', 1);
+  expect(tell(dead)).toEqual([`mitigated: ${DEAD_HOST}; it is still out of service.`]);
+  expect(tell(dead, end(false), at(HOUR, 'proxy-recovered', { proxy: 'a:1' }))).toEqual([
+    `resolved: ${DEAD_HOST}; it came back after 1 h.`,
+  ]);
+  expect(
+    tell(dead, end(true), at(HOUR, 'proxy-removed', { proxy: 'a:1', actor: 'token:al' })),
+  ).toEqual([`resolved: ${DEAD_HOST}; it was removed after 1 h (by token:al).`]);
+});
+
+it('tells one host with several components as one incident, and two hosts as two', () => {
+  const member = { cluster: null, hosts: ['a'] };
+  const events = toTimeline([
+    killHost(0, 'a', 1),
+    during(1, 9, 'BROKER_UNREACHABLE', 'broker', { cluster: null, severity: 'critical' }),
+    during(2, null, 'PROXY_UNREACHABLE', 'a:5', { proxy: 'a:5' }),
+    during(20, null, 'BROKER_DOWN', 'b1', member),
+    during(35, null, 'COORDINATOR_DOWN', 'c1', member),
+    killHost(3, 'b', 2),
+  ]);
+  const incidents = findIncidents(events);
+  expect(incidents).toMatchObject([
+    { title: 'Host a failed (proxy a:1 and 3 more)', effect: { outages: [{ shard: 1 }] } },
+    { title: 'Host b failed (proxy b:1)', effect: { outages: [{ shard: 2 }] } },
+  ]);
+  expect(incidents.flatMap((each) => each.events)).toHaveLength(events.length);
+});
+
+it('does not blame a host that has long been dead for what happens later', () => {
+  const [, ...later] = tell(
+    killHost(0, 'a', 1),
+    unavailable(HOUR, null, 1, 'writes'),
+    at(2 * HOUR, 'server-added', { server: 'x:2', shard: 2 }),
+  );
+  expect(later).toEqual([
+    'ongoing: Demo has SHARD_UNAVAILABLE. Shard 1 of demo cannot be written. It has not ended.',
+  ]);
+});
+
+it('keeps an unrelated fault at the same time apart, and names what ended it', () => {
+  const [, ...others] = tell(
+    killHost(0, 'a', 1),
+    during(2, 60, 'MEMORY_FULL', 'b:2', { severity: 'critical', shards: [2] }),
+    unavailable(3, 60, 2, 'writes'),
+    at(59, 'config-changed', { actor: 'token:al', message: 'The limit was raised.' }),
+  );
+  expect(others).toEqual([
+    'resolved: Host b: b:2 has MEMORY_FULL. Shard 2 of demo could not be written for 57 s. The limit was raised (by token:al); it ended after 58 s.',
+  ]);
+});
+
+it('starts a new incident when a host with an old problem dies', () => {
+  const old = during(0, HOUR, 'MEMORY_HIGH', 'a:2', { shards: [1], endsAs: 'problem-changed' });
+  expect(tell(old, killHost(HOUR, 'a', 1))).toEqual([
+    'resolved: Host a: a:2 has MEMORY_HIGH. No effect on clients. Another problem followed after 1 h.',
+    `mitigated: ${DEAD_HOST}; it is still out of service.`,
+  ]);
+});
+
+it('infers an outage from a failover that no probe noticed, unless it was planned', () => {
+  const failover = { proxy: 'a:1', shard: 1, master: 'a:2', replica: 'b:2', durability: 'async' };
+  expect(tell(at(0, 'proxy-down', { proxy: 'a:1' }), at(2, 'failover', failover))).toEqual([
+    'resolved: Master a:2 on host a failed. Shard 1 of demo could not be read or written for at least 2 s; the last writes may have been lost (durability async). Failed over to b:2.',
+  ]);
+  expect(tell(at(2, 'failover', { ...failover, actor: 'token:al' }))).toEqual([
+    'resolved: Proxy a:1 on host a was failed over by token:al. No effect on clients. Failed over to b:2.',
+  ]);
+});
+
+it('ends an incident without an effect when the server is replaced', () => {
+  const down = during(0, null, 'REPLICA_UNREACHABLE', 'a:2', { shards: [1] });
+  expect(tell(down)).toEqual([
+    'ongoing: Redis server a:2 on host a failed. No effect on clients. It is still down.',
+  ]);
+  const repair = [
+    at(90, 'server-removed', { server: 'a:2', shard: 1 }),
+    at(90, 'server-added', { server: 'c:2', shard: 1 }),
+  ];
+  expect(findIncidents(toTimeline([down, repair]))).toMatchObject([
+    { state: 'mitigated', endedAt: 90_000, resolution: 'it was replaced by c:2; it is still down' },
+  ]);
+});
+
+it('forms no incident from planned changes or advice on the setup', () => {
+  const planned = ['proxy-drained', 'server-added', 'replica-out-of-sync', 'replica-in-sync'].map(
+    (kind, time) => at(time, kind, { proxy: 'a:1', shard: 1 }),
+  );
+  expect(tell(planned, during(0, null, 'SINGLE_BROKER', 'broker', { cluster: null }))).toEqual([]);
+});

@@ -1,0 +1,142 @@
+// Groups the timeline by cause. Causes are grouped first, by component and host. Everything else then joins the group
+// that fits it best in place and time, so the order in which things were noticed does not matter.
+import type { TimelineEvent } from '@undermoon/broker-api/client';
+
+import { describeIncident } from './describe-incident.ts';
+import { isAftermath, isFailure, listFacts, type Fact } from './facts.ts';
+import type { Incident } from './incident.ts';
+
+/** Periods that are this close count as one. */
+const GAP_MS = 10_000;
+/** The consequences of a change are noticed within this time. It can also be noticed this much later than they are. */
+const CONSEQUENCE_MS = 30_000;
+/** The components of a host that fails are all noticed within this time. */
+const ONSET_MS = 60_000;
+
+/** What the system does after a failure, to one shard. */
+const REPAIR_KINDS = /^(?:replica-|server-|shard-removed|shape-replanned)/;
+/** What can end a problem of a cluster. */
+const REMEDY_KINDS = /^(?:config-changed|user-|cluster-deleted|metadata-restored|roles-adopted)/;
+
+type Group = [Fact, ...Fact[]];
+
+/**
+ * Derives one incident per cause from the events of a timeline, which must be oldest first. The result is oldest first
+ * too. Each event is in at most one incident, and ordinary changes are in none. Pass the whole timeline, because an
+ * incident is told only as far as its events are there.
+ */
+export function findIncidents(events: readonly TimelineEvent[]): Incident[] {
+  const facts = listFacts(events);
+  const groups: Group[] = [];
+  const add = (fact: Fact, group: Group | undefined): void =>
+    void (group ? group.push(fact) : groups.push([fact]));
+  for (const fact of facts.filter(({ part }) => part === 'cause'))
+    add(
+      fact,
+      groups.findLast((group) => hasSameCause(fact, group)),
+    );
+  const hosted = groups.filter((group) => group.some(isFailure));
+  for (const group of groups.filter(([first]) => first.hosts.length === 0 && !isFailure(first))) {
+    // The control plane falters while it gets over the loss of one of its members.
+    const [{ start }] = group;
+    const owner = hosted.find((each) => each.some((fact) => isLostMember(fact, start)));
+    if (owner === undefined) continue;
+    owner.push(...group.map((fact): Fact => ({ ...fact, part: 'symptom' })));
+    groups.splice(groups.indexOf(group), 1);
+  }
+  for (const fact of facts) if (fact.part === 'act') groups.push([fact]);
+  for (const fact of facts.filter(({ part }) => part === 'symptom' || part === 'note')) {
+    const group = findBestGroup(fact, groups);
+    if (group !== undefined || fact.part === 'symptom') add(fact, group);
+  }
+  return groups.map(describeIncident).toSorted((a, b) => a.startedAt - b.startedAt || a.id - b.id);
+}
+
+function hasSameCause(fact: Fact, group: Group): boolean {
+  const isOnset = fact.start - group[0].start <= ONSET_MS;
+  // A failure is news, even if its component has had another problem for long.
+  if (isFailure(fact) && !isOnset && !isAftermath(fact) && !group.some(isFailure)) return false;
+  return group.some((earlier) => {
+    const isRelated = fact.subject === earlier.subject || fact.proxy === earlier.subject;
+    const isParent = fact.subject === earlier.proxy;
+    if (fact.start > earlier.end + GAP_MS) return false;
+    // The broker's events name only the proxy, which can have another server that has long been down.
+    const isRetold = fact.event.problem === undefined && sharesShard(fact, earlier);
+    const isLate = isAftermath(fact) || isRetold;
+    if (isRelated || (isParent && (isOnset || (isLate && !isAftermath(earlier))))) return true;
+    // A problem without a proxy, as of a link or a clock, is about the host as a whole.
+    const isHostWide = [fact, earlier].some(({ proxy }) => proxy === null);
+    const isAlike = fact.name === earlier.name || (isFailure(fact) && isFailure(earlier));
+    if (!isOnset || !(isAlike || isHostWide)) return false;
+    return sharesHost(fact, earlier) || fact.hosts.length + earlier.hosts.length === 0;
+  });
+}
+
+function isLostMember({ name, start }: Fact, time: number): boolean {
+  const isMember = ['ETCD_MEMBER_DOWN', 'BROKER_DOWN', 'COORDINATOR_DOWN'].includes(name);
+  return isMember && Math.abs(start - time) <= ONSET_MS;
+}
+
+function findBestGroup(fact: Fact, groups: readonly Group[]): Group | undefined {
+  let best: { group?: Group; rank: number } = { rank: 0 };
+  for (const group of groups) {
+    const rank = Math.max(...group.map((other) => rankFit(fact, other)));
+    const isLater = group[0].start >= (best.group?.[0].start ?? 0);
+    if (rank > best.rank || (rank > 0 && rank === best.rank && isLater)) best = { group, rank };
+  }
+  return best.group;
+}
+
+/** Returns how well `other` explains a symptom or a note, or 0 if it does not. */
+function rankFit(fact: Fact, other: Fact): number {
+  const { name, event, start } = fact;
+  if (start > other.end + GAP_MS || fact.end < other.start - GAP_MS) return 0;
+  const isSameCluster = event.cluster !== null && event.cluster === other.event.cluster;
+  if (event.problem === undefined) {
+    if (start < other.start - GAP_MS) return 0;
+    // What happens to a failed component belongs to its incident, however much later.
+    const isOwn =
+      name === 'server-removed'
+        ? fact.subject === other.subject ||
+          (other.subject === other.proxy && sharesHost(fact, other))
+        : !REPAIR_KINDS.test(name) && fact.proxy !== null && fact.proxy === other.proxy;
+    if (isOwn && other.part === 'cause' && start >= other.start) return 6;
+    if (REMEDY_KINDS.test(name)) {
+      const hasEnded = start > other.start && start <= other.end && other.end - start <= GAP_MS;
+      return hasEnded && other.part !== 'note' && event.cluster === other.event.cluster ? 1 : 0;
+    }
+    if (!REPAIR_KINDS.test(name)) return 0;
+  }
+  if (!isActive(other, start)) return 0;
+  const bonus = other.part === 'cause' || other.part === 'act' ? 0.5 : 0;
+  if (sharesShard(fact, other)) return 4 + bonus + (sharesHost(fact, other) ? 1 : 0);
+  const isRepair = /^(?:proxy-replaced|proxy-recovered|server-)/.test(other.name);
+  if (other.part === 'note' && !isRepair) return 0;
+  if (name === 'commands-failed' && other.name === 'SHARD_UNAVAILABLE' && isSameCluster) return 4;
+  const isSevere = isFailure(other) || isRepair || other.event.severity === 'critical';
+  if (sharesHost(fact, other) && (isSevere || name === other.name)) return 3 + bonus;
+  const isAdvice = fact.part === 'note' && event.cluster === null;
+  if (!isSevere || isAdvice) return 0;
+  // A shard suffers only from what concerns it or its whole cluster.
+  const isClusterWide =
+    other.shards.length === 0 && (isRepair || other.event.problem !== undefined);
+  const isVague = fact.shards.length === 0 || name.startsWith('PROXY_');
+  if (isSameCluster && (isVague || isClusterWide)) return 2 + bonus;
+  const isControlPlane = other.hosts.length === 0 && other.event.cluster === null;
+  return isControlPlane || (event.cluster === null && fact.part === 'symptom') ? 1 + bonus : 0;
+}
+
+/** A lasting warning, such as a host that stays dead, explains only what follows on its start or its end. */
+function isActive(fact: Fact, time: number): boolean {
+  if (time < fact.start - CONSEQUENCE_MS) return false;
+  const isAcute = fact.event.severity === 'critical' || fact.part === 'symptom';
+  return isAcute || time - fact.start <= CONSEQUENCE_MS || fact.end - time <= GAP_MS;
+}
+
+function sharesHost(a: Fact, b: Fact): boolean {
+  return a.hosts.some((host) => b.hosts.includes(host));
+}
+
+function sharesShard(a: Fact, b: Fact): boolean {
+  return a.event.cluster === b.event.cluster && a.shards.some((shard) => b.shards.includes(shard));
+}

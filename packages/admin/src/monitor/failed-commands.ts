@@ -1,0 +1,67 @@
+import type { ProblemEvent } from '@undermoon/broker-api/client';
+import { getOrCreate } from '@undermoon/runtime';
+
+import type { ProxyStatus } from '../status/snapshot.ts';
+
+/** A burst has ended once no command has failed for this long. */
+const END_MS = 5000;
+/** Limits the memory while nothing can be saved. */
+const BURSTS_MAX = 50;
+
+interface Burst {
+  readonly startedAt: number;
+  lastAt: number;
+  count: number;
+  /** Failures without a problem, as of one client that overfills a transaction, are not worth an event. */
+  hasProblem: boolean;
+}
+
+/** Counts the commands that proxies fail for lack of service or memory, in bursts per cluster. */
+export class FailedCommands {
+  /** One event for each burst that has ended. The caller removes those that it has saved. */
+  readonly events: Set<ProblemEvent> = new Set();
+  readonly #bursts = new Map<string, Burst>();
+  #totals = new Map<string, { readonly bootId: string; readonly total: number }>();
+
+  /** `hasProblem` says whether the installation has a problem that started or was critical during a burst. */
+  update(
+    proxies: readonly ProxyStatus[],
+    time: number,
+    hasProblem: (since: number) => boolean,
+  ): void {
+    const previous = this.#totals;
+    this.#totals = new Map();
+    for (const { address, cluster, report } of proxies) {
+      const before = previous.get(address);
+      const total = (report?.errors.unavailable ?? 0) + (report?.errors.oom ?? 0);
+      const now = report === undefined ? before : { bootId: report.bootId, total };
+      if (now !== undefined) this.#totals.set(address, now);
+      if (cluster === null || before === undefined || before.bootId !== report?.bootId) continue;
+      if (total <= before.total) continue;
+      const create = (): Burst => ({ startedAt: time, lastAt: time, count: 0, hasProblem: false });
+      const burst = getOrCreate(this.#bursts, cluster, create);
+      burst.count += total - before.total;
+      burst.lastAt = time;
+    }
+    for (const [cluster, burst] of this.#bursts) {
+      const { startedAt, lastAt, count } = burst;
+      burst.hasProblem ||= hasProblem(startedAt - END_MS);
+      if (time - lastAt < END_MS) continue;
+      this.#bursts.delete(cluster);
+      if (!burst.hasProblem || this.events.size >= BURSTS_MAX) continue;
+      this.events.add({
+        kind: 'commands-failed',
+        severity: 'warning',
+        cluster,
+        message: `${count} command${count === 1 ? '' : 's'} failed in cluster ${cluster}, because a shard was unavailable or out of memory.`,
+        problem: {
+          code: 'COMMANDS_FAILED',
+          subject: cluster,
+          startedAt,
+          durationMs: lastAt - startedAt,
+          count,
+        },
+      });
+    }
+  }
+}
