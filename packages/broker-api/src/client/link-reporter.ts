@@ -4,6 +4,7 @@ import {
   toLinkError,
   toLinkTarget,
   type BrokenLink,
+  type LinkError,
   type LinkSource,
 } from '@undermoon/cluster-meta';
 import { getOrCreate, sleep, type Clock } from '@undermoon/runtime';
@@ -26,6 +27,8 @@ export interface LinkReporterOptions {
 const TICK_MS = 1000;
 /** The time between checks of the brokers while all respond, and between repetitions of a report. */
 const INTERVAL_MS = 5000;
+/** Every second check also opens a new connection, which a process without file descriptors cannot do or accept. */
+const CONNECT_INTERVAL_MS = 2 * INTERVAL_MS;
 const TIMEOUT_MS = 2500;
 /** A single late reply on a busy machine is no broken link. */
 const FAILING_MS_MIN = 2000;
@@ -67,7 +70,11 @@ export class LinkReporter {
       this.#retain(brokers);
       const isDue = tick % (INTERVAL_MS / TICK_MS) === 0;
       const failing = this.tracker.list().map(({ name }) => name);
-      for (const broker of brokers) if (isDue || failing.includes(broker)) void this.#check(broker);
+      const isConnectDue = tick % (CONNECT_INTERVAL_MS / TICK_MS) === 0;
+      for (const broker of brokers) {
+        const isFailing = failing.includes(broker);
+        if (isDue || isFailing) void this.#check(broker, isConnectDue || isFailing);
+      }
       await this.#report();
     }
   }
@@ -88,25 +95,37 @@ export class LinkReporter {
     }
   }
 
-  async #check(broker: string): Promise<void> {
+  async #check(broker: string, connects: boolean): Promise<void> {
     if (this.#checking.has(broker)) return;
-    const { clock, client: options } = this.#options;
-    const client = getOrCreate(this.#clients, broker, () =>
-      createBrokerClient({ ...options, brokers: [broker], timeoutMs: TIMEOUT_MS }),
-    );
+    const { clock } = this.#options;
+    const isNew = !this.#clients.has(broker);
+    const client = getOrCreate(this.#clients, broker, () => this.#createClient(broker));
     const [sentAt, startedAt] = [clock.now(), clock.monotonicMs()];
     this.#checking.add(broker);
     const reply = await client.call('clock').catch(toClientError);
-    this.#checking.delete(broker);
     const endedAt = clock.monotonicMs();
-    const isError = reply instanceof BrokerClientError;
-    // Any response shows that the link works, such as the 404 of undermoon 0.6.2.
-    const error = isError && reply.status === null ? describeFailure(reply) : null;
-    this.tracker.record(toLinkTarget('broker', broker), error, startedAt, endedAt);
-    if (isError) return void this.#leads.delete(broker);
+    const error = findLinkError(reply) ?? (connects && !isNew ? await this.#connect(broker) : null);
+    this.#checking.delete(broker);
+    this.tracker.record(toLinkTarget('broker', broker), error, startedAt, clock.monotonicMs());
+    if (reply instanceof BrokerClientError) return void this.#leads.delete(broker);
     this.#leads.set(broker, reply.isLeader);
     if (reply.isLeader)
       this.#clockOffsetMs = -estimateClockOffset(sentAt, reply.time, endedAt - startedAt);
+  }
+
+  async #connect(broker: string): Promise<LinkError | null> {
+    if (this.#stopping.signal.aborted) return null;
+    const client = this.#createClient(broker);
+    const { signal } = this.#stopping;
+    const reply = await client.call('clock', { signal }).catch(toClientError);
+    await client.close();
+    return findLinkError(reply);
+  }
+
+  #createClient(broker: string): BrokerClient {
+    // A report waits for the open connection, because a second one may be impossible.
+    const limits = { timeoutMs: TIMEOUT_MS, connectionsMax: 1 };
+    return createBrokerClient({ ...this.#options.client, ...limits, brokers: [broker] });
   }
 
   async #report(): Promise<void> {
@@ -137,6 +156,9 @@ function toClientError(error: unknown): BrokerClientError {
   throw error;
 }
 
-function describeFailure({ code, message }: BrokerClientError): BrokenLink['error'] {
+/** Any response shows that the link works, such as the 404 of undermoon 0.6.2. */
+function findLinkError(reply: unknown): LinkError | null {
+  if (!(reply instanceof BrokerClientError) || reply.status !== null) return null;
+  const { code, message } = reply;
   return toLinkError({ code, message: message.replace(/^GET \S+ at \S+: /, '') });
 }
