@@ -1,3 +1,4 @@
+import { parseNodeAddress } from '@undermoon/cluster-meta';
 import { expect, it } from 'vitest';
 
 import { install } from '../../test/three-hosts.ts';
@@ -53,6 +54,15 @@ it('warns about each member that is down', () => {
     'COORDINATOR_DOWN coordinator3',
   ]);
   expect(needsAttention(snapshot)).toBe(false);
+});
+
+it('names the link over which an etcd member does not respond', () => {
+  const brokers = [{ address: '10.0.0.2:7799', isLeader: true }];
+  const [problem] = findProblems({
+    ...install({ etcd1: { ...DOWN, address: parseNodeAddress('10.0.0.1:2379')! } }),
+    deployment: { brokers, certificates: [], users: [] },
+  });
+  expect(problem?.message).toContain('broker 10.0.0.2:7799 gets no response from 10.0.0.1:2379');
 });
 
 it('does not count a spare with an older Redis', () => {

@@ -26,15 +26,18 @@ export function findRedundancyWarnings(
 }
 
 /** Warns about each etcd member, broker and coordinator that is down. */
-export function findMemberWarnings({ controlPlane }: Snapshot): Problem[] {
+export function findMemberWarnings({ controlPlane, deployment }: Snapshot): Problem[] {
+  const leader = deployment?.brokers?.find(({ isLeader }) => isLeader)?.address;
   const members = controlPlane?.members ?? [];
-  return members.flatMap(({ kind, name, host, isUp }) => {
+  return members.flatMap(({ kind, name, host, address, isUp }) => {
     if (isUp) return [];
     const peers = members.filter((each) => each.kind === kind);
     const state = `${name} on ${host} is down or cut off (${peers.filter((each) => each.isUp).length} of ${peers.length} running)`;
     if (kind === 'etcd') {
+      // Only the leader decides this, so the cause may be its own link.
+      const link = leader && address ? `: broker ${leader} gets no response from ${address}` : '';
       return createProblem('ETCD_MEMBER_DOWN', 'warning', name, {
-        message: `etcd member ${state}`,
+        message: `etcd member ${state}${link}`,
         fix: `Start etcd on ${host}. If it is gone for good, remove it with "etcdctl member remove <id>", and add another`,
       });
     }

@@ -24,6 +24,8 @@ const controlMemberSchema = wireObject({
   name: z.string(),
   /** For a coordinator, the source address of its requests. */
   host: z.string(),
+  /** The `host:port` of an etcd member's client port. */
+  address: z.string().optional(),
   /** It becomes false about five seconds after a failure. */
   isUp: z.boolean(),
 });

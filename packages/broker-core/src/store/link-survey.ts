@@ -321,7 +321,7 @@ export class LinkSurvey {
         tracker.retain(
           (link) => link.port !== 'etcd' || cutOff.some(({ name }) => name === link.name),
         );
-        for (const { name, host: address } of cutOff)
+        for (const { name, host, address = host } of cutOff)
           tracker.record({ port: 'etcd', name, address }, error, startedAt, clock.monotonicMs());
       } catch (cause) {
         // Without any storage, this broker loses its lease and counts as down.

@@ -32,9 +32,10 @@ export function updateMembers(
     .filter((each) => !findSame(known, each))
     .map((each): TrackedMember => ({ ...each, isUp: true, joinedAt: now }));
   const members = [...known, ...added].slice(-REPORTERS_MAX).flatMap((old): TrackedMember[] => {
-    const { host, isUp } = findSame(survey, old) ?? { ...old, isUp: false };
+    const found = findSame(survey, old) ?? { ...old, isUp: false };
+    const { host, isUp } = found;
     const misses = isUp ? 0 : (old.misses ?? 0) + 1;
-    const member = { ...old, host, misses, isUp: isUp || (old.isUp && misses < MISSES_MAX) };
+    const member = { ...old, ...found, misses, isUp: isUp || (old.isUp && misses < MISSES_MAX) };
     if (removed.some((each) => each.host === host)) member.leavesBy = now + LEAVE_SURVEYS;
     return removed.includes(old) ? [] : [member];
   });

@@ -21,9 +21,10 @@ export function createMemberStore(
       const urls = [...new Set([...endpoints, ...voters.flatMap(({ clientUrls }) => clientUrls)])];
       const safe = urls.filter((url) => !hasTls || url.startsWith('https:'));
       const serving = await Promise.all(safe.map((url) => client.probe(url, key)));
-      const etcd = voters.map(({ id, name, peerUrls: [url = ''] }) => ({
+      const etcd = voters.map(({ id, name, peerUrls: [url = ''], clientUrls: [clientUrl] }) => ({
         ...toMember('etcd', url),
         name: name || url,
+        ...(clientUrl !== undefined && { address: clientUrl.replace(/^\w+:\/\//, '') }),
         isUp: serving.includes(id),
       }));
       return [...etcd, ...brokers.map((url) => toMember('broker', url))];
