@@ -142,13 +142,22 @@ describe('undermoon-broker', () => {
     });
     expect(created.status).toBe(200);
     const problem = { code: 'PROXY_UNREACHABLE' };
-    await expect.poll(() => get('problems')).toMatchObject({ problems: [problem, problem] });
-    const started = { kind: 'problem-started', problem };
+    const effect = { code: 'SHARD_UNAVAILABLE', failures: [{ seen_by: 'the broker' }] };
     await expect
-      .poll(() => get('events?cluster=demo'))
-      .toMatchObject({ events: [{ kind: 'cluster-created' }, started, started] });
-    expect(await (await fetch(new URL('/metrics', url))).text()).toContain(
-      'undermoon_broker_failure_margin{component="replica"} 0',
+      .poll(() => get('problems'))
+      .toMatchObject({ problems: [effect, effect, problem, problem] });
+    const started = { kind: 'problem-started', problem };
+    const listEvents = async (): Promise<unknown> => {
+      const { events } = (await get('events?cluster=demo')) as {
+        events: { problem?: { code: string } }[];
+      };
+      return events.filter((event) => event.problem?.code !== effect.code);
+    };
+    await expect.poll(listEvents).toMatchObject([{ kind: 'cluster-created' }, started, started]);
+    const metrics = await (await fetch(new URL('/metrics', url))).text();
+    expect(metrics).toContain('undermoon_broker_failure_margin{component="replica"} 0');
+    expect(metrics).toContain(
+      'undermoon_broker_shard_available{cluster="demo",shard="1",access="writes"} 0',
     );
     program.kill('SIGTERM');
     expect((await program.ended).code).toBe(0);

@@ -156,6 +156,8 @@ export type { NodeProbe } from './node-probe.ts';
 export { findAvailabilityProblems } from './status/availability.ts';
 export type { FailoverConditions } from './status/availability.ts';
 export { findClusterProblems, findProblems } from './status/problems.ts';
+export { formatOutage } from './status/service-problems.ts';
+export type { ClusterService, Service, ServiceState, ShardService } from './status/service.ts';
 export { selectVisibleProblems } from './status/problem.ts';
 export type { Problem } from './status/problem.ts';
 export { getProblemKind, PROBLEM_KINDS } from './status/problem-codes.ts';

@@ -36,6 +36,8 @@ export interface NodeAccess {
   readonly tls: ConnectionOptions | null;
   /** Connects to the control port that belongs to each address, which must be a proxy's. Default: false. */
   readonly usesControlPort?: boolean;
+  /** This machine may have no route to the servers, so `relay` is tried after any failure. Default: false. */
+  readonly isRemote?: boolean;
   /** Obtains the reply to a command that the server rejects for lack of a login or that a firewall drops, or `null` if it cannot. */
   readonly relay?: (address: NodeAddress, command: string) => Promise<RespValue | null>;
 }
@@ -161,7 +163,8 @@ export class NodeProbe {
     }
     this.#failure = result.ok || isReply(result) ? null : (this.#tlsProblem ?? result.message);
     this.#hasTimedOut = !result.ok && result.code === 'COMMAND_TIMEOUT';
-    const mayBeFirewalled = !result.ok && result.code === 'CONNECT_TIMEOUT';
+    const mayBeFirewalled =
+      !result.ok && (result.code === 'CONNECT_TIMEOUT' || this.#access.isRemote === true);
     if (!isReply(result) && !mayBeFirewalled) return result;
     const isDenied = !result.ok && AUTH_ERROR.test(result.message);
     const relayed =

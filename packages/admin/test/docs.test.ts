@@ -26,7 +26,7 @@ function listCodes(flag: keyof ProblemKind): string {
 it('docs/reference/problems.md lists the problem codes (UPDATE_DOCS=1 writes them)', () => {
   const sections = {
     rules:
-      `\`status\` exits with code 3 if one of these is critical: ${listCodes('needsAttention')}.\n\n` +
+      '`status` exits with code 3 if any problem is critical.\n\n' +
       `For three seconds after a role change, \`top\` and the console show these as \`info\`: ${listCodes('occursInRoleChange')}.`,
     ...Object.fromEntries(KINDS.map(([, { group }]) => [group, formatTable(group)])),
   };

@@ -119,6 +119,7 @@ export type { BrokerMonitor, MonitorHost, ProblemEvent } from './monitor.ts';
 export { getProblemKey, TIMELINE_EVENT_KINDS, TIMELINE_EVENTS_MAX } from './contract/timeline.ts';
 export type {
   ReportedProblem,
+  ServiceFailure,
   TimelineEvent,
   TimelineEventKind,
   TimelinePage,

@@ -15,6 +15,13 @@ export interface BrokerMonitor {
   listProblems(clusters: readonly string[] | null): Promise<readonly ReportedProblem[] | null>;
   /** Returns, for the broker's metrics, which components would survive the failure of any one host. Empty if unknown. */
   getRedundancy(): readonly { readonly kind: string; readonly isRedundant: boolean }[];
+  /** Returns, for the broker's metrics, whether each shard can be read and written. What is unknown is left out. */
+  getAvailability(): readonly {
+    readonly cluster: string;
+    readonly shard: number;
+    readonly access: 'reads' | 'writes';
+    readonly isAvailable: boolean;
+  }[];
 }
 
 /** What a broker provides to its monitor. */

@@ -471,6 +471,7 @@ function getStats(
     redundancy: monitor?.getRedundancy() ?? [],
     links: parts.links.getFindings(),
     isTargetDown: (target) => parts.links.isTargetDown(target),
+    availability: monitor?.getAvailability() ?? [],
     queueLength: runner.queueLength,
     watcherCount: hub.watcherCount,
     certificateExpiresAt: tls.expiresAt,

@@ -102,6 +102,8 @@ export interface Usage {
 export interface ClusterSummary extends Traffic, Usage {
   readonly name: string;
   readonly health: Health;
+  /** What clients cannot do, such as `writes fail in shard 1`, or `null`. */
+  readonly outage: string | null;
   readonly shardCount: number;
   /** `chunks` is scaled by its number of Redis servers, and `shards` by shards and replicas. */
   readonly layout: 'chunks' | 'shards';
@@ -207,6 +209,9 @@ export interface ShardView extends Traffic, Usage {
   readonly slots: string;
   readonly slotCount: number;
   readonly health: Health;
+  /** Whether a new client can read it. `writes` is the same for writes. */
+  readonly reads: 'ok' | 'failing' | 'unknown';
+  readonly writes: 'ok' | 'failing' | 'unknown';
   readonly master: ServerView;
   readonly masterProxy: string;
   readonly replicas: readonly ServerView[];

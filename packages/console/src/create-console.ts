@@ -52,6 +52,7 @@ export function createConsole(options: ConsoleOptions = {}): BrokerConsole {
       services = startServices(host, controller.signal);
     },
     getRedundancy: () => services?.collector.poller.getRedundancy() ?? [],
+    getAvailability: () => services?.collector.poller.getAvailability() ?? [],
     stop: () => {
       controller.abort();
       services = null;

@@ -1,5 +1,6 @@
 // Builds the responses from a frame. `scope` is the clusters that the caller is limited to, or `null`.
 import {
+  formatOutage,
   formatReplicaSync,
   getProxyHealth,
   isSpare,
@@ -115,11 +116,15 @@ export function buildClusterView(frame: Frame, cluster: ClusterFrame): Api.Clust
         replicas.length >= desired &&
         replicas.every(({ state }) => state === 'ok' || state === 'joining');
       const health = master.state === 'ok' && isComplete ? 'ok' : 'warning';
+      const { reads, writes, failures } = shard.service;
+      const isDown = failures.length > 0 || (slotCount > 0 && isFailing(master.state));
       return {
         shard: shard.id,
         slots,
         slotCount,
-        health: slotCount > 0 && isFailing(master.state) ? 'critical' : health,
+        health: isDown ? 'critical' : health,
+        reads,
+        writes,
         master,
         masterProxy: shard.master.proxy,
         replicas,
@@ -236,6 +241,7 @@ function summarize(frame: Frame, cluster: ClusterFrame): Api.ClusterSummary {
   return {
     name,
     health: getHealth(frame.problems.filter((problem) => problem.cluster === name)),
+    outage: formatOutage(cluster.monitored),
     shardCount: shards.length,
     layout: shape?.layout ?? 'chunks',
     replicas: shape?.replicas ?? 1,

@@ -1,12 +1,13 @@
 import {
+  formatOutage,
   formatReplicaSync,
   getCompletedFraction,
-  getProblemKind,
   getProxyHealth,
   getStatus,
   nameShards,
   type ClusterStatus,
   type ClusterSummary,
+  type ProblemCode,
   type Status,
 } from '@undermoon/admin';
 import { BrokerClientError, formatShape, isBrokerUnavailable } from '@undermoon/broker-api/client';
@@ -56,11 +57,9 @@ export const STATUS_COMMAND: Command = {
   summary: 'Show the health of the broker, the clusters and the proxies.',
   details:
     'Lists the problems with their fixes, then the shards with their load, then the proxies.\n' +
-    'Exits with code 3 if manual action is required: a failover is blocked because it could lose data,\n' +
-    'no coordinator is running, failover is suspended because most proxies failed at once,\n' +
-    'the broker has outdated metadata or cannot persist it,\n' +
-    'a master without a replica is down, or a master is busy with a script, is loading,\n' +
-    'cannot write to disk, has reached maxclients or has fewer replicas than min-replicas-to-write.\n' +
+    'It tests whether a new client can read and write each shard, without changing any data.\n' +
+    'Exits with code 3 if a problem is critical: reads or writes fail, a quarter of the commands\n' +
+    'fail, or failover is blocked or unavailable.\n' +
     'If no broker is available, it shows what the proxies know, and also exits with code 3.',
   flags: [PROXY_FLAG, ...BROKER_FLAGS],
   examples: [
@@ -91,14 +90,24 @@ async function showStatus(call: Call): Promise<number> {
 
 /** Converts a cluster for `--json`. A shard names its servers instead of containing them. */
 export function toClusterJson(cluster: ClusterSummary): unknown {
-  const shards = cluster.shards.map(({ id, master, replicas, traffic }) => {
+  const shards = cluster.shards.map(({ id, master, replicas, service, traffic }) => {
     const { address, slots, keyCount, memoryBytes, maxMemoryBytes, lagMs } = master;
     const servers = {
       master: address,
       replicas: replicas.map((replica) => replica.address),
       inSyncReplicas: replicas.flatMap((replica) => (replica.isInSync ? replica.address : [])),
     };
-    return { id, slots, ...servers, keyCount, memoryBytes, maxMemoryBytes, lagMs, traffic };
+    return {
+      id,
+      slots,
+      ...service,
+      ...servers,
+      keyCount,
+      memoryBytes,
+      maxMemoryBytes,
+      lagMs,
+      traffic,
+    };
   });
   return { ...cluster, shards };
 }
@@ -228,16 +237,32 @@ function describeShape(
   ];
 }
 
+function formatHeadline(cluster: ClusterStatus, status: Status, style: TextStyle): string {
+  const { name, isHealthy, problems, shards } = cluster;
+  const outage = formatOutage(cluster);
+  const has = (code: ProblemCode): boolean =>
+    status.problems.some((each) => each.code === code && each.subject === name);
+  const isServed = shards.every(
+    ({ master, service }) => service.writes === 'ok' || master.slotCount === 0,
+  );
+  const isBlind = status.snapshot.service?.blindness?.usesBroker === false;
+  const summary = outage ?? (isHealthy ? 'healthy' : formatAmount(problems.length, 'problem'));
+  const notes = [
+    has('ERROR_RATE_HIGH') && 'many commands fail',
+    has('RECENT_DATA_LOSS') && 'writes may have been lost recently',
+    isBlind && 'reads and writes were not tested',
+  ].filter((note) => note !== false);
+  return [
+    paint(summary, isHealthy ? 'good' : 'bad', style),
+    ...(!isHealthy && outage === null && isServed ? ['every shard can be read and written'] : []),
+    ...notes.map((note) => paint(note, 'caution', style)),
+  ].join('; ');
+}
+
 function formatCluster(cluster: ClusterStatus, status: Status, style: TextStyle): string[] {
-  const { name, isHealthy, problems, migrations } = cluster;
-  const health = isHealthy
-    ? paint('healthy', 'good', style)
-    : paint(formatAmount(problems.length, 'problem'), 'bad', style);
-  const own = status.problems.filter(({ subject }) => subject === name);
-  const texts = new Set(own.flatMap(({ code }) => getProblemKind(code).caveat ?? []));
-  const caveats = [...texts].toSorted().map((text) => `; ${paint(text, 'caution', style)}`);
+  const { name, migrations } = cluster;
   const lines = [
-    `cluster  ${name}: ${health}${caveats.join('')}`,
+    `cluster  ${name}: ${formatHeadline(cluster, status, style)}`,
     ...[formatTotals(cluster), ...describeShape(cluster, status)].flatMap((text) =>
       wrap(INDENT, text, style.columns),
     ),

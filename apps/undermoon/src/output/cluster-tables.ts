@@ -26,6 +26,7 @@ const SLOTS_WIDTH_MAX = 13;
 
 const SHARD_COLUMNS = {
   SHARD: { format: ({ id }) => `${id}` },
+  FAILING: { format: formatFailing },
   SLOTS: { format: ({ master }) => formatSlotRanges(master) },
   MASTER: { format: ({ master }, style) => formatServer(master, style) },
   REPLICAS: {
@@ -72,7 +73,7 @@ export function formatTotals(cluster: ClusterSummary): string {
     .join(', ');
 }
 
-/** Formats one line per shard, below a heading. With the column `REPLICAS`, each further replica adds a line. */
+/** Formats one line per shard, below a heading. With the column `REPLICAS`, each further replica adds a line. `FAILING` is added when needed. */
 export function formatShardTable(
   shards: readonly ShardView[],
   head: readonly ShardColumn[],
@@ -80,6 +81,7 @@ export function formatShardTable(
 ): string[] {
   const hasReplicas = shards.some(({ replicas }) => replicas.length > 0);
   const columns = head.filter((name) => hasReplicas || (name !== 'REPLICAS' && name !== 'LAG'));
+  if (shards.some(({ service }) => service.failures.length > 0)) columns.splice(1, 0, 'FAILING');
   const LAG = head.includes('REPLICAS')
     ? { isNumeric: true, format: formatLags }
     : SHARD_COLUMNS.LAG;
@@ -102,6 +104,11 @@ function formatColumns<Name extends string, Row>(
   const cells = rows.map((row) => head.map((name) => columns[name].format(row, style)));
   const numeric = head.filter((name) => columns[name].isNumeric === true);
   return formatTable(head, cells, numeric).split('\n');
+}
+
+function formatFailing({ service }: ShardView, style: TableStyle): string {
+  const failing = (['reads', 'writes'] as const).filter((access) => service[access] === 'failing');
+  return failing.length === 0 ? '-' : paint(failing.join('+'), 'bad', style);
 }
 
 function formatSlotRanges({ slots, slotCount }: ShardMember): string {

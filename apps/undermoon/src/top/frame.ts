@@ -1,4 +1,5 @@
 import {
+  formatOutage,
   isUnresponsive,
   type ClusterView,
   type KeyStats,
@@ -102,8 +103,11 @@ function formatClusters(
   rows: number,
   style: TextStyle,
 ): string[] {
-  const formatTitle = (cluster: ClusterView): string =>
-    `${paint(cluster.name, 'strong', style)}: ${formatTotals(cluster)}`;
+  const formatTitle = (cluster: ClusterView): string => {
+    const outage = formatOutage(cluster);
+    const prefix = outage === null ? '' : `${paint(outage, 'bad', style)}; `;
+    return `${paint(cluster.name, 'strong', style)}: ${prefix}${formatTotals(cluster)}`;
+  };
   const shardRows = Math.floor(rows / clusters.length) - CLUSTER_HEAD_ROWS;
   if (shardRows < 2) {
     const shown = clusters.length < rows ? clusters : clusters.slice(0, Math.max(1, rows - 2));
@@ -146,7 +150,8 @@ function formatRates({ errors, commands }: ClusterView): string[] {
 }
 
 function byUrgency(a: ShardView, b: ShardView): number {
-  const rank = ({ master, replicas }: ShardView): number => {
+  const rank = ({ master, replicas, service }: ShardView): number => {
+    if (service.failures.length > 0) return 3;
     if (isUnresponsive(master) || master.isFull || master.mode === 'waiting') return 2;
     return replicas.some((each) => isUnresponsive(each) || (each.isOutOfSync && !each.isIncoming))
       ? 1

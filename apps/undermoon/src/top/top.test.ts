@@ -21,6 +21,7 @@ function createShard(number: number, isReplicaDown = false): ShardView {
     id: number,
     master: server,
     replicas: [isReplicaDown ? { ...server, replication: null } : server],
+    service: { reads: 'ok', writes: 'ok', failures: [] },
     traffic: { opsPerSecond: number * 1000, errorsPerSecond: 0, p50Ms: 0.25, p99Ms: 12.3 },
   };
 }

@@ -1,6 +1,7 @@
 import { sleep, throwIfAborted } from '../abort.ts';
 import { runAbortable, type AdminOptions } from '../context.ts';
-import { takeFullSnapshot, takeSnapshot } from '../status/inspector.ts';
+import { takeSnapshot } from '../status/inspector.ts';
+import { measureService } from '../status/measure-service.ts';
 import { adaptFixes } from '../status/installation-fixes.ts';
 import { getProblemKind, type CheckName, type Severity } from '../status/problem-codes.ts';
 import { sortBySeverity, type Problem } from '../status/problem.ts';
@@ -35,8 +36,9 @@ export interface Diagnosis {
  * If a cluster has a continuous backup, it measures the write rate for three seconds.
  */
 export function diagnose(options: AdminOptions): Promise<Diagnosis> {
-  return runAbortable(options, [], async ({ broker, access, signal }) => {
-    const snapshot = await takeFullSnapshot(broker, access);
+  return runAbortable(options, [], async (context) => {
+    const { broker, access, signal } = context;
+    const snapshot = await measureService(context);
     if (listFollowedClusters(snapshot).length === 0) return runChecks(snapshot);
     await sleep(WRITE_SAMPLE_MS, signal);
     throwIfAborted(signal);

@@ -5,6 +5,7 @@ import { createClusterAccess, type AccessOptions } from '../cluster-access.ts';
 import { AdminError } from '../errors.ts';
 import { findMargin, type Margin } from '../status/margin.ts';
 import { selectVisibleProblems } from '../status/problem.ts';
+import { BROKER_VANTAGE } from '../status/service-tracker.ts';
 import type { Snapshot } from '../status/snapshot.ts';
 import type { MonitorView } from '../status/view.ts';
 import { ClusterMonitor } from './cluster-monitor.ts';
@@ -33,7 +34,7 @@ export type ViewListener = (view: PolledView, isLatest: () => boolean) => Promis
 /**
  * Creates the monitor for the `monitor` option of one broker, which starts and stops it. It polls the proxies with the
  * broker's `controlPassword` and `tls`, records problems and outages in the timeline, and supplies
- * `GET /api/v3/problems` and the failure margin metric. A second broker that is given the same one fails to start with
+ * `GET /api/v3/problems` and the metrics of availability and failure margin. A second broker that is given the same one fails to start with
  * INVALID_OPTION.
  */
 export function createBrokerMonitor(): BrokerMonitor {
@@ -48,6 +49,7 @@ export function createBrokerMonitor(): BrokerMonitor {
     stop: () => controller.abort(),
     listProblems: async (clusters) => (await poller?.listProblems(clusters)) ?? null,
     getRedundancy: () => poller?.getRedundancy() ?? [],
+    getAvailability: () => poller?.getAvailability() ?? [],
   };
 }
 
@@ -55,7 +57,7 @@ export function createBrokerMonitor(): BrokerMonitor {
  * The work of a `BrokerMonitor`, on which the web console builds too. It polls the proxies every second while it has
  * readers, and otherwise just enough for the timeline.
  */
-export class BrokerPoller implements Pick<BrokerMonitor, 'listProblems' | 'getRedundancy'> {
+export class BrokerPoller implements Omit<BrokerMonitor, 'start' | 'stop'> {
   /** The broker's login and certificates for the proxies. */
   readonly access: AccessOptions;
   readonly #host: MonitorHost;
@@ -127,6 +129,17 @@ export class BrokerPoller implements Pick<BrokerMonitor, 'listProblems' | 'getRe
     return (this.#running && this.#view?.margin?.components) ?? [];
   }
 
+  /** See `BrokerMonitor`. It does not count as a read. */
+  getAvailability(): ReturnType<BrokerMonitor['getAvailability']> {
+    return ((this.#running && this.#view?.clusters) ?? []).flatMap(({ name: cluster, shards }) =>
+      shards.flatMap(({ id: shard, service }) =>
+        (['reads', 'writes'] as const)
+          .filter((access) => service[access] !== 'unknown')
+          .map((access) => ({ cluster, shard, access, isAvailable: service[access] === 'ok' })),
+      ),
+    );
+  }
+
   #schedule(): void {
     this.#cancelTimer = this.#host.clock.after(IDLE_INTERVAL_MS, () => {
       this.#schedule();
@@ -148,6 +161,7 @@ export class BrokerPoller implements Pick<BrokerMonitor, 'listProblems' | 'getRe
   async #runMonitor(): Promise<void> {
     const monitor = new ClusterMonitor(this.#host.client, createClusterAccess(this.access), {
       intervalMs: this.#intervalMs,
+      vantage: BROKER_VANTAGE,
       onUpdate: (view) => void this.#update(view).catch(this.#logError),
     });
     const running = { monitor, controller: new AbortController() };

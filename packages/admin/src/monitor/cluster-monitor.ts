@@ -8,6 +8,8 @@ import { NodeProbe, type NodeAccess } from '../node-probe.ts';
 import { withBrokerRelay } from '../status/broker-relay.ts';
 import { fetchDeployment, fetchFailures, fetchLayout, type Layout } from '../status/metadata.ts';
 import { observeProxy } from '../status/observe.ts';
+import { fetchBrokerView, probePorts, PROBES_MAX } from '../status/probe-ports.ts';
+import { BROKER_VANTAGE, LOCAL_VANTAGE } from '../status/service-tracker.ts';
 import { MonitorState } from './monitor-state.ts';
 import type { MonitorView } from '../status/view.ts';
 
@@ -17,6 +19,8 @@ export interface MonitorOptions {
   readonly onUpdate: (view: MonitorView) => void;
   /** Time between updates. Up to 100 proxies are polled per interval. Default: 1000. */
   readonly intervalMs?: number | undefined;
+  /** Names this process in the problems that its probes find. Default: `this machine`. */
+  readonly vantage?: string | undefined;
 }
 
 /** How long an update waits for the broker, and then for the proxies. Later replies appear in the next update. */
@@ -35,14 +39,17 @@ const DEPLOYMENT_CYCLES = 30;
 
 /**
  * Continuously polls the broker and the proxies of all clusters, and derives rates and latencies per shard. It keeps
- * one connection to each proxy, and never connects to a Redis server or a replica address. Without the control
- * password, it queries the proxies through the broker.
+ * one connection to each proxy, probes its ports for clients every few seconds, and never connects to a Redis server.
+ * Without the control password, it queries the proxies through the broker.
  */
 export class ClusterMonitor {
   readonly #broker: BrokerClient;
   readonly #access: NodeAccess;
   readonly #onUpdate: MonitorOptions['onUpdate'];
-  readonly #state = new MonitorState();
+  readonly #vantage: string;
+  readonly #state: MonitorState;
+  /** The proxies whose ports for clients are being probed. */
+  readonly #probing = new Set<NodeAddress>();
   readonly #probes = new Map<NodeAddress, NodeProbe>();
   readonly #end = new AbortController();
   /** Unexpected errors of background tasks. */
@@ -61,7 +68,9 @@ export class ClusterMonitor {
 
   /** @throws AdminError INVALID_OPTION or INVALID_ARGUMENT */
   constructor(broker: BrokerClient, access: ClusterAccess, options: MonitorOptions) {
-    checkOptionNames(options, ['onUpdate', 'intervalMs']);
+    checkOptionNames(options, ['onUpdate', 'intervalMs', 'vantage']);
+    this.#vantage = options.vantage ?? LOCAL_VANTAGE;
+    this.#state = new MonitorState(this.#vantage);
     this.#broker = broker;
     this.#access = withBrokerRelay(access.proxies, broker);
     this.#onUpdate = options.onUpdate;
@@ -97,6 +106,7 @@ export class ClusterMonitor {
         if (isRound) roundAt = now;
         await this.#update(isRound, signal);
         if (!signal.aborted) this.#publish(isWoken);
+        if (!signal.aborted) this.#probeService();
         // Timers can fire up to a millisecond early.
         const delayMs = roundAt + this.#intervalMs - performance.now() + 2;
         await sleep(Math.max(0, delayMs), this.#wakeUp.signal);
@@ -224,6 +234,21 @@ export class ClusterMonitor {
       if (this.#probes.get(address) !== probe) probe.close();
     });
     return this.#guard(Promise.all(polls));
+  }
+
+  /** The results appear in a later update. */
+  #probeService(): void {
+    const state = this.#state;
+    const due = state.listDueProbes(Date.now(), this.#intervalMs);
+    const targets = due.filter(({ proxy }) => !this.#probing.has(proxy));
+    for (const target of targets.slice(0, PROBES_MAX - this.#probing.size)) {
+      this.#probing.add(target.proxy);
+      const probe = probePorts(state.service, target, this.#access);
+      void this.#guard(probe.finally(() => this.#probing.delete(target.proxy)));
+    }
+    if (!state.service.isBlind || this.#vantage === BROKER_VANTAGE)
+      state.service.recordBroker(0, null);
+    else if (targets.length > 0) void this.#guard(fetchBrokerView(state.service, this.#broker));
   }
 
   #closeProbes(shouldClose: (address: NodeAddress) => boolean): void {

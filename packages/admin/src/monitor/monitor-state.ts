@@ -2,6 +2,7 @@ import type { NodeAddress } from '@undermoon/cluster-meta';
 import { groupBy } from '@undermoon/runtime';
 
 import { buildSnapshot } from '../status/build-snapshot.ts';
+import { findClientFailures } from '../status/client-traffic.ts';
 import { describeUnreachableBroker } from '../status/control-plane.ts';
 import { findDownSlots } from '../status/down-slots.ts';
 import type { Assignment, Failures, Layout } from '../status/metadata.ts';
@@ -16,6 +17,7 @@ import {
   type Snapshot,
 } from '../status/snapshot.ts';
 import { computeRates, sum, type ProxyRates } from '../status/rates.ts';
+import { LOCAL_VANTAGE, ServiceTracker, type ProbeTarget } from '../status/service-tracker.ts';
 import { getShape } from '../status/shards.ts';
 import { summarizeCluster } from '../status/summarize.ts';
 import type { MigrationView, MonitorView } from '../status/view.ts';
@@ -28,6 +30,11 @@ const SUSPECT_WEIGHT = 10;
 
 /** For this long after a role change, the problems that it passes through have the severity `info`. */
 const ROLE_CHANGE_MS = 3000;
+
+/** While all is well, a proxy's ports for clients are probed this often, with updates every second and otherwise. */
+const PROBE_INTERVAL_MS = { watched: 3000, idle: 10_000 };
+/** With TLS, each connection costs milliseconds, so the interval grows with the installation. */
+const PROBE_MS_PER_PROXY = 200;
 
 interface ProxyState {
   assignment: Assignment;
@@ -55,6 +62,7 @@ export class MonitorState {
   /** Why the last request to the broker failed, or `null`. */
   brokerError: string | null = null;
   deployment: Deployment | undefined;
+  readonly service: ServiceTracker;
   /** Since the last view, a poll has found that a proxy has a problem, or that it has recovered. */
   hasHealthChanged = false;
   #metadata: { readonly layout: Layout; readonly failures: Failures } | null = null;
@@ -63,6 +71,10 @@ export class MonitorState {
   #round = 0;
   /** The progress of each migration when it was first seen. */
   #baselines = new Map<string, Progress>();
+
+  constructor(vantage: string = LOCAL_VANTAGE) {
+    this.service = new ServiceTracker(vantage);
+  }
 
   /** The highest epoch that a proxy has reported. */
   get observedEpoch(): number {
@@ -110,6 +122,16 @@ export class MonitorState {
     return this.#startPolls(ranked.map(({ proxy }) => proxy));
   }
 
+  /** Lists the proxies whose ports for clients should be probed, the most overdue first. */
+  listDueProbes(time: number, intervalMs: number): ProbeTarget[] {
+    const baseMs = PROBE_INTERVAL_MS[intervalMs <= 1000 ? 'watched' : 'idle'];
+    const maxAgeMs = Math.max(baseMs, PROBE_MS_PER_PROXY * this.#proxies.size);
+    return this.service.listDue(time, maxAgeMs, (address) => {
+      const proxy = this.#proxies.get(address);
+      return proxy !== undefined && isSuspect(proxy);
+    });
+  }
+
   /** Records the outcome of a poll. */
   finishPoll(address: NodeAddress, observation: Observation): void {
     const proxy = this.#proxies.get(address);
@@ -139,6 +161,7 @@ export class MonitorState {
         getShape(snapshot, name),
         proxies,
         (proxy) => this.#proxies.get(proxy)?.rates,
+        snapshot.service,
       );
       return { ...summary, migrations };
     });
@@ -207,7 +230,8 @@ export class MonitorState {
       failures,
       proxies: new Map(states.map((each) => [each.assignment.address, each.observation])),
     });
-    return { ...snapshot, deployment: this.deployment };
+    const service = this.service.evaluate(snapshot.proxies, time, findClientFailures);
+    return { ...snapshot, service, deployment: this.deployment };
   }
 
   /** Extrapolates the average speed since the migration was first seen, resumed or restarted. */

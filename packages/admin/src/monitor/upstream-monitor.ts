@@ -22,7 +22,7 @@ import type { MonitorOptions } from './cluster-monitor.ts';
  * @throws AdminError REFUSED if the first poll fails, INVALID_OPTION or INVALID_ARGUMENT
  */
 export async function monitorUpstreamProxy(
-  options: UpstreamProxyOptions & MonitorOptions,
+  options: UpstreamProxyOptions & Omit<MonitorOptions, 'vantage'>,
 ): Promise<void> {
   checkOptionNames(options, [...UPSTREAM_PROXY_OPTIONS, 'onUpdate', 'intervalMs']);
   const { signal = new AbortController().signal, intervalMs = 1000, onUpdate } = options;

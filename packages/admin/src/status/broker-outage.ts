@@ -19,6 +19,9 @@ import { createClusterAccess } from '../cluster-access.ts';
 import { describeUnreachableBroker } from './control-plane.ts';
 import { findDownSlots } from './down-slots.ts';
 import { adaptFixes } from './installation-fixes.ts';
+import { getInstructions } from './installation.ts';
+import { measureWithoutBroker } from './measure-service.ts';
+import { findServiceProblems } from './service-problems.ts';
 import type { ProblemCode } from './problem-codes.ts';
 import { surveyProxies, type SurveyedProxy } from './survey-proxies.ts';
 
@@ -89,6 +92,14 @@ export async function findBrokerOutage(options: BrokerOutageOptions): Promise<Br
     const mayBeSlow = !hasFailed && relayed !== null && !lacksStorage(relayed);
     if (mayBeSlow && (await isAnyAvailable(brokers))) return null;
     const outage = describeOutage(relayed, proxies, options.installation);
+    // A broker that still runs has probed the ports itself.
+    if (relayed === null && outage.hasReports) {
+      const service = await measureWithoutBroker(proxies, createClusterAccess(options).proxies);
+      const how = getInstructions(options);
+      const causes = [describeUnreachableBroker(`it ${outage.reason}`)];
+      const problems = findServiceProblems({ service }, causes, how);
+      return { ...outage, problems: [...problems, ...outage.problems] };
+    }
     return outage.hasReports || hasFailed ? outage : null;
   } finally {
     await Promise.all(brokers.map((broker) => broker.close()));

@@ -4,6 +4,8 @@ import { getOrCreate } from '@undermoon/runtime';
 
 import { createProblem, type Problem } from './problem.ts';
 import { sum } from './rates.ts';
+import type { Symptom } from './service.ts';
+import { listShards } from './shards.ts';
 import type { ProxyStatus } from './snapshot.ts';
 import type { ErrorRate } from './view.ts';
 
@@ -18,6 +20,8 @@ const COUNTS_MIN = { errors: 20, slow: 10 };
 const NAMES_MAX = 3;
 /** The errors that clients cause. The others are symptoms of a server's condition. */
 const CLIENT_ERROR = /^(?:NO(?!REPLICAS)|WRONG|BUSY.|CROSSSLOT|EXECABORT|ERR|OTHER)/;
+const WRITE_ERROR = /^(?:OOM|MISCONF|NOREPLICAS)$/;
+const AGES = Array.from({ length: RECENT_SECONDS }, (_, age) => age);
 
 type Row = RecentCount & { readonly shards: readonly number[] };
 
@@ -65,6 +69,37 @@ export function findTrafficProblems(
   return problems;
 }
 
+/**
+ * Finds the shards for which a quarter of the commands keep failing through no fault of the clients.
+ * @param known What probes have found. It explains the errors of those shards, and those that name no server.
+ */
+export function findClientFailures(
+  proxies: readonly ProxyStatus[],
+  known: readonly Symptom[],
+): Symptom[] {
+  const rows = listRows(proxies).filter(({ backend }) => backend !== '' || known.length === 0);
+  // READONLY is also what a client gets that writes to a replica.
+  const failed = rows.filter(
+    (row) => isError(row) && !CLIENT_ERROR.test(row.type) && row.type !== 'READONLY',
+  );
+  if (failed.length === 0) return [];
+  const errors = indexByShard(failed);
+  const totals = indexByShard(rows.filter(({ type, backend }) => type === 'all' && backend !== ''));
+  return listShards(proxies).flatMap(({ id: shard, master }): Symptom[] => {
+    const [own = [], all = []] = [errors.get(shard), totals.get(shard)];
+    const bad = AGES.filter((age) => count(own, [age]) > CRITICAL_SHARE * count(all, [age]));
+    if (!isLasting(bad) || known.some((each) => each.shard === shard)) return [];
+    const types = rank(own, ({ type }) => [type]);
+    const access = types.every((type) => WRITE_ERROR.test(type)) ? 'writes' : 'all';
+    const error = `commands fail with ${formatNames(types)}`;
+    return [{ shard, access, port: null, address: master.proxy, error, isPortDown: false }];
+  });
+}
+
+function isLasting(badAges: readonly number[]): boolean {
+  return badAges.length >= BAD_SECONDS_MIN && Math.min(...badAges) < CURRENT_SECONDS;
+}
+
 /** A reply from a proxy rather than a server is attributed to the shards of that proxy's masters. */
 function listRows(proxies: readonly ProxyStatus[]): Row[] {
   // This runs for every view, and a healthy cluster has only totals.
@@ -98,9 +133,8 @@ function findExcess(affected: readonly Row[], totals: readonly Row[], countMin: 
       shard === null
         ? totals.filter(({ backend }) => backend === '')
         : [...new Set([...involved].flatMap((each) => totalsByShard.get(each) ?? []))];
-    const ages = Array.from({ length: RECENT_SECONDS }, (_, age) => age);
-    const bad = ages.filter((age) => count(rows, [age]) > BAD_SHARE * count(all, [age]));
-    if (bad.length < BAD_SECONDS_MIN || Math.min(...bad) >= CURRENT_SECONDS) continue;
+    const bad = AGES.filter((age) => count(rows, [age]) > BAD_SHARE * count(all, [age]));
+    if (!isLasting(bad)) continue;
     const share = Math.min(1, count(rows, bad) / count(all, bad));
     const scope = shard === null ? 'in' : `for shard ${shard} of`;
     return { rows, share, text: `${Math.round(100 * share)}% of the commands ${scope}` };

@@ -8,7 +8,7 @@ import { summarizeCluster } from './summarize.ts';
 import type { ClusterSummary } from './view.ts';
 import { withProbe } from '../node-probe.ts';
 import { listCertificates } from './certificates.ts';
-import { takeFullSnapshot } from './inspector.ts';
+import { measureService } from './measure-service.ts';
 import { findMargin, type Margin } from './margin.ts';
 import { observeProxy } from './observe.ts';
 import { orElse } from './metadata.ts';
@@ -30,7 +30,7 @@ export interface StatusOptions extends AdminOptions {
 
 /** The health of one cluster. */
 export interface ClusterStatus extends ClusterSummary {
-  /** Every slot is served, every replica is in sync, and no master rejects writes. */
+  /** No shard fails reads or writes, fewer than a quarter of the commands fail, and every replica is in sync. */
   readonly isHealthy: boolean;
   /** The messages of the problems that make it unhealthy. */
   readonly problems: readonly string[];
@@ -53,32 +53,42 @@ export interface Status {
   /** The TLS certificates of the proxies and of the brokers in `broker`, in the order in which they expire. */
   readonly certificates: readonly CertificateStatus[];
   readonly clusters: readonly ClusterStatus[];
-  /** Automatic failover is blocked or unavailable, or a master with slots is busy, loading or cannot write to disk. */
+  /** There is a critical problem: clients fail, or automatic failover is blocked or unavailable. */
   readonly needsAttention: boolean;
   /** The observations that the other fields are derived from. */
   readonly snapshot: Snapshot;
 }
 
 /**
- * Queries the broker, every proxy and every Redis server. A server that does not reply is
- * reported in the result; only a failed broker request throws. Without a broker, use `surveyProxies`.
+ * Queries the broker, every proxy and every Redis server, and probes the ports for clients. That takes three seconds
+ * longer while something fails. A server that does not reply is reported in the result; only a failed broker request throws. Without a broker, use `surveyProxies`.
  */
 export function getStatus(options: StatusOptions): Promise<Status> {
   return runAbortable(options, ['sampleMs'], async (context) => {
-    const { broker, access } = context;
+    const { broker } = context;
     const { sampleMs = 0 } = options;
     checkNonNegative('sampleMs', sampleMs);
     const [brokerVersion, snapshot] = await Promise.all([
       broker.version(),
-      takeFullSnapshot(broker, access),
+      measureService(context),
     ]);
     const rates = sampleMs === 0 ? null : await measureRates(context, snapshot, sampleMs);
+    const found = findProblems(snapshot);
     const clusters = snapshot.clusters.map(async (name) => {
-      const problems = findClusterProblems(snapshot, name);
+      const effects = found.filter(
+        ({ subject, cluster, severity }) =>
+          subject === name && cluster === name && severity === 'critical',
+      );
+      const messages = effects.map(({ message }) => message);
+      const problems = [...new Set([...messages, ...findClusterProblems(snapshot, name)])];
       const migrations = getRunningMigrations(snapshot, name);
       const members = snapshot.proxies.filter(({ cluster }) => cluster === name);
-      const summary = summarizeCluster(name, getShape(snapshot, name), members, (proxy) =>
-        rates?.get(proxy),
+      const summary = summarizeCluster(
+        name,
+        getShape(snapshot, name),
+        members,
+        (proxy) => rates?.get(proxy),
+        snapshot.service,
       );
       const backup = snapshot.backups?.find(({ cluster }) => cluster === name) ?? null;
       const isChanging = summary.shape?.plannedShardCount !== null;
@@ -98,7 +108,7 @@ export function getStatus(options: StatusOptions): Promise<Status> {
     return {
       brokerVersion,
       brokers: snapshot.deployment?.brokers ?? null,
-      problems: findProblems(snapshot),
+      problems: found,
       margin: findMargin(snapshot),
       certificates: listCertificates(snapshot),
       clusters: await Promise.all(clusters),

@@ -29,14 +29,10 @@ export interface ProblemKind {
   readonly severities: readonly Severity[];
   /** The check of `diagnose` that reports it. */
   readonly check: CheckName;
-  /** If it is critical, an administrator must act, and `undermoon status` exits with code 3. */
-  readonly needsAttention?: true;
   /** Every role change passes through this state, so a monitor reports it as `info` unless it lasts. */
   readonly occursInRoleChange?: true;
   /** A proxy that is behind has it merely because it follows the old metadata, so it is left out then. */
   readonly followsFromOldMetadata?: true;
-  /** Set if clients can have it while their cluster is healthy: the words that qualify "healthy". */
-  readonly caveat?: string;
   /** Its meaning, as Markdown for the reference. */
   readonly text: string;
 }
@@ -46,59 +42,57 @@ const STATUS_PROBLEM_KINDS = {
     group: 'control-plane',
     severities: ['critical'],
     check: 'health',
-    needsAttention: true,
     text: 'The broker cannot persist changes.',
   },
   BROKER_BEHIND: {
     group: 'control-plane',
     severities: ['critical'],
     check: 'health',
-    needsAttention: true,
     text: 'Proxies have newer metadata than the broker, as after [restoring a backup](../operations/backup.md#restore-a-broker).',
   },
   METADATA_LOST: {
     group: 'control-plane',
     severities: ['critical'],
     check: 'health',
-    needsAttention: true,
     text: "The broker's metadata [conflicts](../operations/backup.md#metadata-conflicts) with that of the proxies.",
   },
   NO_COORDINATOR: {
     group: 'control-plane',
     severities: ['critical'],
     check: 'health',
-    needsAttention: true,
     text: 'No coordinator has contacted any proxy for 5 seconds.',
   },
   MASS_FAILURE: {
     group: 'control-plane',
     severities: ['critical'],
     check: 'health',
-    needsAttention: true,
     text: 'A coordinator limits failover because most proxies are unreachable.',
   },
   FAILOVER_BLOCKED: {
     group: 'control-plane',
     severities: ['critical'],
     check: 'health',
-    needsAttention: true,
     text: 'A [failover could lose data](../operations/failover.md#blocked-failovers).',
   },
   BROKER_UNREACHABLE: {
     group: 'control-plane',
     severities: ['critical'],
     check: 'health',
-    needsAttention: true,
     text: 'The broker cannot be queried. `status`, `top` and the console then show what the proxies report.',
   },
   SLOTS_DOWN: {
     group: 'control-plane',
     severities: ['critical'],
     check: 'health',
-    needsAttention: true,
     text: 'While the broker cannot be queried, proxies report slots as down, or their owners do not reply.',
   },
 
+  SHARD_UNAVAILABLE: {
+    group: 'cluster',
+    severities: ['critical'],
+    check: 'health',
+    text: '[Reads or writes fail](../operations/monitoring.md#reads-and-writes). It names the port, the error and any known cause.',
+  },
   PROXY_UNREACHABLE: {
     group: 'cluster',
     severities: ['critical', 'warning'],
@@ -141,7 +135,6 @@ const STATUS_PROBLEM_KINDS = {
     group: 'cluster',
     severities: ['critical'],
     check: 'health',
-    needsAttention: true,
     text: 'A master without a replica, or its proxy, is down. The message names the slots that wait for it.',
   },
   MASTER_NOT_SERVING: {
@@ -167,28 +160,24 @@ const STATUS_PROBLEM_KINDS = {
     group: 'cluster',
     severities: ['critical', 'warning'],
     check: 'health',
-    needsAttention: true,
     text: 'A script or function blocks a server.',
   },
   SERVER_LOADING: {
     group: 'cluster',
     severities: ['critical', 'warning'],
     check: 'health',
-    needsAttention: true,
     text: 'A server has restarted and is loading its data.',
   },
   SERVER_MAX_CLIENTS: {
     group: 'cluster',
     severities: ['critical', 'warning'],
     check: 'health',
-    needsAttention: true,
     text: 'A server has reached `maxclients`. Found only if the server can be queried directly.',
   },
   MIN_REPLICAS_NOT_MET: {
     group: 'cluster',
     severities: ['critical'],
     check: 'health',
-    needsAttention: true,
     text: 'A master with `min-replicas-to-write` has no replica. Found only if it can be queried directly.',
   },
   REPLICA_UNREACHABLE: {
@@ -247,7 +236,6 @@ const STATUS_PROBLEM_KINDS = {
     group: 'cluster',
     severities: ['critical', 'warning'],
     check: 'persistence',
-    needsAttention: true,
     text: 'The last AOF write or RDB save failed.',
   },
   SLOTS_UNASSIGNED: {
@@ -275,11 +263,16 @@ const STATUS_PROBLEM_KINDS = {
     text: 'The command cannot establish TLS with a proxy or server.',
   },
 
+  CLIENT_PORTS_UNREACHABLE: {
+    group: 'other',
+    severities: ['warning', 'info'],
+    check: 'health',
+    text: "The broker or the command reaches no cluster port. It is `info` if the broker's view is shown instead.",
+  },
   RECENT_DATA_LOSS: {
     group: 'other',
     severities: ['warning', 'info'],
     check: 'health',
-    caveat: 'writes may have been lost recently',
     text: 'A cluster [may have lost writes](#recent-data-loss) in the last hour.',
   },
   BACKUP_STALE: {
@@ -304,7 +297,6 @@ const STATUS_PROBLEM_KINDS = {
     group: 'other',
     severities: ['critical', 'warning'],
     check: 'health',
-    caveat: 'many commands fail',
     text: 'Over 5% of the commands [fail](../operations/monitoring.md#errors-and-slow-commands). Critical from 25%.',
   },
   LATENCY_HIGH: {

@@ -1,3 +1,4 @@
+import type { ServiceFailure } from '@undermoon/broker-api/client';
 import type { ClusterName } from '@undermoon/cluster-meta';
 
 import type { ProblemCode, Severity, SeverityOf } from './problem-codes.ts';
@@ -22,6 +23,10 @@ export interface Problem {
   readonly shards?: readonly number[];
   /** Present if clients cannot use `shards`: what fails. */
   readonly access?: 'all' | 'reads' | 'writes';
+  /** For `SHARD_UNAVAILABLE`, what fails in each shard. */
+  readonly failures?: readonly ServiceFailure[];
+  /** For `SHARD_UNAVAILABLE`, the codes of the problems that can explain it. Empty if the cause is unknown. */
+  readonly causes?: readonly ProblemCode[];
 }
 
 /** The texts of a problem, and its place. */

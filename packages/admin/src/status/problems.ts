@@ -12,9 +12,9 @@ import { adaptFixes } from './installation-fixes.ts';
 import { getInstructions, type Instructions } from './installation.ts';
 import { addLinkProblems } from './link-problems.ts';
 import { findWitnessWarnings } from './witnesses.ts';
-import { getProblemKind } from './problem-codes.ts';
 import { createProblem, sortBySeverity, type Problem } from './problem.ts';
 import { findLeaseWarnings, findMemberWarnings, findRedundancyWarnings } from './redundancy.ts';
+import { findServiceProblems } from './service-problems.ts';
 import { findSettingWarnings } from './setting-warnings.ts';
 import { findUnfinishedChange } from './shard-problems.ts';
 import { getShape, listShards } from './shards.ts';
@@ -64,7 +64,11 @@ export function findProblemsWith(
         ...findMigrationProblems(own, cluster),
         ...findUnfinishedChange(listShards(own.proxies), getShape(own, cluster)),
       ];
-      const hasOutage = found.some(({ severity }) => severity === 'critical');
+      const hasOutage =
+        found.some(({ severity }) => severity === 'critical') ||
+        (snapshot.service?.clusters ?? []).some(
+          (each) => each.cluster === cluster && each.failures.length > 0,
+        );
       return [...found, ...findTrafficProblems(own.proxies, cluster, hasOutage)];
     }),
     ...findDataLossProblems(snapshot),
@@ -82,7 +86,9 @@ export function findProblemsWith(
     ),
     ...findCertificateWarnings(listCertificates(snapshot), snapshot.time / 1000),
   ];
-  return adaptFixes(sortBySeverity(addLinkProblems(snapshot, problems)), snapshot);
+  const causes = addLinkProblems(snapshot, problems);
+  const effects = findServiceProblems(snapshot, causes, how);
+  return adaptFixes(sortBySeverity([...effects, ...causes]), snapshot);
 }
 
 /**
@@ -96,13 +102,10 @@ export function findClusterProblems(snapshot: Snapshot, cluster: ClusterName): s
   return [...findAvailabilityProblems(snapshot, cluster), ...full].map(({ message }) => message);
 }
 
-/** Checks whether failover is blocked or unavailable, or a master with slots is busy, loading or cannot write. */
+/** Checks for a critical problem: clients fail, or failover is blocked or unavailable. */
 export function needsAttention(snapshot: Snapshot): boolean {
   // The cluster of a blocked failover may be newer than the snapshot's list of clusters.
-  if (snapshot.blocked.length > 0) return true;
-  return findProblems(snapshot).some(
-    ({ code, severity }) => severity === 'critical' && getProblemKind(code).needsAttention,
-  );
+  return snapshot.blocked.length > 0 || findProblems(snapshot)[0]?.severity === 'critical';
 }
 
 // Replicas ignore `maxmemory` for replicated writes.

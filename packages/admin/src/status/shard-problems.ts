@@ -22,6 +22,7 @@ export function findMissingReplicas(
   return [
     createProblem('REPLICA_MISSING', 'warning', cluster, {
       message: `cluster ${cluster} has only ${fewest} of ${replicas} replicas in ${nameShards(lacking)}`,
+      shards: lacking.map(({ id }) => id),
       remediation:
         plannedShardCount === null
           ? 'A free server on another host becomes a replica as soon as there is one'

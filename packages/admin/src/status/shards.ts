@@ -11,7 +11,7 @@ import {
 import type { ShardMember, ShardView } from './view.ts';
 
 /** The servers of a shard. */
-export interface Shard extends Omit<ShardView, 'traffic'> {
+export interface Shard extends Pick<ShardView, 'id' | 'master' | 'replicas'> {
   readonly cluster: ClusterName;
 }
 

@@ -19,6 +19,7 @@ import { SLOT_COUNT } from '@undermoon/slots';
 
 import { type MigrationProgress, findMigrationProgress } from '../migrations/migration-progress.ts';
 import type { NodeMigration } from '../slot-ranges.ts';
+import type { Service } from './service.ts';
 
 /** The replication state that a Redis server reports. */
 export interface Replication {
@@ -152,6 +153,8 @@ export interface Snapshot {
   readonly installation?: string | undefined;
   /** The clusters whose settings replace the `maxmemory` of a spare that joins them. */
   readonly clustersWithMaxmemory?: readonly ClusterName[] | undefined;
+  /** What clients can do. Absent in the snapshots of an `Inspector`, which probes no ports for clients. */
+  readonly service?: Service | undefined;
   /** Absent in the snapshots of an `Inspector`, because it takes longer to collect. */
   readonly deployment?: Deployment | undefined;
 }

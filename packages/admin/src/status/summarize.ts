@@ -1,6 +1,7 @@
 import type { ClusterName, NodeAddress } from '@undermoon/cluster-meta';
 
 import { listErrorRates } from './client-traffic.ts';
+import { getShardService, type Service } from './service.ts';
 import { listServers, listShards } from './shards.ts';
 import type { ProxyStatus, ShapeInfo } from './snapshot.ts';
 import { listFreeServers } from './spares.ts';
@@ -13,13 +14,21 @@ export function summarizeCluster(
   shape: ShapeInfo | null,
   proxies: readonly ProxyStatus[],
   getRates: (proxy: NodeAddress) => ProxyRates | null | undefined,
+  service?: Service,
 ): ClusterSummary {
+  const measured = service?.clusters.find(({ cluster }) => cluster === name);
   const shards = listShards(proxies).map((shard): ShardView => {
     const { id, master, replicas } = shard;
     const rates = listServers(shard).map(({ proxy, address }) =>
       getRates(proxy)?.servers.get(address),
     );
-    return { id, master, replicas, traffic: toTraffic(rates) };
+    return {
+      id,
+      master,
+      replicas,
+      service: getShardService(measured, id),
+      traffic: toTraffic(rates),
+    };
   });
   const masters = shards.map(({ master }) => master);
   const commands = new Map<string, number>();

@@ -46,6 +46,8 @@ export interface SurveyedProxy {
   readonly slotCount?: number;
   /** The number of slots in the whole cluster that it knows to be down. */
   readonly unavailableSlots?: number;
+  /** The address of its standalone port, if it has one. */
+  readonly standaloneAddress?: NodeAddress | undefined;
   readonly nodes: readonly SurveyedServer[];
 }
 
@@ -121,6 +123,7 @@ function visit(address: NodeAddress, access: NodeAccess): Promise<Visit> {
     const counts = {
       slotCount: servers.reduce((sum, { slotRanges }) => sum + countSlots(slotRanges), 0),
       unavailableSlots,
+      standaloneAddress: report?.standaloneAddress,
     };
     return {
       proxy: { address, health, cluster, epoch, ...counts, nodes: sortByAddress(nodes) },

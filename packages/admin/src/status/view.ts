@@ -1,6 +1,7 @@
 import type { ClusterName, NodeAddress } from '@undermoon/cluster-meta';
 
 import type { Problem } from './problem.ts';
+import type { ShardService } from './service.ts';
 import type { NodeStatus, RunningMigration, ShapeInfo, Snapshot } from './snapshot.ts';
 
 /** Rates and latencies between the last two polls of the proxies. */
@@ -41,6 +42,8 @@ export interface ShardView {
   /** It has the shard's slots, memory, key count and replication lag. */
   readonly master: ShardMember;
   readonly replicas: readonly ShardMember[];
+  /** Whether clients can read and write it. */
+  readonly service: ShardService;
   /** The commands sent to its servers; `null` until one of their proxies has reported twice. */
   readonly traffic: Traffic | null;
 }

@@ -36,6 +36,7 @@ export type { PlannedShard, ShardServer, StoredCluster } from '../contract/store
 export { getProblemKey, TIMELINE_EVENTS_MAX } from '../contract/timeline.ts';
 export type {
   ReportedProblem,
+  ServiceFailure,
   TimelineEvent,
   TimelineEventKind,
   TimelinePage,

@@ -194,6 +194,26 @@ const timelineQuerySchema = wireObject({
 /** Selects events from the timeline. */
 export interface TimelineQuery extends RequestValue<typeof timelineQuerySchema> {}
 
+const serviceFailureSchema = wireObject({
+  shard: countSchema,
+  /** What fails. */
+  access: z.enum(['all', 'reads', 'writes']),
+  /** The kind of port that was probed, or `null` for errors that real clients got. */
+  port: z.enum(['cluster', 'standalone', 'replica']).nullable(),
+  /** The `host:port` of that port, or else of the master's proxy. */
+  address: z.string(),
+  error: z.string(),
+  /** The port itself cannot be used, whatever the state of the shard. */
+  isPortDown: z.boolean(),
+  /** The vantage point, in words. */
+  seenBy: z.string(),
+  /** When it was first seen, in Unix milliseconds. */
+  since: countSchema,
+});
+
+/** Something that the clients of a shard cannot do. */
+export interface ServiceFailure extends z.output<typeof serviceFailureSchema> {}
+
 const problemSchema = wireObject({
   code: z.string(),
   severity: z.enum(['info', 'warning', 'critical']),
@@ -202,6 +222,8 @@ const problemSchema = wireObject({
   message: z.string(),
   remediation: z.string().nullable(),
   fix: z.string(),
+  /** Present for `SHARD_UNAVAILABLE`. */
+  failures: z.optional(listOf<ServiceFailure>(serviceFailureSchema)),
 });
 
 /** A `Problem` of `@undermoon/admin`, as a broker's monitor has found it. */

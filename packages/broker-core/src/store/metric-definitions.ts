@@ -1,5 +1,6 @@
 import { getReplicaState, type LinkTarget } from '@undermoon/cluster-meta';
 import type {
+  BrokerMonitor,
   ControlMember,
   LinkFindings,
   ShardServer,
@@ -27,6 +28,7 @@ export interface BrokerStats {
   readonly redundancy: readonly { readonly kind: string; readonly isRedundant: boolean }[];
   readonly links: LinkFindings | undefined;
   readonly isTargetDown: (target: LinkTarget) => boolean;
+  readonly availability: ReturnType<BrokerMonitor['getAvailability']>;
   readonly queueLength: number;
   readonly watcherCount: number;
   /** Unix milliseconds, or `null` without TLS. */
@@ -197,6 +199,16 @@ export const BROKER_GAUGES: readonly Gauge[] = [
     ['component', 'member'],
     '1 if an etcd member, broker or coordinator is running, 0 if it is down.',
     ({ members }) => members.map(({ kind, name, isUp }) => [[kind, name], Number(isUp)]),
+  ),
+  gauge(
+    'shard_available',
+    ['cluster', 'shard', 'access'],
+    '1 if new clients can use a shard for `reads` or `writes`, otherwise 0. Absent if unknown. An embedded broker needs a monitor.',
+    ({ availability }) =>
+      availability.map(({ cluster, shard, access, isAvailable }) => [
+        [cluster, `${shard}`, access],
+        Number(isAvailable),
+      ]),
   ),
   leaderGauge(
     'failure_margin',

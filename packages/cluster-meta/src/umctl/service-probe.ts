@@ -61,5 +61,5 @@ export function parseProbeReply(text: string): JsonOutcome<ProbeReply> {
 
 /** Checks whether an error reply to `UMCTL PROBE` comes from a proxy that accepts clients but lacks the command. */
 export function isProbeUnsupported(error: string): boolean {
-  return /^(?:Invalid sub command|ERR unknown command)/.test(error);
+  return /^(?:ERR )?(?:Invalid sub command|unknown command)/.test(error);
 }

@@ -123,11 +123,14 @@ function Headline({ overview, isStale }: { overview: Overview; isStale: boolean 
   const { problemCount, clusters, proxies, hostCount, time } = overview;
   const tone = isStale ? 'neutral' : getTone(overview);
   const problems = `${pluralize(problemCount, 'problem')} ${problemCount === 1 ? 'needs' : 'need'}`;
+  const outages = clusters
+    .flatMap(({ name, outage }) => (outage === null ? [] : `Cluster ${name}: ${outage}`))
+    .slice(0, 2);
   const titles = {
     neutral: isStale ? 'Status unknown' : 'Nothing to monitor',
     ok: 'Everything is all right',
     warning: `${problems} attention`,
-    critical: `${problems} attention now`,
+    critical: outages.length > 0 ? outages.join('. ') : `${problems} attention now`,
   };
   return (
     <div class={`headline ${tone}`}>

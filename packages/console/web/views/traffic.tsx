@@ -4,7 +4,7 @@ import { formatBytes, formatDuration } from '@undermoon/runtime';
 import type { ClusterView, HistoryRange, ShardView } from '../../src/api-types.ts';
 import { ActionButton } from '../actions/action-button.tsx';
 import { getServerTime, usePoll } from '../api.ts';
-import { Card, Segmented, Stat } from '../components/basics.tsx';
+import { Badge, Card, Segmented, Stat } from '../components/basics.tsx';
 import { Chart, MarkerLabel } from '../components/chart.tsx';
 import { HealthBadge, Loaded, Memory, ServerState } from '../components/shared.tsx';
 import { createNumberColumn, Table, type Column } from '../components/table.tsx';
@@ -22,7 +22,14 @@ const RANGES = [
 ] as const;
 
 const SHARD_COLUMNS: Column<ShardView>[] = [
-  { header: 'Health', render: ({ health }) => <HealthBadge health={health} /> },
+  {
+    header: 'Health',
+    render: ({ health, reads, writes }) => {
+      if (reads !== 'failing' && writes !== 'failing') return <HealthBadge health={health} />;
+      const label = reads === 'failing' ? 'Reads fail' : 'Writes fail';
+      return <Badge tone="critical">{reads === writes ? 'Unavailable' : label}</Badge>;
+    },
+  },
   {
     header: 'Slots',
     isNumeric: true,

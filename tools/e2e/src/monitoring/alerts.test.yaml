@@ -50,6 +50,43 @@ tests:
               description: Cluster a has 1 unavailable shard(s) whose failover could lose data. Bring the master back, or force the failover.
               runbook_url: docs/operations/runbook.md#undermoonfailoverblocked
 
+  - name: a shard that fails clients pages once, unless only one broker sees that
+    interval: 1m
+    input_series:
+      - *broker
+      - *leader
+      - *storage
+      - {
+          series: 'undermoon_broker_shard_available{cluster="a",shard="1",access="reads",instance="1"}',
+          values: 1x10,
+        }
+      - {
+          series: 'undermoon_broker_shard_available{cluster="a",shard="1",access="writes",instance="1"}',
+          values: 1 0x7 1x1,
+        }
+      - {
+          series: 'undermoon_broker_shard_available{cluster="a",shard="1",access="writes",instance="2"}',
+          values: 1x3 0x4 1x1,
+        }
+      - { series: 'undermoon_proxy_epoch{cluster="a"}', values: 5x10 }
+      - { series: 'undermoon_proxy_slots_unavailable{cluster="a"}', values: 0x3 8192x4 0x1 }
+    promql_expr_test:
+      - { expr: *firing, eval_time: 3m }
+      - expr: *firing
+        eval_time: 6m
+        exp_samples:
+          - { labels: '{alertname="UndermoonShardUnavailable"}', value: 1 }
+      - { expr: *firing, eval_time: 9m }
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: UndermoonShardUnavailable
+        exp_alerts:
+          - exp_labels: { cluster: a, severity: critical }
+            exp_annotations:
+              summary: Clients cannot read or write a shard.
+              description: Reads or writes fail in 1 shard(s) of cluster a. "undermoon status" names the port, the error and the cause.
+              runbook_url: docs/operations/runbook.md#undermoonshardunavailable
+
   - name: a failover is quiet, but slots that stay unavailable page
     interval: 1m
     input_series:

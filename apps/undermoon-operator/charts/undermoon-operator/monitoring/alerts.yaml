@@ -11,6 +11,23 @@
 groups:
   - name: undermoon
     rules:
+      # The effect, whatever its cause. `max` keeps a single partitioned broker from paging.
+      - alert: UndermoonShardUnavailable
+        expr: |
+          count by (namespace, installation, cluster) (
+            min by (namespace, installation, cluster, shard) (
+              max by (namespace, installation, cluster, shard, access) (undermoon_broker_shard_available)
+            ) == 0
+          )
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: Clients cannot read or write a shard.
+          description: >-
+            Reads or writes fail in {{ $value }} shard(s) of cluster {{ $labels.cluster }}. "undermoon status" names
+            the port, the error and the cause.
+          runbook_url: docs/operations/runbook.md#undermoonshardunavailable
+
       - alert: UndermoonFailoverBlocked
         expr: |
           max by (namespace, installation, cluster) (undermoon_broker_failovers_blocked) > 0
@@ -63,7 +80,7 @@ groups:
               unless on (namespace, installation, cluster) undermoon_proxy_epoch
               and on (namespace, installation) undermoon_coordinator_proxies{state="down"} > 0
           )
-          unless on (namespace, installation, cluster) ALERTS{alertname=~"UndermoonFailoverBlocked|UndermoonMasterBusy"}
+          unless on (namespace, installation, cluster) ALERTS{alertname=~"Undermoon(ShardUnavailable|FailoverBlocked|MasterBusy)"}
         for: 1m
         labels: { severity: critical }
         annotations:
@@ -78,7 +95,7 @@ groups:
         expr: |
           sum by (namespace, installation, cluster) (rate(undermoon_proxy_errors_total{cluster!="", class="unavailable"}[2m]))
             / sum by (namespace, installation, cluster) (rate(undermoon_proxy_requests_total[2m])) > 0.05
-          unless on (namespace, installation, cluster) ALERTS{alertstate="firing", alertname=~"Undermoon(FailoverBlocked|MasterBusy|WritesRejected|SlotsUnavailable)"}
+          unless on (namespace, installation, cluster) ALERTS{alertstate="firing", alertname=~"Undermoon(ShardUnavailable|FailoverBlocked|MasterBusy|WritesRejected|SlotsUnavailable)"}
         for: 5m
         labels: { severity: critical }
         annotations:
@@ -291,7 +308,7 @@ groups:
             0.99, sum by (namespace, installation, cluster, le) (rate(undermoon_proxy_request_duration_seconds_bucket[5m]))
           ) > 0.1
           and sum by (namespace, installation, cluster) (rate(undermoon_proxy_requests_total[5m])) > 1
-          unless on (namespace, installation, cluster) ALERTS{alertstate="firing", alertname=~"Undermoon(FailoverBlocked|SlotsUnavailable|RequestsFailing)"}
+          unless on (namespace, installation, cluster) ALERTS{alertstate="firing", alertname=~"Undermoon(ShardUnavailable|FailoverBlocked|SlotsUnavailable|RequestsFailing)"}
         for: 10m
         labels: { severity: warning }
         annotations:

@@ -1,0 +1,124 @@
+import type { ServiceFailure } from '@undermoon/broker-api/client';
+import type { ClusterName } from '@undermoon/cluster-meta';
+import { groupBy } from '@undermoon/runtime';
+
+import type { Instructions } from './installation.ts';
+import { getProblemKind, type CheckName } from './problem-codes.ts';
+import { createProblem, sortBySeverity, type Problem } from './problem.ts';
+import { BROKER_VANTAGE } from './service-tracker.ts';
+import type { Service } from './service.ts';
+import { nameShards } from './shards.ts';
+import type { ProxyStatus } from './snapshot.ts';
+import type { ClusterSummary } from './view.ts';
+
+const ACCESS_NAMES = { all: 'reads and writes', reads: 'reads', writes: 'writes' };
+/** Problems of the other checks, such as a poor placement, make no command fail. */
+const CAUSE_CHECKS: readonly CheckName[] = ['health', 'memory', 'persistence', 'limits'];
+const CAUSES_NAMED_MAX = 2;
+
+/** Reports what fails, with the problems among `others` that can explain it. */
+export function findServiceProblems(
+  { service, proxies = [] }: { service?: Service | undefined; proxies?: readonly ProxyStatus[] },
+  others: readonly Problem[],
+  how: Instructions,
+): Problem[] {
+  const problems = (service?.clusters ?? []).flatMap(({ cluster, failures }) => {
+    const groups = groupBy(
+      failures,
+      ({ access, address, error }) => `${access} ${address} ${error}`,
+    );
+    return [...groups.values()].map((group) => {
+      const causes = findCauses(cluster, group, proxies, others);
+      return describeFailure(cluster, group, causes, how);
+    });
+  });
+  return service?.blindness ? [...problems, describeBlindness(service.blindness)] : problems;
+}
+
+/** Says what clients cannot do, as in `writes fail in shards 1, 2`. Returns `null` if no shard is known to fail. */
+export function formatOutage({ shards }: Pick<ClusterSummary, 'shards'>): string | null {
+  const failing = shards.filter(({ service }) => service.failures.length > 0);
+  const groups = groupBy(failing, ({ service: { reads, writes } }) => {
+    if (reads === writes) return ACCESS_NAMES.all;
+    return reads === 'failing' ? ACCESS_NAMES.reads : ACCESS_NAMES.writes;
+  });
+  return (
+    [...groups].map(([what, group]) => `${what} fail in ${nameShards(group)}`).join('; ') || null
+  );
+}
+
+function findCauses(
+  cluster: ClusterName,
+  failures: readonly [ServiceFailure, ...ServiceFailure[]],
+  proxies: readonly ProxyStatus[],
+  others: readonly Problem[],
+): Problem[] {
+  const [{ address, error, isPortDown }] = failures;
+  // The state of a shard's servers does not explain why a port cannot be used.
+  const ids = new Set(isPortDown ? [] : failures.map(({ shard }) => shard));
+  const subjects = new Set<string>([address]);
+  for (const proxy of proxies.filter((each) => each.cluster === cluster)) {
+    const servers = proxy.nodes.filter(({ shard }) => ids.has(shard ?? -1));
+    const hasPort = proxy.replicaAddress === address || proxy.report?.standaloneAddress === address;
+    if (hasPort || servers.length > 0) subjects.add(proxy.address);
+    for (const server of servers) subjects.add(server.address);
+  }
+  // A master that has lost its lease needs the broker and a coordinator to serve again.
+  const related = others.filter(
+    (each) =>
+      each.severity !== 'info' &&
+      CAUSE_CHECKS.includes(getProblemKind(each.code).check) &&
+      (subjects.has(each.subject) ||
+        (each.cluster === null &&
+          each.severity === 'critical' &&
+          error.includes('cannot confirm')) ||
+        (each.cluster === cluster && each.shards?.some((id) => ids.has(id)) === true)),
+  );
+  return sortBySeverity(related);
+}
+
+function describeFailure(
+  cluster: ClusterName,
+  failures: readonly [ServiceFailure, ...ServiceFailure[]],
+  causes: readonly Problem[],
+  how: Instructions,
+): Problem {
+  const [{ access, port, address, error, seenBy, isPortDown }] = failures;
+  const shards = [...new Set(failures.map(({ shard }) => shard))].toSorted((a, b) => a - b);
+  const since = new Date(Math.min(...failures.map((each) => each.since))).toISOString();
+  const where = port === null ? `proxy ${address}` : `the ${port} port ${address}`;
+  const what = `${ACCESS_NAMES[access]} fail in ${nameShards(shards.map((id) => ({ id })))} of cluster ${cluster} at ${where}: ${error.replace(/\.$/, '')}`;
+  const named = causes.slice(0, CAUSES_NAMED_MAX).map(({ message }) => message);
+  const why = named.length === 0 ? 'The cause is unknown' : `Likely cause: ${named.join('; ')}`;
+  const log = `its log${how.log('proxy', address)}`;
+  const search = isPortDown
+    ? `Check the firewall and the network for ${address}, the proxy's clients_max and open file limit, and ${log}`
+    : `Check the shard's Redis servers and the network between its hosts. For the proxy, check ${log}. docs/operations/troubleshooting.md explains the error`;
+  const problem = createProblem('SHARD_UNAVAILABLE', 'critical', cluster, {
+    cluster,
+    message: `${what} (seen by ${seenBy} since ${since.slice(11, 19)} UTC). ${why}`,
+    fix:
+      causes[0]?.severity === 'critical'
+        ? 'Follow the fix of its cause'
+        : (causes[0]?.fix ?? search),
+    shards,
+    access,
+    ...(isPortDown && { hosts: [address] }),
+  });
+  return { ...problem, failures, causes: [...new Set(causes.map(({ code }) => code))] };
+}
+
+function describeBlindness({
+  vantage,
+  error,
+  usesBroker,
+}: NonNullable<Service['blindness']>): Problem {
+  const subject = vantage === BROKER_VANTAGE ? 'broker' : 'client';
+  const result = usesBroker
+    ? 'reads and writes are shown as the broker sees them'
+    : 'it does not know whether clients can read and write';
+  return createProblem('CLIENT_PORTS_UNREACHABLE', usesBroker ? 'info' : 'warning', subject, {
+    message: `${vantage} cannot use the cluster port of any proxy (${error}), so ${result}`,
+    fix: `Open the proxies' cluster ports to ${vantage}, or run "undermoon status" where the clients are`,
+  });
+}
