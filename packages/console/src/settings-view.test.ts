@@ -7,7 +7,14 @@ import { buildSettings } from './settings-view.ts';
 function createProxy(address: string, maxBytes: number, fields: object = {}): ProxyStatus {
   const usage = { maxBytes, evictionPolicy: 'noeviction', save: null };
   const report = { clientsMax: 10, servers: [{ address: `${address}-redis`, shard: 1, usage }] };
-  return { address, epoch: 1, desiredEpoch: 1, report, ...fields } as unknown as ProxyStatus;
+  return {
+    address,
+    nodes: report.servers,
+    epoch: 1,
+    desiredEpoch: 1,
+    report,
+    ...fields,
+  } as unknown as ProxyStatus;
 }
 
 function listInForce(proxies: readonly ProxyStatus[], redis = {}) {
@@ -34,6 +41,13 @@ it('shows the values that servers use, and where they differ', () => {
     ],
     save: [],
   });
+});
+
+it('does not show a value as in force that every server has rejected', () => {
+  const settingProblems = [{ server: 'a-redis', name: 'hz', kind: 'rejected', detail: 'ERR' }];
+  expect(listInForce([createProxy('a', 1, { settingProblems })], { hz: 'x' })['hz']).toEqual([
+    { value: null, where: 'a-redis', problem: 'rejected' },
+  ]);
 });
 
 it('lists the settings of undermoon 0.6 only if such a proxy replies', () => {

@@ -69,7 +69,12 @@ function listInForce(
     .toSorted((a, b) => b.length - a.length)
     .slice(0, VALUES_MAX);
   // Only the exceptions are reported for most settings.
-  const usual = reported.length === 0 && stored !== null ? [stored] : [];
+  const isNowhere =
+    problems.length > 0 &&
+    proxies.every(({ nodes }) =>
+      nodes.every(({ address, shard }) => shard === null || kinds.has(address)),
+    );
+  const usual = reported.length === 0 && stored !== null && !isNowhere ? [stored] : [];
   return [
     ...usual.map((value) => ({ value, where: null, problem: null })),
     ...groups.map((group, index) => {

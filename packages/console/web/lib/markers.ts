@@ -25,7 +25,15 @@ export function listMarkers(timeline: Timeline, cluster: string, since: number):
     const kind = type === 'failover' ? type : SCALING_EVENT.test(type) ? 'scaling' : null;
     return kind && event.cluster === cluster ? [{ kind, from: time, to: time, text }] : [];
   });
-  return events.filter(({ to }) => to >= since).toSorted((a, b) => b.from - a.from);
+  const incidents = timeline.incidents.flatMap(
+    ({ clusters, startedAt, endedAt, summary }): Marker[] =>
+      clusters.includes(cluster)
+        ? [{ kind: 'incident', from: startedAt, to: endedAt ?? Infinity, text: summary }]
+        : [],
+  );
+  return [...events, ...incidents]
+    .filter(({ to }) => to >= since)
+    .toSorted((a, b) => b.from - a.from);
 }
 
 /** Selects the markers within `toleranceMs` of a time. */

@@ -120,13 +120,15 @@ export function TrafficView({ cluster }: ClusterProps) {
             Show all shards
           </button>
         )}
-        <span class="grow muted">
+        <span class="muted">
           {stepMs > 1000 &&
             `Peaks of every ${formatDuration(stepMs)}; throughput and hit rate are averages`}
         </span>
-        <MarkerLabel kind="failover" />
-        <MarkerLabel kind="scaling" />
-        <MarkerLabel kind="incident" />
+        <span class="row marker-key">
+          <MarkerLabel kind="failover" />
+          <MarkerLabel kind="scaling" />
+          <MarkerLabel kind="incident" />
+        </span>
       </div>
       <TrafficCharts history={history} markers={markers} period={PERIODS[range.value]} />
       <Details name={name} onSelect={(selected) => (shard.value = selected)} />

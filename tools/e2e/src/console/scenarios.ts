@@ -163,7 +163,9 @@ async function watchFailover({ cluster, view }: Testbed): Promise<void> {
     .getByText('All clients')
     .waitFor();
   await view.page.getByRole('button', { name: '24 hours' }).click();
-  await view.page.getByRole('table', { name: 'Markers' }).getByText(failover.message).waitFor();
+  const markers = view.page.getByRole('table', { name: 'Markers' });
+  await markers.getByText(failover.message).waitFor();
+  await markers.getByText('Incident', { exact: true }).first().waitFor();
   await view.page.getByRole('table', { name: 'Error types' }).waitFor();
   await cluster.restartHost(killed);
   await waitUntilAllRight(view);
