@@ -38,6 +38,9 @@ export function findEffect(facts: readonly Fact[]): { effect: IncidentEffect; en
     ...(outages.length + failedCommands === 0 ? new Set(symptoms) : []),
     ...losses,
   ];
+  // Probes miss an outage of a few seconds.
+  if (parts.length === 0 && facts.some(({ event }) => event.severity === 'critical'))
+    parts.push('no effect on clients was observed');
   const end = Math.max(...(periods.length > 0 ? periods : erring).map((each) => each.end));
   return { effect: { outages, failedCommands, losses, summary: parts.join('; ') || 'none' }, end };
 }

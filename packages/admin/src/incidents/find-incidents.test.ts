@@ -156,6 +156,18 @@ it('keeps an unrelated fault at the same time apart, and names what ended it', (
   ]);
 });
 
+it('leaves out what was over before the cause began, and prefers a cause that lasts', () => {
+  const events = toTimeline([
+    during(0, 12, 'REPLICA_UNREACHABLE', 'ra:2', { shards: [1] }),
+    during(5, 15, 'REPLICA_OUT_OF_SYNC', 'a:3', { shards: [2] }),
+    killHost(20, 'a', 1),
+  ]);
+  expect(findIncidents(events).at(-1)).toMatchObject({
+    startedAt: 20_000,
+    events: { length: killHost(20, 'a', 1).length },
+  });
+});
+
 it('starts a new incident when a host with an old problem dies', () => {
   const old = during(0, HOUR, 'MEMORY_HIGH', 'a:2', { shards: [1], endsAs: 'problem-changed' });
   expect(tell(old, killHost(HOUR, 'a', 1))).toEqual([

@@ -8,6 +8,8 @@ import type { Incident } from './incident.ts';
 
 /** Periods that are this close count as one. */
 const GAP_MS = 10_000;
+/** One poll of the proxies, by which the times of simultaneous things can differ. */
+const SKEW_MS = 2000;
 /** The consequences of a change are noticed within this time. It can also be noticed this much later than they are. */
 const CONSEQUENCE_MS = 30_000;
 /** The components of a host that fails are all noticed within this time. */
@@ -90,10 +92,11 @@ function findBestGroup(fact: Fact, groups: readonly Group[]): Group | undefined 
 /** Returns how well `other` explains a symptom or a note, or 0 if it does not. */
 function rankFit(fact: Fact, other: Fact): number {
   const { name, event, start } = fact;
-  if (start > other.end + GAP_MS || fact.end < other.start - GAP_MS) return 0;
+  if (start > other.end + GAP_MS || fact.end < other.start - SKEW_MS) return 0;
+  if (other.part === 'act' && (start < other.start - SKEW_MS || !sharesShard(fact, other)))
+    return 0;
   const isSameCluster = event.cluster !== null && event.cluster === other.event.cluster;
   if (event.problem === undefined) {
-    if (start < other.start - GAP_MS) return 0;
     // What happens to a failed component belongs to its incident, however much later.
     const isOwn =
       name === 'server-removed'
@@ -108,8 +111,11 @@ function rankFit(fact: Fact, other: Fact): number {
     if (!REPAIR_KINDS.test(name)) return 0;
   }
   if (!isActive(other, start)) return 0;
-  const bonus = other.part === 'cause' || other.part === 'act' ? 0.5 : 0;
-  if (sharesShard(fact, other)) return 4 + bonus + (sharesHost(fact, other) ? 1 : 0);
+  // A cause fits better than another symptom, and what still lasts better than what is over.
+  const bonus =
+    (other.part === 'cause' || other.part === 'act' ? 0.5 : 0) -
+    (start > other.end + SKEW_MS ? 0.75 : 0);
+  if (sharesShard(fact, other)) return 4 + bonus + (sharesHost(fact, other) ? 0.2 : 0);
   const isRepair = /^(?:proxy-replaced|proxy-recovered|server-)/.test(other.name);
   if (other.part === 'note' && !isRepair) return 0;
   if (name === 'commands-failed' && other.name === 'SHARD_UNAVAILABLE' && isSameCluster) return 4;
