@@ -722,6 +722,9 @@ importers:
       '@undermoon/broker-core':
         specifier: workspace:*
         version: link:../broker-core
+      '@undermoon/cluster-meta':
+        specifier: workspace:*
+        version: link:../cluster-meta
       '@undermoon/resp':
         specifier: workspace:*
         version: link:../resp
@@ -735,9 +738,6 @@ importers:
         specifier: 'catalog:'
         version: 7.30.2
     devDependencies:
-      '@undermoon/cluster-meta':
-        specifier: workspace:*
-        version: link:../cluster-meta
       '@undermoon/testkit':
         specifier: workspace:*
         version: link:../../tools/testkit

@@ -16,8 +16,9 @@ afterAll(() => broker.close());
 const UNREACHABLE_WARNING =
   'the proxy is unreachable; coordinators will report it as failed unless it starts soon\n';
 
+// None of these proxies runs.
 const run = (...argv: string[]): Promise<CommandEnd> =>
-  runCommand([...argv, '--broker', broker.url]);
+  runCommand([...argv, ...(argv[1] === 'add' ? ['--skip-check'] : []), '--broker', broker.url]);
 const formatRedisAddresses = (n: number): string => `127.1.0.${n}:7001,127.1.0.${n}:7002`;
 const add = (n: number, ...flags: string[]): Promise<CommandEnd> =>
   run('proxy', 'add', `127.1.0.${n}:6001`, '--redis', formatRedisAddresses(n), ...flags);
@@ -211,6 +212,14 @@ it('prints no warning for a reachable proxy', async () => {
   const added = await run('proxy', 'add', at, '--redis', 'a:1,a:2');
   server.close();
   expect(added.stdout).toBe(`proxy ${at} added: Redis servers a:1 a:2, host 127.0.0.1\n`);
+});
+
+it('does not register a proxy that the broker cannot reach', async () => {
+  const at = '127.1.0.99:6001';
+  const end = await runCommand(['proxy', 'add', at, '--redis', 'b:1', '--broker', broker.url]);
+  expect(end.code).toBe(1);
+  expect(end.stderr).toMatch(/\* broker .* cannot reach .*16001[^]*--skip-check/);
+  expect(await client.proxyAddresses()).not.toContain(at);
 });
 
 it('reports an unreachable broker', async () => {

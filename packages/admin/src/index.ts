@@ -92,6 +92,11 @@ export { explainServerTlsFailure, getConnectOptions, withProbe } from './node-pr
 export type { Credentials, NodeAccess } from './node-probe.ts';
 export { listProxies, warnOfLastSpare } from './proxies/list-proxies.ts';
 export type { ProxyInfo, ProxyState } from './proxies/list-proxies.ts';
+export {
+  isConnectFailure,
+  listLiveProxies,
+  selectBlockedLinks,
+} from './proxies/check-connectivity.ts';
 export { registerProxy, removeProxy } from './proxies/register-proxy.ts';
 export type { RegisteredProxy, RegisterProxyOptions } from './proxies/register-proxy.ts';
 export {

@@ -211,6 +211,8 @@ export class RunningCluster implements LocalCluster {
         metricsAddress: metricsAddress ?? undefined,
         host,
         redis: servers,
+        // All of them run on this machine, and are checked once they serve.
+        skipCheck: true,
       });
     }
   }

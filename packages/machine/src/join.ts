@@ -12,7 +12,7 @@ import { REPLICAS_MAX } from '@undermoon/broker-api/client';
 import { getErrorMessage } from '@undermoon/runtime';
 
 import { listBrokers } from './config-files.ts';
-import { startControlPlane } from './control-plane.ts';
+import { countSeats, startControlPlane } from './control-plane.ts';
 import { MachineError, refuse } from './errors.ts';
 import { checkServing, createFirstCluster, growCluster, lowerMaxMemory } from './growth.ts';
 import { LONG_WAIT_MS, succeeds, type Host, type MachineOptions } from './host.ts';
@@ -20,6 +20,7 @@ import { sizeJoiningMachine } from './join-size.ts';
 import { createJoinToken, getBearer, namesAuthority, type JoinPayload } from './join-token.ts';
 import { listDataUnits, SERVERS_MAX } from './layout.ts';
 import { getAdminOptions, Machine, openMachine, readState, runOnHost } from './machine.ts';
+import { findNetworkProblems } from './network-check.ts';
 import { installRelease } from './release.ts';
 import { cancelRemoval, finishRemovals } from './remove.ts';
 import { checkNewMachine, requirePrograms, type ProgramOptions } from './requirements.ts';
@@ -57,6 +58,8 @@ export interface JoinOptions extends ProgramOptions, SizeOptions {
   readonly token?: string | undefined;
   /** The IPv4 address that the services listen on. Default: the local end of the route to the broker. */
   readonly address?: string | undefined;
+  /** Joins even if the machines cannot connect to each other, or their clocks differ. Default: false. */
+  readonly skipCheck?: boolean | undefined;
 }
 
 /** Options of `inviteMachine`. */
@@ -122,11 +125,11 @@ export function initMachine(options: InitOptions): Promise<void> {
  * Adds this machine to a cluster, and waits until both are healthy. The second and third machine add replicas and
  * shards, unless an operator has scaled the cluster, and may lower `maxmemory` if they are small. A machine becomes a
  * control machine if one is missing, which also works after it has joined.
- * @throws MachineError REQUIREMENTS, which includes an unusable token, or REFUSED if the machine belongs to another cluster
+ * @throws MachineError REQUIREMENTS, which includes an unusable token and a blocked port, or REFUSED if the machine belongs to another cluster
  */
 export function joinMachine(options: JoinOptions = {}): Promise<void> {
-  return runOnHost(options, ['token', ...SHARED_OPTIONS], async (host) => {
-    const { token = '' } = options;
+  return runOnHost(options, ['token', 'skipCheck', ...SHARED_OPTIONS], async (host) => {
+    const { token = '', skipCheck = false } = options;
     const isOwn = (state: MachineState): boolean =>
       token === '' || namesAuthority(token, listAccepted(state, 'authorities')[0].ca.cert);
     checkOptions(options);
@@ -148,8 +151,18 @@ export function joinMachine(options: JoinOptions = {}): Promise<void> {
     const { address, problems } = await checkNewMachine(host, requested, {
       ...resources,
       ...size,
-      clockOffsetMs,
+      clockOffsetMs: skipCheck ? 0 : clockOffsetMs,
     });
+    // It needs the address and the free ports.
+    if (problems.length === 0 && !skipCheck) {
+      const newcomer = {
+        address,
+        servers: size.servers,
+        seats: countSeats(bundle),
+        controlMachines,
+      };
+      problems.push(...(await findNetworkProblems(host.system, admin, newcomer)));
+    }
     problems.push(...misfits);
     const { programs, release } = await requirePrograms(host, options, problems, engineVersion);
     await installRelease(host, release);
@@ -298,7 +311,8 @@ async function register(machine: Machine): Promise<string | null> {
   if (problem !== null) return problem;
   await deleteProgress(machine);
   await cancelRemoval(machine, state.address);
-  const { proxy } = await registerProxy({ ...admin, address, redis });
+  // The network was checked before anything was installed.
+  const { proxy } = await registerProxy({ ...admin, address, redis, skipCheck: true });
   // An earlier machine with this address may have been drained.
   if (proxy.isDrained) await undrainProxy({ ...admin, address });
   return null;

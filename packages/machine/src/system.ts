@@ -2,15 +2,16 @@
 import { execFile, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { open } from 'node:fs/promises';
-import { createServer } from 'node:net';
+import { connect, createServer } from 'node:net';
 import { availableParallelism, networkInterfaces, totalmem } from 'node:os';
 import { resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import type { AdminOptions } from '@undermoon/admin';
 import { EtcdClient } from '@undermoon/broker-core/etcd';
+import { getAddressHost, getAddressPort } from '@undermoon/cluster-meta';
 import { RedisControlClient, type RedisControlClientOptions } from '@undermoon/resp/node';
-import type { TlsOptions } from '@undermoon/runtime';
+import { getErrorMessage, type TlsOptions } from '@undermoon/runtime';
 import { FILE_MODE, listEngines, probeEngine, TlsContext } from '@undermoon/runtime/node';
 import type { Engine } from '@undermoon/runtime/node';
 import { Agent, request } from 'undici';
@@ -22,6 +23,8 @@ const ETCD_TIMEOUT_MS = 2000;
 const REDIS_TIMEOUTS = { connectTimeoutMs: 5000, commandTimeoutMs: 10_000 };
 const HEALTH_TIMEOUT_MS = 10_000;
 const PROBE_TIMEOUT_MS = 30_000;
+/** It allows for one lost SYN. */
+const CONNECT_TIMEOUT_MS = 2500;
 const NOBODY = 65_534;
 
 export type Etcd = Pick<
@@ -64,6 +67,10 @@ export interface System {
   /** The machine's IPv4 addresses, without loopback. */
   listAddresses(): string[];
   isPortFree(address: string, port: number): Promise<boolean>;
+  /** Accepts and closes connections at each `host:port`, until the returned function is called. */
+  listen(addresses: readonly string[]): Promise<() => void>;
+  /** Opens and closes a TCP connection to `host:port`. Returns why that failed, or `null`. */
+  tryConnect(address: string): Promise<string | null>;
   /** Returns the function that unlocks, or `null` if the file is locked. The lock also ends with the process. */
   tryLock(file: string): Promise<(() => Promise<void>) | null>;
 
@@ -108,6 +115,35 @@ export const localSystem: System = {
     const [{ status }] = await Promise.allSettled([once(server, 'listening')]);
     server.close();
     return status === 'fulfilled';
+  },
+  async listen(addresses) {
+    const servers = addresses.map((address) =>
+      // Closing with unread data would reset the connection, which looks like a firewall.
+      createServer((socket) =>
+        socket
+          .on('error', () => undefined)
+          .resume()
+          .end()
+          .unref(),
+      ).listen(getAddressPort(address), getAddressHost(address)),
+    );
+    const close = (): void => {
+      for (const server of servers) server.close();
+    };
+    await Promise.all(servers.map((server) => once(server, 'listening'))).catch(
+      (error: unknown) => {
+        close();
+        throw error;
+      },
+    );
+    return close;
+  },
+  async tryConnect(address) {
+    const socket = connect(getAddressPort(address), getAddressHost(address));
+    socket.setTimeout(CONNECT_TIMEOUT_MS, () => socket.destroy(new Error('connect ETIMEDOUT')));
+    const problem = await once(socket, 'connect').then(() => null, getErrorMessage);
+    socket.destroy();
+    return problem;
   },
   async tryLock(file) {
     const handle = await open(file, 'w', FILE_MODE);

@@ -4,7 +4,7 @@ import { initMachine, inviteMachine, joinMachine, PATHS } from '../src/index.ts'
 import { rotateMachine, upgradeMachine, type InitOptions } from '../src/index.ts';
 import type { System } from '../src/system.ts';
 import { getProgressKey } from './fake/invariants.ts';
-import { createSite, type Operation } from './fake/site.ts';
+import { createFirstMachine, createSite, type Operation } from './fake/site.ts';
 import { interruptSetup } from './scenarios.ts';
 
 /** @param changes How the machine differs from one that meets all requirements. */
@@ -141,4 +141,32 @@ it('reports each unmet requirement, and changes nothing', async () => {
     await expect(site.run(machine, init(own, changes))).rejects.toThrow(problem);
   await expect(site.run(machine, inviteMachine)).rejects.toThrow('belongs to no cluster');
   expect(site.changes).toEqual([]);
+});
+
+it('changes nothing while a port is blocked in either direction, and ignores what is down', async () => {
+  const [site, , token] = await createFirstMachine();
+  const second = await site.join(token);
+  const third = site.boot();
+  const { dropped } = site.cluster;
+  const changeCount = site.changes.length;
+  for (const link of ['1 3:7001', '2 3:16001', '2 3:6002', '1 3:2380', '3 2:7002', '3 1:6001']) {
+    const [source, target] = link.split(' ').map((each) => `10.0.0.${each}`);
+    dropped.clear();
+    dropped.add(`${source} ${target}`);
+    await expect(site.join(token, third)).rejects.toThrow(
+      `* ${source} cannot connect to ${target} (timeout). Open`,
+    );
+  }
+  // Reading the token's payload changes nothing.
+  expect(site.changes.slice(changeCount).filter((each) => !each.endsWith('/api/v3/join'))).toEqual(
+    [],
+  );
+  expect(third.exists(PATHS.state)).toBe(false);
+  expect(site.cluster.placeholders.size).toBe(0);
+  await site.run(third, (options) => joinMachine({ ...options, token, skipCheck: true }));
+
+  second.powerOff();
+  third.crash('redis@7002');
+  const join: Operation<void> = (options) => joinMachine({ ...options, token, dryRun: true });
+  await expect(site.run(site.boot(), join)).resolves.toBeUndefined();
 });

@@ -1,4 +1,5 @@
 // What the fake machines replace.
+import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, realpathSync } from 'node:fs';
 import { rmSync, writeFileSync } from 'node:fs';
@@ -6,7 +7,10 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { dirname } from 'node:path';
-import { findEngine, startRedis } from '@undermoon/testkit';
+import { isConnectFailure } from '@undermoon/admin';
+import { toLinkError, toLinkTarget } from '@undermoon/cluster-meta';
+import { RedisControlClient } from '@undermoon/resp/node';
+import { findEngine, freePort, startRedis } from '@undermoon/testkit';
 import { expect, it, onTestFinished } from 'vitest';
 
 import { findRelease } from '../src/find-release.ts';
@@ -108,4 +112,25 @@ it('copies a release with its dependencies, and names it after its code', async 
   expect(findRelease(root)?.directory).toBe(release.directory);
   writeFileSync(`${root}/node_modules/undermoon/dist/cli.js`, '2');
   expect(findRelease(root)?.directory).not.toBe(release.directory);
+});
+
+it('listens so that a check of links finds the port open, with and without TLS', async () => {
+  const address = `127.0.0.1:${await freePort()}`;
+  const check = async (tls: object | null): Promise<boolean> => {
+    const timeouts = { connectTimeoutMs: 10_000, commandTimeoutMs: 10_000 };
+    const client = new RedisControlClient({ address, tls, ...timeouts });
+    const reply = await client.call(['QUIT']);
+    client.destroy();
+    assert(!reply.ok);
+    const target = toLinkTarget('redis', address);
+    return isConnectFailure({ ...target, error: toLinkError(reply), failingForMs: 0 });
+  };
+  const close = await localSystem.listen([address]);
+  onTestFinished(close);
+  await expect(localSystem.listen([address])).rejects.toThrow('EADDRINUSE');
+  expect([await check(null), await check({})]).toEqual([false, false]);
+  expect(await localSystem.tryConnect(address)).toBeNull();
+  close();
+  expect([await check(null), await check({})]).toEqual([true, true]);
+  expect(await localSystem.tryConnect(address)).toContain('ECONNREFUSED');
 });

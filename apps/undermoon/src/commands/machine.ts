@@ -69,7 +69,12 @@ export const MACHINE_COMMANDS: readonly Command[] = [
     summary: 'Add this machine to a cluster.',
     details:
       'The second and third machine add replicas and shards; later ones are spares. Pass - to read the token from stdin. Without a token, it finishes an interrupted join, or makes this machine a control machine if one is missing.',
-    flags: [ADDRESS_FLAG, ...SIZE_FLAGS, ...PROGRAM_FLAGS],
+    flags: [
+      ADDRESS_FLAG,
+      ...SIZE_FLAGS,
+      { name: 'skip-check', doc: 'Even if a port is blocked or the clock is wrong' },
+      ...PROGRAM_FLAGS,
+    ],
     examples: ['undermoon join umj1.…', 'undermoon join - < join.token'],
     run: runLazily('join'),
   },

@@ -60,6 +60,7 @@ export const PROXY_COMMANDS: readonly Command[] = [
         value: 'number',
         doc: 'Position of the proxy, for a broker with enable_ordered_proxy',
       },
+      { name: 'skip-check', doc: 'Even if it is down, or it and the others cannot connect' },
       ...BROKER_FLAGS,
     ],
     examples: [
@@ -149,6 +150,7 @@ function readRegistration(invocation: Invocation): Omit<RegisterProxyOptions, 'b
     index: readNumber('index', 0, INDEX_MAX),
     replicaAddress: readAddress('replica-address'),
     metricsAddress: readAddress('metrics-address'),
+    skipCheck: invocation.has('skip-check'),
   };
 }
 

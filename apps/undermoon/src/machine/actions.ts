@@ -68,6 +68,7 @@ export const join: Action = async (invocation, options) => {
     ...readSize(invocation),
     token,
     address,
+    skipCheck: invocation.has('skip-check'),
   });
   return options.dryRun === true ? '' : formatJoinResult(await machine.listMachines());
 };

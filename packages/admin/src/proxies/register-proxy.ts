@@ -8,6 +8,7 @@ import { getAddressHost, parseNodeAddress, type NodeAddress } from '@undermoon/c
 import { invalidArgument, runOperation, toAddress, type ProxyOptions } from '../context.ts';
 import { AdminError } from '../errors.ts';
 import { type NodeProbe, withProbe } from '../node-probe.ts';
+import { findConnectivityProblems } from './check-connectivity.ts';
 
 /** Options of `registerProxy`. For a proxy that is already registered, omitted values are kept. */
 export interface RegisterProxyOptions extends ProxyOptions {
@@ -24,34 +25,39 @@ export interface RegisterProxyOptions extends ProxyOptions {
   readonly replicaAddress?: string | undefined;
   /** Where Prometheus reaches its `metrics_address`. Default: what the proxy reports, if it is running. */
   readonly metricsAddress?: string | undefined;
+  /** Registers it even if it is down, its links are broken or its clock is wrong. Default: false. */
+  readonly skipCheck?: boolean | undefined;
 }
+
+const REGISTER_OPTIONS = [
+  'address',
+  'redis',
+  'host',
+  'zone',
+  'weight',
+  'index',
+  'replicaAddress',
+  'metricsAddress',
+  'skipCheck',
+] as const;
 
 /** The result of `registerProxy`. */
 export interface RegisteredProxy {
   readonly proxy: StoredProxy;
   readonly wasKnown: boolean;
   readonly wasFailed: boolean;
-  /** The proxy replied to this process. It need not be running to be registered. */
+  /** The proxy replied to this process. */
   readonly isReachable: boolean;
 }
 
 /**
- * Registers a proxy, or clears the failure marks of a registered one.
+ * Registers a proxy, or clears the failure marks of a registered one. If it is new or failed, or its servers change, the
+ * broker and up to eight other proxies must be able to connect to its ports and servers, and it to theirs.
  * @throws AdminError REFUSED for what the broker would silently ignore: a change of the host or
- * index, or a Redis server that belongs to another proxy
+ * index, or a Redis server that belongs to another proxy; and for a broken link, or a clock that is 30 s off
  */
 export function registerProxy(options: RegisterProxyOptions): Promise<RegisteredProxy> {
-  const own = [
-    'address',
-    'redis',
-    'host',
-    'zone',
-    'weight',
-    'index',
-    'replicaAddress',
-    'metricsAddress',
-  ] as const;
-  return runOperation(options, own, async ({ broker, access }) => {
+  return runOperation(options, REGISTER_OPTIONS, async ({ broker, access, signal }) => {
     const address = toAddress(options.address);
     const servers = options.redis && parseServers(options.redis);
     const replica =
@@ -62,7 +68,8 @@ export function registerProxy(options: RegisterProxyOptions): Promise<Registered
       options.metricsAddress === undefined
         ? undefined
         : toAddress(options.metricsAddress, 'metricsAddress');
-    const { proxies, failedProxies } = await broker.topology();
+    const store = await broker.topology();
+    const { proxies, failedProxies } = store;
     const existing = proxies.get(address);
     if (existing !== undefined) checkUnchanged(existing, options);
     const nodes = servers ?? existing?.nodeAddresses;
@@ -71,6 +78,13 @@ export function registerProxy(options: RegisterProxyOptions): Promise<Registered
       throw new AdminError('INVALID_ARGUMENT', message);
     }
     for (const proxy of proxies.values()) checkDisjoint(proxy, address, nodes);
+    const isInUse = existing?.nodeAddresses.join() === nodes.join() && !failedProxies.has(address);
+    if (!isInUse && options.skipCheck !== true) {
+      const replicaAddress = replica ?? existing?.replicaAddress ?? null;
+      const newcomer = { address, nodes, replicaAddress };
+      const problems = await findConnectivityProblems(broker, store, newcomer, signal);
+      if (problems.length > 0) throw createCheckFailure(address, problems);
+    }
     const isReachable = await withProbe(
       address,
       { ...access.proxies, credentials: null },
@@ -148,6 +162,14 @@ function checkUnchanged(existing: StoredProxy, { host, index }: RegisterProxyOpt
     index !== undefined && index !== existing.index ? `at index ${existing.index}` : null,
   ].filter((text) => text !== null);
   if (differing.length > 0) throw createConflict(existing, differing.join(' and '));
+}
+
+function createCheckFailure(address: NodeAddress, problems: readonly string[]): AdminError {
+  const list = problems.map((problem) => `\n  * ${problem}`).join('');
+  return new AdminError(
+    'REFUSED',
+    `proxy ${address} is not ready, so nothing was changed:${list}\nStart it and its Redis servers, and check the addresses, firewalls and clocks. To register it anyway, pass --skip-check`,
+  );
 }
 
 function createConflict({ proxyAddress }: StoredProxy, difference: string): AdminError {

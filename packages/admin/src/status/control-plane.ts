@@ -23,7 +23,7 @@ function describeMetadataConflicts(differences: readonly string[]): Problem {
   return createProblem('METADATA_LOST', 'critical', 'broker', {
     message: `the broker has lost metadata that its proxies still have, so changes and failover are disabled: ${differences.join('; ')}`,
     fix:
-      'Do not create a cluster: the existing keys are still there. Register all previous proxies with "undermoon proxy add <address> --redis <servers>", ' +
+      'Do not create a cluster: the existing keys are still there. Register all previous proxies with "undermoon proxy add <address> --redis <servers> --skip-check", ' +
       'then run "undermoon recover" to see what is still missing',
   });
 }

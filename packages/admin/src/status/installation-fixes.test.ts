@@ -32,7 +32,10 @@ describe('the fix of every problem code', () => {
   it.for([
     ['', /^(?:undermoon (?!machine)|etcdctl)/],
     ['up', /^(?:undermoon (?!machine)|etcdctl)/],
-    ['machines', /^(?:systemctl|journalctl|undermoon (?!upgrade|proxy remove|backup run))/],
+    [
+      'machines',
+      /^(?:systemctl|journalctl|timedatectl|undermoon (?!upgrade|proxy remove|backup run))/,
+    ],
     ['compose', /^docker (?!.* undermoon (?:machine|upgrade|backup run))/],
     [KUBERNETES, /^kubectl -n shop (?!.* undermoon (?:machine|upgrade|proxy add|cluster scale))/],
   ] as const)('has only commands that work in the installation "%s"', ([installation, allowed]) => {

@@ -22,7 +22,7 @@ export function adaptFixes(problems: readonly Problem[], state: InstallationStat
     const text = fixes[problem.code]?.(problem) ?? problem.fix;
     const usable = text.split('. ').filter((each) => !how.unavailable.test(each));
     const fix = usable.join('. ') || `If this lasts, ${fallback}`;
-    return { ...problem, fix: fix.replaceAll('"undermoon ', `"${how.cli} `) };
+    return { ...problem, fix: fix.replaceAll(/(?<=")undermoon(?= )/g, how.cli) };
   });
 }
 
@@ -73,6 +73,7 @@ function listMachineFixes(how: Instructions): Fixes {
     SINGLE_BROKER: () => `Until there are three, ${addSpare}`,
     BROKERS_SHARE_HOST: () => `Until there are three, ${addSpare}`,
     SHARD_ON_ONE_HOST: move,
+    CLOCK_SKEW: ({ fix }) => `${fix}: run "timedatectl set-ntp true" on it`,
     PROXY_VERSIONS_DIFFER: upgrade,
     REDIS_VERSIONS_DIFFER: upgrade,
     NO_PERSISTENCE: () => reconfigure('Remove "appendonly no"'),
@@ -140,6 +141,7 @@ function listKubernetesFixes(how: Instructions, state: InstallationState): Fixes
     BACKUP_DAMAGED: () =>
       `Check the archiver's log${how.log('backup')}; it takes new snapshots by itself. To start a new backup, change spec.backup.location${edit}`,
     OPEN_FILES_LOW: () => "Raise the open file limit of the nodes' container runtime to 65536",
+    LINK_DOWN: ({ fix }) => `${fix}. See also "kubectl -n ${namespace} describe networkpolicy"`,
     NO_TLS: change('Set spec.tls'),
     CERTIFICATE_EXPIRES: () =>
       'Renew the certificate in the Secret that spec.tls names; it is reloaded without a restart',

@@ -62,7 +62,17 @@ export const LINK_ROUTES = defineRoutes('failures', {
       /** The proxies that connect. By default, registered ones on different hosts. */
       sources: orNull(z.array(nodeAddressSchema).max(LINK_SOURCES_MAX).nullable()),
     }),
-    response: wireObject({ reports: z.array(linkReportSchema) }),
+    response: wireObject({
+      reports: z.array(linkReportSchema),
+      /** The proxies that have checked: how far their clocks are ahead of the broker's, and the standalone port that they share. */
+      proxies: z.array(
+        wireObject({
+          name: z.string(),
+          clockOffsetMs: z.number(),
+          standaloneAddress: z.string().nullable(),
+        }),
+      ),
+    }),
     isMutation: false,
   },
 });

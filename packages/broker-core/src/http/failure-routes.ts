@@ -77,7 +77,7 @@ export const FAILURE_HANDLERS: RouteHandlers<'failures'> = {
   },
 
   checkLinks: async ({ links }, { body: { targets, sources } }) =>
-    ok({ reports: await links.check(targets, sources) }),
+    ok(await links.check(targets, sources)),
 
   checkResources: (context) => ok(checkResources(context.runner.state, context.applyContext())),
 };

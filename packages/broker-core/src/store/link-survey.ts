@@ -55,6 +55,13 @@ interface Source {
   isRetrying: boolean;
 }
 
+/** What a proxy has revealed about itself in a check on request. */
+interface CheckingProxy {
+  readonly name: string;
+  readonly clockOffsetMs: number;
+  readonly standaloneAddress: string | null;
+}
+
 interface LinkSurveyOptions extends ResolvedBrokerOptions {
   readonly getState: () => StoreState;
   readonly isLeader: () => boolean;
@@ -162,7 +169,7 @@ export class LinkSurvey {
   async check(
     targets: readonly LinkTarget[],
     sources: readonly NodeAddress[] | null,
-  ): Promise<LinkReport[]> {
+  ): Promise<{ reports: LinkReport[]; proxies: CheckingProxy[] }> {
     const { clock, proxyGateway, getState } = this.#options;
     const { proxies, failedProxies } = getState();
     const candidates = [...proxies.values()].filter(
@@ -176,6 +183,7 @@ export class LinkSurvey {
         .map(([{ proxyAddress }]) => proxyAddress);
     const own: BrokenLink[] = [];
     const reports: LinkReport[] = [];
+    const checking: CheckingProxy[] = [];
     const ownChecks = targets.map(async (target) => {
       const proxy = target.port === 'control' ? parseNodeAddress(target.name) : null;
       const error = proxy && (await proxyGateway.checkLinks(proxy, [], clock)).error;
@@ -187,9 +195,13 @@ export class LinkSurvey {
         error === null ? [] : { ...target, error, failingForMs: 0 },
       );
       reports.push({ kind: 'proxy', name, links });
+      if (check === undefined) return;
+      const { clockOffsetMs, standaloneAddress } = check;
+      checking.push({ name, clockOffsetMs, standaloneAddress });
     });
     await this.#waitFor([...ownChecks, ...proxyChecks], CHECK_WAIT_MS);
-    return [{ ...this.#self, links: own }, ...reports].filter(({ links }) => links.length > 0);
+    const all = [{ ...this.#self, links: own }, ...reports];
+    return { reports: all.filter(({ links }) => links.length > 0), proxies: checking };
   }
 
   /** Checks whether the target of a link may simply be down: this broker or the server's own proxy cannot reach it. */

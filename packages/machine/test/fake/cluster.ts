@@ -17,6 +17,7 @@ import { createReport, RUN_ID } from '@undermoon/testkit/reports';
 import { Agent } from 'undici';
 
 import { PORTS, SERVERS_MAX } from '../../src/layout.ts';
+import { toLinkError, type LinkError, type LinkTarget } from '@undermoon/cluster-meta';
 import type { FakeEtcd } from './etcd.ts';
 import type { FakeMachine } from './machine.ts';
 import type { Scheduler } from './scheduler.ts';
@@ -32,6 +33,10 @@ export class FakeCluster {
   readonly dispatcher: Agent;
   /** The number of keys in the Redis servers of a machine. Default: 0. */
   readonly keyCounts = new Map<string, number>();
+  /** The connections that a firewall drops, as `source host:port`. */
+  readonly dropped = new Set<string>();
+  /** The addresses at which a joining machine listens. */
+  readonly placeholders = new Set<string>();
   /** The memory that each server uses. */
   usedBytes = 2 ** 20;
   readonly #keys = new Map<string, string>();
@@ -71,6 +76,7 @@ export class FakeCluster {
       proxyGateway: {
         fetchEpoch: async (proxy) => (this.#isUp(proxy) ? this.broker.state().globalEpoch : null),
         fetchStatus: async (proxy) => this.#getStatus(proxy),
+        checkLinks: async (proxy, targets) => this.#checkLinks(proxy, targets),
         fetchRoles: async (proxy) => (this.#isUp(proxy) ? roles : null),
       },
     });
@@ -110,6 +116,37 @@ export class FakeCluster {
     if (this.listNodes(address).length === 0) throw new Error('CLUSTERDOWN');
     if (name === 'SET') this.#keys.set(key, value);
     return this.#keys.get(key) ?? null;
+  }
+
+  /** Returns why a machine cannot connect to an address, or `null`. */
+  tryConnect(source: string, address: string): string | null {
+    if (this.dropped.has(`${source} ${address}`)) return 'connect ETIMEDOUT';
+    const port = getAddressPort(address);
+    const services = {
+      [PORTS.broker]: 'broker',
+      [PORTS.etcd]: 'etcd',
+      [PORTS.etcdPeer]: 'etcd',
+      [PORTS.coordinatorMetrics]: 'coordinator',
+    };
+    const name = isRedisPort(port)
+      ? `redis@${port}`
+      : ((services as Record<number, string>)[port] ?? 'proxy');
+    const isRunning = this.#machines.get(getAddressHost(address))?.services.has(name) === true;
+    return isRunning || this.placeholders.has(address) ? null : 'connect ECONNREFUSED';
+  }
+
+  #checkLinks(proxy: NodeAddress, targets: readonly LinkTarget[]) {
+    const source = getAddressHost(proxy);
+    const check = (address: string): LinkError | null => {
+      const closed = this.placeholders.has(address) ? 'closed during the TLS handshake' : null;
+      const message = this.tryConnect(source, address) ?? closed;
+      return message === null ? null : toLinkError({ code: '', message });
+    };
+    const error = check(proxy);
+    if (error !== null) return { error };
+    const results = targets.map((target) => ({ ...target, error: check(target.address) }));
+    const times = { time: 0, durationMs: 0, clockOffsetMs: 0 };
+    return { error, check: { ...times, standaloneAddress: null, results } };
   }
 
   /** Replies in place of the proxy or Redis server at `address`. */
@@ -164,7 +201,7 @@ export class FakeCluster {
     const { method, url, headers } = request;
     try {
       beforeRequest(
-        method === 'GET' || url?.includes('dry_run')
+        method === 'GET' || /dry_run|links\/check/.test(url ?? '')
           ? undefined
           : `${method} ${url?.replace(/join-\w+/, 'join')}`,
       );

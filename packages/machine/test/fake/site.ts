@@ -307,6 +307,13 @@ export class Site {
       countCores: () => machine.cores,
       listAddresses: () => [machine.address],
       isPortFree: async () => true,
+      listen: async (addresses) => {
+        for (const address of addresses) cluster.placeholders.add(address);
+        return () => {
+          for (const address of addresses) cluster.placeholders.delete(address);
+        };
+      },
+      tryConnect: async (address) => cluster.tryConnect(machine.address, address),
       async tryLock() {
         process.throwIfKilled();
         if (machine.isLocked) return null;

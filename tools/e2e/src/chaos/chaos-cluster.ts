@@ -225,7 +225,7 @@ export class ChaosCluster {
         [address, ...redis].map((node) => queryText(node, 'PING')),
       );
       if (pings.some(({ status }) => status === 'rejected')) continue;
-      await registerProxy({ ...this.admin(), address });
+      await registerProxy({ ...this.admin(), address, skipCheck: true });
       logEvent(`register ${address} again`);
     }
   }

@@ -107,7 +107,7 @@ export class DrillSite {
     }
     for (const { address, state } of await listProxies(this.#admin(5000))) {
       if (state !== 'failed') continue;
-      await registerProxy({ ...this.#admin(5000), address });
+      await registerProxy({ ...this.#admin(5000), address, skipCheck: true });
       logEvent(`register ${address} again`);
     }
   }

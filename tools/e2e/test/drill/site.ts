@@ -194,6 +194,7 @@ export class Site {
       address: host.proxy.address,
       redis: host.servers.map(({ address }) => address),
       host: `host-${this.hosts.indexOf(host) + 1}`,
+      skipCheck: true,
     });
   }
 
@@ -201,7 +202,7 @@ export class Site {
   async restoreHosts(): Promise<void> {
     for (const host of this.hosts) await host.start();
     for (const { address, state } of await listProxies(this.admin))
-      if (state === 'failed') await registerProxy({ ...this.admin, address });
+      if (state === 'failed') await registerProxy({ ...this.admin, address, skipCheck: true });
     // The broker refuses until the replicas are in sync.
     const balance = () => balanceMasters({ ...this.admin, cluster: CLUSTER }).then(() => true);
     await until('the masters are balanced', balance, WAIT);

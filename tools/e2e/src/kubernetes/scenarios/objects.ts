@@ -252,6 +252,7 @@ export const OBJECTS: readonly Scenario[] = [
       await addNode(scene, 'node1');
       await cluster.apply();
       await untilRedundancyIs('False');
+      await untilLocated(cluster, 'node1', 'node1');
       const before = [...(await cluster.pods('broker')), ...(await cluster.pods('coordinator'))];
       await addNode(scene, 'node2');
       // The operator does not watch nodes. Any change saves the wait for its next periodic pass.
@@ -264,6 +265,8 @@ export const OBJECTS: readonly Scenario[] = [
           throw new Error(`expected one ${component} to move to node2: ${JSON.stringify(pods)}`);
         }
       }
+      await scene.target.kubernetes.remove(KINDS.pod, 'separated-b-0', scene.namespace);
+      await untilLocated(cluster, 'node1', 'node2');
       await removeAll(scene, cluster);
       for (const node of ['node1', 'node2']) await scene.target.kubernetes.remove(KINDS.node, node);
     },
@@ -399,10 +402,30 @@ async function withManyClusters(scene: Scene, stub: KubernetesStub): Promise<str
 }
 
 /** Adds a ready node without a zone label. */
+/** Waits until the broker has the storage pods on these nodes, and the brokers and coordinators on the same ones. */
+async function untilLocated(cluster: TestedCluster, ...nodes: string[]): Promise<void> {
+  const client = await cluster.connectToBroker();
+  const isLocated = async (): Promise<boolean> => {
+    const { proxies } = await client.topology();
+    const members = (await client.call('members')).controlPlane?.members ?? [];
+    const stored = [...proxies.values()].map(({ host, zone }) => `${host} ${zone}`);
+    const control = new Set(members.map(({ kind, host }) => `${kind} ${host}`));
+    return (
+      stored.toSorted().join() === nodes.map((node) => `${node} zone-${node}`).join() &&
+      nodes.every((node) => control.has(`broker ${node}`) && control.has(`coordinator ${node}`))
+    );
+  };
+  await until(`the broker has the pods on ${nodes.join(' and ')}`, isLocated, {
+    timeoutMs: STEP_MS,
+  });
+  await client.close();
+}
+
 async function addNode({ target }: Scene, name: string): Promise<void> {
   // Timestamps have a resolution of one second. Round up, so that the node is newer than every existing pod.
   const lastTransitionTime = new Date(Date.now() + 1000).toISOString();
-  const node = { apiVersion: 'v1', kind: 'Node', metadata: { name } };
+  const labels = { 'topology.kubernetes.io/zone': `zone-${name}` };
+  const node = { apiVersion: 'v1', kind: 'Node', metadata: { name, labels } };
   const status = { conditions: [{ type: 'Ready', status: 'True', lastTransitionTime }] };
   await target.kubernetes.create(KINDS.node, node);
   await target.kubernetes.apply(

@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
 import { runWithoutErrors } from '../load.ts';
 import { expectNoPlaintext } from '../cluster-secrets.ts';
+import type { Machine } from '../machine.ts';
 import { findJoinCommand, getInitCommand, type Site } from '../site.ts';
 
 const SETUP_TARGET_MS = 90_000;
@@ -37,6 +39,7 @@ export async function runThreeCommands(site: Site): Promise<void> {
 export async function joinConcurrently(site: Site): Promise<void> {
   const [first, others] = await Promise.all([site.boot(), site.bootThree()]);
   const command = findJoinCommand(await site.add(first, getInitCommand(first)));
+  await joinBehindFirewall(site, others[0], command);
   await Promise.all(others.map((machine) => site.add(machine, command)));
   await site.waitUntilHealthy();
   await site.expectShape(3, 1);
@@ -46,6 +49,18 @@ export async function joinConcurrently(site: Site): Promise<void> {
   assert.doesNotMatch(await fourth.listInvocations(), /etcd|broker|coordinator/);
   await runWithoutErrors(site, () => site.remove(fourth));
   await fourth.destroy();
+}
+
+/** The join names the blocked port, and installs nothing. */
+async function joinBehindFirewall(site: Site, machine: Machine, command: string): Promise<void> {
+  const [nsenter = '', ...enter] = site.network.on(machine.host);
+  const nft = (rules: string): unknown => execFileSync(nsenter, [...enter, 'nft', rules]);
+  nft(
+    'table ip firewall { chain input { type filter hook input priority 0; tcp dport 7001 drop; }; }',
+  );
+  await machine.expectFailure(command, new RegExp(`cannot connect to ${machine.address}:7001`));
+  await machine.run('test ! -e /etc/undermoon/machine.json');
+  nft('delete table ip firewall');
 }
 
 /** Kills `init`, the `join` that adds the replicas, and the one that adds a shard. */
