@@ -44,7 +44,7 @@ const DEPLOYMENT_CYCLES = 30;
  */
 export class ClusterMonitor {
   readonly #broker: BrokerClient;
-  readonly #access: NodeAccess;
+  #access: NodeAccess;
   readonly #onUpdate: MonitorOptions['onUpdate'];
   readonly #vantage: string;
   readonly #state: MonitorState;
@@ -126,6 +126,14 @@ export class ClusterMonitor {
     if (isRound) await waitFor(this.#poll(state.startRound()), signal, REPLY_WAIT_MS);
     for (let due; !signal.aborted && (due = state.startRequiredPolls()).length > 0;) {
       await waitFor(this.#poll(due), signal);
+    }
+    const isFirst =
+      this.#published.at === Number.NEGATIVE_INFINITY && (this.#layout?.clusters.size ?? 0) > 0;
+    if (isFirst && state.observedEpoch === 0 && this.#vantage !== BROKER_VANTAGE) {
+      // No proxy has replied. This machine may reach only the broker, which then relays.
+      this.#access = withBrokerRelay({ ...this.#access, isRemote: true }, this.#broker);
+      this.#closeProbes(() => true);
+      if (!signal.aborted) await waitFor(this.#poll(state.startRound()), signal);
     }
   }
 

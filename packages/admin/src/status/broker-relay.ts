@@ -14,7 +14,7 @@ import type { NodeAccess } from '../node-probe.ts';
  * `read` token would restrict nothing if its holder needed it.
  */
 export function withBrokerRelay(access: NodeAccess, broker: BrokerClient): NodeAccess {
-  if (access.credentials !== null) return access;
+  if (access.credentials !== null && access.isRemote !== true) return access;
   // One request returns the replies to all status commands, so concurrent commands share it.
   const inFlight = new Map<NodeAddress, Promise<ProxyReplies | null>>();
   const relay = async (address: NodeAddress, command: string): Promise<RespValue | null> => {
