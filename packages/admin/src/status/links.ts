@@ -45,7 +45,7 @@ export function listBrokenLinks(snapshot: Snapshot): PlacedLink[] {
   if (reports.length === 0) return [];
   const locate = createLocator(snapshot);
   return reports.flatMap(({ kind, name, links }) => {
-    const source = locate(kind, name);
+    const source = locate(kind, name, true);
     if (source === null) return [];
     return links.flatMap((link) => {
       const { port } = link;
@@ -65,7 +65,7 @@ export function listWrongClocks(snapshot: Snapshot): (ClockOffset & LinkEnd)[] {
   if (clocks.length === 0) return [];
   const locate = createLocator(snapshot);
   return clocks.flatMap((clock) => {
-    const end = locate(clock.kind, clock.name);
+    const end = locate(clock.kind, clock.name, true);
     return end === null ? [] : { ...clock, ...end };
   });
 }
@@ -107,11 +107,15 @@ export function findHostName(proxies: readonly ProxyStatus[], address: string): 
   return other === undefined ? name : address;
 }
 
-/** Creates a function that finds a component, and returns `null` if it is unknown or down. */
+/** Creates a function that finds a component, and returns `null` if it is down or unknown. */
 function createLocator({
   proxies,
   controlPlane,
-}: Snapshot): (kind: ClockOffset['kind'] | 'etcd', name: string) => LinkEnd | null {
+}: Snapshot): (
+  kind: ClockOffset['kind'] | 'etcd',
+  name: string,
+  isReporter?: boolean,
+) => LinkEnd | null {
   const members = controlPlane?.members ?? [];
   const running = new Map<string, LinkEnd>();
   for (const proxy of proxies) {
@@ -125,14 +129,13 @@ function createLocator({
       if (!isDown) running.set(node.address, { name: node.address, host, proxy });
     }
   }
-  return (kind, name) => {
+  return (kind, name, isReporter = false) => {
     if (kind === 'proxy' || kind === 'redis') return running.get(name) ?? null;
     const plain = name.replace(/^https?:\/\//, '');
     const member = members.find((each) => each.kind === kind && [name, plain].includes(each.name));
-    if (member === undefined) {
-      // Some storages do not track members, and some clients know a broker by another address.
-      return members.length === 0 ? { name, host: name } : null;
-    }
+    // Some storages do not track members, or under other names. A component that reports is running.
+    if (member === undefined)
+      return isReporter || members.length === 0 ? { name, host: name } : null;
     return member.isUp ? { name: member.name, host: findHostName(proxies, member.host) } : null;
   };
 }

@@ -22,6 +22,8 @@ export interface LinkReporterOptions {
   readonly getSource: () => LinkSource;
   /** Returns the brokers to check. A broker leaves itself out. */
   readonly listBrokers: () => readonly string[];
+  /** The leader collects the reports, and sends none. Default: never. */
+  readonly isLeader?: () => boolean;
 }
 
 const TICK_MS = 1000;
@@ -75,7 +77,7 @@ export class LinkReporter {
         const isFailing = failing.includes(broker);
         if (isDue || isFailing) void this.#check(broker, isConnectDue || isFailing);
       }
-      await this.#report();
+      if (this.#options.isLeader?.() !== true) await this.#report();
     }
   }
 
@@ -147,7 +149,9 @@ export class LinkReporter {
           this.#clients.get(broker)?.call('reportLinks', { body }).catch(toClientError) ?? [],
       ),
     );
-    if (failures.includes(undefined)) this.#sent = { summary, at };
+    // A rejection, as for a missing token, would only be repeated.
+    if (failures.some((failure) => !failure || (failure.status ?? 500) < 500))
+      this.#sent = { summary, at };
   }
 }
 

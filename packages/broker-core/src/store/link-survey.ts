@@ -87,10 +87,16 @@ export class LinkSurvey {
 
   constructor(options: LinkSurveyOptions) {
     this.#options = options;
-    const { clock, token, tls } = options;
+    const { clock, token, tls, isLeader } = options;
     const getSource = (): LinkSource => this.#self;
     const listBrokers = (): readonly string[] => this.#brokers;
-    this.#own = new LinkReporter({ clock, client: { token, tls }, getSource, listBrokers });
+    this.#own = new LinkReporter({
+      clock,
+      client: { token, tls },
+      getSource,
+      listBrokers,
+      isLeader,
+    });
   }
 
   get #self(): LinkSource {
