@@ -56,6 +56,7 @@ export type {
   MetaSnapshot,
   MetaStore,
   ReportedFailure,
+  ClientOutage,
   StoredProxy,
 } from './contract/meta-store.ts';
 export type {

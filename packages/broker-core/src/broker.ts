@@ -28,6 +28,7 @@ import type { BrokerStats } from './store/metric-definitions.ts';
 import { BrokerMetrics } from './store/metrics.ts';
 import type { Mutation } from './store/mutation.ts';
 import { isShared } from './persistence/meta-storage.ts';
+import { ClientPortLoop } from './store/client-port-loop.ts';
 import { LinkSurvey } from './store/link-survey.ts';
 import { MemberWatch, toOwnMember } from './store/member-watch.ts';
 import { ReporterRegistry } from './store/reporter-registry.ts';
@@ -101,6 +102,7 @@ interface Components {
   readonly recovery: RoleRecovery;
   readonly reconciler: ReconcileLoop;
   readonly links: LinkSurvey;
+  readonly clientPorts: ClientPortLoop;
 }
 
 const DRAIN_TIMEOUT_MS = 10_000;
@@ -191,6 +193,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
     this.#mount.open(running.app);
     running.replicator.start();
     running.reconciler.wake();
+    running.clientPorts.wake();
     if (isShared(storage)) storage.announce(this.#advertisedUrl ?? '');
     void this.#memberWatch.run(this.#options, running.reporters, this.#advertisedUrl);
     if (this.#options.monitor) void running.links.run();
@@ -298,6 +301,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
     replicator.stop();
     recovery.stop();
     running.reconciler.stop();
+    running.clientPorts.stop();
     this.#memberWatch.stop();
     running.links.stop();
     this.#monitor?.stop();
@@ -368,34 +372,34 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
       onCommitted: (before, after) => {
         hub.publish(before, after);
         reconciler.wake();
+        clientPorts.wake();
       },
       aroundSave: (save) => metrics.timeSave(save),
       onMutation,
     });
     const recovery: RoleRecovery = new RoleRecovery({ ...options, runner });
     const isActive = (): boolean => runner.isWriter && !metrics.isStandby;
-    const reconciler = new ReconcileLoop({ ...options, runner, context: applyContext, isActive });
+    const loop = { ...options, runner, context: applyContext, isActive };
+    const reconciler = new ReconcileLoop(loop);
     const links = this.#createLinkSurvey(runner, isActive);
+    const clientPorts = new ClientPortLoop({ ...loop, reporters, links });
     const replicator = createReplicator(options, runner);
-    const cache = new DocumentCache(options.migrationLimit, options.cacheBytesMax);
     const scaleJobs = new ScaleJobs({ ...options, runner });
-    const servers = [{ url: options.basePath || '/' }];
-    // Built on first use, because that would take a tenth of the start-up time.
-    let apiDocument: JsonDocument | undefined;
     const context = {
       options,
       runner,
-      cache,
+      cache: new DocumentCache(options.migrationLimit, options.cacheBytesMax),
       replicator,
       scaleJobs,
       measuredClusters: new Set<ClusterName>(),
       reporters,
       memberWatch: this.#memberWatch,
       links,
+      clientPorts,
       recovery,
       metrics,
       audit,
-      getApiDocument: () => (apiDocument ??= new JsonDocument({ ...openApiDocument(), servers })),
+      getApiDocument: createApiDocumentGetter(options),
       handler: this.handler,
       applyContext,
       onMutation,
@@ -495,6 +499,13 @@ function createWatchHub(initial: StoreState, options: ResolvedBrokerOptions): Wa
     watchersMax: options.watchersMax,
     clock: options.clock,
   });
+}
+
+/** The document is built on first use, because that would take a tenth of the start-up time. */
+function createApiDocumentGetter({ basePath }: ResolvedBrokerOptions): () => JsonDocument {
+  const servers = [{ url: basePath || '/' }];
+  let document: JsonDocument | undefined;
+  return () => (document ??= new JsonDocument({ ...openApiDocument(), servers }));
 }
 
 function createApplyContext(

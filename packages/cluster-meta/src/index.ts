@@ -184,6 +184,7 @@ export type {
   UserTraffic,
 } from './json/key-report.ts';
 export {
+  describeFileShortage,
   describeLink,
   describeLinkTarget,
   encodeLinkCheck,

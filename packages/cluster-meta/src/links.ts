@@ -4,6 +4,7 @@ import { getControlAddress } from './control-address.ts';
 import {
   AMOUNT,
   arrayOf,
+  BOOLEAN,
   type JsonCodec,
   type JsonOutcome,
   namedObject,
@@ -34,9 +35,17 @@ export interface LinkTarget {
   readonly address: string;
 }
 
-/** Why a link does not work. With `rejected`, the connection was accepted, and then closed or given an error reply. */
+/** Why a link does not work. With `rejected`, the connection was accepted, and then closed or given an error reply. With `files`, the target is out of file descriptors. */
 export interface LinkError {
-  readonly kind: 'refused' | 'timeout' | 'unreachable' | 'dns' | 'tls' | 'login' | 'rejected';
+  readonly kind:
+    | 'refused'
+    | 'timeout'
+    | 'unreachable'
+    | 'dns'
+    | 'tls'
+    | 'login'
+    | 'rejected'
+    | 'files';
   readonly message: string;
 }
 
@@ -53,6 +62,8 @@ export interface BrokenLink extends LinkTarget {
   readonly error: LinkError;
   /** The time from the start of the first failed check to the end of the latest. */
   readonly failingForMs: number;
+  /** For a client port: the coordinator holds the proxy at fault, and votes for moving its masters. */
+  readonly isBlamed?: boolean | undefined;
 }
 
 /** A component that opens connections. */
@@ -172,7 +183,10 @@ const TARGET_FIELDS = {
   address: ['address', TEXT],
 } as const;
 const ERROR = namedObject<LinkError>('LinkError', {
-  kind: ['kind', oneOf(['refused', 'timeout', 'unreachable', 'dns', 'tls', 'login', 'rejected'])],
+  kind: [
+    'kind',
+    oneOf(['refused', 'timeout', 'unreachable', 'dns', 'tls', 'login', 'rejected', 'files']),
+  ],
   message: ['message', TEXT],
 });
 
@@ -193,6 +207,7 @@ export const LINK_REPORT_CODEC: JsonCodec<LinkReport> = namedObject<LinkReport>(
         ...TARGET_FIELDS,
         error: ['error', ERROR],
         failingForMs: ['failing_for_ms', AMOUNT],
+        isBlamed: ['blamed', omissible(BOOLEAN)],
       }),
       LINKS_MAX,
     ),
@@ -254,4 +269,9 @@ export function describeLinkTarget({ port, name, address }: LinkTarget): string 
 /** Describes a broken link, as in `proxy a:6001 cannot reach Redis server b:7001: no connection within 1200 ms`. */
 export function describeLink({ kind, name }: LinkSource, link: BrokenLink): string {
   return `${kind} ${name} cannot reach ${describeLinkTarget(link)}: ${link.error.message}`;
+}
+
+/** Returns the message of a `files` error. `limit` is the proxy's open file limit, or 0 if that is unknown. */
+export function describeFileShortage(limit: number): string {
+  return `it is out of file descriptors${limit === 0 ? '' : ` (its open file limit is ${limit})`}`;
 }

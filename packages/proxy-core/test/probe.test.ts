@@ -39,6 +39,12 @@ test('changes nothing, and counts as no command, hit or miss', async () => {
   expect(await probe(proxy.address)).toEqual([SERVED]);
 });
 
+test('with PORT, replies by itself to any user', async () => {
+  const { client } = await startShard(replicated, 'async');
+  await query(client, 'ACL SETUSER default -@all');
+  expect(await query(client, 'UMCTL PROBE PORT')).toBe('OK');
+});
+
 test('finds what keeps clients from writing, but not a full cache', async () => {
   const { proxy, direct, client } = await startShard(replicated, 'async');
   const limit = async (settings: string): Promise<void> => {

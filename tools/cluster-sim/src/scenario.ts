@@ -37,6 +37,8 @@ export type FaultDetails =
       readonly kind: 'proxy-down' | 'proxy-frozen' | 'redis-down' | 'redis-frozen' | 'host-frozen';
       readonly target: Target;
     }
+  /** The proxy refuses new clients. Those that are connected keep writing. */
+  | { readonly kind: 'client-port-closed'; readonly target: Target }
   /** A power loss. */
   | { readonly kind: 'host-down'; readonly target: Target; readonly keepsDisk: boolean }
   /** All links of the host have this fault for `degradedMs`, which is part of `forMs`. Then it loses power. */

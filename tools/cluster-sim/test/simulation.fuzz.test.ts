@@ -90,6 +90,20 @@ describe('the simulated cluster', () => {
     expect(counts.toleratedFailures > 0).toBe(recovers);
   });
 
+  it.each(['async', 'replicated', 'replicated_strict'] as const)(
+    'with %s, moves the master of a proxy that accepts no clients within 8 s, and loses nothing',
+    (durability) => {
+      const fault = { kind: 'client-port-closed', target: MASTER, at: 0, forMs: 8000 } as const;
+      const setup = { ...SETUP, durability, coordinators: 3, failureQuorum: null };
+      const { violation, counts } = runOriginal({
+        ...setup,
+        incidents: [{ idleMs: 0, faults: [fault] }],
+      });
+      expect(violation).toBeNull();
+      expect(counts).toMatchObject({ promotions: 1, lost: 0 });
+    },
+  );
+
   it('reaches a new shape although a host fails on the way', () => {
     const faults: Fault[] = [
       { kind: 'reshape', shape: { shards: 3, replicas: 2 }, at: 0, forMs: 0 },

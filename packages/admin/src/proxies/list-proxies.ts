@@ -1,10 +1,10 @@
 import { runAbortable, type AdminOptions } from '../context.ts';
 
 /**
- * `reported`: coordinators cannot reach the proxy. `failed`: it was failed over, and is not used
+ * `unusable`: it runs, but accepts no clients or recently did not. `reported`: coordinators cannot reach the proxy. `failed`: it was failed over, and is not used
  * until it has been healthy for a while or is registered again.
  */
-export type ProxyState = 'ok' | 'reported' | 'drained' | 'failed';
+export type ProxyState = 'ok' | 'unusable' | 'reported' | 'drained' | 'failed';
 
 /** A registered proxy. */
 export interface ProxyInfo {
@@ -34,6 +34,7 @@ export function listProxies(options: AdminOptions): Promise<ProxyInfo[]> {
         const { proxyAddress: address, nodeAddresses: redis, replicaAddress } = proxy;
         const { host, zone, weight, index, cluster } = proxy;
         let state: ProxyState = proxy.isDrained ? 'drained' : 'ok';
+        if ((proxy.clientOutage?.phase ?? 'over') !== 'over') state = 'unusable';
         if (reported.includes(address)) state = 'reported';
         if (store.failedProxies.has(address)) state = 'failed';
         const freeServers = cluster === null ? [] : redis.filter((server) => !used.has(server));

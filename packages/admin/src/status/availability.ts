@@ -3,6 +3,7 @@ import { type ClusterName, getControlAddress } from '@undermoon/cluster-meta';
 import { SLOT_COUNT } from '@undermoon/slots';
 
 import { getInstructions, type Instructions } from './installation.ts';
+import { withClientPortProblem } from './client-ports.ts';
 import { getProblemKind } from './problem-codes.ts';
 import { createProblem, type Problem, type ProblemDetails } from './problem.ts';
 import { findDownShards, findMissingReplicas } from './shard-problems.ts';
@@ -81,10 +82,11 @@ export function findAvailabilityProblems(
   };
   const found = proxies.flatMap((proxy) => {
     const isBlocked = blocked.some(({ address }) => address === proxy.address);
-    return findProxyProblems(proxy, {
+    const own = findProxyProblems(proxy, {
       ...known,
       canFailOver: conditions.canFailOver && !isBlocked,
     });
+    return withClientPortProblem(own, proxy, snapshot, known.how);
   });
   const lost = new Set(
     found.flatMap(({ code, subject }) => (OUTAGE_CODES.has(code) ? subject : [])),

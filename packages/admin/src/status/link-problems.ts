@@ -41,7 +41,9 @@ export function addLinkProblems(snapshot: Snapshot, problems: readonly Problem[]
   const links = listBrokenLinks(snapshot).filter((link) => link.failingForMs >= FAILING_MS_MIN);
   const shards = links.length === 0 ? [] : listShards(snapshot.proxies);
   return [
-    ...findLinkFaults(links).map((fault) => describeFault(fault, shards)),
+    ...findLinkFaults(links.filter((link) => !isExplained(link, problems))).map((fault) =>
+      describeFault(fault, shards),
+    ),
     ...problems.map((problem) => {
       const cause = links.length === 0 ? undefined : findCause(problem, links, shards);
       if (cause === undefined) return problem;
@@ -50,6 +52,14 @@ export function addLinkProblems(snapshot: Snapshot, problems: readonly Problem[]
     }),
     ...findClockProblems(snapshot),
   ];
+}
+
+function isExplained(link: PlacedLink, problems: readonly Problem[]): boolean {
+  return problems.some(({ code, subject }) =>
+    code === 'PROXY_OUT_OF_FILES'
+      ? subject === link.name || subject === link.from.name
+      : code === 'PROXY_UNUSABLE' && subject === link.name && isClientPort(link),
+  );
 }
 
 function findCause(

@@ -13,7 +13,14 @@ import type { Deployment, ProxyStatus, Snapshot } from './snapshot.ts';
 /** What the broker has assigned to a proxy. */
 export interface Assignment extends Pick<
   ProxyStatus,
-  'address' | 'host' | 'zone' | 'replicaAddress' | 'cluster' | 'desiredEpoch' | 'isDrained'
+  | 'address'
+  | 'host'
+  | 'zone'
+  | 'replicaAddress'
+  | 'cluster'
+  | 'desiredEpoch'
+  | 'isDrained'
+  | 'clientOutage'
 > {
   readonly nodes: readonly NodeMeta[];
 }
@@ -72,7 +79,7 @@ export async function fetchLayout(
     ),
   );
   const proxies = [...store.proxies.values()].map((proxy): Assignment => {
-    const { proxyAddress: address, host, zone, replicaAddress, isDrained } = proxy;
+    const { proxyAddress: address, host, zone, replicaAddress, isDrained, clientOutage } = proxy;
     const member = members.get(address);
     return {
       address,
@@ -80,6 +87,7 @@ export async function fetchLayout(
       zone,
       replicaAddress,
       isDrained,
+      ...(clientOutage && clientOutage.phase !== 'over' && { clientOutage }),
       cluster: member?.cluster.name ?? null,
       desiredEpoch: member?.cluster.epoch ?? store.globalEpoch,
       nodes: member?.nodes ?? proxy.nodeAddresses.map((node) => toFreeNode(node, address)),

@@ -99,6 +99,24 @@ const STATUS_PROBLEM_KINDS = {
     check: 'health',
     text: 'A proxy does not reply on its control port, the cluster port + 10000.',
   },
+  PROXY_UNUSABLE: {
+    group: 'cluster',
+    severities: ['critical', 'warning'],
+    check: 'health',
+    text: 'A proxy runs but accepts no new clients. Critical while it has slots.',
+  },
+  PROXY_RECOVERING: {
+    group: 'cluster',
+    severities: ['info'],
+    check: 'health',
+    text: 'A proxy accepts clients again, but gets no masters yet.',
+  },
+  PROXY_OUT_OF_FILES: {
+    group: 'cluster',
+    severities: ['critical', 'warning'],
+    check: 'health',
+    text: 'A proxy has no file descriptors left, and closes new connections. Critical while it has slots.',
+  },
   PROXY_FAILED: {
     group: 'cluster',
     severities: ['warning'],

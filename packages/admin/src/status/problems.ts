@@ -5,6 +5,7 @@ import { describeMigrationProblem } from '../migrations/migration-progress.ts';
 import { findAvailabilityProblems, findFailedProxyProblem } from './availability.ts';
 import { findBackupWarnings } from './backups.ts';
 import { findCertificateWarnings, listCertificates } from './certificates.ts';
+import { findClientPortRecovery, withClientPortProblem } from './client-ports.ts';
 import { findTrafficProblems } from './client-traffic.ts';
 import { findControlPlaneProblems } from './control-plane.ts';
 import { findDataLossProblems } from './data-loss.ts';
@@ -75,7 +76,10 @@ export function findProblemsWith(
     ...findMemberWarnings(snapshot),
     ...findUnusableSpares(snapshot),
     ...(snapshot.backups ?? []).flatMap(findBackupWarnings),
-    ...(members.get(null) ?? []).flatMap((proxy) => findSpareProblems(proxy, how)),
+    ...(members.get(null) ?? []).flatMap((proxy) =>
+      withClientPortProblem(findSpareProblems(proxy, how), proxy, snapshot, how),
+    ),
+    ...proxies.flatMap(findClientPortRecovery),
     ...proxies.filter(({ isDrained }) => isDrained).map(describeDrainedProxy),
     ...findRedundancyWarnings(snapshot, deployment?.brokers ?? null),
     ...findWitnessWarnings(snapshot),

@@ -1,6 +1,7 @@
 import type {
   BackupStatus,
   BlockedFailover,
+  ClientOutage,
   ControlPlane,
   RunningBroker,
   SuspendedReporter,
@@ -117,6 +118,8 @@ export interface ProxyStatus {
   readonly isReported: boolean;
   /** It gets no masters until it is undrained. */
   readonly isDrained: boolean;
+  /** Present while it gets no masters because the coordinators cannot use it as clients, or recently could not. */
+  readonly clientOutage?: ClientOutage;
   readonly nodes: readonly NodeStatus[];
   /** The progress of its slot migrations. */
   readonly progress: readonly MigrationProgress[];
@@ -226,6 +229,8 @@ export type ProxyHealth =
   | 'behind'
   | 'auth required'
   | 'TLS error'
+  | 'out of files'
+  | 'accepts no clients'
   | 'not serving'
   | 'Redis down'
   | 'Redis busy'
@@ -245,7 +250,8 @@ export function getProxyHealth(proxy: ProxyStatus): ProxyHealth {
 
 /** Checks whether a proxy could replace a failed one. */
 export function isSpare(proxy: ProxyStatus): boolean {
-  return proxy.cluster === null && !proxy.isReported && getProxyHealth(proxy) === 'ok';
+  const { cluster, isReported, clientOutage } = proxy;
+  return cluster === null && !isReported && !clientOutage && getProxyHealth(proxy) === 'ok';
 }
 
 /** Checks whether a Redis server is in no shard. Behind a cluster's proxy, it is a spare of that cluster. */
@@ -266,6 +272,9 @@ export function findBlockingCondition(node: NodeStatus): 'busy' | 'loading' | nu
 
 function getCondition(proxy: ProxyStatus): ProxyHealth {
   if (proxy.isFailed) return 'failed';
+  const outage = proxy.clientOutage?.phase === 'failing' ? proxy.clientOutage : null;
+  if (outage !== null && !proxy.isReported)
+    return outage.cause === 'files' ? 'out of files' : 'accepts no clients';
   if ([proxy, ...proxy.nodes].some(({ tlsProblem }) => tlsProblem !== null)) return 'TLS error';
   if (proxy.epoch === null) return proxy.requiresAuth ? 'auth required' : 'unreachable';
   if (proxy.cluster === null) return proxy.nodes.some(isUnresponsive) ? 'Redis down' : 'ok';

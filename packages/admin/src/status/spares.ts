@@ -43,7 +43,7 @@ export function listFreeServers(proxies: readonly ProxyStatus[]): FreeServer[] {
     const { cluster, epoch, isFailed, isReported, isDrained, nodes } = proxy;
     const isUsable =
       cluster === null ? isSpare(proxy) : epoch !== null && !isFailed && !isReported && !isDrained;
-    if (!isUsable) return [];
+    if (!isUsable || proxy.clientOutage !== undefined) return [];
     return nodes
       .filter((node) => isUnused(node) && !isUnresponsive(node))
       .map((node) => ({ proxy, node }));

@@ -1,5 +1,6 @@
 import {
   estimateClockOffset,
+  LINKS_MAX,
   LinkTracker,
   toLinkError,
   toLinkTarget,
@@ -24,6 +25,8 @@ export interface LinkReporterOptions {
   readonly listBrokers: () => readonly string[];
   /** The leader collects the reports, and sends none. Default: never. */
   readonly isLeader?: () => boolean;
+  /** Returns broken links that the owner tracks itself. They are reported first, and without delay. */
+  readonly listLinks?: () => readonly BrokenLink[];
 }
 
 const TICK_MS = 1000;
@@ -58,7 +61,10 @@ export class LinkReporter {
 
   /** Lists the links that have been broken for two seconds. */
   list(): BrokenLink[] {
-    return this.tracker.list().filter(({ failingForMs }) => failingForMs >= FAILING_MS_MIN);
+    const lasting = this.tracker
+      .list()
+      .filter(({ failingForMs }) => failingForMs >= FAILING_MS_MIN);
+    return [...(this.#options.listLinks?.() ?? []), ...lasting].slice(0, LINKS_MAX);
   }
 
   /** Runs until `stop`. A failed request does not end it. */
@@ -135,7 +141,10 @@ export class LinkReporter {
     const links = this.list();
     const clockOffsetMs =
       Math.abs(this.#clockOffsetMs) < CLOCK_OFFSET_MS_MIN / 2 ? 0 : this.#clockOffsetMs;
-    const summary = [Math.sign(clockOffsetMs), ...links.map(({ address }) => address)].join();
+    const keys = links.map(
+      ({ address, error, isBlamed }) => `${address} ${error.kind} ${isBlamed}`,
+    );
+    const summary = [Math.sign(clockOffsetMs), ...keys].join();
     const at = clock.monotonicMs();
     if (summary === this.#sent.summary && (summary === NOTHING || at - this.#sent.at < INTERVAL_MS))
       return;

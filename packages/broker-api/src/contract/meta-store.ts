@@ -30,6 +30,26 @@ export const META_STORE_VERSIONS = ['mem-broker-0.2', 'mem-broker-0.3'] as const
 /** The weight of a proxy that was registered without one. */
 export const DEFAULT_WEIGHT = 100;
 
+const clientOutageSchema = wireObject({
+  /** `recovering` means that the port works again, but not for long enough. `over` is kept to detect flapping. */
+  phase: z.enum(['failing', 'recovering', 'over']),
+  /** When this phase began, in Unix seconds. */
+  since: countSchema.describe('Unix seconds.'),
+  port: z.enum(['cluster', 'standalone']),
+  address: z.string(),
+  /** What the coordinators got when they connected. */
+  error: z.string(),
+  /** `files` and `load` mean that the clients themselves may be the cause: it is out of file descriptors, or does not reply. */
+  cause: z.enum(['network', 'files', 'load']),
+  /** The number of outages in quick succession, including this one. */
+  count: countSchema,
+  /** True if its masters stay, because the cause seems to follow the clients. */
+  keepsMasters: z.boolean(),
+});
+
+/** A period in which a running proxy accepts no new clients. Until it is over, the proxy gets no masters. */
+export interface ClientOutage extends z.output<typeof clientOutageSchema> {}
+
 const storedProxySchema = wireObject(
   {
     proxyAddress: nodeAddressSchema,
@@ -49,6 +69,8 @@ const storedProxySchema = wireObject(
     metricsAddress: nodeAddressSchema.optional(),
     /** A drained proxy gets no masters and joins no cluster. Not in the 0.6.2 dump; written only if true. */
     isDrained: omitDefault(z.boolean().nullable(), false),
+    /** Not in the 0.6.2 dump; written only if there has been one lately. */
+    clientOutage: clientOutageSchema.optional(),
     /**
      * True if the proxy belonged to an unknown cluster when it was registered, and that conflict is still unresolved.
      * Not in the 0.6.2 dump; written only if true.

@@ -71,8 +71,9 @@ export const FAILURE_HANDLERS: RouteHandlers<'failures'> = {
   clock: ({ options, runner, metrics }) =>
     ok({ time: options.clock.now(), isLeader: runner.isWriter && !metrics.isStandby }),
 
-  reportLinks({ links }, { body: { report, clockOffsetMs } }) {
+  reportLinks({ links, clientPorts }, { body: { report, clockOffsetMs } }) {
     links.add(report, clockOffsetMs);
+    clientPorts.wake(0);
     return EMPTY;
   },
 

@@ -14,6 +14,7 @@ import type { ApplyContext, StoreCommand, StoreError } from '../core/state/comma
 import { BrokerError } from '../errors.ts';
 import type { ResolvedBrokerOptions } from '../options.ts';
 import type { AuditLog } from '../store/audit-log.ts';
+import type { ClientPortLoop } from '../store/client-port-loop.ts';
 import type { DocumentCache } from '../store/document-cache.ts';
 import type { JsonDocument } from '../store/document.ts';
 import type { BrokerMetrics } from '../store/metrics.ts';
@@ -39,6 +40,7 @@ export interface ServerContext {
   readonly reporters: ReporterRegistry;
   readonly memberWatch: MemberWatch;
   readonly links: LinkSurvey;
+  readonly clientPorts: ClientPortLoop;
   readonly recovery: RoleRecovery;
   readonly metrics: BrokerMetrics;
   readonly audit: AuditLog;

@@ -130,6 +130,13 @@ export class LinkSurvey {
     if (this.#reports.size > REPORTERS_MAX) this.#reports.delete(oldest);
   }
 
+  /** Returns the current report of a coordinator, which sends none while all is well. */
+  getCoordinatorReport(name: string): LinkReport {
+    const { report, at = -Infinity } = this.#reports.get(`coordinator ${name}`) ?? {};
+    const isCurrent = at > this.#options.clock.monotonicMs() - REPORT_TTL_MS;
+    return report && isCurrent ? report : { kind: 'coordinator', name, links: [] };
+  }
+
   /** Has the proxies check their links now, or in a large installation those that are next. Waits at most three seconds. */
   async refresh(): Promise<void> {
     const { clock, isLeader } = this.#options;

@@ -9,6 +9,7 @@ import type {
 import type { MetricDefinition, MetricSample } from '@undermoon/runtime';
 import { listBackups } from '../core/operations/backup-ops.ts';
 import { listBlockedFailovers } from '../core/operations/blocked-failover.ts';
+import { isUnusable } from '../core/state/client-outage.ts';
 import { countProxies, countShards } from '../core/state/counts.ts';
 import type { StoreState } from '../core/state/model.ts';
 import { listShards, type Shard } from '../core/state/shard.ts';
@@ -175,6 +176,12 @@ export const BROKER_GAUGES: readonly Gauge[] = [
     ['state'],
     'Number of proxies by state: member, free (a usable spare), drained or failed.',
     ({ state }) => Object.entries(countProxies(state)).map(([name, count]) => [[name], count]),
+  ),
+  leaderGauge(
+    'proxies_unusable',
+    [],
+    'Number of proxies that get no masters because they accept no clients, or recently did not.',
+    ({ state }) => [...state.proxies.values()].filter(isUnusable).length,
   ),
   leaderGauge(
     'failures',

@@ -249,6 +249,17 @@ function describeProxyEvent(
       return { kind, severity: 'warning', message: `${proxy} failed and is out of service.` };
     case 'proxy-recovered':
       return { kind, message: `${proxy} is back in service.` };
+    case 'proxy-unusable': {
+      const { port, address: target, error } = event.outage;
+      const message = `${proxy} accepts no clients on its ${port} port ${target}: ${error}.`;
+      return { kind, severity: 'warning', message };
+    }
+    case 'proxy-evacuated': {
+      const message = `${proxy} accepts no clients, so shard ${event.shards.join(', ')} switched over to a replica.`;
+      return { kind, severity: 'warning', message };
+    }
+    case 'proxy-usable':
+      return { kind, message: `${proxy} accepts clients again.` };
     case 'proxy-drained':
       return { kind, message: `${proxy} was drained.` };
     case 'proxy-undrained':

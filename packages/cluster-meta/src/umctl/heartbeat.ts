@@ -1,6 +1,7 @@
 import type { Epoch } from '../epoch.ts';
 import {
   ADDRESS,
+  AMOUNT,
   arrayOf,
   BOOLEAN,
   EPOCH,
@@ -39,6 +40,10 @@ export interface Heartbeat {
    * commit, otherwise `running`.
    */
   readonly incomingMigration?: 'running' | 'finished' | undefined;
+  /** The ports that clients use: the cluster port, and then the standalone port if there is one. */
+  readonly clientPorts?: readonly number[] | undefined;
+  /** Set while the proxy is out of file descriptors: its open file limit, or 0 if that is unknown. */
+  readonly exhaustedFileLimit?: number | undefined;
 }
 
 /** The health of one Redis server, as seen by its proxy. */
@@ -80,6 +85,8 @@ const HEARTBEAT = objectOf<Heartbeat>({
   usersEpoch: ['users_epoch', omissible(EPOCH)],
   userRequest: ['user_request', omissible(USER_REQUEST_CODEC)],
   incomingMigration: ['incoming_migration', omissible(oneOf(['running', 'finished']))],
+  clientPorts: ['client_ports', omissible(arrayOf(AMOUNT, 2))],
+  exhaustedFileLimit: ['exhausted_file_limit', omissible(AMOUNT)],
 });
 
 /** Encodes the reply to `UMCTL HEARTBEAT`, which is JSON in a bulk string. */

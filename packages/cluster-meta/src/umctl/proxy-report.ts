@@ -220,6 +220,8 @@ export interface ProxyReport {
   readonly networkId?: string | undefined;
   /** The open file limit, or `null` if it is unknown or unlimited. */
   readonly openFilesMax: number | null;
+  /** Present from when the proxy runs out of file descriptors until it has some to spare again. */
+  readonly isOutOfFiles?: boolean | undefined;
   /** Open connections, including those of coordinators and other proxies. */
   readonly clientCount: number;
   readonly clientsMax: number;
@@ -408,6 +410,7 @@ const REPORT = objectOf<ProxyReport>({
   kernelId: ['kernel_id', omissible(ID)],
   networkId: ['network_id', omissible(ID)],
   openFilesMax: ['open_files_max', nullable(AMOUNT)],
+  isOutOfFiles: ['out_of_files', omissible(BOOLEAN)],
   clientCount: ['clients', AMOUNT],
   clientsMax: ['clients_max', AMOUNT],
   hasPassword: ['has_password', BOOLEAN],

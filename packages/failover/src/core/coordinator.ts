@@ -12,6 +12,7 @@ import { unreachable } from '@undermoon/runtime';
 import * as view from './broker-view.ts';
 import * as watching from './broker-watch.ts';
 import { describeClusterChange } from './change-notices.ts';
+import { applyCheck, planChecks } from './client-ports.ts';
 import * as detector from './detector.ts';
 import { buildDocuments } from './documents.ts';
 import { notify, type CoordinatorEffect } from './effect.ts';
@@ -71,6 +72,10 @@ function dispatch(state: CoordinatorState, event: CoordinatorEvent): Coordinator
     case 'probe-rejected':
     case 'probe-failed':
       return onProbe(state, event);
+    case 'client-ports-checked': {
+      const checked = applyCheck(state.clientPorts, state.settings, state.detector, event);
+      return lift(state, 'clientPorts', checked);
+    }
     case 'shards-synced':
     case 'shard-sync-failed':
       return lift(state, 'relay', applyRelayResult(state.relay, event));
@@ -180,6 +185,8 @@ function onTick(state: CoordinatorState, event: EventOf<'tick'>): CoordinatorSte
       ),
     (from: CoordinatorState) => planProbes(from, event),
     (from: CoordinatorState) => planInspections(from, event),
+    (from: CoordinatorState) =>
+      lift(from, 'clientPorts', planChecks(from.clientPorts, settings, from.detector, event)),
     (from: CoordinatorState) => planFailovers(from, event.at),
     (from: CoordinatorState) => planHealing(from, event),
     (from: CoordinatorState) => planCommits(from, event.at),

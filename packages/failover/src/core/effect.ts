@@ -39,7 +39,11 @@ interface Effects {
     /** The number of unserved slots on other proxies of the cluster, as seen by this coordinator. */
     downSlots: number;
     seed?: SeedTarget;
+    /** Set while this coordinator blames the proxy for a broken client port. */
+    isUnusable?: boolean;
   };
+  /** Opens a new connection to each of these client ports of the proxy. */
+  'check-client-ports': { id: number; address: NodeAddress; ports: readonly NodeAddress[] };
   inspect: { id: number; address: NodeAddress };
   push: {
     id: number;

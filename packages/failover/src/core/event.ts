@@ -9,6 +9,7 @@ import type {
 } from '@undermoon/cluster-meta';
 import type { Variants } from '@undermoon/runtime';
 import type { BrokerCursor } from './broker-cursor.ts';
+import type { PortFailure } from './port-failure.ts';
 
 /** The time and the random number that the reducer uses for one event. */
 export interface Moment {
@@ -52,6 +53,13 @@ interface Inputs {
   'probe-rejected': { id: number; address: NodeAddress; message: string };
   /** There was no reply. The code is `PROXY_UNREACHABLE` if the connection was refused. */
   'probe-failed': { id: number; address: NodeAddress; code: string };
+  'client-ports-checked': {
+    id: number;
+    address: NodeAddress;
+    ports: readonly NodeAddress[];
+    /** In the order of `ports`. */
+    failures: readonly PortFailure[];
+  };
   inspected: {
     id: number;
     address: NodeAddress;

@@ -16,6 +16,13 @@ export function createFailureEvent(
   switch (effect.kind) {
     case 'probe':
       return { kind: 'probe-failed', id: effect.id, address: effect.address, code };
+    case 'check-client-ports': {
+      // The check itself has failed, which says nothing against the proxy.
+      const { id, address, ports } = effect;
+      const error = { kind: 'unreachable', message: code } as const;
+      const failures = ports.map((port) => ({ address: port, error, symptom: 'denied' }) as const);
+      return { kind: 'client-ports-checked', id, address, ports, failures };
+    }
     case 'inspect':
       return { kind: 'inspection-failed', id: effect.id, address: effect.address, code };
     case 'push':

@@ -41,6 +41,9 @@ export interface CoordinatorNotices {
     /** The broker still lists it as failed: it has to be registered again before it is used. */
     isMarkedFailed: boolean;
   };
+  /** The proxy replies to heartbeats, but has not accepted clients on this port for some seconds, while others have. */
+  'proxy-unusable': { address: NodeAddress; port: number; message: string };
+  'proxy-usable': { address: NodeAddress };
   'proxy-restarted': { address: NodeAddress };
   /** The replicas in `promoted` have replaced failed masters on `address`, whichever coordinator requested it. */
   'failover-done': {

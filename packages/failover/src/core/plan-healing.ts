@@ -8,6 +8,7 @@ import {
 } from '@undermoon/cluster-meta';
 import { unreachable } from '@undermoon/runtime';
 import { recheck } from './broker-view.ts';
+import { isProxyBlamed } from './client-ports.ts';
 import * as detector from './detector.ts';
 import type { CoordinatorEvent } from './event.ts';
 import { hasSynced, listUnhealthyServers } from './failures.ts';
@@ -80,6 +81,7 @@ function isHealthy(state: CoordinatorState, address: NodeAddress): boolean {
   return (
     detector.isAlive(state.detector, address) &&
     listUnhealthyServers(state, address).length === 0 &&
+    !isProxyBlamed(state.clientPorts, address) &&
     !isBlocked(state, address)
   );
 }

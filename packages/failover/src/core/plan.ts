@@ -4,6 +4,7 @@ import { EPOCH_ZERO, type NodeAddress } from '@undermoon/cluster-meta';
 import type { Step } from '@undermoon/runtime';
 import * as view from './broker-view.ts';
 import * as watching from './broker-watch.ts';
+import { isProxyBlamed } from './client-ports.ts';
 import * as detector from './detector.ts';
 import type { CoordinatorEffect, SeedTarget } from './effect.ts';
 import * as epochs from './epoch-recovery.ts';
@@ -66,8 +67,12 @@ export function planProbes(state: CoordinatorState, event: CoordinatorEvent): Co
     (count ??= createDownSlotCounter(state))(address);
   const planned = detector.planProbes(state.detector, state.settings, event, countDownSlots);
   const effects = planned.effects.map((effect) => {
-    const seed = effect.kind === 'probe' ? findSeedTarget(state, effect.address) : null;
-    return seed === null ? effect : Object.assign({ seed }, effect);
+    if (effect.kind !== 'probe') return effect;
+    const seed = findSeedTarget(state, effect.address);
+    const probe = seed === null ? effect : Object.assign({ seed }, effect);
+    return isProxyBlamed(state.clientPorts, effect.address)
+      ? Object.assign({ isUnusable: true }, probe)
+      : probe;
   });
   return lift(state, 'detector', { ...planned, effects });
 }
@@ -181,6 +186,7 @@ type Slice =
   | 'broker'
   | 'watch'
   | 'detector'
+  | 'clientPorts'
   | 'relay'
   | 'returns'
   | 'balances'

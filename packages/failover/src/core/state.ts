@@ -1,6 +1,7 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { newBrokerView, type BrokerView } from './broker-view.ts';
 import { newBrokerWatch, type BrokerWatch } from './broker-watch.ts';
+import { newClientPorts, type ClientPortState } from './client-ports.ts';
 import { newDetector, type DetectorState } from './detector.ts';
 import { newEpochWatch, type EpochWatchState } from './epoch-recovery.ts';
 import { newFailureHandler, type FailureHandlerState } from './failure-handler.ts';
@@ -19,6 +20,7 @@ export interface CoordinatorState {
   readonly broker: BrokerView;
   readonly watch: BrokerWatch;
   readonly detector: DetectorState;
+  readonly clientPorts: ClientPortState;
   readonly relay: RelayState;
   readonly returns: ReturnState;
   readonly balances: BalanceState;
@@ -41,6 +43,7 @@ export function newCoordinatorState(settings: CoordinatorSettings): CoordinatorS
     broker: newBrokerView(),
     watch: newBrokerWatch(),
     detector: newDetector(),
+    clientPorts: newClientPorts(),
     relay: newRelay(),
     returns: newReturns(),
     balances: newBalances(),

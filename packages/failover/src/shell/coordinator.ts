@@ -3,6 +3,7 @@ import { BrokerClientError, createBrokerClient, LinkReporter } from '@undermoon/
 import type { BrokerClient } from '@undermoon/broker-api/client';
 import { formatMetrics } from '@undermoon/runtime';
 import { serveMetrics, type HealthReport, type MetricsServer } from '@undermoon/runtime/node';
+import { listBrokenClientLinks } from '../core/client-ports.ts';
 import { getStatus, type CoordinatorStatus } from '../core/status.ts';
 import { FailoverError } from '../errors.ts';
 import {
@@ -98,6 +99,7 @@ class CoordinatorServer implements Coordinator {
       client: { token, tls, headers, dispatcher },
       getSource: () => ({ kind: 'coordinator', name: this.reporterId }),
       listBrokers: () => this.brokers,
+      listLinks: () => listBrokenClientLinks(this.#runner.state.clientPorts),
     });
     this.#proxies = new ProxyGateway({
       links: this.#links.tracker,

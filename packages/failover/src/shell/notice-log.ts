@@ -15,6 +15,8 @@ const LINES: Readonly<Record<CoordinatorNotice['kind'], Line>> = {
   'relay-failed': ['warn', 'failed to relay replica status to the broker; retrying'],
   'user-relay-failed': ['warn', 'failed to relay an ACL user change to the broker; retrying'],
   'proxy-returned': ['info', 'proxy is reachable again'],
+  'proxy-unusable': ['warn', 'proxy is running but accepts no clients'],
+  'proxy-usable': ['info', 'proxy accepts clients again'],
   'proxy-restarted': ['info', 'proxy restarted; resending metadata'],
   'failover-done': ['warn', 'failover completed'],
   'failover-failed': ['error', 'failover request failed; retrying'],

@@ -12,11 +12,17 @@ export interface Gateways {
   readonly broker: BrokerGateway;
 }
 
-type ProxyEffect = Extract<RequestEffect, { kind: 'probe' | 'inspect' | 'push' }>;
+type ProxyEffect = Extract<
+  RequestEffect,
+  { kind: 'probe' | 'check-client-ports' | 'inspect' | 'push' }
+>;
 
 /** Runs an effect and returns its result event. If it rejects, use `createFailureEvent` to build the event. */
 export function perform(effect: RequestEffect, gateways: Gateways): Promise<CoordinatorInput> {
-  return effect.kind === 'probe' || effect.kind === 'inspect' || effect.kind === 'push'
+  return effect.kind === 'probe' ||
+    effect.kind === 'check-client-ports' ||
+    effect.kind === 'inspect' ||
+    effect.kind === 'push'
     ? callProxy(effect, gateways.proxies)
     : callBroker(effect, gateways.broker);
 }
@@ -25,10 +31,15 @@ async function callProxy(effect: ProxyEffect, proxies: ProxyGateway): Promise<Co
   switch (effect.kind) {
     case 'probe': {
       const { id, address } = effect;
-      const reply = await proxies.probe(address, effect.downSlots, effect.seed);
+      const reply = await proxies.probe(address, effect.downSlots, effect.seed, effect.isUnusable);
       return reply.ok
         ? { kind: 'probe-succeeded', id, address, heartbeat: reply.value }
         : { kind: 'probe-rejected', id, address, message: reply.message };
+    }
+    case 'check-client-ports': {
+      const { id, address, ports } = effect;
+      const failures = await proxies.checkClientPorts(ports);
+      return { kind: 'client-ports-checked', id, address, ports, failures };
     }
     case 'inspect': {
       const inspection = await proxies.inspect(effect.address);

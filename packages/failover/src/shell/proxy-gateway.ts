@@ -1,3 +1,4 @@
+import { setMaxListeners } from 'node:events';
 import type { ConnectionOptions } from 'node:tls';
 import type { Heartbeat, LinkTracker, NodeAddress, ProxyMeta } from '@undermoon/cluster-meta';
 import {
@@ -14,6 +15,7 @@ import { err, getOrCreate, type Clock, type Outcome } from '@undermoon/runtime';
 import type { Secret } from '@undermoon/runtime/node';
 import type { PushLease, PushParts, SeedTarget } from '../core/effect.ts';
 import type { Fetched, PushReply } from '../core/event.ts';
+import type { PortFailure } from '../core/port-failure.ts';
 import {
   parseEpochReply,
   parseFinishedTasks,
@@ -22,6 +24,7 @@ import {
   parseProbeReply,
 } from '../core/proxy-replies.ts';
 import { FailoverError } from '../errors.ts';
+import { checkClientPort } from './check-client-port.ts';
 import { ProxyChannel } from './proxy-channel.ts';
 
 type Channels = Readonly<Record<'probe' | 'work', ProxyChannel>>;
@@ -57,10 +60,11 @@ export interface ProxyGatewayOptions {
 export class ProxyGateway {
   readonly #options: ProxyGatewayOptions;
   readonly #channels = new Map<NodeAddress, Channels>();
-  #isDestroyed = false;
+  readonly #destroyed = new AbortController();
 
   constructor(options: ProxyGatewayOptions) {
     this.#options = options;
+    setMaxListeners(0, this.#destroyed.signal);
   }
 
   /** Connections that are open or opening. */
@@ -79,9 +83,11 @@ export class ProxyGateway {
     address: NodeAddress,
     downSlots: number,
     seed?: SeedTarget,
+    isUnusable = false,
   ): Promise<Outcome<Heartbeat | null, string>> {
     const channel = this.#getChannels(address).probe;
     const args = ['UMCTL', 'HEARTBEAT', ...(downSlots > 0 ? ['DOWN', String(downSlots)] : [])];
+    if (isUnusable) args.push('UNUSABLE');
     if (seed !== undefined) args.push('SEED', seed.clusterName, seed.member);
     const startedAt = this.#options.clock.monotonicMs();
     try {
@@ -94,6 +100,15 @@ export class ProxyGateway {
       if (!(error instanceof FailoverError) || error.code !== 'PROXY_AUTH_FAILED') throw error;
       return err(error.code, error.message);
     }
+  }
+
+  /** Opens a new connection to each of these client ports, and returns those that fail. */
+  async checkClientPorts(ports: readonly NodeAddress[]): Promise<PortFailure[]> {
+    const { clock, tls = null, probeTimeoutMs: connectTimeoutMs, timeoutMs } = this.#options;
+    const { signal } = this.#destroyed;
+    const options = { clock, tls, connectTimeoutMs, replyTimeoutMs: timeoutMs, signal };
+    const results = await Promise.all(ports.map((port) => checkClientPort(port, options)));
+    return results.filter((failure) => failure !== null);
   }
 
   /** Fetches the proxy's epoch and its finished migrations. */
@@ -156,7 +171,7 @@ export class ProxyGateway {
 
   /** Closes all connections. Commands in flight fail. */
   destroy(): void {
-    this.#isDestroyed = true;
+    this.#destroyed.abort();
     for (const address of this.#channels.keys()) this.forget(address);
   }
 
@@ -189,7 +204,8 @@ export class ProxyGateway {
   }
 
   #getChannels(address: NodeAddress): Channels {
-    if (this.#isDestroyed) throw new FailoverError('CLOSED', 'the coordinator is closed');
+    if (this.#destroyed.signal.aborted)
+      throw new FailoverError('CLOSED', 'the coordinator is closed');
 
     const { clock, timeoutMs, probeTimeoutMs, controlPassword = null, tls = null } = this.#options;
     const common = { address, clock, controlPassword, tls };

@@ -168,6 +168,7 @@ export class Runner {
     switch (effect.kind) {
       case 'probe':
         return 2 * proxyTimeoutMs;
+      case 'check-client-ports':
       case 'inspect':
       case 'push':
         // This is enough for connecting and two commands.

@@ -63,7 +63,7 @@ export function getRequiredPermissions(id: number, bytes: Buffer, frame: Command
 
 /** Checks for UMCTL PROBE, to which neither the rules nor the rate limit of a user apply. */
 export function isServiceProbe(id: number, bytes: Buffer, frame: CommandFrame): boolean {
-  return id === COMMAND_ID.UMCTL && frame.argc === 2 && argumentIs('PROBE', bytes, frame, 1);
+  return id === COMMAND_ID.UMCTL && frame.argc >= 2 && argumentIs('PROBE', bytes, frame, 1);
 }
 
 /** Checks for the UMCTL subcommands that upstream mode has. */

@@ -8,7 +8,7 @@ import { readBackend } from '../stats/traffic-counters.ts';
 import { writeError } from './command-args.ts';
 import type { ControlCall, ProxyControlOptions } from './control-state.ts';
 import { getMachineIdentity } from './machine-identity.ts';
-import { readOpenFileLimit } from './open-files.ts';
+import { isOutOfFiles, readOpenFileLimit, readResidentBytes } from './open-files.ts';
 
 /** The fields of a report that depend on the kind of control plane. `servers` defaults to those of `stats()`. */
 type ControlFields = Pick<
@@ -38,9 +38,10 @@ export function writeProxyReport(
     epoch: table.epoch,
     standaloneAddress: options.sentinelAddress ?? undefined,
     threadCount: stats.threads.length,
-    residentBytes: process.memoryUsage.rss(),
+    residentBytes: readResidentBytes(),
     cpuSeconds: (user + system) / 1e6,
     openFilesMax: Number.isFinite(openFilesMax) ? openFilesMax : null,
+    isOutOfFiles: isOutOfFiles() || undefined,
     clientCount: stats.clients.connected,
     clientsMax: stats.clients.max,
     hasControlPassword: options.hasControlPassword ?? false,

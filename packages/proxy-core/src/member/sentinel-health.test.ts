@@ -9,6 +9,7 @@ const STATES = {
   down: null,
   behind: { epoch: 1 },
   stale: { epoch: 1, isUnmanaged: true },
+  unusable: { isUnusable: true },
   portless: { address: null },
 };
 
@@ -32,13 +33,18 @@ it.each([
   ['slow', 'ac', null],
   ['stale', 'ac', null],
   ['behind', 'abc', 'b:1'],
+  ['unusable', 'ac', 'any'],
   ['portless', 'ac', 'any'],
 ] as const)('with a proxy that is %s, names %s', (b, named, database) => {
   expect(decide({ a: 'up', b, c: 'up' })).toMatchObject({
     candidates: named.split('').map(at),
-    suspects: b === 'slow' ? ['b:1'] : [],
+    suspects: b === 'slow' || b === 'unusable' ? ['b:1'] : [],
     databases: [database],
   });
+});
+
+it('names unusable proxies if there is no other', () => {
+  expect(decide({ a: 'unusable', b: 'unusable' }, 'ab').candidates).toEqual(['a:1', 'b:1']);
 });
 
 it('lists a proxy without slots as a Sentinel, but never names it', () => {

@@ -9,6 +9,8 @@ export interface ProxyStatus {
   readonly epoch: number;
   /** True if the coordinators have stopped probing it, so that it gets no more metadata. */
   readonly isUnmanaged: boolean;
+  /** True if a coordinator cannot use it as a client. It may have masters that cannot move. */
+  readonly isUnusable?: boolean;
 }
 
 export interface PeerHealth {
@@ -53,16 +55,23 @@ export function decideMasters(observations: Observations): Decision {
     ? 'its metadata is outdated'
     : findPartition(observations);
   const usable = problem === null ? [...owners] : [];
+  const isUnusable = (proxy: NodeAddress): boolean => getStatus(proxy)?.isUnusable === true;
+  // One coordinator may be wrong, so that must not leave clients without any proxy.
+  const hasBetter =
+    listAddresses(usable.filter((each) => !isSuspect(each) && !isUnusable(each))).length > 0;
+  const isAvoided = (proxy: NodeAddress): boolean =>
+    isSuspect(proxy) || (hasBetter && isUnusable(proxy));
   const own = proxies.get(self)?.status?.address;
   return {
     problem,
-    candidates: listAddresses(usable.filter((proxy) => !isSuspect(proxy))),
-    suspects: listAddresses(usable.filter(isSuspect)),
+    candidates: listAddresses(usable.filter((proxy) => !isAvoided(proxy))),
+    suspects: listAddresses(usable.filter(isAvoided)),
     sentinels: listAddresses([...proxies.keys()]).filter((address) => address !== own),
     databases: observations.databases.map((owner) => {
       if (owner === 'any' || owner === null) return owner;
       const status = problem !== null || isSuspect(owner) ? null : getStatus(owner);
-      return status === null ? null : (status.address ?? 'any');
+      if (status === null) return null;
+      return isAvoided(owner) ? 'any' : (status.address ?? 'any');
     }),
   };
 }

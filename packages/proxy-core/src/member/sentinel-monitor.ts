@@ -30,6 +30,9 @@ const FIRST_PROBE_WAIT_MS = 400;
 const ANNOUNCE_MS = 800;
 const IDLE_MS = 60_000;
 const UNMANAGED_MS = 2000;
+const UNUSABLE_MS = 5000;
+/** The flags in the reply to UMCTL SENTINEL. */
+const [UNMANAGED, UNUSABLE] = [1, 2];
 /** Limits the reply to SENTINEL MASTERS, which redis-py requests for every connection. */
 const NAMED_DATABASES_MAX = 128;
 
@@ -61,6 +64,7 @@ export class SentinelMonitor {
   #isStopped = false;
   #usedAtMs = -Infinity;
   #probedAtMs = -Infinity;
+  #unusableAtMs = -Infinity;
 
   constructor(options: ProxyControlOptions, getState: () => LocalState) {
     this.#options = options;
@@ -95,10 +99,16 @@ export class SentinelMonitor {
     if (status === null) return void writer.null();
     this.#probedAtMs = this.#options.clock.monotonicMs();
     this.#addRequested(names);
-    const { address, epoch, isUnmanaged } = status;
-    const fields = [address ?? '', `${epoch}`, isUnmanaged ? '1' : '0', ...this.#requested];
+    const { address, epoch, isUnmanaged, isUnusable } = status;
+    const flags = (isUnmanaged ? UNMANAGED : 0) | (isUnusable ? UNUSABLE : 0);
+    const fields = [address ?? '', `${epoch}`, `${flags}`, ...this.#requested];
     writer.array(fields.length);
     for (const field of fields) writer.bulk(field);
+  }
+
+  /** Has all Sentinels send new clients to other proxies for a few seconds. */
+  markUnusable(): void {
+    this.#unusableAtMs = this.#options.clock.monotonicMs();
   }
 
   /** Withdraws this proxy, and returns the time in milliseconds until every Sentinel has announced that. */
@@ -165,12 +175,13 @@ export class SentinelMonitor {
       return { address: null, epoch: 0, isUnmanaged: false };
     if (!reply.ok || reply.value.type !== 'array') return null;
     const fields = reply.value.items.map((item) => getReplyText(item) ?? '');
-    const [address = '', epoch, isUnmanaged, ...names] = fields;
+    const [address = '', epoch, flags, ...names] = fields;
     this.#addRequested(names);
     return {
       address: parseNodeAddress(address),
       epoch: Number(epoch),
-      isUnmanaged: isUnmanaged === '1',
+      isUnmanaged: (Number(flags) & UNMANAGED) !== 0,
+      isUnusable: (Number(flags) & UNUSABLE) !== 0,
     };
   }
 
@@ -179,7 +190,8 @@ export class SentinelMonitor {
     const { clock, sentinelAddress = null } = this.#options;
     const { heartbeatAt } = this.#getState();
     const isUnmanaged = heartbeatAt !== null && clock.monotonicMs() - heartbeatAt > UNMANAGED_MS;
-    return { address: sentinelAddress, epoch: this.#table.epoch, isUnmanaged };
+    const isUnusable = clock.monotonicMs() - this.#unusableAtMs < UNUSABLE_MS;
+    return { address: sentinelAddress, epoch: this.#table.epoch, isUnmanaged, isUnusable };
   }
 
   get #databaseCount(): number {

@@ -15,7 +15,7 @@ export interface SentinelView {
   readonly problem: string | null;
   /** The proxies over which clients are spread. */
   readonly candidates: readonly NodeAddress[];
-  /** Proxies that are slow to respond. They get no new clients, but keep those that they have. */
+  /** Proxies that are slow to respond or accept no clients. They get no new clients, but keep those that they have. */
   readonly suspects: readonly NodeAddress[];
   /** The other members that respond. */
   readonly sentinels: readonly NodeAddress[];

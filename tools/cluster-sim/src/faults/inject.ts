@@ -93,6 +93,9 @@ function injectAt(world: World, victim: Victim, fault: TargetedFault): Revert {
   switch (fault.kind) {
     case 'proxy-down':
       return restart([proxy]);
+    case 'client-port-closed':
+      proxy.clientPortFaults++;
+      return () => void proxy.clientPortFaults--;
     case 'redis-down':
       return restartServers([server]);
     case 'masters-down':

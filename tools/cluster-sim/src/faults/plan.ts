@@ -224,6 +224,7 @@ function planFault(random: SeededRandom, setup: Setup, target: Target): FaultDet
     [4, { kind: 'host-down', target, keepsDisk: random.chance(0.8) }],
     [1, { kind: 'masters-down', target }],
     [1, { kind: 'zone-down', target }],
+    [2, { kind: 'client-port-closed', target }],
     [1, { kind: 'proxy-frozen', target }],
     [1, { kind: 'redis-frozen', target }],
     [1, { kind: 'host-frozen', target }],

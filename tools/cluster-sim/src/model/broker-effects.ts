@@ -7,7 +7,10 @@ import { unreachable } from '@undermoon/runtime';
 import { type BrokerModel, CLUSTER } from './broker.ts';
 
 /** An effect that goes to the broker. */
-export type BrokerEffect = Exclude<RequestEffect, { kind: 'probe' | 'inspect' | 'push' }>;
+export type BrokerEffect = Exclude<
+  RequestEffect,
+  { kind: 'probe' | 'check-client-ports' | 'inspect' | 'push' }
+>;
 
 type ReadEffect = Extract<BrokerEffect, { kind: `read-${string}` }>;
 

@@ -6,6 +6,10 @@ import {
 } from '@undermoon/broker-core/core/operations/adopt-roles';
 import { apply } from '@undermoon/broker-core/core/operations/apply';
 import {
+  listProxiesToCheckForClientPorts,
+  reviewClientPorts,
+} from '@undermoon/broker-core/core/operations/client-port-ops';
+import {
   listProxiesToCheckForBalance,
   listProxiesToCheckForDrain,
 } from '@undermoon/broker-core/core/operations/drain-ops';
@@ -33,6 +37,7 @@ import {
   type ClusterName,
   DEFAULT_CLUSTER_CONFIG,
   EPOCH_ZERO,
+  type LinkReport,
   type NodeAddress,
   type ProxyMeta,
 } from '@undermoon/cluster-meta';
@@ -61,6 +66,8 @@ const HISTORY_MAX = 64;
 const REQUEST_TIMEOUT_MS = 1000;
 /** A coordinator counts as live for this long after its last request. */
 const ACTIVE_MS = 3000;
+const LINK_REPORT_TTL_MS = 15_000;
+const REVIEW_MS = 1000;
 const RECOVERY_RETRY_MS = 5000;
 /** The real interval starts at 50 ms after each change, and backs off to a second. */
 const RECONCILE_MS = { low: 50, high: 600 };
@@ -79,6 +86,7 @@ export class BrokerModel {
   readonly #world: World;
   /** Time of each coordinator's last request. */
   readonly #lastSeenAt = new Map<string, number>();
+  readonly #linkReports = new Map<string, { readonly report: LinkReport; readonly at: number }>();
   #shards: readonly Shard[] = [];
   #isStarted = false;
   #stream = 0;
@@ -105,11 +113,13 @@ export class BrokerModel {
     if (!this.process.start()) return;
     this.#setState(stored);
     this.#lastSeenAt.clear();
+    this.#linkReports.clear();
     this.#restartChanges();
     this.#isStarted = this.isBehind = false;
     const listen = (): void => {
       this.#isStarted = true;
       this.#scheduleReconcile();
+      this.#scheduleReview();
     };
     this.#fetchRoles((reports) =>
       reports.some((each) => isAhead(this.state, each)) ? this.recover(listen) : listen(),
@@ -123,6 +133,10 @@ export class BrokerModel {
 
   markActive(reporterId: string): void {
     this.#lastSeenAt.set(reporterId, this.process.monotonicMs());
+  }
+
+  addLinkReport(report: LinkReport): void {
+    this.#linkReports.set(report.name, { report, at: this.process.monotonicMs() });
   }
 
   /** Applies a mutation. */
@@ -278,14 +292,36 @@ export class BrokerModel {
     });
   }
 
+  /** Models `ClientPortLoop`. */
+  #scheduleReview(): void {
+    this.process.after(REVIEW_MS, () => {
+      const since = this.process.monotonicMs() - LINK_REPORT_TTL_MS;
+      const reports = this.#listActive().map((name): LinkReport => {
+        const { report, at = -Infinity } = this.#linkReports.get(name) ?? {};
+        return report && at > since ? report : { kind: 'coordinator', name, links: [] };
+      });
+      const proxies = listProxiesToCheckForClientPorts(this.state, reports, this.#getContext());
+      this.#fetchStatuses(proxies, (statuses) => {
+        const command = { kind: 'review-client-ports', reports, statuses } as const;
+        if (reviewClientPorts(this.state, command, this.#getContext()).state !== this.state)
+          this.run(command);
+        this.#scheduleReview();
+      });
+    });
+  }
+
+  #listActive(): string[] {
+    const since = this.process.monotonicMs() - ACTIVE_MS;
+    return [...this.#lastSeenAt].flatMap(([id, at]) => (at > since ? [id] : []));
+  }
+
   get #streamName(): string {
     return String(this.#stream);
   }
 
   #getContext(): ApplyContext {
     const { failureQuorum } = this.#world.scenario;
-    const since = this.process.monotonicMs() - ACTIVE_MS;
-    const reporters = [...this.#lastSeenAt].flatMap(([id, at]) => (at > since ? [id] : []));
+    const reporters = this.#listActive();
     return {
       nowSeconds: Math.floor(this.process.now() / 1000),
       failureTtlSeconds: FAILURE_TTL_SECONDS,

@@ -1,5 +1,6 @@
 // The coordinator model: the real reducer, with its effects run over the simulated network.
 
+import { listBrokenClientLinks } from '@undermoon/failover/core/client-ports';
 import { getTickDelayMs, step } from '@undermoon/failover/core/coordinator';
 import type { CoordinatorEffect } from '@undermoon/failover/core/effect';
 import type { CoordinatorInput, PushReply } from '@undermoon/failover/core/event';
@@ -17,6 +18,7 @@ type EffectOf<K extends CoordinatorEffect['kind']> = Extract<CoordinatorEffect, 
 const PROBE_TIMEOUT_MS = 900;
 const PROXY_TIMEOUT_MS = 2000;
 const BROKER_TIMEOUT_MS = 3000;
+const REPORT_INTERVAL_MS = 1000;
 const WATCH_TIMEOUT_MS = 13_000;
 
 /** A coordinator. It keeps no state across restarts. */
@@ -37,6 +39,26 @@ export class CoordinatorModel {
       leaseMs: this.#world.scenario.leaseMs,
     });
     this.#tick();
+    this.#reportLinks(false);
+  }
+
+  /** Models `LinkReporter`, for client ports only. */
+  #reportLinks(hasReported: boolean): void {
+    const { network, broker } = this.#world;
+    const links = listBrokenClientLinks(this.state.clientPorts);
+    this.process.after(REPORT_INTERVAL_MS, () => this.#reportLinks(links.length > 0));
+    if (links.length === 0 && !hasReported) return;
+    network.call<null>({
+      from: this.process,
+      to: broker.process,
+      timeoutMs: BROKER_TIMEOUT_MS,
+      handle: (respond) => {
+        broker.addLinkReport({ kind: 'coordinator', name: this.process.name, links });
+        respond(null);
+      },
+      onReply: () => undefined,
+      onFailure: () => undefined,
+    });
   }
 
   #tick(): void {
@@ -72,6 +94,8 @@ export class CoordinatorModel {
           heartbeat: proxy.getHeartbeat(),
         }));
       }
+      case 'check-client-ports':
+        return this.#checkClientPorts(effect);
       case 'inspect': {
         const { id, address } = effect;
         return this.#callProxy(effect, ({ epoch, migrations }) => ({
@@ -88,6 +112,23 @@ export class CoordinatorModel {
       default:
         return this.#callBroker(effect);
     }
+  }
+
+  #checkClientPorts({ id, address, ports }: EffectOf<'check-client-ports'>): void {
+    const proxy = this.#world.getProxy(address);
+    const settle = (isOpen: boolean): void => {
+      const error = { kind: 'refused', message: 'connection refused' } as const;
+      const failures = isOpen ? [] : [{ address, error, symptom: 'closed' } as const];
+      this.#dispatch({ kind: 'client-ports-checked', id, address, ports, failures });
+    };
+    this.#world.network.call<boolean>({
+      from: this.process,
+      to: proxy.process,
+      timeoutMs: PROBE_TIMEOUT_MS,
+      handle: (reply) => reply(proxy.clientPortFaults === 0),
+      onReply: settle,
+      onFailure: () => settle(false),
+    });
   }
 
   /** Sends SETREPL and, after its reply, SETCLUSTER. */

@@ -63,7 +63,9 @@ export function drain(
     );
     const [first] = available;
     if (first === undefined) {
-      const proxies = shard.replicas.map(({ proxy }) => `proxy ${proxy} is drained or down`);
+      const proxies = shard.replicas.map(
+        ({ proxy }) => `proxy ${proxy} is drained, down or accepts no clients`,
+      );
       const message = `no replica can take over shard ${shard.id}: ${proxies.join(', and ') || 'it has none'}`;
       return rejected(state, 'NO_AVAILABLE_RESOURCE', message);
     }
@@ -179,9 +181,12 @@ export function listProxiesToCheckForDrain(
 
 /** Allows a proxy to host masters again. It gets them back when its cluster is balanced. */
 export function undrain(state: StoreState, address: NodeAddress): StoreStep {
-  return state.proxies.has(address)
-    ? setDrained(state, address, false)
-    : unknownProxy(state, address);
+  const proxy = state.proxies.get(address);
+  if (proxy === undefined) return unknownProxy(state, address);
+  const { clientOutage: outage, ...recovered } = proxy;
+  if (outage?.phase !== 'recovering') return setDrained(state, address, false);
+  const next = bumpGlobal({ ...state, proxies: withKey(state.proxies, address, recovered) });
+  return setDrained(next, address, false, [{ kind: 'proxy-usable', address }]);
 }
 
 export function drainedProxies(state: StoreState): NodeAddress[] {

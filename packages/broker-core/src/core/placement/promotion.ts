@@ -18,6 +18,7 @@ import {
   type Epoch,
   type NodeAddress,
 } from '@undermoon/cluster-meta';
+import { isUnusable } from '../state/client-outage.ts';
 import type { StoreState } from '../state/model.ts';
 import { findBackendStatus, type BackendStatus, type ProxyStatus } from '../state/proxy-status.ts';
 import { createOutOfSync, isTracked, withRecord } from '../state/shard-record.ts';
@@ -125,10 +126,11 @@ export function canSwitchOver(promotion: Promotion, statuses: readonly ProxyStat
   return status.master === shard.master && status.isLinked;
 }
 
-/** Checks whether a proxy can receive masters in a planned switchover: it must not be failed, reported or drained. */
+/** Checks whether a proxy can receive masters in a planned switchover: it must not be failed, reported, drained or unusable. */
 export function canHostMasters(state: StoreState, address: NodeAddress): boolean {
-  const isDrained = state.proxies.get(address)?.isDrained ?? false;
-  return !isDrained && !state.failedProxies.has(address) && !state.failures.has(address);
+  const proxy = state.proxies.get(address);
+  if (proxy?.isDrained === true || isUnusable(proxy)) return false;
+  return !state.failedProxies.has(address) && !state.failures.has(address);
 }
 
 /**

@@ -13,15 +13,18 @@ import { listFormerShards } from '../state/former-replica.ts';
 import { compareText, type StoreState } from '../state/model.ts';
 import type { ServerProfiles } from '../state/proxy-status.ts';
 import type { PlacementHost, ReleaseShortage, ServerShortage } from './placement-types.ts';
+import { isUnusable } from '../state/client-outage.ts';
 
 /** Checks whether a proxy is free and in service. It may still have a former replica. */
 export function isSpare(state: StoreState, proxy: StoredProxy): boolean {
   return proxy.cluster === null && isInService(state, proxy);
 }
 
-/** Checks whether a proxy is neither failed, drained nor reported. */
-export function isInService(state: StoreState, { proxyAddress, isDrained }: StoredProxy): boolean {
-  return !isDrained && !state.failedProxies.has(proxyAddress) && !state.failures.has(proxyAddress);
+/** Checks whether a proxy is neither failed, drained, reported nor unusable. */
+export function isInService(state: StoreState, proxy: StoredProxy): boolean {
+  const { proxyAddress, isDrained } = proxy;
+  if (isDrained || isUnusable(proxy)) return false;
+  return !state.failedProxies.has(proxyAddress) && !state.failures.has(proxyAddress);
 }
 
 /** Checks whether a proxy can join any cluster: it must be a spare whose servers are safe to empty. */
@@ -41,7 +44,8 @@ export function listFreeServers(state: StoreState, cluster: StoredCluster): Shar
   );
   const spares = [...state.proxies.values()].filter((proxy) => isAllocatable(state, proxy));
   return [...listMembers(state, cluster), ...spares]
-    .filter(({ proxyAddress, isDrained }) => !isDrained && !state.failedProxies.has(proxyAddress))
+    .filter((proxy) => !proxy.isDrained && !isUnusable(proxy))
+    .filter(({ proxyAddress }) => !state.failedProxies.has(proxyAddress))
     .flatMap((proxy) => proxy.nodeAddresses.map((address) => toShardServer(proxy, address)))
     .filter(({ address, proxy }) => !used.has(address) && !vacatedProxies.includes(proxy));
 }

@@ -2,6 +2,7 @@ import type {
   BackupCheck,
   BackupReport,
   BrokerErrorCode,
+  ClientOutage,
   ConfigChanges,
   BlockedReason,
   BlockedReasonCode,
@@ -15,6 +16,7 @@ import type {
   Durability,
   ClusterUser,
   Epoch,
+  LinkReport,
   MigrationTask,
   NodeAddress,
   SyncRequest,
@@ -107,6 +109,8 @@ export interface StoreCommands {
   /** Requests of masters to change the sync state of their replicas. */
   'sync-shards': { requests: readonly SyncRequest[] };
   drain: { address: NodeAddress } & Pick<PromotionInput, 'statuses'>;
+  /** `reports` are the broken links of each active coordinator. */
+  'review-client-ports': { reports: readonly LinkReport[] } & Pick<PromotionInput, 'statuses'>;
   undrain: { address: NodeAddress };
   'set-epoch': { epoch: Epoch };
   'recover-epoch': { proxyEpochMax: Epoch };
@@ -169,6 +173,9 @@ export interface StoreEvents {
   'proxy-recovered': { address: NodeAddress };
   'proxy-removed': { address: NodeAddress };
   'proxy-failed': { address: NodeAddress };
+  'proxy-unusable': { address: NodeAddress; outage: ClientOutage };
+  'proxy-evacuated': { address: NodeAddress; shards: readonly number[] };
+  'proxy-usable': { address: NodeAddress };
   'proxy-drained': { address: NodeAddress };
   'proxy-undrained': { address: NodeAddress };
   'cluster-created': { name: ClusterName; nodeNumber: number };

@@ -1,17 +1,19 @@
 import type { StoredCluster } from '@undermoon/broker-api';
 import { getSyncState, type SyncState } from '@undermoon/cluster-meta';
+import { isUnusable } from './client-outage.ts';
 import type { StoreState } from './model.ts';
 
-/** Counts each proxy in one state. A spare with a failure report cannot be used, and counts as failed. */
+/** Counts each proxy in one state. A spare that is reported or accepts no clients counts as failed. */
 export function countProxies(
   state: StoreState,
 ): Readonly<Record<'member' | 'free' | 'drained' | 'failed', number>> {
   const counts = { member: 0, free: 0, drained: 0, failed: 0 };
-  for (const [address, { cluster, isDrained }] of state.proxies) {
+  for (const [address, proxy] of state.proxies) {
+    const { cluster, isDrained } = proxy;
     if (isDrained) counts.drained++;
     else if (state.failedProxies.has(address)) counts.failed++;
     else if (cluster !== null) counts.member++;
-    else counts[state.failures.has(address) ? 'failed' : 'free']++;
+    else counts[state.failures.has(address) || isUnusable(proxy) ? 'failed' : 'free']++;
   }
   return counts;
 }

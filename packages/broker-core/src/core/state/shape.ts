@@ -10,6 +10,7 @@ import {
 } from '@undermoon/broker-api';
 import type { Epoch, NodeAddress } from '@undermoon/cluster-meta';
 import { requireDefined } from '@undermoon/runtime';
+import { isUnusable } from './client-outage.ts';
 import type { StoreError } from './command.ts';
 import { joinCluster } from './epoch.ts';
 import { isMigrating, withMembership, type StoreState } from './model.ts';
@@ -181,6 +182,8 @@ function findBlocker(
       }
       if (isChanging && state.proxies.get(proxy)?.isDrained)
         return `shard ${id} needs ${proxy}, which is drained`;
+      if (isChanging && isUnusable(state.proxies.get(proxy)))
+        return `shard ${id} needs ${proxy}, which accepts no clients`;
     }
   }
   return null;

@@ -14,6 +14,7 @@ import type { BackendGroup } from '../../backend/backend-pool.ts';
 import { lossReply } from '../../backend/loss-reply.ts';
 import { sendOnce } from '../../backend/reply-text.ts';
 import { DEFAULT_BINDING } from '../../protocol/binding.ts';
+import { errorReply, REPLY_OK } from '../../protocol/replies.ts';
 import { RESERVED_KEY_PREFIX } from '../../protocol/reserved-names.ts';
 import type { Client, ProxyContext } from '../../request/context.ts';
 import { findLocalRanges } from '../../routing/departures.ts';
@@ -36,8 +37,14 @@ const results = new WeakMap<ProxyContext, Promise<Buffer>>();
 /** These are still busy with an earlier probe. Sending more would let their queues grow. */
 const awaited = new WeakSet<BackendConnection>();
 
-/** Handles UMCTL PROBE. */
-export function handleProbe(client: Client): void {
+/** Handles UMCTL PROBE. With `PORT`, it shows only that this port serves clients. */
+export function handleProbe(client: Client, args: readonly Buffer[]): void {
+  if (args.length > 2) {
+    const isValid = args.length === 3 && args[2]?.toString('latin1').toUpperCase() === 'PORT';
+    return client.reply(
+      isValid ? REPLY_OK : errorReply('ERR syntax error, expected UMCTL PROBE [PORT]'),
+    );
+  }
   const { context } = client;
   const result = results.get(context) ?? probePort(context);
   results.set(context, result);
