@@ -3,9 +3,9 @@ import { within } from '@undermoon/testkit';
 import { Cluster, Redis } from 'ioredis';
 import { logEvent } from '../chaos/enter-lab.ts';
 import type { Outage } from './oracles.ts';
-import { type Layout, PORTS } from './plan.ts';
+import { type Layout, PORTS, type Shard } from './plan.ts';
 
-const PAUSE_MS = 1000;
+const PAUSE_MS = 1400;
 const TIMEOUT_MS = 2500;
 /** Large enough that a full disk soon fails an append. */
 const VALUE = 'x'.repeat(1024);
@@ -13,9 +13,10 @@ const VALUE = 'x'.repeat(1024);
 const OPTIONS = { enableReadyCheck: false, connectTimeout: TIMEOUT_MS, disconnectTimeout: 0 };
 
 /**
- * ioredis clients that read and write every shard once per second, on connections that they keep and on new ones: cluster
+ * ioredis clients that read and write every shard at a light rate, on connections that they keep and on new ones: cluster
  * clients, and clients of each standalone port. A standalone port counts only while the broker has its proxy in
- * service, because applications must be able to leave a failed host.
+ * service, because applications must be able to leave a failed host. Each client uses one shard, or else a shard that
+ * hangs would delay the replies of the others.
  */
 export class DrillClients {
   readonly #getLayout: () => Layout;
@@ -36,9 +37,9 @@ export class DrillClients {
           })
         : new Redis(PORTS.standalone, host, OPTIONS);
     this.#loops = [null, ...hosts].flatMap((host) =>
-      [true, false].map((isKept) =>
-        this.#run(host, isKept, () => open(host).on('error', () => undefined)),
-      ),
+      getLayout().shards.flatMap((shard) => [true, false].map((isKept) =>
+        this.#run(shard, host, isKept, () => open(host).on('error', () => undefined)),
+      )),
     );
   }
 
@@ -63,16 +64,16 @@ export class DrillClients {
     return host === null || this.#getLayout().members.includes(host);
   }
 
-  async #run(host: string | null, isKept: boolean, open: () => Redis | Cluster): Promise<void> {
+  async #run(shard: Shard, host: string | null, isKept: boolean, open: () => Redis | Cluster): Promise<void> {
     const { signal } = this.#stop;
     const port = host === null ? 'the cluster port' : `${host}:${PORTS.standalone}`;
-    const label = `${isKept ? 'old' : 'new'} connections to ${port}`;
+    const label = `shard ${shard.id} on ${isKept ? 'old' : 'new'} connections to ${port}`;
     let kept: Redis | Cluster | null = null;
     while (!signal.aborted) {
       let outages: Outage[] = [];
       if (this.#isInService(host)) {
         const client: Redis | Cluster = kept ?? open();
-        outages = await this.#attempt(label, client);
+        outages = await this.#attempt(shard, label, client);
         if (isKept) kept = client;
         else client.disconnect();
       }
@@ -82,13 +83,13 @@ export class DrillClients {
     kept?.disconnect();
   }
 
-  async #attempt(label: string, client: Redis | Cluster): Promise<Outage[]> {
+  async #attempt({ id: shard, key }: Shard, label: string, client: Redis | Cluster): Promise<Outage[]> {
     const startedAt = performance.now();
     const earlier = this.#outages.get(label)?.outages ?? [];
-    const attempts = this.#getLayout().shards.flatMap(({ id: shard, key }) =>
+    const attempts = (
       Object.entries({ reads: client.strlen(key), writes: client.set(key, VALUE) }).map(
         async ([operation, reply]: [string, Promise<unknown>]) => {
-          const name = `${operation} of shard ${shard} on ${label}`;
+          const name = `${operation} of ${label}`;
           const since = earlier.find((outage) => outage.name === name)?.since;
           try {
             await within('a reply', reply, TIMEOUT_MS);
@@ -99,7 +100,7 @@ export class DrillClients {
             return [{ name, shard, since: since ?? startedAt, error: String(error) }];
           }
         },
-      ),
+      )
     );
     return (await Promise.all(attempts)).flat();
   }
