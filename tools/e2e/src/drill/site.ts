@@ -97,8 +97,8 @@ export class DrillSite {
   }
 
   /**
-   * Acts as an operator after a fault has ended: starts what has exited, and runs `proxy add` for failed proxies, for
-   * which coordinators would wait longer after each round.
+   * Acts as an operator after a fault has ended: starts what has exited, and runs `proxy undrain` and `proxy add`.
+   * Otherwise a proxy would be held back for longer after each round.
    */
   async repair(): Promise<void> {
     for (const { data, processes } of this.machines.values()) {
@@ -106,6 +106,7 @@ export class DrillSite {
       for (const process_ of processes) process_.start();
     }
     for (const { address, state } of await listProxies(this.#admin(5000))) {
+      await this.#client.undrainProxy(address);
       if (state !== 'failed') continue;
       await registerProxy({ ...this.#admin(5000), address, skipCheck: true });
       logEvent(`register ${address} again`);
