@@ -120,9 +120,11 @@ export function findFailedProxyProblem(
       ? ''
       : `, which leaves ${alone.length > 0 ? `${alone.join(' and ')} without a replica` : `${masters.join(' and ')} with fewer replicas`}`;
   const impact = cluster === null ? ', and no cluster uses it' : exposed;
+  const silence =
+    epoch === null ? `; its control port ${getControlAddress(address)} does not reply` : '';
   const create = (fix: string, remediation: string | null = null): Problem =>
     createProblem('PROXY_FAILED', 'warning', address, {
-      message: `proxy ${address} is marked as failed${impact}`,
+      message: `proxy ${address} is marked as failed${impact}${silence}`,
       remediation,
       fix,
     });

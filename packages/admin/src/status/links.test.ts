@@ -166,3 +166,25 @@ it.each([
   ]);
   expect(findMargin(snapshot)?.summary).toContain(summary);
 });
+
+it('names the link from a proxy to a free server that is running', () => {
+  const base = install();
+  const spare = base.proxies[2]!;
+  const node = { ...spare.nodes[0]!, isIndirect: false };
+  const servers = [
+    { ...base.proxies[0]!.report!.servers[0]!, address: node.address, downForMs: 5000 },
+  ];
+  const proxies = base.proxies.with(2, {
+    ...spare,
+    nodes: [node],
+    report: { ...spare.report!, servers },
+  });
+  expect(findProblems(cut([[SPARE, 'redis', node.address]], { ...base, proxies }))).toContainEqual(
+    expect.objectContaining({ code: 'LINK_DOWN', subject: node.address }),
+  );
+});
+
+it('names the control port of a failed proxy that does not reply', () => {
+  const problems = findProblems(install({ proxy3: { isFailed: true, epoch: null } }));
+  expect(problems.find(({ code }) => code === 'PROXY_FAILED')?.message).toContain('10.0.0.3:16001');
+});

@@ -284,7 +284,9 @@ describe('findProblems', () => {
   });
 
   it('says whether a failed proxy leaves masters without a replica', () => {
-    expect(findProblems(failedOver())[0]?.message).toMatch(/failed, and no cluster uses it$/);
+    expect(findProblems(failedOver())[0]?.message).toMatch(
+      /failed, and no cluster uses it; its control port h:10001 does not reply$/,
+    );
     const member = withProxy(0, { isFailed: true }, 1, { replication: null });
     expect(findProblems(member)[0]?.message).toMatch(/which leaves h:21 without a replica$/);
   });
