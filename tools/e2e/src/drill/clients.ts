@@ -1,3 +1,4 @@
+import { setMaxListeners } from 'node:events';
 import { setTimeout as wait } from 'node:timers/promises';
 import { within } from '@undermoon/testkit';
 import { Cluster, Redis } from 'ioredis';
@@ -27,6 +28,7 @@ export class DrillClients {
 
   constructor(hosts: readonly string[], getLayout: () => Layout) {
     this.#getLayout = getLayout;
+    setMaxListeners(0, this.#stop.signal);
     const seeds = hosts.map((host) => ({ host, port: PORTS.cluster }));
     const open = (host: string | null): Redis | Cluster =>
       host === null
@@ -37,9 +39,11 @@ export class DrillClients {
           })
         : new Redis(PORTS.standalone, host, OPTIONS);
     this.#loops = [null, ...hosts].flatMap((host) =>
-      getLayout().shards.flatMap((shard) => [true, false].map((isKept) =>
-        this.#run(shard, host, isKept, () => open(host).on('error', () => undefined)),
-      )),
+      getLayout().shards.flatMap((shard) =>
+        [true, false].map((isKept) =>
+          this.#run(shard, host, isKept, () => open(host).on('error', () => undefined)),
+        ),
+      ),
     );
   }
 
@@ -64,7 +68,12 @@ export class DrillClients {
     return host === null || this.#getLayout().members.includes(host);
   }
 
-  async #run(shard: Shard, host: string | null, isKept: boolean, open: () => Redis | Cluster): Promise<void> {
+  async #run(
+    shard: Shard,
+    host: string | null,
+    isKept: boolean,
+    open: () => Redis | Cluster,
+  ): Promise<void> {
     const { signal } = this.#stop;
     const port = host === null ? 'the cluster port' : `${host}:${PORTS.standalone}`;
     const label = `shard ${shard.id} on ${isKept ? 'old' : 'new'} connections to ${port}`;
@@ -83,25 +92,28 @@ export class DrillClients {
     kept?.disconnect();
   }
 
-  async #attempt({ id: shard, key }: Shard, label: string, client: Redis | Cluster): Promise<Outage[]> {
+  async #attempt(
+    { id: shard, key }: Shard,
+    label: string,
+    client: Redis | Cluster,
+  ): Promise<Outage[]> {
     const startedAt = performance.now();
     const earlier = this.#outages.get(label)?.outages ?? [];
-    const attempts = (
-      Object.entries({ reads: client.strlen(key), writes: client.set(key, VALUE) }).map(
-        async ([operation, reply]: [string, Promise<unknown>]) => {
-          const name = `${operation} of ${label}`;
-          const since = earlier.find((outage) => outage.name === name)?.since;
-          try {
-            await within('a reply', reply, TIMEOUT_MS);
-            if (since !== undefined) logEvent(`${name} work again`);
-            return [];
-          } catch (error) {
-            if (since === undefined) logEvent(`${name} fail: ${String(error)}`);
-            return [{ name, shard, since: since ?? startedAt, error: String(error) }];
-          }
-        },
-      )
-    );
+    const attempts = Object.entries({
+      reads: client.strlen(key),
+      writes: client.set(key, VALUE),
+    }).map(async ([operation, reply]: [string, Promise<unknown>]) => {
+      const name = `${operation} of ${label}`;
+      const since = earlier.find((outage) => outage.name === name)?.since;
+      try {
+        await within('a reply', reply, TIMEOUT_MS);
+        if (since !== undefined) logEvent(`${name} work again`);
+        return [];
+      } catch (error) {
+        if (since === undefined) logEvent(`${name} fail: ${String(error)}`);
+        return [{ name, shard, since: since ?? startedAt, error: String(error) }];
+      }
+    });
     return (await Promise.all(attempts)).flat();
   }
 }

@@ -28,9 +28,10 @@ export interface RoundResult {
   readonly violations: readonly Violation[];
 }
 
-/** Lists the messages of the warnings and critical problems, without their fixes. */
-export function listProblems({ stdout }: StatusRun): string[] {
-  return [...stdout.matchAll(/^(?:critical|warning) +(.*(?:\n +.*)*)/gm)].map(([, text = '']) =>
+/** Lists the messages of the problems with some severities, without their fixes. */
+function listProblems({ stdout }: StatusRun, severities = 'critical|warning'): string[] {
+  const pattern = new RegExp(`^(?:${severities}) +(.*(?:\\n +.*)*)`, 'gm');
+  return [...stdout.matchAll(pattern)].map(([, text = '']) =>
     text.replace(/\n +(?:now|fix): [^]*/, '').replaceAll(/\s+/g, ' '),
   );
 }
@@ -77,7 +78,8 @@ export function checkHostLoss(
  * its kind and host; a port by its host and number; and a link by its source as well.
  */
 export function namesTarget(status: StatusRun, { kind, host, ports, source }: Target): boolean {
-  return listProblems(status).some((problem) => {
+  // A server that has been replaced is only worth an `info`.
+  return listProblems(status, 'critical|warning|info').some((problem) => {
     const has = (text: string): boolean =>
       new RegExp(`\\b${text.replaceAll('.', '\\.')}\\b`).test(problem);
     if (!has(host) || (source !== undefined && !has(source))) return false;
