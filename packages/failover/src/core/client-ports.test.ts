@@ -110,8 +110,8 @@ test('keeps blaming a proxy that accepts a client but is still short of file des
   const site = new Site(2);
   site.pass(1000);
   site.heartbeat = { clientPorts: [6001], exhaustedFileLimit: 64 };
-  site.broken.set('h1:6001', 'closed');
-  site.pass(6500);
+  site.broken.set('h1:6001', 'stalled');
+  expect(site.pass(6500)).toEqual(['h1:6001']);
   site.broken.clear();
   expect(site.pass(4000)).toEqual(['h1:6001']);
   site.heartbeat = { clientPorts: [6001] };

@@ -128,8 +128,10 @@ export function applyCheck(
   // A proxy that has been full for long has had no time yet to show that it is broken.
   const earlier = before?.symptom === 'denied' && failure.symptom !== 'denied' ? null : before;
   const [since, count] = [earlier?.since ?? check.startedAt, (earlier?.count ?? 0) + 1];
-  const hasLasted =
-    count >= FAILURES_MIN && at - since >= BLAME_FACTORS[failure.symptom] * settings.proxyDownMs;
+  // Without file descriptors, a proxy may also leave connections in its accept queue. It is not merely busy then.
+  const isStuck = failure.symptom === 'stalled' && heartbeat?.exhaustedFileLimit !== undefined;
+  const factor = BLAME_FACTORS[isStuck ? 'closed' : failure.symptom];
+  const hasLasted = count >= FAILURES_MIN && at - since >= factor * settings.proxyDownMs;
   const others = [...targets].filter(
     ([each, { health }]) => each !== address && health === 'alive',
   );
