@@ -190,7 +190,9 @@ test(
       const damaged = Buffer.from(request);
       for (const [at, byte] of changes) damaged[at % damaged.length] = byte;
       const response = await exchange(running, damaged, 'end');
-      const isPublic = /^GET \/(?:healthz|readyz|api\/v3\/openapi\.json)/.test(String(request));
+      const isPublic = /^GET \/(?:healthz|readyz|api\/v3\/(?:openapi\.json|clock))/.test(
+        String(request),
+      );
       expect(response).toMatch(isPublic ? /^(?:$|HTTP\/1.1 [234])/ : /^(?:$|HTTP\/1.1 4)/);
       expect(running.broker.state()).toBe(before);
       expect(running.errors).toEqual([]);
