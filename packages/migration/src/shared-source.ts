@@ -34,6 +34,8 @@ interface Group {
 export class SharedSource {
   /** Number of further transfers that those counted by `getTransferCount` have started for other databases. @internal */
   extraTransferCount = 0;
+  /** @internal */
+  readonly onLookups: (count: number) => void;
   readonly #getTransferCount: () => number;
   readonly #links = new Set<ServerLink>();
   #sentOverClosed = 0;
@@ -42,8 +44,13 @@ export class SharedSource {
   /**
    * @param getTransferCount Returns the number of running or starting transfers. The group starts once all have
    * joined.
+   * @param onLookups Called with about the number of `keyspace_hits` that each batch of reads adds on the source.
    */
-  constructor(getTransferCount: () => number) {
+  constructor(
+    getTransferCount: () => number,
+    onLookups: (count: number) => void = () => undefined,
+  ) {
+    this.onLookups = onLookups;
     this.#getTransferCount = getTransferCount;
   }
 

@@ -33,6 +33,7 @@ export interface ReaderOptions extends SourceInfo, Pick<LargeValuesOptions, 'evi
   /** Called when a value exceeds the reply size limit and cannot be copied in parts. */
   readonly onTooLarge: (reason: string) => void;
   readonly onProgress: () => void;
+  readonly onLookups: (count: number) => void;
 }
 
 /** The only errors of COMMAND GETKEYS that prove that a command has no keys. Redis 7.0 wants at least one argument. */
@@ -301,6 +302,7 @@ export class SourceReader {
 
   #requestBatch(frames: KeyFrames, form: ReadPlan['form']): void {
     const plan = { form, expiry: this.#expiry, mgetKeys: this.#options.mgetKeys };
+    this.#options.onLookups(frames.count * (plan.expiry === 'none' ? 1 : 2));
     this.#batchesInFlight += 1;
     const callback = (bytes: Buffer, start: number): void => {
       this.#batchesInFlight -= 1;

@@ -390,6 +390,7 @@ export class TransferAttempt implements SequencerOutput<BatchValues | ValuePart>
       isMoving,
       database,
       ...sourceInfo,
+      onLookups: this.#options.shared.onLookups,
       valueBytesMax: limits.valueBytesMax,
       evicting: this.#evictions.isTolerated ? this.#writer : null,
       fetchOffset: (onOffset) => this.#fetchOffset(onOffset),

@@ -123,7 +123,7 @@ describe('two proxies', () => {
     await assignSlots(1, HALVES.toReversed());
     const peer = pair.proxies[1]!;
     const countErrors = async () =>
-      /total_error_replies:\d+/.exec(await ask(peer, 'INFO stats'))?.[0];
+      /internal_error_replies:\d+/.exec(await ask(peer, 'INFO stats'))?.[0];
     const before = await countErrors();
     const commands = ['RPUSH app:{b} 1', `${CALL} rpush app:{b} 2`, `${CALL} get other{b}`];
     const replies = pipeline(client, ...commands, 'SELECT 0', `SELECT ${FAR}`, 'RPUSH app:{b} 3');

@@ -226,7 +226,7 @@ async function waitForRejections(proxy: number, count: number): Promise<void> {
   await expect
     .poll(async () => {
       const stats = replyToString(await admin.command('INFO', 'stats'));
-      return Number(/total_error_replies:(\d+)/.exec(stats)?.[1]);
+      return Number(/internal_error_replies:(\d+)/.exec(stats)?.[1]);
     })
     .toBeGreaterThanOrEqual(count);
 }

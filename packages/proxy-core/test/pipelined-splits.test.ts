@@ -147,7 +147,7 @@ test.each(
   await client.query(`SET ${a} 2`, `SET ${c} 3`);
   const peer = await shards.connectToCluster(1);
   const countErrors = async (): Promise<number> =>
-    Number(/total_error_replies:(\d+)/.exec((await peer.query('INFO stats')).join())?.[1]);
+    Number(/internal_error_replies:(\d+)/.exec((await peer.query('INFO stats')).join())?.[1]);
   const errorsBefore = await countErrors();
   const done = expectPipeline(
     [`${name} ${args}`, reply],

@@ -98,7 +98,7 @@ test.each([
     const observer = await connect(cluster.proxies[1]!.address);
     await expect
       .poll(async () => String(await observer.query('INFO stats')))
-      .toMatch(/total_error_replies:[1-9]/);
+      .toMatch(/internal_error_replies:[1-9]/);
     await cluster.sendMetadata(0, 0, 0);
   }
   expect(await replies).toEqual(errors);

@@ -201,7 +201,7 @@ test.each([
   ]);
   await using direct = await RawClient.connect(moving.proxies[2]?.address ?? '');
   const asked = async (): Promise<string> => replyToString(await direct.command('INFO', 'stats'));
-  while (!/total_error_replies:[3-9]/.test(await asked()));
+  while (!/internal_error_replies:[3-9]/.test(await asked()));
   await moving.sendMetadata(2, 1, 2);
   const [first, second, list, pong] = await replies;
   expect([first, second, pong].map(replyToString)).toEqual(['OK', 'OK', 'PONG']);

@@ -47,6 +47,7 @@ const SUBCOMMANDS = {
   CLIENTS: { permission: 'PEER', runsOn: 'loop' },
   EXISTS: { permission: 'PEER', runsOn: 'loop' },
   FENCE: { permission: 'PEER', runsOn: 'loop' },
+  JOURNALS: { permission: 'PEER', runsOn: 'loop' },
   PUBSUB: { permission: 'PEER', runsOn: 'loop' },
   REDIRECT: { permission: 'PEER', runsOn: 'loop' },
   SCRIPT: { permission: 'PEER', runsOn: 'loop' },

@@ -3,12 +3,14 @@ import type { Session } from '../session/session.ts';
 import { PendingInput } from './pending-input.ts';
 import { ClientReplies } from './client-replies.ts';
 import { dispatch, failProtocol } from '../dispatch/fast-path.ts';
+import { countConnection } from '../dispatch/internal-traffic.ts';
 import { endPluginCalls } from '../dispatch/plugin-path.ts';
 import type { PluginCall } from '../plugins/plugin-call.ts';
 import { PipelineWindow } from './pipeline-window.ts';
 import { QueryBuffer } from './query-buffer.ts';
 import { wouldBlock } from './would-block.ts';
 import {
+  CLIENT_INPUT_BYTES,
   CLIENT_READS,
   CLIENTS_ACTIVE,
   CLIENTS_OVER_INPUT,
@@ -194,6 +196,9 @@ export class ClientConnection extends ClientReplies implements Client, Transport
       this.#queryBuffer.append(buffer, 0, length);
       if (!this.#isStalled) this.#runBuffered(this.#queryBuffer);
     }
+    const { isInternal, isCounted } = this.session;
+    if (!isInternal) this.context.counters[CLIENT_INPUT_BYTES]! += length;
+    if (isCounted === isInternal) countConnection(this);
     if (this.#queryBuffer !== null) this.#limitInput(this.#queryBuffer);
     this.context.loop.output.flush();
     if (this.session.slowPath !== 0) this.#limitSlowPath();
@@ -309,7 +314,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
       this.#cancelOnDisconnect(bytes, consumed, length);
     this.meter.endBatch(this.pendingReplies, this.#isParked);
     const mayBeSlow = this.meter.mayBeSlow !== 0 || this.context.loop.scanner.argc > MANY_ARGUMENTS;
-    if (mayBeSlow && consumed > 0 && !this.session.isSystemUser && !this.isClosed)
+    if (mayBeSlow && consumed > 0 && !this.session.isInternal && !this.isClosed)
       (this.pendingInput ??= new PendingInput(this)).add(bytes, consumed);
     if (!this.#isStalled) this.pendingInput?.endBatch();
     return consumed;

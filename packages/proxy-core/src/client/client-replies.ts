@@ -7,7 +7,7 @@ import { recordRedirect } from '../forwarding/sticky-redirects.ts';
 import { checkForNoScript, hideMirror } from '../forwarding/script-errors.ts';
 import { ClientSending } from './client-sending.ts';
 import { REPLY_PART_BYTES } from '../event-loop/large-replies.ts';
-import { ERROR_REPLIES } from '../stats/loop-counters.ts';
+import { ERROR_REPLIES, INTERNAL_ERROR_REPLIES } from '../stats/loop-counters.ts';
 import type { ClientTracking } from '../request/client-tracking.ts';
 import { lossReply } from '../backend/loss-reply.ts';
 import type { BackendLoss, FailedReply } from '../backend/lost-replies.ts';
@@ -171,7 +171,7 @@ export abstract class ClientReplies
   reply(bytes: Buffer): void {
     if (this.isClosed) return;
     if (bytes[0] === ERROR_MARKER) {
-      this.context.counters[ERROR_REPLIES]!++;
+      this.context.counters[this.session.isInternal ? INTERNAL_ERROR_REPLIES : ERROR_REPLIES]!++;
       this.meter.countError(bytes, 0, bytes.length);
       recordRedirect(this.underlying, bytes);
     }

@@ -1,6 +1,6 @@
 import { SLOW_PATH, type Session } from '../session/session.ts';
 import { LargeReply, type LargeReplyTarget } from '../event-loop/large-replies.ts';
-import { NET_OUTPUT_BYTES } from '../stats/loop-counters.ts';
+import { CLIENT_OUTPUT_BYTES } from '../stats/loop-counters.ts';
 import { ClientMeter } from '../stats/traffic-meter.ts';
 import type { HeldOutput, ReplyTap } from '../plugins/reply-tap.ts';
 import type { ProxyContext } from '../request/context.ts';
@@ -179,7 +179,7 @@ export abstract class ClientSending implements LargeReplyTarget {
   #write(bytes: Uint8Array, slab: Slab | null): boolean {
     const transport = this.transport;
     if (transport === null || this.isClosed) return true;
-    this.context.counters[NET_OUTPUT_BYTES]! += bytes.length;
+    if (!this.session.isInternal) this.context.counters[CLIENT_OUTPUT_BYTES]! += bytes.length;
     if (this.window !== null) this.window.outputBytes += bytes.length;
     if (transport.write(bytes, slab)) return true;
     const waitingBytes = this.sendingBytes;

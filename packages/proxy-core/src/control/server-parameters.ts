@@ -10,7 +10,7 @@ import {
   READ_ONLY_SERVER_PARAMETERS,
   UNSTORED_SERVER_PARAMETERS,
 } from '../protocol/server-parameter-names.ts';
-import type { Fields } from '../stats/info.ts';
+import type { Fields } from '../stats/proxy-stats.ts';
 
 const SET_SEPARATELY =
   'it is a Redis server parameter: set it separately from proxy parameters and outside MULTI';

@@ -26,6 +26,7 @@ import { COMMANDS_PROCESSED } from '../stats/loop-counters.ts';
 import { rewriteForNamespace } from './databases.ts';
 import { namesDatabase } from './validate-command.ts';
 import { authorize, isAllowed, isKeyAllowed } from './gate.ts';
+import { classifyConnection } from './internal-traffic.ts';
 import { forwardKeyCommand, forwardPrefixed } from './key-commands.ts';
 import { passesPlugins, refuse, runWithPlugins, usesPlugins } from './plugin-path.ts';
 import { waitsForRate } from './rate-limit.ts';
@@ -204,7 +205,8 @@ function dispatchOne(client: Client, scanner: RequestScanner, span: Span): boole
   const { counters } = client.context;
   counters[COMMANDS_PROCESSED]!++;
   const id = resolveSubcommand(container, span.bytes, scanner);
-  client.meter.beginCommand(container);
+  client.meter.beginCommand(container, id);
+  classifyConnection(client, container);
   const denial = authorize(client, scanner, span.bytes, id);
   let isDone = true;
   if (isHooked) isDone = runWithPlugins(client, scanner, span, denial, execute);

@@ -16,7 +16,8 @@ import {
   UNKNOWN_SUBCOMMAND,
 } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
-import { isSystemUser } from '../auth/principal.ts';
+import { isServiceProbe } from '../auth/authorize.ts';
+import { reportOperatorLogin } from '../request/login-delay.ts';
 import { reportDenial } from '../commands/local/report-denial.ts';
 import { SUBSCRIPTIONS } from '../commands/pubsub/pubsub-commands.ts';
 import { queueLocal } from '../commands/transactions/queue-commands.ts';
@@ -89,7 +90,8 @@ export function passesPlugins(
   if (hasFlag(id, COMMAND_FLAG.HAS_SUBCOMMANDS)) return false;
   const type = client.context.plugins.getType(id);
   const isTraced = client.context.plugins.isTracing;
-  if ((type.plugins.length === 0 && !isTraced) || isSystemUser(client.session.principal.user)) {
+  if (client.session.isSystemUser) reportOperatorLogin(client, id);
+  if ((type.plugins.length === 0 && !isTraced) || client.session.isSystemUser) {
     client.tap?.expect(null);
     return true;
   }
@@ -161,8 +163,11 @@ export function endPluginCalls(client: Client): void {
 function begin(client: Client, scanner: RequestScanner, span: Span): boolean {
   const found = findType(client, scanner, span.bytes);
   if (found === 'waits') return false;
-  if (found === null) return true;
-  const isSystem = isSystemUser(client.session.principal.user);
+  if (found === null || isServiceProbe(found.id, span.bytes, scanner)) return true;
+  // Without a control password, the control plane does not log in.
+  const isControl = found.id === COMMAND_ID.UMCTL && client.session.port === 'control';
+  const isSystem = client.session.isSystemUser || isControl;
+  if (isSystem) reportOperatorLogin(client, found.id);
   const isForPlugins = !isSystem && (found.plugins.length > 0 || found.info?.isCustom === true);
   if (isForPlugins && waitsForSetup(client)) return false;
   let error: Buffer | null = null;
@@ -247,7 +252,7 @@ function checkRoute(client: Client, scanner: RequestScanner, bytes: Buffer): Buf
     const isValid = info === undefined || isDiscoveredArityOk(info, scanner.argc);
     return isValid ? null : arityReply(info.name);
   }
-  if (!plugins.hasHooks || isSystemUser(session.principal.user)) return null;
+  if (!plugins.hasHooks || session.isSystemUser) return null;
   if (id === COMMAND_ID.UMFORWARD) return NO_UMFORWARD;
   // Its confirmations are extra elements in the reply to EXEC, which would shift the later replies past their hooks.
   const isQueuedUnsubscribe = session.transaction !== null && SUBSCRIPTIONS.get(id)?.[1] === false;

@@ -77,7 +77,10 @@ export function parseClientQuery([name = '', ...args]: readonly string[]): Clien
       const tenant = first === 'TENANT' ? (rest[0] ?? '') : null;
       const filter = parseClientFilter('list', tenant === null ? args : args.slice(2));
       if (!filter.ok) return null;
-      return { kind: 'list', filter: { ...filter.value, tenant, port: 'standalone' } };
+      return {
+        kind: 'list',
+        filter: { ...filter.value, tenant, port: 'standalone', skipsInternal: true },
+      };
     }
     case 'kill': {
       const filter = parseClientFilter('kill', args);

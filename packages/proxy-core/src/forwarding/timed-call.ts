@@ -1,5 +1,7 @@
 import { COMMAND_ID } from '@undermoon/commands';
 import { redactArguments } from '../auth/redaction.ts';
+import { isHousekeeping } from '../protocol/housekeeping.ts';
+import { isReservedKey } from '../protocol/reserved-names.ts';
 import { truncateArguments } from '../protocol/truncate-argument.ts';
 import { lossReply } from '../backend/loss-reply.ts';
 import type { BackendConnection, ReplySink } from '../backend/backend-connection.ts';
@@ -103,6 +105,14 @@ export function startFanOutTimer(client: Client, command: Buffer | null): TimedC
   return new TimedCall(client, truncateArguments(command, secondScanner));
 }
 
+// Cold path: once per slow command.
+/** Other proxies forward the commands of their clients, which are timed where they run, along with their own. */
+function isInternal(client: Client, args: readonly Uint8Array[]): boolean {
+  if (!client.session.isInternal) return false;
+  if (!isPeerProxy(client) || isHousekeeping(Buffer.from(args[0] ?? []).toString())) return true;
+  return args.some((arg) => isReservedKey(arg, 0, arg.length));
+}
+
 /** Passes the reply to one command on to the client and measures its latency. */
 export class TimedCall implements ReplySink {
   readonly owner: CommandOwner<BackendConnection, ReplySink>;
@@ -151,7 +161,7 @@ export class TimedCall implements ReplySink {
     const durationUs = this.#elapsedUs();
     context.loop.latency.record('command', durationUs / 1000);
     if (this.#args === null) return;
-    if (!context.slowLog.isSlow(durationUs)) return;
+    if (!context.slowLog.isSlow(durationUs) || isInternal(this.#client, this.#args)) return;
     context.slowLog.record({
       atMs: this.#atMs,
       durationUs,

@@ -2,12 +2,7 @@ import { parseNodeAddress } from '@undermoon/cluster-meta';
 import { silentLogger } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
 import { describe, expect, test } from 'vitest';
-import {
-  COMMANDS_PROCESSED,
-  ERROR_REPLIES,
-  NET_INPUT_BYTES,
-  NET_OUTPUT_BYTES,
-} from '../stats/loop-counters.ts';
+import { CLIENT_INPUT_BYTES, CLIENT_OUTPUT_BYTES } from '../stats/loop-counters.ts';
 import { executeControl, IDLE_STATS } from '../../test/control/control-fixture.ts';
 import { integerParameter, readOnlyParameter } from '../control/config-table.ts';
 import type { RoutingTable } from '../routing/routing-table.ts';
@@ -17,10 +12,8 @@ import type { StatsSource } from '../stats/proxy-stats.ts';
 import { Connector } from '../sockets/connector.ts';
 
 const COUNTS: ReadonlyMap<number, number> = new Map([
-  [COMMANDS_PROCESSED, 1234],
-  [ERROR_REPLIES, 5],
-  [NET_INPUT_BYTES, 100],
-  [NET_OUTPUT_BYTES, 200],
+  [CLIENT_INPUT_BYTES, 100],
+  [CLIENT_OUTPUT_BYTES, 200],
 ]);
 const STATS: StatsSource = {
   ...IDLE_STATS,
@@ -29,6 +22,7 @@ const STATS: StatsSource = {
   connectionsReceived: 7,
   connectionsRejected: 1,
   count: (counter) => COUNTS.get(counter) ?? 0,
+  calls: { ...IDLE_STATS.calls, commandsTotal: 1234 },
   loopClients: [3],
   backends: [
     {

@@ -5,13 +5,26 @@
 // with a wrong password must get its error in time, or it reports this proxy as down.
 import type { Buffer } from 'node:buffer';
 import { argumentIs, COMMAND_ID, type CommandFrame, resolveCommand } from '@undermoon/commands';
-import { isSystemUser, type Principal } from '../auth/principal.ts';
+import { CONTROL_USER, isSystemUser, type Principal } from '../auth/principal.ts';
 import { DEFAULT_USER } from '../auth/user-table.ts';
 import { captureClientInfo } from './client-info.ts';
 import type { Client, LocalClient } from './context.ts';
 
 /** Sessions whose next login has already waited. */
 const waited = new WeakSet<object>();
+/** Sessions of the control user whose login has been reported. */
+const reported = new WeakSet<object>();
+const MONITORING: ReadonlySet<number> = new Set([
+  COMMAND_ID.AUTH,
+  COMMAND_ID.CLUSTER_INFO,
+  COMMAND_ID.CLUSTER_NODES,
+  COMMAND_ID.CLUSTER_SHARDS,
+  COMMAND_ID.CLUSTER_SLOTS,
+  COMMAND_ID.HELLO,
+  COMMAND_ID.INFO,
+  COMMAND_ID.PING,
+  COMMAND_ID.UMCTL,
+]);
 
 /** Parks the client and returns `true` if its command is a login that has to wait. It is then dispatched again. */
 export function delayLogin(client: Client, frame: CommandFrame, bytes: Buffer): boolean {
@@ -57,8 +70,19 @@ export function completeLogin(
 ): string | null {
   context.loginThrottle.recordSuccess(session);
   const error = session.tryLogIn(principal);
-  if (error === null) context.plugins.onLogin(() => captureClientInfo(underlying));
+  // Monitoring and other proxies log in all the time. See `reportOperatorLogin`.
+  if (error === null && !session.isSystemUser)
+    context.plugins.onLogin(() => captureClientInfo(underlying));
   return error;
+}
+
+/** Reports the login of the control user once the connection sends a command that monitoring does not. */
+export function reportOperatorLogin(client: Client, id: number): void {
+  const { session, context } = client;
+  if (session.principal.user !== CONTROL_USER || reported.has(session)) return;
+  if (MONITORING.has(id)) return;
+  reported.add(session);
+  context.plugins.onLogin(() => captureClientInfo(client));
 }
 
 /** Returns the start of the user name if the command is a login, otherwise `null`. */

@@ -26,6 +26,8 @@ export interface MoveSteps<Client> {
 export interface Moves<Client> {
   /** True once the event loop has been destroyed. */
   readonly isStopped: boolean;
+  /** False if the proxy has no standalone clients, and therefore no routes with which to roll a move back. */
+  readonly isEnabled: boolean;
   /**
    * Resolves with the first error reply, or else with the reply to `take`.
    * @param caller The client that sent the command. Its reply must be deferred. The move follows its earlier commands.

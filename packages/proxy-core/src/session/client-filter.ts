@@ -16,6 +16,8 @@ export interface ClientFilter {
   readonly port: PortKind | null;
   /** The key prefix of the clients' tenant. */
   readonly tenant: string | null;
+  /** Leaves out the cluster's own connections. */
+  readonly skipsInternal?: boolean;
   /** The SKIPME option: excludes the client that sent the command. */
   readonly skipsCaller: boolean;
 }
@@ -164,6 +166,7 @@ export function matchesClientFilter(filter: ClientFilter, info: ClientInfo): boo
   const { session } = info;
   return (
     (tenant === null || tenant === session.tenant?.keyPrefix) &&
+    !(filter.skipsInternal === true && session.isInternal) &&
     (port === null || port === session.port) &&
     (ids === null || ids.includes(session.id)) &&
     !excludedIds.has(session.id) &&

@@ -56,6 +56,8 @@ export const SLOW_PATH = {
   READ_POLICY: 131_072,
   /** The current command and all commands in flight are reads that such a replica may serve. */
   ONLY_READS: 262_144,
+  /** The client has sent nothing but UMCTL. See `internal-traffic.ts`. */
+  PROBE: 524_288,
 } as const;
 
 const NO_PREFIX = Buffer.alloc(0);
@@ -123,6 +125,10 @@ export class Session {
   isRedirected = false;
   /** Set if the client is another proxy or the control plane, and has logged in as such. Set by `logIn`. */
   isSystemUser = false;
+  /** Set if statistics leave the connection out. See `internal-traffic.ts`. It grants nothing. */
+  isInternal = false;
+  /** Set while the connection counts as a connected client. */
+  isCounted = false;
   /** Set if the session runs the `call` of a plugin, and has no socket. */
   isPlugin = false;
   /** Set once the client has sent SENTINEL with a master name. */
@@ -204,6 +210,7 @@ export class Session {
     this.#countIn(user?.usage ?? null, 0);
     const { grant } = this.#principal;
     this.isSystemUser = hasPermissions(this.#principal, PERMISSION.INTERNAL);
+    this.#classify();
     this.data = grant?.data;
     const hasSameTenant = isSameTenant(this.tenant, grant?.tenant ?? null);
     this.#useTenant(grant?.tenant ?? null);
@@ -216,6 +223,17 @@ export class Session {
     this.limitedUser = user !== null && user.maxCommandsPerSecond > 0 ? user : null;
     if (hasPermissions(this.#principal, PERMISSION.DATA)) this.slowPath &= ~SLOW_PATH.AUTHORIZE;
     else this.slowPath |= SLOW_PATH.AUTHORIZE;
+  }
+
+  setProbe(isProbe: boolean): void {
+    if (isProbe) this.slowPath |= SLOW_PATH.PROBE;
+    else this.slowPath &= ~SLOW_PATH.PROBE;
+    this.#classify();
+  }
+
+  #classify(): void {
+    this.isInternal =
+      this.port === 'control' || this.isSystemUser || (this.slowPath & SLOW_PATH.PROBE) !== 0;
   }
 
   /** Stops counting the connection for its user. */

@@ -20,3 +20,11 @@ export function classifyError(prefix: string): string {
   if (code === 'ERR' && UNAVAILABLE_ERROR.test(prefix)) return 'UNAVAILABLE';
   return ERROR_TYPES.includes(code) ? code : 'OTHER';
 }
+
+const EXECUTION_ERROR =
+  /^(?:WRONGPASS|NOSCRIPT|WRONGTYPE|EXECABORT|NOGROUP|BUSY.+|NOPROTO|UNAVAILABLE|OTHER)$/;
+
+/** Checks whether an error of this type means that the command was not run, as in `rejected_calls` of Redis. */
+export function isRejection(type: string, prefix: string): boolean {
+  return type === 'ERR' ? prefix.startsWith('-ERR wrong number of') : !EXECUTION_ERROR.test(type);
+}

@@ -3,17 +3,16 @@ import {
   CLIENTS_OVER_INPUT,
   CLIENTS_OVER_OUTPUT,
   COMMANDS_LOST,
-  COMMANDS_PROCESSED,
   COMMANDS_RESENT,
   COMMANDS_RETRIED,
   COMMANDS_UNREACHABLE,
-  ERROR_REPLIES,
+  INTERNAL_ERROR_REPLIES,
   CHANNELS_DENIED,
   COMMANDS_DENIED,
   KEYS_DENIED,
   LOGINS_DENIED,
-  NET_INPUT_BYTES,
-  NET_OUTPUT_BYTES,
+  CLIENT_INPUT_BYTES,
+  CLIENT_OUTPUT_BYTES,
   PUBSUB_LINKS_LOST,
   PUBSUB_MESSAGES_DROPPED,
   SOLO_WRITES,
@@ -27,8 +26,14 @@ import {
   getSyncState,
   type ReplEntry,
 } from '@undermoon/cluster-meta';
+import {
+  type CommandSection,
+  listCommandStats,
+  listErrorStats,
+  listLatencyStats,
+} from './command-info.ts';
 import type { ConnectedReplica, ProxyRole } from './proxy-role.ts';
-import type { BackendStats, StatsSource } from './proxy-stats.ts';
+import type { BackendStats, Fields, StatsSource } from './proxy-stats.ts';
 
 /** The Redis version that the proxy emulates. */
 export const REDIS_VERSION = '7.2.0';
@@ -53,9 +58,6 @@ interface LocalNodeInfo extends BackendStatus {
   readonly desired: ReplEntry;
 }
 
-/** The name-value pairs of an INFO section. */
-export type Fields = readonly (readonly [name: string, value: string | number])[];
-
 export interface InfoSnapshot {
   readonly version: string;
   readonly nodeId: string;
@@ -69,6 +71,10 @@ export interface InfoSnapshot {
    * channel counts across all event loops.
    */
   readonly collected: Fields;
+  /** Reports the servers' statistics about commands as they are: in upstream mode, and for the cluster itself. */
+  readonly hasServerCommands?: boolean;
+  /** The local servers in `collected` whose lookups are corrected. */
+  readonly probedServers?: readonly string[];
   readonly role: ProxyRole;
   /** Set if the upstream is one server, whose replication state is reported instead of `role`. */
   readonly isSingleServer?: boolean;
@@ -90,9 +96,9 @@ const SECTIONS: readonly Section[] = [
   { title: 'Replication', fields: replicationFields },
   { title: 'CPU', fields: cpuFields },
   { title: 'Cluster', fields: ({ isStandalone }) => [['cluster_enabled', isStandalone ? 0 : 1]] },
-  { title: 'Commandstats', fields: ({ collected }) => getSectionFields(collected, 'Commandstats') },
-  { title: 'Errorstats', fields: ({ collected }) => getSectionFields(collected, 'Errorstats') },
-  { title: 'Latencystats', fields: ({ collected }) => getSectionFields(collected, 'Latencystats') },
+  createCommandSection('Commandstats', listCommandStats),
+  createCommandSection('Errorstats', listErrorStats),
+  createCommandSection('Latencystats', listLatencyStats),
   { title: 'Keyspace', fields: keyspaceFields },
   { title: 'Undermoon', fields: undermoonFields },
   { title: 'Limits', fields: ({ stats }) => stats.limits },
@@ -101,7 +107,7 @@ const SECTIONS: readonly Section[] = [
 
 /** As in Redis, only `all` and `everything` include these sections by default. */
 const ONLY_IN_ALL: ReadonlySet<string> = new Set(['Commandstats', 'Latencystats']);
-/** These sections are omitted if the servers reported no fields for them. */
+/** These sections are omitted if they have no fields. */
 const SERVER_SECTIONS: ReadonlySet<string> = new Set([
   'Commandstats',
   'Errorstats',
@@ -125,6 +131,14 @@ export function renderInfo(info: InfoSnapshot, sections: readonly string[]): str
       ? []
       : `# ${title}\r\n${lines.join('')}`;
   }).join('\r\n');
+}
+
+function createCommandSection(title: string, list: CommandSection): Section {
+  const fields = ({ collected, stats, hasServerCommands }: InfoSnapshot): Fields => {
+    const fromServers = getSectionFields(collected, title);
+    return hasServerCommands === true ? fromServers : list(stats.calls, fromServers);
+  };
+  return { title, fields };
 }
 
 function serverFields(info: InfoSnapshot): Fields {
@@ -211,19 +225,26 @@ function persistenceFields({ collected }: InfoSnapshot): Fields {
   ];
 }
 
-function statsFields({ stats, collected }: InfoSnapshot): Fields {
+function statsFields({ stats, collected, probedServers = [] }: InfoSnapshot): Fields {
   const byName = new Map(collected);
-  const { pubsub } = stats;
-  // The proxy relays server errors without counting them.
-  const serverErrors = Number(byName.get('Stats.total_error_replies') ?? 0);
+  const { pubsub, calls } = stats;
+  const lookups = (['hits', 'misses'] as const).flatMap((kind): Fields => {
+    const reported = byName.get(`Stats.keyspace_${kind}`);
+    if (reported === undefined) return [];
+    const own = probedServers.reduce((sum, server) => sum + stats.countOwnLookups(server)[kind], 0);
+    return [[`keyspace_${kind}`, Math.max(0, Number(reported) - own)]];
+  });
   const own: Fields = [
     ['total_connections_received', stats.connectionsReceived],
-    ['total_commands_processed', stats.count(COMMANDS_PROCESSED)],
-    ['total_net_input_bytes', stats.count(NET_INPUT_BYTES)],
-    ['total_net_output_bytes', stats.count(NET_OUTPUT_BYTES)],
+    ['total_commands_processed', calls.commandsTotal],
+    ['instantaneous_ops_per_sec', calls.opsPerSecond],
+    ['total_net_input_bytes', stats.count(CLIENT_INPUT_BYTES)],
+    ['total_net_output_bytes', stats.count(CLIENT_OUTPUT_BYTES)],
     ['rejected_connections', stats.connectionsRejected],
     ['evicted_clients', stats.count(CLIENTS_EVICTED)],
-    ['total_error_replies', stats.count(ERROR_REPLIES) + serverErrors],
+    ['total_error_replies', calls.errorTypes.reduce((sum, [, count]) => sum + count, 0)],
+    ['internal_error_replies', stats.count(INTERNAL_ERROR_REPLIES)],
+    ...lookups,
     ['acl_access_denied_auth', stats.count(LOGINS_DENIED)],
     ['acl_access_denied_cmd', stats.count(COMMANDS_DENIED)],
     ['acl_access_denied_key', stats.count(KEYS_DENIED)],

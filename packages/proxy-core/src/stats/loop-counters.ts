@@ -2,10 +2,13 @@
  * Indexes into the counter array of an event loop. Counters are monotonic: CONFIG RESETSTAT records a baseline that
  * is subtracted on read.
  */
+
+/** A measure of the load, like `NET_INPUT_BYTES`, so it includes internal traffic. */
 export const COMMANDS_PROCESSED = 0;
+/** The proxy's own error replies to clients. */
 export const ERROR_REPLIES = 1;
 export const NET_INPUT_BYTES = 2;
-export const NET_OUTPUT_BYTES = 3;
+export const CLIENT_OUTPUT_BYTES = 3;
 /** Accepted connections that have been closed. */
 export const CLIENTS_CLOSED = 4;
 
@@ -61,6 +64,9 @@ export const BOUND_CONNECTIONS = 26;
 /** The file descriptors that are set aside for additional local servers. Set by the first loop. */
 export const SERVER_FILES = 27;
 
+/** Open connections that are known not to be internal. */
+export const CLIENTS_CONNECTED = 28;
+
 /** The memory that counts toward `maxmemory-clients`, and that of the largest client. */
 export const CLIENT_MEMORY = 32;
 export const LARGEST_CLIENT = 33;
@@ -70,6 +76,12 @@ export const CLIENTS_EVICTED = 34;
 
 /** FLUSHALL and FLUSHDB commands from clients and other proxies. */
 export const FLUSH_REQUESTS = 39;
+
+export const CLIENT_INPUT_BYTES = 35;
+/** Like `CLIENTS_CONNECTED`, including the closed ones. */
+export const CLIENTS_RECEIVED = 36;
+/** The proxy's own error replies on internal connections, such as redirects to other proxies. */
+export const INTERNAL_ERROR_REPLIES = 37;
 
 /** Includes padding, so that the counters of two event loops never share a cache line. */
 const COUNTER_COUNT = 48;

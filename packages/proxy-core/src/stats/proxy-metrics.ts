@@ -142,18 +142,14 @@ const CLIENT_METRICS = [
     'Writes with durability "replicated" that were acknowledged without any replica.',
     ({ commands }) => commands.soloWritesTotal,
   ),
-  proxy(
-    'clients',
-    'Open connections, including those of coordinators and other proxies.',
-    ({ clients }) => clients.connected,
-  ),
+  proxy('clients', 'Open connections of clients.', ({ clients }) => clients.connected),
   proxy('clients_max', 'The limit for open connections.', ({ clients }) => clients.max),
   proxy(
     'clients_blocked',
     'Clients in a blocking command or held by CLIENT PAUSE.',
     ({ clients }) => clients.blocked,
   ),
-  proxy('connections_total', 'Incoming connections.', ({ clients }) => clients.receivedTotal),
+  proxy('connections_total', 'Connections from clients.', ({ clients }) => clients.receivedTotal),
   proxy(
     'connections_rejected_total',
     'Connections that were rejected at the limit or during shutdown.',
@@ -166,12 +162,12 @@ const CLIENT_METRICS = [
   ),
   proxy(
     'network_received_bytes_total',
-    'Bytes from clients and other proxies, without TLS overhead.',
+    'Bytes from clients, without TLS overhead.',
     ({ network }) => network.inputBytesTotal,
   ),
   proxy(
     'network_sent_bytes_total',
-    'Bytes to clients and other proxies, without TLS overhead.',
+    'Bytes to clients, without TLS overhead.',
     ({ network }) => network.outputBytesTotal,
   ),
 ];

@@ -1,3 +1,8 @@
+import type { CallStats, Lookups } from './traffic-counters.ts';
+
+/** The name-value pairs of an INFO section. */
+export type Fields = readonly (readonly [name: string, value: string | number])[];
+
 /** Statistics about the connections to one backend. */
 export interface BackendStats {
   /** The backend's address as "host:port". */
@@ -58,6 +63,9 @@ export const NO_PUBSUB: PubsubStats = {
 export interface StatsSource {
   /** Reads a counter. The indexes are in `loop-counters.ts`. */
   readonly count: (counter: number) => number;
+  readonly calls: CallStats;
+  /** Returns the lookups in the counters of a local server that no client has asked for. */
+  readonly countOwnLookups: (server: string) => Lookups;
   readonly uptimeSeconds: number;
   readonly connectedClients: number;
   readonly dedicated: DedicatedStats;

@@ -60,7 +60,7 @@ export interface ProxyStats extends NodeStats {
   readonly uptimeSeconds: number;
   /** The epoch of the routing metadata, or 0 if there is none. */
   readonly epoch: number;
-  /** Incoming connections, including those of coordinators and other proxies. */
+  /** The connections of clients, not of probes or of the cluster itself. Each counts from its first command, or after a second. */
   readonly clients: {
     readonly connected: number;
     /** The `clientsMax` in effect. */
@@ -82,7 +82,7 @@ export interface ProxyStats extends NodeStats {
     /** Clients that were disconnected because of `maxmemory-clients`. */
     readonly evictedTotal: number;
   };
-  /** Commands from all connections, including those of coordinators and other proxies. */
+  /** The commands of clients. Only the figures about backends include those that other proxies have forwarded. */
   readonly commands: {
     readonly processedTotal: number;
     /** Error replies from the proxy itself. Errors that it relays from a server are not counted. */
@@ -156,7 +156,7 @@ export function createSnapshot(
       evictedTotal: count(counter.CLIENTS_EVICTED),
     },
     commands: {
-      processedTotal: count(counter.COMMANDS_PROCESSED),
+      processedTotal: source.calls.commandsTotal,
       errorsTotal: count(counter.ERROR_REPLIES),
       retriedTotal: count(counter.COMMANDS_RETRIED),
       resentTotal: count(counter.COMMANDS_RESENT),
@@ -171,8 +171,8 @@ export function createSnapshot(
       channelsTotal: count(counter.CHANNELS_DENIED),
     },
     network: {
-      inputBytesTotal: count(counter.NET_INPUT_BYTES),
-      outputBytesTotal: count(counter.NET_OUTPUT_BYTES),
+      inputBytesTotal: count(counter.CLIENT_INPUT_BYTES),
+      outputBytesTotal: count(counter.CLIENT_OUTPUT_BYTES),
     },
     pubsub: {
       channels: pubsub.channelCount,

@@ -15,15 +15,21 @@ import { ERROR_TYPES, TYPES_BY_CLASS } from './error-classes.ts';
 export const REQUESTS = 0;
 export const ERRORS = 1;
 const LATENCY_SUM_MS = 2;
-const BUCKETS = 3;
+/** Only for a server: the keys that the proxy has looked up for itself. */
+export const OWN_HITS = 3;
+export const OWN_MISSES = 4;
+const BUCKETS = 5;
 export const ROW_LENGTH: number = BUCKETS + LATENCY_BOUNDS_MS.length + 1;
 
 const BOUNDS_US = Int32Array.from(LATENCY_BOUNDS_MS, (ms) => Math.round(ms * 1000));
 
-/** In the array of the clients, the rows are followed by one counter for each error type and for each command. */
+/** In the array of the clients, the rows are followed by one counter for each error type and three for each command. */
 export const TYPE_ERRORS: number = FAMILY_NAMES.length * ROW_LENGTH;
+/** A subcommand counts here for its container too, but its errors do not. */
 export const COMMAND_REQUESTS: number = TYPE_ERRORS + ERROR_TYPES.length;
-export const CLIENTS_LENGTH: number = COMMAND_REQUESTS + COMMAND_NAMES.length;
+export const COMMAND_REJECTIONS: number = COMMAND_REQUESTS + COMMAND_NAMES.length;
+export const COMMAND_FAILURES: number = COMMAND_REJECTIONS + COMMAND_NAMES.length;
+export const CLIENTS_LENGTH: number = COMMAND_FAILURES + COMMAND_NAMES.length;
 
 /** The name under which all other proxies count as one backend, because there can be a thousand of them. */
 export const ALL_PROXIES = 'proxies';
@@ -64,6 +70,27 @@ export interface RequestStats {
   readonly latency: LatencyHistogram;
 }
 
+/** The commands of clients, as INFO reports them. */
+export interface CallStats {
+  readonly commandsTotal: number;
+  /** In the last whole second. */
+  readonly opsPerSecond: number;
+  /** By lower-case name, such as `get` or `client|list`. `calls` includes `failed`, but not `rejected`. */
+  readonly commands: readonly {
+    readonly name: string;
+    readonly calls: number;
+    readonly rejected: number;
+    readonly failed: number;
+  }[];
+  readonly errorTypes: readonly (readonly [type: string, count: number])[];
+}
+
+/** A server's `keyspace_hits` and `keyspace_misses`, or a part of them. */
+export interface Lookups {
+  readonly hits: number;
+  readonly misses: number;
+}
+
 export function createCounters(length: number): Float64Array {
   return new Float64Array(new SharedArrayBuffer(length * Float64Array.BYTES_PER_ELEMENT));
 }
@@ -80,10 +107,7 @@ export function addLatency(counters: Float64Array, row: number, ms: number, coun
 // Cold path: once per call of `stats()`.
 /** Sums the client counters of all event loops. */
 export function readRequests(loops: readonly TrafficCounters[]): RequestStats {
-  const sums = sumArrays(
-    loops.map(({ clients }) => clients),
-    CLIENTS_LENGTH,
-  );
+  const sums = sumClients(loops);
   const rows = FAMILY_NAMES.map((family, index) => ({
     family,
     row: sums.subarray(index * ROW_LENGTH, (index + 1) * ROW_LENGTH),
@@ -104,9 +128,65 @@ export function readRequests(loops: readonly TrafficCounters[]): RequestStats {
       Object.entries(TYPES_BY_CLASS).map(([name, types]) => [name, sumTypes(types)]),
     ),
     errorTypes,
-    commands: Object.fromEntries(commands.filter(([, count]) => count > 0)),
+    commands: Object.fromEntries(
+      commands.filter(([name, count]) => count > 0 && !name.includes('|')),
+    ),
     latency: readRow(total).latency,
   };
+}
+
+// Cold path: once per call of `stats()`.
+/** Sums the arrays of the clients of all event loops. */
+export function sumClients(loops: readonly TrafficCounters[]): Float64Array {
+  return sumArrays(
+    loops.map(({ clients }) => clients),
+    CLIENTS_LENGTH,
+  );
+}
+
+// Cold path: once per call of `stats()`.
+/** @param baseline An earlier result of `sumClients`, which is subtracted. */
+export function readCalls(loops: readonly TrafficCounters[], baseline: Float64Array): CallStats {
+  const sums = sumClients(loops);
+  const read = (index: number): number => sums[index]! - baseline[index]!;
+  const requests = new Map<string, { id: number; count: number }>();
+  for (const [id, name] of COMMAND_NAMES.entries())
+    if (read(COMMAND_REQUESTS + id) > 0)
+      requests.set(name, { id, count: read(COMMAND_REQUESTS + id) });
+  for (const [name, { count }] of requests) {
+    const container = name.includes('|') ? requests.get(name.split('|')[0]!) : undefined;
+    if (container !== undefined) container.count -= count;
+  }
+  const commands = Array.from(requests, ([name, { id, count }]) => {
+    const rejected = read(COMMAND_REJECTIONS + id);
+    const failed = read(COMMAND_FAILURES + id);
+    return { name, calls: Math.max(0, count - rejected), rejected, failed };
+  });
+  const totals = loops
+    .flatMap(({ recent = [] }) => recent)
+    .filter(({ type, backend }) => type === 'all' && backend === '');
+  return {
+    commandsTotal: FAMILY_NAMES.reduce(
+      (sum, _, family) =>
+        sum + (family === INTERNAL_FAMILY ? 0 : read(family * ROW_LENGTH + REQUESTS)),
+      0,
+    ),
+    opsPerSecond: totals.reduce((sum, { counts }) => sum + (counts[0] ?? 0), 0),
+    commands: commands.filter(({ calls, rejected }) => calls + rejected > 0),
+    errorTypes: ERROR_TYPES.map((type, i) => [type, read(TYPE_ERRORS + i)] as const).filter(
+      ([, count]) => count > 0,
+    ),
+  };
+}
+
+// Cold path: once per check of a server.
+/** Sums the keys that all event loops have looked up on a server for themselves. */
+export function readLookups(loops: readonly TrafficCounters[], server: string): Lookups {
+  const row = sumArrays(
+    loops.map(({ backends }) => backends.get(server)),
+    ROW_LENGTH,
+  );
+  return { hits: row[OWN_HITS]!, misses: row[OWN_MISSES]! };
 }
 
 // Cold path: once per call of `stats()`.

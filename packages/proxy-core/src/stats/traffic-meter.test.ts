@@ -10,7 +10,7 @@ function setUp() {
   let nowMs = 0;
   const clock = { monotonicMs: () => nowMs, advance: (ms: number) => (nowMs += ms) };
   const loop = new TrafficMeter(clock);
-  const client = new ClientMeter(loop, { isSystemUser: false, principal: { user: 'shop' } });
+  const client = new ClientMeter(loop, { isInternal: false, principal: { user: 'shop' } });
   let pending = 0;
   return {
     clock,
@@ -126,7 +126,7 @@ test('limits the rows for any number of error texts and users, and lets them exp
   const { loop } = setUp();
   for (let i = 0; i < 1000; i++) {
     const error = Buffer.from(`-E${i} failed\r\n`);
-    new ClientMeter(loop, { isSystemUser: false, principal: { user: `u${i}` } }).countError(
+    new ClientMeter(loop, { isInternal: false, principal: { user: `u${i}` } }).countError(
       error,
       0,
       error.length,

@@ -9,14 +9,18 @@ import {
   MAY_BE_SLOW,
   MIXED_FAMILY,
 } from './command-families.ts';
-import { classifyError, ERROR_TYPES } from './error-classes.ts';
+import { classifyError, ERROR_TYPES, isRejection } from './error-classes.ts';
 import { RecentCounts } from './recent-counts.ts';
 import {
   addLatency,
   CLIENTS_LENGTH,
+  COMMAND_FAILURES,
+  COMMAND_REJECTIONS,
   COMMAND_REQUESTS,
   createCounters,
   ERRORS,
+  OWN_HITS,
+  OWN_MISSES,
   REQUESTS,
   ROW_LENGTH,
   type TrafficCounters,
@@ -38,12 +42,13 @@ const SLOW_TICKS = 2;
 /** A slow reply also counts for the seconds that it was awaited, but too few of them to make one stall a problem. */
 const EARLIER_SECONDS_MAX = 2;
 const UNTIMED_FAMILIES = (1 << BLOCKING_FAMILY) | (1 << INTERNAL_FAMILY);
+const NO_COMMAND = -100;
 /** Long enough for the name in `DENIED_COMMAND`. */
 const ERROR_TEXT_BYTES = 96;
 const DENIED_COMMAND = /^-NOPERM this user has no permissions to run the '([\w.|-]+)'/;
 
 interface MeteredSession {
-  readonly isSystemUser: boolean;
+  readonly isInternal: boolean;
   readonly principal: { readonly user: string | null };
 }
 
@@ -190,11 +195,13 @@ export class ClientMeter {
   readonly #session: MeteredSession;
   /** A bit for each family that the client has sent since it last had no pending replies. */
   #families = 0;
-  /** The id of those commands if they all have the same, or else -1. */
-  #soleId = -1;
+  /** The id of those commands if they all have the same, or else negative. */
+  #soleId: number = NO_COMMAND;
   /** The family of the command that is running on the slow path, or -1. */
   #running = -1;
   #runningId = -1;
+  /** The subcommand of the last command on the slow path, or else `#runningId`. */
+  #runningSubcommand = -1;
   /** The number of replies that have been pending since the tick `#awaitedSince`. */
   #awaited = 0;
   #awaitedSince = 0;
@@ -216,10 +223,15 @@ export class ClientMeter {
     this.#session = session;
   }
 
+  /** True until the first command has been counted. */
+  get isUnused(): boolean {
+    return this.#soleId === NO_COMMAND;
+  }
+
   beginBatch(pendingReplies: number): void {
     if (pendingReplies === 0) this.#families = 0;
     this.mayBeSlow = 0;
-    if (this.#current !== null || this.#session.isSystemUser) return;
+    if (this.#current !== null || this.#session.isInternal) return;
     const timer = this.#loop.sampleClient();
     if (timer === null) return;
     timer.startMs = this.#parkedAtMs < 0 ? this.#loop.clock.monotonicMs() : this.#parkedAtMs;
@@ -237,15 +249,20 @@ export class ClientMeter {
   }
 
   /** Called before a command runs on the slow path, so that an immediate error counts for its family. */
-  beginCommand(id: number): void {
+  beginCommand(id: number, subcommand: number = id): void {
     this.#addRepeats();
     this.#running = getCommandFamily(id);
     this.#runningId = id;
+    this.#runningSubcommand = subcommand < 0 ? id : subcommand;
   }
 
   /** Counts that command, unless it will be dispatched again. */
   endCommand(isDone: boolean): void {
-    if (isDone && this.#running >= 0) this.#add(this.#runningId, 1);
+    if (isDone && this.#running >= 0) {
+      this.#add(this.#runningId, 1);
+      if (this.#runningSubcommand !== this.#runningId && !this.#session.isInternal)
+        this.#counters[COMMAND_REQUESTS + this.#runningSubcommand]!++;
+    }
     this.#running = -1;
   }
 
@@ -295,13 +312,18 @@ export class ClientMeter {
   // Cold path: once per error reply.
   countError(bytes: Buffer, start: number, end: number, source: ReplySource = null): void {
     const families = this.#running < 0 ? this.#families : 1 << this.#running;
-    if (this.#session.isSystemUser || (families & (1 << INTERNAL_FAMILY)) !== 0) return;
+    if (this.#session.isInternal || (families & (1 << INTERNAL_FAMILY)) !== 0) return;
     const isSingle = families !== 0 && (families & (families - 1)) === 0;
     const family = isSingle ? 31 - Math.clz32(families) : MIXED_FAMILY;
     this.#counters[family * ROW_LENGTH + ERRORS]!++;
     const text = bytes.toString('latin1', start, Math.min(end, start + ERROR_TEXT_BYTES));
     const type = classifyError(text);
     this.#counters[TYPE_ERRORS + ERROR_TYPES.indexOf(type)]!++;
+    const id = this.#findFailedCommand(source);
+    if (id >= 0) {
+      const counter = isRejection(type, text) ? COMMAND_REJECTIONS : COMMAND_FAILURES;
+      this.#counters[counter + (id === this.#runningId ? this.#runningSubcommand : id)]!++;
+    }
     // Clients handle these by themselves, and health checks send PING without a password.
     if (type === 'MOVED' || type === 'ASK' || type === 'NOSCRIPT') return;
     if (type === 'NOAUTH' && this.#runningId === COMMAND_ID.PING) return;
@@ -309,8 +331,7 @@ export class ClientMeter {
     const command = this.#running < 0 ? '' : (DENIED_COMMAND.exec(text)?.[1] ?? '');
     const user = this.#session.principal.user ?? '';
     const backend = source?.options.address ?? '';
-    const sample = COMMAND_NAMES[this.#findFailedCommand(source)];
-    this.#loop.window.add({ type, user, backend, command, sample }, 1);
+    this.#loop.window.add({ type, user, backend, command, sample: COMMAND_NAMES[id] }, 1);
   }
 
   /** Returns the id of the command that an error belongs to, or -1 if that is uncertain. */
@@ -325,7 +346,7 @@ export class ClientMeter {
 
   // Cold path: only after a wait of 100 ms or more.
   #countSlow(count: number, source: ReplySource): void {
-    if (this.#session.isSystemUser || (this.#families & UNTIMED_FAMILIES) !== 0) return;
+    if (this.#session.isInternal || (this.#families & UNTIMED_FAMILIES) !== 0) return;
     const user = this.#session.principal.user ?? '';
     this.#loop.window.add(
       { type: 'slow', user, backend: source?.options.address ?? '', command: '' },
@@ -341,7 +362,7 @@ export class ClientMeter {
   }
 
   #add(id: number, count: number): void {
-    if (this.#session.isSystemUser) return;
+    if (this.#session.isInternal) return;
     const family = getCommandFamily(id);
     if (id < 0) this.mayBeSlow = 1;
     else if (family !== INTERNAL_FAMILY) {
@@ -389,6 +410,12 @@ export class BackendMeter {
   onRejected(count: number): void {
     this.#row[REQUESTS]! += count;
     this.countErrors(count);
+  }
+
+  /** Counts keys that the proxy looks up for itself. Negative numbers correct an earlier call. */
+  countOwnLookups(hits: number, misses: number): void {
+    this.#row[OWN_HITS]! += hits;
+    this.#row[OWN_MISSES]! += misses;
   }
 
   countErrors(count: number): void {

@@ -1,4 +1,3 @@
-import { COMMANDS_PROCESSED } from '../../src/stats/loop-counters.ts';
 import { parseNodeAddress } from '@undermoon/cluster-meta';
 import { RespWriter } from '@undermoon/resp';
 import { silentLogger, type LogFields, type Logger } from '@undermoon/runtime';
@@ -12,7 +11,9 @@ import { Connector } from '../../src/sockets/connector.ts';
 
 /** Statistics of a proxy that has served a single command. */
 export const IDLE_STATS: StatsSource = {
-  count: (counter) => (counter === COMMANDS_PROCESSED ? 1 : 0),
+  count: () => 0,
+  calls: { commandsTotal: 1, opsPerSecond: 0, commands: [], errorTypes: [] },
+  countOwnLookups: () => ({ hits: 0, misses: 0 }),
   uptimeSeconds: 1,
   connectedClients: 1,
   dedicated: {

@@ -416,7 +416,7 @@ describe.each([
         await assignSlots(1, HALVES.toReversed());
         const peer = await logIn(proxies[1]!.address);
         const countErrors = async () =>
-          /total_error_replies:\d+/.exec(await send(peer, 'INFO', 'stats'))?.[0];
+          /internal_error_replies:\d+/.exec(await send(peer, 'INFO', 'stats'))?.[0];
         const before = await countErrors();
         const replies = pipeline(client, scripts);
         await expect.poll(countErrors, { timeout: 20_000 }).not.toBe(before);

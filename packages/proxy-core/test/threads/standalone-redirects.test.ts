@@ -79,7 +79,7 @@ test('retries on both event loops while two proxies redirect to each other', asy
   await using direct = await RawClient.connect(moving.proxies[2]?.address ?? '');
   const errors = async (): Promise<number> => {
     const stats = replyToString(await direct.command('INFO', 'stats'));
-    return Number(/total_error_replies:(\d+)/.exec(stats)?.[1]);
+    return Number(/internal_error_replies:(\d+)/.exec(stats)?.[1]);
   };
   while ((await errors()) < 2 * CLIENTS);
   await moving.sendMetadata(2, 1, 2);

@@ -58,12 +58,15 @@ export function batchKeys<T extends { readonly key: Buffer }>(
 async function probeKeys(connection: BackendConnection, keys: readonly Buffer[]): Promise<string> {
   const { speaksUmctl } = connection.options.kind;
   const command = [...(speaksUmctl ? ['UMCTL'] : []), 'EXISTS', ...keys];
+  // Counted in advance, so that the server never reports a miss that is not known to be the proxy's.
+  connection.meter.countOwnLookups(0, keys.length);
   const reply = await new Promise<string>((resolve) => {
     sendTextCommand(connection, command, (text) => resolve(text ?? ''));
   });
+  const count = reply.startsWith(':') ? Number(reply.slice(1)) : null;
+  connection.meter.countOwnLookups(count ?? 0, -(count ?? keys.length));
   if (reply.startsWith('+') && reply.length === 1 + keys.length) return reply.slice(1);
-  if (speaksUmctl || !reply.startsWith(':')) return KEY_STATE.UNKNOWN.repeat(keys.length);
-  const count = Number(reply.slice(1));
+  if (speaksUmctl || count === null) return KEY_STATE.UNKNOWN.repeat(keys.length);
   if (count === 0) return KEY_STATE.ABSENT.repeat(keys.length);
   if (!(count < keys.length)) return KEY_STATE.PRESENT.repeat(keys.length);
   const size = Math.ceil(keys.length / PART_COUNT);

@@ -13,7 +13,13 @@
 import { encodeCommand } from '@undermoon/resp';
 import { SLOT_COUNT, keySlot, stringKeySlot } from '@undermoon/slots';
 import { sendTextCommand } from '../../backend/reply-text.ts';
-import { getBulkPayload, isError, REPLY_SLOT_DOWN, splitElements } from '../../protocol/replies.ts';
+import {
+  getBulkPayload,
+  isError,
+  REPLY_OK,
+  REPLY_SLOT_DOWN,
+  splitElements,
+} from '../../protocol/replies.ts';
 import type { Move, Moves, MoveSteps } from '../../request/moves.ts';
 import type { Client } from '../../request/context.ts';
 import { rollBack } from './move-rollback.ts';
@@ -29,8 +35,9 @@ const SLOW_POLL_MS = 60_000;
 const EXPIRED_POLLS = 2;
 /** An entry without a temporary key stays for this many polls, because step 2 may still be in a socket buffer. */
 const RETAINED_POLLS = 30;
-/** The replies to MEMORY USAGE after which a journal need not be read. */
-const NOTHING_TO_READ = /^(?:\$-1|-LOADING|-BUSY)/;
+/** The replies to a probe after which a journal need not be read. */
+const NOTHING_TO_READ = /^(?:\$-1|\+OK|-LOADING|-BUSY)/;
+const REPLY_NOT_POLLING = Buffer.from('+NO\r\n');
 
 interface Journal {
   readonly key: Buffer;
@@ -57,8 +64,8 @@ interface Lease {
 
 export class MoveJournal implements Moves<Client> {
   isStopped = false;
+  readonly isEnabled: boolean;
   readonly #createClient: () => Client;
-  readonly #isEnabled: boolean;
   readonly #journals = Array.from({ length: JOURNAL_COUNT }, (_, i) => createJournal(i));
   readonly #leases = new Set<Lease>();
   #ownClient: Client | null = null;
@@ -69,7 +76,7 @@ export class MoveJournal implements Moves<Client> {
    */
   constructor(createClient: () => Client, isEnabled: boolean) {
     this.#createClient = createClient;
-    this.#isEnabled = isEnabled;
+    this.isEnabled = isEnabled;
   }
 
   get #client(): Client {
@@ -107,7 +114,7 @@ export class MoveJournal implements Moves<Client> {
 
   /** Renews this loop's leases and polls for expired ones. */
   tick(): void {
-    if (!this.#isEnabled) return;
+    if (!this.isEnabled) return;
     const { slots, table, logger, loop, loopIndex } = this.#client.context;
     const nowMs = loop.runningMs;
     for (const lease of this.#leases) {
@@ -122,7 +129,7 @@ export class MoveJournal implements Moves<Client> {
       const intervalMs = (isLocal || journal.isInUse) && !journal.isDenied ? POLL_MS : SLOW_POLL_MS;
       if (target < 0 || nowMs - journal.polledMs < intervalMs) continue;
       journal.polledMs = Number.POSITIVE_INFINITY;
-      void this.#poll(journal, isLocal ? target : -1)
+      void this.#poll(journal, target)
         .catch((error: unknown) =>
           logger.error({ error: String(error) }, 'recovery of moves failed'),
         )
@@ -174,13 +181,13 @@ export class MoveJournal implements Moves<Client> {
     void this.#send(lease.journal, 'HDEL', lease.entry);
   }
 
-  /** @param localTarget The index of the journal's server, or -1 if it belongs to another proxy. */
-  async #poll(journal: Journal, localTarget: number): Promise<void> {
+  /** @param target The index of the journal's server or proxy. */
+  async #poll(journal: Journal, target: number): Promise<void> {
     const { seen: before } = journal;
     const seen = new Map<string, { counter: string; polls: number }>();
     // A failed poll starts the count again, because renewals have probably failed too.
     journal.seen = seen;
-    const size = await this.#probe(journal, localTarget);
+    const size = await this.#probe(journal, target);
     if (size === '$-1') journal.isInUse = journal.isDenied = false;
     if (size === null || NOTHING_TO_READ.test(size)) return;
     const reply = await this.#send(journal, 'HGETALL');
@@ -206,19 +213,28 @@ export class MoveJournal implements Moves<Client> {
     await Promise.all(recoveries);
   }
 
-  /** Unlike a read, MEMORY USAGE is no keyspace miss. Resolves with its reply, or `null` if the server is down. */
-  #probe({ key }: Journal, localTarget: number): Promise<string | null> | '' {
+  /**
+   * Asks whether the journal must be read, in ways that no statistic counts. Resolves with the reply, or with `null` if
+   * the server or proxy is down.
+   */
+  #probe({ key, isInUse }: Journal, target: number): Promise<string | null> | '' {
     const { groups, dedicated } = this.#client.context;
-    const server = groups[localTarget];
-    if (server === undefined) return '';
+    const group = groups[target];
+    if (group === undefined || (group.isProxy && isInUse)) return '';
+    const args = group.isProxy ? ['UMCTL', 'JOURNALS'] : ['MEMORY', 'USAGE', key];
     return new Promise((resolve) => {
-      sendTextCommand(dedicated.control(server.address), ['MEMORY', 'USAGE', key], resolve);
+      sendTextCommand(dedicated.control(group.address), args, resolve);
     });
   }
 
   #send({ key }: Journal, name: string, ...args: readonly (string | Buffer)[]): Promise<Buffer> {
     return sendByKey(this.#client, key, [name, key, ...args]);
   }
+}
+
+/** Handles UMCTL JOURNALS, with which another proxy asks whether this one polls the journals on its servers. */
+export function handleJournalQuery(client: Client): void {
+  client.reply(client.context.moves.isEnabled ? REPLY_OK : REPLY_NOT_POLLING);
 }
 
 function createJournal(index: number): Journal {

@@ -9,6 +9,7 @@ import { BufferingSink, createReplyBudget, tooLargeReply } from '../../request/b
 import { lossReply } from '../../backend/loss-reply.ts';
 import type { BackendLoss } from '../../backend/lost-replies.ts';
 import type { LocalClient, Client } from '../../request/context.ts';
+import { isPeerProxy } from '../../forwarding/escaped-errors.ts';
 import { startFanOutTimer } from '../../forwarding/timed-call.ts';
 
 /**
@@ -157,11 +158,13 @@ export function fetchReplies(
 
 class PartSink extends BufferingSink {
   readonly isPart = true;
+  readonly isInternal: boolean;
   readonly #call: FanOutCall;
   readonly #index: number;
 
   constructor(call: FanOutCall, index: number) {
     super(call.client.underlying, call.budget);
+    this.isInternal = call.client.session.isInternal && !isPeerProxy(call.client.underlying);
     this.#call = call;
     this.#index = index;
   }

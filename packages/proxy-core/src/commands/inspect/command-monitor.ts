@@ -92,6 +92,8 @@ export class CommandMonitor implements Monitoring, TurnFlush {
   }
 
   show(client: Client, line: Buffer): void {
+    // Known only now, because the command may have changed it.
+    if (client.session.isInternal) return;
     if (this.#lines.length === 0) this.#loop.flushAtTurnEnd(this);
     this.#loops = client.context.loops;
     this.#lines.push(line);

@@ -1,7 +1,8 @@
 import { argumentIs } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
 import { LONGER_WAIT_FACTOR } from '../../backend/brief-wait.ts';
-import { type Fields, FRESHNESS } from '../../stats/info.ts';
+import { FRESHNESS } from '../../stats/info.ts';
+import type { Fields } from '../../stats/proxy-stats.ts';
 import { fetchServerFields, KEYS_UNKNOWN } from './info-snapshots.ts';
 import { failClient } from '../../request/fail-client.ts';
 import type { Span } from '../../request/client.ts';

@@ -8,7 +8,8 @@ import { sendTextCommand } from '../../backend/reply-text.ts';
 import { errorReply } from '../../protocol/replies.ts';
 import type { ProxyContext } from '../../request/context.ts';
 import { isRejected } from '../../sockets/is-rejected.ts';
-import { type Fields, FRESHNESS } from '../../stats/info.ts';
+import { FRESHNESS } from '../../stats/info.ts';
+import type { Fields } from '../../stats/proxy-stats.ts';
 import { toClientInfo } from './keyspace-info.ts';
 import { mergeInfo } from './server-info.ts';
 

@@ -1,5 +1,6 @@
 import type { SlowEntry } from '@undermoon/cluster-meta';
 import { groupBy } from '@undermoon/runtime';
+import { isHousekeeper, isHousekeeping } from '../../protocol/housekeeping.ts';
 import { RESERVED_CHANNEL_PREFIX, RESERVED_KEY_PREFIX } from '../../protocol/reserved-names.ts';
 import { splitElements } from '../../protocol/replies.ts';
 import { decodeArguments } from '../../stats/slow-callers.ts';
@@ -16,7 +17,7 @@ const MATCH_TOLERANCE_SECONDS = 1;
 
 /**
  * Merges the slow logs of the proxy and its servers, newest first, with unique IDs. A command that both have logged
- * appears once, with the proxy's timing and client address. Server entries with reserved names are omitted.
+ * appears once, with the proxy's timing and client address. The cluster's own commands are omitted.
  * @param replies The servers' replies to SLOWLOG GET.
  */
 export function mergeSlowLogs(
@@ -39,9 +40,7 @@ export function mergeSlowLogs(
     const positions = new Map<string, number>();
     for (const entry of splitElements(reply).flatMap(parseServerEntry)) {
       const { id, second, args } = entry;
-      // Only proxies send SLOWLOG to servers. That of a client appears in the proxy's own log.
-      if (args[0]?.toUpperCase() === 'SLOWLOG' || args.some((arg) => RESERVED_NAME.test(arg)))
-        continue;
+      if (isInternal(entry)) continue;
       const key = JSON.stringify(args);
       const same = ownByArgs.get(key) ?? [];
       let position = positions.get(key) ?? 0;
@@ -52,6 +51,16 @@ export function mergeSlowLogs(
     }
   });
   return entries.toSorted((a, b) => b.second - a.second);
+}
+
+function isInternal({ args, client, clientName }: SlowEntry): boolean {
+  return (
+    isHousekeeping(args[0] ?? '') ||
+    isHousekeeper(clientName) ||
+    // Older servers do not name the caller of a script's command. The script of a client has an entry of its own.
+    (client.startsWith('?') && /^(?:SCAN|MEMORY|TYPE)$/.test(args[0] ?? '')) ||
+    args.some((arg) => RESERVED_NAME.test(arg))
+  );
 }
 
 function parseServerEntry(element: Buffer): SlowEntry[] {

@@ -1,5 +1,6 @@
 import type { Buffer } from 'node:buffer';
-import { type Fields, formatMebibytes } from '../../stats/info.ts';
+import { formatMebibytes } from '../../stats/info.ts';
+import type { Fields } from '../../stats/proxy-stats.ts';
 
 /** The values of one field, one per server. */
 type Values = readonly string[];

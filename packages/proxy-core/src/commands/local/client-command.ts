@@ -158,7 +158,9 @@ function list(client: LocalClient, args: readonly string[]): void {
   const tenant = client.session.tenant?.keyPrefix ?? null;
   const excludedIds = new Set(requested.excludedIds);
   if (requested.skipsCaller) excludedIds.add(client.session.id);
-  const filter = { ...requested, excludedIds, tenant, localAddress, port: getVisiblePort(client) };
+  const skipsInternal = !client.session.isInternal;
+  const port = getVisiblePort(client);
+  const filter = { ...requested, excludedIds, tenant, localAddress, port, skipsInternal };
   queryClients(client, { kind: 'list', filter }, (lines) => {
     const text = formatClientList(lines, filter.ids);
     return encodeClientReply(client, (writer) => writer.verbatim('txt', text));

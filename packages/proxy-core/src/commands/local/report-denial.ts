@@ -3,6 +3,8 @@ import type { Buffer } from 'node:buffer';
 import { REDACTED_ARGUMENT } from '@undermoon/cluster-meta';
 import { lookupCommand, readLowerCaseArg, resolveCommand } from '@undermoon/commands';
 import { encodeCommand, PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
+import { PERMISSION } from '../../auth/principal.ts';
+import { getSubcommandPermission } from '../../auth/umctl-table.ts';
 import { findDiscoveredCommand, getDiscoveryName } from '../../forwarding/discovered-lookup.ts';
 import type { Command, Denial } from '../../plugins/api/plugin.ts';
 import { type CommandType, LazyCommand } from '../../plugins/command.ts';
@@ -34,8 +36,15 @@ export function reportDenial(
   const plugin = call?.decidedBy;
   const error = reply.toString().slice(1, -2);
   const reason = plugin === undefined ? REASONS.get(error.split(' ', 1)[0] ?? '') : 'plugin';
+  if (reason === 'unauthenticated' && client.session.isInternal && isStatusQuery(args)) return;
   if (reason !== undefined)
     report(client, args, { reason, error, plugin, username: undefined }, call?.original);
+}
+
+/** Monitoring that has no password tries the proxies first, and then asks the broker. */
+function isStatusQuery([name, subcommand]: readonly Buffer[]): boolean {
+  const permission = getSubcommandPermission(String(subcommand).toLowerCase());
+  return String(name).toUpperCase() === 'UMCTL' && permission === PERMISSION.STATUS;
 }
 
 /** Reports an AUTH or HELLO whose credentials were not accepted. */

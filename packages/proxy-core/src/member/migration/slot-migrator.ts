@@ -8,6 +8,7 @@ import {
 } from '@undermoon/cluster-meta';
 import { SharedSource, sweepSlots, redactKeys } from '@undermoon/migration';
 import { getReplyText } from '@undermoon/resp';
+import type { OwnLookups } from '../../stats/own-lookups.ts';
 import type { Logger } from '@undermoon/runtime';
 import { equalRanges, SLOT_COUNT, type SlotRanges, unionRanges } from '@undermoon/slots';
 import type { QueryLoops } from '../../event-loop/loop-request.ts';
@@ -30,6 +31,7 @@ const HIDDEN_KEY = 'a key (named in the log of the source proxy)';
 export interface SlotMigratorOptions extends ServerAccess {
   readonly logger: Logger;
   readonly queryLoops: QueryLoops;
+  readonly lookups?: Pick<OwnLookups, 'add'>;
   /** Lists the local servers that are configured as masters, including those without slots. */
   readonly masters: () => readonly NodeAddress[];
   readonly listReplicas: MigrationContext['listReplicas'];
@@ -278,7 +280,10 @@ export class SlotMigrator {
       isConfirmedOwner && end.meta.srcNodeAddress === server;
     const existing =
       this.#shared.get(server) ??
-      new SharedSource(() => [...this.#sources.values()].filter(isTransferring).length);
+      new SharedSource(
+        () => [...this.#sources.values()].filter(isTransferring).length,
+        (hits) => this.#options.lookups?.add(server, { hits, misses: 0 }),
+      );
     this.#shared.set(server, existing);
     return existing;
   }

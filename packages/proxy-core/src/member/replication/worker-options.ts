@@ -4,9 +4,15 @@ import type { ShardRunnerOptions } from '../lease/shard-runner.ts';
 import type { ClientLimitOptions } from './client-limits.ts';
 import type { DataGuardOptions } from './data-guard.ts';
 import type { DirectChangeOptions } from './direct-changes.ts';
+import type { UsageOptions } from './server-usage.ts';
 
 export interface NodeWorkerOptions
-  extends DataGuardOptions, ShardRunnerOptions, ClientLimitOptions, DirectChangeOptions {
+  extends
+    UsageOptions,
+    DataGuardOptions,
+    ShardRunnerOptions,
+    ClientLimitOptions,
+    DirectChangeOptions {
   /** Interval between role checks of a healthy server. */
   readonly checkIntervalMs: number;
   readonly connectTimeoutMs: number;
