@@ -34,7 +34,7 @@ test('broken links and wrong clocks are reported until they are repaired', async
     clock: AHEAD,
   }).listen();
   await registerProxy({ ...admin, address: a, redis: [serverA.address], host: 'a' });
-  await registerProxy({ ...admin, address: b, redis: [relay.address], host: 'b' });
+  await registerProxy({ ...admin, address: b, redis: [relay.address], host: 'b', skipCheck: true });
   const list = async (code: Problem['code']): Promise<string[]> =>
     (await getStatus(admin)).problems.flatMap((each) => (each.code === code ? each.message : []));
 
