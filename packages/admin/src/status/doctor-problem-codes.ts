@@ -1,4 +1,7 @@
-/** The part of `PROBLEM_KINDS` that only `diagnose` reports. */
+/**
+ * The part of `PROBLEM_KINDS` that only `diagnose` reports.
+ * @internal
+ */
 export const DOCTOR_PROBLEM_KINDS = {
   PROXY_VERSIONS_DIFFER: {
     group: 'doctor',

@@ -37,7 +37,11 @@ export interface ProblemKind {
   readonly text: string;
 }
 
-const STATUS_PROBLEM_KINDS = {
+/**
+ * The part of `PROBLEM_KINDS` that `status` reports.
+ * @internal
+ */
+export const STATUS_PROBLEM_KINDS = {
   BROKER_NOT_READY: {
     group: 'control-plane',
     severities: ['critical'],

@@ -20,6 +20,7 @@ export interface LinkReporterOptions {
   readonly clock: Clock;
   /** The credentials and the transport for all brokers. */
   readonly client: Pick<BrokerClientOptions, 'token' | 'tls' | 'headers' | 'dispatcher'>;
+  /** Returns the component that the reports come from. */
   readonly getSource: () => LinkSource;
   /** Returns the brokers to check. A broker leaves itself out. */
   readonly listBrokers: () => readonly string[];

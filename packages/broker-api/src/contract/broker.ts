@@ -1,9 +1,10 @@
 import * as z from 'zod';
 import { brokerAddressSchema } from '../payloads/broker-address.ts';
-import { listOf } from '../payloads/codecs.ts';
+import { listOf, typed } from '../payloads/codecs.ts';
 import { flagSchema } from '../payloads/primitives.ts';
 import { wireObject } from '../payloads/wire-object.ts';
 import { linkFindingsSchema } from './links.ts';
+import type { LinkFindings } from './links.ts';
 import { defineRoutes } from './route.ts';
 
 const statusSchema = wireObject({ status: z.enum(['ok', 'ready']) });
@@ -61,7 +62,7 @@ const controlPlaneSchema = wireObject({
   /** Whether the broker connects to etcd with TLS, and with a password or a certificate. `null` without etcd. */
   etcd: etcdSecuritySchema.nullable(),
   /** Absent if no link is broken and no clock is wrong, or if the broker has no monitor. */
-  links: linkFindingsSchema.optional(),
+  links: typed<LinkFindings>(linkFindingsSchema).optional(),
 });
 
 /** What automatic failover depends on. */

@@ -6,7 +6,7 @@ import {
   type NodeAddress,
 } from '@undermoon/cluster-meta';
 import * as z from 'zod';
-import { convert, mapOf, omitDefault, omitNull, orNull } from '../payloads/codecs.ts';
+import { convert, mapOf, omitDefault, omitNull, orNull, typed } from '../payloads/codecs.ts';
 import { encodePayload } from '../payloads/encode-payload.ts';
 import {
   clusterNameSchema,
@@ -70,7 +70,7 @@ const storedProxySchema = wireObject(
     /** A drained proxy gets no masters and joins no cluster. Not in the 0.6.2 dump; written only if true. */
     isDrained: omitDefault(z.boolean().nullable(), false),
     /** Not in the 0.6.2 dump; written only if there has been one lately. */
-    clientOutage: clientOutageSchema.optional(),
+    clientOutage: typed<ClientOutage>(clientOutageSchema).optional(),
     /**
      * True if the proxy belonged to an unknown cluster when it was registered, and that conflict is still unresolved.
      * Not in the 0.6.2 dump; written only if true.
