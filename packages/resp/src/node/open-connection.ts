@@ -28,6 +28,7 @@ export interface ConnectOptions {
 
 /** Idle time before the first TCP keepalive probe. Node.js then sends up to ten, one per second. */
 const KEEPALIVE_IDLE_MS = 5000;
+const PORT_MAX = 65_535;
 
 export const SYSTEM_TIMERS: Timers = {
   after(delayMs, callback) {
@@ -38,15 +39,13 @@ export const SYSTEM_TIMERS: Timers = {
 
 /**
  * Opens a TCP, TLS or Unix socket connection with Nagle's algorithm disabled, and returns the socket at once.
- * The caller must listen for `error`. A timeout destroys the socket with an error whose code is `ETIMEDOUT`.
+ * The caller must listen for `error`, which also reports an invalid address, and a timeout with the code `ETIMEDOUT`.
  * TCP keepalive closes the connection within 15 s if the peer has lost it, even while only a reply is awaited.
  */
 export function openConnection(address: ConnectAddress, options: ConnectOptions): net.Socket {
   const { timeoutMs, onread, clock = SYSTEM_TIMERS } = options;
   const target = { ...parseAddress(address), ...(onread && { onread }) };
-  const socket = options.tls
-    ? tls.connect({ ...getServerName(target), ...options.tls, ...target })
-    : net.connect(target);
+  const socket = connect(target, options.tls);
   socket.setNoDelay(true);
   socket.setKeepAlive(true, KEEPALIVE_IDLE_MS);
   const cancelTimeout = clock.after(timeoutMs, () => {
@@ -59,6 +58,24 @@ export function openConnection(address: ConnectAddress, options: ConnectOptions)
     options.onConnect();
   });
   return socket;
+}
+
+function connect(
+  target: Exclude<ConnectAddress, string>,
+  options: ConnectOptions['tls'],
+): net.Socket {
+  // Node.js would throw, and the address may come from a peer.
+  if ('port' in target && !isValid(target)) {
+    const error = new Error('invalid address; expected host:port');
+    return new net.Socket().destroy(Object.assign(error, { code: 'EINVAL' }));
+  }
+  return options
+    ? tls.connect({ ...getServerName(target), ...options, ...target })
+    : net.connect(target);
+}
+
+function isValid({ host, port }: { readonly host: string; readonly port: number }): boolean {
+  return Number.isInteger(port) && port >= 0 && port <= PORT_MAX && !host.includes('\0');
 }
 
 /** Unlike HTTPS clients, `tls.connect` sends no SNI by default. Hosted Redis services route by it. */

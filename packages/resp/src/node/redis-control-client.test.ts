@@ -53,6 +53,19 @@ function createManualClock(): Timers & { expireAll(): void } {
 
 const getCode = (result: ControlResult<unknown>): string => (result.ok ? 'ok' : result.code);
 
+test.each(['no-port', 'h:65536', 'h:-1', 'h:1.5', 'h\0:1'])(
+  'fails to connect to the invalid address %j, without throwing',
+  async (address) => {
+    for (const tls of [null, {}]) {
+      const { client } = await setUp([], { address, tls });
+      expect(await client.call(['PING'])).toMatchObject({
+        code: 'CONNECT_FAILED',
+        message: 'invalid address; expected host:port',
+      });
+    }
+  },
+);
+
 test('matches replies to commands in order, across chunks', async () => {
   const { client, server } = await setUp([]);
   const accepted = once(server, 'connection');
