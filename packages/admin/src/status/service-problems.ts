@@ -88,7 +88,12 @@ function describeFailure(
   const since = new Date(Math.min(...failures.map((each) => each.since))).toISOString();
   const where = port === null ? `proxy ${address}` : `the ${port} port ${address}`;
   const what = `${ACCESS_NAMES[access]} fail in ${nameShards(shards.map((id) => ({ id })))} of cluster ${cluster} at ${where}: ${error.replace(/\.$/, '')}`;
-  const named = causes.slice(0, CAUSES_NAMED_MAX).map(({ message }) => message);
+  // A token that is limited to this cluster sees the text, and a problem of the installation can name other clusters.
+  const named = causes
+    .slice(0, CAUSES_NAMED_MAX)
+    .map((each) =>
+      each.cluster === cluster ? each.message : `a problem of the installation (${each.code})`,
+    );
   const why = named.length === 0 ? 'The cause is unknown' : `Likely cause: ${named.join('; ')}`;
   const log = `its log${how.log('proxy', address)}`;
   const search = isPortDown
@@ -98,7 +103,7 @@ function describeFailure(
     cluster,
     message: `${what} (seen by ${seenBy} since ${since.slice(11, 19)} UTC). ${why}`,
     fix:
-      causes[0]?.severity === 'critical'
+      causes[0] && (causes[0].severity === 'critical' || causes[0].cluster !== cluster)
         ? 'Follow the fix of its cause'
         : (causes[0]?.fix ?? search),
     shards,

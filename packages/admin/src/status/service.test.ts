@@ -5,7 +5,7 @@ import { expect, test } from 'vitest';
 
 import { address, DEMO, healthyCluster } from '../../test/snapshots.ts';
 import { findClientFailures } from './client-traffic.ts';
-import type { Problem } from './problem.ts';
+import { selectVisibleProblems, type Problem } from './problem.ts';
 import { findProblems, needsAttention } from './problems.ts';
 import { CONFIRM_MS, ServiceTracker } from './service-tracker.ts';
 import { getShardService, type PortProbe } from './service.ts';
@@ -93,6 +93,16 @@ test('tells writes from reads, and attaches the known cause', () => {
   const measured = measure([full, full], { snapshot });
   expect(listStates(measured)).toEqual(['ok failing', 'ok ok']);
   expect(listEffects(measured)).toMatchObject([{ causes: ['MEMORY_FULL'] }]);
+});
+
+test('names no other cluster to a token that is limited to the failing one', () => {
+  const snapshot = { ...healthyCluster(), differences: ['cluster secret is unknown'] };
+  const error = 'CLUSTERDOWN this proxy cannot confirm that it still owns the slot';
+  const lapsed = { 'h:1': { backends: [{ ...FIRST, readError: error, writeError: error }] } };
+  const problems = findProblems(measure([lapsed, lapsed], { snapshot }));
+  expect(problems[0]).toMatchObject({ code: 'SHARD_UNAVAILABLE', causes: ['METADATA_LOST'] });
+  expect(JSON.stringify(problems)).toContain('secret');
+  expect(JSON.stringify(selectVisibleProblems(problems, [DEMO]))).not.toContain('secret');
 });
 
 test('counts a shard as served while its former master still serves it', () => {
