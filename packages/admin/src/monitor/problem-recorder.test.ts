@@ -57,6 +57,50 @@ function createDown(code: string, subject: string, severity = 'warning'): object
   return { code, subject, severity, cluster: 'demo', message: `${subject} is down` };
 }
 
+function createCluster(): Driver {
+  const driver = new Driver();
+  const created = { id: 1, kind: 'cluster-created', cluster: 'demo', time: 0 };
+  driver.timeline = [created] as unknown as Driver['timeline'];
+  return driver;
+}
+
+function listCodes({ timeline }: Driver): string[] {
+  return timeline.flatMap(({ kind, problem }) => (kind === 'problem-started' ? problem.code : []));
+}
+
+const WRONG_ROLE = createDown('WRONG_ROLE', 'h:2');
+const MASTER_DOWN = createDown('MASTER_UNREACHABLE', 'h:2', 'critical');
+
+it('records nothing while a new cluster starts, but the same problems afterwards', async () => {
+  const driver = createCluster();
+  const unchecked = {
+    ...PROXY,
+    report: { errors: {}, servers: [{ address: 'h:2', downForMs: 0 }] },
+  };
+  await driver.show(4, [MASTER_DOWN], [unchecked]);
+  await driver.show(8, [WRONG_ROLE, createDown('SHARD_UNAVAILABLE', 'demo', 'critical')], [PROXY]);
+  await driver.show(1, [], [PROXY]);
+  expect(listCodes(driver)).toEqual([]);
+  await driver.show(3, [WRONG_ROLE], [PROXY]);
+  expect(listCodes(driver)).toEqual(['WRONG_ROLE']);
+});
+
+it('records a startup that fails or does not end', async () => {
+  const [failed, stuck] = [createCluster(), createCluster()];
+  await failed.show(3, [MASTER_DOWN, WRONG_ROLE], [PROXY]);
+  expect(listCodes(failed)).toEqual(['MASTER_UNREACHABLE', 'WRONG_ROLE']);
+  await stuck.show(33, [WRONG_ROLE], [PROXY]);
+  expect(listCodes(stuck)).toEqual(['WRONG_ROLE']);
+});
+
+it('records a broken link only if it outlasts one slow check', async () => {
+  const driver = new Driver();
+  await driver.show(5, [createDown('LINK_DOWN', 'h:1')], [PROXY]);
+  expect(listCodes(driver)).toEqual([]);
+  await driver.show(2, [createDown('LINK_DOWN', 'h:1')], [PROXY]);
+  expect(listCodes(driver)).toEqual(['LINK_DOWN']);
+});
+
 it('never says that a proxy that stays dead has stopped being down', async () => {
   const driver = new Driver();
   await driver.show(10, [createDown('PROXY_UNREACHABLE', 'h:1')], [PROXY]);

@@ -15,9 +15,12 @@ import type { ProxyStatus } from '../status/snapshot.ts';
 import type { MonitorView } from '../status/view.ts';
 import { FailedCommands } from './failed-commands.ts';
 import { ProblemLocator } from './problem-place.ts';
+import { StartupFilter } from './startup-filter.ts';
 
 /** A problem must be seen for this long, which takes at least two polls. */
 const START_MS = 1500;
+/** One check that timed out on a busy machine shows as a broken link until the next one has ended. */
+const LINK_START_MS = 6000;
 /** A problem has ended once it stays away for this long. The time doubles with each end after the second in an hour. */
 const END_MS = 5000;
 const FLAPPING_WINDOW_MS = 3_600_000;
@@ -47,9 +50,11 @@ export class ProblemRecorder {
   readonly #host: Pick<MonitorHost, 'state' | 'getRole' | 'recordProblems'>;
   readonly #episodes = new Set<Episode>();
   readonly #failed = new FailedCommands();
+  readonly #startup = new StartupFilter();
   #recordedReports = new Set<string>();
   #timeline: readonly TimelineEvent[] | undefined;
   #past: ReadonlyMap<string, readonly TimelineEvent[]> = new Map();
+  #creations: readonly TimelineEvent[] = [];
   #storageDownAt = -Infinity;
   #isSaving = false;
 
@@ -113,15 +118,20 @@ export class ProblemRecorder {
   #groupPastEvents(): ReadonlyMap<string, readonly TimelineEvent[]> {
     const { timeline } = this.#host.state();
     if (timeline !== this.#timeline) {
-      const events = (timeline ?? []).filter(({ kind }) => kind.startsWith('problem-'));
-      this.#past = groupBy(events, getProblemKey);
+      const events = groupBy(timeline ?? [], ({ kind }) =>
+        kind.startsWith('problem-') ? 'problem' : kind,
+      );
+      this.#past = groupBy(events.get('problem') ?? [], getProblemKey);
+      this.#creations = events.get('cluster-created') ?? [];
       this.#timeline = timeline;
     }
     return this.#past;
   }
 
-  #track({ time, problems }: MonitorView, locator: ProblemLocator): void {
+  #track(view: MonitorView, locator: ProblemLocator): void {
+    const { time } = view;
     const past = this.#groupPastEvents();
+    const problems = this.#startup.select(view, this.#creations);
     const known = new Set([...this.#episodes].map(({ key }) => key));
     // Continues the problems whose start another broker has recorded.
     for (const [key, events] of past) {
@@ -143,7 +153,8 @@ export class ProblemRecorder {
       if (hasEnded(episode, time)) continue;
       if (current.delete(episode.key)) {
         episode.absence = null;
-        episode.hasLasted ||= time - episode.start.problem.startedAt >= START_MS;
+        const { code, startedAt } = episode.start.problem;
+        episode.hasLasted ||= time - startedAt >= (code === 'LINK_DOWN' ? LINK_START_MS : START_MS);
       } else if (episode.hasLasted) {
         const recent = past
           .get(episode.key)
