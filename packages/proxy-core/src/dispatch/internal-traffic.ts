@@ -10,6 +10,8 @@ import { CLIENTS_CONNECTED, CLIENTS_RECEIVED } from '../stats/loop-counters.ts';
 
 /** A probe looks like any new connection until it sends its command or disconnects, which it does within this time. */
 const SILENT_PROBE_MS = 1000;
+/** With TLS it sends nothing until the handshake is over, which takes seconds on a busy machine. */
+const SILENT_TLS_PROBE_MS = 5000;
 
 /** Classifies the connection before a command runs on the slow path, which every command of a probe takes. */
 export function classifyConnection(client: Client, id: number): void {
@@ -21,10 +23,15 @@ export function classifyConnection(client: Client, id: number): void {
 }
 
 /** Counts the connections that have been silent for too long to be probes. */
-export function countSilentClients(clients: Iterable<Client>, nowMs: number): void {
+export function countSilentClients(
+  clients: Iterable<Client>,
+  nowMs: number,
+  hasTls: boolean,
+): void {
+  const limitMs = hasTls ? SILENT_TLS_PROBE_MS : SILENT_PROBE_MS;
   for (const client of clients) {
     const { isCounted, isInternal, createdMs } = client.session;
-    if (!isCounted && !isInternal && nowMs - createdMs > SILENT_PROBE_MS) countConnection(client);
+    if (!isCounted && !isInternal && nowMs - createdMs > limitMs) countConnection(client);
   }
 }
 
