@@ -1,31 +1,62 @@
 import { expect, test } from 'vitest';
 import { findWrongClocks, planLinks } from '../src/core/state/link-plan.ts';
 import { emptyStore } from '../src/core/state/model.ts';
+import { resolveOptions } from '../src/options.ts';
+import { LinkSurvey } from '../src/store/link-survey.ts';
 import type { StoredProxy } from '@undermoon/broker-api';
 import { address } from './store-fixture.ts';
 
+const proxies = Array.from({ length: 100 }, (_, index): StoredProxy => ({
+  proxyAddress: address(`h${index}:6001`),
+  nodeAddresses: Array.from({ length: 8 }, (__, port) => address(`h${index}:${7000 + port}`)),
+  host: `h${index}`,
+  index,
+  cluster: null,
+  zone: null,
+  weight: 1,
+  replicaAddress: null,
+  isDrained: false,
+  needsRecovery: false,
+}));
+const state = {
+  ...emptyStore(false),
+  proxies: new Map(proxies.map((proxy) => [proxy.proxyAddress, proxy])),
+};
+
 test('a proxy checks a bounded sample, and in turn every port and server', () => {
-  const proxies = Array.from({ length: 100 }, (_, index): StoredProxy => ({
-    proxyAddress: address(`h${index}:6001`),
-    nodeAddresses: Array.from({ length: 8 }, (__, port) => address(`h${index}:${7000 + port}`)),
-    host: `h${index}`,
-    index,
-    cluster: null,
-    zone: null,
-    weight: 1,
-    replicaAddress: null,
-    isDrained: false,
-    needsRecovery: false,
-  }));
-  const state = {
-    ...emptyStore(false),
-    proxies: new Map(proxies.map((proxy) => [proxy.proxyAddress, proxy])),
-  };
   const plans = Array.from({ length: 66 }, (_, round) =>
     planLinks(state, proxies[7]!, { round, sampleSize: 3, getStandaloneAddress: () => null }),
   );
   expect(new Set(plans.map(({ length }) => length))).toEqual(new Set([8 + 3 * 6]));
   expect(new Set(plans.flat().map((target) => target.address)).size).toBe(8 + 99 * 10);
+});
+
+test('readers cannot make the proxies open more than 20 connections per second', async () => {
+  let now = 0;
+  let linkCount = 0;
+  const small = { ...state, proxies: new Map([...state.proxies].slice(0, 10)) };
+  const options = resolveOptions({});
+  const survey = new LinkSurvey({
+    ...options,
+    // No timer fires, so only the first of the periodic checks runs.
+    clock: { ...options.clock, monotonicMs: () => now, after: () => () => undefined },
+    proxyGateway: {
+      ...options.proxyGateway,
+      checkLinks: async (proxy, targets) => {
+        if (proxy === 'h0:6001') linkCount += targets.length;
+        return { error: null };
+      },
+    },
+    getState: () => small,
+    getMembers: () => [],
+    getName: () => 'broker',
+    isLeader: () => true,
+  });
+  void survey.run();
+  for (; now < 60_000; now += 1000) await survey.refresh();
+  survey.stop();
+  expect(linkCount).toBeGreaterThan(600);
+  expect(linkCount).toBeLessThanOrEqual(1200);
 });
 
 test.each([

@@ -34,8 +34,8 @@ const INTERVAL_MS_PER_PROXY = 500;
 /** The interval after a change of the metadata, and that of a follower, whose checks are only a connection. */
 const SHORT_INTERVAL_MS = 5000;
 const SAMPLE_SIZE = 3;
-/** The limits of a check on request. */
-const REFRESH = { proxiesMax: 32, sampleSize: 8, waitMs: 3000 };
+/** The limits of a check on request. Any reader can ask for one, and each link may cost a TLS handshake. */
+const REFRESH = { proxiesMax: 32, sampleSize: 8, waitMs: 3000, gapMsPerLink: 50 };
 const CHECK_WAIT_MS = 4000;
 const REPORT_TTL_MS = 15_000;
 
@@ -51,6 +51,8 @@ interface Source {
   /** When its last complete check started, and its last check of any kind. */
   checkedAt: number;
   triedAt: number;
+  /** The number of links in its last complete check. */
+  linkCount: number;
   checking: Promise<void> | null;
   isRetrying: boolean;
 }
@@ -146,7 +148,8 @@ export class LinkSurvey {
       .toSorted(([, a], [, b]) => compareTimes(a.checkedAt, b.checkedAt))
       .slice(0, REFRESH.proxiesMax)
       .map(([proxy, source]) =>
-        clock.monotonicMs() - source.checkedAt < TICK_MS
+        clock.monotonicMs() - source.checkedAt <
+        Math.max(TICK_MS, source.linkCount * REFRESH.gapMsPerLink)
           ? source.checking
           : this.#checkAll(proxy, source, REFRESH.sampleSize),
       );
@@ -282,6 +285,7 @@ export class LinkSurvey {
         this.#isNeeded(proxy.proxyAddress, target),
     );
     source.checkedAt = clock.monotonicMs();
+    source.linkCount = targets.length;
     source.epoch = state.globalEpoch;
     const checking = this.#send(proxy, source, targets).finally(() => {
       if (source.checking === checking) source.checking = null;
@@ -374,6 +378,7 @@ function createSource(): Source {
     epoch: 0,
     checkedAt: -Infinity,
     triedAt: -Infinity,
+    linkCount: 0,
     checking: null,
     isRetrying: false,
   };
