@@ -233,7 +233,7 @@ export function inviteMachine(options: InviteOptions = {}): Promise<Invitation> 
 /** Takes the lock, and continues with the stored state. Returns `false` if there is none. */
 async function resume(
   host: Host,
-  options: Partial<InitOptions>,
+  options: Partial<InitOptions> & JoinOptions,
   isOwn: (state: MachineState) => boolean,
 ): Promise<boolean> {
   if (!host.system.isRoot()) return false;
@@ -262,11 +262,12 @@ async function resume(
       `this machine is already set up with another --${option}. Omit the option, or ${fixes[changed]}`,
     );
   }
-  await setUp(host, state);
+  // The network may have changed since the first attempt checked it.
+  await setUp(host, state, options.skipCheck !== true && state.joining?.createsCluster !== true);
   return true;
 }
 
-async function setUp(host: Host, state: MachineState): Promise<void> {
+async function setUp(host: Host, state: MachineState, checksLinks = false): Promise<void> {
   const machine = new Machine(host, state);
   await host.step('create the groups undermoon and undermoon-control', async () => {
     await host.run('groupadd', '--system', '--force', 'undermoon');
@@ -283,7 +284,7 @@ async function setUp(host: Host, state: MachineState): Promise<void> {
   await host.systemctl('enable', '--now', ...listDataUnits(state.size.servers));
   const { joining } = state;
   if (joining?.lowersMaxMemory === true) await lowerMaxMemory(machine);
-  if (joining !== undefined) await host.retry('register the proxy', () => register(machine));
+  if (joining !== undefined) await host.retry('register the proxy', () => register(machine, checksLinks));
   if (joining?.createsCluster === true)
     await host.retry(`create the cluster ${state.bundle.cluster}`, () =>
       createFirstCluster(machine),
@@ -303,7 +304,7 @@ async function setUp(host: Host, state: MachineState): Promise<void> {
   if (state.rotation !== undefined) await host.systemctl('enable', '--now', 'undermoon-rotate');
 }
 
-async function register(machine: Machine): Promise<string | null> {
+async function register(machine: Machine, checksLinks: boolean): Promise<string | null> {
   const { admin, state, proxyAddress: address } = machine;
   const redis = machine.redisPorts.map((port) => `${state.address}:${port}`);
   // A proxy that is registered before it listens would be marked as failed.
@@ -311,8 +312,7 @@ async function register(machine: Machine): Promise<string | null> {
   if (problem !== null) return problem;
   await deleteProgress(machine);
   await cancelRemoval(machine, state.address);
-  // The network was checked before anything was installed.
-  const { proxy } = await registerProxy({ ...admin, address, redis, skipCheck: true });
+  const { proxy } = await registerProxy({ ...admin, address, redis, skipCheck: !checksLinks });
   // An earlier machine with this address may have been drained.
   if (proxy.isDrained) await undrainProxy({ ...admin, address });
   return null;

@@ -170,3 +170,20 @@ it('changes nothing while a port is blocked in either direction, and ignores wha
   const join: Operation<void> = (options) => joinMachine({ ...options, token, dryRun: true });
   await expect(site.run(site.boot(), join)).resolves.toBeUndefined();
 });
+
+it('checks the links again when it resumes', async () => {
+  const [site, , token] = await createFirstMachine();
+  const second = site.boot();
+  site.shouldInterrupt = (machine, change) => {
+    if (change.endsWith('--now undermoon-sync.timer')) machine.powerOff();
+    return false;
+  };
+  await expect(site.join(token, second)).rejects.toThrow('killed');
+  site.shouldInterrupt = () => false;
+  await site.powerOn(second);
+  site.cluster.dropped.add('10.0.0.1 10.0.0.2:7001');
+  await expect(site.run(second, joinMachine)).rejects.toThrow(/10.0.0.2:7001.*--skip-check/s);
+  expect(site.cluster.registered).toHaveLength(1);
+  await site.run(second, (options) => joinMachine({ ...options, skipCheck: true }));
+  expect(site.cluster.registered).toHaveLength(2);
+});
