@@ -72,3 +72,11 @@ it('points to the operator if nothing else is left of a fix', () => {
   const fix = getFix(KUBERNETES, 'PROXY_FAILED', POD, 'Run "undermoon proxy add h:1"');
   expect(fix).toContain('"kubectl -n shop describe undermoon cache"');
 });
+
+it('spells a setting as the file that holds it needs it', () => {
+  expect(getFix('machines', 'CLIENTS_HIGH')).toMatch(
+    /UNDERMOON_CLIENTS_MAX in \S+proxy.local.conf and restart it/,
+  );
+  expect(getFix('compose', 'CLIENTS_HIGH')).toContain('UNDERMOON_CLIENTS_MAX in compose.yaml');
+  expect(getFix(KUBERNETES, 'CLIENTS_HIGH')).toContain('clients_max in spec.settings.proxy');
+});

@@ -34,7 +34,8 @@ function listFixes(how: Instructions, state: InstallationState): Fixes {
   return { ...common, ...listKubernetesFixes(how, state) };
 }
 
-function listManagedFixes({ start, log, configure, addSpare }: Instructions): Fixes {
+function listManagedFixes(how: Instructions): Fixes {
+  const { start, log, configure, addSpare } = how;
   const startMember =
     (kind: 'etcd' | 'broker' | 'coordinator') =>
     ({ subject }: Problem): string =>
@@ -50,7 +51,11 @@ function listManagedFixes({ start, log, configure, addSpare }: Instructions): Fi
     BROKER_DOWN: startMember('broker'),
     COORDINATOR_DOWN: startMember('coordinator'),
     NO_SPARE: () => `To get one, ${addSpare}`,
-    CLIENTS_HIGH: () => `Use fewer connections, or raise clients_max${configure('proxy')}`,
+    CLIENTS_HIGH: ({ subject }) => {
+      const name = how.kind === 'kubernetes' ? 'clients_max' : 'UNDERMOON_CLIENTS_MAX';
+      const apply = how.kind === 'machines' ? ` and restart it${how.restart('proxy', subject)}` : '';
+      return `Use fewer connections, or raise ${name}${configure('proxy')}${apply}`;
+    },
     BACKUP_STALE: () =>
       `Check the archiver's log${log('backup')}. If it is not running, start it${start('backup')}`,
   };

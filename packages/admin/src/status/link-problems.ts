@@ -17,13 +17,12 @@ import {
   type PlacedLink,
 } from './links.ts';
 import type { ProblemCode } from './problem-codes.ts';
-import { createProblem, type Problem } from './problem.ts';
+import { createProblem, nameSome, type Problem } from './problem.ts';
 import { listServers, listShards, type Shard } from './shards.ts';
 import type { Snapshot } from './snapshot.ts';
 
 /** A proxy that shuts down refuses clients for a moment. */
 const FAILING_MS_MIN = 2000;
-const NAMED_MAX = 3;
 
 /** The problems whose own advice cannot work while a link of their shard is broken. */
 const SYMPTOMS: ReadonlySet<ProblemCode> = new Set([
@@ -33,8 +32,6 @@ const SYMPTOMS: ReadonlySet<ProblemCode> = new Set([
   'REPLICA_OUT_OF_SYNC',
   'WRONG_ROLE',
 ]);
-
-const LIST = new Intl.ListFormat('en');
 
 /** Adds the broken links and the wrong clocks to the other problems, and corrects the advice of those that they cause. */
 export function addLinkProblems(snapshot: Snapshot, problems: readonly Problem[]): Problem[] {
@@ -172,10 +169,4 @@ function findClockProblems(snapshot: Snapshot): Problem[] {
       fix: `Synchronize the clock of ${host} with NTP`,
     });
   });
-}
-
-function nameSome(items: readonly string[]): string {
-  const unique = [...new Set(items)];
-  const more = unique.length - NAMED_MAX;
-  return LIST.format(more > 1 ? [...unique.slice(0, NAMED_MAX), `${more} more`] : unique);
 }

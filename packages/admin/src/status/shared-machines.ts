@@ -3,6 +3,7 @@
 import { groupBy } from '@undermoon/runtime';
 
 import { getInstructions } from './installation.ts';
+import { nameSome } from './problem.ts';
 import { isDevelopmentSetup } from './redundancy.ts';
 import { listServers, listShards } from './shards.ts';
 import type { Snapshot } from './snapshot.ts';
@@ -36,14 +37,18 @@ export function describeSharedMachine(snapshot: Snapshot): string[] {
   const kernels = new Map(
     snapshot.proxies.map(({ address, report }) => [address, report?.kernelId]),
   );
-  for (const shard of listShards(snapshot.proxies)) {
+  const critical = listShards(snapshot.proxies).flatMap((shard) => {
     const servers = listServers(shard);
     const hosts = new Set(servers.map(({ host }) => host));
     const [kernel, ...others] = new Set(servers.map(({ proxy }) => kernels.get(proxy)));
-    if (hosts.size > 1 && kernel !== undefined && others.length === 0)
-      return [`${[...hosts].join(' and ')} are containers on one machine, which must not fail`];
-  }
-  return [];
+    return hosts.size > 1 && others.length === 0 ? (kernel ?? []) : [];
+  });
+  return [...new Set(critical)].map((kernel) => {
+    const hosts = snapshot.proxies.flatMap(({ host, report }) =>
+      report?.kernelId === kernel ? host : [],
+    );
+    return `${nameSome(hosts)} are containers on one machine, which must not fail`;
+  });
 }
 
 function isSimulated(snapshot: Snapshot): boolean {
