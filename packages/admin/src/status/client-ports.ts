@@ -7,7 +7,7 @@ import type { ProxyStatus, Snapshot } from './snapshot.ts';
 
 const LIMIT_SETTINGS: Partial<Record<Instructions['kind'], string>> = {
   manual: ' (LimitNOFILE in its systemd unit, or ulimit -n)',
-  machines: ' (LimitNOFILE in its systemd unit)',
+  machines: ' (LimitNOFILE, with "systemctl edit undermoon-proxy")',
   compose: ' (ulimits.nofile in compose.yaml)',
 };
 

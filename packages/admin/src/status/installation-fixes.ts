@@ -53,7 +53,8 @@ function listManagedFixes(how: Instructions): Fixes {
     NO_SPARE: () => `To get one, ${addSpare}`,
     CLIENTS_HIGH: ({ subject }) => {
       const name = how.kind === 'kubernetes' ? 'clients_max' : 'UNDERMOON_CLIENTS_MAX';
-      const apply = how.kind === 'machines' ? ` and restart it${how.restart('proxy', subject)}` : '';
+      const apply =
+        how.kind === 'machines' ? ` and restart it${how.restart('proxy', subject)}` : '';
       return `Use fewer connections, or raise ${name}${configure('proxy')}${apply}`;
     },
     BACKUP_STALE: () =>
