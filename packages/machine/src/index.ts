@@ -4,7 +4,13 @@ export type { MachineEvent, MachineOptions } from './host.ts';
 export { initMachine, inviteMachine, joinMachine } from './join.ts';
 export type { InitOptions, Invitation, InviteOptions, JoinOptions, SizeOptions } from './join.ts';
 export { PATHS, PORTS } from './layout.ts';
-export { listMachines, type MachineCluster, type MachineInfo, type MachineList } from './list.ts';
+export {
+  listMachines,
+  type ListOptions,
+  type MachineCluster,
+  type MachineInfo,
+  type MachineList,
+} from './list.ts';
 export { removeMachine, resetMachine, type RemoveOptions, type ResetOptions } from './remove.ts';
 export type { ProgramOptions } from './requirements.ts';
 export { rotateMachine, runRotation } from './rotate.ts';

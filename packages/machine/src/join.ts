@@ -284,7 +284,8 @@ async function setUp(host: Host, state: MachineState, checksLinks = false): Prom
   await host.systemctl('enable', '--now', ...listDataUnits(state.size.servers));
   const { joining } = state;
   if (joining?.lowersMaxMemory === true) await lowerMaxMemory(machine);
-  if (joining !== undefined) await host.retry('register the proxy', () => register(machine, checksLinks));
+  if (joining !== undefined)
+    await host.retry('register the proxy', () => register(machine, checksLinks));
   if (joining?.createsCluster === true)
     await host.retry(`create the cluster ${state.bundle.cluster}`, () =>
       createFirstCluster(machine),

@@ -4,10 +4,13 @@ import { countSeats } from './control-plane.ts';
 import { formatScaleCommand, readCluster, type ClusterState } from './growth.ts';
 import type { MachineOptions } from './host.ts';
 import { CONTROL_SERVICES, PORTS } from './layout.ts';
-import { openMachine, runOnHost } from './machine.ts';
+import { openMachine, runOnHost, type Machine } from './machine.ts';
 import { findPendingRotation, type PendingRotation } from './rotate.ts';
 import { findLargestShape } from './sizing.ts';
 import type { Bundle } from './state.ts';
+
+const WAIT_MS = 60_000;
+const RETRY_MS = 1000;
 
 /** A machine of the cluster. What its proxy reports is `null` if that does not reply. */
 export interface MachineInfo {
@@ -52,62 +55,78 @@ export interface MachineList {
   readonly rotation: PendingRotation | null;
 }
 
+/** Options of `listMachines`. */
+export interface ListOptions extends Omit<MachineOptions, 'dryRun' | 'onProgress'> {
+  /** Keeps trying for a while if etcd or the broker does not respond, as during an election. Default: false. */
+  readonly waitsForBroker?: boolean | undefined;
+}
+
 /**
  * Lists the machines, and checks each of their services.
  * @throws MachineError FAILED if etcd has no quorum or no broker responds
  */
-export function listMachines(
-  options: Omit<MachineOptions, 'dryRun' | 'onProgress'> = {},
-): Promise<MachineList> {
-  return runOnHost(options, [], async (host) => {
+export function listMachines(options: ListOptions = {}): Promise<MachineList> {
+  return runOnHost(options, ['waitsForBroker'], async (host) => {
     const machine = await openMachine(host);
-    const addresses = await machine.listAddresses();
-    const { bundle, controlMachines, address: self } = machine.state;
-    const [{ snapshot }, rotation, ...controlProblems] = await Promise.all([
-      getStatus(machine.admin),
-      findPendingRotation(machine, addresses),
-      ...controlMachines.map((address) => machine.checkControl([address])),
-    ]);
-    const machines = addresses.map((address) => {
-      const proxy = snapshot.proxies.find((each) => each.address === `${address}:${PORTS.proxy}`);
-      const { cluster = null, version = null, certificateExpiresAt = null } = proxy ?? {};
-      const health = proxy === undefined ? 'not registered' : getProxyHealth(proxy);
-      const index = controlMachines.indexOf(address);
-      const problem = health === 'ok' ? (controlProblems[index] ?? null) : `proxy ${health}`;
-      const { nodes = [] } = proxy ?? {};
-      const size = {
-        servers: nodes.length,
-        freeServers: nodes.filter(({ shard }) => shard === null).length,
-      };
-      return {
-        address,
-        isControl: index !== -1,
-        cluster,
-        ...size,
-        version,
-        certificateExpiresAt,
-        problem,
-      };
-    });
-    // The broker's own list is a few seconds behind, which matters right after a join or a removal.
-    const members = controlMachines.flatMap((name, index) =>
-      CONTROL_SERVICES.map((kind) => ({ kind, name, host: name, isUp: !controlProblems[index] })),
-    );
-    const controlPlane = snapshot.controlPlane && { ...snapshot.controlPlane, members };
-    const { risk } = findMargin({ ...snapshot, controlPlane }) ?? {
-      risk: 'see "undermoon status"',
-    };
-    const state = await readCluster(machine.admin, bundle, snapshot);
-    const seats = countSeats(bundle, state?.replicas);
-    const candidate = machines.find(({ isControl, problem }) => !isControl && problem === null);
-    const fix = candidate ? `Run "undermoon join" on ${candidate.address}` : 'Join another machine';
-    const controlAdvice =
-      controlMachines.length >= seats
-        ? null
-        : `The control plane has ${controlMachines.length} of the ${seats} machines that it needs to survive ${seats > 3 ? 'two failures' : 'a failure'}. ${fix}`;
-    const cluster = state && describeCluster(bundle, state);
-    return { self, machines, cluster, controlAdvice, risk, rotation };
+    const deadline = host.system.monotonicMs() + (options.waitsForBroker === true ? WAIT_MS : 0);
+    for (;;) {
+      try {
+        return await describeMachines(machine);
+      } catch (error) {
+        if (host.system.monotonicMs() >= deadline) throw error;
+        await host.system.sleep(RETRY_MS);
+      }
+    }
   });
+}
+
+async function describeMachines(machine: Machine): Promise<MachineList> {
+  const addresses = await machine.listAddresses();
+  const { bundle, controlMachines, address: self } = machine.state;
+  const [{ snapshot }, rotation, ...controlProblems] = await Promise.all([
+    getStatus(machine.admin),
+    findPendingRotation(machine, addresses),
+    ...controlMachines.map((address) => machine.checkControl([address])),
+  ]);
+  const machines = addresses.map((address) => {
+    const proxy = snapshot.proxies.find((each) => each.address === `${address}:${PORTS.proxy}`);
+    const { cluster = null, version = null, certificateExpiresAt = null } = proxy ?? {};
+    const health = proxy === undefined ? 'not registered' : getProxyHealth(proxy);
+    const index = controlMachines.indexOf(address);
+    const problem = health === 'ok' ? (controlProblems[index] ?? null) : `proxy ${health}`;
+    const { nodes = [] } = proxy ?? {};
+    const size = {
+      servers: nodes.length,
+      freeServers: nodes.filter(({ shard }) => shard === null).length,
+    };
+    return {
+      address,
+      isControl: index !== -1,
+      cluster,
+      ...size,
+      version,
+      certificateExpiresAt,
+      problem,
+    };
+  });
+  // The broker's own list is a few seconds behind, which matters right after a join or a removal.
+  const members = controlMachines.flatMap((name, index) =>
+    CONTROL_SERVICES.map((kind) => ({ kind, name, host: name, isUp: !controlProblems[index] })),
+  );
+  const controlPlane = snapshot.controlPlane && { ...snapshot.controlPlane, members };
+  const { risk } = findMargin({ ...snapshot, controlPlane }) ?? {
+    risk: 'see "undermoon status"',
+  };
+  const state = await readCluster(machine.admin, bundle, snapshot);
+  const seats = countSeats(bundle, state?.replicas);
+  const candidate = machines.find(({ isControl, problem }) => !isControl && problem === null);
+  const fix = candidate ? `Run "undermoon join" on ${candidate.address}` : 'Join another machine';
+  const controlAdvice =
+    controlMachines.length >= seats
+      ? null
+      : `The control plane has ${controlMachines.length} of the ${seats} machines that it needs to survive ${seats > 3 ? 'two failures' : 'a failure'}. ${fix}`;
+  const cluster = state && describeCluster(bundle, state);
+  return { self, machines, cluster, controlAdvice, risk, rotation };
 }
 
 function describeCluster(

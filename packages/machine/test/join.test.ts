@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 
-import { initMachine, inviteMachine, joinMachine, PATHS } from '../src/index.ts';
+import { initMachine, inviteMachine, joinMachine, listMachines, PATHS } from '../src/index.ts';
 import { rotateMachine, upgradeMachine, type InitOptions } from '../src/index.ts';
 import type { System } from '../src/system.ts';
 import { getProgressKey } from './fake/invariants.ts';
@@ -186,4 +186,19 @@ it('checks the links again when it resumes', async () => {
   expect(site.cluster.registered).toHaveLength(1);
   await site.run(second, (options) => joinMachine({ ...options, skipCheck: true }));
   expect(site.cluster.registered).toHaveLength(2);
+});
+
+it('waits for the control plane before it describes a machine that has just joined', async () => {
+  const [site, first] = await createFirstMachine();
+  const list = (waitsForBroker: boolean) =>
+    site.run(first, ({ system }) => {
+      const readyAt = system.monotonicMs() + 10_000;
+      const connectEtcd: System['connectEtcd'] = (...args) => {
+        if (system.monotonicMs() < readyAt) throw new Error('no leader');
+        return system.connectEtcd(...args);
+      };
+      return listMachines({ system: { ...system, connectEtcd }, waitsForBroker });
+    });
+  await expect(list(false)).rejects.toThrow('no leader');
+  await expect(list(true)).resolves.toMatchObject({ self: first.address });
 });

@@ -51,7 +51,7 @@ export const init: Action = async (invocation, options) => {
   });
   if (options.dryRun === true) return '';
   const invitation = await machine.inviteMachine(options);
-  const result = await machine.listMachines();
+  const result = await machine.listMachines({ waitsForBroker: true });
   const note =
     durability === 'replicated_strict' && result.cluster?.replicas === 0
       ? '\n\nUntil the next machine joins, writes are acknowledged without a replica. Then replicated_strict takes effect.'
@@ -70,7 +70,8 @@ export const join: Action = async (invocation, options) => {
     address,
     skipCheck: invocation.has('skip-check'),
   });
-  return options.dryRun === true ? '' : formatJoinResult(await machine.listMachines());
+  if (options.dryRun === true) return '';
+  return formatJoinResult(await machine.listMachines({ waitsForBroker: true }));
 };
 
 export const invite: Action = async (invocation) => {
