@@ -100,6 +100,16 @@ test.each([
   expect(review(store, [report([1])])).toEqual(MOVED.slice(1));
 });
 
+test.each([
+  [['r1'], MOVED],
+  [['r1', 'r2'], []],
+])('with a quorum of two, judges a target that %j report as down', (reporters, events) => {
+  const store = createStore(2, 4);
+  store.context = { ...store.context, failureQuorum: 2 };
+  for (const reporter of reporters) store.report(2, reporter);
+  expect(review(store, [report([1]), report([1]), report([1])])).toEqual(events);
+});
+
 test('moves no master to a proxy that has begun to fail too', () => {
   const store = createStore(4, 4);
   const [first = 0, second = 0] = store

@@ -23,6 +23,7 @@ import {
   type StoreStep,
 } from '../state/command.ts';
 import { bumpGlobal } from '../state/epoch.ts';
+import { isDown } from '../state/failure-reports.ts';
 import { withKey, type StoreState } from '../state/model.ts';
 import { findBackendStatus, type ProxyStatus } from '../state/proxy-status.ts';
 import { isTracked } from '../state/shard-record.ts';
@@ -85,7 +86,7 @@ export function reviewClientPorts(
   }
   if (next !== state) next = bumpGlobal(next);
   const isUsable = (address: NodeAddress): boolean =>
-    canReceiveMasters(next, address, context.nowSeconds) &&
+    canReceiveMasters(next, address, context) &&
     reports.filter((report) => findClientLink(report, address)).length * 2 < reports.length;
   for (const { proxyAddress: address, clientOutage } of next.proxies.values()) {
     if (!findings.get(address)?.blamed || clientOutage?.keepsMasters !== false) continue;
@@ -99,16 +100,16 @@ export function reviewClientPorts(
 function collectFindings(
   state: StoreState,
   reports: readonly LinkReport[],
-  { failureQuorum }: ApplyContext,
+  context: ApplyContext,
 ): ReadonlyMap<string, Finding> {
   // With a smaller quorum, two coordinators could each blame the proxy that the other can use.
-  const quorum = Math.max(failureQuorum, Math.floor(reports.length / 2) + 1);
+  const quorum = Math.max(context.failureQuorum, Math.floor(reports.length / 2) + 1);
   const links = reports.flatMap((report) => {
     const own = [...groupBy(report.links.filter(isClientLink), ({ name }) => name)];
     const broken = new Set(own.map(([name]) => name));
     const canUseAny =
       broken.size > 0 &&
-      [...state.proxies.keys()].some((each) => !broken.has(each) && !isReportedDown(state, each));
+      [...state.proxies.keys()].some((each) => !broken.has(each) && !isDown(state, each, context));
     return canUseAny ? own.flatMap(([, same]) => same.slice(0, 1)) : [];
   });
   return new Map(
@@ -198,12 +199,19 @@ function evacuate(
   ]);
 }
 
-/** Unlike `canHostMasters`, this does not wait out the longer recovery of a proxy that has flapped: clients are failing. */
-function canReceiveMasters(state: StoreState, address: NodeAddress, now: number): boolean {
+/**
+ * Clients are failing, so unlike `canHostMasters`, this does not wait out the longer recovery of a proxy that has flapped,
+ * or the report of a minority, which stays for a minute if its coordinator has died or was cut off.
+ */
+function canReceiveMasters(
+  state: StoreState,
+  address: NodeAddress,
+  context: ApplyContext,
+): boolean {
   const { isDrained = true, clientOutage: outage } = state.proxies.get(address) ?? {};
-  if (isDrained || isReportedDown(state, address)) return false;
+  if (isDrained || isDown(state, address, context)) return false;
   if (outage === undefined || outage.phase === 'over') return true;
-  return outage.phase === 'recovering' && getAge(outage, now) >= RECOVERY_SECONDS;
+  return outage.phase === 'recovering' && getAge(outage, context.nowSeconds) >= RECOVERY_SECONDS;
 }
 
 function isReportedDown(state: StoreState, address: NodeAddress): boolean {
