@@ -84,7 +84,12 @@ describe('namesTarget', () => {
     ['broker', 'the coordinator on 10.0.0.1 is down', false],
     ['broker', 'a broker cannot reach 10.0.0.1:6001', false],
   ] as const)('judges a %s in "%s" as %s', (kind, message, isNamed) => {
-    expect(namesTarget(report(message), targets[kind])).toBe(isNamed);
+    expect(namesTarget(report(message), targets[kind], false)).toBe(isNamed);
+  });
+
+  it.each([true, false])('accepts an info only for a harmless fault: %s', (isHarmless) => {
+    const status = { code: 0, stdout: `info     10.0.0.1:6001 is closed\n\n${HEALTHY}` };
+    expect(namesTarget(status, port, isHarmless)).toBe(isHarmless);
   });
 });
 

@@ -76,10 +76,14 @@ export function checkHostLoss(
 /**
  * Checks whether one problem names the target: a host by its address; a process by an address that it listens on, or by
  * its kind and host; a port by its host and number; and a link by its source as well.
+ * @param isHarmless The fault affects neither clients nor a copy of the data, so an `info` is enough.
  */
-export function namesTarget(status: StatusRun, { kind, host, ports, source }: Target): boolean {
-  // A server that has been replaced is only worth an `info`.
-  return listProblems(status, 'critical|warning|info').some((problem) => {
+export function namesTarget(
+  status: StatusRun,
+  { kind, host, ports, source }: Target,
+  isHarmless: boolean,
+): boolean {
+  return listProblems(status, isHarmless ? 'critical|warning|info' : undefined).some((problem) => {
     const has = (text: string): boolean =>
       new RegExp(`\\b${text.replaceAll('.', '\\.')}\\b`).test(problem);
     if (!has(host) || (source !== undefined && !has(source))) return false;

@@ -126,6 +126,13 @@ function drawTarget(random: SeededRandom, { shards, spares, controlHosts }: Layo
   ]);
 }
 
+/** Checks whether a target is only a free server, or belongs to a spare host without a part of the control plane. */
+export function isUnused({ host, ports }: Target, layout: Layout): boolean {
+  const { spares, members, controlHosts } = layout;
+  if (spares.some((spare) => spare.host === host && ports.includes(spare.port))) return true;
+  return !members.includes(host) && !controlHosts.includes(host);
+}
+
 /**
  * Chooses the host whose loss is most likely to cause an outage during a fault: one whose masters would fail over to
  * the faulty host, or a second host of the control plane.

@@ -17,7 +17,7 @@ import {
   type RoundResult,
   type Violation,
 } from './oracles.ts';
-import { chooseVictim, formatPlan, planRound, type RoundPlan } from './plan.ts';
+import { chooseVictim, formatPlan, isUnused, planRound, type RoundPlan } from './plan.ts';
 import { DrillSite } from './site.ts';
 
 /** When `status` runs after the start of a fault. By the last time, it must name the target. */
@@ -84,6 +84,7 @@ export async function runDrill(seed: number, numbers: readonly number[]): Promis
 async function runFault(site: DrillSite, plan: RoundPlan): Promise<Round> {
   await using clients = await startClients(site);
   logEvent(`FAULT ${formatPlan(plan)}; ${JSON.stringify(site.layout)}`);
+  const wasUnused = isUnused(plan.target, site.layout);
   const heal = injectFault(site, plan);
   const injectedAt = performance.now();
   const violations: Violation[] = [];
@@ -98,9 +99,13 @@ async function runFault(site: DrillSite, plan: RoundPlan): Promise<Round> {
     const startedAt = performance.now();
     const isLong = ({ since }: { since: number }): boolean => startedAt - since > OUTAGE_MS;
     const isPending = clients.listOutages().length > 0 && !clients.listOutages().some(isLong);
-    if (namedAfterMs !== null && isPending && index < STATUS_TIMES_MS.length - 1) continue;
+    // An outage can start after its cause has been named, so a fault lasts long enough for one.
+    const isEarly = timeMs < OUTAGE_MS;
+    const canWait = isEarly || (isPending && index < STATUS_TIMES_MS.length - 1);
+    if (namedAfterMs !== null && canWait) continue;
     const status = await site.runStatus();
-    if (namesTarget(status, plan.target)) namedAfterMs ??= startedAt - injectedAt;
+    const isHarmless = wasUnused && clients.listOutages().length === 0;
+    if (namesTarget(status, plan.target, isHarmless)) namedAfterMs ??= startedAt - injectedAt;
     // An outage may have ended just before `status` looked, so each client gets the time for another attempt.
     if (checkOutages(status, startedAt, clients.listOutages()) !== null) await wait(ATTEMPT_MS);
     const outages = clients.listOutages();
@@ -108,7 +113,7 @@ async function runFault(site: DrillSite, plan: RoundPlan): Promise<Round> {
     if (violation !== null && violations.length === 0) violations.push(violation);
     hadOutage ||= outages.some(isLong);
     canKill = plan.killsHost && claimsMargin(status);
-    if (namedAfterMs !== null && outages.every(isLong)) break;
+    if (namedAfterMs !== null && outages.every(isLong) && (canKill || !isEarly)) break;
   }
   const killedHost = canKill ? chooseVictim(plan.target, site.layout) : null;
   if (killedHost !== null) violations.push(...(await loseHost(site, clients, killedHost)));
