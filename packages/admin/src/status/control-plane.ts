@@ -3,6 +3,8 @@ import type { Snapshot } from './snapshot.ts';
 
 /** By default, every coordinator probes every proxy five times per second, even while the broker is down. */
 const COORDINATOR_TIMEOUT_MS = 5000;
+/** Well below the time after which the broker lists a coordinator as down. */
+const RUNNING_MS = 2000;
 
 /** Lists what keeps the broker from making changes, or the coordinators from failing over. */
 export function findControlPlaneProblems(snapshot: Snapshot): Problem[] {
@@ -13,9 +15,26 @@ export function findControlPlaneProblems(snapshot: Snapshot): Problem[] {
       fix: 'Restart the proxies or restore connectivity',
     }),
   );
-  return [findBrokerProblem(snapshot), findCoordinatorProblem(snapshot), ...massFailures].filter(
-    (problem) => problem !== null,
-  );
+  return [
+    findBrokerProblem(snapshot),
+    findCoordinatorProblem(snapshot),
+    findCutOffBroker(snapshot),
+    ...massFailures,
+  ].filter((problem) => problem !== null);
+}
+
+/** Finds a broker that no running coordinator can use. It stays the leader for as long as it reaches etcd. */
+export function findCutOffBroker({ proxies, controlPlane, deployment }: Snapshot): Problem | null {
+  const coordinators = controlPlane?.members.filter(({ kind }) => kind === 'coordinator') ?? [];
+  if (coordinators.length === 0 || coordinators.some(({ isUp }) => isUp)) return null;
+  if (proxies.every(({ coordinatorSeenMs }) => (coordinatorSeenMs ?? Infinity) > RUNNING_MS))
+    return null;
+  const leader = deployment?.brokers?.find(({ isLeader }) => isLeader)?.address;
+  const name = leader === undefined ? 'the broker' : `the leading broker ${leader}`;
+  return createProblem('BROKER_CUT_OFF', 'critical', 'broker', {
+    message: `coordinators are running, but none reaches ${name}: automatic failover is unavailable`,
+    fix: `Allow connections to ${name}, or stop it if another can take over. If it is reachable, check the coordinators' broker address and token`,
+  });
 }
 
 /** Explains that the broker has lost metadata, and how to recover it. */

@@ -56,6 +56,16 @@ it('warns about each member that is down', () => {
   expect(needsAttention(snapshot)).toBe(false);
 });
 
+it.each([
+  [200, ['BROKER_CUT_OFF']],
+  [6000, ['NO_COORDINATOR', 'COORDINATOR_DOWN', 'COORDINATOR_DOWN', 'COORDINATOR_DOWN']],
+])('explains why the broker sees no coordinator, if a proxy saw one %i ms ago', (ms, codes) => {
+  const snapshot = install({ coordinator1: DOWN, coordinator2: DOWN, coordinator3: DOWN });
+  const proxies = snapshot.proxies.map((proxy) => ({ ...proxy, coordinatorSeenMs: ms }));
+  expect(findProblems({ ...snapshot, proxies }).map(({ code }) => code)).toEqual(codes);
+  expect(needsAttention({ ...snapshot, proxies })).toBe(true);
+});
+
 it('names the link over which an etcd member does not respond', () => {
   const brokers = [{ address: '10.0.0.2:7799', isLeader: true }];
   const [problem] = findProblems({

@@ -66,6 +66,12 @@ export const STATUS_PROBLEM_KINDS = {
     check: 'health',
     text: 'No coordinator has contacted any proxy for 5 seconds.',
   },
+  BROKER_CUT_OFF: {
+    group: 'control-plane',
+    severities: ['critical'],
+    check: 'health',
+    text: 'Coordinators are running, but none reaches the leading broker.',
+  },
   MASS_FAILURE: {
     group: 'control-plane',
     severities: ['critical'],

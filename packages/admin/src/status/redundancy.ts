@@ -3,6 +3,7 @@ import { getAddressHost } from '@undermoon/cluster-meta';
 import { isLoopbackHost } from '@undermoon/runtime/node';
 import { groupBy, quoteForShell } from '@undermoon/runtime';
 
+import { findCutOffBroker } from './control-plane.ts';
 import { createProblem, nameFirst, type Problem } from './problem.ts';
 import { listServers, listShards, nameShards } from './shards.ts';
 import type { Snapshot } from './snapshot.ts';
@@ -26,11 +27,13 @@ export function findRedundancyWarnings(
 }
 
 /** Warns about each etcd member, broker and coordinator that is down. */
-export function findMemberWarnings({ controlPlane, deployment }: Snapshot): Problem[] {
+export function findMemberWarnings(snapshot: Snapshot): Problem[] {
+  const { controlPlane, deployment } = snapshot;
+  const isBrokerCutOff = findCutOffBroker(snapshot) !== null;
   const leader = deployment?.brokers?.find(({ isLeader }) => isLeader)?.address;
   const members = controlPlane?.members ?? [];
   return members.flatMap(({ kind, name, host, address, isUp }) => {
-    if (isUp) return [];
+    if (isUp || (kind === 'coordinator' && isBrokerCutOff)) return [];
     const peers = members.filter((each) => each.kind === kind);
     const state = `${name} on ${host} is down or cut off (${peers.filter((each) => each.isUp).length} of ${peers.length} running)`;
     if (kind === 'etcd') {
