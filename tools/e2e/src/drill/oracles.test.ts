@@ -84,12 +84,22 @@ describe('namesTarget', () => {
     ['broker', 'the coordinator on 10.0.0.1 is down', false],
     ['broker', 'a broker cannot reach 10.0.0.1:6001', false],
   ] as const)('judges a %s in "%s" as %s', (kind, message, isNamed) => {
-    expect(namesTarget(report(message), targets[kind], false)).toBe(isNamed);
+    expect(namesTarget(report(message), { target: targets[kind], fault: 'drop' }, false)).toBe(
+      isNamed,
+    );
   });
 
   it.each([true, false])('accepts an info only for a harmless fault: %s', (isHarmless) => {
     const status = { code: 0, stdout: `info     10.0.0.1:6001 is closed\n\n${HEALTHY}` };
-    expect(namesTarget(status, port, isHarmless)).toBe(isHarmless);
+    expect(namesTarget(status, { target: port, fault: 'drop' }, isHarmless)).toBe(isHarmless);
+  });
+
+  it.each([
+    ['the disk of 10.0.0.1 is full', true],
+    ['10.0.0.1:7001 is lagging', false],
+  ])('judges a full disk in "%s" as %s', (message, isNamed) => {
+    const plan = { target: targets.host, fault: 'full disk' } as const;
+    expect(namesTarget(report(message), plan, false)).toBe(isNamed);
   });
 });
 

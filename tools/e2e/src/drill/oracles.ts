@@ -1,10 +1,12 @@
 // Judges the text output of `undermoon status` against what was done to the cluster and what its clients saw.
 import type { ToolRun } from '../run-tool.ts';
-import type { Target } from './plan.ts';
+import type { Fault, RoundPlan } from './plan.ts';
 
 /** `status` must report clients that fail for longer than this. */
 export const OUTAGE_MS = 10_000;
 const NAMED_SHARE_MIN = 0.9;
+/** Many problems mention a host, so these faults must be named by their part of it. */
+const HOST_PARTS: Partial<Record<Fault, string>> = { 'full disk': 'disk', 'wrong clock': 'clock' };
 
 export type StatusRun = Pick<ToolRun, 'code' | 'stdout'>;
 
@@ -80,14 +82,15 @@ export function checkHostLoss(
  */
 export function namesTarget(
   status: StatusRun,
-  { kind, host, ports, source }: Target,
+  { target, fault }: Pick<RoundPlan, 'target' | 'fault'>,
   isHarmless: boolean,
 ): boolean {
+  const { kind, host, ports, source } = target;
   return listProblems(status, isHarmless ? 'critical|warning|info' : undefined).some((problem) => {
     const has = (text: string): boolean =>
       new RegExp(`\\b${text.replaceAll('.', '\\.')}\\b`).test(problem);
     if (!has(host) || (source !== undefined && !has(source))) return false;
-    if (kind === 'host') return true;
+    if (kind === 'host') return has(HOST_PARTS[fault] ?? host);
     if (ports.some((port) => has(`${host}:${port}`) || has(`port ${port}`))) return true;
     const isProcess = kind !== 'port' && kind !== 'link' && kind !== 'server';
     return isProcess && has(`${kind}s?`) && has(`${host}(?!:\\d)`);

@@ -105,7 +105,7 @@ async function runFault(site: DrillSite, plan: RoundPlan): Promise<Round> {
     if (namedAfterMs !== null && canWait) continue;
     const status = await site.runStatus();
     const isHarmless = wasUnused && clients.listOutages().length === 0;
-    if (namesTarget(status, plan.target, isHarmless)) namedAfterMs ??= startedAt - injectedAt;
+    if (namesTarget(status, plan, isHarmless)) namedAfterMs ??= startedAt - injectedAt;
     // An outage may have ended just before `status` looked, so each client gets the time for another attempt.
     if (checkOutages(status, startedAt, clients.listOutages()) !== null) await wait(ATTEMPT_MS);
     const outages = clients.listOutages();
