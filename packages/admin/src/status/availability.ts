@@ -136,9 +136,11 @@ export function findFailedProxyProblem(
   }
   const down = nodes.filter(isUnresponsive).map((node) => node.address);
   if (down.length > 0) {
-    return create(
-      `The proxy is running, but Redis is down. Start ${down.join(' and ')}${down.length > 1 ? how.start('host', address) : how.start('redis', down[0])}`,
+    const names = down.join(' and ');
+    const problem = create(
+      `The proxy is running, but Redis is down. Start ${names}${down.length > 1 ? how.start('host', address) : how.start('redis', down[0])}, or restore connectivity`,
     );
+    return { ...problem, message: `${problem.message}; Redis does not reply at ${names}` };
   }
   const full = nodes.find(({ hasSaveError }) => hasSaveError);
   if (full) return create(`Redis server ${full.address} cannot write to disk. ${FREE_DISK}`);

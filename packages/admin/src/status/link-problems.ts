@@ -87,7 +87,7 @@ function findCause(
       port === 'control'
         ? (from.name === proxy && name === master.proxy) ||
           (from.name === master.proxy && name === proxy)
-        : port === 'redis' && from.name === proxy && name === master.address,
+        : port === 'redis' && from.name === proxy && (name === master.address || name === subject),
     ),
   );
 }

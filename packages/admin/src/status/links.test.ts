@@ -184,6 +184,18 @@ it('names the link from a proxy to a free server that is running', () => {
   );
 });
 
+it('names the link from a proxy to its own replica, if that is running', () => {
+  const base = install();
+  const first = base.proxies[0]!;
+  const nodes = first.nodes.map((node) => ({ ...node, isIndirect: false }));
+  const servers = first.report!.servers.map((server) => ({ ...server, downForMs: 5000 }));
+  const proxies = base.proxies.with(0, { ...first, nodes, report: { ...first.report!, servers } });
+  const replica = getServer(1, 'replica');
+  expect(findProblems(cut([[A, 'redis', replica]], { ...base, proxies }))).toContainEqual(
+    expect.objectContaining({ code: 'LINK_DOWN', subject: replica }),
+  );
+});
+
 it('names the control port of a failed proxy that does not reply', () => {
   const problems = findProblems(install({ proxy3: { isFailed: true, epoch: null } }));
   expect(problems.find(({ code }) => code === 'PROXY_FAILED')?.message).toContain('10.0.0.3:16001');

@@ -8,7 +8,7 @@ import {
 } from '@undermoon/cluster-meta';
 import { groupBy } from '@undermoon/runtime';
 
-import { isUnresponsive, isUnused, type ProxyStatus, type Snapshot } from './snapshot.ts';
+import { isUnresponsive, type ProxyStatus, type Snapshot } from './snapshot.ts';
 
 /** One end of a link. */
 export interface LinkEnd {
@@ -126,8 +126,8 @@ function createLocator({
       // Only its proxy can tell a server that is down from one behind a firewall.
       const reported = report?.servers.find((server) => server.address === node.address);
       const isDown = reported === undefined ? isUnresponsive(node) : reported.downForMs > 0;
-      // A free server that replies to this machine has no other problem that would name it.
-      const isCutOff = isUnused(node) && !node.isIndirect && !isUnresponsive(node);
+      // It replies to this machine. A master may only have been blocked by a slow command.
+      const isCutOff = node.slotCount === 0 && !node.isIndirect && !isUnresponsive(node);
       if (!isDown || isCutOff) running.set(node.address, { name: node.address, host, proxy });
     }
   }

@@ -75,6 +75,13 @@ it('names the link over which an etcd member does not respond', () => {
   expect(problem?.message).toContain('broker 10.0.0.2:7799 gets no response from 10.0.0.1:2379');
 });
 
+it.each([true, false])('names the Redis server that a spare lacks (failed: %s)', (isFailed) => {
+  const [first, second] = install().proxies[2]!.nodes;
+  const nodes = [first!, { ...second!, replication: null }];
+  const [problem] = findProblems(install({ proxy3: { isFailed, nodes } }));
+  expect(problem?.message).toContain(second!.address);
+});
+
 it('does not count a spare with an older Redis', () => {
   const newer = { usage: { version: '8.0.1' } };
   expect(findMargin(install({}, newer))?.summary).toBe(`${SAFE}; no spare could replace host-2`);

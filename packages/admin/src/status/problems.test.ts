@@ -288,7 +288,9 @@ describe('findProblems', () => {
       /failed, and no cluster uses it; its control port h:10001 does not reply$/,
     );
     const member = withProxy(0, { isFailed: true }, 1, { replication: null });
-    expect(findProblems(member)[0]?.message).toMatch(/which leaves h:21 without a replica$/);
+    expect(findProblems(member)[0]?.message).toMatch(
+      /which leaves h:21 without a replica; Redis does not reply at h:12$/,
+    );
   });
 
   it('warns before a master is full, unless it evicts keys', () => {
@@ -377,7 +379,7 @@ describe('findProblems', () => {
     ): string => describeAll(withProxy(0, { isFailed: true, epoch }, nodeIndex, node)).join();
     expect(failed(0, {}, null)).toContain('Start the proxy and its Redis servers, or add a spare');
     expect(failed(1, { replication: null })).toContain(
-      'The proxy is running, but Redis is down. Start h:12',
+      'The proxy is running, but Redis is down. Start h:12, or restore connectivity',
     );
     const wellText =
       /reachable again, .* healthy for a while\. To reuse it now, run "undermoon proxy add h:1"$/;

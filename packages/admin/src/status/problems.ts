@@ -13,7 +13,7 @@ import { adaptFixes } from './installation-fixes.ts';
 import { getInstructions, type Instructions } from './installation.ts';
 import { addLinkProblems } from './link-problems.ts';
 import { findWitnessWarnings } from './witnesses.ts';
-import { createProblem, sortBySeverity, type Problem } from './problem.ts';
+import { createProblem, nameFirst, sortBySeverity, type Problem } from './problem.ts';
 import { findLeaseWarnings, findMemberWarnings, findRedundancyWarnings } from './redundancy.ts';
 import { findServiceProblems } from './service-problems.ts';
 import { findSettingWarnings } from './setting-warnings.ts';
@@ -197,7 +197,11 @@ function findSpareProblems(proxy: ProxyStatus, how: Instructions): Problem[] {
   const { address } = proxy;
   const health = getProxyHealth(proxy);
   if (health !== 'unreachable' && health !== 'Redis down') return [];
-  const what = health === 'unreachable' ? 'is unreachable' : 'has an unreachable Redis server';
+  const down = proxy.nodes.filter(isUnresponsive);
+  const what =
+    health === 'unreachable'
+      ? 'is unreachable'
+      : `has an unreachable Redis server: ${nameFirst(down)}`;
   return [
     createProblem('SPARE_UNREACHABLE', 'info', address, {
       message: `spare proxy ${address} ${what}`,

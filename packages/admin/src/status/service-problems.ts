@@ -1,5 +1,5 @@
 import type { ServiceFailure } from '@undermoon/broker-api/client';
-import type { ClusterName } from '@undermoon/cluster-meta';
+import { getAddressHost, type ClusterName } from '@undermoon/cluster-meta';
 import { groupBy } from '@undermoon/runtime';
 
 import type { Instructions } from './installation.ts';
@@ -53,13 +53,18 @@ function findCauses(
   proxies: readonly ProxyStatus[],
   others: readonly Problem[],
 ): Problem[] {
-  const [{ address, error, isPortDown }] = failures;
+  const [{ port, address, error, isPortDown }] = failures;
   // The state of a shard's servers does not explain why a port cannot be used.
   const ids = new Set(isPortDown ? [] : failures.map(({ shard }) => shard));
   const subjects = new Set<string>([address]);
   for (const proxy of proxies.filter((each) => each.cluster === cluster)) {
     const servers = proxy.nodes.filter(({ shard }) => ids.has(shard ?? -1));
-    const hasPort = proxy.replicaAddress === address || proxy.report?.standaloneAddress === address;
+    // The standalone address is in the report, which a proxy that accepts no connections cannot send.
+    const hasPort =
+      proxy.replicaAddress === address ||
+      (proxy.report === undefined && port === 'standalone'
+        ? getAddressHost(proxy.address) === getAddressHost(address)
+        : proxy.report?.standaloneAddress === address);
     if (hasPort || servers.length > 0) subjects.add(proxy.address);
     for (const server of servers) subjects.add(server.address);
   }

@@ -76,7 +76,9 @@ export class ServiceTracker {
 
   /** Records the results of probes that began at `at`. */
   record(proxy: NodeAddress, at: number, ports: readonly PortProbe[]): void {
-    this.#probes.set(proxy, { at, ports });
+    // A prober without file descriptors learns nothing about the port.
+    const sent = ports.filter(({ error }) => !/^\w+ E[MN]FILE\b/.test(error ?? ''));
+    this.#probes.set(proxy, { at, ports: sent });
     for (const { port, error } of ports)
       if (error === null || error.includes('max number of')) this.#reached.add(port);
   }

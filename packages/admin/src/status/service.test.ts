@@ -86,6 +86,26 @@ test('names a closed port although nothing else is wrong, once that has lasted',
   });
 });
 
+test('finds the cause for a standalone port whose proxy cannot report it', () => {
+  const snapshot = withProxy(0, { epoch: null, report: undefined });
+  const port = { port: 'standalone', address: address('h:6379'), isPortDown: true } as const;
+  const failure = {
+    ...port,
+    shard: 2,
+    access: 'all',
+    error: 'reset',
+    seenBy: 'x',
+    since: 0,
+  } as const;
+  const service = { clusters: [{ cluster: DEMO, served: [], failures: [failure] }] };
+  expect(listEffects({ ...snapshot, service })[0]?.causes).toEqual(['PROXY_UNREACHABLE']);
+});
+
+test('does not blame a port for the lack of file descriptors on the probing side', () => {
+  const local = { 'h:1': { error: 'connect EMFILE h:1', backends: null } };
+  expect(listStates(measure([{}, local, local]))).toEqual(['unknown unknown', 'ok ok']);
+});
+
 test('tells writes from reads, and attaches the known cause', () => {
   const [master, replica] = healthyCluster().proxies[0]!.nodes;
   const snapshot = withProxy(0, { nodes: [{ ...master, isFull: true }, replica] });
