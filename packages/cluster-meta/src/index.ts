@@ -209,6 +209,7 @@ export {
 } from './links.ts';
 export {
   encodeProbeReply,
+  explainForeignReply,
   isProbeUnsupported,
   parseProbeReply,
   PROBE_COMMAND,

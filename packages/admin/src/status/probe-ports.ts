@@ -1,5 +1,6 @@
 import { BrokerClientError, type BrokerClient } from '@undermoon/broker-api/client';
 import {
+  explainForeignReply,
   isProbeUnsupported,
   parseProbeReply,
   PROBE_COMMAND,
@@ -34,7 +35,8 @@ export async function probePorts(
     client.destroy();
     if (!result.ok) {
       const isUsable = result.code === 'ERROR_REPLY' && isProbeUnsupported(result.message);
-      return { port, address, error: isUsable ? null : result.message, backends: null };
+      const error = explainForeignReply(result.message) ?? result.message;
+      return { port, address, error: isUsable ? null : error, backends: null };
     }
     const reply = parseProbeReply(getReplyText(result.value) ?? '');
     return { port, address, error: null, backends: reply.ok ? reply.value.backends : null };

@@ -61,5 +61,11 @@ export function parseProbeReply(text: string): JsonOutcome<ProbeReply> {
 
 /** Checks whether an error reply to `UMCTL PROBE` comes from a proxy that accepts clients but lacks the command. */
 export function isProbeUnsupported(error: string): boolean {
-  return /^(?:ERR )?(?:Invalid sub command|unknown command)/.test(error);
+  return /^(?:ERR )?Invalid sub command/.test(error);
+}
+
+/** Explains an error reply to `UMCTL` that no proxy of any version sends. Returns `null` for other errors. */
+export function explainForeignReply(error: string): string | null {
+  const isForeign = /^ERR unknown command .UMCTL\b/i.test(error);
+  return isForeign ? 'another program has the port, probably a Redis server' : null;
 }

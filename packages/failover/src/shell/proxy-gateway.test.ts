@@ -71,6 +71,15 @@ describe('a probe', () => {
     expect(peer.connectionCount).toBe(1);
   });
 
+  test('does not take a Redis server on the port of a proxy for a sign of life', async () => {
+    const peer = await peerProxy();
+    peer.handler = () =>
+      Buffer.from("-ERR unknown command 'UMCTL', with args beginning with: \r\n");
+    await expect(gateway().probe(peer.address, 0)).rejects.toMatchObject({
+      code: 'PROXY_UNREACHABLE',
+    });
+  });
+
   test('treats a rejected password as a reply', async () => {
     const peer = await peerProxy();
     peer.handler = () => Buffer.from('-WRONGPASS invalid username-password pair\r\n');

@@ -6,6 +6,7 @@ import {
   encodeSetRepl,
   buildSetCluster,
   buildSetRepl,
+  explainForeignReply,
   toLinkError,
   toLinkTarget,
 } from '@undermoon/cluster-meta';
@@ -76,7 +77,7 @@ export class ProxyGateway {
   }
 
   /**
-   * Resolves on any reply within the timeout: with the heartbeat, with `null` for a proxy of undermoon 0.6.2, or with
+   * Resolves on any timely reply of a proxy: with the heartbeat, with `null` for a proxy of undermoon 0.6.2, or with
    * an error if the proxy rejected the password or the command, or if a certificate was rejected.
    */
   async probe(
@@ -92,6 +93,8 @@ export class ProxyGateway {
     const startedAt = this.#options.clock.monotonicMs();
     try {
       const reply = await channel.callWithin(args, this.#options.probeTimeoutMs);
+      const foreign = reply.ok ? null : explainForeignReply(reply.message);
+      if (foreign !== null) throw new FailoverError('PROXY_UNREACHABLE', `${address}: ${foreign}`);
       this.#recordProbe(address, null, startedAt);
       if (!reply.ok) return parseProbeReply(reply.message, true);
       return parseProbeReply(getReplyText(reply.value) ?? '', false);
