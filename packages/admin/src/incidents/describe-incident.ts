@@ -16,7 +16,7 @@ export function describeIncident(group: readonly [Fact, ...Fact[]]): Incident {
   const faults = facts.filter(({ part }) => part !== 'note');
   const found = facts.filter(({ part }) => part === 'cause' || part === 'act');
   const causes = found.length > 0 ? found : [group[0]];
-  const { effect, end: effectEnd } = findEffect(facts);
+  const { effect, start: effectStart, end: effectEnd } = findEffect(facts);
   // Until a problem or a failover follows a coordinator's report, only its withdrawal shows that it is over.
   const isSuspected =
     causes.every(({ name }) => name === 'proxy-down') && events.at(-1)?.kind === 'proxy-down';
@@ -24,7 +24,7 @@ export function describeIncident(group: readonly [Fact, ...Fact[]]): Incident {
   const replacedAt = facts.find(({ name }) => REPLACEMENT_KINDS.has(name))?.start ?? Infinity;
   const causeEnd = isSuspected ? Infinity : Math.max(...causes.map(({ end }) => end));
   const end = effectEnd > -Infinity ? effectEnd : Math.min(replacedAt, causeEnd);
-  const startedAt = Math.min(...faults.map(({ start }) => start));
+  const startedAt = Math.min(effectStart, ...faults.map(({ start }) => start));
   const hosts = [...new Set(causes.flatMap((fact) => fact.hosts))];
   const { title, noun } = describeCause(causes, hosts, facts);
   const resolution = [
@@ -121,6 +121,7 @@ function describeSteps(facts: readonly Fact[]): string[] {
       ? ['the failover is blocked']
       : []),
     ...list('failover', 'failed over to', 'replica'),
+    ...(last(/^proxy-evacuated$/) ? ['its masters switched over to replicas'] : []),
     ...list('shard-recreated', 'recreated on', 'server'),
     ...list('proxy-replaced', 'it was replaced by', 'replacement'),
     ...list('server-added', 'it was replaced by', 'server'),

@@ -10,14 +10,22 @@ interface Period extends Omit<ShardOutage, 'durationMs'> {
   readonly end: number;
 }
 
+/** Probes confirm an outage within this time. */
+const PROBE_DELAY_MS = 15_000;
+/** The same if the broker restarts meanwhile. */
+const BROKER_RESTART_MS = 60_000;
+const ROUTING_DELAY_MS = 5000;
+/** The states of a master in which commands fail. */
+const BLOCKING_CODES = /^(?:MASTER_|MEMORY_FULL|SERVER_(?:BUSY|LOADING|LOGIN_REJECTED))/;
+
 const FAILURES = {
   all: 'be read or written',
   reads: 'be read',
   writes: 'be written',
 };
 
-/** Returns what the facts of an incident have meant for clients, and when that ended: `-Infinity` if it never began. */
-export function findEffect(facts: readonly Fact[]): { effect: IncidentEffect; end: number } {
+/** Returns what the facts of an incident have meant for clients, and when. If it never began, `start` is `Infinity` and `end` is `-Infinity`. */
+export function findEffect(facts: readonly Fact[]): { effect: IncidentEffect; start: number; end: number } {
   const periods = listPeriods(facts);
   const byShard = groupBy(periods, ({ cluster, shard, access }) => `${cluster} ${shard} ${access}`);
   const outages = [...byShard.values()].map((own): ShardOutage => {
@@ -42,7 +50,9 @@ export function findEffect(facts: readonly Fact[]): { effect: IncidentEffect; en
   if (parts.length === 0 && facts.some(({ event }) => event.severity === 'critical'))
     parts.push('no effect on clients was observed');
   const end = Math.max(...(periods.length > 0 ? periods : erring).map((each) => each.end));
-  return { effect: { outages, failedCommands, losses, summary: parts.join('; ') || 'none' }, end };
+  const start = Math.min(...periods.map((each) => each.start));
+  const summary = parts.join('; ') || 'none';
+  return { effect: { outages, failedCommands, losses, summary }, start, end };
 }
 
 /** Probes are the best evidence. A failover can be over before they notice, and without a broker there are none. */
@@ -53,7 +63,7 @@ function listPeriods(facts: readonly Fact[]): Period[] {
       return { cluster: event.cluster ?? '', shard, access, start, end, isInferred: false };
     });
   const probed = facts.flatMap((fact) =>
-    fact.event.problem?.access ? toPeriods(fact, fact.shards) : [],
+    fact.event.problem?.access ? toPeriods({ ...fact, start: findStart(fact, facts) }, fact.shards) : [],
   );
   const down = facts.flatMap((fact) =>
     fact.name === 'outage' || fact.name === 'SLOTS_DOWN' ? toPeriods(fact, [null]) : [],
@@ -77,10 +87,32 @@ function listPeriods(facts: readonly Fact[]): Period[] {
       return { ...period, start: Math.min(period.start, onset, ...starts), isInferred: true };
     });
   const named = [...probed, ...inferred];
+  // Proxies can take a moment longer than the probes to reach a new master. One that was cut off takes much longer.
+  const extend = (period: Period): Period => {
+    const ends = down.flatMap(({ cluster, end }) =>
+      cluster === period.cluster && end <= period.end + ROUTING_DELAY_MS ? end : [],
+    );
+    return period.access === 'all' ? { ...period, end: Math.max(period.end, ...ends) } : period;
+  };
   return [
-    ...named,
+    ...named.map(extend),
     ...down.filter(({ cluster }) => named.every((each) => each.cluster !== cluster)),
   ];
+}
+
+/** Probes come seconds apart, so failed commands or the state of the master can show an outage earlier. */
+function findStart({ start, shards }: Fact, facts: readonly Fact[]): number {
+  const earlier = facts.filter((other) => {
+    if (other.end < start) return false;
+    if (other.name === 'commands-failed') return other.start >= start - PROBE_DELAY_MS;
+    return (
+      BLOCKING_CODES.test(other.name) &&
+      other.event.severity === 'critical' &&
+      other.start >= start - BROKER_RESTART_MS &&
+      shards.every((shard) => other.shards.includes(shard))
+    );
+  });
+  return Math.min(start, ...earlier.map((other) => other.start));
 }
 
 /** Checks whether an administrator took a component out of service before anything was wrong with it. */

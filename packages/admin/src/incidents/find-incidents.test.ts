@@ -152,7 +152,7 @@ it('keeps an unrelated fault at the same time apart, and names what ended it', (
     at(59, 'config-changed', { actor: 'token:al', message: 'The limit was raised.' }),
   );
   expect(others).toEqual([
-    'resolved: Host b: b:2 has MEMORY_FULL. Shard 2 of demo could not be written for 57 s. The limit was raised (by token:al); it ended after 58 s.',
+    'resolved: Host b: b:2 has MEMORY_FULL. Shard 2 of demo could not be written for 58 s. The limit was raised (by token:al); it ended after 58 s.',
   ]);
 });
 
@@ -198,6 +198,57 @@ it('ends an incident without an effect when the server is replaced', () => {
   expect(findIncidents(toTimeline([down, repair]))).toMatchObject([
     { state: 'mitigated', endedAt: 90_000, resolution: 'it was replaced by c:2; it is still down' },
   ]);
+});
+
+it('dates an outage from the first failed command, which precedes the probes', () => {
+  const problem = {
+    code: 'COMMANDS_FAILED',
+    subject: 'demo',
+    startedAt: 0,
+    durationMs: 30_000,
+    count: 9,
+  };
+  expect(tell(unavailable(11, 30, 1), at(36, 'commands-failed', { problem }))).toEqual([
+    expect.stringContaining('for 30 s; at least 9 commands failed. It ended after 30 s'),
+  ]);
+});
+
+it('dates an outage from the state of the master, although the broker restarted', () => {
+  const full = during(0, 35, 'MEMORY_FULL', 'a:2', { severity: 'critical', shards: [1] });
+  expect(tell(full, unavailable(31, 35, 1, 'writes'))).toEqual([
+    expect.stringContaining('could not be written for 35 s'),
+  ]);
+});
+
+it.each([
+  [3, 15],
+  [60, 12],
+])('with a proxy that sees slots down %i s longer, counts %i s', (extra, seconds) => {
+  const durationMs = (12 + extra) * 1000;
+  const problem = { code: 'SLOTS_DOWN', subject: 'demo', startedAt: 0, durationMs };
+  expect(tell(killHost(0, 'a', 1), at(14 + extra, 'outage', { problem }))).toEqual([
+    expect.stringContaining(`could not be read or written for ${seconds} s`),
+  ]);
+});
+
+it('folds in a switchover that precedes the problem of a closed port', () => {
+  const events = toTimeline([
+    at(0, 'proxy-unusable', { proxy: 'a:1' }),
+    at(0, 'proxy-evacuated', { proxy: 'a:1' }),
+    during(4, 30, 'PROXY_UNUSABLE', 'a:1'),
+  ]);
+  expect(findIncidents(events)).toMatchObject([
+    { events, resolution: 'its masters switched over to replicas; it ended after 26 s' },
+  ]);
+});
+
+it('folds in the replicas of a flapping host, however late they catch up', () => {
+  const events = toTimeline([
+    during(0, 200, 'PROXY_FAILED', 'a:1'),
+    at(50, 'replica-out-of-sync', { proxy: 'a:1', shard: 1 }),
+    at(60, 'replica-in-sync', { proxy: 'a:1', shard: 1 }),
+  ]);
+  expect(findIncidents(events)).toMatchObject([{ events }]);
 });
 
 it('forms no incident from planned changes or advice on the setup', () => {

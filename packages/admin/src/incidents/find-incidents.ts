@@ -17,6 +17,8 @@ const ONSET_MS = 60_000;
 
 /** What the system does after a failure, to one shard. */
 const REPAIR_KINDS = /^(?:replica-|server-|shard-removed|shape-replanned)/;
+/** What coordinators do about a proxy that accepts no clients. */
+const PORT_KINDS = /^proxy-(?:unusable|evacuated)$/;
 /** What can end a problem of a cluster. */
 const REMEDY_KINDS = /^(?:config-changed|user-|cluster-deleted|metadata-restored|roles-adopted)/;
 
@@ -47,7 +49,10 @@ export function findIncidents(events: readonly TimelineEvent[]): Incident[] {
     groups.splice(groups.indexOf(group), 1);
   }
   for (const fact of facts) if (fact.part === 'act') groups.push([fact]);
-  for (const fact of facts.filter(({ part }) => part === 'symptom' || part === 'note')) {
+  // Commands start to fail before the outage is found, so they are placed last.
+  const isBurst = ({ name }: Fact): number => Number(name === 'commands-failed');
+  const rest = facts.filter(({ part }) => part === 'symptom' || part === 'note');
+  for (const fact of rest.toSorted((a, b) => isBurst(a) - isBurst(b))) {
     const group = findBestGroup(fact, groups);
     if (group !== undefined || fact.part === 'symptom') add(fact, group);
   }
@@ -92,7 +97,9 @@ function findBestGroup(fact: Fact, groups: readonly Group[]): Group | undefined 
 /** Returns how well `other` explains a symptom or a note, or 0 if it does not. */
 function rankFit(fact: Fact, other: Fact): number {
   const { name, event, start } = fact;
-  if (start > other.end + GAP_MS || fact.end < other.start - SKEW_MS) return 0;
+  // Coordinators can act on a closed port before the broker has made a problem of it.
+  const leadMs = PORT_KINDS.test(name) ? CONSEQUENCE_MS : 0;
+  if (start > other.end + GAP_MS || fact.end < other.start - SKEW_MS - leadMs) return 0;
   if (other.part === 'act' && (start < other.start - SKEW_MS || !sharesShard(fact, other)))
     return 0;
   const isSameCluster = event.cluster !== null && event.cluster === other.event.cluster;
@@ -102,8 +109,10 @@ function rankFit(fact: Fact, other: Fact): number {
       name === 'server-removed'
         ? fact.subject === other.subject ||
           (other.subject === other.proxy && sharesHost(fact, other))
-        : !REPAIR_KINDS.test(name) && fact.proxy !== null && fact.proxy === other.proxy;
-    if (isOwn && other.part === 'cause' && start >= other.start) return 6;
+        : name.startsWith('replica-')
+          ? fact.proxy === other.subject && isFailure(other)
+          : !REPAIR_KINDS.test(name) && fact.proxy !== null && fact.proxy === other.proxy;
+    if (isOwn && other.part === 'cause' && start >= other.start - leadMs) return 6;
     if (REMEDY_KINDS.test(name)) {
       const hasEnded = start > other.start && start <= other.end && other.end - start <= GAP_MS;
       return hasEnded && other.part !== 'note' && event.cluster === other.event.cluster ? 1 : 0;

@@ -115,6 +115,15 @@ it('never says that a proxy that stays dead has stopped being down', async () =>
   expect(driver.timeline[0]?.problem).toMatchObject({ hosts: ['a'], shards: [3], proxy: 'h:1' });
 });
 
+it('dates an outage from its first failed probe, not from its confirmation', async () => {
+  const driver = new Driver();
+  await driver.show(4, []);
+  const failure = { ...createDown('SHARD_UNAVAILABLE', 'demo'), failures: [{ since: 1000 }] };
+  await driver.show(6, [failure]);
+  await driver.show(10, []);
+  expect(driver.durations).toEqual([null, 9000]);
+});
+
 it('follows a dead server that is no longer in a shard until it is back', async () => {
   const driver = new Driver();
   await driver.show(10, [createDown('REPLICA_UNREACHABLE', 'h:2')], [PROXY]);

@@ -145,9 +145,17 @@ export class ProblemRecorder {
     const isFollowed = ({ code, subject }: Problem): boolean =>
       DOWN_CODES.has(code) &&
       [...this.#episodes].some(({ start }) => start.problem.subject === subject);
+    // A failure has lasted for some seconds when it is confirmed. If it continues another, those are already counted.
+    const getStart = ({ code, subject, failures = [] }: Problem): number =>
+      failures.length > 0 &&
+      [...this.#episodes].every(
+        ({ start: { problem } }) => problem.code !== code || problem.subject !== subject,
+      )
+        ? Math.min(time, ...failures.map(({ since }) => since))
+        : time;
     const starts = problems
       .filter((problem) => problem.severity !== 'info' || isFollowed(problem))
-      .map((problem) => describeStart(problem, time, locator));
+      .map((problem) => describeStart(problem, getStart(problem), locator));
     const current = new Map(starts.map((start) => [getProblemKey(start), start]));
     for (const episode of this.#episodes) {
       if (hasEnded(episode, time)) continue;
