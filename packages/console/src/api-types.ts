@@ -163,7 +163,7 @@ export interface ServerView extends Usage {
   readonly role: 'master' | 'replica';
   /** The permanent ID of its shard, or `null` if it is in none. */
   readonly shard: number | null;
-  /** `syncing`: a replica that cannot be promoted yet. `joining`: one that is being moved in, which is no problem. `lagging`: one that is behind, but can be. `waiting`: a master that is not serving. `busy`, `loading` and `write-error`: it replies BUSY, LOADING or MISCONF. */
+  /** `syncing`: a replica that cannot be promoted yet. `joining`: one that is being moved in, which is no problem. `lagging`: one that is behind, but can be. `waiting`: a master that is not serving. `busy`, `loading` and `write-error`: it replies BUSY, LOADING or MISCONF. `denied`: it rejects its proxy's login. */
   readonly state:
     | 'ok'
     | 'down'
@@ -175,6 +175,7 @@ export interface ServerView extends Usage {
     | 'busy'
     | 'loading'
     | 'write-error'
+    | 'denied'
     | 'unknown';
   /** For a replica, the age of the oldest write that it has not confirmed. */
   readonly lagMs: number | null;

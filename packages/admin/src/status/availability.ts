@@ -326,6 +326,12 @@ function findBlockedServerProblem(proxy: ProxyStatus, node: NodeStatus): Problem
   const condition = findBlockingCondition(node);
   if (condition === null) return null;
   const severity = slotCount > 0 ? 'critical' : 'warning';
+  if (condition === 'denied') {
+    return createProblem('SERVER_LOGIN_REJECTED', severity, address, {
+      message: `Redis ${role} ${address} is running, but rejects the login of its proxy ${proxy.address}`,
+      fix: "Make the server's requirepass or ACL user match the proxy's backend_password again. There is no failover for this",
+    });
+  }
   if (condition === 'loading') {
     return createProblem('SERVER_LOADING', severity, address, {
       message: `Redis ${role} ${address} is loading its data and replies LOADING`,

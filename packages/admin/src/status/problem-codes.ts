@@ -190,6 +190,12 @@ export const STATUS_PROBLEM_KINDS = {
     check: 'health',
     text: 'A script or function blocks a server.',
   },
+  SERVER_LOGIN_REJECTED: {
+    group: 'cluster',
+    severities: ['critical', 'warning'],
+    check: 'health',
+    text: "A server rejects its proxy's `backend_password`.",
+  },
   SERVER_LOADING: {
     group: 'cluster',
     severities: ['critical', 'warning'],

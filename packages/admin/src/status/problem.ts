@@ -25,7 +25,7 @@ export interface Problem {
   readonly access?: 'all' | 'reads' | 'writes';
   /** For `SHARD_UNAVAILABLE`, what fails in each shard. */
   readonly failures?: readonly ServiceFailure[];
-  /** For `SHARD_UNAVAILABLE`, the codes of the problems that can explain it. Empty if the cause is unknown. */
+  /** For `SHARD_UNAVAILABLE`, the codes of the problems that can explain it. Empty if there are none. */
   readonly causes?: readonly ProblemCode[];
 }
 

@@ -199,6 +199,17 @@ describe('findProblems', () => {
     expect(needsAttention(snapshot)).toBe(true);
   });
 
+  it('does not call a master that rejects the login unreachable', () => {
+    const snapshot = withProxy(0, {}, 0, {
+      condition: 'denied',
+      mode: 'waiting',
+      replication: null,
+    });
+    expect(describeAll(snapshot)).toEqual([
+      expect.stringMatching(/^critical SERVER_LOGIN_REJECTED: .*backend_password/),
+    ]);
+  });
+
   it.each([
     ['maxclients', { replication: null }, /^critical SERVER_MAX_CLIENTS: /],
     ['min-replicas-to-write', {}, /^critical MIN_REPLICAS_NOT_MET: .*to-write 0" to h:11$/],

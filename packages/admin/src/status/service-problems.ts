@@ -4,12 +4,13 @@ import { groupBy } from '@undermoon/runtime';
 
 import type { Instructions } from './installation.ts';
 import { getProblemKind, type CheckName } from './problem-codes.ts';
-import { createProblem, sortBySeverity, type Problem } from './problem.ts';
+import { createProblem, nameFirst, sortBySeverity, type Problem } from './problem.ts';
+import { explainRejection, type Rejection } from './rejections.ts';
 import { BROKER_VANTAGE } from './service-tracker.ts';
-import type { Service } from './service.ts';
+import type { Service, ShardService } from './service.ts';
 import { nameShards } from './shards.ts';
 import type { ProxyStatus } from './snapshot.ts';
-import type { ClusterSummary } from './view.ts';
+import type { ShardView } from './view.ts';
 
 const ACCESS_NAMES = { all: 'reads and writes', reads: 'reads', writes: 'writes' };
 /** Problems of the other checks, such as a poor placement, make no command fail. */
@@ -28,23 +29,55 @@ export function findServiceProblems(
       ({ access, address, error }) => `${access} ${address} ${error}`,
     );
     return [...groups.values()].map((group) => {
-      const causes = findCauses(cluster, group, proxies, others);
-      return describeFailure(cluster, group, causes, how);
+      const rejection = findRejection(cluster, group, proxies);
+      const causes = findCauses(cluster, group, proxies, others).filter(
+        ({ code }) => code === (rejection?.code ?? code),
+      );
+      return describeFailure(cluster, group, causes, rejection, how);
     });
   });
   return service?.blindness ? [...problems, describeBlindness(service.blindness)] : problems;
 }
 
 /** Says what clients cannot do, as in `writes fail in shards 1, 2`. Returns `null` if no shard is known to fail. */
-export function formatOutage({ shards }: Pick<ClusterSummary, 'shards'>): string | null {
+export function formatOutage({
+  shards,
+}: {
+  readonly shards: readonly Pick<ShardView, 'id' | 'service'>[];
+}): string | null {
   const failing = shards.filter(({ service }) => service.failures.length > 0);
-  const groups = groupBy(failing, ({ service: { reads, writes } }) => {
-    if (reads === writes) return ACCESS_NAMES.all;
-    return reads === 'failing' ? ACCESS_NAMES.reads : ACCESS_NAMES.writes;
+  const groups = groupBy(failing, ({ service }) => describeAccess(service).join());
+  const texts = [...groups.values()].map((group) => {
+    const [what, where] = describeAccess(group[0].service);
+    return `${what} fail in ${nameShards(group)}${where}`;
   });
-  return (
-    [...groups].map(([what, group]) => `${what} fail in ${nameShards(group)}`).join('; ') || null
-  );
+  return texts.join('; ') || null;
+}
+
+/** Names the ports if only those fail, because other clients are then unaffected. */
+function describeAccess({ reads, writes, failures }: ShardService): [what: string, where: string] {
+  const access = reads === writes ? 'all' : reads === 'failing' ? 'reads' : 'writes';
+  const isPartial = failures.every(({ port }) => port === 'standalone' || port === 'replica');
+  const ports = [...new Set(failures.map(({ port }) => port))].join(' and ');
+  const addresses = [...groupBy(failures, ({ address }) => address).values()].map(([each]) => each);
+  const where = isPartial ? `, but only at the ${ports} port ${nameFirst(addresses)}` : '';
+  return [ACCESS_NAMES[access], where];
+}
+
+function findRejection(
+  cluster: ClusterName,
+  failures: readonly [ServiceFailure, ...ServiceFailure[]],
+  proxies: readonly ProxyStatus[],
+): Rejection | null {
+  const [{ error, isPortDown }] = failures;
+  if (isPortDown) return null;
+  const masters = proxies
+    .flatMap((proxy) => (proxy.cluster === cluster ? proxy.nodes : []))
+    .filter(
+      ({ role, shard }) => role === 'master' && failures.some((each) => each.shard === shard),
+    );
+  const name = masters.length === 0 ? "the shard's master" : `Redis master ${nameFirst(masters)}`;
+  return explainRejection(error, name);
 }
 
 function findCauses(
@@ -79,13 +112,16 @@ function findCauses(
           error.includes('cannot confirm')) ||
         (each.cluster === cluster && each.shards?.some((id) => ids.has(id)) === true)),
   );
-  return sortBySeverity(related);
+  // Next to a critical problem, a warning is a consequence or a coincidence.
+  const [worst] = sortBySeverity(related);
+  return related.filter(({ severity }) => severity === worst?.severity);
 }
 
 function describeFailure(
   cluster: ClusterName,
   failures: readonly [ServiceFailure, ...ServiceFailure[]],
   causes: readonly Problem[],
+  rejection: Rejection | null,
   how: Instructions,
 ): Problem {
   const [{ access, port, address, error, seenBy, isPortDown }] = failures;
@@ -99,21 +135,22 @@ function describeFailure(
     .map((each) =>
       each.cluster === cluster ? each.message : `a problem of the installation (${each.code})`,
     );
-  const why = named.length === 0 ? 'The cause is unknown' : `Likely cause: ${named.join('; ')}`;
+  const cause = named.join('; ') || rejection?.cause;
+  const why = cause === undefined ? 'The cause is unknown' : `Likely cause: ${cause}`;
   const log = `its log${how.log('proxy', address)}`;
   const search = isPortDown
     ? `Check the firewall and the network for ${address}, the proxy's clients_max and open file limit, and ${log}`
-    : `Check the shard's Redis servers and the network between its hosts. For the proxy, check ${log}. docs/operations/troubleshooting.md explains the error`;
+    : `Check the shard's Redis servers${error.startsWith('no reply') ? ' for a slow command or a CLIENT PAUSE,' : ''} and the network between its hosts. For the proxy, check ${log}. docs/operations/troubleshooting.md explains the error`;
   const problem = createProblem('SHARD_UNAVAILABLE', 'critical', cluster, {
     cluster,
     message: `${what} (seen by ${seenBy} since ${since.slice(11, 19)} UTC). ${why}`,
     fix:
       causes[0] && (causes[0].severity === 'critical' || causes[0].cluster !== cluster)
         ? 'Follow the fix of its cause'
-        : (causes[0]?.fix ?? search),
+        : (causes[0]?.fix ?? rejection?.fix ?? search),
     shards,
     access,
-    ...(isPortDown && { hosts: [address] }),
+    ...((isPortDown || rejection !== null) && { hosts: [address] }),
   });
   return { ...problem, failures, causes: [...new Set(causes.map(({ code }) => code))] };
 }

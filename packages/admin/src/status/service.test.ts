@@ -7,6 +7,7 @@ import { address, DEMO, healthyCluster } from '../../test/snapshots.ts';
 import { findClientFailures } from './client-traffic.ts';
 import { selectVisibleProblems, type Problem } from './problem.ts';
 import { findProblems, needsAttention } from './problems.ts';
+import { formatOutage } from './service-problems.ts';
 import { CONFIRM_MS, ServiceTracker } from './service-tracker.ts';
 import { getShardService, type PortProbe } from './service.ts';
 import type { ProxyStatus, Snapshot } from './snapshot.ts';
@@ -123,6 +124,34 @@ test('names no other cluster to a token that is limited to the failing one', () 
   expect(problems[0]).toMatchObject({ code: 'SHARD_UNAVAILABLE', causes: ['METADATA_LOST'] });
   expect(JSON.stringify(problems)).toContain('secret');
   expect(JSON.stringify(selectVisibleProblems(problems, [DEMO]))).not.toContain('secret');
+});
+
+test.each([
+  ['OOM command not allowed', 'has reached maxmemory'],
+  ['NOREPLICAS Not enough good replicas to write.', 'min-replicas-to-write'],
+  ['NOPERM this user has no permissions', 'ACL'],
+])('takes the cause from the reply %s, not from an unrelated warning', (writeError, cause) => {
+  const [master, replica] = healthyCluster().proxies[1]!.nodes;
+  const snapshot = withProxy(1, { nodes: [master, { ...replica, replication: null }] });
+  const faults = { 'h:1': { backends: [{ ...FIRST, writeError }] } };
+  const [effect] = listEffects(measure([faults, faults], { snapshot }));
+  expect(effect).toMatchObject({ causes: [], hosts: ['h:1'] });
+  expect(effect?.message).toMatch(/Likely cause: .*Redis master h:11/);
+  expect(effect?.message).toContain(cause);
+});
+
+test('says in the headline if only the clients of one port are affected', () => {
+  const report = { standaloneAddress: address('h:81'), servers: [] };
+  const format = (faults: Faults): string | null => {
+    const { service } = measure([{}, faults, faults], { snapshot: withProxy(0, { report }) });
+    const shards = [1, 2].map((id) => ({ id, service: getShardService(service?.clusters[0], id) }));
+    return formatOutage({ shards });
+  };
+  const partial = 'but only at the standalone port h:81';
+  expect(format({ 'h:81': TIMEOUT })).toBe(`reads and writes fail in shards 1, 2, ${partial}`);
+  expect(format({ 'h:81': TIMEOUT, 'h:1': TIMEOUT })).toBe(
+    `reads and writes fail in shard 1; reads and writes fail in shard 2, ${partial}`,
+  );
 });
 
 test('counts a shard as served while its former master still serves it', () => {

@@ -235,6 +235,7 @@ export type ProxyHealth =
   | 'Redis down'
   | 'Redis busy'
   | 'Redis loading'
+  | 'Redis denies login'
   | 'Redis at maxclients'
   | 'replica port down'
   | 'disk write error'
@@ -265,8 +266,8 @@ export function isUnresponsive({ replication, requiresAuth }: NodeStatus): boole
 }
 
 /** Returns why a running server rejects all commands, or `null`. Loading is a normal part of a replica's full sync. */
-export function findBlockingCondition(node: NodeStatus): 'busy' | 'loading' | null {
-  if (node.condition === 'busy') return 'busy';
+export function findBlockingCondition(node: NodeStatus): 'busy' | 'loading' | 'denied' | null {
+  if (node.condition === 'busy' || node.condition === 'denied') return node.condition;
   return node.condition === 'loading' && node.replication?.role !== 'replica' ? 'loading' : null;
 }
 
@@ -282,7 +283,8 @@ function getCondition(proxy: ProxyStatus): ProxyHealth {
   if (proxy.requiresAuth) return 'auth required';
   const nodes = proxy.nodes.filter((node) => !isUnused(node));
   const blocked = nodes.map(findBlockingCondition).find((condition) => condition !== null);
-  if (blocked !== undefined) return `Redis ${blocked}`;
+  if (blocked !== undefined)
+    return blocked === 'denied' ? 'Redis denies login' : `Redis ${blocked}`;
   if (nodes.some(({ limitedBy }) => limitedBy === 'maxclients')) return 'Redis at maxclients';
   if (proxy.coveredSlots !== SLOT_COUNT || nodes.some(isWaiting)) return 'not serving';
   if (nodes.some(isUnresponsive)) return 'Redis down';

@@ -59,10 +59,16 @@ export interface BackendStatus {
  * - `busy`: a script or function has run for longer than `busy-reply-threshold` (BUSY).
  * - `loading`: it is loading its data (LOADING).
  * - `write-error`: it cannot write its AOF or snapshot, and therefore rejects writes (MISCONF).
+ * - `denied`: it does not accept the proxy's login (NOAUTH or WRONGPASS).
  */
-export type ServerCondition = 'busy' | 'loading' | 'write-error';
+export type ServerCondition = 'busy' | 'loading' | 'write-error' | 'denied';
 
-export const SERVER_CONDITIONS: readonly ServerCondition[] = ['busy', 'loading', 'write-error'];
+export const SERVER_CONDITIONS: readonly ServerCondition[] = [
+  'busy',
+  'loading',
+  'write-error',
+  'denied',
+];
 
 const SERVING_MODES: readonly ServingMode[] = ['lease', 'solo', 'waiting', 'replica', 'unmanaged'];
 

@@ -19,6 +19,7 @@ const SERVER_STATES: Record<Exclude<ServerView['state'], 'ok'>, [Tone, string]> 
   busy: ['critical', 'Busy'],
   loading: ['warning', 'Loading'],
   'write-error': ['critical', 'Cannot write'],
+  denied: ['critical', 'Login rejected'],
   unknown: ['neutral', 'Unknown'],
 };
 

@@ -191,6 +191,23 @@ test('a master that is loading its data replies LOADING', async () => {
   await expect.poll(() => shard.fetchStatus(master), POLL).toMatchObject({ condition: 'loading' });
 });
 
+test.each([undefined, 'old'])(
+  'a master whose password is changed from %s is reported as denying the login',
+  async (password) => {
+    const { master, shard } = await startShard(
+      password === undefined ? {} : { requirepass: password },
+      password === undefined ? {} : { backendPassword: password },
+    );
+    const direct = await connect(master.server);
+    if (password !== undefined) await direct.command('AUTH', password);
+    await direct.command('CONFIG', 'SET', 'requirepass', 'new');
+    await direct.command('CLIENT', 'KILL', 'TYPE', 'normal');
+    await expect.poll(() => shard.fetchStatus(master), POLL).toMatchObject({ condition: 'denied' });
+    await direct.command('CONFIG', 'SET', 'requirepass', password ?? '');
+    await expect.poll(() => shard.fetchStatus(master), POLL).not.toHaveProperty('condition');
+  },
+);
+
 test('a master that cannot save is reported, and hands over all its writes', async () => {
   const { master, replica, shard } = await startShard({}, {}, { durability: 'replicated' });
   const [client, direct] = [await connect(master.proxy), await connect(master.server)];

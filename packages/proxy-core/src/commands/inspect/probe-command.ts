@@ -154,5 +154,5 @@ function toError(reply: string): string | null {
   return reply
     .slice(1)
     .trimEnd()
-    .replaceAll(/\S+:\d+/g, 'the backend');
+    .replaceAll(/(?:Redis server )?\S+:\d+/g, 'the backend');
 }

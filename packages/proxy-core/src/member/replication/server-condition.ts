@@ -7,10 +7,13 @@ const CONDITIONS = new Map<string, ServerCondition>([
   ['BUSY', 'busy'],
   ['LOADING', 'loading'],
   ['MISCONF', 'write-error'],
+  ['NOAUTH', 'denied'],
 ]);
 
 /** Tracks why a running server rejects commands, and since when. */
 export class ConditionWatch {
+  /** The server rejected the password at the last attempt to connect. */
+  isLoginRejected = false;
   readonly #client: RedisControlClient;
   readonly #clock: Clock;
   #condition: ServerCondition | undefined;
@@ -21,9 +24,10 @@ export class ConditionWatch {
     this.#clock = clock;
   }
 
-  /** `undefined` if the server accepts commands or is not connected. */
+  /** `undefined` if the server accepts commands or cannot be reached. */
   get condition(): ServerCondition | undefined {
-    return this.#client.isConnected ? this.#condition : undefined;
+    if (this.#client.isConnected) return this.#condition;
+    return this.isLoginRejected ? 'denied' : undefined;
   }
 
   /** How long the condition has lasted. */
