@@ -25,7 +25,11 @@ const FAILURES = {
 };
 
 /** Returns what the facts of an incident have meant for clients, and when. If it never began, `start` is `Infinity` and `end` is `-Infinity`. */
-export function findEffect(facts: readonly Fact[]): { effect: IncidentEffect; start: number; end: number } {
+export function findEffect(facts: readonly Fact[]): {
+  effect: IncidentEffect;
+  start: number;
+  end: number;
+} {
   const periods = listPeriods(facts);
   const byShard = groupBy(periods, ({ cluster, shard, access }) => `${cluster} ${shard} ${access}`);
   const outages = [...byShard.values()].map((own): ShardOutage => {
@@ -63,7 +67,9 @@ function listPeriods(facts: readonly Fact[]): Period[] {
       return { cluster: event.cluster ?? '', shard, access, start, end, isInferred: false };
     });
   const probed = facts.flatMap((fact) =>
-    fact.event.problem?.access ? toPeriods({ ...fact, start: findStart(fact, facts) }, fact.shards) : [],
+    fact.event.problem?.access
+      ? toPeriods({ ...fact, start: findStart(fact, facts) }, fact.shards)
+      : [],
   );
   const down = facts.flatMap((fact) =>
     fact.name === 'outage' || fact.name === 'SLOTS_DOWN' ? toPeriods(fact, [null]) : [],
