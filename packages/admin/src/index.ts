@@ -178,6 +178,7 @@ export { ClusterMonitor } from './monitor/cluster-monitor.ts';
 export { monitorUpstreamProxy } from './monitor/upstream-monitor.ts';
 export type { UpstreamProxyOptions } from './upstream-proxy.ts';
 export type { MonitorOptions } from './monitor/cluster-monitor.ts';
+export { addProblemHosts } from './monitor/problem-place.ts';
 export type {
   ClusterSummary,
   ClusterView,

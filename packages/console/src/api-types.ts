@@ -73,6 +73,8 @@ export interface ProblemView {
   readonly cluster: string | null;
   /** What it is about, such as the address of a proxy. */
   readonly subject: string;
+  /** The hosts at fault, if they are known. */
+  readonly hosts?: readonly string[];
   readonly message: string;
   /** What the system is doing about it by itself, if anything. */
   readonly remediation: string | null;
@@ -394,7 +396,7 @@ export interface SlowLog {
 
 /** The latest events of the broker's timeline, newest first. */
 export interface Timeline {
-  /** The incidents that `events` belong to. With a limit, the latest incident is always among them. */
+  /** The incidents that `events` belong to. The pinned ones are among them whatever the limit. */
   readonly incidents: readonly IncidentView[];
   readonly events: readonly {
     readonly id: number;
@@ -424,6 +426,8 @@ export interface IncidentView {
   readonly resolution: string;
   /** The title, the effect and the resolution in one line. */
   readonly summary: string;
+  /** It is one of the few that matter most: they were critical, or their cause remains. */
+  readonly isPinned: boolean;
   /** The effect on clients in words, or `none`. */
   readonly effect: string;
 }

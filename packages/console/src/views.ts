@@ -1,5 +1,6 @@
 // Builds the responses from a frame. `scope` is the clusters that the caller is limited to, or `null`.
 import {
+  addProblemHosts,
   formatOutage,
   formatReplicaSync,
   getProxyHealth,
@@ -315,9 +316,10 @@ function getHealth(problems: readonly Pick<Problem, 'severity'>[]): Api.Health {
 }
 
 function toProblemViews(frame: Frame, problems: readonly Problem[]): Api.ProblemView[] {
-  return problems
-    .slice(0, LIST_LENGTH_MAX)
-    .map((problem) => ({ ...problem, action: suggestAction(frame, problem) }));
+  return addProblemHosts(frame.snapshot, problems.slice(0, LIST_LENGTH_MAX)).map((problem) => ({
+    ...problem,
+    action: suggestAction(frame, problem),
+  }));
 }
 
 // A forced failover is never suggested: waiting for the master may save its data.

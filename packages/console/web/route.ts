@@ -1,5 +1,10 @@
 import { signal } from '@preact/signals';
 
+import type { HistoryRange } from '../src/api-types.ts';
+
+/** The period of the charts, which is kept from one view to the next. */
+export const chartRange = signal<HistoryRange>('5m');
+
 /** The location, from a hash such as `#/traffic/demo`. */
 export const route = signal(readRoute());
 

@@ -8,6 +8,12 @@ import type { ProxyStatus, Snapshot } from '../status/snapshot.ts';
 
 type Place = Pick<ProblemEvent['problem'], 'proxy' | 'hosts' | 'shards'>;
 
+/** Returns the problems with `hosts` completed from their subjects, by the names that the timeline uses. */
+export function addProblemHosts(snapshot: Snapshot, problems: readonly Problem[]): Problem[] {
+  const locator = new ProblemLocator(snapshot);
+  return problems.map((problem) => ({ ...problem, hosts: locator.locate(problem).hosts ?? [] }));
+}
+
 /** Locates the problems of one snapshot. */
 export class ProblemLocator {
   readonly #snapshot: Snapshot | null;

@@ -8,6 +8,7 @@ type Value = number | null | undefined;
 const integer = new Intl.NumberFormat('en-US', { maximumFractionDigits: 0 });
 const timeOfDay = new Intl.DateTimeFormat('en-GB', { timeStyle: 'medium' });
 const weekday = new Intl.DateTimeFormat('en-GB', { weekday: 'short' });
+const date = new Intl.DateTimeFormat('en-GB', { day: 'numeric', month: 'short' });
 const day = new Intl.DateTimeFormat('en-GB', { dateStyle: 'full' });
 
 /** Formats an exact count: `16,384`. */
@@ -42,10 +43,11 @@ export function formatTime(timeMs: number): string {
   return timeOfDay.format(timeMs);
 }
 
-/** Formats a recent time like `formatTime`, with its weekday unless that is today: `Tue 21:04:59`. */
+/** Formats a recent time like `formatTime`, with its weekday unless that is today: `Tue 21:04:59`. From six days on, it has the date instead. */
 export function formatMoment(timeMs: number, nowMs: number): string {
   const isToday = formatDay(timeMs) === formatDay(nowMs);
-  return isToday ? formatTime(timeMs) : `${weekday.format(timeMs)} ${formatTime(timeMs)}`;
+  const prefix = nowMs - timeMs < 6 * 86_400_000 ? weekday : date;
+  return isToday ? formatTime(timeMs) : `${prefix.format(timeMs)} ${formatTime(timeMs)}`;
 }
 
 /** Formats Unix milliseconds as the local date. */
@@ -61,4 +63,9 @@ export function pluralize(count: number, singular: string, plural = `${singular}
 /** Turns a phrase into the start of a sentence. */
 export function capitalize(text: string): string {
   return text.charAt(0).toUpperCase() + text.slice(1);
+}
+
+/** Lists up to three names: `a, b, c and 2 more`. */
+export function formatFirst(names: readonly (string | number)[]): string {
+  return names.slice(0, 3).join(', ') + (names.length > 3 ? ` and ${names.length - 3} more` : '');
 }

@@ -120,7 +120,8 @@ function Verification({ backup }: { backup: Backup }) {
           {isDamaged ? 'Damaged' : 'No damage found'}
         </Badge>
       )}{' '}
-      Last sample: {format(sampleAgeMs)}. Last full verification: {format(verificationAgeMs)}.
+      Last verification of a sample: {format(sampleAgeMs)}. Last full verification:{' '}
+      {format(verificationAgeMs)}.
     </p>
   );
 }

@@ -1,7 +1,7 @@
 import { formatBytes, formatDuration } from '@undermoon/runtime';
 import type { ClusterSummary, Health, Overview, ProblemView } from '../../src/api-types.ts';
 import { ActionButton, ClusterActions, CreateButton } from '../actions/action-button.tsx';
-import { usePoll } from '../api.ts';
+import { getServerTime, usePoll } from '../api.ts';
 import { Badge, Card, Stat } from '../components/basics.tsx';
 import { Icon } from '../components/icon.tsx';
 import {
@@ -14,7 +14,15 @@ import {
   TimeLeft,
 } from '../components/shared.tsx';
 import { createNumberColumn, Table, usePage, type Column } from '../components/table.tsx';
-import { capitalize, formatCount, formatInteger, formatTime, pluralize } from '../lib/format.ts';
+import {
+  capitalize,
+  formatCount,
+  formatFirst,
+  formatInteger,
+  formatTime,
+  pluralize,
+} from '../lib/format.ts';
+import { SPANS_MS } from '../lib/periods.ts';
 import { toSparklinePath } from '../lib/scales.ts';
 import { linkTo } from '../route.ts';
 import { findCurrentCluster, NoCluster } from './cluster-page.tsx';
@@ -68,11 +76,25 @@ const CLUSTER_COLUMNS: Column<ClusterSummary>[] = [
 export function OverviewView({ overview, isStale }: { overview: Overview; isStale: boolean }) {
   const { clusters } = overview;
   const cluster = findCurrentCluster(overview) ?? clusters[0];
+  const timeline = usePoll('GET api/events', { limit: 5 });
+  const entries = timeline.data ? listEntries(timeline.data) : [];
+  const pinned = entries.filter(
+    ({ incident, time }) =>
+      incident?.isPinned &&
+      (incident.state !== 'resolved' ||
+        (incident.endedAt ?? time) > getServerTime() - SPANS_MS['24h']),
+  );
+  const recent = entries.filter((entry) => !pinned.includes(entry)).slice(0, 5);
   return (
     <>
       <Headline overview={overview} isStale={isStale} />
       <Notices messages={overview.notices} />
       {overview.problems.length > 0 && <Problems overview={overview} />}
+      {pinned.length > 0 && (
+        <Card title="Incidents" hint="Unresolved, or in the last 24 hours">
+          <EntryList entries={pinned} />
+        </Card>
+      )}
       {clusters.map(
         ({ name, migration }) =>
           migration && (
@@ -91,8 +113,17 @@ export function OverviewView({ overview, isStale }: { overview: Overview; isStal
       {cluster ? <Totals overview={overview} /> : <NoCluster />}
       {cluster && !isStale && overview.margin && <Margin {...overview.margin} />}
       <div class="columns wide-first">
-        {cluster && <TotalChart cluster={cluster.name} />}
-        <RecentEvents />
+        {cluster && <TotalChart cluster={cluster.name} timeline={timeline.data} />}
+        <Card
+          title="Recent events"
+          aside={
+            <a class="link" href={linkTo('timeline')}>
+              All events
+            </a>
+          }
+        >
+          <Loaded from={timeline}>{() => <EntryList entries={recent} isBrief />}</Loaded>
+        </Card>
       </div>
       {cluster && (
         <Card title="Clusters" aside={<CreateButton look="small" />}>
@@ -182,7 +213,7 @@ function Problems({ overview: { problems, problemCount } }: { overview: Overview
 }
 
 function Problem({ problem }: { problem: ProblemView }) {
-  const { severity, cluster, message, remediation, fix, action } = problem;
+  const { severity, cluster, hosts = [], message, remediation, fix, action } = problem;
   return (
     <li class="problem">
       <Badge tone={severity}>{capitalize(severity)}</Badge>
@@ -190,7 +221,13 @@ function Problem({ problem }: { problem: ProblemView }) {
         <p class="strong">
           <Message text={message} />
         </p>
-        <dl class="muted">
+        <dl class="facts muted">
+          {hosts.length > 0 && (
+            <>
+              <dt>{hosts.length > 1 ? 'Hosts' : 'Host'}</dt>
+              <dd>{formatFirst(hosts)}</dd>
+            </>
+          )}
           {remediation !== null && (
             <>
               <dt>Automatic</dt>
@@ -256,19 +293,5 @@ function Totals({ overview: { clusters, proxies } }: { overview: Overview }) {
         {formatInteger(proxies.spare)} spare · {formatInteger(proxies.failed)} failed
       </Stat>
     </dl>
-  );
-}
-
-function RecentEvents() {
-  const timeline = usePoll('GET api/events', { limit: 5 });
-  const link = (
-    <a class="link" href={linkTo('timeline')}>
-      All events
-    </a>
-  );
-  return (
-    <Card title="Recent events" aside={link}>
-      <Loaded from={timeline}>{(data) => <EntryList entries={listEntries(data)} isBrief />}</Loaded>
-    </Card>
   );
 }

@@ -81,7 +81,7 @@ function InForce({ setting: { name, value: stored, inForce } }: { setting: Setti
         </p>
       ))}
       {!isStoredShown && stored !== null && <p class="muted">Stored as {stored}</p>}
-      {stored === null && <p class="muted">From the local configuration</p>}
+      {stored === null && <p class="muted">Local configuration</p>}
     </div>
   );
 }

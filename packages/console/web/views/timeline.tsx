@@ -10,10 +10,12 @@ import {
   capitalize,
   formatAge,
   formatDay,
-  formatTime,
+  formatMoment,
   formatWholeSeconds,
   pluralize,
 } from '../lib/format.ts';
+import { chooseRange } from '../lib/periods.ts';
+import { chartRange, linkTo } from '../route.ts';
 
 type Event = Timeline['events'][number];
 
@@ -111,26 +113,48 @@ function IncidentItem({
   events: readonly Event[];
   isBrief?: boolean | undefined;
 }) {
-  const { severity, state, startedAt, endedAt, title, effect, resolution } = incident;
+  const { severity, state, startedAt, endedAt, clusters, title, effect, resolution } = incident;
   const tones = { ongoing: severity, mitigated: 'warning', resolved: 'ok' } as const;
   const duration = formatWholeSeconds((endedAt ?? getServerTime()) - startedAt);
   const isInstant = endedAt !== null && endedAt - startedAt < 500;
+  const range = chooseRange(getServerTime() - startedAt);
   return (
     <li class="incident">
       <SeverityIcon severity={severity} />
       <div class="grow">
-        <p class="strong">
-          <Message text={title} />
-        </p>
-        <p>
-          <Message text={effect === 'none' ? 'No effect on clients' : capitalize(effect)} />.{' '}
-          {resolution && <Message text={`${capitalize(resolution)}.`} />}
-        </p>
-        {!isInstant && (
-          <Badge tone={tones[state]}>
-            {capitalize(state)} {endedAt === null ? 'for' : 'after'} {duration}
-          </Badge>
-        )}
+        <div class="row">
+          <p class="strong">
+            <Message text={title} />
+          </p>
+          {!isInstant && (
+            <Badge tone={tones[state]}>
+              {capitalize(state)} {endedAt === null ? 'for' : 'after'} {duration}
+            </Badge>
+          )}
+          {range !== null && clusters[0] !== undefined && (
+            <a
+              class="link"
+              href={linkTo('traffic', clusters[0])}
+              onClick={() => (chartRange.value = range)}
+            >
+              Charts
+            </a>
+          )}
+        </div>
+        <dl class="facts">
+          <dt>Clients</dt>
+          <dd>
+            <Message text={effect === 'none' ? 'No effect' : effect} />
+          </dd>
+          {resolution && (
+            <>
+              <dt>{state === 'resolved' ? 'Resolution' : 'So far'}</dt>
+              <dd>
+                <Message text={resolution} />
+              </dd>
+            </>
+          )}
+        </dl>
         <details>
           <summary class="muted">{pluralize(events.length, 'event')}</summary>
           <ol class={isBrief ? 'events brief' : 'events'}>
@@ -156,7 +180,7 @@ function SeverityIcon({ severity }: Pick<Event, 'severity'>) {
 function Time({ time, isBrief }: { time: number; isBrief?: boolean | undefined }) {
   return (
     <time class="muted" dateTime={new Date(time).toISOString()}>
-      {isBrief ? formatAge(getServerTime() - time) : formatTime(time)}
+      {isBrief ? formatAge(getServerTime() - time) : formatMoment(time, getServerTime())}
     </time>
   );
 }

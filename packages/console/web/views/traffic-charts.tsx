@@ -6,7 +6,7 @@ import { Card } from '../components/basics.tsx';
 import { Chart, MarkerLabel } from '../components/chart.tsx';
 import { Loaded } from '../components/shared.tsx';
 import { createNumberColumn, Table, type Column } from '../components/table.tsx';
-import { formatCount, formatMoment, formatPercent, UNKNOWN } from '../lib/format.ts';
+import { formatCount, formatFirst, formatMoment, formatPercent, UNKNOWN } from '../lib/format.ts';
 import type { Marker } from '../lib/markers.ts';
 
 const formatRatio: typeof formatCount = (value) =>
@@ -86,7 +86,7 @@ export function TrafficCharts(props: {
               label="Markers"
               columns={MARKER_COLUMNS}
               rows={rows}
-              empty="No failovers, scaling or incidents"
+              empty="No failovers, switchovers, scaling or incidents"
               pageSize={6}
             />
           )}
@@ -106,8 +106,4 @@ function toSeries({ shards, total, stepMs }: History, field: keyof Series) {
   if (field !== 'errorsPerSecond') return lines;
   // The errors that proxies return themselves, as during a failover, belong to no shard.
   return [...lines, { label: 'All clients', values: total[field], color: 'critical' }];
-}
-
-function formatFirst(names: readonly (string | number)[]): string {
-  return names.slice(0, 3).join(', ') + (names.length > 3 ? ` and ${names.length - 3} more` : '');
 }

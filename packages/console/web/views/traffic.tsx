@@ -1,20 +1,21 @@
 import { useSignal } from '@preact/signals';
 import { formatBytes, formatDuration } from '@undermoon/runtime';
 
-import type { ClusterView, HistoryRange, ShardView } from '../../src/api-types.ts';
+import type { ClusterView, ShardView, Timeline } from '../../src/api-types.ts';
 import { ActionButton } from '../actions/action-button.tsx';
 import { getServerTime, usePoll } from '../api.ts';
 import { Badge, Card, Segmented, Stat } from '../components/basics.tsx';
 import { Chart, MarkerLabel } from '../components/chart.tsx';
 import { HealthBadge, Loaded, Memory, ServerState } from '../components/shared.tsx';
 import { createNumberColumn, Table, type Column } from '../components/table.tsx';
-import { capitalize, formatCount, formatInteger, pluralize } from '../lib/format.ts';
+import { capitalize, formatCount, formatInteger, formatMoment, pluralize } from '../lib/format.ts';
 import { listMarkers } from '../lib/markers.ts';
+import { findLateStart, SPANS_MS } from '../lib/periods.ts';
+import { chartRange as range } from '../route.ts';
 import type { ClusterProps } from './cluster-page.tsx';
 import { TrafficCharts } from './traffic-charts.tsx';
 
 const PERIODS = { '5m': '5 minutes', '1h': 'hour', '24h': '24 hours' };
-const SPANS_MS = { '5m': 300_000, '1h': 3_600_000, '24h': 86_400_000 };
 const RANGES = [
   ['5m', '5 minutes'],
   ['1h', '1 hour'],
@@ -88,7 +89,6 @@ const COMMAND_COLUMNS: Column<ClusterView['commands'][number]>[] = [
 
 export function TrafficView({ cluster }: ClusterProps) {
   const { name } = cluster;
-  const range = useSignal<HistoryRange>('5m');
   const shard = useSignal<number | undefined>(undefined);
   const history = usePoll('GET api/clusters/:name/history', {
     name,
@@ -98,6 +98,7 @@ export function TrafficView({ cluster }: ClusterProps) {
   const timeline = usePoll('GET api/events');
   const { shards = [], shardCount = 0, stepMs = 0 } = history.data ?? {};
   const since = getServerTime() - SPANS_MS[range.value];
+  const start = history.data && findLateStart(history.data, since);
   const markers = { ...timeline, data: timeline.data && listMarkers(timeline.data, name, since) };
   return (
     <>
@@ -126,10 +127,17 @@ export function TrafficView({ cluster }: ClusterProps) {
         </span>
         <span class="row marker-key">
           <MarkerLabel kind="failover" />
+          <MarkerLabel kind="switchover" />
           <MarkerLabel kind="scaling" />
           <MarkerLabel kind="incident" />
         </span>
       </div>
+      {start !== null && (
+        <p class="muted">
+          No data before {formatMoment(start, getServerTime())}. Charts start when a cluster is
+          created, and again if its proxies and all brokers restart together.
+        </p>
+      )}
       <TrafficCharts history={history} markers={markers} period={PERIODS[range.value]} />
       <Details name={name} onSelect={(selected) => (shard.value = selected)} />
     </>
@@ -205,7 +213,7 @@ function ClusterStats({ cluster }: Pick<ClusterProps, 'cluster'>) {
 }
 
 /** The recent throughput of a whole cluster. */
-export function TotalChart({ cluster }: { cluster: string }) {
+export function TotalChart({ cluster, timeline }: { cluster: string; timeline: Timeline | null }) {
   const history = usePoll('GET api/clusters/:name/history', { name: cluster });
   return (
     <Card title="Throughput" hint={`${cluster} · last 5 minutes`}>
@@ -215,6 +223,7 @@ export function TotalChart({ cluster }: { cluster: string }) {
             label="Throughput"
             times={times}
             stepMs={stepMs}
+            markers={timeline ? listMarkers(timeline, cluster, times[0] ?? 0) : []}
             format={formatCount}
             series={[
               { label: 'Commands/s', values: total.opsPerSecond },

@@ -42,7 +42,8 @@ export const SCENARIOS: Record<string, (testbed: Testbed) => Promise<void>> = {
   'fails over, drains and rebalances': maintain,
   'every view passes axe and fits a phone': checkViews,
   'stops showing a healthy status while the broker is frozen': freezeBroker,
-  'reconnects after a restart of the broker, which keeps the timeline': restartBroker,
+  'reconnects after a restart of the broker, which keeps the charts and the timeline':
+    restartBroker,
   'a read token gets no actions and no key names, until it is revoked': useReadToken,
   'deletes and creates a cluster': recreate,
 };
@@ -129,7 +130,7 @@ async function showBackup({ cluster, view }: Testbed): Promise<void> {
   await warning.waitFor({ state: 'detached' });
 }
 
-async function watchFailover({ cluster, view }: Testbed): Promise<void> {
+async function watchFailover({ cluster, traffic, view }: Testbed): Promise<void> {
   const { brokerClient } = cluster;
   await view.show('Overview');
   const killing = cluster.killHost();
@@ -139,7 +140,7 @@ async function watchFailover({ cluster, view }: Testbed): Promise<void> {
     TIMEOUT,
   );
   await view.page.getByRole('heading', { level: 1, name: 'attention' }).waitFor();
-  const events = view.page.getByRole('region', { name: 'Recent events' });
+  const events = view.page.getByRole('region', { name: 'Incidents' });
   await events.getByText(`Failed over to ${failover.replica}`).waitFor();
   const delayMs = Date.now() - failover.time;
   console.info(`the page showed the failover ${delayMs} ms after the broker recorded it`);
@@ -147,7 +148,7 @@ async function watchFailover({ cluster, view }: Testbed): Promise<void> {
   const killed = await killing;
   await view.page
     .getByRole('region', { name: 'Problems' })
-    .getByText(killed.address)
+    .getByText(killed.host, { exact: true })
     .first()
     .waitFor();
   await view.capture('problem');
@@ -157,7 +158,8 @@ async function watchFailover({ cluster, view }: Testbed): Promise<void> {
   const tile = view.page.getByRole('article', { name: `Proxy ${killed.address}` });
   await tile.getByText('Failed').waitFor();
   await view.capture('topology', 'light');
-  await view.show('Traffic');
+  await view.show('Overview');
+  await events.getByRole('link', { name: 'Charts' }).first().click();
   await view.page
     .getByRole('group', { name: 'Legend of Errors' })
     .getByText('All clients')
@@ -166,7 +168,11 @@ async function watchFailover({ cluster, view }: Testbed): Promise<void> {
   const markers = view.page.getByRole('table', { name: 'Markers' });
   await markers.getByText(failover.message).waitFor();
   await markers.getByText('Incident', { exact: true }).first().waitFor();
-  await view.page.getByRole('table', { name: 'Error types' }).waitFor();
+  await view.page.getByText('No data before').waitFor();
+  await traffic.runFailingCommand();
+  const errors = view.page.getByRole('table', { name: 'Error types' });
+  await errors.getByRole('row', { name: /^WRONGTYPE LPUSH/ }).waitFor();
+  await view.page.getByRole('button', { name: '5 minutes' }).click();
   await cluster.restartHost(killed);
   await waitUntilAllRight(view);
 }
@@ -250,6 +256,8 @@ async function maintain({ cluster, view }: Testbed): Promise<void> {
   assert.ok((await findMasters()).every(({ proxyAddress }) => proxyAddress !== proxy));
   await assertRecorded(cluster, 'proxy-drained');
   await view.perform('Undrain', proxy);
+  await view.show('Traffic');
+  await view.page.getByRole('row', { name: /Switchover .+ was drained/ }).waitFor();
   await cluster.waitUntilHealthy();
   await cluster.brokerClient.balanceCluster(cluster.name);
 }
@@ -292,6 +300,9 @@ async function restartBroker({ cluster, view }: Testbed): Promise<void> {
   await view.assertAccessible();
   await cluster.broker.start();
   await waitUntilAllRight(view);
+  await view.show('Traffic');
+  await view.page.getByRole('button', { name: '24 hours' }).click();
+  await view.page.getByRole('row', { name: /^WRONGTYPE LPUSH/ }).waitFor();
   await view.show('Timeline');
   const incident = view.page.getByRole('listitem').filter({ hasText: failover.message }).first();
   await incident.getByText(`Failed over to ${failover.replica}`).waitFor();

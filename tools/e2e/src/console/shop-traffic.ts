@@ -1,3 +1,4 @@
+import assert from 'node:assert/strict';
 import { setTimeout as wait } from 'node:timers/promises';
 import type { LocalCluster } from '@undermoon/local-cluster';
 import { seededRandom } from '@undermoon/testkit';
@@ -47,6 +48,11 @@ export class ShopTraffic {
   /** Runs a script that is slow enough for the slow log. */
   async runSlowCommand(): Promise<void> {
     await this.#redis.eval(SLOW_SCRIPT, 1, BIG_KEY);
+  }
+
+  /** Sends a command that Redis rejects with WRONGTYPE. */
+  async runFailingCommand(): Promise<void> {
+    await assert.rejects(this.#redis.lpush(BIG_KEY, 'v'), /WRONGTYPE/);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
