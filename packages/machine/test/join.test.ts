@@ -5,7 +5,7 @@ import { rotateMachine, upgradeMachine, type InitOptions } from '../src/index.ts
 import type { System } from '../src/system.ts';
 import { getProgressKey } from './fake/invariants.ts';
 import { createFirstMachine, createSite, type Operation } from './fake/site.ts';
-import { interruptSetup } from './scenarios.ts';
+import { CPU_BOUND, interruptSetup } from './scenarios.ts';
 
 /** @param changes How the machine differs from one that meets all requirements. */
 const init =
@@ -14,8 +14,9 @@ const init =
     initMachine({ ...options, system: { ...options.system, ...changes }, cluster: 'demo', ...own });
 
 // oxlint-disable-next-line vitest/expect-expect -- the scenario has the assertions
-it('sets up a cluster although init and join are killed at every step', () =>
-  interruptSetup(['10.0.0.1', '10.0.0.2']));
+it('sets up a cluster although init and join are killed at every step', CPU_BOUND, () =>
+  interruptSetup(['10.0.0.1', '10.0.0.2']),
+);
 
 it('admits three control machines when several join at once, and a successor at a used address', async () => {
   const site = await createSite();

@@ -5,41 +5,46 @@ import { inviteMachine, joinMachine, listMachines, PATHS, recoverMachine } from 
 import { removeMachine, resetMachine } from '../src/index.ts';
 import type { FakeMachine } from './fake/machine.ts';
 import { createCluster, createFirstMachine, type Operation } from './fake/site.ts';
+import { CPU_BOUND } from './scenarios.ts';
 
 const remove =
   ({ address }: FakeMachine): Operation<boolean> =>
   (options) =>
     removeMachine({ ...options, address });
 
-it('replaces a running member although the command is killed at every step', async () => {
-  const [site, first, leaving, third] = await createCluster();
-  const changeCount = site.changes.length;
-  await expect(site.run(first, remove(leaving))).rejects.toThrow('no room for its servers');
-  expect(site.changes).toHaveLength(changeCount);
-  const spare = await site.join((await site.run(first, inviteMachine)).token);
-  await expect(site.run(leaving, resetMachine)).rejects.toThrow('this machine is a member');
-  site.interruptEverywhere();
-  const removing = site.start(first, remove(leaving));
-  await site.scheduler.runUntil(() => !site.cluster.registered.includes(leaving.address));
-  // Until then, the machine that leaves has the only other copy.
-  const replicas = site.cluster.listNodes(spare.address);
-  expect(replicas.map(({ sync }) => getSyncState(sync))).toEqual(['in-sync', 'in-sync']);
-  // The last interruption came after the last change to the cluster.
-  await expect(site.finish(removing)).rejects.toThrow('the cluster has no machine 10.0.0.2');
-  expect(site.etcd.voters).toEqual([first.address, third.address]);
-  await expect(site.run(leaving, joinMachine)).rejects.toThrow('was removed from the cluster');
+it(
+  'replaces a running member although the command is killed at every step',
+  CPU_BOUND,
+  async () => {
+    const [site, first, leaving, third] = await createCluster();
+    const changeCount = site.changes.length;
+    await expect(site.run(first, remove(leaving))).rejects.toThrow('no room for its servers');
+    expect(site.changes).toHaveLength(changeCount);
+    const spare = await site.join((await site.run(first, inviteMachine)).token);
+    await expect(site.run(leaving, resetMachine)).rejects.toThrow('this machine is a member');
+    site.interruptEverywhere();
+    const removing = site.start(first, remove(leaving));
+    await site.scheduler.runUntil(() => !site.cluster.registered.includes(leaving.address));
+    // Until then, the machine that leaves has the only other copy.
+    const replicas = site.cluster.listNodes(spare.address);
+    expect(replicas.map(({ sync }) => getSyncState(sync))).toEqual(['in-sync', 'in-sync']);
+    // The last interruption came after the last change to the cluster.
+    await expect(site.finish(removing)).rejects.toThrow('the cluster has no machine 10.0.0.2');
+    expect(site.etcd.voters).toEqual([first.address, third.address]);
+    await expect(site.run(leaving, joinMachine)).rejects.toThrow('was removed from the cluster');
 
-  leaving.write(`${PATHS.config}/proxy.local.conf`, '');
-  await site.run(leaving, resetMachine);
-  expect([...leaving.services.keys(), ...leaving.enabled]).toEqual([]);
-  expect(['/etc', '/opt', '/var'].flatMap((path) => leaving.list(path))).toEqual([
-    `${PATHS.config}/proxy.local.conf`,
-  ]);
-  site.shouldInterrupt = () => false;
-  expect((await site.run(first, listMachines)).controlAdvice).toMatch(/join" on 10.0.0.4$/);
-  await site.run(spare, joinMachine);
-  expect(await site.run(first, listMachines)).toMatchObject({ risk: null, controlAdvice: null });
-});
+    leaving.write(`${PATHS.config}/proxy.local.conf`, '');
+    await site.run(leaving, resetMachine);
+    expect([...leaving.services.keys(), ...leaving.enabled]).toEqual([]);
+    expect(['/etc', '/opt', '/var'].flatMap((path) => leaving.list(path))).toEqual([
+      `${PATHS.config}/proxy.local.conf`,
+    ]);
+    site.shouldInterrupt = () => false;
+    expect((await site.run(first, listMachines)).controlAdvice).toMatch(/join" on 10.0.0.4$/);
+    await site.run(spare, joinMachine);
+    expect(await site.run(first, listMachines)).toMatchObject({ risk: null, controlAdvice: null });
+  },
+);
 
 it('does not give up the only copy, and replaces a lost member', async () => {
   const [site, first, lost] = await createCluster();

@@ -4,11 +4,12 @@ import { inviteMachine, listMachines } from '../src/index.ts';
 import { getProgressKey } from './fake/invariants.ts';
 import type { FakeMachine } from './fake/machine.ts';
 import { createCluster } from './fake/site.ts';
-import { expectRotated, interruptRotation, rotate } from './scenarios.ts';
+import { CPU_BOUND, expectRotated, interruptRotation, rotate } from './scenarios.ts';
 
 // oxlint-disable-next-line vitest/expect-expect -- the scenario has the assertions
-it('keeps its invariant when a machine is killed at every step', () =>
-  interruptRotation(['10.0.0.1']));
+it('keeps its invariant when a machine is killed at every step', CPU_BOUND, () =>
+  interruptRotation(['10.0.0.1']),
+);
 
 it('waits for machines that lack the token or are down, and lists them', async () => {
   const [site, ...machines] = await createCluster();

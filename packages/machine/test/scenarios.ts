@@ -16,6 +16,9 @@ import { AUTHORITIES, getProgressKey, SECRETS } from './fake/invariants.ts';
 import type { FakeMachine } from './fake/machine.ts';
 import { createCluster, createSite, type Operation, type Site } from './fake/site.ts';
 
+/** These scenarios compute for up to 15 seconds, which a busy machine multiplies. */
+export const CPU_BOUND = { timeout: 300_000 };
+
 const DATA = ['proxy', 'redis@7001', 'redis@7002', 'sync.timer'];
 const CONTROL = ['broker', 'coordinator', 'etcd', ...DATA];
 

@@ -2,11 +2,12 @@ import { expect, it } from 'vitest';
 
 import { rotateMachine, upgradeMachine } from '../src/index.ts';
 import { createCluster, createFirstMachine } from './fake/site.ts';
-import { expectRotated, interruptUpgrade, rotate } from './scenarios.ts';
+import { CPU_BOUND, expectRotated, interruptUpgrade, rotate } from './scenarios.ts';
 
 // oxlint-disable-next-line vitest/expect-expect -- the scenario has the assertions
-it('upgrades all machines in turn although one is killed at every step', () =>
-  interruptUpgrade(['10.0.0.2']));
+it('upgrades all machines in turn although one is killed at every step', CPU_BOUND, () =>
+  interruptUpgrade(['10.0.0.2']),
+);
 
 it('upgrades and rotates a single machine, and asks first because its shards go down', async () => {
   const [site, first] = await createFirstMachine();
