@@ -347,7 +347,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
     const options = this.#options;
     const { storage, clock } = options;
     const reporters = new ReporterRegistry(clock);
-    const spares = new SpareSurvey(options, () => runner.run({ kind: 'purge-failures' }));
+    const spares: SpareSurvey = createSpareSurvey(options, () => context);
     const applyContext = (): ApplyContext => createApplyContext(options, reporters, spares);
     const hub = createWatchHub(initial, options);
     const metrics = new BrokerMetrics({
@@ -506,6 +506,16 @@ function createApiDocumentGetter({ basePath }: ResolvedBrokerOptions): () => Jso
   const servers = [{ url: basePath || '/' }];
   let document: JsonDocument | undefined;
   return () => (document ??= new JsonDocument({ ...openApiDocument(), servers }));
+}
+
+function createSpareSurvey(
+  options: ResolvedBrokerOptions,
+  getParts: () => Pick<Components, 'runner' | 'links'>,
+): SpareSurvey {
+  const listImpairedServers = () => getParts().links.listImpairedServers();
+  return new SpareSurvey({ ...options, listImpairedServers }, () =>
+    getParts().runner.run({ kind: 'purge-failures' }),
+  );
 }
 
 function createApplyContext(

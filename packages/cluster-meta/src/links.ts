@@ -1,5 +1,5 @@
 // A link is a connection that one component needs to another, now or after a failover or a repair.
-import { explainTlsError } from '@undermoon/runtime';
+import { explainTlsError, groupBy } from '@undermoon/runtime';
 import { getControlAddress } from './control-address.ts';
 import {
   AMOUNT,
@@ -55,6 +55,8 @@ export interface LinkResult extends LinkTarget {
   readonly error: LinkError | null;
   /** How far the target's clock is at least ahead of the source's, or behind if negative. Absent if not measured. */
   readonly clockOffsetMs?: number | undefined;
+  /** The target is one of the source's Redis servers, and its disk is full or nearly so. Absent if unknown. */
+  readonly isDiskFull?: boolean | undefined;
 }
 
 /** A link whose last check failed. */
@@ -167,6 +169,49 @@ export class LinkTracker {
   }
 }
 
+/** The ends of a link, as far as blame depends on them. */
+export interface LinkEnds {
+  readonly from: { readonly host: string };
+  readonly to: { readonly name: string; readonly host: string };
+}
+
+/** Broken links that probably have one cause. */
+export interface LinkFault<Link extends LinkEnds> {
+  /** `path` means that the links do not tell which end is at fault. */
+  readonly culprit: 'source' | 'target' | 'path';
+  readonly links: readonly [Link, ...Link[]];
+}
+
+/** Groups links by their likely cause: a target that several hosts cannot reach, or a host that cannot reach several. */
+export function findLinkFaults<Link extends LinkEnds>(links: readonly Link[]): LinkFault<Link>[] {
+  const faults: LinkFault<Link>[] = [];
+  const blame = (
+    candidates: readonly Link[],
+    culprit: LinkFault<Link>['culprit'],
+    getKey: (link: Link) => string,
+    getOtherHost: ((link: Link) => string) | null,
+  ): Link[] =>
+    [...groupBy(candidates, getKey).values()].flatMap((group) => {
+      if (getOtherHost !== null && new Set(group.map(getOtherHost)).size < 2) return group;
+      faults.push({ culprit, links: group });
+      return [];
+    });
+  const rest = blame(
+    links,
+    'target',
+    ({ to }) => to.name,
+    ({ from }) => from.host,
+  );
+  const single = blame(
+    rest,
+    'source',
+    ({ from }) => from.host,
+    ({ to }) => to.host,
+  );
+  blame(single, 'path', ({ to }) => to.name, null);
+  return faults;
+}
+
 const TEXT = scalar(
   (value) => (typeof value === 'string' && value.length <= TEXT_LENGTH_MAX ? value : null),
   `a string of at most ${TEXT_LENGTH_MAX} characters`,
@@ -225,6 +270,7 @@ const CHECK = objectOf<LinkCheck>({
         ...TARGET_FIELDS,
         error: ['error', nullable(ERROR)],
         clockOffsetMs: ['clock_offset_ms', omissible(OFFSET)],
+        isDiskFull: ['disk_full', omissible(BOOLEAN)],
       }),
       LINKS_MAX,
     ),

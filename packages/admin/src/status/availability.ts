@@ -1,5 +1,5 @@
 import type { BlockedFailover } from '@undermoon/broker-api/client';
-import { type ClusterName, getControlAddress } from '@undermoon/cluster-meta';
+import { type ClusterName, getAddressPort, getControlAddress } from '@undermoon/cluster-meta';
 import { SLOT_COUNT } from '@undermoon/slots';
 
 import { getInstructions, type Instructions } from './installation.ts';
@@ -107,7 +107,7 @@ export function findAvailabilityProblems(
 
 /** Explains what a failed proxy needs before it is used again. */
 export function findFailedProxyProblem(
-  { address, cluster, epoch, nodes }: ProxyStatus,
+  { address, host, cluster, epoch, isClusterPortUp, nodes }: ProxyStatus,
   how: Instructions,
   shards?: ClusterConditions['shards'],
 ): Problem {
@@ -120,8 +120,9 @@ export function findFailedProxyProblem(
       ? ''
       : `, which leaves ${alone.length > 0 ? `${alone.join(' and ')} without a replica` : `${masters.join(' and ')} with fewer replicas`}`;
   const impact = cluster === null ? ', and no cluster uses it' : exposed;
-  const silence =
-    epoch === null ? `; its control port ${getControlAddress(address)} does not reply` : '';
+  const control = getControlAddress(address);
+  const running = isClusterPortUp ? 'it is running, but ' : '';
+  const silence = epoch === null ? `; ${running}its control port ${control} does not reply` : '';
   const create = (fix: string, remediation: string | null = null): Problem =>
     createProblem('PROXY_FAILED', 'warning', address, {
       message: `proxy ${address} is marked as failed${impact}${silence}`,
@@ -129,9 +130,11 @@ export function findFailedProxyProblem(
       fix,
     });
   if (epoch === null) {
+    const port = `connections to TCP port ${getAddressPort(control)} on ${host}`;
+    if (isClusterPortUp) return create(`Allow ${port} from the other hosts`);
     const other = cluster === null ? how.remove(address) : how.addSpare;
     return create(
-      `Start the proxy and its Redis servers${how.start('host', address)}, or ${other}`,
+      `Start the proxy and its Redis servers${how.start('host', address)}, or ${other}. If it is running, allow ${port}`,
     );
   }
   const down = nodes.filter(isUnresponsive).map((node) => node.address);

@@ -87,6 +87,7 @@ export function buildProxy(assignment: Assignment, sources: ProxySources): Proxy
     progress: report?.migrations ?? [],
     ...(settingProblems.length === 0 ? {} : { settingProblems }),
     ...(report === null ? {} : { report }),
+    ...(observation.isClusterPortUp === true && { isClusterPortUp: true }),
   };
 }
 

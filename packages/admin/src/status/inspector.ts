@@ -3,7 +3,7 @@ import type { NodeAddress } from '@undermoon/cluster-meta';
 import { getOrCreate } from '@undermoon/runtime';
 
 import { createClusterAccess, type ClusterAccess } from '../cluster-access.ts';
-import { NodeProbe, type NodeAccess } from '../node-probe.ts';
+import { NodeProbe, withProbe, type NodeAccess } from '../node-probe.ts';
 import { withBrokerRelay } from './broker-relay.ts';
 import { buildSnapshot } from './build-snapshot.ts';
 import {
@@ -48,7 +48,9 @@ export class Inspector {
   async snapshot(): Promise<Snapshot> {
     const broker = this.#broker;
     const [layout, failures] = await Promise.all([fetchLayout(broker), fetchFailures(broker)]);
-    const results = await Promise.all(layout.proxies.map((proxy) => this.#inspect(proxy)));
+    const results = await Promise.all(
+      layout.proxies.map((proxy) => this.#inspect(proxy, failures.failed.has(proxy.address))),
+    );
     // Fetched last, so that a concurrent change cannot make a proxy appear to be ahead of the broker.
     const epoch = await broker.epoch();
     return buildSnapshot({
@@ -66,21 +68,21 @@ export class Inspector {
     this.#probes.clear();
   }
 
-  async #inspect({ address, replicaAddress, nodes }: Assignment): Promise<{
+  async #inspect(
+    { address, replicaAddress, nodes }: Assignment,
+    isFailed: boolean,
+  ): Promise<{
     readonly address: NodeAddress;
     readonly observation: Observation;
     readonly servers: readonly (readonly [NodeAddress, DirectObservation])[];
   }> {
     const access = this.#access;
     const probe = this.#getProbe(address, access.proxies);
-    const [observation, isReplicaAddressUp, direct] = await Promise.all([
+    const anonymous = { tls: access.proxies.tls, credentials: null };
+    const [observation, isClusterPortUp, isReplicaAddressUp, direct] = await Promise.all([
       observeProxy(probe),
-      replicaAddress === null
-        ? undefined
-        : this.#getProbe(replicaAddress, {
-            tls: access.proxies.tls,
-            credentials: null,
-          }).isReachable(),
+      isFailed && withProbe(address, anonymous, (client) => client.isReachable()),
+      replicaAddress === null ? undefined : this.#getProbe(replicaAddress, anonymous).isReachable(),
       Promise.all(
         nodes.map(
           async ({ address: node }) =>
@@ -95,7 +97,11 @@ export class Inspector {
       const isShutOut = replication === null && reported.downForMs === 0 && probe.isProtected;
       return !requiresAuth && !isShutOut;
     });
-    return { address, observation: { ...observation, isReplicaAddressUp }, servers };
+    return {
+      address,
+      observation: { ...observation, isClusterPortUp, isReplicaAddressUp },
+      servers,
+    };
   }
 
   #getProbe(address: NodeAddress, access: NodeAccess): NodeProbe {

@@ -1,13 +1,13 @@
-// What broken links and wrong clocks mean for the failure of a host. Which replica would be promoted and which broker
-// would lead is not known, so any of them that could not do its part is a risk.
-import { describeLink } from '@undermoon/cluster-meta';
+// What broken links, wrong clocks and full disks mean for the failure of a host. Which replica would be promoted and
+// which broker would lead is not known, so any of them that could not do its part is a risk.
+import { describeLink, findLinkFaults } from '@undermoon/cluster-meta';
 import { formatDuration, groupBy } from '@undermoon/runtime';
 
 import {
   findHostName,
-  findLinkFaults,
   isClientPort,
   listBrokenLinks,
+  listFullDisks,
   listWrongClocks,
   type LinkEnd,
   type PlacedLink,
@@ -39,7 +39,8 @@ interface Participant {
 export function findLinkRisks(snapshot: Snapshot): LinkRisk[] {
   const links = listBrokenLinks(snapshot);
   const offsets = new Map(listWrongClocks(snapshot).map(({ name, offsetMs }) => [name, offsetMs]));
-  if (links.length + offsets.size === 0) return [];
+  const fullDisks = listFullDisks(snapshot);
+  if (links.length + offsets.size + fullDisks.length === 0) return [];
   const shards = listShards(snapshot.proxies);
   const plane = new ControlLinks(snapshot, links);
   const byProxy = groupBy(links, ({ to }) => to.proxy?.address ?? '');
@@ -50,11 +51,12 @@ export function findLinkRisks(snapshot: Snapshot): LinkRisk[] {
     ),
     ...findRepairRisks(snapshot, shards, links),
     ...shards.flatMap((shard) => findExpiryRisk(shard, offsets) ?? []),
+    ...shards.flatMap((shard) => findDiskRisk(shard, fullDisks) ?? []),
   ];
   return [...groupBy(risks, ({ host }) => host).values()].map(([first]) => first);
 }
 
-/** Returns a snapshot in which no repair would use the proxies that broken links are blamed on. */
+/** Returns a snapshot in which no repair would use the proxies that broken links are blamed on, or whose disk is full. */
 export function withoutCutOffSpares(snapshot: Snapshot): Snapshot {
   const blamed = findLinkFaults(listBrokenLinks(snapshot)).flatMap(({ culprit, links }) =>
     links.flatMap(({ from, to }) => {
@@ -62,8 +64,9 @@ export function withoutCutOffSpares(snapshot: Snapshot): Snapshot {
       return [from, to].flatMap(({ proxy }) => proxy ?? []);
     }),
   );
-  if (blamed.length === 0) return snapshot;
-  const cutOff = new Set(blamed);
+  const full = listFullDisks(snapshot).flatMap(({ proxy }) => proxy ?? []);
+  const cutOff = new Set([...blamed, ...full]);
+  if (cutOff.size === 0) return snapshot;
   const proxies = snapshot.proxies.map((proxy) =>
     cutOff.has(proxy) ? { ...proxy, isReported: true } : proxy,
   );
@@ -104,7 +107,7 @@ function findShardRisks(
   );
 }
 
-/** The broker does not avoid a free server that clients cannot reach, and may later make it a master. */
+/** As a last resort, the broker uses a free server that clients cannot reach, and may later make it a master. */
 function findRepairRisks(
   { proxies, controlPlane }: Snapshot,
   shards: readonly Shard[],
@@ -132,6 +135,18 @@ function findExpiryRisk(
     return { host: master.host, kind: 'replica', consequence };
   }
   return null;
+}
+
+/** A master that cannot save its data rejects writes. */
+function findDiskRisk({ master, replicas }: Shard, fullDisks: readonly LinkEnd[]): LinkRisk | null {
+  const full = fullDisks.find(({ name, proxy }) => {
+    const usage = proxy?.report?.servers.find(({ address }) => address === name)?.usage;
+    const persists = usage?.hasAof === true || Boolean(usage?.save);
+    return persists && replicas.some(({ address }) => address === name);
+  });
+  if (full === undefined) return null;
+  const consequence = `stop writes, because the disk of ${full.host} is full`;
+  return { host: master.host, kind: 'replica', consequence };
 }
 
 /** The running etcd members, brokers and coordinators, and the broken links that start at them. */

@@ -1,25 +1,28 @@
 import {
   describeLink,
   describeLinkTarget,
+  findLinkFaults,
   getAddressPort,
   type ClusterName,
   type LinkError,
+  type LinkFault,
 } from '@undermoon/cluster-meta';
 import { formatDuration, groupBy } from '@undermoon/runtime';
 
 import {
-  findLinkFaults,
   isClientPort,
   listBrokenLinks,
+  listFullDisks,
   listWrongClocks,
   type LinkEnd,
-  type LinkFault,
   type PlacedLink,
 } from './links.ts';
 import type { ProblemCode } from './problem-codes.ts';
 import { createProblem, nameSome, type Problem } from './problem.ts';
 import { listServers, listShards, type Shard } from './shards.ts';
 import type { Snapshot } from './snapshot.ts';
+
+type Fault = LinkFault<PlacedLink>;
 
 /** A proxy that shuts down refuses clients for a moment. */
 const FAILING_MS_MIN = 2000;
@@ -33,7 +36,7 @@ const SYMPTOMS: ReadonlySet<ProblemCode> = new Set([
   'WRONG_ROLE',
 ]);
 
-/** Adds the broken links and the wrong clocks to the other problems, and corrects the advice of those that they cause. */
+/** Adds the broken links, the wrong clocks and the full disks to the other problems, and corrects the advice of those that they cause. */
 export function addLinkProblems(snapshot: Snapshot, problems: readonly Problem[]): Problem[] {
   const links = listBrokenLinks(snapshot).filter((link) => link.failingForMs >= FAILING_MS_MIN);
   const shards = links.length === 0 ? [] : listShards(snapshot.proxies);
@@ -48,6 +51,7 @@ export function addLinkProblems(snapshot: Snapshot, problems: readonly Problem[]
       return { ...problem, message, remediation: null, fix: suggestFix('path', [cause]) };
     }),
     ...findClockProblems(snapshot),
+    ...findDiskProblems(snapshot),
   ];
 }
 
@@ -92,7 +96,7 @@ function findCause(
   );
 }
 
-function describeFault({ culprit, links }: LinkFault, shards: readonly Shard[]): Problem {
+function describeFault({ culprit, links }: Fault, shards: readonly Shard[]): Problem {
   const [{ from, to, error }] = links;
   const sources = nameSome(links.map((link) => `${link.from.kind} ${link.from.name}`));
   const targets = nameSome(links.map(describeLinkTarget));
@@ -126,7 +130,7 @@ function isUsedBy(shard: Shard, link: PlacedLink): boolean {
   return servers.some(({ address, proxy }) => link.name === address || link.name === proxy);
 }
 
-function suggestFix(culprit: LinkFault['culprit'], links: LinkFault['links']): string {
+function suggestFix(culprit: Fault['culprit'], links: Fault['links']): string {
   const [{ from, to, error }] = links;
   const numbers = [...new Set(links.flatMap(({ address }) => getAddressPort(address) || []))];
   const ports =
@@ -137,7 +141,7 @@ function suggestFix(culprit: LinkFault['culprit'], links: LinkFault['links']): s
   const network =
     culprit === 'source'
       ? `Allow connections from ${from.host} to ${ports} of the other hosts, and check its routes and its open file limit`
-      : `Allow connections from ${hosts} to ${ports} on ${to.host}, and check that ${to.name} listens on an address that they can reach`;
+      : `Allow connections from ${hosts} to ${ports} on ${to.host}, and check that ${to.name} listens on an address that they can reach and is below its open file limit`;
   const fixes: Partial<Record<LinkError['kind'], string>> = {
     dns: `Check name resolution on ${hosts}`,
     tls: `Check the certificates and the TLS settings of ${from.name} and ${to.name}`,
@@ -169,4 +173,16 @@ function findClockProblems(snapshot: Snapshot): Problem[] {
       fix: `Synchronize the clock of ${host} with NTP`,
     });
   });
+}
+
+/** Returns one warning per host. Redis itself notices a full disk only when a write fails. */
+function findDiskProblems(snapshot: Snapshot): Problem[] {
+  return [...groupBy(listFullDisks(snapshot), ({ host }) => host)].map(([host, servers]) =>
+    createProblem('DISK_FULL', 'warning', host, {
+      cluster: findCluster(servers),
+      hosts: [host],
+      message: `the disk of host ${host} (${nameSome(servers.map(({ name }) => `Redis server ${name}`))}) is full: saving data and receiving a full sync can fail`,
+      fix: `Free up disk space on ${host}`,
+    }),
+  );
 }

@@ -200,3 +200,24 @@ it('names the control port of a failed proxy that does not reply', () => {
   const problems = findProblems(install({ proxy3: { isFailed: true, epoch: null } }));
   expect(problems.find(({ code }) => code === 'PROXY_FAILED')?.message).toContain('10.0.0.3:16001');
 });
+
+it('does not tell to start a failed proxy that replies on its cluster port', () => {
+  const proxy3 = { isFailed: true, epoch: null, isClusterPortUp: true } as const;
+  expect(
+    findProblems(install({ proxy3 })).find(({ code }) => code === 'PROXY_FAILED'),
+  ).toMatchObject({
+    message: expect.stringContaining('it is running, but its control port') as string,
+    fix: 'Allow connections to TCP port 16001 on host-3 from the other hosts',
+  });
+});
+
+it.each([
+  [2, 'replica', 'losing host-1 could stop writes, because the disk of host-2 is full'],
+  [3, 'master', SAFE],
+])('warns about a full disk on host %d', (host, role, summary) => {
+  const base = install();
+  const links = { reports: [], clocks: [], fullDisks: [getServer(host, role)] };
+  const snapshot = { ...base, controlPlane: { ...base.controlPlane!, links } };
+  expect(findProblems(snapshot)).toMatchObject([{ code: 'DISK_FULL', hosts: [`host-${host}`] }]);
+  expect(findMargin(snapshot)?.summary).toContain(summary);
+});

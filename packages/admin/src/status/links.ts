@@ -1,4 +1,4 @@
-// Places the broken links and the wrong clocks that the broker has found in the installation.
+// Places the broken links, the wrong clocks and the full disks that the broker has found in the installation.
 import type { ClockOffset } from '@undermoon/broker-api/client';
 import {
   getAddressHost,
@@ -6,7 +6,6 @@ import {
   type LinkSource,
   type LinkTarget,
 } from '@undermoon/cluster-meta';
-import { groupBy } from '@undermoon/runtime';
 
 import { isUnresponsive, type ProxyStatus, type Snapshot } from './snapshot.ts';
 
@@ -22,13 +21,6 @@ export interface LinkEnd {
 export interface PlacedLink extends BrokenLink {
   readonly from: LinkSource & LinkEnd;
   readonly to: LinkEnd;
-}
-
-/** Broken links that probably have one cause. */
-export interface LinkFault {
-  /** `path` means that the links do not tell which end is at fault. */
-  readonly culprit: 'source' | 'target' | 'path';
-  readonly links: readonly [PlacedLink, ...PlacedLink[]];
 }
 
 /** After a restart, the failures of the checks before it are reported for a few seconds longer. */
@@ -70,34 +62,12 @@ export function listWrongClocks(snapshot: Snapshot): (ClockOffset & LinkEnd)[] {
   });
 }
 
-/** Groups links by their likely cause: a target that several hosts cannot reach, or a host that cannot reach several. */
-export function findLinkFaults(links: readonly PlacedLink[]): LinkFault[] {
-  const faults: LinkFault[] = [];
-  const blame = (
-    candidates: readonly PlacedLink[],
-    culprit: LinkFault['culprit'],
-    getKey: (link: PlacedLink) => string,
-    getOtherHost: ((link: PlacedLink) => string) | null,
-  ): PlacedLink[] =>
-    [...groupBy(candidates, getKey).values()].flatMap((group) => {
-      if (getOtherHost !== null && new Set(group.map(getOtherHost)).size < 2) return group;
-      faults.push({ culprit, links: group });
-      return [];
-    });
-  const rest = blame(
-    links,
-    'target',
-    ({ to }) => to.name,
-    ({ from }) => from.host,
-  );
-  const single = blame(
-    rest,
-    'source',
-    ({ from }) => from.host,
-    ({ to }) => to.host,
-  );
-  blame(single, 'path', ({ to }) => to.name, null);
-  return faults;
+/** Lists the running Redis servers whose disk is full. */
+export function listFullDisks(snapshot: Snapshot): LinkEnd[] {
+  const servers = snapshot.controlPlane?.links?.fullDisks ?? [];
+  if (servers.length === 0) return [];
+  const locate = createLocator(snapshot);
+  return servers.flatMap((name) => locate('redis', name) ?? []);
 }
 
 /** Returns the `host` that the proxies at an address were registered with, if they agree. */

@@ -23,6 +23,8 @@ export interface Observation extends Pick<
   readonly legacyReport?: LegacyReport;
   /** The Redis servers that the proxy lists. Those of undermoon 0.6 have no state. */
   readonly servers: ReadonlyMap<NodeAddress, ServerState | null>;
+  /** Checked only for a failed proxy. */
+  readonly isClusterPortUp?: boolean;
   /** Absent if the replica address was not checked. */
   readonly isReplicaAddressUp?: boolean | undefined;
 }

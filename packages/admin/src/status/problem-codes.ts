@@ -429,6 +429,12 @@ export const STATUS_PROBLEM_KINDS = {
     check: 'health',
     text: 'A component [cannot connect](../operations/monitoring.md#links-and-clocks) to a running one that it needs now, or would after a failover.',
   },
+  DISK_FULL: {
+    group: 'other',
+    severities: ['warning'],
+    check: 'persistence',
+    text: "A server's disk has less than 32 MiB and less than 5% free.",
+  },
   CLOCK_SKEW: {
     group: 'other',
     severities: ['warning'],

@@ -114,6 +114,8 @@ export interface ProxyStatus {
   readonly certificateExpiresAt: number | null;
   /** It was failed over and is not used until it is registered again. */
   readonly isFailed: boolean;
+  /** Present if it is failed, but was seen to reply on its cluster port. */
+  readonly isClusterPortUp?: true;
   /** Coordinators report it as unreachable. */
   readonly isReported: boolean;
   /** It gets no masters until it is undrained. */

@@ -28,9 +28,11 @@ export const linkFindingsSchema = wireObject({
   /** The components with broken links, including links to components that are down. */
   reports: z.array(linkReportSchema),
   clocks: listOf<ClockOffset>(clockOffsetSchema),
+  /** The Redis servers whose disk is full or nearly so. Absent if none is known. */
+  fullDisks: z.array(z.string()).optional(),
 });
 
-/** The broken links and the wrong clocks of an installation. */
+/** The broken links, the wrong clocks and the full disks of an installation. */
 export interface LinkFindings extends z.output<typeof linkFindingsSchema> {}
 
 /** Routes for checking the links between components, and their clocks. */

@@ -55,8 +55,8 @@ export interface SharedStorage extends MetaStorage {
 /** Finds the members of the control plane, and remembers them across leaders. Calls reject like `refresh`. */
 export interface MemberStore {
   readonly security: ControlPlane['etcd'];
-  /** Lists the running brokers and all members of the storage itself. */
-  survey(): Promise<readonly ControlMember[]>;
+  /** Lists the running brokers and all members of the storage itself. With `reconnects`, those are up only if they accept a new connection. */
+  survey(options?: { readonly reconnects?: boolean }): Promise<readonly ControlMember[]>;
   /** Returns the last saved list, or an empty one. */
   load(): Promise<readonly ControlMember[]>;
   /** Called after every survey, even if nothing has changed. */

@@ -19,7 +19,12 @@ import {
 } from '@undermoon/cluster-meta';
 import { getOrCreate, groupBy, sleep } from '@undermoon/runtime';
 import { REPORTERS_MAX } from '../core/state/failure-reports.ts';
-import { findWrongClocks, mayCooperate, planLinks } from '../core/state/link-plan.ts';
+import {
+  findImpairedServers,
+  findWrongClocks,
+  mayCooperate,
+  planLinks,
+} from '../core/state/link-plan.ts';
 import type { StoreState } from '../core/state/model.ts';
 import type { ResolvedBrokerOptions } from '../options.ts';
 import { isShared } from '../persistence/meta-storage.ts';
@@ -44,6 +49,8 @@ interface Source {
   readonly tracker: LinkTracker;
   /** The offsets of the proxy and its servers from this broker's clock. */
   readonly clocks: Map<string, ClockOffset>;
+  /** Its servers whose disk is full. */
+  readonly fullDisks: Set<string>;
   standaloneAddress: string | null;
   isReachable: boolean;
   round: number;
@@ -156,7 +163,7 @@ export class LinkSurvey {
     await this.#waitFor(checks, REFRESH.waitMs);
   }
 
-  /** Returns the broken links and the wrong clocks, or `undefined` if there are none. */
+  /** Returns the broken links, the wrong clocks and the full disks, or `undefined` if there are none. */
   getFindings(): LinkFindings | undefined {
     const since = this.#options.clock.monotonicMs() - REPORT_TTL_MS;
     const received = [...this.#reports.values()].filter(({ at }) => at > since);
@@ -178,7 +185,23 @@ export class LinkSurvey {
       offsets.set(`${kind} ${name}`, { kind, name, offsetMs });
     const measured = [...this.#sources.values()].flatMap(({ clocks }) => [...clocks.values()]);
     const clocks = findWrongClocks([...offsets.values(), ...measured]);
-    return reports.length + clocks.length === 0 ? undefined : { reports, clocks };
+    const fullDisks = [...this.#sources.values()].flatMap((source) => [...source.fullDisks]);
+    if (reports.length + clocks.length + fullDisks.length === 0) return undefined;
+    return { reports, clocks, ...(fullDisks.length > 0 && { fullDisks }) };
+  }
+
+  /** Lists the Redis servers that a placement should avoid. */
+  listImpairedServers(): NodeAddress[] {
+    const findings = this.getFindings();
+    const { failures, failedProxies } = this.#options.getState();
+    // A link to a proxy that is down says nothing about its source.
+    const findOwner = (name: string): StoredProxy | undefined => {
+      const owner = this.#findOwner(name);
+      const isDown =
+        owner && (failures.has(owner.proxyAddress) || failedProxies.has(owner.proxyAddress));
+      return isDown ? undefined : owner;
+    };
+    return findings ? findImpairedServers(findings, findOwner) : [];
   }
 
   /** Implements the route `checkLinks`. */
@@ -332,31 +355,34 @@ export class LinkSurvey {
     return this.#owners.of.get(address);
   }
 
-  /** Finds the other brokers, and on a follower the etcd members that it cannot reach. The leader's survey has its own. */
+  /** Finds the other brokers, and the etcd members that this one cannot connect to. */
   async #watchStorage(): Promise<void> {
-    const { storage, clock, logger, isLeader, getName, getMembers } = this.#options;
+    const { storage, clock, logger, getName } = this.#options;
     const { signal } = this.#stopping;
     if (!isShared(storage) || storage.members === undefined) return;
     const { members } = storage;
     const { tracker } = this.#own;
-    const error = { kind: 'unreachable', message: 'no response from its client port' } as const;
+    const error = { kind: 'unreachable', message: 'no response on a new connection' } as const;
     while (!signal.aborted) {
-      const startedAt = clock.monotonicMs();
+      let pauseMs = SHORT_INTERVAL_MS;
       try {
-        const found = isLeader() ? getMembers() : await members.survey();
+        const found = await members.survey({ reconnects: true });
         const others = found.filter((each) => each.kind === 'broker' && each.name !== getName());
         this.#brokers = others.flatMap(({ name, isUp }) => (isUp ? name : []));
-        const cutOff = found.filter(({ kind, isUp }) => kind === 'etcd' && !isUp && !isLeader());
+        const cutOff = found.filter(({ kind, isUp }) => kind === 'etcd' && !isUp);
         tracker.retain(
           (link) => link.port !== 'etcd' || cutOff.some(({ name }) => name === link.name),
         );
+        // One survey can take seconds on a busy machine, so a link is reported only after a second one.
+        const now = clock.monotonicMs();
         for (const { name, host, address = host } of cutOff)
-          tracker.record({ port: 'etcd', name, address }, error, startedAt, clock.monotonicMs());
+          tracker.record({ port: 'etcd', name, address }, error, now, now);
+        if (cutOff.length > 0) pauseMs /= 2;
       } catch (cause) {
         // Without any storage, this broker loses its lease and counts as down.
         logger.debug({ error: cause }, 'failed to check the links to the storage');
       }
-      await sleep(clock, SHORT_INTERVAL_MS, signal);
+      await sleep(clock, pauseMs, signal);
     }
   }
 
@@ -372,6 +398,7 @@ function createSource(): Source {
   return {
     tracker: new LinkTracker(),
     clocks: new Map(),
+    fullDisks: new Set(),
     standaloneAddress: null,
     isReachable: true,
     round: 0,
@@ -394,6 +421,7 @@ function updateSource(
   source.standaloneAddress = check?.standaloneAddress ?? null;
   if (check === undefined) {
     source.clocks.clear();
+    source.fullDisks.clear();
     source.tracker.retain(() => false);
     return;
   }
@@ -402,6 +430,8 @@ function updateSource(
   for (const result of check.results) {
     const { name, clockOffsetMs } = result;
     source.tracker.record(result, result.error, startedAt, endedAt);
+    if (result.isDiskFull === true) source.fullDisks.add(name);
+    else if (result.isDiskFull === false) source.fullDisks.delete(name);
     if (clockOffsetMs !== undefined)
       source.clocks.set(name, { kind: 'redis', name, offsetMs: offsetMs + clockOffsetMs });
     else if (result.port === 'redis') source.clocks.delete(name);

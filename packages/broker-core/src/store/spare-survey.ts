@@ -27,13 +27,14 @@ const PLACEMENTS: ReadonlySet<string> = new Set([
   'server-added',
 ]);
 
-type Survey = Required<Pick<ApplyContext, 'servers' | 'legacyProxies'>>;
+type Survey = Required<Pick<ApplyContext, 'servers' | 'legacyProxies' | 'impairedServers'>>;
 
-const NO_SURVEY: Survey = { servers: {}, legacyProxies: [] };
+const NO_SURVEY: Survey = { servers: {}, legacyProxies: [], impairedServers: [] };
 
 interface SurveyOptions {
   readonly clock: Clock;
   readonly proxyGateway: Pick<ProxyGateway, 'fetchServers'>;
+  readonly listImpairedServers?: () => readonly NodeAddress[];
 }
 
 /** Fetches the spares' versions and memory before a mutation that would choose among them, and the members' before a balance. */
@@ -121,7 +122,9 @@ export class SpareSurvey {
       if (servers === 'legacy') legacyProxies.push(proxyAddress);
       if (servers) profiles[proxyAddress] = servers === 'legacy' ? [] : servers;
     }
-    this.#last = { at: clock.monotonicMs(), survey: { servers: profiles, legacyProxies } };
+    const impairedServers = this.#options.listImpairedServers?.() ?? [];
+    const survey = { servers: profiles, legacyProxies, impairedServers };
+    this.#last = { at: clock.monotonicMs(), survey };
     const isReplacement = events.some(({ kind }) => kind === 'proxy-replaced');
     if (!isReplacement || !results.includes(null) || this.#cancelRetry === null) return;
     this.#cancelRetry();

@@ -12,10 +12,13 @@ import {
 import { getReplyText } from '@undermoon/resp';
 import type { ControlResult, RedisControlClient } from '@undermoon/resp/node';
 import { type Clock, sleep } from '@undermoon/runtime';
+import { isLoopbackHost } from '@undermoon/runtime/node';
 import { decodeArg, writeError } from '../control/command-args.ts';
 import type { ControlCall } from '../control/control-state.ts';
 import type { Connector, ControlClientOptions } from '../sockets/connector.ts';
+import { checkDiskFull } from './disk-space.ts';
 import type { ControlState } from './member-state.ts';
+import { readConfig } from './replication/server-queries.ts';
 
 /** The timeouts allow for one lost SYN, which is sent again after a second. */
 const LIMITS = { connectTimeoutMs: 1200, commandTimeoutMs: 1200, replyBytesMax: 4096 };
@@ -26,6 +29,7 @@ const SPACING_MS = 5;
 interface Contact {
   readonly reply: ControlResult;
   readonly clockOffsetMs?: number;
+  readonly isDiskFull?: boolean | undefined;
 }
 
 /** Handles UMCTL CHECKLINKS: opens a new connection to each target, and tries a second time if that fails. */
@@ -52,10 +56,10 @@ export function handleCheckLinks(
 }
 
 async function checkLink(state: ControlState, target: LinkTarget): Promise<LinkResult> {
-  const { reply, clockOffsetMs } = await contact(state, target);
+  const { reply, ...measured } = await contact(state, target);
   const isDenied = target.port === 'control' ? isNotLegacy : isConnectionDenied;
   const works = reply.ok || (reply.code === 'ERROR_REPLY' && !isDenied(reply.message));
-  return { ...target, error: works ? null : toLinkError(reply), clockOffsetMs };
+  return { ...target, error: works ? null : toLinkError(reply), ...measured };
 }
 
 async function contact(state: ControlState, { port, name, address }: LinkTarget): Promise<Contact> {
@@ -78,7 +82,7 @@ async function contact(state: ControlState, { port, name, address }: LinkTarget)
   };
   if (port === 'redis') {
     if (state.replication.statuses().some(({ desired }) => desired.nodeAddress === address))
-      return connect(servers, {}, (client) => measureClock(client, clock));
+      return connect(servers, {}, (client) => inspectServer(state, client, address));
     // Replicas log in with credentials that only their master's proxy has. QUIT needs none, and logs nothing.
     return connect(servers, ANONYMOUS, send('QUIT'));
   }
@@ -104,6 +108,19 @@ function isNotLegacy(error: string): boolean {
 /** Any other error reply shows that the port is served. */
 function isConnectionDenied(error: string): boolean {
   return /^DENIED|max number of clients|TLS required/.test(error);
+}
+
+async function inspectServer(
+  { options: { clock, announceAddress } }: ControlState,
+  client: RedisControlClient,
+  address: string,
+): Promise<Contact> {
+  const measured = await measureClock(client, clock);
+  const host = getAddressHost(address);
+  const isLocal = isLoopbackHost(host) || host === getAddressHost(announceAddress);
+  const directory = isLocal && measured.reply.ok ? await readConfig(client, 'dir') : null;
+  if (directory === null) return measured;
+  return { ...measured, isDiskFull: await checkDiskFull(directory, clock) };
 }
 
 async function measureClock(client: RedisControlClient, clock: Clock): Promise<Contact> {

@@ -62,8 +62,7 @@ export function createCluster(
     const number = { nodeNumber: command.nodeNumber, most: NODE_NUMBER_MAX };
     const chunkCount = toChunkCount(number);
     if (chunkCount === null) return invalidNodeNumber(state, number);
-    cluster =
-      findSettingConflict(state, empty) ?? addChunks(state, empty, chunkCount, context.servers);
+    cluster = findSettingConflict(state, empty) ?? addChunks(state, empty, chunkCount, context);
   }
   if ('code' in cluster) return failed(state, cluster);
   const next = storeShards(state, { ...assignSlots(state, cluster), proxies: [] });

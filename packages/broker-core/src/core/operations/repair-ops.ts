@@ -153,7 +153,7 @@ function replace(
 ): StoreStep {
   const { address, cluster } = member;
   if (cluster.layout === 'shards') return replaceServers(state, member, events, context);
-  const replacement = chooseReplacement(state, member, context.servers);
+  const replacement = chooseReplacement(state, member, context);
   if (typeof replacement === 'string') {
     return rejected(state, 'NO_AVAILABLE_RESOURCE', replacement, events);
   }

@@ -53,7 +53,7 @@ export function addNodes(
   const number = { nodeNumber, most: NODE_NUMBER_MAX - current * NODES_PER_CHUNK };
   const chunkCount = toChunkCount(number);
   if (chunkCount === null) return invalidNodeNumber(state, number);
-  const grown = addChunks(state, cluster, chunkCount, context.servers);
+  const grown = addChunks(state, cluster, chunkCount, context);
   if ('code' in grown) return failed(state, grown);
   if (grown.nextShardId > SHARD_ID_MAX + 1) {
     return rejected(state, 'INVALID_NODE_NUMBER', `cluster ${name} has used up its shard IDs`);

@@ -10,7 +10,7 @@ import {
   PROXIES_PER_CHUNK,
   type ProxyPair,
 } from '../state/chunks.ts';
-import type { StoreError } from '../state/command.ts';
+import type { ApplyContext, StoreError } from '../state/command.ts';
 import { listFormerShards } from '../state/former-replica.ts';
 import type { StoreState } from '../state/model.ts';
 import type { ServerProfiles } from '../state/proxy-status.ts';
@@ -35,11 +35,16 @@ export function addChunks(
   state: StoreState,
   cluster: StoredCluster,
   count: number,
-  profiles: ServerProfiles | undefined,
+  context: ApplyContext,
 ): StoredCluster | StoreError {
   const proxies = state.enableOrderedProxy
     ? chooseOrdered(state, cluster, count * PROXIES_PER_CHUNK)
-    : choosePairs(state, cluster, count, profiles);
+    : avoidImpaired(
+        listFree(state),
+        context,
+        (free) => choosePairs(state, cluster, { count, free }, context.servers),
+        (result) => 'code' in result,
+      );
   if ('code' in proxies) return proxies;
   const added = toPairs(proxies)
     .flatMap(listChunkServers)
@@ -59,8 +64,9 @@ export function addChunks(
 export function chooseReplacement(
   state: StoreState,
   { address, cluster, shards }: Member,
-  profiles: ServerProfiles | undefined,
+  context: ApplyContext,
 ): StoredProxy | string {
+  const profiles = context.servers;
   const survivor = getMaster(requireDefined(shards[0]));
   const pair = [survivor.proxy, address].flatMap((proxy) => state.proxies.get(proxy) ?? []);
   const misfits = new Set<string>();
@@ -77,8 +83,8 @@ export function chooseReplacement(
   const spares = [...state.proxies.values()].filter(
     (proxy) => isSpare(state, proxy) && fitsChunk(proxy) && proxy.host !== survivor.host,
   );
-  const candidates = spares.filter((proxy) => isAllocatable(state, proxy) && isSuitable(proxy));
-  if (candidates.length > 0) {
+  const choose = (candidates: readonly StoredProxy[]): StoredProxy | undefined => {
+    if (candidates.length === 0) return undefined;
     const result = place({
       layout: 'chunks',
       hosts: toHosts([...pair, ...candidates], listItself, profiles),
@@ -91,9 +97,11 @@ export function chooseReplacement(
       otherShards: listOtherShards(state, []),
     });
     const chosen = result.ok ? result.shards[0]?.servers : [];
-    const spare = candidates.find(({ proxyAddress }) => chosen?.includes(proxyAddress));
-    if (spare !== undefined) return spare;
-  }
+    return candidates.find(({ proxyAddress }) => chosen?.includes(proxyAddress));
+  };
+  const suitable = spares.filter((proxy) => isAllocatable(state, proxy) && isSuitable(proxy));
+  const best = avoidImpaired(suitable, context, choose, (result) => result === undefined);
+  if (best !== undefined) return best;
   const isOwn = (proxy: StoredProxy): boolean =>
     listFormerShards(state, proxy).every(({ masterProxy }) => masterProxy === survivor.proxy);
   const isBlocked = Boolean(state.failures.get(survivor.proxy)?.blocked.length);
@@ -104,14 +112,27 @@ export function chooseReplacement(
   );
 }
 
+/** Chooses among the proxies without impaired servers, and among all only if that fails. */
+function avoidImpaired<Result>(
+  proxies: readonly StoredProxy[],
+  { impairedServers = [] }: ApplyContext,
+  choose: (proxies: readonly StoredProxy[]) => Result,
+  isFailure: (result: Result) => boolean,
+): Result {
+  const working = proxies.filter(({ nodeAddresses }) =>
+    nodeAddresses.every((address) => !impairedServers.includes(address)),
+  );
+  const result = choose(working);
+  return working.length < proxies.length && isFailure(result) ? choose(proxies) : result;
+}
+
 function choosePairs(
   state: StoreState,
   cluster: StoredCluster,
-  count: number,
+  { count, free }: { readonly count: number; readonly free: readonly StoredProxy[] },
   profiles: ServerProfiles | undefined,
 ): StoredProxy[] | StoreError {
   const members = listMembers(state, cluster);
-  const free = listFree(state);
   const existing = countChunks(cluster);
   const needed = count * PROXIES_PER_CHUNK;
   const shortage = noResource(

@@ -74,14 +74,17 @@ export function placeShape(
       if (!servers.includes(address)) leaving.set(address, id);
     }
   }
-  const result = pool.place({
-    shards: existing,
-    shardCount: shape.shards,
-    replicas: shape.replicas,
-    isSuitable: (server, id) =>
-      (leaving.get(server) ?? id) === id &&
-      pool.findMisfit(server, id, { acceptsUnchecked: true }) === null,
-  });
+  const plan = (): Repair =>
+    pool.place({
+      shards: existing,
+      shardCount: shape.shards,
+      replicas: shape.replicas,
+      isSuitable: (server, id) =>
+        (leaving.get(server) ?? id) === id &&
+        pool.findMisfit(server, id, { acceptsUnchecked: true }) === null,
+    });
+  const first = plan();
+  const result = first.shortage !== null && pool.releaseImpaired() ? plan() : first;
   if (result.shortage === null) return result.shards;
   return noResource(`cannot place ${formatShape(shape)}: ${result.shortage}`);
 }
@@ -136,8 +139,10 @@ export function placeRepair(
       canMove: false,
       isSuitable: (server, id) => pool.isAvailable(server) && pool.findMisfit(server, id) === null,
     });
-  const first = repair(planned);
-  return first.shortage !== null && pool.releaseFormerReplicas() ? repair(first.shards) : first;
+  let result = repair(planned);
+  if (result.shortage !== null && pool.releaseImpaired()) result = repair(result.shards);
+  if (result.shortage !== null && pool.releaseFormerReplicas()) result = repair(result.shards);
+  return result;
 }
 
 /** Lists the members and the free proxies that a cluster may use, even if they have a former replica. */
@@ -228,6 +233,8 @@ class ClusterPool {
   /** The shard of each former replica that is in service. */
   readonly #reserved = new Map<string, Shard>();
   readonly #misfits = new Map<string, string>();
+  /** The impaired servers that the cluster does not use yet. */
+  #avoided: readonly string[];
 
   constructor(state: StoreState, cluster: StoredCluster, context: ApplyContext) {
     this.#state = state;
@@ -238,6 +245,7 @@ class ClusterPool {
     for (const { servers } of [...cluster.shards, ...(cluster.plannedShards ?? [])]) {
       for (const server of servers) this.servers.set(server.address, server);
     }
+    this.#avoided = (context.impairedServers ?? []).filter((each) => !this.servers.has(each));
     for (const proxy of this.#proxies) {
       const former = listFormerShards(state, proxy);
       for (const address of proxy.nodeAddresses) {
@@ -250,6 +258,13 @@ class ClusterPool {
         if (shard && isInService(state, proxy)) this.#reserved.set(address, shard);
       }
     }
+  }
+
+  /** Allows the impaired servers. Returns whether there are any. */
+  releaseImpaired(): boolean {
+    const hasAny = this.#avoided.some((address) => this.servers.has(address));
+    this.#avoided = [];
+    return hasAny;
   }
 
   /** Lets the former replicas return to their own shards. Returns whether there are any. */
@@ -301,7 +316,10 @@ class ClusterPool {
       layout: 'shards',
       hosts: toHosts(this.#proxies, listServers, this.#context.servers),
       nextShardId: this.#cluster.nextShardId,
-      restrictions: this.restrictions,
+      restrictions: new Map([
+        ...this.#avoided.map((each) => [each, 'unavailable'] as const),
+        ...this.restrictions,
+      ]),
       otherShards: listOtherShards(this.#state, this.#cluster.shards),
       ...request,
     });

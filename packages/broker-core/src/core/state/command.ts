@@ -157,6 +157,8 @@ export interface ApplyContext {
   readonly servers?: ServerProfiles | undefined;
   /** Those of these proxies that run undermoon 0.6. */
   readonly legacyProxies?: readonly NodeAddress[];
+  /** The servers with a broken link, a wrong clock or a full disk. A placement takes them only as a last resort. */
+  readonly impairedServers?: readonly NodeAddress[];
   /** The active reporters that run undermoon 0.6. */
   readonly legacyCoordinators?: readonly string[];
 }

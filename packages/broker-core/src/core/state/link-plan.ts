@@ -1,13 +1,20 @@
 // Which links each proxy needs, now or after a failover or a repair. The cost per proxy does not grow with the
 // installation: beyond its own shards, it checks a rotating sample.
-import type { ClockOffset, StoredProxy } from '@undermoon/broker-api';
+import type { ClockOffset, LinkFindings, StoredProxy } from '@undermoon/broker-api';
 import { CLOCK_OFFSET_MS_MIN } from '@undermoon/broker-api';
-import { toLinkTarget, type LinkTarget, type NodeAddress } from '@undermoon/cluster-meta';
+import {
+  findLinkFaults,
+  toLinkTarget,
+  type LinkTarget,
+  type NodeAddress,
+} from '@undermoon/cluster-meta';
 import type { StoreState } from './model.ts';
 import { findMember } from './shard.ts';
 
 const PARTNERS_MAX = 8;
 const SERVERS_PER_PEER_MAX = 4;
+/** A placement lasts, so it does not react to a single failed check. */
+const FAILING_MS_MIN = 2000;
 
 /** What a plan depends on besides the metadata. */
 export interface LinkPlanOptions {
@@ -85,4 +92,36 @@ export function findWrongClocks(offsets: readonly ClockOffset[]): ClockOffset[] 
   return offsets
     .map((clock) => ({ ...clock, offsetMs: clock.offsetMs - median }))
     .filter(({ offsetMs }) => Math.abs(offsetMs) >= CLOCK_OFFSET_MS_MIN);
+}
+
+/**
+ * Lists the Redis servers with a full disk or a wrong clock, and those that broken links are blamed on.
+ * @param findOwner Returns the running proxy that has this address, or a server with it.
+ */
+export function findImpairedServers(
+  { reports, clocks, fullDisks = [] }: LinkFindings,
+  findOwner: (address: string) => StoredProxy | undefined,
+): NodeAddress[] {
+  const locate = (name: string) => ({ name, host: findOwner(name)?.host ?? name });
+  const broken = reports.flatMap(({ name: source, links }) =>
+    links
+      .filter(({ name, failingForMs }) => failingForMs >= FAILING_MS_MIN && findOwner(name))
+      .map(({ name }) => ({ from: locate(source), to: locate(name) })),
+  );
+  const isOwn = ({ from, to }: (typeof broken)[number]): boolean =>
+    findOwner(from.name) === findOwner(to.name);
+  const blamed = findLinkFaults(broken.filter((link) => !isOwn(link))).flatMap(
+    ({ culprit, links }) =>
+      links.flatMap(
+        ({ from, to }) => ({ source: [from], target: [to], path: [from, to] })[culprit],
+      ),
+  );
+  const lost = broken.filter(isOwn).map(({ to }) => to);
+  const skewed = clocks.filter(({ kind }) => kind === 'redis');
+  const names = [...[...blamed, ...lost, ...skewed].map(({ name }) => name), ...fullDisks];
+  const servers = names.flatMap((name) => {
+    const { proxyAddress, nodeAddresses = [] } = findOwner(name) ?? {};
+    return nodeAddresses.filter((address) => name === proxyAddress || name === address);
+  });
+  return [...new Set(servers)];
 }

@@ -57,6 +57,8 @@ export class EtcdClient {
   readonly #timeoutMs: number;
   readonly #tls: TlsContext;
   readonly #agent: Agent;
+  /** Closes each connection after one request. */
+  readonly #singleUseAgent: Agent;
   #current = 0;
   #isClosed = false;
   #token: string | null = null;
@@ -76,12 +78,14 @@ export class EtcdClient {
     this.#options = options;
     this.#timeoutMs = timeoutMs;
     this.#tls = tls instanceof TlsContext ? tls : new TlsContext(tls);
-    this.#agent = new Agent({
+    const limits = {
       connect: createConnector(this.#tls, timeoutMs),
       headersTimeout: timeoutMs,
       bodyTimeout: timeoutMs,
       maxResponseSize: responseBytesMax,
-    });
+    };
+    this.#agent = new Agent(limits);
+    this.#singleUseAgent = new Agent({ ...limits, pipelining: 0 });
   }
 
   /** The current endpoint, which is tried first. */
@@ -162,11 +166,15 @@ export class EtcdClient {
 
   /**
    * Reads a key at one URL, which needs a quorum but no administrator rights. It neither logs in nor retries.
+   * @param reconnects Opens a new connection, which a member without file descriptors cannot accept.
    * @returns The ID of the member that served the read, or `null` if it failed.
    */
-  async probe(url: string, key: string): Promise<string | null> {
+  async probe(url: string, key: string, reconnects = false): Promise<string | null> {
     const text = JSON.stringify({ key: base64(key), count_only: true });
-    const status = await this.#send(url, '/v3/kv/range', text, statusSchema).catch(() => null);
+    const agent = reconnects ? this.#singleUseAgent : this.#agent;
+    const status = await this.#send(url, '/v3/kv/range', text, statusSchema, agent).catch(
+      () => null,
+    );
     return status?.memberId ?? null;
   }
 
@@ -222,7 +230,7 @@ export class EtcdClient {
   /** Closes the connections. Watches end only through their signals. */
   async close(): Promise<void> {
     this.#isClosed = true;
-    await this.#agent.destroy();
+    await Promise.all([this.#agent.destroy(), this.#singleUseAgent.destroy()]);
   }
 
   async #call<T>(path: string, body: unknown, schema: z.ZodType<T>): Promise<T> {
@@ -280,10 +288,16 @@ export class EtcdClient {
     return this.#token === null ? headers : { ...headers, authorization: this.#token };
   }
 
-  async #send<T>(endpoint: string, path: string, text: string, schema: z.ZodType<T>): Promise<T> {
+  async #send<T>(
+    endpoint: string,
+    path: string,
+    text: string,
+    schema: z.ZodType<T>,
+    dispatcher = this.#agent,
+  ): Promise<T> {
     const response = await request(`${endpoint}${path}`, {
       method: 'POST',
-      dispatcher: this.#agent,
+      dispatcher,
       signal: AbortSignal.timeout(this.#timeoutMs),
       headers: this.#headers(),
       body: text,

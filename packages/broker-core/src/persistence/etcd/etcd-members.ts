@@ -14,13 +14,13 @@ export function createMemberStore(
   let saved = '';
   return {
     security: { hasTls, isAuthenticated },
-    async survey() {
+    async survey({ reconnects = false } = {}) {
       const [brokers, members] = await Promise.all([listBrokers(), client.listMembers()]);
       const voters = members.filter(({ isLearner }) => !isLearner);
       // A member may advertise a URL that the broker cannot reach, or that would expose its token.
       const urls = [...new Set([...endpoints, ...voters.flatMap(({ clientUrls }) => clientUrls)])];
       const safe = urls.filter((url) => !hasTls || url.startsWith('https:'));
-      const serving = await Promise.all(safe.map((url) => client.probe(url, key)));
+      const serving = await Promise.all(safe.map((url) => client.probe(url, key, reconnects)));
       const etcd = voters.map(({ id, name, peerUrls: [url = ''], clientUrls: [clientUrl] }) => ({
         ...toMember('etcd', url),
         name: name || url,
