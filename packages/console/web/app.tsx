@@ -28,8 +28,8 @@ import { TimelineView } from './views/timeline.tsx';
 import { TopologyView } from './views/topology.tsx';
 import { TrafficView } from './views/traffic.tsx';
 
-/** Three times as long as it takes to poll 1,000 proxies. */
-const STALE_AFTER_MS = 30_000;
+/** Three times as long as a poll can take: 3 s if a proxy does not reply, and 10 s for 1,000 proxies. */
+const STALE_AFTER_MS = { base: 10_000, perProxy: 20 };
 
 const TITLES = {
   overview: 'Overview',
@@ -109,7 +109,8 @@ function describeStaleness({ data, error, isLate }: Polled<Overview>): string | 
   const impact = 'The state of the clusters is unknown; "undermoon status" can ask the proxies.';
   if (error !== null) return `Disconnected. ${error} ${impact} ${shown} Reconnecting…`;
   if (isLate) return `The broker is not responding. ${shown}`;
-  const isOld = getServerTime() - data.time > STALE_AFTER_MS;
+  const ageMsMax = STALE_AFTER_MS.base + STALE_AFTER_MS.perProxy * data.proxies.total;
+  const isOld = getServerTime() - data.time > ageMsMax;
   return isOld ? `The broker has not collected new data. ${shown}` : null;
 }
 
