@@ -1,5 +1,5 @@
 import { execFileSync, spawnSync } from 'node:child_process';
-import { readdirSync, readlinkSync } from 'node:fs';
+import { readlinkSync } from 'node:fs';
 import { crashAll, freezeAll } from '../chaos/data-host.ts';
 import type { HostProcess } from '../chaos/host-process.ts';
 import type { Heal } from '../chaos/network.ts';
@@ -46,15 +46,17 @@ function exhaustDescriptors(pid: number | null | undefined): Heal {
   const prlimit = ['--pid', `${pid}`];
   const query = [...prlimit, '--nofile', '--output=SOFT', '--noheadings'];
   const original = execFileSync('prlimit', query, { encoding: 'utf8' }).trim();
-  // libuv keeps /dev/null open, to reject connections with that descriptor. As in a real shortage, it must stay usable.
-  const reserved = readdirSync(`/proc/${pid}/fd`).filter((fd) => {
+  // libuv keeps /dev/null open, or / after a shortage, to reject connections with that descriptor. As in a real shortage,
+  // it must stay usable, unless that would leave others free.
+  let limit = 3;
+  for (let fd = limit; ; fd++) {
     try {
-      return readlinkSync(`/proc/${pid}/fd/${fd}`) === '/dev/null';
+      if (['/dev/null', '/'].includes(readlinkSync(`/proc/${pid}/fd/${fd}`))) limit = fd + 1;
     } catch {
-      return false;
+      break;
     }
-  });
-  execFileSync('prlimit', [...prlimit, `--nofile=${Math.max(2, ...reserved.map(Number)) + 1}:`]);
+  }
+  execFileSync('prlimit', [...prlimit, `--nofile=${limit}:`]);
   // The process may have exited by then.
   return () => void spawnSync('prlimit', [...prlimit, `--nofile=${original}:`]);
 }
