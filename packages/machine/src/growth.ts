@@ -33,6 +33,8 @@ const DURABILITY_KEY = `${ETCD_PREFIX}durability`;
 export interface ClusterState extends ClusterUsage {
   readonly status: ShapeStatus;
   readonly members: readonly ProxyStatus[];
+  /** The free proxies that `machines` leaves out because they are not healthy, or were not a moment ago. */
+  readonly unready: readonly ProxyStatus[];
 }
 
 /** Returns `null` if the machines' cluster does not exist, or an operator has replaced it with one of chunks. */
@@ -52,6 +54,7 @@ export async function readCluster(
   return {
     status,
     members,
+    unready: proxies.filter((each) => each.cluster === null && !each.isDrained && !isSpare(each)),
     shards: status.desiredShards,
     replicas: status.desiredReplicas,
     maxMemoryBytes: Number.isFinite(limit) ? limit : bundle.reference.maxMemoryBytes,
@@ -174,6 +177,9 @@ async function requestGrowth(machine: Machine): Promise<string | null> {
     await recordShapes(machine, []);
     return null;
   }
+  // Otherwise, the plan would leave this machine out, and it would end up as a spare.
+  if (cluster.unready.some(({ address }) => address === machine.proxyAddress))
+    return 'the coordinators do not consider the proxy healthy yet. See "undermoon status"';
   // A machine that replaces a lost one is needed for the repair.
   const problem = await findClusterProblem(machine);
   if (problem !== null) return problem;

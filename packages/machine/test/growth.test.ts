@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest';
 
 import { initMachine, joinMachine, listMachines, PATHS, type JoinOptions } from '../src/index.ts';
+import { PORTS } from '../src/layout.ts';
 import type { FakeMachine } from './fake/machine.ts';
 import { createFirstMachine, createSite, type Site } from './fake/site.ts';
 
@@ -79,6 +80,26 @@ it('leaves a shape alone that the operator has chosen', async () => {
   await site.follow('undermoon cluster scale demo --shards 2');
   await site.run(first, joinMachine);
   expect(site.cluster.shape).toBe('2x2');
+});
+
+it('uses a joining machine that is briefly reported as failed', async () => {
+  const [site, , token] = await createFirstMachine();
+  await site.join(token);
+  const { client } = site.cluster.broker;
+  const third = site.boot();
+  const proxy = `${third.address}:${PORTS.proxy}`;
+  const reports: Promise<void>[] = [];
+  const onProgress: JoinOptions['onProgress'] = (event) => {
+    if (event.type === 'step' && event.text === 'wait until the machine is healthy')
+      reports.push(client.reportFailure(proxy, 'coordinator'));
+  };
+  const command = join(site, third, { token, onProgress });
+  await site.scheduler.runUntil(() => reports.length > 0);
+  await Promise.all(reports);
+  await site.scheduler.runFor(20_000);
+  await client.withdrawReport(proxy, 'coordinator');
+  await site.finish(command);
+  expect(site.cluster.shape).toBe('3x2');
 });
 
 it('makes the durability strict once there is a replica, and only once', async () => {
