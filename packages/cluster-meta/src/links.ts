@@ -110,7 +110,9 @@ export function toLinkError(failure: {
   readonly message: string;
 }): LinkError {
   const tlsProblem = explainTlsError(failure.message);
-  const message = (tlsProblem ?? failure.message).slice(0, TEXT_LENGTH_MAX);
+  // Node.js appends the local address of a failed socket, even if it has none.
+  const reason = tlsProblem ?? failure.message.replace(/ - Local \(\S*\)/, '');
+  const message = reason.slice(0, TEXT_LENGTH_MAX);
   if (tlsProblem !== null) return { kind: 'tls', message };
   const text = `${failure.code} ${message}`;
   return { kind: ERROR_KINDS.find(([pattern]) => pattern.test(text))?.[1] ?? 'rejected', message };
