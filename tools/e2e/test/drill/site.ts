@@ -175,10 +175,11 @@ export class Site {
     for (const service of this.services) await service.start();
     for (const host of this.hosts) await this.register(host);
     await createCluster({ ...this.admin, cluster: CLUSTER, nodes: 4 });
-    const { stdout } = await this.runCli(
+    const { code, stdout, stderr } = await this.runCli(
       ['token', 'create', 'on-call', '--role', 'operate'],
       'admin',
     );
+    if (code !== 0) throw new Error(`cannot create the on-call token: ${stderr}`);
     this.onCallToken = stdout.trim();
   }
 
