@@ -6,6 +6,9 @@ import { createAuthority, issueCertificate } from '@undermoon/machine/certificat
 import type { ProgramSettings } from './local-process.ts';
 import type { ClusterSettings } from './options.ts';
 
+/** Relative to a server's data directory, because the path of a socket is limited to about 100 bytes. */
+const SOCKET_FILE = 'redis.sock';
+
 /** Absolute paths of a cluster's generated credentials. Only the current user can read the files. */
 export interface CredentialFiles {
   /** The client password, without a trailing newline. */
@@ -79,15 +82,19 @@ export function toSecuritySettings(files: CredentialFiles): Omit<ClusterSettings
       password_file: files.password,
       backend_password_file: files.redisPassword,
       backend_tls: tls !== null,
+      // Proxies run in the parent of the data directories.
+      ...(tls && { backend_socket_path: `redis-{port}/${SOCKET_FILE}` }),
     },
   };
 }
 
-/** Returns the settings that make a Redis server listen on `port`, with TLS only if there are certificates. */
+/** Returns the settings that make a Redis server listen on `port`, with TLS and a Unix socket if there are certificates. */
 export function toRedisPortSettings(port: number, files: CredentialFiles | null): ProgramSettings {
   if (!files?.tls) return { port };
   return {
     port: 0,
+    unixsocket: SOCKET_FILE,
+    unixsocketperm: 600,
     'tls-port': port,
     'tls-replication': true,
     'tls-auth-clients': false,

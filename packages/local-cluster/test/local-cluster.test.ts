@@ -1,4 +1,4 @@
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 
@@ -106,6 +106,13 @@ it('restarts the processes of a secure cluster with their credentials', async ()
   // Health checks must not look like clients that fail to log in.
   const { proxies } = await cluster.snapshot();
   expect(proxies.flatMap(({ report }) => report?.errors.denied ?? [])).toEqual([]);
+
+  const files = cluster.credentialFiles!;
+  const ca = readFileSync(files.tls!.caFile);
+  await using server = await RawClient.connectTls(proxy.redis[1]!.address, { ca });
+  await server.command('AUTH', readFileSync(files.redisPassword));
+  const list = await server.command('CLIENT', 'LIST');
+  expect('value' in list && String(list.value)).toContain(' flags=U ');
 }, 150_000);
 
 it.each([

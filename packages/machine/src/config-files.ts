@@ -1,6 +1,6 @@
 // The configuration and the credentials of a machine, as pure functions of its state.
 import type { ManagedFile } from './host.ts';
-import { PATHS, PORTS } from './layout.ts';
+import { getRedisSocketPath, PATHS, PORTS } from './layout.ts';
 import { listAccepted, type MachineState } from './state.ts';
 
 const BACKLOG_BYTES_MAX = 256 * 2 ** 20;
@@ -91,6 +91,7 @@ export function renderConfigs(state: MachineState): ManagedFile[] {
       password_file: PATHS.password,
       backend_password_file: PATHS.redisPassword,
       backend_tls: true,
+      backend_socket_path: getRedisSocketPath('{port}'),
     }),
   ];
   if (state.etcdPeers === undefined) return files;
@@ -123,7 +124,7 @@ function renderRedis({ address, size }: MachineState): string {
   );
   return `bind ${address}
 port 0
-unixsocketperm 700
+unixsocketperm 660
 tls-replication yes
 tls-auth-clients no
 tls-ca-cert-file ${PATHS.ca}

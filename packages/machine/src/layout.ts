@@ -44,6 +44,11 @@ export function listRedisPorts(servers: number): number[] {
   return Array.from({ length: servers }, (_, index) => PORTS.firstRedis + index);
 }
 
+/** systemd creates the directory whenever the server starts. `port` can be a placeholder. */
+export function getRedisSocketPath(port: number | string): string {
+  return `/run/undermoon-redis-${port}/redis.sock`;
+}
+
 export function listRedisUnits(servers: number): string[] {
   return listRedisPorts(servers).map((port) => `undermoon-redis@${port}.service`);
 }

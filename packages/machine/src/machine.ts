@@ -15,7 +15,14 @@ import { issueCertificate, type Certificate } from './certificates.ts';
 import { listBrokers, renderConfigs, renderCredentials } from './config-files.ts';
 import { MachineError, refuse } from './errors.ts';
 import { Host, succeeds, type MachineOptions } from './host.ts';
-import { CONTROL_SERVICES, listRedisPorts, PATHS, PORTS, type ControlService } from './layout.ts';
+import {
+  CONTROL_SERVICES,
+  getRedisSocketPath,
+  listRedisPorts,
+  PATHS,
+  PORTS,
+  type ControlService,
+} from './layout.ts';
 import { listAccepted, type MachineState } from './state.ts';
 import type { Etcd } from './system.ts';
 import { renderUnits } from './unit-files.ts';
@@ -158,7 +165,7 @@ export class Machine {
     ];
     const reload = async (port: number): Promise<void> => {
       const address = `${this.state.address}:${port}`;
-      const socketPath = `/run/undermoon-redis-${port}/redis.sock`;
+      const socketPath = getRedisSocketPath(port);
       // A stopped server reads the files when it starts.
       if (!this.host.exists(socketPath)) return;
       const credentials = this.admin.credentials?.servers;

@@ -1,7 +1,7 @@
 // The systemd units of a machine, as a pure function of its state. No unit requires another, so that one failure
 // never stops a second service.
 import type { ManagedFile } from './host.ts';
-import { listRedisUnits, PATHS } from './layout.ts';
+import { getRedisSocketPath, listRedisUnits, PATHS } from './layout.ts';
 import { getCommand } from './release.ts';
 import type { MachineState } from './state.ts';
 
@@ -14,12 +14,15 @@ const CONTROL_GROUPS = 'undermoon undermoon-control';
 
 export function renderUnits(state: MachineState): ManagedFile[] {
   const cli = quote(...getCommand(state.release, 'undermoon'));
+  // The socket gets the server's primary group, which the proxy shares. RuntimeDirectoryPreserve would move the
+  // directory to /run/private, out of the proxy's reach.
   const redis = `ExecStart=${quote(`@${state.engine.file}`)} ${state.engine.argv0} ${PATHS.config}/redis.conf \\
-  --tls-port %i --dir /var/lib/undermoon-redis-%i --unixsocket /run/undermoon-redis-%i/redis.sock
+  --tls-port %i --dir /var/lib/undermoon-redis-%i --unixsocket ${getRedisSocketPath('%i')}
 DynamicUser=yes
-SupplementaryGroups=undermoon
+Group=undermoon
 StateDirectory=undermoon-redis-%i
 RuntimeDirectory=undermoon-redis-%i
+RuntimeDirectoryMode=0750
 TimeoutStopSec=5min
 ${SUPERVISED}`;
   const sync = `Type=oneshot\nExecStart=${cli} machine sync\nTimeoutStartSec=1min`;

@@ -1,6 +1,14 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { copyFileSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  copyFileSync,
+  mkdirSync,
+  mkdtempSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { connect } from 'node:tls';
@@ -42,13 +50,33 @@ const RESOURCE = {
 } as unknown as Undermoon;
 
 interface StatefulSetSpec {
-  template: { spec: { initContainers: { command: string[]; args: string[] }[] } };
+  template: {
+    spec: {
+      initContainers: { command: string[]; args: string[] }[];
+      containers: {
+        env: { name: string; value?: string }[];
+        volumeMounts: { name: string; mountPath: string }[];
+      }[];
+    };
+  };
+}
+
+function getPodSpec(): StatefulSetSpec['template']['spec'] {
+  const set = buildStorageObjects(RESOURCE, [1, 1]).find(({ kind }) => kind === 'StatefulSet')!;
+  return (set['spec'] as StatefulSetSpec).template.spec;
+}
+
+/** Returns where the proxy looks for the first server's socket, with the shared volume in `root`. */
+function getProxySocketPath(root: string): string {
+  const { env, volumeMounts } = getPodSpec().containers[0]!;
+  const { mountPath } = volumeMounts.find(({ name }) => name === 'sockets')!;
+  const { value = '' } = env.find(({ name }) => name === 'UNDERMOON_BACKEND_SOCKET_PATH')!;
+  return value.replace(mountPath, root).replace('{port}', '7001');
 }
 
 /** Runs the command of the first Redis container, with its volumes in `root`. */
 function startContainer(root: string, port: number): void {
-  const set = buildStorageObjects(RESOURCE, [1, 1]).find(({ kind }) => kind === 'StatefulSet')!;
-  const { command, args } = (set['spec'] as StatefulSetSpec).template.spec.initContainers[0]!;
+  const { command, args } = getPodSpec().initContainers[0]!;
   const [shell = '', ...argv] = [...command, ...args].map((arg) =>
     arg
       .replaceAll(/\/data\b|\/run\/undermoon|\/etc\/undermoon\/secrets/g, root)
@@ -99,6 +127,7 @@ test.skipIf(findOpenssl() === null || findProgram('redis-cli') === null)(
     expect(replies).toContain(`\r\n${OLD_PASSWORD}\r\n`);
     expect(await logIn(port, oldAuthority, OLD_PASSWORD)).toMatch(/^\+OK/);
     expect(await logIn(port, oldAuthority, 'wrong')).toMatch(/^-WRONGPASS/);
+    expect(statSync(getProxySocketPath(root)).mode & 0o777).toBe(0o600);
 
     await mount(newAuthority, 'new');
     const isReloaded = async (): Promise<boolean> =>

@@ -1,6 +1,7 @@
 import { encodeCommand } from '@undermoon/resp';
 import { RawClient, startRedis, toRedis7Wording } from '@undermoon/testkit';
 import { expect, test } from 'vitest';
+import { RecordingLogger } from './control/control-fixture.ts';
 import { createProxyServer, PRODUCTION_DEFAULTS } from './program-proxy.ts';
 import { ALL_SLOTS, setCluster, startFixture } from './fixture.ts';
 
@@ -25,11 +26,15 @@ test.each(SOCKETS)('connects to servers over a Unix socket (%s)', async (sockets
   await redis.stop();
 });
 
-test('treats a missing Unix socket as an unreachable server', async () => {
-  const fixture = await startFixture([ALL_SLOTS], { backendSocketPath: '/nowhere/{host}/{port}' });
+test('warns about a missing Unix socket, and uses the address', async () => {
+  const logger = new RecordingLogger();
+  const fixture = await startFixture([ALL_SLOTS], {
+    backendSocketPath: '/nowhere/{host}/{port}',
+    logger,
+  });
   const client = await fixture.connect();
-  const refused = await client.command('GET', 'key');
-  expect('value' in refused && String(refused.value)).toMatch(/^CLUSTERDOWN .*cannot reach 127/);
+  expect(await client.command('SET', 'key', '1')).toMatchObject({ value: 'OK' });
+  expect(JSON.stringify(logger.lines)).toMatch(/ENOENT[^"]*\/nowhere\/127\.0\.0\.1\/\d+/);
   await fixture.stop();
 });
 

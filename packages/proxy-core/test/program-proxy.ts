@@ -48,8 +48,11 @@ export function createProxyServer(options: ProxyServerOptions): ProxyServer {
 }
 
 /** Starts a Redis server that a proxy with these options can connect to. */
-export function startServerFor(options: ProxyServerOptions): Promise<RedisServer> {
-  return startRedis({ tls: options.backendTls === true ? options.tls : undefined });
+export function startServerFor(
+  options: ProxyServerOptions,
+  unixSocket = false,
+): Promise<RedisServer> {
+  return startRedis({ tls: options.backendTls === true ? options.tls : undefined, unixSocket });
 }
 
 /** Connects to a port of the proxy, with its own certificate if it has one. */

@@ -8,11 +8,6 @@ import { removeTag } from '../routing/address-tag.ts';
 /** How to connect and log in to a backend. */
 export interface BackendEndpoint {
   readonly connector: Connector;
-  /**
-   * Unix socket path to use instead of the TCP address. `{host}` and `{port}` are replaced with the parts of the
-   * address.
-   */
-  readonly socketPath: string | null;
   /** Returns the current credentials, at least one of which must be accepted. Empty if no password is required. */
   readonly logins: () => readonly BackendCredentials[];
   /** Set if the login expires. It is updated in place. */
@@ -35,11 +30,11 @@ export interface BackendEndpoint {
 
 /** Returns where a connection to a backend goes. */
 export function getConnectTarget(
-  options: Pick<BackendEndpoint, 'connector' | 'socketPath'> & {
+  options: Pick<BackendEndpoint, 'connector'> & {
     readonly address: NodeAddress;
     readonly connectTimeoutMs: number;
   },
 ): ConnectTarget {
-  const { connector, address, socketPath, connectTimeoutMs } = options;
-  return connector.getTarget(removeTag(address), socketPath, connectTimeoutMs);
+  const { connector, address, connectTimeoutMs } = options;
+  return connector.getTarget(removeTag(address), connectTimeoutMs);
 }

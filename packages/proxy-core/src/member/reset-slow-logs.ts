@@ -13,7 +13,7 @@ export async function resetSlowLogs(
 ): Promise<void> {
   await Promise.all(
     [...new Set(servers)].map(async (address) => {
-      const client = connector.createClient({ address, ...TIMEOUTS });
+      const client = connector.createClient({ address, isOwnServer: true, ...TIMEOUTS });
       await client.call(['SLOWLOG', 'RESET']);
       client.destroy();
     }),

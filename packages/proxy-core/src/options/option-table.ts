@@ -341,7 +341,7 @@ export const PROXY_OPTIONS = {
     group: 'Redis servers',
     default: null,
     unset: 'TCP',
-    doc: 'Path of the Unix socket of each Redis server. `{host}` and `{port}` are replaced with the parts of its address.',
+    doc: 'Path of the Unix socket of each Redis server. `{host}` and `{port}` are replaced with the parts of its address. While the socket is missing or not permitted, new connections go to the address, with a warning.',
   },
   backendTls: {
     type: 'bool',

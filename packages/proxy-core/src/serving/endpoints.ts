@@ -26,7 +26,6 @@ export function createServerEndpoint(
   const isReplica = getTag(address) === 'replica';
   return {
     connector: network.servers,
-    socketPath: options.backendSocketPath,
     logins: () => logins,
     expiringLogin: options.upstreamLogin,
     isExternal: upstream !== null,
@@ -44,7 +43,6 @@ export function createPeerEndpoint({ options, network }: EndpointParts): Backend
   const request = options.activeRedirection ? REDIRECT_COMMAND : null;
   return {
     connector: network.peers,
-    socketPath: null,
     logins,
     kind: BACKEND_KINDS.proxy,
     request,

@@ -19,6 +19,7 @@ export function createNetwork(options: ProxyOptions): Network {
     tls,
     servers: new Connector({
       tls: options.backendTls || upstream?.usesTls === true ? tls.connectOptions : null,
+      socketPath: options.backendSocketPath,
       credentials: getBackendCredentials(options),
       logger,
     }),

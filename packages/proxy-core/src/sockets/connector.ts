@@ -1,3 +1,4 @@
+import { accessSync, constants } from 'node:fs';
 import type { ConnectionOptions } from 'node:tls';
 import {
   type ControlTarget,
@@ -13,13 +14,15 @@ import {
   type RedisControlClientOptions,
   type RedisCredentials,
 } from '@undermoon/resp/node';
-import { type Logger, ThrottledLog } from '@undermoon/runtime';
+import { getErrorMessage, type Logger, ThrottledLog } from '@undermoon/runtime';
 import type { ConnectTarget } from './transport.ts';
 
 export interface ConnectorOptions {
   /** `null` connects in plaintext. */
   readonly tls: ConnectionOptions | null;
   readonly logger: Logger;
+  /** The Unix socket of each of the proxy's own servers, used without TLS. `{host}` and `{port}` are replaced. */
+  readonly socketPath?: string | null;
   /** The login of control connections, which must succeed. */
   readonly credentials?: RedisCredentials | null;
   /** Replaces `credentials` where several logins are tried. */
@@ -35,10 +38,12 @@ export interface ConnectorOptions {
 /** Options of a control connection. `credentials` and `logins` default to those of the connector. */
 export type ControlClientOptions = Omit<
   RedisControlClientOptions,
-  'fallbackAddress' | 'tls' | 'onError'
+  'socketPath' | 'fallbackAddress' | 'tls' | 'onError'
 > & {
   /** Connects to `address` itself, even if it is that of a proxy. */
   readonly isDirect?: boolean;
+  /** Prefers the server's Unix socket. For another proxy's server, that path would lead to one of our own. */
+  readonly isOwnServer?: boolean;
 };
 
 /** The two connectors of an event loop. */
@@ -52,14 +57,22 @@ export interface Connectors {
 /**
  * Decides which port connections to one kind of process go to and whether they use TLS, and logs why TLS failed. Every
  * outgoing connection of the proxy starts here.
+ *
+ * A Unix socket is only a shortcut to a server's address. Its file can be deleted while the server runs, so without it
+ * connections go to the address, and only a refusal there shows that the process has ended.
  */
 export class Connector {
   readonly #options: ConnectorOptions;
   readonly #log: ThrottledLog;
+  readonly #socketLog: ThrottledLog;
 
   constructor(options: ConnectorOptions) {
     this.#options = options;
     this.#log = new ThrottledLog(options.logger, 'cannot connect with TLS');
+    this.#socketLog = new ThrottledLog(
+      options.logger,
+      "cannot use a Redis server's Unix socket, trying its address; if the server is running, compare its unixsocket and unixsocketperm with backend_socket_path",
+    );
   }
 
   get usesTls(): boolean {
@@ -76,9 +89,11 @@ export class Connector {
     const { address, connectTimeoutMs, commandTimeoutMs, slow, clock, onDown } = options;
     const { isAuthOptional, replyBytesMax, pendingMax, onMessage } = options;
     const { credentials, logins } = { ...this.#options, ...options };
+    const socketPath = options.isOwnServer ? this.#getSocketPath(address) : undefined;
     return new RedisControlClient({
       ...(options.isDirect ? { address, fallbackAddress: null } : this.#resolve(address)),
-      socketPath: undefined,
+      ...(socketPath !== undefined && { fallbackAddress: address }),
+      socketPath,
       connectTimeoutMs,
       commandTimeoutMs,
       slow,
@@ -100,21 +115,41 @@ export class Connector {
     return { address, credentials: this.credentials, tls: this.#options.tls };
   }
 
-  /**
-   * Returns the target for a connection of the data path.
-   * @param socketPath A Unix socket to use instead of `address`, always without TLS. `{host}` and `{port}` are replaced.
-   */
-  getTarget(address: NodeAddress, socketPath: string | null, timeoutMs: number): ConnectTarget {
+  /** Like `getTransferEndpoint`, but prefers the Unix socket of one of the proxy's own servers. */
+  getOwnTransferEndpoint(address: NodeAddress): TransferEndpoint {
+    const socketPath = this.#findSocket(address);
+    const endpoint = this.getTransferEndpoint(address);
+    return socketPath === undefined ? endpoint : { ...endpoint, socketPath, tls: null };
+  }
+
+  /** Returns the target for a connection of the data path, which reaches no other proxy's servers. */
+  getTarget(address: NodeAddress, timeoutMs: number): ConnectTarget {
+    const path = this.#findSocket(address);
+    if (path !== undefined) return { address: { path }, timeoutMs, tls: null };
     const host = getAddressHost(address);
     const isDirect = this.#options.peers?.forwardsToClusterPort === true;
     const port = getAddressPort(isDirect ? address : this.#resolve(address).address);
-    if (socketPath !== null) {
-      const path = socketPath.replaceAll('{host}', host).replaceAll('{port}', `${port}`);
-      return { address: { path }, timeoutMs, tls: null };
-    }
     const { tls: options } = this.#options;
     const onError = (error: Error): void => this.#report(address, error);
     return { address: { host, port }, timeoutMs, tls: options && { options, onError } };
+  }
+
+  #getSocketPath(address: string): string | undefined {
+    return this.#options.socketPath
+      ?.replaceAll('{host}', getAddressHost(address))
+      .replaceAll('{port}', `${getAddressPort(address)}`);
+  }
+
+  /** Returns the path of a server's Unix socket if it exists and this process may connect to it. */
+  #findSocket(address: NodeAddress): string | undefined {
+    const path = this.#getSocketPath(address);
+    try {
+      if (path !== undefined) accessSync(path, constants.W_OK);
+      return path;
+    } catch (error) {
+      this.#socketLog.warn(address, { address, error: getErrorMessage(error) });
+      return undefined;
+    }
   }
 
   #resolve(address: string): ControlTarget {

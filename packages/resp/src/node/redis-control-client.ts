@@ -51,9 +51,9 @@ export type ControlCredentials = () => readonly RedisCredentials[];
 export interface RedisControlClientOptions {
   /** `host:port`. */
   readonly address: string;
-  /** Path of a Unix socket to connect to instead of `address`. Default: none. */
+  /** Path of a Unix socket to connect to instead of `address`, always without TLS. Default: none. */
   readonly socketPath?: string | undefined;
-  /** A `host:port` to try whenever `address` refuses the connection. Default: none. */
+  /** A `host:port` to try whenever `address` refuses the connection, or `socketPath` fails in any way. Default: none. */
   readonly fallbackAddress?: string | null | undefined;
   /** Options of `tls.connect`. Default: no TLS. */
   readonly tls?: ConnectionOptions | null | undefined;
@@ -206,7 +206,8 @@ export class RedisControlClient {
     const { address, fallbackAddress, credentials, logins, isAuthOptional = false } = this.#options;
     const { socketPath: path } = this.#options;
     let opened = await this.#open(path === undefined ? address : { path });
-    if (!opened.ok && opened.code === 'CONNECT_REFUSED' && fallbackAddress && !this.#isDestroyed)
+    const isAbsent = !opened.ok && (path !== undefined || opened.code === 'CONNECT_REFUSED');
+    if (isAbsent && fallbackAddress && !this.#isDestroyed)
       opened = await this.#open(fallbackAddress);
     if (!opened.ok) return opened;
     const requests = (logins?.() ?? (credentials ? [credentials] : [])).map(
@@ -224,7 +225,8 @@ export class RedisControlClient {
   }
 
   #open(address: ConnectAddress): Promise<ControlResult<null>> {
-    const { tls, clock, connectTimeoutMs: timeoutMs } = this.#options;
+    const { clock, connectTimeoutMs: timeoutMs } = this.#options;
+    const tls = typeof address === 'string' ? this.#options.tls : null;
     return new Promise((resolve) => {
       const onConnect = (): void => {
         this.#isConnected = true;

@@ -249,6 +249,16 @@ export class TestedCluster {
     return Buffer.from(data[key] ?? '', 'base64').toString();
   }
 
+  /** Returns the reply to `CLIENT LIST` of a Redis server in a storage pod with TLS. */
+  async listRedisClients({ name, ip }: Pod, port: number, ca: string): Promise<string> {
+    const servername = `${name}.${this.name}-storage.${this.namespace}.svc.cluster.local`;
+    await using client = await RawClient.connectTls(`${ip}:${port}`, { ca, servername });
+    await client.command('AUTH', await this.readCredential('redis-password'));
+    const reply = await within('CLIENT LIST', client.command('CLIENT', 'LIST'), QUERY_MS);
+    if (reply.type !== 'bulk') throw new Error(`${name} did not reply to CLIENT LIST`);
+    return reply.value.toString();
+  }
+
   /** Shuts down a Redis server in a storage pod without notifying its proxy. */
   async killRedis(pod: string, port: number): Promise<void> {
     const password = await this.readCredential('redis-password');

@@ -1,7 +1,11 @@
 import { getSecretPath } from './secrets.ts';
 
-/** Directory of the Unix socket through which the script reconfigures its server. */
+/** Directory of the Redis servers' Unix sockets. Only the user of the pod's own containers may connect to them. */
 export const SOCKET_DIRECTORY = '/run/undermoon';
+
+/** Returns the path of a Redis server's Unix socket. `port` can be a placeholder. */
+export const getSocketPath = (port: number | string): string =>
+  `${SOCKET_DIRECTORY}/redis-${port}.sock`;
 
 const RELOAD_SECONDS = 5;
 
@@ -12,8 +16,8 @@ const RELOAD_SECONDS = 5;
  * passwords on standard input, and leaves a loop behind that applies changed files to the running server. The loop
  * has its own user and a Unix socket, so that it works even if the old password is gone or the certificate has expired.
  */
-export function buildRedisScript(name: string, hasTls: boolean): string {
-  const socket = `${SOCKET_DIRECTORY}/${name}.sock`;
+export function buildRedisScript(name: string, port: number, hasTls: boolean): string {
+  const socket = getSocketPath(port);
   const certificate = getSecretPath('tls.crt');
   const files = (['redis-password', 'tls.crt', 'tls.key', 'ca.crt'] as const).map(getSecretPath);
   // Setting any of the TLS files reloads all of them.

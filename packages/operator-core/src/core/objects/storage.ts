@@ -26,7 +26,7 @@ import {
   mergeAffinity,
   METRICS_PORT,
 } from './containers.ts';
-import { buildRedisScript, SOCKET_DIRECTORY } from './redis-script.ts';
+import { buildRedisScript, getSocketPath, SOCKET_DIRECTORY } from './redis-script.ts';
 import { buildSecretVolume, getSecretPath, mountSecrets } from './secrets.ts';
 
 type Json = Readonly<Record<string, unknown>>;
@@ -191,12 +191,20 @@ function proxyContainer(resource: Undermoon): Json {
       UNDERMOON_PASSWORD_FILE: getSecretPath('password'),
       UNDERMOON_CONTROL_PASSWORD_FILE: getSecretPath('control-password'),
       UNDERMOON_BACKEND_PASSWORD_FILE: getSecretPath('redis-password'),
-      ...(tls === undefined ? {} : { UNDERMOON_BACKEND_TLS: 'true' }),
+      ...(tls === undefined
+        ? {}
+        : {
+            UNDERMOON_BACKEND_TLS: 'true',
+            UNDERMOON_BACKEND_SOCKET_PATH: getSocketPath('{port}'),
+          }),
       // Used by the drain command in the preStop hook.
       UNDERMOON_BROKER: `${tls === undefined ? 'http' : 'https'}://${broker}`,
       UNDERMOON_BROKER_TOKEN_FILE: getSecretPath('broker-token'),
     }),
-    volumeMounts: [mountSecrets()],
+    volumeMounts: [
+      mountSecrets(),
+      { name: SOCKET_VOLUME, mountPath: SOCKET_DIRECTORY, readOnly: true },
+    ],
     ports: [
       { name: 'redis', containerPort: port },
       { name: 'control', containerPort: getControlPort(port) },
@@ -261,7 +269,7 @@ function redisContainer(resource: Undermoon, port: number, number: number): Json
     name,
     ...buildContainerDefaults(resource, 'redis'),
     restartPolicy: 'Always',
-    command: ['sh', '-c', buildRedisScript(name, tls !== undefined), 'redis'],
+    command: ['sh', '-c', buildRedisScript(name, port, tls !== undefined), 'redis'],
     args: [...argv, ...redisArgs],
     ports: [{ name, containerPort: port }],
     volumeMounts: [

@@ -30,7 +30,7 @@ export class ServerProbe {
       // Otherwise a port that accepts connections and closes them would be sampled in a tight loop.
       if (wasSampled) options.onDown?.();
     };
-    this.#client = servers.createClient({ ...options, onDown });
+    this.#client = servers.createClient({ ...options, onDown, isOwnServer: true });
   }
 
   /** The run ID in the last sample on the current connection, or `null` if there is none. */

@@ -312,7 +312,7 @@ export class MigrationSource {
       detectSwapDb: false,
       // A server that was restarted without its data has nothing to copy.
       source: {
-        ...servers.getTransferEndpoint(meta.srcNodeAddress),
+        ...servers.getOwnTransferEndpoint(meta.srcNodeAddress),
         runId: this.#context.getRunId(meta.srcNodeAddress),
       },
       shared: this.#context.getSharedSource(meta.srcNodeAddress),

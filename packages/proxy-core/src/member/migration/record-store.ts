@@ -94,7 +94,7 @@ export class RecordStore {
       this.#cached = null;
       this.#flushCounts.clear();
     };
-    this.#client = access.servers.createClient({ ...access, address, onDown });
+    this.#client = access.servers.createClient({ ...access, address, onDown, isOwnServer: true });
   }
 
   /** Checks whether the server may have a record; most have none. Resolves to `null` if the check fails. */

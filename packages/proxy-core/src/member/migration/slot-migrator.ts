@@ -308,7 +308,7 @@ export class SlotMigrator {
     const marks = new Uint8Array(SLOT_COUNT);
     for (const [start, end] of ranges) marks.fill(1, start, end + 1);
     const { done } = sweepSlots({
-      server: servers.getTransferEndpoint(address),
+      server: servers.getOwnTransferEndpoint(address),
       isSwept: (slot) => marks[slot] === 1 && shouldContinue(),
       includesDatabases: true,
       // `endTransfers` finds the connection by this name.
@@ -323,6 +323,7 @@ export class SlotMigrator {
     const client = this.#options.servers.createClient({
       ...this.#options,
       address: server,
+      isOwnServer: true,
       onDown: () => undefined,
     });
     const listed = await client.call(['CLIENT', 'LIST']);

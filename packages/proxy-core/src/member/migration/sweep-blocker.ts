@@ -25,7 +25,7 @@ export async function findSweepBlocker(
     .filter(({ state }) => state === 'staged' || state === 'handed-over')
     .reduce((left, entry) => subtractRanges(left, entry.ranges), ranges);
   if (unaccounted.length === 0) return null;
-  const client = access.servers.createClient({ ...access, address });
+  const client = access.servers.createClient({ ...access, address, isOwnServer: true });
   const isFound = await hasKeys(client, unaccounted);
   client.destroy();
   if (isFound === null)

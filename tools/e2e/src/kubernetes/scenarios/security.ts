@@ -7,7 +7,7 @@ import { removeAll } from './objects.ts';
 const STEP_MS = 180_000;
 const APP = { name: 'app', rules: '~app:* +get', passwordSecret: { name: 'secure-app' } };
 
-/** Scenarios for credentials, TLS and ACL users. They need running brokers only. */
+/** Scenarios for credentials, TLS and ACL users. */
 export const SECURITY: readonly Scenario[] = [
   {
     name: 'users are reconciled over TLS, and no credential appears outside a Secret',
@@ -52,6 +52,22 @@ export const SECURITY: readonly Scenario[] = [
       for (const key of ['password', 'control-password', 'redis-password', 'broker-token']) {
         assert(!text.includes(await cluster.readCredential(key)), `${key} is exposed`);
       }
+      await removeAll(scene, cluster);
+    },
+  },
+  {
+    name: 'with TLS, proxies reach their own Redis servers over Unix sockets',
+    needs: ['running pods'],
+    run: async (scene) => {
+      const tls = { secretName: 'sockets-tls' };
+      const cluster = scene.cluster('sockets', { tls, deletionPolicy: 'Delete' });
+      const ca = await cluster.issueCertificate(tls.secretName);
+      await cluster.apply();
+      await cluster.untilReady(STEP_MS);
+      const pods = await cluster.pods('storage');
+      assert.notEqual(pods.length, 0);
+      for (const pod of pods)
+        assert.match(await cluster.listRedisClients(pod, 7001, ca), / flags=U /);
       await removeAll(scene, cluster);
     },
   },

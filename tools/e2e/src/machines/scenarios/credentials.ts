@@ -38,7 +38,8 @@ export async function checkPermissions({ first }: Site): Promise<void> {
     const [uid, gid, groups] = [/^Uid:\s(\d+)/m, /^Gid:\s(\d+)/m, /^Groups:(.*)/m].map((field) =>
       field.exec(status)?.[1]?.trim().replaceAll(' ', ','),
     );
-    const output = await first.run(`setpriv --reuid ${uid} --regid ${gid} --groups ${groups} \\
+    const output =
+      await first.run(`setpriv --reuid ${uid} --regid ${gid} --groups ${[gid, groups].filter(Boolean).join()} \\
       sh -c 'for file; do if [ -r $file ]; then echo $file; fi; done' - ${files.join(' ')}`);
     return output.trim().split('\n');
   };

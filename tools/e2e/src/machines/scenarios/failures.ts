@@ -5,7 +5,7 @@ import { ETCD_PEM, MACHINE_PEM, shortenCertificates } from '../cluster-secrets.t
 import type { Machine } from '../machine.ts';
 import { PATIENTLY, type Site } from '../site.ts';
 import { describeMachine } from './operations.ts';
-import { expectVoters } from './setup.ts';
+import { expectUnixSockets, expectVoters } from './setup.ts';
 
 const PAUSE_TARGET_MS = 4000;
 
@@ -47,6 +47,7 @@ export async function waitUntilFailed(site: Site, lost: readonly Machine[]): Pro
 export async function rebootAll(site: Site): Promise<void> {
   await runWithoutLoss(site, () => Promise.all(site.machines.map((machine) => machine.reboot())));
   await runWithoutLoss(site, () => cyclePower(site));
+  await expectUnixSockets(site);
 }
 
 /** As if the machines had been powered off for months. */

@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
+import { until } from '@undermoon/testkit';
 import { runWithoutErrors } from '../load.ts';
 import { expectNoPlaintext } from '../cluster-secrets.ts';
 import type { Machine } from '../machine.ts';
-import { findJoinCommand, getInitCommand, type Site } from '../site.ts';
+import { findJoinCommand, getInitCommand, PATIENTLY, type Site } from '../site.ts';
 
 const SETUP_TARGET_MS = 90_000;
 
@@ -31,6 +32,7 @@ export async function runThreeCommands(site: Site): Promise<void> {
     await site.expectShape(3, 1);
     await expectVoters(site);
     assert.equal(await first.sendCommand('get greeting'), 'hello\n');
+    await expectUnixSockets(site);
     return command.split(' ').slice(-1);
   });
 }
@@ -73,6 +75,23 @@ export async function killJoins(site: Site): Promise<void> {
   site.machines.push(third);
   await site.expectShape(3, 1);
   await expectVoters(site);
+}
+
+/** Checks that every proxy is connected to its first server's Unix socket, which other users cannot reach. */
+export async function expectUnixSockets({ machines }: Site): Promise<void> {
+  const cli = 'redis-cli -s /run/undermoon-redis-7001/redis.sock';
+  for (const machine of machines) {
+    // This client uses TLS, so that it does not count itself.
+    const list = `REDISCLI_AUTH=$(head -1 /etc/undermoon/credentials/redis-password) \\
+      redis-cli --tls --cacert /etc/undermoon/ca.crt -h ${machine.address} -p 7001 client list`;
+    const isConnected = async (): Promise<boolean> =>
+      (await machine.run(list)).includes(' flags=U ');
+    await until(`the proxy of ${machine.address} uses the Unix socket`, isConnected, PATIENTLY);
+    await machine.expectFailure(
+      `setpriv --reuid nobody --regid nogroup --clear-groups ${cli} ping`,
+      /Permission denied/,
+    );
+  }
 }
 
 /** Checks that etcd has all its members and no learner, and returns their list. */
