@@ -42,12 +42,12 @@ export class Story {
     return this.event({ kind: 'probe-failed', id, address, code: 'PROXY_UNREACHABLE' });
   }
 
-  /** Advances time tick by tick, calling `each` after every tick. */
+  /** Advances time in steps of 50 ms, with a tick if one is due, and calls `each` after every step. */
   pass(ms: number, each: (story: Story) => void = () => undefined): this {
     const end = this.now + ms;
     while (this.now < end) {
       this.now += TICK_MS;
-      this.event({ kind: 'tick' });
+      if (this.now >= this.state.pacing.nextTickAt) this.event({ kind: 'tick' });
       each(this);
     }
     return this;

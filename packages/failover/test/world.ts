@@ -1,6 +1,6 @@
 import type { NodeAddress, ProxyMeta, ServerHealth, SyncRequest } from '@undermoon/cluster-meta';
 import { EPOCH_ZERO } from '@undermoon/cluster-meta';
-import { getTickDelayMs, step } from '../src/core/coordinator.ts';
+import { step } from '../src/core/coordinator.ts';
 import type { CoordinatorEffect } from '../src/core/effect.ts';
 import type { CoordinatorInput, PushReply } from '../src/core/event.ts';
 import type { CoordinatorNotice } from '../src/core/notice.ts';
@@ -96,12 +96,8 @@ export class World {
     const state = newCoordinatorState({ ...DEFAULT_SETTINGS, ...settings });
     const coordinator = { name, state, isCutOff: false, isCrashed: false };
     this.coordinators.push(coordinator);
-    const tick = (): void => {
-      if (coordinator.isCrashed) return;
-      this.#deliver(coordinator, { kind: 'tick' });
-      this.#at(this.now + getTickDelayMs(coordinator.state), tick);
-    };
-    this.#at(this.now + this.random.next() * getTickDelayMs(state), tick);
+    const delayMs = (this.random.next() * state.settings.probeIntervalMs) / 4;
+    this.#at(this.now + delayMs, () => this.#deliver(coordinator, { kind: 'tick' }));
     return coordinator;
   }
 
@@ -163,6 +159,12 @@ export class World {
       at: this.now,
       draw: this.random.next(),
     });
+    const { nextTickAt } = state.pacing;
+    if (nextTickAt !== to.state.pacing.nextTickAt) {
+      this.#at(nextTickAt, () => {
+        if (to.state.pacing.nextTickAt === nextTickAt) this.#deliver(to, { kind: 'tick' });
+      });
+    }
     to.state = state;
     for (const effect of effects) {
       this.log.push({ at: this.now, by: to.name, effect });
@@ -226,9 +228,10 @@ export class World {
     } else if (since === null || since.epoch < broker.epoch || this.now >= until) {
       const isResync = since === null || since.epoch > broker.epoch;
       const cursor = { epoch: epoch(broker.epoch), stream: 's' };
-      const names = isResync ? [] : [...broker.clusters.keys()];
+      const isEmpty = isResync || since.epoch === broker.epoch;
+      const names = isEmpty ? [] : [...broker.clusters.keys()];
       const clusters = names.map((name) => broker.cluster(name)!);
-      const free = isResync ? [] : [...broker.registered].map((one) => broker.document(one));
+      const free = isEmpty ? [] : [...broker.registered].map((one) => broker.document(one));
       const freeProxies = free.filter((one) => one !== null && one.clusterName === null);
       const changes = {
         isResync,
@@ -303,16 +306,18 @@ export class World {
     const { broker } = this;
     if (broker.isDown) return createFailureEvent(effect, 'BROKER_UNREACHABLE');
     switch (effect.kind) {
-      case 'read-inventory':
+      case 'read-inventory': {
+        const isBrief = effect.isBrief && effect.knownEpoch === broker.epoch;
         return {
           kind: 'inventory',
           id: effect.id,
           epoch: epoch(broker.epoch),
           addresses: effect.knownEpoch === broker.epoch ? null : [...broker.registered],
-          failed: [...broker.failed],
-          failures: effect.withFailures ? broker.failures() : null,
+          failed: isBrief ? null : [...broker.failed],
+          failures: effect.withFailures && !isBrief ? broker.failures() : null,
           isLegacy: effect.withVersion ? broker.isLegacy : null,
         };
+      }
       case 'sync-shards':
         return {
           kind: 'shards-synced',

@@ -37,6 +37,8 @@ export interface BrokerView {
   readonly staleSince: number;
   readonly registered: readonly NodeAddress[];
   readonly failed: ReadonlySet<NodeAddress>;
+  /** When `failed` was last read. */
+  readonly failedAt: number;
   readonly clusters: ReadonlyMap<ClusterName, ClusterMeta>;
   readonly members: ReadonlyMap<ClusterName, readonly NodeAddress[]>;
   readonly clusterByProxy: ReadonlyMap<NodeAddress, ClusterName>;
@@ -53,6 +55,9 @@ export interface ReadSlot {
   readonly startedAt: number;
   readonly nextAt: number;
 }
+
+/** While idle and watching, failures are read once in this many `tickMs`. That also purges expired reports. */
+const IDLE_FAILURES_TICKS = 10;
 
 const IDLE: ReadSlot = { runningId: null, startedAt: -Infinity, nextAt: -Infinity };
 
@@ -86,6 +91,7 @@ export function newBrokerView(): BrokerView {
     staleSince: -Infinity,
     registered: [],
     failed: new Set(),
+    failedAt: -Infinity,
     clusters: new Map(),
     members: new Map(),
     clusterByProxy: new Map(),
@@ -118,20 +124,30 @@ function coveredEpoch({ documentsEpoch, watched }: BrokerView): Epoch | null {
 export function planReads(
   view: BrokerView,
   settings: CoordinatorSettings,
-  moment: Moment & { readonly isWatching: boolean; readonly isUrgent: boolean },
+  moment: Moment & {
+    readonly isWatching: boolean;
+    readonly isUrgent: boolean;
+    readonly isIdle: boolean;
+  },
 ): ViewStep {
   const covered = coveredEpoch(view);
   let next = view;
   const effects: CoordinatorEffect[] = [];
   const { runningId, startedAt, nextAt: pollAt } = view.inventory;
+  // The broker counts a coordinator as down soon after a missed poll, so an idle one polls early rather than late.
+  const earlyMs = moment.isIdle ? settings.probeIntervalMs / 2 : 0;
   const isDue =
-    pollAt <= moment.at || (moment.isUrgent && startedAt + settings.retryMs <= moment.at);
+    pollAt - earlyMs <= moment.at || (moment.isUrgent && startedAt + settings.retryMs <= moment.at);
   if (runningId === null && isDue) {
     const id = next.nextId;
     effects.push({
       kind: 'read-inventory',
       id,
       knownEpoch: covered ?? view.epoch,
+      isBrief:
+        moment.isIdle &&
+        moment.isWatching &&
+        moment.at - view.failedAt < IDLE_FAILURES_TICKS * settings.tickMs,
       withFailures: !settings.disableFailover,
       // An old broker may be upgraded at the same address.
       withVersion: view.isLegacy !== false,
@@ -187,7 +203,7 @@ export function applyInventory(
     isLegacy: event.isLegacy ?? view.isLegacy,
     epoch: event.epoch,
     staleSince: wasStale ? view.staleSince : event.at,
-    failed: new Set(event.failed),
+    ...(event.failed && { failed: new Set(event.failed), failedAt: event.at }),
     inventory: { ...view.inventory, runningId: null },
   };
   return { state, effects, hasRegressed };

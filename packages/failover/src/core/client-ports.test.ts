@@ -1,6 +1,6 @@
 import type { Heartbeat, NodeAddress } from '@undermoon/cluster-meta';
 import { expect, test } from 'vitest';
-import { createHeartbeat, epoch } from '../../test/fixtures.ts';
+import { createCluster, createHeartbeat, epoch } from '../../test/fixtures.ts';
 import { Story } from '../../test/story.ts';
 import { listBrokenClientLinks } from './client-ports.ts';
 import type { PortFailure } from './port-failure.ts';
@@ -14,11 +14,22 @@ class Site {
   heartbeat: Partial<Heartbeat> = { clientPorts: [6001, 6379] };
   checks = 0;
 
-  constructor(size: number) {
+  constructor(size: number, kind: 'members' | 'spares' = 'members') {
     const addresses = Array.from({ length: size }, (_, i) => `h${i + 1}:6001` as NodeAddress);
     const { id } = this.story.pass(50).one('read-inventory');
     const fields = { epoch: epoch(1), addresses, failed: [], failures: [], isLegacy: false };
     this.story.event({ kind: 'inventory', id, ...fields });
+    if (kind === 'spares') return;
+    const nodes = addresses.flatMap(
+      (proxy) =>
+        createCluster('demo', 1, [{ proxies: [proxy, proxy], position: 'normal', parts: [[], []] }])
+          .nodes,
+    );
+    this.story.event({
+      kind: 'cluster-document',
+      cluster: { ...createCluster('demo', 1, []), nodes },
+      first: [],
+    });
   }
 
   /** Lets time pass, and returns the ports whose proxies are blamed. */
@@ -57,6 +68,16 @@ test.each(['h1:6001', 'h1:6379'])('blames a proxy within 6.5 s after %s closes',
   expect(site.links).toEqual([]);
   expect(site.story.notices('proxy-unusable')).toHaveLength(1);
   expect(site.story.notices('proxy-usable')).toHaveLength(1);
+});
+
+test('checks idle spares half as often, and reports a closed port within 7 s', () => {
+  const site = new Site(2, 'spares');
+  site.pass(10_000);
+  expect(site.checks).toBe(4);
+  site.pass(3000);
+  site.broken.set('h1:6001', 'closed');
+  site.pass(7000);
+  expect(site.links).toHaveLength(1);
 });
 
 test('reports the links but blames no proxy if a firewall closes most ports', () => {

@@ -60,12 +60,13 @@ export function newClientPorts(): ClientPortState {
   return { checks: new Map(), nextPlanAt: -Infinity, nextId: 1 };
 }
 
-/** Starts the checks that are due. Proxies of undermoon 0.6.2 need none, because they have only one port. */
+/** Starts the checks that are due, half as often for an idle spare. Proxies of undermoon 0.6.2 need none, because they have only one port. */
 export function planChecks(
   state: ClientPortState,
   settings: CoordinatorSettings,
   { targets }: DetectorState,
   { at, draw }: Moment,
+  isIdleSpare: (address: NodeAddress) => boolean,
 ): ClientPortStep {
   if (at < state.nextPlanAt) return { state, effects: [] };
   const checks = new Map<NodeAddress, ClientCheck>();
@@ -83,7 +84,13 @@ export function planChecks(
     return ports.flatMap((port) => parseNodeAddress(address.replace(/\d+$/, `${port}`)) ?? []);
   };
   const intervalMs = settings.tickMs * Math.max(INTERVAL_TICKS, checks.size / CHECKS_PER_TICK);
-  const due = dueJobs(checks, at, RUNNING_MAX, (address) => listPorts(address).length > 0);
+  const due = dueJobs(
+    checks,
+    at,
+    RUNNING_MAX,
+    (address, { nextAt }) =>
+      (!isIdleSpare(address) || nextAt + intervalMs <= at) && listPorts(address).length > 0,
+  );
   const effects = due.flatMap((address, index): CoordinatorEffect[] => {
     const check = checks.get(address);
     if (check === undefined) return [];

@@ -12,7 +12,7 @@ import { unreachable } from '@undermoon/runtime';
 import * as view from './broker-view.ts';
 import * as watching from './broker-watch.ts';
 import { describeClusterChange } from './change-notices.ts';
-import { applyCheck, planChecks } from './client-ports.ts';
+import { applyCheck } from './client-ports.ts';
 import * as detector from './detector.ts';
 import { buildDocuments } from './documents.ts';
 import { notify, type CoordinatorEffect } from './effect.ts';
@@ -29,6 +29,7 @@ import {
   planCommits,
   planFailovers,
   planInspections,
+  planPortChecks,
   planProbes,
   planPushes,
   planWatch,
@@ -38,7 +39,8 @@ import {
 } from './plan.ts';
 import type { CoordinatorStep } from './plan.ts';
 import { onInspection } from './on-inspection.ts';
-import { onProbe } from './on-probe.ts';
+import { onProbe, onRepeatedProbes } from './on-probe.ts';
+import { getLateMs, recordNews, startTick } from './pacing.ts';
 import * as returns from './proxy-return.ts';
 import { applyRelayResult, applyUserRelayResult } from './relay.ts';
 import type { CoordinatorState } from './state.ts';
@@ -46,20 +48,13 @@ import type { CoordinatorState } from './state.ts';
 type EventOf<K extends CoordinatorEvent['kind']> = Extract<CoordinatorEvent, { kind: K }>;
 
 const RANK_FREE = 1;
-const TICKS_PER_PROBE = 4;
 
 /** Handles one event. Start the effects in order, without waiting for one to finish before the next. */
 export function step(state: CoordinatorState, event: CoordinatorEvent): CoordinatorStep {
-  return andThen(dispatch(state, event), (next) => ({
+  return andThen(dispatch(recordNews(state, event), event), (next) => ({
     state: next,
     effects: announceClusterChanges(state, next),
   }));
-}
-
-/** Returns the time from one `tick` to the next: by default 50 ms, or 25 ms while a proxy is taking over. */
-export function getTickDelayMs({ settings, detector: { targets } }: CoordinatorState): number {
-  const delayMs = settings.probeIntervalMs / TICKS_PER_PROBE;
-  return [...targets.values()].some(detector.isTakingOver) ? delayMs / 2 : delayMs;
 }
 
 function dispatch(state: CoordinatorState, event: CoordinatorEvent): CoordinatorStep {
@@ -72,10 +67,10 @@ function dispatch(state: CoordinatorState, event: CoordinatorEvent): Coordinator
     case 'probe-rejected':
     case 'probe-failed':
       return onProbe(state, event);
-    case 'client-ports-checked': {
-      const checked = applyCheck(state.clientPorts, state.settings, state.detector, event);
-      return lift(state, 'clientPorts', checked);
-    }
+    case 'probes-repeated':
+      return onRepeatedProbes(state, event.replies);
+    case 'client-ports-checked':
+      return onPortCheck(state, event);
     case 'shards-synced':
     case 'shard-sync-failed':
       return lift(state, 'relay', applyRelayResult(state.relay, event));
@@ -165,10 +160,9 @@ function onBrokersChanged(
 
 function onTick(state: CoordinatorState, event: EventOf<'tick'>): CoordinatorStep {
   const { settings } = state;
-  const gapMs = event.at - (state.lastTickAt ?? event.at);
-  // Timers are never exact, so a tick may take twice its time before that counts as a stall.
-  const lateMs = Math.max(gapMs - (2 * settings.probeIntervalMs) / TICKS_PER_PROBE, 0);
-  const next: CoordinatorState = { ...state, lastTickAt: event.at };
+  const gapMs = event.at - (state.pacing.lastTickAt ?? event.at);
+  const lateMs = getLateMs(state, event.at);
+  const next: CoordinatorState = { ...state, pacing: startTick(state, event.at) };
   const effects =
     lateMs > settings.stallMs ? [notify({ kind: 'stalled', lateMs: Math.round(gapMs) })] : [];
   return [
@@ -185,8 +179,7 @@ function onTick(state: CoordinatorState, event: EventOf<'tick'>): CoordinatorSte
       ),
     (from: CoordinatorState) => planProbes(from, event),
     (from: CoordinatorState) => planInspections(from, event),
-    (from: CoordinatorState) =>
-      lift(from, 'clientPorts', planChecks(from.clientPorts, settings, from.detector, event)),
+    (from: CoordinatorState) => planPortChecks(from, event),
     (from: CoordinatorState) => planFailovers(from, event.at),
     (from: CoordinatorState) => planHealing(from, event),
     (from: CoordinatorState) => planCommits(from, event.at),
@@ -194,6 +187,14 @@ function onTick(state: CoordinatorState, event: EventOf<'tick'>): CoordinatorSte
     (from: CoordinatorState) =>
       lift(from, 'epochs', epochs.planRecovery(from.epochs, settings, event.at)),
   ].reduce<CoordinatorStep>(andThen, { state: next, effects });
+}
+
+function onPortCheck(
+  state: CoordinatorState,
+  event: EventOf<'client-ports-checked'>,
+): CoordinatorStep {
+  const checked = applyCheck(state.clientPorts, state.settings, state.detector, event);
+  return lift(state, 'clientPorts', checked);
 }
 
 function onPush(
@@ -318,7 +319,7 @@ function onWatch(
       const desired = sync.setDesiredDocuments(from.sync, [...members, ...free], event.at);
       return planPushes({ ...from, sync: desired }, event.at);
     },
-    (from: CoordinatorState) => planProbes(from, event),
+    (from: CoordinatorState) => (from.pacing.isIdle ? noEffects(from) : planProbes(from, event)),
     (from: CoordinatorState) => planInspections(from, event),
     (from: CoordinatorState) => planBrokerReads(from, event),
   ].reduce<CoordinatorStep>(andThen, applied);

@@ -12,7 +12,7 @@ import type { MassFailure } from '@undermoon/broker-api';
 import type { Heartbeat, NodeAddress } from '@undermoon/cluster-meta';
 import type { Step } from '@undermoon/runtime';
 import { notify, type CoordinatorEffect } from './effect.ts';
-import type { CoordinatorEvent, Moment } from './event.ts';
+import type { CoordinatorEvent, Moment, ProbeReply } from './event.ts';
 import { jittered, retarget, drawAt, withEntries } from './schedule.ts';
 import type { CoordinatorSettings } from './settings.ts';
 
@@ -21,6 +21,8 @@ export interface Target {
   readonly health: 'unknown' | 'alive' | 'rejecting' | 'suspect' | 'down';
   /** The last heartbeat, or `null` if there is none. Proxies of undermoon 0.6.2 send none. */
   readonly heartbeat: Heartbeat | null;
+  /** When it last became alive or sent a different heartbeat. */
+  readonly changedAt: number;
   readonly hasReplied: boolean;
   /** When the first probe since the last reply was sent, moved forward by this process's own stalls. */
   readonly waitingSince: number | null;
@@ -52,6 +54,7 @@ const REFUSING_FACTOR = 0.5;
 const NEW_TARGET: Target = {
   health: 'unknown',
   heartbeat: null,
+  changedAt: -Infinity,
   hasReplied: false,
   waitingSince: null,
   isRefusing: false,
@@ -60,6 +63,8 @@ const NEW_TARGET: Target = {
   nextProbeAt: -Infinity,
   isMarkedFailed: false,
 };
+
+const REPLIED = { hasReplied: true, waitingSince: null, isRefusing: false, probe: null } as const;
 
 /** Creates a detector without targets. */
 export function newDetector(): DetectorState {
@@ -115,20 +120,29 @@ export function hasten(state: DetectorState, address: NodeAddress): DetectorStat
   return withTargets(state, [[address, { ...target, nextProbeAt: -Infinity }]]);
 }
 
-/** Starts the probes that are due. A proxy that is taking over or receiving slots is probed on every tick. */
+/**
+ * Starts the probes that are due. A proxy that is taking over or receiving slots is probed on every tick.
+ * @param isIdleSpare Set on an idle tick, which probes every member, and each spare once per `tickMs`.
+ */
 export function planProbes(
   state: DetectorState,
   settings: CoordinatorSettings,
   moment: Moment & { readonly kind: string },
   countDownSlots: (address: NodeAddress) => number,
+  isIdleSpare: ((address: NodeAddress) => boolean) | null,
 ): DetectorStep {
   const { at, draw } = moment;
+  // Half an interval less makes up for the jitter.
+  const spareDelayMs = settings.tickMs - 1.5 * settings.probeIntervalMs;
   let { nextId } = state;
   const effects: CoordinatorEffect[] = [];
   const changed: [NodeAddress, Target][] = [];
   for (const [address, target] of state.targets) {
     const isUrgent = isTakingOver(target) || isReceivingSlots(target);
-    const isDue = target.nextProbeAt <= at || (moment.kind === 'tick' && isUrgent);
+    const isDue =
+      isIdleSpare === null
+        ? target.nextProbeAt <= at || (moment.kind === 'tick' && isUrgent)
+        : !isIdleSpare(address) || target.nextProbeAt + spareDelayMs <= at;
     if (target.probe !== null || !isDue) continue;
     const probe = { id: nextId, sentAt: at };
     nextId += 1;
@@ -149,6 +163,25 @@ function isReceivingSlots(target: Target): boolean {
   return target.health === 'alive' && target.heartbeat?.incomingMigration === 'running';
 }
 
+/** Checks whether a proxy is alive, and this heartbeat says the same as its last one. */
+export function isUnchanged(target: Target, heartbeat: Heartbeat | null): boolean {
+  if (target.health !== 'alive') return false;
+  const last = target.heartbeat;
+  return last === heartbeat || JSON.stringify(last) === JSON.stringify(heartbeat);
+}
+
+/** Ends the probes in flight of live proxies whose heartbeat is unchanged. */
+export function applyRepetitions(
+  state: DetectorState,
+  replies: readonly ProbeReply[],
+): DetectorState {
+  const changed = replies.flatMap(({ id, address }): [NodeAddress, Target][] => {
+    const target = state.targets.get(address);
+    return target?.probe?.id === id ? [[address, { ...target, ...REPLIED }]] : [];
+  });
+  return withTargets(state, changed);
+}
+
 /** Applies the result of the probe that is in flight for `target`. */
 export function applyProbeResult(
   state: DetectorState,
@@ -167,10 +200,8 @@ export function applyProbeResult(
     ...target,
     health: isAccepted ? 'alive' : 'rejecting',
     heartbeat: isAccepted ? event.heartbeat : null,
-    hasReplied: true,
-    waitingSince: null,
-    isRefusing: false,
-    probe: null,
+    changedAt: isAccepted && isUnchanged(target, event.heartbeat) ? target.changedAt : event.at,
+    ...REPLIED,
   };
   const { health, isMarkedFailed } = target;
   const effects: CoordinatorEffect[] = [];

@@ -59,6 +59,8 @@ interface Effects {
     id: number;
     /** Skips listing the addresses if the broker still has this epoch. */
     knownEpoch: Epoch | null;
+    /** Also skips the failures in that case. */
+    isBrief: boolean;
     withFailures: boolean;
     /** Also finds out whether the broker is of undermoon 0.6.2. */
     withVersion: boolean;

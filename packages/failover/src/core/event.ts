@@ -40,15 +40,20 @@ export type CoordinatorInput = Variants<Inputs>;
 /** What the shell must fetch for an input, which is all but the fields that identify the request. */
 export type Fetched<Kind extends keyof Inputs> = Readonly<Omit<Inputs[Kind], 'id' | 'address'>>;
 
+/** A proxy's reply to a probe. */
+export interface ProbeReply {
+  readonly id: number;
+  readonly address: NodeAddress;
+  /** `null` for a proxy of undermoon 0.6.2. */
+  readonly heartbeat: Heartbeat | null;
+}
+
 interface Inputs {
   tick: object;
   'brokers-changed': object;
-  'probe-succeeded': {
-    id: number;
-    address: NodeAddress;
-    /** `null` for a proxy of undermoon 0.6.2. */
-    heartbeat: Heartbeat | null;
-  };
+  'probe-succeeded': ProbeReply;
+  /** Replies that pass `isRoutineReply`. Each event copies the state of all proxies, so they are handled together. */
+  'probes-repeated': { replies: readonly ProbeReply[] };
   /** The proxy replied, but rejected the password or the command. */
   'probe-rejected': { id: number; address: NodeAddress; message: string };
   /** There was no reply. The code is `PROXY_UNREACHABLE` if the connection was refused. */
@@ -98,7 +103,8 @@ interface Inputs {
     epoch: Epoch;
     /** `null` if the list is unchanged. */
     addresses: readonly NodeAddress[] | null;
-    failed: readonly NodeAddress[];
+    /** `null` if the list was not requested. */
+    failed: readonly NodeAddress[] | null;
     /** `null` if the list was not requested. */
     failures: readonly NodeAddress[] | null;
     /** True for a broker of undermoon 0.6.2, or `null` if this was not requested. */

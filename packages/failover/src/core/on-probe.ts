@@ -3,6 +3,7 @@
 import { describeServerChanges } from './change-notices.ts';
 import * as detector from './detector.ts';
 import { notify } from './effect.ts';
+import type { ProbeReply } from './event.ts';
 import * as sync from './meta-sync.ts';
 import { andThen, getLeaseMs, lift, noEffects, planInspections, planPushes } from './plan.ts';
 import type { CoordinatorStep } from './plan.ts';
@@ -24,19 +25,13 @@ export function onProbe(state: CoordinatorState, event: detector.ProbeResult): C
   const received = state.broker.isLegacy === true ? [] : (heartbeat?.requests ?? []);
   // The broker trusts what coordinators relay, so a proxy must not be able to speak for another one.
   const requests = received.filter(({ proxy }) => proxy === address);
-  const seen = {
-    address,
-    heartbeat,
-    sentAt: target.probe.sentAt,
-    leaseMs: getLeaseMs(state),
-    storesUsers: state.broker.isLegacy === false,
-  };
+  const { sentAt } = target.probe;
   const handled = [
     (from: CoordinatorState) => ({ state: from, effects: notices }),
     (from: CoordinatorState) => lift(from, 'relay', relayRequests(from.relay, requests)),
     (from: CoordinatorState) =>
       lift(from, 'relay', relayUserRequest(from.relay, address, heartbeat?.userRequest)),
-    (from: CoordinatorState) => lift(from, 'sync', sync.observeHeartbeat(from.sync, seen)),
+    (from: CoordinatorState) => observeHeartbeat(from, event, sentAt),
   ].reduce<CoordinatorStep>(andThen, probed);
 
   const isNewProcess =
@@ -62,4 +57,30 @@ export function onProbe(state: CoordinatorState, event: detector.ProbeResult): C
       planPushes(last, at),
     );
   }
+}
+
+/** Does what `onProbe` would do for each of these routine replies. */
+export function onRepeatedProbes(
+  state: CoordinatorState,
+  replies: readonly ProbeReply[],
+): CoordinatorStep {
+  let step = noEffects({ ...state, detector: detector.applyRepetitions(state.detector, replies) });
+  for (const reply of replies) {
+    const probe = state.detector.targets.get(reply.address)?.probe;
+    if (probe?.id !== reply.id) continue;
+    const observed = observeHeartbeat(step.state, reply, probe.sentAt);
+    step = andThen(step, () => observed);
+  }
+  return step;
+}
+
+function observeHeartbeat(
+  state: CoordinatorState,
+  { address, heartbeat }: ProbeReply,
+  sentAt: number,
+): CoordinatorStep {
+  const storesUsers = state.broker.isLegacy === false;
+  const seen = { address, heartbeat, sentAt, leaseMs: getLeaseMs(state), storesUsers };
+  const observed = sync.observeHeartbeat(state.sync, seen);
+  return observed.state === state.sync ? noEffects(state) : lift(state, 'sync', observed);
 }

@@ -4,7 +4,7 @@ import { EPOCH_ZERO, type NodeAddress } from '@undermoon/cluster-meta';
 import type { Step } from '@undermoon/runtime';
 import * as view from './broker-view.ts';
 import * as watching from './broker-watch.ts';
-import { isProxyBlamed } from './client-ports.ts';
+import { isProxyBlamed, planChecks } from './client-ports.ts';
 import * as detector from './detector.ts';
 import type { CoordinatorEffect, SeedTarget } from './effect.ts';
 import * as epochs from './epoch-recovery.ts';
@@ -13,8 +13,12 @@ import * as failures from './failure-handler.ts';
 import { createDownSlotCounter, findFailures } from './failures.ts';
 import * as sync from './meta-sync.ts';
 import * as migrations from './migration-sync.ts';
-import { dueJobs, jittered, newJob, retarget, drawAt, withEntries } from './schedule.ts';
+import { dueJobs, jittered, newJob, retarget, drawAt, withEntries, type Job } from './schedule.ts';
 import type { CoordinatorState } from './state.ts';
+
+/** A proxy that shows no change is inspected once in this many `tickMs`, or less often in a large installation. */
+const SETTLED_INSPECTION_TICKS = 10;
+const SETTLED_INSPECTIONS_PER_TICK = 10;
 
 export type CoordinatorStep = Step<CoordinatorState, CoordinatorEffect>;
 
@@ -27,7 +31,14 @@ export function planBrokerReads(state: CoordinatorState, event: CoordinatorEvent
       report === 'done' && !confirmed.has(address) && !state.broker.failed.has(address),
   );
   const isUrgent = awaitsQuorum && !state.settings.disableFailover;
-  const moment = { at: event.at, draw: event.draw, isWatching: state.watch.isWatching, isUrgent };
+  const { isWatching } = state.watch;
+  const moment = {
+    at: event.at,
+    draw: event.draw,
+    isWatching,
+    isUrgent,
+    isIdle: state.pacing.isIdle,
+  };
   return lift(state, 'broker', view.planReads(state.broker, state.settings, moment));
 }
 
@@ -38,9 +49,14 @@ export function planWatch(state: CoordinatorState, at: number): CoordinatorStep 
 /** Starts the inspections of live proxies that are due. */
 export function planInspections(state: CoordinatorState, event: CoordinatorEvent): CoordinatorStep {
   const { settings } = state;
-  const due = dueJobs(state.inspections, event.at, settings.inspectionsMax, (address) =>
-    detector.isAlive(state.detector, address),
+  const ticks = Math.max(
+    SETTLED_INSPECTION_TICKS,
+    state.inspections.size / SETTLED_INSPECTIONS_PER_TICK,
   );
+  const isNeeded = (address: NodeAddress, { startedAt }: Job): boolean =>
+    detector.isAlive(state.detector, address) &&
+    (event.at - startedAt >= ticks * settings.tickMs || !isSettled(state, address, startedAt));
+  const due = dueJobs(state.inspections, event.at, settings.inspectionsMax, isNeeded);
   let nextInspectionId = state.nextInspectionId;
   const effects: CoordinatorEffect[] = [];
   const entries = due.map((address, index) => {
@@ -60,12 +76,53 @@ export function planInspections(state: CoordinatorState, event: CoordinatorEvent
   };
 }
 
+/** Checks that a proxy has its metadata and no migration, and that its heartbeats would have shown a change since then. */
+function isSettled(state: CoordinatorState, address: NodeAddress, since: number): boolean {
+  const target = state.detector.targets.get(address);
+  const { desired, ackedCluster, appliedEpoch, isInspected } =
+    state.sync.entries.get(address) ?? {};
+  if (!target?.heartbeat || !desired || !isInspected) return false;
+  return (
+    target.changedAt < since &&
+    target.heartbeat.leaseEpoch === ackedCluster &&
+    // Another coordinator may since have sent a spare the same metadata under a later epoch.
+    (ackedCluster === desired.epoch || appliedEpoch === desired.epoch) &&
+    state.inspectionMisses.get(address) === 0 &&
+    desired.nodes.every(({ slots }) => slots.every(({ tag }) => tag.kind === 'none'))
+  );
+}
+
+/** Starts the checks of client ports that are due. */
+export function planPortChecks(state: CoordinatorState, event: CoordinatorEvent): CoordinatorStep {
+  const isIdleSpare = (address: NodeAddress): boolean =>
+    state.pacing.isIdle && isSpare(state, address);
+  const { clientPorts, settings } = state;
+  return lift(
+    state,
+    'clientPorts',
+    planChecks(clientPorts, settings, state.detector, event, isIdleSpare),
+  );
+}
+
+function isSpare({ broker }: CoordinatorState, address: NodeAddress): boolean {
+  return !broker.clusterByProxy.has(address);
+}
+
 /** Starts the probes that are due. */
 export function planProbes(state: CoordinatorState, event: CoordinatorEvent): CoordinatorStep {
   let count: ((address: NodeAddress) => number) | undefined;
   const countDownSlots = (address: NodeAddress): number =>
     (count ??= createDownSlotCounter(state))(address);
-  const planned = detector.planProbes(state.detector, state.settings, event, countDownSlots);
+  const isIdleSpare = state.pacing.isIdle
+    ? (address: NodeAddress) => isSpare(state, address)
+    : null;
+  const planned = detector.planProbes(
+    state.detector,
+    state.settings,
+    event,
+    countDownSlots,
+    isIdleSpare,
+  );
   const effects = planned.effects.map((effect) => {
     if (effect.kind !== 'probe') return effect;
     const seed = findSeedTarget(state, effect.address);

@@ -21,7 +21,6 @@ import {
   withRecords,
 } from '../../test/fixtures.ts';
 import { Story } from '../../test/story.ts';
-import { getTickDelayMs } from './coordinator.ts';
 import { buildDocuments } from './documents.ts';
 import type { CoordinatorEffect } from './effect.ts';
 import { createFailureEvent } from './failed-effect.ts';
@@ -340,11 +339,11 @@ describe('requests of masters', () => {
     const { story } = chunk;
     story.event({ kind: 'cluster-document', cluster: demo(6, 'second'), first: [B] });
     story.event({ ...story.one('push'), kind: 'pushed', ...OK });
-    expect(getTickDelayMs(story.state)).toBe(50);
+    expect(story.state.pacing.nextTickAt - story.now).toBe(50);
     story.reply(story.one('probe'), createHeartbeat({ isTakingOver: true }));
-    expect(getTickDelayMs(story.state)).toBe(25);
-    story.now += 25;
+    story.now += 50;
     story.event({ kind: 'tick' });
+    expect(story.state.pacing.nextTickAt - story.now).toBe(25);
     expect(story.take('probe').map((probe) => probe.address)).toContain(B);
   });
 

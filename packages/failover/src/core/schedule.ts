@@ -39,13 +39,13 @@ export function dueJobs<K>(
   jobs: ReadonlyMap<K, Job>,
   at: number,
   cap: number,
-  isEligible: (key: K) => boolean,
+  isEligible: (key: K, job: Job) => boolean,
 ): K[] {
   let running = 0;
   const due: { key: K; nextAt: number }[] = [];
   for (const [key, job] of jobs) {
     if (job.runningId !== null) running += 1;
-    else if (job.nextAt <= at && isEligible(key)) due.push({ key, nextAt: job.nextAt });
+    else if (job.nextAt <= at && isEligible(key, job)) due.push({ key, nextAt: job.nextAt });
   }
   due.sort((a, b) => a.nextAt - b.nextAt);
   return due.slice(0, Math.max(cap - running, 0)).map((entry) => entry.key);

@@ -13,10 +13,20 @@ import { newBalances, type BalanceState } from './role-balance.ts';
 import type { Job } from './schedule.ts';
 import type { CoordinatorSettings } from './settings.ts';
 
+/** The schedule of ticks, as decided by `pacing.ts`. */
+export interface Pacing {
+  readonly isIdle: boolean;
+  /** The time of the last event that was not routine. */
+  readonly newsAt: number;
+  readonly lastTickAt: number | null;
+  /** When the shell must deliver the next `tick`. Any event can change it. */
+  readonly nextTickAt: number;
+}
+
 /** The state of a coordinator. It is not persisted; a new process rebuilds it from the broker and the proxies. */
 export interface CoordinatorState {
   readonly settings: CoordinatorSettings;
-  readonly lastTickAt: number | null;
+  readonly pacing: Pacing;
   readonly broker: BrokerView;
   readonly watch: BrokerWatch;
   readonly detector: DetectorState;
@@ -39,7 +49,7 @@ export interface CoordinatorState {
 export function newCoordinatorState(settings: CoordinatorSettings): CoordinatorState {
   return {
     settings,
-    lastTickAt: null,
+    pacing: { isIdle: false, newsAt: -Infinity, lastTickAt: null, nextTickAt: -Infinity },
     broker: newBrokerView(),
     watch: newBrokerWatch(),
     detector: newDetector(),

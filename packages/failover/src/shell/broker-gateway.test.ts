@@ -39,7 +39,7 @@ async function setUp(
   return { http, broker: new BrokerGateway(client, () => 'tester') };
 }
 
-const ASK_ALL = { knownEpoch: null, withFailures: true, withVersion: true };
+const ASK_ALL = { knownEpoch: null, isBrief: false, withFailures: true, withVersion: true };
 
 describe('inventory', () => {
   test('returns the epoch, all address pages, and the failed and reported proxies', async () => {
@@ -67,6 +67,7 @@ describe('inventory', () => {
     const inventory = await broker.inventory({
       knownEpoch: epoch(http.model.epoch),
       withFailures: false,
+      isBrief: false,
       withVersion: false,
     });
     expect(inventory).toMatchObject({ addresses: null, failures: null });

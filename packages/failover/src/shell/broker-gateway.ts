@@ -36,10 +36,13 @@ export class BrokerGateway {
    */
   async inventory(known: {
     readonly knownEpoch: Epoch | null;
+    readonly isBrief: boolean;
     readonly withFailures: boolean;
     readonly withVersion: boolean;
   }): Promise<Fetched<'inventory'>> {
     const epoch = await this.#client.epoch();
+    if (known.isBrief && epoch === known.knownEpoch)
+      return { epoch, addresses: null, failed: null, failures: null, isLegacy: null };
     const [addresses, failed, failures, isLegacy] = await Promise.all([
       epoch === known.knownEpoch ? null : this.#client.proxyAddresses(),
       this.#client.failedProxies(),

@@ -28,7 +28,12 @@ import { FailoverError } from '../errors.ts';
 import { checkClientPort } from './check-client-port.ts';
 import { ProxyChannel } from './proxy-channel.ts';
 
-type Channels = Readonly<Record<'probe' | 'work', ProxyChannel>>;
+interface Channels {
+  readonly probe: ProxyChannel;
+  readonly work: ProxyChannel;
+  /** The last heartbeat. Most are the same as the one before, and need not be parsed again. */
+  last?: { readonly text: string; readonly outcome: Outcome<Heartbeat | null, string> };
+}
 
 /** The result of a push. A `code` means that the last command failed; `repl` is set if SETREPL succeeded. */
 export interface PushResult {
@@ -86,18 +91,21 @@ export class ProxyGateway {
     seed?: SeedTarget,
     isUnusable = false,
   ): Promise<Outcome<Heartbeat | null, string>> {
-    const channel = this.#getChannels(address).probe;
+    const channels = this.#getChannels(address);
     const args = ['UMCTL', 'HEARTBEAT', ...(downSlots > 0 ? ['DOWN', String(downSlots)] : [])];
     if (isUnusable) args.push('UNUSABLE');
     if (seed !== undefined) args.push('SEED', seed.clusterName, seed.member);
     const startedAt = this.#options.clock.monotonicMs();
     try {
-      const reply = await channel.callWithin(args, this.#options.probeTimeoutMs);
+      const reply = await channels.probe.callWithin(args, this.#options.probeTimeoutMs);
       const foreign = reply.ok ? null : explainForeignReply(reply.message);
       if (foreign !== null) throw new FailoverError('PROXY_UNREACHABLE', `${address}: ${foreign}`);
       this.#recordProbe(address, null, startedAt);
       if (!reply.ok) return parseProbeReply(reply.message, true);
-      return parseProbeReply(getReplyText(reply.value) ?? '', false);
+      const text = getReplyText(reply.value) ?? '';
+      if (channels.last?.text !== text)
+        channels.last = { text, outcome: parseProbeReply(text, false) };
+      return channels.last.outcome;
     } catch (error) {
       if (error instanceof FailoverError) this.#recordProbe(address, error, startedAt);
       if (!(error instanceof FailoverError) || error.code !== 'PROXY_AUTH_FAILED') throw error;

@@ -1,9 +1,10 @@
 import { Histogram, type Clock, type Logger, type Random } from '@undermoon/runtime';
-import { getTickDelayMs, step } from '../core/coordinator.ts';
+import { step } from '../core/coordinator.ts';
 import type { CoordinatorEffect } from '../core/effect.ts';
-import type { CoordinatorInput } from '../core/event.ts';
+import type { CoordinatorInput, ProbeReply } from '../core/event.ts';
 import { createFailureEvent, type RequestEffect } from '../core/failed-effect.ts';
 import type { CoordinatorNotice } from '../core/notice.ts';
+import { isRoutineReply } from '../core/pacing.ts';
 import type { CoordinatorSettings } from '../core/settings.ts';
 import { newCoordinatorState, type CoordinatorState } from '../core/state.ts';
 import { FailoverError } from '../errors.ts';
@@ -36,10 +37,13 @@ export class Runner {
   readonly #options: RunnerOptions;
   #state: CoordinatorState;
   readonly #queue: CoordinatorInput[] = [];
+  /** Routine probe replies, which the reducer gets together before the next other event. */
+  readonly #replies: ProbeReply[] = [];
   #isStepping = false;
   #isStarted = false;
   #isStopped = false;
-  #lastTickAt = -Infinity;
+  /** The time for which the tick timer is set. */
+  #timerAt: number | null = null;
   #cancelTick: () => void = () => undefined;
   readonly #running = new Set<Promise<void>>();
   readonly #probes = { ok: 0, failed: 0 };
@@ -59,7 +63,7 @@ export class Runner {
   /** True between `start` and `stop`, as long as the reducer keeps handling ticks. */
   get isRunning(): boolean {
     const { clock, settings } = this.#options;
-    const sinceTickMs = clock.monotonicMs() - this.#lastTickAt;
+    const sinceTickMs = clock.monotonicMs() - (this.#state.pacing.lastTickAt ?? -Infinity);
     return !this.#isStopped && sinceTickMs <= STALLS_UNTIL_STUCK * settings.stallMs;
   }
 
@@ -96,6 +100,10 @@ export class Runner {
   /** Handles an event. Reentrant calls are queued. */
   dispatch(input: CoordinatorInput): void {
     if (this.#isStopped) return;
+    if (!this.#isStepping && isRoutineReply(this.#state, input))
+      return void this.#replies.push(input);
+    if (this.#replies.length > 0)
+      this.#queue.push({ kind: 'probes-repeated', replies: this.#replies.splice(0) });
     this.#queue.push(input);
     if (this.#isStepping) return;
     this.#isStepping = true;
@@ -105,12 +113,26 @@ export class Runner {
       }
     } finally {
       this.#isStepping = false;
+      this.#setTimer();
     }
   }
 
   #tick(): void {
-    this.#cancelTick = this.#options.clock.after(getTickDelayMs(this.#state), () => this.#tick());
+    // This timer is replaced at once, unless the tick throws.
+    this.#timerAt = this.#state.pacing.nextTickAt;
+    const { clock, settings } = this.#options;
+    this.#cancelTick = clock.after(settings.probeIntervalMs, () => this.#tick());
     this.dispatch({ kind: 'tick' });
+  }
+
+  #setTimer(): void {
+    const { clock } = this.#options;
+    const { nextTickAt } = this.#state.pacing;
+    if (!this.#isStarted || this.#isStopped || nextTickAt === this.#timerAt) return;
+    this.#cancelTick();
+    this.#timerAt = nextTickAt;
+    const delayMs = Math.max(Math.ceil(nextTickAt - clock.monotonicMs()), 0);
+    this.#cancelTick = clock.after(delayMs, () => this.#tick());
   }
 
   #step(input: CoordinatorInput): void {
@@ -119,7 +141,6 @@ export class Runner {
     const { state, effects } = step(this.#state, { ...input, ...moment });
     this.#state = state;
     for (const effect of effects) this.#start(effect);
-    if (input.kind === 'tick') this.#lastTickAt = moment.at;
   }
 
   #start(effect: CoordinatorEffect): void {

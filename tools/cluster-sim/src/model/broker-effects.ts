@@ -81,16 +81,18 @@ export function handleBrokerEffect(
 function read(broker: BrokerModel, effect: ReadEffect): CoordinatorInput {
   const { state, cluster } = broker;
   switch (effect.kind) {
-    case 'read-inventory':
+    case 'read-inventory': {
+      const isBrief = effect.isBrief && state.globalEpoch === effect.knownEpoch;
       return {
         kind: 'inventory',
         id: effect.id,
         epoch: state.globalEpoch,
         addresses: state.globalEpoch === effect.knownEpoch ? null : [...state.proxies.keys()],
-        failed: [...state.failedProxies],
-        failures: effect.withFailures ? broker.listFailures() : null,
+        failed: isBrief ? null : [...state.failedProxies],
+        failures: effect.withFailures && !isBrief ? broker.listFailures() : null,
         isLegacy: effect.withVersion ? false : null,
       };
+    }
     case 'read-failures':
       return { kind: 'failures', addresses: broker.listFailures() };
     case 'read-documents':

@@ -1,7 +1,7 @@
 // The coordinator model: the real reducer, with its effects run over the simulated network.
 
 import { listBrokenClientLinks } from '@undermoon/failover/core/client-ports';
-import { getTickDelayMs, step } from '@undermoon/failover/core/coordinator';
+import { step } from '@undermoon/failover/core/coordinator';
 import type { CoordinatorEffect } from '@undermoon/failover/core/effect';
 import type { CoordinatorInput, PushReply } from '@undermoon/failover/core/event';
 import { createFailureEvent } from '@undermoon/failover/core/failed-effect';
@@ -38,7 +38,7 @@ export class CoordinatorModel {
       ...DEFAULT_SETTINGS,
       leaseMs: this.#world.scenario.leaseMs,
     });
-    this.#tick();
+    this.#dispatch({ kind: 'tick' });
     this.#reportLinks(false);
   }
 
@@ -61,14 +61,15 @@ export class CoordinatorModel {
     });
   }
 
-  #tick(): void {
-    this.process.after(getTickDelayMs(this.state), () => this.#tick());
-    this.#dispatch({ kind: 'tick' });
-  }
-
   #dispatch(input: CoordinatorInput): void {
     const moment = { at: this.process.monotonicMs(), draw: this.#world.random.next() };
     const { state, effects } = step(this.state, Object.assign(input, moment));
+    const { nextTickAt } = state.pacing;
+    if (nextTickAt !== this.state.pacing.nextTickAt) {
+      this.process.after(nextTickAt - moment.at, () => {
+        if (this.state.pacing.nextTickAt === nextTickAt) this.#dispatch({ kind: 'tick' });
+      });
+    }
     this.state = state;
     for (const effect of effects) this.#perform(effect);
   }

@@ -1,0 +1,96 @@
+// Decides when the next tick is due. The coordinator is idle while every proxy replies in time and no event has brought
+// news for a while. It then ticks once per probe interval and probes all members together, so they are probed as often
+// as ever. News brings the next tick forward, and an unanswered probe is noticed long before it is overdue.
+
+import { isTakingOver, isUnchanged } from './detector.ts';
+import type { CoordinatorEvent, CoordinatorInput, ProbeReply } from './event.ts';
+import type { CoordinatorSettings } from './settings.ts';
+import type { CoordinatorState, Pacing } from './state.ts';
+
+const TICKS_PER_PROBE = 4;
+/** Multiplies `tickMs`. It leaves time for a complete inventory after the last news. */
+const IDLE_AFTER_FACTOR = 2;
+
+/** Plans the next tick: by default in 50 ms, in 25 ms while a proxy is taking over, and in 200 ms while idle. */
+export function startTick(state: CoordinatorState, at: number): Pacing {
+  const { pacing, settings } = state;
+  const targets = [...state.detector.targets.values()];
+  const isIdle =
+    at - pacing.newsAt >= IDLE_AFTER_FACTOR * settings.tickMs &&
+    state.broker.reach === 'reachable' &&
+    targets.every(({ health, probe }) => health === 'alive' && probe === null) &&
+    [...state.clientPorts.checks.values()].every(({ outage }) => outage === null);
+  const busyMs = getBusyDelayMs(settings) / (targets.some(isTakingOver) ? 2 : 1);
+  return {
+    isIdle,
+    newsAt: pacing.isIdle && !isIdle ? at : pacing.newsAt,
+    lastTickAt: at,
+    nextTickAt: at + (isIdle ? settings.probeIntervalMs : busyMs),
+  };
+}
+
+/** Returns how long this process was stalled before a tick. Timers are never exact, so some delay does not count. */
+export function getLateMs({ pacing, settings }: CoordinatorState, at: number): number {
+  const delayMs = getBusyDelayMs(settings);
+  const dueAt = Math.max(pacing.nextTickAt, (pacing.lastTickAt ?? at) + delayMs);
+  return Math.max(at - dueAt - delayMs, 0);
+}
+
+/** Ends idleness unless the event is routine. Call it before the event is handled. */
+export function recordNews(state: CoordinatorState, event: CoordinatorEvent): CoordinatorState {
+  if (isRoutine(state, event)) return state;
+  const { pacing, settings } = state;
+  const dueAt = Math.max(event.at, (pacing.lastTickAt ?? event.at) + getBusyDelayMs(settings));
+  const nextTickAt = Math.min(pacing.nextTickAt, dueAt);
+  return { ...state, pacing: { ...pacing, isIdle: false, newsAt: event.at, nextTickAt } };
+}
+
+/** Checks for a probe reply that repeats the last one and asks for nothing. It can wait until the next other event. */
+export function isRoutineReply(
+  state: CoordinatorState,
+  input: CoordinatorInput,
+): input is Extract<CoordinatorInput, { kind: 'probe-succeeded' }> {
+  return input.kind === 'probe-succeeded' && isRepetition(state, input);
+}
+
+function isRepetition({ detector }: CoordinatorState, { address, heartbeat }: ProbeReply): boolean {
+  const target = detector.targets.get(address);
+  if (target === undefined || !isUnchanged(target, heartbeat)) return false;
+  return (
+    heartbeat === null ||
+    (!heartbeat.isTakingOver &&
+      heartbeat.requests.length === 0 &&
+      heartbeat.userRequest === undefined &&
+      heartbeat.incomingMigration === undefined &&
+      heartbeat.servers.every(({ problem }) => problem === null))
+  );
+}
+
+function isRoutine(state: CoordinatorState, event: CoordinatorEvent): boolean {
+  switch (event.kind) {
+    case 'tick':
+    case 'probes-repeated':
+      return true;
+    case 'client-ports-checked':
+      // The next tick sees an outage, before the check is due again.
+      return true;
+    case 'probe-succeeded':
+      return isRepetition(state, event);
+    case 'inspected':
+      return event.code === null && event.tasks.length === 0;
+    case 'inventory':
+      return event.epoch === state.broker.epoch && (event.failures ?? []).length === 0;
+    case 'watched': {
+      const { clusters, freeProxies, removedClusters, removedProxies } = event;
+      const changes = [clusters, freeProxies, removedClusters, removedProxies];
+      const isSame = !event.isResync && event.cursor.epoch === state.broker.epoch;
+      return isSame && changes.every(({ length }) => length === 0);
+    }
+    default:
+      return false;
+  }
+}
+
+function getBusyDelayMs({ probeIntervalMs }: CoordinatorSettings): number {
+  return probeIntervalMs / TICKS_PER_PROBE;
+}
