@@ -40,6 +40,8 @@ export interface NodeAccess {
   readonly isRemote?: boolean;
   /** Obtains the reply to a command that the server rejects for lack of a login or that a firewall drops, or `null` if it cannot. */
   readonly relay?: (address: NodeAddress, command: string) => Promise<RespValue | null>;
+  /** Called when an established connection is lost. */
+  readonly onDown?: () => void;
 }
 
 const PLAINTEXT: NodeAccess = { credentials: null, tls: null };
@@ -47,11 +49,11 @@ const PLAINTEXT: NodeAccess = { credentials: null, tls: null };
 /** Returns the client options that say where to connect and how to log in. */
 export function getConnectOptions(
   address: string,
-  { credentials, tls, usesControlPort = false }: NodeAccess,
+  { credentials, tls, usesControlPort = false, onDown }: NodeAccess,
 ): Omit<RedisControlClientOptions, 'connectTimeoutMs' | 'commandTimeoutMs'> {
   const target = usesControlPort ? getControlTarget(address, credentials !== null) : { address };
   // A server without a password rejects AUTH but serves commands. A wrong password shows in the next reply.
-  return { ...target, credentials, tls, isAuthOptional: true };
+  return { ...target, credentials, tls, isAuthOptional: true, onDown };
 }
 
 /** Returns the cause and the fix if a connection to a Redis server seems to have failed because of TLS, or else `null`. */

@@ -38,6 +38,11 @@ export interface MonitorHost {
   readonly clock: Clock;
   /** Returns the current state, which is immutable. */
   state(): MetaSnapshot;
+  /**
+   * Returns a number that changes with the state, the health of the storage, and what the broker knows about coordinators,
+   * other brokers and links. It is `null` on a follower, which gets these from the leader.
+   */
+  getRevision(): number | null;
   /** A `follower` shares its storage with a leader. A `standby` mirrors a primary and has not taken over. */
   getRole(): 'active' | 'follower' | 'standby';
   /** Adds those events to the timeline that it does not have yet. Resolves to `false` if they cannot be saved now. */

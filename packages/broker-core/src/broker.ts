@@ -33,6 +33,7 @@ import { LinkSurvey } from './store/link-survey.ts';
 import { MemberWatch, toOwnMember } from './store/member-watch.ts';
 import { ReporterRegistry } from './store/reporter-registry.ts';
 import { Replicator } from './store/standby-push.ts';
+import { createRevisionCounter } from './store/revision-counter.ts';
 import { RoleRecovery } from './store/role-recovery.ts';
 import { checkMigrationSupport } from './store/migration-support.ts';
 import { ReconcileLoop } from './store/reconcile-loop.ts';
@@ -202,7 +203,8 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
     return this;
   }
 
-  #startMonitor({ runner, metrics }: Components): void {
+  #startMonitor(running: Components): void {
+    const { runner, metrics } = running;
     const { controlPassword, tlsOptions: tls, logger, clock } = this.#options;
     this.#options.monitor?.start({
       client: createInProcessClient(this.handler, this.#options, MONITOR),
@@ -212,6 +214,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
       logger,
       clock,
       state: () => runner.state,
+      getRevision: createRevisionCounter({ ...running, memberWatch: this.#memberWatch }),
       // The runner logs a failed save.
       recordProblems: (events) =>
         runner.run({ kind: 'record-problems', events }).then(

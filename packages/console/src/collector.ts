@@ -19,8 +19,9 @@ const RATES = {
   watched: { heatMs: 5000, heatMsPerProxy: 100 },
   idle: { heatMs: 60_000, heatMsPerProxy: 600 },
 } as const;
-/** The charts are saved once in this many idle intervals. */
+/** The charts are saved once in this many idle intervals while a page is open, and otherwise once per `IDLE_SAVE_MS`. */
 const SAVE_INTERVALS = 2;
+const IDLE_SAVE_MS = 30_000;
 const NO_MIGRATIONS = { isPaused: false, migrations: [] };
 
 /** The current data of a cluster, and the stores of its past. */
@@ -127,7 +128,8 @@ export class Collector {
     const { heatMs, heatMsPerProxy } = isWatched ? RATES.watched : RATES.idle;
     const intervalMs = Math.max(heatMs, heatMsPerProxy * snapshot.proxies.length);
     const members = groupBy(snapshot.proxies, ({ report }): string => report?.cluster ?? '');
-    const saveMs = this.#host.getRole() === 'active' ? SAVE_INTERVALS * idleIntervalMs : Infinity;
+    const activeSaveMs = isWatched ? SAVE_INTERVALS * idleIntervalMs : IDLE_SAVE_MS;
+    const saveMs = this.#host.getRole() === 'active' ? activeSaveMs : Infinity;
     try {
       for (const [name, { sampler, history }] of clusters) {
         if (this.#signal.aborted) return;

@@ -162,6 +162,7 @@ export class BrokerPoller implements Omit<BrokerMonitor, 'start' | 'stop'> {
     const monitor = new ClusterMonitor(this.#host.client, createClusterAccess(this.access), {
       intervalMs: this.#intervalMs,
       vantage: BROKER_VANTAGE,
+      getRevision: () => (this.isWatched ? null : this.#host.getRevision()),
       onUpdate: (view) => void this.#update(view).catch(this.#logError),
     });
     const running = { monitor, controller: new AbortController() };

@@ -6,7 +6,13 @@ import type { ClusterAccess } from '../cluster-access.ts';
 import { checkOptionNames, checkPositiveInteger } from '../context.ts';
 import { NodeProbe, type NodeAccess } from '../node-probe.ts';
 import { withBrokerRelay } from '../status/broker-relay.ts';
-import { fetchDeployment, fetchFailures, fetchLayout, type Layout } from '../status/metadata.ts';
+import {
+  fetchDeployment,
+  fetchFailures,
+  fetchLayout,
+  type Failures,
+  type Layout,
+} from '../status/metadata.ts';
 import { observeProxy } from '../status/observe.ts';
 import { fetchBrokerView, probePorts, PROBES_MAX } from '../status/probe-ports.ts';
 import { BROKER_VANTAGE, LOCAL_VANTAGE } from '../status/service-tracker.ts';
@@ -21,6 +27,11 @@ export interface MonitorOptions {
   readonly intervalMs?: number | undefined;
   /** Names this process in the problems that its probes find. Default: `this machine`. */
   readonly vantage?: string | undefined;
+  /**
+   * `MonitorHost.getRevision`, for a monitor inside a broker. While it returns the same number, the broker's failures and
+   * members are read only every 30 s. Default: they are read in every update.
+   */
+  readonly getRevision?: (() => number | null) | undefined;
 }
 
 /** How long an update waits for the broker, and then for the proxies. Later replies appear in the next update. */
@@ -34,6 +45,8 @@ const BROKER_WAIT_MS = 1500;
 /** That time is counted in steps, so that a stall of this process is not blamed on the broker. */
 const WAIT_STEP_MS = 250;
 const WATCH_RETRY_MS = 1000;
+/** Failure reports expire without changing the revision. */
+const FAILURES_AGE_MS_MAX = 30_000;
 /** The `Deployment` is fetched once in this many polls of all proxies. */
 const DEPLOYMENT_CYCLES = 30;
 
@@ -46,6 +59,7 @@ export class ClusterMonitor {
   readonly #broker: BrokerClient;
   #access: NodeAccess;
   readonly #onUpdate: MonitorOptions['onUpdate'];
+  readonly #getRevision: MonitorOptions['getRevision'];
   readonly #vantage: string;
   readonly #state: MonitorState;
   /** The proxies whose ports for clients are being probed. */
@@ -60,6 +74,8 @@ export class ClusterMonitor {
   /** The layout may have changed even if the epoch has not. */
   #isLayoutStale = false;
   #isFetching = false;
+  #failures: { readonly revision: number; readonly at: number; readonly value: Failures } | null =
+    null;
   #published: { readonly at: number; readonly layout: Layout | null } = {
     at: Number.NEGATIVE_INFINITY,
     layout: null,
@@ -68,12 +84,13 @@ export class ClusterMonitor {
 
   /** @throws AdminError INVALID_OPTION or INVALID_ARGUMENT */
   constructor(broker: BrokerClient, access: ClusterAccess, options: MonitorOptions) {
-    checkOptionNames(options, ['onUpdate', 'intervalMs', 'vantage']);
+    checkOptionNames(options, ['onUpdate', 'intervalMs', 'vantage', 'getRevision']);
     this.#vantage = options.vantage ?? LOCAL_VANTAGE;
     this.#state = new MonitorState(this.#vantage);
     this.#broker = broker;
     this.#access = withBrokerRelay(access.proxies, broker);
     this.#onUpdate = options.onUpdate;
+    this.#getRevision = options.getRevision;
     this.setIntervalMs(options.intervalMs ?? this.#intervalMs);
   }
 
@@ -168,7 +185,7 @@ export class ClusterMonitor {
     this.#isLayoutStale = false;
     this.#isFetching = true;
     try {
-      const [epoch, failures] = await Promise.all([this.#fetchEpoch(), fetchFailures(broker)]);
+      const [epoch, failures] = await Promise.all([this.#fetchEpoch(), this.#fetchFailures()]);
       const layout =
         previous?.epoch === epoch && !isStale ? previous : await fetchLayout(broker, previous);
       this.#layout = layout;
@@ -180,9 +197,21 @@ export class ClusterMonitor {
         (error.code.startsWith('EXTERNAL') ? error.explanation : null) ?? error.message;
       // The broker may come back with other metadata under the same epochs.
       this.#layout = null;
+      this.#failures = null;
     } finally {
       this.#isFetching = false;
     }
+  }
+
+  async #fetchFailures(): Promise<Failures> {
+    const [revision, at] = [this.#getRevision?.() ?? null, performance.now()];
+    const last = this.#failures;
+    if (last?.revision === revision && at - last.at < FAILURES_AGE_MS_MAX) return last.value;
+    const value = await fetchFailures(this.#broker);
+    // The revision does not cover an unreachable shared storage.
+    this.#failures =
+      revision === null || value.unreadiness !== null ? null : { revision, at, value };
+    return value;
   }
 
   #fetchEpoch(): Promise<number> {

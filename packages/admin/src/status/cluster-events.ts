@@ -42,6 +42,11 @@ export class HealthTracker {
     this.#cluster = cluster;
   }
 
+  /** False if the last snapshot showed a problem. */
+  get isHealthy(): boolean {
+    return this.#unhealthySince === null;
+  }
+
   /** `now` in milliseconds. */
   update(snapshot: Snapshot, now: number): ClusterEvent[] {
     const cluster = this.#cluster;

@@ -23,6 +23,9 @@ export interface WatchClusterOptions extends ClusterOptions {
 }
 
 const POLL_INTERVAL_MS = 500;
+/** A healthy cluster is idle after this many polls without a change. */
+const IDLE_AFTER_POLLS = 6;
+const IDLE_INTERVAL_MS = 5000;
 const CHANGES: readonly ClusterChange['event'][] = [
   'cluster-created',
   'cluster-deleted',
@@ -36,13 +39,21 @@ const CHANGES: readonly ClusterChange['event'][] = [
   'shard-removed',
 ];
 
-/** Polls a cluster twice a second and reports what changed. Resolves when the signal is aborted. */
+/**
+ * Polls a cluster twice a second and reports what changed. While it is healthy and its number of keys is constant, it is
+ * polled every five seconds, and as soon as its metadata changes or a process disconnects. Resolves when the signal is aborted.
+ */
 export async function watchCluster(options: WatchClusterOptions): Promise<void> {
   const { signal, onEvent, onSnapshot } = options;
   if (signal.aborted) return;
   await runOperation(options, ['cluster', 'onEvent', 'onSnapshot'], async (context) => {
     const cluster = toClusterName(options.cluster);
-    const inspector = new Inspector(context.broker, context.access);
+    const idle = new IdleWait(context.broker);
+    const onDown = (): void => idle.reset();
+    const { tls, proxies, servers } = context.access;
+    const access = { tls, proxies: { ...proxies, onDown }, servers: { ...servers, onDown } };
+    const inspector = new Inspector(context.broker, access);
+    signal.addEventListener('abort', onDown);
     const health = new HealthTracker(cluster);
     const readChanges = followTimeline(context.broker, cluster);
     // The timeline is read last, so that it has the causes of what the snapshot shows.
@@ -52,11 +63,13 @@ export async function watchCluster(options: WatchClusterOptions): Promise<void> 
       // Find the end of the timeline now, because the first snapshot can take a second. The loop reports a failure.
       await poll(readChanges, signal);
       for (; !signal.aborted; await sleep(POLL_INTERVAL_MS, signal)) {
+        await idle.wait();
         const result = await poll(read, signal);
         if (signal.aborted) return;
         if (result instanceof Error) {
           if (!isBrokerDown) onEvent({ event: 'broker-unreachable', reason: result.message });
           isBrokerDown = true;
+          idle.reset();
           onSnapshot?.(null);
           continue;
         }
@@ -65,11 +78,53 @@ export async function watchCluster(options: WatchClusterOptions): Promise<void> 
         const [snapshot, changes] = result;
         onSnapshot?.(snapshot);
         for (const event of [...changes, ...health.update(snapshot, Date.now())]) onEvent(event);
+        idle.record(snapshot, health.isHealthy);
       }
     } finally {
+      signal.removeEventListener('abort', onDown);
       inspector.close();
     }
   });
+}
+
+/** Delays the polls of an idle cluster. */
+class IdleWait {
+  readonly #broker: BrokerClient;
+  #cursor: Parameters<BrokerClient['watch']>[0] = null;
+  #waiting: AbortController | null = null;
+  #summary = '';
+  #unchangedCount = 0;
+
+  constructor(broker: BrokerClient) {
+    this.#broker = broker;
+  }
+
+  record(snapshot: Snapshot, isHealthy: boolean): void {
+    const nodes = snapshot.proxies.flatMap((proxy) => proxy.nodes);
+    const summary = [snapshot.epoch, ...nodes.map(({ keyCount }) => keyCount)].join();
+    const isUnchanged = isHealthy && summary === this.#summary;
+    this.#unchangedCount = isUnchanged ? this.#unchangedCount + 1 : 0;
+    this.#summary = summary;
+  }
+
+  /** Ends the wait and the idleness. */
+  reset(): void {
+    this.#unchangedCount = 0;
+    this.#waiting?.abort();
+  }
+
+  /** Resolves at once unless the cluster is idle. */
+  async wait(): Promise<void> {
+    if (this.#unchangedCount < IDLE_AFTER_POLLS) return;
+    this.#waiting = new AbortController();
+    const { signal } = this.#waiting;
+    const options = { waitMs: IDLE_INTERVAL_MS - POLL_INTERVAL_MS, signal };
+    // The next poll reports an outage. A broker of undermoon 0.6 cannot be watched.
+    const changes = await poll(() => this.#broker.watch(this.#cursor, options), signal);
+    this.#waiting = null;
+    if (!(changes instanceof Error))
+      this.#cursor = { epoch: changes.epoch, stream: changes.stream };
+  }
 }
 
 /** Returns a function that reads the changes since its last successful call. A broker of undermoon 0.6 reports none. */

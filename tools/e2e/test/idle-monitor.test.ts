@@ -1,0 +1,65 @@
+import {
+  ClusterMonitor,
+  createClusterAccess,
+  watchCluster,
+  type MonitorView,
+} from '@undermoon/admin';
+import { createBrokerClient, type MonitorHost } from '@undermoon/broker-api/client';
+import { createBroker } from '@undermoon/broker-core';
+import { expect, onTestFinished, test, vi } from 'vitest';
+
+test('a monitor inside the broker reads the failures only when something has changed', async () => {
+  const start = vi.fn<(host: MonitorHost) => void>();
+  const broker = await createBroker({
+    address: '127.0.0.1:0',
+    monitor: {
+      start,
+      stop: () => undefined,
+      listProblems: () => Promise.resolve(null),
+      getRedundancy: () => [],
+      getAvailability: () => [],
+    },
+  }).listen();
+  onTestFinished(() => broker.close());
+  const [host] = start.mock.calls[0]!;
+  const failures = vi.fn<MonitorHost['client']['failures']>(() => host.client.failures());
+  const views: MonitorView[] = [];
+  const monitor = new ClusterMonitor({ ...host.client, failures }, createClusterAccess({}), {
+    intervalMs: 10,
+    getRevision: () => host.getRevision(),
+    onUpdate: (view) => views.push(view),
+  });
+  const controller = new AbortController();
+  const running = monitor.run(controller.signal);
+  onTestFinished(() => (controller.abort(), running));
+  const wait = { timeout: 20_000 };
+  await expect.poll(() => views.length, wait).toBeGreaterThan(5);
+  expect(failures).toHaveBeenCalledTimes(1);
+
+  // Neither the epoch nor the state tells of a coordinator.
+  await using coordinator = createBrokerClient({
+    brokers: [broker.address],
+    reporterId: () => 'c1',
+    massFailure: () => ({ failing: 4, targets: 5 }),
+  });
+  const listCodes = async (): Promise<string[] | undefined> => {
+    await coordinator.epoch();
+    return views.at(-1)?.problems.map(({ code }) => code);
+  };
+  await expect.poll(listCodes, wait).toContain('MASS_FAILURE');
+});
+
+test('watchCluster waits for the broker instead of polling it while nothing changes', async () => {
+  await using broker = await createBroker({ address: '127.0.0.1:0' }).listen();
+  const controller = new AbortController();
+  const watching = watchCluster({
+    broker: broker.address,
+    cluster: 'demo',
+    signal: controller.signal,
+    onEvent: () => undefined,
+  });
+  const readMetrics = async (): Promise<string> => (await fetch(`${broker.url}/metrics`)).text();
+  await expect.poll(readMetrics, { timeout: 20_000, interval: 250 }).toMatch(/_watchers 1$/m);
+  controller.abort();
+  await watching;
+});
