@@ -5,6 +5,7 @@ import { parseCommandLine, USAGE } from './command-line.ts';
 import { runDurability } from './durability/run-durability.ts';
 import { runFailover } from './failover/run-failover.ts';
 import { runGuard } from './guard/run-guard.ts';
+import { runIdle } from './idle/run-idle.ts';
 import { runMigration } from './migration/run-migration.ts';
 import { runApps } from './mix/run-apps.ts';
 import { runFeatures } from './mix/run-features.ts';
@@ -34,6 +35,8 @@ async function main(argv: readonly string[]): Promise<number> {
         return await runTotal(command);
       case 'apps':
         return await runApps(command);
+      case 'idle':
+        return await runIdle(command);
       case 'compare':
         return await runCompare(command);
       case 'guard':

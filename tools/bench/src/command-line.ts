@@ -31,6 +31,7 @@ export type BenchCommand =
       readonly only: readonly string[];
     }
   | { readonly kind: 'guard' }
+  | { readonly kind: 'idle'; readonly isBuilt: boolean; readonly only: readonly string[] }
   | {
       readonly kind: 'failover';
       readonly isJson: boolean;
@@ -98,6 +99,10 @@ pnpm bench mix|features|total|apps [--rounds N] [--scale X] [--only NAME]... [--
   --scale X       factor for the number of requests per sample (default: 1, or 0.4 for features)
   --only NAME     rows with this name or prefix, such as get-p16, mget, eval, multi or bullmq (repeatable)
   --variant NAME  for features: database, acl, acl-database, tenant, tenant-database or tls (repeatable)
+
+pnpm bench idle [--only NAME]... [--no-build]
+  Measures the CPU time of each kind of process without clients. Takes about 4 minutes. Exits with 1 if a goal is missed.
+  --only NAME  3 or 30 (proxies), 1000 (stand-ins for proxies) or valkey (a Valkey Cluster); repeatable
 
 pnpm bench failover [--json] [--rounds N] [--only NAME]... [--clusters N] [--no-build]
                     [--overload MINUTES] [--control-plane-down MINUTES]
@@ -199,6 +204,10 @@ export function parseCommandLine(argv: readonly string[]): BenchCommand {
     return { kind, ...shared, base: values.base };
   }
   if (kind === 'guard') return { kind };
+  if (kind === 'idle') {
+    if (isJson) throw new Error('idle does not support --json');
+    return { kind, isBuilt, only };
+  }
   if (kind === 'failover') {
     return {
       kind,
@@ -220,7 +229,7 @@ export function parseCommandLine(argv: readonly string[]): BenchCommand {
   }
   if (kind === 'allocation') return { kind, ...shared, hasSites: values.where };
   throw new Error(
-    `expected a subcommand: mix, features, total, apps, proxy, compare, guard, allocation, failover, durability, migration, scaling or backup\n\n${USAGE}`,
+    `expected a subcommand: mix, features, total, apps, idle, proxy, compare, guard, allocation, failover, durability, migration, scaling or backup\n\n${USAGE}`,
   );
 }
 

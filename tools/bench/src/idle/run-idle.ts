@@ -1,0 +1,187 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { parseNodeAddress, type NodeAddress } from '@undermoon/cluster-meta';
+import {
+  startCluster,
+  type LocalCluster,
+  type LocalClusterOptions,
+} from '@undermoon/local-cluster';
+import { findValkey, freePort, startRedisCluster, until } from '@undermoon/testkit';
+import type { BenchCommand } from '../command-line.ts';
+import { describeMachine } from '../machine.ts';
+import { sumCpuUs } from '../os-counters.ts';
+import { buildApp, REPOSITORY } from '../programs.ts';
+import { renderMarkdown } from '../render.ts';
+import { selectByName } from '../workloads.ts';
+import { findMissedGoals, KINDS, type IdleRow, type Kind } from './idle-goals.ts';
+import { StandIn } from './stand-in.ts';
+
+type Processes = Partial<Record<Kind, readonly { readonly pid: number }[]>>;
+
+/** Running processes. `check` rejects unless they are healthy, since a broken installation is not idle. */
+interface Installation {
+  readonly processes: Processes;
+  check(): Promise<void>;
+  stop(): Promise<void>;
+}
+
+const WARM_UP_MS = 15_000;
+/** The slowest recurring work of a small installation has this period, except for that of once a minute. */
+const SAMPLE_MS = 30_000;
+const START_TIMEOUT_MS = 120_000;
+const STAND_IN_CLUSTER_SIZE = 10;
+
+const ROWS = [
+  { name: '3', title: '3 proxies', proxyCount: 3, start: startProxies },
+  { name: '30', title: '30 proxies', proxyCount: 30, start: startProxies },
+  { name: '1000', title: '1,000 stand-ins', proxyCount: 1000, start: startStandIns },
+  { name: 'valkey', title: 'Valkey Cluster, 2 shards', proxyCount: 0, start: startValkeyCluster },
+];
+
+/** Runs `bench idle` and returns its exit code. */
+export async function runIdle(command: Extract<BenchCommand, { kind: 'idle' }>): Promise<number> {
+  const selected = selectByName(ROWS, command.only, 'row');
+  const valkey = findValkey();
+  if (valkey === null)
+    throw new Error('Valkey 9 is not installed: set UNDERMOON_VALKEY to a valkey-server');
+  process.env['UNDERMOON_ENGINE'] = valkey;
+  for (const app of command.isBuilt ? ['proxy', 'broker', 'coordinator'] : [])
+    buildApp(REPOSITORY, `undermoon-${app}`);
+  const rows: IdleRow[] = [];
+  for (const { title, proxyCount, start } of selected) {
+    process.stderr.write(`${title}\n`);
+    const installation = await start(proxyCount);
+    try {
+      await sleep(proxyCount === 0 ? 0 : WARM_UP_MS);
+      const sampleMs = proxyCount === 0 ? SAMPLE_MS / 3 : SAMPLE_MS;
+      rows.push({ title, proxyCount, ...(await measure(installation.processes, sampleMs)) });
+      await installation.check();
+    } finally {
+      await installation.stop();
+    }
+  }
+  const table = {
+    title: 'CPU time of an idle process, in percent of a core',
+    head: ['installation', ...KINDS, 'all processes'],
+    rows: rows.map(({ title, percent, totalPercent }) => [
+      title,
+      ...KINDS.map((kind) => percent[kind]?.toFixed(2) ?? ''),
+      totalPercent.toFixed(1),
+    ]),
+  };
+  const missed = findMissedGoals(rows);
+  const { cpu, cores } = describeMachine();
+  const lines = [
+    renderMarkdown([table]),
+    `${cpu}, ${cores} cores, Node.js ${process.versions.node}.`,
+  ];
+  process.stdout.write(`${[...lines, ...missed.map((goal) => `Missed: ${goal}`)].join('\n')}\n`);
+  return missed.length === 0 ? 0 : 1;
+}
+
+async function measure(
+  processes: Processes,
+  sampleMs: number,
+): Promise<Pick<IdleRow, 'percent' | 'totalPercent'>> {
+  const read = (kind: Kind): number => sumCpuUs((processes[kind] ?? []).map(({ pid }) => pid));
+  const startedAt = performance.now();
+  const before = KINDS.map((kind) => [kind, read(kind)] as const);
+  await sleep(sampleMs);
+  const elapsedUs = 1000 * (performance.now() - startedAt);
+  const percent: IdleRow['percent'] = {};
+  let totalPercent = 0;
+  for (const [kind, beforeUs] of before) {
+    const sum = (100 * (read(kind) - beforeUs)) / elapsedUs;
+    if (processes[kind]) percent[kind] = sum / processes[kind].length;
+    totalPercent += sum;
+  }
+  return { percent, totalPercent };
+}
+
+function startLocalCluster(options: LocalClusterOptions): Promise<LocalCluster> {
+  return startCluster({ preset: 'production', timeoutMs: START_TIMEOUT_MS, ...options });
+}
+
+/** One proxy is a spare. Each of the others has a master and a replica. */
+async function startProxies(count: number): Promise<Installation> {
+  const cluster = await startLocalCluster({ shards: count - 1, spareProxies: 1 });
+  const member = await cluster.getMembers();
+  return {
+    processes: {
+      member,
+      spare: cluster.proxies.filter((proxy) => !member.includes(proxy)),
+      coordinator: cluster.coordinators,
+      broker: [cluster.broker],
+      'Redis server': cluster.proxies.flatMap(({ redis }) => redis),
+    },
+    check: () => cluster.waitUntilHealthy(),
+    stop: () => cluster.stop(),
+  };
+}
+
+/** The stand-ins run in this process, each on its own loopback address, and are all members of clusters. */
+async function startStandIns(count: number): Promise<Installation> {
+  const cluster = await startLocalCluster({ shards: 0, spareProxies: 0 });
+  const { brokerClient } = cluster;
+  const port = await freePort();
+  const standIns: StandIn[] = [];
+  const stop = async (): Promise<void> => {
+    await cluster.stop();
+    for (const standIn of standIns) standIn.close();
+  };
+  const waitUntilSettled = async (): Promise<void> => {
+    const isSettled = (): boolean => standIns.every((standIn) => standIn.isSettled);
+    await until('all stand-ins are in sync', isSettled, { timeoutMs: START_TIMEOUT_MS });
+  };
+  const check = async (): Promise<void> => {
+    const { problems } = await brokerClient.call('problems', {});
+    const critical = problems?.find(({ severity }) => severity === 'critical');
+    if (problems === null || critical)
+      throw new Error(`the stand-ins are not healthy: ${critical?.message ?? 'no data'}`);
+  };
+  const register = async (index: number): Promise<void> => {
+    const standIn = new StandIn(getAddress(index, port));
+    standIns.push(standIn);
+    await standIn.listen();
+    const nodes = [getAddress(index, 1), getAddress(index, 2)];
+    await brokerClient.addProxy({ proxyAddress: getAddress(index, port), nodes });
+  };
+  try {
+    for (let first = 0; first < count; first += STAND_IN_CLUSTER_SIZE) {
+      await Promise.all(
+        Array.from({ length: STAND_IN_CLUSTER_SIZE }, (_, index) => register(first + index)),
+      );
+      await brokerClient.createCluster(`idle-${first}`, 2 * STAND_IN_CLUSTER_SIZE);
+    }
+    await waitUntilSettled();
+  } catch (error) {
+    await stop();
+    throw error;
+  }
+  return {
+    processes: { coordinator: cluster.coordinators, broker: [cluster.broker] },
+    check,
+    stop,
+  };
+}
+
+function getAddress(index: number, port: number): NodeAddress {
+  const address = parseNodeAddress(`127.1.${Math.floor(index / 250)}.${(index % 250) + 1}:${port}`);
+  if (address === null) throw new Error(`there is no address for stand-in ${index}`);
+  return address;
+}
+
+async function startValkeyCluster(): Promise<Installation> {
+  const cluster = await startRedisCluster({
+    slots: [
+      [0, 8191],
+      [8192, 16_383],
+    ],
+    args: ['--repl-diskless-sync-delay', '0'],
+    hasReplicas: true,
+  });
+  return {
+    processes: { 'Redis server': cluster.nodes },
+    check: () => cluster.waitUntilHealthy(),
+    stop: () => cluster.stop(),
+  };
+}
