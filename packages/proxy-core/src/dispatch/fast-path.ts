@@ -36,7 +36,7 @@ import type { Span } from '../request/client.ts';
 import type { Client } from '../request/context.ts';
 import { delayLogin } from '../request/login-delay.ts';
 import { findReadonlyTarget } from '../forwarding/readonly-mode.ts';
-import { canForwardScript } from '../commands/scripts/script-calls.ts';
+import { chooseScriptPath } from '../commands/scripts/script-calls.ts';
 import { needsOrderChecks } from '../forwarding/command-order.ts';
 import { mayStayBound } from '../forwarding/bind-client.ts';
 
@@ -177,13 +177,15 @@ function findLocalTarget(
   }
   if (keyIndex === 0 || !isForwarded(id) || namesDatabase(id, scanner, bytes)) return -1;
   const { keys, table } = client.context;
-  if (needsOrderChecks(table) && (isScript(id) || scanner.argc > 2)) return -1;
-  if (findKeys(id, bytes, scanner, keys) <= 0) return -1;
+  const isOrdered = needsOrderChecks(table);
+  if (isOrdered && (isScript(id) ? client.session.isLastScriptChanged : scanner.argc > 2))
+    return -1;
+  if (findKeys(id, bytes, scanner, keys) <= 0 || (isOrdered && keys.count > 1)) return -1;
   const slot = findRoutingSlot(client, id, scanner, bytes);
   const target = slot < 0 ? -1 : slots[slot]!;
   if (target < 0) return target;
   if (!mayStayBound(client.session, id) || !isAllowed(client, scanner, bytes)) return -1;
-  return canForwardScript(client, id, scanner, bytes, target) ? target : -1;
+  return chooseScriptPath(client, id, scanner, bytes, target) === 'unchanged' ? target : -1;
 }
 
 /** Returns the offset of the length header of the first argument after the command name. */

@@ -12,7 +12,7 @@ import {
   singleKeyIndex,
 } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
-import { canForwardScript } from '../commands/scripts/script-calls.ts';
+import { chooseScriptPath } from '../commands/scripts/script-calls.ts';
 import { needsOrderChecks } from '../forwarding/command-order.ts';
 import { forwardOne, forwardRun } from '../forwarding/forward-run.ts';
 import { forwardSplit } from '../forwarding/forward-split.ts';
@@ -91,12 +91,14 @@ export function forwardKeyCommand(
     return true;
   }
   const target = slots[slot]!;
-  if (target < 0 || !canForwardScript(client, id, scanner, bytes, target)) return false;
+  const path = target < 0 ? 'slow' : chooseScriptPath(client, id, scanner, bytes, target);
+  if (isScript(id)) session.isLastScriptChanged = path !== 'unchanged';
+  if (path === 'slow') return false;
   // See `waitsForKeyOrder`, which lets a client that pipelines continue with other keys.
   const mayBeOvertaken = keys.count > 1 && needsOrderChecks(table);
   if (mayBeOvertaken && !client.isAlone) return false;
-  if (isScript(id) && needsOrderChecks(table))
-    forwardScript(client, client.getBackend(context.groups[target]!), span);
+  if (path === 'envelope')
+    forwardScript(client, client.getBackend(context.groups[target]!), span, true);
   else forwardOne(client, span, target, isScript(id));
   if (mayBeOvertaken) client.holdInput();
   return true;

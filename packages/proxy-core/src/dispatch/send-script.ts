@@ -20,7 +20,7 @@ import type { Script } from '../lua/script.ts';
 import type { ScriptFacts } from '../lua/script-facts.ts';
 import { ONE_SHARD_ONLY } from '../lua/script-guard.ts';
 import { readScriptName } from '../lua/script-name.ts';
-import { chooseParts, type GuardMode, PART } from '../lua/script-policy.ts';
+import { chooseParts, type GuardMode, needsEnvelope, PART } from '../lua/script-policy.ts';
 import { forwardScript, getScriptConnection } from '../peers/script-envelope.ts';
 import type { MirrorKind } from '../protocol/binding.ts';
 import { errorReply } from '../protocol/replies.ts';
@@ -74,7 +74,8 @@ export function sendScript(client: Client, call: ScriptCall, slot: number): Prog
   }
   const connection = getScriptConnection(client, group);
   const sent = encodeScriptCall(client, call, script, { group, connection, target });
-  if (needsOrderChecks(context.table)) forwardScript(client, connection, sent);
+  if (needsOrderChecks(context.table))
+    forwardScript(client, connection, sent, needsEnvelope(id, sent === call.span ? facts : null));
   else forwardOne(client, sent, target);
   releaseScriptCall(client, call, sent);
   return 'done';

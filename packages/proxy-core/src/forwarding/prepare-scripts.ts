@@ -15,7 +15,7 @@ import type { BackendGroup } from '../backend/backend-pool.ts';
 import { Script } from '../lua/script.ts';
 import { readScriptName } from '../lua/script-name.ts';
 import { WRAPPER_ARGUMENTS } from '../lua/wrapped-scripts.ts';
-import type { Client } from '../request/context.ts';
+import type { Client, ProxyContext } from '../request/context.ts';
 import { getGuardMode } from './own-slots.ts';
 import { hashScript } from './script-loading.ts';
 import { copyScriptCall, findSlots, type ScannedCall, type ScriptRoute } from './wrap-call.ts';
@@ -85,14 +85,16 @@ function prepareCall(client: Client, call: ScannedCall, route: ScriptRoute): Buf
       guard === 'all' || (user !== null && (user.kind !== 'strict' || user.tenant !== null));
     return needsWrapper ? encodeFailure(NOT_CALLED) : copyScriptCall(client, call, null, route);
   }
-  const script = findScript(client, call);
+  const script = findScript(context, call);
   if (script === null && (guard !== 'none' || user !== null)) return encodeFailure(NO_SCRIPT);
   return copyScriptCall(client, call, script, route);
 }
 
-function findScript({ context: { scripts } }: Client, { span, id }: ScannedCall): Script | null {
-  if (!isScriptText(id)) return scripts.peek(readScriptName(span.bytes, scanner));
-  const body = span.bytes.subarray(scanner.argStart[1], scanner.argEnd[1]);
+/** Returns the script of an EVAL or EVALSHA, or `null` if its digest is unknown. */
+export function findScript({ scripts }: ProxyContext, call: ScannedCall): Script | null {
+  const { bytes } = call.span;
+  if (!isScriptText(call.id)) return scripts.peek(readScriptName(bytes, call.scanner));
+  const body = bytes.subarray(call.scanner.argStart[1], call.scanner.argEnd[1]);
   const seen = scripts.findRun(body, 0, body.length);
   if (seen !== null) return seen;
   const digest = hashScript(body);

@@ -53,6 +53,31 @@ test.each([
   expect(chooseMirror(analyze(source), getRemovedCommands(compileUser(rules), null))).toBe(kind);
 });
 
+test.each([
+  "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) end return 0",
+  'local t = {ok = cjson.encode(ARGV)} t[1], t[#t + 1] = cmsgpack.pack(1), 2 return t[t[1]] == 1',
+  "#!lua flags=no-writes\nreturn 'err' -- error",
+])('finds no way to forge an error in: %s', (source) => {
+  expect(analyze(source).mayForgeErrors).toBe(false);
+});
+
+test.each([
+  ...'error assert pcall xpcall coroutine rawset setmetatable _G loadstring'.split(' '),
+  ...'redis.pcall server.error_reply redis.setresp cjson.decode cmsgpack.unpack_one'.split(' '),
+  't.err = ARGV[1]',
+  'local unpacker = cmsgpack',
+  "local r = redis return r['pcall']",
+  "return {['err'] = ARGV[1]}",
+  't[ [[err]] ] --[[ ]] = 1',
+  't[ARGV[1]]\n= 1',
+  "t[#t + 1 and 'err'] = 1",
+  't[k], n = 1, 2',
+  '#!js\nreturn 1',
+  `${' '.repeat(2 ** 20)}return 1`,
+])('finds a way to forge an error: %#', (source) => {
+  expect(analyze(source).mayForgeErrors).toBe(true);
+});
+
 test('does not take code after a NUL byte for a comment', () => {
   expect(analyze("return 1\0--1, redis.call('get', 'a')").usesDeclaredKeysOnly).toBe(false);
 });

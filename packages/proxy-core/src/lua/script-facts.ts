@@ -15,6 +15,8 @@ export interface ScriptFacts {
   /** True if the script can reach neither the global table nor the settings of the interpreter that all scripts share. */
   readonly passesWordCheck: boolean;
   readonly usesDeclaredKeysOnly: boolean;
+  /** False if the script has no way to choose the text of an error reply, and so cannot imitate a redirect. */
+  readonly mayForgeErrors: boolean;
   /** The bit set of `GROUP` for the commands that it may call. */
   readonly commandGroups: number;
 }
@@ -22,6 +24,7 @@ export interface ScriptFacts {
 const UNKNOWN: ScriptFacts = {
   passesWordCheck: false,
   usesDeclaredKeysOnly: false,
+  mayForgeErrors: true,
   commandGroups: -1,
 };
 
@@ -45,6 +48,21 @@ const UNSAFE_WORD = new RegExp(
   ].join('|'),
 );
 
+/**
+ * Matches the ways in which a script that passes the word check can choose an error. It must raise one, or return a table
+ * with the field `err`. To get such a table, it must name that field, assign to a computed key, catch an error, or call a
+ * function that takes the keys from data.
+ */
+const ERROR_SOURCE = new RegExp(
+  [
+    String.raw`\b(?:err|error|error_reply|assert|x?pcall|coroutine|rawset|setmetatable|setresp|decode)\b`,
+    String.raw`\bcmsgpack\b(?!\s*\.\s*pack\b)`,
+    // An index before a comma may be in a list of assignments. `[1]` and `[#list + 1]` are numbers.
+    String.raw`\](?<!\[\s*(?:\d+|#\s*\w+\s*\+\s*1)\s*\])\s*(?:,|=(?!=))`,
+  ].join('|'),
+);
+const LUA_SHEBANG = /^#!lua\s/;
+
 const KNOWN_COMMANDS: ReadonlySet<string> = new Set([
   ...COMMAND_NAMES,
   ...NEWER_KEY_COMMANDS,
@@ -54,9 +72,14 @@ const KNOWN_COMMANDS: ReadonlySet<string> = new Set([
 /** Analyzes a script, or the code of a function library. */
 export function analyzeScript(body: Buffer): ScriptFacts {
   if (body.length > ANALYZED_BYTES_MAX) return UNKNOWN;
-  const source = body.toString('latin1', findCodeStart(body));
+  const codeStart = findCodeStart(body);
+  const source = body.toString('latin1', codeStart);
+  const code = blankCommentsAndStrings(source);
+  const passesWordCheck = !UNSAFE_WORD.test(code);
+  const isLua = codeStart === 0 || LUA_SHEBANG.test(body.toString('latin1', 0, codeStart));
   return {
-    passesWordCheck: !UNSAFE_WORD.test(blankCommentsAndStrings(source)),
+    passesWordCheck,
+    mayForgeErrors: !isLua || !passesWordCheck || ERROR_SOURCE.test(code),
     usesDeclaredKeysOnly: usesDeclaredKeysOnly(body),
     commandGroups: findCommandGroups(stripCommentsAndStrings(source)),
   };

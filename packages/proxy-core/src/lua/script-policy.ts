@@ -2,6 +2,7 @@
 // the wrapper.
 //
 // Invariant: `chooseParts` is safe for any mirror. So it does not matter which proxy has chosen that, or when.
+import { isFunctionCall } from '@undermoon/commands';
 import type { MirrorKind, ScriptUser } from '../protocol/binding.ts';
 import { readsAllKeys } from './mirror-rules.ts';
 import type { ScriptFacts } from './script-facts.ts';
@@ -47,4 +48,13 @@ export function chooseParts(facts: ScriptFacts, user: ScriptUser | null, guard: 
   if (user.kind === 'sandbox')
     parts |= PART.ACCESS | (readsAllKeys(user) ? PART.READS_ALL_KEYS : 0);
   return parts;
+}
+
+/**
+ * Checks whether a call for a Redis Cluster node needs the envelope of `peers/script-envelope.ts`. A function always does,
+ * because its library can be replaced at any time.
+ * @param facts `null` if the source is unknown, or if the script is wrapped.
+ */
+export function needsEnvelope(id: number, facts: ScriptFacts | null): boolean {
+  return facts === null || facts.mayForgeErrors || isFunctionCall(id);
 }

@@ -2,7 +2,6 @@ import {
   isScript,
   locateKeys,
   lookupCommand,
-  resolveCommand,
   resolveSubcommand,
   SLOT_NONE,
   SLOTS_DIFFER,
@@ -37,22 +36,6 @@ import { type Binding, usesDatabase } from '../protocol/binding.ts';
 import { sendAsking } from '../backend/reply-text.ts';
 import { ENVELOPE_SIZE, unwrapScriptReply, wrapScript } from './script-envelope.ts';
 import { toRoutingSlot } from '../forwarding/shard-slots.ts';
-
-/**
- * Checks whether an error that looks like a redirect could also be the result of the command. See
- * `script-envelope.ts`.
- */
-export function isAmbiguousError(
-  context: ProxyContext,
-  source: BackendConnection,
-  command: Buffer,
-): boolean {
-  if (!source.options.kind.redirectsPerCommand) return false;
-  const { secondScanner } = context;
-  secondScanner.scan(command, 0, command.length);
-  const id = resolveCommand(command, secondScanner);
-  return id >= 0 && isScript(id);
-}
 
 /**
  * Follows redirects for a command until it gets a final reply. If neither the redirect nor the command has a slot,

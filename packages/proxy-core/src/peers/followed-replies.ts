@@ -14,14 +14,10 @@ import type {
   RedirectedRequest,
   ReservedSink,
 } from '../request/redirects.ts';
-import {
-  findCommandSlot,
-  followCommand,
-  isAmbiguousError,
-  sendToSlotOwner,
-} from './followed-command.ts';
+import { findCommandSlot, followCommand, sendToSlotOwner } from './followed-command.ts';
 import { OrderedRetries, type Retry } from './ordered-retries.ts';
 import type { ReplyCallback } from './retried-command.ts';
+import { isAmbiguousError } from './script-envelope.ts';
 
 /** How long a proxy that has rejected a part with several slots gets one part per slot. */
 const SINGLE_SLOT_MS = 10_000;

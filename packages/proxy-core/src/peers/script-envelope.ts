@@ -1,21 +1,25 @@
 // A script can return any error, including a perfect MOVED, and following that would run it twice. So a Redis Cluster
 // node gets each script inside MULTI … EXEC: a redirect then replaces QUEUED or the reply to EXEC, whereas whatever the
-// script returns is an element of an array.
+// script returns is an element of an array. No later command can tell the two apart, because the slot may have moved
+// just after the script has run. Only a script that cannot choose its errors is sent as it is.
+import { isScript, resolveCommand } from '@undermoon/commands';
 import { encodeCommand, scanReply } from '@undermoon/resp';
 import type { BackendConnection, ReplySink } from '../backend/backend-connection.ts';
 import type { BackendGroup } from '../backend/backend-pool.ts';
 import type { BackendLoss } from '../backend/lost-replies.ts';
 import { needsOrderChecks } from '../forwarding/command-order.ts';
 import { forwardOver } from '../forwarding/forward-over.ts';
+import { findScript } from '../forwarding/prepare-scripts.ts';
 import { connectionFor } from '../forwarding/server-connection.ts';
 import { lossReply } from '../backend/loss-reply.ts';
+import { needsEnvelope } from '../lua/script-policy.ts';
 import { BufferedReply } from '../protocol/buffered-reply.ts';
 import { startsWith } from '../protocol/reserved-names.ts';
 import { isError } from '../protocol/replies.ts';
 import { WITHHELD_COMMAND } from '../protocol/withheld-command.ts';
 import { createReplyBudget, tooLargeReply } from '../request/buffering-sink.ts';
 import type { Span } from '../request/client.ts';
-import type { Client } from '../request/context.ts';
+import type { Client, ProxyContext } from '../request/context.ts';
 import { parseRedirection, type Redirection } from '../routing/read-redirection.ts';
 
 const MULTI = encodeCommand(['MULTI']);
@@ -26,6 +30,21 @@ const EXECABORT_PREFIX = /^-EXECABORT Transaction discarded because of: /;
 
 /** Number of commands, and of replies, for a script in its envelope. */
 export const ENVELOPE_SIZE = 3;
+
+/** Checks whether an error that looks like a redirect could also be the result of a command that had no envelope. */
+export function isAmbiguousError(
+  context: ProxyContext,
+  source: BackendConnection,
+  command: Buffer,
+): boolean {
+  if (!source.options.kind.redirectsPerCommand) return false;
+  const { secondScanner: scanner } = context;
+  const end = scanner.scan(command, 0, command.length);
+  const id = resolveCommand(command, scanner);
+  if (id < 0 || !isScript(id)) return false;
+  const script = findScript(context, { scanner, span: { bytes: command, start: 0, end }, id });
+  return needsEnvelope(id, script?.facts ?? null);
+}
 
 export function wrapScript(command: Buffer): Buffer {
   return Buffer.concat([MULTI, command, EXEC]);
@@ -59,15 +78,22 @@ export function getScriptConnection(client: Client, group: BackendGroup): Backen
     : connectionFor(client, group);
 }
 
-/** Sends one script call, or replies with an error if the server is known to be unreachable. */
-export function forwardScript(client: Client, backend: BackendConnection, span: Span): void {
-  // A tracking client has only one connection. Without the envelope, no error of the script is followed.
+/** Sends one script call to a Redis Cluster node, or replies with an error if the server is known to be unreachable. */
+export function forwardScript(
+  client: Client,
+  backend: BackendConnection,
+  span: Span,
+  hasEnvelope: boolean,
+): void {
+  // A tracking client has only one connection. Without the envelope, no ambiguous error is followed.
   const isWatching = client.watching?.connection === backend;
   const isSent =
-    backend.options.kind.redirectsPerCommand && !isWatching
+    hasEnvelope && !isWatching
       ? sendInEnvelope(client, backend, span)
       : forwardOver(client, backend, span.bytes, span.start, span.end, 1);
   if (!isSent) client.reply(lossReply(backend, 'unreachable'));
+  // The next commands use the connection of WATCH, and must not overtake the script.
+  else if (client.watching !== null && !isWatching) client.holdInput();
 }
 
 function sendInEnvelope(client: Client, backend: BackendConnection, span: Span): boolean {
@@ -81,11 +107,8 @@ function sendInEnvelope(client: Client, backend: BackendConnection, span: Span):
   const isChecked = !backend.fences.isOptional;
   const isSent = backend.request(sink, ENVELOPE_SIZE, false, bytes, start, end, isChecked);
   blocks.release(block);
-  if (!isSent) return false;
-  client.expectReplies(backend);
-  // The next commands use the connection of WATCH, and must not overtake the script.
-  if (client.watching !== null) client.holdInput();
-  return true;
+  if (isSent) client.expectReplies(backend);
+  return isSent;
 }
 
 /** Relays the script's reply if the whole envelope arrives at once and has run. Anything else is buffered and parsed. */

@@ -1,6 +1,7 @@
 import { Buffer } from 'node:buffer';
 import { parseNodeAddress } from '@undermoon/cluster-meta';
 import { expect, test } from 'vitest';
+import { BACKEND_KINDS } from './backend-kind.ts';
 import { isRedirectionTo, parseRedirection } from './read-redirection.ts';
 
 test.each([
@@ -18,6 +19,14 @@ test.each([
   ['-CLUSTERDOWN Hash slot not served: cannot reach 127.0.0.1:7000\r\n', null],
 ])('parses %j', (reply, expected) => {
   expect(parseRedirection(Buffer.from(reply))).toEqual(expected);
+});
+
+test.each([
+  ['-TRYAGAIN later\r\n', true],
+  ['-TRYAGAIN later script: 629f866e, on @user_script:1.\r\n', false],
+  ['-CLUSTERDOWN later script: on @user_script:1.\r\n', false],
+])('takes %j from a Redis Cluster node for a redirect: %s', (reply, expected) => {
+  expect(parseRedirection(Buffer.from(reply), BACKEND_KINDS.clusterNode) !== null).toBe(expected);
 });
 
 test.each([

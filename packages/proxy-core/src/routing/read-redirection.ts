@@ -30,6 +30,8 @@ const NOT_SERVED: readonly Buffer[] = [REPLY_SLOT_DOWN, errorReply('ERR_CLUSTER_
 const NODE_REDIRECT = /^-((MOVED|ASK) (\d{1,5}) (\S{1,300}))\r\n$/;
 // A master that becomes a replica ends its blocking commands with UNBLOCKED.
 const NODE_REJECTION = /^-((?:(CLUSTERDOWN|LOADING|MASTERDOWN)|TRYAGAIN|UNBLOCKED force) .*)\r\n$/;
+/** A node adds the position in the script to the error of a command that a script has called. */
+const RAISED_IN_SCRIPT = 'user_script:';
 const REPLICA_REJECTION = /^-(?:MOVED|ASK|TRYAGAIN|CLUSTERDOWN|LOADING|MASTERDOWN|BUSY|NOPERM) /;
 
 /**
@@ -51,7 +53,7 @@ export function parseRedirection(reply: Buffer, kind?: BackendKind): Redirection
 }
 
 function parseNodeRedirection(reply: Buffer): Redirection | null {
-  if (!isError(reply)) return null;
+  if (!isError(reply) || reply.includes(RAISED_IN_SCRIPT)) return null;
   const text = reply.toString('latin1');
   const [, cause = '', code, slot, target] = NODE_REDIRECT.exec(text) ?? [];
   if (target !== undefined && Number(slot) < SLOT_COUNT) {

@@ -137,6 +137,8 @@ export class Session {
   isMonitor = false;
   /** The id of the last command. Negative if there was none or if it is not in the command table. */
   lastCommand = -1;
+  /** True if the last script could not be forwarded as it is. The next one then skips the checks for that. */
+  isLastScriptChanged = false;
   name = '';
   libraryName = '';
   libraryVersion = '';

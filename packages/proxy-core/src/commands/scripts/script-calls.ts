@@ -12,9 +12,10 @@ import type { Client } from '../../request/context.ts';
 import { hashScript } from '../../forwarding/script-loading.ts';
 import { Script } from '../../lua/script.ts';
 import type { ScriptFacts } from '../../lua/script-facts.ts';
-import { chooseMirror, chooseParts } from '../../lua/script-policy.ts';
+import { chooseMirror, chooseParts, needsEnvelope } from '../../lua/script-policy.ts';
 import { getRemovedCommands } from '../../lua/mirror-rules.ts';
 import { isBoundFor } from '../../forwarding/bind-client.ts';
+import { needsOrderChecks } from '../../forwarding/command-order.ts';
 import { getGuardSlots, getGuardMode, isAnyGuarded } from '../../forwarding/own-slots.ts';
 import type { MirrorKind } from '../../protocol/binding.ts';
 
@@ -36,38 +37,40 @@ export function findMirrorKind(client: Client, facts: ScriptFacts | null): Mirro
 }
 
 /**
- * Checks whether the fast path can forward a command as it is: it runs no script, or its script is known, needs no
- * wrapper on server `target`, and can use the client's current binding.
+ * Returns how the fast path can forward a command to server `target`. It is left to the slow path if its script is unknown,
+ * needs a wrapper there, or cannot use the client's current binding.
  */
-export function canForwardScript(
+export function chooseScriptPath(
   client: Client,
   id: number,
   scanner: RequestScanner,
   bytes: Buffer,
   target: number,
-): boolean {
-  if (!isScript(id)) return true;
+): 'unchanged' | 'envelope' | 'slow' {
+  if (!isScript(id)) return 'unchanged';
   const { context, session } = client;
   const { scripts, functions, groups } = context;
   const group = groups[target]!;
   let facts: ScriptFacts | null;
   if (isScriptText(id)) {
     const script = scripts.findRun(bytes, scanner.argStart[1]!, scanner.argEnd[1]!);
-    if (script === null) return false;
+    if (script === null) return 'slow';
     facts = script.facts;
   } else {
     const name = readScriptName(bytes, scanner);
     if (isFunctionCall(id)) facts = functions.getFacts(client, group, name);
     else if (group.scripts.has(name)) facts = scripts.peek(name)?.facts ?? null;
-    else return false;
+    else return 'slow';
   }
   const kind = findMirrorKind(client, facts);
-  if (!isBoundFor(session, kind)) return false;
+  if (!isBoundFor(session, kind)) return 'slow';
   const guard = getGuardMode(context, getGuardSlots(context, session.database, target));
-  if (facts === null) return kind === null && guard === 'none';
+  const path =
+    needsOrderChecks(context.table) && needsEnvelope(id, facts) ? 'envelope' : 'unchanged';
+  if (facts === null) return kind === null && guard === 'none' ? path : 'slow';
   // Another proxy wraps scripts itself. See `sendScript` for functions.
-  if (group.isProxy && !isFunctionCall(id)) return true;
-  return chooseParts(facts, session.binding.mirror?.user ?? null, guard) === 0;
+  if (group.isProxy && !isFunctionCall(id)) return path;
+  return chooseParts(facts, session.binding.mirror?.user ?? null, guard) === 0 ? path : 'slow';
 }
 
 /** Parks the client, and returns `true`, if SCRIPT EXISTS must first look up any of its scripts. */
