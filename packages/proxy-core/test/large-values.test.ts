@@ -1,8 +1,10 @@
 // Replies that exceed a client's output buffer limit.
 import { encodeCommand, type RespValue } from '@undermoon/resp';
 import { jumpingClock, RawClient } from '@undermoon/testkit';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import type { ProxyServerOptions } from '../src/index.ts';
+import { RawTransport } from '../src/sockets/raw-transport.ts';
+import { BACKEND_READ_BYTES, SLAB_BYTES } from '../src/sockets/slab.ts';
 import { ALL_SLOTS, type Fixture, startFixture } from './fixture.ts';
 
 const VALUE = Buffer.alloc(20_000_000, 'v');
@@ -42,7 +44,9 @@ async function requestWithoutReading(fixture: Fixture, caller: RawClient): Promi
   const slow = await fixture.connect();
   slow.pause();
   await slow.send(encodeCommand(['GET', 'large']));
-  await expect.poll(() => fetchOutputBytes(caller)).toBeGreaterThan((OUTPUT_BYTES_MAX * 7) / 8);
+  await expect
+    .poll(() => fetchOutputBytes(caller))
+    .toBeGreaterThanOrEqual(OUTPUT_BYTES_MAX - BACKEND_READ_BYTES);
   return slow;
 }
 
@@ -86,6 +90,19 @@ test.each(KINDS)('streams a large reply as fast as the client reads it: %s', asy
   // Repeat to check that each reply gets its own deadline.
   expect(isLarge(await slow.command('GET', 'large'))).toBe(true);
   await Promise.all([slow.close(), other.close()]);
+  await fixture.stop();
+});
+
+test('writes a large reply from the read buffer, in parts that exceed a slab', async () => {
+  const fixture = await startShared({ sockets: 'raw-handle', outputBytesMax: 2 * VALUE.length });
+  const tryWrite = vi.spyOn(RawTransport.prototype, 'tryWrite');
+  onTestFinished(() => tryWrite.mockRestore());
+  const client = await fixture.connect();
+  expect(isLarge(await client.command('GET', 'large'))).toBe(true);
+  const sizes = tryWrite.mock.calls.map(([, start, end]) => end - start);
+  expect(Math.max(...sizes)).toBeGreaterThan(SLAB_BYTES);
+  expect(tryWrite.mock.results.some(({ value }) => value > 0)).toBe(true);
+  await client.close();
   await fixture.stop();
 });
 

@@ -5,8 +5,8 @@ interface Pausable {
   resume(): void;
 }
 
-/** A reply that spans this many reads (about 1 MiB) counts as large. */
-const LARGE_REPLY_READS = 16;
+/** A reply counts as large once this much of it has arrived. */
+const LARGE_REPLY_BYTES = 1_048_576;
 
 /**
  * Pauses reading from a backend while a slow client receives a reply that may exceed its output buffer limit. This
@@ -18,8 +18,8 @@ export class Backpressure {
   isCongested = false;
   /** Keeps `isCongested` set until the next `tick`, even if only short replies arrive in the meantime. */
   #staysCongested = false;
-  /** Number of reads that the current reply has spanned so far. */
-  #readCount = 0;
+  /** How much of the current reply has arrived. */
+  #replyBytes = 0;
   readonly #clock: Clock;
   readonly #waitMs: number;
   readonly #connection: () => Pausable | null;
@@ -42,17 +42,17 @@ export class Backpressure {
   }
 
   /** Must be called for each read that leaves a reply incomplete. */
-  recordPartialReply(): void {
+  recordPartialReply(partBytes: number): void {
     this.isCongested = true;
-    this.#readCount += 1;
+    this.#replyBytes += partBytes;
     // Large replies tend to come in series, and a command sent between two of them would wait for all the rest.
-    if (this.#readCount >= LARGE_REPLY_READS) this.#staysCongested = true;
+    if (this.#replyBytes >= LARGE_REPLY_BYTES) this.#staysCongested = true;
   }
 
   /** Re-evaluates `isCongested`. Called on every tick. */
   tick(isUnresponsive: boolean): void {
-    this.#staysCongested = isUnresponsive || this.#readCount >= LARGE_REPLY_READS;
-    this.isCongested = this.#staysCongested || this.#readCount > 0;
+    this.#staysCongested = isUnresponsive || this.#replyBytes >= LARGE_REPLY_BYTES;
+    this.isCongested = this.#staysCongested || this.#replyBytes > 0;
   }
 
   /** Pauses reading until `end` is called. Returns `false` if the current reply has spent its time budget. */
@@ -78,7 +78,7 @@ export class Backpressure {
   reset(): void {
     this.end();
     this.#spentMs = 0;
-    this.#readCount = 0;
+    this.#replyBytes = 0;
     this.isCongested = this.#staysCongested;
   }
 

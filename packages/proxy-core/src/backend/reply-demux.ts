@@ -1,5 +1,6 @@
 import { MALFORMED, ReplyStream, scanReply } from '@undermoon/resp';
 import { REPLY_SLOT_DOWN } from '../protocol/replies.ts';
+import { SLAB_BYTES } from '../sockets/slab.ts';
 import { PUSH_MARKER, type PushFrames } from './push-frames.ts';
 import { RunQueue } from './run-queue.ts';
 import { ScriptFences } from './script-fences.ts';
@@ -15,7 +16,10 @@ export interface ReplyReceiver<Source> {
   discardPartialReply?(): void;
   /** Like `discardPartialReply`, for a receiver that buffers only some replies. Returns `false` if it is too late. */
   tryDiscardPartialReply?(source: Source): boolean;
-  /** `bytes[start, end)` completes `completed` replies and may end with the beginning of the next. */
+  /**
+   * `bytes[start, end)` completes `completed` replies and may end with the beginning of the next. If it is larger than
+   * a slab, all of it belongs to one reply, so that the limits on the size of a reply can be applied.
+   */
   onReplyBytes(source: Source, bytes: Buffer, start: number, end: number, completed: number): void;
 }
 
@@ -149,6 +153,7 @@ export class ReplyDemux<Source, Receiver extends ReplyReceiver<Source>> {
           isValid = false;
           break;
         }
+        if ((next < 0 ? length : next) - start > SLAB_BYTES && pos > start) break;
         if (next < 0) {
           if (stream.feed(buffer, pos, length) === MALFORMED) return MALFORMED;
           pos = length;

@@ -248,8 +248,12 @@ export abstract class ClientReplies
     end: number,
     completed: number,
   ): void {
-    const order = this.#order;
     const isCut = completed === 0 || source.isCut;
+    if (end - start > SLAB_BYTES && completed === 1 && !isCut) {
+      this.limitCompleteReply(end - start);
+      if (this.isClosed) return;
+    }
+    const order = this.#order;
     let settledCount = completed;
     if (order === null) {
       this.context.loop.output.append(this, bytes, start, end);

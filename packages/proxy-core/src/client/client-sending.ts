@@ -7,11 +7,9 @@ import type { ProxyContext } from '../request/context.ts';
 import { ChangedReply } from './changed-reply.ts';
 import type { PipelineWindow } from './pipeline-window.ts';
 import type { Backpressure } from '../backend/backpressure.ts';
-import type { Slab } from '../sockets/slab.ts';
+import { BACKEND_READ_BYTES, type Slab } from '../sockets/slab.ts';
 import { UNKNOWN_PEER, type Transport } from '../sockets/transport.ts';
 
-/** Fraction of the output buffer limit above which the backend sending the current reply is paused. */
-const THROTTLE_RATIO = 7 / 8;
 const MUTED = { OFF: 1, SKIP: 2, CHANGED: 4 } as const;
 
 /** Writes to one client and enforces its output buffer limits. Drops output while replies are turned off. */
@@ -138,6 +136,13 @@ export abstract class ClientSending implements LargeReplyTarget {
     return true;
   }
 
+  trySend(bytes: Uint8Array, start: number, end: number): number {
+    if (this.#muted !== 0 || this.tap !== null || this.heldBytes > 0 || this.isClosed) return 0;
+    const sentBytes = this.transport?.tryWrite?.(bytes, start, end) ?? 0;
+    this.#countOutput(sentBytes);
+    return sentBytes;
+  }
+
   #sendReplies(bytes: Uint8Array, slab: Slab | null): boolean {
     const { tap } = this;
     if (tap === null) return this.transmit(bytes, slab);
@@ -179,13 +184,17 @@ export abstract class ClientSending implements LargeReplyTarget {
   #write(bytes: Uint8Array, slab: Slab | null): boolean {
     const transport = this.transport;
     if (transport === null || this.isClosed) return true;
-    if (!this.session.isInternal) this.context.counters[CLIENT_OUTPUT_BYTES]! += bytes.length;
-    if (this.window !== null) this.window.outputBytes += bytes.length;
+    this.#countOutput(bytes.length);
     if (transport.write(bytes, slab)) return true;
     const waitingBytes = this.sendingBytes;
     this.#updateSharedBudget();
     this.limitOutput(waitingBytes - this.sharedBytes);
     return false;
+  }
+
+  #countOutput(size: number): void {
+    if (!this.session.isInternal) this.context.counters[CLIENT_OUTPUT_BYTES]! += size;
+    if (this.window !== null) this.window.outputBytes += size;
   }
 
   /** Applies the output limits to replies that are buffered behind earlier ones. */
@@ -233,16 +242,27 @@ export abstract class ClientSending implements LargeReplyTarget {
     if (this.isClosed) return;
     // Otherwise the other connection would count as congested for ever.
     if (this.#server !== server) this.releaseServer();
-    server.recordPartialReply();
+    server.recordPartialReply(partBytes);
     this.#server = server;
     const { limiter, loop } = this.context;
     if (!this.dropsReplies) this.replyBytes += partBytes;
     if (this.replyBytes > limiter.checkBytes) limiter.checkOutput(this);
     const ownBytes = limiter.getOutputBytesMax(this.session);
-    const nearBytes = ownBytes * THROTTLE_RATIO;
+    // The next read must still fit.
+    const marginBytes = Math.max(ownBytes / 8, BACKEND_READ_BYTES);
+    const nearBytes = Math.max(1, ownBytes - marginBytes);
     if (this.isClosed || this.sendingBytes - this.sharedBytes < nearBytes) return;
-    if (loop.spareOutputBytes > ownBytes - nearBytes) return;
-    server.begin();
+    if (loop.spareOutputBytes <= marginBytes) server.begin();
+  }
+
+  /** Applies the limits to the size of a reply, of which the last `partBytes` are about to be written. */
+  protected limitCompleteReply(partBytes: number): void {
+    const { limiter } = this.context;
+    if (this.dropsReplies || this.replyBytes + partBytes <= limiter.checkBytes) return;
+    this.replyBytes += partBytes;
+    limiter.checkOutput(this);
+    this.replyBytes = 0;
+    limiter.checkMemory(this);
   }
 
   passOn(bytes: Uint8Array, source: Backpressure): void {

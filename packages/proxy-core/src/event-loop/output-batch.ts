@@ -1,5 +1,8 @@
 import { type Arena, SLAB_BYTES, type Slab } from '../sockets/slab.ts';
 
+/** Output of this size is written straight from its source, unless it can join earlier output in the slab. */
+const DIRECT_BYTES_MIN = 32_768;
+
 export interface OutputTarget {
   /** True if earlier bytes are still queued for the socket. */
   readonly isBacklogged: boolean;
@@ -9,6 +12,8 @@ export interface OutputTarget {
    * socket owns it, and returns `slab` to the arena once it is written.
    */
   send(bytes: Uint8Array, slab: Slab | null): boolean;
+  /** Writes as much of `bytes[start, end)` as is possible without retaining it, and returns the number of bytes. */
+  trySend?(bytes: Uint8Array, start: number, end: number): number;
 }
 
 /**
@@ -25,12 +30,14 @@ export class ClientOutput {
     this.#slab = arena.acquire();
   }
 
-  /** Copies `bytes[start, end)` to the output of `target`. */
+  /** Adds `bytes[start, end)` to the output of `target`. The memory is not accessed after the call. */
   append(target: OutputTarget, bytes: Uint8Array, start: number, end: number): void {
     if (target !== this.#target) {
       this.flush();
       this.#target = target;
     }
+    if (end - start >= DIRECT_BYTES_MIN && this.#slab.length === 0)
+      start += target.trySend?.(bytes, start, end) ?? 0;
     const size = end - start;
     if (size > SLAB_BYTES - this.#slab.length) {
       this.flush();

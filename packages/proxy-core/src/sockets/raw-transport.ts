@@ -1,3 +1,4 @@
+import { writeSync } from 'node:fs';
 import type net from 'node:net';
 import { getSystemErrorName } from 'node:util';
 import type { Arena, Slab } from './slab.ts';
@@ -29,6 +30,8 @@ export interface StreamHandle {
   writeBuffer(request: WriteRequest, bytes: Uint8Array): number;
   shutdown(request: ShutdownRequest): number;
   close(onClosed: (this: StreamHandle) => void): void;
+  /** The file descriptor, which is negative on Windows. */
+  readonly fd?: number;
   /** Number of bytes not yet passed to the kernel. */
   readonly writeQueueSize?: number;
   /** Present only on TCP handles. */
@@ -86,13 +89,13 @@ export class RawTransport implements Transport {
     this.#connecting = connecting;
   }
 
-  /** Takes ownership of a connected handle and starts reading. */
-  start(handle: StreamHandle): void {
+  /** Takes ownership of a connected handle and starts reading into `buffer`, the start of the arena. */
+  start(handle: StreamHandle, buffer: Buffer): void {
     this.#connecting = null;
     this.#handle = handle;
     handle.transport = this;
     handle.onread = onRead;
-    handle.useUserBuffer(this.#context.arena.readBuffer);
+    handle.useUserBuffer(buffer);
     handle.readStart();
   }
 
@@ -127,6 +130,18 @@ export class RawTransport implements Transport {
     request.slab = slab;
     this.queuedBytes += bytes.length;
     return false;
+  }
+
+  tryWrite(bytes: Uint8Array, start: number, end: number): number {
+    const fd = this.#handle?.fd ?? -1;
+    if (fd < 0 || this.queuedBytes > 0 || this.#isEnding) return 0;
+    try {
+      // The handle would keep a reference to whatever the kernel does not accept.
+      return writeSync(fd, bytes, start, end - start);
+    } catch {
+      // The socket is full or broken. `write` handles both.
+      return 0;
+    }
   }
 
   // Cold path: once per connection.

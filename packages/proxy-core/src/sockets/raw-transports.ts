@@ -83,7 +83,7 @@ class RawTransports implements TransportFactory {
   accepted(connection: AcceptedConnection, handler: TransportHandler): Transport {
     if (!this.#isOurs(connection)) throw new TypeError('connection is not a raw handle');
     const transport = new RawTransport(this.#context, handler);
-    transport.start(connection);
+    transport.start(connection, this.#context.arena.readBuffer);
     return transport;
   }
 
@@ -94,7 +94,7 @@ class RawTransports implements TransportFactory {
         socket.destroy(new Error('the connection has no handle'));
         return;
       }
-      transport.start(handle);
+      transport.start(handle, this.#context.arena.backendReadBuffer);
       handler.onConnect(transport);
     };
     const socket = openConnection(target.address, { timeoutMs: target.timeoutMs, onConnect });

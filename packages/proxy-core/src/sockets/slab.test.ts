@@ -3,7 +3,7 @@ import net from 'node:net';
 import { expect, test } from 'vitest';
 import { POOL_BYTES } from '../protocol/block-pool.ts';
 import { tryRawTransports } from './raw-transports.ts';
-import { Arena, READ_BYTES, SLAB_BYTES, type Slab } from './slab.ts';
+import { Arena, BACKEND_READ_BYTES, SLAB_BYTES, type Slab } from './slab.ts';
 
 test('appends bytes of any length from the read buffer and from other memory', () => {
   const arena = new Arena();
@@ -27,7 +27,9 @@ test('never lets slabs overlap, including those allocated outside the arena', ()
   slabs.forEach((slab, i) => slab.append(full[i]!, 0, SLAB_BYTES));
   expect(slabs.every((slab, i) => slab.view().equals(full[i]!))).toBe(true);
   const outside = slabs.filter((slab) => slab.view().buffer !== arena.memory.buffer);
-  expect(outside.length).toBe(40 - (arena.memory.length - READ_BYTES - POOL_BYTES) / SLAB_BYTES);
+  expect(outside.length).toBe(
+    40 - (arena.memory.length - BACKEND_READ_BYTES - POOL_BYTES) / SLAB_BYTES,
+  );
 });
 
 test('empties a released slab before reusing it', () => {
@@ -42,7 +44,7 @@ test('empties a released slab before reusing it', () => {
 test('reuses arena slabs first, regardless of the release order', () => {
   const arena = new Arena();
   const isInside = (slab: Slab): boolean => slab.isIn(arena.memory);
-  const insideCount = (arena.memory.length - READ_BYTES - POOL_BYTES) / SLAB_BYTES;
+  const insideCount = (arena.memory.length - BACKEND_READ_BYTES - POOL_BYTES) / SLAB_BYTES;
   const slabs = Array.from({ length: 3 * insideCount }, () => arena.acquire());
   // Release the standalone slabs first, so that they fill the free list before the arena's do.
   for (const slab of slabs.toReversed()) arena.release(slab);

@@ -2,8 +2,10 @@ import { BlockPool, copyBytes, POOL_BYTES } from '../protocol/block-pool.ts';
 
 /** Size of a slab. Larger data bypasses the slabs. */
 export const SLAB_BYTES = 65_536;
-/** Maximum size of one read. */
+/** Maximum size of one read from a client. It bounds the time that its commands take in one callback. */
 export const READ_BYTES = 65_536;
+/** Maximum size of one read from a backend. A reply that is split between two reads takes two writes. */
+export const BACKEND_READ_BYTES = 262_144;
 
 const CACHED_VIEW_MAX = 4096;
 const ARENA_SLABS = 32;
@@ -60,11 +62,13 @@ export class Slab {
  */
 export class Arena {
   readonly memory: Buffer = Buffer.allocUnsafeSlow(
-    READ_BYTES + ARENA_SLABS * SLAB_BYTES + POOL_BYTES,
+    BACKEND_READ_BYTES + ARENA_SLABS * SLAB_BYTES + POOL_BYTES,
   );
   readonly blocks: BlockPool = new BlockPool(this.memory);
   /** The first `READ_BYTES` of `memory`. */
   readonly readBuffer: Buffer = this.memory.subarray(0, READ_BYTES);
+  /** The first `BACKEND_READ_BYTES` of `memory`. Only raw handles use it. */
+  readonly backendReadBuffer: Buffer = this.memory.subarray(0, BACKEND_READ_BYTES);
   readonly #free: Slab[] = [];
   /** Free slabs that were allocated outside the arena. */
   readonly #freeOutside: Slab[] = [];
@@ -88,6 +92,6 @@ export class Arena {
       return this.#freeOutside.pop() ?? new Slab(Buffer.allocUnsafeSlow(SLAB_BYTES), 0);
     }
     this.#unused--;
-    return new Slab(this.memory, READ_BYTES + this.#unused * SLAB_BYTES);
+    return new Slab(this.memory, BACKEND_READ_BYTES + this.#unused * SLAB_BYTES);
   }
 }

@@ -37,6 +37,12 @@ export interface Transport {
    * socket owns it, and returns `slab` to the arena once it is written.
    */
   write(bytes: Uint8Array, slab?: Slab | null): boolean;
+  /**
+   * Passes as much of `bytes[start, end)` to the kernel as it accepts now, and retains nothing. The caller must `write`
+   * the rest.
+   * @returns The number of bytes written: 0 if earlier ones are queued, or if the connection has failed.
+   */
+  tryWrite?(bytes: Uint8Array, start: number, end: number): number;
   pause(): void;
   resume(): void;
   /**

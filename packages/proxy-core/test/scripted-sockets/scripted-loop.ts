@@ -12,7 +12,7 @@ import { DataLoop } from '../../src/event-loop/data-loop.ts';
 import { LoopCounters } from '../../src/stats/loop-counters.ts';
 import { type ProxyServerOptions, resolveOptions } from '../../src/options/options.ts';
 import { ServingLoop } from '../../src/serving/serving-loop.ts';
-import type { Arena, Slab } from '../../src/sockets/slab.ts';
+import { type Arena, BACKEND_READ_BYTES, type Slab } from '../../src/sockets/slab.ts';
 import type {
   ConnectHandler,
   SocketTarget,
@@ -36,6 +36,10 @@ export class ScriptedSocket implements Transport {
   readonly peer = '10.0.0.9:50000';
   /** Everything that the proxy has written, decoded as latin1. */
   written = '';
+  /** The size of each write that used the read buffer directly. */
+  readonly directWrites: number[] = [];
+  /** The number of bytes that the kernel accepts in `tryWrite` before its buffer is full. */
+  roomBytes = Infinity;
   isPaused = false;
   isEnded = false;
   isDestroyed = false;
@@ -94,6 +98,16 @@ export class ScriptedSocket implements Transport {
     return false;
   }
 
+  tryWrite(bytes: Uint8Array, start: number, end: number): number {
+    if (this.#isFull) return 0;
+    const size = Math.min(end - start, this.roomBytes);
+    this.write(bytes.subarray(start, start + size));
+    if (bytes === this.#arena.memory && end <= BACKEND_READ_BYTES) this.directWrites.push(size);
+    this.roomBytes -= size;
+    if (this.roomBytes === 0) this.fill();
+    return size;
+  }
+
   pause(): void {
     this.isPaused = true;
   }
@@ -115,7 +129,7 @@ export class ScriptedSocket implements Transport {
     const bytes = this.#unread;
     if (this.isPaused || this.isDestroyed || bytes.length === 0) return;
     this.#unread = Buffer.alloc(0);
-    const { memory, readBuffer } = this.#arena;
+    const { memory, backendReadBuffer: readBuffer } = this.#arena;
     bytes.copy(readBuffer);
     this.#handler.onBytes(memory, bytes.length);
     // All sockets share the read buffer. Overwrite it to expose any retained view.
