@@ -9,6 +9,11 @@ export const BACKEND_READ_BYTES = 262_144;
 
 const CACHED_VIEW_MAX = 4096;
 const ARENA_SLABS = 32;
+/**
+ * Aligns the arena with a cache line, given that glibc starts a large allocation 16 bytes into a page. On AMD EPYC, the
+ * kernel copies into an unaligned read buffer about three times slower.
+ */
+const ALIGNMENT_BYTES = 48;
 
 /** A fixed-size buffer that batches output for one socket. Views of small lengths are cached. */
 export class Slab {
@@ -62,8 +67,8 @@ export class Slab {
  */
 export class Arena {
   readonly memory: Buffer = Buffer.allocUnsafeSlow(
-    BACKEND_READ_BYTES + ARENA_SLABS * SLAB_BYTES + POOL_BYTES,
-  );
+    ALIGNMENT_BYTES + BACKEND_READ_BYTES + ARENA_SLABS * SLAB_BYTES + POOL_BYTES,
+  ).subarray(ALIGNMENT_BYTES);
   readonly blocks: BlockPool = new BlockPool(this.memory);
   /** The first `READ_BYTES` of `memory`. */
   readonly readBuffer: Buffer = this.memory.subarray(0, READ_BYTES);
