@@ -1,9 +1,11 @@
 import type { Epoch, NodeAddress } from '@undermoon/cluster-meta';
 import { type Clock, sleep } from '@undermoon/runtime';
 
-/** How often a spare asks its member for new metadata. */
+/** How long a member holds a spare's request for new metadata while there is none. */
+export const SPARE_HOLD_MS = 3000;
+/** The pause between a reply without new metadata and the spare's next request. */
 export const SPARE_POLL_INTERVAL_MS = 250;
-/** A spare that has not asked for this long counts as unreachable. It is below the timeouts of UMCTL INFOUSERS. */
+/** A spare that has not asked again this long after a reply counts as unreachable. It is below the timeouts of UMCTL INFOUSERS. */
 const SILENT_MS = 3 * SPARE_POLL_INTERVAL_MS;
 const CHECK_INTERVAL_MS = 10;
 
@@ -12,6 +14,9 @@ export class FollowingSpares {
   readonly #clock: Clock;
   /** The last poll of each spare, oldest first. */
   readonly #polls = new Map<NodeAddress, { readonly epoch: Epoch; readonly atMs: number }>();
+  /** The polls that are waiting for new metadata. */
+  readonly #held = new Set<{ readonly epoch: Epoch; readonly end: () => void }>();
+  #isStopped = false;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -24,9 +29,36 @@ export class FollowingSpares {
     this.#polls.set(spare, { epoch, atMs: this.#clock.monotonicMs() });
   }
 
+  /** Holds a poll until `release` is called, for at most `SPARE_HOLD_MS`. The spare counts as reachable meanwhile. */
+  hold(spare: NodeAddress, epoch: Epoch): Promise<void> {
+    if (this.#isStopped) return Promise.resolve();
+    return new Promise((resolve) => {
+      const end = (): void => {
+        cancelTimer();
+        this.#held.delete(poll);
+        this.record(spare, epoch);
+        resolve();
+      };
+      const poll = { epoch, end };
+      const cancelTimer = this.#clock.after(SPARE_HOLD_MS, end);
+      this.#held.add(poll);
+    });
+  }
+
+  /** Ends the polls that are held, because there is new metadata. */
+  release(): void {
+    for (const { end } of this.#held) end();
+  }
+
+  /** Holds no more polls, which would delay a shutdown. */
+  stop(): void {
+    this.#isStopped = true;
+    this.release();
+  }
+
   isAnyBehind(epoch: Epoch): boolean {
     this.#dropSilent();
-    return [...this.#polls.values()].some((poll) => poll.epoch < epoch);
+    return [...this.#polls.values(), ...this.#held].some((poll) => poll.epoch < epoch);
   }
 
   /** Resolves once every spare has this epoch, or after at most 750 ms. */

@@ -138,7 +138,8 @@ export function countDownSlots({ table, downSlots, replication }: ControlState):
         mode === 'waiting' || hasDataLoss || downForMs > OUTAGE_MS,
     )
     .map(({ desired }) => desired.nodeAddress);
-  return countSlots(findLocalRanges(table, down)) + getDownSlots(downSlots);
+  const ownCount = down.length === 0 ? 0 : countSlots(findLocalRanges(table, down));
+  return ownCount + getDownSlots(downSlots);
 }
 
 function readNodeId(args: readonly Buffer[]): string {

@@ -7,8 +7,9 @@ import { ProxyCalls } from '../sockets/proxy-calls.ts';
 import { getPeerAddresses, type RoutingTable } from '../routing/routing-table.ts';
 import { decodeArg, writeError } from '../control/command-args.ts';
 import type { Connector } from '../sockets/connector.ts';
+import { getAlignedDelayMs } from '../event-loop/aligned-delay.ts';
 
-const RENEW_INTERVAL_MS = 1000;
+const RENEW_INTERVAL_MS = 2000;
 const LIFETIME_MS = 5000;
 const PEERS_MAX = 1024;
 
@@ -86,7 +87,10 @@ export class SlotlessPeers {
 
   #schedule(): void {
     if (this.#isStopped || this.#owners.length + this.#expiresAt.size === 0) return;
-    this.#cancelTimer ??= this.#options.clock.after(RENEW_INTERVAL_MS, () => this.#tick());
+    const { clock } = this.#options;
+    this.#cancelTimer ??= clock.after(getAlignedDelayMs(clock, RENEW_INTERVAL_MS), () =>
+      this.#tick(),
+    );
   }
 
   #tick(): void {

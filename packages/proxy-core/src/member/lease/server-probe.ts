@@ -1,5 +1,6 @@
+import { Buffer } from 'node:buffer';
 import { randomBytes } from 'node:crypto';
-import { getReplyText } from '@undermoon/resp';
+import { encodeCommand, getReplyText } from '@undermoon/resp';
 import type { RedisControlClient } from '@undermoon/resp/node';
 import { parseReading, type ServerReading } from './server-sample.ts';
 import type { Connector, ControlClientOptions } from '../../sockets/connector.ts';
@@ -9,7 +10,15 @@ export interface ServerProbeOptions extends ControlClientOptions {
   readonly onUnreachable: (reason: string) => void;
 }
 
-const SECTIONS = ['server', 'replication', 'persistence'] as const;
+const FIRST_SAMPLE = encodeSections(['server', 'replication', 'persistence']);
+/** A connection leads to one process, so its run ID is read only once. */
+const LATER_SAMPLE = encodeSections(['replication', 'persistence']);
+
+/** Servers before Redis 7 accept only one section per command. */
+function encodeSections(names: readonly string[]): { bytes: Buffer; count: number } {
+  const commands = names.map((name) => encodeCommand(['INFO', name]));
+  return { bytes: Buffer.concat(commands), count: commands.length };
+}
 
 /** Samples a local server over a connection of its own, so that no other control traffic delays a lease. */
 export class ServerProbe {
@@ -41,17 +50,18 @@ export class ServerProbe {
   /** Resolves to `null` if the server is unreachable, busy or a master that is loading. Never rejects. */
   async read(): Promise<ServerReading | null> {
     const client = this.#client;
-    const opened = await client.connect();
-    this.isRefused = !opened.ok && opened.code === 'CONNECT_REFUSED';
-    if (!opened.ok) {
+    const opened = client.isConnected && this.#runId !== null ? null : await client.connect();
+    this.isRefused = opened?.ok === false && opened.code === 'CONNECT_REFUSED';
+    if (opened?.ok === false) {
       if (opened.code !== 'AUTH_REFUSED') this.#onUnreachable(opened.message);
       return null;
     }
-    // Servers before Redis 7 accept only one section per command.
-    const replies = await Promise.all(SECTIONS.map((name) => client.request(['INFO', name])));
+    const runId = this.#runId;
+    const { bytes, count } = runId === null ? FIRST_SAMPLE : LATER_SAMPLE;
+    const replies = await client.requestAll(bytes, count);
     const texts = replies.map((reply) => (reply.ok ? getReplyText(reply.value) : null));
     if (texts.includes(null) || !client.isConnected) return null;
-    const reading = parseReading(texts.join('\n'), this.#connectionId);
+    const reading = parseReading(texts.join('\n'), runId ?? this.#connectionId);
     this.#runId = reading?.runId ?? this.#runId;
     return reading;
   }

@@ -1,5 +1,5 @@
 import { joinHostPort, parseNodeAddress } from '@undermoon/cluster-meta';
-import { parseInfo } from '@undermoon/resp';
+import { findInfoField } from '../../protocol/info-field.ts';
 import type { ServerSample } from './shard-state.ts';
 
 /** The part of a sample that Redis itself reports. */
@@ -10,8 +10,7 @@ export type ServerReading = Omit<ServerSample, 'isTrusted' | 'aheadReplica'>;
  * compared. Returns `null` if the text names no role, or if the server is a master that is still loading.
  */
 export function parseReading(text: string, fallbackRunId: string): ServerReading | null {
-  const fields = parseInfo(text);
-  const get = (name: string): string | undefined => fields.get(name) || undefined;
+  const get = (name: string): string | undefined => findInfoField(text, name) || undefined;
   const runId = get('run_id') ?? fallbackRunId;
   const isLoading = get('loading') === '1';
   const offset = Number(get('slave_repl_offset') ?? get('master_repl_offset') ?? 0);

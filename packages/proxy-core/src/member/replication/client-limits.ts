@@ -8,6 +8,7 @@ import { getReplyItems, getReplyText } from '@undermoon/resp';
 import type { RedisControlClient } from '@undermoon/resp/node';
 import type { Logger } from '@undermoon/runtime';
 import type { ConfigSource } from '../../control/config-table.ts';
+import { findInfoField } from '../../protocol/info-field.ts';
 import { isRejected } from '../../sockets/is-rejected.ts';
 
 /** The values at which a limit does not affect the proxy's connections. A higher size does not either. */
@@ -56,8 +57,8 @@ export class ClientLimitMover {
 
   /** Reads the limits again if the server's `info` shows a new connection or traffic. Never rejects. */
   async refresh(info: string | null): Promise<void> {
-    const connectionCount = Number(/^total_connections_received:(\d+)/m.exec(info ?? '')?.[1] ?? 0);
-    const inputBytes = Number(/^total_net_input_bytes:(\d+)/m.exec(info ?? '')?.[1] ?? 0);
+    const connectionCount = Number(findInfoField(info ?? '', 'total_connections_received') ?? 0);
+    const inputBytes = Number(findInfoField(info ?? '', 'total_net_input_bytes') ?? 0);
     const isIdle =
       connectionCount === this.#connectionCount && inputBytes - this.#inputBytes < TRAFFIC_BYTES;
     this.#connectionCount = connectionCount;

@@ -4,8 +4,6 @@ import type { DirectChange } from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
 import type { RedisControlClient } from '@undermoon/resp/node';
 import type { Clock, Logger } from '@undermoon/runtime';
-import { FLUSH_REQUESTS } from '../../stats/loop-counters.ts';
-import type { StatsSource } from '../../stats/proxy-stats.ts';
 import { getHealth, getMaster, type NodeAssignment, type ObservedRole } from './replication.ts';
 
 /** The interval at which command statistics are read while nothing suggests a flush. */
@@ -17,7 +15,7 @@ const CHANGES_MAX = 4;
 export interface DirectChangeOptions {
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly stats?: () => Pick<StatsSource, 'count'>;
+  readonly countFlushRequests?: () => number;
 }
 
 /** What is known since the server was first seen in its current role, on the current connection. */
@@ -57,6 +55,7 @@ export class DirectChangeWatch {
     this.#cluster = clusterName;
     const assignment = [clusterName, shard, role, getMaster(desired)?.nodeAddress].join();
     if (clusterName === null || this.#baseline?.assignment !== assignment) this.forget();
+    if (clusterName === null) return;
     const health = getHealth(desired, observed);
     if (health === 'wrong-role' || health === 'wrong-master') {
       const target =
@@ -105,7 +104,7 @@ export class DirectChangeWatch {
   }
 
   #noteRequests(now: number): void {
-    const count = this.#options.stats?.().count(FLUSH_REQUESTS) ?? 0;
+    const count = this.#options.countFlushRequests?.() ?? 0;
     if (count !== this.#flushRequests)
       this.#expected = { until: now + FLUSH_WAIT_MS, hasRun: false };
     this.#flushRequests = count;

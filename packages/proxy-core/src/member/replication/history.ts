@@ -1,6 +1,6 @@
 import type { ReplicationHistory } from '@undermoon/cluster-meta';
-import { getReplyText, parseInfo, type RespValue } from '@undermoon/resp';
 import type { StoredMarker } from '../../protocol/commit-marker.ts';
+import { findInfoField } from '../../protocol/info-field.ts';
 
 /** A sample of a server's data set. */
 export interface ServerContents {
@@ -29,11 +29,11 @@ export const UNKNOWN_CONTENTS: ServerContents = {
 const ID = /^[0-9a-f]{40}$/;
 const OFFSET = /^\d{1,16}$/;
 
-/** Parses the reply to INFO replication. Returns `null` if it has no replication ID and offset. */
-export function parseHistory(reply: RespValue): ReplicationHistory | null {
-  const info = parseInfo(getReplyText(reply) ?? '');
-  const readNumber = (name: string): string | undefined => info.get(name)?.match(OFFSET)?.[0];
-  const readId = (name: string): string | undefined => info.get(name)?.match(ID)?.[0];
+/** Parses the text of INFO. Returns `null` if it has no replication ID and offset. */
+export function parseHistory(info: string): ReplicationHistory | null {
+  const readNumber = (name: string): string | undefined =>
+    findInfoField(info, name)?.match(OFFSET)?.[0];
+  const readId = (name: string): string | undefined => findInfoField(info, name)?.match(ID)?.[0];
   const [id, offset] = [readId('master_replid'), readNumber('master_repl_offset')];
   if (id === undefined || offset === undefined) return null;
   const [olderId, end] = [readId('master_replid2'), readNumber('second_repl_offset')];

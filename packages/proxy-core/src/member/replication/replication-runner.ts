@@ -6,6 +6,8 @@ import type {
   NodeAddress,
   RedisSettings,
   ReplEntry,
+  ServerHealth,
+  SyncRequest,
 } from '@undermoon/cluster-meta';
 import type { CancelTimer } from '@undermoon/runtime';
 import { LOCAL_NODES_MAX } from '../../event-loop/server-permits.ts';
@@ -47,6 +49,10 @@ export class ReplicationRunner {
   readonly #retired = new Set<NodeAddress>();
   #cancelRetire: CancelTimer = () => undefined;
   #entries: readonly ReplEntry[] = [];
+  /** Masters before replicas, each in metadata order. */
+  #sorted: readonly ReplEntry[] = [];
+  /** The servers that heartbeats describe. */
+  #reported: readonly ReplEntry[] = [];
   #leaseMs: number | null = null;
   #durability: Durability | null = null;
   #maxLossMs = 0;
@@ -79,6 +85,12 @@ export class ReplicationRunner {
   apply(entries: readonly ReplEntry[], leaseMs: number | null = null): void {
     this.#cancelRetire();
     this.#entries = entries;
+    this.#sorted = ['master', 'replica'].flatMap((role) =>
+      entries.filter((each) => each.role === role),
+    );
+    // An unused server that fails is no reason to replace a proxy whose other servers are in shards.
+    const used = this.#sorted.filter(({ clusterName }) => clusterName !== null);
+    this.#reported = used.length > 0 ? used : this.#sorted;
     this.#leaseMs = leaseMs;
     this.#syncWorkers();
   }
@@ -129,9 +141,7 @@ export class ReplicationRunner {
 
   /** Lists masters before replicas, each in metadata order. */
   statuses(): readonly ReplicationStatus[] {
-    const masters = this.#entries.filter((entry) => entry.role === 'master');
-    const replicas = this.#entries.filter((entry) => entry.role === 'replica');
-    return [...masters, ...replicas].map(
+    return this.#sorted.map(
       (desired) => this.#workers.get(desired.nodeAddress)?.status ?? getIdleStatus(desired),
     );
   }
@@ -144,21 +154,21 @@ export class ReplicationRunner {
   /** Returns the part of the reply to UMCTL HEARTBEAT that describes the servers. */
   getHeartbeat(): Pick<Heartbeat, 'isTakingOver' | 'requests' | 'servers'> {
     const at = this.#options.now();
-    const shards = [...this.#workers.values()].flatMap(({ shard }) => shard?.state ?? []);
-    const all = this.statuses();
-    const used = all.filter(({ desired }) => desired.clusterName !== null);
-    return {
-      isTakingOver: shards.some((shard) => isTakingOver(shard, at)),
-      requests: shards.flatMap(({ request }) => request ?? []),
-      // An unused server that fails is no reason to replace a proxy whose other servers are in shards.
-      servers: (used.length > 0 ? used : all).map(({ desired, problem, downForMs, hasSynced }) => {
-        const node = desired.nodeAddress;
-        const conditions = this.#workers.get(node)?.conditions;
-        return problem === null && conditions?.condition === 'write-error'
-          ? { node, problem: 'write-error', downForMs: conditions.forMs, hasSynced }
-          : { node, problem, downForMs, hasSynced };
-      }),
-    };
+    const requests: SyncRequest[] = [];
+    let isAnyTakingOver = false;
+    for (const { shard } of this.#workers.values()) {
+      if (shard?.state.request) requests.push(shard.state.request);
+      isAnyTakingOver ||= shard !== null && isTakingOver(shard.state, at);
+    }
+    const servers = this.#reported.map(({ nodeAddress: node }): ServerHealth => {
+      const worker = this.#workers.get(node);
+      if (worker === undefined) return { node, problem: null, downForMs: 0, hasSynced: false };
+      const { summary, conditions } = worker;
+      return summary.problem === null && conditions.condition === 'write-error'
+        ? { ...summary, problem: 'write-error', downForMs: conditions.forMs }
+        : summary;
+    });
+    return { isTakingOver: isAnyTakingOver, requests, servers };
   }
 
   /** Checks whether a master may take part in a slot migration right now. See `isRecordedMaster`. */

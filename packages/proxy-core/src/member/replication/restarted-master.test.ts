@@ -1,4 +1,3 @@
-import { Buffer } from 'node:buffer';
 import {
   findBackendInfo,
   parseNodeAddress,
@@ -142,10 +141,7 @@ test.each([{ isReplica: true }, { ranBeforeMs: 60_000 }])(
 );
 
 test('parses the replication history from INFO', () => {
-  const told = (lines: readonly string[]): RespValue => ({
-    type: 'bulk',
-    value: Buffer.from(['# Replication', ...lines, ''].join('\r\n')),
-  });
+  const told = (lines: readonly string[]): string => ['# Replication', ...lines, ''].join('\r\n');
   const own = [`master_replid:${NEW}`, 'master_repl_offset:500'];
   const begun = parseHistory(told([...own, `master_replid2:${OLD}`, 'second_repl_offset:501']));
   expect(begun).toEqual(SNAPSHOT);
@@ -153,7 +149,7 @@ test('parses the replication history from INFO', () => {
     told([...own, `master_replid2:${'0'.repeat(40)}`, 'second_repl_offset:-1']),
   );
   expect(first).toEqual({ id: NEW, offset: 500, older: null });
-  expect(parseHistory({ type: 'error', value: 'LOADING' })).toBe(null);
+  expect(parseHistory('')).toBe(null);
 });
 
 function createRecord(state: SyncState): ShardSync {

@@ -1,15 +1,7 @@
 import { getReplyText, parseInfo } from '@undermoon/resp';
 import type { ControlResult, RedisControlClient } from '@undermoon/resp/node';
 import type { Logger } from '@undermoon/runtime';
-import { parseKeyCounts, sumKeyCounts } from '@undermoon/slots';
-import {
-  buildMarkerCommand,
-  INTERNAL_DATABASE,
-  parseMarker,
-  PROBE_MARKER,
-  READ_MARKER,
-} from '../../protocol/commit-marker.ts';
-import { parseHistory, type ServerContents } from './history.ts';
+import { buildMarkerCommand, INTERNAL_DATABASE } from '../../protocol/commit-marker.ts';
 import type { NodeAssignment } from './replication.ts';
 import { isRejected } from '../../sockets/is-rejected.ts';
 
@@ -38,54 +30,6 @@ export async function readServerRun(
   const id = info.get('run_id')?.match(/^[0-9a-f]{40}$/)?.[0];
   const uptime = info.get('uptime_in_seconds')?.match(/^\d{1,12}$/)?.[0];
   return id === undefined ? null : { id, uptimeMs: Number(uptime ?? 0) * 1000 };
-}
-
-/** Samples the data set of a server, including its commit marker if the roles have a lease. */
-export async function readContents(
-  client: RedisControlClient,
-  { leaseMs, durability }: Pick<NodeAssignment, 'leaseMs' | 'durability'>,
-): Promise<ServerContents> {
-  const withMarker = leaseMs !== null && (durability !== 'async' || (await mayHaveMarker(client)));
-  // Not a transaction, since a server that is above `maxmemory` queues no commands.
-  const markerCommands = [['SELECT', INTERNAL_DATABASE], READ_MARKER, ['SELECT', '0']];
-  const [[selected, entries, back], size, keyspace, replication, persistence] = await Promise.all([
-    Promise.all(withMarker ? markerCommands.map((command) => client.request(command)) : []),
-    client.request(['DBSIZE']),
-    client.request(['INFO', 'keyspace']),
-    client.request(['INFO', 'replication']),
-    client.request(['INFO', 'persistence']),
-  ]);
-  const supportsMarker = selected?.ok === true && entries?.ok === true;
-  const hasAof = persistence.ok && /^aof_enabled:1/m.test(getReplyText(persistence.value) ?? '');
-  // A marker is absent only if it was read, or if the server has no database for it. One that is denied may exist.
-  const lacksDatabase = selected?.ok === false && selected.message.startsWith('ERR DB index');
-  // But `async` must work on servers that have never allowed markers.
-  const isWaived =
-    durability === 'async' && [selected, entries].some((reply) => reply && isRejected(reply));
-  const isMarkerKnown = !withMarker || !hasAof || supportsMarker || lacksDatabase || isWaived;
-  const isComplete = [back, keyspace, replication, persistence].every(
-    (reply) => reply === undefined || reply.ok || isRejected(reply),
-  );
-  // Only DBSIZE fails while the server is loading, and only INFO covers the other databases.
-  const databases = parseInfo(keyspace.ok ? (getReplyText(keyspace.value) ?? '') : '');
-  const otherKeys = sumKeyCounts(databases) - (parseKeyCounts(databases).get(0) ?? 0);
-  return {
-    ...(lacksDatabase && { lacksDatabase }),
-    isLoading: !size.ok && size.message.startsWith('LOADING'),
-    keyCount:
-      isComplete && isMarkerKnown && size.ok ? Number(getReplyText(size.value)) + otherKeys : null,
-    history: replication.ok ? parseHistory(replication.value) : null,
-    hasAof,
-    supportsMarker,
-    marker: supportsMarker ? parseMarker(entries.value) : null,
-  };
-}
-
-/** Most `async` servers have no marker, and reading it on every check would distort their hit rate. */
-async function mayHaveMarker(client: RedisControlClient): Promise<boolean> {
-  const replies = await requestInternal(client, PROBE_MARKER);
-  const [, size] = replies;
-  return !(size.ok && size.value.type === 'null' && replies.every(({ ok }) => ok));
 }
 
 /** Writes a commit marker with `async`. If that fails, the next sample shows that it is still due. */

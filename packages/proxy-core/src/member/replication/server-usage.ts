@@ -1,7 +1,8 @@
 import { parseServerUsage, type ServerUsage } from '@undermoon/cluster-meta';
-import { getReplyText, parseInfo } from '@undermoon/resp';
+import { parseInfo } from '@undermoon/resp';
 import type { RedisControlClient } from '@undermoon/resp/node';
 import type { Clock } from '@undermoon/runtime';
+import { findInfoField } from '../../protocol/info-field.ts';
 import type { OwnLookups } from '../../stats/own-lookups.ts';
 import { readConfig } from './server-queries.ts';
 
@@ -9,7 +10,6 @@ const SAVE_INTERVAL_MS = 60_000;
 
 export interface UsageOptions {
   readonly clock: Clock;
-  readonly checkIntervalMs: number;
   /** Takes the proxy's own lookups out of the hits and misses. */
   readonly lookups?: Pick<OwnLookups, 'correct'> | undefined;
 }
@@ -23,7 +23,6 @@ export class UsageCache {
   #info: string | null = null;
   #save: string | null = null;
   #databases: string | null = null;
-  #infoAt = -Infinity;
   #saveAt = -Infinity;
 
   constructor(client: RedisControlClient, address: string, options: UsageOptions) {
@@ -39,51 +38,37 @@ export class UsageCache {
     return this.#databases === null ? usage : { ...usage, databases: Number(this.#databases) || 0 };
   }
 
-  /** The server's last reply to INFO on the current connection. */
-  get info(): string | null {
-    return this.#info;
-  }
-
   /** Called when the connection is lost, because the next one may lead to another process. */
   forget(): void {
     this.#info = null;
     this.#save = null;
     this.#databases = null;
-    this.#infoAt = -Infinity;
     this.#saveAt = -Infinity;
   }
 
-  /** Never rejects. */
-  async refresh(): Promise<void> {
+  /** Takes the text of INFO, or `null` if that failed. Never rejects. */
+  async refresh(info: string | null): Promise<void> {
+    if (info === null) return;
     const now = this.#options.clock.monotonicMs();
-    if (now - this.#infoAt < this.#options.checkIntervalMs / 2) return;
-    const isSaveDue = now - this.#saveAt >= SAVE_INTERVAL_MS;
-    this.#infoAt = now;
-    if (isSaveDue) this.#saveAt = now;
-    // For `hasVectorWrites`. Older servers accept only one section.
-    const isRedis8 = /^redis_version:(?:[89]|\d\d)/m.test(this.#info ?? '');
-    const [info, save, databases] = await Promise.all([
-      this.#client.request(isRedis8 ? ['INFO', 'default', 'commandstats'] : ['INFO']),
-      isSaveDue ? readConfig(this.#client, 'save') : null,
-      isSaveDue ? readConfig(this.#client, 'databases') : null,
-    ]);
-    this.#save = save ?? this.#save;
-    this.#databases = databases ?? this.#databases;
-    if (!info.ok) return;
-    this.#info = getReplyText(info.value);
-    this.#correctLookups(this.#info ?? '');
+    if (now - this.#saveAt >= SAVE_INTERVAL_MS) {
+      this.#saveAt = now;
+      const [save, databases] = await Promise.all([
+        readConfig(this.#client, 'save'),
+        readConfig(this.#client, 'databases'),
+      ]);
+      this.#save = save ?? this.#save;
+      this.#databases = databases ?? this.#databases;
+    }
+    this.#info = info;
+    this.#correctLookups(info);
   }
 
   /** Runs for every check, so it does not parse the whole reply. */
   #correctLookups(info: string): void {
-    const own = this.#options.lookups?.correct(
-      this.#address,
-      /^run_id:(\w+)/m.exec(info)?.[1] ?? '',
-      {
-        hits: Number(/^keyspace_hits:(\d+)/m.exec(info)?.[1] ?? 0),
-        misses: Number(/^keyspace_misses:(\d+)/m.exec(info)?.[1] ?? 0),
-      },
-    );
+    const own = this.#options.lookups?.correct(this.#address, findInfoField(info, 'run_id') ?? '', {
+      hits: Number(findInfoField(info, 'keyspace_hits') ?? 0),
+      misses: Number(findInfoField(info, 'keyspace_misses') ?? 0),
+    });
     this.#lookups = own === undefined ? {} : { hitsTotal: own.hits, missesTotal: own.misses };
   }
 }

@@ -1,7 +1,6 @@
 import { getReplicaState, type NodeAddress, type ReplEntry } from '@undermoon/cluster-meta';
-import { getReplyText, parseInfo } from '@undermoon/resp';
-import type { RedisControlClient } from '@undermoon/resp/node';
 import type { Clock, Logger } from '@undermoon/runtime';
+import { findInfoField } from '../../protocol/info-field.ts';
 import { findObservedReplica } from '../../stats/proxy-role.ts';
 import { listPeerServers } from './replication.ts';
 
@@ -28,15 +27,12 @@ interface Attempts {
  * forks each time. During a pause the master has no password for them. A sync in progress is never interrupted.
  */
 export class SyncBackoff {
-  readonly #client: RedisControlClient;
+  readonly #node: string;
   readonly #options: { readonly clock: Clock; readonly logger: Logger };
   #attempts: Attempts | null = null;
 
-  constructor(
-    client: RedisControlClient,
-    options: { readonly clock: Clock; readonly logger: Logger },
-  ) {
-    this.#client = client;
+  constructor(node: string, options: { readonly clock: Clock; readonly logger: Logger }) {
+    this.#node = node;
     this.#options = options;
   }
 
@@ -56,8 +52,8 @@ export class SyncBackoff {
     return this.pausedReplicas.length === 0 && this.#getMsSincePause() < CONNECT_MS;
   }
 
-  /** Counts the full syncs of a master with replicas that are out of sync. Never rejects. */
-  async refresh(desired: ReplEntry): Promise<void> {
+  /** Counts the full syncs of a master with replicas that are out of sync, from the text of its INFO. */
+  refresh(desired: ReplEntry, info: string): void {
     const replicas = listPeerServers(desired).filter(
       (replica) => getReplicaState(desired.sync, replica) === 'out-of-sync',
     );
@@ -65,9 +61,7 @@ export class SyncBackoff {
       this.#attempts = null;
       return;
     }
-    const reply = await this.#client.request(['INFO']);
-    const info = reply.ok ? (getReplyText(reply.value) ?? '') : '';
-    const total = Number(parseInfo(info).get('sync_full') ?? -1);
+    const total = Number(findInfoField(info, 'sync_full') ?? -1);
     if (total < 0) return;
     const now = this.#options.clock.monotonicMs();
     // The counter starts over when the master restarts.
@@ -106,7 +100,7 @@ export class SyncBackoff {
     if (failedCount <= attempts.failedCount) return;
     attempts.failedCount = failedCount;
     if (failedCount < 2) return;
-    const fields = { node: this.#client.address, replicas, failedCount };
+    const fields = { node: this.#node, replicas, failedCount };
     this.#options.logger.warn(fields, 'full sync of the replica keeps failing; backing off');
   }
 

@@ -1,0 +1,55 @@
+import { getAlignedDelayMs } from '../../event-loop/aligned-delay.ts';
+import type { NodeAssignment } from './replication.ts';
+import type { NodeWorkerOptions } from './worker-options.ts';
+
+/** After a role change or a restart, a server is checked at this interval, because its shard is waiting for it. */
+const SETTLING = { intervalMs: 25, durationMs: 3000 } as const;
+/** Interval between checks of a replica that is catching up before its promotion, and of a master that expects a sync. */
+const TAKEOVER_INTERVAL_MS = 100;
+/** A healthy free server is checked this many times less often. A lost connection is still noticed at once. */
+const FREE_FACTOR = 3;
+
+type PaceOptions = Pick<NodeWorkerOptions, 'clock' | 'checkIntervalMs' | 'retryMinMs'>;
+
+/** Chooses the time between the checks of one server. */
+export class CheckPace {
+  readonly #options: PaceOptions;
+  #retryMs: number;
+  #settlingUntil = 0;
+
+  constructor(options: PaceOptions) {
+    this.#options = options;
+    this.#retryMs = options.retryMinMs;
+  }
+
+  beginSettling(): void {
+    this.#settlingUntil = this.#options.clock.monotonicMs() + SETTLING.durationMs;
+  }
+
+  endSettling(): void {
+    this.#settlingUntil = 0;
+  }
+
+  resetBackoff(): void {
+    this.#retryMs = this.#options.retryMinMs;
+  }
+
+  /** Returns the delay after a check that found the server healthy. */
+  onHealthy({ clusterName }: NodeAssignment, isExpectingSync: boolean): number {
+    const { clock, checkIntervalMs } = this.#options;
+    this.resetBackoff();
+    if (isExpectingSync) return Math.min(TAKEOVER_INTERVAL_MS, checkIntervalMs);
+    return getAlignedDelayMs(clock, checkIntervalMs * (clusterName === null ? FREE_FACTOR : 1));
+  }
+
+  /** Returns the delay after any other check. */
+  onUnhealthy({ leaseMs }: NodeAssignment, isAwaited: boolean): number {
+    const { clock, checkIntervalMs } = this.#options;
+    let delayMs = this.#retryMs;
+    if (leaseMs !== null && clock.monotonicMs() < this.#settlingUntil)
+      delayMs = SETTLING.intervalMs;
+    else if (isAwaited) delayMs = TAKEOVER_INTERVAL_MS;
+    else this.#retryMs = Math.min(this.#retryMs * 2, checkIntervalMs);
+    return Math.min(delayMs, checkIntervalMs);
+  }
+}
