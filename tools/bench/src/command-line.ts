@@ -59,6 +59,7 @@ export type BenchCommand =
     }
   | {
       readonly kind: 'scaling';
+      readonly isQuick: boolean;
       readonly isJson: boolean;
       readonly isBuilt: boolean;
       readonly rounds: number;
@@ -127,7 +128,8 @@ pnpm bench migration [--json] [--quick] [--rounds N] [--only NAME]...
 pnpm bench scaling [--json] [--quick] [--rounds N] [--only NAME]... [--no-build]
   Measures the impact on 50 clients while a cluster doubles in size. Takes about 45 minutes.
   Exits with 1 if a goal is missed.
-  --only NAME  strings, half (half the load) or hash (a 1 GB hash)
+  --only NAME  strings, half (half the load), hash (a 1 GB hash) or idle (no clients: CPU time
+               per process, compared with Valkey; --quick uses a fifth of the keys)
 
 pnpm bench backup [--json] [--quick] [--rounds N] [--megabytes N] [--only NAME]... [--no-build]
   Measures continuous backup and restore. Exits with 1 if a goal is missed.
@@ -222,7 +224,7 @@ export function parseCommandLine(argv: readonly string[]): BenchCommand {
   }
   if (kind === 'durability') return { kind, isJson, isBuilt, rounds };
   if (kind === 'migration') return { kind, isJson, only, rounds };
-  if (kind === 'scaling') return { kind, isJson, isBuilt, only, rounds };
+  if (kind === 'scaling') return { kind, isQuick: values.quick, isJson, isBuilt, only, rounds };
   if (kind === 'backup') {
     const megabytes = parsePositive('megabytes', values.megabytes) ?? BACKUP_MEGABYTES;
     return { kind, isJson, isBuilt, only, megabytes, rounds };

@@ -30,6 +30,11 @@ export function ownCpuUs(): number {
   return ownUs + endedChildrenUs;
 }
 
+/** CPU time of the children that a process has reaped, in µs. */
+export function endedChildrenCpuUs(pid: number): number {
+  return parseProcessCpu(readFileSync(`/proc/${pid}/stat`, 'utf8')).endedChildrenUs;
+}
+
 /** Resident memory of a process, in bytes. */
 export function residentBytes(pid: number): number {
   // The counter in `status` lags by a few pages per core.

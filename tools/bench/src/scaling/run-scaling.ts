@@ -3,7 +3,7 @@ import { requestBroker, clusterDocument } from '@undermoon/e2e/broker-http';
 import { untilHealthy } from '@undermoon/e2e/cluster-state';
 import { startIdleCluster } from '@undermoon/e2e/test-cluster';
 import type { LocalCluster } from '@undermoon/local-cluster';
-import { RawClient, slotTags, until } from '@undermoon/testkit';
+import { findValkey, RawClient, slotTags, until } from '@undermoon/testkit';
 import { ClusterLoad, type LoadStats } from '../cluster-load.ts';
 import { describeMachine, type Machine } from '../machine.ts';
 import { parsePauseDurations } from '../migration/proxy-pair.ts';
@@ -13,23 +13,27 @@ import { buildApp, REPOSITORY } from '../programs.ts';
 import { renderMarkdown } from '../render.ts';
 import type { Section } from '../report.ts';
 import { median } from '../statistics.ts';
+import { fillCluster, VALUE_BYTES, type DataSize } from './fill.ts';
+import {
+  buildIdleSection,
+  findMissedIdleGoals,
+  measureIdleRound,
+  type IdleRound,
+} from './idle-scale-out.ts';
 
 /** Options of `bench scaling`. */
 export interface ScalingCommand {
   readonly isJson: boolean;
   readonly isBuilt: boolean;
+  readonly isQuick: boolean;
   readonly rounds: number;
   readonly only: readonly string[];
 }
 
 /** The data and load of the cluster while it scales out. */
-interface Contents {
+interface Contents extends DataSize {
   readonly name: string;
   readonly title: string;
-  /** Number of `VALUE_BYTES` strings per slot. */
-  readonly keysPerSlot: number;
-  /** Number of 1,000-byte fields in one large hash that is migrated. */
-  readonly fields: number;
   /** Offered load as a fraction of the maximum throughput before scaling. */
   readonly loadShare: number;
 }
@@ -59,10 +63,9 @@ const CONTENTS: readonly Contents[] = [
 ];
 
 const CLIENTS = 50;
-const VALUE_BYTES = 512;
-const FIELD_BYTES = 1000;
-const FIELDS_PER_CALL = 10_000;
-const SLOTS_PER_CALL = 256;
+/** The name of the comparison with Valkey, which has no clients. */
+const IDLE = 'idle';
+const IDLE_KEYS_PER_SLOT = { full: 64, quick: 12 };
 const READY_MS = 120_000;
 const WARM_UP_MS = 2000;
 const BASELINE_MS = 6000;
@@ -101,20 +104,38 @@ interface ScalingReport {
   readonly date: string;
   readonly machine: Machine;
   readonly rows: readonly Row[];
+  readonly idle: readonly IdleRound[];
   readonly missedGoals: readonly string[];
 }
 
 /** Runs `bench scaling` and returns its exit code: 1 when a goal is missed. */
 export async function runScaling(command: ScalingCommand): Promise<number> {
-  const { isJson, isBuilt, rounds, only } = command;
+  const { isJson, isBuilt, isQuick, rounds, only } = command;
   const chosen = CONTENTS.filter(({ name }) => only.length === 0 || only.includes(name));
-  if (chosen.length === 0) {
-    throw new Error(`--only must be one of ${CONTENTS.map(({ name }) => name).join(', ')}`);
+  const hasIdle = only.length === 0 || only.includes(IDLE);
+  if (chosen.length === 0 && !hasIdle) {
+    const names = [IDLE, ...CONTENTS.map(({ name }) => name)];
+    throw new Error(`--only must be one of ${names.join(', ')}`);
+  }
+  const valkey = hasIdle ? findValkey() : null;
+  if (hasIdle && valkey === null) {
+    if (only.includes(IDLE)) throw new Error(`--only ${IDLE} needs Valkey, which is not installed`);
+    process.stderr.write(`skipped ${IDLE}: Valkey is not installed\n`);
   }
   if (isBuilt) {
-    for (const name of ['undermoon-broker', 'undermoon-coordinator', 'undermoon-proxy']) {
+    for (const name of [
+      'undermoon',
+      'undermoon-broker',
+      'undermoon-coordinator',
+      'undermoon-proxy',
+    ]) {
       buildApp(REPOSITORY, name);
     }
+  }
+  const idle: IdleRound[] = [];
+  if (valkey !== null) {
+    const keysPerSlot = IDLE_KEYS_PER_SLOT[isQuick ? 'quick' : 'full'];
+    while (idle.length < rounds) idle.push(await measureIdleRound(valkey, keysPerSlot));
   }
   const rows: Row[] = [];
   for (const contents of chosen) {
@@ -129,12 +150,24 @@ export async function runScaling(command: ScalingCommand): Promise<number> {
     }
     rows.push({ contents, rounds: found });
   }
-  const missedGoals = rows.flatMap(findMissedGoals);
-  const report = { date: new Date().toISOString(), machine: describeMachine(), rows, missedGoals };
-  const section = buildSection(report);
+  const missedGoals = [
+    ...(idle.length > 0 ? findMissedIdleGoals(idle) : []),
+    ...rows.flatMap(findMissedGoals),
+  ];
+  const report = {
+    date: new Date().toISOString(),
+    machine: describeMachine(),
+    rows,
+    idle,
+    missedGoals,
+  };
+  const sections = [
+    ...(idle.length > 0 ? [buildIdleSection(idle)] : []),
+    ...(rows.length > 0 ? [buildSection(report)] : []),
+  ];
   const missed = missedGoals.map((goal) => `missed: ${goal}\n`).join('');
   process.stdout.write(
-    isJson ? `${JSON.stringify(report, null, 2)}\n` : `${renderMarkdown([section])}${missed}`,
+    isJson ? `${JSON.stringify(report, null, 2)}\n` : `${renderMarkdown(sections)}${missed}`,
   );
   return missedGoals.length === 0 ? 0 : 1;
 }
@@ -143,7 +176,7 @@ export async function runScaling(command: ScalingCommand): Promise<number> {
 async function measure(contents: Contents): Promise<Round> {
   const cluster = await startIdleCluster({ preset: 'production' });
   try {
-    const owners = await fill(cluster, contents);
+    const owners = await fillCluster(cluster, contents);
     await untilHealthy(cluster, READY_MS);
     const tags = slotTags();
     const randomKey = (): { slot: number; key: string } => {
@@ -247,38 +280,6 @@ async function isSettled(cluster: LocalCluster): Promise<boolean> {
   };
   return migrations.length === 0;
 }
-
-/** Generates the keys on each master. Returns the proxy address for each slot. */
-async function fill(cluster: LocalCluster, contents: Contents): Promise<readonly string[]> {
-  const { nodes } = await clusterDocument(cluster.brokerUrl, cluster.name);
-  const tags = slotTags();
-  const owners: string[] = [];
-  for (const { address, proxy_address: proxy, slots } of nodes) {
-    await using client = await RawClient.connect(address);
-    for (const [start, end] of slots.flatMap(({ range_list: ranges }) => ranges)) {
-      for (let slot = start; slot <= end; slot++) owners[slot] = proxy;
-      for (let from = start; from <= end; from += SLOTS_PER_CALL) {
-        const part = tags.slice(from, Math.min(from + SLOTS_PER_CALL, end + 1));
-        await client.command('EVAL', STRINGS, '0', `${contents.keysPerSlot}`, ...part);
-      }
-      // Put the hash in the last slot of the range, which migrates to a new master.
-      const fields = start === 0 ? contents.fields : 0;
-      for (let made = 0; made < fields; made += FIELDS_PER_CALL) {
-        await client.command('EVAL', FIELDS, '0', `{${tags[end]}}:hash`, `${made}`);
-      }
-    }
-  }
-  return owners;
-}
-
-const STRINGS = `
-local value = string.rep('v', ${VALUE_BYTES})
-for tag = 2, #ARGV do
-  for i = 1, tonumber(ARGV[1]) do redis.call('SET', '{' .. ARGV[tag] .. '}:' .. i, value) end
-end`;
-const FIELDS = `
-local value = string.rep('v', ${FIELD_BYTES})
-for i = 1, ${FIELDS_PER_CALL} do redis.call('HSET', ARGV[1], 'field' .. (ARGV[2] + i), value) end`;
 
 interface Summary extends Record<
   'seconds' | 'heldMs' | 'longestMs' | 'extraMiB' | 'errors',
