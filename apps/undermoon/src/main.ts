@@ -1,3 +1,5 @@
+import { setFlagsFromString } from 'node:v8';
+
 import { AdminError } from '@undermoon/admin';
 import { EXIT_CODES, printHelp } from '@undermoon/settings/cli';
 
@@ -27,6 +29,7 @@ export async function main(
         if (request.command.flags.some(({ name }) => name === 'broker' || name === 'key-file')) {
           Object.assign(env, readMachineDefaults(request.invocation));
         }
+        disableWasmOptimizer();
         return await request.command.run(request.invocation);
     }
   } catch (error) {
@@ -36,6 +39,15 @@ export async function main(
     const isUsage = error.code === 'USAGE' || error.code === 'INVALID_ARGUMENT';
     return isUsage ? EXIT_CODES.usage : EXIT_CODES.failure;
   }
+}
+
+/**
+ * V8 would optimize the HTTP parser of undici after the first response, which takes 0.1 s of CPU time and delays the
+ * exit. Call it after loading the command, because changing a flag invalidates the code cache of Node.js's own modules.
+ */
+function disableWasmOptimizer(): void {
+  setFlagsFromString('--no-wasm-dynamic-tiering');
+  setFlagsFromString('--no-wasm-tier-up');
 }
 
 function printError(text: string): void {

@@ -50,8 +50,6 @@ export interface Failures extends Pick<
   readonly reported: ReadonlySet<NodeAddress>;
 }
 
-const collator = new Intl.Collator('en', { numeric: true });
-
 /** Fetches the layout with two requests, plus one for each cluster that has changed since `previous`. */
 export async function fetchLayout(
   broker: BrokerClient,
@@ -67,6 +65,7 @@ export async function fetchLayout(
       return cached?.epoch === epoch ? cached : broker.cluster(name);
     }),
   ]);
+  const collator = new Intl.Collator('en', { numeric: true });
   const clusters = documents
     .filter((cluster) => cluster !== null)
     .toSorted((a, b) => collator.compare(a.name, b.name));

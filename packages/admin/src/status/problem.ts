@@ -83,11 +83,12 @@ export function nameFirst(items: readonly { readonly address: string }[]): strin
 }
 
 const NAMED_MAX = 3;
-const LIST = new Intl.ListFormat('en');
 
 /** Lists distinct names, as in `a and b` or `a, b, c, and 2 more`. */
 export function nameSome(items: readonly string[]): string {
   const unique = [...new Set(items)];
   const more = unique.length - NAMED_MAX;
-  return LIST.format(more > 1 ? [...unique.slice(0, NAMED_MAX), `${more} more`] : unique);
+  return new Intl.ListFormat('en').format(
+    more > 1 ? [...unique.slice(0, NAMED_MAX), `${more} more`] : unique,
+  );
 }
