@@ -102,7 +102,7 @@ pnpm bench mix|features|total|apps [--rounds N] [--scale X] [--only NAME]... [--
   --variant NAME  for features: database, acl, acl-database, tenant, tenant-database or tls (repeatable)
 
 pnpm bench idle [--only NAME]... [--no-build]
-  Measures the CPU time of each kind of process without clients. Takes about 4 minutes. Exits with 1 if a goal is missed.
+  Measures the CPU time of each kind of process without clients. Takes about 5 minutes. Exits with 1 if a goal is missed.
   --only NAME  3 or 30 (proxies), 1000 (stand-ins for proxies) or valkey (a Valkey Cluster); repeatable
 
 pnpm bench failover [--json] [--rounds N] [--only NAME]... [--clusters N] [--no-build]

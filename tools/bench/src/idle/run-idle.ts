@@ -28,7 +28,9 @@ const WARM_UP_MS = 15_000;
 /** The slowest recurring work of a small installation has this period, except for that of once a minute. */
 const SAMPLE_MS = 30_000;
 const START_TIMEOUT_MS = 120_000;
-const STAND_IN_CLUSTER_SIZE = 10;
+const STAND_IN_CLUSTER_SIZE = 100;
+/** The number of concurrent registrations. */
+const BATCH_SIZE = 10;
 
 const ROWS = [
   { name: '3', title: '3 proxies', proxyCount: 3, start: startProxies },
@@ -146,12 +148,14 @@ async function startStandIns(count: number): Promise<Installation> {
     await brokerClient.addProxy({ proxyAddress: getAddress(index, port), nodes });
   };
   try {
+    // Probes would compete with the setup.
+    await Promise.all(cluster.coordinators.map((coordinator) => coordinator.kill()));
     for (let first = 0; first < count; first += STAND_IN_CLUSTER_SIZE) {
-      await Promise.all(
-        Array.from({ length: STAND_IN_CLUSTER_SIZE }, (_, index) => register(first + index)),
-      );
+      for (let next = first; next < first + STAND_IN_CLUSTER_SIZE; next += BATCH_SIZE)
+        await Promise.all(Array.from({ length: BATCH_SIZE }, (_, index) => register(next + index)));
       await brokerClient.createCluster(`idle-${first}`, 2 * STAND_IN_CLUSTER_SIZE);
     }
+    await Promise.all(cluster.coordinators.map((coordinator) => coordinator.start()));
     await waitUntilSettled();
   } catch (error) {
     await stop();
