@@ -1,9 +1,11 @@
 import { encodeCommand } from '@undermoon/resp';
 import { RawClient, startRedis, toRedis7Wording } from '@undermoon/testkit';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import { RecordingLogger } from './control/control-fixture.ts';
 import { createProxyServer, PRODUCTION_DEFAULTS } from './program-proxy.ts';
 import { ALL_SLOTS, setCluster, startFixture } from './fixture.ts';
+import { POLL } from './lease/managed-shard.ts';
+import { query } from './use-replicated.ts';
 
 const SOCKETS = ['raw-handle', 'shared-buffer', 'data-events'] as const;
 
@@ -36,6 +38,27 @@ test('warns about a missing Unix socket, and uses the address', async () => {
   expect(await client.command('SET', 'key', '1')).toMatchObject({ value: 'OK' });
   expect(JSON.stringify(logger.lines)).toMatch(/ENOENT[^"]*\/nowhere\/127\.0\.0\.1\/\d+/);
   await fixture.stop();
+});
+
+test('neither manages nor serves another server that owns the Unix socket', async () => {
+  const [own, other] = await Promise.all([startRedis(), startRedis({ unixSocket: true })]);
+  onTestFinished(async () => void (await Promise.all([own.stop(), other.stop()])));
+  const logger = new RecordingLogger();
+  const backendSocketPath = other.unixSocketPath!;
+  const proxy = createProxyServer({ address: '127.0.0.1:0', backendSocketPath, logger });
+  onTestFinished(() => proxy.destroy());
+  await proxy.listen();
+  await using ownClient = await RawClient.connect(own.address);
+  await using otherClient = await RawClient.connect(other.address);
+  for (const direct of [ownClient, otherClient]) await query(direct, 'REPLICAOF 127.0.0.1 1');
+
+  await setCluster(proxy, [[own.address, ALL_SLOTS]], { roles: true });
+  await expect.poll(() => query(ownClient, 'ROLE'), POLL).toContain('master');
+  expect(await query(otherClient, 'ROLE')).toContain('slave');
+  expect(JSON.stringify(logger.lines)).toContain('belongs to another server');
+  await using client = await RawClient.connect(proxy.address);
+  await expect.poll(() => query(client, 'SET key 1'), POLL).toBe('OK');
+  expect(await query(ownClient, 'GET key')).toBe('1');
 });
 
 /** Counts the connections to the first server that have served a request. */

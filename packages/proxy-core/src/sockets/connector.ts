@@ -14,8 +14,13 @@ import {
   type RedisControlClientOptions,
   type RedisCredentials,
 } from '@undermoon/resp/node';
+import { getReplyText } from '@undermoon/resp';
 import { getErrorMessage, type Logger, ThrottledLog } from '@undermoon/runtime';
+import { findInfoField } from '../protocol/info-field.ts';
 import type { ConnectTarget } from './transport.ts';
+
+const FOREIGN_SOCKET =
+  "a Redis server's Unix socket belongs to another server, using its address; correct backend_socket_path";
 
 export interface ConnectorOptions {
   /** `null` connects in plaintext. */
@@ -38,7 +43,7 @@ export interface ConnectorOptions {
 /** Options of a control connection. `credentials` and `logins` default to those of the connector. */
 export type ControlClientOptions = Omit<
   RedisControlClientOptions,
-  'socketPath' | 'fallbackAddress' | 'tls' | 'onError'
+  'socketPath' | 'mayUseSocket' | 'fallbackAddress' | 'tls' | 'onError'
 > & {
   /** Connects to `address` itself, even if it is that of a proxy. */
   readonly isDirect?: boolean;
@@ -59,12 +64,15 @@ export interface Connectors {
  * outgoing connection of the proxy starts here.
  *
  * A Unix socket is only a shortcut to a server's address. Its file can be deleted while the server runs, so without it
- * connections go to the address, and only a refusal there shows that the process has ended.
+ * connections go to the address, and only a refusal there shows that the process has ended. A socket that
+ * leads to another server is not used, because that server would be given the role, and could lose its data.
  */
 export class Connector {
   readonly #options: ConnectorOptions;
   readonly #log: ThrottledLog;
   readonly #socketLog: ThrottledLog;
+  /** For each address, the run ID last seen on its socket, and whether the address has the same. */
+  readonly #sockets = new Map<string, { readonly runId: string; readonly isSame: boolean }>();
 
   constructor(options: ConnectorOptions) {
     this.#options = options;
@@ -94,6 +102,8 @@ export class Connector {
       ...(options.isDirect ? { address, fallbackAddress: null } : this.#resolve(address)),
       ...(socketPath !== undefined && { fallbackAddress: address }),
       socketPath,
+      mayUseSocket:
+        socketPath === undefined ? undefined : () => this.#checkSocket(options, socketPath),
       connectTimeoutMs,
       commandTimeoutMs,
       slow,
@@ -140,8 +150,30 @@ export class Connector {
       .replaceAll('{port}', `${getAddressPort(address)}`);
   }
 
+  /** Resolves to `false` if the socket and the address lead to different processes. Never rejects. */
+  async #checkSocket(options: ControlClientOptions, path: string): Promise<boolean> {
+    const { address, clock, connectTimeoutMs } = options;
+    const { tls, credentials, logger } = this.#options;
+    const readRunId = async (socketPath?: string): Promise<string | undefined> => {
+      const timeouts = { clock, connectTimeoutMs, commandTimeoutMs: connectTimeoutMs };
+      const client = new RedisControlClient({ address, socketPath, tls, credentials, ...timeouts });
+      const reply = await client.call(['INFO', 'server']);
+      client.destroy();
+      return reply.ok ? findInfoField(getReplyText(reply.value) ?? '', 'run_id') : undefined;
+    };
+    const runId = await readRunId(path);
+    if (runId !== undefined && runId !== this.#sockets.get(address)?.runId) {
+      const expected = await readRunId();
+      // A server that restarts between the two reads differs too, but the next check then sees a new run ID.
+      if (expected !== undefined) this.#sockets.set(address, { runId, isSame: runId === expected });
+      if (runId !== (expected ?? runId)) logger.error({ address, path }, FOREIGN_SOCKET);
+    }
+    return this.#sockets.get(address)?.isSame !== false;
+  }
+
   /** Returns the path of a server's Unix socket if it exists and this process may connect to it. */
   #findSocket(address: NodeAddress): string | undefined {
+    if (this.#sockets.get(address)?.isSame === false) return undefined;
     const path = this.#getSocketPath(address);
     try {
       if (path !== undefined) accessSync(path, constants.W_OK);

@@ -53,6 +53,8 @@ export interface RedisControlClientOptions {
   readonly address: string;
   /** Path of a Unix socket to connect to instead of `address`, always without TLS. Default: none. */
   readonly socketPath?: string | undefined;
+  /** Asked before each connection to `socketPath`. If it resolves to `false`, `address` is used. It must not reject. Default: none. */
+  readonly mayUseSocket?: (() => Promise<boolean>) | undefined;
   /** A `host:port` to try whenever `address` refuses the connection, or `socketPath` fails in any way. Default: none. */
   readonly fallbackAddress?: string | null | undefined;
   /** Options of `tls.connect`. Default: no TLS. */
@@ -92,6 +94,7 @@ export interface RedisControlClientOptions {
 const OPTION_NAMES = {
   address: 0,
   socketPath: 0,
+  mayUseSocket: 0,
   fallbackAddress: 0,
   tls: 0,
   credentials: 0,
@@ -204,7 +207,9 @@ export class RedisControlClient {
     if (this.#isConnected) return CONNECTED;
     if (this.#isDestroyed) return fail('NOT_CONNECTED', 'the client was closed');
     const { address, fallbackAddress, credentials, logins, isAuthOptional = false } = this.#options;
-    const { socketPath: path } = this.#options;
+    const { socketPath, mayUseSocket } = this.#options;
+    const path = mayUseSocket === undefined || (await mayUseSocket()) ? socketPath : undefined;
+    if (this.#isDestroyed) return fail('CONNECT_ABORTED', 'the client was closed');
     let opened = await this.#open(path === undefined ? address : { path });
     const isAbsent = !opened.ok && (path !== undefined || opened.code === 'CONNECT_REFUSED');
     if (isAbsent && fallbackAddress && !this.#isDestroyed)
