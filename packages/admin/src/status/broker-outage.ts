@@ -94,7 +94,9 @@ export async function findBrokerOutage(options: BrokerOutageOptions): Promise<Br
     const outage = describeOutage(relayed, proxies, options.installation);
     // A broker that still runs has probed the ports itself.
     if (relayed === null && outage.hasReports) {
-      const service = await measureWithoutBroker(proxies, createClusterAccess(options).proxies);
+      const access = createClusterAccess(options).proxies;
+      const areSlotsDown = outage.problems.some(({ code }) => code === 'SLOTS_DOWN');
+      const service = await measureWithoutBroker(proxies, access, areSlotsDown);
       const how = getInstructions(options);
       const causes = [describeUnreachableBroker(`it ${outage.reason}`)];
       const problems = findServiceProblems({ service }, causes, how);

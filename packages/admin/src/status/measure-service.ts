@@ -58,12 +58,16 @@ export async function measureService({ broker, access, signal }: Context): Promi
   }
 }
 
-/** Like `measureService`, from what the proxies say. A shard is named only if one of its proxies has replied. */
+/**
+ * Like `measureService`, from what the proxies say. A shard is named only if one of its proxies has replied.
+ * @param areSlotsDown The proxies already report an outage, so there is no need to wait for confirmation.
+ */
 export async function measureWithoutBroker(
   proxies: readonly SurveyedProxy[],
   access: NodeAccess,
+  areSlotsDown: boolean,
 ): Promise<Service> {
-  const tracker = new ServiceTracker(LOCAL_VANTAGE);
+  const tracker = new ServiceTracker(LOCAL_VANTAGE, areSlotsDown);
   const members = proxies.map((proxy) => ({ ...proxy, report: proxy }));
   tracker.evaluate(members, Date.now());
   for (let round = 1; ; round++) {

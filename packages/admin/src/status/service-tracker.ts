@@ -40,6 +40,7 @@ interface Sighting extends Symptom {
 /** Remembers the probes of one vantage point, and which failures have lasted. It does no I/O, and takes times in Unix milliseconds. */
 export class ServiceTracker {
   readonly #vantage: string;
+  readonly #isOutageKnown: boolean;
   #probes = new Map<string, { readonly at: number; readonly ports: readonly PortProbe[] }>();
   /** The kinds of port that have ever replied. A kind that never has may be closed to this machine on purpose. */
   readonly #reached = new Set<PortProbe['port']>();
@@ -52,8 +53,10 @@ export class ServiceTracker {
   /** The last evaluation had a `blindness`. */
   isBlind = false;
 
-  constructor(vantage: string) {
+  /** @param isOutageKnown Other evidence rules out a switchover or a stall, so every failure counts at once. */
+  constructor(vantage: string, isOutageKnown = false) {
     this.#vantage = vantage;
+    this.#isOutageKnown = isOutageKnown;
   }
 
   /** Lists the proxies of the last evaluation whose probe is older than `maxAgeMs`, or that take part in a failure. */
@@ -173,7 +176,7 @@ export class ServiceTracker {
         // The probe may be older than the metadata that it was compared with, so its own time is no start.
         const firstSeen = before.get(key) ?? time;
         this.#firstSeen.set(key, firstSeen);
-        if (at - firstSeen >= CONFIRM_MS || isCertain)
+        if (at - firstSeen >= CONFIRM_MS || isCertain || this.#isOutageKnown)
           return [{ ...sighting, since: sighting.since ?? firstSeen }];
         this.isPending = true;
         return [];
