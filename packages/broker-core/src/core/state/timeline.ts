@@ -51,8 +51,25 @@ export function withEvents(state: StoreState, events: readonly TimelineEvent[]):
   const earlier = (state.timeline ?? []).map((event) =>
     event.cluster === created?.cluster ? { ...event, cluster: null } : event,
   );
-  const timeline = [...earlier, ...events];
+  const timeline = [...earlier, ...events.map(withValidNumbers)];
   return { ...state, timeline: timeline.length > TIMELINE_EVENTS_MAX ? trim(timeline) : timeline };
+}
+
+/** A clock that jumps back yields negative durations. No broker could load a state that has one. */
+function withValidNumbers(event: TimelineEvent): TimelineEvent {
+  if (event.problem === undefined) return event;
+  const { startedAt, durationMs, count } = event.problem;
+  const problem = {
+    ...event.problem,
+    startedAt: toCount(startedAt),
+    durationMs: durationMs === null ? null : toCount(durationMs),
+    ...(count !== undefined && { count: toCount(count) }),
+  };
+  return { ...event, problem };
+}
+
+function toCount(value: number): number {
+  return Number.isFinite(value) ? Math.max(0, Math.floor(value)) : 0;
 }
 
 /**
