@@ -21,6 +21,7 @@ function createWatch(mayPause: boolean) {
   const watch = new LoadWatch(counters, batcher, {
     connections,
     mayPause,
+    takeLatencyMs: () => 0.3,
     time: () => ({ ...time }),
   });
   const load = (requests: number, clients: number, activeMs: number): void => {

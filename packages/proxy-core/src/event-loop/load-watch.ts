@@ -24,6 +24,8 @@ interface Sample {
 export interface LoadWatchOptions {
   readonly connections: ConnectionCountOptions;
   readonly mayPause: boolean;
+  /** Returns the mean latency of the requests since the last call. */
+  readonly takeLatencyMs: () => number;
   readonly time?: () => LoopTime;
 }
 
@@ -73,7 +75,8 @@ export class LoadWatch {
   #decidePausing(load: ClientLoad, pauses: number): void {
     const { busyShare, pausedMs } = this.#meter.next();
     const pauseMs = pauses > 0 ? pausedMs / pauses : 0;
-    this.#pausing = nextPausing(this.#pausing, load, { busyShare, pauseMs });
+    const latencyMs = this.#options.takeLatencyMs();
+    this.#pausing = nextPausing(this.#pausing, load, { busyShare, pauseMs, latencyMs });
     this.#batcher.requestGapMs = TICK_MS / Math.max(1, load.requests);
     this.#batcher.isPausing = this.#pausing.isOn;
   }

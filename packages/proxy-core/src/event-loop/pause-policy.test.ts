@@ -8,13 +8,14 @@ import {
   nextPausing,
   type PausedLoad,
   PAUSE_MS_MAX,
+  QUEUED_LATENCY_MS,
   REQUESTS_MIN,
   COOLDOWN_PERIODS_MAX,
   NOT_PAUSING,
 } from './pause-policy.ts';
 
 const crowd: ClientLoad = { bytes: 240_000, requests: 6000, reads: 6000, activeClients: 50 };
-const busy: PausedLoad = { busyShare: 0.75, pauseMs: 0 };
+const busy: PausedLoad = { busyShare: 0.75, pauseMs: 0, latencyMs: 0.3 };
 const on: Pausing = { ...NOT_PAUSING, isOn: true };
 
 function isOnAfter(
@@ -38,6 +39,13 @@ test.each<[string, Partial<ClientLoad>, Partial<PausedLoad>]>([
   ['has nothing to do', { requests: 0, reads: 0, activeClients: 0 }, { busyShare: 0 }],
 ])('does not pause a loop that %s', (_, clients, loop) => {
   expect(isOnAfter(NOT_PAUSING, clients, loop)).toBe(false);
+});
+
+test('pauses a half busy loop only while requests queue at the servers', () => {
+  const queued = { latencyMs: QUEUED_LATENCY_MS };
+  expect(isOnAfter(NOT_PAUSING, {}, { busyShare: 0.45 })).toBe(false);
+  expect(isOnAfter(NOT_PAUSING, {}, { ...queued, busyShare: 0.45 })).toBe(true);
+  expect(isOnAfter(on, {}, { ...queued, busyShare: 0.2 })).toBe(false);
 });
 
 test('keeps pausing at a lower utilization and stops when the load drops', () => {

@@ -115,6 +115,9 @@ export class TrafficMeter implements TrafficCounters {
   readonly #backendSampler = new BatchSampler();
   #freeTimers: BatchTimer | null = null;
   #timerCount = 0;
+  /** The number and total latency of the timed batches since the last call of `takeLatencyMs`. */
+  #timedCount = 0;
+  #timedMs = 0;
 
   constructor(clock: Pick<Clock, 'monotonicMs'>) {
     this.clock = clock;
@@ -158,8 +161,20 @@ export class TrafficMeter implements TrafficCounters {
         addLatency(this.clients, family * ROW_LENGTH, ms, count * weight);
       counts[family] = 0;
     }
+    if (!isBlocking) {
+      this.#timedCount++;
+      this.#timedMs += ms;
+    }
     timer.next = this.#freeTimers;
     this.#freeTimers = timer;
+  }
+
+  /** Returns the mean latency of the batches that were timed since the last call, or 0 if there were none. */
+  takeLatencyMs(): number {
+    const latencyMs = this.#timedMs / Math.max(1, this.#timedCount);
+    this.#timedCount = 0;
+    this.#timedMs = 0;
+    return latencyMs;
   }
 
   tick(): void {
