@@ -10,6 +10,7 @@ import {
 import type { TransferEndpoint } from '@undermoon/migration';
 import {
   type ControlCredentials,
+  type ControlResult,
   RedisControlClient,
   type RedisControlClientOptions,
   type RedisCredentials,
@@ -63,16 +64,17 @@ export interface Connectors {
  * Decides which port connections to one kind of process go to and whether they use TLS, and logs why TLS failed. Every
  * outgoing connection of the proxy starts here.
  *
- * A Unix socket is only a shortcut to a server's address. Its file can be deleted while the server runs, so without it
- * connections go to the address, and only a refusal there shows that the process has ended. A socket that
- * leads to another server is not used, because that server would be given the role, and could lose its data.
+ * A Unix socket is only a shortcut to a server's address. Its file can be deleted while the server runs, or be left
+ * over from an earlier run. Then connections go to the address, and only a refusal there shows that the process has
+ * ended. A socket that leads to another server is not used, because that server would be given the role, and could lose
+ * its data.
  */
 export class Connector {
   readonly #options: ConnectorOptions;
   readonly #log: ThrottledLog;
   readonly #socketLog: ThrottledLog;
   /** For each address, the run ID last seen on its socket, and whether the address has the same. */
-  readonly #sockets = new Map<string, { readonly runId: string; readonly isSame: boolean }>();
+  readonly #sockets = new Map<string, { runId: string | null; isSame: boolean }>();
 
   constructor(options: ConnectorOptions) {
     this.#options = options;
@@ -150,20 +152,29 @@ export class Connector {
       .replaceAll('{port}', `${getAddressPort(address)}`);
   }
 
-  /** Resolves to `false` if the socket and the address lead to different processes. Never rejects. */
+  /** Resolves to `false` if the socket does not lead to the process at the address. Never rejects. */
   async #checkSocket(options: ControlClientOptions, path: string): Promise<boolean> {
     const { address, clock, connectTimeoutMs } = options;
     const { tls, credentials, logger } = this.#options;
-    const readRunId = async (socketPath?: string): Promise<string | undefined> => {
+    const readInfo = async (socketPath?: string): Promise<ControlResult> => {
       const timeouts = { clock, connectTimeoutMs, commandTimeoutMs: connectTimeoutMs };
       const client = new RedisControlClient({ address, socketPath, tls, credentials, ...timeouts });
       const reply = await client.call(['INFO', 'server']);
       client.destroy();
-      return reply.ok ? findInfoField(getReplyText(reply.value) ?? '', 'run_id') : undefined;
+      return reply;
     };
-    const runId = await readRunId(path);
+    let reply = await readInfo(path);
+    if (isRefused(reply) && (await readInfo()).ok) {
+      // The server may have started between the two reads.
+      reply = await readInfo(path);
+      if (isRefused(reply)) {
+        this.#sockets.set(address, { runId: null, isSame: false });
+        this.#socketLog.warn(address, { address, error: 'nothing listens on it' });
+      }
+    }
+    const runId = findRunId(reply);
     if (runId !== undefined && runId !== this.#sockets.get(address)?.runId) {
-      const expected = await readRunId();
+      const expected = findRunId(await readInfo());
       // A server that restarts between the two reads differs too, but the next check then sees a new run ID.
       if (expected !== undefined) this.#sockets.set(address, { runId, isSame: runId === expected });
       if (runId !== (expected ?? runId)) logger.error({ address, path }, FOREIGN_SOCKET);
@@ -196,4 +207,12 @@ export class Connector {
     if (!this.usesTls || error.syscall !== undefined || error.code === 'ETIMEDOUT') return;
     this.#log.warn(address, { address, code: error.code ?? null, error: error.message.trim() });
   }
+}
+
+function isRefused(reply: ControlResult): boolean {
+  return !reply.ok && reply.code === 'CONNECT_REFUSED';
+}
+
+function findRunId(reply: ControlResult): string | undefined {
+  return reply.ok ? findInfoField(getReplyText(reply.value) ?? '', 'run_id') : undefined;
 }

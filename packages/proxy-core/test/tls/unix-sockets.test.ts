@@ -1,6 +1,8 @@
 // Each proxy has a fixed socket path, as on hosts whose servers share port numbers. A connection to another proxy's
 // server that used it would reach the wrong server.
-import { rmSync } from 'node:fs';
+import { once } from 'node:events';
+import { renameSync, rmSync } from 'node:fs';
+import { createServer } from 'node:net';
 import {
   createTestTls,
   RawClient,
@@ -112,9 +114,19 @@ test('tracks, monitors and kills clients, whose server connections have no addre
   expect(lines.join('\n')).toMatch(/\[0 127\.0\.0\.1:\d+\] "EVAL".*\n.*\[0 lua\] "GET" "key"$/);
 });
 
-test('manages and serves a running server whose socket has been deleted', async () => {
+async function leaveStaleSocket(path: string): Promise<void> {
+  const listener = createServer().listen(`${path}.old`);
+  await once(listener, 'listening');
+  renameSync(`${path}.old`, path);
+  await once(listener.close(), 'close');
+}
+
+test.each([
+  ['has been deleted', rmSync],
+  ['is left over from an earlier run', leaveStaleSocket],
+])('manages and serves a running server whose socket %s', async (_, breakSocket) => {
   const [first, second] = await Promise.all([startHost(), startHost()]);
-  rmSync(first.server.unixSocketPath!);
+  await breakSocket(first.server.unixSocketPath!);
   await ManagedShard.start(first.side, second.side, {
     tls: readTlsFiles(tls.options),
     leaseMs: 5000,
