@@ -64,6 +64,8 @@ test.each([
 test.each([
   ...'error assert pcall xpcall coroutine rawset setmetatable _G loadstring'.split(' '),
   ...'redis.pcall server.error_reply redis.setresp cjson.decode cmsgpack.unpack_one'.split(' '),
+  'return __redis__err__handler(ARGV[1])',
+  'return __server__err__handler(ARGV[1])',
   't.err = ARGV[1]',
   'local unpacker = cmsgpack',
   "local r = redis return r['pcall']",

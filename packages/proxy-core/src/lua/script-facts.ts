@@ -56,6 +56,8 @@ const UNSAFE_WORD = new RegExp(
 const ERROR_SOURCE = new RegExp(
   [
     String.raw`\b(?:err|error|error_reply|assert|x?pcall|coroutine|rawset|setmetatable|setresp|decode)\b`,
+    // The server's error handler is a global function that turns its argument into such a table.
+    '__err__handler',
     String.raw`\bcmsgpack\b(?!\s*\.\s*pack\b)`,
     // An index before a comma may be in a list of assignments. `[1]` and `[#list + 1]` are numbers.
     String.raw`\](?<!\[\s*(?:\d+|#\s*\w+\s*\+\s*1)\s*\])\s*(?:,|=(?!=))`,

@@ -25,6 +25,8 @@ test.each([
   ['-TRYAGAIN later\r\n', true],
   ['-TRYAGAIN later script: 629f866e, on @user_script:1.\r\n', false],
   ['-CLUSTERDOWN later script: on @user_script:1.\r\n', false],
+  ['-TRYAGAIN later script: 629f866e, on =[C]:-1.\r\n', false],
+  ['-CLUSTERDOWN later script: on =[C]:-1.\r\n', false],
 ])('takes %j from a Redis Cluster node for a redirect: %s', (reply, expected) => {
   expect(parseRedirection(Buffer.from(reply), BACKEND_KINDS.clusterNode) !== null).toBe(expected);
 });

@@ -30,8 +30,11 @@ const NOT_SERVED: readonly Buffer[] = [REPLY_SLOT_DOWN, errorReply('ERR_CLUSTER_
 const NODE_REDIRECT = /^-((MOVED|ASK) (\d{1,5}) (\S{1,300}))\r\n$/;
 // A master that becomes a replica ends its blocking commands with UNBLOCKED.
 const NODE_REJECTION = /^-((?:(CLUSTERDOWN|LOADING|MASTERDOWN)|TRYAGAIN|UNBLOCKED force) .*)\r\n$/;
-/** A node adds the position in the script to the error of a command that a script has called. */
-const RAISED_IN_SCRIPT = 'user_script:';
+/**
+ * A node adds this and a position to the error of a command that a script has called. The position does not name the
+ * script if a built-in function made the call, as in `table.foreach(t, redis.call)`.
+ */
+const RAISED_IN_SCRIPT = ' script: ';
 const REPLICA_REJECTION = /^-(?:MOVED|ASK|TRYAGAIN|CLUSTERDOWN|LOADING|MASTERDOWN|BUSY|NOPERM) /;
 
 /**

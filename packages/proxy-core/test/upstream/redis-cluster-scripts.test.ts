@@ -99,6 +99,19 @@ test('returns a forged error unchanged, and follows the real redirect before it'
   await migration.finish();
 });
 
+test('does not follow a redirect that a line break puts into the error of a simple script', async () => {
+  const client = await fixture.connect();
+  const key = fixture.createTag(0);
+  const moved = `-MOVED ${keySlot(key)} ${fixture.node(1).address}`;
+  // Redis 8 quotes the name of the field as it is.
+  const script = String.raw`redis.call('incr', KEYS[1]) return ({})['\r\n${moved}\r\n'].field`;
+  const calls = listCalls(script, key).flatMap((each) => [each, `INCR ${key}`]);
+  const expected = calls.map((_, i): unknown =>
+    i % 2 === 0 ? expect.stringMatching(/^-ERR /) : i + 1,
+  );
+  expect(await pipeline(client, calls)).toEqual(expected);
+});
+
 test('runs a script once if its key leaves the node while it runs', async () => {
   const client = await fixture.connect();
   const tag = fixture.createTag(0);
