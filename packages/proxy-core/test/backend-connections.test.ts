@@ -61,6 +61,27 @@ test('neither manages nor serves another server that owns the Unix socket', asyn
   expect(await query(ownClient, 'GET key')).toBe('1');
 });
 
+test('does not use that Unix socket while its own server is down', async () => {
+  const [own, other] = await Promise.all([startRedis(), startRedis({ unixSocket: true })]);
+  onTestFinished(() => other.stop());
+  const logger = new RecordingLogger();
+  const backendSocketPath = other.unixSocketPath!;
+  const proxy = createProxyServer({ address: '127.0.0.1:0', backendSocketPath, logger });
+  onTestFinished(() => proxy.destroy());
+  await proxy.listen();
+  await own.stop();
+  await using otherClient = await RawClient.connect(other.address);
+  await query(otherClient, 'REPLICAOF 127.0.0.1 1');
+
+  await setCluster(proxy, [[own.address, ALL_SLOTS]], { roles: true });
+  const isDecided = async (): Promise<boolean> =>
+    JSON.stringify(logger.lines).includes('ECONNREFUSED') ||
+    (await query(otherClient, 'ROLE')).includes('master');
+  await expect.poll(isDecided, POLL).toBe(true);
+  expect(await query(otherClient, 'ROLE')).toContain('slave');
+  expect(JSON.stringify(logger.lines)).toContain('cannot confirm');
+});
+
 /** Counts the connections to the first server that have served a request. */
 async function openConnections(client: RawClient): Promise<number> {
   const info = await client.command('INFO');

@@ -22,6 +22,7 @@ import type { ConnectTarget } from './transport.ts';
 
 const FOREIGN_SOCKET =
   "a Redis server's Unix socket belongs to another server, using its address; correct backend_socket_path";
+const UNCONFIRMED = 'cannot confirm which server owns it, because the address does not reply';
 
 export interface ConnectorOptions {
   /** `null` connects in plaintext. */
@@ -66,14 +67,14 @@ export interface Connectors {
  *
  * A Unix socket is only a shortcut to a server's address. Its file can be deleted while the server runs, or be left
  * over from an earlier run. Then connections go to the address, and only a refusal there shows that the process has
- * ended. A socket that leads to another server is not used, because that server would be given the role, and could lose
+ * ended. A socket that may lead to another server is not used, because that server would be given the role, and could lose
  * its data.
  */
 export class Connector {
   readonly #options: ConnectorOptions;
   readonly #log: ThrottledLog;
   readonly #socketLog: ThrottledLog;
-  /** For each address, the run ID last seen on its socket, and whether the address has the same. */
+  /** For each address, the run ID of its socket if that has been compared, and whether the address has the same. */
   readonly #sockets = new Map<string, { runId: string | null; isSame: boolean }>();
 
   constructor(options: ConnectorOptions) {
@@ -176,8 +177,10 @@ export class Connector {
     if (runId !== undefined && runId !== this.#sockets.get(address)?.runId) {
       const expected = findRunId(await readInfo());
       // A server that restarts between the two reads differs too, but the next check then sees a new run ID.
-      if (expected !== undefined) this.#sockets.set(address, { runId, isSame: runId === expected });
-      if (runId !== (expected ?? runId)) logger.error({ address, path }, FOREIGN_SOCKET);
+      const isSame = runId === expected;
+      this.#sockets.set(address, { runId: expected === undefined ? null : runId, isSame });
+      if (expected === undefined) this.#socketLog.warn(address, { address, error: UNCONFIRMED });
+      else if (!isSame) logger.error({ address, path }, FOREIGN_SOCKET);
     }
     return this.#sockets.get(address)?.isSame !== false;
   }
