@@ -14,3 +14,12 @@ test('skips nine of ten ticks after two seconds without activity, and none once 
 test('skips no tick while something is waiting', () => {
   expect(countDue(new IdleTicks(() => true), 1, 100)).toBe(100);
 });
+
+test('visits thousands of clients every second even if they all stay silent', () => {
+  const ticks = new IdleTicks(() => false);
+  const countSweeps = (length: number): number =>
+    Array.from({ length }, () => ticks.isDue(0) && ticks.isSweepDue(5000)).filter(Boolean).length;
+  expect(countSweeps(15)).toBe(3);
+  countSweeps(5);
+  expect(countSweeps(100)).toBe(10);
+});

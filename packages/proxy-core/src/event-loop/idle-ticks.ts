@@ -1,3 +1,5 @@
+import { isSweepDue } from './data-loop.ts';
+
 /** An event loop counts as idle after this many ticks without activity. */
 const ACTIVE_TICKS = 20;
 /** While it is idle, it maintains its connections on one of this many ticks. */
@@ -8,6 +10,7 @@ export class IdleTicks {
   readonly #isWaiting: () => boolean;
   #activity = 0;
   #quietTicks = 0;
+  #dueCount = 0;
 
   /** @param isWaiting Checks whether anything depends on a timeout or a retry. It is called only without activity. */
   constructor(isWaiting: () => boolean) {
@@ -22,5 +25,10 @@ export class IdleTicks {
     if (this.#quietTicks % IDLE_STRIDE !== 0) return false;
     if (this.#isWaiting()) this.#quietTicks = 0;
     return true;
+  }
+
+  /** Checks whether a due tick also visits all of `count` clients. The rare ticks of an idle event loop always do. */
+  isSweepDue(count: number): boolean {
+    return isSweepDue(this.#dueCount++, count) || this.#quietTicks >= ACTIVE_TICKS;
   }
 }
