@@ -53,6 +53,14 @@ export type ControlClientOptions = Omit<
   readonly isOwnServer?: boolean;
 };
 
+/** The result of comparing a server's Unix socket with its address. */
+export interface SocketCheck {
+  readonly address: string;
+  /** The run ID on the socket, or `null` if it could not be compared. */
+  readonly runId: string | null;
+  readonly isSame: boolean;
+}
+
 /** The two connectors of an event loop. */
 export interface Connectors {
   /** For Redis servers, on this host or another. */
@@ -71,11 +79,12 @@ export interface Connectors {
  * its data.
  */
 export class Connector {
+  /** Only control connections check sockets, so worker threads must be given the results. */
+  onSocketCheck: ((check: SocketCheck) => void) | null = null;
   readonly #options: ConnectorOptions;
   readonly #log: ThrottledLog;
   readonly #socketLog: ThrottledLog;
-  /** For each address, the run ID of its socket if that has been compared, and whether the address has the same. */
-  readonly #sockets = new Map<string, { runId: string | null; isSame: boolean }>();
+  readonly #sockets = new Map<string, SocketCheck>();
 
   constructor(options: ConnectorOptions) {
     this.#options = options;
@@ -147,6 +156,11 @@ export class Connector {
     return { address: { host, port }, timeoutMs, tls: options && { options, onError } };
   }
 
+  recordSocketCheck(check: SocketCheck): void {
+    this.#sockets.set(check.address, check);
+    this.onSocketCheck?.(check);
+  }
+
   #getSocketPath(address: string): string | undefined {
     return this.#options.socketPath
       ?.replaceAll('{host}', getAddressHost(address))
@@ -169,7 +183,7 @@ export class Connector {
       // The server may have started between the two reads.
       reply = await readInfo(path);
       if (isRefused(reply)) {
-        this.#sockets.set(address, { runId: null, isSame: false });
+        this.recordSocketCheck({ address, runId: null, isSame: false });
         this.#socketLog.warn(address, { address, error: 'nothing listens on it' });
       }
     }
@@ -178,7 +192,7 @@ export class Connector {
       const expected = findRunId(await readInfo());
       // A server that restarts between the two reads differs too, but the next check then sees a new run ID.
       const isSame = runId === expected;
-      this.#sockets.set(address, { runId: expected === undefined ? null : runId, isSame });
+      this.recordSocketCheck({ address, runId: expected === undefined ? null : runId, isSame });
       if (expected === undefined) this.#socketLog.warn(address, { address, error: UNCONFIRMED });
       else if (!isSame) logger.error({ address, path }, FOREIGN_SOCKET);
     }

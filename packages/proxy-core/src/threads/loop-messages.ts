@@ -11,6 +11,7 @@ import type { TrafficCounters } from '../stats/traffic-counters.ts';
 import type { BackendStats, DedicatedStats, PubsubStats } from '../stats/proxy-stats.ts';
 import type { ClientChange, ClientSnapshot } from '../serving/loop-observer.ts';
 import type { SharedTable } from '../routing/shared-table.ts';
+import type { SocketCheck } from '../sockets/connector.ts';
 import type { DrainScope } from '../routing/connection-label.ts';
 
 /** The proxy options that can be sent to a worker thread. Functions and objects with methods cannot be cloned. */
@@ -58,6 +59,7 @@ export type MessageToWorker = Variants<{
   listening: PortAddresses;
   /** A new result of `upstreamCredentials`. */
   'upstream-login': { login: RedisCredentials };
+  'socket-check': { check: SocketCheck };
   /** Tells the loop to close each client after its pending replies, and to accept no new ones. */
   drain: { scope: DrainScope };
   /** Tells the loop to destroy its remaining clients, except on the control port, and close its plugins. */

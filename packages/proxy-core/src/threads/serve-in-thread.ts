@@ -29,7 +29,7 @@ import { type StartedPlugins, startPlugins } from '../plugins/start-plugins.ts';
 import { fromSharedTable } from '../routing/shared-table.ts';
 import { addStockPlugins } from '../stock-plugins/add-stock-plugins.ts';
 import type { CreateProxy } from '../stock-plugins/mirror-target.ts';
-import { createNetwork } from '../serving/network.ts';
+import { createNetwork, type Network } from '../serving/network.ts';
 
 const STATS_INTERVAL_MS = 100;
 
@@ -101,6 +101,7 @@ export async function serveInThread(
 class ThreadLoop {
   readonly serving: ServingLoop;
   readonly #boot: LoopBoot;
+  readonly #network: Network;
   readonly #plugins: StartedPlugins;
   readonly #signal: ControlSignal;
   readonly #report: (message: MessageFromWorker) => void;
@@ -124,6 +125,7 @@ class ThreadLoop {
   ) {
     const { options, loop, admin, broadcaster } = parts;
     this.#boot = boot;
+    this.#network = createNetwork(options);
     this.#plugins = parts.plugins;
     this.#report = parts.report;
     this.#signal = new ControlSignal(boot.signalWord, () => this.#drainSignals());
@@ -131,7 +133,7 @@ class ThreadLoop {
       options,
       addresses: { ...options, standaloneAddress: null, replicaAddress: null },
       loop,
-      network: createNetwork(options),
+      network: this.#network,
       admin,
       plugins: parts.plugins.host,
       loops: broadcaster,
@@ -175,6 +177,9 @@ class ThreadLoop {
         break;
       case 'upstream-login':
         this.serving.useUpstreamLogin(message.login);
+        break;
+      case 'socket-check':
+        this.#network.servers.recordSocketCheck(message.check);
         break;
       case 'drain':
         this.#drainScope = message.scope;

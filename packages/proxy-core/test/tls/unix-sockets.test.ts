@@ -122,10 +122,11 @@ async function leaveStaleSocket(path: string): Promise<void> {
 }
 
 test.each([
-  ['has been deleted', rmSync],
-  ['is left over from an earlier run', leaveStaleSocket],
-])('manages and serves a running server whose socket %s', async (_, breakSocket) => {
-  const [first, second] = await Promise.all([startHost(), startHost()]);
+  ['has been deleted', rmSync, 1],
+  ['is left over from an earlier run', leaveStaleSocket, 1],
+  ['is left over, in a worker thread', leaveStaleSocket, 2],
+])('manages and serves a running server whose socket %s', async (_, breakSocket, threads) => {
+  const [first, second] = await Promise.all([startHost(threads), startHost()]);
   await breakSocket(first.server.unixSocketPath!);
   await ManagedShard.start(first.side, second.side, {
     tls: readTlsFiles(tls.options),
