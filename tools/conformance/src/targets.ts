@@ -18,6 +18,8 @@ export interface Target {
 const LAST_SLOT = '16383';
 const HALVES = ['0-8191', `8192-${LAST_SLOT}`];
 const DEBUG_ARGS = ['--enable-debug-command', 'yes'];
+/** The testkit's default has one more database, which a proxy keeps for itself. */
+const REFERENCE_ARGS = [...DEBUG_ARGS, '--databases', '16'];
 const PROXY_OPTIONS = {
   address: '127.0.0.1:0',
   sockets: 'raw-handle',
@@ -26,14 +28,13 @@ const PROXY_OPTIONS = {
 
 /** Starts a standalone Redis server. */
 export async function startPlainRedis(args: readonly string[] = []): Promise<Target> {
-  // The testkit's default has one more database, which a proxy keeps for itself.
-  const redis = await startRedis({ args: [...DEBUG_ARGS, '--databases', '16', ...args] });
+  const redis = await startRedis({ args: [...REFERENCE_ARGS, ...args] });
   return { address: redis.address, redisAddresses: [redis.address], stop: () => redis.stop() };
 }
 
 /** Starts a single-node Redis Cluster. */
 export async function startClusterRedis(): Promise<Target> {
-  const args = [...DEBUG_ARGS, '--cluster-announce-ip', '127.0.0.1'];
+  const args = [...REFERENCE_ARGS, '--cluster-announce-ip', '127.0.0.1'];
   const [redis] = (await startRedisCluster({ args })).nodes;
   return { address: redis.address, redisAddresses: [redis.address], stop: () => redis.stop() };
 }

@@ -208,12 +208,26 @@ const NOSCRIPT_WORDING: KnownDifference = {
   example: [LOGIN, ['EVALSHA', '0'.repeat(40), '1', 'b']],
 };
 
+const COMPILE_ERROR: KnownDifference = {
+  name: 'EVALSHA of a script that has just failed to compile',
+  reason: 'The proxy has cached the source, and learns only from this call that it is invalid.',
+  request: /evalsha/i,
+  ours: /-ERR Error compiling script/,
+  theirs: /-NOSCRIPT /,
+  example: [
+    LOGIN,
+    ['EVAL', 'return (', '1', 'b'],
+    ['EVALSHA', '728acb63e2aaef0ee859ece5db586bff5d800d1e', '1', 'b'],
+  ],
+};
+
 const USER_DIFFERENCES: Readonly<Record<User, readonly KnownDifference[]>> = {
   default: [],
   acl: [DENIAL_WORDING, NOSCRIPT_WORDING],
   tenant: [
     DENIAL_WORDING,
     NOSCRIPT_WORDING,
+    COMPILE_ERROR,
     {
       name: 'a denied command that a transaction cannot contain',
       reason: 'The proxy checks permissions first. Both errors abort the transaction.',
