@@ -7,7 +7,7 @@ import { installMissingPackages } from './debian-packages.mjs';
 const PACKAGES = 'systemd,dbus,redis-server,etcd-server,etcd-client,openssl,procps,iproute2';
 
 /**
- * Installs a minimal Debian with systemd, Redis and etcd into .tools/debian, for tests that boot it in containers.
+ * Installs a minimal Debian 13 with systemd, Redis and etcd into .tools/debian, for tests that boot it in containers.
  * They are skipped without root or debootstrap.
  *
  * @param {import('./apt.mjs').Setting} setting
@@ -23,7 +23,7 @@ export function fetchDebianRoot(setting) {
   const partial = `${directory}.partial-${process.pid}`;
   mkdirSync(partial, { recursive: true });
   try {
-    const args = ['--variant=minbase', `--include=${PACKAGES}`, 'bookworm', partial];
+    const args = ['--variant=minbase', `--include=${PACKAGES}`, 'trixie', partial];
     // The namespace keeps debootstrap's mounts off the host, even if it is interrupted.
     const result = spawnSync('unshare', ['--mount', 'debootstrap', ...args], {
       env,
