@@ -176,10 +176,11 @@ test.each(['2', '3'])(
     await using direct = await RawClient.connect(fixture.redis[0]!.address);
     for (const client of [proxied, direct]) await client.command('HELLO', protocol);
     await recordTranscript(proxied, ['SET a 1', 'GET a', 'GET a', 'MULTI', 'XLEN s', 'EXEC']);
-    await recordTranscript(direct, ['CONFIG GET save', 'CONFIG GET save']);
+    // Subcommands that the proxy never sends, so that their counts cannot change between the two transcripts.
+    await recordTranscript(direct, ['XINFO HELP', 'XINFO HELP', 'XINFO STREAM s']);
     const lines = [
-      'LATENCY HISTOGRAM set get nosuch config',
-      'LATENCY HISTOGRAM config|get',
+      'LATENCY HISTOGRAM set get nosuch xinfo',
+      'LATENCY HISTOGRAM xinfo|help',
       'LATENCY HISTOGRAM GET get',
       'LATENCY HISTOGRAM nosuch',
     ];
