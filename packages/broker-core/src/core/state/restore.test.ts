@@ -21,11 +21,19 @@ function changed(path: readonly (string | number)[], value: unknown): Json {
 const CHUNK = ['clusters', 'demo', 'chunks', 0] as const;
 const PROXY = ['all_proxies', '10.0.1.1:6001'] as const;
 
+test.each([
+  { epoch: 2 ** 52 + 1, code: null },
+  { epoch: 1.5 * 2 ** 52 + 1, code: 'INVALID_BODY' },
+])('loads a state with epoch $epoch, and restoring it gives $code', ({ epoch, code }) => {
+  const parsed = parseDump(changed(['global_epoch'], epoch));
+  assert(parsed.ok);
+  expect(new CheckedStore().code({ kind: 'restore', store: parsed.value })).toBe(code);
+});
+
 describe('malformed dumps', () => {
   test.each<{ path: (string | number)[]; value: unknown; field: string }>([
     { path: ['global_epoch'], value: -1, field: 'global_epoch' },
     { path: ['global_epoch'], value: 2 ** 53, field: 'global_epoch' },
-    { path: ['global_epoch'], value: 2 ** 52 + 1, field: 'global_epoch' },
     { path: ['global_epoch'], value: '7', field: 'global_epoch' },
     { path: ['clusters'], value: [], field: 'clusters' },
     { path: ['clusters', 'demo', 'name'], value: 'a b', field: 'clusters.demo.name' },

@@ -12,6 +12,9 @@ import { storeViolations } from './invariants.ts';
 import type { StoreState } from './model.ts';
 import { createOutOfSync, mapTrackedShards } from './shard-record.ts';
 
+// A forced epoch keeps growing, and its dumps must stay usable. Loading has no limit, because a restored one grows too.
+const RESTORED_EPOCH_MAX = 1.5 * FORCED_EPOCH_MAX;
+
 /** A state parsed from a dump, or the validation error. */
 export type LoadedDump = { readonly ok: true; readonly value: StoreState } | StoreError;
 
@@ -37,10 +40,6 @@ export function parseDump(dump: unknown): LoadedDump {
     const message = `version: expected ${needed}, because ${version} has only chunks and proxies with two servers`;
     return { ok: false, code: 'INVALID_BODY', message, field: 'version' };
   }
-  if (parsed.value.globalEpoch > FORCED_EPOCH_MAX) {
-    const message = `global_epoch: exceeds the maximum of ${FORCED_EPOCH_MAX}`;
-    return { ok: false, code: 'INVALID_BODY', message, field: 'global_epoch' };
-  }
   const [violation] = storeViolations(parsed.value);
   if (violation !== undefined) {
     return {
@@ -65,6 +64,11 @@ export function restore(state: StoreState, dump: StoreState, withTokens = false)
   if (epoch < state.globalEpoch) {
     const message = `global_epoch: ${epoch} is below the current ${state.globalEpoch}`;
     return rejected(state, 'EPOCH_SMALLER_THAN_CURRENT', message);
+  }
+  if (epoch > RESTORED_EPOCH_MAX) {
+    const message = `global_epoch: exceeds the maximum of ${RESTORED_EPOCH_MAX}`;
+    const outcome = { ok: false, code: 'INVALID_BODY', message, field: 'global_epoch' } as const;
+    return { state, events: [], outcome };
   }
   const restored = withoutInSyncReplicas(store);
   // A standby broker receives the same state repeatedly and does not need to persist it again.
