@@ -137,6 +137,8 @@ const failoverQuerySchema = wireObject(
     isForced: flagSchema,
     /** Fails over only the shard of this Redis master, and keeps the proxy in service. A 0.6 broker ignores it. */
     node: orNull(nodeAddressSchema),
+    /** Replaces a proxy without masters only if it is still marked as failed or reported by a quorum. Coordinators set it. */
+    onlyIfDown: flagSchema,
   },
   { isForced: 'force' },
 );

@@ -130,7 +130,7 @@ export class BrokerGateway {
   }
 
   async failover(address: NodeAddress, node: NodeAddress | null): Promise<void> {
-    await this.#client.failover(address, node === null ? {} : { node });
+    await this.#client.failover(address, node === null ? { onlyIfDown: true } : { node });
   }
 
   /** Registers a failed proxy again. The broker responds with ALREADY_EXISTED but still clears its failure marks. */

@@ -230,7 +230,9 @@ export class BrokerModel {
     isForced = false,
   ): void {
     this.#fetchStatuses(listProxiesToCheckForFailover(this.state, address), (statuses) =>
-      respond(this.run({ kind: 'failover', address, node, statuses, isForced })),
+      respond(
+        this.run({ kind: 'failover', address, node, statuses, isForced, onlyIfDown: !isForced }),
+      ),
     );
   }
 

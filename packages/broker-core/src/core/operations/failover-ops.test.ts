@@ -60,6 +60,25 @@ function taskEpochs(store: CheckedStore): number[] {
 }
 
 describe('failover of a member', () => {
+  test("ignores a coordinator's request that arrives after the proxy has registered again", () => {
+    const store = storeWithCluster(2, 4);
+    store.step(forcedFailover(1));
+    expect(store.code(addProxyCommand(1))).toBe('ALREADY_EXISTED');
+    const request: StoreCommand = {
+      kind: 'failover',
+      address: proxyAt(1),
+      node: null,
+      statuses: statusesWithout(store, 1),
+      isForced: false,
+      onlyIfDown: true,
+    };
+    store.step(request);
+    expect([...store.state.failedProxies]).toEqual([]);
+    store.report(1);
+    store.step(request);
+    expect([...store.state.failedProxies]).toEqual([proxyAt(1)]);
+  });
+
   test('switches the roles, replaces the proxy and returns the replacement', () => {
     const store = storeWithCluster(3, 4);
     expect(store.epochs).toEqual([4, 4]);

@@ -90,7 +90,9 @@ export function failMember(
   }
   if (isForced) return markFailedAndReplace(state, member, [], context);
   // One coordinator may be slow to notice that the proxy is back, and its replicas may be in sync again by then.
-  if (state.failures.has(address) && !isDown(state, address, context)) return done(state, []);
+  // Registering again removes all reports, so then only the flag tells its request from an operator's.
+  const needsQuorum = command.onlyIfDown === true || state.failures.has(address);
+  if (needsQuorum && !isDown(state, address, context)) return done(state, []);
   if (member.shards.some(isPromoting)) return done(state, []);
   const unavailable = findUnavailableMaster(member, command);
   if (unavailable !== undefined) {

@@ -105,7 +105,11 @@ export interface StoreCommands {
   'withdraw-report': { address: NodeAddress; reporterId: string };
   'purge-failures': object;
   /** If `node` is set, only the shard of that master is failed over, and the proxy stays in service. */
-  failover: { address: NodeAddress; node: NodeAddress | null } & PromotionInput;
+  failover: {
+    address: NodeAddress;
+    node: NodeAddress | null;
+    onlyIfDown?: boolean;
+  } & PromotionInput;
   /** Requests of masters to change the sync state of their replicas. */
   'sync-shards': { requests: readonly SyncRequest[] };
   drain: { address: NodeAddress } & Pick<PromotionInput, 'statuses'>;
