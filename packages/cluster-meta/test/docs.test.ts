@@ -10,9 +10,11 @@ const SECTION = /(?<=<!-- settings:cluster -->).*(?=<!-- end of settings:cluster
 it('docs/reference/configuration.md lists the cluster settings (UPDATE_DOCS=1 writes them)', () => {
   const items = CLUSTER_SETTINGS.filter(({ managedBy }) => !managedBy).map((setting) => {
     const doc = setting.doc.replaceAll(/\w+_\w+/g, '`$&`');
+    const initial = setting.getValue(DEFAULT_CLUSTER_CONFIG);
     const values = setting.choices?.map((choice) => `\`${choice}\``).join(', ') ?? 'integer';
     const note = setting.canChangeDuringMigration ? ' Can change during a migration.' : '';
-    return `- **\`${setting.name}\`** (${values}; default \`${setting.getValue(DEFAULT_CLUSTER_CONFIG)}\`): ${doc}${note}`;
+    const details = initial === '' ? 'unset by default' : `${values}; default \`${initial}\``;
+    return `- **\`${setting.name}\`** (${details}): ${doc}${note}`;
   });
   const wanted = `\n\n${items.join('\n')}\n\n`;
   const page = readFileSync(PAGE, 'utf8');

@@ -26,9 +26,21 @@ function describeWrite({ name, write }: ConfigParameter): string {
   return typeof write === 'string' && findWritableName(name) === null ? 'no' : 'without a broker';
 }
 
+/** Whether a parameter only shows the setting of the same name, which the page already describes. */
+const isReadOnlySetting = (parameter: ConfigParameter): boolean =>
+  parameter.description === null && describeWrite(parameter) === 'no';
+
+function renderReadOnlySettings(): string {
+  const names = parameters()
+    .filter(isReadOnlySetting)
+    .map(({ name }) => `\`${name}\``);
+  return `These settings can only be read: ${names.join(', ')}.`;
+}
+
 /** Pads columns like the repository's formatter, so that formatting does not change the table. */
 function renderTable(): string {
-  const rows = parameters().map((parameter) => [
+  const described = parameters().filter((parameter) => !isReadOnlySetting(parameter));
+  const rows = described.map((parameter) => [
     `\`${parameter.name}\``,
     parameter.description ?? `The setting \`${toSettingName(parameter)}\`.`,
     describeWrite(parameter),
@@ -48,7 +60,7 @@ test('lists the parameters in docs/reference/configuration.md (UPDATE_DOCS=1 reg
   const [from, to] = [page.indexOf(BEGIN), page.indexOf(END)];
   expect(from).toBeGreaterThan(0);
   const head = page.slice(0, from + BEGIN.length);
-  const expected = `${head}\n\n${renderTable()}\n\n${page.slice(to)}`;
+  const expected = `${head}\n\n${renderTable()}\n\n${renderReadOnlySettings()}\n\n${page.slice(to)}`;
   if (process.env['UPDATE_DOCS'] === '1') writeFileSync(PAGE, expected);
   else expect(page).toBe(expected);
 });

@@ -44,6 +44,13 @@ describe('replaceSettingsTable', () => {
     expect(replaceSettingsTable(text ?? '', SAMPLE)).toBe(text);
   });
 
+  it('links to an identical table of an earlier program', () => {
+    const other = settingsTable({ ...SAMPLE, name: 'other' }).replace('are kept', 'are lost');
+    const text = replaceSettingsTable(`${other}\n\n${marks}`, SAMPLE);
+    expect(text).toContain('### sample: Network\n\nThe same as [other: Network](#other-network).');
+    expect(text).toContain('### sample: Limits\n\n| Key');
+  });
+
   it('returns null if the markers are missing', () => {
     expect(replaceSettingsTable('nothing', SAMPLE)).toBeNull();
   });

@@ -5,12 +5,19 @@ import type { Program, SettingDefinition } from './definition.ts';
 import { toVariableName } from './environment.ts';
 import { formatDefault } from './help.ts';
 
-/** Renders a program's settings as Markdown, with one table per group. */
-export function settingsTable(program: Program): string {
+/**
+ * Renders a program's settings as Markdown, with one table per group.
+ * @param precedingText The page so far. A table that it already has is replaced by a link.
+ */
+export function settingsTable(program: Program, precedingText = ''): string {
+  const earlier = [...precedingText.matchAll(/^### (.+)\n\n(\|.*(?:\n\|.*)*)/gm)];
   const groups = groupBy(getAllSettings(program), ([, { group }]) => group);
   const parts = [...groups].map(([group, settings]) => {
     const rows = settings.map(([key, definition]) => formatRow(key, definition));
-    return `### ${program.name}: ${group}\n\n${formatMarkdownTable([HEADER, ...rows])}`;
+    const table = formatMarkdownTable([HEADER, ...rows]);
+    const title = earlier.find((section) => section[2] === table)?.[1];
+    const body = title === undefined ? table : `The same as ${formatHeadingLink(title)}.`;
+    return `### ${program.name}: ${group}\n\n${body}`;
   });
   return parts.join('\n\n');
 }
@@ -26,7 +33,11 @@ export function replaceSettingsTable(markdown: string, program: Program): string
   const to = markdown.indexOf(end, from);
   if (from === -1 || to === -1) return null;
   const head = markdown.slice(0, from + begin.length);
-  return `${head}\n\n${settingsTable(program)}\n\n${markdown.slice(to)}`;
+  return `${head}\n\n${settingsTable(program, head)}\n\n${markdown.slice(to)}`;
+}
+
+function formatHeadingLink(title: string): string {
+  return `[${title}](#${title.toLowerCase().replaceAll(/:? /g, '-')})`;
 }
 
 const HEADER = ['Key', 'Type', 'Default', 'Description'];

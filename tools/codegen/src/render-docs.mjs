@@ -26,6 +26,18 @@ const POLICY_LABELS = {
   reject: 'rejected',
 };
 
+/** Local commands whose summary would only repeat the Redis documentation. */
+const AS_IN_REDIS = [
+  /\|help$/,
+  /^(auth|echo|hello|ping|quit|reset|readonly|readwrite|multi|discard|unwatch|[ps]?unsubscribe)$/,
+  /^acl\|(cat|dryrun|genpass|getuser|list|users|whoami)$/,
+  /^client\|(caching|getname|getredir|id|info|kill|list|setinfo|setname|trackinginfo|unblock|unpause)$/,
+  /^cluster\|(info|keyslot|myid|myshardid|nodes|replicas|shards|slaves|slots)$/,
+  /^command($|\|(count|getkeys|getkeysandflags|info|list)$)/,
+  /^(function|script)\|(delete|dump|exists|flush|kill|list|restore|stats)$/,
+  /^(latency|slowlog)\|(history|len|reset)$/,
+];
+
 export function renderDocs(rows, reasons) {
   const listed = rows.filter((row) => row.subcommands.length === 0 || row.name === 'command');
   const texts = new Map(reasons);
@@ -56,7 +68,7 @@ The proxy handles each Redis 7.2 command in one of five ways:
 - **local** (${local}): handled by the proxy itself.
 - **rejected** (${rejected}): fails with an error that gives the reason below.
 
-\`COMMAND\` lists all commands that are not rejected.
+\`COMMAND\` lists all commands that are not rejected. See also [Proxy behavior](proxy-behavior.md).
 
 ## Module commands and newer commands
 
@@ -82,27 +94,35 @@ While no server can reply to the first query, for example because a script block
 - With [compression](../guides/compression.md), module commands see the compressed bytes.`;
 }
 
-/** Commands that are simply forwarded behave as Redis documents them, so they are only named. */
+/** Only names the commands that behave as Redis documents them, and gives each reason for a rejection once. */
 function renderGroup(rows, reasons) {
-  const plain = rows.filter(
-    (row) => row.handling === 'forward' && row.condition === '' && row.dedicatedWhen === '',
-  );
-  const others = rows.filter((row) => !plain.includes(row));
-  const parts = [];
-  if (plain.length > 0) parts.push(`Forwarded: ${plain.map(formatName).join(', ')}.`);
-  if (others.length > 0) parts.push(table(others.map((row) => cells(row, reasons))));
-  return parts;
+  const labels = new Set(rows.map((row) => findListLabel(row, reasons)));
+  const select = (label) => rows.filter((row) => findListLabel(row, reasons) === label);
+  const lists = [...labels]
+    .filter((label) => label !== null)
+    .toSorted((a, b) => (a < b ? -1 : 1))
+    .map((label) => `${label}: ${select(label).map(formatName).join(', ')}.`);
+  return labels.has(null) ? [...lists, table(select(null).map(cells))] : lists;
+}
+
+/** Returns the label of the list that names a command, or `null` if it needs a description. */
+function findListLabel(row, reasons) {
+  if (row.handling === 'reject') return `Rejected (${reasons.get(row.reason)})`;
+  if (row.condition !== '' || row.dedicatedWhen !== '') return null;
+  if (row.handling === 'forward') return 'Forwarded';
+  if (row.handling === 'dedicated' && !row.name.startsWith('wait')) return 'Dedicated';
+  const isPlain = row.handling === 'local' && AS_IN_REDIS.some((names) => names.test(row.name));
+  return isPlain ? 'Local' : null;
 }
 
 function formatName(row) {
   return `\`${row.name.toUpperCase().replace('|', ' ')}\``;
 }
 
-function cells(row, reasons) {
-  const note = row.handling === 'reject' ? reasons.get(row.reason) : row.summary;
+function cells(row) {
   const condition = row.condition === '' ? '' : ` (only ${row.condition})`;
   const when = row.dedicatedWhen === '' ? '' : ` (${row.dedicatedWhen}: dedicated)`;
-  return [formatName(row), POLICY_LABELS[row.handling], `${note}${condition}${when}`];
+  return [formatName(row), POLICY_LABELS[row.handling], `${row.summary}${condition}${when}`];
 }
 
 /** Renders a Markdown table, padded the way the formatter would pad it. */
