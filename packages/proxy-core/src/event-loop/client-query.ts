@@ -1,4 +1,4 @@
-// The wire format of UMCTL CLIENTS, with which one proxy queries the clients of another: see docs/reference/protocols.md.
+// The wire format of UMCTL CLIENTS, with which one proxy queries the clients of another.
 import { getReplyItems, type RespValue, RespWriter } from '@undermoon/resp';
 import {
   type ClientFilter,
