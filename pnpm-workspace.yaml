@@ -27,7 +27,6 @@ catalog:
   # Never imported. Pinned because fastify would pull in a later version that requires Node.js 22.
   light-my-request: 6.6.0
   nanotar: 0.3.0
-  ora: 9.4.1
   pino: 10.4.0
   playwright-core: 1.66.1
   preact: 11.3.0

@@ -1,4 +1,4 @@
-import { copyFile } from 'node:fs/promises';
+import { copyFile, cp, writeFile } from 'node:fs/promises';
 import { setFlagsFromString } from 'node:v8';
 import { defineConfig, type Options } from 'tsup';
 
@@ -14,7 +14,7 @@ const shared: Options = {
 // With `isolatedDeclarations`, the declarations of a file follow from its syntax alone, so the compiler need not load
 // or check anything else. `pnpm typecheck` checks the types. The option is not in tsconfig.base.json, because that
 // also applies to the sources of broker-api, which infers its types.
-const compilerOptions = {
+export const compilerOptions = {
   isolatedDeclarations: true,
   noCheck: true,
   noResolve: true,
@@ -68,3 +68,16 @@ export const cliWithZod = (onSuccess?: () => Promise<void>): ReturnType<typeof d
       await onSuccess?.();
     },
   });
+
+/** Copies the files that the broker's API page serves. As a dependency, their package would bring a static file server. */
+export async function copySwaggerUi(): Promise<void> {
+  const source = 'node_modules/@fastify/swagger-ui';
+  for (const name of ['swagger-ui-bundle.js', 'swagger-ui.css', 'favicon-32x32.png']) {
+    await cp(`${source}/static/${name}`, `dist/swagger-ui/${name}`);
+  }
+  await copyFile(`${source}/LICENSE`, 'dist/swagger-ui/fastify-license.txt');
+  await writeFile(
+    'dist/swagger-ui/NOTICE',
+    'Swagger UI, copyright SmartBear Software Inc., Apache License 2.0, as distributed in @fastify/swagger-ui.\n',
+  );
+}

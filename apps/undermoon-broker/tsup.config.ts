@@ -1,5 +1,8 @@
 import { buildWeb } from '../../packages/console/web/build.ts';
-import { cliWithZod } from '../../tsup.base.ts';
+import { cliWithZod, copySwaggerUi } from '../../tsup.base.ts';
 
 // The bundled console looks for its page next to the bundle.
-export default cliWithZod(() => buildWeb('dist/web'));
+export default cliWithZod(async () => {
+  await buildWeb('dist/web');
+  await copySwaggerUi();
+});

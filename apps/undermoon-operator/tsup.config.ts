@@ -1,3 +1,3 @@
-import { cli } from '../../tsup.base.ts';
+import { cliWithZod } from '../../tsup.base.ts';
 
-export default cli();
+export default cliWithZod();

@@ -1,3 +1,3 @@
-import { lib } from '../../tsup.base.ts';
+import { copySwaggerUi, lib } from '../../tsup.base.ts';
 
-export default lib({ entry: ['src/index.ts', 'src/etcd.ts'] });
+export default lib({ entry: ['src/index.ts', 'src/etcd.ts'], onSuccess: copySwaggerUi });

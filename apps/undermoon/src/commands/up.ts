@@ -89,7 +89,7 @@ export const UP_COMMAND: Command = {
     'undermoon up --json --port 21001 --broker-port 21999 --dir /tmp/demo',
   ],
   run: async (invocation) => {
-    // Loaded lazily, so that other commands do not pay for the spinner and the cluster client.
+    // Loaded lazily, so that other commands do not pay for the cluster client.
     const { createReporter } = await import('../up/reporter.ts');
     const { runUp } = await import('../up/run-up.ts');
     const { stdout, stderr } = process;

@@ -1,5 +1,4 @@
 import type { Snapshot } from '@undermoon/admin';
-import ora, { type Ora } from 'ora';
 
 import { formatStatusTable, type TableStyle } from '../output/status-table.ts';
 import { isErrorEvent, formatEvent, type UpEvent } from './events.ts';
@@ -15,7 +14,7 @@ export interface Reporter {
   readonly ready: (info: ReadyInfo, members: readonly string[]) => void;
   readonly event: (event: UpEvent) => void;
   readonly snapshot: (snapshot: Snapshot | null) => void;
-  /** Stops the spinner. */
+  /** Erases the current startup step. */
   readonly close: () => void;
 }
 
@@ -76,29 +75,28 @@ function createPlainReporter({ stdout, stderr, quiet, self }: ReporterOptions): 
 }
 
 function createTerminalReporter({ stdout, hasColor, self }: ReporterOptions): Reporter {
-  let spinner: Ora | null = null;
+  const step = new LiveScreen(stdout);
   const screen = new LiveScreen(stdout);
-  const endSpinner = (): void => {
-    spinner?.stop();
-    spinner = null;
-  };
+  const eraseStep = (): void => step.draw([]);
   return {
-    progress: (text) => {
-      // By default, ora takes over stdin and would intercept Ctrl-C.
-      spinner ??= ora({ stream: stdout, discardStdin: false });
-      spinner.start(text);
-    },
+    progress: (text) => step.draw([text]),
     note: (text) => {
-      endSpinner();
+      eraseStep();
       stdout.write(`${text}\n`);
     },
     ready: (info, members) => {
-      endSpinner();
+      eraseStep();
       stdout.write(`${formatReadyMessage(info, members, self)}\n\n`);
     },
-    event: (event) => screen.printAbove(formatEventLine(event)),
-    snapshot: (snapshot) => screen.draw(formatStatusLines(snapshot, { hasColor })),
-    close: endSpinner,
+    event: (event) => {
+      eraseStep();
+      screen.printAbove(formatEventLine(event));
+    },
+    snapshot: (snapshot) => {
+      eraseStep();
+      screen.draw(formatStatusLines(snapshot, { hasColor }));
+    },
+    close: eraseStep,
   };
 }
 

@@ -74,10 +74,7 @@ const assets = new Map<string, Promise<Buffer>>();
 
 async function readAsset(name: string): Promise<Buffer> {
   try {
-    // `import.meta` is empty in a CommonJS bundle.
-    const resolver = Module.createRequire(import.meta.url ?? __filename);
-    const manifest = resolver.resolve('@fastify/swagger-ui/package.json');
-    const content = assets.get(name) ?? readFile(join(manifest, '../static', name));
+    const content = assets.get(name) ?? readFile(findAsset(name));
     assets.set(name, content);
     return await content;
   } catch (cause) {
@@ -85,5 +82,16 @@ async function readAsset(name: string): Promise<Buffer> {
     if (getErrorCode(cause) !== 'MODULE_NOT_FOUND') throw cause;
     const message = `Swagger UI is not installed; install @fastify/swagger-ui next to the application's bundle, or read ${API_PREFIX}/openapi.json`;
     throw new BrokerError('ROUTE_NOT_FOUND', message, { cause });
+  }
+}
+
+/** The build copies the files next to this module. The sources and an application's bundle have no such copy. */
+function findAsset(name: string): string {
+  // `import.meta` is empty in a CommonJS bundle.
+  const resolver = Module.createRequire(import.meta.url ?? __filename);
+  try {
+    return resolver.resolve(`./swagger-ui/${name}`);
+  } catch {
+    return join(resolver.resolve('@fastify/swagger-ui/package.json'), '../static', name);
   }
 }

@@ -5,7 +5,7 @@ import {
   type KubernetesObject,
 } from '@undermoon/kubernetes-client';
 import { type Clock, type Logger, sleep } from '@undermoon/runtime';
-import { z } from 'zod';
+import * as z from 'zod';
 
 const LEASE_SECONDS = 15;
 /** A leader that cannot renew for this long steps down, before the others consider the lease expired. */

@@ -3,7 +3,7 @@
 // of the two has changed.
 
 import type { KubernetesClient, KubernetesObject } from '@undermoon/kubernetes-client';
-import { z } from 'zod';
+import * as z from 'zod';
 import { UNDERMOON, type Undermoon } from '../core/resource.ts';
 import { getLayout, getShape } from '../core/shape.ts';
 

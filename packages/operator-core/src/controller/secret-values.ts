@@ -1,5 +1,5 @@
 import { KINDS, type KubernetesClient } from '@undermoon/kubernetes-client';
-import { z } from 'zod';
+import * as z from 'zod';
 import { listSecretNames, type SecretValues } from '../core/objects/secrets.ts';
 import type { Undermoon } from '../core/resource.ts';
 

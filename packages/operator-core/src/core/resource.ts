@@ -1,7 +1,7 @@
 import { REPLICAS_MAX } from '@undermoon/broker-api';
 import type { Kind, KubernetesObject } from '@undermoon/kubernetes-client';
 import { DURABILITIES, type Durability } from '@undermoon/cluster-meta';
-import { z } from 'zod';
+import * as z from 'zod';
 
 /** The `Undermoon` custom resource kind. Each resource describes one cluster. */
 export const UNDERMOON: Kind = {

@@ -1,6 +1,6 @@
 import { getControlPort } from '@undermoon/cluster-meta';
 import type { KubernetesObject } from '@undermoon/kubernetes-client';
-import { z } from 'zod';
+import * as z from 'zod';
 import {
   getObjectNames,
   buildObject,

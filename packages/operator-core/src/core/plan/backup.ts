@@ -7,7 +7,7 @@
 // The stage is recorded on the metadata ConfigMap, which outlives the resource together with the data.
 
 import type { KubernetesObject } from '@undermoon/kubernetes-client';
-import { z } from 'zod';
+import * as z from 'zod';
 import { ARCHIVER_TOKEN, findMetadataMap, getComponent, RESTORE_ANNOTATION } from '../names.ts';
 import { getRevision, REVISION_ANNOTATION } from '../objects/backup.ts';
 import type { BackupPlan, RestoreStage } from '../objects/desired.ts';

@@ -2,7 +2,7 @@
 // admission. A Deployment reports that in a condition, a StatefulSet only in Events.
 
 import type { KubernetesObject } from '@undermoon/kubernetes-client';
-import { z } from 'zod';
+import * as z from 'zod';
 import type { ObservedPod } from './observed-state.ts';
 
 /** The `reason` of the Events that `findCreationFailure` reads. */

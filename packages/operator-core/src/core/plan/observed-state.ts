@@ -1,6 +1,6 @@
 import type { ClusterMemory, MetaStore } from '@undermoon/broker-api';
 import type { KubernetesObject } from '@undermoon/kubernetes-client';
-import { z } from 'zod';
+import * as z from 'zod';
 import { readMaxMemory } from '../objects/storage.ts';
 import type { Undermoon } from '../resource.ts';
 

@@ -2,7 +2,7 @@
 // but never moves a running pod, so the operator deletes one of those that had to share a node.
 
 import type { KubernetesObject } from '@undermoon/kubernetes-client';
-import { z } from 'zod';
+import * as z from 'zod';
 import type { Undermoon } from '../resource.ts';
 import type { AvailableNode, ObservedPod, ObservedState } from './observed-state.ts';
 

@@ -1,5 +1,5 @@
 import { getMaster, type StoredCluster } from '@undermoon/broker-api';
-import { z } from 'zod';
+import * as z from 'zod';
 import { getSelector } from '../names.ts';
 import type { BackupPlan, RestoreStage } from '../objects/desired.ts';
 import type { Undermoon } from '../resource.ts';

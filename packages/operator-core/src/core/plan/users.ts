@@ -1,6 +1,6 @@
 import { applyRules, hashPassword, validateUserName } from '@undermoon/acl';
 import type { ClusterUser } from '@undermoon/cluster-meta';
-import { z } from 'zod';
+import * as z from 'zod';
 import { findKeyProblem, readSecretLines, type SecretValues } from '../objects/secrets.ts';
 import type { Undermoon, UserSpec } from '../resource.ts';
 
