@@ -1,15 +1,61 @@
 // etcd's membership changes only on an operator's command, one member at a time, and new members start as learners.
 // etcd admits one learner at a time, which serializes concurrent joins.
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { listProxies, recoverMetadata } from '@undermoon/admin';
 import { getErrorMessage } from '@undermoon/runtime';
 
+import { issueCertificate } from './certificates.ts';
 import { getPeerUrl } from './config-files.ts';
 import { refuse } from './errors.ts';
 import { fetchCluster } from './growth.ts';
-import { succeeds, type MachineOptions } from './host.ts';
+import { succeeds, type Host, type MachineOptions } from './host.ts';
 import { CONTROL_SERVICES, countControlMachines, PATHS } from './layout.ts';
-import { ETCD_TLS, openMachine, runOnHost, type Machine, type Member } from './machine.ts';
-import type { Bundle } from './state.ts';
+import {
+  adviseOnLostMachine,
+  ETCD_TLS,
+  Machine,
+  openMachine,
+  runOnHost,
+  type Member,
+} from './machine.ts';
+import { listAccepted, type Bundle, type MachineState } from './state.ts';
+
+export const REMOVED =
+  'this machine was removed from the cluster. Run "undermoon machine reset", then join with a new token';
+
+/** Refuses a new machine that would need a seat in etcd and not get one. It has no files yet, so its certificate is temporary. */
+export async function requireAdmission(host: Host, state: MachineState): Promise<void> {
+  const { address, bundle } = state;
+  const authorities = listAccepted(state, 'authorities');
+  const request = { commonName: address, hosts: [address], days: 1 };
+  const { cert, key } = await issueCertificate(authorities[0].etcdCa, request);
+  const directory = await mkdtemp(host.locate('/run/undermoon-join-'));
+  try {
+    const file = `${directory}/etcd.pem`;
+    await writeFile(file, cert + key);
+    const ca = authorities.map(({ etcdCa }) => etcdCa.cert).join('');
+    const machine = new Machine(host, state, { ca, certFile: file, keyFile: file });
+    refuseUsedMember((await machine.listMembers()).find((each) => each.address === address));
+    const voters = machine.state.controlMachines;
+    if (voters.length >= countSeats(bundle, (await fetchCluster(machine))?.replicas)) return;
+    for (const voter of voters) {
+      if (!(await machine.isEtcdRunning(voter)))
+        refuse(
+          `etcd admits no member while the one on ${voter} is down. ${adviseOnLostMachine(voter)}`,
+        );
+    }
+  } finally {
+    await rm(directory, { recursive: true });
+  }
+}
+
+/** Raft is unsafe if a member forgets its log, so a machine without data cannot continue one that has started. */
+function refuseUsedMember(member: Member | undefined): void {
+  if (member === undefined || member.name === '') return;
+  refuse(
+    `etcd still has a member at this address. Run "undermoon machine remove ${member.address}" on another machine, then repeat this command`,
+  );
+}
 
 /** Starts etcd, the broker and the coordinator, unless there are enough control machines without this one. */
 export async function startControlPlane(machine: Machine): Promise<void> {
@@ -56,22 +102,13 @@ async function addLearner(
   const own = members.find((member) => member.address === address);
   const hasData = host.exists(PATHS.etcdData);
   if (own === undefined && hasData) {
-    if ((await listProxies(admin)).every((each) => each.address !== proxyAddress)) {
-      refuse(
-        'this machine was removed from the cluster. Run "undermoon machine reset", then join with a new token',
-      );
-    }
+    if ((await listProxies(admin)).every((each) => each.address !== proxyAddress)) refuse(REMOVED);
     // Only its etcd member is gone, as after a recovery on another machine. It keeps its Redis data.
     const units = CONTROL_SERVICES.map((service) => `undermoon-${service}`);
     await host.systemctl('disable', '--now', ...units);
     await host.step('delete the data of the former etcd member', () => host.delete(PATHS.etcdData));
   }
-  // Raft is unsafe if a member forgets its log.
-  if (own !== undefined && own.name !== '' && !hasData) {
-    refuse(
-      `etcd still has a member at this address. Run "undermoon machine remove ${address}" on another machine, then repeat this command`,
-    );
-  }
+  if (!hasData) refuseUsedMember(own);
   if (controlMachines.length >= seats) {
     // Another machine was promoted just before this one became a learner.
     if (own?.isLearner === true) await machine.withEtcd((etcd) => etcd.removeMember(own.id));
@@ -125,8 +162,7 @@ export function recoverMachine(options: ConfirmOptions = {}): Promise<readonly s
     const { address, controlMachines } = machine.state;
     const members = hasQuorum ? controlMachines : await listKnownMembers(machine);
     for (const other of members.filter((each) => each !== address)) {
-      if (!hasQuorum && !(await succeeds(machine.withEtcd((etcd) => etcd.getStatus(), [other]))))
-        continue;
+      if (!hasQuorum && !(await machine.isEtcdRunning(other))) continue;
       const fix = hasQuorum
         ? 'See "undermoon machine list", and use "undermoon machine remove" for a lost machine'
         : `If a majority is lost for good, run "systemctl disable --now undermoon-etcd" on ${other} and repeat this command. Then run "undermoon join" there`;

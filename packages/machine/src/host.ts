@@ -21,6 +21,8 @@ export type MachineEvent =
   | { readonly type: 'step'; readonly text: string }
   /** The current action is taking a while, for this reason. */
   | { readonly type: 'waiting'; readonly text: string }
+  /** The operation continues, but the operator should know this. */
+  | { readonly type: 'warning'; readonly text: string }
   /** A dry run would write this file. `text` is `null` if it is secret. */
   | { readonly type: 'file'; readonly path: string; readonly text: string | null };
 

@@ -4,6 +4,7 @@ import {
   DURABILITIES,
   getProxyHealth,
   getStatus,
+  listProxies,
   registerProxy,
   toClusterName,
   undrainProxy,
@@ -12,7 +13,7 @@ import { REPLICAS_MAX } from '@undermoon/broker-api/client';
 import { getErrorMessage } from '@undermoon/runtime';
 
 import { listBrokers } from './config-files.ts';
-import { countSeats, startControlPlane } from './control-plane.ts';
+import { countSeats, REMOVED, requireAdmission, startControlPlane } from './control-plane.ts';
 import { MachineError, refuse } from './errors.ts';
 import { checkServing, createFirstCluster, growCluster, lowerMaxMemory } from './growth.ts';
 import { LONG_WAIT_MS, succeeds, type Host, type MachineOptions } from './host.ts';
@@ -165,8 +166,7 @@ export function joinMachine(options: JoinOptions = {}): Promise<void> {
     }
     problems.push(...misfits);
     const { programs, release } = await requirePrograms(host, options, problems, engineVersion);
-    await installRelease(host, release);
-    await setUp(host, {
+    const state = {
       ...programs,
       address,
       bundle,
@@ -174,7 +174,10 @@ export function joinMachine(options: JoinOptions = {}): Promise<void> {
       controlMachines,
       rotation,
       joining: { lowersMaxMemory },
-    });
+    };
+    await requireAdmission(host, state);
+    await installRelease(host, release);
+    await setUp(host, state);
   });
 }
 
@@ -262,6 +265,11 @@ async function resume(
       `this machine is already set up with another --${option}. Omit the option, or ${fixes[changed]}`,
     );
   }
+  if (state.joining === undefined) {
+    // No broker may respond until this command has started one.
+    const proxies = await listProxies(getAdminOptions(host, state)).catch(() => null);
+    if (proxies?.every((each) => each.host !== state.address)) refuse(REMOVED);
+  }
   // The network may have changed since the first attempt checked it.
   await setUp(host, state, options.skipCheck !== true && state.joining?.createsCluster !== true);
   return true;
@@ -286,6 +294,7 @@ async function setUp(host: Host, state: MachineState, checksLinks = false): Prom
   if (joining?.lowersMaxMemory === true) await lowerMaxMemory(machine);
   if (joining !== undefined)
     await host.retry('register the proxy', () => register(machine, checksLinks));
+  else await host.step('cancel any pending removal', () => cancelRemoval(machine, state.address));
   if (joining?.createsCluster === true)
     await host.retry(`create the cluster ${state.bundle.cluster}`, () =>
       createFirstCluster(machine),
@@ -322,10 +331,7 @@ async function register(machine: Machine, checksLinks: boolean): Promise<string 
 async function findOwnProblem({ admin, proxyAddress }: Machine): Promise<string | null> {
   const { snapshot } = await getStatus(admin);
   const own = snapshot.proxies.find(({ address }) => address === proxyAddress);
-  if (own === undefined)
-    refuse(
-      'this machine was removed from the cluster. Run "undermoon machine reset", then join with a new token',
-    );
+  if (own === undefined) refuse(REMOVED);
   const health = getProxyHealth({ ...own, isDrained: false });
   return health === 'ok' || health === 'memory full'
     ? null

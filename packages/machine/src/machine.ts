@@ -81,7 +81,7 @@ export async function openMachine(
   const state = await readState(host);
   if (state === null)
     refuse(
-      'this machine belongs to no cluster. Run "undermoon init <name>" or "undermoon join <token>"',
+      'this machine belongs to no cluster. Run "undermoon init <name>", or the join command that "undermoon machine invite" prints on a member',
     );
   return new Machine(host, state);
 }
@@ -112,8 +112,10 @@ export function getAdminOptions(
 export class Machine {
   readonly host: Host;
   state: MachineState;
+  readonly #etcdTls: TlsOptions;
 
-  constructor(host: Host, state: MachineState) {
+  constructor(host: Host, state: MachineState, etcdTls: TlsOptions = ETCD_TLS) {
+    this.#etcdTls = etcdTls;
     this.host = host;
     this.state = state;
   }
@@ -187,7 +189,7 @@ export class Machine {
     addresses: readonly string[] = this.state.controlMachines,
   ): Promise<T> {
     const endpoints = addresses.map((address) => `https://${address}:${PORTS.etcd}`);
-    const etcd = this.host.system.connectEtcd(endpoints, ETCD_TLS);
+    const etcd = this.host.system.connectEtcd(endpoints, this.#etcdTls);
     try {
       return await request(etcd);
     } finally {
@@ -218,6 +220,11 @@ export class Machine {
     const all = [...(await this.listMembers()), ...(await listProxies(this.admin))];
     const addresses = new Set(all.map(({ address }) => address.replace(/:\d+$/, '')));
     return [...addresses].toSorted((a, b) => a.localeCompare(b, 'en', { numeric: true }));
+  }
+
+  /** Checks whether a machine's etcd member responds, even without a quorum. */
+  isEtcdRunning(address: string): Promise<boolean> {
+    return succeeds(this.withEtcd((etcd) => etcd.getStatus(), [address]));
   }
 
   /** Returns why a service of a control machine does not work, or `null`. */
@@ -272,6 +279,10 @@ export class Machine {
     // One file, so that the certificate and its key change together.
     return cert + chain + key;
   }
+}
+
+export function adviseOnLostMachine(address: string): string {
+  return `Start it. If it is gone for good, run "undermoon machine remove ${address}" on a machine of the cluster, and follow its advice`;
 }
 
 function describeUnresponsive(service: string, address: string): string {

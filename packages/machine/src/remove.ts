@@ -3,25 +3,23 @@ import {
   failOverProxy,
   findAvailabilityProblems,
   getStatus,
-  isUnresponsive,
   warnOfLastSpare,
   listProxies,
   removeProxy,
   undrainProxy,
   type ProxyStatus,
-  type Snapshot,
 } from '@undermoon/admin';
 import { getErrorMessage } from '@undermoon/runtime';
 
 import { renderConfigs, renderCredentials } from './config-files.ts';
 import type { ConfirmOptions } from './control-plane.ts';
 import { refuse } from './errors.ts';
-import { findShortage, formatScaleCommand, isLost, readCluster } from './growth.ts';
+import { isLost } from './growth.ts';
 import { LONG_WAIT_MS, succeeds } from './host.ts';
 import { listDataDirectories, listRedisUnits, PATHS, PORTS } from './layout.ts';
 import { ETCD_PREFIX, openMachine, runOnHost, type Machine } from './machine.ts';
 import { deleteReleases } from './release.ts';
-import { findLargestShape } from './sizing.ts';
+import { planRemoval, requireControlPlaneWithout } from './removal-plan.ts';
 import { renderUnits } from './unit-files.ts';
 
 /** Followed by the address of a lost machine that stays registered until another one has taken over its servers. */
@@ -43,50 +41,38 @@ export interface ResetOptions extends ConfirmOptions {
  * Moves a machine's servers to the other machines, unregisters it and removes its etcd member. The machine keeps its
  * data and its credentials: see `resetMachine` and `rotateMachine`.
  * @returns `false` if it is lost and the others have no room for its servers. The next `joinMachine` then finishes.
- * @throws MachineError REFUSED if a shard would lose its only in-sync copy or etcd its quorum, or if the machine is
- * running and the others have no room
+ * @throws MachineError REFUSED, before any change, if a shard would lose its only in-sync copy or the control plane would
+ * stop, or if the machine is running and its servers cannot be moved
  */
 export function removeMachine(options: RemoveOptions): Promise<boolean> {
   return runOnHost(options, ['address', 'confirm'], async (host) => {
     const { address } = options;
     const machine = await openMachine(host);
-    const member = (await machine.listMembers()).find((each) => each.address === address);
-    const { snapshot } = await getStatus(machine.admin);
-    const proxy = snapshot.proxies.find((each) => each.address === `${address}:${PORTS.proxy}`);
-    if (member === undefined && proxy === undefined)
-      refuse(`the cluster has no machine ${address}. See "undermoon machine list"`);
-    const unsafe = proxy && findOnlyCopy(snapshot, proxy);
-    if (unsafe !== undefined)
-      refuse(
-        `${unsafe} may have the only in-sync copy of its shard. Follow the advice of "undermoon status" first`,
-      );
-    await requireQuorumWithout(machine, address);
-    const shortage = proxy ? await findShortage(machine, proxy) : null;
-    if (proxy !== undefined && shortage !== null && proxy.epoch !== null)
-      refuse(
-        `the other machines have no room for its servers. ${await adviseOnRoom(machine, snapshot, proxy)}`,
-      );
+    const { member, proxy, needsSuccessor } = await planRemoval(machine, address);
     const proxies = proxy ? [proxy.address] : [];
     if (!host.isDryRun)
       await options.confirm?.(...(await warnOfLastSpare({ ...machine.admin, proxies })));
-    if (proxy !== undefined && shortage === null) await releaseProxy(machine, proxy);
+    if (proxy !== undefined && !needsSuccessor) await releaseProxy(machine, proxy);
     else if (proxy !== undefined) {
-      await host.step('leave its servers to the next machine that joins', () =>
-        machine.withEtcd((etcd) => etcd.put(REMOVAL_PREFIX + address, address)),
-      );
+      await host.step('leave its servers to the next machine that joins', async () => {
+        // The servers of a drained proxy are never replaced.
+        if (proxy.isDrained) await undrainProxy({ ...machine.admin, address: proxy.address });
+        await machine.withEtcd((etcd) => etcd.put(REMOVAL_PREFIX + address, address));
+      });
     }
     if (member !== undefined) {
       await host.retry('remove the etcd member', async () => {
         if ((await machine.listMembers()).every(({ id }) => id !== member.id)) return null;
-        // The replacement may have taken long.
-        const others = await requireQuorumWithout(machine, address);
+        // The replacement may have taken long. A control machine that is restarting by now is worth waiting for.
+        const others = await requireControlPlaneWithout(machine, address).catch(getErrorMessage);
+        if (typeof others === 'string') return others;
         await machine.withEtcd((etcd) => etcd.removeMember(member.id), others);
         return 'it is still listed';
       });
     }
     const { controlMachines } = machine.state;
     if (await host.tryLock()) await (await openMachine(host)).save({ controlMachines });
-    return shortage === null;
+    return !needsSuccessor;
   });
 }
 
@@ -108,47 +94,6 @@ export function finishRemovals(machine: Machine): Promise<void> {
 
 export async function cancelRemoval(machine: Machine, address: string): Promise<void> {
   await machine.withEtcd((etcd) => etcd.delete(REMOVAL_PREFIX + address));
-}
-
-async function adviseOnRoom(
-  { admin, state }: Machine,
-  snapshot: Snapshot,
-  proxy: ProxyStatus,
-): Promise<string> {
-  const proxies = snapshot.proxies.filter((each) => each !== proxy);
-  const rest = await readCluster(admin, state.bundle, { ...snapshot, proxies });
-  const join = 'First add a machine with "undermoon machine invite"';
-  if (rest === null || rest.machines.length === 0) return join;
-  const shape = findLargestShape(rest.machines, rest.replicas);
-  const shards = Math.min(shape.shards, rest.shards);
-  return `${join}, or run "${formatScaleCommand(state.bundle.cluster, rest, { ...shape, shards })}"`;
-}
-
-/** Returns a server of the proxy whose shard has no other in-sync server, and could not get one from it in time. */
-function findOnlyCopy({ proxies, blocked }: Snapshot, proxy: ProxyStatus): string | undefined {
-  const servers = proxies.flatMap(({ cluster, nodes }) => (cluster === proxy.cluster ? nodes : []));
-  const isBlocked = blocked.some(({ address }) => address === proxy.address);
-  return proxy.nodes.find((node) => {
-    if (node.shard === null) return false;
-    const peers = servers.filter((each) => each !== node && each.shard === node.shard);
-    // A running master without replicas is moved.
-    if (peers.length === 0) return isUnresponsive(node);
-    return (
-      isBlocked ||
-      peers.every((peer) => isUnresponsive(peer) || peer.hasDataLoss || peer.isOutOfSync)
-    );
-  })?.address;
-}
-
-/** Returns the other voters. */
-async function requireQuorumWithout(machine: Machine, address: string): Promise<string[]> {
-  const others = machine.state.controlMachines.filter((each) => each !== address);
-  const checks = await Promise.all(others.map((each) => machine.checkService('etcd', each)));
-  const problems = checks.filter((problem) => problem !== null);
-  if (2 * problems.length < others.length) return others;
-  return refuse(
-    `etcd would have no quorum without ${address}: ${problems[0] ?? 'it is the only member. Join another machine first'}`,
-  );
 }
 
 async function releaseProxy(
@@ -173,8 +118,16 @@ async function releaseProxy(
   const syncing =
     cluster ?? (epoch === null ? null : await findUnfinishedReplacement(machine, nodes));
   if (syncing !== null) {
-    const findProblem = async (): Promise<string | null> =>
-      findAvailabilityProblems((await getStatus(admin)).snapshot, syncing)[0]?.message ?? null;
+    const findProblem = async (): Promise<string | null> => {
+      const { snapshot } = await getStatus(admin);
+      // Another lost machine keeps the cluster degraded, and may have to wait for this removal.
+      if (
+        epoch === null &&
+        snapshot.proxies.some((each) => each.cluster === syncing && isLost(each))
+      )
+        return null;
+      return findAvailabilityProblems(snapshot, syncing)[0]?.message ?? null;
+    };
     await host.retry('wait until their successors are in sync', findProblem, LONG_WAIT_MS);
   }
   await host.step('unregister the proxy', () => removeProxy(options));
@@ -213,8 +166,14 @@ export function resetMachine(options: ResetOptions = {}): Promise<void> {
             );
     const { address, rotation } = machine.state;
     if (members.join() === address) refuse(`this is the cluster's only machine. ${force}`);
-    if (members.includes(address))
-      refuse(`this machine is a member. Run "undermoon machine remove ${address}" first. ${force}`);
+    if (members.includes(address)) {
+      const removed = await machine.withEtcd((etcd) => etcd.getPrefix(REMOVAL_PREFIX));
+      refuse(
+        removed.has(REMOVAL_PREFIX + address)
+          ? `this machine was removed while it was down, but no other has taken over its servers. Run "undermoon join" to make it a full member again. ${force}`
+          : `this machine is a member. Run "undermoon machine remove ${address}" first. ${force}`,
+      );
+    }
     if (!host.isDryRun) await options.confirm?.();
     // The pattern also matches if the unit is gone. A rotation may hold the lock.
     if (rotation !== undefined) await host.systemctl('stop', 'undermoon-rotate.*');

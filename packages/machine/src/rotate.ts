@@ -4,10 +4,19 @@
 // Invariant: a machine enters a phase only when every machine has recorded the previous one in etcd, and machines in
 // adjacent phases accept each other. The CAs go first: while the old one is trusted, its holder could pose as a
 // server and be sent the new passwords.
+import { getStatus } from '@undermoon/admin';
+
 import type { ConfirmOptions } from './control-plane.ts';
 import { MachineError, refuse } from './errors.ts';
+import { isLost } from './growth.ts';
 import type { Host, MachineOptions } from './host.ts';
-import { ETCD_PREFIX, openMachine, runOnHost, type Machine } from './machine.ts';
+import {
+  adviseOnLostMachine,
+  ETCD_PREFIX,
+  openMachine,
+  runOnHost,
+  type Machine,
+} from './machine.ts';
 import { derive, seal, unseal } from './seal.ts';
 import { generateCredentials, generateSecret, type Credentials, type Rotation } from './state.ts';
 import { confirmOutage, restartMachine } from './upgrade.ts';
@@ -65,7 +74,7 @@ interface Progress {
  * Enrolls this machine in a rotation of both CAs, the internal passwords and the bootstrap token, and revokes all join
  * tokens. Nothing else changes until every machine has enrolled. On the last one, this waits until the end, which
  * includes a rolling restart. The work is done by a service, which continues after an interruption or a reboot.
- * @throws MachineError TOKEN, or REFUSED if another rotation is in progress
+ * @throws MachineError TOKEN, or REFUSED if another rotation is in progress or a machine is down
  */
 export function rotateMachine(options: RotateOptions = {}): Promise<RotationResult> {
   return runOnHost(options, ['token', 'confirm'], async (host) => {
@@ -94,6 +103,7 @@ async function enroll(machine: Machine, token: string, isFirst: boolean): Promis
   if (rotation?.token !== token) {
     // In phase 0 a machine may switch tokens, which resolves two rotations that were started at the same moment.
     if (isFirst || (rotation?.phase ?? 0) > 0) await refuseDuringRotation(machine);
+    if (isFirst) await requireAllMachines(machine);
     const next = isFirst
       ? await publishCredentials(machine, token)
       : await fetchCredentials(machine, token);
@@ -103,6 +113,16 @@ async function enroll(machine: Machine, token: string, isFirst: boolean): Promis
   await host.systemctl('enable', 'undermoon-rotate');
   await host.systemctl('restart', 'undermoon-rotate');
   await completePhase(machine, rotation);
+}
+
+/** A rotation cannot be cancelled, and ends only when every machine has taken part. */
+async function requireAllMachines(machine: Machine): Promise<void> {
+  const lost = (await getStatus(machine.admin)).snapshot.proxies.find(isLost)?.host;
+  const problem =
+    lost === undefined
+      ? await machine.checkControl(machine.state.controlMachines)
+      : `${lost} is down. ${adviseOnLostMachine(lost)}`;
+  if (problem !== null) refuse(`a rotation needs every machine, but ${problem}`);
 }
 
 async function publishCredentials(machine: Machine, token: string): Promise<Credentials> {
@@ -225,7 +245,7 @@ export async function findPendingRotation(
   const waitingFor = all.flatMap((each, index) => (phases[index] === lowest ? each.address : []));
   // Once the rotation has finished, `machine rotate` without a token would start another.
   return lowest === -1
-    ? { goal, waitingFor, command: 'undermoon machine rotate <token>', tokenHolder: holder }
+    ? { goal, waitingFor, command: 'undermoon machine rotate - <<< TOKEN', tokenHolder: holder }
     : { goal, waitingFor, command: 'systemctl start undermoon-rotate', tokenHolder: null };
 }
 

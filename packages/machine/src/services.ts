@@ -1,8 +1,9 @@
-import { getStatus } from '@undermoon/admin';
+import { dirname } from 'node:path';
+import { getStatus, isUnresponsive } from '@undermoon/admin';
 
-import { MachineError } from './errors.ts';
+import { MachineError, refuse } from './errors.ts';
 import { LONG_WAIT_MS, succeeds, type MachineOptions } from './host.ts';
-import { openMachine, runOnHost } from './machine.ts';
+import { openMachine, runOnHost, type Machine } from './machine.ts';
 import { getCommand } from './release.ts';
 import type { BackupService } from './state.ts';
 
@@ -31,7 +32,8 @@ export function syncMachine(options: MachineOptions = {}): Promise<void> {
 
 /**
  * Creates an archive unless it exists, runs `undermoon backup run` as a service, and waits for a restorable point.
- * @throws MachineError FAILED if the location is unusable, or the cluster has another archive
+ * A directory on this machine's own disk is reported to `onProgress` as a warning.
+ * @throws MachineError REFUSED while a master is down, or FAILED if the location is unusable, or the cluster has another archive
  */
 export function installBackupService(options: BackupServiceOptions): Promise<void> {
   return runOnHost(options, ['location', 'keep', 'snapshotFrom', 'env', 'force'], async (host) => {
@@ -47,6 +49,7 @@ export function installBackupService(options: BackupServiceOptions): Promise<voi
       );
     }
     const machine = await openMachine(host, { lock: true });
+    await checkBackup(machine, location);
     const { release, bundle, backup } = machine.state;
     const [node, script] = getCommand(release, 'undermoon');
     const flags = options.force === true ? ['--force'] : [];
@@ -68,4 +71,23 @@ export function installBackupService(options: BackupServiceOptions): Promise<voi
     };
     await host.retry('wait for a restorable point', findProblem, LONG_WAIT_MS);
   });
+}
+
+async function checkBackup({ host, admin, state }: Machine, location: string): Promise<void> {
+  if (state.joining !== undefined)
+    refuse('this machine has not finished joining. Run "undermoon join"');
+  const { proxies } = (await getStatus(admin)).snapshot;
+  const down = proxies
+    .flatMap(({ cluster, nodes }) => (cluster === state.bundle.cluster ? nodes : []))
+    .find((node) => node.slotCount > 0 && isUnresponsive(node));
+  if (down !== undefined)
+    refuse(
+      `a backup needs every shard, but the master ${down.address} does not respond. Follow the advice of "undermoon status" first`,
+    );
+  if (!location.startsWith('/')) return;
+  let existing = location;
+  while (!host.exists(existing)) existing = dirname(existing);
+  if (await host.system.isNetworkMount(existing)) return;
+  const text = `${location} is on this machine's own disk, so the backup is lost with the machine. To switch to S3 or a network mount, run "undermoon machine backup <location> --force"`;
+  host.report({ type: 'warning', text });
 }

@@ -158,9 +158,13 @@ export function findLargestShape(machines: readonly number[], desiredReplicas: n
 export function planGrowth(cluster: ClusterUsage, desiredReplicas: number): Shape | null {
   const shape = findLargestShape(cluster.machines, desiredReplicas);
   if (shape.replicas > cluster.replicas && shape.shards < cluster.shards)
-    return fits(sum(cluster.usedBytes), shape.shards * cluster.maxMemoryBytes) ? shape : null;
+    return fitsInShards(cluster, shape.shards) ? shape : null;
   const isSmaller = shape.replicas < cluster.replicas || shape.shards < cluster.shards;
   return isSmaller ? { shards: cluster.shards, replicas: cluster.replicas } : shape;
+}
+
+export function fitsInShards(cluster: ClusterUsage, shards: number): boolean {
+  return shards >= cluster.shards || fits(sum(cluster.usedBytes), shards * cluster.maxMemoryBytes);
 }
 
 function fits(usedBytes: number, maxBytes: number): boolean {

@@ -1,7 +1,7 @@
 // The edge of the package: every effect and every observation outside this process. Tests replace it.
 import { execFile, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { open } from 'node:fs/promises';
+import { open, statfs } from 'node:fs/promises';
 import { connect, createServer } from 'node:net';
 import { availableParallelism, networkInterfaces, totalmem } from 'node:os';
 import { resolve } from 'node:path';
@@ -25,6 +25,10 @@ const HEALTH_TIMEOUT_MS = 10_000;
 const PROBE_TIMEOUT_MS = 30_000;
 /** It allows for one lost SYN. */
 const CONNECT_TIMEOUT_MS = 2500;
+/** The types in statfs(2) of NFS, CIFS, SMB2, Ceph, Lustre and FUSE, which has GlusterFS, sshfs and mounted buckets. */
+const NETWORK_FILE_SYSTEMS = new Set([
+  0x69_69, 0xff_53_4d_42, 0xfe_53_4d_42, 0xc3_64_00, 0x0b_d0_0b_d0, 0x65_73_55_46,
+]);
 const NOBODY = 65_534;
 
 export type Etcd = Pick<
@@ -66,6 +70,8 @@ export interface System {
   countCores(): number;
   /** The machine's IPv4 addresses, without loopback. */
   listAddresses(): string[];
+  /** Checks whether an existing path is stored on another machine. */
+  isNetworkMount(path: string): Promise<boolean>;
   isPortFree(address: string, port: number): Promise<boolean>;
   /** Accepts and closes connections at each `host:port`, until the returned function is called. */
   listen(addresses: readonly string[]): Promise<() => void>;
@@ -110,6 +116,7 @@ export const localSystem: System = {
     Object.values(networkInterfaces())
       .flatMap((entries = []) => entries)
       .flatMap(({ family, internal, address }) => (family === 'IPv4' && !internal ? address : [])),
+  isNetworkMount: async (path) => NETWORK_FILE_SYSTEMS.has((await statfs(path)).type),
   async isPortFree(address, port) {
     const server = createServer().listen(port, address);
     const [{ status }] = await Promise.allSettled([once(server, 'listening')]);

@@ -3,14 +3,8 @@ import { expect, it } from 'vitest';
 
 import { inviteMachine, joinMachine, listMachines, PATHS, recoverMachine } from '../src/index.ts';
 import { removeMachine, resetMachine } from '../src/index.ts';
-import type { FakeMachine } from './fake/machine.ts';
-import { createCluster, createFirstMachine, type Operation } from './fake/site.ts';
-import { CPU_BOUND } from './scenarios.ts';
-
-const remove =
-  ({ address }: FakeMachine): Operation<boolean> =>
-  (options) =>
-    removeMachine({ ...options, address });
+import { createCluster, createFirstMachine } from './fake/site.ts';
+import { CPU_BOUND, remove } from './scenarios.ts';
 
 it(
   'replaces a running member although the command is killed at every step',

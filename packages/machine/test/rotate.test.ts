@@ -27,7 +27,7 @@ it('waits for machines that lack the token or are down, and lists them', async (
   await expectListed({
     goal: 'receive the new credentials',
     waitingFor: [second.address, third.address],
-    command: 'undermoon machine rotate <token>',
+    command: 'undermoon machine rotate - <<< TOKEN',
     tokenHolder: first.address,
   });
   expect(await site.run(first, rotate())).toMatchObject({ token });
@@ -63,7 +63,7 @@ it('waits for machines that lack the token or are down, and lists them', async (
     {
       goal: 'receive the new credentials',
       waitingFor: [first.address, second.address],
-      command: 'undermoon machine rotate <token>',
+      command: 'undermoon machine rotate - <<< TOKEN',
       tokenHolder: third.address,
     },
     [first, third],

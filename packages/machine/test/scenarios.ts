@@ -7,6 +7,7 @@ import {
   inviteMachine,
   listMachines,
   PATHS,
+  removeMachine,
   rotateMachine,
   upgradeMachine,
 } from '../src/index.ts';
@@ -105,6 +106,11 @@ function listRunning({ services }: FakeMachine): string[] {
   const units = ['proxy', 'broker', 'coordinator'].map((name) => services.get(name)!.unit);
   return [...new Set(units.map((unit) => /\d\.\d\.\d/.exec(unit)![0]))];
 }
+
+export const remove =
+  ({ address }: FakeMachine): Operation<boolean> =>
+  (options) =>
+    removeMachine({ ...options, address });
 
 export const rotate =
   (token?: string): Operation<{ token: string; pending: readonly string[] }> =>

@@ -75,7 +75,7 @@ export const MACHINE_COMMANDS: readonly Command[] = [
       { name: 'skip-check', doc: 'Even if a port is blocked or the clock is wrong' },
       ...PROGRAM_FLAGS,
     ],
-    examples: ['undermoon join umj1.…', 'undermoon join - < join.token'],
+    examples: ['undermoon join - <<< umj1.…', 'undermoon join - < join.token'],
     run: runLazily('join'),
   },
   {

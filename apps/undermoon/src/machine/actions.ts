@@ -9,9 +9,15 @@ import { readClusterName } from '../commands/broker-call.ts';
 import { requireConfirmation } from '../commands/confirm.ts';
 import { readSnapshotSource } from '../commands/snapshot-source.ts';
 import { CommandError } from '../errors.ts';
-import { printText, toPrintable } from '../output/print.ts';
+import { formatWarning, printText, toPrintable } from '../output/print.ts';
 import { readDuration } from '../time-flags.ts';
-import { formatJoinResult, formatMachineList, formatSummary, formatTime } from './format.ts';
+import {
+  formatJoinResult,
+  formatMachineList,
+  formatSummary,
+  formatTime,
+  formatTokenCommand,
+} from './format.ts';
 
 const REMOVED_ADVICE = `It still has data and every credential of the cluster. Run "undermoon machine reset" there.
 If you cannot, or if its disk may be read by others, block it in the firewall and run "undermoon machine rotate" on a remaining machine.`;
@@ -118,10 +124,13 @@ export const remove: Action = async (invocation, options) => {
     return `Machine ${address} has left the control plane, but the others have no room for its servers.
 The next machine that joins takes them over and completes the removal: run "undermoon machine invite".
 To do without one, reduce the shards or replicas with "undermoon cluster scale", and repeat this command.
+If it comes back before that, "undermoon join" there makes it a full member again.
 
-${REMOVED_ADVICE}`;
+It still has every credential of the cluster. If others may read its disk, block it in the firewall now, and run "undermoon machine rotate" once the removal is complete.`;
   }
-  return `Machine ${address} was removed. ${formatSummary(await machine.listMachines())}
+  // The machine may have run the leading broker.
+  const summary = formatSummary(await machine.listMachines({ waitsForBroker: true }));
+  return `Machine ${address} was removed. ${summary}
 
 ${REMOVED_ADVICE}`;
 };
@@ -144,7 +153,7 @@ export const rotate: Action = async (invocation, options) => {
     confirm: askToContinue(invocation),
   });
   if (pending.length > 0) {
-    return `\nThe rotation starts once you have run this on ${pending.join(', ')}:\n\n  undermoon machine rotate ${token}`;
+    return `\nThe rotation starts once you have run this on ${pending.join(', ')}:\n\n  ${formatTokenCommand('machine rotate', token)}`;
   }
   return `
 Both CAs, the internal passwords and the bootstrap token were replaced. To finish:
@@ -174,12 +183,13 @@ function askToContinue(invocation: Invocation): (...warnings: string[]) => Promi
 }
 
 function formatInvitation({ name, token, expiresAt }: machine.Invitation): string {
-  return `Run this as root on each new machine. The token (${name}) is secret, and valid until ${formatTime(expiresAt)}:\n\n  undermoon join ${token}`;
+  return `Run this as root on each new machine. The token (${name}) is secret, and valid until ${formatTime(expiresAt)}:\n\n  ${formatTokenCommand('join', token)}`;
 }
 
 function formatEvent(event: machine.MachineEvent): string {
   if (event.type === 'step') return `- ${event.text}`;
   if (event.type === 'waiting') return `  waiting: ${event.text}`;
+  if (event.type === 'warning') return formatWarning({ message: event.text });
   if (event.text === null) return `  ${event.path} (secret)`;
   return `  ${event.path}\n${event.text.trimEnd().replaceAll(/^/gm, '    | ')}`;
 }

@@ -1,7 +1,8 @@
 import type { MachineInfo, MachineList, PendingRotation } from '@undermoon/machine';
+import { execFileSync } from 'node:child_process';
 import { expect, it } from 'vitest';
 
-import { formatJoinResult, formatMachineList } from './format.ts';
+import { formatJoinResult, formatMachineList, formatTokenCommand } from './format.ts';
 
 const LIST: MachineList = {
   self: '10.0.0.1',
@@ -42,12 +43,12 @@ it('names the machines that lack the token of a rotation, and where to get it', 
   const text = format({
     goal: 'receive the new credentials',
     waitingFor: ['10.0.0.2', '10.0.0.3'],
-    command: 'undermoon machine rotate <token>',
+    command: 'undermoon machine rotate - <<< TOKEN',
     tokenHolder: '10.0.0.1',
   });
   expect(text).toContain('waiting for 10.0.0.2, 10.0.0.3 to receive the new credentials.');
   expect(text).toContain('"undermoon machine rotate" on 10.0.0.1');
-  expect(text).toContain('\n  undermoon machine rotate <token>\n');
+  expect(text).toContain('\n  undermoon machine rotate - <<< TOKEN\n');
 });
 
 it('asks for no token once every machine has it', () => {
@@ -55,4 +56,10 @@ it('asks for no token once every machine has it', () => {
   const text = format({ goal: 'finish', waitingFor: ['10.0.0.2'], command, tokenHolder: null });
   expect(text).toContain(`\n  ${command}\n`);
   expect(text).not.toContain('token');
+});
+
+it('passes a token on stdin, even after sudo and before more flags', () => {
+  const script = `sudo() { echo "$@"; cat; }; sudo ${formatTokenCommand('join', 'umj1.a-_')} --dry-run`;
+  const output = execFileSync('bash', ['-c', script], { encoding: 'utf8' });
+  expect(output).toBe('undermoon join - --dry-run\numj1.a-_\n');
 });

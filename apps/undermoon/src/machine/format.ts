@@ -92,6 +92,14 @@ ${advice}
 If a machine is lost for good, run "undermoon machine remove <address>" instead.`;
 }
 
+/**
+ * Passes a token on stdin, because every user can read the arguments of a process, and sudo logs them. Unlike a pipe
+ * from `echo` or a variable, a here-string stays private when `sudo` is put in front.
+ */
+export function formatTokenCommand(command: string, token: string): string {
+  return `undermoon ${command} - <<< ${token}`;
+}
+
 export function formatTime(seconds: number): string {
   return new Date(seconds * 1000).toISOString().replace('.000', '');
 }

@@ -70,7 +70,7 @@ export class FakeEtcd {
 
   /** @param beforeRequest Gets a description if the request changes something. It throws to fail the request. */
   connect(
-    client: FakeMachine,
+    client: Pick<FakeMachine, 'trusts'>,
     endpoints: readonly string[],
     beforeRequest: (change?: string) => void,
   ): Etcd {
@@ -137,7 +137,7 @@ export class FakeEtcd {
     };
   }
 
-  #acceptsClient(host: string, { trusts: { etcdCa: own } }: FakeMachine): boolean {
+  #acceptsClient(host: string, { trusts: { etcdCa: own } }: Pick<FakeMachine, 'trusts'>): boolean {
     const server = this.#machines.get(host)?.services.get('etcd')?.trusts.etcdCa;
     if (server === undefined || !this.members.has(host)) return false;
     return server.accepts.includes(own.uses!) && own.accepts.includes(server.uses!);

@@ -2,7 +2,7 @@
 // The invariants are checked before every change, and a violation fails the test.
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { createBrokerClient } from '@undermoon/broker-api/client';
 import { getAddressHost, getAddressPort, type NodeAddress } from '@undermoon/cluster-meta';
@@ -18,6 +18,7 @@ import { unseal } from '../../src/seal.ts';
 import { syncMachine } from '../../src/services.ts';
 import type { System } from '../../src/system.ts';
 import { FakeCluster } from './cluster.ts';
+import { readTrusts } from './credentials.ts';
 import { FakeEtcd } from './etcd.ts';
 import { checkPhaseEntry, checkTrust } from './invariants.ts';
 import { FakeMachine } from './machine.ts';
@@ -119,6 +120,8 @@ export class Site {
     const [, name, shards, replicas] =
       /undermoon cluster scale (\w+) --shards (\d+)(?: --replicas (\d))?/.exec(advice ?? '') ??
       assert.fail(`no command in: ${advice}`);
+    const durability = /config set \w+ durability (\w+)/.exec(advice!)?.[1];
+    if (durability) await client.changeClusterConfig(name!, [['durability', durability]]);
     await client.changeShape(name!, {
       shards: Number(shards),
       replicas: replicas === undefined ? undefined : Number(replicas),
@@ -201,6 +204,19 @@ export class Site {
 
   run<T>(machine: FakeMachine, operation: Operation<T>): Promise<T> {
     return this.finish(this.start(machine, operation));
+  }
+
+  /** Runs an operation that must fail without attempting any change, and returns its message. */
+  async getRefusal(machine: FakeMachine, operation: Operation<unknown>): Promise<string> {
+    const { length } = this.changes;
+    const message = await this.run(machine, operation).then(
+      () => assert.fail('it succeeded'),
+      String,
+    );
+    // Reading a token's payload changes nothing.
+    const changes = this.changes.slice(length).filter((each) => !each.endsWith('/api/v3/join'));
+    assert.deepEqual(changes, [], message);
+    return message;
   }
 
   async close(): Promise<void> {
@@ -306,6 +322,7 @@ export class Site {
       getMemoryBytes: () => machine.memoryBytes,
       countCores: () => machine.cores,
       listAddresses: () => [machine.address],
+      isNetworkMount: async (path) => path.startsWith('/mnt/nfs'),
       isPortFree: async () => true,
       listen: async (addresses) => {
         for (const address of addresses) cluster.placeholders.add(address);
@@ -348,7 +365,14 @@ export class Site {
           packages: new Map([[`${root}/usr/lib/undermoon`, manifest]]),
         };
       },
-      connectEtcd: (endpoints) => this.etcd.connect(machine, endpoints, beforeRequest),
+      connectEtcd: (endpoints, { ca, certFile }) => {
+        if (ca === undefined) return this.etcd.connect(machine, endpoints, beforeRequest);
+        const files = new Map([
+          [PATHS.etcdCa, ca],
+          [PATHS.etcdCertificate, readFileSync(certFile!, 'utf8')],
+        ]);
+        return this.etcd.connect({ trusts: readTrusts(files) }, endpoints, beforeRequest);
+      },
       fetchEtcdPeers: async () => {
         assert.ok(machine.services.has('etcd'), 'connect ECONNREFUSED');
         return [...this.etcd.members.keys()];

@@ -187,6 +187,7 @@ export function findScaleCommand(output: string): string {
 
 export function findJoinCommand(output: string): string {
   return (
-    /undermoon join umj1\.\S+/.exec(output)?.[0] ?? assert.fail(`no join command in:\n${output}`)
+    /undermoon join - <<< umj1\.\S+/.exec(output)?.[0] ??
+    assert.fail(`no join command in:\n${output}`)
   );
 }

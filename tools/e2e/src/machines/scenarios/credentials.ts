@@ -146,7 +146,7 @@ export async function rotateCredentials(site: Site): Promise<void> {
       const output = await site.first.run('undermoon machine rotate');
       const token = /umr1\.\S+/.exec(output)?.[0] ?? assert.fail(output);
       for (const machine of site.machines.slice(1))
-        await machine.run(`undermoon machine rotate ${token}`);
+        await machine.run(`undermoon machine rotate - <<< ${token}`);
       return [token, ...readSecrets(removed)];
     });
     for (const machine of site.machines) {

@@ -79,7 +79,7 @@ export async function describeMachine(machine: Machine): Promise<string> {
 /** A fourth machine takes one command. Following the printed advice, the cluster grows onto it and lets it leave again. */
 export async function addFourthMachine(site: Site): Promise<void> {
   const fourth = await site.boot();
-  const token = (await site.invite()).replace('undermoon join ', '');
+  const token = (await site.invite()).replace('undermoon join - <<< ', '');
   await runWithoutErrors(site, async () => {
     const output = await site.add(fourth, `echo ${token} | undermoon join -`);
     assert.match(output, /It is a spare/);
@@ -110,7 +110,8 @@ export async function backUpAndRestore(site: Site): Promise<void> {
   const send = (command: string): Promise<string> => machine.sendCommand(command);
   await runWithoutErrors(site, async () => {
     assert.equal(await send('set greeting hello'), 'OK\n');
-    await machine.run(`undermoon machine backup ${ARCHIVE} --keep 7d`);
+    const output = await machine.run(`undermoon machine backup ${ARCHIVE} --keep 7d 2>&1`);
+    assert.match(output, /^warning .* own disk/m);
     await machine.run(`undermoon backup list ${ARCHIVE}`);
     assert.equal(await send('del greeting'), '1\n');
     await waitForBackup(site);
