@@ -167,5 +167,9 @@ export const planStepKinds = (state: ObservedState): string[] =>
 export function getStatus(state: ObservedState): UndermoonStatus {
   const users = { reason: 'Synced', message: '', managed: [] } as const;
   const actions = { stepError: null, rejection: null, hasChanged: false, tooSmall: null, users };
-  return computeStatus(state, { ...actions, backup: planBackup(state, [], new Map()) }, 'now');
+  return computeStatus(
+    state,
+    { ...actions, volumes: null, backup: planBackup(state, [], new Map()) },
+    'now',
+  );
 }

@@ -8,6 +8,7 @@ import {
 } from '@undermoon/kubernetes-client';
 import { getOwnerLabels, hasClusterName } from '../core/names.ts';
 import { isSubset } from '../core/objects/desired.ts';
+import type { VolumePlan } from '../core/plan/volumes.ts';
 import type { Undermoon } from '../core/resource.ts';
 
 /** The operator's field manager name for server-side apply. */
@@ -133,6 +134,23 @@ export async function applyDesired(
     }
   }
   return { changed, rejection: rejections[0] ?? null };
+}
+
+/** Creates and expands claims. Returns the first rejection, which does not stop the others, or `null`. */
+export async function applyClaims(
+  kubernetes: KubernetesClient,
+  { newClaims, expansions }: VolumePlan,
+): Promise<string | null> {
+  const kind = KINDS.persistentVolumeClaim;
+  const rejections: string[] = [];
+  for (const claim of [...newClaims, ...expansions]) {
+    // If a new claim were applied, a later expansion would remove all its other fields.
+    const write = newClaims.includes(claim)
+      ? kubernetes.create(kind, claim)
+      : kubernetes.apply(kind, claim, { fieldManager: FIELD_MANAGER });
+    await write.catch((error: unknown) => rejections.push(describeRejection(claim, error)));
+  }
+  return rejections[0] ?? null;
 }
 
 /** Deletes the disruption budgets that are no longer needed, and the external Service and the archiver once they are disabled. */

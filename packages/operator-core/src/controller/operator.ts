@@ -70,6 +70,7 @@ const RECONCILE_BUCKETS = [0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30,
 /** Changes to objects of these kinds trigger a reconcile pass. */
 const WATCHED_KINDS: readonly Kind[] = [
   KINDS.pod,
+  KINDS.persistentVolumeClaim,
   KINDS.statefulSet,
   KINDS.deployment,
   KINDS.configMap,

@@ -43,10 +43,12 @@ import { listColocatedPods, parseAvailableNode } from '../core/plan/separation.t
 import { computeStatus, type UndermoonStatus } from '../core/plan/status.ts';
 import { type ReconcileStep, planSteps, computeSetSizes } from '../core/plan/steps.ts';
 import { listManagedUsers } from '../core/plan/users.ts';
+import { checkVolumes, planVolumes } from '../core/plan/volumes.ts';
 import type { Undermoon } from '../core/resource.ts';
 import { getLayout } from '../core/shape.ts';
 import { LocationSync } from './location-sync.ts';
 import {
+  applyClaims,
   applyDesired,
   checkNamesAreFree,
   ConflictError,
@@ -97,8 +99,9 @@ export class Reconciler {
     if (resource.spec.paused) {
       const managed = listManagedUsers(resource);
       const users = { reason: 'Pending', message: 'reconciliation is paused', managed } as const;
-      const status = computeStatus(initial, { ...NO_ACTIONS, users, backup }, formatTimestamp(now));
-      return { status, hasActed: false };
+      const volumes = checkVolumes(resource, owned.all, null);
+      const actions = { ...NO_ACTIONS, users, backup, volumes };
+      return { status: computeStatus(initial, actions, formatTimestamp(now)), hasActed: false };
     }
     const tooSmall = findShrinkBlocker(initial);
     const state = tooSmall === null ? initial : { ...initial, resource: tooSmall.resource };
@@ -107,10 +110,12 @@ export class Reconciler {
     const needed = [...desired, ...listDerivedObjects(resource, sizes)];
     await checkNamesAreFree(this.#kubernetes, resource, needed, owned);
     const credentials = await this.#generateCredentials(state, secrets);
+    const plan = planVolumes(resource, desired, owned.all);
+    const volumes = checkVolumes(resource, owned.all, await applyClaims(this.#kubernetes, plan));
     // Once storage pods exist, credentials are no longer generated, so create nothing without them.
     const { changed, rejection } =
       credentials.rejection === null
-        ? await applyDesired(this.#kubernetes, desired, owned)
+        ? await applyDesired(this.#kubernetes, plan.objects, owned)
         : { changed: [], rejection: credentials.rejection };
     await removeSurplus(this.#kubernetes, resource, desired, owned);
     if (changed.length > 0) this.#logger.info({ objects: changed }, 'applied Kubernetes objects');
@@ -128,6 +133,7 @@ export class Reconciler {
     const actions = {
       users,
       backup,
+      volumes,
       stepError,
       rejection,
       hasChanged: changed.length > 0,

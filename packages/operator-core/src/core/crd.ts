@@ -63,20 +63,7 @@ function specSchema(more: Schema = {}): Schema {
       ...programSchemas(),
       externalAccess: externalAccessSchema(),
       metrics: metricsSchema(),
-      persistence: {
-        type: 'object',
-        description:
-          'Gives each storage pod a persistent volume and enables the Redis append-only file.',
-        default: {},
-        properties: {
-          enabled: { type: 'boolean', default: true },
-          size: stringField('Size of each volume.', { default: '8Gi' }),
-          storageClassName: stringField(
-            'Storage class of the volumes. If unset, the default class is used.',
-          ),
-        },
-        'x-kubernetes-validations': [immutableRule('persistence')],
-      },
+      persistence: persistenceSchema(),
       deletionPolicy: stringField(
         'Controls whether volumes, metadata and passwords are deleted with this resource. With Retain, a new resource of the same name reuses the data.',
         { enum: ['Retain', 'Delete'], default: 'Retain' },
@@ -518,5 +505,33 @@ export function buildValuesSchema(): Schema {
       // Reject unknown fields here, because the API server would prune them silently.
       cluster: { type: 'object', additionalProperties: false, properties },
     },
+  };
+}
+
+function persistenceSchema(): Schema {
+  const classRule = immutableRule('persistence.storageClassName');
+  return {
+    type: 'object',
+    description:
+      'Gives each storage pod a persistent volume and enables the Redis append-only file.',
+    default: {},
+    properties: {
+      enabled: {
+        type: 'boolean',
+        default: true,
+        'x-kubernetes-validations': [immutableRule('persistence.enabled')],
+      },
+      size: stringField(
+        'Size of each volume. Raising it expands the volumes, if their storage class allows that. They cannot shrink.',
+        { default: '8Gi', pattern: '^[0-9]+([.][0-9]+)?([KMGTP]i|[kMGTP])?$' },
+      ),
+      storageClassName: stringField(
+        'Storage class of the volumes. If unset, the default class is used.',
+        { 'x-kubernetes-validations': [classRule] },
+      ),
+    },
+    'x-kubernetes-validations': [
+      { ...classRule, rule: 'has(self.storageClassName) == has(oldSelf.storageClassName)' },
+    ],
   };
 }

@@ -15,6 +15,7 @@ import { PLANNED } from './scenarios/planned.ts';
 import { REPLICAS } from './scenarios/replicas.ts';
 import { SECURITY } from './scenarios/security.ts';
 import { UNPLANNED } from './scenarios/unplanned.ts';
+import { VOLUMES } from './scenarios/volumes.ts';
 import { stubTarget } from './stub/stub-world.ts';
 import { runScenarios } from './suite.ts';
 import { namedSwitch, realTarget, type Target } from './target.ts';
@@ -40,6 +41,7 @@ const all = [
   ...SECURITY,
   ...BACKUP,
   ...INSTALLED,
+  ...VOLUMES,
   ...PLANNED,
   ...UNPLANNED,
   ...REPLICAS,

@@ -16,6 +16,7 @@ export type Need =
   | 'shards'
   | 'running pods'
   | 'containers'
+  | 'simulated volumes'
   | 'two nodes'
   | 'three nodes'
   | 'node power control'

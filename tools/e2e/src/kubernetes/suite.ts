@@ -56,6 +56,8 @@ function has({ target, layout }: Scene, need: Need): boolean {
       return layout === 'shards';
     case 'containers':
       return nodes.length > 0 && !isInLab();
+    case 'simulated volumes':
+      return isInLab();
     case 'running pods':
       return nodes.length > 0;
     case 'the Kubernetes stub':

@@ -641,22 +641,35 @@
                     "properties": {
                       "enabled": {
                         "type": "boolean",
-                        "default": true
+                        "default": true,
+                        "x-kubernetes-validations": [
+                          {
+                            "rule": "self == oldSelf",
+                            "message": "persistence.enabled cannot be changed: create a new cluster and import the data"
+                          }
+                        ]
                       },
                       "size": {
                         "type": "string",
-                        "description": "Size of each volume.",
-                        "default": "8Gi"
+                        "description": "Size of each volume. Raising it expands the volumes, if their storage class allows that. They cannot shrink.",
+                        "default": "8Gi",
+                        "pattern": "^[0-9]+([.][0-9]+)?([KMGTP]i|[kMGTP])?$"
                       },
                       "storageClassName": {
                         "type": "string",
-                        "description": "Storage class of the volumes. If unset, the default class is used."
+                        "description": "Storage class of the volumes. If unset, the default class is used.",
+                        "x-kubernetes-validations": [
+                          {
+                            "rule": "self == oldSelf",
+                            "message": "persistence.storageClassName cannot be changed: create a new cluster and import the data"
+                          }
+                        ]
                       }
                     },
                     "x-kubernetes-validations": [
                       {
-                        "rule": "self == oldSelf",
-                        "message": "persistence cannot be changed: create a new cluster and import the data"
+                        "rule": "has(self.storageClassName) == has(oldSelf.storageClassName)",
+                        "message": "persistence.storageClassName cannot be changed: create a new cluster and import the data"
                       }
                     ]
                   },

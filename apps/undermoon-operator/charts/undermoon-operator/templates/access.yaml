@@ -19,8 +19,12 @@ rules:
     resources: [undermoons/status, undermoons/finalizers]
     verbs: [get, update, patch]
   - apiGroups: ['']
-    resources: [configmaps, services, serviceaccounts, pods, persistentvolumeclaims]
+    resources: [configmaps, services, serviceaccounts, pods]
     verbs: &all [get, list, watch, create, update, patch, delete]
+  # The API server checks whether a claim may be expanded, so the operator needs no access to storage classes.
+  - apiGroups: ['']
+    resources: [persistentvolumeclaims]
+    verbs: [get, list, watch, create, patch, delete]
   # The operator creates the Secret with the credentials once, and never changes a Secret.
   - apiGroups: ['']
     resources: [secrets]

@@ -88,6 +88,8 @@ export interface ReconcileActions {
   readonly tooSmall: string | null;
   readonly users: UserReport;
   readonly backup: BackupProgress;
+  /** `VolumesSized`, which does not affect the phase. `null` without persistence. */
+  readonly volumes: Finding | null;
 }
 
 /** Computes the status of a resource. `time` is the current time as an RFC 3339 timestamp. */
@@ -135,6 +137,7 @@ export function computeStatus(
       checkRedundancy(state),
       // An invalid user does not affect the phase, because the cluster and its other users work.
       { type: 'UsersSynced', is: reason === 'Synced', phase: reason, message },
+      ...(actions.volumes === null ? [] : [actions.volumes]),
       ...actions.backup.conditions,
     ].map((finding) => buildCondition(resource, finding, time)),
   };

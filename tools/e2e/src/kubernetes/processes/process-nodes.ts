@@ -25,6 +25,10 @@ const VOLUME: Kind = { apiVersion: 'v1', kind: 'PersistentVolume', plural: 'pers
 const KUBELET = { fieldManager: 'kubelet' };
 
 const specSchema = z.object({ nodeName: z.string().optional(), subdomain: z.string().optional() });
+const claimSpecSchema = z.object({
+  resources: z.object({ requests: z.unknown() }),
+  storageClassName: z.string().optional(),
+});
 
 /**
  * Starts a real control plane with three simulated nodes, whose pods are processes. Must be called inside the lab,
@@ -179,9 +183,12 @@ class ProcessNodes {
     }
   }
 
-  async #provision({ metadata: { name, namespace, uid } }: KubernetesObject): Promise<void> {
+  async #provision(claim: KubernetesObject): Promise<void> {
+    const { name, namespace, uid } = claim.metadata;
+    const { resources, storageClassName } = claimSpecSchema.parse(claim['spec']);
     const spec = {
-      capacity: { storage: '100Gi' },
+      capacity: resources.requests,
+      storageClassName,
       accessModes: ['ReadWriteOnce'],
       hostPath: { path: '/unused' },
       claimRef: { name, namespace, uid },
