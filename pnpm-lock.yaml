@@ -381,9 +381,15 @@ importers:
         specifier: 'catalog:'
         version: 1.9.1
     devDependencies:
+      '@undermoon/console':
+        specifier: workspace:*
+        version: link:../../packages/console
       '@undermoon/proxy-core':
         specifier: workspace:*
         version: link:../../packages/proxy-core
+      '@undermoon/runtime':
+        specifier: workspace:*
+        version: link:../../packages/runtime
       '@undermoon/settings':
         specifier: workspace:*
         version: link:../../packages/settings
@@ -601,6 +607,9 @@ importers:
       '@undermoon/cluster-meta':
         specifier: workspace:*
         version: link:../cluster-meta
+      '@undermoon/resp':
+        specifier: workspace:*
+        version: link:../resp
       '@undermoon/runtime':
         specifier: workspace:*
         version: link:../runtime

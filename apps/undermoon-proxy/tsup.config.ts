@@ -1,4 +1,6 @@
 import { readdir, readFile, writeFile } from 'node:fs/promises';
+import { build } from 'tsup';
+import { buildWeb } from '../../packages/console/web/build.ts';
 import { cli } from '../../tsup.base.ts';
 
 /**
@@ -7,13 +9,41 @@ import { cli } from '../../tsup.base.ts';
  */
 async function restoreConstants(): Promise<void> {
   for (const name of await readdir('dist')) {
+    if (!name.endsWith('.js')) continue;
     const code = await readFile(`dist/${name}`, 'utf8');
     await writeFile(`dist/${name}`, code.replaceAll(/^var (?=[A-Z]\w* = )/gm, 'const '));
   }
 }
 
+/** In one build with the proxy, the modules that both use would become a chunk, and split the data path. */
+async function buildConsole(): Promise<void> {
+  await build({
+    config: false,
+    entry: ['src/console.ts'],
+    format: 'esm',
+    target: 'node20',
+    tsconfig: '../../tsconfig.api.json',
+    splitting: false,
+    noExternal: [/^@undermoon\//],
+    esbuildOptions: (esbuild) => {
+      esbuild.conditions = ['@undermoon/source', 'module'];
+    },
+  });
+  await buildWeb('dist/upstream-web', 'upstream/main.tsx');
+}
+
 export default cli({
-  onSuccess: restoreConstants,
+  onSuccess: () => restoreConstants().then(buildConsole),
+  esbuildPlugins: [
+    {
+      name: 'separate-console',
+      setup: (esbuild) =>
+        esbuild.onResolve({ filter: /^\.\/console\.ts$/ }, () => ({
+          path: './console.js',
+          external: true,
+        })),
+    },
+  ],
   entry: {
     cli: 'src/cli.ts',
     // What the threads of a proxy start with; it is looked for beside the program.

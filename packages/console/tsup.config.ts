@@ -1,4 +1,9 @@
 import { lib } from '../../tsup.base.ts';
 import { buildWeb } from './web/build.ts';
 
-export default lib({ onSuccess: () => buildWeb('dist/web') });
+export default lib({
+  onSuccess: async () => {
+    await buildWeb('dist/web');
+    await buildWeb('dist/upstream-web', 'upstream/main.tsx');
+  },
+});

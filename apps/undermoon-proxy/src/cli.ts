@@ -16,7 +16,7 @@ setFlagsFromString('--no-flush-bytecode');
 await runProgram({
   program: PROXY_PROGRAM,
   moduleUrl: import.meta.url,
-  createServer: ({ values }, logger) => {
+  createServer: async ({ values }, logger) => {
     let requestStop: ((reason: string) => void) | undefined;
     let fail: ((error: Error) => void) | undefined;
     const stopRequested = new Promise<string>((resolve, reject) => {
@@ -29,6 +29,15 @@ await runProgram({
       onShutdown: () => requestStop?.('UMCTL SHUTDOWN'),
     });
     server.on('error', (error) => fail?.(error));
-    return { server, stopRequested };
+    const withConsole = values.console
+      ? (await import('./console.ts')).addConsole(server, values, logger)
+      : null;
+    const started = { server: withConsole ?? server, stopRequested };
+    // An audit log on stdout is read by programs.
+    if (values.upstream === null || values.audit_log_path === '-') return started;
+    const login = (values.password ?? values.password_file) === null ? '' : ' --askpass';
+    const describeNextStep = (): string => `  Connect:  redis-cli -u ${server.url}${login}
+  Console:  ${withConsole?.consoleUrl ?? 'add --console to see traffic, hot keys and slow commands'}`;
+    return { ...started, describeNextStep };
   },
 });

@@ -60,13 +60,21 @@ function listStockPlugins(values: SettingValues<typeof PROXY_SETTINGS>): readonl
 }
 
 function toUpstream(values: SettingValues<typeof PROXY_SETTINGS>): ProxyServerOptions['upstream'] {
-  const { upstream, upstream_sentinel_name: name } = values;
+  const name = values.upstream_sentinel_name;
+  const upstream = values.upstream && addSchemes(values.upstream);
   if (name === null) return upstream;
   if (upstream !== null) return { sentinel: [upstream], name };
   throw new SettingsError({
     code: 'INVALID_VALUE',
     text: 'upstream_sentinel_name requires upstream, the URLs of the Sentinels.',
   });
+}
+
+/** Turns a list of `host:port` into URLs. Commas before an `@` belong to a password. */
+function addSchemes(upstream: string): string {
+  return upstream.includes('://')
+    ? upstream
+    : `redis://${upstream.replaceAll(/,\s*(?!.*@)/g, ',redis://')}`;
 }
 
 /** An embedded proxy can get its metadata from its host program, but this command needs a coordinator to log in. */

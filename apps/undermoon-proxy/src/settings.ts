@@ -13,7 +13,7 @@ const OWN_SETTINGS = {
     unset: 'none; a coordinator assigns the servers',
     secret: true,
     isEmptyAllowed: false,
-    doc: 'URLs of existing servers to serve without a broker, separated by commas: one server, shards, or nodes of a Redis Cluster. Each is `redis://[[user]:password@]host[:port][/database]`, or `rediss://` for TLS.',
+    doc: 'URLs of existing servers to serve without a broker, separated by commas: one server, shards, or nodes of a Redis Cluster. Each is `host:port`, `redis://[[user]:password@]host[:port][/database]`, or `rediss://` for TLS. It can also be given as an argument.',
   },
   upstream_sentinel_name: {
     type: 'string',
@@ -22,6 +22,37 @@ const OWN_SETTINGS = {
     unset: 'no Sentinel',
     isEmptyAllowed: false,
     doc: 'Name of a master that Sentinel monitors. `upstream` then lists Sentinels, and `backend_username` and `backend_password` are the login for the servers.',
+  },
+  console: {
+    type: 'bool',
+    group: 'Upstream',
+    default: false,
+    doc: 'Serves a web console with traffic, hot keys and slow commands.',
+  },
+  console_address: {
+    type: 'address',
+    group: 'Upstream',
+    default: '127.0.0.1:8299',
+    isListener: true,
+    doc: 'HTTP address of the console.',
+  },
+  console_token: {
+    type: 'string',
+    group: 'Upstream',
+    default: null,
+    unset: 'no login',
+    secret: true,
+    hasFlag: false,
+    isEmptyAllowed: false,
+    doc: 'Token for the console, of at least 16 characters. Required beyond loopback, and if clients must log in.',
+  },
+  console_token_file: {
+    type: 'string',
+    group: 'Upstream',
+    default: null,
+    unset: '`console_token`',
+    isEmptyAllowed: false,
+    doc: 'File with console tokens, one per line.',
   },
   plugin: {
     type: 'list',
@@ -208,6 +239,11 @@ export const PROXY_PROGRAM: Program<typeof PROXY_SETTINGS> = {
   summary: 'Serves local Redis servers as part of a cluster, or existing servers as one.',
   fileName: 'proxy.toml',
   settings: PROXY_SETTINGS,
+  argument: {
+    key: 'upstream',
+    usage: 'host:port | URL',
+    pattern: /:\/\/|:\d+(?:\/\d*)?$|^(?:localhost|\d+(?:\.\d+){3})$/,
+  },
   obsolete: [
     'auto_select_cluster',
     'session_channel_size',
@@ -218,13 +254,14 @@ export const PROXY_PROGRAM: Program<typeof PROXY_SETTINGS> = {
     'backend_batch_max_time',
   ],
   examples: [
-    'undermoon-proxy --address 127.0.0.1:6380 --upstream redis://127.0.0.1:6379',
+    'undermoon-proxy 127.0.0.1:6379 --console',
     'undermoon-proxy --address 127.0.0.1:6001 --standalone-address 127.0.0.1:6380',
     'undermoon-proxy proxy.toml',
   ],
   commonSettings: {
     address: 'Address to listen on.',
     upstream: 'URLs of existing servers to serve without a broker.',
+    console: 'Show their traffic, hot keys and slow commands in the browser.',
     plugin: 'Plugin modules to load, in order.',
     standalone_address: 'Additional address for clients without cluster support.',
     announce_address: 'Address at which clients and other proxies reach this proxy.',
@@ -240,7 +277,7 @@ export const PROXY_PROGRAM: Program<typeof PROXY_SETTINGS> = {
   ) => `This proxy serves nothing until a coordinator sends it metadata. Next, do one of these:
 
   Put it in front of an existing Redis server or cluster:
-    undermoon-proxy --upstream redis://127.0.0.1:6379
+    undermoon-proxy 127.0.0.1:6379 --console
   Try a complete cluster on this machine:
     undermoon up
   Register it and its Redis servers with a running broker:

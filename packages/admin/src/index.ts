@@ -124,6 +124,8 @@ export type { NodeMigration } from './slot-ranges.ts';
 export { formatReplicaSync, nameShards } from './status/shards.ts';
 export { findIncidents } from './incidents/find-incidents.ts';
 export type { Incident, IncidentEffect, ShardOutage } from './incidents/incident.ts';
+export { computeRates, toTraffic } from './status/rates.ts';
+export type { ProxyRates, Rates } from './status/rates.ts';
 export { findMargin } from './status/margin.ts';
 export type { ComponentMargin, Margin } from './status/margin.ts';
 export type { ClusterChange, ClusterEvent } from './status/cluster-events.ts';

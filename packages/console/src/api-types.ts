@@ -34,6 +34,40 @@ export interface ConsoleRoutes {
   'POST api/operations': { body: Confirmation; response: Operation };
 }
 
+/** The routes of the console of a proxy in upstream mode. */
+export interface UpstreamRoutes {
+  'GET api/upstream': { response: UpstreamView };
+  'GET api/upstream/history': {
+    query: { range?: HistoryRange };
+    response: Pick<History, 'stepMs' | 'times' | 'total'>;
+  };
+  /** Without big keys and memory, which would need a scan of the servers. */
+  'GET api/upstream/keys': { response: KeysView };
+  /** Without values. */
+  'GET api/upstream/slowlog': { response: SlowLog };
+}
+
+/** A proxy in upstream mode. Traffic is that of its own clients, and usage is what the servers report. */
+export interface UpstreamView {
+  /** The URL to which clients connect. */
+  readonly url: string;
+  /** `false` if there is no login. */
+  readonly isAuthenticated: boolean;
+  /** `false` until a client has sent a command. */
+  readonly hasTraffic: boolean;
+  readonly clientCount: number;
+  readonly traffic: Traffic | null;
+  readonly commands: ClusterView['commands'];
+  /** The masters. */
+  readonly servers: readonly (Usage & {
+    readonly address: string;
+    readonly isUp: boolean;
+    /** Such as `redis 8.0.2`; `null` if the server does not reply to `INFO`. */
+    readonly version: string | null;
+    readonly opsPerSecond: number | null;
+  })[];
+}
+
 /** The body of a response with a status of 400 or above. */
 export interface ApiError {
   /**

@@ -1,3 +1,6 @@
 export type * from './api-types.ts';
 export { createConsole } from './create-console.ts';
 export type { ConsoleOptions } from './create-console.ts';
+export { createUpstreamConsole } from './upstream-console.ts';
+export type { UpstreamConsole, UpstreamConsoleOptions } from './upstream-console.ts';
+export type { ObservedProxy } from './upstream/proxy-link.ts';

@@ -5,6 +5,7 @@ import { getOrCreate, type Clock } from '@undermoon/runtime';
 import type { SlowLog } from './api-types.ts';
 import { describeError } from './errors.ts';
 import { addHeatRow, type HeatRow } from './heat.ts';
+import { SharedQuery } from './shared-query.ts';
 
 const INTERVAL_MS_MIN = 2000;
 /** Each query opens a connection to every proxy of the cluster. */
@@ -129,22 +130,6 @@ export class KeySampler {
       }),
     );
     return { time, entries, notices: describeFailures(log.failures) };
-  }
-}
-
-/** Gives all callers the result of one query until it is too old. */
-class SharedQuery<T> {
-  #result: Promise<T> | null = null;
-  #startedAt = -Infinity;
-  #isRunning = false;
-
-  get(now: number, intervalMs: number, query: () => Promise<T>): Promise<T> {
-    if (this.#result === null || (!this.#isRunning && now - this.#startedAt >= intervalMs)) {
-      this.#startedAt = now;
-      this.#isRunning = true;
-      this.#result = query().finally(() => (this.#isRunning = false));
-    }
-    return this.#result;
   }
 }
 

@@ -6,7 +6,8 @@ import type { Sample } from './track.ts';
 
 type Rates = Pick<Sample, 'hits' | 'misses' | 'evictions'>;
 
-interface Reading {
+/** A server's counters, and their rates since the previous reading. */
+export interface Reading {
   readonly usage: ServerUsage;
   readonly runId: string | null;
   readonly rates: Rates | null;
@@ -63,12 +64,20 @@ export class ShardMeter {
 }
 
 /** A server that is down reports nothing, but must still lower the minimum of its point. */
-function toTrafficFields(traffic: Traffic | null, isDown: boolean) {
+export function toTrafficFields(
+  traffic: Traffic | null,
+  isDown: boolean,
+): Pick<Sample, 'ops' | 'opsLow' | 'opsHigh' | 'errors' | 'p99'> {
   const { opsPerSecond: ops = null, errorsPerSecond: errors = null, p99Ms = null } = traffic ?? {};
   return { ops, opsLow: ops ?? (isDown ? 0 : null), opsHigh: ops, errors, p99: p99Ms };
 }
 
-function advance(last: Reading | undefined, usage: ServerUsage, runId: string | null): Reading {
+/** Returns the reading that follows `last`. */
+export function advance(
+  last: Reading | undefined,
+  usage: ServerUsage,
+  runId: string | null,
+): Reading {
   if (last?.runId !== runId) return { usage, runId, rates: null };
   const before = last.usage;
   const seconds =
@@ -87,7 +96,8 @@ function advance(last: Reading | undefined, usage: ServerUsage, runId: string | 
   return { usage, runId, rates: isReset ? null : rates };
 }
 
-function sumKnown(values: readonly (number | null | undefined)[]): number | null {
+/** Returns `null` if no value is known. */
+export function sumKnown(values: readonly (number | null | undefined)[]): number | null {
   let sum: number | null = null;
   for (const value of values) if (typeof value === 'number') sum = (sum ?? 0) + value;
   return sum;

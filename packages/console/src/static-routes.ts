@@ -45,8 +45,14 @@ const MISSING_FILES: ConsoleResponse = {
   ),
 };
 
+type FileRequest = Pick<ConsoleRequest, 'originalUrl' | 'headers'>;
+
+interface StaticRoute extends ConsoleRoute {
+  readonly handle: (request: FileRequest) => Promise<ConsoleResponse>;
+}
+
 /** Creates one route per file of the page, so that no part of a URL ever becomes part of a file path. */
-export function createStaticRoutes(prefix: string, directory: string): ConsoleRoute[] {
+export function createStaticRoutes(prefix: string, directory: string): StaticRoute[] {
   const names = existsSync(directory) ? readdirSync(directory) : [];
   const assets = names.filter((name) => /^[\w-]+\.\w+$/.test(name) && name !== PAGE);
   const servePage = names.includes(PAGE)
@@ -61,14 +67,14 @@ export function createStaticRoutes(prefix: string, directory: string): ConsoleRo
     },
     ...assets
       .filter((name) => path.extname(name) in CONTENT_TYPES)
-      .map((name): ConsoleRoute => {
+      .map((name): StaticRoute => {
         const handle = createFileHandler(path.join(directory, name));
         return { method: 'GET', path: `${prefix}/${name}`, role: 'public', handle };
       }),
   ];
 }
 
-function createFileHandler(file: string): ConsoleRoute['handle'] {
+function createFileHandler(file: string): StaticRoute['handle'] {
   const type = CONTENT_TYPES[path.extname(file)] ?? '';
   let document: Document | null = null;
   return async (request) => {
@@ -78,7 +84,7 @@ function createFileHandler(file: string): ConsoleRoute['handle'] {
 }
 
 // The page's URLs are relative. So is the redirect, because a reverse proxy may have changed the path.
-function redirectToDirectory({ originalUrl }: ConsoleRequest): ConsoleResponse | null {
+function redirectToDirectory({ originalUrl }: FileRequest): ConsoleResponse | null {
   const [urlPath = ''] = originalUrl.split('?', 1);
   if (urlPath.endsWith('/')) return null;
   return { status: 302, headers: { ...HEADERS, location: `./${path.posix.basename(urlPath)}/` } };

@@ -18,6 +18,7 @@ import type * as Api from './api-types.ts';
 import type { ClusterFrame, Frame } from './collector.ts';
 import { BUCKET_COUNT } from './heat.ts';
 import type { KeySample } from './key-sampler.ts';
+import { toKeysView } from './keys-view.ts';
 import { round } from './round.ts';
 
 type Scope = readonly string[] | null;
@@ -169,58 +170,7 @@ export function buildSlotHeat(cluster: ClusterFrame): Api.SlotHeat {
 
 /** Lists the hot keys, the big keys, and the usage by user and by prefix. */
 export function buildKeysView(cluster: ClusterFrame, sample: KeySample): Api.KeysView {
-  const { time, stats, notices } = sample;
-  if (stats === null) return { time, hotKeys: [], bigKeys: [], users: [], prefixes: [], notices };
-  const owners = listOwners(cluster);
-  const toKey = (name: { key: string; slot: number; database: number }): Api.KeyView => {
-    const { key, slot, database } = name;
-    const shard = owners.find(({ start, end }) => start <= slot && slot <= end)?.shard ?? null;
-    return { key: withDatabase(key, database), slot, shard };
-  };
-  const namePrefix = ({ prefix, database }: { prefix: string; database: number }): string =>
-    withDatabase(prefix || '(no prefix)', database);
-  return {
-    time,
-    hotKeys: stats.hotKeys.map((key) => ({
-      ...toKey(key),
-      opsPerSecond: sumRates(key),
-      share: Math.min(1, sumRates(key) / (sumRates(stats) || 1)),
-    })),
-    bigKeys: (stats.memory?.bigKeys ?? []).map((key) => ({
-      ...toKey(key),
-      bytes: key.bytes,
-      type: key.type,
-    })),
-    users: joinUsage(
-      stats.users.map((each) => [each.user, sumRates(each)]),
-      stats.memory?.users.map((each) => [each.user, each.bytes]),
-    ),
-    prefixes: joinUsage(
-      stats.prefixes.map((each) => [namePrefix(each), sumRates(each)]),
-      stats.memory?.prefixes.map((each) => [namePrefix(each), each.bytes]),
-    ),
-    notices,
-  };
-}
-
-function sumRates(rates: { readsPerSecond: number; writesPerSecond: number }): number {
-  return round(rates.readsPerSecond + rates.writesPerSecond) ?? 0;
-}
-
-function withDatabase(name: string, database: number): string {
-  return database === 0 ? name : `${name} (database ${database})`;
-}
-
-function joinUsage(
-  traffic: readonly (readonly [string, number])[],
-  memory: readonly (readonly [string, number])[] = [],
-): Api.GroupUsage[] {
-  const [rates, sizes] = [new Map(traffic), new Map(memory)];
-  return [...new Set([...rates.keys(), ...sizes.keys()])].map((name) => ({
-    name,
-    opsPerSecond: rates.get(name) ?? 0,
-    memoryBytes: round(sizes.get(name)),
-  }));
+  return toKeysView(sample, listOwners(cluster));
 }
 
 function listOwners({ monitored }: ClusterFrame): Api.SlotHeat['owners'] {

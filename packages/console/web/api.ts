@@ -3,7 +3,7 @@ import { createContext } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { getErrorMessage } from '@undermoon/runtime';
 
-import type { ApiError, ConsoleRoutes, Session } from '../src/api-types.ts';
+import type { ApiError, ConsoleRoutes, Session, UpstreamRoutes } from '../src/api-types.ts';
 
 const TOKEN_KEY = 'undermoon-token';
 const POLL_INTERVAL_MS = 1000;
@@ -18,8 +18,9 @@ const POLL_INTERVALS_MS: Partial<Record<Route, number>> = {
   'GET api/events': 500,
 };
 
-type Route = keyof ConsoleRoutes;
-type Reply<R extends Route> = ConsoleRoutes[R]['response'];
+type Routes = ConsoleRoutes & UpstreamRoutes;
+type Route = keyof Routes;
+type Reply<R extends Route> = Routes[R]['response'];
 type Params = Record<string, string | number | undefined>;
 
 /** The latest reply of a route, and the error if the latest request failed. Both are `null` while loading. */
@@ -34,6 +35,9 @@ export const SessionContext = createContext<Session | null>(null);
 
 /** `null` while the console is usable. Otherwise the login is shown, with this text as the error if there is any. */
 export const loginPrompt = signal<string | null>(null);
+
+/** What messages call the program that serves the page. */
+export const serverName = signal<'broker' | 'proxy'>('broker');
 
 let clockOffsetMs = 0;
 
@@ -59,16 +63,21 @@ async function send(url: string, init: RequestInit): Promise<Response> {
   const headers = new Headers(init.headers);
   if (token !== null) headers.set('authorization', `Bearer ${token}`);
   const response = await fetch(url, { ...init, headers, cache: 'no-store' }).catch(() => {
-    throw new Error('The broker did not respond.');
+    throw new Error(`The ${serverName.value} did not respond.`);
   });
   const time = response.headers.get('x-undermoon-time');
   if (time !== null) clockOffsetMs = Number(time) - Date.now();
   if (response.status < 400) return response;
   if (response.status === 401 && loginPrompt.value === null) {
-    signOut(token === null ? '' : 'The broker rejected this token. It may be mistyped or revoked.');
+    signOut(
+      token === null
+        ? ''
+        : `The ${serverName.value} rejected this token. It may be mistyped or revoked.`,
+    );
   }
   const body = await readJson<Partial<ApiError>>(response).catch(() => null);
-  const message = body?.message ?? `The broker responded with status ${response.status}.`;
+  const message =
+    body?.message ?? `The ${serverName.value} responded with status ${response.status}.`;
   throw new Error(message, { cause: body?.error });
 }
 

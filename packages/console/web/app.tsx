@@ -1,22 +1,14 @@
-import type { ComponentChildren } from 'preact';
-import { useEffect, useRef } from 'preact/hooks';
+import { useRef } from 'preact/hooks';
 
 import type { Overview, Session } from '../src/api-types.ts';
 import { ActionDialog } from './actions/action-dialog.tsx';
 import { OperationToasts } from './actions/operations.tsx';
-import {
-  getServerTime,
-  loginPrompt,
-  type Polled,
-  SessionContext,
-  signOut,
-  usePoll,
-} from './api.ts';
-import { Badge, IconButton, Loading, Notice } from './components/basics.tsx';
+import { getServerTime, loginPrompt, type Polled, SessionContext, usePoll } from './api.ts';
+import { Badge, Notice } from './components/basics.tsx';
+import { Connecting, Header } from './components/shell.tsx';
 import { Loaded } from './components/shared.tsx';
 import { formatTime, pluralize } from './lib/format.ts';
 import { linkTo, route } from './route.ts';
-import { theme, toggleTheme } from './theme.ts';
 import { BackupView } from './views/backup.tsx';
 import { ClusterPage } from './views/cluster-page.tsx';
 import { KeysView, SlowLogView } from './views/keys.tsx';
@@ -58,18 +50,20 @@ function isViewName(name: string | undefined): name is ViewName {
 }
 
 export function App() {
-  return loginPrompt.value === null ? <Connect /> : <LoginView error={loginPrompt.value} />;
+  return loginPrompt.value === null ? (
+    <Connect />
+  ) : (
+    <LoginView
+      error={loginPrompt.value}
+      hint="Use one of the broker’s tokens. Its role decides what you can see and do."
+    />
+  );
 }
 
 function Connect() {
   const { data: session, error } = usePoll('GET api/session');
   if (session !== null) return <Shell session={session} />;
-  return (
-    <main class="centered">
-      <h1 class="visually-hidden">undermoon</h1>
-      {error === null ? <Loading /> : <Notice tone="critical">{error} Retrying…</Notice>}
-    </main>
-  );
+  return <Connecting error={error} />;
 }
 
 function Shell({ session }: { session: Session }) {
@@ -79,16 +73,15 @@ function Shell({ session }: { session: Session }) {
   const staleness = describeStaleness(overview);
   const isStale = staleness !== null;
 
-  useEffect(() => {
-    document.title = `${TITLES[view]} · undermoon`;
-    // On a phone, the links overflow. `scrollIntoView` would also move the start of the tab order.
-    const link = document.querySelector<HTMLElement>('[aria-current]');
-    link?.parentElement?.scrollTo(link.offsetLeft - innerWidth / 3, 0);
-    scrollTo(0, 0);
-  }, [view]);
   return (
     <SessionContext.Provider value={session}>
-      <Header session={session} view={view} onSkip={() => main.current?.focus()}>
+      <Header
+        titles={TITLES}
+        user={session}
+        isAuthenticated={session.isAuthenticated}
+        view={view}
+        onSkip={() => main.current?.focus()}
+      >
         {isStale ? <Badge tone="neutral">Not live</Badge> : <Status overview={overview.data} />}
       </Header>
       <main ref={main} tabIndex={-1} class={isStale ? 'page stale' : 'page'}>
@@ -130,51 +123,5 @@ function Status({ overview }: { overview: Overview | null }) {
     <a href={linkTo('overview', route.value.cluster)}>
       <Badge tone={tone}>{labels[tone]}</Badge>
     </a>
-  );
-}
-
-function Header(props: {
-  session: Session;
-  view: ViewName;
-  onSkip: () => void;
-  children: ComponentChildren;
-}) {
-  const { actor, role, isAuthenticated } = props.session;
-  const isDark = theme.value === 'dark';
-  return (
-    <header class="top">
-      <button type="button" class="button skip" onClick={props.onSkip}>
-        Skip to content
-      </button>
-      <span class="brand">
-        <img src="icon.svg" alt="" width="24" height="24" />
-        undermoon
-      </span>
-      <nav aria-label="Views">
-        {Object.entries(TITLES).map(([name, title]) => (
-          <a
-            key={name}
-            href={linkTo(name, route.value.cluster)}
-            aria-current={name === props.view ? 'page' : undefined}
-          >
-            {title}
-          </a>
-        ))}
-      </nav>
-      <div class="row">
-        <span role="status">{props.children}</span>
-        {isAuthenticated && (
-          <span class="user muted">
-            {actor} <span class="tag">{role}</span>
-          </span>
-        )}
-        <IconButton
-          icon={isDark ? 'sun' : 'moon'}
-          label={isDark ? 'Use light theme' : 'Use dark theme'}
-          onClick={toggleTheme}
-        />
-        {isAuthenticated && <IconButton icon="exit" label="Sign out" onClick={() => signOut()} />}
-      </div>
-    </header>
   );
 }

@@ -6,10 +6,11 @@ import { build } from 'esbuild';
 const directory = path.dirname(fileURLToPath(import.meta.url));
 
 /** Writes the console's static files to `outDir`, with the licence notices of the bundled libraries. */
-export async function buildWeb(outDir: string): Promise<void> {
+export async function buildWeb(outDir: string, main = 'main.tsx'): Promise<void> {
   const { metafile } = await build({
     absWorkingDir: directory,
-    entryPoints: ['main.tsx', 'main.css', 'index.html', 'icon.svg'],
+    entryPoints: [main, 'main.css', 'index.html', 'icon.svg'],
+    entryNames: '[name]',
     loader: { '.html': 'copy', '.svg': 'copy' },
     outdir: path.resolve(outDir),
     bundle: true,

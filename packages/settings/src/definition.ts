@@ -88,6 +88,8 @@ export interface Program<D extends SettingDefinitions = SettingDefinitions> {
   /** The conventional name of its configuration file, for use in messages. */
   readonly fileName: string;
   readonly settings: D;
+  /** A setting that can also be given without its flag. Arguments that match `pattern` are its value instead of a file. */
+  readonly argument?: { readonly key: string; readonly usage: string; readonly pattern: RegExp };
   /** Keys from earlier versions that are silently ignored. */
   readonly obsolete: readonly string[];
   /** Complete command lines for the help text. */

@@ -1,6 +1,6 @@
 import { parseCommand, type Flag, type SyntaxErrors } from './cli/parse-command.ts';
 import { describeType, parseBoolean } from './coerce.ts';
-import type { SettingDefinition } from './definition.ts';
+import type { Program, SettingDefinition } from './definition.ts';
 import { toVariableName } from './environment.ts';
 import { SettingsError } from './errors.ts';
 
@@ -67,6 +67,7 @@ export function toFlagName(key: string): string {
 export function parseCommandLine(
   argv: readonly string[],
   settings: ReadonlyMap<string, SettingDefinition>,
+  argument?: Program['argument'],
 ): CommandLine {
   // `normalizeFlag` gives every boolean a value.
   const known = [...settings].map(([key, definition]) => {
@@ -78,16 +79,26 @@ export function parseCommandLine(
     argv.slice(0, index).includes('--') ? arg : normalizeFlag(arg, argv[index + 1], settings),
   );
   const { args, flags } = parseCommand('', syntax, normalized, ERRORS);
-  const extra = args.find((arg, index) => index > 0 || arg === '');
+  const files = args.filter((arg) => argument?.pattern.test(arg) !== true);
+  const extra = files.find((arg, index) => index > 0 || arg === '');
   if (extra !== undefined) {
     const text = `unexpected argument ${JSON.stringify(extra)}: expected at most one configuration file`;
     throw new SettingsError({ code: 'UNEXPECTED_ARGUMENT', text });
   }
   const values = [...flags].map(([name, value]) => [name.replaceAll('-', '_'), value] as const);
+  if (argument !== undefined) {
+    for (const arg of args.filter((each) => !files.includes(each))) {
+      // The value is not quoted, because it may contain a password.
+      const text = `${argument.key} is given twice: pass it once, and other settings with their flags, such as --address`;
+      if (values.some(([key]) => key === argument.key))
+        throw new SettingsError({ code: 'UNEXPECTED_ARGUMENT', text });
+      values.push([argument.key, arg]);
+    }
+  }
   return {
     action: ACTIONS.find((action) => flags.has(action)) ?? 'run',
     switches: { json: flags.has('json'), exitWithParent: flags.has('exit-with-parent') },
-    file: args[0] ?? null,
+    file: files[0] ?? null,
     values: new Map(values.filter(([key]) => settings.has(key))),
   };
 }

@@ -38,7 +38,7 @@ export function buildFullHelp(program: Program): HelpPage {
 
 function buildPage(program: Program, flags: readonly Flag[], notes: string): HelpPage {
   const { summary: description, examples = [] } = program;
-  const usage = '[file.toml] [options]';
+  const usage = `${program.argument ? `[${program.argument.usage}] ` : ''}[file.toml] [options]`;
   return { description, usage, flags: [...flags, ...COMMON_FLAGS], examples, notes };
 }
 

@@ -55,7 +55,7 @@ export function readSettings<D extends SettingDefinitions>(
   input: SettingsInput,
 ): Settings<D> {
   const definitions = getAllSettings(program);
-  const line = parseCommandLine(input.argv, definitions);
+  const line = parseCommandLine(input.argv, definitions, program.argument);
   const needsValues = line.action === 'run' || line.action === 'print-config';
   const env = needsValues ? input.env : {};
   const variables = readEnvironment(env, definitions, program.obsolete);

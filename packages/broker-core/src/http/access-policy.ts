@@ -11,7 +11,12 @@ import {
 } from '@undermoon/broker-api';
 import { parseNodeAddress, type NodeAddress } from '@undermoon/cluster-meta';
 import type { Clock } from '@undermoon/runtime';
-import { isLoopbackHost, type Secret } from '@undermoon/runtime/node';
+import {
+  hasLocalHostHeader,
+  isLoopbackHost,
+  readBearerToken,
+  type Secret,
+} from '@undermoon/runtime/node';
 import type { Authorize } from '../authorize.ts';
 import { isExpired } from '../core/operations/token-ops.ts';
 import type { StoreState } from '../core/state/model.ts';
@@ -75,9 +80,6 @@ const LEGACY_COORDINATOR_ROUTES: ReadonlySet<RouteAccess> = new Set<BrokerRoute>
 /** Makes a leaked token recognizable to secret scanners. */
 const TOKEN_PREFIX = 'umt_';
 const SAFE_METHODS: ReadonlySet<string> = new Set(['GET', 'HEAD', 'OPTIONS']);
-/** Values of `Host` that no DNS server controls. */
-const LOCAL_HOST_HEADER =
-  /^(?:(?:[\w-]+\.)*localhost\.?|\d+(?:\.\d+){3}|\[[\da-f:.]+\])(?::\d+)?$/i;
 
 /** Identifies the sender of a request and checks that it may use the route. Throws UNAUTHORIZED or FORBIDDEN. */
 export function authorize(
@@ -248,7 +250,7 @@ function admitWithoutAuthentication(options: AccessOptions, request: AccessReque
 function admitAnonymous(request: AccessRequest, caller: Caller): Caller {
   const { host, headers } = request;
   // DNS rebinding gives a web page a name of its own for a loopback address, and with it the same origin.
-  if (isLoopbackHost(host) && !LOCAL_HOST_HEADER.test(headers.host ?? 'localhost')) {
+  if (isLoopbackHost(host) && !hasLocalHostHeader(headers)) {
     throw new BrokerError(
       'FORBIDDEN',
       'without a token, a broker on a loopback address accepts only localhost or an IP address as Host',
@@ -270,10 +272,6 @@ function checkOrigin({ method, headers }: AccessRequest): void {
 function isCrossOrigin({ origin, host, 'sec-fetch-site': site }: IncomingHttpHeaders): boolean {
   if (site !== undefined) return site !== 'same-origin' && site !== 'none';
   return origin !== undefined && (!URL.canParse(origin) || new URL(origin).host !== host);
-}
-
-function readBearerToken({ authorization = '' }: IncomingHttpHeaders): string {
-  return /^Bearer /i.test(authorization) ? authorization.slice('Bearer '.length) : '';
 }
 
 function hashToken(secret: string): string {

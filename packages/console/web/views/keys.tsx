@@ -9,7 +9,7 @@ import type {
   SlotHeat,
   SlowLog,
 } from '../../src/api-types.ts';
-import { SessionContext, usePoll } from '../api.ts';
+import { SessionContext, usePoll, type Polled } from '../api.ts';
 import { Bar, Card, Empty } from '../components/basics.tsx';
 import { describeBucket, HeatMap } from '../components/heat-map.tsx';
 import { Loaded, Search, Notices } from '../components/shared.tsx';
@@ -24,7 +24,7 @@ const KEY_COLUMNS: Column<KeyView>[] = [
   { header: 'Shard', isNumeric: true, render: ({ shard }) => shard ?? UNKNOWN },
 ];
 
-const HOT_KEY_COLUMNS: Column<Keys['hotKeys'][number]>[] = [
+export const HOT_KEY_COLUMNS: Column<Keys['hotKeys'][number]>[] = [
   ...KEY_COLUMNS,
   {
     header: 'Accesses/s',
@@ -44,7 +44,7 @@ const BIG_KEY_COLUMNS: Column<Keys['bigKeys'][number]>[] = [
   { header: 'Size', isNumeric: true, render: ({ bytes }) => formatBytes(bytes) },
 ];
 
-const SLOW_LOG_COLUMNS: Column<SlowLog['entries'][number]>[] = [
+export const SLOW_LOG_COLUMNS: Column<SlowLog['entries'][number]>[] = [
   { header: 'Time', render: ({ time }) => formatTime(time) },
   createNumberColumn('Duration', 'durationMs', formatDuration),
   { header: 'Command', render: ({ args }) => <Name text={args.join(' ')} /> },
@@ -158,14 +158,16 @@ function KeyTables({ cluster }: { cluster: string }) {
   );
 }
 
-function Usage({
+export function Usage({
   title,
   header,
   groups,
+  hasMemory = true,
 }: {
   title: string;
   header: string;
   groups: readonly GroupUsage[];
+  hasMemory?: boolean;
 }) {
   const busiest = Math.max(1, ...groups.map(({ opsPerSecond }) => opsPerSecond));
   const columns: Column<GroupUsage>[] = [
@@ -177,7 +179,7 @@ function Usage({
         <Bar fraction={opsPerSecond / busiest}>{formatCount(opsPerSecond)}</Bar>
       ),
     },
-    createNumberColumn('Memory', 'memoryBytes', formatBytes),
+    ...(hasMemory ? [createNumberColumn('Memory', 'memoryBytes', formatBytes)] : []),
   ];
   return (
     <Card title={title}>
@@ -197,20 +199,29 @@ export function SlowLogView({ cluster: { name } }: ClusterProps) {
 
 function SlowCommands({ cluster }: { cluster: string }) {
   const log = usePoll('GET api/clusters/:name/slowlog', { name: cluster });
+  return <SlowCommandList log={log} hint="All proxies" columns={SLOW_LOG_COLUMNS} />;
+}
+
+export function SlowCommandList(props: {
+  log: Polled<SlowLog>;
+  hint: string;
+  columns: typeof SLOW_LOG_COLUMNS;
+}) {
+  const { log, hint, columns } = props;
   const search = useSignal('');
   return (
     <>
       <Notices messages={log.data?.notices ?? []} />
       <Card
         title="Slow commands"
-        hint="All proxies"
+        hint={hint}
         aside={<Search label="Filter commands" value={search} />}
       >
         <Loaded from={log}>
           {({ entries }) => (
             <Table
               label="Slow commands"
-              columns={SLOW_LOG_COLUMNS}
+              columns={columns}
               rows={entries.filter(({ args, proxy, client, user }) =>
                 matchesSearch(search.value, [...args, proxy, client, user]),
               )}

@@ -3,7 +3,7 @@ import { useEffect, useRef } from 'preact/hooks';
 import { signIn } from '../api.ts';
 import { Notice } from '../components/basics.tsx';
 
-export function LoginView({ error }: { error: string }) {
+export function LoginView({ error, hint }: { error: string; hint: string }) {
   const input = useRef<HTMLInputElement>(null);
   useEffect(() => {
     document.title = 'Sign in · undermoon';
@@ -31,10 +31,7 @@ export function LoginView({ error }: { error: string }) {
           />
         </label>
         <button class="button primary">Sign in</button>
-        <p class="muted">
-          Use one of the broker’s tokens. Its role decides what you can see and do. It is kept until
-          you close this tab.
-        </p>
+        <p class="muted">{hint} It is kept until you close this tab.</p>
       </form>
     </main>
   );

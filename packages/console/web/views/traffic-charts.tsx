@@ -1,15 +1,16 @@
 import { formatBytes, formatDuration } from '@undermoon/runtime';
 
-import type { ErrorView, History, Series } from '../../src/api-types.ts';
+import type { ClusterView, ErrorView, History, Series } from '../../src/api-types.ts';
 import { getServerTime, type Polled } from '../api.ts';
-import { Card } from '../components/basics.tsx';
+import { Card, Segmented } from '../components/basics.tsx';
 import { Chart, MarkerLabel } from '../components/chart.tsx';
 import { Loaded } from '../components/shared.tsx';
 import { createNumberColumn, Table, type Column } from '../components/table.tsx';
 import { formatCount, formatFirst, formatMoment, formatPercent, UNKNOWN } from '../lib/format.ts';
 import type { Marker } from '../lib/markers.ts';
+import { chartRange as range } from '../route.ts';
 
-const formatRatio: typeof formatCount = (value) =>
+export const formatRatio: typeof formatCount = (value) =>
   typeof value === 'number' ? formatPercent(value) : UNKNOWN;
 
 const CHARTS: (readonly [string, hint: string, keyof Series, typeof formatCount])[] = [
@@ -37,6 +38,42 @@ const MARKER_COLUMNS: Column<Marker>[] = [
   { header: 'Marker', render: ({ kind }) => <MarkerLabel kind={kind} /> },
   { header: 'Event', render: ({ text }) => <p class="prose">{text}</p> },
 ];
+
+const RANGES = [
+  ['5m', '5 minutes'],
+  ['1h', '1 hour'],
+  ['24h', '24 hours'],
+] as const;
+
+const COMMAND_COLUMNS: Column<ClusterView['commands'][number]>[] = [
+  { header: 'Command', render: ({ name }) => name.toUpperCase() },
+  createNumberColumn('Commands/s', 'perSecond', formatCount),
+];
+
+export function RangePicker() {
+  return (
+    <Segmented
+      label="Time range"
+      options={RANGES}
+      value={range.value}
+      onChange={(value) => (range.value = value)}
+    />
+  );
+}
+
+export function CommandRates({ commands }: Pick<ClusterView, 'commands'>) {
+  return (
+    <Card title="Traffic by command" hint="Now">
+      <Table
+        label="Commands"
+        columns={COMMAND_COLUMNS}
+        rows={commands}
+        empty="No commands"
+        pageSize={6}
+      />
+    </Card>
+  );
+}
 
 /** The charts of a period, followed by its errors and its events. */
 export function TrafficCharts(props: {

@@ -1,10 +1,10 @@
 import { useSignal } from '@preact/signals';
 import { formatBytes, formatDuration } from '@undermoon/runtime';
 
-import type { ClusterView, ShardView, Timeline } from '../../src/api-types.ts';
+import type { ShardView, Timeline } from '../../src/api-types.ts';
 import { ActionButton } from '../actions/action-button.tsx';
 import { getServerTime, usePoll } from '../api.ts';
-import { Badge, Card, Segmented, Stat } from '../components/basics.tsx';
+import { Badge, Card, Stat } from '../components/basics.tsx';
 import { Chart, MarkerLabel } from '../components/chart.tsx';
 import { HealthBadge, Loaded, Memory, ServerState } from '../components/shared.tsx';
 import { createNumberColumn, Table, type Column } from '../components/table.tsx';
@@ -13,14 +13,9 @@ import { listMarkers } from '../lib/markers.ts';
 import { findLateStart, SPANS_MS } from '../lib/periods.ts';
 import { chartRange as range } from '../route.ts';
 import type { ClusterProps } from './cluster-page.tsx';
-import { TrafficCharts } from './traffic-charts.tsx';
+import { CommandRates, RangePicker, TrafficCharts } from './traffic-charts.tsx';
 
 const PERIODS = { '5m': '5 minutes', '1h': 'hour', '24h': '24 hours' };
-const RANGES = [
-  ['5m', '5 minutes'],
-  ['1h', '1 hour'],
-  ['24h', '24 hours'],
-] as const;
 
 const SHARD_COLUMNS: Column<ShardView>[] = [
   {
@@ -82,11 +77,6 @@ const SHARD_COLUMNS: Column<ShardView>[] = [
   },
 ];
 
-const COMMAND_COLUMNS: Column<ClusterView['commands'][number]>[] = [
-  { header: 'Command', render: ({ name }) => name.toUpperCase() },
-  createNumberColumn('Commands/s', 'perSecond', formatCount),
-];
-
 export function TrafficView({ cluster }: ClusterProps) {
   const { name } = cluster;
   const shard = useSignal<number | undefined>(undefined);
@@ -104,12 +94,7 @@ export function TrafficView({ cluster }: ClusterProps) {
     <>
       <ClusterStats cluster={cluster} />
       <div class="row">
-        <Segmented
-          label="Time range"
-          options={RANGES}
-          value={range.value}
-          onChange={(value) => (range.value = value)}
-        />
+        <RangePicker />
         {shard.value === undefined ? (
           shards.length < shardCount && (
             <span class="muted">
@@ -175,15 +160,7 @@ function Details({ name, onSelect }: { name: string; onSelect: (shard: number) =
               pageSize={16}
             />
           </Card>
-          <Card title="Traffic by command" hint="Now">
-            <Table
-              label="Commands"
-              columns={COMMAND_COLUMNS}
-              rows={commands}
-              empty="No commands"
-              pageSize={6}
-            />
-          </Card>
+          <CommandRates commands={commands} />
         </>
       )}
     </Loaded>

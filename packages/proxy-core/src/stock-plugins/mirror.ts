@@ -324,5 +324,5 @@ function copiesToOtherDatabase({ name, args }: Command): boolean {
 function describeConnectError(error: unknown): string {
   return getErrorMessage(error)
     .replace('Cannot use upstream', 'cannot use url')
-    .replaceAll(', or backend_username and backend_password', '');
+    .replaceAll(/, or backend_username and backend_password[^.]*/g, '');
 }

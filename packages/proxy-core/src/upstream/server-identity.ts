@@ -104,7 +104,7 @@ export function listTexts(reply: RespValue): readonly string[] {
  */
 export function describeFailure(
   { code, message }: Failure,
-  login = 'redis://user:password@host, or backend_username and backend_password',
+  login = 'redis://user:password@host, or backend_username and backend_password (for the command, UNDERMOON_BACKEND_PASSWORD)',
 ): string {
   const cause = message.replace(/[.\s]+$/, '');
   if (code === 'AUTH_REFUSED' || cause.startsWith('NOAUTH')) {

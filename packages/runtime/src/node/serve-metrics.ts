@@ -1,10 +1,8 @@
-import { once } from 'node:events';
 import type { RequestListener } from 'node:http';
 import { setTimeout as delay } from 'node:timers/promises';
 import { silentLogger, type Logger } from '../logger.ts';
 import { formatMetrics, METRICS_CONTENT_TYPE, type MetricDefinition } from '../metrics.ts';
-import { createPublicServer } from './admission.ts';
-import { invalidOption } from './invalid-option.ts';
+import { serveHttp, type HttpEndpoint } from './serve-http.ts';
 
 /** The result of a health check. */
 export interface HealthReport {
@@ -26,17 +24,10 @@ export interface MetricsServerOptions {
 }
 
 /** A running metrics endpoint. */
-export interface MetricsServer {
-  /** The `host:port` with the bound port. */
-  readonly address: string;
-  /** Closes the port and all connections. Idempotent. */
-  close(): Promise<void>;
-}
+export type MetricsServer = HttpEndpoint;
 
 /** The pause between two collections, which run on the thread that also serves clients. */
 const COLLECT_GAP_MS = 50;
-// Longer than the usual scrape intervals, so that Prometheus keeps its connection.
-const IDLE_TIMEOUT_MS = 90_000;
 
 /** The metrics of the process as a whole, with the names that the Prometheus client libraries use. */
 export const PROCESS_METRICS: readonly MetricDefinition<undefined>[] = [
@@ -81,30 +72,7 @@ export const PROCESS_METRICS: readonly MetricDefinition<undefined>[] = [
  */
 export async function serveMetrics(options: MetricsServerOptions): Promise<MetricsServer> {
   const { address, logger = silentLogger } = options;
-  const [, host, port] = /^(.+):(\d{1,5})$/.exec(address) ?? [];
-  if (host === undefined || Number(port) > 65_535) {
-    throw invalidOption(`metrics_address: ${JSON.stringify(address)} is not "host:port"`);
-  }
-  const server = createPublicServer(createHandler(options, logger));
-  server.keepAliveTimeout = IDLE_TIMEOUT_MS;
-  server.timeout = IDLE_TIMEOUT_MS;
-  try {
-    await once(server.listen(Number(port), host.replace(/^\[(.*)\]$/, '$1')), 'listening');
-  } catch (cause) {
-    const reason = cause instanceof Error && 'code' in cause ? cause.code : cause;
-    const message = `cannot listen on ${address} (metrics_address): ${String(reason)}`;
-    throw Object.assign(new Error(message, { cause }), { code: 'LISTEN_FAILED' });
-  }
-  server.on('error', (error) => logger.warn({ error }, 'failed to accept a metrics connection'));
-  const bound = server.address();
-  return {
-    address: typeof bound === 'object' && bound !== null ? `${host}:${bound.port}` : address,
-    close: () =>
-      new Promise((resolve) => {
-        server.close(() => resolve());
-        server.closeAllConnections();
-      }),
-  };
+  return serveHttp({ address, setting: 'metrics_address', logger }, createHandler(options, logger));
 }
 
 function createHandler(

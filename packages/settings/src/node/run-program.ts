@@ -18,6 +18,8 @@ export interface StartedServer {
   readonly server: RunnableServer;
   /** Resolves with a reason when the server requests its own shutdown. Rejects on a fatal error. */
   readonly stopRequested?: Promise<string>;
+  /** Replaces the program's `describeNextStep`, whichever settings are set. */
+  readonly describeNextStep?: (address: string) => string;
 }
 
 /** Options of `runProgram`. */
@@ -26,7 +28,11 @@ export interface ProgramParts<D extends SettingDefinitions> {
   /** The `import.meta.url` of the entry file, which must be one directory below its package.json. */
   readonly moduleUrl: string;
   /** Creates the server. A thrown error that has a `code` is reported as invalid settings. */
-  readonly createServer: (settings: Settings<D>, logger: Logger, version: string) => StartedServer;
+  readonly createServer: (
+    settings: Settings<D>,
+    logger: Logger,
+    version: string,
+  ) => StartedServer | Promise<StartedServer>;
 }
 
 /**
@@ -114,7 +120,7 @@ async function run<D extends SettingDefinitions>(
   for (const { code, text } of settings.warnings) logger.warn({ code }, text);
   let started: StartedServer;
   try {
-    started = createServer(settings, logger, version);
+    started = await createServer(settings, logger, version);
   } catch (error) {
     // Libraries reject invalid options with errors that have a code. Any other error is a bug.
     if (!(error instanceof Error) || !('code' in error)) throw error;

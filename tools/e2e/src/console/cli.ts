@@ -3,17 +3,29 @@
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { startCluster } from '@undermoon/local-cluster';
-import { parseToolArguments, SKIPPED_EXIT_CODE } from '@undermoon/testkit';
+import {
+  freePort,
+  parseToolArguments,
+  SKIPPED_EXIT_CODE,
+  startProgram,
+  startRedis,
+} from '@undermoon/testkit';
+import { programFile } from '../programs.ts';
 import { ConsolePage, findChromium, launchChromium } from './console-page.ts';
 import { SCENARIOS } from './scenarios.ts';
 import { SHAPE_SCENARIOS } from './shape-scenarios.ts';
 import { ShopTraffic } from './shop-traffic.ts';
+import { UPSTREAM_SCENARIOS } from './upstream-scenarios.ts';
 
 const SCREENSHOTS = fileURLToPath(new URL('../../../../docs/images/', import.meta.url));
 
 const { values } = parseToolArguments(
-  'usage: pnpm e2e console [--screenshots] (set UNDERMOON_CHROMIUM to choose the browser)',
-  (args) => parseArgs({ args, options: { screenshots: { type: 'boolean' } } }),
+  'usage: pnpm e2e console [--screenshots] [--upstream-only] (set UNDERMOON_CHROMIUM to choose the browser)',
+  (args) =>
+    parseArgs({
+      args,
+      options: { screenshots: { type: 'boolean' }, 'upstream-only': { type: 'boolean' } },
+    }),
 );
 
 async function testConsole(executablePath: string): Promise<void> {
@@ -43,6 +55,28 @@ async function testShapes(executablePath: string): Promise<void> {
   await runScenarios(SHAPE_SCENARIOS, { cluster, view });
 }
 
+async function testUpstream(executablePath: string): Promise<void> {
+  await using redis = await startRedis();
+  const address = `127.0.0.1:${await freePort()}`;
+  const consoleAddress = `127.0.0.1:${await freePort()}`;
+  const token = 'the-token-of-the-console';
+  const args = [
+    redis.address,
+    '--address',
+    address,
+    '--console',
+    '--console-address',
+    consoleAddress,
+  ];
+  await using proxy = startProgram(programFile('undermoon-proxy'), args, {
+    env: { UNDERMOON_CONSOLE_TOKEN: token },
+  });
+  await proxy.firstLine;
+  await using browser = await launchChromium(executablePath);
+  const view = await ConsolePage.open(browser, `http://${consoleAddress}`, null);
+  await runScenarios(UPSTREAM_SCENARIOS, { redis, proxy, address, token, view });
+}
+
 async function runScenarios<Testbed extends { readonly view: ConsolePage }>(
   scenarios: Record<string, (testbed: Testbed) => Promise<void>>,
   testbed: Testbed,
@@ -66,6 +100,9 @@ if (executablePath === null) {
   console.info('skipped: Chromium not found (set UNDERMOON_CHROMIUM to its path)');
   process.exitCode = SKIPPED_EXIT_CODE;
 } else {
-  await testShapes(executablePath);
-  await testConsole(executablePath);
+  await testUpstream(executablePath);
+  if (!values['upstream-only']) {
+    await testShapes(executablePath);
+    await testConsole(executablePath);
+  }
 }
