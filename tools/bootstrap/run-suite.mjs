@@ -1,4 +1,5 @@
-// Runs `pnpm e2e <name>` and `pnpm conformance <name>`: installs what the suite needs, then loads it into this process.
+// Runs `pnpm e2e <name>`, `pnpm conformance <name>` and `pnpm release <name>`: installs what the suite needs,
+// then loads it into this process.
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { installNetworkTools } from './apt.mjs';
@@ -6,6 +7,8 @@ import { fetchFromConda } from './conda.mjs';
 import { installMissingPackages } from './debian-packages.mjs';
 import { fetchDebianRoot } from './debian-root.mjs';
 import { fetchDebianServer } from './debian-servers.mjs';
+import { ensureRedisServer } from './redis-server.mjs';
+import { fetchTool } from './tools.mjs';
 
 /**
  * @typedef {object} Suite
@@ -63,6 +66,20 @@ const SUITES = {
       summary: 'stock clients that know only Sentinel addresses',
       install: (setting) => installMissingPackages(setting, ['ruby-sidekiq']),
     },
+  },
+  release: {
+    pack: {
+      summary: 'build the npm tarballs and Helm charts',
+      install: (setting) => fetchFromConda('helm', setting),
+    },
+    rehearse: {
+      summary: 'publish to a local registry and try every package',
+      install: (setting) => {
+        ensureRedisServer(setting);
+        fetchTool({ ...setting, name: 'verdaccio', version: '6.8.0' });
+      },
+    },
+    publish: { summary: 'publish the tarballs, in the release workflow' },
   },
 };
 

@@ -110,6 +110,7 @@ export const LONG_STEPS = {
     campaign: ['--rounds', '100'],
   },
   packages: { title: 'package contents and types', args: ['run', 'check:packages'] },
+  release: { title: 'release rehearsal', args: ['run', 'release', 'rehearse'] },
   docs: { title: 'documentation site', args: ['run', 'docs:build'] },
   guard: { title: 'performance regression guard', args: ['run', 'bench', 'guard'] },
   simulation: {

@@ -7,10 +7,12 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 
 import {
+  compileExamples,
   type InstalledFolder,
   installTarballs,
   installWithNpm,
-  RawClient,
+  readExamples,
+  runExamples,
   startRedis,
 } from '@undermoon/testkit';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
@@ -19,21 +21,6 @@ const run = promisify(execFile);
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
 const PACKAGES = path.join(ROOT, 'packages');
 const EXAMPLES = path.join(ROOT, 'docs/examples');
-
-// A strict configuration, as an application might use, to check the published type declarations.
-const TSCONFIG = {
-  compilerOptions: {
-    strict: true,
-    module: 'nodenext',
-    target: 'es2023',
-    noUncheckedIndexedAccess: true,
-    exactOptionalPropertyTypes: true,
-    skipDefaultLibCheck: true,
-    outDir: 'out',
-    types: ['node'],
-  },
-  include: ['*.ts'],
-};
 
 interface Manifest {
   readonly name: string;
@@ -56,7 +43,6 @@ let installed: InstalledFolder;
 beforeAll(async () => {
   installed = await installTarballs(folders, [
     path.dirname(createRequire(import.meta.url).resolve('ioredis/package.json')),
-    path.join(ROOT, 'node_modules/@types/node'),
   ]);
 }, 240_000);
 
@@ -64,50 +50,13 @@ afterAll(() => installed[Symbol.asyncDispose]());
 
 it('examples of all READMEs compile and run with the packed libraries', async () => {
   const { directory } = installed;
-  const examples: string[] = [];
-  for (const name of names) {
-    const readme = await readFile(path.join(PACKAGES, name, 'README.md'), 'utf8');
-    const blocks = [...readme.matchAll(/^```ts\n(.*?)^```$/gms)];
-    expect(blocks.length, `examples in the README of ${name}`).toBeGreaterThan(0);
-    for (const [index, block] of blocks.entries()) {
-      examples.push(`${name}-${index}`);
-      await writeFile(path.join(directory, `${name}-${index}.ts`), block[1] ?? '');
-    }
-  }
-  await writeFile(path.join(directory, 'package.json'), '{ "private": true, "type": "module" }\n');
-  await writeFile(path.join(directory, 'tsconfig.json'), JSON.stringify(TSCONFIG));
-  const compiler = path.join(ROOT, 'node_modules/typescript-native/bin/tsc');
-  // Each further checker would evaluate the shared types again.
-  const args = [compiler, '--checkers', '1'];
-  const { stdout } = await run(process.execPath, args, { cwd: directory });
-  expect(stdout).toBe('');
-
-  await using redis = await startRedis();
-  await using destination = await startRedis();
-  await using client = await RawClient.connect(redis);
-  await client.command('SET', 'existing', '1');
-  const env = {
-    ...process.env,
-    REDIS_ADDRESS: redis.address,
-    REDIS_URL: `redis://${redis.address}`,
-    REDIS_PORT: redis.address.split(':')[1],
-    SOURCE: redis.address,
-    DESTINATION: destination.address,
-  };
+  const examples = (
+    await Promise.all(names.map((name) => readExamples(path.join(PACKAGES, name))))
+  ).flat();
+  await compileExamples(directory, examples);
   // The example of @undermoon/admin scales a running cluster. The tests of @undermoon/local-cluster run it.
-  for (const example of examples.filter((name) => !name.startsWith('admin-'))) {
-    const file = path.join('out', `${example}.js`);
-    // The server of @undermoon/resp never exits. The tests of that package run it.
-    if (example === 'resp-0') continue;
-    // It would install services on this machine.
-    if (example === 'machine-0') continue;
-    const running = run(process.execPath, [file], { cwd: directory, env });
-    // These examples print the existing keys, and then run until they are interrupted.
-    if (example.startsWith('replication-stream')) {
-      running.child.stdout?.once('data', () => running.child.kill('SIGINT'));
-    }
-    await running;
-  }
+  const standalone = examples.filter(({ name }) => !name.startsWith('admin-'));
+  await expect(runExamples(directory, standalone)).resolves.toBeUndefined();
 }, 240_000);
 
 it.each(projects)(

@@ -69,10 +69,9 @@ function checkUnpacked(directory: string): Problem[] {
       .filter((file) => /^dist\/.*\.(js|d\.ts)$/.test(file))
       .map((file) => [file, readFileSync(path.join(directory, file), 'utf8')]),
   );
-  const scripts = [...built].filter(([file]) => file.endsWith('.js'));
   return [
     ...checkPackedFiles(manifest, files),
-    ...scripts.flatMap(([file, source]) => checkBuiltFile(manifest, file, source)),
+    ...[...built].flatMap(([file, source]) => checkBuiltFile(manifest, file, source)),
     ...checkDependenciesUsed(manifest, [...built.values()]),
   ];
 }

@@ -4,7 +4,6 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { promisify } from 'node:util';
 import { installWithNpm } from './npm-install.ts';
-import { type ProgramEnd, type RunningProgram, startProgram } from './program.ts';
 
 const run = promisify(execFile);
 
@@ -62,42 +61,6 @@ export async function installTarballs(
     await remove();
     throw error;
   }
-}
-
-/** Output of a server command that was installed from its tarball. */
-export interface PackedServerResults {
-  readonly help: ProgramEnd;
-  readonly version: ProgramEnd;
-  /** Result of `--print-config`. */
-  readonly config: ProgramEnd;
-  /** The first line on stdout, printed when the server is ready. */
-  readonly readyLine: string;
-  /** Result of sending SIGTERM once the server was ready. */
-  readonly stopped: ProgramEnd;
-}
-
-/**
- * Installs a command like `installPacked`, then runs it with `--help`, `--version` and `--print-config`, and as a
- * server.
- */
-export async function tryPackedServer(
-  packageDir: string,
-  whileRunning?: (address: string) => Promise<void>,
-): Promise<PackedServerResults> {
-  await using packed = await installPacked(packageDir);
-  const { directory: cwd, file } = packed;
-  const start = (args: readonly string[]): RunningProgram => startProgram(file, args, { cwd });
-  const help = await start(['--help']).ended;
-  const version = await start(['--version']).ended;
-  const config = await start(['--print-config']).ended;
-  const program = start(['--address', '127.0.0.1:0']);
-  const readyLine = await program.firstLine;
-  try {
-    await whileRunning?.(readyLine.split(' ').at(-1) ?? '');
-  } finally {
-    program.kill('SIGTERM');
-  }
-  return { help, version, config, readyLine, stopped: await program.ended };
 }
 
 async function commandFile(packageDir: string, directory: string): Promise<string> {

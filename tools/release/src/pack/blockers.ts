@@ -1,0 +1,39 @@
+import { parseRepositoryUrl } from '../repository-links.ts';
+
+/** What a release is published as. */
+export interface ReleaseTarget {
+  /** The Git tag, such as `v0.1.0`. */
+  readonly tag: string;
+  /** The container image, without a tag. */
+  readonly image: string;
+  /** The URL of the repository's web page. */
+  readonly repository: string;
+}
+
+/** The files that name the image that users get by default. */
+const IMAGE_FILES = [
+  'apps/undermoon-operator/charts/undermoon-operator/values.yaml',
+  'apps/undermoon-operator/src/cli.ts',
+  'compose.yaml',
+];
+
+/** Lists everything in the sources that contradicts the target, each with its fix. */
+export function findReleaseBlockers(
+  { tag, image, repository }: ReleaseTarget,
+  readSource: (file: string) => string,
+): string[] {
+  const { version } = JSON.parse(readSource('apps/undermoon/package.json')) as { version: string };
+  const blockers: string[] = [];
+  if (tag !== `v${version}`)
+    blockers.push(`The tag ${tag} is not the packages' version. Tag the commit v${version}.`);
+  if (parseRepositoryUrl(readSource('package.json')) !== repository) {
+    blockers.push(
+      `Links and provenance need the repository. Set "repository" in package.json to "${repository}".`,
+    );
+  }
+  for (const file of IMAGE_FILES) {
+    if (!readSource(file).includes(image))
+      blockers.push(`${file} names another image. Change it to ${image}.`);
+  }
+  return blockers;
+}

@@ -1,0 +1,78 @@
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import path from 'node:path';
+import { parseArgs } from 'node:util';
+import { exitWithUsage, onProcessExit, parseToolArguments } from '@undermoon/testkit';
+import { packTarballs } from '../pack/pack.ts';
+import { publishTarballs, type RunNpm } from '../publish/publish.ts';
+import { listPublicPackages, reportFailure, type WorkspacePackage } from '../workspace.ts';
+import { COMMAND_CHECKS } from './commands.ts';
+import { checkInstallSize, type InstallSize, measureInstall } from './install-size.ts';
+import { checkLibrary, listExamplePackages } from './libraries.ts';
+import { startRegistry } from './registry.ts';
+import { Sandbox } from './sandbox.ts';
+
+const USAGE = `usage: pnpm release rehearse [--only FOLDER,...] [--packed]
+
+Publishes the last build to a Verdaccio on loopback. Then installs each package with an
+empty cache, runs the command or the README's examples, and checks the installed size.
+
+  --only    The packages to try, such as undermoon-proxy,resp. Default: all.
+  --packed  Use the tarballs in .release/npm/ instead of packing them again.`;
+
+const { values } = parseToolArguments(USAGE, (args) =>
+  parseArgs({ args, options: { only: { type: 'string' }, packed: { type: 'boolean' } } }),
+);
+
+await reportFailure('the rehearsal', () => rehearse(selectPackages(values.only)));
+// Also stops the processes that a failed check has left.
+process.exit();
+
+function selectPackages(only: string | undefined): WorkspacePackage[] {
+  const all = new Map(listPublicPackages().map((pkg) => [path.basename(pkg.path), pkg]));
+  const known = [...all.keys()];
+  return (only?.split(',') ?? known).map(
+    (name) =>
+      all.get(name) ?? exitWithUsage(USAGE, `--only: "${name}" is not one of ${known.join(', ')}`),
+  );
+}
+
+async function rehearse(selected: readonly WorkspacePackage[]): Promise<void> {
+  const libraries = selected.filter(({ name }) => !(name in COMMAND_CHECKS));
+  const others = await Promise.all(libraries.map(listExamplePackages));
+  const packages = listPublicPackages([...selected.map(({ name }) => name), ...others.flat()]);
+  if (!values.packed) packTarballs(packages);
+
+  const directory = mkdtempSync(path.join(tmpdir(), 'undermoon-release-'));
+  onProcessExit(() => rmSync(directory, { recursive: true, force: true, maxRetries: 3 }));
+  await using registry = await startRegistry(directory);
+  const publisher = new Sandbox(directory, registry.url);
+  // Unlike the environment, the flag also overrides a manifest's `publishConfig`.
+  const npm: RunNpm = (args) => publisher.run('npm', [...args, '--registry', registry.url]);
+  // Like a release that is interrupted and run again.
+  await publishTarballs(packages.slice(0, 1), npm);
+  await publishTarballs(packages, npm);
+
+  printRow('', 'packages', 'MB', 'seconds');
+  for (const pkg of selected) {
+    await reportFailure(pkg.name, async () => {
+      const startedAt = performance.now();
+      const size = await checkPackage(pkg, new Sandbox(directory, registry.url));
+      const seconds = (performance.now() - startedAt) / 1000;
+      printRow(pkg.name, `${size.packages}`, size.megabytes.toFixed(1), seconds.toFixed(0));
+      checkInstallSize(pkg.name, size);
+    });
+  }
+  await registry.checkUplinkRequests();
+}
+
+async function checkPackage(pkg: WorkspacePackage, sandbox: Sandbox): Promise<InstallSize> {
+  const checkCommand = COMMAND_CHECKS[pkg.name];
+  if (checkCommand === undefined) return checkLibrary(pkg, sandbox);
+  await checkCommand(sandbox);
+  return measureInstall(sandbox.findNpxProject());
+}
+
+function printRow(name: string, ...cells: string[]): void {
+  console.info(name.padEnd(30) + cells.map((cell) => cell.padStart(9)).join(''));
+}
