@@ -255,6 +255,8 @@ const CALLS: readonly Call[] = [
   ['reportBackup', 200, DEMO, BACKUP_REPORT],
   ['reportBackupCheck', 200, DEMO, { archive_id: 'a1', retention_error: 'access denied' }],
   ['backups', 200],
+  ['readdressProxy', 404, { address: '10.0.0.9:6001' }, { proxy_address: '10.0.1.9:6001' }],
+  ['readdressProxy', 200, { address: '10.0.0.7:6001' }, { proxy_address: '10.0.1.7:6001' }],
   ['deleteCluster', 200, DEMO],
   ['deleteCluster', 404, DEMO],
   ['config', 200],

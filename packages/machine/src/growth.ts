@@ -196,7 +196,7 @@ async function requestGrowth(machine: Machine): Promise<string | null> {
 }
 
 /** Returns what the cluster has yet to do. It does not count a repair for which there are too few servers. */
-async function findClusterProblem(machine: Machine): Promise<string | null> {
+export async function findClusterProblem(machine: Machine): Promise<string | null> {
   const { admin, state } = machine;
   const { snapshot } = await getStatus(admin);
   const cluster = await readCluster(admin, state.bundle, snapshot);

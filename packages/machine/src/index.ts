@@ -11,6 +11,7 @@ export {
   type MachineInfo,
   type MachineList,
 } from './list.ts';
+export { readdressMachine, type ReaddressOptions } from './readdress.ts';
 export { removeMachine, resetMachine, type RemoveOptions, type ResetOptions } from './remove.ts';
 export type { ProgramOptions } from './requirements.ts';
 export { rotateMachine, runRotation } from './rotate.ts';

@@ -20,7 +20,14 @@ import { LONG_WAIT_MS, succeeds, type Host, type MachineOptions } from './host.t
 import { sizeJoiningMachine } from './join-size.ts';
 import { createJoinToken, getBearer, namesAuthority, type JoinPayload } from './join-token.ts';
 import { listDataUnits, SERVERS_MAX } from './layout.ts';
-import { getAdminOptions, Machine, openMachine, readState, runOnHost } from './machine.ts';
+import {
+  getAdminOptions,
+  Machine,
+  openMachine,
+  readState,
+  requireAddress,
+  runOnHost,
+} from './machine.ts';
 import { findNetworkProblems } from './network-check.ts';
 import { installRelease } from './release.ts';
 import { cancelRemoval, finishRemovals } from './remove.ts';
@@ -243,6 +250,7 @@ async function resume(
   await host.lock();
   const state = await readState(host);
   if (state === null) return false;
+  requireAddress(host, state);
   if (!isOwn(state) || (options.address ?? state.address) !== state.address) {
     refuse(
       `this machine is already set up as ${state.address} in cluster ${state.bundle.cluster}. To start over and delete its data, run "undermoon machine reset"`,
@@ -314,7 +322,7 @@ async function setUp(host: Host, state: MachineState, checksLinks = false): Prom
   if (state.rotation !== undefined) await host.systemctl('enable', '--now', 'undermoon-rotate');
 }
 
-async function register(machine: Machine, checksLinks: boolean): Promise<string | null> {
+export async function register(machine: Machine, checksLinks: boolean): Promise<string | null> {
   const { admin, state, proxyAddress: address } = machine;
   const redis = machine.redisPorts.map((port) => `${state.address}:${port}`);
   // A proxy that is registered before it listens would be marked as failed.
@@ -328,7 +336,7 @@ async function register(machine: Machine, checksLinks: boolean): Promise<string 
   return null;
 }
 
-async function findOwnProblem({ admin, proxyAddress }: Machine): Promise<string | null> {
+export async function findOwnProblem({ admin, proxyAddress }: Machine): Promise<string | null> {
   const { snapshot } = await getStatus(admin);
   const own = snapshot.proxies.find(({ address }) => address === proxyAddress);
   if (own === undefined) refuse(REMOVED);

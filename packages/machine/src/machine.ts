@@ -74,7 +74,7 @@ export async function readState(host: Host): Promise<MachineState | null> {
 /** Loads the state. To change it, an operation must hold the lock. */
 export async function openMachine(
   host: Host,
-  { lock = false }: { lock?: boolean } = {},
+  { lock = false, checksAddress = true }: { lock?: boolean; checksAddress?: boolean } = {},
 ): Promise<Machine> {
   if (!host.system.isRoot()) refuse('the command must run as root. Repeat it with sudo');
   if (lock) await host.lock();
@@ -83,7 +83,20 @@ export async function openMachine(
     refuse(
       'this machine belongs to no cluster. Run "undermoon init <name>", or the join command that "undermoon machine invite" prints on a member',
     );
+  if (checksAddress) requireAddress(host, state);
   return new Machine(host, state);
+}
+
+/** Without its address, a machine would look like a lost quorum, and the advice for that can cost data. */
+export function requireAddress({ system }: Host, { address, formerAddresses }: MachineState): void {
+  if (formerAddresses !== undefined)
+    refuse('this machine has not finished changing its address. Run "undermoon machine readdress"');
+  const own = system.listAddresses();
+  // An interface without a carrier is not listed.
+  if (own.length === 0 || own.includes(address)) return;
+  refuse(
+    `this machine's address has changed from ${address} to ${own.join(' or ')}. Restore the old one, or run "undermoon machine readdress${own.length === 1 ? '' : ' --address <ip>'}". Both keep the data`,
+  );
 }
 
 export function getAdminOptions(
@@ -272,8 +285,9 @@ export class Machine {
 
   async #renew(path: string, authority: Certificate, chain: string): Promise<string> {
     const current = (await this.host.read(path)) ?? '';
-    if (!needsRenewal(current, authority, this.host.system.now())) return current;
     const { address } = this.state;
+    const isValid = !needsRenewal(current, authority, this.host.system.now());
+    if (isValid && new X509Certificate(current).checkIP(address) !== undefined) return current;
     const request = { commonName: address, hosts: [address], days: CERTIFICATE_DAYS };
     const { cert, key } = await issueCertificate(authority, request);
     // One file, so that the certificate and its key change together.

@@ -127,6 +127,6 @@ function describeFailures(failures: readonly Failure[]): string[] {
     return `${sources} cannot connect to ${address} (${group[0].link.error.kind})`;
   });
   return [
-    `${lines.join('; ')}. Open these ports in the firewalls, or pass the --address at which the others reach this machine. To join anyway, pass --skip-check`,
+    `${lines.join('; ')}. Open these ports in the firewalls, or pass the --address at which the others reach this machine. To continue anyway, pass --skip-check`,
   ];
 }

@@ -152,7 +152,7 @@ async function findUnfinishedReplacement(
  */
 export function resetMachine(options: ResetOptions = {}): Promise<void> {
   return runOnHost(options, ['force', 'confirm'], async (host) => {
-    const machine = await openMachine(host);
+    const machine = await openMachine(host, { checksAddress: options.force !== true });
     const force = 'To delete its data regardless, pass --force';
     const members =
       options.force === true
@@ -177,7 +177,7 @@ export function resetMachine(options: ResetOptions = {}): Promise<void> {
     if (!host.isDryRun) await options.confirm?.();
     // The pattern also matches if the unit is gone. A rotation may hold the lock.
     if (rotation !== undefined) await host.systemctl('stop', 'undermoon-rotate.*');
-    const { state } = await openMachine(host, { lock: true });
+    const { state } = await openMachine(host, { lock: true, checksAddress: false });
     const units = renderUnits(state).filter(({ path }) => host.exists(path));
     const names = units.flatMap(({ path }) =>
       path.includes('@') ? listRedisUnits(state.size.servers) : basename(path),

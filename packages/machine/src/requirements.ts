@@ -55,14 +55,16 @@ export async function requirePrograms(
     ...checkEtcd(host, etcd),
     ...otherProblems,
   );
-  if (problems.length > 0 || release === null || engine === null) {
-    const list = problems.map((problem) => `\n  * ${problem}`).join('');
-    throw new MachineError(
-      'REQUIREMENTS',
-      `this machine is not ready, so nothing was changed:${list}`,
-    );
-  }
+  if (problems.length > 0 || release === null || engine === null) throwRequirements(problems);
   return { programs: { release: release.directory, engine, etcd }, release };
+}
+
+export function throwRequirements(problems: readonly string[]): never {
+  const list = problems.map((problem) => `\n  * ${problem}`).join('');
+  throw new MachineError(
+    'REQUIREMENTS',
+    `this machine is not ready, so nothing was changed:${list}`,
+  );
 }
 
 function checkEngine(
@@ -99,7 +101,7 @@ function describeInaccessible(file: string): string {
   return `an unprivileged service cannot run ${file}. Install it under /usr/local or /opt, readable by everyone`;
 }
 
-/** Checks a machine that has no state yet. Without `wanted`, it must have exactly one address. */
+/** Checks a machine that has no state yet. */
 export async function checkNewMachine(
   host: Host,
   wanted: string | undefined,
@@ -110,14 +112,7 @@ export async function checkNewMachine(
     clockOffsetMs = 0,
   }: Size & Resources & { clockOffsetMs?: number },
 ): Promise<{ address: string; problems: string[] }> {
-  const own = host.system.listAddresses();
-  const address = wanted ?? own.join();
-  const problems: string[] = [];
-  if (own.includes(address)) problems.push(...(await findBusyPorts(host, address, servers)));
-  else
-    problems.push(
-      `--address must be the IPv4 address at which other machines reach this one. It has: ${own.join(', ') || 'none'}`,
-    );
+  const { address, problems } = await checkAddress(host, wanted, servers);
   const leftovers = [
     ...[PATHS.password, PATHS.backupKey, `${PATHS.units}/undermoon-broker.service`].filter((file) =>
       host.exists(file),
@@ -138,6 +133,23 @@ export async function checkNewMachine(
       `the clock differs from the broker's by ${Math.round(clockOffsetMs / 1000)} s. Run "timedatectl set-ntp true" on both machines`,
     );
   }
+  return { address, problems };
+}
+
+/** Checks that the services can listen at an address. Without `wanted`, the machine must have exactly one. */
+export async function checkAddress(
+  host: Host,
+  wanted: string | undefined,
+  servers: number,
+): Promise<{ address: string; problems: string[] }> {
+  const own = host.system.listAddresses();
+  const address = wanted ?? own.join();
+  const problems: string[] = [];
+  if (own.includes(address)) problems.push(...(await findBusyPorts(host, address, servers)));
+  else
+    problems.push(
+      `--address must be the IPv4 address at which other machines reach this one. It has: ${own.join(', ') || 'none'}`,
+    );
   return { address, problems };
 }
 

@@ -21,7 +21,8 @@ export function syncMachine(options: MachineOptions = {}): Promise<void> {
   return runOnHost(options, [], async (host) => {
     // Services start after this one, so waiting for a command that starts them would deadlock. It renews them too.
     if (host.system.isRoot() && !(await host.tryLock())) return;
-    const machine = await openMachine(host);
+    // At boot, the network may not be configured yet.
+    const machine = await openMachine(host, { checksAddress: false });
     await machine.save();
     await machine.reloadRedis();
     // At boot, etcd is waiting for this command.

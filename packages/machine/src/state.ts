@@ -69,6 +69,8 @@ export interface MachineState extends Programs {
   readonly joining?:
     | { readonly createsCluster?: boolean; readonly lowersMaxMemory?: boolean }
     | undefined;
+  /** Present until a change of address has finished: the addresses that etcd or the broker may still have. */
+  readonly formerAddresses?: readonly string[] | undefined;
   /** A rolling restart has begun here and not finished, so this machine may be why the cluster is unhealthy. */
   readonly isRestarting?: boolean | undefined;
   /** The release that ran before the last upgrade to another. It is kept, and older ones are deleted. */

@@ -44,6 +44,7 @@ export type Etcd = Pick<
   | 'listMembers'
   | 'addLearner'
   | 'promoteMember'
+  | 'updateMember'
   | 'removeMember'
   | 'close'
 >;

@@ -4,6 +4,7 @@ import { inviteMachine, removeMachine } from '../src/index.ts';
 import { createCluster, createFirstMachine } from './fake/site.ts';
 import {
   expectRotated,
+  interruptReaddress,
   interruptRotation,
   interruptSetup,
   interruptUpgrade,
@@ -14,6 +15,9 @@ import {
 it.each([
   ['init and join', interruptSetup],
   ['upgrade', interruptUpgrade],
+  ['readdress of the only machine', () => interruptReaddress(1)],
+  ['readdress of one of three', () => interruptReaddress(3)],
+  ['readdress of a spare', () => interruptReaddress(4)],
   ['rotate', interruptRotation],
 ])(
   'finishes %s although every machine is killed before every file and step',

@@ -81,6 +81,20 @@ it('installs nothing on a machine that etcd would not admit', CPU_BOUND, async (
   expect(site.etcd.voters).toEqual([first.address, second.address, fresh.address]);
 });
 
+it(
+  'removes a lost machine without a successor once the cluster has shrunk',
+  CPU_BOUND,
+  async () => {
+    const [site, first, lost] = await createCluster();
+    lost.powerOff();
+    await site.fail(lost);
+    expect(await site.run(first, remove(lost))).toBe(false);
+    await site.follow('undermoon cluster scale demo --shards 2');
+    expect(await site.run(first, remove(lost))).toBe(true);
+    expect(site.cluster.shape).toBe('2x2');
+  },
+);
+
 it("warns of a backup to the machine's own disk", async () => {
   const [site, first] = await createFirstMachine();
   const isWarned = async (location: string): Promise<boolean> => {

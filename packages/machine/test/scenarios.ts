@@ -7,15 +7,23 @@ import {
   inviteMachine,
   listMachines,
   PATHS,
+  readdressMachine,
   removeMachine,
   rotateMachine,
+  syncMachine,
   upgradeMachine,
 } from '../src/index.ts';
 import type { Credentials } from '../src/state.ts';
 import { listCertificates } from './fake/credentials.ts';
 import { AUTHORITIES, getProgressKey, SECRETS } from './fake/invariants.ts';
 import type { FakeMachine } from './fake/machine.ts';
-import { createCluster, createSite, type Operation, type Site } from './fake/site.ts';
+import {
+  createCluster,
+  createFirstMachine,
+  createSite,
+  type Operation,
+  type Site,
+} from './fake/site.ts';
 
 /** These scenarios compute for up to 15 seconds, which a busy machine multiplies. */
 export const CPU_BOUND = { timeout: 300_000 };
@@ -107,8 +115,32 @@ function listRunning({ services }: FakeMachine): string[] {
   return [...new Set(units.map((unit) => /\d\.\d\.\d/.exec(unit)![0]))];
 }
 
+/** Changes the address of the last of `count` machines to 10.0.1.1. */
+export async function interruptReaddress(count: number, only?: readonly string[]): Promise<void> {
+  const [site, first, token] = await createFirstMachine();
+  let machine = first;
+  while (site.machines.size < count) machine = await site.join(token);
+  const old = machine.address;
+  const describe = async (): Promise<string> => {
+    const { machines } = await site.run(machine, listMachines);
+    const { shards } = site.cluster.broker.state().clusters.get('demo')!;
+    const roles = shards.map(({ servers, master, slots }) => [servers, master, slots]);
+    return JSON.stringify([machines, roles, machine.list('/var/lib')]);
+  };
+  const before = await describe();
+  site.changeAddress(machine, '10.0.1.1');
+  await site.run(machine, syncMachine);
+  site.interruptEverywhere(only);
+  await site.run(machine, readdressMachine);
+  expect(site.interruptions.join()).toContain('PUT /api/v3/proxies/address');
+  expect(await describe()).toBe(before.replaceAll(old, machine.address));
+  expect([...machine.files].filter(([, text]) => text.includes(old))).toEqual([]);
+  for (const file of [PATHS.certificate, PATHS.etcdCertificate])
+    expect(listCertificates(machine.files.get(file))[0]?.subjectAltName).toMatch(machine.address);
+}
+
 export const remove =
-  ({ address }: FakeMachine): Operation<boolean> =>
+  ({ address }: Pick<FakeMachine, 'address'>): Operation<boolean> =>
   (options) =>
     removeMachine({ ...options, address });
 

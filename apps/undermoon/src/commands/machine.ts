@@ -129,6 +129,14 @@ export const MACHINE_COMMANDS: readonly Command[] = [
     run: runLazily('remove'),
   },
   {
+    name: 'machine readdress',
+    args: [],
+    summary: "Continue with the data after this machine's address changed.",
+    flags: [ADDRESS_FLAG, { name: 'skip-check', doc: 'Even if a port is blocked' }, DRY_RUN_FLAG],
+    examples: ['undermoon machine readdress'],
+    run: runLazily('readdress'),
+  },
+  {
     name: 'machine reset',
     args: [],
     summary: "Stop and delete this machine's services and data.",

@@ -135,6 +135,13 @@ It still has every credential of the cluster. If others may read its disk, block
 ${REMOVED_ADVICE}`;
 };
 
+export const readdress: Action = async (invocation, options) => {
+  const address = invocation.text('address') ?? undefined;
+  await machine.readdressMachine({ ...options, address, skipCheck: invocation.has('skip-check') });
+  if (options.dryRun === true) return '';
+  return formatJoinResult(await machine.listMachines({ waitsForBroker: true }));
+};
+
 export const reset: Action = async (invocation, options) => {
   const question = 'Delete the Redis data, the credentials and the backup key on this machine?';
   const confirm = (): Promise<void> => requireConfirmation(invocation, question);

@@ -1,18 +1,32 @@
 import { existsSync, readFileSync } from 'node:fs';
+import { networkInterfaces } from 'node:os';
 import { parseEnv } from 'node:util';
 
 import type { Invocation } from '../command-line.ts';
+import { formatWarning } from '../output/print.ts';
 
 /** `PATHS.cli` of `@undermoon/machine`, which other commands should not have to load. Only root can read it. */
 const FILE = '/etc/undermoon/cli.conf';
 
-/** Returns the variables that connect a command to the cluster that this machine has joined. */
+/** Returns the variables that connect a command to the cluster that this machine has joined, and warns if its address is gone. */
 export function readMachineDefaults(invocation: Invocation): Invocation['env'] {
   if (process.getuid?.() !== 0 || !existsSync(FILE)) return {};
   const broker = invocation.text('broker') ?? invocation.env['UNDERMOON_BROKER'] ?? '';
   // A command that is meant for the cluster of "undermoon up" must not reach production.
   if (broker === '' && existsSync('.undermoon/run.json')) return {};
-  return selectDefaults({ ...parseEnv(readFileSync(FILE, 'utf8')) }, invocation.env, broker);
+  const defaults: Invocation['env'] = { ...parseEnv(readFileSync(FILE, 'utf8')) };
+  // The first proxy is this machine's.
+  const [address] = defaults['UNDERMOON_STATUS_PROXIES']?.split(':') ?? [];
+  if (
+    !Object.values(networkInterfaces())
+      .flat()
+      .some((each) => each?.address === address)
+  ) {
+    const message = `this machine no longer has the address ${address}`;
+    const fix = 'Restore it, or run "undermoon machine readdress". Both keep the data';
+    process.stderr.write(`${formatWarning({ message, fix })}\n`);
+  }
+  return selectDefaults(defaults, invocation.env, broker);
 }
 
 /** Returns what to do if no broker can be reached, or `null` unless this machine has joined a cluster. */

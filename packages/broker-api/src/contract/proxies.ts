@@ -181,6 +181,15 @@ export const PROXY_ROUTES = defineRoutes('proxies', {
     body: wireObject({ host: z.string().min(1).max(255), zone: zoneSchema.nullable() }),
     codes: ['PROXY_NOT_FOUND', 'IN_USE'],
   },
+  readdressProxy: {
+    method: 'PUT',
+    path: '/api/v3/proxies/address/:address',
+    role: 'admin',
+    summary:
+      'Records that a proxy and the Redis servers on its host have restarted with their data at a new address. They keep their roles, and must no longer run at the old one.',
+    body: wireObject({ proxyAddress: nodeAddressSchema }),
+    codes: ['PROXY_NOT_FOUND', 'IN_USE'],
+  },
   drainProxy: {
     method: 'PUT',
     path: '/api/v3/proxies/drain/:address',

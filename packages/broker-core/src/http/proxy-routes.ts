@@ -70,6 +70,9 @@ export const PROXY_HANDLERS: RouteHandlers<'proxies'> = {
   locateProxy: (context, { params, body }) =>
     mutate(context, { kind: 'locate-proxy', ...params, ...body }),
 
+  readdressProxy: (context, { params, body }) =>
+    mutate(context, { kind: 'readdress-proxy', ...params, ...body }),
+
   async drainProxy(context, { params: { address } }) {
     const { runner, options } = context;
     const statuses = await collectStatuses(

@@ -241,6 +241,8 @@ function describeProxyEvent(
         kind: 'proxy-updated',
         message: `${proxy} has a new host, zone, weight or metrics address.`,
       };
+    case 'proxy-readdressed':
+      return { kind: 'proxy-updated', message: `${proxy} is now at ${event.proxyAddress}.` };
     case 'proxy-servers-changed':
       return { kind: 'proxy-updated', message: `${proxy} has other Redis servers.` };
     case 'replica-address-changed':

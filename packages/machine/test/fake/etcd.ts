@@ -10,6 +10,7 @@ import type { Scheduler } from './scheduler.ts';
 
 interface Member {
   readonly id: string;
+  peerUrl: string;
   isLearner: boolean;
   hasStarted: boolean;
 }
@@ -62,6 +63,12 @@ export class FakeEtcd {
     assert.ok(!member.hasStarted, `member ${address} has lost its log`);
     member.hasStarted = true;
     machine.write(`${PATHS.etcdData}/wal`, '');
+  }
+
+  /** The member keeps its peer URL. It still takes part, because it connects to the others. */
+  move(from: string, to: string): void {
+    const member = this.members.get(from);
+    if (this.members.delete(from)) this.members.set(to, member!);
   }
 
   forceNewCluster(address: string): void {
@@ -132,6 +139,8 @@ export class FakeEtcd {
           assert.ok(this.#machines.get(address)?.services.has('etcd'), 'etcdserver: not in sync');
           this.members.get(address)!.isLearner = false;
         }),
+      updateMember: (id, peerUrl) =>
+        call('update a member', () => void (this.members.get(findAddress(id))!.peerUrl = peerUrl)),
       removeMember: (id) =>
         call('remove a member', () => void this.members.delete(findAddress(id))),
     };
@@ -144,15 +153,20 @@ export class FakeEtcd {
   }
 
   #add(address: string): Member {
-    const member = { id: String(++this.#lastId), isLearner: true, hasStarted: false };
+    const member = {
+      id: String(++this.#lastId),
+      peerUrl: getPeerUrl(address),
+      isLearner: true,
+      hasStarted: false,
+    };
     this.members.set(address, member);
     return member;
   }
 
   #list(): Awaited<ReturnType<Etcd['listMembers']>> {
-    return [...this.members].map(([address, { id, isLearner, hasStarted }]) => {
+    return [...this.members].map(([address, { id, peerUrl, isLearner, hasStarted }]) => {
       const name = hasStarted ? address : '';
-      return { id, isLearner, name, peerUrls: [getPeerUrl(address)], clientUrls: [] };
+      return { id, isLearner, name, peerUrls: [peerUrl], clientUrls: [] };
     });
   }
 

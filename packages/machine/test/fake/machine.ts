@@ -27,7 +27,7 @@ export interface ServiceHooks {
 }
 
 export class FakeMachine {
-  readonly address: string;
+  address: string;
   readonly root: string;
   /** By short name, such as `proxy` or `redis@7001`. */
   readonly services = new Map<string, Service>();

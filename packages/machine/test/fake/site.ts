@@ -109,6 +109,14 @@ export class Site {
     return machine;
   }
 
+  /** Gives a machine another address, at which none of its services listens. */
+  changeAddress(machine: FakeMachine, address: string): void {
+    machine.powerOff();
+    this.etcd.move(machine.address, address);
+    this.machines.delete(machine.address);
+    this.machines.set(address, Object.assign(machine, { address }));
+  }
+
   async join(token: string, machine: FakeMachine = this.boot()): Promise<FakeMachine> {
     await this.run(machine, (options) => joinMachine({ ...options, token }));
     return machine;
@@ -134,7 +142,7 @@ export class Site {
   }
 
   /** Fails a machine over, as coordinators would. */
-  async fail({ address }: FakeMachine): Promise<void> {
+  async fail({ address }: Pick<FakeMachine, 'address'>): Promise<void> {
     const { client } = this.cluster.broker;
     for (
       let round = 0;
@@ -276,7 +284,7 @@ export class Site {
   #check(): void {
     for (const machine of this.machines.values()) machine.refresh(this.scheduler.nowMs);
     const addresses = [...new Set([...this.etcd.members.keys(), ...this.cluster.registered])];
-    const members = addresses.map((address) => this.machines.get(address)!);
+    const members = addresses.flatMap((address) => this.machines.get(address) ?? []);
     this.#guard(() => {
       for (const machine of members) {
         const { rotation } = machine.state ?? {};

@@ -17,7 +17,7 @@ const COMMAND_MS = 300_000;
 /** A container that runs systemd, with its own disk and address. */
 export class Machine {
   readonly host: Host;
-  readonly address: string;
+  address: string;
   /** The scripts that have succeeded on it. */
   readonly history: string[] = [];
   readonly #network: Network;
@@ -81,6 +81,15 @@ export class Machine {
     await this.attempt('systemctl poweroff');
     await exited;
     await this.boot();
+  }
+
+  /** Replaces its address while it runs, as a DHCP client would. The network's faults still refer to the first one. */
+  changeAddress(): void {
+    const address = this.address.replace(/\d+$/, (last) => String(Number(last) + 64));
+    execFileSync('env', [...this.#network.on(this.host), 'ip', '-batch', '-'], {
+      input: `address del ${this.address}/24 dev eth0\naddress add ${address}/24 dev eth0\n`,
+    });
+    this.address = address;
   }
 
   /** Powers off and deletes the disk. */

@@ -1,4 +1,5 @@
 import { findUntestedCommands } from './guide.ts';
+import { changeAddresses, changeOneAddress, removeOneOfTwo } from './scenarios/advice.ts';
 import {
   checkPermissions,
   refuseTokens,
@@ -45,6 +46,9 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
   'concurrent-joins': { run: joinConcurrently, startsEmpty: true },
   expired: { run: bootWithExpiredCertificates },
   recover: { run: recoverQuorum },
+  address: { run: changeOneAddress },
+  'small-addresses': { run: changeAddresses, startsEmpty: true },
+  removal: { run: removeOneOfTwo, startsEmpty: true },
   'no-replicas': { run: runWithoutReplicas, startsEmpty: true },
   'two-replicas': { run: loseTwoOfFive, startsEmpty: true },
   'killed-joins': { run: killJoins, startsEmpty: true },

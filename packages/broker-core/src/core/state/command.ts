@@ -48,6 +48,7 @@ export interface StoreCommands {
     needsRecovery?: boolean | undefined;
   };
   'locate-proxy': { address: NodeAddress; host: string; zone: string | null };
+  'readdress-proxy': { address: NodeAddress; proxyAddress: NodeAddress };
   'remove-proxy': { address: NodeAddress };
   'create-cluster': {
     name: ClusterName;
@@ -174,6 +175,7 @@ export type StoreEvent = Variants<StoreEvents>;
 export interface StoreEvents {
   'proxy-added': { address: NodeAddress };
   'proxy-labelled': { address: NodeAddress };
+  'proxy-readdressed': { address: NodeAddress; proxyAddress: NodeAddress };
   'proxy-servers-changed': { address: NodeAddress };
   'replica-address-changed': { address: NodeAddress };
   'proxy-recovered': { address: NodeAddress };

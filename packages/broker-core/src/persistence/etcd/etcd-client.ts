@@ -154,6 +154,11 @@ export class EtcdClient {
     await this.#call('/v3/cluster/member/promote', { ID: id }, z.unknown());
   }
 
+  /** Changes the URL at which the other members reach one. */
+  async updateMember(id: string, peerUrl: string): Promise<void> {
+    await this.#call('/v3/cluster/member/update', { ID: id, peerURLs: [peerUrl] }, z.unknown());
+  }
+
   /** Removes a member. Rejects if it is unknown, or if the others would have no quorum. */
   async removeMember(id: string): Promise<void> {
     await this.#call('/v3/cluster/member/remove', { ID: id }, z.unknown());

@@ -35,7 +35,10 @@ export async function loseEachMachine(site: Site): Promise<void> {
 }
 
 /** Without a spare, the cluster stays degraded after a failover. */
-export async function waitUntilFailed(site: Site, lost: readonly Machine[]): Promise<void> {
+export async function waitUntilFailed(
+  site: Site,
+  lost: readonly Pick<Machine, 'address'>[],
+): Promise<void> {
   const isFailed = async (): Promise<boolean> => {
     const failed = (await site.getStatus()).proxies.filter((proxy) => proxy.isFailed);
     return lost.every((machine) => failed.some(({ host }) => host === machine.address));
