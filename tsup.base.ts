@@ -1,4 +1,5 @@
-import { copyFile, cp, writeFile } from 'node:fs/promises';
+import { copyFile, cp, readFile, writeFile } from 'node:fs/promises';
+import path from 'node:path';
 import { setFlagsFromString } from 'node:v8';
 import { defineConfig, type Options } from 'tsup';
 
@@ -57,6 +58,13 @@ export const cli = (options: Options = {}): ReturnType<typeof defineConfig> =>
       esbuild.conditions = ['@undermoon/source', 'module'];
     },
     ...options,
+    onSuccess: async () => {
+      if (typeof options.onSuccess === 'function') await options.onSuccess();
+      // An old Node.js cannot even parse the bundle, so the entry point checks the runtime before it loads it.
+      await copyFile('dist/cli.js', 'dist/program.js');
+      const launcher = await readFile('../../packages/settings/src/cli/launcher.mjs', 'utf8');
+      await writeFile('dist/cli.js', launcher.replace('{name}', path.basename(process.cwd())));
+    },
   });
 
 /** Builds a CLI that also bundles zod. Loading its many modules, most of them unused locales, would take 0.1 s. */

@@ -1,3 +1,13 @@
+import { execFileSync } from 'node:child_process';
+import { rm, writeFile } from 'node:fs/promises';
+
 import { cliWithZod } from '../../tsup.base.ts';
 
-export default cliWithZod();
+async function renderHelp(): Promise<void> {
+  await writeFile('dist/help.json', execFileSync(process.execPath, ['dist/render-help.js']));
+  await rm('dist/render-help.js');
+}
+
+export default Object.assign(cliWithZod(renderHelp), {
+  entry: ['src/cli.ts', 'src/render-help.ts'],
+});

@@ -15,7 +15,7 @@ function command(name: string, args: string[], values: string[]): Command {
     { name: 'json', doc: '' },
     { name: 'yes', short: 'y', doc: '' },
   ];
-  return { name, args, flags, summary: '', examples: [], run: () => Promise.resolve(0) };
+  return { name, args, flags, summary: 'Does it.', examples: [], run: () => Promise.resolve(0) };
 }
 
 function parse(line: string): Request {
@@ -48,6 +48,18 @@ describe('parseCommandLine', () => {
     expect(info.invocation.has('yes')).toBe(true);
   });
 
+  it.each([
+    ['--dir cluster --json up', 'up', [], 'cluster'],
+    ['--json --dir=x up', 'up', [], 'x'],
+    ['-y cluster --json info help', 'cluster info', ['help'], null],
+  ])('accepts the flags before the command in "%s"', (line, name, args, dir) => {
+    const request = parse(line);
+    if (request.kind !== 'run') throw new Error('not a run');
+    expect(request.invocation).toMatchObject({ command: { name }, args });
+    expect(request.invocation.text('dir')).toBe(dir);
+    expect(request.invocation.has('json')).toBe(true);
+  });
+
   it('shows help and version, with and without a command or a group', () => {
     for (const line of ['', '-h', '--help', 'help', 'help help', 'help --help']) {
       expect(parse(line)).toEqual({ kind: 'help', topic: null, isFull: false });
@@ -64,26 +76,31 @@ describe('parseCommandLine', () => {
   });
 
   it.each([
-    ['pu', 'unknown command pu, did you mean up?'],
+    ['pu', 'unknown command pu, did you mean:\n  undermoon up  # Does it.'],
     ['frobnicate', 'unknown command frobnicate; see "undermoon --help"'],
-    ['clustr list', 'unknown command clustr, did you mean cluster?'],
+    ['clustr list', 'unknown command clustr, did you mean:\n  undermoon cluster list  # Does it.'],
     ['cluster', 'cluster requires a subcommand: list, info'],
-    ['cluster lists', 'unknown command cluster lists, did you mean list?'],
+    [
+      'cluster lists',
+      'unknown command cluster lists, did you mean:\n  undermoon cluster list  # Does it.',
+    ],
     [
       'cluster frobnicate',
       'unknown command cluster frobnicate; cluster requires a subcommand: list, info',
     ],
     ['cluster info', 'cluster info requires <name>. Usage: undermoon cluster info <name>'],
-    ['cluster info a b', 'unexpected argument "b"'],
-    ['up now', 'unexpected argument "now"'],
+    ['cluster info a b', 'unexpected argument "b". Usage: undermoon cluster info <name>'],
+    ['up now', 'unexpected argument "now". Usage: undermoon up'],
     ['up --nods 4', 'unknown option --nods, did you mean --nodes?'],
-    ['up --no-json', 'unknown option --no-json, did you mean --json?'],
+    ['up --no-json', 'unknown option --no-json; see "undermoon up --help"'],
     ['up -x', 'unknown option -x; see "undermoon up --help"'],
     ['-aSECRET', 'unknown option -a...; see "undermoon --help"'],
     ['up -aSEC=RET', 'unknown option -a...; see "undermoon up --help"'],
     ['up --auth:SECRET', 'unknown option --auth...; see "undermoon up --help"'],
     ['--frob', 'unknown option --frob; see "undermoon --help"'],
-    ['help pu', 'unknown command pu, did you mean up?'],
+    ['help pu', 'unknown command pu, did you mean:\n  undermoon up  # Does it.'],
+    ['-a SECRET up', 'unknown option -a; see "undermoon up --help"'],
+    ['--json', 'the options require a command, such as "up" or "status"; see "undermoon --help"'],
     ['up --nodes', '--nodes requires a value: --nodes <x>'],
     ['up --nodes --json', '--nodes requires a value: --nodes <x>'],
     ['up --nodes=', '--nodes requires a value: --nodes <x>'],

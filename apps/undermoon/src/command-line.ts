@@ -1,15 +1,22 @@
 import path from 'node:path';
 
-import { suggestion } from '@undermoon/runtime';
-import { parseCommand, type CommandSyntax } from '@undermoon/settings/cli';
+import {
+  COMMON_FLAGS,
+  formatUsage,
+  parseCommand,
+  type CommandSyntax,
+  type Flag,
+} from '@undermoon/settings/cli';
 
 import { CommandError } from './errors.ts';
+import { findAdvice, suggestCommands } from './suggest-command.ts';
 
 export type { Flag } from '@undermoon/settings/cli';
 
 /** The parsed arguments and the environment of one command run. */
 export interface Invocation {
-  /** The positional arguments, one for each entry of `Command.args`, followed by those of `Command.rest`. */
+  readonly command: Command;
+  /** The positional arguments. `runWithBroker` fills in an omitted `[cluster]`. */
   readonly args: readonly string[];
   readonly env: Readonly<Record<string, string | undefined>>;
   has(flag: string): boolean;
@@ -23,6 +30,8 @@ export interface Command extends CommandSyntax {
   /** Additional text for the command's own help page. */
   readonly details?: string;
   readonly examples: readonly string[];
+  /** Checks whether ambiguous arguments start after `[cluster]`. Required with `rest`; otherwise their number decides. */
+  readonly omitsCluster?: (args: readonly string[]) => boolean;
   /** Returns the exit code. */
   run(invocation: Invocation): Promise<number>;
 }
@@ -45,18 +54,15 @@ export function parseCommandLine(
   commands: readonly Command[],
   env: Invocation['env'],
 ): Request {
-  if (argv[0] === 'help') {
-    const topic = argv.filter((arg) => !['help', '--help', '-h'].includes(arg));
-    return parseCommandLine([...topic, '--help'], commands, env);
-  }
-  const words = readCommandWords(argv, commands);
+  const { words, rest } = splitCommandLine(argv, commands, env);
   const name = words.join(' ');
   const command = commands.find((each) => each.name === name);
-  const help = `; see "${['undermoon', ...words].join(' ')} --help"`;
   const syntax = command ?? { name, args: [], flags: [] };
-  const { args, flags } = parseCommand('undermoon', syntax, argv.slice(words.length), {
-    invalid: usage,
-    unknownFlag: (flag, hint) => usage(`unknown option ${flag}${hint || help}`),
+  const { args, flags } = parseCommand('undermoon', syntax, rest, {
+    invalid: (text, code) =>
+      usage(code === 'UNEXPECTED_ARGUMENT' ? `${text}${formatExamples(command)}` : text),
+    unknownFlag: (flag, hint) =>
+      usage(`unknown option ${flag}${adviseOnFlag(flag, hint, syntax, commands)}`),
   });
   const isFull = flags.has('help-all');
   const isHelp = isFull || flags.has('help');
@@ -66,28 +72,120 @@ export function parseCommandLine(
   if (empty) throw usage(`--${empty.name} requires a value: --${empty.name} <${empty.value}>`);
   const has = (flag: string): boolean => flags.has(flag);
   const text = (flag: string): string | null => flags.get(flag) ?? null;
-  return { kind: 'run', command, invocation: { args, env, has, text } };
+  return { kind: 'run', command, invocation: { command, args, env, has, text } };
 }
 
-/** Returns the leading arguments that name a command, or a group whose help is requested. */
-function readCommandWords(argv: readonly string[], commands: readonly Command[]): string[] {
-  for (let count = 0; ; count++) {
-    const words = argv.slice(0, count);
-    const group = words.join(' ');
-    const choices = listSubcommands(commands, group);
-    const word = argv[count] ?? '';
-    if (choices.includes(word)) continue;
-    if (choices.length === 0 || ['--help', '-h', '--help-all'].includes(word)) return words;
-    const advice = group
-      ? `${group} requires a subcommand: ${choices.join(', ')}`
-      : 'see "undermoon --help"';
-    if (word !== '' && !word.startsWith('-')) {
-      const hint = suggestion(word, choices, '') || `; ${advice}`;
-      throw usage(`unknown command ${[...words, word].join(' ')}${hint}`);
-    }
-    if (group === '') return words;
-    throw usage(advice);
+/** Separates the words of a command, or of a group whose help is requested, from the arguments around them. */
+function splitCommandLine(
+  argv: readonly string[],
+  commands: readonly Command[],
+  env: Invocation['env'],
+): { words: string[]; rest: string[] } {
+  const [words, flags, queue]: [string[], string[], string[]] = [[], [], [...argv]];
+  const common = new Set<string>();
+  let choices = listSubcommands(commands, '');
+  while (choices.length > 0 && queue.length > 0) {
+    const arg = queue.shift() ?? '';
+    const request = COMMON_FLAGS.find((flag) => arg === flag.name || isFlag(arg, flag));
+    if (request) common.add(`--${request.name}`);
+    else if (choices.includes(arg)) words.push(arg);
+    // In "npx undermoon -- up", it was meant for npx.
+    else if (arg === '--') continue;
+    else if (argv[0] === '-h' && /^localhost$|\./.test(arg))
+      throw usage('-h shows the help. To choose a host, pass --broker <url>');
+    else if (arg.startsWith('-'))
+      flags.push(arg, ...queue.splice(0, Number(isValue(arg, queue[0], choices, commands))));
+    else throw usage(explainUnknownCommand(words, [arg, ...queue], commands, env));
+    choices = listSubcommands(commands, words.join(' '));
   }
+  if (choices.length === 0)
+    return { words, rest: [...common, ...flags, ...queue.filter((arg) => !common.has(arg))] };
+  if (common.size > 0 || argv.length === 0) return { words, rest: [...common] };
+  if (words.length > 0) throw usage(describeGroup(words, commands));
+  // Leaves an unknown flag to the parser, which names it.
+  if (findFlags(flags[0]?.split('=')[0] ?? '', commands).length === 0)
+    return { words, rest: flags };
+  throw usage('the options require a command, such as "up" or "status"; see "undermoon --help"');
+}
+
+function isFlag(arg: string, { name, short }: Flag): boolean {
+  return arg === `--${name}` || (short !== undefined && arg === `-${short}`);
+}
+
+function findFlags(arg: string, commands: readonly Command[]): Flag[] {
+  return commands.flatMap(({ flags }) => flags.filter((flag) => isFlag(arg, flag)));
+}
+
+/** Checks whether `next` is the value of a flag that precedes the command. */
+function isValue(
+  flag: string,
+  next: string | undefined,
+  choices: readonly string[],
+  commands: readonly Command[],
+): boolean {
+  if (next === undefined || next.startsWith('--') || flag.includes('=')) return false;
+  const kinds = new Set(findFlags(flag, commands).map(({ value }) => value !== undefined));
+  return kinds.size === 1 ? kinds.has(true) : !choices.includes(next);
+}
+
+function describeGroup(words: readonly string[], commands: readonly Command[]): string {
+  const group = words.join(' ');
+  const text = `${group} requires a subcommand: ${listSubcommands(commands, group).join(', ')}`;
+  return [text, findAdvice(group) ?? []].flat().join('\n');
+}
+
+function explainUnknownCommand(
+  words: readonly string[],
+  typed: readonly string[],
+  commands: readonly Command[],
+  env: Invocation['env'],
+): string {
+  const [word = ''] = typed;
+  // The rest may be a URL with a password.
+  const title = `unknown command ${[...words, word.replace(/:\/\/.*/s, '://...')].join(' ')}`;
+  const names = suggestCommands(
+    commands.map(({ name }) => name),
+    words,
+    typed,
+  );
+  const matches = commands.filter(({ name }) => names.includes(name));
+  const advice = findAdvice(words.find((each) => each !== 'cluster') ?? word);
+  if (matches.length === 0) {
+    if (advice !== undefined && words[0] !== 'proxy') return `${title}. ${advice}`;
+    return `${title}; ${words.length > 0 ? describeGroup(words, commands) : 'see "undermoon --help"'}`;
+  }
+  const self = env['npm_command'] === 'exec' ? 'npx undermoon' : 'undermoon';
+  const width = Math.max(...matches.map((command) => formatUsage(command).length));
+  const lines = matches.map(
+    (each) => `  ${self} ${formatUsage(each).padEnd(width)}  # ${each.summary}`,
+  );
+  return [`${title}, did you mean:`, ...lines, advice ?? []].flat().join('\n');
+}
+
+/** Continues the message about an unknown flag. `hint` names a similar flag, or is empty. */
+function adviseOnFlag(
+  flag: string,
+  hint: string,
+  syntax: CommandSyntax,
+  commands: readonly Command[],
+): string {
+  const form = formatUsage(syntax);
+  const argument = ['--cluster', '--name'].includes(flag)
+    ? 'cluster|name'
+    : /^--(\w+)$/.exec(flag)?.[1];
+  if (argument !== undefined && new RegExp(`[<[](?:${argument})[>\\]]`).test(form))
+    return `; pass the value as an argument: undermoon ${form}`;
+  if (hint !== '') return hint;
+  const owners = commands.filter((command) => findFlags(flag, [command]).length > 0);
+  const list = owners.map(({ name }) => `"${name}"`).join(', ');
+  const where = owners.length > 0 && owners.length <= 4 ? ` (an option of ${list})` : '';
+  return `${where}; see "${`undermoon ${syntax.name}`.trim()} --help"`;
+}
+
+/** Formats the lines that end an error about the arguments of a command. */
+export function formatExamples(command: Command | undefined): string {
+  const lines = command?.examples.slice(0, 3) ?? [];
+  return lines.length === 0 ? '' : ['\nExamples:', ...lines].join('\n  ');
 }
 
 /** Lists the words that can follow a group such as `cluster`, or the first words if `group` is empty. */

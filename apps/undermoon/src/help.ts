@@ -31,7 +31,13 @@ function describeTopic(all: readonly Command[], topic: Topic, isFull: boolean): 
   }
   if (typeof topic !== 'string') {
     const { summary, details = '', flags, examples } = topic;
-    return { description: `${summary}\n${details}`, usage: formatUsage(topic), flags, examples };
+    const note = topic.args[0] === '[cluster]' ? ' The only cluster need not be named.' : '';
+    return {
+      description: `${summary}\n${(details + note).trim()}`,
+      usage: formatUsage(topic),
+      flags,
+      examples,
+    };
   }
   const members = all.filter(({ name }) => name.startsWith(`${topic} `));
   return {

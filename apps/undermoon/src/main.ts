@@ -3,7 +3,7 @@ import { setFlagsFromString } from 'node:v8';
 import { AdminError } from '@undermoon/admin';
 import { EXIT_CODES, printHelp } from '@undermoon/settings/cli';
 
-import { parseCommandLine } from './command-line.ts';
+import { parseCommandLine, type Request } from './command-line.ts';
 import { loadCommands } from './commands/all-commands.ts';
 import { CommandError } from './errors.ts';
 import { buildHelp } from './help.ts';
@@ -16,11 +16,14 @@ export async function main(
   env: NodeJS.ProcessEnv,
 ): Promise<number> {
   try {
-    const commands = await loadCommands(argv[0]);
-    const request = parseCommandLine(argv, commands, env);
+    const request = await readRequest(argv, env);
     switch (request.kind) {
       case 'help':
-        printHelp('undermoon', version, buildHelp(commands, request.topic, request.isFull));
+        printHelp(
+          'undermoon',
+          version,
+          buildHelp(await loadCommands(), request.topic, request.isFull),
+        );
         return EXIT_CODES.ok;
       case 'version':
         process.stdout.write(`undermoon/${version}\n`);
@@ -38,6 +41,16 @@ export async function main(
     printError(error.message);
     const isUsage = error.code === 'USAGE' || error.code === 'INVALID_ARGUMENT';
     return isUsage ? EXIT_CODES.usage : EXIT_CODES.failure;
+  }
+}
+
+async function readRequest(argv: readonly string[], env: NodeJS.ProcessEnv): Promise<Request> {
+  const commands = await loadCommands(argv[0]);
+  try {
+    return parseCommandLine(argv, commands, env);
+  } catch {
+    // Fails again, with suggestions from all commands.
+    return parseCommandLine(argv, await loadCommands(), env);
   }
 }
 

@@ -1,9 +1,11 @@
 import { expect, it, vi } from 'vitest';
 
 import type { Invocation } from './command-line.ts';
+import { EVENTS_COMMAND } from './commands/events.ts';
 import { readDuration, readTime } from './time-flags.ts';
 
 const given = (text: string): Invocation => ({
+  command: EVENTS_COMMAND,
   args: [],
   env: {},
   has: () => true,

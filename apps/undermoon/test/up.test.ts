@@ -365,7 +365,11 @@ describe('a running cluster of chunks', () => {
     ],
     [['cluster', 'info', 'nope'], 1, 'not found. Run "undermoon cluster list"'],
     [['cluster', 'delete', 'nope', '--yes'], 1, 'cluster nope not found'],
-    [['cluster', 'info', 'a:b'], 2, 'name: expected 1 to 31 characters'],
+    [
+      ['cluster', 'info', 'a:b'],
+      2,
+      'argument 1 of cluster info must be a cluster name: 1 to 31 characters',
+    ],
   ] as const)('rejects %j', async (argv, code, text) => {
     const end = await cli(...argv);
     expect(end).toMatchObject({ code, stdout: '' });

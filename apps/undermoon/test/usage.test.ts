@@ -36,7 +36,15 @@ it('prints the version, and help for the program, a group and a command', async 
 });
 
 it.each([
-  [['pu'], {}, 'undermoon: unknown command pu, did you mean up?\n'],
+  [['pu'], {}, 'undermoon: unknown command pu, did you mean:\n  undermoon up '],
+  [
+    ['cluster', 'status'],
+    { npm_command: 'exec' },
+    'undermoon: unknown command cluster status, did you mean:\n  npx undermoon status ',
+  ],
+  [['--port', '1', 'status'], {}, 'undermoon: unknown option --port, did you mean --broker <url>?'],
+  [['init', 'a', '--port', '1'], {}, 'undermoon: unknown option --port (an option of "up")'],
+  [['hotkeys', '--cluster', 'a'], {}, 'undermoon: unknown option --cluster; pass the value as an'],
   [
     ['up', '--nodes', '3'],
     {},

@@ -40,8 +40,12 @@ export const SWITCHES: readonly Flag[] = [
 
 const ERRORS: SyntaxErrors = {
   invalid: (text, code) => new SettingsError({ code, text }),
-  unknownFlag: (flag, hint) =>
-    ERRORS.invalid(`unknown flag ${flag}${hint || '; see --help-all'}`, 'UNKNOWN_FLAG'),
+  unknownFlag: (flag, hint) => {
+    const advice = /^-(?:c|-conf|-config|-config-file)$/.test(flag)
+      ? '; pass the configuration file as an argument, without a flag'
+      : hint || '; see --help-all';
+    return ERRORS.invalid(`unknown flag ${flag}${advice}`, 'UNKNOWN_FLAG');
+  },
 };
 
 /** Describes the flag of a setting. */
@@ -51,6 +55,7 @@ export function toFlag(key: string, definition: SettingDefinition): Flag {
     value: describeType(definition).value ?? undefined,
     doc: definition.doc,
     isRepeatable: definition.type === 'list' && definition.item !== undefined,
+    isDiscouraged: definition.hasFlag === false || definition.withoutEffect === true,
   };
 }
 

@@ -41,7 +41,11 @@ function readWithOptionalExtension(
       throw new SettingsError({ code: 'FILE_UNREADABLE', text });
     }
   }
-  throw new SettingsError({ code: 'FILE_NOT_FOUND', text: `file not found: ${path}` });
+  // A bare word, such as "start" or "6380", was probably not meant as a file.
+  const advice = /^[^./]*$|:\d+$/.test(path)
+    ? '. The argument was read as a configuration file. There are no subcommands; see --help'
+    : '';
+  throw new SettingsError({ code: 'FILE_NOT_FOUND', text: `file not found: ${path}${advice}` });
 }
 
 function describeReadError(code: string, error: unknown): string {

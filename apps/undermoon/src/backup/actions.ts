@@ -1,5 +1,5 @@
 // What the commands of commands/backup.ts do. Each function returns the exit code.
-import { toClusterName, type AdminOptions, type ClusterOptions } from '@undermoon/admin';
+import { type AdminOptions, type ClusterOptions } from '@undermoon/admin';
 import * as backup from '@undermoon/backup';
 import { formatBytes, formatDuration, getErrorMessage, quoteForShell } from '@undermoon/runtime';
 
@@ -172,7 +172,7 @@ export function log(invocation: Invocation): Promise<number> {
 export async function restore(invocation: Invocation): Promise<number> {
   const options = {
     ...readSelection(invocation),
-    cluster: toClusterName(invocation.args[1] ?? '', 'name'),
+    cluster: readClusterName(invocation, 1),
     onConflict: readConflictPolicy(invocation),
     settings: invocation.has('settings'),
     users: invocation.has('users'),
@@ -333,11 +333,11 @@ function runWithCluster(
   invocation: Invocation,
   task: Task<Archive & ClusterOptions>,
 ): Promise<number> {
-  const cluster = readClusterName(invocation);
-  const rest = { ...invocation, args: invocation.args.slice(1) };
-  return runWithBroker(invocation, ({ admin }) =>
-    runWithArchive(rest, (archive, output) => task({ ...admin, ...archive, cluster }, output)),
-  );
+  return runWithBroker(invocation, (call) => {
+    const options = { ...call.admin, cluster: readClusterName(call.invocation) };
+    const rest = { ...invocation, args: call.invocation.args.slice(1) };
+    return runWithArchive(rest, (archive, output) => task({ ...options, ...archive }, output));
+  });
 }
 
 /** Runs a command whose first argument is a location. The first signal aborts it, and the second exits at once. */

@@ -3,6 +3,7 @@ import type { Command, Flag } from '../command-line.ts';
 import { BROKER_FLAGS, JSON_FLAG } from './broker-target.ts';
 import { YES_FLAG } from './confirm.ts';
 import { DRY_RUN } from './preview.ts';
+import { startsWithLocation } from './only-cluster.ts';
 import { SNAPSHOT_FROM_FLAG } from './snapshot-source.ts';
 
 const KEY_FLAG: Flag = {
@@ -76,7 +77,8 @@ function runLazily(action: keyof typeof Actions): Command['run'] {
 export const BACKUP_COMMANDS: readonly Command[] = [
   {
     name: 'backup init',
-    args: ['name', 'location'],
+    args: ['[cluster]', 'location'],
+    omitsCluster: startsWithLocation,
     summary: 'Create an encrypted backup archive for a cluster.',
     details:
       'The location is an empty directory or s3://bucket/prefix. A missing key file is generated.\n' +
@@ -87,7 +89,8 @@ export const BACKUP_COMMANDS: readonly Command[] = [
   },
   {
     name: 'backup run',
-    args: ['name', 'location'],
+    args: ['[cluster]', 'location'],
+    omitsCluster: startsWithLocation,
     summary: 'Back up a cluster continuously until stopped.',
     details:
       'With logins, it needs a token with the role "backup", and UNDERMOON_BACKEND_PASSWORD.',
@@ -107,7 +110,8 @@ export const BACKUP_COMMANDS: readonly Command[] = [
   },
   {
     name: 'backup snapshot',
-    args: ['name', 'location'],
+    args: ['[cluster]', 'location'],
+    omitsCluster: startsWithLocation,
     summary: 'Back up one point in time and exit, as from cron.',
     flags: [
       KEY_FLAG,

@@ -1,10 +1,12 @@
-import { toClusterName, type AdminOptions } from '@undermoon/admin';
-import type { BrokerClient } from '@undermoon/broker-api/client';
-import type { ClusterName } from '@undermoon/cluster-meta';
+import type { AdminOptions } from '@undermoon/admin';
+import { BrokerClientError, type BrokerClient } from '@undermoon/broker-api/client';
+import { parseClusterName, type ClusterName } from '@undermoon/cluster-meta';
 
-import type { Invocation } from '../command-line.ts';
+import { formatExamples, usage, type Invocation } from '../command-line.ts';
+import { CommandError } from '../errors.ts';
 import { explainBrokerErrors } from './broker-errors.ts';
 import { resolveBrokerTarget, withBroker } from './broker-target.ts';
+import { fillInCluster } from './only-cluster.ts';
 
 /** The context of a command that talks to a broker. */
 export interface Call {
@@ -22,14 +24,34 @@ export async function runWithBroker(
 ): Promise<number> {
   const target = resolveBrokerTarget(invocation);
   const exitCode = await explainBrokerErrors(target, () =>
-    withBroker(target, (broker) =>
-      run({ broker, brokerUrl: target.url, admin: { broker, ...target.access }, invocation }),
-    ),
+    withBroker(target, async (broker) => {
+      const admin = { broker, ...target.access };
+      const filled = await fillInCluster(invocation, broker);
+      try {
+        return await run({ broker, brokerUrl: target.url, admin, invocation: filled });
+      } catch (error) {
+        const isUnknown = error instanceof BrokerClientError && error.code === 'CLUSTER_NOT_FOUND';
+        if (!isUnknown || filled.command.args[0] !== '[cluster]') throw error;
+        // In "cluster scale 4", the argument was not meant as a name.
+        const text = describeUnknownCluster(readClusterName(filled));
+        throw new CommandError('FAILED', text + formatExamples(filled.command), { cause: error });
+      }
+    }),
   );
   return exitCode ?? 0;
 }
 
-/** Returns the cluster name in the first argument. */
-export function readClusterName({ args }: Invocation): ClusterName {
-  return toClusterName(args[0] ?? '', 'name');
+/** Says that a cluster does not exist, and how to find those that do. */
+export function describeUnknownCluster(name: ClusterName): string {
+  return `cluster ${name} not found. Run "undermoon cluster list" to see all clusters`;
+}
+
+/** Returns the cluster name in an argument, by default the first. */
+export function readClusterName({ command, args }: Invocation, index = 0): ClusterName {
+  const name = parseClusterName(args[index] ?? '');
+  if (name !== null) return name;
+  // It is not repeated, because a misplaced URL may have a password.
+  throw usage(
+    `argument ${index + 1} of ${command.name} must be a cluster name: 1 to 31 characters from A-Z a-z 0-9 @ - _${formatExamples(command)}`,
+  );
 }

@@ -4,6 +4,7 @@ import path from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
 
 import { readAccessOptions, readToken } from './cluster-login.ts';
+import { TOP_COMMAND } from './top.ts';
 
 it('follows the files of the Redis password and the broker token', () => {
   const directory = mkdtempSync(path.join(tmpdir(), 'undermoon-login-'));
@@ -14,7 +15,7 @@ it('follows the files of the Redis password and the broker token', () => {
   const file = path.join(directory, 'secret');
   writeFileSync(file, 'old\n');
   const env = { UNDERMOON_BACKEND_PASSWORD_FILE: file, UNDERMOON_BROKER_TOKEN_FILE: file };
-  const invocation = { args: [], env, has: () => false, text: () => null };
+  const invocation = { command: TOP_COMMAND, args: [], env, has: () => false, text: () => null };
   const { credentials } = readAccessOptions(invocation);
   writeFileSync(file, 'new\nold\n');
   const later = performance.now() + 2000;

@@ -21,7 +21,12 @@ import { usage, type Command, type Invocation } from '../command-line.ts';
 import { CommandError } from '../errors.ts';
 import { formatTable } from '../output/status-table.ts';
 import { BROKER_FLAGS } from './broker-target.ts';
-import { runWithBroker, readClusterName, type Call } from './broker-call.ts';
+import {
+  describeUnknownCluster,
+  runWithBroker,
+  readClusterName,
+  type Call,
+} from './broker-call.ts';
 import { requireConfirmation, YES_FLAG } from './confirm.ts';
 import { NO_CLUSTERS, printJson, printText } from '../output/print.ts';
 import { DRY_RUN, printPlan } from './preview.ts';
@@ -41,7 +46,7 @@ export const CLUSTER_COMMANDS: readonly Command[] = [
   },
   {
     name: 'cluster info',
-    args: ['name'],
+    args: ['[cluster]'],
     summary: 'Show the shards and servers of a cluster.',
     flags: BROKER_FLAGS,
     examples: ['undermoon cluster info demo'],
@@ -188,10 +193,7 @@ async function deleteCluster({ broker, invocation }: Call): Promise<void> {
 export async function fetchCluster(broker: BrokerClient, name: ClusterName): Promise<ClusterMeta> {
   const meta = await broker.cluster(name);
   if (meta !== null) return meta;
-  throw new CommandError(
-    'FAILED',
-    `cluster ${name} not found. Run "undermoon cluster list" to see all clusters`,
-  );
+  throw new CommandError('FAILED', describeUnknownCluster(name));
 }
 
 function getProxies({ nodes }: ClusterMeta): string[] {

@@ -1,4 +1,5 @@
 import { changeSettings, listSettings, planSettings } from '@undermoon/admin';
+import { findConfigField, findRedisSettingName } from '@undermoon/cluster-meta';
 
 import { usage, type Command } from '../command-line.ts';
 import { formatWarning, printJson, printText } from '../output/print.ts';
@@ -12,8 +13,9 @@ import { requireConfirmation, YES_FLAG } from './confirm.ts';
 export const CONFIG_COMMANDS: readonly Command[] = [
   {
     name: 'cluster config get',
-    args: ['name'],
+    args: ['[cluster]'],
     rest: 'settings',
+    omitsCluster: startsWithSetting,
     summary: 'Show settings with their defaults and descriptions.',
     flags: BROKER_FLAGS,
     examples: ['undermoon cluster config get demo', 'undermoon cluster config get demo durability'],
@@ -21,8 +23,10 @@ export const CONFIG_COMMANDS: readonly Command[] = [
   },
   {
     name: 'cluster config set',
-    args: ['name', 'setting', 'value'],
+    args: ['[cluster]', 'setting', 'value'],
     rest: 'pairs',
+    omitsCluster: (args) =>
+      args.length === 2 ? !startsWithSetting(args.slice(1)) : startsWithSetting(args),
     summary: 'Change cluster settings and Redis settings.',
     details:
       'Nothing is changed if a pair is invalid. A cluster setting that endangers data must be confirmed.\n' +
@@ -34,28 +38,37 @@ export const CONFIG_COMMANDS: readonly Command[] = [
       'undermoon cluster config set demo durability replicated',
       'undermoon cluster config set demo maxmemory 2gb maxmemory-policy allkeys-lru',
     ],
-    run: (invocation) => {
-      const rest = invocation.args.slice(1);
-      if (rest.length % 2 !== 0) throw usage(`setting ${rest.at(-1)} requires a value`);
-      const pairs = rest.flatMap((name, i) =>
-        i % 2 === 0 ? [[name, rest[i + 1] ?? ''] as const] : [],
-      );
-      return runWithBroker(invocation, (call) => change(call, Object.fromEntries(pairs)));
-    },
+    run: (invocation) => runWithBroker(invocation, set),
   },
   {
     name: 'cluster config unset',
-    args: ['name', 'setting'],
+    args: ['[cluster]', 'setting'],
     rest: 'settings',
+    omitsCluster: startsWithSetting,
     summary: 'Reset settings to their defaults.',
     flags: [YES_FLAG, ...BROKER_FLAGS],
     examples: ['undermoon cluster config unset demo split_commands maxmemory-policy'],
-    run: (invocation) => {
-      const settings = Object.fromEntries(invocation.args.slice(1).map((name) => [name, null]));
-      return runWithBroker(invocation, (call) => change(call, settings));
-    },
+    run: (invocation) => runWithBroker(invocation, unset),
   },
 ];
+
+function startsWithSetting([name = '']: readonly string[]): boolean {
+  return Boolean(findConfigField(name) ?? findRedisSettingName(name));
+}
+
+function set(call: Call): Promise<number> {
+  const rest = call.invocation.args.slice(1);
+  if (rest.length % 2 !== 0) throw usage(`setting ${rest.at(-1)} requires a value`);
+  const pairs = rest.flatMap((name, i) =>
+    i % 2 === 0 ? [[name, rest[i + 1] ?? ''] as const] : [],
+  );
+  return change(call, Object.fromEntries(pairs));
+}
+
+function unset(call: Call): Promise<number> {
+  const names = call.invocation.args.slice(1);
+  return change(call, Object.fromEntries(names.map((name) => [name, null])));
+}
 
 async function show({ broker, invocation }: Call): Promise<void> {
   const cluster = readClusterName(invocation);

@@ -27,7 +27,7 @@ export const DOCTOR_COMMAND: Command = {
   optional: 'file',
   summary: 'Check an installation for risks, and suggest fixes.',
   details:
-    'Checks health, versions, persistence, backups, file and client limits, memory headroom,\n' +
+    'Checks health, versions, persistence, backups, file and client limits, memory headroom, ' +
     'spare capacity, placement, configuration drift and security. It changes nothing.\n' +
     'Exits with code 3 if there is a warning or a critical problem.',
   flags: [

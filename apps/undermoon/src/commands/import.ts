@@ -23,6 +23,7 @@ import { withStopSignals } from '../stop-signals.ts';
 import { readClusterName, runWithBroker, type Call } from './broker-call.ts';
 import { BROKER_FLAGS } from './broker-target.ts';
 import { readSecret } from './cluster-login.ts';
+import { startsWithLocation } from './only-cluster.ts';
 import { readBytesPerSecond } from './scale.ts';
 
 /** The command did all that it could, but the result lacks data. */
@@ -33,7 +34,8 @@ const HEAD = ['FROM', 'TO', 'DB', 'STATE', 'DONE', 'KEYS', 'MB', 'LAG'] as const
 /** `undermoon import`. */
 export const IMPORT_COMMAND: Command = {
   name: 'import',
-  args: ['name', 'source'],
+  args: ['[cluster]', 'source'],
+  omitsCluster: startsWithLocation,
   rest: 'source',
   summary: 'Import data from Redis or Valkey servers, clusters or RDB files.',
   details:
@@ -82,10 +84,13 @@ export const IMPORT_COMMAND: Command = {
     'undermoon import demo http://10.0.0.8:7799/old --cut-over',
     'undermoon import demo redis://10.0.0.9:6379 --verify',
     'undermoon import demo redis://10.0.0.9:6379 redis://10.0.0.10:6379 --cut-over',
-    'undermoon import demo backups/',
     'undermoon import demo dump.rdb --db 3:0 --on-conflict skip',
   ],
-  run: (invocation) => runWithBroker(invocation, runImport),
+  run: (invocation) => {
+    if (invocation.text('on-conflict') === 'replace' && startsWithLocation(invocation.args))
+      throw usage('--on-conflict replace overwrites keys, so name the cluster before the source');
+    return runWithBroker(invocation, runImport);
+  },
 };
 
 async function runImport(call: Call): Promise<number | void> {

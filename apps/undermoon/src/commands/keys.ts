@@ -8,7 +8,7 @@ import {
 import { KEY_SCAN_MS_MAX } from '@undermoon/cluster-meta';
 import { EXIT_CODES } from '@undermoon/settings/cli';
 
-import { readInteger, usage, type Command, type Flag, type Invocation } from '../command-line.ts';
+import { readInteger, type Command, type Flag, type Invocation } from '../command-line.ts';
 import { formatBigKeys, formatHotKeys, formatSlowLog } from '../output/key-tables.ts';
 import { printJson, printText } from '../output/print.ts';
 import { readClusterName, runWithBroker } from './broker-call.ts';
@@ -31,8 +31,7 @@ const ACCESS =
 export const KEY_COMMANDS: readonly Command[] = [
   {
     name: 'hotkeys',
-    args: [],
-    optional: 'cluster',
+    args: ['[cluster]'],
     summary: 'Show the busiest keys, key prefixes and users.',
     details: `The proxies sample their traffic all the time, so this shows the last 10 seconds at once.\n${ACCESS}`,
     flags: [COUNT_FLAG, UPSTREAM_PROXY_FLAG, ...BROKER_FLAGS],
@@ -45,11 +44,10 @@ export const KEY_COMMANDS: readonly Command[] = [
   },
   {
     name: 'bigkeys',
-    args: [],
-    optional: 'cluster',
+    args: ['[cluster]'],
     summary: 'Show the biggest keys, and memory by key prefix and user.',
     details:
-      'Scans the masters, using at most a quarter of their time. If the scan does not finish, sizes are\n' +
+      'Scans the masters, using at most a quarter of their time. If the scan does not finish, sizes are ' +
       `extrapolated, and the next scan continues where it stopped.\n${ACCESS}`,
     flags: [
       COUNT_FLAG,
@@ -66,8 +64,7 @@ export const KEY_COMMANDS: readonly Command[] = [
   },
   {
     name: 'slowlog',
-    args: [],
-    optional: 'cluster',
+    args: ['[cluster]'],
     summary: 'Show the latest slow commands of all proxies and masters.',
     details: `Only the role admin sees values. Others see the names of commands and keys.\n${ACCESS}`,
     flags: [COUNT_FLAG, UPSTREAM_PROXY_FLAG, ...BROKER_FLAGS],
@@ -103,9 +100,9 @@ function runWithTarget(invocation: Invocation, show: typeof showHotKeys): Promis
   const count = readInteger(invocation, 'count', { min: 1, max: 100, otherwise: 10 });
   const upstream = readUpstreamProxy(invocation);
   if (upstream !== null) return show(invocation, { ...upstream, count });
-  if (invocation.args.length === 0) throw usage('expected <cluster> or --proxy <host:port>');
-  const cluster = readClusterName(invocation);
-  return runWithBroker(invocation, ({ admin }) => show(invocation, { ...admin, cluster, count }));
+  return runWithBroker(invocation, (call) =>
+    show(invocation, { ...call.admin, cluster: readClusterName(call.invocation), count }),
+  );
 }
 
 function reportFailures(failures: readonly ProxyFailure[]): number {

@@ -39,7 +39,7 @@ const WAIT_SECONDS_MAX = 86_400;
 export const MAINTENANCE_COMMANDS: readonly Command[] = [
   {
     name: 'cluster balance',
-    args: ['name'],
+    args: ['[cluster]'],
     summary: 'Move masters back to their preferred hosts after a failover.',
     details:
       'Clients are paused for a few milliseconds and see no errors. Coordinators also do this automatically after a delay.',

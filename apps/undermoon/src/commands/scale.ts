@@ -49,10 +49,10 @@ const MEGABYTES_MAX = 1_000_000;
 export const SCALE_COMMANDS: readonly Command[] = [
   {
     name: 'cluster scale',
-    args: ['name'],
+    args: ['[cluster]'],
     summary: 'Scale a cluster out or in: change its number of shards or replicas.',
     details:
-      'The cluster stays online. The command shows the plan, then its progress until all slots have migrated and every\n' +
+      'The cluster stays online. The command shows the plan, then its progress until all slots have migrated and every ' +
       'replica is in sync. The change continues if you interrupt it; run the command without options to follow it again.\n' +
       'Removing replicas needs confirmation. Use "undermoon cluster migrations <name>" to pause or cancel the change.',
     flags: [
@@ -89,7 +89,7 @@ export const SCALE_COMMANDS: readonly Command[] = [
   },
   {
     name: 'cluster add-nodes',
-    args: ['name'],
+    args: ['[cluster]'],
     summary: 'Add nodes without slots to a cluster of chunks.',
     flags: [
       { ...NODES_FLAG, doc: 'Number of Redis servers to add, a multiple of 4 (required)' },
@@ -101,7 +101,7 @@ export const SCALE_COMMANDS: readonly Command[] = [
   },
   {
     name: 'cluster remove-free',
-    args: ['name'],
+    args: ['[cluster]'],
     summary: 'Remove the chunks that have no slots, and release their proxies.',
     flags: [DRY_RUN, ...BROKER_FLAGS],
     examples: ['undermoon cluster remove-free demo'],
@@ -109,7 +109,7 @@ export const SCALE_COMMANDS: readonly Command[] = [
   },
   {
     name: 'cluster rebalance',
-    args: ['name'],
+    args: ['[cluster]'],
     summary: 'Even out the slots, memory or traffic of the masters.',
     details:
       'Each master gets a share according to its weight. The cluster stays online.\n' +
@@ -140,7 +140,7 @@ export const SCALE_COMMANDS: readonly Command[] = [
   },
   {
     name: 'cluster migrations',
-    args: ['name'],
+    args: ['[cluster]'],
     summary: 'List, pause, resume or cancel slot migrations.',
     flags: [
       { name: 'pause', doc: 'Pause running migrations and do not start new ones' },

@@ -58,7 +58,7 @@ export const STATUS_COMMAND: Command = {
   details:
     'Lists the problems with their fixes, then the shards with their load, then the proxies.\n' +
     'It tests whether a new client can read and write each shard, without changing any data.\n' +
-    'Exits with code 3 if a problem is critical: reads or writes fail, a quarter of the commands\n' +
+    'Exits with code 3 if a problem is critical: reads or writes fail, a quarter of the commands ' +
     'fail, or failover is blocked or unavailable.\n' +
     'If no broker is available, it shows what the proxies know, and also exits with code 3.',
   flags: [PROXY_FLAG, ...BROKER_FLAGS],

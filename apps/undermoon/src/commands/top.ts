@@ -13,7 +13,7 @@ export const TOP_COMMAND: Command = {
   summary: 'Show live traffic, latency and memory per shard.',
   details:
     'Also shows problems, migrations with their time left, and the hot keys if one cluster is shown.\n' +
-    'Press q or Ctrl-C to quit. If stdout is not a terminal, or with --count or --json, it prints one\n' +
+    'Press q or Ctrl-C to quit. If stdout is not a terminal, or with --count or --json, it prints one ' +
     'update after the other. It keeps running while the broker is unreachable.',
   flags: [
     { name: 'cluster', value: 'name', doc: 'Show only this cluster' },

@@ -40,11 +40,15 @@ const PENDING_REASONS: Readonly<Record<ProxyUserStatus['state'], string>> = {
   unsupported: 'it runs undermoon 0.6, which has no ACL users',
 };
 
+/** Tells an ACL rule from a user name. */
+const RULE =
+  /^(?:[-+~%&<>#!(]|(?:on|off|nopass|nocommands|all(?:keys|channels|commands)|reset(?:pass|keys|channels)?)(?:\s|$))/i;
+
 /** `undermoon user …`. */
 export const USER_COMMANDS: readonly Command[] = [
   {
     name: 'user list',
-    args: ['cluster'],
+    args: ['[cluster]'],
     summary: 'List the ACL users of a cluster.',
     flags: BROKER_FLAGS,
     examples: ['undermoon user list demo'],
@@ -52,7 +56,7 @@ export const USER_COMMANDS: readonly Command[] = [
   },
   {
     name: 'user get',
-    args: ['cluster', 'user'],
+    args: ['[cluster]', 'user'],
     summary: 'Show the rules, password hashes and limits of an ACL user.',
     flags: BROKER_FLAGS,
     examples: ['undermoon user get demo app'],
@@ -60,8 +64,9 @@ export const USER_COMMANDS: readonly Command[] = [
   },
   {
     name: 'user set',
-    args: ['cluster', 'user'],
+    args: ['[cluster]', 'user'],
     rest: 'rules',
+    omitsCluster: ([, second]) => second === undefined || RULE.test(second),
     summary: 'Create or change an ACL user on every proxy of a cluster.',
     details:
       'The rules are those of ACL SETUSER, and apply on top of the current ones. A new user is off and has no permissions.\n' +
@@ -90,7 +95,7 @@ export const USER_COMMANDS: readonly Command[] = [
   },
   {
     name: 'user delete',
-    args: ['cluster', 'user'],
+    args: ['[cluster]', 'user'],
     summary: 'Delete an ACL user and close its connections.',
     details: `Deleting "default" discards its stored rules, after which ${CONFIGURED_DEFAULT}.`,
     flags: [

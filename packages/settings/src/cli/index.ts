@@ -5,3 +5,4 @@ export { COMMON_FLAGS, formatUsage, parseCommand } from './parse-command.ts';
 export type { CommandSyntax, Flag, ParsedCommand, SyntaxErrors } from './parse-command.ts';
 export { printHelp } from './print-help.ts';
 export type { HelpPage } from './print-help.ts';
+export { findTypo } from './suggest-flag.ts';

@@ -1,8 +1,8 @@
 // The adapter between the tables of commands and cac. See docs/decisions/0002-settings-package.md.
-import { suggestion } from '@undermoon/runtime';
 import { cac, type Command } from 'cac';
 
 import type { SettingsErrorCode } from '../errors.ts';
+import { suggestFlag } from './suggest-flag.ts';
 
 /** A command-line flag. If `value` is set, it takes the next argument or the text after `=`. */
 export interface Flag {
@@ -18,13 +18,15 @@ export interface Flag {
   readonly isAdvanced?: boolean;
   /** Allows it more than once. The values are joined with commas. */
   readonly isRepeatable?: boolean;
+  /** Keeps it out of suggestions, because it is refused or has no effect. */
+  readonly isDiscouraged?: boolean;
 }
 
 /** The arguments and flags that a command accepts. */
 export interface CommandSyntax {
   /** One or more words, such as `cluster list`. Empty for a program without commands. */
   readonly name: string;
-  /** The names of the required positional arguments. */
+  /** The names of the positional arguments. They are required, except for one in brackets, as in `[cluster]`. */
   readonly args: readonly string[];
   /** The name of one further argument that may be omitted. */
   readonly optional?: string;
@@ -61,7 +63,8 @@ const ESCAPE = '\0';
 /** Formats a command and its arguments in the syntax of cac: `user set <cluster> <user> [...rules]`. */
 export function formatUsage({ name, args, optional, rest }: CommandSyntax): string {
   const last = rest ? `...${rest}` : optional;
-  return [name, ...args.map((arg) => `<${arg}>`), ...(last ? [`[${last}]`] : [])].join(' ');
+  const first = args.map((arg) => (arg.startsWith('[') ? arg : `<${arg}>`));
+  return [name, ...first, ...(last ? [`[${last}]`] : [])].join(' ');
 }
 
 /** Formats a flag in the syntax of cac: `-n, --count <number>`. */
@@ -83,8 +86,10 @@ export function parseCommand(
   const cli = cac(program);
   const command = cli.command(formatUsage(syntax));
   for (const flag of known) command.option(formatFlag(flag), flag.doc);
+  const suggested = known.filter(({ isDiscouraged }) => !isDiscouraged);
+  const escaped = escapeValues(argv, command, suggested, errors);
   // cac matches a single argument, so a name of several words is passed as one.
-  const parsed = cli.parse(['node', program, syntax.name, ...escapeValues(argv, command, errors)]);
+  const parsed = cli.parse(['node', program, syntax.name, ...escaped]);
   // cac sets the arguments after `--` aside, but they count as positional ones.
   const literals = [parsed.options['--']].flat().map(String);
   const args = [...parsed.args.map((arg) => arg.slice(ESCAPE.length)), ...literals];
@@ -107,17 +112,22 @@ export function parseCommand(
     command.checkUnusedArgs();
   } catch {
     // The message of cac does not name the missing argument.
-    const missing = syntax.args[args.length];
+    const missing = syntax.args.filter((arg) => !arg.startsWith('['))[args.length];
     const text = missing
-      ? `${syntax.name} requires <${missing}>. Usage: ${program} ${command.rawName}`
+      ? `${syntax.name} requires <${missing}>`
       : `unexpected argument ${JSON.stringify(args[command.args.length])}`;
-    throw errors.invalid(text, 'UNEXPECTED_ARGUMENT');
+    throw errors.invalid(`${text}. Usage: ${program} ${command.rawName}`, 'UNEXPECTED_ARGUMENT');
   }
   return { args, flags };
 }
 
 /** Also rejects unknown flags, because cac would report them in camel case and without a suggestion. */
-function escapeValues(argv: readonly string[], command: Command, errors: SyntaxErrors): string[] {
+function escapeValues(
+  argv: readonly string[],
+  command: Command,
+  suggested: readonly Flag[],
+  errors: SyntaxErrors,
+): string[] {
   const options = new Map(
     command.options.flatMap((option) =>
       (option.rawName.match(/(?<=^| )-[\w-]+/g) ?? []).map((flag) => [flag, option] as const),
@@ -133,13 +143,9 @@ function escapeValues(argv: readonly string[], command: Command, errors: SyntaxE
     const [, flag = arg, value] = /^(-\w(?=\d)|[^=]+(?==))=?(.*)/s.exec(arg) ?? [];
     const option = options.get(flag);
     if (option === undefined) {
-      const longFlags = [...options.keys()].filter((each) => each.startsWith('--'));
       // Whatever follows the name may be a password, as in `-aSECRET`.
       const name = /^(?:--[\w-]*|-.)/s.exec(flag)?.[0] ?? flag;
-      throw errors.unknownFlag(
-        name === flag ? flag : `${name}...`,
-        suggestion(flag, longFlags, ''),
-      );
+      throw errors.unknownFlag(name === flag ? flag : `${name}...`, suggestFlag(flag, suggested));
     }
     // Unless it is spelled `--dryRun`, cac lets `--dry-run` consume the next argument.
     if (value === undefined) return `--${option.name}`;

@@ -197,7 +197,7 @@ async function createTenantProgram(testbed: Testbed): Promise<string> {
     await symlink(path.join(app, name), path.join(folder, name));
   }
   await cp(path.join(app, 'dist'), path.join(folder, 'dist'), { recursive: true });
-  const program = path.join(folder, 'dist', 'cli.js');
+  const program = path.join(folder, 'dist', 'program.js');
   const source = await readFile(program, 'utf8');
   const patched = source.replace(
     /\.\.\.toProxyOptions\(\w+\),/,
