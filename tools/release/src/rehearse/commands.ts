@@ -30,21 +30,17 @@ export const COMMAND_CHECKS: Readonly<Record<string, (sandbox: Sandbox) => Promi
   'undermoon-proxy': async (sandbox) => {
     await using redis = await startRedis();
     const address = `127.0.0.1:${await freePort()}`;
-    // Threads start from a file of their own.
-    const args = [
-      '--upstream',
-      `redis://${redis.address}`,
-      '--address',
-      address,
-      '--thread-number',
-      '2',
-    ];
+    const page = `127.0.0.1:${await freePort()}`;
+    // The console and the threads need further files of the package.
+    const extras = ['--console', '--console-address', page, '--thread-number', '2'];
+    const args = [redis.address, '--address', address, ...extras];
     await using proxy = await sandbox.start('undermoon-proxy', args);
     assert.match(proxy.firstLine, /listening/);
     await using client = await RawClient.connect(address, TIMEOUT_MS);
     await client.command('SET', 'a', 'hello');
     await using direct = await RawClient.connect(redis, TIMEOUT_MS);
     assert.deepEqual(await direct.command('STRLEN', 'a'), { type: 'integer', value: 5 });
+    await checkPage(`http://${page}/`);
   },
   'undermoon-broker': async (sandbox) => {
     const address = `127.0.0.1:${await freePort()}`;
