@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-// Runs `npm start`, the test tiers, `coverage`, `image` and `tarballs` on a machine with only Node.js and npm. Fetches pnpm (and, for
+// Runs `npm start`, the test tiers, `coverage`, `image`, `archives` and `tarballs` on a machine with only Node.js and npm. Fetches pnpm (and, for
 // UNDERMOON_NODE=24.21.0, that Node.js) from the npm registry into .tools/, installs from the lockfile, makes
 // sure that there is a Redis server, and then builds and runs. Later runs reuse these downloads.
 //
@@ -162,6 +162,14 @@ function image(env) {
   process.exitCode = run('node', [...flags, 'tools/e2e/src/image/cli.ts'], env);
 }
 
+/** @param {NodeJS.ProcessEnv} env @param {string[]} args */
+function packArchives(env, args) {
+  buildCommands(hideExtraCertificates(env));
+  const flags = ['--conditions=@undermoon/source', '--import', 'tsx'];
+  note('packing the archives');
+  process.exitCode = run('node', [...flags, 'tools/release/src/archives/cli.ts', ...args], env);
+}
+
 /** Packs the published packages, so that another project can install them. @param {NodeJS.ProcessEnv} env */
 function packTarballs(env) {
   note('building');
@@ -223,6 +231,7 @@ function hideExtraCertificates({ NODE_EXTRA_CA_CERTS, ...env }) {
 const [script, ...rest] = process.argv.slice(2);
 if (script === 'start') start(prepareWithRedis(), rest);
 else if (script === 'image') image(prepare());
+else if (script === 'archives') packArchives(prepare(), rest);
 else if (script === 'tarballs') packTarballs(prepare());
 else if (script === 'test') await testQuick();
 else if (script === 'test:full') await testFull();
@@ -230,5 +239,5 @@ else if (script === 'test:long') await testLong(rest);
 else if (script === 'coverage') await measureCoverage(rest);
 else
   fail(
-    'usage: node tools/bootstrap/run.mjs start|test|test:full|test:long|coverage|image|tarballs',
+    'usage: node tools/bootstrap/run.mjs start|test|test:full|test:long|coverage|image|archives|tarballs',
   );

@@ -186,6 +186,6 @@ export const LONG_STEPS = {
   machines: {
     title: 'machines with systemd',
     args: ['run', 'e2e', 'machines'],
-    size: ['--only', 'setup,inspect,loss,upgrade,rotation'],
+    size: ['--only', 'install,setup,inspect,loss,sandbox,upgrade,rotation'],
   },
 };

@@ -1,75 +1,72 @@
+// A release is an unpacked archive of `npm run archives`:
+//
+//   bin/            a launcher for each command
+//   node            Node.js, which needs only the C and C++ standard libraries
+//   node_modules/   the commands and their dependencies
+//   release.json    the version and the architecture
+//   SHA256SUMS      every other file
+import { Buffer } from 'node:buffer';
 import { createHash } from 'node:crypto';
-import { existsSync, readdirSync, readFileSync, realpathSync } from 'node:fs';
-import { createRequire } from 'node:module';
+import { closeSync, existsSync, openSync, readFileSync, readSync } from 'node:fs';
 import path from 'node:path';
 
 import { PATHS } from './layout.ts';
 
-interface Package {
-  readonly name: string;
-  readonly version: string;
-  /** The real directory of each installed dependency, by the name under which it is imported. */
-  readonly dependencies: Map<string, string>;
-}
+export const CHECKSUMS = 'SHA256SUMS';
 
 export interface Release {
-  /** Named after the version and a hash of the build. */
+  /** Where it was found. */
+  readonly source: string;
+  /** Where it is installed, named after the version and a hash of all files. */
   readonly directory: string;
-  /** The Node.js executable. */
-  readonly node: string;
-  /** The package `undermoon` and all that it needs, by real directory. */
-  readonly packages: ReadonlyMap<string, Package>;
+  /** As in `process.arch`. */
+  readonly arch: string;
+  /** The SHA-256 of each file, by relative path. */
+  readonly checksums: ReadonlyMap<string, string>;
 }
 
-/** Finds the package `undermoon` that contains or depends on the code in `from`. Returns `null` if it is not installed. */
-export function findRelease(from: string): Release | null {
-  const root = resolvePackage(from, 'undermoon');
-  if (root === null) return null;
-  const packages = new Map([[root, readPackage(root)]]);
-  const hash = createHash('sha256').update(process.version);
-  // A breadth-first search: the loop also visits the entries that it adds.
-  for (const [directory, { name, version, dependencies }] of packages) {
-    hash.update(`${name}@${version}`);
-    const dist = path.join(directory, 'dist');
-    for (const file of isProgram(name) ? readdirSync(dist).toSorted() : []) {
-      if (file.endsWith('.js')) hash.update(readFileSync(path.join(dist, file)));
-    }
-    for (const next of dependencies.values()) {
-      if (!packages.has(next)) packages.set(next, readPackage(next));
-    }
+/** Returns `null` unless the directory contains a release. */
+export function findRelease(source: string): Release | null {
+  const files = ['release.json', CHECKSUMS].map((name) => path.join(source, name));
+  if (!files.every((file) => existsSync(file))) return null;
+  const [manifest = '', list = ''] = files.map((file) => readFileSync(file, 'utf8'));
+  // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- only `npm run archives` writes the file
+  const { version, arch } = JSON.parse(manifest) as { version: string; arch: string };
+  const name = `${version}-${createHash('sha256').update(list).digest('hex').slice(0, 8)}`;
+  const directory = path.join(PATHS.releases, name);
+  return { source: path.resolve(source), directory, arch, checksums: parseChecksums(list) };
+}
+
+/** Returns why this machine cannot run a release, or `null`. */
+export function findReleaseProblem(release: Release): string | null {
+  if (release.arch !== process.arch)
+    return `the archive is for ${release.arch}. Use the one for linux-${process.arch}`;
+  for (const [name, checksum] of release.checksums) {
+    const file = path.join(release.source, name);
+    if (!existsSync(file) || hashFile(file) !== checksum)
+      return `the archive's file ${name} is missing or has the wrong checksum. Use a new copy of the archive`;
   }
-  const name = `${packages.get(root)?.version}-${hash.digest('hex').slice(0, 8)}`;
-  return { directory: path.join(PATHS.releases, name), node: process.execPath, packages };
+  return null;
 }
 
-export function isProgram(name: string): boolean {
-  return name.startsWith('undermoon');
+/** Parses the output of `sha256sum`. */
+export function parseChecksums(text: string): Map<string, string> {
+  const lines = text.matchAll(/^([\da-f]{64}) [ *](.+)$/gm);
+  return new Map(Array.from(lines, ([, checksum = '', name = '']) => [name, checksum]));
 }
 
-function readPackage(directory: string): Package {
-  const text = readFileSync(path.join(directory, 'package.json'), 'utf8');
-  // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- npm has validated it
-  const manifest = JSON.parse(text) as Record<string, object> & { name: string; version: string };
-  const dependencies = new Map<string, string>();
-  for (const field of ['dependencies', 'peerDependencies', 'peerDependenciesMeta']) {
-    for (const name of Object.keys(manifest[field] ?? {})) {
-      const found = resolvePackage(directory, name);
-      if (found !== null) dependencies.set(name, found);
-    }
-  }
-  return { name: manifest.name, version: manifest.version, dependencies };
-}
-
-function resolvePackage(from: string, name: string): string | null {
-  const { resolve } = createRequire(path.join(from, 'index.js'));
-  const manifest = `${name}/package.json`;
+/** It is synchronous, which is several times faster for thousands of small files. */
+export function hashFile(file: string): string {
+  const hash = createHash('sha256');
+  const buffer = Buffer.allocUnsafe(65_536);
+  const descriptor = openSync(file, 'r');
   try {
-    // This also finds the package that contains `from`.
-    if (isProgram(name)) return path.dirname(resolve(manifest));
-  } catch {
-    return null;
+    for (;;) {
+      const length = readSync(descriptor, buffer);
+      if (length === 0) return hash.digest('hex');
+      hash.update(buffer.subarray(0, length));
+    }
+  } finally {
+    closeSync(descriptor);
   }
-  // Other packages may not export their manifest.
-  const modules = resolve.paths(manifest)?.find((each) => existsSync(path.join(each, manifest)));
-  return modules === undefined ? null : realpathSync(path.join(modules, name));
 }

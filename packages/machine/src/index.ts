@@ -1,3 +1,4 @@
+export { withArchive, type ArchiveOptions } from './archive.ts';
 export { recoverMachine, type ConfirmOptions } from './control-plane.ts';
 export { MachineError, type MachineErrorCode } from './errors.ts';
 export type { MachineEvent, MachineOptions } from './host.ts';

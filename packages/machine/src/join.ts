@@ -29,7 +29,7 @@ import {
   runOnHost,
 } from './machine.ts';
 import { findNetworkProblems } from './network-check.ts';
-import { installRelease } from './release.ts';
+import { installRelease, linkCommand } from './release.ts';
 import { cancelRemoval, finishRemovals } from './remove.ts';
 import { checkNewMachine, requirePrograms, type ProgramOptions } from './requirements.ts';
 import { readResources } from './resources.ts';
@@ -85,7 +85,7 @@ export interface Invitation {
   readonly expiresAt: number;
 }
 
-const SHARED_OPTIONS = ['address', 'servers', 'threads', 'engine', 'etcd'] as const;
+const SHARED_OPTIONS = ['address', 'servers', 'threads', 'release', 'engine', 'etcd'] as const;
 
 /**
  * Sets up the first machine: generates the credentials, starts etcd, a broker, a coordinator, a proxy and Redis servers
@@ -289,6 +289,7 @@ async function setUp(host: Host, state: MachineState, checksLinks = false): Prom
     await host.run('groupadd', '--system', '--force', 'undermoon');
     await host.run('groupadd', '--system', '--force', 'undermoon-control');
   });
+  await linkCommand(host, state.release);
   await machine.configure();
   // In a container it is read-only, and Redis logs a warning.
   await host.step('set vm.overcommit_memory to 1', () =>

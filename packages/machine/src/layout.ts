@@ -17,6 +17,7 @@ export const PATHS = {
   config: '/etc/undermoon',
   units: '/etc/systemd/system',
   releases: '/opt/undermoon',
+  command: '/usr/local/bin/undermoon',
   state: '/etc/undermoon/machine.json',
   cli: '/etc/undermoon/cli.conf',
   backupKey: '/etc/undermoon/backup.key',

@@ -1,58 +1,57 @@
-// The units run a private copy of Node.js and the packages, so that `npm install` changes nothing that is running and
-// a crash never causes an upgrade.
-import { copyFileSync, existsSync, mkdirSync, readdirSync, statSync } from 'node:fs';
-import { copyFile, mkdir, rename, rm, symlink } from 'node:fs/promises';
+// The units run a copy of the release in /opt, so that they depend on no other Node.js, and a crash never causes an
+// upgrade.
+import { copyFileSync, mkdirSync } from 'node:fs';
+import { readlink, rename, rm, symlink } from 'node:fs/promises';
 import path from 'node:path';
 
-import { isProgram, type Release } from './find-release.ts';
+import { CHECKSUMS, findReleaseProblem, type Release } from './find-release.ts';
 import type { Host } from './host.ts';
 import { PATHS } from './layout.ts';
 
 export function getCommand(release: string, program: string): [node: string, script: string] {
-  return [`${release}/node`, `${release}/${program}/dist/cli.js`];
+  return [`${release}/node`, `${release}/node_modules/${program}/dist/cli.js`];
 }
 
-/** Links each package to its dependencies, as pnpm does, so the layout of the source does not matter. */
-export async function installRelease(
-  host: Host,
-  { directory, node, packages }: Release,
-): Promise<void> {
-  if (host.exists(directory)) return;
-  const temporary = host.locate(`${directory}.new`);
-  const locate = (source: string): string => {
-    const { name = '', version } = packages.get(source) ?? {};
-    return path.join(temporary, isProgram(name) ? name : `lib/${name}@${version}`);
-  };
-  await host.step(`copy Node.js and undermoon to ${directory}`, async () => {
-    await rm(temporary, { recursive: true, force: true });
-    for (const [source, { dependencies }] of packages) {
-      const target = locate(source);
-      if (existsSync(target)) continue;
-      copyPackageFiles(source, target);
-      for (const [name, dependency] of dependencies) {
-        const link = path.join(target, 'node_modules', name);
-        await mkdir(path.dirname(link), { recursive: true });
-        await symlink(path.relative(path.dirname(link), locate(dependency)), link);
-      }
+export function getLauncher(release: string): string {
+  return `${release}/bin/undermoon`;
+}
+
+/** Copies only the files that the release lists, because everyone can read the copy. It replaces a damaged copy. */
+export async function installRelease(host: Host, release: Release): Promise<void> {
+  const { source, directory, checksums } = release;
+  const target = host.locate(directory);
+  if (source === target || findReleaseProblem({ ...release, source: target }) === null) return;
+  const temporary = `${target}.new`;
+  const discard = (): Promise<void> => rm(temporary, { recursive: true, force: true });
+  const copy = async (): Promise<void> => {
+    await discard();
+    for (const name of [CHECKSUMS, ...checksums.keys()]) {
+      mkdirSync(path.dirname(`${temporary}/${name}`), { recursive: true });
+      copyFileSync(`${source}/${name}`, `${temporary}/${name}`);
     }
-    await copyFile(node, path.join(temporary, 'node'));
     // A copy keeps the owner, who may be any user, and root will run these files.
     await host.run('chown', '--recursive', 'root:root', temporary);
-    await host.run('chmod', '--recursive', 'u=rwX,go=rX', host.locate(PATHS.releases));
-    await host.run(...getCommand(temporary, 'undermoon'), '--version');
+    await host.run('chmod', '--recursive', 'u=rwX,go=rX', temporary);
+    await host.run('chmod', '755', host.locate(PATHS.releases));
+    await host.run(getLauncher(temporary), '--version');
     await host.run('sync', '--file-system', temporary);
-    await rename(temporary, host.locate(directory));
-  });
+    await host.delete(directory);
+    await rename(temporary, target);
+  };
+  // A partial copy must not keep a disk full that Redis may share.
+  await host.step(`copy the release to ${directory}`, () => copy().finally(discard));
 }
 
-/** Leaves out dependencies, types and source maps. For thousands of small files, `fs.cp` is much slower. */
-function copyPackageFiles(source: string, target: string): void {
-  mkdirSync(target, { recursive: true });
-  for (const name of readdirSync(source)) {
-    if (/^node_modules$|\.(?:[cm]?ts|map)$/.test(name)) continue;
-    const copy = statSync(`${source}/${name}`).isDirectory() ? copyPackageFiles : copyFileSync;
-    copy(`${source}/${name}`, `${target}/${name}`);
-  }
+/** Puts the `undermoon` command of an installed release on the `PATH`. */
+export async function linkCommand(host: Host, release: string): Promise<void> {
+  const link = host.locate(PATHS.command);
+  if ((await readlink(link).catch(() => null)) === getLauncher(release)) return;
+  await host.step(`link ${PATHS.command}`, async () => {
+    mkdirSync(path.dirname(link), { recursive: true });
+    await rm(`${link}.new`, { force: true });
+    await symlink(getLauncher(release), `${link}.new`);
+    await rename(`${link}.new`, link);
+  });
 }
 
 /** Renames before it deletes, so that a partly deleted release is never taken for an installed one. */

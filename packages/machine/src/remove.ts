@@ -18,7 +18,6 @@ import { isLost } from './growth.ts';
 import { LONG_WAIT_MS, succeeds } from './host.ts';
 import { listDataDirectories, listRedisUnits, PATHS, PORTS } from './layout.ts';
 import { ETCD_PREFIX, openMachine, runOnHost, type Machine } from './machine.ts';
-import { deleteReleases } from './release.ts';
 import { planRemoval, requireControlPlaneWithout } from './removal-plan.ts';
 import { renderUnits } from './unit-files.ts';
 
@@ -146,7 +145,7 @@ async function findUnfinishedReplacement(
 }
 
 /**
- * Stops this machine's services, and deletes their data, credentials and programs. It keeps the `*.local.conf` files,
+ * Stops this machine's services, and deletes their data and credentials. It keeps the programs, the `*.local.conf` files,
  * systemd drop-ins and backup archives.
  * @throws MachineError REFUSED while the machine may be a member, unless `force` is set
  */
@@ -183,7 +182,6 @@ export function resetMachine(options: ResetOptions = {}): Promise<void> {
       path.includes('@') ? listRedisUnits(state.size.servers) : basename(path),
     );
     if (names.length > 0) await host.systemctl('disable', '--now', ...names);
-    await host.step(`delete the releases in ${PATHS.releases}`, () => deleteReleases(host, []));
     const deletePaths = (what: string, paths: readonly string[]): Promise<void> =>
       host.step(`delete ${host.isDryRun ? paths.join(' ') : what}`, async () => {
         for (const path of paths) await host.delete(path);

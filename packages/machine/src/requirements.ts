@@ -3,7 +3,7 @@ import { formatBytes } from '@undermoon/runtime';
 import type { Engine } from '@undermoon/runtime/node';
 
 import { MachineError } from './errors.ts';
-import type { Release } from './find-release.ts';
+import { findReleaseProblem, type Release } from './find-release.ts';
 import type { Host, MachineOptions } from './host.ts';
 import { listDataDirectories, listRedisPorts, PATHS, PORTS } from './layout.ts';
 import type { Resources, Size } from './sizing.ts';
@@ -14,6 +14,8 @@ const CLOCK_OFFSET_MS_MAX = 30_000;
 
 /** Options of the operations that choose the programs which a machine runs. */
 export interface ProgramOptions extends MachineOptions {
+  /** Directory of an unpacked release archive. Default: the one whose Node.js runs this process. */
+  readonly release?: string | undefined;
   /** Path of the Redis or Valkey server. Default: the one in use, or else the first in `PATH`. */
   readonly engine?: string | undefined;
   /** Path of etcd. Default: the one in use, or else the first in `PATH`. */
@@ -26,7 +28,7 @@ export interface ProgramOptions extends MachineOptions {
  */
 export async function requirePrograms(
   host: Host,
-  options: Pick<ProgramOptions, 'engine' | 'etcd'>,
+  options: Pick<ProgramOptions, 'release' | 'engine' | 'etcd'>,
   otherProblems: readonly string[] = [],
   clusterEngine?: string,
 ): Promise<{ programs: Programs; release: Release }> {
@@ -37,9 +39,12 @@ export async function requirePrograms(
       'systemd is not running. Set the services up manually, or try a cluster with "undermoon up"',
     );
   }
-  const release = host.system.findRelease();
-  if (release === null)
-    problems.push('the package "undermoon" is missing. Install it next to @undermoon/machine');
+  const release = host.system.findRelease(options.release);
+  const releaseProblem =
+    release === null
+      ? `the services need the release archive, which includes Node.js. Unpack undermoon-<version>-linux-${process.arch}.tar.gz, and repeat the command with its bin/undermoon`
+      : findReleaseProblem(release);
+  if (releaseProblem !== null) problems.push(releaseProblem);
   const engine = await host.system.findEngine(options.engine);
   const candidates =
     options.etcd === undefined

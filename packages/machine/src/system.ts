@@ -1,10 +1,11 @@
 // The edge of the package: every effect and every observation outside this process. Tests replace it.
 import { execFile, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
+import { existsSync, realpathSync } from 'node:fs';
 import { open, statfs } from 'node:fs/promises';
 import { connect, createServer } from 'node:net';
 import { availableParallelism, networkInterfaces, totalmem } from 'node:os';
-import { resolve } from 'node:path';
+import { dirname, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import type { AdminOptions } from '@undermoon/admin';
@@ -18,6 +19,7 @@ import { Agent, request } from 'undici';
 
 import { findRelease, type Release } from './find-release.ts';
 import { fetchPayload, type FetchedPayload } from './join-token.ts';
+import { HIDDEN_PATH } from './sandbox.ts';
 
 const ETCD_TIMEOUT_MS = 2000;
 const REDIS_TIMEOUTS = { connectTimeoutMs: 5000, commandTimeoutMs: 10_000 };
@@ -83,11 +85,12 @@ export interface System {
 
   /** Runs a program in `/`, by default with only `PATH` set. Rejects, with its stderr in the message, unless it exits with 0. */
   run(file: string, args: readonly string[], env?: Record<string, string>): Promise<unknown>;
-  /** Returns a program's output, or `null` if a service, which is unprivileged and has its own /tmp, could not start it. */
+  /** Returns a program's output, or `null` if a service, which is unprivileged and sandboxed, could not start it. */
   runAsService(file: string, args: readonly string[], argv0?: string): string | null;
   /** Identifies the Redis or Valkey server at `file`, or else the first in `PATH`. */
   findEngine(file: string | undefined): Promise<Engine | null>;
-  findRelease(): Release | null;
+  /** Reads the release in `directory`, or else the one whose Node.js runs this process. */
+  findRelease(directory: string | undefined): Release | null;
 
   connectEtcd(endpoints: readonly string[], tls: TlsOptions): Etcd;
   /** Returns the addresses of all members from etcd's peer port, which needs no quorum. */
@@ -166,7 +169,8 @@ export const localSystem: System = {
   run: (file, args, env = { PATH: getSearchPath() }) =>
     promisify(execFile)(file, args, { env, cwd: '/' }),
   runAsService(file, args, argv0 = file) {
-    if (/^(?:\/var)?\/tmp\//.test(file)) return null;
+    if (!existsSync(file) || HIDDEN_PATH.test(file) || HIDDEN_PATH.test(realpathSync(file)))
+      return null;
     const { error, stdout } = spawnSync(file, args, {
       ...(localSystem.isRoot() && { uid: NOBODY, gid: NOBODY }),
       argv0,
@@ -181,7 +185,7 @@ export const localSystem: System = {
     for await (const engine of listEngines(getSearchPath())) return engine;
     return null;
   },
-  findRelease: () => findRelease(import.meta.dirname),
+  findRelease: (directory = dirname(process.execPath)) => findRelease(directory),
 
   connectEtcd: (endpoints, tls) => new EtcdClient({ endpoints, tls, timeoutMs: ETCD_TIMEOUT_MS }),
   async fetchEtcdPeers(peerUrl, tls) {

@@ -3,6 +3,7 @@
 import type { ManagedFile } from './host.ts';
 import { getRedisSocketPath, listRedisUnits, PATHS } from './layout.ts';
 import { getCommand } from './release.ts';
+import { BACKUP_SANDBOX, COMMAND_SANDBOX, SERVER_SANDBOX } from './sandbox.ts';
 import type { MachineState } from './state.ts';
 
 /** Certificates that expired while the machine was off are renewed first. */
@@ -18,15 +19,16 @@ export function renderUnits(state: MachineState): ManagedFile[] {
   // directory to /run/private, out of the proxy's reach.
   const redis = `ExecStart=${quote(`@${state.engine.file}`)} ${state.engine.argv0} ${PATHS.config}/redis.conf \\
   --tls-port %i --dir /var/lib/undermoon-redis-%i --unixsocket ${getRedisSocketPath('%i')}
-DynamicUser=yes
+${SERVER_SANDBOX}
+MemoryDenyWriteExecute=yes
 Group=undermoon
 StateDirectory=undermoon-redis-%i
 RuntimeDirectory=undermoon-redis-%i
 RuntimeDirectoryMode=0750
 TimeoutStopSec=5min
 ${SUPERVISED}`;
-  const sync = `Type=oneshot\nExecStart=${cli} machine sync\nTimeoutStartSec=1min`;
-  const rotate = `ExecStart=${cli} machine rotate --service\nRestart=on-failure\nRestartSec=3`;
+  const sync = `Type=oneshot\nExecStart=${cli} machine sync\nTimeoutStartSec=1min\n${COMMAND_SANDBOX}`;
+  const rotate = `ExecStart=${cli} machine rotate --service\nRestart=on-failure\nRestartSec=3\n${COMMAND_SANDBOX}`;
   const timer =
     '[Timer]\nOnActiveSec=1min\nOnUnitActiveSec=10min\nAccuracySec=1s\n\n[Install]\nWantedBy=timers.target\n';
   const proxy = runProgram(state, 'proxy', 'undermoon');
@@ -49,6 +51,7 @@ ${SUPERVISED}`;
 function renderControlUnits(state: MachineState): ManagedFile[] {
   // Without a quorum, etcd can hang on SIGTERM, which would delay a recovery.
   const etcd = `${readConfig('etcd', 'undermoon-control')}
+MemoryDenyWriteExecute=yes
 User=undermoon-etcd
 StateDirectory=undermoon-etcd
 TimeoutStopSec=10
@@ -85,13 +88,8 @@ function renderBackupUnit({ backup, bundle }: MachineState, cli: string): Manage
   const directory = location.startsWith('/') ? quote(location) : '';
   // The colon turns off the expansion of variables.
   const service = `ExecStart=:${cli} backup run ${args}
-ProtectSystem=strict
+${BACKUP_SANDBOX}
 ReadWritePaths=${directory}
-PrivateDevices=yes
-ProtectKernelTunables=yes
-NoNewPrivileges=yes
-CapabilityBoundingSet=CAP_DAC_OVERRIDE
-RestrictAddressFamilies=AF_INET AF_INET6 AF_NETLINK
 ${SUPERVISED}`;
   return [toUnit('backup', 'backup', service, `${ORDER}\nAfter=remote-fs.target`)];
 }
@@ -104,7 +102,7 @@ function runProgram({ release }: MachineState, name: string, groups: string): st
 function readConfig(name: string, groups: string): string {
   return `EnvironmentFile=${PATHS.config}/${name}.conf
 EnvironmentFile=-${PATHS.config}/${name}.local.conf
-DynamicUser=yes
+${SERVER_SANDBOX}
 SupplementaryGroups=${groups}`;
 }
 

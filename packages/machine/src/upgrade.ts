@@ -13,7 +13,7 @@ import { fetchCluster, findShortage, readCluster } from './growth.ts';
 import { LONG_WAIT_MS } from './host.ts';
 import { CONTROL_SERVICES, listDataUnits } from './layout.ts';
 import { openMachine, runOnHost, type Machine } from './machine.ts';
-import { deleteReleases, installRelease } from './release.ts';
+import { deleteReleases, installRelease, linkCommand } from './release.ts';
 import { requirePrograms, type ProgramOptions } from './requirements.ts';
 import type { MachineState, Programs } from './state.ts';
 
@@ -26,19 +26,19 @@ const PROXY_STEPS: Partial<Record<UpgradeEvent['step'], string>> = {
 };
 
 /**
- * Restarts every service of this machine with the installed versions of undermoon, Node.js, Redis and etcd, while the
+ * Restarts every service of this machine with a release of undermoon and the installed Redis and etcd, while the
  * cluster keeps serving. It can be started on all machines at once: they take turns, and wait if one fails. To roll
- * back, run it with the previous versions installed.
+ * back, run it with the previous release.
  * @throws MachineError REQUIREMENTS, or FAILED, which may leave the proxy drained
  */
 export function upgradeMachine(options: UpgradeOptions = {}): Promise<void> {
-  return runOnHost(options, ['engine', 'etcd', 'confirm'], async (host) => {
+  return runOnHost(options, ['release', 'engine', 'etcd', 'confirm'], async (host) => {
     const machine = await openMachine(host, { lock: true });
     const previous = machine.state;
     if (previous.joining !== undefined)
       refuse('this machine has not finished joining. Run "undermoon join"');
     const { engine = previous.engine.file, etcd = previous.etcd } = options;
-    const { programs, release } = await requirePrograms(host, { engine, etcd });
+    const { programs, release } = await requirePrograms(host, { ...options, engine, etcd });
     await confirmOutage(machine, options);
     await installRelease(host, release);
     // Stored with the new release, so that a repeated command still knows it.
@@ -84,6 +84,7 @@ export async function restartMachine(
       programs === undefined ? undefined : LONG_WAIT_MS,
     );
     await machine.configure({ ...programs, isRestarting: true });
+    if (programs !== undefined) await linkCommand(host, programs.release);
     const { address, controlMachines, backup } = machine.state;
     for (const service of controlMachines.includes(address) ? CONTROL_SERVICES : []) {
       await lock.confirm();

@@ -119,7 +119,7 @@ const engine = (version: string) => async () => ({ file: '/bin/r', argv0: 'r', v
 
 const UNMET: [string, Partial<System>, Partial<InitOptions>?][] = [
   ['must run as root', { isRoot: () => false }],
-  ['"undermoon" is missing', { findRelease: () => null }],
+  ['need the release archive', { findRelease: () => null }],
   ['no Redis or Valkey server', { findEngine: async () => null }],
   ['version 7 or later', { findEngine: engine('Redis 6.2.14') }],
   ['built without TLS', { runAsService: () => 'etcd Version: 3.4.0' }],

@@ -30,7 +30,7 @@ it(
     leaving.write(`${PATHS.config}/proxy.local.conf`, '');
     await site.run(leaving, resetMachine);
     expect([...leaving.services.keys(), ...leaving.enabled]).toEqual([]);
-    expect(['/etc', '/opt', '/var'].flatMap((path) => leaving.list(path))).toEqual([
+    expect(['/etc', '/var'].flatMap((path) => leaving.list(path))).toEqual([
       `${PATHS.config}/proxy.local.conf`,
     ]);
     site.shouldInterrupt = () => false;

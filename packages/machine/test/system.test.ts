@@ -1,37 +1,24 @@
 // What the fake machines replace.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, realpathSync } from 'node:fs';
-import { rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
-import { dirname } from 'node:path';
 import { isConnectFailure } from '@undermoon/admin';
 import { toLinkError, toLinkTarget } from '@undermoon/cluster-meta';
 import { RedisControlClient } from '@undermoon/resp/node';
 import { findEngine, freePort, startRedis } from '@undermoon/testkit';
 import { expect, it, onTestFinished } from 'vitest';
 
-import { findRelease } from '../src/find-release.ts';
-import { Host } from '../src/host.ts';
-import { installRelease } from '../src/release.ts';
 import { localSystem } from '../src/system.ts';
 
 const isLinux = process.platform === 'linux';
 
-function createDirectory(files: Record<string, string> = {}): string {
-  const directory = realpathSync(mkdtempSync(`${tmpdir()}/undermoon-system-`));
-  onTestFinished(() => rmSync(directory, { recursive: true }));
-  for (const [name, text] of Object.entries(files)) {
-    mkdirSync(dirname(`${directory}/${name}`), { recursive: true });
-    writeFileSync(`${directory}/${name}`, text);
-  }
-  return directory;
-}
-
 it.runIf(isLinux)('gives a lock to one holder at a time', async () => {
-  const file = `${createDirectory()}/lock`;
+  const directory = mkdtempSync(`${tmpdir()}/undermoon-system-`);
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const file = `${directory}/lock`;
   const unlock = await localSystem.tryLock(file);
   expect(await localSystem.tryLock(file)).toBeNull();
   await unlock!();
@@ -82,36 +69,6 @@ it('fails a health check with an error status', async () => {
   const address = `127.0.0.1:${(server.address() as AddressInfo).port}`;
   await localSystem.checkHealth(address);
   await expect(localSystem.checkHealth(address)).rejects.toThrow(`${address}: /health`);
-});
-
-it('copies a release with its dependencies, and names it after its code', async () => {
-  const manifest = (name: string, version: string, ...needs: string[]): string =>
-    JSON.stringify({ name, version, dependencies: Object.fromEntries(needs.map((n) => [n, '*'])) });
-  const root = createDirectory({
-    node: '',
-    'node_modules/undermoon/package.json': manifest('undermoon', '1.2.3', 'a', 'b', 'absent'),
-    'node_modules/undermoon/dist/cli.js': '1',
-    'node_modules/undermoon/dist/cli.js.map': '',
-    'node_modules/a/package.json': manifest('a', '1.0.0', 'b'),
-    'node_modules/a/node_modules/b/package.json': manifest('b', '1.0.0'),
-    'node_modules/b/package.json': manifest('b', '2.0.0', 'a'),
-  });
-  const release = findRelease(root)!;
-  const system = { ...localSystem, rootDirectory: root, run: async () => undefined };
-  await installRelease(new Host({ system }), { ...release, node: `${root}/node` });
-  const copy = `${root}${release.directory}/undermoon`;
-  const read = (path: string): string => readFileSync(`${copy}/${path}/package.json`, 'utf8');
-  expect(read('node_modules/b')).toContain('2.0.0');
-  expect(read('node_modules/b/node_modules/a/node_modules/b')).toContain('1.0.0');
-  expect(['cli.js', 'cli.js.map'].map((name) => existsSync(`${copy}/dist/${name}`))).toEqual([
-    true,
-    false,
-  ]);
-
-  expect(release.directory).toMatch(/^\/opt\/undermoon\/1\.2\.3-[\da-f]{8}$/);
-  expect(findRelease(root)?.directory).toBe(release.directory);
-  writeFileSync(`${root}/node_modules/undermoon/dist/cli.js`, '2');
-  expect(findRelease(root)?.directory).not.toBe(release.directory);
 });
 
 it('listens so that a check of links finds the port open, with and without TLS', async () => {

@@ -38,7 +38,7 @@ export const MACHINE_COMMANDS: readonly Command[] = [
     args: ['name'],
     summary: 'Set up the first machine of a cluster, with systemd.',
     details:
-      'Needs root, systemd, etcd, and Redis or Valkey. The cluster serves at once. Prints the command for the other machines.',
+      'Needs the release archive, root, systemd, etcd, and Redis or Valkey. The cluster serves at once. Prints the command for the other machines.',
     flags: [
       ADDRESS_FLAG,
       {
@@ -102,11 +102,15 @@ export const MACHINE_COMMANDS: readonly Command[] = [
   {
     name: 'machine upgrade',
     args: [],
-    summary: 'Restart the services here with the installed versions.',
+    optional: 'archive',
+    summary: 'Install a release archive, and restart the services here.',
     details:
-      'Run it on every machine, at once if you like: they take turns. It also rolls back, and applies changes to *.local.conf.',
+      'Run it on every machine, at once if you like: they take turns. An older archive rolls back. Without an archive, it applies a new Redis or etcd, and changes to *.local.conf.',
     flags: [YES_FLAG, ...PROGRAM_FLAGS],
-    examples: ['undermoon machine upgrade'],
+    examples: [
+      'undermoon machine upgrade undermoon-0.2.0-linux-x64.tar.gz',
+      'undermoon machine upgrade',
+    ],
     run: runLazily('upgrade'),
   },
   {

@@ -11,6 +11,7 @@ import { readSnapshotSource } from '../commands/snapshot-source.ts';
 import { CommandError } from '../errors.ts';
 import { formatWarning, printText, toPrintable } from '../output/print.ts';
 import { readDuration } from '../time-flags.ts';
+import { delegateUpgrade } from './delegate-upgrade.ts';
 import {
   formatJoinResult,
   formatMachineList,
@@ -22,8 +23,8 @@ import {
 const REMOVED_ADVICE = `It still has data and every credential of the cluster. Run "undermoon machine reset" there.
 If you cannot, or if its disk may be read by others, block it in the firewall and run "undermoon machine rotate" on a remaining machine.`;
 
-/** Returns the text to print, unless it was a dry run. */
-type Action = (invocation: Invocation, options: MachineOptions) => Promise<string>;
+/** Returns the text to print, unless it was a dry run, or the exit code of a command that has printed its own. */
+type Action = (invocation: Invocation, options: MachineOptions) => Promise<string | number>;
 
 export async function runAction(action: Action, invocation: Invocation): Promise<number> {
   // Other users can read command lines, and this one may contain a token.
@@ -35,6 +36,7 @@ export async function runAction(action: Action, invocation: Invocation): Promise
     void stream.write(`${toPrintable(formatEvent(event))}\n`);
   try {
     const result = await action(invocation, { dryRun, onProgress });
+    if (typeof result === 'number') return result;
     printText(dryRun ? 'dry run: nothing was changed' : result);
     return 0;
   } catch (error) {
@@ -91,6 +93,12 @@ export const list: Action = async (invocation) => {
 };
 
 export const upgrade: Action = async (invocation, options) => {
+  const [archive] = invocation.args;
+  if (archive !== undefined) {
+    return machine.withArchive({ ...options, archive }, (command) =>
+      delegateUpgrade(command, invocation),
+    );
+  }
   const confirm = askToContinue(invocation);
   await machine.upgradeMachine({ ...options, ...readPrograms(invocation), confirm });
   return 'This machine runs the installed versions. "undermoon machine list" shows the others.';
@@ -190,7 +198,7 @@ function askToContinue(invocation: Invocation): (...warnings: string[]) => Promi
 }
 
 function formatInvitation({ name, token, expiresAt }: machine.Invitation): string {
-  return `Run this as root on each new machine. The token (${name}) is secret, and valid until ${formatTime(expiresAt)}:\n\n  ${formatTokenCommand('join', token)}`;
+  return `Run this as root on each new machine, where you unpacked the archive. The token (${name}) is secret, and valid until ${formatTime(expiresAt)}:\n\n  undermoon-*/bin/${formatTokenCommand('join', token)}`;
 }
 
 function formatEvent(event: machine.MachineEvent): string {

@@ -67,7 +67,7 @@ function listMachineFixes(how: Instructions): Fixes {
   const member = (problem: Problem): string =>
     `${listManagedFixes(how)[problem.code]?.(problem)}. If it is gone for good, ${how.remove(problem.subject)}, and ${addSpare}`;
   const upgrade = (): string =>
-    'Install one version on all machines, and run "undermoon machine upgrade" on one after another';
+    'Run "undermoon machine upgrade <archive>" with the same version on all machines';
   const reconfigure = (change: string): string =>
     `${change}${configure('redis')}. Then, on one machine after another, run "undermoon proxy drain <address>", restart each server with "systemctl restart undermoon-redis@<port>", and run "undermoon proxy undrain <address>"`;
   const move = ({ subject }: Problem): string =>

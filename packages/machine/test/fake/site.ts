@@ -3,13 +3,14 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { arch, tmpdir } from 'node:os';
 import { createBrokerClient } from '@undermoon/broker-api/client';
 import { getAddressHost, getAddressPort, type NodeAddress } from '@undermoon/cluster-meta';
 import { RedisControlClient } from '@undermoon/resp/node';
 import { onTestFinished, vi } from 'vitest';
 
 import { succeeds, type MachineEvent, type MachineOptions } from '../../src/host.ts';
+import { hashFile } from '../../src/find-release.ts';
 import { getBearer, type JoinPayload } from '../../src/join-token.ts';
 import { initMachine, inviteMachine, joinMachine, type InitOptions } from '../../src/join.ts';
 import { PATHS, PORTS } from '../../src/layout.ts';
@@ -364,13 +365,12 @@ export class Site {
       },
       findRelease() {
         const { root, version } = machine;
-        for (const file of ['/usr/bin/node', '/usr/lib/undermoon/dist/cli.js'])
-          machine.write(file, version);
-        const manifest = { name: 'undermoon', version, dependencies: new Map() };
+        for (const name of ['node', 'SHA256SUMS']) machine.write(`/root/${name}`, version);
         return {
+          source: `${root}/root`,
           directory: `${PATHS.releases}/${version}-01234567`,
-          node: `${root}/usr/bin/node`,
-          packages: new Map([[`${root}/usr/lib/undermoon`, manifest]]),
+          arch: arch(),
+          checksums: new Map([['node', hashFile(`${root}/root/node`)]]),
         };
       },
       connectEtcd: (endpoints, { ca, certFile }) => {

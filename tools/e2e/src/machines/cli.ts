@@ -7,13 +7,13 @@ import { runScenarios, SCENARIO_NAMES } from './suite.ts';
 import { createWorkspace, findWorkspaceBlocker, type Workspace } from './workspace.ts';
 
 const WORKSPACE_VARIABLE = 'UNDERMOON_MACHINES_WORKSPACE';
-const USAGE = `usage: pnpm e2e machines [--only NAME,...] [--etcd BINARY] [--tarballs DIRECTORY]
+const USAGE = `usage: pnpm e2e machines [--only NAME,...] [--etcd BINARY] [--archive FILE]
 scenarios: ${SCENARIO_NAMES.join(', ')}`;
 
 const { values } = parseToolArguments(USAGE, (args) =>
   parseArgs({
     args,
-    options: { only: { type: 'string' }, etcd: { type: 'string' }, tarballs: { type: 'string' } },
+    options: { only: { type: 'string' }, etcd: { type: 'string' }, archive: { type: 'string' } },
   }),
 );
 const names = values.only?.split(',') ?? SCENARIO_NAMES;

@@ -1,7 +1,9 @@
+import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 
 const GUIDE = new URL('../../../../docs/guides/machines.md', import.meta.url);
-const COMMAND = /(?<![\w/-])undermoon ((?:(?:machine|cluster|backup|token) )?[a-z]+)([^#|\n]*)/g;
+const COMMAND =
+  /(?:(?<![\w/-])|\*\/bin\/)undermoon ((?:(?:machine|cluster|backup|token) )?[a-z]+)([^#|\n]*)/g;
 
 /** Lists the `undermoon` commands of the machines guide that none of the scripts runs with the same options. */
 export function findUntestedCommands(scripts: readonly string[]): string[] {
@@ -10,6 +12,13 @@ export function findUntestedCommands(scripts: readonly string[]): string[] {
   return parseCommands(blocks)
     .filter((parts) => !tested.some((other) => parts.every((part) => other.includes(part))))
     .map((parts) => parts.join(' '));
+}
+
+/** Returns the lines of the first shell block in a section of the machines guide. */
+export function readGuideCommands(heading: string): string[] {
+  const [, section = ''] = readFileSync(GUIDE, 'utf8').split(`\n## ${heading}\n`);
+  const block = /```sh\n([^]*?)\n```/.exec(section)?.[1];
+  return block?.split('\n') ?? assert.fail(`the guide has no commands under "${heading}"`);
 }
 
 /** Returns the name of each command, followed by the names of its options. */

@@ -12,6 +12,7 @@ import {
   rebootAll,
   recoverQuorum,
 } from './scenarios/failures.ts';
+import { checkSandboxes, installAndUninstall } from './scenarios/installation.ts';
 import {
   addFourthMachine,
   backUpAndRestore,
@@ -32,6 +33,7 @@ interface Scenario {
 }
 
 const SCENARIOS: Readonly<Record<string, Scenario>> = {
+  install: { run: installAndUninstall, startsEmpty: true },
   setup: { run: runThreeCommands, startsEmpty: true },
   inspect: { run: inspectCluster },
   permissions: { run: checkPermissions },
@@ -40,6 +42,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
   renewal: { run: renewCertificates },
   loss: { run: loseEachMachine },
   backup: { run: backUpAndRestore },
+  sandbox: { run: checkSandboxes },
   upgrade: { run: upgradeAndRollBack },
   rotation: { run: rotateCredentials },
   reboot: { run: rebootAll },

@@ -1,5 +1,13 @@
 import { execFileSync, spawnSync } from 'node:child_process';
-import { cpSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 
@@ -8,7 +16,11 @@ const DEBIAN = path.join(ROOT, '.tools/debian');
 const REDIS8 = path.join(ROOT, '.tools/redis8');
 const CGROUP_MOUNTS = ['/sys/fs/cgroup', '/sys/fs/cgroup/unified'];
 
-/** Where the machines have Redis 8. */
+/** Where the machines have the release archive. */
+export const RELEASE_ARCHIVE: string = `/root/undermoon-current-linux-${process.arch}.tar.gz`;
+/** An unpacked copy, which saves each machine that step. Its command is last in `PATH`, as /usr/bin/undermoon. */
+export const UNPACKED_RELEASE = '/srv/release';
+/** Where the machines have a newer Redis than Debian's. */
 export const NEWER_ENGINE = '/opt/redis8/bin/redis-server';
 
 /** What a run keeps outside the lab. */
@@ -24,8 +36,8 @@ export interface Workspace {
 interface WorkspaceOptions {
   /** An etcd binary to use instead of Debian's. */
   readonly etcd?: string | undefined;
-  /** A directory of npm tarballs. Default: runs `npm run tarballs`. */
-  readonly tarballs?: string | undefined;
+  /** A release archive. Default: runs `npm run archives`. */
+  readonly archive?: string | undefined;
 }
 
 /** Returns the reason why machines cannot be booted, or `null`. */
@@ -35,8 +47,8 @@ export function findWorkspaceBlocker(): string | null {
   return missing === undefined ? null : `${missing} could not be installed`;
 }
 
-/** Installs Node.js and undermoon in a layer above Debian. Everything is deleted when this process exits. */
-export function createWorkspace({ etcd, tarballs = packTarballs() }: WorkspaceOptions): Workspace {
+/** Puts the archive in a layer above Debian, which has no Node.js. Everything is deleted when this process exits. */
+export function createWorkspace({ etcd, archive = packArchive() }: WorkspaceOptions): Workspace {
   const directory = mkdtempSync(path.join(tmpdir(), 'undermoon-machines-'));
   const cgroup = `${findOwnCgroup()}/${path.basename(directory)}`;
   process.on('exit', () => {
@@ -44,20 +56,19 @@ export function createWorkspace({ etcd, tarballs = packTarballs() }: WorkspaceOp
     spawnSync('find', [cgroup, '-type', 'd', '-delete']);
   });
   const layer = path.join(directory, 'packages');
-  const prefix = path.join(layer, 'usr/local');
-  cpSync(process.execPath, path.join(prefix, 'bin/node'));
+  const unpacked = path.join(layer, UNPACKED_RELEASE);
+  for (const each of [unpacked, path.join(layer, 'usr/bin')]) mkdirSync(each, { recursive: true });
+  cpSync(archive, path.join(layer, RELEASE_ARCHIVE), { dereference: true });
+  execFileSync('tar', ['-xf', archive, '-C', unpacked, '--strip-components=1']);
+  symlinkSync(`${UNPACKED_RELEASE}/bin/undermoon`, path.join(layer, 'usr/bin/undermoon'));
   cpSync(REDIS8, path.join(layer, 'opt/redis8'), { recursive: true, verbatimSymlinks: true });
   if (etcd !== undefined) cpSync(etcd, path.join(layer, 'usr/bin/etcd'), { dereference: true });
-  // The machines cannot reach a registry, so npm runs on the host.
-  const files = readdirSync(tarballs).map((name) => path.resolve(tarballs, name));
-  const flags = ['--prefix', prefix, '--prefer-offline', '--loglevel=error'];
-  execFileSync('npm', ['install', '--global', ...flags, ...files]);
   return { directory, cgroup, layers: [layer, DEBIAN] };
 }
 
-function packTarballs(): string {
-  execFileSync('npm', ['run', 'tarballs'], { cwd: ROOT });
-  return path.join(ROOT, '.release/npm');
+function packArchive(): string {
+  const args = ['run', '--silent', 'archives', '--', '--arch', process.arch];
+  return path.join(ROOT, execFileSync('npm', args, { cwd: ROOT, encoding: 'utf8' }).trim());
 }
 
 function findOwnCgroup(): string | null {

@@ -96,9 +96,7 @@ export async function addFourthMachine(site: Site): Promise<void> {
   });
   assert.equal(await fourth.listInvocations(), '');
   assert.equal(
-    await fourth.run(
-      `find /etc /opt /var/lib -path '*undermoon*' -not -type d -not -name 'stamp-*'`,
-    ),
+    await fourth.run(`find /etc /var/lib -path '*undermoon*' -not -type d -not -name 'stamp-*'`),
     '',
   );
   await fourth.destroy();

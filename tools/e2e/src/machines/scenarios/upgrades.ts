@@ -1,23 +1,21 @@
 import assert from 'node:assert/strict';
+import { copyFileSync } from 'node:fs';
 import { runWithoutErrors } from '../load.ts';
 import type { Machine } from '../machine.ts';
 import type { Site } from '../site.ts';
-import { NEWER_ENGINE } from '../workspace.ts';
+import { NEWER_ENGINE, RELEASE_ARCHIVE, UNPACKED_RELEASE } from '../workspace.ts';
 
 const UPGRADE = 'undermoon machine upgrade';
+const NEXT_ARCHIVE = '/root/next.tar.gz';
 
 /** Upgrades one machine at a time, and rolls back on all of them at once. */
 export async function upgradeAndRollBack(site: Site): Promise<void> {
   const previous = await readVersion(site.first);
-  const next = incrementVersion(previous);
+  const next = await distributeNextVersion(site);
   await runWithoutErrors(site, async () => {
-    for (const machine of site.machines) {
-      await install(machine, next);
-      await machine.run(UPGRADE);
-    }
+    for (const machine of site.machines) await machine.run(`${UPGRADE} ${NEXT_ARCHIVE}`);
     await expectVersion(site, next);
-    for (const machine of site.machines) await install(machine, previous);
-    await Promise.all(site.machines.map((machine) => machine.run(UPGRADE)));
+    await Promise.all(site.machines.map((machine) => machine.run(`${UPGRADE} ${RELEASE_ARCHIVE}`)));
     await expectVersion(site, previous);
   });
 }
@@ -25,16 +23,16 @@ export async function upgradeAndRollBack(site: Site): Promise<void> {
 /** Kills the upgrade of a control machine that serves slots. */
 export async function killUpgrade(site: Site): Promise<void> {
   const [member] = await site.listMembers();
-  const next = incrementVersion(await readVersion(member));
-  for (const machine of site.machines) await install(machine, next);
+  const next = await distributeNextVersion(site);
+  const upgrade = `${UPGRADE} ${NEXT_ARCHIVE}`;
   await runWithoutErrors(site, async () => {
-    await member.runKilledAtEveryStep(UPGRADE);
-    for (const machine of site.machines) if (machine !== member) await machine.run(UPGRADE);
+    await member.runKilledAtEveryStep(upgrade);
+    for (const machine of site.machines) if (machine !== member) await machine.run(upgrade);
   });
   await expectVersion(site, next);
 }
 
-/** Upgrades every machine from Debian's Redis to Redis 8. */
+/** Upgrades every machine from Debian's Redis to a newer one at another path. */
 export async function upgradeRedis(site: Site): Promise<void> {
   await runWithoutErrors(site, async () => {
     for (const machine of site.machines) await machine.run(`${UPGRADE} --engine ${NEWER_ENGINE}`);
@@ -42,16 +40,25 @@ export async function upgradeRedis(site: Site): Promise<void> {
   for (const machine of site.machines) {
     for (const port of [7001, 7002]) {
       const pid = await machine.findServicePid(`redis@${port}`);
-      assert.match(await machine.run(`$(readlink /proc/${pid}/exe) --version`), / v=8\./);
+      assert.equal(
+        await machine.run(`readlink /proc/${pid}/exe`),
+        await machine.run(`realpath ${NEWER_ENGINE}`),
+      );
     }
   }
 }
 
-/** Replaces the global installation with a build that differs only in its version. */
-async function install(machine: Machine, version: string): Promise<void> {
-  const current = (await readVersion(machine)).replaceAll('.', '\\.');
-  await machine.run(`cd /usr/local/lib/node_modules
-    sed -i 's/"${current}"/"${version}"/' undermoon*/package.json undermoon*/dist/*.js`);
+/** Gives every machine an archive that differs only in its version, and returns that. */
+async function distributeNextVersion({ first, machines }: Site): Promise<string> {
+  const current = await readVersion(first);
+  const next = incrementVersion(current);
+  await first.run(`cp -r ${UNPACKED_RELEASE} /root/next; cd /root/next
+    sed -i 's/"${current.replaceAll('.', '\\.')}"/"${next}"/' release.json node_modules/undermoon*/{package.json,dist/*.js}
+    cut -c 67- ${UNPACKED_RELEASE}/SHA256SUMS | xargs -d '\\n' sha256sum >SHA256SUMS
+    cd ..; tar -c --remove-files next | gzip --fast >${NEXT_ARCHIVE}`);
+  for (const machine of machines.filter((each) => each !== first))
+    copyFileSync(first.resolve(NEXT_ARCHIVE), machine.resolve(NEXT_ARCHIVE));
+  return next;
 }
 
 async function readVersion(machine: Machine): Promise<string> {
@@ -66,6 +73,8 @@ function incrementVersion(version: string): string {
 async function expectVersion(site: Site, version: string): Promise<void> {
   for (const proxy of (await site.getStatus()).proxies) assert.equal(proxy.version, version);
   for (const machine of site.machines) {
+    assert.equal(await readVersion(machine), version);
+    assert.match(await machine.run('ls /opt/undermoon'), /^(?:\d\S+\n){2}$/);
     const executables =
       await machine.run(`for pid in $(systemctl show --state running -P MainPID undermoon-{proxy,broker,coordinator} 'undermoon-backup*')
       do readlink /proc/$pid/exe; done`);
