@@ -116,8 +116,10 @@ x-redis: &redis
   user: '999'
   entrypoint: *supervisor
   command:
-    - valkey-server /credentials/redis.conf --port 6379 --databases 17 --appendonly yes --appendfilename 6379.aof --dbfilename 6379.rdb
-    - valkey-server /credentials/redis.conf --port 6380 --databases 17 --appendonly yes --appendfilename 6380.aof --dbfilename 6380.rdb
+    - bash /credentials/redis-wrapper.sh /data/6379 /data/6379.sock valkey-server valkey-server /credentials/redis.conf --port 6379 --databases 17 --appendonly yes
+    - bash /credentials/redis-wrapper.sh /data/6380 /data/6380.sock valkey-server valkey-server /credentials/redis.conf --port 6380 --databases 17 --appendonly yes
+  # The wrapper records a clean shutdown, for which a replica saves a snapshot.
+  stop_grace_period: 5m
   cap_drop: [ALL]
   environment:
     # A replica serves nobody while it looks up the name of a lost master.
@@ -171,6 +173,8 @@ services:
         done
         sed 's/.*/requirepass &\nmasterauth &/;q' redis-password > /redis-credentials/redis.conf.new
         mv /redis-credentials/redis.conf.new /redis-credentials/redis.conf
+        undermoon machine wrapper > /redis-credentials/redis-wrapper.sh.new
+        mv /redis-credentials/redis-wrapper.sh.new /redis-credentials/redis-wrapper.sh
 
   # Registers the proxies and creates the cluster if it does not exist. Writes are acknowledged once two hosts have them.
   setup:

@@ -182,10 +182,13 @@ export const LONG_STEPS = {
   sentinel: { title: 'stock clients with Sentinel', args: ['run', 'conformance', 'sentinel'] },
   monitoring: { title: 'alerts and dashboard in Prometheus', args: ['run', 'e2e', 'monitoring'] },
   kubernetes: { title: 'Kubernetes scenarios', args: ['run', 'e2e', 'kubernetes'] },
-  compose: { title: 'Docker Compose', args: ['run', 'e2e', 'compose'] },
+  compose: [
+    { title: 'Docker Compose', args: ['run', 'e2e', 'compose'] },
+    { title: 'restarts of compose.yaml', args: ['run', 'e2e', 'chaos', '--compose-restarts'] },
+  ],
   machines: {
     title: 'machines with systemd',
     args: ['run', 'e2e', 'machines'],
-    size: ['--only', 'install,setup,inspect,loss,sandbox,upgrade,rotation'],
+    size: ['--only', 'install,setup,inspect,loss,sandbox,upgrade,rotation,reboot,shutdown'],
   },
 };

@@ -162,6 +162,21 @@ test('records that a master has restarted, even if its replica stays in sync', a
   ]);
 });
 
+test('records a clean restart only if it interrupted a promotion with async durability', async () => {
+  const running = await startSyncedCluster({ proxies: 2, nodes: 4 });
+  const next = await follow(running.client);
+  const restart = async (index: number): Promise<string[]> => {
+    const request = buildSyncRequest(getShards(running)[index]!, 'mark-in-sync');
+    await running.client.syncShards([
+      { ...request, masterRunId: 'f'.repeat(40), isCleanRestart: true },
+    ]);
+    return (await next()).map(({ kind }) => kind);
+  };
+  expect(await restart(0)).toEqual([]);
+  await running.client.drainProxy(getShards(running)[1]!.masterProxy);
+  expect(await restart(1)).toContain('master-restarted');
+});
+
 test('records one event per operation on a large cluster', async () => {
   const running = await startSyncedCluster({ proxies: 8, nodes: 12 });
   const { client } = running;

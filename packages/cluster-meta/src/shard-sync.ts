@@ -74,6 +74,8 @@ export interface SyncRequest extends SyncProposal {
   readonly version: Epoch;
   /** An in-sync replica that is ahead of a new master, and should be promoted instead. The proposal is then ignored. */
   readonly successor?: NodeAddress | undefined;
+  /** True if the master's process in the record was shut down cleanly, and the current one has loaded all its data. */
+  readonly isCleanRestart?: boolean | undefined;
 }
 
 /** The record of a new shard. It is omitted from JSON documents. */

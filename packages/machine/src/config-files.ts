@@ -1,6 +1,7 @@
 // The configuration and the credentials of a machine, as pure functions of its state.
 import type { ManagedFile } from './host.ts';
 import { getRedisSocketPath, PATHS, PORTS } from './layout.ts';
+import { REDIS_WRAPPER } from './redis-wrapper.ts';
 import { listAccepted, type MachineState } from './state.ts';
 
 const BACKLOG_BYTES_MAX = 256 * 2 ** 20;
@@ -84,6 +85,7 @@ export function renderConfigs(state: MachineState): ManagedFile[] {
   };
   const files = [
     { path: '/etc/sysctl.d/60-undermoon.conf', text: 'vm.overcommit_memory = 1\n' },
+    { path: PATHS.redisWrapper, text: REDIS_WRAPPER },
     toConfigFile('redis', renderRedis(state)),
     renderProgram('proxy', {
       standalone_address: at(PORTS.standalone),

@@ -13,6 +13,8 @@ export {
   type MachineList,
 } from './list.ts';
 export { readdressMachine, type ReaddressOptions } from './readdress.ts';
+export { runRebootStep, type RebootOptions } from './reboot.ts';
+export { REDIS_WRAPPER } from './redis-wrapper.ts';
 export { removeMachine, resetMachine, type RemoveOptions, type ResetOptions } from './remove.ts';
 export type { ProgramOptions } from './requirements.ts';
 export { rotateMachine, runRotation } from './rotate.ts';

@@ -298,7 +298,12 @@ async function setUp(host: Host, state: MachineState, checksLinks = false): Prom
   await host.systemctl('enable', 'undermoon-sync.service');
   await host.systemctl('enable', '--now', 'undermoon-sync.timer');
   await startControlPlane(machine);
-  await host.systemctl('enable', '--now', ...listDataUnits(state.size.servers));
+  await host.systemctl(
+    'enable',
+    '--now',
+    ...listDataUnits(state.size.servers),
+    'undermoon-handover',
+  );
   const { joining } = state;
   if (joining?.lowersMaxMemory === true) await lowerMaxMemory(machine);
   if (joining !== undefined)

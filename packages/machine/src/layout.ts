@@ -20,6 +20,7 @@ export const PATHS = {
   command: '/usr/local/bin/undermoon',
   state: '/etc/undermoon/machine.json',
   cli: '/etc/undermoon/cli.conf',
+  redisWrapper: '/etc/undermoon/redis-wrapper.sh',
   backupKey: '/etc/undermoon/backup.key',
   ca: '/etc/undermoon/ca.crt',
   certificate: '/etc/undermoon/credentials/machine.pem',

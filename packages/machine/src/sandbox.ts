@@ -41,11 +41,15 @@ ProtectHome=read-only
 ProtectProc=invisible
 SystemCallFilter=~@privileged`;
 
-/** For `undermoon machine` commands. They write units and call systemd as root, so this limits only mistakes. */
-export const COMMAND_SANDBOX: string = `${COMMON}
-CapabilityBoundingSet=CAP_CHOWN CAP_DAC_OVERRIDE
+/** For `undermoon machine hook`. It can call systemd as root, so this limits only mistakes. */
+export const HOOK_SANDBOX: string = `${COMMON}
+CapabilityBoundingSet=CAP_DAC_OVERRIDE
 PrivateTmp=yes
 ProtectHome=yes
-ReadWritePaths=${PATHS.config} ${PATHS.units} -/etc/sysctl.d /run
 RestrictAddressFamilies=AF_UNIX
 SystemCallFilter=~@resources`;
+
+/** For the `undermoon machine` commands that also write credentials and units. */
+export const COMMAND_SANDBOX: string = `${HOOK_SANDBOX}
+CapabilityBoundingSet=CAP_CHOWN
+ReadWritePaths=${PATHS.config} ${PATHS.units} -/etc/sysctl.d /run`;

@@ -1,9 +1,9 @@
 // The systemd units of a machine, as a pure function of its state. No unit requires another, so that one failure
 // never stops a second service.
 import type { ManagedFile } from './host.ts';
-import { getRedisSocketPath, listRedisUnits, PATHS } from './layout.ts';
+import { CONTROL_SERVICES, getRedisSocketPath, listRedisUnits, PATHS } from './layout.ts';
 import { getCommand } from './release.ts';
-import { BACKUP_SANDBOX, COMMAND_SANDBOX, SERVER_SANDBOX } from './sandbox.ts';
+import { BACKUP_SANDBOX, COMMAND_SANDBOX, HOOK_SANDBOX, SERVER_SANDBOX } from './sandbox.ts';
 import type { MachineState } from './state.ts';
 
 /** Certificates that expired while the machine was off are renewed first. */
@@ -17,8 +17,9 @@ export function renderUnits(state: MachineState): ManagedFile[] {
   const cli = quote(...getCommand(state.release, 'undermoon'));
   // The socket gets the server's primary group, which the proxy shares. RuntimeDirectoryPreserve would move the
   // directory to /run/private, out of the proxy's reach.
-  const redis = `ExecStart=${quote(`@${state.engine.file}`)} ${state.engine.argv0} ${PATHS.config}/redis.conf \\
-  --tls-port %i --dir /var/lib/undermoon-redis-%i --unixsocket ${getRedisSocketPath('%i')}
+  const redis = `ExecStart=/bin/bash ${PATHS.redisWrapper} /var/lib/undermoon-redis-%i ${getRedisSocketPath('%i')} \\
+  ${quote(state.engine.file, state.engine.argv0)} ${PATHS.config}/redis.conf --tls-port %i
+KillMode=mixed
 ${SERVER_SANDBOX}
 MemoryDenyWriteExecute=yes
 Group=undermoon
@@ -43,8 +44,39 @@ ${SUPERVISED}`;
     toUnit('sync', 'certificate renewal', sync, 'After=time-sync.target'),
     { path: `${PATHS.units}/undermoon-sync.timer`, text: timer },
     toUnit('rotate', 'credential rotation', rotate),
+    ...renderRebootUnits(cli),
     ...(state.etcdPeers === undefined ? [] : renderControlUnits(state)),
     ...renderBackupUnit(state, cli),
+  ];
+}
+
+/**
+ * systemd stops units in reverse order: `handover`, the proxy, `detach`, and then the control plane. See reboot.ts.
+ * A failed `resume` must leave its unit active, because otherwise the next shutdown would skip the handover.
+ */
+function renderRebootUnits(cli: string): ManagedFile[] {
+  const hook = `-${cli} machine hook`;
+  const common = `RemainAfterExit=yes\nTimeoutStopSec=2min\n${HOOK_SANDBOX}`;
+  // A `resume` that is still waiting would undo the handover.
+  const handover = `Environment=GRACE_PERIOD=10m
+ExecStart=${hook} resume
+ExecStop=-/bin/sh -c 'test -z "$$MAINPID" || kill "$$MAINPID"'
+ExecStop=${hook} handover --grace \${GRACE_PERIOD}
+${common}`;
+  const control = CONTROL_SERVICES.map((name) => `undermoon-${name}.service`).join(' ');
+  return [
+    toUnit(
+      'handover',
+      'handover of masters at shutdown',
+      handover,
+      `${ORDER}\nWants=undermoon-detach.service\nAfter=undermoon-proxy.service undermoon-detach.service`,
+    ),
+    toUnit(
+      'detach',
+      'detachment of replicas at shutdown',
+      `Type=oneshot\nExecStop=${hook} detach\n${common}`,
+      `${ORDER}\nBefore=undermoon-proxy.service\nAfter=${control}`,
+    ),
   ];
 }
 

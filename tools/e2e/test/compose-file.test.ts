@@ -53,7 +53,8 @@ function relocate(text: string, service: string, root: string): string {
 /** Runs the `credentials` service, and returns the contents of its files by `volume/name`. */
 async function generateCredentials(root: string): Promise<Record<string, string>> {
   const [shell = '', ...args] = services['credentials']?.command ?? [];
-  const argv = args.map((arg) => relocate(arg, 'credentials', root));
+  const cli = `'${process.execPath}' '${programFile('undermoon')}'`;
+  const argv = args.map((arg) => relocate(arg, 'credentials', root).replace(/^undermoon/m, cli));
   const { code, stderr } = await runTool(shell, argv, { timeoutMs: 60_000 });
   if (code !== 0) throw new Error(stderr);
   const files = CREDENTIAL_VOLUMES.flatMap((volume) =>
@@ -110,7 +111,7 @@ it.skipIf(!hasOpenssl)(
     expect(files['redis-credentials/redis.conf']).toBe(
       `requirepass ${password}masterauth ${password}`,
     );
-    expect(new Set(Object.values(files)).size).toBe(7);
+    expect(new Set(Object.values(files)).size).toBe(8);
 
     // The other services of each kind differ only in their names.
     for (const [kind, service] of [

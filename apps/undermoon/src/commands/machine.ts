@@ -175,4 +175,28 @@ export const MACHINE_COMMANDS: readonly Command[] = [
     examples: ['undermoon machine sync'],
     run: runLazily('sync'),
   },
+  {
+    name: 'machine hook',
+    args: ['step'],
+    summary: 'Run a step of a shutdown or boot. systemd runs this.',
+    details: 'The steps are handover, detach and resume.',
+    flags: [
+      {
+        name: 'grace',
+        value: 'duration',
+        doc: 'How long the machine keeps its place (default: 10m)',
+      },
+    ],
+    examples: ['undermoon machine hook resume'],
+    run: runLazily('hook'),
+  },
+  {
+    name: 'machine wrapper',
+    args: [],
+    summary: 'Print the script that starts and stops a Redis server.',
+    details: 'It records clean shutdowns. The units and compose.yaml use it.',
+    flags: [],
+    examples: ['undermoon machine wrapper'],
+    run: runLazily('wrapper'),
+  },
 ];

@@ -193,6 +193,14 @@ export const sync: Action = async (_invocation, options) => {
   return 'The certificates are up to date.';
 };
 
+export const hook: Action = async (invocation, options) => {
+  const [step = ''] = invocation.args;
+  await machine.runRebootStep({ ...options, step, graceMs: readDuration(invocation, 'grace') });
+  return `The step ${step} is complete.`;
+};
+
+export const wrapper: Action = () => Promise.resolve(machine.REDIS_WRAPPER.trimEnd());
+
 function askToContinue(invocation: Invocation): (...warnings: string[]) => Promise<void> {
   return (...warnings) => requireConfirmation(invocation, [...warnings, 'Continue?'].join(' '));
 }

@@ -69,6 +69,8 @@ const storedProxySchema = wireObject(
     metricsAddress: nodeAddressSchema.optional(),
     /** A drained proxy gets no masters and joins no cluster. Not in the 0.6.2 dump; written only if true. */
     isDrained: omitDefault(z.boolean().nullable(), false),
+    /** When a drain with a grace period ends by itself, in Unix seconds. Not in the 0.6.2 dump; written only if set. */
+    drainedUntil: countSchema.optional(),
     /** Not in the 0.6.2 dump; written only if there has been one lately. */
     clientOutage: typed<ClientOutage>(clientOutageSchema).optional(),
     /**

@@ -4,6 +4,7 @@ import { convert, fromJsonCodec, listOf, omitNull, orNull, typed } from '../payl
 import {
   addressesSchema,
   countSchema,
+  limitUpTo,
   nodeAddressSchema,
   pageSchema,
   weightSchema,
@@ -197,6 +198,10 @@ export const PROXY_ROUTES = defineRoutes('proxies', {
     scope: 'proxy',
     summary:
       'Drains a proxy: promotes the replicas of its masters if they are in sync, and assigns it no new ones.',
+    query: wireObject({
+      /** Ends the drain after this time, at most a day, so that a proxy that does not return is replaced. */
+      graceSeconds: limitUpTo(86_400).optional(),
+    }),
     codes: ['PROXY_NOT_FOUND', 'NO_AVAILABLE_RESOURCE', 'PROXY_NOT_SYNC', 'NODE_NUMBER_CHANGING'],
   },
   undrainProxy: {

@@ -1,5 +1,6 @@
 import { ok } from '@undermoon/runtime';
 import { listBlockedFailovers } from '../core/operations/blocked-failover.ts';
+import { listExpiredDrains } from '../core/operations/drain-ops.ts';
 import { listProxiesToCheckForFailover } from '../core/operations/failover-ops.ts';
 import { checkResources } from '../core/placement/resource-check.ts';
 import { hasExpiredReports, reportedProxies } from '../core/state/failure-reports.ts';
@@ -50,8 +51,12 @@ export const FAILURE_HANDLERS: RouteHandlers<'failures'> = {
 
   async failures(context) {
     const { runner } = context;
-    // Reports expire without a mutation. Purging them may free a proxy for a pending replacement.
-    if (runner.isWriter && hasExpiredReports(runner.state, context.applyContext())) {
+    // Reports and drains expire without a mutation. Purging them may free a proxy for a pending replacement.
+    const now = context.applyContext();
+    if (
+      runner.isWriter &&
+      (hasExpiredReports(runner.state, now) || listExpiredDrains(runner.state, now).length > 0)
+    ) {
       await runner.run({ kind: 'purge-failures' }, context.origin);
     }
     const state = getVisibleState(context.caller, runner.state);

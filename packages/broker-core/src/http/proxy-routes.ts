@@ -73,13 +73,13 @@ export const PROXY_HANDLERS: RouteHandlers<'proxies'> = {
   readdressProxy: (context, { params, body }) =>
     mutate(context, { kind: 'readdress-proxy', ...params, ...body }),
 
-  async drainProxy(context, { params: { address } }) {
+  async drainProxy(context, { params: { address }, query }) {
     const { runner, options } = context;
     const statuses = await collectStatuses(
       listProxiesToCheckForDrain(runner.state, address),
       options.proxyGateway.fetchStatus,
     );
-    return mutate(context, { kind: 'drain', address, statuses });
+    return mutate(context, { kind: 'drain', address, statuses, ...query });
   },
 
   undrainProxy: (context, { params }) => mutate(context, { kind: 'undrain', ...params }),

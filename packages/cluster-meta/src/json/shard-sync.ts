@@ -81,4 +81,5 @@ export const SYNC_REQUEST_CODEC: JsonCodec<SyncRequest> = namedObject<SyncReques
   brokerLeaseMs: ['broker_lease_ms', BROKER_LEASE_MS],
   isWitnessed: ['witnessed', omissible(BOOLEAN)],
   successor: ['successor', omissible(ADDRESS)],
+  isCleanRestart: ['clean_restart', omissible(BOOLEAN)],
 });

@@ -1,4 +1,4 @@
-import { RawClient } from '@undermoon/testkit';
+import { RawClient, startRedis } from '@undermoon/testkit';
 import { expect, test } from 'vitest';
 import type { ProxyServer } from '../../src/index.ts';
 import { RecordingLogger } from '../control/control-fixture.ts';
@@ -39,6 +39,26 @@ test('a master that loses its replica stops, and serves solo only once the broke
     'replica is out of sync',
     'replica is in sync',
   ]);
+});
+
+test.each([
+  ['the recorded process', true],
+  ['another process', undefined],
+])('a restart is clean only with a proof for the record: %s', async (_, isCleanRestart) => {
+  await using server = await startRedis();
+  const master = { proxy: (await startProxy()).address, server: server.address };
+  const shard = await ManagedShard.start(master, toSide(await startProxy(), 1));
+  const runId = (await shard.fetchStatus(master))?.runId;
+  shard.pause();
+  await server.kill();
+  await servers[1]!.restart();
+  const user = `undermoon-clean-${isCleanRestart ? runId : 'f'.repeat(40)}`;
+  await using _restarted = await startRedis({ port: server.port, args: ['--user', user, 'off'] });
+  const fetchFlags = async () =>
+    (await shard.fetchHeartbeat(master))?.requests
+      .filter(({ masterRunId }) => masterRunId !== runId)
+      .map((request) => request.isCleanRestart);
+  await expect.poll(fetchFlags, POLL).toEqual([isCleanRestart]);
 });
 
 test('only the assigned master gets a lease, in its term and for no longer than the configured time', async () => {

@@ -9,6 +9,7 @@ import {
   SKIPPED_EXIT_CODE,
 } from '@undermoon/testkit';
 import { measureHostLoss } from '../compose/host-loss.ts';
+import { checkRestarts } from '../compose/restarts.ts';
 import { continueInLab, isInLab, findLabBlocker, initLab } from './enter-lab.ts';
 import { REPEATED_FAULTS } from './repeated-faults.ts';
 import { runChaos, runScenario } from './run-chaos.ts';
@@ -20,7 +21,7 @@ usage: pnpm e2e chaos [--faults N | --kill-one ROUNDS | --kill-two ROUNDS | --de
                       [--shards N] [--replicas 0|1|2] [--servers N] [--chunks 1|2|3]
                       [--durability ${DURABILITIES.join('|')}] [--failover-max-loss SECONDS]
                       [--database N] [--seed N] [--bail]
-       pnpm e2e chaos --compose ROUNDS [--dns-offline]
+       pnpm e2e chaos --compose ROUNDS [--dns-offline] | --compose-restarts
        pnpm e2e chaos --scenario NAME
        pnpm e2e chaos --list`;
 
@@ -39,6 +40,7 @@ const { values } = parseToolArguments(USAGE, (args) =>
       chunks: { type: 'string' },
       database: { type: 'string' },
       compose: { type: 'string' },
+      'compose-restarts': { type: 'boolean', default: false },
       'dns-offline': { type: 'boolean', default: false },
       durability: { type: 'string', default: 'replicated' },
       seed: { type: 'string', default: String(chooseSeed(process.env['E2E_SEED'])) },
@@ -85,6 +87,7 @@ if (values.scenario !== undefined && scenario === undefined) {
 function run(): Promise<boolean> {
   if (scenario !== undefined) return runScenario(scenario);
   if (composeRounds !== undefined) return measureHostLoss(composeRounds, values['dns-offline']);
+  if (values['compose-restarts']) return checkRestarts();
   const options = { durability, seed, failoverMaxLoss, database, bail, flags };
   return repeated && rounds
     ? REPEATED_FAULTS[repeated](rounds, options)
@@ -97,7 +100,8 @@ if (values.list) {
   initLab();
   process.exit((await run()) ? 0 : 1);
 } else {
-  const lacksEtcd = composeRounds !== undefined && findEtcd() === null;
+  const lacksEtcd =
+    (composeRounds !== undefined || values['compose-restarts']) && findEtcd() === null;
   const skipReason = lacksEtcd ? 'etcd not found; set UNDERMOON_ETCD' : findLabBlocker();
   if (skipReason === null) continueInLab();
   else {

@@ -13,7 +13,7 @@ import { Network } from '../chaos/network.ts';
 import { LabProject } from './lab-project.ts';
 import { startNameServer } from './name-server.ts';
 
-const WAIT = { timeoutMs: 120_000, intervalMs: 500 };
+export const WAIT = { timeoutMs: 120_000, intervalMs: 500 };
 const OUTAGE_MS_GOAL = 4000;
 const OBSERVE_MS = 2000;
 const HOSTS = ['a', 'b', 'c'];
@@ -51,8 +51,8 @@ export async function measureHostLoss(rounds: number, isOffline: boolean): Promi
   return false;
 }
 
-async function loseHost(project: LabProject): Promise<number> {
-  await untilHealthy(project);
+/** Resolves once they have written to every shard. */
+export async function startClients(project: LabProject): Promise<Clients> {
   const clients = new Clients({
     nodes: HOSTS.map((host, index) => `${project.addresses.get(`proxy-${host}`)}:${7001 + index}`),
     password: project.readCredential('password'),
@@ -62,6 +62,12 @@ async function loseHost(project: LabProject): Promise<number> {
     readPauseMs: null,
   });
   await clients.untilWritable(WAIT.timeoutMs);
+  return clients;
+}
+
+async function loseHost(project: LabProject): Promise<number> {
+  await untilHealthy(project);
+  const clients = await startClients(project);
   // Rounds must not run in phase with any timer.
   await wait(Math.random() * 1000);
   logEvent('FAULT host a is lost');
@@ -84,7 +90,7 @@ async function loseHost(project: LabProject): Promise<number> {
   return outageMs;
 }
 
-async function untilHealthy(project: LabProject): Promise<void> {
+export async function untilHealthy(project: LabProject): Promise<void> {
   const isHealthy = async (): Promise<boolean> => {
     const [cluster] = (await fetchStatus(project)).clusters;
     assert.deepEqual(cluster?.problems, []);
@@ -93,7 +99,7 @@ async function untilHealthy(project: LabProject): Promise<void> {
   await until('the cluster is healthy', isHealthy, WAIT);
 }
 
-function fetchStatus(project: LabProject): ReturnType<typeof getStatus> {
+export function fetchStatus(project: LabProject): ReturnType<typeof getStatus> {
   const password = project.readCredential('control-password');
   return getStatus({
     broker: 'http://control-c:7799',

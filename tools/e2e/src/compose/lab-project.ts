@@ -11,6 +11,7 @@ import { programFile } from '../programs.ts';
 const FILE = path.resolve(import.meta.dirname, '../../../../compose.yaml');
 const BIN = path.join(LAB_DIR, 'bin');
 const VOLUMES = path.join(LAB_DIR, 'volumes');
+const STOP_MS = 10_000;
 const COMMANDS = [
   'undermoon',
   'undermoon-broker',
@@ -35,6 +36,7 @@ interface Service {
   readonly environment?: Readonly<Record<string, string | number>>;
   readonly volumes?: readonly string[];
   readonly restart?: string;
+  readonly stop_grace_period?: string;
   readonly profiles?: readonly string[];
 }
 
@@ -48,6 +50,8 @@ export class LabProject {
   readonly #network: Network;
   readonly #path = installPrograms();
   readonly #processes = new Map<string, HostProcess>();
+  /** The services that have a grace period of their own. */
+  readonly #patient = new Set<string>();
   readonly #plugIns: Heal[] = [];
 
   constructor(network: Network) {
@@ -59,6 +63,7 @@ export class LabProject {
     };
     for (const [name, service] of Object.entries(services)) {
       if (service.profiles !== undefined) continue;
+      if (service.stop_grace_period !== undefined) this.#patient.add(name);
       this.#processes.set(name, this.#createProcess(name, service));
     }
   }
@@ -82,7 +87,7 @@ export class LabProject {
     for (const name of names) this.#plugIns.push(this.#network.unplug(this.#network.host(name)));
   }
 
-  /** Starts the services that `kill` has stopped. */
+  /** Starts the services that `kill` or `stop` has stopped. */
   start(names: readonly string[]): void {
     for (const plugIn of this.#plugIns.splice(0)) plugIn();
     for (const name of names) {
@@ -91,8 +96,18 @@ export class LabProject {
     }
   }
 
+  /** Like an engine, it kills a service that outlasts the default grace period. */
+  async stop(name: string): Promise<void> {
+    const process_ = this.#get(name);
+    const timer = this.#patient.has(name)
+      ? undefined
+      : setTimeout(() => void process_.kill(), STOP_MS);
+    await process_.kill('SIGTERM');
+    clearTimeout(timer);
+  }
+
   async restart(name: string): Promise<void> {
-    await this.#get(name).kill('SIGTERM');
+    await this.stop(name);
     this.#get(name).start();
   }
 

@@ -75,12 +75,13 @@ export class Machine {
     await once(container, 'exit');
   }
 
-  /** Lets systemd stop the services, and boots again. */
-  async reboot(): Promise<void> {
+  /** Lets systemd stop the services, and takes the machine off the network. */
+  async shutDown(): Promise<void> {
     const exited = once(this.#container ?? assert.fail('the machine is off'), 'exit');
     await this.attempt('systemctl poweroff');
     await exited;
-    await this.boot();
+    this.#container = null;
+    this.#plugIn = this.#network.unplug(this.host);
   }
 
   /** Replaces its address while it runs, as a DHCP client would. The network's faults still refer to the first one. */

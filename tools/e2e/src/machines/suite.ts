@@ -9,7 +9,6 @@ import {
 import {
   bootWithExpiredCertificates,
   loseEachMachine,
-  rebootAll,
   recoverQuorum,
 } from './scenarios/failures.ts';
 import { checkSandboxes, installAndUninstall } from './scenarios/installation.ts';
@@ -19,6 +18,7 @@ import {
   checkDryRuns,
   inspectCluster,
 } from './scenarios/operations.ts';
+import { exceedGracePeriod, rebootAll, rebootInTurn } from './scenarios/reboots.ts';
 import { joinConcurrently, killJoins, runThreeCommands } from './scenarios/setup.ts';
 import { loseTwoOfFive, runWithoutReplicas } from './scenarios/shapes.ts';
 import { killUpgrade, upgradeAndRollBack, upgradeRedis } from './scenarios/upgrades.ts';
@@ -45,7 +45,9 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
   sandbox: { run: checkSandboxes },
   upgrade: { run: upgradeAndRollBack },
   rotation: { run: rotateCredentials },
-  reboot: { run: rebootAll },
+  reboot: { run: rebootInTurn },
+  grace: { run: exceedGracePeriod },
+  shutdown: { run: rebootAll },
   'concurrent-joins': { run: joinConcurrently, startsEmpty: true },
   expired: { run: bootWithExpiredCertificates },
   recover: { run: recoverQuorum },

@@ -77,6 +77,27 @@ test('replaces a drained proxy only when forced', () => {
   expect(store.run({ ...failover, isForced: true })).toEqual({ ok: true, value: proxyAt(3) });
 });
 
+test.each([
+  ['after its grace period', [30], null],
+  ['not if an operator drained it before', [undefined, 30], 'FAILOVER_BLOCKED'],
+  ['not if an operator drained it afterwards', [30, undefined], 'FAILOVER_BLOCKED'],
+])('replaces a proxy that has shut down: %s', (_, periods, code) => {
+  const store = storeWithCluster(3, 4);
+  const address = proxyAt(1);
+  for (const graceSeconds of periods)
+    store.must({ kind: 'drain', address, graceSeconds, statuses: buildStatuses(store.state) });
+  store.report(1);
+  const failOverAfter = (seconds: number): string | null => {
+    store.pass(seconds);
+    store.must({ kind: 'purge-failures' });
+    const statuses = buildStatuses(store.state);
+    return store.code({ kind: 'failover', address, node: null, statuses, isForced: false });
+  };
+  expect(failOverAfter(29)).toBe('FAILOVER_BLOCKED');
+  expect(failOverAfter(1)).toBe(code);
+  expect(store.state.proxies.get(proxyAt(3))?.cluster).toBe(code === null ? DEMO : null);
+});
+
 test('does not allocate a drained proxy to a chunk', () => {
   const store = new CheckedStore();
   for (let n = 1; n <= 2; n++) store.must(addProxyCommand(n));

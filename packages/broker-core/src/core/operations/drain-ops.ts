@@ -1,13 +1,13 @@
 // Planned switchovers: draining a proxy and balancing a cluster.
 
-import { getMaster, type StoredCluster } from '@undermoon/broker-api';
+import { getMaster, type StoredCluster, type StoredProxy } from '@undermoon/broker-api';
 import {
   findServerMisfit,
   nextEpoch,
   type ClusterName,
   type NodeAddress,
 } from '@undermoon/cluster-meta';
-import { groupBy } from '@undermoon/runtime';
+import { getOrCreate, groupBy } from '@undermoon/runtime';
 import {
   canHostMasters,
   canSwitchOver,
@@ -19,7 +19,6 @@ import {
   done,
   rejected,
   type ApplyContext,
-  type StoreCommand,
   type StoreCommands,
   type StoreEvent,
   type StoreStep,
@@ -45,10 +44,48 @@ import { findProfile } from '../placement/proxy-pool.ts';
 /**
  * Drains a proxy so that it can be stopped: promotes a replica of each of its masters, and excludes it from placement.
  * Changes nothing unless each master has a replica that is in sync, or the cluster has no replicas.
+ * A grace period never limits an earlier drain that has none.
  */
 export function drain(
   state: StoreState,
-  { address, statuses }: Extract<StoreCommand, { kind: 'drain' }>,
+  command: StoreCommands['drain'],
+  context: ApplyContext,
+): StoreStep {
+  const { address, graceSeconds } = command;
+  const step = handOverMasters(state, command, context);
+  const [before, after] = [state, step.state].map(({ proxies }) => proxies.get(address));
+  if (after?.isDrained !== true || (before?.isDrained && before.drainedUntil === undefined))
+    return step;
+  const { drainedUntil: _, ...unlimited } = after;
+  const proxy =
+    graceSeconds === undefined
+      ? unlimited
+      : { ...unlimited, drainedUntil: Math.ceil(context.nowSeconds) + graceSeconds };
+  const next = { ...step.state, proxies: withKey(step.state.proxies, address, proxy) };
+  return { ...step, state: before?.isDrained ? bumpGlobal(next) : next };
+}
+
+// Coordinators ask every second.
+const limitedDrains = new WeakMap<StoreState['proxies'], readonly StoredProxy[]>();
+
+/** Lists the drained proxies whose grace period is over. */
+export function listExpiredDrains({ proxies }: StoreState, context: ApplyContext): StoredProxy[] {
+  return getOrCreate(limitedDrains, proxies, () =>
+    [...proxies.values()].filter(({ drainedUntil }) => drainedUntil !== undefined),
+  ).filter(({ drainedUntil = Infinity }) => drainedUntil <= context.nowSeconds);
+}
+
+/** Undrains those proxies. One that is still down is then replaced like any other. */
+export function expireDrains(state: StoreState, context: ApplyContext): StoreStep {
+  return listExpiredDrains(state, context).reduce(
+    (step, { proxyAddress }) => setDrained(step.state, proxyAddress, false, step.events),
+    done(state, []),
+  );
+}
+
+function handOverMasters(
+  state: StoreState,
+  { address, statuses }: StoreCommands['drain'],
   context: ApplyContext,
 ): StoreStep {
   if (!state.proxies.has(address)) return unknownProxy(state, address);
@@ -204,7 +241,8 @@ function setDrained(
 ): StoreStep {
   const proxy = state.proxies.get(address);
   if (proxy === undefined || proxy.isDrained === isDrained) return done(state, events);
-  const proxies = withKey(state.proxies, address, { ...proxy, isDrained });
+  const { drainedUntil: _, ...unlimited } = proxy;
+  const proxies = withKey(state.proxies, address, { ...unlimited, isDrained });
   const kind = isDrained ? 'proxy-drained' : 'proxy-undrained';
   return done(bumpGlobal({ ...state, proxies }), [...events, { kind, address }]);
 }

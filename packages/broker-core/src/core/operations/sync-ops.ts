@@ -56,7 +56,10 @@ export function syncShards(
     next = isBumped ? withCluster(next, cluster.name, changed) : bumpCluster(next, changed);
     // The master is alive, so the reason for which its failover was blocked is outdated.
     next = markBlocked(next, request.proxy, request.master, null);
-    events.push(...describeChange(cluster, shard, record.sync));
+    events.push(
+      ...describeRestart(cluster, shard, request),
+      ...describeChange(cluster, shard, record.sync),
+    );
   }
   return done(next, events);
 }
@@ -143,7 +146,7 @@ function createRecord(
 function describeChange({ name }: StoredCluster, shard: Shard, sync: ShardSync): StoreEvent[] {
   const { id, masterProxy: address, master, sync: before } = shard;
   const subject = { name, shard: id, address, master };
-  const events = shard.replicas.flatMap(({ address: replica }): StoreEvent[] => {
+  return shard.replicas.flatMap(({ address: replica }): StoreEvent[] => {
     const state = getReplicaState(sync, replica);
     const isSame =
       state === getReplicaState(before, replica) &&
@@ -151,7 +154,17 @@ function describeChange({ name }: StoredCluster, shard: Shard, sync: ShardSync):
     if (isSame || state === 'promoting' || state === 'untracked') return [];
     return [{ kind: `replica-${state}`, ...subject, replica }];
   });
-  // A restarted master reports its new run ID unless an intact replica takes over.
-  const isRestarted = before.masterRunId !== null && before.masterRunId !== sync.masterRunId;
-  return isRestarted ? [{ kind: 'master-restarted', ...subject }, ...events] : events;
+}
+
+/** A restarted master reports its new run ID unless an intact replica takes over. The event means that writes may be lost. */
+function describeRestart(
+  { name, config }: StoredCluster,
+  { id, masterProxy: address, master, sync }: Shard,
+  request: SyncRequest,
+): StoreEvent[] {
+  if (sync.masterRunId === null || sync.masterRunId === request.masterRunId) return [];
+  // With `async`, a successor may have stopped before it had caught up.
+  const hadAllWrites = config.durability !== 'async' || getSyncState(sync) !== 'promoting';
+  if (request.isCleanRestart === true && hadAllWrites) return [];
+  return [{ kind: 'master-restarted', name, shard: id, address, master }];
 }

@@ -113,7 +113,10 @@ export interface StoreCommands {
   } & PromotionInput;
   /** Requests of masters to change the sync state of their replicas. */
   'sync-shards': { requests: readonly SyncRequest[] };
-  drain: { address: NodeAddress } & Pick<PromotionInput, 'statuses'>;
+  drain: { address: NodeAddress; graceSeconds?: number | undefined } & Pick<
+    PromotionInput,
+    'statuses'
+  >;
   /** `reports` are the broken links of each active coordinator. */
   'review-client-ports': { reports: readonly LinkReport[] } & Pick<PromotionInput, 'statuses'>;
   undrain: { address: NodeAddress };
@@ -214,7 +217,7 @@ export interface StoreEvents {
   /** Renewals of the broker lease have no event. */
   'replica-lagging': ShardEvent;
   'replica-out-of-sync': ShardEvent;
-  /** The master has reported another process than the recorded one. */
+  /** The master has reported another process than the recorded one, and no clean shutdown. */
   'master-restarted': Omit<ShardEvent, 'replica'>;
   /** `server` has replaced the lost `master`, without its data. */
   'shard-recreated': Omit<ShardEvent, 'replica'> & { server: NodeAddress };

@@ -1,6 +1,7 @@
-import { type Epoch, type NodeAddress, UNTRACKED } from '@undermoon/cluster-meta';
+import { type Epoch, type NodeAddress, type SyncRequest, UNTRACKED } from '@undermoon/cluster-meta';
 import type { RedisControlClient } from '@undermoon/resp/node';
 import type { ServerSample } from '../lease/shard-state.ts';
+import { CleanRestart } from './clean-restart.ts';
 import type { ServerContents } from './history.ts';
 import {
   getInitialOrigin,
@@ -32,6 +33,7 @@ export class DataGuard {
   readonly #client: RedisControlClient;
   readonly #masterGuard: MasterGuard;
   readonly #login: ReplicaLogin;
+  readonly #restart = new CleanRestart();
   readonly #onChange: () => void;
   #desired: NodeAssignment;
   #origin: KeyOrigin;
@@ -136,6 +138,12 @@ export class DataGuard {
     return this.#process === 'busy'
       ? null
       : this.#masterGuard.fetchIsTrusted(this.#client, this.#process);
+  }
+
+  /** Returns a master's request as the broker should get it, or `null` until its restart has been checked. */
+  completeRequest(request: SyncRequest): SyncRequest | null {
+    if (this.lacksRunId) return request;
+    return this.#restart.annotate(request, this.#desired.sync?.masterRunId ?? null, this.runId);
   }
 
   /** Accepts the server's current data on an administrator's request. */
@@ -246,6 +254,8 @@ export class DataGuard {
   /** Checks a master for data loss. */
   async check({ observed, ...input }: Omit<GuardedMaster, 'client' | 'run'>): Promise<void> {
     if (this.#process === 'busy') this.#process = await readServerRun(this.#client);
+    if (this.#desired.role === 'master' && this.runId !== null)
+      await this.#restart.check(this.#client, this.#desired.sync?.masterRunId ?? null, this.runId);
     const desired = this.#desired;
     const [client, run] = [this.#client, this.#process];
     if (run === 'busy') return;

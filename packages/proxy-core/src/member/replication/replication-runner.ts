@@ -156,8 +156,9 @@ export class ReplicationRunner {
     const at = this.#options.now();
     const requests: SyncRequest[] = [];
     let isAnyTakingOver = false;
-    for (const { shard } of this.#workers.values()) {
-      if (shard?.state.request) requests.push(shard.state.request);
+    for (const { shard, guard } of this.#workers.values()) {
+      const request = shard?.state.request && guard.completeRequest(shard.state.request);
+      if (request) requests.push(request);
       isAnyTakingOver ||= shard !== null && isTakingOver(shard.state, at);
     }
     const servers = this.#reported.map(({ nodeAddress: node }): ServerHealth => {

@@ -245,6 +245,8 @@ export class ServerSettings {
       if (UNSTORED_SERVER_PARAMETERS.has(name) || isForServers(name))
         values.set(name, findServerValue(name, items[index + 1] ?? '') ?? '');
     }
+    // A replica that resumes from a snapshot starts with this placeholder, and has no AOF only until it has loaded.
+    if (items[items.indexOf('replicaof') + 1] === '127.0.0.1 0') values.delete('appendonly');
     return ok(values);
   }
 

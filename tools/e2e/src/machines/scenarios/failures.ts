@@ -5,7 +5,7 @@ import { ETCD_PEM, MACHINE_PEM, shortenCertificates } from '../cluster-secrets.t
 import type { Machine } from '../machine.ts';
 import { PATIENTLY, type Site } from '../site.ts';
 import { describeMachine } from './operations.ts';
-import { expectUnixSockets, expectVoters } from './setup.ts';
+import { expectVoters } from './setup.ts';
 
 const PAUSE_TARGET_MS = 4000;
 
@@ -44,13 +44,6 @@ export async function waitUntilFailed(
     return lost.every((machine) => failed.some(({ host }) => host === machine.address));
   };
   await until('the lost machines have been failed over', isFailed, PATIENTLY);
-}
-
-/** All machines go down at the same moment, first cleanly and then abruptly. The cluster returns without any command. */
-export async function rebootAll(site: Site): Promise<void> {
-  await runWithoutLoss(site, () => Promise.all(site.machines.map((machine) => machine.reboot())));
-  await runWithoutLoss(site, () => cyclePower(site));
-  await expectUnixSockets(site);
 }
 
 /** As if the machines had been powered off for months. */
@@ -98,7 +91,7 @@ export async function recoverQuorum(site: Site): Promise<void> {
   await expectVoters(site);
 }
 
-async function cyclePower({ machines }: Site): Promise<void> {
+export async function cyclePower({ machines }: Site): Promise<void> {
   await Promise.all(machines.map((machine) => machine.powerOff()));
   await Promise.all(machines.map((machine) => machine.boot()));
 }

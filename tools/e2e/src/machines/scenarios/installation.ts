@@ -19,7 +19,10 @@ export async function installAndUninstall(site: Site): Promise<void> {
       echo 'APT::Get::Assume-Yes "true"; Acquire::Retries "0";' >/etc/apt/apt.conf.d/offline
       test -z "$(type -p node undermoon redis-server etcd)"`);
     for (const command of preparation) await machine.run(`cd; ${command}`);
-    const output = await site.add(machine, `cd; ${join ?? init.replace('10.0.0.1', machine.address)}`);
+    const output = await site.add(
+      machine,
+      `cd; ${join ?? init.replace('10.0.0.1', machine.address)}`,
+    );
     join ??= output.split('\n').find((line) => line.endsWith(findJoinCommand(output)));
     await machine.run('rm -r /root/undermoon-*');
   }

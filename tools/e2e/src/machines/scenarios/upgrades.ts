@@ -41,7 +41,7 @@ export async function upgradeRedis(site: Site): Promise<void> {
     for (const port of [7001, 7002]) {
       const pid = await machine.findServicePid(`redis@${port}`);
       assert.equal(
-        await machine.run(`readlink /proc/${pid}/exe`),
+        await machine.run(`readlink /proc/$(pgrep --parent ${pid})/exe`),
         await machine.run(`realpath ${NEWER_ENGINE}`),
       );
     }

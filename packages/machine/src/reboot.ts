@@ -1,0 +1,151 @@
+// A reboot is a drain with a grace period. systemd runs these steps, in the order that unit-files.ts gives them.
+// Safety depends on none of them: a machine that stops without a handover is failed over like any other.
+import type { MetaStore, StoredShard } from '@undermoon/broker-api';
+import { getReplicaState, getSyncState } from '@undermoon/cluster-meta';
+import { getErrorMessage } from '@undermoon/runtime';
+
+import { MachineError, refuse } from './errors.ts';
+import { LONG_WAIT_MS, succeeds, type MachineOptions } from './host.ts';
+import { openMachine, runOnHost, type Machine } from './machine.ts';
+
+const GRACE_MS = 600_000;
+const HANDOVER_MS = 60_000;
+const SETTLE_MS = 15_000;
+/** Outlasts the election of a leader. */
+const BROKER_WAIT_MS = 5000;
+
+/** Options of `runRebootStep`. */
+export interface RebootOptions extends MachineOptions {
+  /**
+   * - `handover`, before any service stops: drains the proxy.
+   * - `detach`, between the proxy and the broker: waits until the masters no longer need this machine's replicas.
+   * - `resume`, at boot: ends that drain once the replicas are in sync, and takes the masters back.
+   */
+  readonly step: string;
+  /** How long after `handover` the machine keeps its place, at most a day. Default: 600,000. */
+  readonly graceMs?: number | undefined;
+}
+
+/** What the broker knows about this machine. */
+interface Place {
+  readonly proxy: ReturnType<MetaStore['proxies']['get']>;
+  /** The shards in which it has a server, unless the cluster has no replicas. */
+  readonly shards: readonly (StoredShard & { readonly own: StoredShard['master'] })[];
+}
+
+/**
+ * Runs one step of a shutdown or a boot. It leaves a drain by an operator in place.
+ * @throws MachineError REFUSED or FAILED if the cluster cannot spare the machine, which must not delay its shutdown
+ */
+export function runRebootStep(options: RebootOptions): Promise<void> {
+  return runOnHost(options, ['step', 'graceMs'], async (host) => {
+    const { step, graceMs = GRACE_MS } = options;
+    if (step !== 'handover' && step !== 'detach' && step !== 'resume')
+      throw new MachineError('INVALID_OPTION', 'expected the step handover, detach or resume');
+    if (!(graceMs > 0 && graceMs <= 86_400_000))
+      throw new MachineError('INVALID_OPTION', 'expected a grace period of at most a day');
+    // Without the lock, which a command that is about to be killed may hold.
+    const machine = await openMachine(host);
+    if (step === 'handover') await handOver(machine, graceMs);
+    else await (step === 'detach' ? detach(machine) : resume(machine));
+  });
+}
+
+async function handOver(machine: Machine, graceMs: number): Promise<void> {
+  const handedOver = new Set<number>();
+  const request = {
+    params: { address: machine.proxyAddress },
+    query: { graceSeconds: Math.ceil(graceMs / 1000) },
+  };
+  await waitAtShutdown(machine, 'hand over the masters', HANDOVER_MS, async ({ shards }) => {
+    // Without replicas, a drain would copy all data to other machines.
+    if (shards.length === 0) return null;
+    for (const { id, master, own } of shards) if (master === own) handedOver.add(id);
+    return machine
+      .withBroker((broker) => broker.call('drainProxy', request))
+      .then(() => null, getErrorMessage);
+  });
+  // A former master can continue with a partial sync only if it follows its successor before it stops.
+  await waitAtShutdown(machine, 'wait for the new masters', SETTLE_MS, ({ shards }) => {
+    const pending = shards.find(({ id, sync, own }) =>
+      handedOver.has(id)
+        ? getReplicaState(sync, own) !== 'in-sync'
+        : getSyncState(sync) === 'promoting',
+    );
+    return pending === undefined ? null : `shard ${pending.id} is switching over`;
+  });
+}
+
+/** A master needs a broker to continue without a replica, so an election or the loss of the quorum must come later. */
+function detach(machine: Machine): Promise<void> {
+  return waitAtShutdown(machine, 'detach the replicas', SETTLE_MS, ({ shards }) => {
+    const needed = shards.find(({ sync, own }) => getReplicaState(sync, own) === 'in-sync');
+    return needed === undefined ? null : `shard ${needed.id} still waits for ${needed.own}`;
+  });
+}
+
+async function resume(machine: Machine): Promise<void> {
+  const takeBack = async (): Promise<string | null> => {
+    const { proxy, shards } = await fetchPlace(machine);
+    if (proxy?.drainedUntil === undefined) return null;
+    const behind = shards.find(
+      ({ master, sync, own }) => master !== own && getReplicaState(sync, own) !== 'in-sync',
+    );
+    if (behind !== undefined) return `${behind.own} is not in sync`;
+    const { proxyAddress, cluster } = proxy;
+    return (
+      (await machine.checkDataServices()) ??
+      machine.withBroker(async (broker) => {
+        // Only the drain keeps a reported proxy from being replaced.
+        if ((await broker.failures()).includes(proxyAddress))
+          return 'the coordinators still report the proxy as down';
+        await broker.undrainProxy(proxyAddress);
+        // Otherwise the coordinators do it later.
+        if (cluster !== null) await succeeds(broker.balanceCluster(cluster));
+        return null;
+      })
+    );
+  };
+  await machine.host.retry('take the masters back', takeBack, LONG_WAIT_MS);
+}
+
+/** Gives up early if the brokers or the machines that share a shard are gone, as when all of them shut down. */
+function waitAtShutdown(
+  machine: Machine,
+  text: string,
+  timeoutMs: number,
+  findProblem: (place: Place) => Promise<string | null> | string | null,
+): Promise<void> {
+  const { system } = machine.host;
+  let heardAt = system.monotonicMs();
+  const isAlone = async ({ servers, own }: Place['shards'][number]): Promise<boolean> => {
+    const others = servers.filter(({ address }) => address !== own);
+    const errors = await Promise.all(others.map(({ proxy }) => system.tryConnect(proxy)));
+    return !errors.includes(null);
+  };
+  const check = async (): Promise<string | null> => {
+    const place = await fetchPlace(machine).catch(getErrorMessage);
+    if (typeof place === 'string') {
+      if (system.monotonicMs() - heardAt < BROKER_WAIT_MS) return place;
+      refuse(`cannot ${text}: ${place}`);
+    }
+    heardAt = system.monotonicMs();
+    const problem = await findProblem(place);
+    if (problem !== null && (await Promise.all(place.shards.map(isAlone))).includes(true))
+      refuse(`cannot ${text}, because another machine is down: ${problem}`);
+    return problem;
+  };
+  return machine.host.retry(text, check, timeoutMs);
+}
+
+async function fetchPlace(machine: Machine): Promise<Place> {
+  const { proxies, clusters } = await machine.withBroker((broker) => broker.topology());
+  const proxy = [...proxies.values()].find((each) => each.proxyAddress === machine.proxyAddress);
+  const shards = [...clusters.values()]
+    .flatMap((cluster) => (cluster.replicas === 0 ? [] : cluster.shards))
+    .flatMap((shard) => {
+      const own = shard.servers.find((each) => each.proxy === machine.proxyAddress);
+      return own === undefined ? [] : { ...shard, own: own.address };
+    });
+  return { proxy, shards };
+}

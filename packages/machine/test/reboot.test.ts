@@ -1,0 +1,47 @@
+import { isShardMaster } from '@undermoon/cluster-meta';
+import { expect, it } from 'vitest';
+
+import { runRebootStep } from '../src/index.ts';
+import type { FakeMachine } from './fake/machine.ts';
+import { createCluster, createFirstMachine, type Site } from './fake/site.ts';
+import { CPU_BOUND } from './scenarios.ts';
+
+function runStep(site: Site, machine: FakeMachine, step: string): Promise<void> {
+  return site.run(machine, (options) => runRebootStep({ ...options, step }));
+}
+
+it('takes its masters back after a reboot, unless an operator drained it', CPU_BOUND, async () => {
+  const [site, first] = await createCluster();
+  const { client } = site.cluster.broker;
+  const countMasters = () => site.cluster.listNodes(first.address).filter(isShardMaster).length;
+  const reboot = async (): Promise<void> => {
+    await runStep(site, first, 'handover');
+    expect(countMasters()).toBe(0);
+    for (const name of ['proxy', 'redis@7001', 'redis@7002']) first.stop(name);
+    await runStep(site, first, 'detach');
+    first.startEnabledServices();
+    await runStep(site, first, 'resume');
+  };
+  await reboot();
+  expect([countMasters(), await client.drainedProxies()]).toEqual([1, []]);
+  await client.drainProxy('10.0.0.1:6001');
+  await reboot();
+  expect([countMasters(), await client.drainedProxies()]).toEqual([0, ['10.0.0.1:6001']]);
+});
+
+it('does not hold up a shutdown without a partner or a quorum', CPU_BOUND, async () => {
+  const [site, first, ...others] = await createCluster();
+  const startedAt = site.scheduler.nowMs;
+  for (const other of others) other.crash('proxy');
+  await expect(runStep(site, first, 'handover')).rejects.toThrow('another machine is down');
+  for (const other of others) other.powerOff();
+  await expect(runStep(site, first, 'handover')).rejects.toMatchObject({ code: 'REFUSED' });
+  expect(site.scheduler.nowMs - startedAt).toBeLessThan(10_000);
+});
+
+it('leaves masters without replicas in place', CPU_BOUND, async () => {
+  const [site, first] = await createFirstMachine();
+  const changeCount = site.changes.length;
+  for (const step of ['handover', 'detach', 'resume']) await runStep(site, first, step);
+  expect(site.changes.slice(changeCount)).toEqual([]);
+});

@@ -1,0 +1,106 @@
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtempSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { getReplyItems, getReplyText, parseInfo } from '@undermoon/resp';
+import { findEngine, freePort, killProcessGroup, RawClient } from '@undermoon/testkit';
+import { startRedis, until } from '@undermoon/testkit';
+import { expect, it, onTestFinished } from 'vitest';
+
+import { REDIS_WRAPPER } from '../src/index.ts';
+
+const WAIT = { timeoutMs: 30_000 };
+const SLOW = { timeout: 120_000 };
+
+function createDirectory(): string {
+  const directory = mkdtempSync(`${tmpdir()}/undermoon-wrapper-`);
+  onTestFinished(() => rmSync(directory, { recursive: true, maxRetries: 10 }));
+  writeFileSync(`${directory}/redis.conf`, 'bind 127.0.0.1\nappendonly yes\nsave ""\n');
+  return directory;
+}
+
+async function readInfo(client: RawClient, field: string): Promise<string | undefined> {
+  return parseInfo(getReplyText(await client.command('INFO')) ?? '').get(field);
+}
+
+function waitForInfo(client: RawClient, field: string, value: string): Promise<unknown> {
+  return until(`${field} is ${value}`, async () => (await readInfo(client, field)) === value, WAIT);
+}
+
+async function start(directory: string) {
+  const [{ path, argv0 }, port] = [findEngine(), await freePort()];
+  const args = [directory, `${directory}/s`, path, argv0, `${directory}/redis.conf`];
+  const child = spawn('bash', ['-c', REDIS_WRAPPER, 'wrapper', ...args, '--port', `${port}`], {
+    detached: true,
+    stdio: 'ignore',
+  });
+  const exited = once(child, 'exit');
+  onTestFinished(() => killProcessGroup(child.pid));
+  const client = await until('it listens', () => RawClient.connect(`127.0.0.1:${port}`), WAIT);
+  await waitForInfo(client, 'loading', '0');
+  const users = getReplyItems(await client.command('ACL', 'USERS')).map(getReplyText);
+  return {
+    client,
+    runId: await readInfo(client, 'run_id'),
+    cleanRuns: new Set(users.join().match(/(?<=undermoon-clean-)\w+/g)),
+    async stop(): Promise<void> {
+      child.kill();
+      expect(await exited).toEqual([0, null]);
+    },
+    async crash(): Promise<void> {
+      process.kill(Number(await readInfo(client, 'process_id')), 'SIGKILL');
+      expect(await exited).toEqual([137, null]);
+    },
+  };
+}
+
+it('names the processes that have stopped cleanly since the last crash', SLOW, async () => {
+  const directory = createDirectory();
+  const first = await start(directory);
+  await first.client.command('SET', 'key', 'kept');
+  await first.stop();
+  const second = await start(directory);
+  await second.stop();
+  const third = await start(directory);
+  expect(third.cleanRuns).toEqual(new Set([first.runId, second.runId]));
+  expect(getReplyText(await third.client.command('GET', 'key'))).toBe('kept');
+  await third.crash();
+  expect((await start(directory)).cleanRuns).toEqual(new Set());
+});
+
+it.each(['truncated', 'turned off', 'no longer configured'])(
+  'names none if the AOF was %s',
+  SLOW,
+  async (change) => {
+    const directory = createDirectory();
+    const first = await start(directory);
+    if (change === 'turned off') await first.client.command('CONFIG', 'SET', 'appendonly', 'no');
+    await first.client.command('SET', 'key', 'lost');
+    await first.stop();
+    if (change === 'truncated')
+      truncateSync(`${directory}/appendonlydir/appendonly.aof.1.incr.aof`);
+    if (change === 'no longer configured')
+      writeFileSync(`${directory}/redis.conf`, 'bind 127.0.0.1\n');
+    expect((await start(directory)).cleanRuns).toEqual(new Set());
+  },
+);
+
+it('lets a replica continue with a partial sync, and with its AOF', SLOW, async () => {
+  await using server = await startRedis({ args: ['--repl-diskless-sync-delay', '0'] });
+  await using master = await RawClient.connect(server.address);
+  const directory = createDirectory();
+  for (const count of ['1', '2']) {
+    await master.command('INCR', 'count');
+    const replica = await start(directory);
+    const { client } = replica;
+    await client.command('REPLICAOF', server.host, `${server.port}`);
+    const hasCount = async () => getReplyText(await client.command('GET', 'count')) === count;
+    await until('it has caught up', hasCount, WAIT);
+    await waitForInfo(client, 'aof_enabled', '1');
+    await replica.stop();
+  }
+  expect(await readInfo(master, 'sync_full')).toBe('1');
+  rmSync(`${directory}/dump.rdb`);
+  const { client } = await start(directory);
+  expect(getReplyText(await client.command('GET', 'count'))).toBe('2');
+});
