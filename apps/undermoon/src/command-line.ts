@@ -89,7 +89,7 @@ function splitCommandLine(
     const request = COMMON_FLAGS.find((flag) => arg === flag.name || isFlag(arg, flag));
     if (request) common.add(`--${request.name}`);
     else if (choices.includes(arg)) words.push(arg);
-    // In "npx undermoon -- up", it was meant for npx.
+    // Before the command, it was meant for npx.
     else if (arg === '--') continue;
     else if (argv[0] === '-h' && /^localhost$|\./.test(arg))
       throw usage('-h shows the help. To choose a host, pass --broker <url>');

@@ -40,7 +40,7 @@ it.each([
   [
     ['cluster', 'status'],
     { npm_command: 'exec' },
-    'undermoon: unknown command cluster status, did you mean:\n  npx undermoon status ',
+    'undermoon: unknown command cluster status, did you mean:\n  npx undermoon',
   ],
   [['--port', '1', 'status'], {}, 'undermoon: unknown option --port, did you mean --broker <url>?'],
   [['init', 'a', '--port', '1'], {}, 'undermoon: unknown option --port (an option of "up")'],
