@@ -22,17 +22,24 @@ has() { [[ $info == *$'\n'"$1"$'\n'* ]]; }
 
 is_running() { kill -0 "$pid" 2>/dev/null; }
 
+read_settings() {
+  echo "$options" | grep -shoiE 'append(only|filename|dirname) +[^ ]+' - "$(dirname "$config")"/*.conf
+}
+settings=$(read_settings)
+
 # A proof is void once the AOF or its settings have changed.
 fingerprint() {
-  {
-    stat -c '%n %s %Y' appendonlydir/*
-    echo "$options" | grep -hoiE 'append(only|filename|dirname) +[^ ]+' - "$(dirname "$config")"/*.conf
-  } 2>/dev/null | sha256sum | head -c 64
+  { stat -c '%n %s %Y' appendonlydir/* 2>/dev/null; echo "$settings"; } | sha256sum | head -c 64
 }
 
 # Sets run_id if the AOF has every write.
 shut_down() {
   run_id= source=aof info=$(call INFO)
+  # If the next process may not load the AOF, it needs the snapshot that "save" asks for.
+  if ! { has loading:0 && has aof_enabled:1 && [[ $settings == "$(read_settings)" ]]; }; then
+    kill "$pid"
+    return
+  fi
   # A master must acknowledge nothing after the check. Redis can postpone writing the AOF for two seconds.
   if has role:master; then
     for _ in {1..30}; do
@@ -42,8 +49,10 @@ shut_down() {
       sleep 0.1
     done
   fi
-  if ! { has loading:0 && has aof_enabled:1 && has aof_last_write_status:ok; }; then
-    kill "$pid"
+  # Between attempts to write its first AOF, Redis reports it as enabled, and exits without it.
+  if ! { has aof_enabled:1 && has aof_last_write_status:ok && has aof_rewrite_scheduled:0; }; then
+    # On a full disk, a snapshot would fail and keep the server running.
+    call SHUTDOWN NOSAVE
     return
   fi
   [[ $info =~ run_id:([0-9a-f]{40}) ]] && run_id=$(echo "$BASH_REMATCH" | cut -d : -f 2)

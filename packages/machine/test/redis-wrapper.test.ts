@@ -1,6 +1,6 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
+import { appendFileSync, mkdtempSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { getReplyItems, getReplyText, parseInfo } from '@undermoon/resp';
 import { findEngine, freePort, killProcessGroup, RawClient } from '@undermoon/testkit';
@@ -84,6 +84,32 @@ it.each(['truncated', 'turned off', 'no longer configured'])(
     expect((await start(directory)).cleanRuns).toEqual(new Set());
   },
 );
+
+it('follows AOF settings that were edited while the server ran', SLOW, async () => {
+  const directory = createDirectory();
+  const first = await start(directory);
+  await first.client.command('CONFIG', 'SET', 'save', '3600 1');
+  await first.client.command('SET', 'key', 'kept');
+  appendFileSync(`${directory}/redis.conf`, 'appendonly no\n');
+  await first.stop();
+  const { client, cleanRuns } = await start(directory);
+  expect([await readInfo(client, 'aof_enabled'), cleanRuns]).toEqual(['0', new Set()]);
+  expect(getReplyText(await client.command('GET', 'key'))).toBe('kept');
+});
+
+it('names none if the first AOF was still to be written', SLOW, async () => {
+  const directory = createDirectory();
+  const first = await start(directory);
+  const { client } = first;
+  await client.command('CONFIG', 'SET', 'appendonly', 'no');
+  await client.command('SET', 'key', 'lost');
+  // The AOF has to wait for this snapshot, and one at shutdown would not end in time either.
+  await client.command('CONFIG', 'SET', 'rdb-key-save-delay', '200000000', 'save', '3600 1');
+  await client.command('BGSAVE');
+  await client.command('CONFIG', 'SET', 'appendonly', 'yes');
+  await first.stop();
+  expect((await start(directory)).cleanRuns).toEqual(new Set());
+});
 
 it('lets a replica continue with a partial sync, and with its AOF', SLOW, async () => {
   await using server = await startRedis({ args: ['--repl-diskless-sync-delay', '0'] });
