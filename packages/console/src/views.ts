@@ -273,8 +273,11 @@ function toProblemViews(frame: Frame, problems: readonly Problem[]): Api.Problem
 }
 
 // A forced failover is never suggested: waiting for the master may save its data.
-function suggestAction(frame: Frame, { code, subject, cluster }: Problem): Api.Action | null {
-  if (code === 'PROXY_DRAINED') return { kind: 'undrain', proxy: subject };
+function suggestAction(
+  frame: Frame,
+  { code, subject, cluster, remediation }: Problem,
+): Api.Action | null {
+  if (code === 'PROXY_DRAINED' && remediation === null) return { kind: 'undrain', proxy: subject };
   if (cluster === null || (code !== 'MEMORY_FULL' && code !== 'MEMORY_HIGH')) return null;
   const { shape, shards = [] } = frame.clusters.get(cluster)?.monitored ?? {};
   if (shape?.layout !== 'shards')

@@ -20,6 +20,7 @@ export interface Assignment extends Pick<
   | 'cluster'
   | 'desiredEpoch'
   | 'isDrained'
+  | 'drainedUntil'
   | 'clientOutage'
 > {
   readonly nodes: readonly NodeMeta[];
@@ -86,6 +87,7 @@ export async function fetchLayout(
       zone,
       replicaAddress,
       isDrained,
+      ...(proxy.drainedUntil !== undefined && { drainedUntil: proxy.drainedUntil }),
       ...(clientOutage && clientOutage.phase !== 'over' && { clientOutage }),
       cluster: member?.cluster.name ?? null,
       desiredEpoch: member?.cluster.epoch ?? store.globalEpoch,

@@ -46,6 +46,12 @@ describe('findProblems', () => {
     );
   });
 
+  it('does not advise undraining a rebooting proxy, which would get it replaced', () => {
+    const text = describeAll(withProxy(0, { isDrained: true, drainedUntil: 600 })).join();
+    expect(text).toContain('keeps its place until 1970-01-01T00:10:00Z');
+    expect(text).not.toContain('proxy undrain');
+  });
+
   it('reports a missing cluster', () => {
     expect(findClusterProblems({ ...healthyCluster(), proxies: [] }, DEMO)).toEqual([
       'cluster demo not found',

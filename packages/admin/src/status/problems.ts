@@ -226,7 +226,16 @@ function findFreeServerProblems(
     );
 }
 
-function describeDrainedProxy({ address, cluster }: ProxyStatus): Problem {
+function describeDrainedProxy({ address, cluster, drainedUntil }: ProxyStatus): Problem {
+  if (drainedUntil !== undefined) {
+    const time = new Date(drainedUntil * 1000).toISOString().replace('.000', '');
+    return createProblem('PROXY_DRAINED', 'info', address, {
+      cluster,
+      message: `proxy ${address} is drained for a reboot, and keeps its place until ${time}`,
+      remediation: 'It takes its masters back once it is in sync',
+      fix: `Wait before you reboot another machine. To keep its place until you undrain it, run "undermoon proxy drain ${address}"`,
+    });
+  }
   return createProblem('PROXY_DRAINED', 'info', address, {
     cluster,
     message: `proxy ${address} is drained, and gets masters only in a failover`,

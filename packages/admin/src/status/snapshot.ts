@@ -120,6 +120,8 @@ export interface ProxyStatus {
   readonly isReported: boolean;
   /** It gets no masters until it is undrained. */
   readonly isDrained: boolean;
+  /** Present if the drain ends by itself, as for a reboot: the latest time, in Unix seconds. */
+  readonly drainedUntil?: number;
   /** Present while it gets no masters because the coordinators cannot use it as clients, or recently could not. */
   readonly clientOutage?: ClientOutage;
   readonly nodes: readonly NodeStatus[];
