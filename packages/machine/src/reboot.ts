@@ -6,11 +6,14 @@ import { getErrorMessage } from '@undermoon/runtime';
 
 import { MachineError, refuse } from './errors.ts';
 import { LONG_WAIT_MS, succeeds, type MachineOptions } from './host.ts';
+import { getRedisSocketPath } from './layout.ts';
 import { openMachine, runOnHost, type Machine } from './machine.ts';
 
 const GRACE_MS = 600_000;
 const HANDOVER_MS = 60_000;
 const SETTLE_MS = 15_000;
+/** Outlasts the default `failover_max_loss`. */
+const LAGGING_MS = 60_000;
 /** Outlasts the election of a leader. */
 const BROKER_WAIT_MS = 5000;
 
@@ -29,6 +32,7 @@ export interface RebootOptions extends MachineOptions {
 /** What the broker knows about this machine. */
 interface Place {
   readonly proxy: ReturnType<MetaStore['proxies']['get']>;
+  readonly isAsync: boolean;
   /** The shards in which it has a server, unless the cluster has no replicas. */
   readonly shards: readonly (StoredShard & { readonly own: StoredShard['master'] })[];
 }
@@ -77,14 +81,21 @@ async function handOver(machine: Machine, graceMs: number): Promise<void> {
 }
 
 /** A master needs a broker to continue without a replica, so an election or the loss of the quorum must come later. */
-function detach(machine: Machine): Promise<void> {
-  return waitAtShutdown(machine, 'detach the replicas', SETTLE_MS, ({ shards }) => {
+async function detach(machine: Machine): Promise<void> {
+  await waitAtShutdown(machine, 'detach the replicas', SETTLE_MS, ({ shards }) => {
     const needed = shards.find(({ sync, own }) => getReplicaState(sync, own) === 'in-sync');
     return needed === undefined ? null : `shard ${needed.id} still waits for ${needed.own}`;
+  });
+  // The master of a lagging replica holds a lease from the broker. Of two etcd members, none can leave until that ends.
+  await waitAtShutdown(machine, 'release the broker', LAGGING_MS, async ({ isAsync, shards }) => {
+    const lagging = shards.find(({ sync, own }) => getReplicaState(sync, own) === 'lagging');
+    if (!isAsync || lagging === undefined || (await machine.listMembers()).length > 2) return null;
+    return `shard ${lagging.id} needs it until failover_max_loss has passed`;
   });
 }
 
 async function resume(machine: Machine): Promise<void> {
+  const unsaved = new Set(machine.redisPorts);
   const takeBack = async (): Promise<string | null> => {
     const { proxy, shards } = await fetchPlace(machine);
     if (proxy?.drainedUntil === undefined) return null;
@@ -95,6 +106,7 @@ async function resume(machine: Machine): Promise<void> {
     const { proxyAddress, cluster } = proxy;
     return (
       (await machine.checkDataServices()) ??
+      (await checkAofs(machine, unsaved)) ??
       machine.withBroker(async (broker) => {
         // Only the drain keeps a reported proxy from being replaced.
         if ((await broker.failures()).includes(proxyAddress))
@@ -107,6 +119,26 @@ async function resume(machine: Machine): Promise<void> {
     );
   };
   await machine.host.retry('take the masters back', takeBack, LONG_WAIT_MS);
+}
+
+/**
+ * A server that has started from a snapshot persists nothing until it has rewritten its AOF. It is then removed from
+ * `ports`, because later rewrites are harmless.
+ */
+async function checkAofs(
+  { host, admin, state }: Machine,
+  ports: Set<number>,
+): Promise<string | null> {
+  const credentials = admin.credentials?.servers;
+  for (const port of ports) {
+    const address = `${state.address}:${port}`;
+    const target = { address, socketPath: getRedisSocketPath(port), credentials };
+    const info = await host.system.sendCommand(target, ['INFO', 'persistence']);
+    if (/^aof_rewrite_(?:in_progress|scheduled):1/m.test(info ?? ''))
+      return `${address} has not written its AOF yet. If this lasts, check the disk space`;
+    ports.delete(port);
+  }
+  return null;
 }
 
 /** Gives up early if the brokers or the machines that share a shard are gone, as when all of them shut down. */
@@ -147,5 +179,6 @@ async function fetchPlace(machine: Machine): Promise<Place> {
       const own = shard.servers.find((each) => each.proxy === machine.proxyAddress);
       return own === undefined ? [] : { ...shard, own: own.address };
     });
-  return { proxy, shards };
+  const cluster = proxy?.cluster ? clusters.get(proxy.cluster) : undefined;
+  return { proxy, isAsync: cluster?.config.durability === 'async', shards };
 }

@@ -67,6 +67,8 @@ export async function requireControlPlaneWithout(
 function findMoveBlocker({ proxies }: Snapshot, leaving: ProxyStatus): string | null {
   for (const proxy of proxies) {
     if (proxy === leaving || proxy.cluster !== leaving.cluster) continue;
+    if (proxy.drainedUntil !== undefined)
+      return `${proxy.host} is rebooting. Wait until it is back`;
     if (isLost(proxy)) return `${proxy.host} is down. ${adviseOnLostMachine(proxy.host)}`;
     if (proxy.isDrained)
       return `${proxy.host} is drained. Wait until it has restarted, or run "undermoon proxy undrain ${proxy.address}"`;

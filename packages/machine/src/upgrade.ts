@@ -132,6 +132,7 @@ async function findRestartBlocker(machine: Machine): Promise<string | null> {
   const drained = snapshot.proxies.find(
     (each) => each.isDrained && each.address !== machine.proxyAddress,
   );
+  if (drained?.drainedUntil !== undefined) return `${drained.host} is rebooting`;
   if (drained !== undefined) {
     return `proxy ${drained.address} is drained. Finish the command that drained it, or run "undermoon proxy undrain ${drained.address}"`;
   }

@@ -1,7 +1,7 @@
 import { isShardMaster } from '@undermoon/cluster-meta';
 import { expect, it } from 'vitest';
 
-import { runRebootStep } from '../src/index.ts';
+import { removeMachine, runRebootStep } from '../src/index.ts';
 import type { FakeMachine } from './fake/machine.ts';
 import { createCluster, createFirstMachine, type Site } from './fake/site.ts';
 import { CPU_BOUND } from './scenarios.ts';
@@ -44,4 +44,24 @@ it('leaves masters without replicas in place', CPU_BOUND, async () => {
   const changeCount = site.changes.length;
   for (const step of ['handover', 'detach', 'resume']) await runStep(site, first, step);
   expect(site.changes.slice(changeCount)).toEqual([]);
+});
+
+it('counts as rebooting until its AOFs are complete', CPU_BOUND, async () => {
+  const [site, first] = await createCluster();
+  await runStep(site, first, 'handover');
+  const removal = site.run(first, (options) => removeMachine({ ...options, address: '10.0.0.2' }));
+  await expect(removal).rejects.toThrow('10.0.0.1 is rebooting');
+  site.cluster.rewritesUntilMs = site.scheduler.nowMs + 30_000;
+  await runStep(site, first, 'resume');
+  expect(site.scheduler.nowMs).toBeGreaterThanOrEqual(site.cluster.rewritesUntilMs);
+});
+
+it('keeps the quorum of two machines while a master needs the broker', CPU_BOUND, async () => {
+  const [site, first, token] = await createFirstMachine({ durability: 'async' });
+  await site.join(token);
+  await runStep(site, first, 'handover');
+  site.cluster.lagsUntilMs = site.scheduler.nowMs + 30_000;
+  for (const name of ['proxy', 'redis@7001', 'redis@7002']) first.stop(name);
+  await runStep(site, first, 'detach');
+  expect(site.scheduler.nowMs).toBeGreaterThanOrEqual(site.cluster.lagsUntilMs);
 });

@@ -39,6 +39,10 @@ export class FakeCluster {
   readonly placeholders = new Set<string>();
   /** The memory that each server uses. */
   usedBytes = 2 ** 20;
+  /** Until then, the servers are rewriting their AOFs. */
+  rewritesUntilMs = 0;
+  /** Until then, a master that has lost its replicas keeps them as lagging. */
+  lagsUntilMs = 0;
   readonly #keys = new Map<string, string>();
   /** The broker's short timers, which fire in `advance`. */
   readonly #timers = new Set<() => void>();
@@ -266,9 +270,10 @@ export class FakeCluster {
     if (isRecorded || !this.#isUp(master)) return [];
     const version = sync?.version ?? (0 as Epoch);
     const id = `${getAddressPort(master)}-${version}`;
-    return [
-      { id, proxy: proxyAddress, master, version, masterRunId: RUN_ID, inSync, brokerLeaseMs: 0 },
-    ];
+    const request = { id, proxy: proxyAddress, master, version, masterRunId: RUN_ID };
+    if (inSync.length > 0 || nowMs >= this.lagsUntilMs)
+      return [{ ...request, inSync, brokerLeaseMs: 0 }];
+    return state === 'lagging' ? [] : [{ ...request, inSync: sync!.inSync, brokerLeaseMs: 3000 }];
   }
 
   #getStatus(proxy: NodeAddress): BackendStatus[] | null {

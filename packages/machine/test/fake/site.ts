@@ -400,6 +400,8 @@ export class Site {
       },
       sendCommand: async ({ address, credentials }, args) => {
         const port = getAddressPort(address);
+        if (args[0] === 'INFO')
+          return `aof_rewrite_in_progress:${Number(scheduler.nowMs < cluster.rewritesUntilMs)}`;
         beforeRequest(`${args[0]} on port ${port}`);
         if (port === PORTS.standalone) return cluster.callProxy(machine.address, args);
         machine.callRedis(`redis@${port}`, credentials?.password, args);
