@@ -24,6 +24,7 @@ it('takes its masters back after a reboot, unless an operator drained it', CPU_B
   };
   await reboot();
   expect([countMasters(), await client.drainedProxies()]).toEqual([1, []]);
+  await site.cluster.advance();
   await client.drainProxy('10.0.0.1:6001');
   await reboot();
   expect([countMasters(), await client.drainedProxies()]).toEqual([0, ['10.0.0.1:6001']]);
