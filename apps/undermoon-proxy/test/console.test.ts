@@ -108,6 +108,23 @@ it('shows the keys of all threads and the slow log of a Redis Cluster, only with
   expect(stdout + stderr).not.toContain(TOKEN);
 });
 
+it('hides key names without a token once ACL SETUSER has set a password', async () => {
+  await using redis = await startRedis();
+  await using program = startProgram(CLI, [redis.address, ...FREE_PORTS]);
+  const { address, api } = await readAddresses(program);
+  const urls = [`${api}/keys`, `${api}/slowlog`];
+  for (const url of urls) expect(await fetchStatus(url)).toBe(200);
+  await using client = await RawClient.connect(address);
+  await client.command('ACL', 'SETUSER', 'default', '>secret');
+  for (const url of urls) {
+    await until(
+      `${url} is refused`,
+      async () => (await fetchText(url)).includes('Key names are hidden'),
+      WAIT,
+    );
+  }
+});
+
 it('reports the outage of a master behind Sentinel, and rejects DNS rebinding', async () => {
   await using redis = await startRedis();
   await using sentinel = await startRedis({

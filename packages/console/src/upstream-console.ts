@@ -33,7 +33,7 @@ const HEADERS = {
 export interface UpstreamConsoleOptions {
   /** The `host:port` for HTTP. Port 0 selects a free port. */
   readonly address: string;
-  /** The token for the login, of at least 16 characters. Required beyond loopback. Default: every local user sees key names. */
+  /** The token for the login, of at least 16 characters. Required beyond loopback. Default: every local user sees key names, unless the proxy's clients must log in. */
   readonly token?: SecretSource | undefined;
   readonly logger?: Logger | undefined;
 }
@@ -55,7 +55,7 @@ export function createUpstreamConsole(options: UpstreamConsoleOptions): Upstream
   const token = loadToken(options);
   return {
     listen: async (proxy) => {
-      const collector = new UpstreamCollector(proxy);
+      const collector = new UpstreamCollector(proxy, token === null);
       const respond = createResponder(collector, token);
       try {
         const endpoint = await serveHttp(

@@ -10,21 +10,24 @@ const GRANT = { user: 'console', rules: '%R~* +umctl' };
 /** The part of a `ProxyServer` that the console uses. */
 export interface ObservedProxy {
   readonly url: string;
-  /** Serves a client that is already logged in. */
+  /** Serves a client, which a grant logs in. */
   handle(
     stream: Duplex,
-    options: { address: string; grant: { user: string; rules: string } },
+    options: { address: string; grant?: { user: string; rules: string } },
   ): void;
 }
 
-/** An in-process connection, which needs neither the password nor a certificate. It takes one query at a time. */
+/** An in-process connection. It takes one query at a time. */
 export class ProxyLink {
   readonly #proxy: ObservedProxy;
+  readonly #isAnonymous: boolean;
   #stream: Duplex | null = null;
   #settle: ((reply: RespValue | null) => void) | null = null;
 
-  constructor(proxy: ObservedProxy) {
+  /** @param isAnonymous Limits each query to the rights of a new client that has not logged in. */
+  constructor(proxy: ObservedProxy, isAnonymous: boolean) {
     this.#proxy = proxy;
+    this.#isAnonymous = isAnonymous;
   }
 
   /** Sends a subcommand of UMCTL, and rejects unless the reply is valid. */
@@ -36,7 +39,14 @@ export class ProxyLink {
       this.#stream?.push(encodeCommand(['UMCTL', ...args]));
     });
     clearTimeout(timer);
+    // An open connection would stay logged in after ACL SETUSER has set a password.
+    if (this.#isAnonymous) this.close();
     if (reply === null) throw new Error(`UMCTL ${args[0]} got no reply.`);
+    if (this.#isAnonymous && reply.type === 'error' && /^NO(?:AUTH|PERM)\b/.test(reply.value)) {
+      throw new Error(
+        'Key names are hidden, because clients must log in to see them. Start the console with a token (UNDERMOON_CONSOLE_TOKEN).',
+      );
+    }
     if (reply.type === 'error') throw new Error(`UMCTL ${args[0]} failed: ${reply.value}.`);
     const parsed = parse(getReplyText(reply) ?? '');
     if (!parsed.ok) throw new Error(parsed.message);
@@ -65,7 +75,7 @@ export class ProxyLink {
       if (this.#stream === stream) this.close();
     };
     stream.on('finish', onEnd).on('close', onEnd);
-    this.#proxy.handle(stream, { address: 'console', grant: GRANT });
+    this.#proxy.handle(stream, { address: 'console', ...(!this.#isAnonymous && { grant: GRANT }) });
     return stream;
   }
 }

@@ -39,11 +39,12 @@ export class UpstreamCollector {
   #report: ProxyReport | null = null;
   #readings = new Map<string, Reading>();
 
-  constructor(proxy: ObservedProxy) {
+  /** @param isAnonymous Set if the console has no login. It then shows key names only if the proxy shows them to anyone. */
+  constructor(proxy: ObservedProxy, isAnonymous: boolean) {
     this.#proxy = proxy;
     this.getView = this.#share((link) => this.#queryView(link));
-    this.getKeys = this.#share(queryKeys);
-    this.getSlowLog = this.#share((link) => querySlowLog(link, proxy.url));
+    this.getKeys = this.#share(queryKeys, isAnonymous);
+    this.getSlowLog = this.#share((link) => querySlowLog(link, proxy.url), isAnonymous);
     // A failure leaves a gap in the charts. An open page gets the error from its own request.
     this.#timer = setInterval(() => void this.getView().catch(() => null), IDLE_INTERVAL_MS);
   }
@@ -64,8 +65,8 @@ export class UpstreamCollector {
   }
 
   /** Each query has its own connection, so that one that waits for a frozen server does not delay the others. */
-  #share<T>(query: (link: ProxyLink) => Promise<T>): () => Promise<T> {
-    const link = new ProxyLink(this.#proxy);
+  #share<T>(query: (link: ProxyLink) => Promise<T>, isAnonymous = false): () => Promise<T> {
+    const link = new ProxyLink(this.#proxy, isAnonymous);
     const shared = new SharedQuery<T>();
     this.#links.push(link);
     return () => shared.get(performance.now(), INTERVAL_MS, () => query(link));
