@@ -10,10 +10,18 @@ const target = {
   repository: 'https://example.com/a/b',
 };
 
+function findBlockersOfVersion(version: string): string[] {
+  const image = `\${UNDERMOON_IMAGE:-${target.image}:0.1}`;
+  const source = JSON.stringify({ ...target, version, image });
+  return findReleaseBlockers({ ...target, tag: `v${version}` }, () => source);
+}
+
 it('accepts sources that agree with the target', () => {
-  expect(
-    findReleaseBlockers(target, () => JSON.stringify({ ...target, version: '0.0.1' })),
-  ).toEqual([]);
+  expect(findBlockersOfVersion('0.1.1')).toEqual([]);
+});
+
+it('reports a compose.yaml that still runs the previous minor version', () => {
+  expect(findBlockersOfVersion('0.2.0')).toEqual([expect.stringContaining(`${target.image}:0.2`)]);
 });
 
 it('reports another version, repository and image at once', () => {

@@ -10,11 +10,10 @@ export interface ReleaseTarget {
   readonly repository: string;
 }
 
-/** The files that name the image that users get by default. */
+/** The files that name the default image, and get its tag from the package's version. */
 const IMAGE_FILES = [
   'apps/undermoon-operator/charts/undermoon-operator/values.yaml',
   'apps/undermoon-operator/src/cli.ts',
-  'compose.yaml',
 ];
 
 /** Lists everything in the sources that contradicts the target, each with its fix. */
@@ -35,5 +34,9 @@ export function findReleaseBlockers(
     if (!readSource(file).includes(image))
       blockers.push(`${file} names another image. Change it to ${image}.`);
   }
+  const tagged = `${image}:${version.replace(/\.\d+$/, '')}`;
+  const defaults = readSource('compose.yaml').match(/(?<=UNDERMOON_IMAGE:-)[^}]+/g);
+  if (defaults?.every((each) => each === tagged) !== true)
+    blockers.push(`compose.yaml names another image. Change it to ${tagged}.`);
   return blockers;
 }
