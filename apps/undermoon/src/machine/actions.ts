@@ -205,8 +205,9 @@ function askToContinue(invocation: Invocation): (...warnings: string[]) => Promi
   return (...warnings) => requireConfirmation(invocation, [...warnings, 'Continue?'].join(' '));
 }
 
+/** The path is absolute, because in a directory such as /tmp, the pattern could match another user's program. */
 function formatInvitation({ name, token, expiresAt }: machine.Invitation): string {
-  return `Run this as root on each new machine, where you unpacked the archive. The token (${name}) is secret, and valid until ${formatTime(expiresAt)}:\n\n  undermoon-*/bin/${formatTokenCommand('join', token)}`;
+  return `Run this as root on each new machine, with the archive unpacked in your home directory. The token (${name}) is secret, and valid until ${formatTime(expiresAt)}:\n\n  ~/undermoon-*/bin/${formatTokenCommand('join', token)}`;
 }
 
 function formatEvent(event: machine.MachineEvent): string {

@@ -18,13 +18,16 @@ export async function installAndUninstall(site: Site): Promise<void> {
       dpkg --purge redis-server redis-tools etcd-server
       echo 'APT::Get::Assume-Yes "true"; Acquire::Retries "0";' >/etc/apt/apt.conf.d/offline
       test -z "$(type -p node undermoon redis-server etcd)"`);
-    for (const command of preparation) await machine.run(`cd; ${command}`);
+    // Any user could plant these.
+    await machine.run(`install -D /bin/false /tmp/undermoon-0/bin/undermoon
+      touch /tmp/undermoon-0-linux-x64.tar.gz`);
+    for (const command of preparation) await machine.run(`cd /tmp; ${command}`);
     const output = await site.add(
       machine,
-      `cd; ${join ?? init.replace('10.0.0.1', machine.address)}`,
+      `cd /tmp; ${join ?? init.replace('10.0.0.1', machine.address)}`,
     );
     join ??= output.split('\n').find((line) => line.endsWith(findJoinCommand(output)));
-    await machine.run('rm -r /root/undermoon-*');
+    await machine.run('rm -r /root/undermoon-* /tmp/undermoon-0*');
   }
   await site.waitUntilHealthy();
   assert.equal(await site.first.sendCommand('set greeting hello'), 'OK\n');
