@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 
 import { loadCommands } from './commands/all-commands.ts';
-import { suggestCommands } from './suggest-command.ts';
+import { findAdvice, suggestCommands } from './suggest-command.ts';
 
 const NAMES = (await loadCommands()).map(({ name }) => name);
 
@@ -21,4 +21,8 @@ it.each([
   [['backup'], 'delete', []],
 ])('after %j, takes "%s" for %j', (group, typed, names) => {
   expect(suggestCommands(NAMES, group, typed.split(' '))).toEqual(names);
+});
+
+it.each(['127.0.0.1:6379', 'rediss://cache'])('refers %s to undermoon-proxy', (word) => {
+  expect(findAdvice(word)).toContain('undermoon-proxy <host:port>');
 });

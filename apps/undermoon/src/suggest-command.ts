@@ -42,12 +42,16 @@ const ADVICE: readonly (readonly [guesses: string, advice: string])[] = [
   ),
 ];
 
+const SERVER_ADDRESS = /^(?:redis|valkey)s?:\/\/|^[^/]+:\d+$/;
+
 function lookUp(table: typeof SYNONYMS, word: string): string[] {
   return table.flatMap(([guesses, value]) => (guesses.split(' ').includes(word) ? value : []));
 }
 
 /** Returns how to do what `word` stands for without a command. */
 export function findAdvice(word: string): string | undefined {
+  if (SERVER_ADDRESS.test(word))
+    return 'To put a proxy in front of this server, run "undermoon-proxy <host:port> --console"';
   return lookUp(ADVICE, word.toLowerCase())[0];
 }
 

@@ -34,6 +34,10 @@ it('uses the only cluster, but never in place of a name or for a destructive com
   ])
     expect(await run(line, 1)).toContain('cluster prod not found');
   expect(await run('user delete demo', 2)).toContain('requires <user>');
+  expect(await run('user set demo off resetpass', 2)).toContain('requires <user>');
+  // The two spaces pass an empty name.
+  expect(await run('import  a.rdb', 2)).toContain('must be a cluster name');
+  expect(await run('upgrade --run true', 2)).toContain('requires <cluster>');
   expect(await run('backup init prod', 2)).toContain('requires <location>');
   for (const line of ['cluster delete', 'cluster convert', 'backup restore ./archive'])
     expect(await run(`${line} --yes`, 2)).toContain('requires <name>');

@@ -59,7 +59,10 @@ export function readSettings<D extends SettingDefinitions>(
   const needsValues = line.action === 'run' || line.action === 'print-config';
   const env = needsValues ? input.env : {};
   const variables = readEnvironment(env, definitions, program.obsolete);
-  const file = line.file !== null && needsValues ? readTomlFile(line.file, input.readFile) : null;
+  const file =
+    line.file !== null && needsValues
+      ? readTomlFile(line.file, input.readFile, program.argument)
+      : null;
 
   const values = new Map<string, SettingValue>();
   const sources = new Map<string, SettingSource>();

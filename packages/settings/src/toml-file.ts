@@ -1,6 +1,7 @@
 import { parse, TomlError } from 'smol-toml';
 import { getErrorCode, getErrorMessage } from '@undermoon/runtime';
 
+import type { Program } from './definition.ts';
 import { SettingsError } from './errors.ts';
 
 /** Reads a file as text. Throws an error with a Node.js code such as `ENOENT` on failure. */
@@ -16,8 +17,12 @@ export interface TomlFile {
  * Reads a TOML file. The `.toml` extension may be omitted.
  * @throws SettingsError if the file is missing, unreadable or invalid
  */
-export function readTomlFile(path: string, readFile: ReadFile): TomlFile {
-  const found = readWithOptionalExtension(path, readFile);
+export function readTomlFile(
+  path: string,
+  readFile: ReadFile,
+  argument?: Program['argument'],
+): TomlFile {
+  const found = readWithOptionalExtension(path, readFile, argument);
   const text = found.text.startsWith('\uFEFF') ? found.text.slice(1) : found.text;
   try {
     return { path: found.path, values: new Map(Object.entries(parse(text))) };
@@ -30,6 +35,7 @@ export function readTomlFile(path: string, readFile: ReadFile): TomlFile {
 function readWithOptionalExtension(
   path: string,
   readFile: ReadFile,
+  argument: Program['argument'],
 ): { path: string; text: string } {
   for (const candidate of path.endsWith('.toml') ? [path] : [path, `${path}.toml`]) {
     try {
@@ -42,8 +48,12 @@ function readWithOptionalExtension(
     }
   }
   // A bare word, such as "start" or "6380", was probably not meant as a file.
-  const advice = /^[^./]*$|:\d+$/.test(path)
-    ? '. The argument was read as a configuration file. There are no subcommands; see --help'
+  const isWord = argument ? !/\/|\.toml$/.test(path) : /^[^./]*$|:\d+$/.test(path);
+  const fix = argument
+    ? `For the ${argument.key}, pass <${argument.usage}>`
+    : 'There are no subcommands';
+  const advice = isWord
+    ? `. The argument was read as a configuration file. ${fix}; see --help`
     : '';
   throw new SettingsError({ code: 'FILE_NOT_FOUND', text: `file not found: ${path}${advice}` });
 }

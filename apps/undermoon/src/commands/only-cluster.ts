@@ -35,7 +35,7 @@ export async function fillInCluster(
   return { ...invocation, args: [...names, ...args] };
 }
 
-/** `Command.omitsCluster` for a path or URL. A bare word, unlike `./word`, counts as a cluster. */
+/** `Command.omitsCluster` for a path or URL. A bare word, unlike `./word`, counts as a cluster, and so does an empty variable. */
 export function startsWithLocation([first = '']: readonly string[]): boolean {
-  return parseClusterName(first) === null;
+  return first !== '' && parseClusterName(first) === null;
 }

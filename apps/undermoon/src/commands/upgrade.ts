@@ -25,14 +25,15 @@ const TIMEOUT_SECONDS_MAX = 86_400;
 /** `undermoon upgrade`. */
 export const UPGRADE_COMMAND: Command = {
   name: 'upgrade',
-  args: ['[cluster]'],
+  // Required, because a bare "undermoon upgrade" reads like a self-update, and would drain a proxy at once.
+  args: ['cluster'],
   summary: 'Perform a rolling restart of the proxies and Redis servers of a cluster.',
   details:
     'One at a time, each proxy is drained, restarted (by you or by --run), and undrained once its replicas are ' +
     'in sync. Clients are paused for a few milliseconds and see no errors. The upgrade stops at the first failure.\n' +
     'To resume it, run it again and list the finished proxies in --done. Spares are restarted last.\n' +
     'In a cluster without replicas, each master is first copied to a free server.\n' +
-    'Brokers and coordinators are not covered.',
+    'Brokers and coordinators are not covered. After "init" or "join", use "undermoon machine upgrade" instead.',
   flags: [
     {
       name: 'run',

@@ -142,6 +142,7 @@ async function changeUser(call: Call): Promise<number> {
     maxConnections: readLimit(invocation, 'max-connections'),
     maxCommandsPerSecond: readLimit(invocation, 'max-commands-per-second'),
   };
+  await checkUserName(call, options.user);
   const rules = readRules(invocation);
   const passwords = await readNewPasswords(invocation);
   if (
@@ -164,6 +165,17 @@ async function changeUser(call: Call): Promise<number> {
     }
   }
   return reportPending(pending);
+}
+
+/** If a user has the name of its cluster, "user set app off resetpass" must not create the user "off" instead. */
+async function checkUserName({ broker, invocation }: Call, user: string): Promise<void> {
+  if (!RULE.test(user)) return;
+  const cluster = readClusterName(invocation);
+  if ((await broker.users(cluster)).users.some(({ name }) => name === user)) return;
+  // The rule is not repeated, because it may be a password.
+  throw usage(
+    `user set requires <user> before the rules: undermoon user set ${cluster} <user> [...rules]`,
+  );
 }
 
 async function removeUser(call: Call): Promise<number> {

@@ -17,7 +17,7 @@ const GUESSES: readonly (readonly [guesses: string, flags: readonly string[]])[]
   ['cacert ca', ['tls-ca-file']],
   ['maxclients max-clients max-connections', ['clients-max', 'connections-max']],
   ['verbose debug quiet', ['log-level']],
-  ['metrics metrics-port', ['metrics-address <host:port>']],
+  ['metrics', ['metrics-address <host:port>']],
   ['ui web dashboard', ['console']],
   ['data data-dir dir directory', ['dir', 'storage-type']],
   ['masters size', ['shards']],
@@ -50,7 +50,8 @@ export function suggestFlag(
   const guess = GUESSES.filter(([guesses]) => guesses.split(' ').includes(word))
     .flatMap(([, flags]) => flags)
     .find((each) => forms.has(each));
-  const best = forms.has(word) ? word : (guess ?? findTypo(word, names));
+  const address = word.replace(/-(?:port|host)$/, '-address <host:port>');
+  const best = [word, address].find((each) => forms.has(each)) ?? guess ?? findTypo(word, names);
   const matches = best ? [best] : names.filter((name) => `-${name}-`.includes(`-${word}-`));
   if (matches.length === 0 || matches.length > 3) return '';
   return `, did you mean ${matches.map((name) => `--${name}`).join(' or ')}?`;
