@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-// Runs `npm start`, the test tiers, `coverage`, `image`, `archives` and `tarballs` on a machine with only Node.js and npm. Fetches pnpm (and, for
+// Runs `npm start`, `proxy`, the test tiers, `coverage`, `image`, `archives` and `tarballs` on a machine with only Node.js and npm. Fetches pnpm (and, for
 // UNDERMOON_NODE=24.21.0, that Node.js) from the npm registry into .tools/, installs from the lockfile, makes
 // sure that there is a Redis server, and then builds and runs. Later runs reuse these downloads.
 //
@@ -60,10 +60,10 @@ function runQuietly(command, args, env, failure) {
   if (result.status !== 0) fail(`${result.stdout}${result.stderr}\n${failure}`);
 }
 
-/** @param {NodeJS.ProcessEnv} env */
-function buildCommands(env) {
+/** @param {NodeJS.ProcessEnv} env @param {string} [projects] */
+function buildCommands(env, projects = 'tag:type:app') {
   note('building the commands');
-  const args = ['exec', 'nx', 'run-many', '-t', 'build', '-p', 'tag:type:app'];
+  const args = ['exec', 'nx', 'run-many', '-t', 'build', '-p', projects];
   runQuietly('pnpm', args, env, 'the build failed');
 }
 
@@ -155,6 +155,12 @@ function start(env, args) {
   runInPlace('node', [path.join(root, 'apps/undermoon/dist/cli.js'), 'up', ...args], env);
 }
 
+/** @param {NodeJS.ProcessEnv} env @param {string[]} args */
+function startProxy(env, args) {
+  buildCommands(env, 'undermoon-proxy');
+  runInPlace('node', [path.join(root, 'apps/undermoon-proxy/dist/cli.js'), ...args], env);
+}
+
 /** @param {NodeJS.ProcessEnv} env */
 function image(env) {
   const flags = ['--conditions=@undermoon/source', '--import', 'tsx'];
@@ -230,6 +236,7 @@ function hideExtraCertificates({ NODE_EXTRA_CA_CERTS, ...env }) {
 
 const [script, ...rest] = process.argv.slice(2);
 if (script === 'start') start(prepareWithRedis(), rest);
+else if (script === 'proxy') startProxy(prepare(), rest);
 else if (script === 'image') image(prepare());
 else if (script === 'archives') packArchives(prepare(), rest);
 else if (script === 'tarballs') packTarballs(prepare());
@@ -239,5 +246,5 @@ else if (script === 'test:long') await testLong(rest);
 else if (script === 'coverage') await measureCoverage(rest);
 else
   fail(
-    'usage: node tools/bootstrap/run.mjs start|test|test:full|test:long|coverage|image|archives|tarballs',
+    'usage: node tools/bootstrap/run.mjs start|proxy|test|test:full|test:long|coverage|image|archives|tarballs',
   );
