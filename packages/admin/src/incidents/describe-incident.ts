@@ -88,13 +88,22 @@ function describeCause(
   const hasProxy = specific.length > 0 ? nouns.has('proxy') : causes.some(isAftermath);
   if (hosts.length > 0 && (hasProxy || nouns.size > 1)) {
     const what = names.length > 0 ? listNames(names) : `proxy ${first.subject}`;
-    return { title: `Host ${hosts.join(' and ')} failed (${what})`, noun: 'it' };
+    const verb = isMaintenance(causes) ? 'went down during maintenance' : 'failed';
+    return { title: `Host ${hosts.join(' and ')} ${verb} (${what})`, noun: 'it' };
   }
   const master = causes.find(({ event }) => event.master !== undefined)?.event.master;
   if (names.length === 0 && master === undefined)
     return { title: `Proxy ${first.subject}${place} was reported as down`, noun: 'it' };
   const what = names.length > 0 ? listNames(names) : `master ${master}`;
   return { title: `${capitalize(what)}${place} failed`, noun: 'it' };
+}
+
+/** Every proxy involved was drained, as for a reboot, and the broker did not have to act. */
+function isMaintenance(causes: readonly Fact[]): boolean {
+  const own = causes.filter((fact) => fact.proxy !== null && isFailure(fact));
+  const isExpected = ({ name, isDrained }: Fact): boolean =>
+    isDrained === true && (name === 'proxy-down' || name.endsWith('_UNREACHABLE'));
+  return own.length > 0 && own.every(isExpected);
 }
 
 function describeSteps(facts: readonly Fact[]): string[] {

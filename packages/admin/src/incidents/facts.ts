@@ -25,6 +25,8 @@ export interface Fact {
   readonly proxy: string | null;
   readonly hosts: readonly string[];
   readonly shards: readonly number[];
+  /** Its proxy was drained when it started. */
+  isDrained?: boolean;
 }
 
 /** The problems of a component that does not respond, with the noun for it. */
@@ -73,11 +75,15 @@ export function listFacts(events: readonly TimelineEvent[]): Fact[] {
   const facts: Fact[] = [];
   const open = new Map<string, Fact>();
   const failed = new Map<string, Fact>();
+  const drained = new Set<string | null>();
   for (const event of events) {
     const { kind, problem, proxy, time } = event;
     const key = getProblemKey(event);
     const started = kind.startsWith('problem-') ? open.get(key) : undefined;
     const fact = started ?? toFact(event);
+    fact.isDrained ??= drained.has(fact.proxy);
+    if (kind === 'proxy-drained') drained.add(proxy);
+    else if (kind === 'proxy-undrained' || kind === 'proxy-removed') drained.delete(proxy);
     if (started === undefined) facts.push(fact);
     else started.events.push(event);
     if (kind === 'problem-started') open.set(key, fact);

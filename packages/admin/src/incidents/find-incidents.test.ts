@@ -133,6 +133,14 @@ it('tells one host with several components as one incident, and two hosts as two
   expect(incidents.flatMap((each) => each.events)).toHaveLength(events.length);
 });
 
+it('calls a drained host failed only if it is taken out of service', () => {
+  const proxy = 'a:1';
+  const reboot = [at(0, 'proxy-drained', { proxy }), ...during(5, 90, 'PROXY_UNREACHABLE', proxy)];
+  expect(tell(reboot).join()).toContain('Host a went down during maintenance');
+  expect(tell(reboot, at(60, 'proxy-failed', { proxy })).join()).toContain('Host a failed');
+  expect(tell(reboot, at(1, 'proxy-undrained', { proxy })).join()).toContain('Host a failed');
+});
+
 it('does not blame a host that has long been dead for what happens later', () => {
   const [, ...later] = tell(
     killHost(0, 'a', 1),

@@ -31,9 +31,12 @@ export function parseServerUsage(
     missesTotal: read('keyspace_misses'),
     hasAof: read('aof_enabled') === 1,
     save,
-    hasSaveError: ['aof_last_write_status', 'rdb_last_bgsave_status'].some(
-      (name) => fields.get(name) === 'err',
-    ),
+    hasSaveError:
+      ['aof_last_write_status', 'rdb_last_bgsave_status'].some(
+        (name) => fields.get(name) === 'err',
+      ) ||
+      // Redis schedules another rewrite if it has no AOF yet, and persists nothing meanwhile.
+      (fields.get('aof_last_bgrewrite_status') === 'err' && read('aof_rewrite_scheduled') === 1),
     ...(sizeBytes > 0 && time > 0 && { backlog }),
     ...(hasVectorWrites(fields) && { hasVectorWrites: true }),
   };
