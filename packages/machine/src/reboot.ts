@@ -125,7 +125,7 @@ async function resume(machine: Machine): Promise<void> {
  * A server that has started from a snapshot persists nothing until it has rewritten its AOF. It is then removed from
  * `ports`, because later rewrites are harmless.
  */
-async function checkAofs(
+export async function checkAofs(
   { host, admin, state }: Machine,
   ports: Set<number>,
 ): Promise<string | null> {
@@ -134,7 +134,7 @@ async function checkAofs(
     const address = `${state.address}:${port}`;
     const target = { address, socketPath: getRedisSocketPath(port), credentials };
     const info = await host.system.sendCommand(target, ['INFO', 'persistence']);
-    if (/^aof_rewrite_(?:in_progress|scheduled):1/m.test(info ?? ''))
+    if (/^(?:loading|aof_rewrite_(?:in_progress|scheduled)):1/m.test(info ?? ''))
       return `${address} has not written its AOF yet. If this lasts, check the disk space`;
     ports.delete(port);
   }

@@ -39,7 +39,13 @@ export async function installRelease(host: Host, release: Release): Promise<void
     await rename(temporary, target);
   };
   // A partial copy must not keep a disk full that Redis may share.
-  await host.step(`copy the release to ${directory}`, () => copy().finally(discard));
+  await host.step(`copy the release to ${directory}`, async () => {
+    try {
+      await copy();
+    } finally {
+      await discard();
+    }
+  });
 }
 
 /** Puts the `undermoon` command of an installed release on the `PATH`. */
