@@ -34,7 +34,8 @@ export function withArchive<T>(
   use: (command: string) => Promise<T>,
 ): Promise<T> {
   return runOnHost(options, ['archive'], async (host) => {
-    await openMachine(host);
+    // The command of the archive checks everything else.
+    await openMachine(host, { checksAddress: false });
     await deleteAbandoned(host);
     // /tmp may be in memory, or forbid running programs.
     const temporary = `${PATHS.releases}/unpacked-${process.pid}`;

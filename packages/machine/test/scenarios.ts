@@ -28,7 +28,9 @@ import {
 /** These scenarios compute for up to 15 seconds, which a busy machine multiplies. */
 export const CPU_BOUND = { timeout: 300_000 };
 
-const DATA = ['proxy', 'redis@7001', 'redis@7002', 'sync.timer'];
+/** Units that are active without a process, and so need no restart. */
+const IDLE = ['handover', 'sync.timer'];
+const DATA = ['proxy', 'redis@7001', 'redis@7002', ...IDLE].toSorted();
 const CONTROL = ['broker', 'coordinator', 'etcd', ...DATA];
 
 /** Runs `init` on one machine, and `join` on three. */
@@ -98,7 +100,7 @@ export async function interruptUpgrade(only?: readonly string[]): Promise<void> 
     ]);
   }
   const after = machines.flatMap(({ services }) => [...services.values()]);
-  const kept = before.filter(([name, service]) => name !== 'sync.timer' && after.includes(service));
+  const kept = before.filter(([name, service]) => !IDLE.includes(name) && after.includes(service));
   expect(kept).toEqual([]);
   expect(await site.cluster.broker.client.drainedProxies()).toEqual([]);
   const shards = site.cluster.broker.state().clusters.get('demo')?.shards;
@@ -165,7 +167,7 @@ export async function expectRotated(
     expect(state).toMatchObject({ bundle: { credentials } });
     expect([state!.rotation, state!.isRestarting]).toEqual([undefined, undefined]);
     expect(enabled).not.toContain('rotate');
-    services.delete('sync.timer');
+    for (const name of IDLE) services.delete(name);
     const inUse = JSON.stringify([trusts, ...services.values()]);
     expect(revoked.filter((value) => inUse.includes(value))).toEqual([]);
   }

@@ -75,9 +75,7 @@ async function findProxy(site: Site, { address }: Machine) {
 }
 
 function readEvents(site: Site, since: Date): Promise<string> {
-  return site.first.run(
-    `undermoon events --since ${since.toISOString()} --raw --limit 1000 --json`,
-  );
+  return site.first.run(`undermoon events --since ${since.toISOString()} --raw --json`);
 }
 
 /** Counts the full syncs that the running servers of these machines have served. */
