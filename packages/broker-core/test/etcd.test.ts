@@ -86,6 +86,24 @@ describe.skipIf(findEtcd() === null)(
       });
     });
 
+    test('tell the leader of an idle coordinator that polls a follower', async () => {
+      const etcd = await createEtcd();
+      const leader = await start(etcd);
+      await add(leader.client, 1);
+      const { broker } = await start(etcd);
+      const coordinator = createBrokerClient({
+        brokers: [broker.address],
+        reporterId: () => 'c1',
+        timeoutMs: 20_000,
+      });
+      clients.push(coordinator);
+      const poll = async (): Promise<string> => {
+        await coordinator.epoch();
+        return (await fetch(`${leader.broker.url}/metrics`)).text();
+      };
+      await expect.poll(poll, { timeout: 10_000 }).toMatch(/^undermoon_broker_coordinators 1$/m);
+    });
+
     test('hand over leadership immediately on a clean shutdown', async () => {
       const etcd = await createEtcd();
       const first = await start(etcd);

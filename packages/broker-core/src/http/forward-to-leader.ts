@@ -111,6 +111,9 @@ export class Forwarding {
       const ageMsMax = isDocumentForProxies(request) ? 0 : readAgeMsMax;
       if (access === 'read' || access === 'timed') await storage.refresh(ageMsMax);
       if (storage.writer.kind === 'self') return;
+      // The response is local, so that it never waits for a lost leader.
+      if (storage.writer.kind === 'other' && isCoordinatorPoll(request))
+        this.#send(request, storage.writer).catch(() => undefined);
       if (access === 'timed') return this.#readFromLeader(request, reply, storage.writer);
       if (access === 'write') return this.#forward(request, reply);
     });
@@ -258,6 +261,12 @@ const DOCUMENT_PATHS: ReadonlySet<string> = new Set([
 // A coordinator initializes a restarted proxy with what it reads, and stale roles could then cause split brain.
 function isDocumentForProxies({ headers, routeOptions }: FastifyRequest): boolean {
   return headers[REPORTER_HEADER] !== undefined && DOCUMENT_PATHS.has(routeOptions.url ?? '');
+}
+
+// An idle coordinator sends nothing else for seconds, and the leader must count it for the failure quorum.
+function isCoordinatorPoll({ headers, routeOptions }: FastifyRequest): boolean {
+  const isDirect = headers[FORWARDED_HEADER] === undefined;
+  return isDirect && REPORTER_HEADER in headers && routeOptions.url === BROKER_ROUTES.epoch.path;
 }
 
 function classifyAccess(request: FastifyRequest): Access {
