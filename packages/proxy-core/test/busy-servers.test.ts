@@ -1,7 +1,7 @@
 // Servers that are temporarily unresponsive because of a long-running command.
 import { encodeCommand } from '@undermoon/resp';
 import { RawClient, startRedis, toRedis7Wording } from '@undermoon/testkit';
-import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { createProxyServer, PRODUCTION_DEFAULTS } from './program-proxy.ts';
 import { ALL_SLOTS, setCluster, startFixture } from './fixture.ts';
 import {
@@ -43,6 +43,24 @@ test('completes a long script and the commands queued behind it', async () => {
   expect(await waiting.reply()).toMatchObject({ type: 'array' });
   await Promise.all([near, far, behind, waiting].map((client) => client.close()));
   await pair.stop();
+});
+
+test('keeps replying BUSY while it extends the timeout of a script', async () => {
+  using clock = startTickClock();
+  const options = { clock, backendTimeoutMs: TIMEOUT_MS, internalLimits: { briefWaitMs: 60_000 } };
+  const pair = await startStandalonePair(options, ['--busy-reply-threshold', '10']);
+  onTestFinished(() => pair.stop());
+  await using runner = await pair.connect(0);
+  await using other = await pair.connect(0);
+  const ping = async (): Promise<string> => replyToString(await other.command('PING')).slice(0, 4);
+  await runner.send(encodeCommand(['EVAL', 'while true do end', '1', 'b']));
+  await expect.poll(ping).toBe('BUSY');
+  const replies = new Set<string>();
+  const untilMs = clock.monotonicMs() + 2 * TIMEOUT_MS;
+  while (clock.monotonicMs() < untilMs) replies.add(await ping());
+  expect(replyToString(await other.command('SCRIPT', 'KILL'))).toBe('OK');
+  expect(replyToString(await runner.reply())).toMatch(/killed by user/i);
+  expect([...replies]).toEqual(['BUSY']);
 });
 
 describe.each(['standalone', 'cluster'] as const)('over the %s port', (port) => {
