@@ -221,7 +221,11 @@ export function readInteger(
 export function getOwnCommand({ env }: Invocation): string {
   if (env['npm_command'] === 'exec') return 'npx undermoon';
   const file = process.argv[1] ?? '';
-  return path.basename(file) === 'undermoon' ? 'undermoon' : `node ${path.relative('.', file)}`;
+  // The launcher of the release archive runs the script next to its Node.js.
+  const isRelease = file.startsWith(path.join(path.dirname(process.execPath), 'node_modules'));
+  return isRelease || path.basename(file) === 'undermoon'
+    ? 'undermoon'
+    : `node ${path.relative('.', file)}`;
 }
 
 /** Creates a usage error (exit code 2). */
