@@ -30,6 +30,8 @@ export interface Command extends CommandSyntax {
   /** Additional text for the command's own help page. */
   readonly details?: string;
   readonly examples: readonly string[];
+  /** A service runs it, so only `--help-all` lists it. */
+  readonly isAdvanced?: boolean;
   /** Checks whether ambiguous arguments start after `[cluster]`. Required with `rest`; otherwise their number decides. */
   readonly omitsCluster?: (args: readonly string[]) => boolean;
   /** Returns the exit code. */

@@ -9,7 +9,8 @@ const FIRST_STEPS = [
 
 /** Builds the help page of one command, of a group of commands, or of the whole program. */
 export function buildHelp(all: readonly Command[], topic: Topic, isFull: boolean): HelpPage {
-  const page = describeTopic(all, topic, isFull);
+  const listed = all.filter(({ isAdvanced }) => isFull || !isAdvanced);
+  const page = describeTopic(listed, topic, isFull);
   const flags = page.flags.filter(({ isAdvanced }) => isFull || !isAdvanced);
   if (flags.length < page.flags.length)
     flags.push({

@@ -173,6 +173,7 @@ export const MACHINE_COMMANDS: readonly Command[] = [
     summary: 'Renew certificates that are due. A timer runs this.',
     flags: [DRY_RUN_FLAG],
     examples: ['undermoon machine sync'],
+    isAdvanced: true,
     run: runLazily('sync'),
   },
   {
@@ -188,6 +189,7 @@ export const MACHINE_COMMANDS: readonly Command[] = [
       },
     ],
     examples: ['undermoon machine hook resume'],
+    isAdvanced: true,
     run: runLazily('hook'),
   },
   {
@@ -197,6 +199,7 @@ export const MACHINE_COMMANDS: readonly Command[] = [
     details: 'It records clean shutdowns. The units and compose.yaml use it.',
     flags: [],
     examples: ['undermoon machine wrapper'],
+    isAdvanced: true,
     run: runLazily('wrapper'),
   },
 ];
