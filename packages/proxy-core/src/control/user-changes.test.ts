@@ -33,8 +33,9 @@ class Fixture {
   installed: readonly ClusterUser[] = [];
   hasCoordinator = true;
   redis: RedisSettings = {};
+  readonly clock = { ...systemClock, monotonicMs: () => Date.now() };
   readonly changes = new UserChanges({
-    clock: { ...systemClock, monotonicMs: () => Date.now() },
+    clock: this.clock,
     logger: silentLogger,
     peers: new Connector({ tls: null, logger: silentLogger }),
     installUsers: async (users) => void (this.installed = users),
@@ -95,10 +96,16 @@ test('repeats a superseded change on the new users, and sends one request at a t
 });
 
 test('withdraws requests that time out, and limits how many can wait', async () => {
-  const { changes } = new Fixture().push('demo', {});
+  const { changes, clock } = new Fixture().push('demo', {});
+  // Fake timers take quadratic time.
+  const timers = new Map<() => void, number>();
+  clock.after = (delayMs, callback) => {
+    timers.set(callback, delayMs);
+    return () => void timers.delete(callback);
+  };
   const outcomes = Array.from({ length: 4097 }, () => changes.changeUsers(add('a')));
   expect(await outcomes.pop()).toMatchObject({ code: 'TRYAGAIN' });
-  vi.advanceTimersByTime(10_000);
+  for (const [callback, delayMs] of timers) if (delayMs <= 10_000) callback();
   for (const outcome of await Promise.all(outcomes)) {
     expect(outcome).toHaveProperty('message', expect.stringContaining('did not confirm'));
   }
