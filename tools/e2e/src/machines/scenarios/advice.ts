@@ -15,7 +15,8 @@ export async function changeAddresses(site: Site): Promise<void> {
   await site.add(first, getInitCommand(first));
   for (const key of KEYS) assert.equal(await first.sendCommand(`set ${key} kept`), 'OK\n');
   first.changeAddress();
-  await first.reboot();
+  await first.shutDown();
+  await first.boot();
   const status = await first.expectFailure('undermoon status', /no longer has the address/);
   await first.run(findAdvice(status));
   for (const key of KEYS) assert.equal(await first.sendCommand(`get ${key}`), 'kept\n');
