@@ -92,10 +92,10 @@ module.exports = {
       name: 'no-relative-cross-package',
       comment: 'import other packages by name, through their published entry points',
       severity: 'error',
-      // The broker's build also builds the console's page, with a script that is not published.
+      // The builds of the broker and the proxy also build the console's page, with a script that is not published.
       from: {
         path: '^(packages|apps|tools)/([^/]+)/',
-        pathNot: '^apps/undermoon-broker/tsup\\.config\\.ts$',
+        pathNot: '^apps/undermoon-(broker|proxy)/tsup\\.config\\.ts$',
       },
       to: {
         path: WORKSPACE,

@@ -1,6 +1,6 @@
 // A reboot is a drain with a grace period. systemd runs these steps, in the order that unit-files.ts gives them.
 // Safety depends on none of them: a machine that stops without a handover is failed over like any other.
-import type { MetaStore, StoredShard } from '@undermoon/broker-api';
+import type { MetaStore, StoredProxy } from '@undermoon/broker-api/client';
 import { getReplicaState, getSyncState } from '@undermoon/cluster-meta';
 import { getErrorMessage } from '@undermoon/runtime';
 
@@ -29,9 +29,11 @@ export interface RebootOptions extends MachineOptions {
   readonly graceMs?: number | undefined;
 }
 
+type StoredShard = NonNullable<ReturnType<MetaStore['clusters']['get']>>['shards'][number];
+
 /** What the broker knows about this machine. */
 interface Place {
-  readonly proxy: ReturnType<MetaStore['proxies']['get']>;
+  readonly proxy: StoredProxy | undefined;
   readonly isAsync: boolean;
   /** The shards in which it has a server, unless the cluster has no replicas. */
   readonly shards: readonly (StoredShard & { readonly own: StoredShard['master'] })[];
