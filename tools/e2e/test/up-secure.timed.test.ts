@@ -28,7 +28,8 @@ const SOURCE_PASSWORD = 'the-password-of-the-source';
 const KEYS = Array.from({ length: 100 }, (_, index) => `imported:${index}`);
 const SECRET_FILES = ['password', 'control-password', 'redis-password', 'broker-token'];
 
-// Each test builds on the previous ones.
+// Each test builds on the previous ones. They run alone, because next to other clusters this one misses its lease
+// renewals and the one-second probes of `status`.
 describe.skipIf(findOpenssl() === null)('undermoon up --secure', { timeout: 2 * STEP_MS }, () => {
   const captureBlocker = findCaptureBlocker();
   let capture: PacketCapture | null = null;
