@@ -23,8 +23,11 @@ import { readConfig } from './replication/server-queries.ts';
 /** The timeouts allow for one lost SYN, which is sent again after a second. */
 const LIMITS = { connectTimeoutMs: 1200, commandTimeoutMs: 1200, replyBytesMax: 4096 };
 const ANONYMOUS = { credentials: null, logins: null };
-/** Spreads the TLS handshakes, so that they do not delay clients. */
-const SPACING_MS = 5;
+/**
+ * A burst of TLS handshakes delays clients and lease renewals, so each check waits for the previous one. These limits
+ * keep silent targets from delaying the result.
+ */
+const PACING = { eachMs: 80, totalMs: 1300 };
 
 interface Contact {
   readonly reply: ControlResult;
@@ -44,9 +47,12 @@ export function handleCheckLinks(
   const isShared = standalone && getAddressHost(standalone) === getAddressHost(announceAddress);
   const standaloneAddress = isShared ? standalone : null;
   const [time, startedAt] = [clock.now(), clock.monotonicMs()];
-  const checks = targets.value.map(async (target, index) => {
-    await sleep(clock, index * SPACING_MS);
-    const first = await checkLink(state, target);
+  const waitMs = Math.min(PACING.eachMs, Math.floor(PACING.totalMs / targets.value.length));
+  let turn: Promise<unknown> = Promise.resolve();
+  const checks = targets.value.map(async (target) => {
+    const attempt = turn.then(() => checkLink(state, target));
+    turn = turn.then(() => Promise.race([attempt, sleep(clock, waitMs)]));
+    const first = await attempt;
     return first.error === null ? first : checkLink(state, target);
   });
   return Promise.all(checks).then((results) => {
