@@ -35,12 +35,14 @@ it('prints the version, and help for the program, a group and a command', async 
   );
 });
 
+const NAME_UNDER_NPX = 'npx undermoon';
+
 it.each([
   [['pu'], {}, 'undermoon: unknown command pu, did you mean:\n  undermoon up '],
   [
     ['cluster', 'status'],
     { npm_command: 'exec' },
-    'undermoon: unknown command cluster status, did you mean:\n  npx undermoon',
+    `undermoon: unknown command cluster status, did you mean:\n  ${NAME_UNDER_NPX} status `,
   ],
   [['--port', '1', 'status'], {}, 'undermoon: unknown option --port, did you mean --broker <url>?'],
   [['init', 'a', '--port', '1'], {}, 'undermoon: unknown option --port (an option of "up")'],
