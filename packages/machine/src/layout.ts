@@ -69,3 +69,6 @@ export function listDataDirectories(servers: number): string[] {
 /** In the order in which they start. */
 export const CONTROL_SERVICES = ['etcd', 'broker', 'coordinator'] as const;
 export type ControlService = (typeof CONTROL_SERVICES)[number];
+
+/** How long a machine that has shut down keeps its place by default. */
+export const REBOOT_GRACE_MINUTES = 10;

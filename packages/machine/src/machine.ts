@@ -30,6 +30,8 @@ import { renderUnits } from './unit-files.ts';
 const CERTIFICATE_DAYS = 90;
 /** A day before `undermoon status` would warn. */
 const RENEWAL_MS = 31 * 86_400_000;
+/** The wrapper enables the AOF just after the snapshot has loaded. If it stays off this long, an operator wants that. */
+const AOF_ENABLE_MS = 5000;
 export const ETCD_TLS: TlsOptions = {
   caFile: PATHS.etcdCa,
   certFile: PATHS.etcdCertificate,
@@ -275,6 +277,34 @@ export class Machine {
         return describeUnresponsive(service, address);
     }
     return null;
+  }
+
+  /**
+   * Creates a check that returns which Redis server has no AOF yet, or `null`. A server that has started from a snapshot
+   * persists nothing until its first rewrite has ended. Later rewrites are harmless, so each server has to pass only once.
+   */
+  createAofCheck(): () => Promise<string | null> {
+    const { system } = this.host;
+    const ports = new Set(this.redisPorts);
+    let offSince: number | undefined;
+    const isPending = (info: string): boolean => {
+      if (/^(?:loading|aof_rewrite_(?:in_progress|scheduled)):1/m.test(info)) return true;
+      if (!/^aof_enabled:0/m.test(info)) return false;
+      offSince ??= system.monotonicMs();
+      return system.monotonicMs() - offSince < AOF_ENABLE_MS;
+    };
+    return async () => {
+      const credentials = this.admin.credentials?.servers;
+      for (const port of ports) {
+        const address = `${this.state.address}:${port}`;
+        const target = { address, socketPath: getRedisSocketPath(port), credentials };
+        if (isPending((await system.sendCommand(target, ['INFO', 'persistence'])) ?? ''))
+          return `${address} has not written its AOF yet. If this lasts, check the disk space`;
+        ports.delete(port);
+        offSince = undefined;
+      }
+      return null;
+    };
   }
 
   /** Runs `systemctl` on a service of the control plane, and waits until it works. */

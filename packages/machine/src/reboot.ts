@@ -1,15 +1,14 @@
 // A reboot is a drain with a grace period. systemd runs these steps, in the order that unit-files.ts gives them.
 // Safety depends on none of them: a machine that stops without a handover is failed over like any other.
-import type { MetaStore, StoredProxy } from '@undermoon/broker-api/client';
+import type { StoredProxy, StoredShard } from '@undermoon/broker-api/client';
 import { getReplicaState, getSyncState } from '@undermoon/cluster-meta';
 import { getErrorMessage } from '@undermoon/runtime';
 
 import { MachineError, refuse } from './errors.ts';
 import { LONG_WAIT_MS, succeeds, type MachineOptions } from './host.ts';
-import { getRedisSocketPath } from './layout.ts';
+import { REBOOT_GRACE_MINUTES } from './layout.ts';
 import { openMachine, runOnHost, type Machine } from './machine.ts';
 
-const GRACE_MS = 600_000;
 const HANDOVER_MS = 60_000;
 const SETTLE_MS = 15_000;
 /** Outlasts the default `failover_max_loss`. */
@@ -29,8 +28,6 @@ export interface RebootOptions extends MachineOptions {
   readonly graceMs?: number | undefined;
 }
 
-type StoredShard = NonNullable<ReturnType<MetaStore['clusters']['get']>>['shards'][number];
-
 /** What the broker knows about this machine. */
 interface Place {
   readonly proxy: StoredProxy | undefined;
@@ -45,7 +42,7 @@ interface Place {
  */
 export function runRebootStep(options: RebootOptions): Promise<void> {
   return runOnHost(options, ['step', 'graceMs'], async (host) => {
-    const { step, graceMs = GRACE_MS } = options;
+    const { step, graceMs = REBOOT_GRACE_MINUTES * 60_000 } = options;
     if (step !== 'handover' && step !== 'detach' && step !== 'resume')
       throw new MachineError('INVALID_OPTION', 'expected the step handover, detach or resume');
     if (!(graceMs > 0 && graceMs <= 86_400_000))
@@ -97,7 +94,7 @@ async function detach(machine: Machine): Promise<void> {
 }
 
 async function resume(machine: Machine): Promise<void> {
-  const unsaved = new Set(machine.redisPorts);
+  const checkAofs = machine.createAofCheck();
   const takeBack = async (): Promise<string | null> => {
     const { proxy, shards } = await fetchPlace(machine);
     if (proxy?.drainedUntil === undefined) return null;
@@ -108,7 +105,7 @@ async function resume(machine: Machine): Promise<void> {
     const { proxyAddress, cluster } = proxy;
     return (
       (await machine.checkDataServices()) ??
-      (await checkAofs(machine, unsaved)) ??
+      (await checkAofs()) ??
       machine.withBroker(async (broker) => {
         // Only the drain keeps a reported proxy from being replaced.
         if ((await broker.failures()).includes(proxyAddress))
@@ -121,26 +118,6 @@ async function resume(machine: Machine): Promise<void> {
     );
   };
   await machine.host.retry('take the masters back', takeBack, LONG_WAIT_MS);
-}
-
-/**
- * A server that has started from a snapshot persists nothing until it has rewritten its AOF. It is then removed from
- * `ports`, because later rewrites are harmless.
- */
-export async function checkAofs(
-  { host, admin, state }: Machine,
-  ports: Set<number>,
-): Promise<string | null> {
-  const credentials = admin.credentials?.servers;
-  for (const port of ports) {
-    const address = `${state.address}:${port}`;
-    const target = { address, socketPath: getRedisSocketPath(port), credentials };
-    const info = await host.system.sendCommand(target, ['INFO', 'persistence']);
-    if (/^(?:loading|aof_rewrite_(?:in_progress|scheduled)):1/m.test(info ?? ''))
-      return `${address} has not written its AOF yet. If this lasts, check the disk space`;
-    ports.delete(port);
-  }
-  return null;
 }
 
 /** Gives up early if the brokers or the machines that share a shard are gone, as when all of them shut down. */

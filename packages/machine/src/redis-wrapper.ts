@@ -34,6 +34,7 @@ fingerprint() {
 
 # Sets run_id if the AOF has every write.
 shut_down() {
+  first_aof=$(compgen -G 'appendonlydir/temp-*.incr')
   run_id= source=aof info=$(call INFO)
   # If the next process may not load the AOF, it needs the snapshot that "save" asks for.
   if ! { has loading:0 && has aof_enabled:1 && [[ $settings == "$(read_settings)" ]]; }; then
@@ -49,6 +50,8 @@ shut_down() {
       sleep 0.1
     done
   fi
+  # An attempt to write the first AOF could fail between this check and the shutdown, so its result must be known.
+  if has aof_rewrite_in_progress:1 && { [[ $first_aof ]] || has aof_last_bgrewrite_status:err; }; then return; fi
   # Between attempts to write its first AOF, Redis reports it as enabled, and exits without it.
   if ! { has aof_enabled:1 && has aof_last_write_status:ok && has aof_rewrite_scheduled:0; }; then
     # On a full disk, a snapshot would fail and keep the server running.

@@ -1,7 +1,13 @@
 // The systemd units of a machine, as a pure function of its state. No unit requires another, so that one failure
 // never stops a second service.
 import type { ManagedFile } from './host.ts';
-import { CONTROL_SERVICES, getRedisSocketPath, listRedisUnits, PATHS } from './layout.ts';
+import {
+  CONTROL_SERVICES,
+  getRedisSocketPath,
+  listRedisUnits,
+  PATHS,
+  REBOOT_GRACE_MINUTES,
+} from './layout.ts';
 import { getCommand } from './release.ts';
 import { BACKUP_SANDBOX, COMMAND_SANDBOX, HOOK_SANDBOX, SERVER_SANDBOX } from './sandbox.ts';
 import type { MachineState } from './state.ts';
@@ -58,7 +64,7 @@ function renderRebootUnits(cli: string): ManagedFile[] {
   const hook = `-${cli} machine hook`;
   const common = `RemainAfterExit=yes\nTimeoutStopSec=2min\n${HOOK_SANDBOX}`;
   // A `resume` that is still waiting would undo the handover.
-  const handover = `Environment=GRACE_PERIOD=10m
+  const handover = `Environment=GRACE_PERIOD=${REBOOT_GRACE_MINUTES}m
 ExecStart=${hook} resume
 ExecStop=-/bin/sh -c 'test -z "$$MAINPID" || kill "$$MAINPID"'
 ExecStop=${hook} handover --grace \${GRACE_PERIOD}

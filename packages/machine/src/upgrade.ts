@@ -13,7 +13,6 @@ import { fetchCluster, findShortage, readCluster } from './growth.ts';
 import { LONG_WAIT_MS } from './host.ts';
 import { CONTROL_SERVICES, listDataUnits } from './layout.ts';
 import { openMachine, runOnHost, type Machine } from './machine.ts';
-import { checkAofs } from './reboot.ts';
 import { deleteReleases, installRelease, linkCommand } from './release.ts';
 import { requirePrograms, type ProgramOptions } from './requirements.ts';
 import type { MachineState, Programs } from './state.ts';
@@ -118,8 +117,7 @@ async function restartProxy(machine: Machine): Promise<void> {
       await host.retry('wait for the proxy and its Redis servers', () =>
         machine.checkDataServices(),
       );
-      const unsaved = new Set(machine.redisPorts);
-      await host.retry('wait for their AOFs', () => checkAofs(machine, unsaved), LONG_WAIT_MS);
+      await host.retry('wait for their AOFs', machine.createAofCheck(), LONG_WAIT_MS);
     },
     onProgress: ({ step }) => {
       const text = PROXY_STEPS[step];

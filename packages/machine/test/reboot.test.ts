@@ -52,9 +52,17 @@ it('counts as rebooting until its AOFs are complete', CPU_BOUND, async () => {
   await runStep(site, first, 'handover');
   const removal = site.run(first, (options) => removeMachine({ ...options, address: '10.0.0.2' }));
   await expect(removal).rejects.toThrow('10.0.0.1 is rebooting');
+  site.cluster.lacksAofUntilMs = site.scheduler.nowMs + 3000;
   site.cluster.rewritesUntilMs = site.scheduler.nowMs + 30_000;
   await runStep(site, first, 'resume');
   expect(site.scheduler.nowMs).toBeGreaterThanOrEqual(site.cluster.rewritesUntilMs);
+});
+
+it('resumes although an operator has disabled the AOFs', CPU_BOUND, async () => {
+  const [site, first] = await createCluster();
+  await runStep(site, first, 'handover');
+  site.cluster.lacksAofUntilMs = Infinity;
+  await expect(runStep(site, first, 'resume')).resolves.toBeUndefined();
 });
 
 it('keeps the quorum of two machines while a master needs the broker', CPU_BOUND, async () => {

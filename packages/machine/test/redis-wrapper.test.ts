@@ -111,6 +111,18 @@ it('names none if the first AOF was still to be written', SLOW, async () => {
   expect((await start(directory)).cleanRuns).toEqual(new Set());
 });
 
+it('lets the first AOF be written before it stops', SLOW, async () => {
+  const directory = createDirectory();
+  const first = await start(directory);
+  await first.client.command('CONFIG', 'SET', 'appendonly', 'no', 'rdb-key-save-delay', '1000000');
+  await first.client.command('SET', 'key', 'kept');
+  await first.client.command('CONFIG', 'SET', 'appendonly', 'yes');
+  await first.stop();
+  const { client, cleanRuns } = await start(directory);
+  expect(cleanRuns).toEqual(new Set([first.runId]));
+  expect(getReplyText(await client.command('GET', 'key'))).toBe('kept');
+});
+
 it('lets a replica continue with a partial sync, and with its AOF', SLOW, async () => {
   await using server = await startRedis({ args: ['--repl-diskless-sync-delay', '0'] });
   await using master = await RawClient.connect(server.address);

@@ -18,6 +18,7 @@ export type {
 } from '../contract/failures.ts';
 export { LINK_SOURCES_MAX } from '../contract/links.ts';
 export type { ClientOutage, MetaSnapshot, MetaStore, StoredProxy } from '../contract/meta-store.ts';
+export type { StoredShard } from '../contract/stored-cluster.ts';
 export type { ClusterPlan } from '../contract/migrations.ts';
 export type { NewProxy, ProxyReplies, RelayedReply } from '../contract/proxies.ts';
 export { REBALANCE_LIMITS } from '../contract/rebalance.ts';

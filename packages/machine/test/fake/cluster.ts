@@ -41,6 +41,8 @@ export class FakeCluster {
   usedBytes = 2 ** 20;
   /** Until then, the servers are rewriting their AOFs. */
   rewritesUntilMs = 0;
+  /** Until then, their AOFs are disabled. */
+  lacksAofUntilMs = 0;
   /** Until then, a master that has lost its replicas keeps them as lagging. */
   lagsUntilMs = 0;
   readonly #keys = new Map<string, string>();

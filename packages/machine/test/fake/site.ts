@@ -400,6 +400,7 @@ export class Site {
       },
       sendCommand: async ({ address, credentials }, args) => {
         const port = getAddressPort(address);
+        if (args[0] === 'INFO' && scheduler.nowMs < cluster.lacksAofUntilMs) return 'aof_enabled:0';
         if (args[0] === 'INFO')
           return `aof_rewrite_in_progress:${Number(scheduler.nowMs < cluster.rewritesUntilMs)}`;
         beforeRequest(`${args[0]} on port ${port}`);
