@@ -35,14 +35,14 @@ it('finds no outage if one of the brokers responds, if only at the second attemp
 });
 
 it.each([
-  [[NO_STORAGE], NO_STORAGE],
-  [[], describeUnreachableBroker('it cannot access its storage')],
-])('reports a broker without its storage once if it lists %j', async (problems, expected) => {
+  [[NO_STORAGE], 'cannot access its storage'],
+  [[], 'is overloaded or cannot access its storage'],
+])('reports a broker without its storage once if it lists %j', async (problems, reason) => {
   const broker = await startBroker(Infinity, problems);
   expect(await findBrokerOutage({ broker, timeoutMs })).toEqual({
-    reason: 'cannot access its storage',
+    reason,
     hasReports: true,
-    problems: [expected],
+    problems: [problems[0] ?? describeUnreachableBroker(`it ${reason}`)],
     proxies: [],
   });
 });

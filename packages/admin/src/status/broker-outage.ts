@@ -45,7 +45,10 @@ export interface BrokerOutageOptions extends Pick<AdminOptions, 'token' | 'crede
 /** What is known while no broker is available. */
 export interface BrokerOutage {
   /** What is wrong with the broker, as the predicate of a sentence. */
-  readonly reason: 'is unavailable' | 'cannot access its storage';
+  readonly reason:
+    | 'is unavailable'
+    | 'cannot access its storage'
+    | 'is overloaded or cannot access its storage';
   /** False if neither a broker nor a proxy has reported, so that the state of the clusters is unknown. */
   readonly hasReports: boolean;
   /** Includes those of a broker that has lost only its storage, whose codes may be those of another version. */
@@ -146,7 +149,10 @@ function describeOutage(
   proxies: readonly SurveyedProxy[],
   installation: string | undefined,
 ): BrokerOutage {
-  const reason = relayed === null ? 'is unavailable' : 'cannot access its storage';
+  const cause = lacksStorage(relayed)
+    ? 'cannot access its storage'
+    : 'is overloaded or cannot access its storage';
+  const reason = relayed === null ? 'is unavailable' : cause;
   // The broker's own list may be a moment older than the outage.
   const own = [...findDownSlots(proxies), describeUnreachableBroker(`it ${reason}`)].filter(
     ({ code }) => !relayed?.some((other) => other.code === code),
