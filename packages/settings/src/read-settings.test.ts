@@ -163,6 +163,13 @@ describe('the file', () => {
     expect(error.message).toBe('file not found: a.toml');
   });
 
+  it.each([':secret@host', 'redis//me:secret@host'])(
+    'is reported without the password in %s',
+    (path) => {
+      expect(refusal({ argv: [path] }).message).toMatch('file not found: (redacted)@host');
+    },
+  );
+
   it.each([
     ['EISDIR', 'cannot read a.toml: it is a directory'],
     ['EACCES', 'cannot read a.toml: permission denied'],

@@ -55,7 +55,9 @@ function readWithOptionalExtension(
   const advice = isWord
     ? `. The argument was read as a configuration file. ${fix}; see --help`
     : '';
-  throw new SettingsError({ code: 'FILE_NOT_FOUND', text: `file not found: ${path}${advice}` });
+  // It may be a mistyped URL with a password.
+  const shown = path.replace(/^.*:.*@/s, '(redacted)@');
+  throw new SettingsError({ code: 'FILE_NOT_FOUND', text: `file not found: ${shown}${advice}` });
 }
 
 function describeReadError(code: string, error: unknown): string {
