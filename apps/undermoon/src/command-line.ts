@@ -156,7 +156,7 @@ function explainUnknownCommand(
     if (advice !== undefined && words[0] !== 'proxy') return `${title}. ${advice}`;
     return `${title}; ${words.length > 0 ? describeGroup(words, commands) : 'see "undermoon --help"'}`;
   }
-  const self = env['npm_command'] === 'exec' ? 'npx undermoon' : 'undermoon';
+  const self = isRunByNpx(env) ? 'npx undermoon' : 'undermoon';
   const width = Math.max(...matches.map((command) => formatUsage(command).length));
   const lines = matches.map(
     (each) => `  ${self} ${formatUsage(each).padEnd(width)}  # ${each.summary}`,
@@ -219,9 +219,13 @@ export function readInteger(
   );
 }
 
+function isRunByNpx(env: Invocation['env']): boolean {
+  return env['npm_command'] === 'exec';
+}
+
 /** Returns the prefix of suggested commands. With `npx` or `npm start`, `undermoon` is not in PATH. */
 export function getOwnCommand({ env }: Invocation): string {
-  if (env['npm_command'] === 'exec') return 'npx undermoon';
+  if (isRunByNpx(env)) return 'npx undermoon';
   const file = process.argv[1] ?? '';
   // The launcher of the release archive runs the script next to its Node.js.
   const isRelease = file.startsWith(path.join(path.dirname(process.execPath), 'node_modules'));
