@@ -103,19 +103,24 @@ jobs:
         with:
           context: tools/e2e/src/image
           platforms: linux/amd64,linux/arm64
-          tags: ${{ steps.metadata.outputs.tags }}
+          tags: ${{ env.IMAGE }}:candidate
           labels: ${{ steps.metadata.outputs.labels }}
           push: true
       - name: Run the image on both architectures
         run: |
           for platform in linux/amd64 linux/arm64; do
-            docker run --rm --pull always --platform "$platform" "$IMAGE:${GITHUB_REF_NAME#v}" undermoon --version
+            docker run --rm --pull always --platform "$platform" "$IMAGE:candidate" undermoon --version
           done
       - uses: actions/attest-build-provenance@v3
         with:
           subject-name: ${{ env.IMAGE }}
           subject-digest: ${{ steps.image.outputs.digest }}
           push-to-registry: true
+      - name: Tag the image
+        run: for tag in $TAGS; do docker buildx imagetools create --tag "$tag" "$IMAGE@$DIGEST"; done
+        env:
+          DIGEST: ${{ steps.image.outputs.digest }}
+          TAGS: ${{ steps.metadata.outputs.tags }}
 
       - name: Publish the packages
         # Without the token, npm uses trusted publishing.
