@@ -57,8 +57,8 @@ function isInternal({ args, client, clientName }: SlowEntry): boolean {
   return (
     isHousekeeping(args[0] ?? '') ||
     isHousekeeper(clientName) ||
-    // Older servers do not name the caller of a script's command. The script of a client has an entry of its own.
-    (client.startsWith('?') && /^(?:SCAN|MEMORY|TYPE)$/.test(args[0] ?? '')) ||
+    // Redis shows the caller of a script's command as "?:0" or not at all. The script of a client has an entry of its own.
+    ((client === '' || client.startsWith('?')) && /^(?:SCAN|MEMORY|TYPE)$/.test(args[0] ?? '')) ||
     args.some((arg) => RESERVED_NAME.test(arg))
   );
 }
