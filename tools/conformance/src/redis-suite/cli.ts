@@ -210,6 +210,10 @@ async function runAgainst(
         timeLimitMs: unitSeconds * 1000,
       });
       if (report.stalledAt === null || stalled.length === STALLED_MAX) return report;
+      const failure = report.failed.find((text) => text.startsWith(`${report.stalledAt} in `));
+      console.error(
+        `${unit}: starting again without "${report.stalledAt}": ${failure ?? 'timed out'}`,
+      );
       stalled.push(report.stalledAt);
     } finally {
       await target.stop();
