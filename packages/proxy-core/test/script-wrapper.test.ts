@@ -42,7 +42,7 @@ describe.each([
   { name: 'Redis', engine: undefined },
   { name: 'Redis 8', engine: findRedis8() },
   { name: 'Valkey', engine: findValkey() },
-])('$name', ({ name, engine }) => {
+])('$name', ({ engine }) => {
   describe.skipIf(engine === null)('behind two proxies', () => {
     let redis: RedisServer[];
     let proxies: ProxyServer[];
@@ -99,7 +99,8 @@ describe.each([
         ['FCALL', 'fail', '1', key],
       ]);
       // Valkey leaves out the digest, but the wrapper does not.
-      const omitted = name === 'Valkey' ? /(?<= script: )\w+, / : '';
+      const isValkey = (await send(direct, 'INFO', 'server')).includes('valkey_version');
+      const omitted = isValkey ? /(?<= script: )\w+, / : '';
       const replies = (await pipeline(client, ...commands)).map((reply) =>
         reply.replace(omitted, ''),
       );
