@@ -171,9 +171,9 @@ async function expectCorrect(
   archive = testbed.archivers.archive,
 ): Promise<readonly Mark[]> {
   const { writes, database } = testbed;
-  const findLast = (times: readonly number[]): number =>
-    Math.max(...times.filter((time) => time <= (at ?? Infinity)));
-  const pointTime = findLast(archive.listPointTimes());
+  const pointTime = Math.max(
+    ...archive.listPointTimes().filter((time) => time <= (at ?? Infinity)),
+  );
   const allowStale = at !== undefined && at - pointTime > POINT_AGE_MAX_MS;
   if (allowStale)
     await expect(compareExport(archive, writes, { at })).rejects.toMatchObject({ code: 'STALE' });
@@ -183,10 +183,13 @@ async function expectCorrect(
   // A crash makes the states on its shard uncertain, and another database than 0 has no other shard.
   if (database === 0 || !writes.isNearCrash(allowStale ? at : pointTime))
     expect(exactGroups).toBeGreaterThan(GROUPS.length / 3);
-  const times = marks.map(({ time }) => time);
-  if (allowStale)
-    expect(findLast(times)).toBe(findLast(archive.listMarks().map(({ time }) => time)));
-  else expect(new Set(times)).toEqual(new Set([pointTime]));
+  if (allowStale) {
+    // With two archivers, the last round by sequence need not be the last by time.
+    const rounds = archive
+      .listMarks()
+      .flatMap(({ time, sequence }) => (time <= at ? sequence : []));
+    expect(Math.max(...marks.map(({ sequence }) => sequence))).toBe(Math.max(...rounds));
+  } else expect(new Set(marks.map(({ time }) => time))).toEqual(new Set([pointTime]));
   return marks;
 }
 
