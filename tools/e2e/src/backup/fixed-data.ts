@@ -2,6 +2,8 @@ import { createHash } from 'node:crypto';
 import type { Redis } from 'ioredis';
 import { getGroupKeys, GROUPS, REFERENCE_EXPIRY } from './recorded-writes.ts';
 
+/** Valkey 9.1 takes a key named `fields` for the keyword of `HSETEX`. */
+const HASH_KEY = '{fields}:hash';
 const FIELD_TTL_MS = 30_000;
 const LIBRARY = "#!lua name=shop\nredis.register_function('answer', function() return 42 end)";
 
@@ -10,7 +12,7 @@ const STATIC_VALUES = Array.from({ length: 500 }, (_, index) =>
   createHash('shake128', { outputLength: 3000 }).update(`${index}`).digest('base64'),
 );
 
-/** Returns the database of the key `fields`. Only a cluster with data in database 0 has a second one. */
+/** Returns the database of `HASH_KEY`. Only a cluster with data in database 0 has a second one. */
 export function getFieldsDatabase(database: number): number {
   return database === 0 ? 3 : database;
 }
@@ -37,7 +39,7 @@ export async function writeFixedData(
 ): Promise<void> {
   // Redis 7.0 has no TTLs on fields.
   const callIfKnown = (name: string, ...args: (string | number)[]): Promise<unknown> =>
-    client.call(name, 'fields', ...args).catch((error: unknown) => {
+    client.call(name, HASH_KEY, ...args).catch((error: unknown) => {
       if (!/unknown command/i.test(String(error))) throw error;
     });
   await writeStaticKeys(client, database);
@@ -46,11 +48,11 @@ export async function writeFixedData(
   );
   await client.function('LOAD', LIBRARY);
   await client.select(getFieldsDatabase(database));
-  await client.hset('fields', 'a', 1, 'b', 1);
+  await client.hset(HASH_KEY, 'a', 1, 'b', 1);
   await callIfKnown('HPEXPIRE', FIELD_TTL_MS, 'FIELDS', 1, 'a');
   await takeSnapshots();
   await callIfKnown('HPEXPIRE', FIELD_TTL_MS, 'FIELDS', 1, 'b');
-  for (const field of ['a', 'b']) await client.hincrby('fields', field, 1);
+  for (const field of ['a', 'b']) await client.hincrby(HASH_KEY, field, 1);
   await callIfKnown('HPERSIST', 'FIELDS', 2, 'a', 'b');
 }
 
@@ -61,7 +63,7 @@ export async function checkFixedData(client: Redis, database: number): Promise<s
   const wrong = values.filter((value, index) => value !== STATIC_VALUES[index]).length;
   const answer = await client.fcall('answer', 0).catch(String);
   await client.select(getFieldsDatabase(database));
-  const fields = (await client.hmget('fields', 'a', 'b')).join();
+  const fields = (await client.hmget(HASH_KEY, 'a', 'b')).join();
   await client.select(database);
   return [
     ...(wrong === 0 ? [] : [`${wrong} static keys are wrong`]),
