@@ -207,6 +207,20 @@ describe('one proxy', () => {
     expect(await pipeline(client, 'UNWATCH', 'WATCH app:{b}', read)).toEqual(['OK', 'OK', DENIED]);
   });
 
+  test('a script is confined for its own database after the WATCH connection is lost', async () => {
+    const { server, client } = await start();
+    await pipeline(client, 'SELECT 1', 'WATCH a');
+    const [, id] = /id=(\d+) .* cmd=watch /.exec(await ask(server, 'CLIENT LIST')) ?? [];
+    expect(await ask(server, `CLIENT KILL ID ${id}`)).toBe('1');
+    // Whether or not the read fails, the proxy has noticed the loss when it replies.
+    await pipeline(client, 'GET a', 'SELECT 0');
+    const script = "redis.pcall('SELECT',2)return(redis.call('INCR',KEYS[1]))";
+    expect(await query(client, `EVAL ${script} 1 a`)).toBe('1');
+    expect(await listDatabases(server)).toEqual(['db0:keys=1']);
+    expect(await query(client, 'PUBLISH channel x')).toBe('0');
+    expect((await pipeline(client, 'MULTI', 'INCR a', 'EXEC')).at(-1)).toMatch(/^null/);
+  });
+
   test('idle connections are closed, and opened again on demand', async () => {
     const { proxy, server, client } = await start({ internalLimits: { dedicatedIdleMs: 100 } });
     const commands = ['INCR app:{b}', `${CALL} incr app:{b}`];

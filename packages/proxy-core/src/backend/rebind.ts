@@ -28,8 +28,9 @@ export function rebind(
   getControl: () => BackendConnection,
 ): void {
   const { binding: from, options } = connection;
-  if (from === to || connection.state === 'closed') return;
+  // Even if it is closed, because the binding decides how a script is confined.
   connection.binding = to;
+  if (from === to || connection.state === 'closed') return;
   const send = (args: readonly string[], explain: typeof checkBind): void =>
     confirm(connection, (done) =>
       sendOnce(connection, args, (text) => done(explain(toError(text)))),

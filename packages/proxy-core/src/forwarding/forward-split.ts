@@ -82,8 +82,7 @@ export function forwardSplit(
     else {
       const master = by.groups[target]!;
       const group = findReadReplica(client, master) ?? master;
-      const isLost = client.watching?.connection.state === 'closed';
-      const backend = isLost ? client.getBackend(group) : connectionFor(client, group);
+      const backend = connectionFor(client, group);
       const isSent =
         sendPart?.(backend, { bytes: block.bytes, start, end }) === true ||
         forwardOver(client, backend, block.bytes, start, end, count, false);
