@@ -21,6 +21,16 @@ export interface KnownDifference {
 
 const LIKE_REDIS_7 = 'The proxy replies like Redis 7.2, whichever servers it has.';
 
+const NOSCRIPT_WORDING: KnownDifference = {
+  name: "a restricted user's unknown script",
+  reason: LIKE_REDIS_7,
+  servers: ['valkey'],
+  request: /evalsha/i,
+  ours: /-NOSCRIPT No matching script\. Please use EVAL/,
+  theirs: /-NOSCRIPT No matching script\.\r/,
+  example: [LOGIN, ['EVALSHA', '0'.repeat(40), '1', 'b']],
+};
+
 /** Differences that apply to both ports. */
 const COMMON_DIFFERENCES: readonly KnownDifference[] = [
   {
@@ -186,6 +196,11 @@ const STANDALONE_DIFFERENCES: readonly KnownDifference[] = [
     theirs: /^/,
     example: [['EVAL', "return redis.call('GET', ARGV[1])", '1', 'a', 'b']],
   },
+  {
+    ...NOSCRIPT_WORDING,
+    name: 'an unknown script',
+    example: [['EVALSHA', '0'.repeat(40), '1', 'b']],
+  },
 ];
 
 const DENIAL_WORDING: KnownDifference = {
@@ -196,16 +211,6 @@ const DENIAL_WORDING: KnownDifference = {
   ours: /^-NOPERM this user has no permissions/,
   theirs: /^-NOPERM /,
   example: [LOGIN, ['STRLEN', 'a']],
-};
-
-const NOSCRIPT_WORDING: KnownDifference = {
-  name: "a restricted user's unknown script",
-  reason: LIKE_REDIS_7,
-  servers: ['valkey'],
-  request: /evalsha/i,
-  ours: /-NOSCRIPT No matching script\. Please use EVAL/,
-  theirs: /-NOSCRIPT No matching script\.\r/,
-  example: [LOGIN, ['EVALSHA', '0'.repeat(40), '1', 'b']],
 };
 
 const COMPILE_ERROR: KnownDifference = {
