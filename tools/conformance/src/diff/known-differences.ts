@@ -201,6 +201,15 @@ const STANDALONE_DIFFERENCES: readonly KnownDifference[] = [
     name: 'an unknown script',
     example: [['EVALSHA', '0'.repeat(40), '1', 'b']],
   },
+  {
+    name: 'the digest in the error of a guarded script',
+    reason: LIKE_REDIS_7,
+    servers: ['valkey'],
+    request: /eval/i,
+    ours: / script: [\da-f]{40}, on @user_script/,
+    theirs: / script: on @user_script/,
+    example: [['EVAL', "return redis.call('NOSUCHCOMMAND', KEYS[1])", '1', 'a']],
+  },
 ];
 
 const DENIAL_WORDING: KnownDifference = {
