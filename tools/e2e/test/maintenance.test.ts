@@ -4,6 +4,7 @@ import { readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import path from 'node:path';
+import { getStatus } from '@undermoon/admin';
 import { slotTags, until } from '@undermoon/testkit';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { requestBroker, clusterDocument } from '../src/broker-http.ts';
@@ -39,6 +40,11 @@ function undermoon(...argv: readonly string[]): Promise<ToolRun> {
     cwd: running().directory,
     env: UNCACHED_ENV,
   });
+}
+
+async function expectNothingCritical(): Promise<void> {
+  const { code, stdout } = await undermoon('status');
+  expect(code, stdout).toBe(0);
 }
 
 const listKeys = (label: string): readonly string[] =>
@@ -143,7 +149,7 @@ it('a broker with stale or missing metadata recovers it from the proxies', async
   expect(rolesOf((await clusterDocument(brokerUrl, 'demo')).nodes)).toEqual(rolesOf(nodes));
   await untilHealthy(cluster, HEALTHY_MS);
   expect(await missing('since')).toEqual([]);
-  expect((await undermoon('status')).code).toBe(0);
+  await expectNothingCritical();
 }, 240_000);
 
 it('status reports a blocked failover and exits with code 3 until the last owner returns', async () => {
@@ -173,5 +179,8 @@ it('status reports a blocked failover and exits with code 3 until the last owner
   await until('all keys are served again', areAllThere, { timeoutMs: HEALTHY_MS });
   const isOver = async (): Promise<boolean> => !(await isBlocked());
   await until('no failover is blocked', isOver, { timeoutMs: HEALTHY_MS });
-  expect((await undermoon('status')).code).toBe(0);
+  // Unlike the command, the library starts before the proxy's cached probe of the outage expires.
+  const { problems } = await getStatus({ broker: brokerUrl });
+  expect(problems.filter(({ severity }) => severity === 'critical')).toEqual([]);
+  await expectNothingCritical();
 }, 240_000);

@@ -51,7 +51,8 @@ export async function measureService({ broker, access, signal }: Context): Promi
     );
     const measured = { ...snapshot, proxies, deployment, service };
     const mayPass = Date.now() - startedAt < CONFIRM_MS && isChangingRoles(measured);
-    if (round === ROUNDS_MAX || !(tracker.isPending || mayPass)) return measured;
+    const mayBeOver = round === 1 && mayBeCached(service);
+    if (round === ROUNDS_MAX || !(tracker.isPending || mayPass || mayBeOver)) return measured;
     await sleep(RETRY_MS, signal);
     throwIfAborted(signal);
     [snapshot] = await Promise.all([takeSnapshot(broker, route), fetchBrokerView(tracker, broker)]);
@@ -76,6 +77,11 @@ export async function measureWithoutBroker(
     if (round === ROUNDS_MAX || !tracker.isPending) return service;
     await delay(RETRY_MS);
   }
+}
+
+/** A proxy may repeat the result of the broker's last probe, which would seem to confirm an outage that has ended. */
+function mayBeCached({ clusters }: Service): boolean {
+  return clusters.some(({ failures }) => failures.some(({ isPortDown }) => !isPortDown));
 }
 
 function isChangingRoles(snapshot: Snapshot): boolean {
