@@ -160,6 +160,7 @@ test('kills a script in a database other than 0', async () => {
   // This needs a new connection, whose SELECT the server rejects.
   await other('HELLO', '3');
   expect(await other('GET', 'key')).toMatch(/^-BUSY/);
+  await expect.poll(() => other('PING')).toMatch(/^-BUSY/);
   expect(await other('SCRIPT', 'KILL')).toBe('OK');
   expect(await result).toMatch(/killed/);
 });

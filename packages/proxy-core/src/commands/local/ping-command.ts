@@ -57,7 +57,7 @@ function checkBusy(
 ): void {
   let remaining = addresses.length;
   for (const address of addresses) {
-    const connection = context.dedicated.control(address);
+    const connection = context.dedicated.urgent(address);
     let busy: Buffer | null = null;
     const end = startBriefWait(context.clock, connection, context.options.briefWaitMs, () => {
       if (remaining === 0) return;
