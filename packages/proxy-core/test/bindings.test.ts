@@ -64,6 +64,18 @@ describe('two proxies', () => {
     { name: 'a local server', database: NEAR, index: 0 },
     { name: 'a peer', database: FAR, index: 1 },
   ])('the database of $name', ({ database, index }) => {
+    test("gets scripts with the user's rights after the WATCH connection is lost", async () => {
+      const server = pair.redis[index]!;
+      const client = await connectClient();
+      await pipeline(client, `SELECT ${database}`, 'WATCH app:{b}');
+      const [, id] = /id=(\d+) .* cmd=watch /.exec(await ask(server, 'CLIENT LIST')) ?? [];
+      expect(await ask(server, `CLIENT KILL ID ${id}`)).toBe('1');
+      await pipeline(client, 'GET app:{b}', 'AUTH alice any');
+      const replies = await pipeline(client, `${CALL} incr other:{b}`, `${CALL} incr app:{b}`);
+      expect(replies).toEqual([DENIED, '1']);
+      expect(await listDatabases(server)).toEqual([`db${database}:keys=1`]);
+    });
+
     test.each([
       { name: 'shared', before: [] },
       { name: 'WATCH', before: [`WATCH ${index === 0 ? 'app:{b}w' : 'app:{a}w'}`] },

@@ -5,6 +5,7 @@ import type { Span } from '../request/client.ts';
 import type { Client } from '../request/context.ts';
 import { forwardSampled } from './timed-call.ts';
 import { findReadReplica } from './replica-reads.ts';
+import { findWatchConnection } from './server-connection.ts';
 
 /** Sends the `count` commands in `bytes[start, end)` to the server with index `target`. */
 export function forwardRun(
@@ -35,15 +36,17 @@ export function forwardRun(
  */
 export function forwardOne(client: Client, span: Span, target: number, mayRunLua = true): void {
   const { bytes, start, end } = span;
-  const { watching, tracking, context } = client;
+  const { context } = client;
   const master = context.groups[target]!;
   const replica = findReadReplica(client, master);
   client.tap?.noteServer((replica ?? master).name);
   if (replica !== null) return forwardSampled(client, replica, span, 1);
-  const isWatched = watching !== null && watching.address === master.address;
-  // With key tracking, all of the client's commands use that connection anyway.
-  if (isWatched && tracking === null) {
-    if (forwardOver(client, watching.connection, bytes, start, end, 1)) return;
+  const watched = findWatchConnection(client, master);
+  if (watched !== null) {
+    // A script was confined for this connection, so it must not run on another.
+    if (!forwardOver(client, watched, bytes, start, end, 1))
+      client.reply(lossReply(watched, 'unreachable'));
+    return;
   }
   // The command has already been counted, and `forwardRun` counts it again.
   context.counters[COMMANDS_PROCESSED]!--;

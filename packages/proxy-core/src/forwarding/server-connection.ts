@@ -7,9 +7,15 @@ import type { Client } from '../request/context.ts';
  * unless that was lost, or else a shared one.
  */
 export function connectionFor(client: Client, group: BackendGroup): BackendConnection {
-  const { watching, tracking } = client;
-  const isWatched = watching !== null && tracking === null && watching.address === group.address;
-  return isWatched && watching.connection.state !== 'closed'
-    ? watching.connection
-    : client.getBackend(group);
+  return findWatchConnection(client, group) ?? client.getBackend(group);
+}
+
+/** Returns the client's WATCH connection if its commands to this server must use it. */
+export function findWatchConnection(
+  { watching, tracking }: Client,
+  group: BackendGroup,
+): BackendConnection | null {
+  // With key tracking, all of the client's commands use one connection anyway.
+  if (watching === null || tracking !== null || watching.address !== group.address) return null;
+  return watching.connection.state === 'closed' ? null : watching.connection;
 }
