@@ -15,6 +15,8 @@ export interface KnownDifference {
   readonly ours: RegExp;
   /** Matches the reference's reply. */
   readonly theirs: RegExp;
+  /** If set, the replies must be equal once the matches of this global pattern are removed. */
+  readonly ignored?: RegExp;
   /** Requests that reproduce the difference. A test fails if they no longer do. */
   readonly example: readonly (readonly string[])[];
 }
@@ -208,6 +210,7 @@ const STANDALONE_DIFFERENCES: readonly KnownDifference[] = [
     request: /eval/i,
     ours: / script: [\da-f]{40}, on @user_script/,
     theirs: / script: on @user_script/,
+    ignored: /(?<= script: )[\da-f]{40}, /g,
     example: [['EVAL', "return redis.call('NOSUCHCOMMAND', KEYS[1])", '1', 'a']],
   },
 ];
@@ -285,8 +288,10 @@ export function findKnownDifference(
   theirs: Buffer,
 ): KnownDifference | null {
   const [a, b] = [ours.toString('latin1'), theirs.toString('latin1')];
-  return (
-    list.find((known) => known.request.test(text) && known.ours.test(a) && known.theirs.test(b)) ??
-    null
-  );
+  const explains = ({ ignored, ...known }: KnownDifference): boolean =>
+    known.request.test(text) &&
+    known.ours.test(a) &&
+    known.theirs.test(b) &&
+    (ignored === undefined || a.replaceAll(ignored, '') === b.replaceAll(ignored, ''));
+  return list.find(explains) ?? null;
 }
