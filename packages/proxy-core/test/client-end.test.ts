@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { encodeCommand } from '@undermoon/resp';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import { ProxyError } from '../src/index.ts';
 import { createProxyServer } from './program-proxy.ts';
 import { type Fixture, startFixture } from './fixture.ts';
@@ -54,6 +54,29 @@ test('does not wait for the close timeout when clients keep their side open', as
   expect(fixture.proxy.clientCount).toBe(0);
   for (const socket of sockets) socket.destroy();
   await fixture.stop();
+});
+
+test.each([
+  { name: 'transaction', first: 'MULTI\r\n', rest: 'INCR a\r\nEXEC\r\n', last: '*1\r\n:1\r\n' },
+  { name: 'pipeline', first: 'INCR a\r\nINC', rest: 'R a\r\n', last: ':2\r\n' },
+])('lets a client finish its $name during a shutdown', async ({ first, rest, last }) => {
+  const fixture = await startFixture(['0-16383']);
+  onTestFinished(() => fixture.stop());
+  await using client = await fixture.connect();
+  await using stuck = await fixture.connect();
+  await using idle = await fixture.connect();
+  await idle.command('PING');
+  for (const each of [client, stuck]) {
+    await each.send(Buffer.from(each === client ? first : 'MULTI\r\n'));
+    await each.reply();
+  }
+
+  const closing = fixture.proxy.close({ drainTimeoutMs: 600_000 });
+  await idle.closed;
+  await client.send(Buffer.from(rest));
+  await Promise.all([client.closed, stuck.closed, closing]);
+
+  expect(String(client.receivedBytes).slice(-last.length)).toBe(last);
 });
 
 test('delivers the last reply to a client that keeps sending after QUIT', async () => {

@@ -38,6 +38,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
   readonly underlying: Client = this;
   listIndex = -1;
   activeMs: number;
+  hasNewInput = false;
   blocked: Blocking | null = null;
   watching: Watching | null = null;
   pluginCall: PluginCall | null = null;
@@ -186,6 +187,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
   onBytes(buffer: Buffer, length: number): void {
     countRead(this.context, length, this.activeMs);
     this.activeMs = this.context.loop.runningMs;
+    this.hasNewInput = true;
     if (this.isClosed || this.#isEnding) return;
     if (this.#queryBuffer === null) {
       this.#chunkBytes = length;

@@ -86,6 +86,8 @@ export interface ClientBase extends Waiting, ReplySink {
   readonly pendingReplies: number;
   /** The value of `DataLoop.runningMs` when the client last sent data. */
   activeMs: number;
+  /** Set whenever the client sends data. A shutdown clears it to detect a pause. */
+  hasNewInput: boolean;
   /**
    * Returns this client's connection to a server. It changes only while no replies are pending, so that commands
    * run in order.
