@@ -63,6 +63,29 @@ test('keeps replying BUSY while it extends the timeout of a script', async () =>
   expect([...replies]).toEqual(['BUSY']);
 });
 
+test('keeps replying BUSY to PING when one endless script follows another', async () => {
+  using clock = startTickClock();
+  const options = { clock, internalLimits: { briefWaitMs: 60_000 } };
+  const pair = await startStandalonePair(options, ['--busy-reply-threshold', '10']);
+  onTestFinished(() => pair.stop());
+  await using runner = await pair.connect(0);
+  await using other = await pair.connect(0);
+  await using server = await RawClient.connect(pair.redis[0]!.address);
+  const ping = async (client: RawClient): Promise<string> =>
+    replyToString(await client.command('PING')).slice(0, 4);
+  const replies = new Set<string>();
+  for (const observer of [other, server]) {
+    await runner.send(encodeCommand(['EVAL', 'while true do end', '1', 'b']));
+    await expect.poll(() => ping(observer), { interval: 5 }).toBe('BUSY');
+    const untilMs = clock.monotonicMs() + 300;
+    while (clock.monotonicMs() < untilMs) replies.add(await ping(other));
+    await server.command('SCRIPT', 'KILL');
+    await runner.reply();
+  }
+  expect([...replies]).toEqual(['BUSY']);
+  expect(await ping(other)).toBe('PONG');
+});
+
 describe.each(['standalone', 'cluster'] as const)('over the %s port', (port) => {
   let pair: StandalonePair;
   let clients: RawClient[] = [];

@@ -74,6 +74,8 @@ export class BackendGroup {
   acceptedWritesAtMs = -1;
   /** True if a connection was unresponsive at the last tick, e.g. because a script is running. */
   isUnresponsive = false;
+  /** True if the server replied BUSY when a client's PING last checked it. */
+  wasBusy = false;
   /** True if clients should not share a connection at the same time, because the server may close it for one of them. */
   isolatesClients = false;
   /** Digests of the scripts that are known to be loaded on the server. */

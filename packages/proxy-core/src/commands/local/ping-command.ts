@@ -1,4 +1,4 @@
-import type { NodeAddress } from '@undermoon/cluster-meta';
+import type { BackendGroup } from '../../backend/backend-pool.ts';
 import { startBriefWait } from '../../backend/brief-wait.ts';
 import { sendTextCommand } from '../../backend/reply-text.ts';
 import { arityReply, REPLY_PONG } from '../../protocol/replies.ts';
@@ -17,17 +17,13 @@ export function ping(client: LocalClient, args: readonly Buffer[]): void {
     client.reply(arityReply('ping'));
     return;
   }
-  const unresponsive = client.context.servers.filter(({ isUnresponsive: isSilent }) => isSilent);
+  const suspects = client.context.servers.filter((group) => group.isUnresponsive || group.wasBusy);
   // With replies pending, this PING would only run on Redis after the script has finished.
-  if (unresponsive.length === 0 || client.underlying.pendingReplies > 0)
+  if (suspects.length === 0 || client.underlying.pendingReplies > 0)
     client.reply(encodePong(client, args));
   else {
     replyWhenDone(client, (done) => {
-      checkBusy(
-        client,
-        unresponsive.map(({ address }) => address),
-        (busy) => done(busy ?? encodePong(client, args)),
-      );
+      checkBusy(client, suspects, (busy) => done(busy ?? encodePong(client, args)));
     });
   }
 }
@@ -52,12 +48,12 @@ function encodePong(client: LocalClient, [, message]: readonly Buffer[]): Buffer
  */
 function checkBusy(
   { context }: LocalClient,
-  addresses: readonly NodeAddress[],
+  servers: readonly BackendGroup[],
   callback: (busy: Buffer | null) => void,
 ): void {
-  let remaining = addresses.length;
-  for (const address of addresses) {
-    const connection = context.dedicated.urgent(address);
+  let remaining = servers.length;
+  for (const server of servers) {
+    const connection = context.dedicated.urgent(server.address);
     let busy: Buffer | null = null;
     const end = startBriefWait(context.clock, connection, context.options.briefWaitMs, () => {
       if (remaining === 0) return;
@@ -66,6 +62,7 @@ function checkBusy(
     });
     sendTextCommand(connection, ['PING'], (text) => {
       if (text?.startsWith('-BUSY ') === true) busy = Buffer.from(`${text}\r\n`, 'latin1');
+      server.wasBusy = busy !== null;
       end();
     });
   }
