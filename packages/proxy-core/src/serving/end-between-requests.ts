@@ -1,32 +1,35 @@
 // Clients retry a pipeline or transaction that got no reply at all, but report an error if it got only some. A
-// stopping proxy therefore closes each connection between two requests.
+// stopping proxy therefore tries to close each connection between two requests.
 import type { Client } from '../request/context.ts';
 
 const CHECK_INTERVAL_MS = 10;
-/** Some clients write each command of a pipeline separately, so only a pause shows where it ends. */
-const PAUSE_CHECKS_MAX = 10;
-/** A client may never finish its command or transaction. */
-const CHECKS_MAX = 100;
+/** Some clients write each command of a pipeline separately, so only a pause shows where it ends. Busy ones never pause. */
+const PAUSE_WAIT_MS = 100;
 
-/** Keeps serving each client until it pauses, for at most about a second, and closes it after its pending replies. */
-export function endBetweenRequests(clients: readonly Client[], checkCount = 0): void {
-  const remaining: Client[] = [];
-  for (const client of clients) {
-    if (client.isClosed || client.isEnding) continue;
-    if (shouldWait(client, checkCount)) remaining.push(client);
-    else client.endAfterReplies();
-    client.hasNewInput = false;
-  }
-  if (remaining.length === 0) return;
-  // After a stall of this process, timers run before the input that has arrived is read.
-  const check = () => setImmediate(endBetweenRequests, remaining, checkCount + 1);
-  setTimeout(check, CHECK_INTERVAL_MS).unref();
+/** Keeps serving each client until it pauses, for at most `graceMs`, and closes it after its pending replies. */
+export function endBetweenRequests(clients: readonly Client[], graceMs: number): void {
+  const remaining = new Set(clients);
+  const startedAtMs = performance.now();
+  const check = (): void => {
+    const elapsedMs = performance.now() - startedAtMs;
+    for (const client of remaining) {
+      if (client.isClosed || client.isEnding) remaining.delete(client);
+      else if (elapsedMs < Math.min(graceMs, getWaitMs(client))) client.hasNewInput = false;
+      else {
+        remaining.delete(client);
+        client.endAfterReplies();
+      }
+    }
+    // After a stall of this process, timers run before the input that has arrived is read.
+    if (remaining.size > 0) setTimeout(() => setImmediate(check), CHECK_INTERVAL_MS).unref();
+  };
+  check();
 }
 
-function shouldWait(client: Client, checkCount: number): boolean {
-  const { session } = client;
-  if (session.port === 'control' || client.blocked !== null || client.isPaused) return false;
-  if (client.inputBytes > 0 || session.transaction !== null || !client.isAccepting)
-    return checkCount < CHECKS_MAX;
-  return (client.hasNewInput || client.pendingReplies > 0) && checkCount < PAUSE_CHECKS_MAX;
+function getWaitMs(client: Client): number {
+  const { port, isAuthenticated, transaction } = client.session;
+  if (port === 'control' || !isAuthenticated || client.blocked !== null || client.isPaused)
+    return 0;
+  if (client.inputBytes > 0 || transaction !== null || !client.isAccepting) return Infinity;
+  return client.hasNewInput || client.pendingReplies > 0 ? PAUSE_WAIT_MS : 0;
 }

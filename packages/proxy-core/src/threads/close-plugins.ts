@@ -7,6 +7,7 @@ import type { LoopGroup } from './loop-group.ts';
 const CHECK_INTERVAL_MS = 10;
 /** Another proxy whose clients stay until the drain timeout runs its `close` hooks only then. */
 const PEER_GRACE_MS = 500;
+const CLIENT_GRACE_MS = 1000;
 
 /** The shutdown of a proxy. */
 interface Drain {
@@ -14,6 +15,11 @@ interface Drain {
   /** The monotonic time at which the remaining clients are destroyed. */
   readonly deadline: number;
   readonly isClosed: () => boolean;
+}
+
+/** Returns how long clients may take to finish sending a request. It leaves time for their last replies. */
+export function getClientGraceMs({ clock, deadline }: Drain): number {
+  return Math.min(CLIENT_GRACE_MS, (deadline - clock.monotonicMs()) / 4);
 }
 
 /** Waits for a condition, but not beyond the deadline or the end of the proxy. */
@@ -40,7 +46,7 @@ export function announceClosing(
   peers.begin(control.table, drain.deadline - drain.clock.monotonicMs() + plugins.closeMs);
   return async (ports) => {
     for (const port of ['cluster', 'standalone', 'replica'] as const) ports.closeListener(port);
-    loops.endClients('clients');
+    loops.endClients('clients', getClientGraceMs(drain));
     await drainUntil(drain, () => loops.clientCount === 0);
     await Promise.all([loops.stopServing(), plugins.close()]);
     await peers.end();

@@ -159,9 +159,9 @@ export class LoopGroup {
     all.query(request, callback);
   }
 
-  endClients(scope: DrainScope): void {
-    this.#own.endClients(scope);
-    for (const thread of this.#threads) thread.send({ kind: 'drain', scope });
+  endClients(scope: DrainScope, graceMs: number): void {
+    this.#own.endClients(scope, graceMs);
+    for (const thread of this.#threads) thread.send({ kind: 'drain', scope, graceMs });
   }
 
   /** Destroys the remaining clients, and resolves when the worker threads have closed their plugins. */

@@ -61,7 +61,7 @@ export type MessageToWorker = Variants<{
   'upstream-login': { login: RedisCredentials };
   'socket-check': { check: SocketCheck };
   /** Tells the loop to close each client after its pending replies, and to accept no new ones. */
-  drain: { scope: DrainScope };
+  drain: { scope: DrainScope; graceMs: number };
   /** Tells the loop to destroy its remaining clients, except on the control port, and close its plugins. */
   'close-plugins': object;
   /** The reply to an admin command that this loop forwarded. */

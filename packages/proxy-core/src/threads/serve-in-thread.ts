@@ -183,7 +183,7 @@ class ThreadLoop {
         break;
       case 'drain':
         this.#drainScope = message.scope;
-        this.serving.endClients(message.scope);
+        this.serving.endClients(message.scope, message.graceMs);
         break;
       case 'close-plugins':
         void this.#closePlugins();
