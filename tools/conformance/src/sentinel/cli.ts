@@ -5,6 +5,7 @@ import {
   numberArgument,
   parseToolArguments,
   SKIPPED_EXIT_CODE,
+  until,
 } from '@undermoon/testkit';
 import { findGo, findJava, findNode, findPython, findRuby } from '../frameworks/runtimes.ts';
 import { ClientProcess, type ClientProgram } from './client-process.ts';
@@ -109,18 +110,22 @@ async function runScenario(scenario: Scenario): Promise<boolean> {
   );
   const others = cluster.proxies.filter((proxy) => proxy !== host);
   const hosts = isLastSentinel ? [...others, host] : [host, ...others];
-  const clients = programs.map(
-    (program) =>
-      new ClientProcess(program, {
+  const clients: ClientProcess[] = [];
+  try {
+    for (const program of programs) {
+      const client = new ClientProcess(program, {
         sentinels: hosts.flatMap(({ standaloneAddress }) => standaloneAddress ?? []),
         masterName,
         database: namesDatabase || program.isQueue === true ? DATABASE : 0,
         password: cluster.clientOptions.password,
         caFile: cluster.credentialFiles?.tls?.caFile,
         hasTimeouts: values.timeouts || steps.some(({ kind }) => kind === 'pause'),
-      }),
-  );
-  try {
+      });
+      clients.push(client);
+      // Runtimes that start together starve the proxies for longer than the clients' timeouts.
+      const hasStarted = (): boolean => client.version !== '' || !client.isRunning;
+      await until(`${program.name} has started`, hasStarted, WAIT);
+    }
     printRow(
       '',
       clients.map(({ program }) => program.name),
