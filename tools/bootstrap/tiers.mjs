@@ -171,8 +171,8 @@ export const LONG_STEPS = {
       title: "Redis' test suite in database 1",
       args: ['run', 'conformance', 'redis-suite', '--port', 'database1', '--jobs', '4'],
       // The limits are the known differences, which docs/reference/compatibility.md lists.
-      size: [...DATABASE_UNITS.flatMap((unit) => ['--unit', unit]), '--failures-max', '30'],
-      campaign: ['--failures-max', '48'],
+      size: [...DATABASE_UNITS.flatMap((unit) => ['--unit', unit]), '--failures-max', '29'],
+      campaign: ['--failures-max', '47'],
     },
   ],
   redis8: listServerSteps('redis8'),

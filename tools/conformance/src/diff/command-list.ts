@@ -18,6 +18,8 @@ export interface CommandList {
   readonly unknownToServer: ReadonlySet<string>;
   /** Commands whose arity changed after that version. */
   readonly changedArity: ReadonlySet<string>;
+  /** Commands with the `admin` flag. */
+  readonly admin: ReadonlySet<string>;
   /** Commands that are not generated inside a transaction. */
   readonly notInTransaction?: ReadonlySet<string>;
   /** Arity by command, including the command name. A negative value is a minimum. */
@@ -69,6 +71,7 @@ export function readCommandList(): CommandList {
     isValkey: false,
     mayStall: false,
     conditional: new Set(Object.keys(objectAt(policy, 'conditions'))),
+    admin: new Set(Object.keys(all).filter((name) => isAdmin(all[name]))),
     unknownToServer: new Set(Object.keys(added)),
     changedArity: new Set(
       changed.filter(([, spec]) => 'arity' in objectAt(spec)).map(([name]) => name),
@@ -77,6 +80,11 @@ export function readCommandList(): CommandList {
       Object.entries({ ...all, ...added }).map(([name, spec]) => [name, readArity(spec)]),
     ),
   };
+}
+
+function isAdmin(spec: unknown): boolean {
+  const { flags } = objectAt(spec);
+  return typeof flags === 'string' && flags.split(' ').includes('admin');
 }
 
 function readArity(spec: unknown): number {

@@ -54,7 +54,10 @@ export async function runDiff(options: DiffRunOptions): Promise<DiffResult> {
     ...(options.shape === undefined ? [] : ['acl|save', 'config|rewrite']),
   ];
   const supported = all.supported.filter(({ name }) => !excluded.includes(name));
-  const list = { ...all, supported, ...(user === 'tenant' && { notInTransaction: TENANT_SCANS }) };
+  // A transaction with a script runs as a mirrored user, which has no admin commands. See docs/security/users.md.
+  const isMirrored = database !== 0 || user !== 'default';
+  const notInTransaction = user === 'tenant' ? TENANT_SCANS : all.admin;
+  const list = { ...all, supported, ...(isMirrored && { notInTransaction }) };
   const runner = new Runner(servers.ours, servers.theirs, [
     ...getKnownDifferences(options.port),
     ...getUserDifferences(user),

@@ -13,7 +13,12 @@ import { parseShape, SHAPE_FLAGS, SHAPE_USAGE, startShapedCluster } from '../sha
 import { numberArgument, parseToolArguments, exitWithUsage } from '@undermoon/testkit';
 import { copyForDatabase1, fetchSuite } from './fetch-suite.ts';
 import { runUnit } from './run-unit.ts';
-import { SKIPPED_AT_STANDALONE_PORT, SKIPPED_TAGS, SKIPPED_TESTS } from './skipped-tests.ts';
+import {
+  SKIPPED_AT_STANDALONE_PORT,
+  SKIPPED_IN_DATABASE_1,
+  SKIPPED_TAGS,
+  SKIPPED_TESTS,
+} from './skipped-tests.ts';
 import { countShared, findMissing, type UnitReport } from './unit-report.ts';
 
 const USAGE = `usage: pnpm conformance redis-suite [--port cluster|standalone|database1|upstream] [--unit unit/type/list …] [--test NAME …] [--unit-seconds N] [--jobs N] [--failures-max N] [--source DIR] ${SHAPE_USAGE} [--json]`;
@@ -56,7 +61,11 @@ const PAIRS: Readonly<Record<string, Pair>> = {
   },
   database1: {
     flags: FLAGS,
-    skipped: Object.keys({ ...SKIPPED_TESTS, ...SKIPPED_AT_STANDALONE_PORT }),
+    skipped: Object.keys({
+      ...SKIPPED_TESTS,
+      ...SKIPPED_AT_STANDALONE_PORT,
+      ...SKIPPED_IN_DATABASE_1,
+    }),
     startRedis: startPlainRedis,
     startPort: () => (shape ? startShapedCluster(shape, 'standalone') : startStandalonePort()),
   },

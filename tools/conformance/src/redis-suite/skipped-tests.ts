@@ -42,3 +42,9 @@ export const SKIPPED_AT_STANDALONE_PORT: Readonly<Record<string, string>> = {
   'MULTI-EXEC body and script timeout': BUSY,
   'just EXEC and script timeout': BUSY,
 };
+
+/** Further tests that are skipped in database 1. */
+export const SKIPPED_IN_DATABASE_1: Readonly<Record<string, string>> = {
+  'SWAPDB awakes blocked client':
+    'SWAPDB is not available, so its client stays blocked for 5 s and fails whichever test counts blocked clients then',
+};
