@@ -1,9 +1,10 @@
 import { stringKeySlot } from '@undermoon/slots';
 import { RawClient } from '@undermoon/testkit';
-import { beforeEach, expect, test } from 'vitest';
+import { beforeEach, expect, onTestFinished, test } from 'vitest';
 import type { ProxyServerOptions } from '../src/index.ts';
+import { ALL_SLOTS, setCluster } from './fixture.ts';
 import { high, low, type MovingSlots, startMovingSlots } from './moving-slots.ts';
-import { replyToString, replyToStrings } from './standalone-fixture.ts';
+import { replyToString, replyToStrings, startStandalonePair } from './standalone-fixture.ts';
 import { useServers } from './use-servers.ts';
 
 const servers = useServers(3);
@@ -177,6 +178,25 @@ test('keeps a command blocked on the new owner when its slot migrates', async ()
   await using direct = await RawClient.connect(servers[2]?.address ?? '');
   await direct.command('RPUSH', key, 'element');
   expect(replyToStrings(await popped)).toEqual([key, 'element']);
+});
+
+test('keeps a command blocked when its peer leaves the routing table', async () => {
+  // The peer rejects this login, which is meant for the servers.
+  const login = { backendUsername: 'proxy', backendPassword: 'secret' };
+  const pair = await startStandalonePair(login, '--user proxy on >secret ~* &* +@all'.split(' '));
+  onTestFinished(() => pair.stop());
+  await using worker = await pair.connect(0);
+  await using near = await RawClient.connect(pair.redis[0]!.address);
+  await using far = await RawClient.connect(pair.redis[1]!.address);
+  const popped = worker.command('BLPOP', 'a', '0');
+  const fetchInfo = async (): Promise<string> =>
+    replyToString(await far.command('INFO', 'clients'));
+  await expect.poll(fetchInfo).toContain('blocked_clients:1');
+
+  await near.command('RPUSH', 'a', 'element');
+  await setCluster(pair.proxies[0]!, [[pair.redis[0]!.address, ALL_SLOTS]], { epoch: 100 });
+
+  expect(replyToStrings(await popped)).toEqual(['a', 'element']);
 });
 
 /** Resolves once a client is blocked on the Redis server. */
