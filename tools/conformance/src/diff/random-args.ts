@@ -166,6 +166,8 @@ const MAKERS: ReadonlyMap<string, ArgMaker> = new Map<string, ArgMaker>([
   ['num', mostly(within(-50, 50), ODD_NUMBERS)],
   ['i', INDEX],
   ['u', mostly(within(0, 6), ODD_NUMBERS)],
+  // DEBUG DIGEST-VALUE visits every index of a sparse array, so a large one would block the server for hours.
+  ['arrayindex', mostly(within(0, 6), oneOf('-1', 'x', '', '5000'))],
   ['cnt', mostly(within(1, 6), ODD_NUMBERS)],
   ['f', mostly(({ random }) => String((random.int(400) - 200) / 16), ODD_FLOATS)],
   ['bit', mostly(oneOf('0', '1'), oneOf('2', '-1', 'x'))],

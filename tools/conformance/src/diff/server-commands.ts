@@ -24,6 +24,7 @@ const WORDS: Readonly<Record<string, string>> = {
   field: 'fld',
   group: 'grp',
   id: 'id',
+  index: 'arrayindex',
   'unix-time-seconds': 'far',
   'unix-time-milliseconds': 'farms',
 };
