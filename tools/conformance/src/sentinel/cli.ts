@@ -1,3 +1,4 @@
+import { readFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import type { LocalCluster, LocalProxy } from '@undermoon/local-cluster';
 import {
@@ -111,6 +112,7 @@ async function runScenario(scenario: Scenario): Promise<boolean> {
   const others = cluster.proxies.filter((proxy) => proxy !== host);
   const hosts = isLastSentinel ? [...others, host] : [host, ...others];
   const clients: ClientProcess[] = [];
+  const failuresBefore = failureCount;
   try {
     for (const program of programs) {
       const client = new ClientProcess(program, {
@@ -146,6 +148,7 @@ async function runScenario(scenario: Scenario): Promise<boolean> {
       );
     }
     await checkData(cluster, host, clients, steps.filter(({ kind }) => kind !== 'planned').length);
+    if (failureCount > failuresBefore) printProxyLogs(cluster);
     return true;
   } finally {
     for (const client of clients) client[Symbol.dispose]();
@@ -205,6 +208,12 @@ async function checkData(
     const lostMax = faultCount * (client.program.lostPerFailureMax ?? 0);
     if (lost.length > lostMax) fail(client, `lost the numbers ${lost.slice(0, 20).join(' ')}`);
   }
+}
+
+/** The files are deleted with the cluster. */
+function printProxyLogs({ proxies }: LocalCluster): void {
+  for (const { host, address, logFile } of proxies)
+    console.info(`\nlog of proxy ${address} on ${host}:\n${readFileSync(logFile, 'utf8')}`);
 }
 
 function printRow(title: string, cells: readonly string[]): void {
