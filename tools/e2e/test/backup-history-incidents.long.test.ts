@@ -217,13 +217,13 @@ it('no point loses a job that moves between shards during a slow command', async
         ] as const,
     );
     const { startTime, time } = plan.marks[0]!;
+    const lost = jobs.filter((job) => !queued.has(job) && !working.has(job));
     const misplaced = jobs.filter((job) => {
       const move = moves.get(job);
       if (move === undefined || move.from > time) return !queued.has(job) || working.has(job);
-      if (move.to < startTime) return queued.has(job) || !working.has(job);
-      return !queued.has(job) && !working.has(job);
+      return move.to < startTime && (queued.has(job) || !working.has(job));
     });
-    expect(misplaced, JSON.stringify(plan.marks)).toEqual([]);
+    expect({ lost, misplaced }, JSON.stringify(plan.marks)).toEqual({ lost: [], misplaced: [] });
     const keys = countKeys(ledger.contents)[0]! + Math.sign(queued.size) + Math.sign(working.size);
     expect([plan.databases[0]?.keys, size, plan.leftOut]).toEqual([keys, keys, []]);
   }

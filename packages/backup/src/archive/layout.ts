@@ -60,7 +60,7 @@ export interface Timeline {
 export interface Mark {
   /** Orders the rounds. It counts milliseconds, so a difference is a duration. The marks of a round have the same. */
   readonly sequence: number;
-  /** When the masters were queried, in milliseconds since the Unix epoch, on the median of the servers' clocks. */
+  /** When the masters were first queried, in milliseconds since the Unix epoch, on the median of the servers' clocks. */
   readonly startTime: number;
   /** When the last master replied. All marks of one round have the same time. */
   readonly time: number;

@@ -128,6 +128,7 @@ export class Archiver {
       const cluster = await this.#readCluster();
       if (this.#isClosed) return;
       const masters = cluster.nodes.filter(({ slots }) => slots.length > 0);
+      const firstPassAt = performance.now();
       const settled = masters.length > 1 ? await this.#servers.readOffsets(masters) : null;
       const startedAt = performance.now();
       const survey = await this.#servers.survey(cluster.nodes);
@@ -143,6 +144,7 @@ export class Archiver {
       if (reference !== undefined) {
         const round = {
           sequence,
+          firstPassAt,
           startedAt,
           reference,
           settled,

@@ -19,7 +19,9 @@ type Samples = ReadonlyMap<string, Sample>;
 /** What the archiver knows about a round apart from its samples. */
 interface RoundInfo {
   readonly sequence: number;
-  /** When the second pass started, on the monotonic clock. */
+  /** When the first pass started, on the monotonic clock. A move that ended later may be rolled back. */
+  readonly firstPassAt: number;
+  /** When the second pass started. */
   readonly startedAt: number;
   /** The sample whose clock counts as the servers' time. */
   readonly reference: Sample;
@@ -64,7 +66,7 @@ export function findWrongClocks(
 export function createMarks(
   { nodes }: ClusterMeta,
   samples: Samples,
-  { sequence, startedAt, reference, settled, rejectedCounts }: RoundInfo,
+  { sequence, firstPassAt, startedAt, reference, settled, rejectedCounts }: RoundInfo,
 ): PendingMark[] {
   const owners = nodes.flatMap((node) => {
     const sample = samples.get(node.address);
@@ -77,7 +79,7 @@ export function createMarks(
   // The reference read its clock between `startedAt` and its reply. Both bounds are rounded outwards, so that a mark
   // never contains a write that happened after its time.
   const endedAt = Math.max(...owners.map(({ sample }) => sample.repliedAt));
-  const startTime = Math.floor(getServerTime(reference) - (reference.repliedAt - startedAt));
+  const startTime = Math.floor(getServerTime(reference) - (reference.repliedAt - firstPassAt));
   const time = Math.ceil(getServerTime(reference) + (endedAt - startedAt)) + 1;
   return owners.map(({ node, sample, slots }) => {
     const state = { ...readState(node, sample), slots };
