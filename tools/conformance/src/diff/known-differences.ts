@@ -63,6 +63,15 @@ const COMMON_DIFFERENCES: readonly KnownDifference[] = [
     example: [['MULTI'], ['SYNC']],
   },
   {
+    name: 'CLIENT UNBLOCK with too many arguments',
+    reason: LIKE_REDIS_7,
+    servers: ['valkey'],
+    request: /client"? "?unblock/i,
+    ours: /^-ERR unknown subcommand or wrong number of arguments for 'unblock'/i,
+    theirs: /^:0\r\n$/,
+    example: [['CLIENT', 'UNBLOCK', '999999', 'ERROR', 'x']],
+  },
+  {
     name: 'COMMAND GETKEYS and GETKEYSANDFLAGS with a bare command name',
     reason:
       'Redis 7.2 requires one argument fewer than 7.0 and reports an error about the given command instead.',
