@@ -150,7 +150,7 @@ export class LoopThread {
   async end(): Promise<void> {
     this.#isServing = false;
     if (this.#closeMs > 0) {
-      this.send({ kind: 'drain', scope: 'all' });
+      this.send({ kind: 'drain', scope: 'all', graceMs: 0 });
       await this.closePlugins();
     }
     this.#sender.close();
