@@ -102,8 +102,8 @@ export interface ProxyServer<Data = unknown>
    */
   keyStats(options?: KeyStatsOptions): Promise<KeyReport>;
   /**
-   * Shuts down gracefully: stops accepting connections, gives each client up to a second to finish its pipeline or
-   * transaction, and closes it after its replies.
+   * Shuts down gracefully: stops accepting connections, gives each client up to a second to finish its command or
+   * transaction (100 ms for a pipeline), and closes it after its replies.
    * Connections still busy after `drainTimeoutMs` (default 5000) are destroyed. Then it waits for
    * the `close` hooks of plugins. Afterwards nothing of the proxy keeps the process alive. Idempotent.
    * `await using` calls it too.
