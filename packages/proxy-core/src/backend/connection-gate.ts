@@ -20,6 +20,7 @@ export interface ConnectionGate {
   readonly durability: Durability;
   readonly isOpen: boolean;
   readonly isReplica: boolean;
+  readonly isInDemotionGrace: boolean;
   readonly isTimedOut: boolean;
   wait(waiter: GateWaiter): void;
   stopWaiting(waiter: GateWaiter): void;

@@ -11,6 +11,8 @@ import { ServerRefusal, type ServerRefusalOptions } from './server-refusal.ts';
 const POLL_MS = 4;
 /** A wait that lasts longer than this may be the fault of the server, which is then asked for its state. */
 const PROBE_AFTER_MS = 100;
+/** How long after its lease a demoted master may still acknowledge the writes in flight, once they are replicated. */
+const DEMOTION_GRACE_MS = 2000;
 
 type ServerGateOptions = ReplicaAcksOptions & Pick<ServerRefusalOptions, 'ping'>;
 
@@ -69,6 +71,16 @@ export class ServerGate implements ConnectionGate {
     return this.#listing === 'replica' && this.#permit.isReplica;
   }
 
+  /**
+   * True while a demoted master may deliver replicated replies without a lease, which it can no longer renew. Their
+   * commands were sent under the lease, and every replica that may be promoted without force has their effects.
+   */
+  get isInDemotionGrace(): boolean {
+    if (!this.#permit.isReplica) return false;
+    const { until } = this.#permit;
+    return until !== Infinity && this.#loop.clock.now() < until + DEMOTION_GRACE_MS;
+  }
+
   /** True once the wait has run out. Commands then fail immediately until the server can be used again. */
   get isTimedOut(): boolean {
     return this.#wasTimedOut && !this.isOpen && !this.isReplica;
@@ -123,8 +135,9 @@ export class ServerGate implements ConnectionGate {
     const { isOpen } = this;
     const { term, isReplica } = this.#permit;
     // A server that was demoted and promoted again since the last poll may have replaced its data.
-    const isDemoted = term > this.#term + 1 || (!isOpen && (isReplica || this.#listing === 'none'));
-    this.acks.poll(isDemoted);
+    const hasSkippedTerm = term > this.#term + 1;
+    const isDemoted = hasSkippedTerm || (!isOpen && (isReplica || this.#listing === 'none'));
+    this.acks.poll(hasSkippedTerm || (isDemoted && !this.isInDemotionGrace));
     if (this.#closedSinceMs >= 0) this.#pollWaiters(isOpen, isDemoted);
     this.#cancelPoll = null;
     if (this.#closedSinceMs >= 0 || this.acks.isWaiting) this.startPolling();

@@ -19,7 +19,7 @@ export interface AckSource {
 
 interface HoldingConnection {
   readonly pending: number;
-  deliver(buffer: Buffer, length: number): void;
+  deliver(buffer: Buffer, length: number, isReplicated: boolean): void;
   abort(loss: 'lost' | 'timeout'): void;
   pauseReading(isPaused: boolean): void;
 }
@@ -118,7 +118,7 @@ export class UnackedReplies {
     this.#sealedLength = 0;
     if (bytes.length > MAX_REUSED_BYTES) this.#sealed = Buffer.allocUnsafe(INITIAL_BYTES);
     if (this.#isPaused) this.#pause(false);
-    if (length > 0) this.#connection.deliver(bytes, length);
+    if (length > 0) this.#connection.deliver(bytes, length, isReplicated);
   }
 
   /**

@@ -432,6 +432,13 @@ describe('a master with two replicas', () => {
       replicas: [B.node, C.node],
     });
   });
+
+  it('gets no grace period if it is demoted after its lease has expired', () => {
+    const master = start();
+    master.replica = null;
+    master.wait(LEASE_MS + 1).assign({ role: 'replica', peers: [PEER], sync: createPromotion(2) });
+    expect(getPermit(master.state, master.at).until).toBe(-Infinity);
+  });
 });
 
 describe('a master without replicas', () => {

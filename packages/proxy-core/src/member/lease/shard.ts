@@ -276,11 +276,12 @@ function onAssigned(state: ShardState, assignment: ShardAssignment, at: number):
       { ...next, replicas: peers.map((peer) => createReplica(peer, true)) },
       before,
     );
-  // A demoted master may deliver the replies that are in flight, since its successor waits for the lease.
+  // A demoted master may deliver the replies that are in flight, since its successor waits for the lease. One that has
+  // already lost its lease gets no grace period (see `ServerGate`), which would only delay the failover.
   const { until } = getPermit(state, at);
   const replicas = state.replicas.map(({ peer, isNeeded, leaseUntil }) => ({
     ...createReplica(peer, isNeeded),
-    leaseUntil: Math.min(leaseUntil, until),
+    leaseUntil: at < until ? Math.min(leaseUntil, until) : -Infinity,
   }));
   return { ...next, replicas };
 }

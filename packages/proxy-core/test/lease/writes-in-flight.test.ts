@@ -1,0 +1,125 @@
+// Replicated writes that are in flight during a planned switchover.
+import { setTimeout as sleep } from 'node:timers/promises';
+import { RawClient, type RedisServer } from '@undermoon/testkit';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { formatReply, query, useReplicated } from '../use-replicated.ts';
+import { ManagedShard, POLL } from './managed-shard.ts';
+
+const LEASE_MS = 1000;
+const { servers, startProxy, keep } = useReplicated({ replicaAckTimeoutMs: 60_000 });
+
+const connect = async (address: string): Promise<RawClient> =>
+  keep(await RawClient.connect(address));
+
+async function startShard(leaseMs = LEASE_MS) {
+  const first = { proxy: (await startProxy()).address, server: servers[0]!.address };
+  const second = { proxy: (await startProxy()).address, server: servers[1]!.address };
+  const options = { leaseMs, durability: 'replicated' } as const;
+  const shard = await ManagedShard.start(first, second, options);
+  const [client, old] = [await connect(first.proxy), await connect(first.server)];
+  expect(await query(client, 'INCR count')).toBe('1');
+  // The master must not drop a frozen replica before the switchover begins.
+  shard.pause();
+  return { shard, client, old };
+}
+
+/** Suspends a server until the returned function is called or the test ends. */
+function freeze({ pid }: RedisServer): () => void {
+  process.kill(pid, 'SIGSTOP');
+  const thaw = (): void => void process.kill(pid, 'SIGCONT');
+  onTestFinished(thaw);
+  return thaw;
+}
+
+/** Swaps the roles, and tells only the old master's proxy. Its lease expires within `LEASE_MS`, without an event. */
+async function demote(shard: ManagedShard): Promise<void> {
+  shard.promote();
+  shard.unreachable.delete(shard.replica.proxy);
+  await expect.poll(() => shard.fetchStatus(shard.replica), POLL).toHaveProperty('mode', 'replica');
+}
+
+describe('a demoted master', { timeout: 60_000 }, () => {
+  test('acknowledges the writes that arrive before its new routing table', async () => {
+    const { shard, client } = await startShard(60_000);
+    shard.withoutRouting.add(shard.master.proxy);
+    await demote(shard);
+    for (const count of ['2', '3', '4']) expect(await query(client, 'INCR count')).toBe(count);
+  });
+
+  test('acknowledges a write that its successor receives after the lease has expired', async () => {
+    const { shard, client, old } = await startShard();
+    const thaw = freeze(servers[1]!);
+    const reply = query(client, 'INCR count');
+    await expect.poll(() => query(old, 'GET count'), POLL).toBe('2');
+    await demote(shard);
+    shard.resume();
+    await sleep(LEASE_MS);
+    thaw();
+    expect(await reply).toBe('2');
+    await shard.waitFor('in-sync');
+    expect(await query(await connect(shard.master.proxy), 'GET count')).toBe('2');
+  });
+
+  test('acknowledges a write that it executes after the lease has expired', async () => {
+    const { shard, client, old } = await startShard();
+    await query(old, 'CLIENT PAUSE 60000 WRITE');
+    const reply = query(client, 'INCR count');
+    await expect.poll(() => query(old, 'INFO clients'), POLL).toContain('blocked_clients:1');
+    await demote(shard);
+    await sleep(LEASE_MS);
+    await query(old, 'CLIENT UNPAUSE');
+    expect(await reply).toBe('2');
+  });
+
+  test('fails a write that its successor does not receive', async () => {
+    const { shard, client, old } = await startShard();
+    freeze(servers[1]!);
+    const reply = query(client, 'INCR count');
+    await expect.poll(() => query(old, 'GET count'), POLL).toBe('2');
+    await demote(shard);
+    expect(await reply).toMatch(/may have been executed/);
+  });
+
+  test('fails a write that it executes after its successor has died', async () => {
+    const { shard, client, old } = await startShard();
+    await query(old, 'CLIENT PAUSE 60000 WRITE');
+    const reply = query(client, 'INCR count');
+    await expect.poll(() => query(old, 'INFO clients'), POLL).toContain('blocked_clients:1');
+    await demote(shard);
+    await servers[1]!.kill();
+    await query(old, 'CLIENT UNPAUSE');
+    expect(await reply).toMatch(/may have been executed/);
+  });
+
+  test('sends no new write after the lease has expired', async () => {
+    const { shard, client, old } = await startShard();
+    shard.withoutRouting.add(shard.master.proxy);
+    await demote(shard);
+    await sleep(LEASE_MS);
+    await client.send('PING\r\nINCR count\r\n');
+    await client.reply();
+    shard.resume();
+    expect(formatReply(await client.reply())).toMatch(/^MOVED/);
+    expect(await query(old, 'GET count')).toBe('1');
+  });
+
+  test('yields only after it has redirected its blocked clients', async () => {
+    const { shard, client, old } = await startShard(60_000);
+    const reply = query(client, 'BLPOP jobs 0');
+    await expect.poll(() => query(old, 'INFO clients'), POLL).toContain('blocked_clients:1');
+    const thaw = freeze(servers[1]!);
+    await demote(shard);
+    await expect.poll(() => query(old, 'CLIENT LIST'), POLL).toContain('cmd=wait');
+    const yielded = await shard.call(
+      shard.replica,
+      'UMCTL',
+      'YIELD',
+      `${shard.epoch}`,
+      shard.replica.server,
+    );
+    thaw();
+    shard.resume();
+    expect(yielded).toHaveProperty('value', expect.stringMatching(/^TRYAGAIN/));
+    expect(await reply).toMatch(/^MOVED/);
+  });
+});
