@@ -1,17 +1,16 @@
 // Replicated writes that are in flight during a planned switchover.
-import { setTimeout as sleep } from 'node:timers/promises';
 import { RawClient, type RedisServer } from '@undermoon/testkit';
-import { describe, expect, onTestFinished, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { ServerPermits } from '../../src/event-loop/server-permits.ts';
 import { formatReply, query, useReplicated } from '../use-replicated.ts';
 import { ManagedShard, POLL } from './managed-shard.ts';
 
-const LEASE_MS = 1000;
 const { servers, startProxy, keep } = useReplicated({ replicaAckTimeoutMs: 60_000 });
 
 const connect = async (address: string): Promise<RawClient> =>
   keep(await RawClient.connect(address));
 
-async function startShard(leaseMs = LEASE_MS) {
+async function startShard(leaseMs = 1000) {
   const first = { proxy: (await startProxy()).address, server: servers[0]!.address };
   const second = { proxy: (await startProxy()).address, server: servers[1]!.address };
   const options = { leaseMs, durability: 'replicated' } as const;
@@ -31,11 +30,18 @@ function freeze({ pid }: RedisServer): () => void {
   return thaw;
 }
 
-/** Swaps the roles, and tells only the old master's proxy. Its lease expires within `LEASE_MS`, without an event. */
-async function demote(shard: ManagedShard): Promise<void> {
+/** Swaps the roles, and tells only the old master's proxy. Returns the time at which its lease expires. */
+async function demote(shard: ManagedShard): Promise<number> {
+  using setPermit = vi.spyOn(ServerPermits.prototype, 'set');
   shard.promote();
   shard.unreachable.delete(shard.replica.proxy);
   await expect.poll(() => shard.fetchStatus(shard.replica), POLL).toHaveProperty('mode', 'replica');
+  return setPermit.mock.calls.findLast(([node]) => node === shard.replica.server)![1].until;
+}
+
+async function demoteAndAwaitExpiry(shard: ManagedShard): Promise<void> {
+  const until = await demote(shard);
+  await vi.waitUntil(() => Date.now() > until, POLL);
 }
 
 describe('a demoted master', { timeout: 60_000 }, () => {
@@ -51,9 +57,8 @@ describe('a demoted master', { timeout: 60_000 }, () => {
     const thaw = freeze(servers[1]!);
     const reply = query(client, 'INCR count');
     await expect.poll(() => query(old, 'GET count'), POLL).toBe('2');
-    await demote(shard);
+    await demoteAndAwaitExpiry(shard);
     shard.resume();
-    await sleep(LEASE_MS);
     thaw();
     expect(await reply).toBe('2');
     await shard.waitFor('in-sync');
@@ -65,8 +70,7 @@ describe('a demoted master', { timeout: 60_000 }, () => {
     await query(old, 'CLIENT PAUSE 60000 WRITE');
     const reply = query(client, 'INCR count');
     await expect.poll(() => query(old, 'INFO clients'), POLL).toContain('blocked_clients:1');
-    await demote(shard);
-    await sleep(LEASE_MS);
+    await demoteAndAwaitExpiry(shard);
     await query(old, 'CLIENT UNPAUSE');
     expect(await reply).toBe('2');
   });
@@ -94,8 +98,7 @@ describe('a demoted master', { timeout: 60_000 }, () => {
   test('sends no new write after the lease has expired', async () => {
     const { shard, client, old } = await startShard();
     shard.withoutRouting.add(shard.master.proxy);
-    await demote(shard);
-    await sleep(LEASE_MS);
+    await demoteAndAwaitExpiry(shard);
     await client.send('PING\r\nINCR count\r\n');
     await client.reply();
     shard.resume();
