@@ -24,7 +24,12 @@ test('shows the keys, slow commands and traffic of an upstream proxy', async () 
   await client.command('AUTH', 'secret');
   const run = async (line: string, variables: Record<string, string> = env): Promise<string> => {
     await client.command('SET', 'canary', '1');
-    const end = await sandbox.run([...line.split(' '), '--proxy', address], variables);
+    // Hot keys cover the last ten seconds, and the command may take longer than that to start.
+    const traffic = setInterval(() => void client.command('SET', 'canary', '1'), 200);
+    const end = await sandbox
+      .run([...line.split(' '), '--proxy', address], variables)
+      .finally(() => clearInterval(traffic));
+    await client.command('PING');
     return `${end.code} ${end.stdout}${end.stderr}`;
   };
 
