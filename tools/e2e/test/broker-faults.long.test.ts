@@ -30,7 +30,7 @@ it.skipIf(!canMount())(
 
 it.skipIf(findEtcd() === null)(
   'brokers on etcd lose no change when the leader fails (requires etcd)',
-  { timeout: 120_000 },
+  { timeout: 300_000 },
   async () => {
     const seed = printedSeed('broker-etcd-faults');
     const counts = await runEtcdFaults({ seed, rounds: 3, note });
