@@ -131,7 +131,7 @@ async function startShard(replicaCount: number, snapshotFrom?: SnapshotSource) {
         const [writer, ...others] = follower.flush();
         return (
           others.length === 0 &&
-          writer !== undefined &&
+          writer?.isClosed === false &&
           writer.source.address === source &&
           writer.rejectedCount === rejectedCount
         );
@@ -161,6 +161,20 @@ it('follows any replica that is in sync, or else the master, without a new snaps
   sync.inSync = [];
   await awaitStream(master);
   expect(await listSnapshotSources()).toEqual([first]);
+});
+
+it("resumes from the master if the replica's backlog lacks the missed writes", async () => {
+  const { master, addresses, follower, awaitStream, listSnapshotSources } = await startShard(1);
+  const replica = new Redis(addresses[1]!);
+  onTestFinished(() => replica.disconnect());
+  await awaitStream(addresses[1]);
+  await replica.config('SET', 'repl-backlog-size', '16kb');
+  await replica.call('CLIENT', 'KILL', 'TYPE', 'replica');
+  await until('the stream ends', () => follower.flush().every(({ isClosed }) => isClosed), WAIT);
+  for (let i = 0; i < 30; i++) await master.set('key', Buffer.alloc(10_000));
+  await master.wait(1, 0);
+  await awaitStream(addresses[1]);
+  expect(await listSnapshotSources()).toEqual([addresses[1]]);
 });
 
 it('records the selected database, which neither a replica nor a resumed stream repeats', async () => {

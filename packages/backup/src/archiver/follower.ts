@@ -199,12 +199,12 @@ export class Follower {
       rejectedCount > 0 || needsMasterSnapshot(snapshotFrom, masterSample, sample);
     const snapshotSample = isFromMaster ? masterSample : sample;
     const shard = { sample, snapshotSample, rejectedCount };
-    if (current === undefined) return void (await this.#open(shard, 'resume'));
+    if (current === undefined) return await this.#resume(shard, masterSample);
     if (current.source.address !== sample.address && this.#shouldSwitch(current, sample, master)) {
       current.close();
       next?.close();
       this.#retire();
-      return void (await this.#open(shard, 'resume'));
+      return await this.#resume(shard, masterSample);
     }
     if (next !== undefined || !current.isEstablished) return;
     const { uploader, snapshotIntervalMs } = this.#options;
@@ -219,6 +219,14 @@ export class Follower {
         'a replica of this master has rejected commands',
       );
     for (const address of members) this.#failures.delete(address);
+  }
+
+  /** A restarted replica has lost its backlog. Reading the gap from the master avoids a snapshot and keeps every write. */
+  async #resume(shard: Shard, master: Sample | undefined): Promise<void> {
+    const canResume = (each: Sample | undefined): boolean =>
+      each !== undefined && !isShuttingDown(each) && findResumeOffset(this.#parents, each) !== null;
+    const sample = [shard.sample, master].find(canResume) ?? shard.sample;
+    await this.#open({ ...shard, sample }, 'resume');
   }
 
   /** Takes a snapshot, so that later points do not depend on damaged objects, or on the commands that a replica has rejected. */
