@@ -40,3 +40,11 @@ export function findNewMaster(
   const count = Math.max(...reports.map(({ sentinelCount }) => sentinelCount));
   return votes > count / 2 ? master : null;
 }
+
+/**
+ * Checks the `flags` and `failover-state` of SENTINEL MASTER for a master that does not respond. Valkey also sets
+ * `s_down` when a manual failover starts, and clears it for a healthy master before the failover's next state.
+ */
+export function isReportedDown(flags: string, failoverState: string | undefined): boolean {
+  return flags.includes(failoverState === 'wait_start' ? 'o_down' : 's_down');
+}

@@ -3,7 +3,7 @@ import { getReplyText } from '@undermoon/resp';
 import type { ControlResult, RedisControlClient, RedisCredentials } from '@undermoon/resp/node';
 import type { CancelTimer } from '@undermoon/runtime';
 import { isRejected } from '../sockets/is-rejected.ts';
-import type { SentinelReport } from './sentinel-decision.ts';
+import { isReportedDown, type SentinelReport } from './sentinel-decision.ts';
 import {
   createUpstreamClient,
   describeFailure,
@@ -175,7 +175,7 @@ export class SentinelLink {
     const value = {
       report: { address, epoch, sentinelId, sentinelCount },
       replaced: flags.includes('failover_in_progress') ? readAddress(fields) : null,
-      isMasterDown: flags.includes('s_down'),
+      isMasterDown: isReportedDown(flags, fields.get('failover-state')),
       others: listAddresses(others),
       replicas: listAddresses(replicas),
     };
