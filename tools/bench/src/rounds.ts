@@ -15,8 +15,6 @@ export interface RoundsPlan {
   readonly extraRounds: number;
   /** Returns `true` if the rows of a workload and placement need more samples. Default: never. */
   readonly isInconclusive?: (rows: readonly Row[]) => boolean;
-  /** No new round starts after this much time. Default: no limit. */
-  readonly limitMs?: number;
   readonly pace: Pace;
   readonly programs: Programs;
   readonly keyCount: number;
@@ -54,9 +52,7 @@ interface Collected {
  */
 export async function measureRounds(plan: RoundsPlan): Promise<readonly Row[]> {
   const collected: Collected = { samples: new Map(), failedCounts: new Map(), done: 0 };
-  const endsAt = performance.now() + (plan.limitMs ?? Infinity);
   for (let round = 0; round < plan.rounds + plan.extraRounds; round += 1) {
-    if (round > 0 && performance.now() > endsAt) break;
     for (const placement of ['pinned', 'free'] as const) {
       const workloads = plan.workloads.filter(
         (workload) =>

@@ -3,14 +3,13 @@ import type { Pace } from '../measure.ts';
 
 /** One stage of the comparison between base and head. */
 export interface Stage {
+  /** All of them run, however long they take: with fewer than seven, no result is significant at 1%. */
   readonly rounds: number;
   /** Maximum number of extra rounds to replace disturbed samples. */
   readonly extraRounds: number;
   readonly pace: Pace;
   /** Maximum false positive rate per metric. See `compareRows`. */
   readonly errorProbability: number;
-  /** No new round starts after this time. */
-  readonly limitMs: number;
 }
 
 const PACE: Pace = { sampleMs: 500, requests: null, rateWarmUpMs: 0, rateMs: 0 };
@@ -32,7 +31,6 @@ export const FIRST_STAGE: Stage = {
   // Every round starts four proxies, and warming them up takes much of its time.
   pace: { ...PACE, warmUpShare: 0.5 },
   errorProbability: 0.01,
-  limitMs: 150_000,
 };
 
 /** Runs only for workloads that did not pass the first stage. */
@@ -41,7 +39,6 @@ export const SECOND_STAGE: Stage = {
   extraRounds: 5,
   pace: { ...PACE, sampleMs: 1000 },
   errorProbability: 0.01,
-  limitMs: 180_000,
 };
 
 /** The result of the guard. Its reason is printed. */

@@ -91,7 +91,7 @@ function build(ref: string): Builds | null {
 }
 
 async function runStage(
-  { rounds, extraRounds, pace, errorProbability, limitMs }: Stage,
+  { rounds, extraRounds, pace, errorProbability }: Stage,
   names: readonly string[],
   { head, base }: Builds,
 ): Promise<readonly Comparison[]> {
@@ -99,7 +99,6 @@ async function runStage(
     workloads: comparedWorkloads(names).map(limitKeyCount),
     rounds,
     extraRounds,
-    limitMs,
     pace,
     programs: { undermoon: head, base },
     keyCount: MIX_KEY_COUNT,
