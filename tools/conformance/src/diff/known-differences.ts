@@ -146,6 +146,15 @@ const CLUSTER_DIFFERENCES: readonly KnownDifference[] = [
     example: [['CLUSTER', 'SHARDS']],
   },
   {
+    name: 'a transaction across slots that also has a rejected command',
+    reason: LIKE_REDIS_7,
+    servers: ['valkey'],
+    request: /exec/i,
+    ours: /^-CROSSSLOT /,
+    theirs: /^-EXECABORT .* previous errors/,
+    example: [['MULTI'], ['GET', 'a'], ['GET', 'b'], ['GET'], ['EXEC']],
+  },
+  {
     name: 'new subscriptions in a transaction',
     reason:
       'Redis emits several confirmations or pushes for one array element, which no client can parse.',
