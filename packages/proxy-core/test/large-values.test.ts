@@ -169,7 +169,8 @@ test('does not queue a new request behind a long run of large replies', async ()
   await expect.poll(queryAgain, { interval: 20 }).toBe(false);
   const first = await Promise.race(replies);
   expect(first).toMatchObject({ value: Buffer.from('s') });
-  expect(await fetchOutputBytes(server)).toBeGreaterThan(VALUE.length);
+  // The large replies are still to come. On a new connection, their commands may not even have run yet.
+  await expect.poll(() => fetchOutputBytes(server), { interval: 5 }).toBeGreaterThan(VALUE.length);
   await Promise.all(replies);
   await Promise.all([server, ...others, ...lazy].map((client) => client.close()));
   await fixture.stop();
