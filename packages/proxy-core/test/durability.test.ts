@@ -1,25 +1,14 @@
 import { type Durability, getSyncState } from '@undermoon/cluster-meta';
-import { RawClient, type RedisServer } from '@undermoon/testkit';
-import { expect, onTestFinished, test } from 'vitest';
+import { RawClient } from '@undermoon/testkit';
+import { expect, test } from 'vitest';
 import { ManagedShard } from './lease/managed-shard.ts';
 import { begin, DEMOTED, LEASE, type Shard, SOLO, startShard } from './permits.ts';
-import { query, formatReply, useReplicated } from './use-replicated.ts';
+import { formatReply, freeze, query, useReplicated } from './use-replicated.ts';
 import { PRODUCTION_DEFAULTS } from './program-proxy.ts';
 
 const replicated = useReplicated({ ...PRODUCTION_DEFAULTS, replicaAckTimeoutMs: 60_000 });
 
 const MAYBE_EXECUTED = /may have been executed/;
-
-/**
- * Suspends a server without closing its connections. It resumes when the returned function is called or the test
- * ends.
- */
-function freeze(server: RedisServer): () => void {
-  process.kill(server.pid, 'SIGSTOP');
-  const thaw = (): void => void process.kill(server.pid, 'SIGCONT');
-  onTestFinished(thaw);
-  return thaw;
-}
 
 /** Waits until the proxy has seen a probe fail and has sent another. */
 async function awaitRetry({ direct }: Shard): Promise<void> {

@@ -1,8 +1,8 @@
 // Every route to a local master must wait while the master has no permit.
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import { begin, DEMOTED, LAPSED, LEASE, type Shard, SOLO, startShard } from './permits.ts';
 import { connectReadOnly } from './replicated.ts';
-import { query, useReplicated } from './use-replicated.ts';
+import { freeze, query, useReplicated } from './use-replicated.ts';
 
 const replicated = useReplicated({ standaloneAddress: '127.0.0.1:0' });
 
@@ -110,6 +110,24 @@ test('holds the replies of all routes until the replica has the writes', async (
   await overtake(shard);
   expect(listFinished()).toEqual([]);
   shard.setPermit(SOLO);
+  expect(await replies).toEqual(mapRoutes(({ reply }) => reply));
+});
+
+test.each([1, 2])('delivers replicated replies after a demotion (%i threads)', async (threads) => {
+  const shard = await startShard(replicated, 'replicated', { threads });
+  const send = await prepareRoutes(shard);
+  const thaw = freeze(shard.replica);
+  const { listFinished, replies } = send();
+  await expect.poll(() => query(shard.direct, 'GET key0')).toBe('1');
+  await overtake(shard);
+  // The lease has always just expired, so a slow machine does not use up the grace period.
+  const demote = (): void => shard.setPermit({ ...DEMOTED, until: Date.now() });
+  demote();
+  const timer = setInterval(demote, 10);
+  onTestFinished(() => clearInterval(timer));
+  await overtake(shard);
+  expect(listFinished()).toEqual([]);
+  thaw();
   expect(await replies).toEqual(mapRoutes(({ reply }) => reply));
 });
 

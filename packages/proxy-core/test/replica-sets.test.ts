@@ -15,11 +15,11 @@ import {
   parseNodeAddress,
 } from '@undermoon/cluster-meta';
 import { RawClient, type RedisServer } from '@undermoon/testkit';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, test } from 'vitest';
 import type { ProxyServerOptions } from '../src/index.ts';
 import { POLL } from './lease/managed-shard.ts';
 import { begin, overridePermits } from './permits.ts';
-import { query, useReplicated } from './use-replicated.ts';
+import { freeze, query, useReplicated } from './use-replicated.ts';
 
 const { servers, startProxy, keep } = useReplicated({ replicaAckTimeoutMs: 60_000 });
 const ALL_SLOTS = [{ ranges: [[0, 16_383] as const], tag: { kind: 'none' } as const }];
@@ -117,13 +117,6 @@ async function listLinks({ direct }: Host): Promise<string[]> {
   return Array.from(clients.matchAll(/^id=\d+/gm), ([id]) => id).toSorted();
 }
 
-function freeze({ server }: Host): () => void {
-  process.kill(server.pid, 'SIGSTOP');
-  const thaw = (): void => void process.kill(server.pid, 'SIGCONT');
-  onTestFinished(thaw);
-  return thaw;
-}
-
 /** Waits until the proxy has seen a probe fail and has sent another. */
 async function awaitRetry({ direct }: Host): Promise<void> {
   await direct.command('CONFIG', 'RESETSTAT');
@@ -176,7 +169,7 @@ test('acknowledges a write once every needed replica has it, whatever the others
     setPermit(a.server, { until: Infinity, neededReplicas: hosts.map((host) => host.nodeAddress) });
   need(b, c);
   expect(await query(a.client, 'INCR n')).toBe('1');
-  const thaw = freeze(c);
+  const thaw = freeze(c.server);
   const write = begin(a.client, 'INCR n');
   await expect.poll(() => query(d.direct, 'GET n'), POLL).toBe('2');
   await awaitRetry(a);

@@ -1,6 +1,6 @@
 import type { RespValue } from '@undermoon/resp';
 import { freePort, RawClient, type RedisServer, startRedis } from '@undermoon/testkit';
-import { afterAll, afterEach, beforeAll, beforeEach, expect } from 'vitest';
+import { afterAll, afterEach, beforeAll, beforeEach, expect, onTestFinished } from 'vitest';
 import type { ProxyServer, ProxyServerOptions } from '../src/index.ts';
 import { createProxyServer } from './program-proxy.ts';
 import { RELAXED_TIMEOUTS } from './fixture.ts';
@@ -55,6 +55,14 @@ export function useReplicated(defaults: ProxyServerOptions = {}): Replicated {
     return client;
   };
   return { servers, startProxy, keep };
+}
+
+/** Suspends a server, without closing its connections, until the returned function is called or the test ends. */
+export function freeze({ pid }: RedisServer): () => void {
+  process.kill(pid, 'SIGSTOP');
+  const thaw = (): void => void process.kill(pid, 'SIGCONT');
+  onTestFinished(thaw);
+  return thaw;
 }
 
 /** Sends a command and returns its reply as a string. */

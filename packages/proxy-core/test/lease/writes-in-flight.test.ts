@@ -1,8 +1,8 @@
 // Replicated writes that are in flight during a planned switchover.
-import { RawClient, type RedisServer } from '@undermoon/testkit';
-import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { RawClient } from '@undermoon/testkit';
+import { describe, expect, test, vi } from 'vitest';
 import { ServerPermits } from '../../src/event-loop/server-permits.ts';
-import { formatReply, query, useReplicated } from '../use-replicated.ts';
+import { formatReply, freeze, query, useReplicated } from '../use-replicated.ts';
 import { ManagedShard, POLL } from './managed-shard.ts';
 
 const { servers, startProxy, keep } = useReplicated({ replicaAckTimeoutMs: 60_000 });
@@ -20,14 +20,6 @@ async function startShard(leaseMs = 1000) {
   // The master must not drop a frozen replica before the switchover begins.
   shard.pause();
   return { shard, client, old };
-}
-
-/** Suspends a server until the returned function is called or the test ends. */
-function freeze({ pid }: RedisServer): () => void {
-  process.kill(pid, 'SIGSTOP');
-  const thaw = (): void => void process.kill(pid, 'SIGCONT');
-  onTestFinished(thaw);
-  return thaw;
 }
 
 /** Swaps the roles, and tells only the old master's proxy. Returns the time at which its lease expires. */
