@@ -149,6 +149,8 @@ test('does not queue a new request behind a long run of large replies', async ()
   });
   const server = await RawClient.connect(fixture.redis[0]?.address ?? '');
   const lazy = await Promise.all(Array.from({ length: 30 }, () => fixture.connect()));
+  // The proxy must read their requests in one turn, or it may spread them over both connections.
+  await Promise.all(lazy.map((client) => client.command('ECHO', 'accepted')));
   for (const client of lazy) client.pause();
   // Not a script: in newer servers, TIME stands still until the script counts as busy.
   let isBusy = true;
@@ -169,8 +171,7 @@ test('does not queue a new request behind a long run of large replies', async ()
   await expect.poll(queryAgain, { interval: 20 }).toBe(false);
   const first = await Promise.race(replies);
   expect(first).toMatchObject({ value: Buffer.from('s') });
-  // The large replies are still to come. On a new connection, their commands may not even have run yet.
-  await expect.poll(() => fetchOutputBytes(server), { interval: 5 }).toBeGreaterThan(VALUE.length);
+  expect(await fetchOutputBytes(server)).toBeGreaterThan(VALUE.length);
   await Promise.all(replies);
   await Promise.all([server, ...others, ...lazy].map((client) => client.close()));
   await fixture.stop();
