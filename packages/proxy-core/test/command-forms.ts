@@ -1,4 +1,6 @@
 // Generates arguments for a command from its entry in a server's COMMAND DOCS.
+import { decodeReply } from '@undermoon/resp';
+import { RawClient, type RedisServer } from '@undermoon/testkit';
 
 /** Values that make commands succeed where "1" would not, by argument name. */
 const VALUES: Readonly<Record<string, string>> = {
@@ -10,6 +12,21 @@ const VALUES: Readonly<Record<string, string>> = {
   script: 'return redis.call("TYPE", KEYS[1])',
   timeout: '0.001',
 };
+
+/** Returns a function that looks up the documented arguments of a command, such as `get` or `client|list`. */
+export async function fetchCommandDocs(server: RedisServer): Promise<(name: string) => unknown> {
+  await using client = await RawClient.connect(server.address);
+  await client.command('HELLO', '3');
+  client.forgetReceived();
+  await client.command('COMMAND', 'DOCS');
+  const docs = decodeReply(client.receivedBytes);
+  return (name) => {
+    const [container = '', subcommand] = name.split('|');
+    const entry = getField(docs, container);
+    const doc = subcommand === undefined ? entry : getField(getField(entry, 'subcommands'), name);
+    return getField(doc, 'arguments');
+  };
+}
 
 /** Returns a field of a decoded RESP3 map. */
 export function getField(map: unknown, name: string): unknown {

@@ -1,3 +1,4 @@
+import { Buffer } from 'node:buffer';
 import { hasPermissions, PERMISSION } from '../auth/principal.ts';
 import type { Session } from '../session/session.ts';
 import { PendingInput } from './pending-input.ts';
@@ -28,6 +29,9 @@ const MANY_ARGUMENTS = 256;
 /** Redis' limit on the number of arguments before authentication. */
 const MAX_UNAUTHENTICATED_ARGS = 10;
 const MAX_UNAUTHENTICATED_OUTPUT_BYTES = 65_536;
+
+/** The events that can make a client run commands, apart from new input. */
+type ClientEvent = 'unparked' | 'drained' | 'ended';
 
 /**
  * A client connection. Replies are sent in request order, with backpressure in both directions. This class reads
@@ -75,6 +79,12 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     return this.#isParked || this.#afterReplies !== null;
   }
 
+  /** True if the connection is ending, and no further reply will be produced for it. */
+  get #isDone(): boolean {
+    const hasAction = this.#afterReplies !== null && !this.isPaused;
+    return this.#isEnding && this.pendingReplies === 0 && !hasAction;
+  }
+
   park(): void {
     this.#isParked = true;
     this.updateReading();
@@ -96,6 +106,33 @@ export class ClientConnection extends ClientReplies implements Client, Transport
   }
 
   unpark(): void {
+    this.#handleLocked('unparked');
+  }
+
+  /** Handles an event now, or else after the dispatch that is in progress on this event loop. */
+  #handleLocked(event: ClientEvent): void {
+    const lock = this.context.loop.dispatchLock;
+    if (!lock.tryAcquire()) return this.#handleLater(event);
+    try {
+      this.#handle(event);
+    } finally {
+      lock.release();
+    }
+  }
+
+  // Cold path: the event has happened during a dispatch.
+  #handleLater(event: ClientEvent): void {
+    this.context.loop.dispatchLock.enqueue(() => this.#handle(event));
+  }
+
+  #handle(event: ClientEvent): void {
+    if (event === 'unparked') this.#unpark();
+    else if (event === 'ended') this.#endInput();
+    // A queued event can be out of date. Another one follows in that case.
+    else if (this.pendingReplies === 0 && !this.isPaused) this.#unstall();
+  }
+
+  #unpark(): void {
     this.#isParked = false;
     this.#cancelsOnDisconnect = false;
     const action = this.#afterPark;
@@ -103,14 +140,14 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     if (!this.isClosed) this.#resume(action);
     if (this.#queryBuffer !== null && this.isAccepting) this.#runBuffered(this.#queryBuffer);
     if (this.#endsWhenUnparked && !this.#isParked) this.endAfterReplies();
-    else if (this.#endsAfterInput) this.onEnd();
+    else if (this.#endsAfterInput) this.#endInput();
     this.updateReading();
   }
 
   deferReply(): void {
     // Count it as pending, so that it keeps its position in the reply order.
     this.expectDeferred();
-    this.#afterReplies = noop;
+    this.#afterReplies ??= noop;
     this.updateReading();
   }
 
@@ -159,7 +196,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
   release(): void {
     if (!this.isPaused) return;
     this.isPaused = false;
-    if (this.pendingReplies === 0) this.#unstall();
+    this.#handleLocked('drained');
   }
 
   endAfterReplies(): void {
@@ -176,7 +213,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     this.#queryBuffer = null;
     // Keep reading and discarding input, which is the only way to detect that the client has closed its side.
     this.updateReading();
-    if (this.pendingReplies === 0) this.#finish();
+    if (this.#isDone) this.#finish();
   }
 
   destroy(): void {
@@ -185,6 +222,22 @@ export class ClientConnection extends ClientReplies implements Client, Transport
   }
 
   onBytes(buffer: Buffer, length: number): void {
+    const lock = this.context.loop.dispatchLock;
+    if (!lock.tryAcquire()) return this.#readLater(buffer, length);
+    try {
+      this.#read(buffer, length);
+    } finally {
+      lock.release();
+    }
+  }
+
+  // Cold path: an in-memory stream can deliver input while the proxy writes a reply to it.
+  #readLater(buffer: Buffer, length: number): void {
+    const copy = Buffer.from(buffer.subarray(0, length));
+    this.context.loop.dispatchLock.enqueue(() => this.#read(copy, length));
+  }
+
+  #read(buffer: Buffer, length: number): void {
     countRead(this.context, length, this.activeMs);
     this.activeMs = this.context.loop.runningMs;
     this.hasNewInput = true;
@@ -217,6 +270,10 @@ export class ClientConnection extends ClientReplies implements Client, Transport
   }
 
   onEnd(): void {
+    this.#handleLocked('ended');
+  }
+
+  #endInput(): void {
     if (this.#cancelsOnDisconnect) this.#isParked = false;
     if (this.blocked !== null) this.destroy();
     // A client may half-close the connection and still read its pending replies. Streams report that even while paused.
@@ -242,12 +299,12 @@ export class ClientConnection extends ClientReplies implements Client, Transport
 
   protected onRepliesDrained(): void {
     if (this.isPaused) return;
-    if (this.#afterReplies !== null) this.#unstall();
+    if (this.#afterReplies !== null) this.#handleLocked('drained');
     else if (this.#isEnding) this.#finish();
   }
 
   protected onReleased(): void {
-    if (this.#isEnding && this.pendingReplies === 0) this.#finish();
+    if (this.#isDone) this.#finish();
     else this.updateReading();
   }
 
@@ -258,9 +315,9 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     this.#resume(action);
     if (!this.#isStalled) this.pendingInput?.endBatch();
     if (this.pendingReplies === 0) this.tracking?.release();
-    if (this.#isEnding && this.pendingReplies === 0) this.#finish();
+    if (this.#isDone) this.#finish();
     else if (this.#queryBuffer !== null && this.isAccepting) this.#runBuffered(this.#queryBuffer);
-    if (this.#endsAfterInput) this.onEnd();
+    if (this.#endsAfterInput) this.#endInput();
     this.updateReading();
   }
 

@@ -11,6 +11,7 @@ export interface Waiting {
    * @param command The command that the action resumes. A disconnect cancels it if it is a blocking one.
    */
   whenUnparked(action: () => void, command?: Buffer): void;
+  /** Resumes processing. During a dispatch, even this client's own, that happens once the dispatch has returned. */
   unpark(): void;
   /**
    * Suspends processing until `release`, which runs `action` and resumes. Input is still read to detect a

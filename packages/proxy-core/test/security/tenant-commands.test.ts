@@ -1,11 +1,11 @@
 // Runs every command of the command table as a tenant, directly and from a script, with arguments that are generated
 // from the server's COMMAND DOCS. Nothing outside the tenant's prefix may be read, changed or listed.
 import { COMMAND_FLAG, COMMAND_NAMES, hasFlag, takesKeys } from '@undermoon/commands';
-import { decodeReply, encodeCommand } from '@undermoon/resp';
+import { encodeCommand } from '@undermoon/resp';
 import { RawClient, startRedis } from '@undermoon/testkit';
 import { expect, onTestFinished, test } from 'vitest';
 import { createProxyServer } from '../../src/index.ts';
-import { expandArguments, getField } from '../command-forms.ts';
+import { expandArguments, fetchCommandDocs } from '../command-forms.ts';
 import { connect, encodeLogin, grantFromPassword, pipeline, send } from './tenant-fixture.ts';
 
 const KEYS = ['string', 'list', 'set', 'zset', 'hash', 'stream'];
@@ -47,9 +47,7 @@ test('no command lets a tenant read, change or list what is not its own', async 
     ...['', 'b:', 'ab:'].flatMap((prefix) => createKeys(prefix, SECRET)),
     `MSET ${SECRET} 1 b:${SECRET} 1 1 ${SECRET}`,
   );
-  server.forgetReceived();
-  await server.command('COMMAND', 'DOCS');
-  const docs = decodeReply(server.receivedBytes);
+  const docs = await fetchCommandDocs(redis);
   await using proxy = await createProxyServer({
     address: '127.0.0.1:0',
     upstream: `redis://proxy:pw@${redis.address}`,
@@ -76,11 +74,8 @@ test('no command lets a tenant read, change or list what is not its own', async 
   const before = await dumpOthers();
 
   for (const [id, name] of COMMAND_NAMES.entries()) {
-    const [container = '', subcommand] = name.split('|');
-    const entry = getField(docs, container);
-    const doc = subcommand === undefined ? entry : getField(getField(entry, 'subcommands'), name);
     const commands = (takesKeys(id) ? KEYS : ['string']).flatMap((key) =>
-      expandArguments(getField(doc, 'arguments'), key).map((args) => [...name.split('|'), ...args]),
+      expandArguments(docs(name), key).map((args) => [...name.split('|'), ...args]),
     );
     const inScripts = commands.filter((args, i) => i === 0 || args.length === commands[0]?.length);
     const received = await runAsTenant(proxy.address, [

@@ -24,6 +24,7 @@ import {
 } from '../../backend/dedicated-pool.ts';
 import type { Span, Watching } from '../../request/client.ts';
 import type { Client } from '../../request/context.ts';
+import { lossReply } from '../../backend/loss-reply.ts';
 import { sendAsking, sendTextCommand } from '../../backend/reply-text.ts';
 import { forwardOver } from '../../forwarding/forward-over.ts';
 import { areTogether } from '../../forwarding/shard-slots.ts';
@@ -156,7 +157,9 @@ class Watch implements Watching, DedicatedConnectionHolder {
       this.#addAtPeer(connection, slots.size > 1 ? groupKeysBySlot(keys) : [keys]);
     else {
       const command = encodeCommand(['WATCH', ...keys]);
-      forwardOver(this.#client, connection, command, 0, command.length, 1, false);
+      if (forwardOver(this.#client, connection, command, 0, command.length, 1, false)) return;
+      this.invalidate();
+      this.#client.reply(lossReply(connection, 'unreachable'));
     }
   }
 

@@ -64,7 +64,7 @@ export function waitsForReceivers(
   let isParked = true;
   client.context.loops.query(query, (own) => {
     if (!isPublishedHere || own.relayedCount > 0) {
-      // The input must not be resumed from within its own dispatch.
+      // The counts are valid only during `unpark`, which would be postponed within a dispatch.
       queryPeers(client, query, own, (outcome) => queueMicrotask(() => resume(outcome)));
     } else if (!isSynchronous) resume(ok(own));
     // Only a proxy with a single event loop replies synchronously, and then all receivers are on this one.
