@@ -34,6 +34,7 @@ import { sampleCommand } from './sample-command.ts';
 import { handleSlowPath } from './slow-path.ts';
 import type { Span } from '../request/client.ts';
 import type { Client } from '../request/context.ts';
+import { logHttpRequest } from '../request/log-http-request.ts';
 import { delayLogin } from '../request/login-delay.ts';
 import { findReadonlyTarget } from '../forwarding/readonly-mode.ts';
 import { chooseScriptPath } from '../commands/scripts/script-calls.ts';
@@ -244,7 +245,7 @@ function dispatchInline(client: Client, span: Span): boolean {
   }
   if (args.length === 0) return true;
   if (isHttpCommand(args[0]!)) {
-    client.context.logger.warn({ client: client.peer }, 'closed client that sent an HTTP request');
+    logHttpRequest(client);
     client.destroy();
     return true;
   }

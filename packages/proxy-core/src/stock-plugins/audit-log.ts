@@ -8,10 +8,12 @@ import type { Command, Denial } from '../plugins/api/plugin.ts';
 import type { CommandObserver, InternalPlugin, ObservedCall } from '../plugins/command-observer.ts';
 import { isError } from '../protocol/replies.ts';
 import type { CountEvent } from '../stats/plugin-counters.ts';
+import { AnonymousRecords } from './anonymous-records.ts';
 import { AuditFile } from './audit-file.ts';
 import { mayHaveRun } from './unknown-outcome.ts';
 
 const ITEMS_MAX = 256;
+const ANONYMOUS_ITEMS_MAX = 1;
 const ITEM_BYTES_MAX = 256;
 /** The text of an error can quote arguments, and a script can make up its code. */
 const ERROR_CODE = /^[A-Z]{2,16}(?=\s|$)/;
@@ -26,6 +28,7 @@ interface Outcome {
 
 type Recorded = Pick<Command, 'name' | 'keys' | 'args' | 'categories'>;
 
+const LOGIN_COMMANDS: ReadonlySet<string> = new Set(['auth', 'hello']);
 const LOGIN: Recorded = { name: 'auth', keys: [], args: [], categories: [] };
 
 /** Creates the audit log of one thread, as two plugins, because `match` does not apply to logins and denials. */
@@ -36,29 +39,23 @@ export function createAuditLog(
 ): readonly InternalPlugin[] {
   const file = new AuditFile(settings, logger, count);
   const denied = new WeakSet<Command>();
+  const anonymous = new AnonymousRecords(clock, (reason, suppressed) =>
+    file.append(`${JSON.stringify({ time: new Date(clock.now()), reason, suppressed })}\n`),
+  );
   const record = (
     command: Recorded,
     client: ClientInfo,
     timeMs: number,
     outcome: Outcome,
   ): void => {
-    const { name, keys, args, categories } = command;
-    // What the servers do not know as a command is often a password that was typed in the wrong place.
-    const isUnknown = categories.length === 0 && outcome.outcome !== 'ok';
-    const line = JSON.stringify({
-      time: new Date(timeMs),
-      client: client.address,
-      clientId: client.id,
-      user: client.user,
-      tenant: client.keyPrefix,
-      database: client.database,
-      command: isUnknown ? null : name,
-      keys: formatItems(keys),
-      keyCount: keys.length > ITEMS_MAX ? keys.length : undefined,
-      args: settings.args && !isUnknown ? formatItems(args) : undefined,
-      ...outcome,
-    });
-    file.append(`${line.replaceAll(/[^ -~]/g, escapeCharacter)}\n`);
+    const isLogin = outcome.outcome === 'ok' && LOGIN_COMMANDS.has(command.name);
+    const isAnonymous = client.user === null && !isLogin;
+    if (isAnonymous && !anonymous.admit(outcome.reason ?? 'unauthenticated')) return;
+    const detail = {
+      hasArgs: settings.args,
+      itemsMax: isAnonymous ? ANONYMOUS_ITEMS_MAX : ITEMS_MAX,
+    };
+    file.append(formatRecord(command, client, timeMs, outcome, detail));
   };
   const onDenied = (denial: Denial, command: Command, client: ClientInfo): void => {
     const { reason, plugin, username } = denial;
@@ -88,11 +85,41 @@ export function createAuditLog(
   };
   const onLogin = (client: ClientInfo): void =>
     record(LOGIN, client, clock.now(), { outcome: 'ok' });
+  const close = (): Promise<void> => {
+    anonymous.endPeriod();
+    return file.close();
+  };
   const name = 'audit-log';
   return [
-    { plugin: { name, setup: () => file.check(), close: () => file.close(), onDenied }, onLogin },
+    { plugin: { name, setup: () => file.check(), close, onDenied }, onLogin },
     { plugin: { name, match: settings.match }, observe },
   ];
+}
+
+function formatRecord(
+  { name, keys, args, categories }: Recorded,
+  client: ClientInfo,
+  timeMs: number,
+  outcome: Outcome,
+  { hasArgs, itemsMax }: { readonly hasArgs: boolean; readonly itemsMax: number },
+): string {
+  // What the servers do not know as a command is often a password that was typed in the wrong place.
+  const isUnknown = categories.length === 0 && outcome.outcome !== 'ok';
+  const line = JSON.stringify({
+    time: new Date(timeMs),
+    client: client.address,
+    clientId: client.id,
+    user: client.user,
+    tenant: client.keyPrefix,
+    database: client.database,
+    command: isUnknown ? null : name,
+    keys: formatItems(keys.slice(0, itemsMax)),
+    keyCount: keys.length > itemsMax ? keys.length : undefined,
+    args: hasArgs && !isUnknown ? formatItems(args.slice(0, itemsMax)) : undefined,
+    ...outcome,
+    username: outcome.username?.slice(0, ITEM_BYTES_MAX),
+  });
+  return `${line.replaceAll(/[^ -~]/g, escapeCharacter)}\n`;
 }
 
 function findCode(error: string): string {
@@ -100,7 +127,7 @@ function findCode(error: string): string {
 }
 
 function formatItems(items: readonly Buffer[]): readonly string[] {
-  return items.slice(0, ITEMS_MAX).map((item) => {
+  return items.map((item) => {
     const text = escapeBytes(item.subarray(0, ITEM_BYTES_MAX));
     return item.length > ITEM_BYTES_MAX ? `${text}... (${item.length} bytes)` : text;
   });
