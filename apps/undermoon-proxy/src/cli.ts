@@ -3,7 +3,7 @@ import { setFlagsFromString } from 'node:v8';
 import { createProxyServer } from '@undermoon/proxy-core';
 import { runProgram } from '@undermoon/settings/node';
 
-import { toProxyOptions } from './proxy-options.ts';
+import { formatLoginFlags, toProxyOptions } from './proxy-options.ts';
 import { PROXY_PROGRAM } from './settings.ts';
 
 // Few objects survive a scavenge, so GC helper threads gain nothing. When all cores are busy, waiting for them
@@ -35,7 +35,7 @@ await runProgram({
     const started = { server: withConsole ?? server, stopRequested };
     // An audit log on stdout is read by programs.
     if (values.upstream === null || values.audit_log_path === '-') return started;
-    const login = (values.password ?? values.password_file) === null ? '' : ' --askpass';
+    const login = server.requiresLogin ? formatLoginFlags(values) : '';
     const describeNextStep = (): string => `  Connect:  redis-cli -u ${server.url}${login}
   Console:  ${withConsole?.consoleUrl ?? 'add --console to see traffic, hot keys and slow commands'}`;
     return { ...started, describeNextStep };

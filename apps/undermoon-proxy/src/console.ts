@@ -16,7 +16,7 @@ export function addConsole(
   values: Values,
   logger: Logger,
 ): RunnableServer & { readonly consoleUrl: string } {
-  const text = findSettingsProblem(values);
+  const text = findSettingsProblem(proxy, values);
   if (text !== null) throw new SettingsError({ code: 'INVALID_VALUE', text });
   const { console_address: address, console_token_file: file } = values;
   const token = file === null ? (values.console_token ?? undefined) : { file };
@@ -44,11 +44,10 @@ export function addConsole(
   };
 }
 
-function findSettingsProblem(values: Values): string | null {
+function findSettingsProblem(proxy: ProxyServer, values: Values): string | null {
   if (values.upstream === null)
     return 'console requires an upstream, as in "undermoon-proxy 127.0.0.1:6379 --console". The console of a managed cluster is served by its broker.';
-  const hasLogin =
-    (values.password ?? values.password_file) !== null || values.tls_auth_clients === 'yes';
+  const hasLogin = proxy.requiresLogin || values.tls_auth_clients === 'yes';
   if (!hasLogin || (values.console_token ?? values.console_token_file) !== null) return null;
   return 'console requires a token if clients must log in, because it shows key names. Set UNDERMOON_CONSOLE_TOKEN, for example to the output of "openssl rand -hex 24".';
 }

@@ -23,6 +23,15 @@ export function toProxyOptions(values: SettingValues<typeof PROXY_SETTINGS>): Pr
   };
 }
 
+/** Returns the flags with which redis-cli logs in to a proxy in upstream mode. */
+export function formatLoginFlags(values: SettingValues<typeof PROXY_SETTINGS>): string {
+  if ((values.password ?? values.password_file) !== null) return ' --askpass';
+  const url = values.upstream_sentinel_name === null ? addSchemes(values.upstream ?? '') : '';
+  const inUrl = /^\w+:\/\/([^:@/]*):[^/]*@/.exec(url)?.[1];
+  const user = inUrl === undefined ? values.backend_username : decodeURIComponent(inUrl);
+  return `${user ? ` --user ${user}` : ''} --askpass   # The password of the upstream`;
+}
+
 function listStockPlugins(values: SettingValues<typeof PROXY_SETTINGS>): readonly StockPlugin[] {
   const {
     cache_keys: keys,

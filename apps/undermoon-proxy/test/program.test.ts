@@ -39,7 +39,8 @@ describe('undermoon-proxy', () => {
       '--log-level',
       'debug',
     ]);
-    expect(await ask(await program.firstLine, 'INCR a')).toMatch(/^:/);
+    expect(await ask(await program.firstLine, 'INCR a')).toMatch(/^-NOAUTH/);
+    expect(await ask(await program.firstLine, 'AUTH hunter2')).toMatch(/^\+OK/);
     program.kill('SIGTERM');
     const { code, stdout, stderr } = await program.ended;
     expect(code).toBe(0);

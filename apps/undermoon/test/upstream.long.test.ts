@@ -22,6 +22,7 @@ test('shows the keys, slow commands and traffic of an upstream proxy', async () 
     .toBeUndefined();
   await using client = await RawClient.connect(address);
   await client.command('AUTH', 'secret');
+  await client.command('SELECT', '2');
   const run = async (line: string, variables: Record<string, string> = env): Promise<string> => {
     await client.command('SET', 'canary', '1');
     // Hot keys cover the last ten seconds, and the command may take longer than that to start.
@@ -35,7 +36,7 @@ test('shows the keys, slow commands and traffic of an upstream proxy', async () 
 
   expect(await run('slowlog --count 100')).toMatch(/^0 .*SET canary 1/s);
   expect(await run('hotkeys')).toMatch(new RegExp(`^0 .*"canary".*${redis.address}`, 's'));
-  expect(await run('bigkeys')).toMatch(/^0 .*"canary" +0 +string/s);
+  expect(await run('bigkeys')).toMatch(/^0 .*"canary" +2 +string/s);
   expect(await run('top --count 1')).toMatch(/^0 .*upstream: 1 shard, 1 key,.* ops\/s/s);
   expect(await run('top --count 1', {})).toMatch(/^1 .*NOAUTH.*UNDERMOON_PASSWORD/s);
   expect(await run('hotkeys demo')).toMatch(/^2 .*cannot be combined/s);

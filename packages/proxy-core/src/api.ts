@@ -56,6 +56,7 @@ export interface ProxyServer<Data = unknown>
   /**
    * A URL for clients of the main port, such as `redis://127.0.0.1:6380`, without credentials. The scheme is
    * `rediss` if the TLS mode is `prefer` or `require`. A wildcard host is replaced with the loopback address.
+   * It has the database of the upstream URL, if that is not 0.
    * @throws ProxyError NOT_LISTENING before `listen` has resolved, or if the `address` option is `null`.
    */
   readonly url: string;
@@ -72,6 +73,8 @@ export interface ProxyServer<Data = unknown>
   readonly metricsAddress: string | null;
   /** The number of connected clients, without the connections to the control port. */
   readonly clientCount: number;
+  /** Whether a new client must log in before it can run commands, for example with `password` or the upstream's login. */
+  readonly requiresLogin: boolean;
   /** The epoch of the routing metadata, or 0 if none has been received. */
   readonly epoch: number;
   /**

@@ -213,7 +213,12 @@ describe('in upstream mode', () => {
     // A server evicts a client only for the part of a reply that the socket has not taken.
     await onServer('EVAL', `redis.call('SET', 'large', string.rep('xxxxxxxx', ${3 * MIB}))`, '0');
     const upstream = `redis://proxy:pw@${redis.address}`;
-    const proxy = await useProxy({ ...SHARED, upstream, backendResendBytesMax: 0 });
+    const proxy = await useProxy({
+      ...SHARED,
+      upstream,
+      backendResendBytesMax: 0,
+      protectedMode: false,
+    });
     const send = await useClient(proxy);
     await send('SET', 'n', '0');
     /** Has a greedy command and a write of another client in flight together. */

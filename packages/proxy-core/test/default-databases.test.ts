@@ -90,7 +90,7 @@ test('names the setting of a server that lacks the database', async () => {
       'OK',
       expect.stringMatching(/^ERR (?=.*DB index is out of range).*\bdatabases\b/),
       expect.stringContaining(' db=14 '),
-      'OK',
+      expect.stringContaining('no database is selected'),
     ]);
   }
 });

@@ -48,7 +48,7 @@ export interface AuthOptions {
   readonly secrets: { readonly client: Password | null; readonly control: Password | null };
   readonly allowUnauthenticatedControl: boolean;
   /** Set in upstream mode, which has no system users and no admin commands. */
-  readonly upstream?: object | null;
+  readonly upstream?: { readonly database: number } | null;
   /** Set if the application verifies logins. A user without a password would bypass it, and so cannot log in. */
   readonly hasAuthenticate: boolean;
 }

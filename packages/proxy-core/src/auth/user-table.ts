@@ -7,7 +7,7 @@ export const DEFAULT_USER = 'default';
 /** A user on one thread. The object is replaced when the user changes, and only then. */
 export interface ProxyUser extends ClusterUser {
   readonly acl: AclUser;
-  /** `null` for the default user that comes from the proxy's `password`, which has no limits. */
+  /** `null` for a user that comes from the proxy's settings, which has no limits. */
   readonly usage: UserUsage | null;
 }
 
@@ -16,22 +16,24 @@ export interface SharedUser extends ClusterUser {
   readonly memory: SharedArrayBuffer;
 }
 
-/** The proxy's `password` setting. `all` is replaced, never modified, when the setting changes. */
-interface ConfiguredPasswords {
-  readonly all: readonly string[];
+/** The login that the proxy's settings define: `password`, or that of the upstream. */
+export interface ConfiguredLogin {
+  readonly username: string;
+  /** `all` is replaced, never modified, when the passwords change. */
+  readonly passwords: { readonly all: readonly string[] };
 }
 
 /** The ACL users of one thread. */
 export class UserTable {
-  readonly #passwords: ConfiguredPasswords | null;
+  readonly #login: ConfiguredLogin | null;
   readonly #listeners: (() => void)[] = [];
   #users = new Map<string, ProxyUser & { readonly usage: UserUsage }>();
-  #configured: { readonly from: unknown; readonly user: ProxyUser } | null = null;
+  readonly #configured = new Map<string, { readonly from: unknown; readonly user: ProxyUser }>();
   #realm: string | null = null;
 
-  /** @param passwords The passwords of `default` unless that user is installed. With `null`, it needs none. */
-  constructor(passwords: ConfiguredPasswords | null) {
-    this.#passwords = passwords;
+  /** @param login It applies unless a user with its name is installed. With `null`, `default` needs no password. */
+  constructor(login: ConfiguredLogin | null) {
+    this.#login = login;
   }
 
   /**
@@ -44,18 +46,27 @@ export class UserTable {
 
   /** The effective default user. */
   get defaultUser(): ProxyUser {
-    return this.#users.get(DEFAULT_USER) ?? this.#getConfiguredDefault();
+    return this.#users.get(DEFAULT_USER) ?? this.#getConfigured(DEFAULT_USER);
   }
 
   /** Returns a user, or `null` if there is none. `default` always exists, and system users never do. */
   get(name: string): ProxyUser | null {
-    return name === DEFAULT_USER ? this.defaultUser : (this.#users.get(name) ?? null);
+    return this.#users.get(name) ?? (this.isConfigured(name) ? this.#getConfigured(name) : null);
+  }
+
+  /** Checks whether the settings define a user. It exists without being installed, so it cannot be deleted. */
+  isConfigured(name: string): boolean {
+    return name === DEFAULT_USER || name === this.#login?.username;
   }
 
   /** Returns all users, including the effective default user, sorted by name. */
   list(): readonly ProxyUser[] {
-    const all = new Map<string, ProxyUser>(this.#users).set(DEFAULT_USER, this.defaultUser);
-    return [...all.values()].toSorted((a, b) => (a.name < b.name ? -1 : 1));
+    const names = new Set([
+      ...this.#users.keys(),
+      DEFAULT_USER,
+      this.#login?.username ?? DEFAULT_USER,
+    ]);
+    return [...names].toSorted().flatMap((name) => this.get(name) ?? []);
   }
 
   /** Replaces the users of this thread. To change those of the proxy, use `installUsers`. */
@@ -92,14 +103,17 @@ export class UserTable {
     this.#listeners.push(listener);
   }
 
-  #getConfiguredDefault(): ProxyUser {
-    const from = this.#passwords?.all ?? null;
-    if (this.#configured?.from === from) return this.#configured.user;
-    const passwords = from?.map((password) => `#${hashPassword(password)}`) ?? ['nopass'];
+  #getConfigured(name: string): ProxyUser {
+    const from = this.#login?.passwords.all ?? null;
+    const cached = this.#configured.get(name);
+    if (cached?.from === from) return cached.user;
+    // If the login has another name, `default` accepts no password.
+    const accepted = this.#login === null || name === this.#login.username ? from : [];
+    const passwords = accepted?.map((password) => `#${hashPassword(password)}`) ?? ['nopass'];
     const rules = ['on', ...new Set(passwords), '~* &* +@all'].join(' ');
     const limits = { maxConnections: 0, maxCommandsPerSecond: 0, usage: null };
-    const user = { name: DEFAULT_USER, rules, acl: compileUser(rules), ...limits };
-    this.#configured = { from, user };
+    const user = { name, rules, acl: compileUser(rules), ...limits };
+    this.#configured.set(name, { from, user });
     return user;
   }
 }

@@ -17,8 +17,6 @@ export interface BackendEndpoint {
   readonly isExternal?: boolean;
   /** Set if new connections to the address may reach another server than the open ones. See `AddressFollower`. */
   readonly canMove?: boolean;
-  /** The server's number for the clients' database 0. Default: 0. */
-  readonly database?: number;
   /** An optional command to send in the handshake of each connection. An error reply to it is ignored. */
   readonly request: readonly string[] | null;
   /**

@@ -58,7 +58,7 @@ export class BackendHandshake {
    * @param logins Credentials to try. At least one must be accepted.
    * @param last An additional command. See `MASTER_CHECK`.
    * @param isLastOptional Tolerates an error reply to `last`.
-   * @param server The database to select, and the `run_id` that the server must report. See `ServerRuns`.
+   * @param server The `run_id` that the server must report. See `ServerRuns`.
    * `checksMulti` adds an empty transaction, which may fail. So may CLIENT NO-EVICT, which `avoidsEviction` adds unless
    * there would be no handshake, and the command that fills `limits`.
    */
@@ -69,13 +69,11 @@ export class BackendHandshake {
     isLastOptional = false,
     {
       run,
-      database = 0,
       checksMulti = false,
       avoidsEviction = false,
       limits,
     }: {
       run?: string | null | undefined;
-      database?: number | undefined;
       checksMulti?: boolean;
       avoidsEviction?: boolean;
       limits?: ServerLimits | undefined;
@@ -87,7 +85,6 @@ export class BackendHandshake {
     this.#loginsLeft = logins.length;
     this.#isLoggedIn = logins.every(({ isOptional }) => isOptional === true);
     if (protocol === 3) commands.push(['HELLO', '3']);
-    if (database !== 0) commands.push(['SELECT', `${database}`]);
     const noEvictIndex = commands.length;
     const hasNoEvict = avoidsEviction && (noEvictIndex > 0 || last !== null || run !== undefined);
     if (hasNoEvict) commands.push(['CLIENT', 'NO-EVICT', 'ON']);
@@ -264,7 +261,7 @@ export class HandshakeRunner {
 
   /** Starts a handshake. Returns the bytes to send, or `null` if none is needed. */
   begin(): Buffer | null {
-    const { address, protocol, logins, database, request, getExpectedRunId } = this.#options;
+    const { address, protocol, logins, request, getExpectedRunId } = this.#options;
     const run = getExpectedRunId?.(address);
     const credentials = logins();
     // Only a handshake can tell a rejected connection from a script that ran and returned the same error.
@@ -274,7 +271,6 @@ export class HandshakeRunner {
     const last = request ?? (needsPing ? ['PING'] : null);
     const handshake = new BackendHandshake(protocol, credentials, last, last !== null, {
       run,
-      database,
       // The user on an upstream server is often restricted.
       checksMulti: isExternal === true && credentials.length > 0,
       avoidsEviction: !this.#options.kind.speaksUmctl,

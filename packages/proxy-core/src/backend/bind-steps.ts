@@ -20,7 +20,6 @@ export type Steps = Generator<readonly (readonly string[])[], string | null, rea
 export interface BindTarget {
   readonly kind: BackendKind;
   readonly isExternal?: boolean;
-  readonly database?: number;
 }
 
 /** What the proxy itself sends as a mirror, besides `READ_WRITE_PROBE`. The gate has checked the client's command, and scripts can call none of these. */
@@ -33,7 +32,6 @@ const TRANSIENT = /^(?:BUSY|LOADING|MASTERDOWN|NOAUTH|ERR max number of clients)
 
 /** Returns the number of a client's database on a server. An upstream server has no bookkeeping database to skip. */
 export function getServerDatabase(target: BindTarget, database: number): number {
-  if (database === 0) return target.database ?? 0;
   return target.isExternal === true ? database : toServerDatabase(database);
 }
 

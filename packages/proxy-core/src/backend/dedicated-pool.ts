@@ -221,8 +221,7 @@ export class DedicatedPool {
 
   /**
    * Returns a connection that can be opened while a script blocks the server, for commands such as SCRIPT KILL. It
-   * selects no database and checks no run ID, because a busy server rejects SELECT and INFO, so it must not be used
-   * for keys.
+   * checks no run ID, because a busy server rejects INFO, so it must not be used for keys.
    */
   urgent(address: NodeAddress): BackendConnection {
     // Another proxy may wait for its servers, which must not delay the PINGs that show whether it is alive.
@@ -231,7 +230,7 @@ export class DedicatedPool {
   }
 
   #getPing(address: NodeAddress): BackendConnection {
-    return this.#getAuxiliary(this.#pings, address, { database: 0, getExpectedRunId: null });
+    return this.#getAuxiliary(this.#pings, address, { getExpectedRunId: null });
   }
 
   #getAuxiliary(

@@ -22,7 +22,7 @@ import { errorReply } from '../protocol/replies.ts';
 import { seesInternalKeys } from '../request/internal-keys.ts';
 import type { Span } from '../request/client.ts';
 import type { Client } from '../request/context.ts';
-import { isInCluster } from '../request/routes.ts';
+import { recordRefusedSelect } from '../request/refused-select.ts';
 
 /**
  * Rewrites a command for the client's tenant, and leaves `scanner` positioned on the result.
@@ -103,14 +103,11 @@ export function checkDatabaseSupport(
   scanner: RequestScanner,
   { bytes }: Span,
 ): Buffer | null {
-  const { context, session } = client;
   if (isScannedForTenant(client, id))
     return errorReply(
       formatUnsupportedError(`${commandName(id)} in MULTI for a tenant`, READS_ALL),
     );
-  if (id !== COMMAND_ID.SELECT || isInCluster(client)) return null;
-  const database = integerArgument(bytes, scanner, 1);
   const isOther =
-    database !== session.database && database >= 0 && database < context.options.databases;
+    id === COMMAND_ID.SELECT && recordRefusedSelect(client, integerArgument(bytes, scanner, 1));
   return isOther ? errorReply(formatUnsupportedError('SELECT in MULTI', OTHER_SELECT)) : null;
 }

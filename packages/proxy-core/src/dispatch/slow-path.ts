@@ -2,6 +2,7 @@ import {
   copyArgs,
   COMMAND_FAMILY,
   COMMAND_ID,
+  integerArgument,
   isFannedOut,
   lookupCommand,
   resolveCommand,
@@ -21,6 +22,7 @@ import { seesInternalKeys } from '../request/internal-keys.ts';
 import { sendDeferredNotifications, stopForwarding } from '../request/maintenance-notifications.ts';
 import type { Progress, Span } from '../request/client.ts';
 import type { Client } from '../request/context.ts';
+import { recordRefusedSelect } from '../request/refused-select.ts';
 import { endCaching } from '../commands/tracking/tracking-commands.ts';
 import { waitsForTable } from '../forwarding/waits-for-table.ts';
 import { queueLocal } from '../commands/transactions/queue-commands.ts';
@@ -50,6 +52,10 @@ export function deny(
   const { session } = client;
   const isSkipped = (session.slowPath & SLOW_PATH.SKIP) !== 0;
   session.lastCommand = resolveCommand(span.bytes, scanner);
+  // Redis, too, refuses a SELECT before the login, and one with a wrong number of arguments.
+  const isSelect = session.lastCommand === COMMAND_ID.SELECT && scanner.argc === 2;
+  if (isSelect && session.isAuthenticated)
+    recordRefusedSelect(client, integerArgument(span.bytes, scanner, 1));
   if (isSkipped) client.beginSkip();
   reply(client, session.lastCommand, denial);
   if (isSkipped) endSkipAfterReplies(client);

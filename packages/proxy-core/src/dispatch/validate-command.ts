@@ -47,10 +47,6 @@ const DEBUG_DENIED = errorReply(
   'ERR DEBUG command not allowed. The proxy needs enable_debug_command, the Redis servers enable-debug-command: set both and restart them.',
 );
 
-const COPY_WITH_DATABASE = errorReply(
-  formatUnsupportedError('COPY with DB', 'it serves one database of its upstream; omit DB'),
-);
-
 /** Checks for COPY with DB. A server would not look for the database where the client means it. */
 export function namesDatabase(id: number, scanner: RequestScanner, bytes: Buffer): boolean {
   if (id !== COMMAND_ID.COPY) return false;
@@ -86,8 +82,6 @@ export function validateCommand(
   if (IN_CLUSTERS_ONLY.has(container) && !isInCluster(client)) return NO_CLUSTER;
   if (id === COMMAND_ID.DEBUG && !client.context.options.enableDebugCommand) return DEBUG_DENIED;
   const { context } = client;
-  if ((context.options.upstream?.database ?? 0) !== 0 && namesDatabase(id, scanner, bytes))
-    return COPY_WITH_DATABASE;
   const isForAll = transaction !== null && isFannedOut(id) && !isForDatabaseSlot(client, id);
   if (isForAll && context.servers.length > 1 && !maySplit(context)) {
     return errorReply(

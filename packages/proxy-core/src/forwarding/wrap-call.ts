@@ -17,7 +17,7 @@ import type { Span } from '../request/client.ts';
 import type { Client } from '../request/context.ts';
 import { isInCluster } from '../request/routes.ts';
 import { isPeerProxy } from './escaped-errors.ts';
-import { getGuardMode, getGuardSlots } from './own-slots.ts';
+import { getGuardMode, confinesDatabases, getGuardSlots } from './own-slots.ts';
 import { ensureScriptLoaded } from './script-loading.ts';
 
 const ARRAY_MARKER = 0x2a;
@@ -114,7 +114,7 @@ export function findSlots(
   const { context } = client;
   const slots = getGuardSlots(context, connection.binding.database, target);
   if (slots === null) return null;
-  const isAll = slots === ALL_SLOTS && context.options.databases === 1;
+  const isAll = slots === ALL_SLOTS && !confinesDatabases(context.options);
   return slots + (isAll || isWholeNode(client, target) ? WHOLE_NODE : '') + nonce;
 }
 

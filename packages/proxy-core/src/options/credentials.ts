@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util';
 import { getAddressHost, type NodeAddress } from '@undermoon/cluster-meta';
 import type { Logger } from '@undermoon/runtime';
 import {
@@ -5,9 +6,14 @@ import {
   loadControlPassword,
   Secret,
   type SecretSource,
+  type TlsOptions,
 } from '@undermoon/runtime/node';
+import { type ConfiguredLogin, DEFAULT_USER } from '../auth/user-table.ts';
 import { ProxyError } from '../errors.ts';
 import { findServerCredentials, type Upstream } from './upstream-option.ts';
+
+const SET_PASSWORD =
+  'Set password (UNDERMOON_PASSWORD) for clients, or set protected_mode to false to serve anyone.';
 
 type SecretName = 'password' | 'controlPassword' | 'backendPassword';
 type SecretOptions = Readonly<Record<SecretName | `${SecretName}File`, string | null>>;
@@ -19,14 +25,24 @@ export interface ProxySecrets {
   readonly backend: Secret | null;
 }
 
-interface ProtectedModeOptions {
+/** The options that decide which login clients need. */
+interface ClientLoginOptions {
+  readonly upstream: Upstream | null;
+  readonly backendUsername: string | null;
+  readonly backendTls: boolean;
+  readonly tls: TlsOptions;
+  /** Set with the `upstreamCredentials` callback. */
+  readonly upstreamLogin: object | null;
+  readonly protectedMode: boolean;
+  readonly hasAuthenticate: boolean;
+}
+
+interface ProtectedModeOptions extends ClientLoginOptions {
+  readonly hasMainPort: boolean;
   readonly address: NodeAddress | null;
   readonly standaloneAddress: NodeAddress | null;
   readonly replicaAddress: NodeAddress | null;
-  readonly upstream: object | null;
-  readonly protectedMode: boolean;
   readonly allowUnauthenticatedControl: boolean;
-  readonly hasAuthenticate: boolean;
 }
 
 /** @throws if a password is given twice, or its file is unreadable or empty. */
@@ -46,6 +62,39 @@ export function loadSecrets(options: SecretOptions, logger: Logger): ProxySecret
     control: load('controlPassword', (source) => loadControlPassword(source, logger)),
     backend: load('backendPassword'),
   };
+}
+
+/** No password is accepted. Clients get in only with a grant from the application. */
+const NO_PASSWORDS: ConfiguredLogin = { username: DEFAULT_USER, passwords: { all: [] } };
+
+/**
+ * Returns the login that clients need, or `null` if there is none. A proxy is never less protected than its upstream, so
+ * without an authentication of its own it asks for the upstream's login.
+ */
+export function findClientLogin(
+  options: ClientLoginOptions,
+  { client, backend }: ProxySecrets,
+): ConfiguredLogin | null {
+  if (client !== null) return { username: DEFAULT_USER, passwords: client };
+  const { upstream, tls } = options;
+  if (upstream === null || !options.protectedMode) return null;
+  if (options.hasAuthenticate || requiresCertificate(tls)) return null;
+  const logins = upstream.seeds.map(({ address }) => findServerCredentials(upstream, address));
+  const [first = null] = logins;
+  // The login of one shard must not open the others.
+  if (logins.some((login) => !isDeepStrictEqual(login, first))) return NO_PASSWORDS;
+  if (first !== null)
+    return { username: first.username ?? DEFAULT_USER, passwords: new Secret(first.password) };
+  if (backend !== null)
+    return { username: options.backendUsername ?? DEFAULT_USER, passwords: backend };
+  const hasCertificate = (tls.clientCertFile ?? tls.certFile) !== undefined;
+  const presentsCertificate = hasCertificate && (upstream.usesTls || options.backendTls);
+  return presentsCertificate || options.upstreamLogin !== null ? NO_PASSWORDS : null;
+}
+
+/** Checks whether every client must present a certificate. In the other modes, a client can connect without TLS. */
+function requiresCertificate({ authClients, certFile, mode = 'require' }: TlsOptions): boolean {
+  return authClients === 'yes' && certFile !== undefined && mode === 'require';
 }
 
 /** @throws ProxyError INVALID_OPTION unless the `upstreamCredentials` callback is the only login for an upstream. */
@@ -97,6 +146,12 @@ export function checkProtectedMode(options: ProtectedModeOptions, secrets: Proxy
     const text = 'control_password must differ from password, or every client is an administrator';
     throw new ProxyError('INVALID_OPTION', text);
   }
+  const login = findClientLogin(options, secrets);
+  if (login === NO_PASSWORDS && options.hasMainPort) {
+    const problem =
+      'Refusing to serve a protected upstream without credentials (protected mode). Clients cannot share its login, which expires, is a certificate or differs between servers.';
+    throw new ProxyError('INVALID_OPTION', `${problem} ${SET_PASSWORD}`);
+  }
   const exposed = [options.address, options.standaloneAddress, options.replicaAddress].find(
     (address) => address !== null && !isLoopbackHost(getAddressHost(address)),
   );
@@ -107,11 +162,8 @@ export function checkProtectedMode(options: ProtectedModeOptions, secrets: Proxy
       'Set control_password (UNDERMOON_CONTROL_PASSWORD), the same as on the coordinators and brokers.',
     );
   }
-  if (options.protectedMode && (client?.matches('') ?? !options.hasAuthenticate)) {
-    fixes.push(
-      'Set password (UNDERMOON_PASSWORD) for clients, or set protected_mode to false to serve anyone.',
-    );
-  }
+  if (options.protectedMode && (login?.passwords.all.includes('') ?? !options.hasAuthenticate))
+    fixes.push(SET_PASSWORD);
   if (fixes.length === 0) return;
   const problem = `Refusing to listen on ${exposed} without credentials (protected mode).`;
   throw new ProxyError('INVALID_OPTION', [problem, ...fixes].join(' '));

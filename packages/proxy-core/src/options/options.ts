@@ -26,6 +26,7 @@ import {
   checkControlPassword,
   checkProtectedMode,
   checkUpstreamCredentials,
+  findClientLogin,
   loadSecrets,
   type ProxySecrets,
 } from './credentials.ts';
@@ -43,10 +44,9 @@ import {
   type UpstreamOption,
 } from './upstream-option.ts';
 import type { SocketKind } from '../sockets/transport.ts';
+import { DEFAULT_DATABASES } from '../protocol/served-databases.ts';
 
 const SOCKET_KINDS: readonly SocketKind[] = ['raw-handle', 'shared-buffer', 'data-events'];
-/** The number of databases that Redis has by default. */
-const DEFAULT_DATABASES = 16;
 
 const validator = new OptionValidator(
   (message) => new ProxyError('INVALID_OPTION', message),
@@ -162,7 +162,12 @@ export type ProxyOptions = Omit<TableOptions, 'backendConnNumLarge' | 'databases
   Readonly<typeof INTERNAL_LIMITS> &
   WithDefaults<ProxyRuntimeOptions> &
   ResolvedLoginOptions & {
+    /** One more than the highest database that clients can select. See `isServedDatabase`. */
     readonly databases: number;
+    /** Set if no setting limits the databases of the upstream. `listen` then replaces `databases` with their number. */
+    readonly servesAllDatabases: boolean;
+    /** The number of databases of the Redis that the proxy stands in for. `Infinity` if it is unknown. */
+    readonly redisDatabases: number;
     /** False if the `address` option is `null`. `address` is then only the name that the proxy gives itself. */
     readonly hasMainPort: boolean;
     readonly forcesSlowPath: boolean;
@@ -214,7 +219,41 @@ export function resolveOptions<Data>(input: ProxyServerOptions<Data>): ProxyOpti
   checkControlPassword(input, secrets);
   const { upstreamCredentials } = input;
   if (upstreamCredentials) checkUpstreamCredentials(upstreamCredentials, table.upstream, secrets);
-  checkProtectedMode({ ...table, ...logins }, secrets);
+  const access = {
+    ...table,
+    ...logins,
+    hasMainPort: input.address !== null,
+    tls: input.tls ?? {},
+    upstreamLogin: upstreamCredentials ? { username: null, password: '' } : null,
+  };
+  checkProtectedMode(access, secrets);
+  if (input.sockets !== undefined && !SOCKET_KINDS.includes(input.sockets)) {
+    throw invalid('sockets', `expected '${SOCKET_KINDS.join("' or '")}'`);
+  }
+  return {
+    ...access,
+    ...validator.resolveIntegers('internalLimits', INTERNAL_LIMITS, input.internalLimits),
+    databases: resolveDatabases(table),
+    servesAllDatabases: table.databases === null && table.upstream?.database === 0,
+    redisDatabases: table.upstream === null ? DEFAULT_DATABASES : Infinity,
+    forcesSlowPath: input.forcesSlowPath === true,
+    backendConnNumLarge: backendConnNumLarge ?? 6 * backendConnNum,
+    ...resolveTimings(input, table.upstream),
+    pausesWhenBusy: input.pausesWhenBusy ?? false,
+    ...resolvePlugins(input, { ...table, databases: resolveDatabases(table) }),
+    users: new UserTable(findClientLogin(access, secrets)),
+    secrets,
+    upstreamCredentials,
+    slowLog: resolveSlowLog(input.slowLog ?? {}),
+    limits: resolveLimits(input.limits ?? {}, table.queryBufferBytesMax),
+    sockets: input.sockets ?? (table.threads > 1 ? 'raw-handle' : 'shared-buffer'),
+    logger,
+    clock,
+    onShutdown: input.onShutdown ?? null,
+  };
+}
+
+function resolveTimings(input: ProxyRuntimeOptions, upstream: Upstream | null) {
   const {
     backendRetryDelayMs = 100,
     loopHoldTimeoutMs = 1000,
@@ -225,34 +264,11 @@ export function resolveOptions<Data>(input: ProxyServerOptions<Data>): ProxyOpti
   validator.checkInteger('metadataWaitMs', metadataWaitMs, 0);
   validator.checkInteger('loopHoldTimeoutMs', loopHoldTimeoutMs, 1);
   validator.checkInteger('replicationCheckIntervalMs', replicationCheckIntervalMs, 1);
-  if (input.sockets !== undefined && !SOCKET_KINDS.includes(input.sockets)) {
-    throw invalid('sockets', `expected '${SOCKET_KINDS.join("' or '")}'`);
-  }
   return {
-    ...table,
-    ...validator.resolveIntegers('internalLimits', INTERNAL_LIMITS, input.internalLimits),
-    ...logins,
-    databases: resolveDatabases(table),
-    hasMainPort: input.address !== null,
-    forcesSlowPath: input.forcesSlowPath === true,
-    backendConnNumLarge: backendConnNumLarge ?? 6 * backendConnNum,
     backendRetryDelayMs,
     loopHoldTimeoutMs,
-    metadataWaitMs: table.upstream === null ? metadataWaitMs : 0,
+    metadataWaitMs: upstream === null ? metadataWaitMs : 0,
     replicationCheckIntervalMs,
-    tls: input.tls ?? {},
-    pausesWhenBusy: input.pausesWhenBusy ?? false,
-    ...resolvePlugins(input, { ...table, databases: resolveDatabases(table) }),
-    users: new UserTable(secrets.client),
-    secrets,
-    upstreamCredentials,
-    upstreamLogin: upstreamCredentials ? { username: null, password: '' } : null,
-    slowLog: resolveSlowLog(input.slowLog ?? {}),
-    limits: resolveLimits(input.limits ?? {}, table.queryBufferBytesMax),
-    sockets: input.sockets ?? (table.threads > 1 ? 'raw-handle' : 'shared-buffer'),
-    logger,
-    clock,
-    onShutdown: input.onShutdown ?? null,
   };
 }
 
@@ -292,13 +308,12 @@ function resolveDatabases({
   standaloneAddress,
   upstream,
 }: TableOptions & { readonly upstream: Upstream | null }): number {
-  // The other databases of an upstream may belong to other applications.
-  if (databases === null)
-    return standaloneAddress === null || upstream !== null ? 1 : DEFAULT_DATABASES;
-  if (databases === 1 || (upstream?.database ?? 0) === 0) return databases;
+  if (upstream === null) return databases ?? (standaloneAddress === null ? 1 : DEFAULT_DATABASES);
+  if (upstream.database === 0) return databases ?? DEFAULT_DATABASES;
+  if (databases === null) return upstream.database + 1;
   throw invalid(
     'databases',
-    'clients select the databases of the upstream, so remove the database from its URL',
+    `the upstream URL limits the proxy to database ${upstream.database}; remove this setting or the database in the URL`,
   );
 }
 

@@ -12,6 +12,7 @@ import type {
 import { check, checkOptionNames, isStringArray } from '../plugins/stock/check-options.ts';
 import { createPluginCounters } from '../stats/plugin-counters.ts';
 import { resolveUpstream, type Upstream } from './upstream-option.ts';
+import { getFirstDatabase, isServedDatabase } from '../protocol/served-databases.ts';
 
 const MIB = 2 ** 20;
 const NAMES: readonly string[] = ['cache', 'mirror', 'audit-log'];
@@ -28,7 +29,8 @@ export interface CacheSettings {
 
 export interface MirrorSettings {
   readonly url: string;
-  readonly hasDatabase: boolean;
+  /** The database in the URL, which receives the writes to the proxy's first database. `null` if there is none. */
+  readonly database: number | null;
   readonly caFile: string | undefined;
   readonly scriptUsers: boolean;
   readonly bytesMax: number;
@@ -106,7 +108,9 @@ function resolveMirror(plugin: MirrorPlugin, proxy: Proxy): MirrorSettings {
   const { caFile, scriptUsers = true } = plugin;
   const url = String(plugin.url).trim();
   const target = parseTarget(url);
-  const hasDatabase = /[^/]\/\d+$/.test(url);
+  const database = /[^/]\/\d+$/.test(url) ? target.database : null;
+  const isMapped = database !== null || getFirstDatabase(proxy) === 0;
+  check('mirror', isMapped, 'url must name a database, because the upstream URL does');
   const addresses = [
     proxy.hasMainPort ? proxy.address : null,
     proxy.announceAddress,
@@ -116,12 +120,13 @@ function resolveMirror(plugin: MirrorPlugin, proxy: Proxy): MirrorSettings {
     addresses.some((own) => own !== null && isSameAddress(address, own)),
   );
   check('mirror', !isOwn, 'url is an address of this proxy; give it another server');
-  const message = 'url is the upstream of this proxy; give it another server or database';
+  const message =
+    'url is the upstream of this proxy; give it another server, or a database that the setting databases excludes';
   check('mirror', !isUpstream(target, proxy), message);
   const isFile = caFile === undefined || (typeof caFile === 'string' && target.usesTls);
   check('mirror', isFile, 'caFile must be a path, and requires a rediss:// url');
   check('mirror', typeof scriptUsers === 'boolean', 'scriptUsers must be a boolean');
-  return { url, hasDatabase, caFile, scriptUsers, bytesMax: shareBytes(plugin, 32 * MIB, proxy) };
+  return { url, database, caFile, scriptUsers, bytesMax: shareBytes(plugin, 32 * MIB, proxy) };
 }
 
 function parseTarget(url: string): Upstream {
@@ -138,11 +143,10 @@ function parseTarget(url: string): Upstream {
 /** Finds the obvious cases. The mirror detects other names for the same data before its first write. */
 function isUpstream(target: Upstream, { upstream, databases }: Proxy): boolean {
   if (upstream === null) return false;
-  const offset = target.database - upstream.database;
   const isSameServer = target.seeds.some(({ address }) =>
     upstream.seeds.some((seed) => isSameAddress(address, seed.address)),
   );
-  return isSameServer && offset >= 0 && offset < databases;
+  return isSameServer && isServedDatabase({ upstream, databases }, target.database);
 }
 
 function isSameAddress(target: NodeAddress, own: NodeAddress): boolean {

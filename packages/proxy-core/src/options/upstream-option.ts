@@ -8,7 +8,8 @@ import { ProxyError } from '../errors.ts';
  * `redis://[[user]:password@]host[:port][/database]`, or `rediss://` for TLS, as a string or a `URL`. `valkey://` and
  * `valkeys://` mean the same. Percent-encode special characters in the
  * user name and password. A URL without a login uses that of the first URL, or else
- * `backendUsername` and `backendPassword`.
+ * `backendUsername` and `backendPassword`. Clients need the same login, unless they have their own.
+ * A database other than 0 limits the proxy to that database, which clients must select.
  *
  * Several URLs, in an array or separated by commas, are cluster seeds if the servers have cluster mode
  * enabled, and shards otherwise.
@@ -61,7 +62,7 @@ export interface UpstreamSeed {
 export type Upstream = {
   readonly seeds: readonly UpstreamSeed[];
   readonly usesTls: boolean;
-  /** The database that every connection selects on the servers. */
+  /** The database in the URLs. Unless it is 0, the proxy serves no other. */
   readonly database: number;
 } & (
   | { readonly kind: 'detect' | 'shards' | 'cluster' }

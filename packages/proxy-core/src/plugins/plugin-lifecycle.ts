@@ -28,10 +28,11 @@ export class PluginLifecycle {
   #setup: Promise<Error | null> | undefined;
   #closing: Promise<void> | undefined;
 
-  constructor(host: PluginHost, thread: number) {
+  /** @param database The database of the hooks' `call`. */
+  constructor(host: PluginHost, thread: number, database: number) {
     this.#host = host;
     this.#thread = thread;
-    this.#send = host.connect(createCaller());
+    this.#send = host.connect(createCaller(database));
     this.#ready = new Promise<void>((resolve) => (this.#endWait = host.onServing = resolve));
   }
 
@@ -116,9 +117,9 @@ export class PluginLifecycle {
   }
 }
 
-function createCaller(): Caller {
+function createCaller(database: number): Caller {
   const grant = parseGrant({ rules: '~* &* +@all' }, 1);
   assert(grant.ok);
   const principal = createGrantedPrincipal(grant.value);
-  return { principal, database: 0, protocol: 2, lane: 0 };
+  return { principal, database, protocol: 2, lane: 0 };
 }

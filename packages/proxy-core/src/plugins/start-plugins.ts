@@ -1,6 +1,7 @@
 import { loadPlugins, type PluginSource } from './load-plugins.ts';
 import { type HostOptions, PluginHost } from './plugin-host.ts';
 import { PluginLifecycle } from './plugin-lifecycle.ts';
+import { getFirstDatabase, type ServedDatabases } from '../protocol/served-databases.ts';
 
 /** The plugins of one event loop. */
 export interface StartedPlugins {
@@ -18,13 +19,13 @@ export interface StartedPlugins {
  * @throws ProxyError INVALID_OPTION, or LISTEN_FAILED after closing the plugins before the one that failed.
  */
 export async function startPlugins(
-  options: HostOptions & { readonly plugins: readonly PluginSource[] },
+  options: HostOptions & ServedDatabases & { readonly plugins: readonly PluginSource[] },
   thread: number,
   onFailure: (error: Error) => void,
 ): Promise<StartedPlugins> {
   const plugins = await loadPlugins(options.plugins);
   const host = new PluginHost(plugins, options);
-  const lifecycle = new PluginLifecycle(host, thread);
+  const lifecycle = new PluginLifecycle(host, thread, getFirstDatabase(options));
   await lifecycle.start(plugins, onFailure);
   const closable = plugins.filter(({ close }) => close !== null);
   const closeMs = closable.reduce((sum, { timeoutMs }) => sum + timeoutMs, 0);

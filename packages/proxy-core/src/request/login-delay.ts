@@ -31,7 +31,7 @@ export function delayLogin(client: Client, frame: CommandFrame, bytes: Buffer): 
   const { session, context } = client;
   if (context.loginThrottle.isEmpty || context.loginThrottle.mustClose(session)) return false;
   const user = findLoginUser(frame, bytes);
-  if (user === null || isSystemUser(user) || waited.has(session)) return false;
+  if (user === null || isSystemLogin(client, user) || waited.has(session)) return false;
   const delayMs = context.loginThrottle.getDelayMs(getHost(client));
   if (delayMs === 0) return false;
   waited.add(session);
@@ -47,7 +47,7 @@ export function delayLogin(client: Client, frame: CommandFrame, bytes: Buffer): 
 export function takeLoginTurn(client: LocalClient, user: string): boolean {
   const { session, context } = client;
   if (context.loginThrottle.mustClose(session)) return false;
-  if (isSystemUser(user)) return true;
+  if (isSystemLogin(client, user)) return true;
   return waited.delete(session) || context.loginThrottle.getDelayMs(getHost(client)) === 0;
 }
 
@@ -97,6 +97,11 @@ function findLoginUser(frame: CommandFrame, bytes: Buffer): string | null {
   for (let i = 2; i + 2 < frame.argc; i += 2)
     if (argumentIs('AUTH', bytes, frame, i)) return read(i + 1);
   return null;
+}
+
+/** Upstream mode has no system users, but the upstream's user can have such a name. */
+function isSystemLogin({ context }: LocalClient, user: string): boolean {
+  return isSystemUser(user) && context.options.upstream === null;
 }
 
 function getHost({ underlying: { peer } }: LocalClient): string {

@@ -4,6 +4,7 @@ import { errorReply } from '../protocol/replies.ts';
 import { getServerKind } from '../routing/backend-kind.ts';
 import type { LocalClient } from './context.ts';
 import { isInCluster } from './routes.ts';
+import { getFirstDatabase, isServedDatabase } from '../protocol/served-databases.ts';
 
 const NOT_AN_INTEGER = errorReply('ERR value is not an integer or out of range');
 const BEYOND_INT32 = errorReply(
@@ -15,23 +16,27 @@ const OUT_OF_RANGE = 'ERR DB index is out of range';
 /** Parses the number of a database. Returns an error reply if the client may not use it. */
 export function parseDatabase(client: LocalClient, arg: Buffer): number | Buffer {
   const { context } = client;
-  const { upstream, databases } = context.options;
+  const { options } = context;
   const index = parseRedisInteger(arg);
   if (Number.isNaN(index)) return NOT_AN_INTEGER;
   if (index < -(2 ** 31) || index >= 2 ** 31) return BEYOND_INT32;
-  // A client keeps the database in its URL when it switches from the server to the proxy.
-  if (index === 0 || index === upstream?.database) return 0;
-  if (!context.isStandalone) return IN_CLUSTER_MODE;
-  if (isInCluster(client) || index < 0) return errorReply(OUT_OF_RANGE);
-  if (getServerKind(context.table).isSingleSlot)
-    return errorReply(
-      `${OUT_OF_RANGE}: the upstream is a Redis Cluster, which has only database 0`,
-    );
-  if (index < databases) return index;
-  const hint = upstream === null || databases > 1 ? '' : formatDatabaseHint(upstream.database);
-  return errorReply(OUT_OF_RANGE + hint);
+  if (index !== 0 && !context.isStandalone) return IN_CLUSTER_MODE;
+  if (isServedDatabase(options, index) && (index === 0 || !isInCluster(client))) return index;
+  const isHidden = options.upstream !== null && isAcceptedByRedis(client, index);
+  return errorReply(isHidden ? `${OUT_OF_RANGE}: ${describeLimit(client)}` : OUT_OF_RANGE);
 }
 
-function formatDatabaseHint(database: number): string {
-  return `: this proxy serves database ${database} of its upstream. Change the database in the upstream URL, or remove it and set databases to serve several`;
+/** Checks whether the Redis that this port stands in for would let a client select a database. */
+export function isAcceptedByRedis({ context }: LocalClient, database: number): boolean {
+  const { databases, redisDatabases } = context.options;
+  return context.isStandalone && database >= 0 && database < Math.max(databases, redisDatabases);
+}
+
+function describeLimit({ context: { options, table } }: LocalClient): string {
+  if (getServerKind(table).isSingleSlot)
+    return 'the upstream is a Redis Cluster, which has only database 0';
+  const first = getFirstDatabase(options);
+  return first === 0
+    ? `this proxy serves the databases below ${options.databases}. Raise its setting "databases"`
+    : `this proxy serves only database ${first}. Remove the database from its upstream URL to serve all`;
 }

@@ -13,9 +13,10 @@ export interface PortAddresses {
 }
 
 /** Returns the URL at which a client on this machine reaches a listening address. */
-export function formatUrl(address: string, tlsMode: TlsMode): string {
+export function formatUrl(address: string, tlsMode: TlsMode, database = 0): string {
+  const path = database === 0 ? '' : `/${database}`;
   const scheme = tlsMode === 'prefer' || tlsMode === 'require' ? 'rediss' : 'redis';
-  return `${scheme}://${address.replace(/^0\.0\.0\.0:/, '127.0.0.1:').replace(/^\[::\]:/, '[::1]:')}`;
+  return `${scheme}://${address.replace(/^0\.0\.0\.0:/, '127.0.0.1:').replace(/^\[::\]:/, '[::1]:')}${path}`;
 }
 
 export function getPortAddress(addresses: PortAddresses, port: PortKind): NodeAddress {

@@ -29,7 +29,6 @@ export function createServerEndpoint(
     logins: () => logins,
     expiringLogin: options.upstreamLogin,
     isExternal: upstream !== null,
-    database: upstream?.database ?? 0,
     canMove: upstream !== null && upstream.kind !== 'sentinel' && !kind.redirects,
     kind: isReplica ? BACKEND_KINDS.readReplica : kind,
     request: isReplica && kind.redirects ? ['READONLY'] : null,

@@ -50,6 +50,8 @@ export const SLOW_PATH = {
   FORCED: 4096,
   /** The user or its rules have changed, so the client must leave its mirror before the next command. */
   REBIND: 8192,
+  /** The client is not in the database that it asked for. See `refused-select.ts`. */
+  NO_DATABASE: 16_384,
   /** Multi-key commands may be in flight to a Redis Cluster node. See `command-order.ts`. */
   KEY_ORDER: 65_536,
   /** Reads may go to the replicas of an upstream. See `replica-reads.ts`. */
@@ -97,6 +99,8 @@ export class Session {
   isStateful = false;
   /** The selected database. */
   database = 0;
+  /** The database that the client has asked for but did not get. It runs no data command while this is set. */
+  refusedDatabase: number | null = null;
   /** The slot of all commands in the selected database, or `SLOT_NONE` in database 0, which is sharded by key. */
   databaseSlot: number = SLOT_NONE;
   /** The binding of the client's backend connections, in the selected database. Set by `bind`. */
@@ -173,6 +177,7 @@ export class Session {
     this.#auth = options.auth;
     this.#principal = options.principal;
     this.#logInImplicitly(options.principal);
+    this.select(0);
   }
 
   get principal(): Principal {
@@ -311,6 +316,15 @@ export class Session {
     if (database !== this.database) this.bind(getBinding(database));
     this.database = database;
     this.databaseSlot = this.binding.slot ?? SLOT_NONE;
+    this.refusedDatabase = null;
+    this.slowPath &= ~SLOW_PATH.NO_DATABASE;
+    // Every connection starts in database 0, even if the upstream URL limits the proxy to another.
+    if (database < (this.#auth.upstream?.database ?? 0)) this.refuseDatabase(database);
+  }
+
+  refuseDatabase(database: number): void {
+    this.refusedDatabase = database;
+    this.slowPath |= SLOW_PATH.NO_DATABASE;
   }
 
   #useTenant(tenant: Tenant | null): void {

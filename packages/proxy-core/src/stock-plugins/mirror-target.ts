@@ -87,7 +87,10 @@ export class MirrorTarget {
         address: null,
         upstream: settings.url,
         upstreamScriptUsers: settings.scriptUsers,
-        databases: settings.hasDatabase ? 1 : options.databases,
+        ...(settings.database === null && { databases: options.databases }),
+        ...(settings.database === 0 && { databases: 1 }),
+        // Only the mirror can connect to this proxy.
+        protectedMode: false,
         tls: { ...trust, clientCertFile, clientKeyFile },
         clientsMax: CLIENTS_MAX,
         backendConnNum: 1,

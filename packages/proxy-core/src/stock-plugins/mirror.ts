@@ -24,6 +24,7 @@ import {
 } from './mirror-target.ts';
 import { mayHaveRun } from './unknown-outcome.ts';
 import { waitAtMost } from './wait-at-most.ts';
+import { getFirstDatabase } from '../protocol/served-databases.ts';
 
 const SCRIPTS: readonly string[] = ['eval', 'evalsha', 'fcall'];
 /** These concern more than the mapped databases. */
@@ -130,12 +131,14 @@ export class Mirror implements InternalPlugin {
     isBlocking: boolean,
   ): Write | null {
     const { name } = command;
-    const { hasDatabase } = this.#settings;
-    const database = hasDatabase && name === 'flushall' ? 0 : info.database;
+    const database = this.#settings.database ?? info.database;
+    const source = getFirstDatabase(this.#options);
+    const isInSource =
+      name === 'flushall' || (info.database === source && !copiesToOtherDatabase(command));
     if (this.#state === 'refused')
       return this.#drop(1, 'the target has the same data as this proxy');
-    if (hasDatabase && (database !== 0 || copiesToOtherDatabase(command)))
-      return this.#drop(1, 'only database 0 is mirrored to a URL with a database');
+    if (this.#settings.database !== null && !isInSource)
+      return this.#drop(1, `only database ${source} is mirrored to a URL with a database`);
     if (name.startsWith('flush') && isInCluster(client))
       return this.#drop(1, 'a flush on the cluster port covers only one proxy');
     // The elements of EXEC's reply arrive together, before the queue is read.
@@ -227,7 +230,7 @@ export class Mirror implements InternalPlugin {
   /** Checks that a key written to the target does not appear behind this proxy, whatever names the two have. */
   async #verify(): Promise<void> {
     const key = `mirror-probe:${randomUUID()}`;
-    const destination = { database: 0, grant: undefined };
+    const destination = { database: this.#settings.database ?? 0, grant: undefined };
     const [replies = []] = await this.#target.send(destination, [
       [encodeText(['PSETEX', key, '60000', '1'])],
     ]);

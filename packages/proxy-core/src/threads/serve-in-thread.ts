@@ -24,7 +24,7 @@ import { ServingLoop } from '../serving/serving-loop.ts';
 import type { AcceptedConnection } from '../sockets/transport.ts';
 import { echoProbe } from './handle-passing-check.ts';
 import { warmUp, warmUpSwap } from '../serving/warm-up.ts';
-import { loadSecrets } from '../options/credentials.ts';
+import { findClientLogin, loadSecrets } from '../options/credentials.ts';
 import { type StartedPlugins, startPlugins } from '../plugins/start-plugins.ts';
 import { fromSharedTable } from '../routing/shared-table.ts';
 import { addStockPlugins } from '../stock-plugins/add-stock-plugins.ts';
@@ -53,7 +53,7 @@ export async function serveInThread(
     logger,
     secrets,
     onShutdown: null,
-    users: new UserTable(secrets.client),
+    users: new UserTable(findClientLogin(boot.options, secrets)),
   };
   const loop = new DataLoop(options);
   loop.permits = new ServerPermits(boot.permitMemory);

@@ -8,7 +8,7 @@ const hang = () => new Promise<never>(() => undefined);
 function setUp(upstreamCredentials: UpstreamCredentialsProvider, upstream = 'redis://a') {
   vi.useFakeTimers();
   onTestFinished(() => void vi.useRealTimers());
-  const options = resolveOptions({ upstream, upstreamCredentials });
+  const options = resolveOptions({ upstream, upstreamCredentials, password: 'client' });
   return { login: options.upstreamLogin, refresher: new LoginRefresher(options) };
 }
 

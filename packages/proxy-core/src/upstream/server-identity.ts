@@ -3,10 +3,12 @@ import { getReplyText, type RespValue } from '@undermoon/resp';
 import type { ControlResult, RedisControlClient } from '@undermoon/resp/node';
 import { getOrCreate } from '@undermoon/runtime';
 import { ProxyError } from '../errors.ts';
+import { PROXY_OPTIONS } from '../options/option-table.ts';
 import { findServerCredentials } from '../options/upstream-option.ts';
 import type { ControlClientOptions } from '../sockets/connector.ts';
 import type { SourceContext } from './topology-source.ts';
 import { removeTag } from '../routing/address-tag.ts';
+import { DEFAULT_DATABASES } from '../protocol/served-databases.ts';
 
 const REPLY_BYTES_MAX = 16 * 2 ** 20;
 
@@ -85,6 +87,27 @@ export async function selectDatabase(
   database: number,
 ): Promise<ControlResult<unknown>> {
   return database === 0 ? { ok: true, value: null } : client.call(['SELECT', `${database}`]);
+}
+
+/**
+ * Finds the number of databases by a binary search with SELECT, because managed services reject CONFIG GET.
+ * @returns `null` if the server does not tell.
+ */
+export async function countDatabases(client: RedisControlClient): Promise<number | null> {
+  const { max } = PROXY_OPTIONS.databases;
+  let [present, absent] = [0, max + 1];
+  // These two settle the usual case.
+  const guesses = [DEFAULT_DATABASES - 1, DEFAULT_DATABASES];
+  while (absent - present > 1) {
+    const database =
+      guesses.find((each) => each > present && each < absent) ?? (present + absent) >> 1;
+    const reply = await selectDatabase(client, database);
+    if (reply.ok) present = database;
+    else if (reply.message.includes('out of range')) absent = database;
+    else return null;
+  }
+  // Kvrocks accepts any number.
+  return absent > max ? null : absent;
 }
 
 /** Parses a flat array of names and values. Values that are not text become empty. */

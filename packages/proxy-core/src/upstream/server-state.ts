@@ -16,12 +16,10 @@ export class ServerStates {
   /** The query in flight, which concurrent reports share. */
   #query: Promise<ServerState[]> | null = null;
 
-  constructor(context: SourceContext) {
+  constructor(context: SourceContext, isServed: (database: number) => boolean) {
     const timeouts = { connectTimeoutMs: TIMEOUT_MS, commandTimeoutMs: TIMEOUT_MS };
     this.#clients = new UpstreamClients(context, timeouts);
-    const first = context.upstream.database;
-    this.#isServed = (database) =>
-      database >= first && database < first + context.options.databases;
+    this.#isServed = isServed;
   }
 
   /** Never rejects. */

@@ -42,7 +42,6 @@ export interface SourceContext {
   readonly options: Pick<
     ProxyOptions,
     | 'clock'
-    | 'databases'
     | 'logger'
     | 'backendConnectTimeoutMs'
     | 'backendTimeoutMs'

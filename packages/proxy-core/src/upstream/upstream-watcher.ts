@@ -1,9 +1,11 @@
 import type { CancelTimer } from '@undermoon/runtime';
 import { ProxyError } from '../errors.ts';
+import type { ProxyOptions } from '../options/options.ts';
 import type { UpstreamSeed } from '../options/upstream-option.ts';
 import { ClusterSource } from './cluster-source.ts';
 import { PermissionCheck } from './permission-check.ts';
 import {
+  countDatabases,
   createUnavailableError,
   describeFailure,
   fetchIdentity,
@@ -76,6 +78,23 @@ export class UpstreamWatcher {
       if (!this.#isStopped) throw error;
     }
     if (this.#isStopped) throw new ProxyError('CLOSED', 'the proxy was closed during startup');
+  }
+
+  /** Returns the options that depend on the databases of the upstream, according to the first master that tells. */
+  async findDatabases(
+    options: ProxyOptions,
+  ): Promise<Pick<ProxyOptions, 'databases' | 'redisDatabases'>> {
+    // Clients take the proxy for a standalone server, so they may expect any number of databases.
+    if (this.topology.kind === 'cluster') return { databases: 1, redisDatabases: Infinity };
+    const counts = this.topology.masters.map(async ({ address }) => {
+      const count = await countDatabases(this.#clients.get(address));
+      if (count === null) throw new Error('the number of databases is unknown');
+      return count;
+    });
+    const count = await Promise.any(counts).catch(() => Infinity);
+    this.#clients.retain([]);
+    const isAll = options.servesAllDatabases && count !== Infinity;
+    return { databases: isAll ? count : options.databases, redisDatabases: count };
   }
 
   /** Keeps `isHealthy` up to date. */

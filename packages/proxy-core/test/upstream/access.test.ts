@@ -18,6 +18,7 @@ test('renews the login of open connections on all threads, without a temporary d
   const proxy = await useProxy({
     upstream: new URL(`valkey://${redis.address}`),
     upstreamCredentials: () => ({ username: user, password: user, expiresAt: 0 }),
+    protectedMode: false,
     threads: 2,
   });
   expect(proxy.stats().threads).toHaveLength(2);
@@ -85,6 +86,7 @@ test.each([
   const options = { upstream: `redis://app:pw@${redis.address}`, upstreamScriptUsers: true };
   const send = await useClient(await useProxy({ ...options, databases: 3 }));
   const run = (...args: string[]) => send('EVAL', 'return redis.call(unpack(ARGV))', '0', ...args);
+  await send('AUTH', 'app', 'pw');
   await send('SELECT', '1');
   expect(await run('SET', 'key', '1')).toBe('OK');
   expect(await run('KEYS', '*')).toEqual(['key']);
@@ -132,6 +134,7 @@ test.skipIf(findOpenssl() === null)(
       const proxy = await useProxy({
         upstream: `rediss://127.0.0.1:${port}`,
         tls: { ...tls, ...more },
+        protectedMode: false,
       });
       return (await useClient(proxy))('SET', 'key', '1');
     };
@@ -155,6 +158,7 @@ test('reports key names only to users who may read all keys', async () => {
   const [admin, send] = [await useClient(proxy), await useClient(proxy)];
   expect(await send('UMCTL', 'REPORT')).toMatch(/^-NOAUTH/);
   await admin('AUTH', 'secret');
+  await admin('SELECT', '3');
   await admin('SET', 'canary', '1');
   expect(await admin('UMCTL', 'KEYSTATS', 'SCAN', '1000')).toMatch(/big_keys.*canary/);
   expect(await admin('UMCTL', 'SLOWLOG', 'RESET')).toMatch(/^-ERR unknown command/);

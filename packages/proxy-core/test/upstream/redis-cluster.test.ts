@@ -70,6 +70,8 @@ describe('a stable cluster', () => {
   test('has only database 0', async () => {
     const client = await fixture.connect(await fixture.startProxy({ databases: 16 }));
     expect(String(await call(client, 'SELECT', 1))).toMatch(/out of range: .*only database 0/);
+    expect(await call(client, 'FLUSHALL')).toContain('no database is selected');
+    await call(client, 'SELECT', 0);
     expect(await call(client, 'FLUSHALL')).toBe('OK');
   });
 
@@ -175,7 +177,11 @@ describe('a stable cluster', () => {
     const warn = vi.fn<() => void>();
     const upstream = `redis://proxy:password@${fixture.node(0).address}`;
     const client = await fixture.connect(
-      await fixture.startProxy({ upstream, logger: { ...silentLogger, warn } }),
+      await fixture.startProxy({
+        protectedMode: false,
+        upstream,
+        logger: { ...silentLogger, warn },
+      }),
     );
     const [a, b, c, d] = createKeys();
     const commands = `SADD ${a} x y, COPY ${a} ${b}, SINTER ${a} ${b}, SUNIONSTORE ${c} ${a} ${b},

@@ -49,6 +49,7 @@ async function useGroup(options: ProxyServerOptions = {}) {
   const proxy = await useProxy({
     upstream: { sentinel: [`redis://:sentinel@${seed.address}`], name: 'main' },
     backendPassword: 'server',
+    protectedMode: false,
     upstreamHoldMs: 50_000,
     redirectTimeoutMs: 50_000,
     ...options,

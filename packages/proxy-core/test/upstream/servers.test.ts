@@ -43,7 +43,7 @@ test('sends only the documented commands of its own, and has no admin commands',
     const called = (await listCalledCommands(server)).filter(
       (name) => !/^(info|config\|resetstat|memory\|usage)$/.test(name),
     );
-    expect(called).toEqual(['client|no-evict', 'config|get', 'hello', 'mset', 'ping']);
+    expect(called).toEqual(['client|no-evict', 'config|get', 'hello', 'mset', 'ping', 'select']);
   }
 });
 
@@ -91,17 +91,22 @@ test("uses the URL's login and database, with a user that lacks admin commands",
     upstream: `redis://app:s3c%2Fr%40t@${redis.address}/3`,
     threads: 2,
   });
-  const [send, subscriber] = await Promise.all([useClient(proxy), useClient(proxy)]);
+  const [send, subscriber, other] = await Promise.all([
+    useClient(proxy),
+    useClient(proxy),
+    useClient(proxy),
+  ]);
+  for (const client of [send, subscriber, other]) {
+    await client('AUTH', 'app', 's3c/r@t');
+    await client('SELECT', '3');
+  }
   await subscriber('SUBSCRIBE', '__keyspace@3__:a');
   await direct('SET', 'a', 'three');
   expect(await subscriber.next()).toEqual(['message', '__keyspace@3__:a', 'set']);
-  for (const client of [send, await useClient(proxy)]) {
+  for (const client of [send, other]) {
     expect(await client('GET', 'a')).toBe('three');
     expect(await client('BLPOP', 'x', 'y', '0.001')).toBeNull();
   }
-  expect(await send('SELECT', '3')).toBe('OK');
-  expect(await send('GET', 'a')).toBe('three');
-  expect(await send('SELECT', '1')).toMatch(/^-ERR DB index is out of range: .*database 3/);
   for (const query of [
     'COMMAND',
     'COMMAND LIST',
@@ -111,7 +116,6 @@ test("uses the URL's login and database, with a user that lacks admin commands",
   ]) {
     expect(String(await send(...query.split(' ')))).not.toMatch(/^-|umctl|umforward/);
   }
-  expect(await send('COPY', 'a', 'b', 'DB', '0')).toMatch(/^-ERR .*omit DB/);
   await send('COPY', 'a', 'b', 'REPLACE');
   expect(await direct('GET', 'b')).toBe('three');
   expect(await send('SYNC')).toMatch(/^-ERR 'sync' is not available/);
@@ -141,7 +145,8 @@ test('passes databases through, with their data and their numbers', async () => 
     expect([await send('GET', 'a'), await send('KEYS', '*')]).toEqual([database, ['a']]);
     expect(await subscriber.next()).toContain(`__keyspace@${database}__:a`);
   }
-  expect(await send('SELECT', '17')).toBe('-ERR DB index is out of range');
+  expect(await send('SELECT', '17')).toMatch(/^-ERR DB index is out of range: .*below 17/);
+  await send('SELECT', '0');
   expect(await send('FLUSHALL')).toBe('OK');
   expect(String(await direct('INFO', 'keyspace')).match(/^db\d+/gm)).toEqual(['db17']);
   expect(() => useProxy({ upstream: `${upstream}/1`, databases: 2 })).toThrow(/^databases: .*URL/);
@@ -155,6 +160,7 @@ test('kills a script in a database other than 0', async () => {
     useClient(proxy),
     useClient(redis),
   ]);
+  await Promise.all([send('SELECT', '3'), other('SELECT', '3')]);
   const result = send('EVAL', 'while true do end', '0');
   await expect.poll(() => direct('PING')).toMatch(/^-BUSY/);
   // This needs a new connection, whose SELECT the server rejects.
@@ -209,7 +215,7 @@ test.each(['', 'default:any@'])(
     const shards = await Promise.all([useRedis(), useRedis()]);
     const [full, healthy] = await Promise.all([useClient(shards[0]), useClient(shards[1])]);
     const upstream = shards.map(({ address }) => `redis://${login}${address}`).join(',');
-    const proxy = await useProxy({ upstream, backendWaitMs: 300 });
+    const proxy = await useProxy({ upstream, backendWaitMs: 300, protectedMode: false });
     const [send, other] = await Promise.all([useClient(proxy), useClient(proxy)]);
     const atMaxClients = matching(/^-ERR maxclients reached /);
     const queueIncrements = async (): Promise<void> => {
@@ -361,7 +367,7 @@ test.skipIf(findOpenssl() === null)('uses TLS for rediss:// while clients do not
   const upstream = `rediss://${redis.address}`;
   await expect(useProxy({ upstream })).rejects.toThrow('tls_ca_file');
   const send = await useClient(
-    await useProxy({ upstream, tls: { ...tls.options, mode: 'disabled' } }),
+    await useProxy({ upstream, tls: { ...tls.options, mode: 'disabled' }, protectedMode: false }),
   );
   expect(await send('INCR', 'a')).toBe(1);
 });

@@ -64,7 +64,7 @@ export async function flushOtherDatabases(
 ): Promise<Buffer> {
   const { context, session } = client;
   const { upstream, databases } = context.options;
-  if (upstream !== null && databases === 1) return REPLY_OK;
+  if (upstream !== null && databases === upstream.database + 1) return REPLY_OK;
   const endAtMs = context.clock.monotonicMs() + context.replyTimeout.ms;
   let used = await fetchUsedDatabases(client);
   while (used === KEYS_UNKNOWN && context.clock.monotonicMs() < endAtMs) {

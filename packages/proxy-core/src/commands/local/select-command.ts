@@ -1,10 +1,12 @@
 import { Buffer } from 'node:buffer';
+import { parseRedisInteger } from '@undermoon/commands';
 import { getOrCreate } from '@undermoon/runtime';
 import { NOT_BOUND } from '../../protocol/failure-replies.ts';
 import { keepsDatabaseWhenMoved } from '../../protocol/maintenance-pushes.ts';
 import { errorReply, isError, REPLY_OK } from '../../protocol/replies.ts';
 import type { LocalClient, ProxyContext } from '../../request/context.ts';
 import { parseDatabase } from '../../request/parse-database.ts';
+import { recordRefusedSelect } from '../../request/refused-select.ts';
 import { replyAsync, sendByKey } from '../fan-out/send-by-key.ts';
 
 const REPLY_MOVING = errorReply(
@@ -16,9 +18,15 @@ const EMPTY = Buffer.alloc(0);
 const CONFIRMED = new WeakMap<ProxyContext['loop'], Set<number>>();
 
 export function select(client: LocalClient, args: readonly Buffer[]): void {
-  const database = parseDatabase(client, args[1] ?? EMPTY);
-  if (typeof database !== 'number') client.reply(database);
-  else if (database === client.session.database) client.reply(REPLY_OK);
+  const [, arg = EMPTY] = args;
+  const database = parseDatabase(client, arg);
+  if (typeof database !== 'number') {
+    recordRefusedSelect(client, parseRedisInteger(arg));
+    client.reply(database);
+  } else if (database === client.session.database) {
+    client.session.select(database);
+    client.reply(REPLY_OK);
+  }
   // Commands in flight are resent and redirected in the session's database.
   else client.underlying.afterReplies(() => confirmAndSwitch(client, database));
 }
@@ -31,7 +39,10 @@ function confirmAndSwitch(client: LocalClient, database: number): void {
   }
   const probe = sendByKey(client.context.createInternalClient(database), EMPTY, ['DBSIZE']);
   const onReply = (reply: Buffer): Buffer => {
-    if (reply.includes(NOT_BOUND)) return reply;
+    if (reply.includes(NOT_BOUND)) {
+      recordRefusedSelect(client, database);
+      return reply;
+    }
     // Any other failure may pass, and a client would continue in its former database.
     if (!isError(reply)) confirmed.add(database);
     return switchDatabase(client, database);

@@ -27,7 +27,8 @@ const SUFFIX_LENGTH_MAX = 32;
 /** Checks whether a client receives notifications through `KeyEvents`, instead of as the servers publish them. */
 export function translatesEvents({ context, session }: Client): boolean {
   if (!context.isStandalone || session.isPeerLink) return false;
-  return session.tenant !== null || context.options.databases > 1;
+  const { databases, upstream } = context.options;
+  return session.tenant !== null || (databases > 1 && upstream === null);
 }
 
 /** The subscriptions of one event loop that receive translated notifications. */
@@ -106,8 +107,7 @@ function encodeEvent(client: Client, topic: Topic<Client>, event: KeyEvent): Buf
   const { options } = client.context;
   const key = toClientKey(tenant, event.key);
   if (key === null || event.database >= options.databases) return null;
-  // Clients know the database in the upstream URL by its number.
-  const database = event.database + (options.upstream?.database ?? 0);
+  const { database } = event;
   const [channel, payload] = event.channel.startsWith('__keyspace')
     ? [`__keyspace@${database}__:${key}`, event.payload]
     : [event.channel.replace(/@\d+/, `@${database}`), key];

@@ -45,13 +45,20 @@ export interface PubsubHubOptions extends SubscriberLinksOptions {
   /** Maximum number of subscriptions across all clients of the event loop. */
   readonly subscriptionsMax: number;
   readonly upstream: ProxyOptions['upstream'];
+  readonly databases: number;
 }
 
 export function getPubsubOptions(
   options: ProxyOptions,
 ): Pick<
   PubsubHubOptions,
-  'perClientMax' | 'subscriptionsMax' | 'messageBytesMax' | 'idleMs' | 'briefWaitMs' | 'upstream'
+  | 'perClientMax'
+  | 'subscriptionsMax'
+  | 'messageBytesMax'
+  | 'idleMs'
+  | 'briefWaitMs'
+  | 'upstream'
+  | 'databases'
 > {
   return {
     perClientMax: options.subscriptionsPerClientMax,
@@ -60,6 +67,7 @@ export function getPubsubOptions(
     idleMs: options.dedicatedIdleMs,
     briefWaitMs: options.briefWaitMs,
     upstream: options.upstream,
+    databases: options.databases,
   };
 }
 
@@ -221,7 +229,7 @@ export class PubsubHub implements Pubsub, LinkListener {
     const isPeer = link.options.kind.speaksUmctl;
     const isEvent = kind !== 'shard' && isKeyspaceChannel(channel);
     const payload = isEvent ? readMessagePayload(bytes, parts, end) : '';
-    const event = isEvent ? parseKeyEvent(channel, payload, this.#options.upstream) : null;
+    const event = isEvent ? parseKeyEvent(channel, payload, this.#options) : null;
     const { sharesMessages } = link.options.kind;
     if (sharesMessages && !isEvent && kind !== 'shard' && !this.#isBusSource(link)) return;
     // During a migration, a Redis Cluster node executes commands for slots that it does not own yet.
@@ -230,10 +238,11 @@ export class PubsubHub implements Pubsub, LinkListener {
     const frames = new SharedFrame(bytes, start, end);
     const isInternal = event?.key.startsWith(RESERVED_KEY_PREFIX) === true;
     if (event !== null) this.#keyEvents.deliver(topic, event);
+    const hasClientNumber = event?.database === 0 || this.#options.upstream !== null;
     const isForeignEvent = isEvent && isPeer;
     for (const client of topic.members) {
       if (isForeignEvent && !client.context.isStandalone) continue;
-      if (isEvent && (event?.database !== 0 || translatesEvents(client))) continue;
+      if (isEvent && (!hasClientNumber || translatesEvents(client))) continue;
       if (isInternal && !seesInternalKeys(client)) continue;
       const frame = frames.viewAs(client.session.tenant)?.encodeFor(client);
       if (frame !== undefined) client.push(frame);

@@ -1,9 +1,9 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { WITNESS_PREFIX } from '@undermoon/migration';
 import { getDatabaseSlot, latin1KeySlot, toClientDatabase } from '@undermoon/slots';
-import type { Upstream } from '../../options/upstream-option.ts';
 import type { RoutingTable } from '../../routing/routing-table.ts';
 import type { TopicKind } from '../../session/subscriptions.ts';
+import { isServedDatabase, type ServedDatabases } from '../../protocol/served-databases.ts';
 
 /** The properties of a subscriber that determine which servers it receives messages from. */
 export interface Listener {
@@ -34,13 +34,13 @@ const EVENT_CHANNEL = /^__key(space|event)@(0|[1-9]\d{0,8})__:/;
 export function parseKeyEvent(
   channel: string,
   payload: string,
-  upstream: Pick<Upstream, 'database'> | null,
+  options: ServedDatabases,
 ): KeyEvent | null {
   const [head, type, number] = EVENT_CHANNEL.exec(channel) ?? [];
   if (head === undefined) return null;
-  let database = upstream === null ? toClientDatabase(Number(number)) : Number(number);
-  if (upstream !== null && upstream.database !== 0)
-    database = database === upstream.database ? 0 : null;
+  const isUpstream = options.upstream !== null;
+  if (isUpstream && !isServedDatabase(options, Number(number))) return null;
+  const database = isUpstream ? Number(number) : toClientDatabase(Number(number));
   const key = type === 'space' ? channel.slice(head.length) : payload;
   return database === null ? null : { channel, payload, key, database };
 }

@@ -19,7 +19,7 @@ export interface CachePlugin {
 export interface MirrorPlugin {
   readonly use: 'mirror';
   /**
-   * The target, in the format of the `upstream` option. With a database, only the writes to database 0 are mirrored, to
+   * The target, in the format of the `upstream` option. With a database, only the writes to database 0 (or that of the upstream URL) are mirrored, to
    * that database. Without one, each database is mirrored to the one with the same number.
    */
   readonly url: string | URL;
