@@ -28,7 +28,6 @@ interface Outcome {
 
 type Recorded = Pick<Command, 'name' | 'keys' | 'args' | 'categories'>;
 
-const LOGIN_COMMANDS: ReadonlySet<string> = new Set(['auth', 'hello']);
 const LOGIN: Recorded = { name: 'auth', keys: [], args: [], categories: [] };
 
 /** Creates the audit log of one thread, as two plugins, because `match` does not apply to logins and denials. */
@@ -48,8 +47,7 @@ export function createAuditLog(
     timeMs: number,
     outcome: Outcome,
   ): void => {
-    const isLogin = outcome.outcome === 'ok' && LOGIN_COMMANDS.has(command.name);
-    const isAnonymous = client.user === null && !isLogin;
+    const isAnonymous = client.user === null;
     if (isAnonymous && !anonymous.admit(outcome.reason ?? 'unauthenticated')) return;
     const detail = {
       hasArgs: settings.args,

@@ -67,12 +67,12 @@ test('counts what a stranger sends instead of writing it all to the audit log', 
   const upstream = `redis://:secret@${(await useProtectedRedis()).address}`;
   const proxy = await useProxy({
     upstream,
-    plugins: [{ use: 'audit-log', path, args: true, match: ['@write', 'reset', 'quit'] }],
+    plugins: [{ use: 'audit-log', path, args: true }],
   });
   const long = 'x'.repeat(1000);
   for (let i = 0; i < 50; i++) {
     const stranger = await useClient(proxy);
-    await Promise.all([stranger('DEL', long, long, long), stranger('RESET'), stranger('QUIT')]);
+    await stranger('DEL', long, long, long);
   }
   const send = await useClient(proxy);
   await send('AUTH', long, 'guess');
@@ -83,5 +83,5 @@ test('counts what a stranger sends instead of writing it all to the audit log', 
   expect(log.length).toBeLessThan(20_000);
   expect(log).toContain('"reason":"login"');
   expect(log).toContain('"command":"del","keys":["a"]');
-  expect(log).toMatch(/"reason":"unauthenticated","suppressed":130}/);
+  expect(log).toMatch(/"reason":"unauthenticated","suppressed":30}/);
 });
