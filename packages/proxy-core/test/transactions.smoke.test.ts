@@ -149,12 +149,12 @@ test('detects migrated slots when a command is queued and at EXEC', async () => 
 test('limits the size of a transaction', async () => {
   const fixture = await startFixture([ALL_SLOTS], {
     transactionCommandsMax: 3,
-    transactionBytesMax: 200,
+    transactionBytesMax: 800,
   });
   const client = await fixture.connect();
-  const error = '-ERR the transaction is larger than 3 commands or 200 bytes\r\n';
+  const error = '-ERR the transaction is larger than 3 commands or 800 bytes\r\n';
   const aborted = '-EXECABORT Transaction discarded because of previous errors.\r\n';
-  for (const last of ['PING', 'GET a', `SET a ${'v'.repeat(200)}`]) {
+  for (const last of ['PING', 'GET a', `SET a ${'v'.repeat(800)}`]) {
     const lines = last.length > 100 ? ['MULTI', last, 'EXEC'] : ['MULTI', 'GET a', 'GET a', 'PING'];
     if (last.length <= 100) lines.push(last, 'EXEC');
     const replies = await recordTranscript(client, lines);

@@ -1,5 +1,6 @@
 import { Buffer } from 'node:buffer';
 import { truncateArgument } from '../protocol/truncate-argument.ts';
+import { truncateToRetain } from '../protocol/retained-memory.ts';
 
 /**
  * An ACL LOG entry: one failed login or denied command, or a group of similar ones. It is cloned between threads, so it must be plain
@@ -29,6 +30,7 @@ export type DeniedAttempt = Pick<
 const GROUPING_WINDOW_MS = 60_000;
 const GROUPING_SCAN_MAX = 10;
 const USERNAME_BYTES_MAX = 1024;
+const CLIENT_BYTES_MAX = 4096;
 
 /** The ACL LOG of one event loop, newest first. When the log is full, the oldest entries are dropped. */
 export class DenialLog {
@@ -56,6 +58,7 @@ export class DenialLog {
     const kept: DenialEntry = {
       ...attempt,
       username: truncateArgument(attempt.username, USERNAME_BYTES_MAX),
+      client: truncateToRetain(attempt.client, CLIENT_BYTES_MAX),
       id: this.#ids.next,
       count: 1,
       createdMs: nowMs,

@@ -6,6 +6,7 @@ import type { RoutingTable } from '../routing/routing-table.ts';
 import type { ConnectionGate, GateWaiter } from './connection-gate.ts';
 import { ReplicaAcks, type ReplicaAcksOptions } from './replica-acks.ts';
 import { ServerRefusal, type ServerRefusalOptions } from './server-refusal.ts';
+import { FORMER_ADDRESSES_MAX } from '../protocol/retained-memory.ts';
 
 /** How often the permit is read while something waits for it. Changes arrive through shared memory, without an event. */
 const POLL_MS = 4;
@@ -176,6 +177,8 @@ export class ServerGates {
   readonly #loop: DataLoop;
   readonly #getOptions: (address: NodeAddress) => ServerGateOptions;
   readonly #gates = new Map<NodeAddress, ServerGate>();
+  /** The servers that have left the routing table, in that order. */
+  readonly #former = new Set<NodeAddress>();
 
   constructor(loop: DataLoop, getOptions: (address: NodeAddress) => ServerGateOptions) {
     this.#loop = loop;
@@ -193,7 +196,16 @@ export class ServerGates {
     for (const address of this.#gates.keys()) listings.set(address, 'none');
     for (const address of table.replicas?.nodes ?? []) listings.set(address, 'replica');
     for (const address of table.localNodes) listings.set(address, 'master');
-    for (const [address, listing] of listings) this.get(address).useTable(table, listing);
+    for (const [address, listing] of listings) {
+      if (listing === 'none') this.#former.add(address);
+      else this.#former.delete(address);
+      this.get(address).useTable(table, listing);
+    }
+    for (const oldest of [...this.#former].slice(0, -FORMER_ADDRESSES_MAX)) {
+      this.#gates.get(oldest)?.destroy();
+      this.#gates.delete(oldest);
+      this.#former.delete(oldest);
+    }
   }
 
   tick(): void {

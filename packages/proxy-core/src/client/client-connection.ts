@@ -256,6 +256,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     if (isCounted === isInternal) countConnection(this);
     if (this.#queryBuffer !== null) this.#limitInput(this.#queryBuffer);
     this.context.loop.output.flush();
+    this.context.limiter.checkMemory(this);
     if (this.session.slowPath !== 0) this.#limitSlowPath();
     if (!this.isReading || this.isBackendFull || this.#afterReplies === endHold)
       this.updateReading();
@@ -350,7 +351,6 @@ export class ClientConnection extends ClientReplies implements Client, Transport
   }
 
   #limitSlowPath(): void {
-    if (this.session.transaction !== null) this.context.limiter.checkMemory(this);
     // Without this, anyone could pin `output_bytes_max` per connection by never reading the error replies.
     if (this.session.principal.permissions !== 0) return;
     if (this.outputBytes <= MAX_UNAUTHENTICATED_OUTPUT_BYTES) return;

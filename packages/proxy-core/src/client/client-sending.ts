@@ -11,6 +11,8 @@ import { BACKEND_READ_BYTES, type Slab } from '../sockets/slab.ts';
 import { UNKNOWN_PEER, type Transport } from '../sockets/transport.ts';
 
 const MUTED = { OFF: 1, SKIP: 2, CHANGED: 4 } as const;
+/** The memory of a queued write beyond its bytes. It is charged to smaller writes, for which it dominates. */
+const WRITE_OVERHEAD_BYTES = 512;
 
 /** Writes to one client and enforces its output buffer limits. Drops output while replies are turned off. */
 export abstract class ClientSending implements LargeReplyTarget {
@@ -39,6 +41,8 @@ export abstract class ClientSending implements LargeReplyTarget {
   #muted = 0;
   #changed: ChangedReply | null = null;
   #peer = UNKNOWN_PEER;
+  /** The overhead of the writes that were queued since the socket last drained. */
+  #overheadBytes = 0;
 
   constructor(context: ProxyContext, session: Session) {
     this.context = context;
@@ -87,7 +91,10 @@ export abstract class ClientSending implements LargeReplyTarget {
   }
 
   protected get sendingBytes(): number {
-    return (this.transport?.queuedBytes ?? 0) + (this.#large?.leftBytes ?? 0);
+    const queuedBytes = this.transport?.queuedBytes ?? 0;
+    return (
+      (queuedBytes === 0 ? 0 : queuedBytes + this.#overheadBytes) + (this.#large?.leftBytes ?? 0)
+    );
   }
 
   setReplies(mode: 'on' | 'off' | 'reset'): void {
@@ -186,6 +193,8 @@ export abstract class ClientSending implements LargeReplyTarget {
     if (transport === null || this.isClosed) return true;
     this.#countOutput(bytes.length);
     if (transport.write(bytes, slab)) return true;
+    if (transport.queuedBytes <= bytes.length) this.#overheadBytes = 0;
+    else if (bytes.length < WRITE_OVERHEAD_BYTES) this.#overheadBytes += WRITE_OVERHEAD_BYTES;
     const waitingBytes = this.sendingBytes;
     this.#updateSharedBudget();
     this.limitOutput(waitingBytes - this.sharedBytes);

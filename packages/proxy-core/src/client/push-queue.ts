@@ -2,9 +2,13 @@ import type { OutputTarget } from '../event-loop/output-batch.ts';
 import type { DataLoop } from '../event-loop/data-loop.ts';
 import { SLAB_BYTES, type Slab } from '../sockets/slab.ts';
 import type { TurnFlush } from '../event-loop/turn-flush.ts';
+import { packToRetain } from '../protocol/retained-memory.ts';
 
 /** The array is compacted once this many leading entries have been consumed. */
 const COMPACT_THRESHOLD = 1024;
+/** Frames that have to wait are packed once there are this many. */
+const PACK_THRESHOLD = 32;
+const WRITTEN = new Uint8Array(0);
 
 export interface PushTarget {
   readonly isClosed: boolean;
@@ -18,8 +22,8 @@ export interface PushTarget {
 
 /**
  * Queues Pub/Sub messages and other push frames for one client. They are written together at the end of the event
- * loop iteration, never in the middle of a reply. All recipients share a frame, so a slow client costs only a
- * reference per frame.
+ * loop iteration, never in the middle of a reply. All recipients share a frame, unless it has to wait and
+ * takes much more memory than its length.
  */
 export class PushQueue implements OutputTarget, TurnFlush {
   bufferedBytes = 0;
@@ -27,6 +31,8 @@ export class PushQueue implements OutputTarget, TurnFlush {
   readonly #target: PushTarget;
   #frames: Uint8Array[] = [];
   #first = 0;
+  /** Number of frames added since the last packing, of which some may have been written. */
+  #unpackedCount = 0;
   #isFlushScheduled = false;
 
   constructor(loop: DataLoop, target: PushTarget) {
@@ -41,6 +47,7 @@ export class PushQueue implements OutputTarget, TurnFlush {
   /** Enqueues a complete frame, which must not be modified afterwards. */
   add(frame: Uint8Array): void {
     this.#frames.push(frame);
+    this.#unpackedCount++;
     this.bufferedBytes += frame.length;
     if (this.#isFlushScheduled) return;
     this.#isFlushScheduled = true;
@@ -50,6 +57,11 @@ export class PushQueue implements OutputTarget, TurnFlush {
   flushTurn(): void {
     this.#isFlushScheduled = false;
     this.flush();
+    this.#unpackedCount = Math.min(this.#unpackedCount, this.#frames.length - this.#first);
+    if (this.#unpackedCount < PACK_THRESHOLD) return;
+    for (const frame of packToRetain(this.#frames.splice(-this.#unpackedCount)))
+      this.#frames.push(frame);
+    this.#unpackedCount = 0;
   }
 
   /** Writes the queued frames if possible. With `isForced`, does so even if the socket is backlogged. */
@@ -102,6 +114,8 @@ export class PushQueue implements OutputTarget, TurnFlush {
       return rest;
     }
     const batch = frames.slice(this.#first, end);
+    // Written frames no longer count, so they must not stay alive until the array is compacted.
+    for (let i = this.#first; i < end; i++) frames[i] = WRITTEN;
     this.#first = end;
     if (end > COMPACT_THRESHOLD) {
       this.#frames = frames.slice(end);

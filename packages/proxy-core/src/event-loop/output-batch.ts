@@ -1,4 +1,5 @@
 import { type Arena, SLAB_BYTES, type Slab } from '../sockets/slab.ts';
+import { copyToRetain } from '../protocol/retained-memory.ts';
 
 /** Output of this size is written straight from its source, unless it can join earlier output in the slab. */
 const DIRECT_BYTES_MIN = 32_768;
@@ -65,7 +66,7 @@ export class ClientOutput {
     this.#target = null;
     if (target === null || slab.length === 0) return;
     const view = slab.view();
-    if (target.isBacklogged) target.send(Buffer.from(view), null);
+    if (target.isBacklogged) target.send(copyToRetain(view), null);
     else if (!target.send(view, slab)) this.#slab = this.#arena.acquire();
     slab.length = 0;
   }

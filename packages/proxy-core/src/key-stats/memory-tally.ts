@@ -3,6 +3,7 @@ import type { AclUser } from '@undermoon/acl';
 import type { KeyMemory, KeyUsage } from '@undermoon/cluster-meta';
 import { escapeBytes } from '@undermoon/resp';
 import { findPrefixEnd, formatKeyId, parseKeyId, type StoredKey } from './key-names.ts';
+import { copyToRetain } from '../protocol/retained-memory.ts';
 
 const BIG_KEYS_MAX = 100;
 const PREFIXES_MAX = 1024;
@@ -119,7 +120,7 @@ export class MemoryTally {
     if (existing !== undefined) existing.scanCount += scanCount;
     else if (bytes > this.#smallBytes) {
       // The copy releases the reply that the key is a part of.
-      this.#big.set(name, { database, key: Buffer.from(key), bytes, scanCount });
+      this.#big.set(name, { database, key: copyToRetain(key), bytes, scanCount });
     }
     if (this.#big.size > 2 * BIG_KEYS_MAX) this.#smallBytes = keepLargest(this.#big, BIG_KEYS_MAX);
   }

@@ -2,9 +2,10 @@ import { Buffer } from 'node:buffer';
 import { expect, test } from 'vitest';
 import { Script } from './script.ts';
 import { PART } from './script-policy.ts';
-import { ScriptCache, SeenScripts } from './script-cache.ts';
+import { SCRIPT_OVERHEAD_BYTES, ScriptCache, SeenScripts } from './script-cache.ts';
 
-const LIMITS = { bytesMax: 10, digestsMax: 3, missingMs: 100 };
+const LIMITS = { bytesMax: 2.5 * SCRIPT_OVERHEAD_BYTES, digestsMax: 3, missingMs: 100 };
+const SIZE = SCRIPT_OVERHEAD_BYTES + 4;
 
 function host(): { scripts: Set<string> } {
   return { scripts: new Set() };
@@ -17,10 +18,10 @@ test('evicts the least recently used script', () => {
   expect(cache.getBody('a')).toEqual(Buffer.from('aaaa'));
   cache.add('c', Buffer.from('cccc'));
   expect(['a', 'b', 'c'].map((digest) => cache.has(digest))).toEqual([true, false, true]);
-  cache.add('d', Buffer.alloc(11));
-  expect([cache.has('d'), cache.count, cache.bytes]).toEqual([false, 2, 8]);
+  cache.add('d', Buffer.alloc(LIMITS.bytesMax));
+  expect([cache.has('d'), cache.count, cache.bytes]).toEqual([false, 2, 2 * SIZE]);
   cache.forget('a');
-  expect([cache.count, cache.bytes]).toEqual([1, 4]);
+  expect([cache.count, cache.bytes]).toEqual([1, SIZE]);
 });
 
 test('evicts EVAL-only scripts first, unless they were used by digest', () => {
@@ -32,7 +33,7 @@ test('evicts EVAL-only scripts first, unless they were used by digest', () => {
   expect(cache.getBody('c')).toEqual(Buffer.from('cccc'));
   cache.addRun('d', Buffer.from('dddd'));
   expect(['a', 'c', 'd'].map((digest) => cache.has(digest))).toEqual([true, true, false]);
-  expect(cache.bytes).toBe(8);
+  expect(cache.bytes).toBe(2 * SIZE);
 });
 
 test('bounds the digests tracked per server', () => {

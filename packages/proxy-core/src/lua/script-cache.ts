@@ -1,12 +1,19 @@
 import type { Buffer } from 'node:buffer';
 import { Script } from './script.ts';
 import { WrappedScripts } from './wrapped-scripts.ts';
+import { copyToRetain } from '../protocol/retained-memory.ts';
 
 /** Scripts longer than this are not remembered in `SeenScripts`. */
 const SEEN_BYTES_MAX = 65_536;
 
 /** The memory for wrapped scripts, in addition to the cache and relative to its size. */
 const WRAPPED_SHARE = 1 / 4;
+
+/** The memory of an entry beyond its source: its buffer, digest and facts, and its usage in `WrappedScripts`. */
+export const SCRIPT_OVERHEAD_BYTES = 1024;
+
+/** A full cache is reduced to this share, because each eviction pass has to skip the entries deleted before. */
+const TRIMMED_SHARE = 63 / 64;
 
 /** A server into which scripts are loaded. */
 export interface ScriptHost {
@@ -15,7 +22,7 @@ export interface ScriptHost {
 }
 
 export interface ScriptCacheLimits {
-  /** Maximum total size of the cached scripts. */
+  /** Maximum memory of the cached scripts. */
   readonly bytesMax: number;
   /** Maximum number of digests tracked as loaded on each server, and as missing. */
   readonly digestsMax: number;
@@ -76,12 +83,13 @@ export class ScriptCache {
 
   /** Caches a script from SCRIPT LOAD, unless it is larger than the cache. */
   add(digest: string, body: Buffer): Script {
-    return this.get(digest) ?? this.#keep(this.#loaded, new Script(digest, body));
+    return this.get(digest) ?? this.#keep(this.#loaded, new Script(digest, copyToRetain(body)));
   }
 
   /** Caches a script that was run with EVAL. */
   addRun(digest: string, body: Buffer): Script {
-    const script = this.peek(digest) ?? this.#keep(this.#run, new Script(digest, body));
+    const script =
+      this.peek(digest) ?? this.#keep(this.#run, new Script(digest, copyToRetain(body)));
     if (body.length <= SEEN_BYTES_MAX) this.#seen.add(script);
     return script;
   }
@@ -142,13 +150,19 @@ export class ScriptCache {
 
   #keep(store: Map<string, Script>, script: Script): Script {
     const { bytesMax } = this.#limits;
-    if (script.body.length > bytesMax) return script;
+    const trimmedBytes = bytesMax * TRIMMED_SHARE;
+    if (getSize(script) > trimmedBytes) return script;
     this.#missing.delete(script.digest);
     store.set(script.digest, script);
-    this.#bytes += script.body.length;
-    while (this.#bytes > bytesMax) {
-      const [oldest = ''] = (this.#run.size > 0 ? this.#run : this.#loaded).keys();
-      this.#drop(oldest);
+    this.#bytes += getSize(script);
+    if (this.#bytes <= bytesMax) return script;
+    for (const scripts of [this.#run, this.#loaded]) {
+      for (const oldest of scripts.keys()) {
+        if (this.#bytes <= trimmedBytes) break;
+        this.#drop(oldest);
+      }
+      // Scripts that are only run must not displace loaded ones.
+      if (this.#bytes <= bytesMax) break;
     }
     return script;
   }
@@ -156,11 +170,15 @@ export class ScriptCache {
   #drop(digest: string): Script | null {
     const script = this.peek(digest);
     if (script === null) return null;
-    this.#bytes -= script.body.length;
+    this.#bytes -= getSize(script);
     this.#loaded.delete(digest);
     this.#run.delete(digest);
     return script;
   }
+}
+
+function getSize({ body }: Script): number {
+  return body.length + SCRIPT_OVERHEAD_BYTES;
 }
 
 const BUCKET_COUNT = 64;

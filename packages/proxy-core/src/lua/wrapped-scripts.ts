@@ -6,6 +6,7 @@ import type { Script } from './script.ts';
 import { ANALYZED_BYTES_MAX } from './script-guard.ts';
 import { avoidTailCalls, findCalledFunction, findCodeStart } from './script-text.ts';
 import { buildInline, buildRunner } from './wrapper.ts';
+import { copyToRetain } from '../protocol/retained-memory.ts';
 
 /** The size of source that the runner compiles for a script before that gets its own wrapper. */
 const COMPILED_BYTES_MAX = 65_536;
@@ -97,7 +98,8 @@ export class WrappedScripts {
         origin: `undermoon-${this.#secret}-inline:${label}`,
       };
       usage.inline.set(parts, wrapped);
-      this.#bytes += text.loadedText.length;
+      // The name is a substring, which keeps the source alive.
+      this.#bytes += text.loadedText.length + (name === undefined ? 0 : source.length);
       return wrapped;
     }
     usage.compiledBytes += body.length + CALL_BYTES;
@@ -117,7 +119,7 @@ export class WrappedScripts {
   }
 
   #createText(code: string): WrapperText {
-    const loadedText = Buffer.from(`${code}\n`, 'latin1');
+    const loadedText = copyToRetain(Buffer.from(`${code}\n`, 'latin1'));
     return { text: loadedText.subarray(0, -1), loadedText, digest: this.#hash(loadedText) };
   }
 }

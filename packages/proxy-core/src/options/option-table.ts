@@ -306,7 +306,7 @@ export const PROXY_OPTIONS = {
     min: 0,
     unit: 'bytes',
     isLimit: true,
-    doc: 'Size of the script cache, from which the proxy loads scripts into Redis servers that lack them.',
+    doc: 'Memory per thread for the script cache, from which the proxy loads scripts into Redis servers that lack them. Each script counts as its length plus 1 KiB.',
   },
   slotScanTimeoutMs: {
     type: 'int',

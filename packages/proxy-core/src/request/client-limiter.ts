@@ -237,5 +237,11 @@ function isExempt(session: Session): boolean {
 }
 
 function getMemoryBytes({ inputBytes, outputBytes, replyBytes, session }: LimitedClient): number {
-  return inputBytes + Math.max(outputBytes, replyBytes) + (session.transaction?.byteLength ?? 0);
+  return inputBytes + Math.max(outputBytes, replyBytes) + getSessionBytes(session);
+}
+
+function getSessionBytes(session: Session): number {
+  const { name, libraryName, libraryVersion, transaction, subscriptions } = session;
+  const nameBytes = name.length + libraryName.length + libraryVersion.length;
+  return nameBytes + (transaction?.byteLength ?? 0) + (subscriptions?.byteLength ?? 0);
 }

@@ -5,6 +5,7 @@ import type { Compression } from '../protocol/compressed-arguments.ts';
 import type { KeysInReply } from '../protocol/namespaced-reply.ts';
 import { packTransaction } from './packed-transaction.ts';
 import type { MirrorKind } from '../protocol/binding.ts';
+import { BUFFER_OVERHEAD_BYTES, copyToRetain } from '../protocol/retained-memory.ts';
 
 export interface TransactionLimits {
   readonly bytesMax: number;
@@ -45,8 +46,10 @@ export interface QueuedPublish {
 
 const INITIAL_BYTES = 256;
 const NO_SLOTS: readonly number[] = [];
-// Estimated memory overhead per argument of a local command.
-const ARG_OVERHEAD_BYTES = 32;
+const STRING_OVERHEAD_BYTES = 48;
+
+/** An argument that is rarely read again. A short one is a Latin-1 string, which is much cheaper than a buffer of its own. */
+type StoredArgument = string | Buffer;
 
 /** The commands queued between MULTI and EXEC. Forwarded commands are stored as raw RESP, local ones as arguments. */
 export class Transaction {
@@ -114,7 +117,7 @@ export class Transaction {
   #length = 0;
   #localBytes = 0;
   /** The commands of a restricted user as it sent them, by position. */
-  #originals: (readonly Buffer[] | undefined)[] | null = null;
+  #originals: (readonly StoredArgument[] | undefined)[] | null = null;
   #originalBytes = 0;
 
   constructor(limits: TransactionLimits, scope: TransactionScope = 'slot', isPacked = false) {
@@ -190,13 +193,23 @@ export class Transaction {
   /** Keeps the command that is queued next as the client sent it. It is replaced if it does not get queued. */
   keepOriginal(args: readonly Buffer[]): void {
     const originals = (this.#originals ??= []);
-    this.#originalBytes += getSize(args) - getSize(originals[this.count] ?? []);
-    originals[this.count] = args;
+    const stored = args.map((arg) => (arg.length < Buffer.poolSize ? arg.toString('latin1') : arg));
+    this.#originalBytes += getSize(stored) - getSize(originals[this.count] ?? []);
+    originals[this.count] = stored;
   }
 
   /** Returns the command at a position as the client sent it, or `null` if it was not kept. */
   getOriginal(index: number): readonly Buffer[] | null {
-    return this.#originals?.[index] ?? null;
+    const stored = this.#originals?.[index];
+    return (
+      stored?.map((arg) => (typeof arg === 'string' ? Buffer.from(arg, 'latin1') : arg)) ?? null
+    );
+  }
+
+  /** Returns a copy of `bytes` to keep until EXEC, which counts toward the size of the transaction. */
+  retain(bytes: Buffer): Buffer {
+    this.#localBytes += bytes.length + BUFFER_OVERHEAD_BYTES;
+    return copyToRetain(bytes);
   }
 
   /** Records the slots of the command that is queued next. */
@@ -219,24 +232,23 @@ export class Transaction {
     if (isRead) this.compressedReplies.add(this.count);
   }
 
-  /**
-   * Queues a command that the proxy executes itself. `args` is retained, not copied. Returns `false` if a limit
-   * would be exceeded.
-   */
+  /** Queues a copy of a command that the proxy executes itself. Returns `false` if a limit would be exceeded. */
   queueLocal(args: readonly Buffer[], reply: QueuedReply): boolean {
     if (this.isAborted) return true;
-    const size = getSize(args) + (Buffer.isBuffer(reply) ? reply.length : 0);
-    if (!this.#hasCapacity(size)) return false;
-    this.#localBytes += size;
-    this.locals.push({ index: this.count, args, reply });
+    const isReady = Buffer.isBuffer(reply);
+    if (!this.#hasCapacity(getSize(isReady ? [...args, reply] : args))) return false;
+    this.locals.push({
+      index: this.count,
+      args: args.map((arg) => this.retain(arg)),
+      reply: isReady ? this.retain(reply) : reply,
+    });
     this.count++;
     return true;
   }
 
   /** Adds a step that the proxy runs for the forwarded command that was queued last, once the servers have replied. */
   completeLocally(args: readonly Buffer[], reply: () => Promise<Buffer>): void {
-    if (!this.isAborted)
-      this.locals.push({ index: this.count - 1, args, reply, isCompletion: true });
+    this.locals.push({ index: this.count - 1, args, reply, isCompletion: true });
   }
 
   #hasCapacity(size: number): boolean {
@@ -258,6 +270,9 @@ export class Transaction {
   }
 }
 
-function getSize(args: readonly Buffer[]): number {
-  return args.reduce((sum, arg) => sum + arg.length + ARG_OVERHEAD_BYTES, 0);
+function getSize(args: readonly StoredArgument[]): number {
+  let size = 0;
+  for (const arg of args)
+    size += arg.length + (typeof arg === 'string' ? STRING_OVERHEAD_BYTES : BUFFER_OVERHEAD_BYTES);
+  return size;
 }

@@ -1,5 +1,6 @@
 import { Buffer } from 'node:buffer';
 import { SlowCallers } from './slow-callers.ts';
+import { truncateToRetain } from '../protocol/retained-memory.ts';
 
 /** A slow log entry. It is cloned between threads, so it must be plain data without views of larger buffers. */
 export interface SlowCommand {
@@ -34,6 +35,7 @@ export interface SlowLogSettings {
 
 /** Half of the default threshold of Redis. */
 const CALLER_WAIT_MS = 5;
+const CLIENT_NAME_BYTES_MAX = 1024;
 
 /** The slow log of one event loop. When it is full, the oldest entries are dropped. */
 export class SlowLog {
@@ -81,7 +83,8 @@ export class SlowLog {
   /** Logs a command if its duration reaches the threshold. */
   record(command: Omit<SlowCommand, 'id'>): void {
     if (!this.isSlow(command.durationUs)) return;
-    this.#entries.push({ ...command, id: this.#ids.next });
+    const name = truncateToRetain(command.name, CLIENT_NAME_BYTES_MAX);
+    this.#entries.push({ ...command, name, id: this.#ids.next });
     this.#ids.next += this.#ids.step;
     this.#trim();
   }

@@ -18,6 +18,8 @@ const { O_APPEND, O_CREAT, O_NONBLOCK, O_WRONLY } = constants;
 const FLAGS = O_WRONLY | O_APPEND | O_CREAT | O_NONBLOCK;
 const MODE = 0o600;
 const STDOUT = 1;
+/** The headers of the strings that make up a line, and its place in the queue. */
+const LINE_OVERHEAD_BYTES = 96;
 const BATCH_MS = 20;
 const RETRY_MS = 500;
 const CLOSE_WAIT_MS = 2000;
@@ -68,12 +70,12 @@ export class AuditFile {
 
   append(line: string): void {
     this.#lines.push(line);
-    this.#bytes += line.length;
+    this.#bytes += line.length + LINE_OVERHEAD_BYTES;
     this.#lineCount++;
     const { bytesMax } = this.#settings;
     if (this.#bytes > bytesMax) this.#writeNow();
     if (this.#bytes > bytesMax && this.#lines.pop() !== undefined) {
-      this.#bytes -= line.length;
+      this.#bytes -= line.length + LINE_OVERHEAD_BYTES;
       this.#lineCount--;
       this.#dropped++;
       this.#drop(1, 'the buffer is full');
@@ -175,7 +177,7 @@ export class AuditFile {
       if (offset < bytes.length) this.#dropped += dropped;
       let end = head.length;
       const written = lines.filter(({ length }) => (end += length) <= offset);
-      for (const { length } of written) this.#bytes -= length;
+      for (const { length } of written) this.#bytes -= length + LINE_OVERHEAD_BYTES;
       this.#lines = [...lines.slice(written.length), ...this.#lines];
       this.#lineCount -= written.length;
       if (!this.#isClosed) this.#count('auditWrittenTotal', written.length);

@@ -166,7 +166,11 @@ export class Mirror implements InternalPlugin {
 
   #append(write: Write, { name, args }: Command): void {
     if (write.isDropped) return;
-    const size = args.reduce((sum, arg) => sum + arg.length + 16, WRITE_OVERHEAD_BYTES);
+    const rulesBytes = SCRIPTS.includes(name) ? (write.rules?.length ?? 0) : 0;
+    const size = args.reduce(
+      (sum, arg) => sum + arg.length + 16,
+      WRITE_OVERHEAD_BYTES + rulesBytes,
+    );
     if (this.#bytes + size > this.#settings.bytesMax) {
       // A transaction is never mirrored in part.
       write.isDropped = true;

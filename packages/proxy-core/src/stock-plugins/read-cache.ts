@@ -9,6 +9,7 @@ import { isError } from '../protocol/replies.ts';
 import type { Client } from '../request/context.ts';
 import { type Session, SLOW_PATH } from '../session/session.ts';
 import type { CountEvent } from '../stats/plugin-counters.ts';
+import { BUFFER_OVERHEAD_BYTES, copyToRetain } from '../protocol/retained-memory.ts';
 
 /** Reads whose reply depends only on their arguments and the values of their keys. */
 const CACHEABLE: ReadonlySet<string> = new Set(
@@ -22,7 +23,7 @@ const CACHEABLE: ReadonlySet<string> = new Set(
 const SCRIPTS: ReadonlySet<string> = new Set(['eval', 'evalsha', 'fcall']);
 /** The bucket of the writes that may change any key. */
 const ALL_KEYS = 0;
-const ENTRY_OVERHEAD_BYTES = 384;
+const ENTRY_OVERHEAD_BYTES = BUFFER_OVERHEAD_BYTES + 128;
 /** No entry takes more than this share of the cache. */
 const ENTRY_SHARE_MAX = 1 / 8;
 const REQUEST_BYTES_MAX = 8192;
@@ -122,10 +123,7 @@ export class ReadCache implements InternalPlugin {
       if (bytes === null || isError(bytes)) return;
       const size = bytes.length + 2 * id.length + ENTRY_OVERHEAD_BYTES;
       if (size > this.#settings.bytesMax * ENTRY_SHARE_MAX) return;
-      // A pooled buffer would keep its whole pool alive.
-      const reply = Buffer.allocUnsafeSlow(bytes.length);
-      bytes.copy(reply);
-      this.#store(id, { reply, version, expiresMs, size });
+      this.#store(id, { reply: copyToRetain(bytes), version, expiresMs, size });
     };
     return { needsBytes: true, onReply, end: () => undefined };
   }

@@ -312,7 +312,7 @@ export class PubsubHub implements Pubsub, LinkListener {
     const writer = new RespWriter(session.protocol);
     for (const name of names) {
       if (!subscriptions[kind].has(name)) this.#sentinel.add(client, kind, name);
-      subscriptions[kind].add(name);
+      subscriptions.add(kind, name);
       const count = subscriptions.shownCount(kind);
       writeConfirmation(
         writer,
@@ -329,7 +329,7 @@ export class PubsubHub implements Pubsub, LinkListener {
   }
 
   #end(client: Client, subscriptions: Subscriptions, kind: TopicKind, name: string): void {
-    subscriptions[kind].delete(name);
+    subscriptions.delete(kind, name);
     this.#sentinel.delete(client, kind, name);
     const topic = this.book.find(kind, name);
     if (topic === undefined || !(topic.members.has(client) || topic.links.has(client))) return;

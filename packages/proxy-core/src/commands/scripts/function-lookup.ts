@@ -29,8 +29,8 @@ interface CacheEntry {
   readonly untilMs: number;
   /** `null` if the lookup failed or the reply was truncated. */
   readonly functions: KnownFunctions | null;
-  /** The equivalent script for each function name. */
-  readonly converted: Map<string, Script>;
+  /** The digest of the equivalent script by function name. Each script has the whole library, so only the script cache keeps it. */
+  readonly converted: Map<string, string>;
 }
 
 /** Fetches a server's functions on demand and caches them briefly. */
@@ -54,12 +54,14 @@ export class FunctionLookup implements FunctionFinder {
     const entry = this.#getFresh(client, group);
     const found = entry?.functions?.get(name);
     if (entry === undefined || found === undefined) return entry?.functions ? UNKNOWN : UNREADABLE;
-    const script = entry.converted.get(name) ?? createScript(convertFunctionToScript(found));
-    entry.converted.set(name, script);
     this.hasConverted = true;
-    // A call that is resent finds its source there.
-    client.context.scripts.add(script.digest, script.body);
-    return script;
+    // A call that is resent also finds its source there.
+    const { scripts } = client.context;
+    const cached = scripts.get(entry.converted.get(name) ?? '');
+    if (cached !== null) return cached;
+    const { digest, body } = createScript(convertFunctionToScript(found));
+    entry.converted.set(name, digest);
+    return scripts.add(digest, body);
   }
 
   #getFresh({ context }: Client, group: BackendGroup): CacheEntry | undefined {
@@ -103,7 +105,7 @@ export class FunctionLookup implements FunctionFinder {
         ? before
         : {
             functions: parseFunctionList(Buffer.from(`${text}\r\n`, 'latin1')),
-            converted: new Map<string, Script>(),
+            converted: new Map<string, string>(),
           };
     const untilMs = loop.nowMs + (functions === null ? RETRY_MS : CACHE_TTL_MS);
     this.#cache.set(group, { text, untilMs, functions, converted });

@@ -99,7 +99,8 @@ export function recordQueuedScripts(
 /** Records a script that must be loaded before EXEC. */
 export function requireScript(client: Client, digest: string): void {
   const { transaction } = client.session;
-  if (transaction !== null && client.context.scripts.has(digest)) transaction.scripts.push(digest);
+  if (transaction?.isAborted === false && client.context.scripts.has(digest))
+    transaction.scripts.push(digest);
 }
 
 /** Returns the script whose source is argument `index`, and caches it. In a transaction, that is deferred until EXEC. */
@@ -118,7 +119,7 @@ export function cacheScriptSource(
   const digest = hashScript(body);
   const { transaction } = client.session;
   if (transaction === null) return scripts.addRun(digest, body);
-  if (!transaction.isAborted) transaction.scriptTexts.push(body);
+  if (!transaction.isAborted) transaction.scriptTexts.push(transaction.retain(body));
   return scripts.peek(digest) ?? new Script(digest, body);
 }
 

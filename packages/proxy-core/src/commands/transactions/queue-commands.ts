@@ -84,7 +84,11 @@ function queuePublish(
   const index = transaction?.count ?? 0;
   queueForwarded(client, id, span, slot);
   if (transaction === null || transaction.isAborted || channel === undefined) return;
-  transaction.published.push({ index, channel, isSharded: id === COMMAND_ID.SPUBLISH });
+  transaction.published.push({
+    index,
+    channel: transaction.retain(channel),
+    isSharded: id === COMMAND_ID.SPUBLISH,
+  });
 }
 
 /** Returns the error for a command that is not allowed in MULTI, or `null` if it can be queued. */
@@ -147,7 +151,9 @@ function queueFlushAll(client: Client, args: readonly Buffer[]): void {
   const { transaction, databaseSlot } = client.session;
   const bytes = encodeCommand(toFlushPart(args));
   queueForwarded(client, COMMAND_ID.FLUSHDB, { bytes, start: 0, end: bytes.length }, databaseSlot);
-  transaction?.completeLocally(args, () => flushOtherDatabases(client, args));
+  if (transaction === null || transaction.isAborted) return;
+  const kept = args.map((arg) => transaction.retain(arg));
+  transaction.completeLocally(kept, () => flushOtherDatabases(client, kept));
 }
 
 /**
