@@ -139,6 +139,35 @@ test.for([
   },
 );
 
+test.for([
+  { name: 'HTTP', create: createHttp },
+  { name: 'etcd', create: createEtcd, isMissing: findEtcd() === null },
+  { name: 'ConfigMap', create: createConfigMap },
+])(
+  '$name storage rejects a state that is too large to load',
+  async ({ create, isMissing }, { skip }) => {
+    if (isMissing) skip();
+    const options = {
+      storage: (await create()).storage,
+      dumpBytesMax: 40_000,
+      token: 't'.repeat(32),
+    };
+    const { broker, client } = await startBroker(options);
+    const body = {
+      role: 'join',
+      payload: '\0'.repeat(10_000),
+      hash: 'a'.repeat(64),
+      expiresAt: 4e9,
+    } as const;
+    await expect(client.createToken('large', body)).rejects.toMatchObject({
+      code: 'PERSISTENCE_IO_ERROR',
+    });
+    await addProxies(client, 2);
+    await broker.destroy();
+    expect((await startBroker(options)).broker.state().proxies.size).toBe(2);
+  },
+);
+
 /** Moves on with every reading, so that a shared storage gives up after its first attempt. */
 class HurriedClock extends TestClock {
   #ms = 0;

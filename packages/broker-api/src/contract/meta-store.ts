@@ -6,7 +6,15 @@ import {
   type NodeAddress,
 } from '@undermoon/cluster-meta';
 import * as z from 'zod';
-import { convert, mapOf, omitDefault, omitNull, orNull, typed } from '../payloads/codecs.ts';
+import {
+  convert,
+  listOfValid,
+  mapOf,
+  omitDefault,
+  omitNull,
+  orNull,
+  typed,
+} from '../payloads/codecs.ts';
 import { encodePayload } from '../payloads/encode-payload.ts';
 import {
   clusterNameSchema,
@@ -141,7 +149,8 @@ const dumpSchema = wireObject(
       )
       .optional(),
     backups: mapOf(parseClusterName, 'a cluster name', storedBackupSchema).optional(),
-    timeline: z.array(timelineEventSchema).optional(),
+    // No event is worth refusing the metadata.
+    timeline: listOfValid<TimelineEvent>(timelineEventSchema).optional(),
   },
   { proxies: 'all_proxies' },
 );

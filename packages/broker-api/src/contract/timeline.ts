@@ -1,5 +1,5 @@
 import * as z from 'zod';
-import { listOf, orNull, typed } from '../payloads/codecs.ts';
+import { listOf, listOfValid, orNull, typed } from '../payloads/codecs.ts';
 import {
   clusterNameSchema,
   countSchema,
@@ -74,13 +74,17 @@ export type TimelineEventKind = (typeof TIMELINE_EVENT_KINDS)[number];
 /** Maximum number of events in the timeline, and so in a page. */
 export const TIMELINE_EVENTS_MAX = 1000;
 
+/** Half the range of a `Date`, so that readers can also format the sum of a time and a duration. */
+const MILLISECONDS_MAX = 4.32e15;
+const millisecondsSchema = countSchema.refine((ms) => ms <= MILLISECONDS_MAX, 'out of range');
+
 const timelineProblemSchema = wireObject({
   code: z.string(),
   subject: z.string(),
   /** Unix milliseconds. */
-  startedAt: countSchema.describe('Unix milliseconds.'),
+  startedAt: millisecondsSchema.describe('Unix milliseconds.'),
   /** `null` for `problem-started`. */
-  durationMs: countSchema.nullable(),
+  durationMs: millisecondsSchema.nullable(),
   /** The proxy that `subject` is or belongs to. */
   proxy: z.string().optional(),
   /** The hosts at fault, if they are known. */
@@ -100,9 +104,9 @@ export interface TimelineProblem extends z.output<typeof timelineProblemSchema> 
 
 export const timelineEventSchema = wireObject({
   /** Increases with each event. IDs are not consecutive. */
-  id: countSchema,
+  id: millisecondsSchema,
   /** Unix milliseconds, by the clock of the broker that recorded the event. */
-  time: countSchema.describe('Unix milliseconds.'),
+  time: millisecondsSchema.describe('Unix milliseconds.'),
   /** A later version of the broker may send kinds that this one does not know. */
   kind: typed<TimelineEventKind | (string & {})>(
     z.string().meta({ examples: [...TIMELINE_EVENT_KINDS] }),
@@ -166,7 +170,7 @@ export type TimelineSeverity = TimelineEvent['severity'];
 const timelinePageSchema = wireObject(
   {
     /** Oldest first. */
-    events: listOf<TimelineEvent>(timelineEventSchema).describe('Oldest first.'),
+    events: listOfValid<TimelineEvent>(timelineEventSchema).describe('Oldest first.'),
     /** Pass this opaque value as `cursor` to get the events that follow. */
     cursor: z.string().describe('Selects the events that follow this page.'),
     /**

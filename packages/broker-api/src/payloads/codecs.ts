@@ -43,6 +43,15 @@ export const omitNull = <T>(schema: z.ZodType<T>) => omitDefault<T | null>(schem
 /** Creates an array schema. Pass `T`, so that editors and the API reference show the name of the element type. */
 export const listOf = <T>(element: z.ZodType<T>) => z.array(element);
 
+/** Like `listOf`, but parsing skips invalid elements instead of failing. */
+export function listOfValid<T>(element: z.ZodType<T>): z.ZodType<readonly T[]> {
+  return convert(
+    z.array(describedAs(() => toJsonSchema(element))),
+    (items): readonly T[] => items.flatMap((item) => element.safeParse(item).data ?? []),
+    (items) => items.map((item) => encodePayload(element, item)),
+  );
+}
+
 /** Like `listOf`, for exactly two elements. */
 export const pairOf = <T>(element: z.ZodType<T>) => z.tuple([element, element]);
 

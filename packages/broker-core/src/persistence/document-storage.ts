@@ -4,7 +4,7 @@ import { parseDump } from '../core/state/restore.ts';
 import { emptyStore } from '../core/state/model.ts';
 import { getLastEventId } from '../core/state/timeline.ts';
 import { BrokerError } from '../errors.ts';
-import type { SharedStorage, Writer } from './meta-storage.ts';
+import { checkReadableSize, type SharedStorage, type Writer } from './meta-storage.ts';
 import { SerialQueue } from './serial-queue.ts';
 
 /** A document read from a `DocumentStore`. */
@@ -35,6 +35,8 @@ export interface DocumentStore {
 export interface DocumentStorageOptions {
   readonly store: DocumentStore;
   readonly enableOrderedProxy: boolean;
+  /** Maximum size of a document that `store` reads. */
+  readonly stateBytesMax: number;
   /** Interval between background refreshes. */
   readonly refreshIntervalSeconds: number;
   /** Time to keep retrying the store at startup. */
@@ -202,6 +204,7 @@ export class DocumentStorage implements SharedStorage {
     }
     const version = this.#version;
     const dump = metaStoreToJson(state);
+    checkReadableSize(JSON.stringify(dump), this.#options.stateBytesMax);
     this.#version = null;
     const requestedAt = this.#options.clock.monotonicMs();
     try {

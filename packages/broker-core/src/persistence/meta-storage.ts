@@ -1,4 +1,5 @@
 import type { ControlMember, ControlPlane, MetaStore } from '@undermoon/broker-api';
+import { BrokerError } from '../errors.ts';
 
 /** Persists a broker's state. Calls to `save` never overlap. */
 export interface MetaStorage {
@@ -67,6 +68,16 @@ export interface MemberStore {
 export function toMember(kind: ControlMember['kind'], url: string): ControlMember {
   const host = new URL(url).hostname.replace(/^\[|\]$/g, '');
   return { kind, name: url.replace('http://', ''), host, isUp: true };
+}
+
+/** Room for what a store adds to a document in its response. */
+const ENVELOPE_BYTES = 1024;
+
+/** Throws PERSISTENCE_IO_ERROR if a storage that reads at most `bytesMax` could not read `json` back. */
+export function checkReadableSize(json: string, bytesMax: number): void {
+  if (Buffer.byteLength(json) + ENVELOPE_BYTES <= bytesMax) return;
+  const message = `the change was not applied, because a broker loads at most ${bytesMax} bytes of metadata`;
+  throw new BrokerError('PERSISTENCE_IO_ERROR', message);
 }
 
 /** Checks whether a storage can be changed by other brokers. */

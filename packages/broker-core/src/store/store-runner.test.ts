@@ -1,9 +1,17 @@
 import assert from 'node:assert/strict';
+import { metaStoreToJson } from '@undermoon/broker-api';
 import { silentLogger, type LogFields, type Logger } from '@undermoon/runtime';
 import { describe, expect, test } from 'vitest';
-import { addProxyCommand, CONTEXT, DEMO, proxyAt } from '../../test/store-fixture.ts';
+import {
+  addProxyCommand,
+  CONTEXT,
+  DEMO,
+  proxyAt,
+  storeWithCluster,
+} from '../../test/store-fixture.ts';
 import { emptyStore, type StoreState } from '../core/state/model.ts';
-import type { MetaStorage } from '../persistence/meta-storage.ts';
+import { parseDump } from '../core/state/restore.ts';
+import { memoryStorage, type MetaStorage } from '../persistence/meta-storage.ts';
 import { StoreRunner } from './store-runner.ts';
 
 interface Save {
@@ -51,6 +59,47 @@ function createRunner(
 }
 
 describe('StoreRunner', () => {
+  test('rejects only the mutations of a batch whose result could not be loaded', async () => {
+    const storage = new ManualStorage();
+    const runner = createRunner(storage);
+    const first = addProxyCommand(1);
+    assert(first.kind === 'add-proxy');
+    const results = Promise.allSettled([
+      runner.run({ ...first, weight: 0 }),
+      runner.run(first),
+      runner.run(addProxyCommand(2)),
+      runner.run({
+        kind: 'restore',
+        store: { ...storeWithCluster(2, 4).state, clusters: new Map() },
+      }),
+    ]);
+    const save = await storage.nextSave();
+    save.succeed();
+    expect(parseDump(metaStoreToJson(save.state)).ok).toBe(true);
+    expect((await results).map((each) => ('reason' in each ? String(each.reason) : 'ok'))).toEqual([
+      expect.stringContaining('weight'),
+      'ok',
+      'ok',
+      expect.stringContaining('not a member of its cluster'),
+    ]);
+  });
+
+  test('drops an invalid event when saving and when loading, and keeps the others', async () => {
+    const runner = createRunner(memoryStorage());
+    const events = [{ shards: [-1] }, { startedAt: 9e15 }, { startedAt: 7.5, durationMs: -1 }].map(
+      (fields, i) => {
+        const problem = { code: 'A', subject: `${i}`, startedAt: 1, durationMs: 1, ...fields };
+        return { kind: 'outage', severity: 'info', message: '', cluster: null, problem } as const;
+      },
+    );
+    const { state } = await runner.run({ kind: 'record-problems', events });
+    expect(state.timeline).toMatchObject([{ problem: { subject: '2', durationMs: 0 } }]);
+    const timeline = state.timeline?.flatMap((event) => [{ ...event, time: -1 }, event]);
+    expect(parseDump(metaStoreToJson({ ...state, timeline }))).toMatchObject({
+      value: { timeline: state.timeline },
+    });
+  });
+
   test('resolves only after the save, with the change visible', async () => {
     const storage = new ManualStorage();
     const runner = createRunner(storage);

@@ -9,8 +9,9 @@ import {
   type StoreEvent,
   type StoreStep,
 } from '../core/state/command.ts';
+import { findLoadError, selectLoadableEvents } from '../core/state/loadable.ts';
 import type { StoreState } from '../core/state/model.ts';
-import { withEvents } from '../core/state/timeline.ts';
+import { withEvents, withValidNumbers } from '../core/state/timeline.ts';
 import { BrokerError } from '../errors.ts';
 import type { Mutation, Origin } from './mutation.ts';
 import { describeChange, type PendingChange } from './timeline-events.ts';
@@ -246,25 +247,42 @@ export class StoreRunner {
     return new BrokerError('RETRY', 'this broker is no longer the leader; try again');
   }
 
-  // `after` is null if there is nothing to save.
+  // `after` is null if there is nothing to save. Otherwise a broker can load it.
   #applyAll(
     before: StoreState,
     batch: readonly Pending[],
+    checksEach = false,
   ): { readonly applied: readonly Applied[]; readonly after: StoreState | null } {
     const applied: Applied[] = [];
     const context = this.#options.context();
     let state = before;
     for (const pending of batch) {
       const step = this.#apply(state, pending, context);
-      if (step === null) continue;
+      if (step === null || (checksEach && !this.#admit(pending, state, step.state))) continue;
       const { command, origin } = pending;
       const recorded = this.#describe({ command, origin, before: state, step });
       state = withEvents(step.state, recorded);
       applied.push({ pending, step: { ...step, state }, recorded });
     }
+    // One check covers the batch. If it fails, only the mutations at fault are rejected.
+    if (!checksEach && state !== before && findLoadError(before, state) !== null) {
+      const remaining = applied.map(({ pending }) => pending);
+      return this.#applyAll(before, remaining, true);
+    }
     // After a failed save, save even an unchanged state to find out whether the storage has recovered.
     const isUnchanged = state === before && this.#saveFailure === null;
     return { applied, after: isUnchanged ? null : state };
+  }
+
+  /** Rejects a mutation, and returns `false`, if its result could not be loaded. */
+  #admit(pending: Pending, before: StoreState, after: StoreState): boolean {
+    const reason = findLoadError(before, after);
+    if (reason === null) return true;
+    const fields = { command: pending.command.kind, reason };
+    this.#options.logger.error(fields, 'mutation rejected; its result is invalid metadata');
+    const message = `the change was not applied, because a broker could not load the result: ${reason}`;
+    this.#reject(pending, new BrokerError('INTERNAL', message));
+    return false;
   }
 
   #apply(state: StoreState, { command, reject }: Pending, context: ApplyContext): StoreStep | null {
@@ -282,7 +300,13 @@ export class StoreRunner {
   // A bug in the timeline must not stop a failover.
   #describe(change: PendingChange): readonly TimelineEvent[] {
     try {
-      return describeChange(change, this.#options.now());
+      const events = describeChange(change, this.#options.now()).map(withValidNumbers);
+      const valid = selectLoadableEvents(events);
+      if (valid.length < events.length) {
+        const fields = { command: change.command.kind, count: events.length - valid.length };
+        this.#options.logger.error(fields, 'invalid timeline events dropped');
+      }
+      return valid;
     } catch (error) {
       const fields = { command: change.command.kind, error };
       this.#options.logger.error(fields, 'failed to record timeline events');

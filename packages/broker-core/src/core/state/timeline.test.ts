@@ -33,12 +33,6 @@ test.each<[string, (n: number) => Partial<TimelineEvent>]>([
   expect(timeline.at(-1)?.id).toBe(3100);
 });
 
-test('stores no number that a broker would refuse to load', () => {
-  const problem = { code: 'COMMANDS_FAILED', subject: 'a', startedAt: 7.5, durationMs: -3_600_000 };
-  const { timeline } = append(EMPTY, 1, () => ({ problem }));
-  expect(timeline?.[0]?.problem).toEqual({ ...problem, startedAt: 7, durationMs: 0 });
-});
-
 test('a flood in one cluster does not evict the history of another', () => {
   const history = append(EMPTY, 100, (n) => ({ proxy: `old:${n}`, kind: 'kind-0' }));
   const flood = (n: number) => ({ cluster: 'b', proxy: `host:${n % 300}`, kind: `kind-${n % 8}` });

@@ -51,12 +51,12 @@ export function withEvents(state: StoreState, events: readonly TimelineEvent[]):
   const earlier = (state.timeline ?? []).map((event) =>
     event.cluster === created?.cluster ? { ...event, cluster: null } : event,
   );
-  const timeline = [...earlier, ...events.map(withValidNumbers)];
+  const timeline = [...earlier, ...events];
   return { ...state, timeline: timeline.length > TIMELINE_EVENTS_MAX ? trim(timeline) : timeline };
 }
 
-/** A clock that jumps back yields negative durations. No broker could load a state that has one. */
-function withValidNumbers(event: TimelineEvent): TimelineEvent {
+/** Corrects the negative durations that a clock yields when it jumps back, with which an event would be dropped. */
+export function withValidNumbers(event: TimelineEvent): TimelineEvent {
   if (event.problem === undefined) return event;
   const { startedAt, durationMs, count } = event.problem;
   const problem = {

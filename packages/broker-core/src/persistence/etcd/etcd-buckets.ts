@@ -18,6 +18,7 @@ import type { ClusterName, Epoch, NodeAddress } from '@undermoon/cluster-meta';
 import * as z from 'zod';
 import { emptyStore } from '../../core/state/model.ts';
 import { BrokerError } from '../../errors.ts';
+import { checkReadableSize } from '../meta-storage.ts';
 
 // The state is sharded across keys, so that a change writes little and a large state stays below etcd's request
 // size limit. Each cluster, backup, token, and proxy with its failure state, is in the bucket given by the hash of its name.
@@ -87,9 +88,10 @@ export function decodeHead(bytes: Buffer): StateHead {
   return decode(bytes.toString(), headSchema, HEAD_KEY);
 }
 
-export function encodeBucket(bucket: Bucket): Promise<Buffer> {
-  const dump = metaStoreToJson({ ...emptyStore(false), ...bucket });
-  return gzipAsync(JSON.stringify(dump), { level: constants.Z_BEST_SPEED });
+export async function encodeBucket(bucket: Bucket, bytesMax: number = Infinity): Promise<Buffer> {
+  const json = JSON.stringify(metaStoreToJson({ ...emptyStore(false), ...bucket }));
+  checkReadableSize(json, bytesMax);
+  return await gzipAsync(json, { level: constants.Z_BEST_SPEED });
 }
 
 /** Decompresses and parses a bucket. Throws STORE_DAMAGED if it is invalid. */

@@ -301,7 +301,7 @@ class EtcdStorage implements SharedStorage {
     const puts = await Promise.all(
       [...split].map(async ([index, bucket]) => ({
         key: `${prefix}${bucketKey(index)}`,
-        value: await encodeBucket(bucket),
+        value: await encodeBucket(bucket, this.#options.stateBytesMax),
       })),
     );
     puts.push({ key: `${prefix}${HEAD_KEY}`, value: Buffer.from(head) });

@@ -40,7 +40,7 @@ export class FileLock {
       if (holder !== null && (await isAlive(holder))) {
         throw new BrokerError(
           'STORE_LOCKED',
-          `${path}: the metadata file is used by process ${holder.pid}; stop it first`,
+          `${path}: the metadata file is used by process ${holder.pid}; stop it first, or give this broker another meta_filename`,
         );
       }
       if (!(await removeStale(path))) await delay(RETRY_DELAY_MS);
