@@ -16,7 +16,7 @@ await runProgram({
       ...toOptions(BROKER_OPTIONS, values),
       ...(values.console ? { console: createConsole() } : { monitor: createBrokerMonitor() }),
       tls: toTlsOptions(values),
-      storage: selectStorage(values),
+      storage: selectStorage(values, logger),
       logger,
     }),
   }),

@@ -1,4 +1,4 @@
-import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { mkdtemp, readFile, realpath, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -8,10 +8,11 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 
 const CLI = fileURLToPath(new URL('../src/cli.ts', import.meta.url));
 
-const programs = new ProgramGroup(CLI);
+let programs: ProgramGroup;
 let directory = '';
 beforeEach(async () => {
-  directory = await mkdtemp(path.join(tmpdir(), 'undermoon-broker-'));
+  directory = await realpath(await mkdtemp(path.join(tmpdir(), 'undermoon-broker-')));
+  programs = new ProgramGroup(CLI, directory);
 });
 afterEach(async () => {
   await programs.end();
@@ -48,14 +49,27 @@ describe('undermoon-broker', () => {
     expect(stdout).toContain(
       `undermoon cluster create demo --shards 3 --broker ${new URL(urlOf(line)).origin}\n`,
     );
-    expect(await readdir(directory)).toEqual([]);
+    expect(stdout).toContain(`stores its metadata in ${path.join(directory, 'metadata')};`);
+  });
+
+  it('says what to do if the metadata file is in use or cannot be created', async () => {
+    await programs.start(['--address=127.0.0.1:0']).firstLine;
+    for (const [file, advice] of [
+      ['metadata', 'give this broker another meta_filename'],
+      ['/dev/null/metadata', 'set meta_filename to a file in a directory that it can write to'],
+    ]) {
+      const { code, stderr } = await programs.start([
+        '--address=127.0.0.1:0',
+        `--meta-filename=${file}`,
+      ]).ended;
+      expect(code).toBe(1);
+      expect(stderr).toContain(advice);
+    }
   });
 
   it.each([
-    ['storage_type = "file"', {}],
+    ['# no storage_type', {}],
     ['storage_type = "memory"', { UNDERMOON_AUTO_UPDATE_META_FILE: '1' }],
-    ['recover_from_meta_file = true', {}],
-    ['update_meta_file_interval = 10', {}],
   ])('keeps its metadata in the file with %s %o', async (toml, env) => {
     const file = path.join(directory, 'broker.toml');
     const meta = path.join(directory, 'metadata');
@@ -77,9 +91,9 @@ describe('undermoon-broker', () => {
     ['storage_type is "etcd", but etcd_endpoints is empty', ['--storage-type=etcd']],
     ['--token is not accepted, because other users can read command lines', ['--token=a']],
     ['refusing to listen on 0.0.0.0 without a token', ['--address=0.0.0.0:0']],
-    ['etcd_endpoints is set, but storage_type is "memory"', ['--etcd-endpoints=a:1']],
+    ['etcd_endpoints has no effect unless storage_type is "etcd"', ['--etcd-endpoints=a:1']],
     [
-      'replica_addresses is set',
+      'replica_addresses has no effect',
       ['--storage-type=etcd', '--etcd-endpoints=a:1', '--replica-addresses=b:1'],
     ],
     [
@@ -87,11 +101,11 @@ describe('undermoon-broker', () => {
       ['--storage-type=etcd', '--etcd-endpoints=a:1', '--address=0.0.0.0:0'],
     ],
     [
-      'recover_from_meta_file, auto_update_meta_file',
+      'auto_update_meta_file has no effect',
       ['--storage-type=etcd', '--etcd-endpoints=a:1', '--auto-update-meta-file'],
     ],
     [
-      'etcd_password is set, but etcd_username is empty',
+      'etcd_password has no effect without etcd_username',
       ['--storage-type=etcd', '--etcd-endpoints=a:1', '--etcd-password=x'],
     ],
   ])('rejects contradictory settings: %s', async (text, argv) => {

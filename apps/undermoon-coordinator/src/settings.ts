@@ -1,5 +1,13 @@
 import { COORDINATOR_OPTIONS } from '@undermoon/failover';
-import { TLS_SETTINGS, toSettings, type Program, type SettingsOf } from '@undermoon/settings';
+import {
+  TLS_SETTINGS,
+  toSettings,
+  listTlsRequirements,
+  type ProgramWithRules,
+  type SettingRequirement,
+  type ValuesOf,
+  type SettingsOf,
+} from '@undermoon/settings';
 
 /** Settings that do not map directly to a library option. */
 const OWN_SETTINGS = {
@@ -40,13 +48,32 @@ export const COORDINATOR_SETTINGS: SettingsOf<typeof COORDINATOR_OPTIONS> &
   ...TLS_SETTINGS,
 };
 
+type Values = ValuesOf<typeof COORDINATOR_SETTINGS>;
+
+const REQUIREMENTS: readonly SettingRequirement<typeof COORDINATOR_SETTINGS>[] = [
+  {
+    names: ['mass_failure_min'],
+    isMet: (values) => values.mass_failure_percent < 100,
+    otherwise: 'while mass_failure_percent is 100',
+  },
+  {
+    names: ['tls_auth_clients'],
+    isMet: () => false,
+    otherwise: 'on a coordinator, which accepts no TLS connections',
+  },
+  ...listTlsRequirements((values: Values) =>
+    values.broker_address.some((url) => url.startsWith('https:')),
+  ),
+];
+
 /** The definition of the `undermoon-coordinator` command. */
-export const COORDINATOR_PROGRAM: Program<typeof COORDINATOR_SETTINGS> = {
+export const COORDINATOR_PROGRAM: ProgramWithRules<typeof COORDINATOR_SETTINGS> = {
   name: 'undermoon-coordinator',
   summary:
     'Detects failed proxies, requests failovers from the broker and pushes metadata to the proxies.',
   fileName: 'coordinator.toml',
   settings: COORDINATOR_SETTINGS,
+  requirements: REQUIREMENTS,
   obsolete: [],
   examples: [
     'undermoon-coordinator --broker-address 10.0.0.1:7799 --reporter-id coordinator-1',

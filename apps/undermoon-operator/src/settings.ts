@@ -1,4 +1,4 @@
-import type { Program } from '@undermoon/settings';
+import type { ProgramWithRules, SettingRequirement } from '@undermoon/settings';
 
 /** The operator's settings. */
 export const OPERATOR_SETTINGS = {
@@ -70,12 +70,26 @@ export const OPERATOR_SETTINGS = {
   },
 } as const;
 
+const REQUIREMENTS: readonly SettingRequirement<typeof OPERATOR_SETTINGS>[] = [
+  {
+    names: ['kubernetes_token', 'kubernetes_ca_file'],
+    isMet: (values) => values.kubernetes_server !== '',
+    otherwise: 'without kubernetes_server',
+  },
+  {
+    names: ['kubernetes_ca_file'],
+    isMet: (values) => /^https:/i.test(values.kubernetes_server),
+    otherwise: 'unless kubernetes_server starts with https://',
+  },
+];
+
 /** The definition of the `undermoon-operator` command. */
-export const OPERATOR_PROGRAM: Program<typeof OPERATOR_SETTINGS> = {
+export const OPERATOR_PROGRAM: ProgramWithRules<typeof OPERATOR_SETTINGS> = {
   name: 'undermoon-operator',
   summary: 'Runs Redis clusters on Kubernetes, as defined by Undermoon custom resources.',
   fileName: 'operator.toml',
   settings: OPERATOR_SETTINGS,
+  requirements: REQUIREMENTS,
   obsolete: [],
   examples: [
     'undermoon-operator --namespace redis --lease-namespace redis',

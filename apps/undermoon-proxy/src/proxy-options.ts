@@ -71,12 +71,7 @@ function listStockPlugins(values: SettingValues<typeof PROXY_SETTINGS>): readonl
 function toUpstream(values: SettingValues<typeof PROXY_SETTINGS>): ProxyServerOptions['upstream'] {
   const name = values.upstream_sentinel_name;
   const upstream = values.upstream && addSchemes(values.upstream);
-  if (name === null) return upstream;
-  if (upstream !== null) return { sentinel: [upstream], name };
-  throw new SettingsError({
-    code: 'INVALID_VALUE',
-    text: 'upstream_sentinel_name requires upstream, the URLs of the Sentinels.',
-  });
+  return name === null || upstream === null ? upstream : { sentinel: [upstream], name };
 }
 
 /** Turns a list of `host:port` into URLs. Commas before an `@` belong to a password. */

@@ -1,5 +1,13 @@
 import { PROXY_OPTIONS } from '@undermoon/proxy-core';
-import { type Program, type SettingsOf, TLS_SETTINGS, toSettings } from '@undermoon/settings';
+import {
+  listTlsRequirements,
+  type ProgramWithRules,
+  type SettingRequirement,
+  type ValuesOf,
+  type SettingsOf,
+  TLS_SETTINGS,
+  toSettings,
+} from '@undermoon/settings';
 
 /**
  * Settings that do not map directly to a library option. Those inherited from undermoon 0.6 keep their names, units
@@ -233,12 +241,123 @@ export const PROXY_SETTINGS: SettingsOf<typeof PROXY_OPTIONS> &
   ...OWN_SETTINGS,
 };
 
+type Values = ValuesOf<typeof PROXY_SETTINGS>;
+
+function isTlsUrl(url: string | null): boolean {
+  return /^\s*(?:redis|valkey)s:/i.test(url ?? '');
+}
+
+/** The login of the first URL applies to all servers, unless it is that of a Sentinel. */
+function hasLoginInUrl({ upstream, upstream_sentinel_name: name }: Values): boolean {
+  const [first = ''] = (upstream ?? '').split(/,\s*\w+:\/\//);
+  return name === null && first.includes('@');
+}
+
+const REQUIREMENTS: readonly SettingRequirement<typeof PROXY_SETTINGS>[] = [
+  {
+    names: ['upstream_sentinel_name'],
+    isMet: (values) => values.upstream !== null,
+    otherwise: 'without upstream, the URLs of the Sentinels',
+    isError: true,
+  },
+  {
+    names: ['upstream_script_users'],
+    isMet: (values) => values.upstream !== null,
+    otherwise: 'without upstream',
+  },
+  {
+    names: ['upstream_hold_ms'],
+    isMet: (values) => values.upstream_sentinel_name !== null,
+    otherwise: 'without upstream_sentinel_name',
+  },
+  {
+    names: ['control_connections_max', 'replica_ack_timeout_ms'],
+    isMet: (values) => values.upstream === null,
+    otherwise: 'with upstream',
+  },
+  {
+    names: ['split_transactions'],
+    isMet: (values) =>
+      (values.standalone_address ?? values.upstream) !== null || values.active_redirection,
+    otherwise: 'without standalone_address, active_redirection or upstream',
+  },
+  {
+    names: ['backend_username', 'backend_password', 'backend_password_file'],
+    isMet: (values) => !hasLoginInUrl(values),
+    otherwise: 'while the URL in upstream has a login',
+  },
+  {
+    names: ['backend_username'],
+    isMet: (values) => (values.backend_password ?? values.backend_password_file) !== null,
+    otherwise: 'without backend_password',
+  },
+  {
+    names: ['backend_conn_num_large'],
+    isMet: (values) => (values.backend_conn_num_large ?? 0) >= values.backend_conn_num,
+    otherwise: 'below backend_conn_num',
+  },
+  {
+    names: ['backend_resend_bytes_max'],
+    isMet: (values) => values.backend_wait_timeout_ms > 0,
+    otherwise: 'while backend_wait_timeout_ms is 0',
+  },
+  {
+    names: ['output_soft_ms'],
+    isMet: (values) => values.output_soft_bytes > 0,
+    otherwise: 'while output_soft_bytes is 0',
+  },
+  {
+    names: ['slowlog_sample_rate'],
+    isMet: (values) => values.slowlog_log_slower_than > 0,
+    otherwise: 'unless slowlog_log_slower_than is above 0',
+  },
+  {
+    names: ['slowlog_len'],
+    isMet: (values) => values.slowlog_log_slower_than >= 0,
+    otherwise: 'while slowlog_log_slower_than is negative',
+  },
+  {
+    names: ['console_address', 'console_token', 'console_token_file'],
+    isMet: (values) => values.console,
+    otherwise: 'without console',
+  },
+  {
+    names: ['console_token'],
+    isMet: (values) => values.console_token_file === null,
+    otherwise: 'with console_token_file',
+  },
+  {
+    names: ['cache_ttl_ms', 'cache_bytes_max'],
+    isMet: (values) => values.cache_keys.length > 0,
+    otherwise: 'without cache_keys',
+  },
+  {
+    names: ['mirror_ca_file', 'mirror_script_users', 'mirror_bytes_max'],
+    isMet: (values) => values.mirror_url !== null,
+    otherwise: 'without mirror_url',
+  },
+  {
+    names: ['mirror_ca_file'],
+    isMet: (values) => isTlsUrl(values.mirror_url),
+    otherwise: 'unless mirror_url starts with rediss://',
+  },
+  {
+    names: ['audit_log_match', 'audit_log_args', 'audit_log_bytes_max'],
+    isMet: (values) => values.audit_log_path !== null,
+    otherwise: 'without audit_log_path',
+  },
+  ...listTlsRequirements(
+    (values: Values) => values.backend_tls || [values.upstream, values.mirror_url].some(isTlsUrl),
+  ),
+];
+
 /** The definition of the `undermoon-proxy` command. */
-export const PROXY_PROGRAM: Program<typeof PROXY_SETTINGS> = {
+export const PROXY_PROGRAM: ProgramWithRules<typeof PROXY_SETTINGS> = {
   name: 'undermoon-proxy',
   summary: 'Serves local Redis servers as part of a cluster, or existing servers as one.',
   fileName: 'proxy.toml',
   settings: PROXY_SETTINGS,
+  requirements: REQUIREMENTS,
   argument: {
     key: 'upstream',
     usage: 'host:port | URL',

@@ -6,6 +6,7 @@ import { EXIT_CODES, printHelp } from '@undermoon/settings/cli';
 import { parseCommandLine, type Request } from './command-line.ts';
 import { loadCommands } from './commands/all-commands.ts';
 import { CommandError } from './errors.ts';
+import { checkFlags } from './flag-requirements.ts';
 import { buildHelp } from './help.ts';
 import { readMachineDefaults } from './machine/defaults.ts';
 
@@ -32,6 +33,7 @@ export async function main(
         if (request.command.flags.some(({ name }) => name === 'broker' || name === 'key-file')) {
           Object.assign(env, readMachineDefaults(request.invocation));
         }
+        for (const warning of checkFlags(request.invocation)) printError(`warning: ${warning}`);
         disableWasmOptimizer();
         return await request.command.run(request.invocation);
     }

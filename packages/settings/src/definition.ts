@@ -1,3 +1,5 @@
+import type { Requirement } from './cli/requirements.ts';
+
 interface SettingCommon {
   /** The heading under which the setting appears in `--help-all` and the documentation. */
   readonly group: string;
@@ -103,6 +105,14 @@ export interface Program<D extends SettingDefinitions = SettingDefinitions> {
   readonly describeNextStep?: (address: string) => string;
 }
 
+/** A program with the rules for combinations of its settings. */
+export interface ProgramWithRules<D extends SettingDefinitions> extends Program<D> {
+  /** Returns the values that follow from other settings. `isSet` checks whether any source has a key. */
+  deriveValues?(values: ValuesOf<D>, isSet: (key: string) => boolean): Partial<ValuesOf<D>>;
+  /** The settings that have an effect only in combination with others. */
+  readonly requirements?: readonly SettingRequirement<D>[];
+}
+
 /** A value of any setting. */
 export type SettingValue = string | number | boolean | readonly string[] | null;
 
@@ -119,6 +129,15 @@ export type ValueOf<D extends SettingDefinition> = D extends { readonly type: 'i
       : D extends { readonly type: 'enum'; readonly values: readonly (infer V)[] }
         ? V
         : string | NullOf<D>;
+
+/** The values of some settings by key. */
+export type ValuesOf<D extends SettingDefinitions> = { readonly [K in keyof D]: ValueOf<D[K]> };
+
+/** A requirement whose names are checked against the settings. */
+export type SettingRequirement<D extends SettingDefinitions> = Requirement<
+  ValuesOf<D>,
+  keyof D & string
+>;
 
 /** The origin of a value. `name` is the flag, the environment variable or the file path. */
 export type SettingSource =

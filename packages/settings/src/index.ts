@@ -8,12 +8,15 @@ export type {
   ListSetting,
   NullOf,
   Program,
+  ProgramWithRules,
   SettingDefinition,
   SettingDefinitions,
+  SettingRequirement,
   SettingSource,
   SettingValue,
   StringSetting,
   ValueOf,
+  ValuesOf,
 } from './definition.ts';
 export { replaceSettingsTable, settingsTable } from './docs-table.ts';
 export type { Environment } from './environment.ts';
@@ -28,4 +31,4 @@ export { readSettings } from './read-settings.ts';
 export type { Settings, SettingsInput, SettingsWarning } from './read-settings.ts';
 export type { SettingValues } from './setting-values.ts';
 export type { ReadFile } from './toml-file.ts';
-export { TLS_SETTINGS, toTlsOptions } from './security-settings.ts';
+export { listTlsRequirements, TLS_SETTINGS, toTlsOptions } from './security-settings.ts';

@@ -1,7 +1,9 @@
+import { checkRequirements } from './cli/requirements.ts';
 import { coerce, describeType } from './coerce.ts';
 import { getAllSettings } from './common-settings.ts';
 import type {
   Program,
+  ProgramWithRules,
   SettingDefinition,
   SettingDefinitions,
   SettingSource,
@@ -51,7 +53,7 @@ interface Candidate {
  * @throws SettingsError listing every invalid value
  */
 export function readSettings<D extends SettingDefinitions>(
-  program: Program<D>,
+  program: ProgramWithRules<D>,
   input: SettingsInput,
 ): Settings<D> {
   const definitions = getAllSettings(program);
@@ -83,19 +85,27 @@ export function readSettings<D extends SettingDefinitions>(
     values.set(key, chosen.value);
     sources.set(key, chosen.source);
   }
-  const [first, ...others] = problems;
-  if (first !== undefined) throw new SettingsError(first, ...others);
+  throwIfAny(problems);
+  // Each value was coerced to the type of its definition above.
+  // oxlint-disable-next-line typescript/no-unsafe-type-assertion
+  const read = Object.fromEntries(values) as SettingValues<D>;
+  const isSet = (key: string): boolean => sources.get(key)?.kind !== 'default';
+  const effective = { ...read, ...program.deriveValues?.(read, isSet) };
+  const { errors, warnings } = checkRequirements<SettingValues<D>>(
+    [toIgnoredRequirement(definitions), ...(program.requirements ?? [])],
+    effective,
+    listGiven(definitions, values, sources),
+  );
+  throwIfAny(errors.map((text) => ({ code: 'INVALID_VALUE', text })));
   return {
     action: line.action,
     switches: line.switches,
-    // Each value was coerced to the type of its definition above.
-    // oxlint-disable-next-line typescript/no-unsafe-type-assertion
-    values: Object.fromEntries(values) as SettingValues<D>,
+    values: effective,
     sources,
     warnings: [
       ...findUnknownKeys(file, definitions, program),
       ...findUnknownVariables(variables.unknown, definitions),
-      ...withoutEffect(definitions, values),
+      ...warnings.map((text) => ({ code: 'NO_EFFECT', text }) as const),
     ],
   };
 }
@@ -167,13 +177,29 @@ function suggestVariable(name: string, validNames: readonly string[]): string {
   return hint.replace('did you mean ', `did you mean ${toVariableName('')}`);
 }
 
-function withoutEffect(
+function throwIfAny([first, ...others]: readonly SettingsProblem[]): void {
+  if (first !== undefined) throw new SettingsError(first, ...others);
+}
+
+function toIgnoredRequirement(definitions: ReadonlyMap<string, SettingDefinition>) {
+  const names = [...definitions].filter(([, each]) => each.withoutEffect).map(([key]) => key);
+  return { names, isMet: () => false, otherwise: 'in this version' };
+}
+
+/**
+ * Lists the settings from which the user expects an effect. A default value counts only in a flag that turns nothing
+ * off, because sample files and deployment templates list every default.
+ */
+function listGiven(
   definitions: ReadonlyMap<string, SettingDefinition>,
   values: ReadonlyMap<string, SettingValue>,
-): readonly SettingsWarning[] {
-  return [...definitions]
-    .filter(([key, { withoutEffect: has, default: defaultValue }]) => {
-      return has === true && JSON.stringify(values.get(key)) !== JSON.stringify(defaultValue);
-    })
-    .map(([key]) => ({ code: 'NO_EFFECT', text: `${key} has no effect in this version` }));
+  sources: ReadonlyMap<string, SettingSource>,
+): ReadonlyMap<string, string> {
+  const given = [...definitions].filter(([key, { type, default: value }]) => {
+    if (JSON.stringify(values.get(key)) !== JSON.stringify(value)) return true;
+    return (
+      sources.get(key)?.kind === 'flag' && type !== 'enum' && type !== 'list' && Boolean(value)
+    );
+  });
+  return new Map(given.map(([key]) => [key, key]));
 }

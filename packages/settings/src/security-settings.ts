@@ -1,5 +1,7 @@
 import type { TlsOptions } from '@undermoon/runtime';
 import type { SettingValues } from './setting-values.ts';
+import type { Requirement } from './cli/requirements.ts';
+import type { ValuesOf } from './definition.ts';
 
 /** The TLS settings of every program. */
 export const TLS_SETTINGS = {
@@ -66,6 +68,35 @@ export const TLS_SETTINGS = {
     doc: 'Whether TLS clients must present a certificate that `tls_ca_file` verifies.',
   },
 } as const;
+
+/**
+ * Returns the requirements of `TLS_SETTINGS`.
+ * @param connectsWithTls Checks whether the program opens TLS connections that `tls_mode` does not govern.
+ */
+export function listTlsRequirements<Values extends ValuesOf<typeof TLS_SETTINGS>>(
+  connectsWithTls: (values: Values) => boolean,
+): Requirement<Values, keyof typeof TLS_SETTINGS>[] {
+  const isEnabled = (values: Values): boolean =>
+    values.tls_mode === 'auto'
+      ? (values.tls_cert_file ?? values.tls_client_cert_file ?? values.tls_ca_file) !== null
+      : values.tls_mode !== 'disabled';
+  const otherwise = 'while TLS is disabled; see tls_mode';
+  return [
+    { names: ['tls_auth_clients'], isMet: isEnabled, otherwise },
+    {
+      names: [
+        'tls_cert_file',
+        'tls_key_file',
+        'tls_client_cert_file',
+        'tls_client_key_file',
+        'tls_ca_file',
+        'tls_server_name',
+      ],
+      isMet: (values) => isEnabled(values) || connectsWithTls(values),
+      otherwise,
+    },
+  ];
+}
 
 /** Converts the values of `TLS_SETTINGS` to the `tls` option of the libraries. */
 export function toTlsOptions(

@@ -3,14 +3,17 @@ import { type ProgramOptions, type RunningProgram, startProgram } from './progra
 /** Instances of one program that are stopped together. */
 export class ProgramGroup {
   readonly #file: string;
+  readonly #cwd: string;
   readonly #running: RunningProgram[] = [];
 
-  constructor(file: string) {
+  /** @param cwd The working directory of the instances. Default: that of this process. */
+  constructor(file: string, cwd: string = process.cwd()) {
+    this.#cwd = cwd;
     this.#file = file;
   }
 
   start(argv: readonly string[], env: NonNullable<ProgramOptions['env']> = {}): RunningProgram {
-    const program = startProgram(this.#file, argv, { env });
+    const program = startProgram(this.#file, argv, { env, cwd: this.#cwd });
     this.#running.push(program);
     return program;
   }

@@ -42,8 +42,7 @@ export const DOCTOR_COMMAND: Command = {
   ],
   run: (invocation) => {
     if (invocation.has('bundle')) return runWithBroker(invocation, writeBundle);
-    if (invocation.args.length > 0 || invocation.has('proxy'))
-      throw usage('doctor takes a file or --proxy only with --bundle');
+    if (invocation.args.length > 0) throw usage('doctor takes a file only with --bundle');
     return runWithBroker(invocation, runDoctor);
   },
 };

@@ -365,11 +365,7 @@ async function rebalance(call: Call): Promise<void> {
 /** Measures the cluster and prints the plan. Returns `undefined` for a rebalance by slots, which needs neither. */
 async function previewLoad({ admin, invocation }: Call): Promise<RebalancePlan | undefined> {
   const by = invocation.text('by') ?? 'slots';
-  if (by === 'slots') {
-    const flag = ['threshold', 'sample'].find((name) => invocation.has(name));
-    if (flag !== undefined) throw usage(`--${flag} needs --by memory or --by traffic`);
-    return undefined;
-  }
+  if (by === 'slots') return undefined;
   if (by !== 'memory' && by !== 'traffic') {
     throw usage(`--by: expected slots, memory or traffic, got ${JSON.stringify(by)}`);
   }

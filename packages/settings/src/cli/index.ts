@@ -6,3 +6,5 @@ export type { CommandSyntax, Flag, ParsedCommand, SyntaxErrors } from './parse-c
 export { printHelp } from './print-help.ts';
 export type { HelpPage } from './print-help.ts';
 export { findTypo } from './suggest-flag.ts';
+export { checkRequirements } from './requirements.ts';
+export type { Requirement } from './requirements.ts';

@@ -19,7 +19,7 @@ const GUESSES: readonly (readonly [guesses: string, flags: readonly string[]])[]
   ['verbose debug quiet', ['log-level']],
   ['metrics', ['metrics-address <host:port>']],
   ['ui web dashboard', ['console']],
-  ['data data-dir dir directory', ['dir', 'storage-type']],
+  ['data data-dir dir directory', ['dir', 'meta-filename']],
   ['masters size', ['shards']],
   ['slaves cluster-replicas', ['replicas']],
   ['name', ['cluster']],

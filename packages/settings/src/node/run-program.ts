@@ -5,7 +5,12 @@ import { cac } from 'cac';
 import { destination, pino, stdTimeFunctions } from 'pino';
 
 import { EXIT_CODES, packageVersion, printHelp } from '../cli/index.ts';
-import type { Program, SettingDefinitions, SettingSource } from '../definition.ts';
+import type {
+  Program,
+  ProgramWithRules,
+  SettingDefinitions,
+  SettingSource,
+} from '../definition.ts';
 import { SettingsError } from '../errors.ts';
 import { buildFullHelp, buildShortHelp } from '../help.ts';
 import { printConfig } from '../print-config.ts';
@@ -24,7 +29,7 @@ export interface StartedServer {
 
 /** Options of `runProgram`. */
 export interface ProgramParts<D extends SettingDefinitions> {
-  readonly program: Program<D>;
+  readonly program: ProgramWithRules<D>;
   /** The `import.meta.url` of the entry file, which must be one directory below its package.json. */
   readonly moduleUrl: string;
   /** Creates the server. A thrown error that has a `code` is reported as invalid settings. */

@@ -1,0 +1,26 @@
+import { printConfig, readSettings } from '@undermoon/settings';
+import { expect, test } from 'vitest';
+
+import { PROXY_PROGRAM } from './settings.ts';
+
+const read = (line: string, file = '') =>
+  readSettings(PROXY_PROGRAM, { argv: line.split(' '), env: {}, readFile: () => file });
+
+test.each([
+  ['--cache-ttl-ms=5', '--cache-keys=a'],
+  ['--audit-log-args', '--audit-log-path=a'],
+  ['--mirror-ca-file=a', '--mirror-url=rediss://a'],
+  ['--console-address=a:1', '--console'],
+  ['--backend-username=a', '--backend-password=b'],
+  ['redis://:a@b --backend-password=c', '--upstream-sentinel-name=d'],
+  ['--tls-mode=disabled --tls-ca-file=a', '--backend-tls'],
+])('warns about "%s" unless %s is added', (line, fix) => {
+  expect(read(line).warnings).toMatchObject([{ code: 'NO_EFFECT' }]);
+  expect(read(`${line} ${fix}`).warnings).toEqual([]);
+});
+
+test('accepts a file with all defaults silently', () => {
+  const defaults = read('a.toml');
+  const { values, warnings } = read('a.toml', printConfig(PROXY_PROGRAM, defaults));
+  expect({ values, warnings }).toEqual({ values: defaults.values, warnings: [] });
+});

@@ -1,0 +1,28 @@
+import { expect, test } from 'vitest';
+
+import { parseCommandLine } from './command-line.ts';
+import { loadCommands } from './commands/all-commands.ts';
+import { checkFlags } from './flag-requirements.ts';
+
+async function check(line: string): Promise<readonly string[]> {
+  const argv = line.split(' ');
+  const request = parseCommandLine(argv, await loadCommands(argv[0]), {});
+  return request.kind === 'run' ? checkFlags(request.invocation) : ['does not run'];
+}
+
+test.each([
+  ['events --expand', '--raw', '--expand'],
+  ['hotkeys --backend-tls', '--proxy a:1', '--backend-tls'],
+  ['cluster scale --detach', '--dry-run', '--detach'],
+  ['proxy failover a:1', '--yes', '--yes'],
+  ['status --tls-ca-file ca', '--tls-mode disabled', '--tls-ca-file'],
+])('warns about "%s" only with %s', async (line, more, flag) => {
+  expect(await check(line)).toEqual([]);
+  expect(await check(`${line} ${more}`)).toEqual([
+    expect.stringContaining(`${flag} has no effect`),
+  ]);
+});
+
+test.each(['cluster rebalance --sample 1', 'doctor --proxy a:1'])('refuses "%s"', async (line) => {
+  await expect(check(line)).rejects.toMatchObject({ code: 'USAGE' });
+});

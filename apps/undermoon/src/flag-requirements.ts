@@ -1,0 +1,71 @@
+import { checkRequirements, type Requirement } from '@undermoon/settings/cli';
+
+import { usage, type Invocation } from './command-line.ts';
+
+interface FlagRequirement extends Requirement<Invocation> {
+  /** Default: every command that has the flags. */
+  readonly commands?: readonly string[];
+}
+
+/** The flags that have an effect only in combination with others. */
+const REQUIREMENTS: readonly FlagRequirement[] = [
+  {
+    commands: ['cluster rebalance'],
+    names: ['threshold', 'sample'],
+    isMet: (line) => (line.text('by') ?? 'slots') !== 'slots',
+    otherwise: 'without --by memory or --by traffic',
+    isError: true,
+  },
+  { commands: ['doctor'], names: ['proxy'], ...requireFlag('bundle'), isError: true },
+  { commands: ['events'], names: ['expand'], ...excludeFlag('raw') },
+  { commands: ['events'], names: ['expand'], ...excludeFlag('json') },
+  {
+    commands: ['top', 'hotkeys', 'bigkeys', 'slowlog'],
+    names: ['broker-token-file', 'backend-tls'],
+    ...excludeFlag('proxy'),
+  },
+  { commands: ['cluster balance', 'proxy failover'], names: ['yes'], ...requireFlag('force') },
+  { names: ['detach', 'service'], ...excludeFlag('dry-run') },
+  {
+    names: ['tls-ca-file', 'tls-cert-file', 'tls-key-file', 'tls-server-name'],
+    isMet: mayUseTls,
+    otherwise: 'with --tls-mode disabled',
+  },
+];
+
+/**
+ * Returns a warning for each flag that has no effect.
+ * @throws CommandError USAGE if the command must not run without that effect
+ */
+export function checkFlags(invocation: Invocation): readonly string[] {
+  const { command } = invocation;
+  const given = command.flags.filter(({ name }) => invocation.has(name));
+  const { errors, warnings } = checkRequirements(
+    REQUIREMENTS.filter(({ commands }) => commands?.includes(command.name) ?? true),
+    invocation,
+    new Map(given.map(({ name }) => [name, `--${name}`])),
+  );
+  if (errors.length > 0) throw usage(errors.join('\n'));
+  return warnings;
+}
+
+function requireFlag(flag: string): Omit<FlagRequirement, 'names'> {
+  return { isMet: (line) => line.has(flag), otherwise: `without --${flag}` };
+}
+
+function excludeFlag(flag: string): Omit<FlagRequirement, 'names'> {
+  return { isMet: (line) => !line.has(flag), otherwise: `with --${flag}` };
+}
+
+/** `--backend-tls` and the scheme of a URL turn TLS on whatever the mode is. */
+function mayUseTls(line: Invocation): boolean {
+  const { args, command, env } = line;
+  if (line.text('tls-mode')?.toLowerCase() !== 'disabled') return true;
+  if (line.has('backend-tls') || env['UNDERMOON_BACKEND_TLS']) return true;
+  const texts = [
+    ...args,
+    ...command.flags.map(({ name }) => line.text(name)),
+    env['UNDERMOON_BROKER'],
+  ];
+  return /(?:http|redis|valkey)s:/i.test(texts.join());
+}
