@@ -421,9 +421,6 @@ importers:
       '@undermoon/cluster-meta':
         specifier: workspace:*
         version: link:../cluster-meta
-      '@undermoon/migration':
-        specifier: workspace:*
-        version: link:../migration
       '@undermoon/resp':
         specifier: workspace:*
         version: link:../resp
@@ -437,9 +434,6 @@ importers:
       '@undermoon/testkit':
         specifier: workspace:*
         version: link:../../tools/testkit
-      ioredis:
-        specifier: 'catalog:'
-        version: 6.0.0(supports-color@7.2.0)
 
   packages/backup:
     dependencies:

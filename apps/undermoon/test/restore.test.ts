@@ -4,19 +4,18 @@ import { cpSync, mkdirSync, readdirSync, rmSync, truncateSync, writeFileSync } f
 import path from 'node:path';
 import { promisify } from 'node:util';
 
+import { changeSettings, deleteUser, scaleCluster, setUser } from '@undermoon/admin';
 import {
-  changeSettings,
-  checkImportTarget,
-  deleteUser,
   importData,
   importRdbFile,
-  scaleCluster,
-  setUser,
+  initBackup,
+  restoreBackup,
+  runBackup,
+  takeSnapshot,
   verifyImport,
   type ImportEvent,
   type RdbImportOptions,
-} from '@undermoon/admin';
-import { initBackup, restoreBackup, runBackup, takeSnapshot } from '@undermoon/backup';
+} from '@undermoon/backup';
 import type { LocalCluster } from '@undermoon/local-cluster';
 import { findEngine, findProgram, freeClusterPort, startRedis } from '@undermoon/testkit';
 import { Redis } from 'ioredis';
@@ -225,7 +224,7 @@ it('names the internal keys of a file instead of importing them', async () => {
     expect(stderr).toContain(`left out the key "${name}"`);
   // This fails unless the servers have no other key.
   await db0!.del('a');
-  await checkImportTarget(admin);
+  await load(['forged.rdb']);
 });
 
 it("knows a server's databases by their clients' numbers, and refuses one that clients cannot select", async () => {
@@ -238,7 +237,7 @@ it("knows a server's databases by their clients' numbers, and refuses one that c
   await expect(load(['plain.rdb'])).rejects.toThrow(/database 16 .*"databases" to at least 17/);
   expect(await load(['server.rdb'], { databases: { 15: 1 } })).toMatchObject({ keys: 1 });
   expect(await db1!.get('a')).toBe('15');
-  await expect(checkImportTarget(admin)).rejects.toThrow('it has 1 key');
+  await expect(load(['server.rdb'])).rejects.toThrow('it has 1 key');
 });
 
 it('exits with code 3 if a backup lacks data', async () => {

@@ -5,7 +5,7 @@ import { AdminError } from './errors.ts';
 /** The default message of an `INTERRUPTED` error. */
 export const ABORTED = 'the operation was aborted';
 
-/** @throws AdminError INTERRUPTED */
+/** Throws an `AdminError` with the code INTERRUPTED if the signal is aborted. */
 export function throwIfAborted(signal: AbortSignal): void {
   if (signal.aborted) throw new AdminError('INTERRUPTED', ABORTED);
 }

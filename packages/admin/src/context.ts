@@ -196,7 +196,7 @@ export function toAddress(address: string, label = 'address'): NodeAddress {
   return parsed;
 }
 
-/** @throws AdminError INVALID_ARGUMENT unless `value` is undefined or a non-negative number */
+/** Throws an `AdminError` with the code INVALID_ARGUMENT unless `value` is undefined or a non-negative number. */
 export function checkNonNegative(label: string, value: number | undefined): void {
   if (value !== undefined && !(value >= 0)) throw invalidArgument(label, '0 or more', value);
 }

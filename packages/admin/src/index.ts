@@ -33,7 +33,9 @@ export type { SetUserOptions, UserChangeResult, UserOptions } from './clusters/u
 export { createClusterAccess } from './cluster-access.ts';
 export type { AccessOptions, ClusterAccess, ClusterCredentials } from './cluster-access.ts';
 export {
+  checkNonNegative,
   connectToBrokers,
+  invalidArgument,
   parseBrokerUrls,
   runOperation,
   toAddress,
@@ -48,31 +50,9 @@ export type {
 } from './context.ts';
 export { AdminError } from './errors.ts';
 export type { AdminErrorCode } from './errors.ts';
-export { importData } from './import/import-data.ts';
-export type { ImportEvent, ImportOptions, ImportReport } from './import/import-data.ts';
-export type {
-  CommonImportOptions,
-  ConflictPolicy,
-  DatabaseMap,
-  DuplicatePolicy,
-} from './import/import-options.ts';
-export type { LeftOut } from '@undermoon/migration';
-export { checkImportTarget, importRdbFile } from './import/import-rdb-file.ts';
-export type { RdbImportOptions } from './import/import-rdb-file.ts';
-export { applyRdbImport, planRdbImport } from './import/planned-import.ts';
-export type {
-  AppliedImport,
-  DatabaseExceptions,
-  MasterMemory,
-  MemoryEstimate,
-  PlannedImportOptions,
-  RdbImportPlan,
-} from './import/planned-import.ts';
-export type { RdbSummary } from './import/rdb-files.ts';
-export type { RdbImportReport } from './import/rdb-loader.ts';
-export type { ImportProgress } from './import/import-session.ts';
-export { verifyImport } from './import/verify-import.ts';
-export type { KeyDifference, VerifyOptions, VerifyReport } from './import/verify-import.ts';
+export { throwIfAborted, unlessAborted } from './abort.ts';
+export { countEvictedKeys, countKeys } from './key-counts.ts';
+export { hasMigrations } from './migrations/slot-ownership.ts';
 export { getKeyStats } from './keys/key-stats.ts';
 export type { KeyStats, KeyStatsOptions, LocatedHotKey } from './keys/key-stats.ts';
 export type { ProxyFailure } from './keys/query-proxies.ts';
@@ -86,9 +66,7 @@ export type {
 } from './migrations/follow-migrations.ts';
 export { describeMigrationProblem } from './migrations/migration-progress.ts';
 export type { MigrationProgress } from './migrations/migration-progress.ts';
-export { digestKey } from './import/key-digest.ts';
-export type { DigestClient, DigestFeatures, KeyDigest } from './import/key-digest.ts';
-export { explainServerTlsFailure, getConnectOptions, withProbe } from './node-probe.ts';
+export { explainServerTlsFailure, getConnectOptions, NodeProbe, withProbe } from './node-probe.ts';
 export type { Credentials, NodeAccess } from './node-probe.ts';
 export { listProxies, warnOfLastSpare } from './proxies/list-proxies.ts';
 export type { ProxyInfo, ProxyState } from './proxies/list-proxies.ts';
@@ -159,7 +137,6 @@ export type { SurveyedProxy, SurveyedServer, SurveyOptions } from './status/surv
 export { watchCluster } from './status/watch-cluster.ts';
 export type { WatchClusterOptions } from './status/watch-cluster.ts';
 export type { ClusterEvents } from './status/cluster-events.ts';
-export type { NodeProbe } from './node-probe.ts';
 export { findAvailabilityProblems } from './status/availability.ts';
 export type { FailoverConditions } from './status/availability.ts';
 export { findClusterProblems, findProblems } from './status/problems.ts';

@@ -36,3 +36,22 @@ export type { VerifyOptions, VerifyProblem, VerifyReport } from './verify/verify
 export { recordVerification } from './verify/record-verification.ts';
 export type { RecordVerificationOptions } from './verify/record-verification.ts';
 export type { MasterComparison, MasterDifference } from './verify/compare-masters.ts';
+export { importData } from './import/import-data.ts';
+export type { ImportEvent, ImportOptions, ImportReport } from './import/import-data.ts';
+export type {
+  CommonImportOptions,
+  ConflictPolicy,
+  DatabaseMap,
+  DuplicatePolicy,
+} from './import/import-options.ts';
+export { importRdbFile } from './import/import-rdb-file.ts';
+export type { RdbImportOptions } from './import/import-rdb-file.ts';
+export type { ImportProgress } from './import/import-session.ts';
+export type { RdbImportReport } from './import/rdb-loader.ts';
+export type { MasterMemory } from './import/target-memory.ts';
+export { verifyImport } from './import/verify-import.ts';
+export type {
+  KeyDifference,
+  VerifyImportOptions,
+  VerifyImportReport,
+} from './import/verify-import.ts';

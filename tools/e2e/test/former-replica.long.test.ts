@@ -2,7 +2,8 @@
 import { copyFileSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
-import { failOverProxy, importRdbFile } from '@undermoon/admin';
+import { failOverProxy } from '@undermoon/admin';
+import { importRdbFile } from '@undermoon/backup';
 import { getReplyItems, getReplyText } from '@undermoon/resp';
 import { RawClient, until } from '@undermoon/testkit';
 import { expect, it, onTestFinished } from 'vitest';

@@ -1,17 +1,14 @@
 import { existsSync } from 'node:fs';
 
-import {
-  importData,
-  importRdbFile,
-  verifyImport,
-  type CommonImportOptions,
-  type ImportEvent,
-  type ImportProgress,
-  type ImportReport,
-  type KeyDifference,
-  type LeftOut,
-  type VerifyOptions,
-} from '@undermoon/admin';
+import type {
+  CommonImportOptions,
+  ImportEvent,
+  ImportProgress,
+  ImportReport,
+  KeyDifference,
+  LeftOut,
+  VerifyImportOptions,
+} from '@undermoon/backup';
 
 import { usage, type Command, type Invocation } from '../command-line.ts';
 import { CommandError } from '../errors.ts';
@@ -77,6 +74,7 @@ export const IMPORT_COMMAND: Command = {
       value: 'MB/s',
       doc: 'Fixed transfer rate, even if it increases latency on the source (default: adaptive)',
     },
+    { name: 'force', doc: 'Import even if the cluster may run out of memory or evict keys' },
     ...BROKER_FLAGS,
   ],
   examples: [
@@ -102,6 +100,7 @@ async function runImport(call: Call): Promise<number | void> {
     databases: readDatabases(invocation),
     onConflict: readConflictPolicy(invocation),
     onDuplicate: readDuplicatePolicy(invocation),
+    force: invocation.has('force'),
   };
   if (source.every(isPath)) return runFileImport(call, common, source);
   if (source.some(isPath))
@@ -159,6 +158,7 @@ async function runFileImport(
   if (flag !== undefined)
     throw new CommandError('USAGE', `--${flag} needs a running source, not an RDB file`);
   const { cluster } = options;
+  const { importRdbFile } = await import('@undermoon/backup');
   const { keys, expiredKeys, skippedKeys, leftOut } = await withStopSignals(({ signal }) =>
     importRdbFile({ ...options, signal, path, onWarning: printWarning }),
   );
@@ -195,8 +195,9 @@ const DIFFERENCES: Record<KeyDifference['reason'], string> = {
   function: 'is a function library that is missing or different in the cluster',
 };
 
-async function runVerify({ invocation }: Call, options: VerifyOptions): Promise<void> {
+async function runVerify({ invocation }: Call, options: VerifyImportOptions): Promise<void> {
   const { cluster } = options;
+  const { verifyImport } = await import('@undermoon/backup');
   const report = await withStopSignals(({ signal }) => verifyImport({ ...options, signal }));
   const { keys, differenceCount, differences } = report;
   if (invocation.has('json')) printJson({ event: 'compared', cluster, ...report });
@@ -216,7 +217,7 @@ async function runVerify({ invocation }: Call, options: VerifyOptions): Promise<
   );
 }
 
-async function runLiveImport(call: Call, options: VerifyOptions): Promise<number> {
+async function runLiveImport(call: Call, options: VerifyImportOptions): Promise<number> {
   const { invocation } = call;
   const cluster = readClusterName(invocation);
   const isJson = invocation.has('json');
@@ -244,6 +245,7 @@ async function runLiveImport(call: Call, options: VerifyOptions): Promise<number
     else screen?.draw(formatTable(HEAD, event.transfers.map(formatRow)).split('\n'));
   };
   const bytesPerSecond = readBytesPerSecond(invocation, 'speed');
+  const { importData } = await import('@undermoon/backup');
   const report = await withStopSignals((signals) =>
     importData({ ...options, ...signals, cutOver, bytesPerSecond, onProgress }),
   );

@@ -1,9 +1,10 @@
 import { Buffer } from 'node:buffer';
 
-import type { MemoryEstimate, RdbSummary } from '@undermoon/admin';
 import type { ClientKey } from '@undermoon/migration';
 import { SLOT_COUNT, toServerDatabase } from '@undermoon/slots';
 
+import type { MemoryEstimate } from '../import/planned-import.ts';
+import type { RdbSummary } from '../import/rdb-files.ts';
 import type { ScratchServer } from './scratch-server.ts';
 
 export interface CountedKey extends ClientKey {

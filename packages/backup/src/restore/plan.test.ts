@@ -1,10 +1,17 @@
 import { expect, it } from 'vitest';
 
+import { KeyList } from '../import/planned-import.ts';
 import { findUserChanges } from './archived-config.ts';
 import { findDifferences, type RestorePlan } from './plan.ts';
 
 it('accounts for keys that expire after the plan', () => {
-  const plan = { keys: 10, expiredKeys: 2, leftOut: [], databases: [{ skippedKeys: 5 }] };
+  const plan = {
+    before: null,
+    keys: 10,
+    expiredKeys: 2,
+    leftOut: [],
+    databases: [{ skippedKeys: 5 }],
+  };
   const count = (result: object): number =>
     findDifferences(plan as unknown as RestorePlan, {
       keys: 10,
@@ -12,7 +19,8 @@ it('accounts for keys that expire after the plan', () => {
       expiredKeys: 2,
       leftOut: [],
       evictedKeys: 0,
-      missingKeys: 0,
+      missing: new KeyList(),
+      unwritten: new KeyList(),
       ...result,
     }).length;
   expect(count({ keys: 8, skippedKeys: 4, expiredKeys: 5 })).toBe(0);

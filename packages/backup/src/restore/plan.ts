@@ -1,11 +1,12 @@
 // What a restore or an export will do, whether it may, and whether it did. Nothing here has effects.
-import type { AppliedImport, MasterMemory, RdbImportPlan, SettingsPlan } from '@undermoon/admin';
+import type { SettingsPlan } from '@undermoon/admin';
 import { parseMemorySize } from '@undermoon/cluster-meta';
-import { formatBytes } from '@undermoon/runtime';
 
 import type { Break } from '../archive/breaks.ts';
 import type { NewerData, Selection } from '../archive/select-point.ts';
 import { BackupError } from '../errors.ts';
+import { listLosses, type LoadPlan, type LoadResult } from '../import/planned-import.ts';
+import { describeShortage, type MasterMemory } from '../import/target-memory.ts';
 import { formatTime } from '../time.ts';
 import type { UserChange } from './archived-config.ts';
 import type { ExtractOptions, ExtractReport } from './extract.ts';
@@ -66,7 +67,7 @@ interface ExportInputs {
 }
 
 interface RestoreInputs extends ExportInputs, Pick<RestorePlan, 'settings' | 'risks' | 'users'> {
-  readonly preview: RdbImportPlan;
+  readonly preview: LoadPlan;
 }
 
 interface PlanOptions extends Pick<ExtractOptions, 'allowEmpty'> {
@@ -111,11 +112,11 @@ export function createRestorePlan(inputs: RestoreInputs, options: PlanOptions): 
     return { ...selected, keys, bytes, skippedKeys, overwrittenKeys };
   });
   const keys = sumKeys(databases, 'keys');
-  const report = {
-    ...extracted,
-    keys,
-    leftOut: [...extracted.leftOut, ...preview.rejected.values()],
-  };
+  const report = { ...extracted, keys, leftOut: [...extracted.leftOut, ...preview.rejected] };
+  if (report.before !== null && sumKeys(databases, 'skippedKeys') > 0) {
+    const message = `the undo skips ${formatKeys(preview.existing.count)} that the cluster has: ${preview.existing.format()}. To overwrite their current values, pass --on-conflict replace`;
+    report.leftOut.push({ database: null, key: null, command: null, message });
+  }
   const masters = preview.masters.map((master) => applySettings(master, settings));
   const blockers = [
     ...findEmptyBlockers({ ...report, keys: keys + sumKeys(databases, 'skippedKeys') }, options),
@@ -157,22 +158,12 @@ function findMemoryBlockers(
   settings: RestorePlan['settings'],
 ): string[] {
   const isRestored = settings.some(({ name }) => name === 'maxmemory');
-  const problems = masters.flatMap((master) => {
-    const { address, usedBytes, addedBytes, maxBytes, systemBytes, evictionPolicy } = master;
-    const limit = Math.min(maxBytes || Infinity, systemBytes || Infinity);
-    if (usedBytes + addedBytes <= limit || (addedBytes <= 0 && !isRestored)) return [];
-    const needs = `${address} would need about ${formatBytes(usedBytes + addedBytes)}`;
-    if (limit !== maxBytes) return `${needs}, but its machine has ${formatBytes(limit)}`;
-    const effect = evictionPolicy === 'noeviction' ? 'reject writes' : 'evict keys';
-    return `${needs}, and would ${effect} at ${formatBytes(limit)}`;
-  });
-  if (problems.length === 0) return [];
+  const shortage = describeShortage(masters, isRestored);
+  if (shortage === null) return [];
   const advice = isRestored
     ? 'That is with the maxmemory of the backup, so add shards, or restore without options.settings'
     : 'Increase maxmemory, add shards, or select fewer keys';
-  return [
-    `not enough memory: ${problems.join('; ')}. ${advice}. To try anyway, pass options.force`,
-  ];
+  return [`${shortage}. ${advice}. To try anyway, pass options.force`];
 }
 
 /** @throws BackupError REFUSED */
@@ -182,8 +173,8 @@ export function checkBlockers({ blockers }: ExportPlan): void {
 }
 
 /** Compares what the servers accepted and still have with the plan. `result` includes what the plan already left out. */
-export function findDifferences(plan: RestorePlan, result: AppliedImport): string[] {
-  const { keys, skippedKeys, evictedKeys, missingKeys } = result;
+export function findDifferences(plan: RestorePlan, result: LoadResult): string[] {
+  const { keys, skippedKeys, unwritten } = result;
   const plannedSkips = sumKeys(plan.databases, 'skippedKeys');
   const rejectedKeys = result.leftOut.length - plan.leftOut.length;
   // A key that has expired since the plan is neither written nor skipped.
@@ -193,15 +184,11 @@ export function findDifferences(plan: RestorePlan, result: AppliedImport): strin
     differences.push(
       `wrote ${formatKeys(keys)} and skipped ${skippedKeys}, instead of ${plan.keys} and ${plannedSkips}. Clients may have created or deleted some since the plan`,
     );
+  if (plan.before !== null && keys + rejectedKeys < plan.keys)
+    differences.push(
+      `the undo did not write keys that exist or have expired: ${unwritten.format()}`,
+    );
   if (rejectedKeys > 0)
     differences.push(`the servers rejected ${formatKeys(rejectedKeys)} of the plan`);
-  if (evictedKeys !== 0)
-    differences.push(
-      `the masters evicted ${formatKeys(evictedKeys)} during the restore. Increase maxmemory, and repeat it with options.onConflict skip`,
-    );
-  if (missingKeys > 0)
-    differences.push(
-      `the masters no longer have ${formatKeys(missingKeys)} of the plan, because of eviction or deletion`,
-    );
-  return differences;
+  return [...differences, ...listLosses(result)];
 }

@@ -1,20 +1,16 @@
 import path from 'node:path';
 
-import {
-  AdminError,
-  applyRdbImport,
-  checkImportTarget,
-  planRdbImport,
-  runOperation,
-  type ClusterOptions,
-  type ConflictPolicy,
-  type PlannedImportOptions,
-  type RdbImportPlan,
-} from '@undermoon/admin';
+import { runOperation, type ClusterOptions } from '@undermoon/admin';
 import type { ClusterConfig, ClusterUser } from '@undermoon/cluster-meta';
 
 import { openArchive } from '../archive/archive.ts';
 import { BackupError } from '../errors.ts';
+import { resolveWritableTarget } from '../import/import-data.ts';
+import { checkImportOptions, type ConflictPolicy } from '../import/import-options.ts';
+import { addOutcome } from '../import/outcome.ts';
+import { planLoad, type LoadPlan } from '../import/planned-import.ts';
+import { trustFile } from '../import/rdb-files.ts';
+import { fetchTargetClock } from '../import/target-clock.ts';
 import { formatTime } from '../time.ts';
 import {
   checkRoles,
@@ -107,14 +103,19 @@ function withPlan<T>(
   work: (plan: RestorePlan, apply: () => Promise<RestoreReport>) => Promise<T>,
 ): Promise<T> {
   const names = [...OWN_OPTIONS, ...EXTRACT_OPTIONS, ...SCRATCH_OPTIONS, ...moreOptions];
-  return runOperation(options, names, async ({ broker, signal }) => {
+  return runOperation(options, names, async (context) => {
+    const { broker, signal } = context;
     const { location, key, cluster, credentials, tls, backendTls, onConflict } = options;
     const warn = (message: string): void => options.onWarning?.(message);
     const target = { broker, cluster, credentials, tls, backendTls, signal };
     const archive = await openArchive({ location, key, signal });
     const selection = await selectData(archive, options);
     const archived = await archive.readConfig(selection.config);
-    const { clockOffsetMs } = await checkImportTarget({ ...target, onConflict });
+    const importing = { ...target, onConflict, force: options.force };
+    checkImportOptions(importing, 'cluster', cluster);
+    const { clockOffsetMs } = await fetchTargetClock(
+      await resolveWritableTarget(context, importing),
+    );
     const config = (await broker.cluster(cluster))?.config;
     if (config === undefined) throw new BackupError('REFUSED', `cluster ${cluster} was deleted`);
     checkCompression(getCompression(archived), config, options);
@@ -132,29 +133,21 @@ function withPlan<T>(
         stats,
         point,
       } = await extractKeys(archive, selection, output, { ...options, clockOffsetMs });
-      const file = {
-        path: output.file,
-        summary: stats.summarize(),
+      const preview = await planLoad(context, {
+        ...importing,
+        files: [trustFile(output.file, stats.summarize())],
         memory: stats.estimateMemory(),
-      };
-      const importing = { ...target, ...file, onConflict };
-      const preview = await planRdbImport(importing);
-      const plan = createRestorePlan(
-        {
-          point,
-          now: Date.now() + clockOffsetMs,
-          extracted,
-          stats,
-          preview,
-          settings,
-          risks,
-          users,
-        },
-        options,
-      );
-      return work(plan, () =>
-        applyPlan(plan, { target, importing, preview, extracted, users: archived.users }, options),
-      );
+        skipUnsupported: true,
+        onProgress: (progress) => options.onProgress?.({ phase: 'import', ...progress }),
+      });
+      const now = Date.now() + clockOffsetMs;
+      const inputs = { point, now, extracted, stats, preview, settings, risks, users };
+      const plan = createRestorePlan(inputs, options);
+      return work(plan, async () => {
+        // A confirmation can take any time, and the settings must not change if the keys are then refused.
+        if (settings.length > 0) await resolveWritableTarget(context, importing);
+        return applyPlan(plan, { target, preview, extracted, users: archived.users }, warn);
+      });
     });
   });
 }
@@ -162,8 +155,7 @@ function withPlan<T>(
 /** What a plan was made from. */
 interface Prepared {
   readonly target: ClusterOptions;
-  readonly importing: PlannedImportOptions;
-  readonly preview: RdbImportPlan;
+  readonly preview: LoadPlan;
   readonly extracted: ExtractReport;
   /** All archived users. */
   readonly users: readonly ClusterUser[];
@@ -171,21 +163,13 @@ interface Prepared {
 
 async function applyPlan(
   plan: RestorePlan,
-  { target, importing, preview, extracted, users }: Prepared,
-  { onConflict, onProgress, onWarning = () => undefined }: RestoreOptions,
+  { target, preview, extracted, users }: Prepared,
+  onWarning: (message: string) => void,
 ): Promise<RestoreReport> {
-  // A confirmation can take any time, and the settings must not change if the keys are then refused.
-  if (plan.settings.length > 0) await checkImportTarget({ ...target, onConflict });
   const settingDifferences = await restoreSettings(target, plan.settings, onWarning);
-  const imported = await applyRdbImport(
-    { ...importing, onProgress: (progress) => onProgress?.({ phase: 'import', ...progress }) },
-    preview,
-  ).catch((cause: unknown) => {
-    if (!(cause instanceof AdminError)) throw cause;
-    const point = plan.before === null ? `at ${formatTime(plan.time)}` : `before ${plan.before}`;
-    const advice = `To restore the same data, pass options.${point}`;
-    throw new AdminError(cause.code, `${cause.message.replace(/\.$/, '')}. ${advice}`, { cause });
-  });
+  const point = plan.before === null ? `at ${formatTime(plan.time)}` : `before ${plan.before}`;
+  const advice = `To restore the same data, pass options.${point}`;
+  const imported = await addOutcome(preview.apply(), advice);
   const userNames = plan.users.map(({ name }) => name);
   const changed = users.filter(({ name }) => userNames.includes(name));
   const userDifferences = await restoreUsers(target, changed, onWarning);
@@ -193,7 +177,7 @@ async function applyPlan(
     keys: imported.keys,
     skippedKeys: imported.skippedKeys,
     expiredKeys: extracted.expiredKeys + imported.expiredKeys,
-    leftOut: [...extracted.leftOut, ...imported.leftOut],
+    leftOut: [...new Set([...plan.leftOut, ...imported.leftOut])],
   };
   const keyDifferences = findDifferences(plan, { ...imported, ...result });
   return {

@@ -1,7 +1,6 @@
 import { Buffer } from 'node:buffer';
 import { randomInt } from 'node:crypto';
 
-import { digestKey, type KeyDigest } from '@undermoon/admin';
 import { hasVectorWrites } from '@undermoon/cluster-meta';
 import { isInternalKey } from '@undermoon/migration';
 import { getReplyItems, getReplyText, parseInfo, type RespValue } from '@undermoon/resp';
@@ -9,6 +8,7 @@ import type { RedisControlClient } from '@undermoon/resp/node';
 import { getErrorMessage } from '@undermoon/runtime';
 import { parseKeyCounts, toClientDatabase } from '@undermoon/slots';
 
+import { digestKey, type KeyDigest } from '../import/key-digest.ts';
 /** What is read from one master at most. Values are read in pages, so no command takes long. */
 const LIMITS = {
   keys: 10_000,

@@ -1,8 +1,9 @@
 import { Buffer } from 'node:buffer';
 import { Crc64 } from './crc64.ts';
 import type { RdbType, ValueKind } from './rdb-format.ts';
-import { lengthBytes, SPECIAL } from './rdb-length.ts';
+import { lengthBytes, LZF, readLength, SPECIAL } from './rdb-length.ts';
 import { RdbString } from './rdb-string.ts';
+import { ValueWalker } from './value-walker.ts';
 
 /** A DUMP payload ends with a 2-byte RDB version and an 8-byte checksum. */
 const FOOTER_BYTES = 10;
@@ -46,6 +47,7 @@ export class RdbEntry {
   type = 0;
   /** The RDB version that introduced this type. */
   typeSince = 0;
+  #steps: Int32Array | null = null;
 
   /** Returns a copy of the key. */
   key(): Buffer {
@@ -76,6 +78,25 @@ export class RdbEntry {
     return payload;
   }
 
+  /**
+   * Reports the uncompressed and the encoded size of each string of a whole value, such as a member or a listpack.
+   * Strings of modules and arrays are not reported. Throws `RangeError` for a part of a value.
+   */
+  measureStrings(onString: (bytes: number, encodedBytes: number) => void): void {
+    if (!this.isFirst || !this.isLast || this.#steps === null)
+      throw new RangeError('cannot measure part of a value');
+    const bytes = this.valueBytes;
+    const walker = new ValueWalker(Infinity, (at, end) => {
+      const size =
+        bytes[at] === LZF
+          ? readLength(bytes, at + 1 + lengthBytes(bytes[at + 1]!), end)
+          : end - at - lengthBytes(bytes[at]!);
+      onString(size, end - at);
+    });
+    walker.begin(this.#steps);
+    walker.walk(bytes, this.valueStart, this.valueEnd);
+  }
+
   /** The size of the payload that `dump` returns. */
   get dumpBytes(): number {
     return 1 + this.valueEnd - this.valueStart + FOOTER_BYTES;
@@ -102,7 +123,8 @@ export class RdbEntry {
   }
 
   /** Sets the RDB type and the fields derived from it. @internal */
-  setType(type: number, { kind, since }: RdbType): void {
+  setType(type: number, { kind, since, steps }: RdbType): void {
+    this.#steps = steps;
     this.type = type;
     this.typeSince = since;
     this.kind = kind;

@@ -32,13 +32,16 @@ export class ValueWalker {
   /** After INCOMPLETE, the offset to resume from. It is past the end of the input if that ended inside a string. */
   at = 0;
   readonly #stringBytesMax: number;
+  readonly #onString: ((at: number, end: number) => void) | null;
   #steps: Int32Array = new Int32Array(1);
   #step = 0;
   /** Remaining iterations of each open loop. `#loop` indexes the innermost one, and is 0 outside any loop. */
   readonly #left: Float64Array = new Float64Array(LOOPS_MAX);
   #loop = 0;
 
-  constructor(stringBytesMax: number) {
+  /** @param onString Gets the offsets of each encoded string. Use it only for values that are complete and valid. */
+  constructor(stringBytesMax: number, onString: ((at: number, end: number) => void) | null = null) {
+    this.#onString = onString;
     this.#stringBytesMax = stringBytesMax;
   }
 
@@ -53,6 +56,7 @@ export class ValueWalker {
   walk(bytes: Uint8Array, from: number, end: number): number {
     const steps = this.#steps;
     const stringBytesMax = this.#stringBytesMax;
+    const onString = this.#onString;
     const loops = this.#left;
     let loop = this.#loop;
     // Keep the innermost loop's counter in a local for speed.
@@ -66,6 +70,7 @@ export class ValueWalker {
         case string:
           // The first byte of a short string is its length.
           next = at < end && bytes[at]! < 0x40 ? at + 1 + bytes[at]! : stringEnd(bytes, at, end);
+          if (onString !== null) onString(at, next);
           break;
         case again:
           left--;

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { randomBytes, randomUUID } from 'node:crypto';
 import { setTimeout as wait } from 'node:timers/promises';
 
+import { AdminError, unlessAborted, type AdminErrorCode } from '@undermoon/admin';
 import { BrokerClientError } from '@undermoon/broker-api/client';
 import {
   type ClusterName,
@@ -24,8 +25,6 @@ import { silentLogger } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
 import { intersectRanges, type SlotRanges, toServerDatabase } from '@undermoon/slots';
 
-import { AdminError, type AdminErrorCode } from '../errors.ts';
-import { unlessAborted } from '../abort.ts';
 import { DUPLICATE_ADVICE } from './duplicates.ts';
 import type { DuplicatePolicy } from './import-options.ts';
 import { getSlotRanges, type ImportSource } from './import-source.ts';
@@ -98,7 +97,7 @@ interface Transfer {
 }
 
 /** The advice after an import has failed partway. */
-const INCOMPLETE_TARGET =
+export const INCOMPLETE_TARGET =
   'The cluster may be incomplete, so do not switch clients. Once the cause is fixed, flush it if it had no data of its own and start again, or else run the command again with --on-conflict replace. That overwrites every key that the source has, and keeps those that it has deleted meanwhile.';
 
 const POLL_INTERVAL_MS = 500;

@@ -1,11 +1,20 @@
+import {
+  AdminError,
+  checkNonNegative,
+  countEvictedKeys,
+  countKeys,
+  hasMigrations,
+  runOperation,
+  throwIfAborted,
+  toClusterName,
+  unlessAborted,
+  type Context,
+} from '@undermoon/admin';
 import type { ClusterName, NodeMeta } from '@undermoon/cluster-meta';
 import { KeyOwners, type LeftOut } from '@undermoon/migration';
+import { sleep } from '@undermoon/runtime';
+import { systemClock } from '@undermoon/runtime/node';
 
-import { throwIfAborted, unlessAborted } from '../abort.ts';
-import { checkNonNegative, runOperation, toClusterName, type Context } from '../context.ts';
-import { AdminError } from '../errors.ts';
-import { countEvictedKeys, countKeys } from '../key-counts.ts';
-import { hasMigrations } from '../migrations/slot-ownership.ts';
 import { findDuplicates } from './duplicates.ts';
 import type { ImportClient } from './import-client.ts';
 import {
@@ -13,14 +22,21 @@ import {
   COMMON_IMPORT_OPTIONS,
   type CommonImportOptions,
 } from './import-options.ts';
-import { ImportSession, type ImportProgress, type ImportTarget } from './import-session.ts';
+import {
+  ImportSession,
+  INCOMPLETE_TARGET,
+  type ImportProgress,
+  type ImportTarget,
+} from './import-session.ts';
 import { parseImportSource, parseImportSources, type ImportSource } from './import-source.ts';
 import { scanPages } from './key-digest.ts';
+import { estimateSources } from './key-memory.ts';
 import { describeLeftBehind } from './left-behind.ts';
 import { addOutcome, NOTHING_WRITTEN } from './outcome.ts';
 import { checkDatabases, checkLibraries, checkSource, checkTargets } from './preflight.ts';
 import { listDatabases, type SourceServer } from './source-server.ts';
 import { TargetClients } from './target-clients.ts';
+import { checkMemory, fetchMasters, MemoryGuard } from './target-memory.ts';
 import { checkMaySkip, listUnfinished, updateUnfinished } from './unfinished-imports.ts';
 
 /** The state of an import. */
@@ -78,6 +94,7 @@ export interface ImportOptions extends CommonImportOptions {
 }
 
 const PROGRESS_INTERVAL_MS = 500;
+const MEMORY_INTERVAL_MS = 20;
 /** Large values that were modified continuously are only copied during the final catch-up. */
 const CATCH_UP_TIMEOUT_MS = 600_000;
 const INCOMPLETE = 'interrupted: not every key was copied';
@@ -114,12 +131,18 @@ export function importData(options: ImportOptions): Promise<ImportReport> {
     const countEvicted = (): Promise<number | null> =>
       countEvictedKeys(target.nodes, target.access);
     const evictedBefore = await countEvicted();
+    // An empty cluster has nothing to lose, and may be a smaller cache.
+    const masters = options.force === true ? [] : await fetchMasters(target);
+    const hasOwnKeys = masters.some(({ keyCount }) => keyCount > 0);
+    const guard = (work: Promise<void>): Promise<void> =>
+      hasOwnKeys ? unlessFull(new MemoryGuard(target, masters), work) : work;
     const prepare = async (servers: readonly SourceServer[]): Promise<ImportTarget> => {
       if (servers.some((server) => target.nodes.some(({ address }) => address === server.address)))
         throw new AdminError('IMPORT', `cannot import cluster ${target.name} into itself`);
       await Promise.all(servers.map((server) => checkSource(server, options.cutOver === true)));
       await checkDatabases(target, context.access.proxies, listDatabases(servers));
-      await checkLibraries(servers, onConflict === 'skip' ? target : null);
+      await checkLibraries(servers, onConflict === 'replace' ? null : target);
+      if (hasOwnKeys) checkMemory(await estimateSources(servers, target, onConflict, signal));
       const reportDuplicates = async (): Promise<void> =>
         (await findDuplicates(servers, target, signal)).report(onDuplicate, onWarning);
       await addOutcome(reportDuplicates(), NOTHING_WRITTEN);
@@ -145,13 +168,13 @@ export function importData(options: ImportOptions): Promise<ImportReport> {
     try {
       session.setSpeed(options.bytesPerSecond ?? 0);
       reportProgress();
-      await unlessAborted(signal, INCOMPLETE, () => session.ready());
+      await guard(unlessAborted(signal, INCOMPLETE, () => session.ready()));
       emit({ type: 'in-sync', ...(await createReport()) });
       const { forceSignal = new AbortController().signal } = options;
       if (options.cutOver === true) {
         await session.cutOver({ signal, forceSignal, onWarning });
       } else {
-        await session.follow(signal);
+        await guard(session.follow(signal));
         emit({ type: 'stopping', ...(await createReport()) });
         await unlessAborted(forceSignal, 'interrupted: the last writes may be missing', () =>
           session.catchUp(CATCH_UP_TIMEOUT_MS),
@@ -167,6 +190,23 @@ export function importData(options: ImportOptions): Promise<ImportReport> {
       await session.stop();
     }
   });
+}
+
+/** Waits for `work`, but fails as soon as the guard does. The caller must then stop the transfers. */
+async function unlessFull(guard: MemoryGuard, work: Promise<void>): Promise<void> {
+  const ended = new AbortController();
+  const watch = async (): Promise<void> => {
+    while (!ended.signal.aborted) {
+      await guard.check();
+      await sleep(systemClock, MEMORY_INTERVAL_MS, ended.signal);
+    }
+  };
+  try {
+    await Promise.race([work, addOutcome(watch(), INCOMPLETE_TARGET)]);
+  } finally {
+    ended.abort();
+    guard.close();
+  }
 }
 
 /** @throws AdminError INVALID_ARGUMENT */

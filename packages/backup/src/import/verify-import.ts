@@ -1,5 +1,6 @@
 import { Buffer } from 'node:buffer';
 
+import { runOperation, throwIfAborted, toClusterName } from '@undermoon/admin';
 import {
   classifyInternalKey,
   hasSameElements,
@@ -9,8 +10,6 @@ import {
 } from '@undermoon/migration';
 import { keySlot, type SlotRanges } from '@undermoon/slots';
 
-import { throwIfAborted } from '../abort.ts';
-import { runOperation, toClusterName } from '../context.ts';
 import { ImportClient } from './import-client.ts';
 import { resolveSource, resolveTarget, SOURCE_OPTIONS, type ImportOptions } from './import-data.ts';
 import { checkTargetOwners, type ImportTarget } from './import-session.ts';
@@ -27,7 +26,7 @@ import { formatKey, getTargetDatabase, TargetClients } from './target-clients.ts
 import { checkDatabases } from './preflight.ts';
 
 /** Options of `verifyImport`. */
-export type VerifyOptions = Omit<
+export type VerifyImportOptions = Omit<
   ImportOptions,
   'cutOver' | 'bytesPerSecond' | 'forceSignal' | 'onProgress'
 >;
@@ -43,7 +42,7 @@ export interface KeyDifference {
 }
 
 /** The result of `verifyImport`. SCAN can return a key twice, which is then counted twice. */
-export interface VerifyReport {
+export interface VerifyImportReport {
   /** Number of source keys compared. */
   readonly keys: number;
   readonly differenceCount: number;
@@ -66,7 +65,7 @@ const CONCURRENT_KEYS_MAX = 64;
  * are compared.
  * @throws AdminError IMPORT, SOURCE_SLOW, BROKER or INTERRUPTED if the comparison could not be completed
  */
-export function verifyImport(options: VerifyOptions): Promise<VerifyReport> {
+export function verifyImport(options: VerifyImportOptions): Promise<VerifyImportReport> {
   return runOperation(options, SOURCE_OPTIONS, async (context) => {
     const { access, signal } = context;
     const { databases, onDuplicate, onConflict = 'fail' } = options;
@@ -90,7 +89,7 @@ export async function compareKeys(
   target: ImportTarget,
   signal: AbortSignal,
   allowsExtraKeys = false,
-): Promise<VerifyReport> {
+): Promise<VerifyImportReport> {
   const sources = listSourceDatabases(servers).map((source): OpenSource => {
     const { server, serverDatabase } = source;
     return Object.assign(source, {

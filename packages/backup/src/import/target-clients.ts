@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import type { Buffer } from 'node:buffer';
 
+import type { NodeAccess } from '@undermoon/admin';
 import type { NodeMeta } from '@undermoon/cluster-meta';
 import {
   getDatabaseSlot,
@@ -12,7 +13,6 @@ import {
 } from '@undermoon/slots';
 import { parseInfo } from '@undermoon/resp';
 
-import type { NodeAccess } from '../node-probe.ts';
 import { ImportClient } from './import-client.ts';
 import type { DatabaseMap } from './import-options.ts';
 import { getSlotRanges } from './import-source.ts';

@@ -4,6 +4,7 @@ import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 
+import { countKeys } from '@undermoon/admin';
 import {
   CLUSTER_CODEC,
   DEFAULT_CLUSTER_CONFIG,
@@ -20,8 +21,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { ImportSession, type ImportTarget } from '../src/import/import-session.ts';
 import { parseImportSource } from '../src/import/import-source.ts';
 import { checkSource, checkTargets } from '../src/import/preflight.ts';
-import { compareKeys, type VerifyReport } from '../src/import/verify-import.ts';
-import { countKeys } from '../src/key-counts.ts';
+import { compareKeys, type VerifyImportReport } from '../src/import/verify-import.ts';
 
 const ENGINES = { default: findEngine().path, redis8: findRedis8(), valkey: findValkey() };
 const FUTURE = 4_000_000_000_000;
@@ -92,7 +92,7 @@ async function importAll(
   }
 }
 
-async function compare(url: string, target: ImportTarget): Promise<VerifyReport> {
+async function compare(url: string, target: ImportTarget): Promise<VerifyImportReport> {
   const servers = await parseImportSource(url).servers();
   return compareKeys(servers, target, new AbortController().signal);
 }

@@ -1,7 +1,7 @@
 // What the clients of a running source rely on besides its keys. An import copies none of it.
+import type { Context } from '@undermoon/admin';
 import { getReplyItems, getReplyText, parseInfo } from '@undermoon/resp';
 
-import type { Context } from '../context.ts';
 import { withClient, type ImportClient } from './import-client.ts';
 import type { ImportTarget } from './import-session.ts';
 import type { ImportSource } from './import-source.ts';

@@ -1,4 +1,5 @@
-import { AdminError } from '../errors.ts';
+import { AdminError } from '@undermoon/admin';
+
 import type { ConflictPolicy } from './import-options.ts';
 
 export const NOTHING_WRITTEN = 'Nothing was written.';

@@ -1,5 +1,6 @@
 import { isIP } from 'node:net';
 
+import { AdminError, hasMigrations, type ClusterAccess, type Credentials } from '@undermoon/admin';
 import {
   BrokerClientError,
   createBrokerClient,
@@ -23,10 +24,6 @@ import {
   toClientDatabase,
 } from '@undermoon/slots';
 
-import type { ClusterAccess } from '../cluster-access.ts';
-import { AdminError } from '../errors.ts';
-import { hasMigrations } from '../migrations/slot-ownership.ts';
-import type { Credentials } from '../node-probe.ts';
 import type { DatabaseMap } from './import-options.ts';
 import { findClusterMasters } from './redis-cluster.ts';
 import {

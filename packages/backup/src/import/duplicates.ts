@@ -1,8 +1,7 @@
+import { AdminError, throwIfAborted } from '@undermoon/admin';
 import { isInternalKey, KeyTable, quoteKey } from '@undermoon/migration';
 import { hasSlot, intersectRanges, latin1KeySlot } from '@undermoon/slots';
 
-import { throwIfAborted } from '../abort.ts';
-import { AdminError } from '../errors.ts';
 import { ImportClient } from './import-client.ts';
 import type { DuplicatePolicy } from './import-options.ts';
 import { scanPages } from './key-digest.ts';

@@ -1,22 +1,23 @@
 import assert from 'node:assert/strict';
+import type { Buffer } from 'node:buffer';
 import { randomUUID } from 'node:crypto';
 
+import { AdminError } from '@undermoon/admin';
 import {
   createLeftOut,
   describeError,
   isPortableValue,
+  MoveResolver,
   quoteKey,
   type ClientKey,
   type LeftOut,
-  type MoveResolver,
   type RdbFileItem,
   type ResolvedKey,
 } from '@undermoon/migration';
-import { latin1KeySlot, listSlots, SLOT_COUNT } from '@undermoon/slots';
+import { getDatabaseSlot, latin1KeySlot, listSlots, SLOT_COUNT } from '@undermoon/slots';
 
-import { AdminError } from '../errors.ts';
 import type { Duplicates, RankedSource } from './duplicates.ts';
-import { fetchDumpFormat } from './import-client.ts';
+import { fetchDumpFormat, type ImportClient } from './import-client.ts';
 import type { ConflictPolicy } from './import-options.ts';
 import type { ImportTarget } from './import-session.ts';
 import { getSlotRanges } from './import-source.ts';
@@ -30,6 +31,7 @@ import {
 } from './rdb-files.ts';
 import { RestorePipeline } from './restore-pipeline.ts';
 import { getTargetDatabase, listOwners, TargetClients } from './target-clients.ts';
+import type { TargetClock } from './target-clock.ts';
 
 /** The result of `importRdbFile`. */
 export interface RdbImportReport {
@@ -43,31 +45,44 @@ export interface RdbImportReport {
   readonly leftOut: readonly LeftOut[];
 }
 
-interface LoadOptions {
-  /** The databases of the files that are imported. */
-  readonly databases: readonly number[];
+/** What the passes over some files share. */
+export interface Load {
+  readonly files: readonly CheckedFile[];
+  readonly target: ImportTarget;
   readonly onConflict: ConflictPolicy;
   readonly signal: AbortSignal;
-  /**
-   * The dry run finds keys that two sources have. It restores each value under a scratch name with an expiry in the
-   * past, so that the server parses it but does not store it.
-   */
-  readonly isDryRun: boolean;
-  readonly isTrusted: boolean;
-  /** How far the clock that decides about expiry is ahead of this host's. Default: 0. */
-  readonly clockOffsetMs?: number;
+  readonly clock: TargetClock;
   /** The dry run fills it, so that the next pass knows each key's first source. `null` if there is only one source. */
   readonly duplicates: Duplicates | null;
-  /** An unused resolver for the internal keys of all files. */
-  readonly resolver: MoveResolver;
   /**
    * The values that the cluster rejects, by database and name. The dry run adds them, and the next pass skips them. With
    * `null`, such a value is an error.
    */
   readonly rejected: Map<string, LeftOut> | null;
-  /** Called by the dry run. */
-  readonly onWarning: ((message: string) => void) | undefined;
-  readonly onProgress: ((progress: { doneBytes: number; totalBytes: number }) => void) | undefined;
+}
+
+/** A key of the files, with its slot and master in the cluster. */
+export interface RoutedKey {
+  readonly item: RdbKey | ResolvedKey;
+  readonly slot: number;
+  readonly client: ImportClient;
+}
+
+export interface Pass {
+  /**
+   * `read` sends no keys. `dry-run` restores each value under a scratch name with an expiry in the past, so that the
+   * server parses it but does not store it.
+   */
+  readonly mode: 'read' | 'dry-run' | 'write';
+  /** Called for each key to load. If it returns `false`, the key is not sent. */
+  readonly onKey?: (key: RoutedKey) => boolean | void;
+  readonly onLibrary?: (code: Buffer) => void;
+  /** Awaited before each batch of keys is sent. */
+  readonly onBatch?: () => Promise<void>;
+  /** Called for each key that has expired or is skipped. */
+  readonly onUnwritten?: (key: ClientKey) => void;
+  readonly onWarning?: ((message: string) => void) | undefined;
+  readonly onProgress?: ((progress: { doneBytes: number; totalBytes: number }) => void) | undefined;
 }
 
 /** A database of the cluster, and its pipeline unless it is database 0. */
@@ -81,9 +96,26 @@ const VALUE_ERROR = /^ERR (?:Bad data format|DUMP payload version)/;
 
 export const formatId = ({ database, key }: ClientKey): string => `${database}:${key}`;
 
+const isSelected = ({ databases }: ImportTarget, database: number): boolean =>
+  databases === undefined || database in databases;
+
+function createResolver(files: readonly CheckedFile[], target: ImportTarget): MoveResolver {
+  const internalKeys = files.flatMap((file) => file.internalKeys);
+  return new MoveResolver(internalKeys, ({ database }) => isSelected(target, database));
+}
+
+/** Lists the databases of the files that are imported, in ascending order. */
+export function listFileDatabases(files: readonly CheckedFile[], target: ImportTarget): number[] {
+  // The data of a move can be all that a database has.
+  const moved = createResolver(files, target).neededKeys.map(({ database }) => database);
+  const all = new Set([...files.flatMap((file) => [...file.databases]), ...moved]);
+  return [...all].filter((database) => isSelected(target, database)).toSorted((a, b) => a - b);
+}
+
 /** One pass over RDB files that sends their contents to the masters of a cluster. */
 export class RdbLoader {
-  readonly #options: LoadOptions;
+  readonly #options: Load & Pass;
+  readonly #resolver: MoveResolver;
   readonly #counts = { keys: 0, expiredKeys: 0, skippedKeys: 0 };
   readonly #pipelines: RestorePipeline[] = [];
   /** By database of the files. */
@@ -96,13 +128,15 @@ export class RdbLoader {
   readonly #scratchKey = `undermoon:import:${randomUUID()}`;
   #doneBytes = 0;
 
-  constructor(options: LoadOptions) {
-    this.#options = options;
+  constructor(load: Load, pass: Pass) {
+    this.#options = { ...load, ...pass };
+    this.#resolver = createResolver(load.files, load.target);
   }
 
   /** @throws AdminError IMPORT or INTERRUPTED */
-  async load(files: readonly CheckedFile[], target: ImportTarget): Promise<RdbImportReport> {
-    const { databases, isDryRun, resolver, rejected, onWarning } = this.#options;
+  async run(): Promise<RdbImportReport> {
+    const { files, target, rejected, onWarning } = this.#options;
+    const databases = listFileDatabases(files, target);
     const totalBytes = files.reduce((sum, file) => sum + file.valueBytes, 0);
     const clients = new TargetClients(target);
     const open = (database: number): Promise<RestorePipeline[]> =>
@@ -131,20 +165,18 @@ export class RdbLoader {
           same ?? { to, pipeline: to === 0 ? undefined : (await open(to))[0] },
         );
       }
-      this.#rankSources(files);
-      for (const file of files)
-        if (!(isDryRun && file.isPortable)) await this.#loadFile(file, totalBytes);
-      const resolution = resolver.finish();
+      this.#rankSources(files, databases);
+      for (const file of files) await this.#loadFile(file, totalBytes);
+      const resolution = this.#resolver.finish();
       for (const key of resolution.keys) await this.#loadResolved(key);
-      if (isDryRun) for (const warning of resolution.warnings) onWarning?.(warning);
+      for (const warning of resolution.warnings) onWarning?.(warning);
       return { ...this.#counts, leftOut: [...resolution.leftOut, ...(rejected?.values() ?? [])] };
     } finally {
       clients.close();
     }
   }
 
-  #rankSources(files: readonly CheckedFile[]): void {
-    const databases = this.#options.databases.toSorted((a, b) => a - b);
+  #rankSources(files: readonly CheckedFile[], databases: readonly number[]): void {
     let rank = 0;
     for (const { path } of files) {
       const sources: RankedSource[] = [];
@@ -157,51 +189,63 @@ export class RdbLoader {
   }
 
   async #loadFile(file: CheckedFile, totalBytes: number): Promise<void> {
-    const { signal, isDryRun, resolver, onProgress } = this.#options;
+    const { signal, mode, clock, onLibrary, onBatch, onProgress } = this.#options;
     const libraries: Uint8Array[] = [];
     const onItem = (item: RdbFileItem): void => {
-      if (item.type === 'function' && !isDryRun) libraries.push(item.library);
+      if (item.type === 'function') onLibrary?.(item.library);
+      if (item.type === 'function' && mode === 'write') libraries.push(item.library);
       if (item.type !== 'key') return;
       this.#doneBytes += item.entry.valueEnd - item.entry.valueStart;
       if (!file.includes(item)) return;
-      if (hasExpired(item, this.#options.clockOffsetMs)) this.#counts.expiredKeys += 1;
-      else if (!resolver.hold(file.path, item, () => copyValue(item)))
-        this.#addKey(item, file.path);
+      if (hasExpired(item, clock.clockOffsetMs)) this.#count('expiredKeys', item);
+      else if (!this.#resolver.hold(file.path, item, () => copyValue(item)))
+        this.#addKey(item, file.path, file.isTrusted);
     };
     // The servers execute one batch while the next is being read.
     let inFlight: Promise<unknown> = Promise.resolve();
     await visitItems(file.path, signal, onItem, async () => {
       await inFlight;
+      await onBatch?.();
       for (const library of libraries.splice(0)) await this.#loadLibrary(library, file.path);
       inFlight = Promise.all(this.#pipelines.map((pipeline) => this.#flush(pipeline, file.path)));
       inFlight.catch(() => undefined);
-      if (!isDryRun) onProgress?.({ doneBytes: this.#doneBytes, totalBytes });
+      onProgress?.({ doneBytes: this.#doneBytes, totalBytes });
     });
     await inFlight;
   }
 
   async #loadResolved(key: ResolvedKey): Promise<void> {
-    if (key.expiresAt !== -1 && key.expiresAt <= Date.now()) this.#counts.expiredKeys += 1;
-    else await this.#flush(this.#addKey(key, key.origin), key.origin);
+    const { clock, onBatch } = this.#options;
+    if (key.expiresAt !== -1 && key.expiresAt <= Date.now() + clock.clockOffsetMs)
+      return this.#count('expiredKeys', key);
+    const pipeline = this.#addKey(key, key.origin, false);
+    await onBatch?.();
+    await this.#flush(pipeline, key.origin);
+  }
+
+  #count(name: 'expiredKeys' | 'skippedKeys', key: ClientKey): void {
+    this.#counts[name] += 1;
+    this.#options.onUnwritten?.(key);
   }
 
   /** Returns the pipeline of the key's master. */
-  #addKey(item: RdbKey | ResolvedKey, path: string): RestorePipeline {
-    const { onConflict, isDryRun, isTrusted, rejected, duplicates } = this.#options;
+  #addKey(item: RdbKey | ResolvedKey, path: string, isTrusted: boolean): RestorePipeline {
+    const { onConflict, mode, rejected, duplicates, onKey } = this.#options;
     const { key: name, database } = item;
     const isRead = 'entry' in item;
-    const {
-      to,
-      pipeline = this.#bySlot[isRead && database === 0 ? item.slot : latin1KeySlot(name)],
-    } = this.#getRoute(item);
+    const nameSlot = isRead && database === 0 ? item.slot : latin1KeySlot(name);
+    const { to, pipeline = this.#bySlot[nameSlot] } = this.#getRoute(item);
     assert(pipeline !== undefined);
     if (duplicates !== null) {
       const source = this.#sources.get(path)?.[database];
       assert(source !== undefined);
       if (!duplicates.add(to, name, source)) return pipeline;
     }
+    const slot = to === 0 ? nameSlot : getDatabaseSlot(to);
+    if (onKey?.({ item, slot, client: pipeline.client }) === false || mode === 'read')
+      return pipeline;
     let problem: string | null = null;
-    if (isDryRun) {
+    if (mode === 'dry-run') {
       if (isTrusted && isRead && isPortableValue(item.entry)) return pipeline;
       const payload = isRead ? item.entry.dump() : item.payload;
       problem = pipeline.addRestore(item, payload, this.#scratchKey, 1, false);
@@ -230,10 +274,10 @@ export class RdbLoader {
   }
 
   async #flush(pipeline: RestorePipeline, path: string): Promise<void> {
-    const { isDryRun } = this.#options;
+    const isDryRun = this.#options.mode === 'dry-run';
     const written = await pipeline.flush((item, error) => {
       if (this.#isSkipped(error)) {
-        this.#counts.skippedKeys += 1;
+        this.#count('skippedKeys', item);
         return;
       }
       const reason = describeError(

@@ -2,9 +2,9 @@
 // the cluster's own data. So the cluster lists such a source from before the first write until after the last.
 import { Buffer } from 'node:buffer';
 
+import { AdminError } from '@undermoon/admin';
 import { UNFINISHED_IMPORTS_KEY as KEY } from '@undermoon/migration';
 
-import { AdminError } from '../errors.ts';
 import type { ImportClient } from './import-client.ts';
 import type { ImportTarget } from './import-session.ts';
 import { scanPages } from './key-digest.ts';

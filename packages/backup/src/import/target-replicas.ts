@@ -1,12 +1,12 @@
 // An import writes directly to the masters, so the cluster's durability setting does not cover it. Without this wait,
 // a failover just after a successful import could promote a replica that lacks its data.
+import { AdminError, throwIfAborted, withProbe, type NodeAccess } from '@undermoon/admin';
 import { BrokerClientError } from '@undermoon/broker-api/client';
 import type { NodeAddress, NodeMeta } from '@undermoon/cluster-meta';
 import { parseInfo } from '@undermoon/resp';
+import { sleep } from '@undermoon/runtime';
+import { systemClock } from '@undermoon/runtime/node';
 
-import { sleep, throwIfAborted } from '../abort.ts';
-import { AdminError } from '../errors.ts';
-import { withProbe, type NodeAccess } from '../node-probe.ts';
 import { withClient } from './import-client.ts';
 
 const TIMEOUT_MS = 30_000;
@@ -59,7 +59,7 @@ export async function waitUntilReplicated(
         `the imported data has not reached ${behind.join(', ')}, so a failover could lose it. Wait until "undermoon status" shows all replicas in sync, and try again`,
       );
     }
-    await sleep(POLL_INTERVAL_MS, signal);
+    await sleep(systemClock, POLL_INTERVAL_MS, signal);
     throwIfAborted(signal);
   }
 }

@@ -1,4 +1,4 @@
-import { invalidArgument, type ClusterOptions } from '../context.ts';
+import { invalidArgument, type ClusterOptions } from '@undermoon/admin';
 
 /** What an import does with a key that the cluster already has. With `fail`, the cluster must be empty. */
 export type ConflictPolicy = 'fail' | 'skip' | 'replace';
@@ -21,12 +21,20 @@ export interface CommonImportOptions extends ClusterOptions {
    * database. Default: `fail`.
    */
   readonly onDuplicate?: DuplicatePolicy | undefined;
+  /** Imports even if the keys may not fit into the masters' memory, which can evict other keys. Default: false. */
+  readonly force?: boolean | undefined;
 }
 
 /** The database of the cluster for each database of the source. */
 export type DatabaseMap = Readonly<Record<number, number>>;
 
-export const COMMON_IMPORT_OPTIONS = ['cluster', 'databases', 'onConflict', 'onDuplicate'] as const;
+export const COMMON_IMPORT_OPTIONS = [
+  'cluster',
+  'databases',
+  'onConflict',
+  'onDuplicate',
+  'force',
+] as const;
 const POLICIES: readonly string[] = ['fail', 'skip', 'replace'];
 
 /**

@@ -1,10 +1,10 @@
+import type { Buffer } from 'node:buffer';
 import { randomUUID } from 'node:crypto';
 
+import { AdminError, type NodeAccess } from '@undermoon/admin';
 import { UNAVAILABLE_ERROR } from '@undermoon/migration';
 import { toServerDatabase } from '@undermoon/slots';
 
-import { AdminError } from '../errors.ts';
-import type { NodeAccess } from '../node-probe.ts';
 import { withClient, type ImportClient } from './import-client.ts';
 import type { ImportTarget } from './import-session.ts';
 import { fetchLibraries } from './key-digest.ts';
@@ -154,25 +154,36 @@ export async function checkDatabases(
 export async function checkLibraries(
   servers: readonly SourceServer[],
   kept: ImportTarget | null,
-): Promise<void> {
+): Promise<LibraryVersions> {
   const libraries = new LibraryVersions();
   const masters = kept?.nodes.map(({ address }) => ({ address, ...kept.access })) ?? [];
   for (const server of [...servers, ...masters]) {
     for (const [name, code] of await withClient(server.address, server, fetchLibraries))
       libraries.add(server.address, name, code);
   }
+  return libraries;
 }
 
 /** Detects function libraries that have the same name and different code. */
 export class LibraryVersions {
   readonly #first = new Map<string, { readonly origin: string; readonly code: string }>();
 
+  get isEmpty(): boolean {
+    return this.#first.size === 0;
+  }
+
+  /** Like `add`, for a library of an RDB file. */
+  addCode(origin: string, library: Buffer): void {
+    const code = library.toString('latin1');
+    this.add(origin, /name=(\S+)/i.exec(code)?.[1] ?? code, code);
+  }
+
   /** @throws AdminError IMPORT */
   add(origin: string, name: string, code: string): void {
     const first = this.#first.get(name) ?? { origin, code };
     this.#first.set(name, first);
     if (first.code === code) return;
-    const message = `Cannot import the function library "${name}": ${first.origin} and ${origin} have different versions of it. Load the same version into both.`;
+    const message = `Cannot import the function library "${name}": ${first.origin} and ${origin} have different versions of it. Load the same version into both, or remove one with FUNCTION DELETE.`;
     throw new AdminError('IMPORT', message);
   }
 }

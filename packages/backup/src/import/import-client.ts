@@ -1,6 +1,12 @@
 import { setTimeout as wait } from 'node:timers/promises';
 
 import {
+  AdminError,
+  explainServerTlsFailure,
+  getConnectOptions,
+  type NodeAccess,
+} from '@undermoon/admin';
+import {
   buildFormatProbe,
   describeError,
   detectDumpFormat,
@@ -10,8 +16,6 @@ import {
 import { getReplyText } from '@undermoon/resp';
 import { RedisControlClient, type ControlResult } from '@undermoon/resp/node';
 
-import { AdminError } from '../errors.ts';
-import { explainServerTlsFailure, getConnectOptions, type NodeAccess } from '../node-probe.ts';
 import type { SourceReply } from './source-server.ts';
 
 /** A command name and its arguments. */

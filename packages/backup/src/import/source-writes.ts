@@ -1,8 +1,7 @@
+import { AdminError, type NodeProbe } from '@undermoon/admin';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
 
-import { AdminError } from '../errors.ts';
-import type { NodeProbe } from '../node-probe.ts';
 import { querySource, createProbe, type SourceReply, type SourceServer } from './source-server.ts';
 
 /** Maximum time that client writes are paused while the last writes are transferred. */

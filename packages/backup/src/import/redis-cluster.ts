@@ -1,3 +1,4 @@
+import { AdminError } from '@undermoon/admin';
 import { parseNodeAddress, type NodeAddress } from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
 import {
@@ -8,7 +9,6 @@ import {
   type SlotRanges,
 } from '@undermoon/slots';
 
-import { AdminError } from '../errors.ts';
 import { querySource, createProbe, type SourceServer } from './source-server.ts';
 
 /**

@@ -1,6 +1,7 @@
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 
+import { AdminError, throwIfAborted } from '@undermoon/admin';
 import {
   classifyInternalKey,
   INTERNAL_KEYS_MAX,
@@ -13,8 +14,6 @@ import {
 import { listSlots, SLOT_COUNT, type SlotRanges } from '@undermoon/slots';
 import { getErrorMessage } from '@undermoon/runtime';
 
-import { throwIfAborted } from '../abort.ts';
-import { AdminError } from '../errors.ts';
 import type { DatabaseMap } from './import-options.ts';
 import { LibraryVersions } from './preflight.ts';
 
@@ -33,6 +32,8 @@ export interface RdbSummary {
 /** An RDB file that is intact. Its `databases` are only the selected ones. */
 export interface CheckedFile extends RdbSummary {
   readonly path: string;
+  /** True if a restore has written it, so that its portable values need no dry run. */
+  readonly isTrusted: boolean;
   /** The slots of each migration that left copies of keys in this file. */
   readonly leftovers: readonly SlotRanges[];
   /** The slots that have keys. */
@@ -47,6 +48,8 @@ interface CheckOptions {
   readonly databases?: DatabaseMap | undefined;
   readonly onWarning?: ((message: string) => void) | undefined;
   readonly signal: AbortSignal;
+  /** How far the cluster's clock is ahead of this host's. */
+  readonly clockOffsetMs: number;
 }
 
 /** `redis-cli --cluster backup` writes this list of nodes after the last RDB file. */
@@ -98,6 +101,7 @@ export function trustFile(path: string, summary: RdbSummary): CheckedFile {
   return {
     ...summary,
     path,
+    isTrusted: true,
     leftovers: [],
     slots: new Set(),
     internalKeys: [],
@@ -130,7 +134,7 @@ function parseManifest(text: string): string[] {
 async function checkFile(
   path: string,
   libraries: LibraryVersions,
-  { databases: selected, onWarning, signal }: CheckOptions,
+  { databases: selected, onWarning, signal, clockOffsetMs }: CheckOptions,
 ): Promise<CheckedFile> {
   const [databases, slots] = [new Set<number>(), new Set<number>()];
   const leftovers: SlotRanges[] = [];
@@ -142,11 +146,8 @@ async function checkFile(
   await visitItems(path, signal, (item) => {
     if (item.type === 'warning') onWarning?.(`${path}: ${item.message}`);
     if (item.type === 'leftovers') leftovers.push(item.slots);
-    if (item.type === 'function') {
-      const code = item.library.toString('latin1');
-      libraries.add(path, /name=(\S+)/i.exec(code)?.[1] ?? code, code);
-    }
-    if (item.type === 'internal' && !hasExpired(item)) {
+    if (item.type === 'function') libraries.addCode(path, item.library);
+    if (item.type === 'internal' && !hasExpired(item, clockOffsetMs)) {
       const { database, key, slot } = item;
       const kind = classifyInternalKey(database, key);
       const bytes = kind === 'journal' ? item.entry.dumpBytes : 0;
@@ -162,14 +163,14 @@ async function checkFile(
     }
     if (item.type !== 'key') return;
     valueBytes += item.entry.valueEnd - item.entry.valueStart;
-    if (hasExpired(item)) return;
+    if (hasExpired(item, clockOffsetMs)) return;
     slots.add(item.slot);
     if (includes(item)) databases.add(item.database);
   });
   for (const slot of leftovers.flatMap(listSlots)) isLeftover[slot] = 1;
   const internalKeys = internal.filter(({ slot }) => isLeftover[slot] === 0).map(({ key }) => key);
   const contents = { databases, leftovers, slots, internalKeys, valueBytes };
-  return { ...contents, path, includes, isPortable: false };
+  return { ...contents, path, includes, isPortable: false, isTrusted: false };
 }
 
 /** Calls `onItem` for each item of a file, and waits for `afterBatch` after every few hundred kilobytes. */
@@ -197,7 +198,7 @@ export function copyValue({ entry }: RdbKey): DumpedValue {
   return { payload: entry.dump(), expiresAt: entry.expiresAt };
 }
 
-export function hasExpired({ entry: { expiresAt } }: RdbKey, clockOffsetMs = 0): boolean {
+export function hasExpired({ entry: { expiresAt } }: RdbKey, clockOffsetMs: number): boolean {
   return expiresAt !== -1 && expiresAt <= Date.now() + clockOffsetMs;
 }
 

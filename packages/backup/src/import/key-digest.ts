@@ -1,9 +1,9 @@
 import { Buffer } from 'node:buffer';
 import { createHash } from 'node:crypto';
 
+import { AdminError } from '@undermoon/admin';
 import { getReplyText, type RespValue } from '@undermoon/resp';
 
-import { AdminError } from '../errors.ts';
 import type { Command } from './import-client.ts';
 
 /** A connection to a server. */

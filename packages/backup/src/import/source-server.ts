@@ -1,13 +1,11 @@
 import { setTimeout as wait } from 'node:timers/promises';
 import type { ConnectionOptions } from 'node:tls';
 
+import { AdminError, NodeProbe, type Credentials } from '@undermoon/admin';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { describeError, TRANSIENT_ERROR } from '@undermoon/migration';
 import { getReplyText, parseInfo, type RespValue } from '@undermoon/resp';
 import { SLOT_COUNT, type SlotRanges, toServerDatabase } from '@undermoon/slots';
-
-import { AdminError } from '../errors.ts';
-import { NodeProbe, type Credentials } from '../node-probe.ts';
 
 /** A source master and the slots that it owns. */
 export interface SourceServer {

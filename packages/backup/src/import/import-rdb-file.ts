@@ -1,0 +1,65 @@
+import { AdminError, runOperation } from '@undermoon/admin';
+
+import { resolveWritableTarget } from './import-data.ts';
+import {
+  checkImportOptions,
+  COMMON_IMPORT_OPTIONS,
+  type CommonImportOptions,
+} from './import-options.ts';
+import { addOutcome, describeRetry, NOTHING_WRITTEN } from './outcome.ts';
+import { listLosses, planLoad } from './planned-import.ts';
+import { checkFiles } from './rdb-files.ts';
+import type { RdbImportReport } from './rdb-loader.ts';
+import { fetchTargetClock } from './target-clock.ts';
+import { checkMemory } from './target-memory.ts';
+
+/** Options of `importRdbFile`. */
+export interface RdbImportOptions extends CommonImportOptions {
+  /**
+   * One path or several, each of a file or of a directory of `.rdb` files, such as `redis-cli --cluster backup`
+   * writes. A file is read several times, so it cannot be a pipe.
+   */
+  readonly path: string | readonly string[];
+  /**
+   * Called, before anything is written, if a file has or implies data that is not imported, and for each
+   * unfinished move between shards that is resolved.
+   */
+  readonly onWarning?: ((message: string) => void) | undefined;
+  /** Leaves out the values that the cluster cannot read, and lists them in `leftOut`, instead of failing. Default: false. */
+  readonly skipUnsupported?: boolean | undefined;
+  /** Called while keys are written, with the size of the values. */
+  readonly onProgress?: ((progress: { doneBytes: number; totalBytes: number }) => void) | undefined;
+}
+
+const OPTIONS = [
+  ...COMMON_IMPORT_OPTIONS,
+  'path',
+  'onWarning',
+  'onProgress',
+  'skipUnsupported',
+] as const;
+
+/**
+ * Loads the keys and function libraries of RDB files into a cluster, including the files of an undermoon cluster of
+ * any size. Nothing is written unless all files are intact, `onDuplicate` allows the keys that several have, and the
+ * cluster accepts each value and has the memory for all.
+ * Internal keys are never copied: see `RdbImportReport.leftOut`. No key is ever deleted, so
+ * a failed call can be repeated with `onConflict`.
+ * @throws AdminError IMPORT, also if the cluster loses keys meanwhile; INVALID_ARGUMENT, BROKER or INTERRUPTED
+ */
+export function importRdbFile(options: RdbImportOptions): Promise<RdbImportReport> {
+  return runOperation(options, OPTIONS, async (context) => {
+    const paths = checkImportOptions(options, 'path', options.path);
+    const clock = await fetchTargetClock(await resolveWritableTarget(context, options));
+    const checking = checkFiles(paths, { ...options, ...clock, signal: context.signal });
+    const files = await addOutcome(checking, NOTHING_WRITTEN);
+    const plan = await planLoad(context, { ...options, files });
+    if (options.force !== true) checkMemory(plan.masters);
+    const result = await plan.apply();
+    const losses = listLosses(result);
+    if (losses.length > 0)
+      throw new AdminError('IMPORT', `${losses.join('; ')}. ${describeRetry(options.onConflict)}`);
+    const { keys, expiredKeys, skippedKeys, leftOut } = result;
+    return { keys, expiredKeys, skippedKeys, leftOut };
+  });
+}

@@ -1,0 +1,117 @@
+// Estimates the memory of keys before they are written. Measuring them on the cluster could already evict its keys.
+import type { Buffer } from 'node:buffer';
+
+import { throwIfAborted } from '@undermoon/admin';
+import { parseServerUsage, type ServerUsage } from '@undermoon/cluster-meta';
+import type { RdbEntry } from '@undermoon/replication-stream';
+import { parseInfo } from '@undermoon/resp';
+import { hasSlot, keySlot } from '@undermoon/slots';
+
+import { ImportClient, withClient } from './import-client.ts';
+import type { ConflictPolicy } from './import-options.ts';
+import { scanPages } from './key-digest.ts';
+import { listSourceDatabases, type SourceServer } from './source-server.ts';
+import { getTargetDatabase, TargetClients, type TargetServers } from './target-clients.ts';
+import {
+  describeShortage,
+  fetchMasters,
+  projectMemory,
+  type MasterMemory,
+} from './target-memory.ts';
+
+// The sizes are those of Redis 7.0. Later servers need less.
+const TABLE_ENTRY_BYTES = 44;
+const OBJECT_BYTES = 16;
+const TABLE_BYTES = 96;
+const STREAM_BYTES = 600;
+/** What each string of a value takes apart from its contents, by RDB type. The other types are one compact string. */
+const ELEMENT_BYTES: Readonly<Record<number, number>> = {
+  2: 44,
+  3: 100,
+  4: 22,
+  5: 100,
+  14: 48,
+  18: 48,
+  22: 40,
+  24: 40,
+};
+/** For the parts of a value that are not strings, such as pending stream entries and the data of modules. */
+const OPAQUE_FACTOR = 3;
+
+/** Returns the allocation for a string and its header. jemalloc has four size classes per power of two. */
+function getAllocation(length: number): number {
+  const bytes = length + (length < 256 ? 4 : 10);
+  const step = Math.max(16, 2 ** (29 - Math.clz32(bytes)));
+  return step * Math.ceil(bytes / step);
+}
+
+/** Estimates the memory of a key of an RDB file, in bytes. */
+export function estimateEntry(entry: RdbEntry): number {
+  const elementBytes = ELEMENT_BYTES[entry.type] ?? 0;
+  let bytes = TABLE_ENTRY_BYTES + OBJECT_BYTES + getAllocation(entry.keyEnd - entry.keyStart);
+  if (entry.expiresAt !== -1) bytes += TABLE_ENTRY_BYTES;
+  if (entry.kind === 'stream') bytes += STREAM_BYTES;
+  let opaqueBytes = entry.valueEnd - entry.valueStart;
+  entry.measureStrings((size, encodedBytes) => {
+    bytes += elementBytes + getAllocation(size);
+    opaqueBytes -= encodedBytes;
+  });
+  return bytes + (elementBytes > 0 ? TABLE_BYTES : OPAQUE_FACTOR * opaqueBytes);
+}
+
+/** Estimates what running sources add to each master. It measures every key, unless any one master could take them all. */
+export async function estimateSources(
+  servers: readonly SourceServer[],
+  target: TargetServers,
+  onConflict: ConflictPolicy,
+  signal: AbortSignal,
+): Promise<MasterMemory[]> {
+  const masters = await fetchMasters(target);
+  const usages = await Promise.all(servers.map(fetchUsage));
+  const totalBytes = usages.reduce((sum, { usedBytes }) => sum + usedBytes, 0);
+  const worstCase = masters.map((master) => projectMemory(master, totalBytes, totalBytes));
+  if (describeShortage(worstCase) === null) return worstCase;
+  const [added, sent] = [new Map<string, number>(), new Map<string, number>()];
+  for (const { server, database, serverDatabase, slots } of listSourceDatabases(servers)) {
+    const { usedBytes, startupBytes, keyCount } = await fetchUsage(server);
+    const averageBytes = (usedBytes - startupBytes) / Math.max(1, keyCount);
+    const source = new ImportClient(server.address, server, serverDatabase);
+    const clients = new TargetClients(target);
+    const add = async (key: Buffer): Promise<void> => {
+      if (!hasSlot(slots, keySlot(key, 0, key.length))) return;
+      const master = clients.locate(getTargetDatabase(target, database), key);
+      const [bytes = averageBytes, existing = 0] = await Promise.all([
+        measureKey(source, key),
+        measureKey(master, key),
+      ]);
+      if (existing > 0 && onConflict === 'skip') return;
+      added.set(master.address, (added.get(master.address) ?? 0) + bytes - existing);
+      sent.set(master.address, (sent.get(master.address) ?? 0) + bytes);
+    };
+    try {
+      for await (const page of scanPages(source, 'SCAN')) {
+        throwIfAborted(signal);
+        await Promise.all(page.map(add));
+      }
+    } finally {
+      source.close();
+      clients.close();
+    }
+  }
+  return masters.map((master) =>
+    projectMemory(master, added.get(master.address) ?? 0, sent.get(master.address) ?? 0),
+  );
+}
+
+async function fetchUsage(server: SourceServer): Promise<ServerUsage> {
+  const info = await withClient(server.address, server, (client) => client.callText('INFO'));
+  return parseServerUsage(parseInfo(info), null);
+}
+
+/** Returns 0 if the key does not exist, and `undefined` if the server does not tell, as some managed ones do not. */
+async function measureKey(client: ImportClient, key: Buffer): Promise<number | undefined> {
+  const reply = await client.tryCall('MEMORY', 'USAGE', key, 'SAMPLES', '64');
+  if (!reply.ok) return undefined;
+  // MEMORY USAGE leaves out the key's bucket and its expiry time.
+  return reply.value.type === 'integer' ? Number(reply.value.value) + TABLE_ENTRY_BYTES : 0;
+}
