@@ -264,10 +264,9 @@ it.skipIf(findSeaweedFs() === null)(
     const expected = await inDatabases(cluster, readAll);
     await inDatabases(cluster, (client) => client.del(carts));
     await waitForUpload(archive);
-    const [undo] = /undermoon backup restore .*/.exec(await reader.run())!;
-    expect(undo.replaceAll(TIMES_AND_POSITIONS, '')).toBe(
-      reader.next().replaceAll(TIMES_AND_POSITIONS, ''),
-    );
+    const [, position] = /^FIRST POSITION.*\n(\S+)/m.exec(await reader.run())!;
+    expect(reader.next()).toContain('Matches per second');
+    const undo = reader.next().replace(/(?<=--before )\S+/, position!);
     expect(await reader.run(undo)).toContain('restored 200 keys');
     expect(await inDatabases(cluster, readAll)).toEqual(expected);
 

@@ -210,7 +210,7 @@ it('reports evictions when importing into a smaller cache', async () => {
     await onAllMasters((node) => node.flushall());
     await source.save();
     const file = path.join(server.dataDir, 'dump.rdb');
-    const loaded = await runImport(file);
+    const loaded = await runImport(file, '--force');
     expect([loaded.code, loaded.stderr]).toEqual([1, expect.stringMatching(/evicted \d+ keys/)]);
   } finally {
     await onAllMasters((node) => node.config('SET', 'maxmemory', '0'));

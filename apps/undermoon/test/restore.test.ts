@@ -1,6 +1,15 @@
 // "Use RDB files from redis-cli" in docs/operations/backup.md, and imports of several sources.
 import { execFile } from 'node:child_process';
-import { cpSync, mkdirSync, readdirSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
+import { randomBytes } from 'node:crypto';
+import {
+  cpSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  truncateSync,
+  writeFileSync,
+} from 'node:fs';
 import path from 'node:path';
 import { promisify } from 'node:util';
 
@@ -186,6 +195,88 @@ it('refuses to skip keys until each source of an interrupted import is complete'
   expect(await load(['a.rdb'], { onConflict: 'skip' })).toMatchObject({ skippedKeys: 1 });
 });
 
+/** Turns the cluster into a cache with 100 keys and 8 MB of free memory per master. */
+async function limitMemory(): Promise<void> {
+  await db0!.flushall('SYNC');
+  await db0!.mset(Array.from({ length: 100 }, (_, i) => [`live:${i}`, 'value']).flat());
+  const { nodes } = (await cluster.brokerClient.cluster('demo'))!;
+  const masters = nodes
+    .filter(({ role }) => role === 'master')
+    .map(({ address }) => new Redis(`redis://${address}`));
+  for (const master of masters) {
+    onTestFinished(async () => {
+      await master.config('SET', 'maxmemory', 0, 'maxmemory-policy', 'noeviction');
+      master.disconnect();
+    });
+    const usedBytes = Number(/used_memory:(\d+)/.exec(await master.info('memory'))![1]);
+    await master.config('SET', 'maxmemory', usedBytes + 8e6, 'maxmemory-policy', 'allkeys-lru');
+  }
+}
+
+const repeat = (count: number, args: string): string[] => [
+  'eval',
+  `for i = 1, ${count} do redis.call(${args}) end`,
+  '0',
+];
+
+it.for([
+  ['compressed values in one slot', () => repeat(100, "'SETRANGE', '{a}' .. i, 1e5, 'x'")],
+  ['small elements', () => repeat(200_000, "'ZADD', 'z', i, i")],
+  ['one large value', () => ['set', 'a', randomBytes(9e6).toString('base64')]],
+] as const)('evicts no key for a file or a server with too much data: %s', async ([, fill]) => {
+  const source = await createSource('large', [...fill()], ['select', '1'], ['set', 'small', '1']);
+  await limitMemory();
+  const options = { ...admin, onConflict: 'skip' } as const;
+  const refusal = /not enough memory.*would evict keys.*--force.*Nothing was written/;
+  await expect(load(['large.rdb'], options)).rejects.toThrow(refusal);
+  await expect(load(['large.rdb'], { ...options, databases: { 0: 1 } })).rejects.toThrow(refusal);
+  await expect(importData({ ...options, source, cutOver: true })).rejects.toThrow(refusal);
+  expect(await countKeys()).toEqual([100, 0]);
+  await importData({ ...options, source, cutOver: true, databases: { 1: 1 } });
+  await load(['large.rdb'], { ...options, databases: { 1: 0 } });
+  expect(await countKeys()).toEqual([101, 1]);
+});
+
+it('stops following a source that outgrows the cluster, even a cache', async () => {
+  const source = await createSource('a', [
+    'config',
+    'set',
+    'maxmemory',
+    '1gb',
+    'maxmemory-policy',
+    'allkeys-lru',
+  ]);
+  const client = new Redis(source);
+  onTestFinished(() => client.disconnect());
+  await limitMemory();
+  let growing: Promise<unknown> | undefined;
+  const onProgress = ({ type }: ImportEvent): void => {
+    if (type === 'in-sync')
+      growing = client.pipeline([repeat(1000, "'SETRANGE', '{a}' .. i, 1e4, 'x'")]).exec();
+  };
+  await expect(importData({ ...admin, source, onConflict: 'skip', onProgress })).rejects.toThrow(
+    /^stopped because .* maxmemory/,
+  );
+  await growing;
+});
+
+it("replaces the cluster's function library only with --on-conflict replace", async () => {
+  const define = (result: string): string =>
+    `#!lua name=lib\nredis.register_function('f', function() return '${result}' end)`;
+  const source = await createSource('a', ['function', 'load', define('né')]);
+  await db0!.function('LOAD', define('own'));
+  onTestFinished(async () => void (await db0!.function('FLUSH')));
+  await expect(load(['a.rdb'])).rejects.toThrow('different versions');
+  await expect(importData({ ...admin, source, cutOver: true })).rejects.toThrow(
+    'different versions',
+  );
+  await load(['a.rdb'], { onConflict: 'skip' });
+  expect(await db0!.fcall('f', 1, 'a')).toBe('own');
+  await load(['a.rdb'], { onConflict: 'replace' });
+  expect(await db0!.fcall('f', 1, 'a')).toBe('né');
+  await load(['a.rdb']);
+});
+
 function listMove(...fields: string[]): string[] {
   const entry = `*5\r\n${fields.map((text) => `$${text.length}\r\n${text}\r\n`).join('')}`;
   return ['hset', 'undermoon:journal:{0}', entry, '1'];
@@ -296,6 +387,71 @@ it('exits with code 3 if a backup lacks data', async () => {
     });
   }
   expect(await countKeys()).toEqual([1, 0]);
+});
+
+it('undoes deletions as the guide says, and names the keys that it does not bring back', async () => {
+  const [location, file] = [
+    path.join(sandbox.directory, 'shop'),
+    path.join(sandbox.directory, 'key'),
+  ];
+  const options = { ...admin, location, key: { file } };
+  const carts = Array.from({ length: 200 }, (_, i) => `cart:${i}`);
+  await Promise.all(['cart:paid', ...carts.slice(0, 20)].map((key) => db0!.rpush(key, 'book')));
+  await initBackup({ ...options, force: true });
+  const stop = new AbortController();
+  onTestFinished(() => stop.abort());
+  let newest = 0;
+  const pace = { markIntervalMs: 100, uploadIntervalMs: 100 };
+  const archiving = runBackup({
+    ...options,
+    ...pace,
+    signal: stop.signal,
+    onRestorable: (time) => (newest = time),
+  });
+  const waitForPoint = (time = Date.now()) => until('a point', () => newest > time);
+  await waitForPoint();
+  await db0!.del('cart:paid');
+  await Promise.all(carts.map((key) => db0!.rpush(key, 'pen')));
+  const read = () => Promise.all(['cart:paid', ...carts].map((key) => db0!.lrange(key, 0, -1)));
+  const expected = await read();
+  await waitForPoint();
+  await waitForPoint();
+  await waitForPoint(1000 * Math.ceil(newest / 1000));
+  await db0!.del(carts);
+  await waitForPoint();
+  await waitForPoint();
+  stop.abort();
+  await archiving;
+  const [status] = await cluster.brokerClient.backups();
+  expect(status?.report?.keyCounts?.[0]).toMatchObject({ keys: 21 });
+
+  const guide = readFileSync(
+    new URL('../../../docs/operations/backup.md', import.meta.url),
+    'utf8',
+  );
+  const [search = '', undo = ''] = guide.match(/(?<=^undermoon )backup .*'cart:\*'.*/gm)!;
+  const engine = findEngine().path;
+  const env = { UNDERMOON_BROKER: sandbox.broker, UNDERMOON_BACKUP_KEY_FILE: file };
+  const run = (line: string) =>
+    runCommand(line.replace('s3://backups/demo', location).replaceAll("'", '').split(' '), env);
+  // The first row is the checkout.
+  const before = /^FIRST POSITION.*\n.*\n(\S+)/m.exec((await run(search)).stdout)![1]!;
+  const restore = `${undo.replace(/(?<=--before )\S+/, before)} --engine ${engine}`;
+  const restored = await run(restore);
+  expect(restored.code, restored.stderr).toBe(0);
+  expect(restored.stdout).toMatch(/over time.*Z +200\n.*Z +0 +after this point/s);
+  expect(await read()).toEqual(expected);
+
+  await db0!.del(carts.slice(1));
+  const skipping = await run(restore);
+  expect([skipping.code, skipping.stderr]).toEqual([
+    3,
+    expect.stringMatching(/skips 1 key.*"cart:0"/),
+  ]);
+  await db0!.del(carts);
+  const onPlan = async (): Promise<void> => void (await db0!.rpush('cart:7', 'new'));
+  const late = await restoreBackup({ ...options, engine, before, onConflict: 'skip', onPlan });
+  expect(late.differences.join()).toContain('"cart:7"');
 });
 
 it('restores settings and users, and never mixes compression strategies', async () => {

@@ -24,7 +24,7 @@ export type BackupErrorCode =
   | 'NOT_COVERED'
   /** The requested time is in a gap. `allowStale` accepts the older data. */
   | 'STALE'
-  /** A shard has recently lost its data, so there is no default point. The message offers values for `at`. */
+  /** A shard has lost its history or all selected databases were flushed, so there is no default point. The message offers values for `at`. */
   | 'BREAK'
   /** The scratch server could not be started, or could not replay the log. */
   | 'REPLAY'

@@ -11,6 +11,7 @@ export { listBackups } from './archive/periods.ts';
 export type { BackupList, Gap, Period, RestorablePeriod } from './archive/periods.ts';
 export { describeBreak } from './archive/breaks.ts';
 export type { Break } from './archive/breaks.ts';
+export type { KeyCount } from './archive/key-counts.ts';
 export type { NewerData, PointOptions } from './archive/select-point.ts';
 export type { Progress } from './progress.ts';
 export { initBackup } from './archiver/cluster-archive.ts';

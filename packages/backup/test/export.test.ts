@@ -54,6 +54,15 @@ function failure(code: string, text: string): object {
 }
 
 describe('exportBackup', { timeout: 120_000 }, () => {
+  it('replaces a file only if it is forced, even one that appears during the replay', async () => {
+    const options = await recordArchive([SHARD]);
+    const onPlan = (): void => writeFileSync(options.file, 'foreign');
+    for (const more of [{ onPlan }, {}])
+      await expect(exportBackup({ ...options, ...more })).rejects.toThrow('options.force');
+    expect(readFileSync(options.file, 'utf8')).toBe('foreign');
+    expect(await exportBackup({ ...options, force: true })).toMatchObject({ keys: 1 });
+  });
+
   it('takes each slot from one shard, and resolves unfinished moves', async () => {
     // "a" and the journal are in the upper half of the slots, and "b" in the lower one.
     const entry = encodeCommand(['element', 'q{b}', 'a', 'undermoon:moving:1:{b}', 'LEFT']);
@@ -83,8 +92,13 @@ describe('exportBackup', { timeout: 120_000 }, () => {
     const client = await loadExport(options);
     expect([await client.mget('a', 'b'), await client.dbsize()]).toEqual([['2', '1'], 4]);
     expect(await client.lrange('q{b}', 0, -1)).toEqual(['1', '2', '3']);
-    expect(await exportBackup({ ...options, match: 'a*' })).toMatchObject({ keys: 2, leftOut: [] });
-    expect(await exportBackup({ ...options, match: 'undermoon:conflict:*' })).toMatchObject({
+    expect(await exportBackup({ ...options, force: true, match: 'a*' })).toMatchObject({
+      keys: 2,
+      leftOut: [],
+    });
+    expect(
+      await exportBackup({ ...options, force: true, match: 'undermoon:conflict:*' }),
+    ).toMatchObject({
       keys: 1,
       leftOut: [],
     });
@@ -125,7 +139,9 @@ describe('exportBackup', { timeout: 120_000 }, () => {
       ['text', '1'],
       4,
     ]);
-    expect(await exportBackup({ ...options, match: 'list' })).toMatchObject({ leftOut: [] });
+    expect(await exportBackup({ ...options, force: true, match: 'list' })).toMatchObject({
+      leftOut: [],
+    });
     const { location, key, engine } = options;
     expect(await verifyBackup({ location, key, engine, replay: true })).toMatchObject({ leftOut });
   });
@@ -227,7 +243,7 @@ describe('exportBackup', { timeout: 120_000 }, () => {
     );
     await expect(exportBackup(options)).rejects.toThrow(/2 keys .* expired.*options.ttl remaining/);
     const before = Date.now();
-    expect(await exportBackup({ ...options, ttl: 'remaining' })).toMatchObject({
+    expect(await exportBackup({ ...options, force: true, ttl: 'remaining' })).toMatchObject({
       keys: 1,
       expiredKeys: 1,
     });
@@ -245,7 +261,7 @@ describe('exportBackup', { timeout: 120_000 }, () => {
     ]);
     await exportBackup({ ...options, allowEmpty: true });
     expect(await (await loadExport(options)).fcall('answer', 0)).toBe(42);
-    await exportBackup({ ...options, match: '*', allowEmpty: true });
+    await exportBackup({ ...options, force: true, match: '*', allowEmpty: true });
     expect(await (await loadExport(options)).function('LIST')).toEqual([]);
   });
 
@@ -267,11 +283,13 @@ describe('exportBackup', { timeout: 120_000 }, () => {
     await using _ = await startRedis({
       args: ['--unixsocket', path.join(tempDir, 'scratch.sock')],
     });
-    await expect(exportBackup({ ...options, scratch: tempDir })).rejects.toThrow('a TCP port');
+    await expect(exportBackup({ ...options, scratch: tempDir, force: true })).rejects.toThrow(
+      'a TCP port',
+    );
   });
 
   it('names a missing, truncated or altered object, and keeps the previous file', async () => {
-    const options = await recordArchive([SHARD]);
+    const options = { ...(await recordArchive([SHARD])), force: true };
     writeFileSync(options.file, 'previous');
     const archive = await openArchive({ location: options.location, key: options.key });
     for (const folder of ['snapshots/', 'logs/']) {
@@ -380,7 +398,7 @@ describe('exportBackup', { timeout: 120_000 }, () => {
     const archive = await openArchive(options, ['file']);
     const history = await archive.findHistory((await archive.listTimelines())[0]!, 0);
     await withReplay(archive, history, { scratch }, () =>
-      expect(exportBackup({ ...options, scratch })).rejects.toMatchObject(
+      expect(exportBackup({ ...options, scratch, force: true })).rejects.toMatchObject(
         failure('REPLAY', 'is in use'),
       ),
     );

@@ -160,5 +160,5 @@ it('an idle shard gets no segments, and a flush leaves no default point until it
   await expect(selectPoint(archive, {})).rejects.toThrow('shard 1 ran a flush');
   await low.set('b', 1);
   await addPoint();
-  expect((await selectPoint(archive, {})).warnings).toEqual([expect.stringContaining('a flush')]);
+  expect((await selectPoint(archive, {})).warnings).toEqual([]);
 });

@@ -79,11 +79,10 @@ async function exportKeys(options: Partial<ExportOptions>): Promise<string[]> {
   return keys.toSorted();
 }
 
-/** Exports what undoes all writes that a search lists. */
+/** Exports what undoes the first write that a search lists. */
 async function undo(filter: LogFilter, more: Partial<ExportOptions> = {}): Promise<string[]> {
   const positions = await findPositions(filter);
-  const through = positions.length > 1 ? positions.at(-1) : undefined;
-  return exportKeys({ before: positions[0], through, touched: true, ...filter, ...more });
+  return exportKeys({ before: positions[0], touched: true, ...filter, ...more });
 }
 
 it('stops each shard before its own copy of a flush, with the writes of a gap', async () => {
@@ -186,19 +185,22 @@ it('stops before the transaction of a write, and takes only its key, whatever it
   expect(await exportKeys({ before, touched: true })).toEqual(['0 {a}*=old']);
 });
 
-it('undoes a loop over both shards, and names keys that changed during it', async () => {
-  await runRound('MSET {a}1 x {a}2 x {a}other x', 'MSET {b}1 x {b}2 x');
-  await runRound('DEL {a}1, DEL {a}other, SET {a}2 y', 'SET {b}1 y, UNLINK {b}1');
+it('undoes a loop over both shards from the position of any write of its first round', async () => {
+  await runRound('MSET {a}1 x {a}2 x {a}other x', 'MSET {b}1 x {b}2 x, DEL {b}2');
+  await runRound('DEL {a}1, DEL {a}other', 'UNLINK {b}1');
   await runRound('DEL {a}2');
-  const positions = await findPositions({ command: 'del', match: '*[12]' });
-  await runRound('', 'DEL {b}2');
-  const range = { before: positions[0], through: positions.at(-1), command: 'del' };
-  expect(await exportKeys({ ...range, match: '*[12]' })).toEqual([
-    '0 {a}1=x',
-    '0 {a}2=x',
-    '0 {b}1=y',
-  ]);
-  expect(warnings).toEqual([expect.stringMatching(/between them to "\{a\}2" in database 0\./)]);
+  const match = '*[12]';
+  const [, onA, onB] = await findPositions({ command: 'del', match });
+  for (const before of [onA, onB])
+    expect(await exportKeys({ before, match })).toEqual(['0 {a}1=x', '0 {a}2=x', '0 {b}1=x']);
+});
+
+it("names the keys that changed during a tenant's flush", async () => {
+  await runRound('MSET t:{a}1 x t:{a}2 x');
+  await runRound(`${flushTenantKeys} t:{a}1, SET t:{a}2 y, ${flushTenantKeys} t:{a}2`);
+  await runRound('');
+  expect(await undo({ command: 'flushdb' })).toEqual(['0 t:{a}1=x', '0 t:{a}2=x']);
+  expect(warnings).toEqual([expect.stringContaining('between them to "t:{a}2" in database 0')]);
 });
 
 it('names the keys that it cannot delete', async () => {
@@ -281,11 +283,10 @@ it('undoes FUNCTION FLUSH with the libraries alone', async () => {
 
 it('rejects positions and options that select nothing definite', async () => {
   await runRound('DEL a, DEL a');
-  const [first, second] = await findPositions({});
+  const [first] = await findPositions({});
   const cases: [Partial<ExportOptions>, string][] = [
     [{ before: '2027-01-05' }, 'expected a position'],
     [{ before: `${first}1` }, 'no write at the position'],
-    [{ before: second, through: first }, 'a write after options.before'],
     [{ before: first, at: 2000 }, 'either options.at or options.before'],
     [{ touched: true }, 'options.touched needs options.before'],
     [{ shards: [9] }, 'has the shards 1, 2, but not 9'],

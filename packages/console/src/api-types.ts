@@ -303,6 +303,8 @@ export interface Backup {
   readonly location: string | null;
   /** The age of the newest restorable point. */
   readonly ageMs: number | null;
+  /** The number of keys around its largest changes, oldest first. */
+  readonly keyCounts: readonly { readonly time: number; readonly keys: number }[];
   /** The newest 100 restorable periods, oldest first. */
   readonly periods: readonly { readonly from: number; readonly to: number }[];
   /** True if objects are known to be missing or altered, so that some of those points cannot be restored. */

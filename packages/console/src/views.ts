@@ -150,6 +150,7 @@ function findBackup({ snapshot }: Frame, name: string): Api.Backup | null {
   return {
     location: report?.location ?? null,
     ageMs,
+    keyCounts: report?.keyCounts ?? [],
     periods: report?.periods ?? [],
     isDamaged: damage.length > 0,
     sampleAgeMs,

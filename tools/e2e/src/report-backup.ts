@@ -19,6 +19,12 @@ export async function reportBackup(
       { from: now - 48 * HOUR_MS, to: now - 10 * HOUR_MS },
       { from: now - 9 * HOUR_MS, to: now },
     ],
+    keyCounts: [
+      { time: now - 48 * HOUR_MS, keys: 91_200 },
+      { time: now - HOUR_MS - 1000, keys: 120_450 },
+      { time: now - HOUR_MS, keys: 30_100 },
+      { time: now, keys: 31_800 },
+    ],
     error: null,
   });
 }

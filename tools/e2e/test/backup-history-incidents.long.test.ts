@@ -141,7 +141,10 @@ it.for([
   const log = await shell.run('undermoon backup log archive --command flushall');
   const undo = await shell.run(findOffer(log, /^ +undermoon backup restore .*/m));
   const missing = new Map([...flushed].filter(([id]) => !ledger.contents.has(id)));
-  expectSuccess(undo, missing);
+  const skipped = [...flushed.keys()].filter((id) => !missing.has(id));
+  expect(undo.code, undo.text).toBe(skipped.length > 0 ? 3 : 0);
+  expect(undo.planned, undo.text).toEqual(countKeys(missing));
+  for (const id of skipped) expect(undo.text).toContain(`"${id.replace(/^\d+\//, '')}"`);
   ledger.add(missing);
   expect(await readContents(running().url)).toEqual(ledger.contents);
 });

@@ -175,14 +175,14 @@ test(
     expect(mistimed).toEqual([]);
     // Each key was written once, so no stop may lie after the first write to its slot.
     const file = path.join(archive.location, '../undo.rdb');
-    const range = { before: entries[0]!.position, through: entries.at(-1)!.position };
-    expect(await exportBackup({ ...archive, ...range, file, allowEmpty: true })).toMatchObject({
+    const first = { before: entries[0]!.position };
+    expect(await exportBackup({ ...archive, ...first, file, allowEmpty: true })).toMatchObject({
       keys: 0,
     });
     const { position: before } = entries.at(-1)!;
-    expect((await exportBackup({ ...archive, before, file })).keys).toBeGreaterThanOrEqual(
-      written.size - 20,
-    );
+    expect(
+      (await exportBackup({ ...archive, before, file, force: true })).keys,
+    ).toBeGreaterThanOrEqual(written.size - 20);
     expect((await verifyBackup({ ...archive, replay: true })).problems).toEqual([]);
   },
 );

@@ -218,7 +218,12 @@ export async function restore(invocation: Invocation): Promise<number> {
 /** `undermoon backup export`. */
 export function exportFile(invocation: Invocation): Promise<number> {
   const file = invocation.args[1] ?? '';
-  const options = { ...readSelection(invocation), file, raw: invocation.has('raw') };
+  const options = {
+    ...readSelection(invocation),
+    file,
+    raw: invocation.has('raw'),
+    force: invocation.has('force'),
+  };
   return runWithArchive(invocation, async (archive, output) => {
     const { onProgress, onWarning } = output;
     const all = { ...archive, ...options, onProgress, onWarning };
@@ -372,7 +377,6 @@ function readSelection(invocation: Invocation): Omit<backup.ExtractOptions, keyo
   const position = {
     before: invocation.text('before') ?? undefined,
     touched: invocation.has('touched'),
-    through: invocation.text('through') ?? undefined,
     command: invocation.text('command') ?? undefined,
   };
   const filter = { match, ...readDatabasesAndShards(invocation) };

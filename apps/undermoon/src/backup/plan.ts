@@ -24,6 +24,7 @@ export function formatPlan(title: string, plan: ExportPlan | RestorePlan): strin
       `Point: ${before === null ? '' : `just before the write ${before}, which ran after `}${formatTime(time)}, ${formatDuration(ageMs)} old`,
       ...warnings.map((warning) => `Warning: ${nameFlags(warning)}`),
     ],
+    formatKeyCounts(plan),
     [databases.length === 0 ? 'No keys are selected.' : formatDatabases(databases)],
     [
       ...(libraries > 0 ? [`Function libraries: ${libraries}`] : []),
@@ -32,6 +33,17 @@ export function formatPlan(title: string, plan: ExportPlan | RestorePlan): strin
     ...('masters' in plan ? [[formatMemory(plan)], formatChanges(plan)] : []),
   ];
   return sections.flatMap((lines) => (lines.length > 0 ? lines.join('\n') : [])).join('\n\n');
+}
+
+function formatKeyCounts({ keyCounts, time }: ExportPlan): string[] {
+  if (keyCounts.length < 2) return [];
+  const rows = keyCounts.map((one) => [
+    formatTime(one.time),
+    formatExactly(one.keys),
+    one.time > time ? 'after this point' : '',
+  ]);
+  const table = formatTable(['TIME', 'KEYS', ''], rows, ['KEYS']);
+  return ['Keys in the selected databases over time. For another point, pass --at:', table];
 }
 
 function formatDatabases(databases: readonly DatabasePlan[]): string {

@@ -7,8 +7,8 @@ import { UndoAdvisor } from './undo.ts';
 
 type Fields = Partial<LogEntry> & { readonly key?: string };
 
-/** Returns the suggested flags. The position of each entry is its index. */
-function suggest(filter: LogFilter, ...entries: Fields[]): string[] {
+/** Returns the advice. The position of each entry is its index. */
+function suggest(filter: LogFilter, ...entries: Fields[]): string {
   const advisor = new UndoAdvisor(filter);
   for (const [i, { key, ...fields }] of entries.entries()) {
     advisor.add({
@@ -25,29 +25,28 @@ function suggest(filter: LogFilter, ...entries: Fields[]): string[] {
       ...fields,
     });
   }
-  return advisor.listLines((flags) => flags.join(' ')).filter((line) => line.startsWith('--'));
+  return advisor.listLines((flags) => flags.join(' ')).join('\n');
 }
 
-it('undoes a loop with the filters of the search, apart from an earlier write', () => {
+it('counts matches per second, and leaves the choice of the moment to the user', () => {
   const later = { from: 5000, to: 6000 };
   const entries = [{ key: 'a' }, { key: 'b', ...later }, { key: 'c', ...later }];
-  expect(suggest({ command: 'del', match: '-*', databases: [0, 3] }, ...entries)).toEqual([
-    '--before p0 --through p2 --command del --match=-* --db 0,3 --on-conflict skip',
-    '--before p1 --through p2 --command del --match=-* --db 0,3 --on-conflict skip',
+  const text = suggest({ command: 'del', match: '-*', databases: [0, 3] }, ...entries);
+  expect(text).toMatch(/^p0 .*01.000Z +1 +1 +#{15}\np1 .*06.000Z +2 +2 +#{30}$/m);
+  expect(text.match(/^--.*/gm)).toEqual([
+    '--before POSITION --match=-* --db 0,3 --on-conflict skip',
+    '--before POSITION --touched --match=-* --db 0,3 --on-conflict skip',
   ]);
 });
 
-it('ends with the last of several overwrites of a key', () => {
-  const set = { command: 'SET', key: 'a', onConflict: 'replace' } as const;
-  expect(suggest({}, set, set).at(-1)).toBe('--before p1 --touched --on-conflict replace');
+it('fills in the position if there is only one moment', () => {
+  expect(suggest({}, { key: 'a' })).toContain('--before p0 --touched --on-conflict skip');
+  expect(suggest({ match: '*' }, { key: 'a' }, { key: 'b' })).toContain('--before p0 --match *');
 });
 
-it("joins the databases of a tenant's flush, but not other flushes", () => {
-  const command = 'FLUSHDB';
-  const [other, own] = [
-    { command, tenant: 'other:' },
-    { command, tenant: 'acme:' },
-  ];
-  expect(suggest({}, other, own, { ...own, database: 3 }).at(-1)).toContain('p1 --through p2');
-  expect(suggest({}, { command }, { command, database: 3 }).at(-1)).toContain('p1 --touched');
+it('never suggests overwriting keys that the search did not name', () => {
+  const set = { command: 'SET', key: 'a', onConflict: 'replace' } as const;
+  expect(suggest({}, set, set).match(/^--.*/gm)).toEqual([
+    '--before POSITION --touched --on-conflict replace',
+  ]);
 });

@@ -7,18 +7,7 @@ import { escapeBytes } from '@undermoon/resp';
 import { usage, type Invocation } from '../command-line.ts';
 import { formatTime } from './output.ts';
 
-/** Consecutive entries. */
-interface Run {
-  readonly first: LogEntry;
-  last: LogEntry;
-  count: number;
-  onConflict: LogEntry['onConflict'];
-}
-
-/** Limits the memory for finding a repeated key. */
-const TARGETS_MAX = 1_000_000;
-/** The time that a tenant's FLUSHALL may spend on one database before it starts with the others. */
-const TENANT_FLUSH_MS = 60_000;
+const BAR_WIDTH = 30;
 const formatRow = (position: string, time: string, shard: string, database: string): string =>
   `${position.padEnd(24)}  ${time.padEnd(24)}  ${shard.padEnd(5)}  ${database.padEnd(3)}  `;
 
@@ -46,111 +35,88 @@ export function formatEntry(entry: LogEntry): [json: unknown, line: string] {
   return [{ ...entry, keys, args }, row + parts.join(' ')];
 }
 
-/** Suggests how to undo all listed writes, and the last ones that look like one loop or one split command. */
+/** Counts the listed writes per second, and shows how to undo them. Which of them were a mistake is the user's choice. */
 export class UndoAdvisor {
   readonly #filter: LogFilter;
-  readonly #targets = new Set<string>();
-  #all: Run | null = null;
-  #last: Run | null = null;
+  readonly #seconds = new Map<number, { position: string; writes: number; keys: number }>();
+  #onConflict: LogEntry['onConflict'] = 'skip';
+  #hasTenant = false;
 
   constructor(filter: LogFilter) {
     this.#filter = filter;
   }
 
   get isEmpty(): boolean {
-    return this.#all === null;
+    return this.#seconds.size === 0;
   }
 
-  add(entry: LogEntry): void {
-    const { database, keys } = entry;
-    const names = keys.length > 0 ? keys.map((key) => key.toString('latin1')) : [''];
-    const targets = names.map((name) => `${database} ${name}`);
-    const isRepeated = targets.some((target) => this.#targets.has(target));
-    if (this.#last === null || isRepeated || !isContinuation(this.#last.last, entry)) {
-      this.#last = null;
-      this.#targets.clear();
-    }
-    if (this.#targets.size < TARGETS_MAX) for (const target of targets) this.#targets.add(target);
-    this.#all = extend(this.#all, entry);
-    this.#last = extend(this.#last, entry);
+  add({ to, position, keys, onConflict, tenant }: LogEntry): void {
+    const time = 1000 * Math.ceil(to / 1000);
+    const second = this.#seconds.get(time) ?? { position, writes: 0, keys: 0 };
+    this.#seconds.set(time, second);
+    second.writes += 1;
+    second.keys += keys.length;
+    if (onConflict === 'replace') this.#onConflict = onConflict;
+    this.#hasTenant ||= tenant !== null;
   }
 
   /** @param formatRestore Turns flags into a command to paste. */
   listLines(formatRestore: (flags: string[]) => string): string[] {
-    const [all, last] = [this.#all, this.#last];
-    if (all === null || last === null) return [];
-    const suggest = (run: Run, which: string): string[] => {
-      const effect =
-        run.count === 1
-          ? 'it changed, as they were just before it'
-          : 'they changed, as they were before the first';
-      return [
-        `\nTo undo ${which}, restore the keys that ${effect}:`,
-        formatRestore(this.#listFlags(run)),
-      ];
-    };
-    const lines = suggest(all, all.count === 1 ? 'this write' : `all ${all.count} writes`);
-    if (last.count < all.count)
-      lines.push(
-        ...suggest(
-          last,
-          last.count === 1 ? 'only the last write' : `only the last ${last.count} writes`,
-        ),
-      );
-    lines.push('');
-    if (all.count > 1)
-      lines.push(
-        'To undo any one write, pass its position as --before, and --touched instead of --through.',
-      );
-    if (last.onConflict === 'skip')
-      lines.push(
-        'With "skip", keys that were written again since keep their new values; "replace" overwrites them.',
-      );
-    if (all.onConflict === 'replace')
-      lines.push(
-        'With "replace", later writes to those keys are lost too. A restore never deletes keys, so created keys stay.',
-      );
-    return lines;
+    const [only] = this.#seconds.size === 1 ? this.#seconds.values() : [];
+    const suggest = (...flags: string[]): string =>
+      formatRestore(['--before', ...flags, ...this.#listFlags()]);
+    const note =
+      this.#onConflict === 'skip'
+        ? '\nWith "skip", keys that exist keep their values and are named; "replace" overwrites them.'
+        : '\nWith "replace", later writes to those keys are lost too. A restore never deletes keys, so created keys stay.';
+    if (only?.writes === 1) {
+      const title =
+        '\nTo undo this write, restore the keys that it changed, as they were just before it:';
+      return [title, suggest(only.position, '--touched'), note];
+    }
+    const moment = only ? 'these writes' : 'the mistake, pass the position at which it began';
+    return [
+      `\nMatches per second:\n${this.#formatSeconds()}`,
+      this.#filter.match === undefined
+        ? '\nTo undo several writes at once, repeat this search with --key and a pattern for their keys.'
+        : `\nTo restore all matching keys as they were before ${moment}:\n${suggest(only?.position ?? 'POSITION')}`,
+      '\nTo undo one write, pass its position:',
+      suggest('POSITION', '--touched'),
+      note,
+    ];
   }
 
-  #listFlags({ first, last, count, onConflict }: Run): string[] {
+  #formatSeconds(): string {
+    const max = [...this.#seconds.values()].reduce((most, { keys }) => Math.max(most, keys), 1);
+    const rows = Array.from(this.#seconds, ([time, { position, writes, keys }]) => {
+      const bar = '#'.repeat(Math.ceil((BAR_WIDTH * keys) / max));
+      return (
+        formatRow(
+          position,
+          formatTime(time),
+          `${writes}`.padStart(6),
+          `${keys || '-'}`.padStart(7),
+        ) + bar
+      );
+    });
+    return [formatRow('FIRST POSITION', 'RAN BEFORE', 'WRITES', '   KEYS').trimEnd(), ...rows].join(
+      '\n',
+    );
+  }
+
+  #listFlags(): string[] {
     const { command, match, databases, shards } = this.#filter;
     const flags = {
-      through: count > 1 ? last.position : undefined,
       // It decides whether the position of a tenant's flush stands for all of its parts.
-      command: count > 1 || first.tenant !== null ? command : undefined,
+      command: this.#hasTenant ? command : undefined,
       match,
       db: databases?.join(),
       shard: shards?.join(),
-      'on-conflict': onConflict,
+      'on-conflict': this.#onConflict,
     };
-    return [
-      '--before',
-      first.position,
-      ...(count === 1 ? ['--touched'] : []),
-      ...Object.entries(flags).flatMap(([name, value]) => {
-        if (value === undefined) return [];
-        return value.startsWith('-') ? `--${name}=${value}` : [`--${name}`, value];
-      }),
-    ];
+    return Object.entries(flags).flatMap(([name, value]) => {
+      if (value === undefined) return [];
+      return value.startsWith('-') ? `--${name}=${value}` : [`--${name}`, value];
+    });
   }
-}
-
-function extend(run: Run | null, entry: LogEntry): Run {
-  const { onConflict } = entry;
-  if (run === null) return { first: entry, last: entry, count: 1, onConflict };
-  run.last = entry;
-  run.count += 1;
-  if (onConflict === 'replace') run.onConflict = onConflict;
-  return run;
-}
-
-/** A tenant's FLUSHALL has one entry per database. */
-function isContinuation(last: LogEntry, next: LogEntry): boolean {
-  return (
-    next.command === last.command &&
-    next.tenant === last.tenant &&
-    (next.database === last.database || next.tenant !== null) &&
-    next.from <= last.to + (next.tenant === null ? 0 : TENANT_FLUSH_MS)
-  );
 }

@@ -33,15 +33,9 @@ const SELECTION_FLAGS: readonly Flag[] = [
   { name: 'before', value: 'position', doc: 'Stop just before a write that "backup log" lists' },
   { name: 'touched', doc: 'Only the keys that the write at --before changed' },
   {
-    name: 'through',
-    value: 'position',
-    doc: 'Like --touched, for all writes up to this one',
-    isAdvanced: true,
-  },
-  {
     name: 'command',
     value: 'name',
-    doc: 'With --through, only the writes with this command',
+    doc: 'With --before, the --command that "backup log" was given',
     isAdvanced: true,
   },
   { name: 'allow-stale', doc: "Take each shard's newest data, even from different times" },
@@ -134,7 +128,7 @@ export const BACKUP_COMMANDS: readonly Command[] = [
   {
     name: 'backup log',
     args: ['location'],
-    summary: 'Find a write, and print the command that undoes it.',
+    summary: 'Find writes, count them per second, and show how to undo them.',
     details:
       'Lists writes as they were replicated, oldest first. Expiry and eviction appear as DEL or UNLINK.',
     flags: [
@@ -157,7 +151,7 @@ export const BACKUP_COMMANDS: readonly Command[] = [
     details:
       'The cluster must be empty unless you pass --on-conflict. A restore never deletes keys.\n' +
       'It prints a plan first, and asks before it overwrites keys or changes existing users.\n' +
-      `${LEFT_OUT_DETAILS}\nIf the result differs from the plan, the exit code is 4.`,
+      `${LEFT_OUT_DETAILS}\nSo are the keys that a restore with --before skips.\nIf the result differs from the plan, the exit code is 4.`,
     flags: [
       ...SELECTION_FLAGS,
       { name: 'on-conflict', value: 'policy', doc: '"skip" or "replace" the keys that exist' },
@@ -183,6 +177,7 @@ export const BACKUP_COMMANDS: readonly Command[] = [
     details: LEFT_OUT_DETAILS,
     flags: [
       ...SELECTION_FLAGS,
+      { name: 'force', doc: 'Replace the file if it exists' },
       { name: 'raw', doc: 'Accept values that the proxies have compressed' },
       ...SCRATCH_FLAGS,
       KEY_FLAG,

@@ -1,8 +1,9 @@
 import { expect, it } from 'vitest';
 
-import { CONFIG, createMark, createMemoryArchive, KEY, LOW } from '../../test/memory-archive.ts';
+import { CONFIG, createMark, createMemoryArchive, KEY } from '../../test/memory-archive.ts';
 import { IndexWriter } from '../archiver/index-writer.ts';
 import { Uploader } from '../archiver/uploader.ts';
+import type { Archive } from './archive.ts';
 import { advanceTrend, EMPTY_TREND, type MasterState } from './breaks.ts';
 import { ALL_SLOTS, listBackups } from './periods.ts';
 import { selectPoint } from './select-point.ts';
@@ -11,7 +12,6 @@ const DAY = 86_400_000;
 const MASTER: MasterState = {
   shard: 1,
   slots: ALL_SLOTS,
-  isMigrating: false,
   address: 'a',
   inSync: ['b'],
   runId: 'run',
@@ -21,8 +21,6 @@ const MASTER: MasterState = {
   hasAof: false,
   keys: 1000,
   databases: {},
-  expiringKeys: 0,
-  expiredCount: 0,
   flushCount: 0,
 };
 const NEW = { runId: 'new', replicationId: 'new' };
@@ -48,48 +46,14 @@ it.for<[string, Step[], string[]]>([
   ],
   ['a restart from an append-only file', [1000, { ...NEW, hasAof: true }], []],
   ['a restart without keys', [0, NEW], []],
-  ['a flush', [3, 3, { keys: 0, flushCount: 1 }], ['flushed 2']],
-  ['a flush of a small database', [1000, FILL, empty(1), 5000], ['flushed 2 database 3']],
-  [
-    'flushes of a database that is refilled each time',
-    [FILL, empty(1), FILL, empty(2), FILL],
-    ['flushed 3 database 3 refilled'],
-  ],
-  [
-    'flushes that are refilled at once',
-    [1000, { flushCount: 1 }, { flushCount: 2 }],
-    ['flushed 1 refilled'],
-  ],
+  ['a flush', [1000, FILL, empty(1), 5000], ['flushed 2 database 3']],
+  ['flushes that are refilled', [FILL, empty(1), FILL, empty(2), FILL], []],
   ['a flush without keys', [0, { flushCount: 1 }], []],
-  ['a deletion that takes seconds', [1000, 1000, 800, 600, 400, 150, 0], ['deleted 2']],
-  [
-    'a slow decline',
-    [1000, ...[700, 500, 300, 200].map((keys) => ({ keys, afterMs: 61_000 }))],
-    [],
-  ],
-  ['mass expiry', [{ expiringKeys: 1000 }, { keys: 0, expiredCount: 1000 }], []],
-  [
-    'a deletion next to expiry',
-    [{ expiringKeys: 9 }, { keys: 0, expiredCount: 999 }],
-    ['deleted 1'],
-  ],
-  ['scaling out', [1000, { isMigrating: true }, { isMigrating: false, slots: LOW }, 200], []],
-  ['scaling out between snapshots', [1000, { slots: LOW, keys: 200, afterMs: DAY }], []],
-  ['a deletion after scaling', [1000, { slots: LOW }, { afterMs: DAY }, 0], ['deleted 3']],
-  ['a deletion in a small cluster', [20, 1], ['deleted 1']],
-  ['a small queue', [90, 20], []],
-  ['a few deletions', [9, 0], []],
-  ['a queue', [1000, 0, 300, 0, 500, 0, 2000, 0], []],
-  [
-    'a flush of a queue',
-    [500, 0, 500, 0, 500, { keys: 0, flushCount: 1 }],
-    ['deleted 3 refilled', 'flushed 5'],
-  ],
-  ['a deletion far beyond the swings', [200, 0, 200, 0, 9000, 0], ['deleted 5']],
-  ['a deletion that was undone', [1000, 0, 1000], ['deleted 1 refilled']],
+  ['a drained queue', [FILL, { keys: 0, databases: {} }], []],
+  ['a cleanup', [1000, 10], []],
   ['a restart, refilled a day ago', [1000, { ...NEW, keys: 0 }, { keys: 950, afterMs: DAY }], []],
-  ['a deletion six days ago', [1000, 0, { afterMs: 6 * DAY }], ['deleted 1']],
-  ['a deletion a week ago', [1000, 0, { afterMs: 7 * DAY }], []],
+  ['a restart six days ago', [1000, { ...NEW, keys: 0 }, { afterMs: 6 * DAY }], ['restarted 1']],
+  ['a restart a week ago', [1000, { ...NEW, keys: 0 }, { afterMs: 7 * DAY }], []],
 ])('the open breaks after %s, with the last round before them', ([, steps, expected]) => {
   let [trend, master, sequence] = [EMPTY_TREND, MASTER, 0];
   for (const [i, step] of steps.entries()) {
@@ -98,34 +62,68 @@ it.for<[string, Step[], string[]]>([
     trend = advanceTrend(trend, { sequence, time: i + 1, isPoint: true, masters: [master] });
   }
   const found = trend.breaks.map(
-    ({ kind, lastPointTime, database, isRefilled }) =>
-      `${kind} ${lastPointTime}${database ? ` database ${database}` : ''}${isRefilled ? ' refilled' : ''}`,
+    ({ kind, lastPointTime, database }) =>
+      `${kind} ${lastPointTime}${database ? ` database ${database}` : ''}`,
   );
   expect(found).toEqual(expected);
 });
 
-it('a break between two runs is listed, and leaves no default point', async () => {
+/** Archives one round per second, each by another process. */
+async function archiveRounds(...rounds: Partial<MasterState>[]): Promise<Archive> {
   const { archive } = await createMemoryArchive();
-  for (const [i, keys] of [1000, 1000, 0, 1].entries()) {
+  for (const [i, changes] of rounds.entries()) {
+    const state = { ...MASTER, ...changes };
     const writer = new IndexWriter(new Uploader(archive, false));
     await writer.load(await archive.listIndexes());
-    const mark = createMark(1000 * (i + 1), { keys: { 0: keys }, bytes: keys });
-    writer.add([{ ...mark, state: { ...MASTER, keys } }], CONFIG);
+    const mark = createMark(1000 * (i + 1), {
+      shard: state.shard,
+      keys: state.databases,
+      bytes: state.keys,
+    });
+    writer.add([{ ...mark, state }], CONFIG);
     await writer.store(
       [{ name: 't', replicationId: 'id', start: 0, end: 0, snapshotSequence: 0 }],
       true,
     );
   }
+  return archive;
+}
+
+it('a flush leaves no default point only if it has emptied everything selected', async () => {
+  const archive = await archiveRounds(
+    { databases: { 0: 1000, 2: 5 } },
+    { databases: { 0: 3000, 2: 1 }, flushCount: 1 },
+  );
+  for (const databases of [undefined, [0], [0, 2]])
+    expect(await selectPoint(archive, { databases })).toMatchObject({ time: 2000, warnings: [] });
+  await expect(selectPoint(archive, { databases: [2] })).rejects.toThrow('flush of database 2');
+});
+
+it('the key counts keep the points around a loss, through later noise', () => {
+  let trend = EMPTY_TREND;
+  for (let time = 0; time < 2000; time++) {
+    const masters = [{ ...MASTER, databases: { 0: (time < 500 ? 3000 : 1000) + (time % 7) } }];
+    trend = advanceTrend(trend, { sequence: 1000 * time, time, isPoint: true, masters });
+  }
+  const times = trend.keySamples.map(({ time }) => time);
+  expect(times).toEqual(expect.arrayContaining([0, 499, 500, 1999]));
+  expect(times.length).toBeLessThanOrEqual(16);
+});
+
+it('a break between two runs is listed, and leaves no default point', async () => {
+  const archive = await archiveRounds(
+    ...[1000, 1000, 0, 1].map((keys, i) => ({ ...(i > 1 && NEW), keys, databases: { 0: keys } })),
+  );
   expect(await listBackups({ location: archive.store, key: KEY })).toMatchObject({
     periods: [
       { from: 1000, to: 2000, keys: { 0: 1000 }, bytes: 1000 },
       { from: 3000, to: 4000, keys: { 0: 1 } },
     ],
-    breaks: [{ kind: 'deleted', keysBefore: 1000, keysAfter: 0 }],
+    breaks: [{ kind: 'restarted', keysBefore: 1000, keysAfter: 0 }],
   });
   for (const allowStale of [false, true]) {
     await expect(selectPoint(archive, { allowStale })).rejects.toThrow(
-      /shard 1 suddenly lost.*options.at \S+02.000Z.*newest point, pass options.at \S+04.000Z/,
+      /shard 1 restarted empty.*options.at \S+02.000Z.*newest point, pass options.at \S+04.000Z/,
     );
   }
   expect((await selectPoint(archive, { at: 1000 })).warnings).toEqual([]);

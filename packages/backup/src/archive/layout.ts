@@ -157,7 +157,7 @@ export function createSuffix(): string {
 
 /** Checks whether a name has the form of an encrypted object of an archive. */
 export function isObjectName(name: string): boolean {
-  return /^[a-z]+(?:\/\d{16}[\w-]*){1,2}$/.test(name);
+  return /^(?:index\/\d{16}[\w-]*|[a-z]+\/\d{16}-[\da-f]+(?:\/\d{16}(?:-\d+)*)?)$/.test(name);
 }
 
 export function formatManifest({ format, id, cluster }: Manifest): Buffer {

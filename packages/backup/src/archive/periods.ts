@@ -5,6 +5,7 @@ import type { ObjectError } from '../errors.ts';
 import { CLOCK_SKEW_MAX_MS } from '../time.ts';
 import { ignoreUnreadable, openArchive, readAhead, type ArchiveOptions } from './archive.ts';
 import type { Break } from './breaks.ts';
+import { sumDatabases } from './key-counts.ts';
 import type { Index, IndexEntry, Mark } from './layout.ts';
 import { findLostIndexes } from './lost-indexes.ts';
 
@@ -95,8 +96,10 @@ export async function listBackups(options: ArchiveOptions): Promise<BackupList> 
   const breaks: Break[] = [];
   for (const found of [...indexes.values()].flatMap(({ trend }) => trend.breaks)) {
     // Each archiver sees the same break in a round of its own.
-    const isKnown = ({ shard, kind, sequence }: Break): boolean =>
-      shard === found.shard && kind === found.kind && Math.abs(sequence - found.sequence) < 2000;
+    const isKnown = ({ shard, database, sequence }: Break): boolean =>
+      shard === found.shard &&
+      database === found.database &&
+      Math.abs(sequence - found.sequence) < 2000;
     if (!breaks.some(isKnown)) breaks.push(found);
   }
   breaks.sort((a, b) => a.sequence - b.sequence);
@@ -152,8 +155,6 @@ export function findMissingSlots(round: readonly Pick<Mark, 'slots'>[]): SlotRan
 }
 
 function sumMarks(marks: readonly Mark[]): Pick<Mark, 'keys' | 'bytes'> {
-  const keys: Record<string, number> = {};
-  for (const [database, count] of marks.flatMap((mark) => Object.entries(mark.keys)))
-    keys[database] = (keys[database] ?? 0) + count;
+  const keys = sumDatabases(marks.map((mark) => mark.keys));
   return { keys, bytes: marks.reduce((sum, { bytes }) => sum + bytes, 0) };
 }

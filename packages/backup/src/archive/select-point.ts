@@ -16,7 +16,7 @@ const RUNS_COMPARED = 4;
 export interface PointOptions {
   /**
    * A date, or milliseconds since the Unix epoch, on the servers' clocks. It selects the last point at or before that
-   * time. Default: the newest point, unless there has been a break.
+   * time. Default: the newest point, unless a shard has lost its history or all selected databases were flushed.
    */
   readonly at?: Date | number | undefined;
   /**
@@ -48,6 +48,9 @@ export interface Selection extends Pick<Mark, 'sequence' | 'time' | 'config'> {
   readonly warnings: readonly string[];
 }
 
+/** The selected databases and shards. Default: all. */
+type Scope = Partial<Record<'databases' | 'shards', readonly number[] | undefined>>;
+
 /** Marks, and the breaks that were open when they were stored. */
 interface FoundMarks {
   readonly marks: readonly Mark[];
@@ -55,11 +58,13 @@ interface FoundMarks {
 }
 
 /** @throws BackupError INVALID_ARGUMENT, NOT_COVERED, BREAK, STALE, or an error of `Archive.read` */
-export async function selectPoint(archive: Archive, options: PointOptions): Promise<Selection> {
+export async function selectPoint(
+  archive: Archive,
+  options: PointOptions & Scope,
+): Promise<Selection> {
   const at = options.at === undefined ? null : toTime(options.at, 'at');
-  const selection = await select(archive, at, options.allowStale === true);
-  const { time } = selection;
-  const breaks = selection.breaks.filter(({ isRefilled }) => !isRefilled);
+  const selection = await select(archive, at, options.allowStale === true, options);
+  const { time, breaks } = selection;
   const [first, last] = [breaks[0], breaks.at(-1)];
   if (at !== null || first === undefined || last === undefined) return selection;
   // The shards of one event break within moments, and only the first has a point before all of them.
@@ -94,7 +99,12 @@ export function selectMarks(all: readonly Mark[]): Mark[] {
   return marks;
 }
 
-async function select(archive: Archive, at: number | null, canMix: boolean): Promise<Selection> {
+async function select(
+  archive: Archive,
+  at: number | null,
+  canMix: boolean,
+  scope: Scope = {},
+): Promise<Selection> {
   const entries = await archive.listIndexes();
   const full = entries.filter(({ isFull }) => isFull);
   const point = await (at === null ? findNewest(archive, full) : findAt(archive, full, at));
@@ -120,10 +130,11 @@ async function select(archive: Archive, at: number | null, canMix: boolean): Pro
       newerByMs: mark.sequence - sequence,
     }));
   // Once all points before a break have expired, there is nothing to choose.
-  const breaks = (canMix && later.marks.length > 0 ? later : point).breaks.filter(
+  const open = (canMix && later.marks.length > 0 ? later : point).breaks.filter(
     ({ sequence: seenAt, lastPointTime }) =>
       seenAt <= sequence && lastPointTime !== null && full.some(({ first }) => first < seenAt),
   );
+  const breaks = selectBreaks(open, marks, scope);
   const isMixed = marks.some((mark) => mark.sequence !== sequence);
   const selection = { sequence, time, config, marks, isMixed, newer, breaks };
   const isAmbiguous = full.some(
@@ -136,6 +147,21 @@ async function select(archive: Archive, at: number | null, canMix: boolean): Pro
     ...selection,
     warnings: [...losses, ...listWarnings(selection), ...(isAmbiguous ? [ambiguity] : [])],
   };
+}
+
+/** Flushes count only if they have emptied everything selected. Otherwise, going back would lose other data. */
+function selectBreaks(all: readonly Break[], marks: readonly Mark[], scope: Scope): Break[] {
+  const isSelected = (shard: number, database?: number): boolean =>
+    database === undefined ||
+    (scope.shards?.includes(shard) !== false && scope.databases?.includes(database) !== false);
+  const breaks = all.filter(({ shard, database }) => isSelected(shard, database));
+  const isAllFlushed = marks.every(({ shard, keys }) =>
+    Object.keys(keys)
+      .map(Number)
+      .filter((database) => isSelected(shard, database))
+      .every((database) => breaks.some((one) => one.shard === shard && one.database === database)),
+  );
+  return breaks.filter(({ kind }) => kind === 'restarted' || isAllFlushed);
 }
 
 /** The sequences of archivers that run at once agree only roughly, so their offsets decide. */

@@ -204,7 +204,13 @@ describe('retention', () => {
   it('deletes only objects of the archive', async () => {
     const { archive, objects } = await createMemoryArchive();
     const name = await writeTimeline(archive, DAY, ['expired']);
-    const planted = [`logs/${name}/../../../other/archive.json`, `snapshots/${name}/notes`];
+    const planted = [
+      `logs/${name}/../../../other/archive.json`,
+      `snapshots/${name}/notes`,
+      `snapshots/${name}/${'0'.repeat(16)}-copy`,
+      `snapshots/${name}-copy/${'0'.repeat(16)}`,
+      `timelines/${name}_old`,
+    ];
     for (const object of planted) objects.set(object, Buffer.alloc(0));
     await writeLastDay(archive);
     await deleteExpired(archive, DAY);

@@ -12,6 +12,7 @@ import {
   type ArchivedConfig,
   type IndexEntry,
 } from '../archive/layout.ts';
+import { listKeyCounts } from '../archive/key-counts.ts';
 import { listPeriods } from '../archive/periods.ts';
 import { BackupError } from '../errors.ts';
 import { checkArchiveId, getCluster } from './cluster-archive.ts';
@@ -200,7 +201,7 @@ export class Archiver {
   /** Tells the broker what can be restored. */
   report(maxAgeMs: number, error: string | null = this.error): Promise<void> {
     const { broker, cluster, archive, mode } = this.#options;
-    const { newest, stored } = this.#index;
+    const { newest, stored, keySamples } = this.#index;
     // The broker takes the point's age from this, so that it depends on no time of day.
     const now = newest ? newest.lastTime + this.uploader.sequence.now() - newest.last : undefined;
     return broker.reportBackup(
@@ -212,6 +213,7 @@ export class Archiver {
         newestTime: this.newestTime,
         maxAgeMs,
         periods: listPeriods([...this.#indexes, ...stored]),
+        keyCounts: listKeyCounts(keySamples, this.#indexes[0]?.first),
         error,
       },
       now,

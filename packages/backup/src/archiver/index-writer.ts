@@ -63,6 +63,8 @@ interface Batch {
 export class IndexWriter {
   /** The newest index with points that this process has stored. */
   newest: IndexEntry | null = null;
+  /** As of the last index that it has stored. */
+  keySamples: Trend['keySamples'] = [];
   /** The indexes that it has stored. The caller may remove them. */
   readonly stored: IndexEntry[] = [];
   /** Why the newest index could not be recorded as such, or `null`. */
@@ -183,6 +185,7 @@ export class IndexWriter {
     if (this.#previous === null) await this.#storeBound();
     await this.#uploader.write(name, { previous: this.#previous, marks, trend });
     this.#previous = name;
+    this.keySamples = trend.keySamples;
     const entry = parseIndexName(name);
     if (entry !== null) this.stored.push(entry);
     if (fields.isFull) this.newest = entry;

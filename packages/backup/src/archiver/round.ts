@@ -112,7 +112,6 @@ function readState(node: NodeMeta, { address, info }: Sample): Omit<MasterState,
     names.reduce((total, name) => total + Number(pattern.exec(info.get(name) ?? '')?.[1] ?? 0), 0);
   return {
     shard: node.shard ?? 0,
-    isMigrating: node.slots.some(({ tag }) => tag.kind !== 'none'),
     address,
     inSync: node.sync?.inSync?.map((replica) => replica.node) ?? [],
     runId: info.get('run_id') ?? '',
@@ -125,8 +124,6 @@ function readState(node: NodeMeta, { address, info }: Sample): Omit<MasterState,
     hasAof: info.get('aof_enabled') === '1',
     keys: sum(databases, /^keys=(\d+)/),
     databases: Object.fromEntries(parseKeyCounts(info)),
-    expiringKeys: sum(databases, /,expires=(\d+)/),
-    expiredCount: Number(info.get('expired_keys') ?? 0),
     flushCount: sum(['cmdstat_flushall', 'cmdstat_flushdb'], /^calls=(\d+)/),
   };
 }

@@ -19,8 +19,10 @@ import { selectData } from './select-data.ts';
 
 /** Options of `exportBackup`. */
 export interface ExportOptions extends ExtractOptions {
-  /** The path of the RDB file, which only its owner can read. An existing file is replaced when the new one is complete. */
+  /** The path of the RDB file, which only its owner can read. */
   readonly file: string;
+  /** Replaces an existing file, once the new one is complete. Default: false. */
+  readonly force?: boolean | undefined;
   /** Accepts the backup of a cluster with a `compression_strategy`, whose strings stay compressed. Default: false. */
   readonly raw?: boolean | undefined;
   /** Called with the plan, even one with blockers, before the file is replaced. Throw to cancel the export. */
@@ -53,6 +55,7 @@ export function exportBackup(options: ExportOptions): Promise<ExportReport> {
     const { file } = options;
     await options.onPlan?.(plan);
     checkBlockers(plan);
+    await checkFile(options);
     try {
       await rename(written, file);
       await syncDirectory(path.dirname(file));
@@ -69,14 +72,17 @@ async function withPlan<T>(
   moreOptions: readonly (keyof ExportOptions)[],
   work: (plan: ExportPlan, report: ExtractReport, file: string) => Promise<T>,
 ): Promise<T> {
-  const names = [...EXTRACT_OPTIONS, ...SCRATCH_OPTIONS, 'file', 'raw', ...moreOptions] as const;
+  const names = [
+    ...EXTRACT_OPTIONS,
+    ...SCRATCH_OPTIONS,
+    'file',
+    'raw',
+    'force',
+    ...moreOptions,
+  ] as const;
   const archive = await openArchive(options, names);
   const { file } = options;
-  if (!file || (await stat(file).catch(() => null))?.isFile() === false)
-    throw new BackupError(
-      'INVALID_ARGUMENT',
-      `file: expected the path of a regular file, got ${JSON.stringify(file)}`,
-    );
+  await checkFile(options);
   const selection = await selectData(archive, options);
   const compression = getCompression(await archive.readConfig(selection.config));
   if (compression !== 'disabled' && options.raw !== true) {
@@ -89,4 +95,14 @@ async function withPlan<T>(
     const plan = createExportPlan({ point, now: Date.now(), extracted: report, stats }, options);
     return work(plan, report, output.file);
   });
+}
+
+async function checkFile({ file, force }: ExportOptions): Promise<void> {
+  const existing = await stat(file).catch(() => null);
+  if (!file || existing?.isFile() === false) {
+    const message = `file: expected the path of a regular file, got ${JSON.stringify(file)}`;
+    throw new BackupError('INVALID_ARGUMENT', message);
+  }
+  if (existing !== null && force !== true)
+    throw new BackupError('REFUSED', `${file} already exists. To replace it, pass options.force`);
 }

@@ -7,7 +7,7 @@ import {
   type History,
 } from '../archive/archive.ts';
 import type { Mark } from '../archive/layout.ts';
-import type { PointOptions, Selection } from '../archive/select-point.ts';
+import type { PointOptions } from '../archive/select-point.ts';
 import { BackupError } from '../errors.ts';
 import type { Progress } from '../progress.ts';
 import { POSITION_OPTIONS, type PositionOptions } from '../search/select-before.ts';
@@ -50,7 +50,7 @@ export interface ExtractReport {
   readonly expiredKeys: number;
   /**
    * The writes and values of the selected keys that are missing: commands that the replay rejected, as a replica would,
-   * and values that cannot be restored. If it is not empty, the result is incomplete.
+   * values that cannot be restored, and keys that a restore with `before` skips. If it is not empty, the result is incomplete.
    */
   readonly leftOut: readonly LeftOut[];
 }
@@ -75,7 +75,7 @@ export async function extractKeys(
   selection: DataSelection,
   output: Output,
   options: ExtractOptions & { readonly clockOffsetMs?: number },
-): Promise<{ report: ExtractReport; stats: KeyStats; point: Selection }> {
+): Promise<{ report: ExtractReport; stats: KeyStats; point: DataSelection }> {
   const { time, marks, otherMarks, keys } = selection;
   checkOptions(options);
   const histories = new Map<Mark, History>();

@@ -3,7 +3,8 @@ import type { SettingsPlan } from '@undermoon/admin';
 import { parseMemorySize } from '@undermoon/cluster-meta';
 
 import type { Break } from '../archive/breaks.ts';
-import type { NewerData, Selection } from '../archive/select-point.ts';
+import type { KeyCount } from '../archive/key-counts.ts';
+import type { NewerData } from '../archive/select-point.ts';
 import { BackupError } from '../errors.ts';
 import { listLosses, type LoadPlan, type LoadResult } from '../import/planned-import.ts';
 import { describeShortage, type MasterMemory } from '../import/target-memory.ts';
@@ -11,6 +12,7 @@ import { formatTime } from '../time.ts';
 import type { UserChange } from './archived-config.ts';
 import type { ExtractOptions, ExtractReport } from './extract.ts';
 import type { KeyStats } from './key-stats.ts';
+import type { DataSelection } from './select-data.ts';
 
 /** What happens to the selected keys of one database. */
 export interface DatabasePlan {
@@ -39,6 +41,8 @@ export interface ExportPlan extends ExtractReport {
   readonly breaks: readonly Break[];
   /** Sentences for those three and for anything else that the result can lack, with advice. */
   readonly warnings: readonly string[];
+  /** The keys of the selected databases around their largest changes, up to the newest point. Other filters do not apply. */
+  readonly keyCounts: readonly KeyCount[];
   /** The databases with selected keys, in ascending order. */
   readonly databases: readonly DatabasePlan[];
   /** Number of function libraries. */
@@ -60,7 +64,7 @@ export interface RestorePlan extends ExportPlan {
 }
 
 interface ExportInputs {
-  readonly point: Selection;
+  readonly point: DataSelection;
   readonly now: number;
   readonly extracted: ExtractReport;
   readonly stats: Pick<KeyStats, 'databases' | 'libraries'>;
@@ -83,7 +87,7 @@ export function createExportPlan(
   { point, now, extracted, stats }: ExportInputs,
   options: PlanOptions,
 ): ExportPlan {
-  const { isMixed, newer, breaks, warnings } = point;
+  const { isMixed, newer, breaks, warnings, keyCounts } = point;
   return {
     ...extracted,
     ageMs: Math.max(0, now - point.time),
@@ -91,6 +95,7 @@ export function createExportPlan(
     newer,
     breaks,
     warnings,
+    keyCounts,
     databases: [...stats.databases]
       .map(([database, counts]) => ({ database, ...counts, skippedKeys: 0, overwrittenKeys: 0 }))
       .toSorted((a, b) => a.database - b.database),
@@ -135,7 +140,7 @@ function findEmptyBlockers(
   // Libraries alone undo a FUNCTION command.
   if (report.before !== null && report.libraries > 0) return [];
   const time = formatTime(report.time);
-  let reason = `the point of ${time} has none, or none that match. To bring back deleted keys, choose an earlier point, which "undermoon backup log" finds`;
+  let reason = `the point of ${time} has none, or none that match. To bring back deleted keys, pass an earlier time from the plan as options.at, or find the deletion with "undermoon backup log"`;
   if (report.before !== null) reason = 'none of them existed before the write';
   if (leftOut.length > 0) reason = 'all of the data is left out';
   if (expiredKeys > 0)

@@ -8,7 +8,8 @@ import {
   type SlotRanges,
 } from '@undermoon/slots';
 
-import type { Archive } from '../archive/archive.ts';
+import { ignoreUnreadable, type Archive } from '../archive/archive.ts';
+import { listKeyCounts, type KeyCount } from '../archive/key-counts.ts';
 import type { Mark } from '../archive/layout.ts';
 import { selectPoint, type PointOptions, type Selection } from '../archive/select-point.ts';
 import { BackupError } from '../errors.ts';
@@ -21,6 +22,7 @@ type DataOptions = PointOptions & PositionOptions & KeyFilterOptions;
 /** Its `marks` are those with selected keys. */
 export interface DataSelection extends Selection {
   readonly keys: KeySelection;
+  readonly keyCounts: readonly KeyCount[];
   /** They are needed only for the journals of unfinished moves. */
   readonly otherMarks: readonly Mark[];
 }
@@ -50,8 +52,12 @@ export async function selectData(archive: Archive, options: DataOptions): Promis
     throw new BackupError('REFUSED', 'no keys are selected: the filters exclude all of them');
   const slots = marks.reduce<SlotRanges>((all, mark) => unionRanges(all, mark.slots), []);
   const isUnfiltered = touched === null && filter.hasAllKeys && options.shards === undefined;
+  const entries = await archive.listIndexes();
+  const newest = entries.at(-1);
+  const index = newest && (await archive.readIndex(newest.name).catch(ignoreUnreadable));
   return {
     ...selection,
+    keyCounts: listKeyCounts(index?.trend.keySamples ?? [], entries[0]?.first, options.databases),
     marks,
     otherMarks: selection.marks.filter((mark) => !marks.includes(mark)),
     keys: new KeySelection({ filter, touched, slots, isUnfiltered }),

@@ -17,12 +17,10 @@ import { scanLog, type Batch } from './scan-log.ts';
 import type { FoundWrite } from './slot-stops.ts';
 import type { WriteFilter } from './write-filter.ts';
 
-interface WriteRange {
+interface WriteQuery {
   readonly first: Position;
-  readonly last: Position;
-  /** Selects among the writes after the first. */
   readonly filter: WriteFilter;
-  /** Called for each selected write, and for each part of a selected flush. */
+  /** Called for the write, or for each part of a flush. */
   readonly onSelected: (found: FoundWrite) => void;
   /** Called for the other writes from the first on. */
   readonly onOther: (found: FoundWrite) => void;
@@ -42,17 +40,17 @@ export interface Surroundings {
 }
 
 /**
- * Finds the writes from one position through another again, in the order in which `searchLog` lists them.
- * @throws BackupError NOT_COVERED, INVALID_ARGUMENT, or an error of `Archive.read`
+ * Finds the write at a position again, with the other parts of its command.
+ * @throws BackupError NOT_COVERED, or an error of `Archive.read`
  */
-export async function findWrites(archive: Archive, range: WriteRange): Promise<Surroundings> {
-  const finder = new WriteFinder(range);
+export async function findWrites(archive: Archive, query: WriteQuery): Promise<Surroundings> {
+  const finder = new WriteFinder(query);
   const batches = scanLog(archive, await archive.listIndexes(), {
-    from: range.first.sequence,
-    getEnd: () => Math.max(range.last.sequence, finder.lastSequence) + TENANT_PAUSE_MAX_MS,
+    from: query.first.sequence,
+    getEnd: () => Math.max(query.first.sequence, finder.lastSequence) + TENANT_PAUSE_MAX_MS,
     names: null,
     hasValues: false,
-    onProgress: range.onProgress,
+    onProgress: query.onProgress,
   });
   for await (const batch of batches) finder.add(batch);
   return finder.finish(archive.store.location);
@@ -61,7 +59,7 @@ export async function findWrites(archive: Archive, range: WriteRange): Promise<S
 class WriteFinder {
   /** The round of the last selected write. */
   lastSequence = 0;
-  readonly #range: WriteRange;
+  readonly #query: WriteQuery;
   readonly #fanOuts = new FanOuts();
   readonly #selected = new WeakSet<FanOut>();
   /** A position can name a later part of a flush. */
@@ -70,38 +68,32 @@ class WriteFinder {
   /** The end of each interval. */
   readonly #ends: Batch[] = [];
   #first: FoundWrite | null = null;
-  #isLastFound = false;
   #isDiscarded = false;
 
-  constructor(range: WriteRange) {
-    this.#range = range;
+  constructor(query: WriteQuery) {
+    this.#query = query;
   }
 
   add(batch: Batch): void {
     const { interval, writes, damage } = batch;
-    const { first, last, filter, onOther } = this.#range;
+    const { first, filter, onOther } = this.#query;
     // A replay needs an earlier object only if no snapshot follows it, and then fails itself.
     if (damage && (this.#first !== null || interval.mark.sequence >= first.sequence)) throw damage;
     if (writes.length === 0) this.#ends.push(batch);
     for (const write of writes) {
       const found = { interval, write };
       const fanOut = this.#fanOuts.join(interval, write, filter.getCommand(write));
-      const isInRange = this.#first !== null && !this.#isLastFound;
       if (this.#first === null && isAt(write, first)) {
         for (const part of (fanOut && this.#earlierParts.get(fanOut)) ?? [])
           this.#select(part, fanOut);
         this.#select(found, fanOut);
-      } else if (
-        (fanOut !== null && this.#selected.has(fanOut)) ||
-        (isInRange && filter.select(write, interval.mark.shard) !== null)
-      ) {
+      } else if (fanOut !== null && this.#selected.has(fanOut)) {
         this.#select(found, fanOut);
       } else {
         this.#noteSlots(found);
         if (this.#first !== null) onOther(found);
         else if (fanOut !== null) this.#noteEarlierPart(found, fanOut);
       }
-      this.#isLastFound ||= this.#first !== null && isAt(write, last);
     }
   }
 
@@ -110,10 +102,6 @@ class WriteFinder {
     if (first === null) {
       const message = `${location} has no write at the position options.before. It may have expired, or belong to another archive; "undermoon backup log" shows the positions`;
       throw new BackupError('NOT_COVERED', message);
-    }
-    if (!this.#isLastFound) {
-      const message = 'options.through: expected the position of a write after options.before';
-      throw new BackupError('INVALID_ARGUMENT', message);
     }
     const { sequence } = first.interval.mark;
     let [missingSlots, unmarked]: [SlotRanges, SlotRanges] = [[], ALL_SLOTS];
@@ -138,7 +126,7 @@ class WriteFinder {
     this.#isDiscarded ||= found.write.isDiscarded;
     this.lastSequence = found.interval.mark.sequence;
     if (fanOut !== null) this.#selected.add(fanOut);
-    this.#range.onSelected(found);
+    this.#query.onSelected(found);
   }
 
   #noteEarlierPart(found: FoundWrite, fanOut: FanOut): void {
@@ -149,7 +137,7 @@ class WriteFinder {
 
   #noteSlots({ interval: { mark }, write }: FoundWrite): void {
     if (mark.sequence > (this.#first?.interval.mark.sequence ?? Infinity)) return;
-    const keys = this.#range.filter.selectKeys(write, mark.shard);
+    const keys = this.#query.filter.selectKeys(write, mark.shard);
     if (keys === null) return;
     const slots = this.#writtenSlots.get(mark.sequence) ?? new Set<number>();
     this.#writtenSlots.set(mark.sequence, slots);

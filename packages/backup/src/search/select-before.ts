@@ -31,12 +31,7 @@ export interface PositionOptions {
   readonly before?: string | undefined;
   /** Selects only the keys that the write at `before` has changed. Default: false. */
   readonly touched?: boolean | undefined;
-  /**
-   * A later position. Like `touched`, for all writes from `before` through this one that pass the filters. Each shard
-   * stops before the first of them.
-   */
-  readonly through?: string | undefined;
-  /** The `command` of the search that listed the writes from `before` through `through`. */
+  /** The `command` of the search. With `del`, a position stands for one part of a tenant's flush instead of all. */
   readonly command?: string | undefined;
 }
 
@@ -45,7 +40,7 @@ interface BeforeOptions extends PositionOptions, KeyFilterOptions, PointOptions 
   readonly onProgress?: ((progress: Progress) => void) | undefined;
 }
 
-export const POSITION_OPTIONS = ['before', 'touched', 'through', 'command'] as const;
+export const POSITION_OPTIONS = ['before', 'touched', 'command'] as const;
 
 /** @throws BackupError INVALID_ARGUMENT, NOT_COVERED, STALE, or an error of `Archive.read` */
 export async function selectBefore(
@@ -53,7 +48,7 @@ export async function selectBefore(
   options: BeforeOptions,
 ): Promise<Selection & { readonly touched: TouchedKeys | null }> {
   const filter = new WriteFilter(options);
-  const isUndo = options.touched === true || options.through !== undefined;
+  const isUndo = options.touched === true;
   const undo = isUndo ? new UndoCollector(filter) : null;
   const stops = undo?.stops ?? new SlotStops();
   const stopped = new Set<SlotRanges>();
@@ -63,7 +58,6 @@ export async function selectBefore(
   };
   const surroundings = await findWrites(archive, {
     first: parsePosition(options.before, 'options.before'),
-    last: parsePosition(options.through ?? options.before, 'options.through'),
     filter,
     onSelected: undo === null ? stopShard : (found) => undo.add(found),
     onOther: (found) => undo?.addOther(found),
@@ -114,7 +108,7 @@ function findInexactMarks(
   const { command, database, keys, tenant } = write;
   const isOnOneShard =
     (command !== 'FLUSHALL' && database !== 0) || (keys.length > 0 && tenant === null);
-  if (isUndo && options.through === undefined && isOnOneShard) return [];
+  if (isUndo && isOnOneShard) return [];
   const filter = new KeyFilter(options);
   const changed = isUndo ? missingSlots : unionRanges(missingSlots, writtenSlots);
   return narrowMarks(

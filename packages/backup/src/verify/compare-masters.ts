@@ -7,7 +7,6 @@ import {
   getConnectOptions,
   runOperation,
   type AdminOptions,
-  type KeyDigest,
   type NodeAccess,
 } from '@undermoon/admin';
 import { quoteKey } from '@undermoon/migration';
@@ -24,6 +23,7 @@ import { getCluster } from '../archiver/cluster-archive.ts';
 import { findResumeOffset } from '../archiver/decisions.ts';
 import { getStreamOptions } from '../archiver/servers.ts';
 import { BackupError } from '../errors.ts';
+import type { KeyDigest } from '../import/key-digest.ts';
 import { ScratchError, type ScratchServer } from '../restore/scratch-server.ts';
 import { KeyReader, sampleKeys, type KeySample, type SampledKey } from './key-sample.ts';
 import { WrittenKeys } from './written-keys.ts';

@@ -6,6 +6,7 @@ import { CLUSTER_CODES } from './clusters.ts';
 import { defineRoutes } from './route.ts';
 
 const PERIODS_MAX = 100;
+const KEY_COUNTS_MAX = 100;
 const TEXT_LENGTH_MAX = 1024;
 /** The number of damaged objects that the broker records per cluster. */
 export const BACKUP_DAMAGE_MAX = 32;
@@ -16,6 +17,7 @@ const timeSchema = z.number().min(0).max(TIME_MAX);
 const textSchema = z.string().max(TEXT_LENGTH_MAX);
 
 const periodSchema = wireObject({ from: timeSchema, to: timeSchema });
+const keyCountSchema = wireObject({ time: timeSchema, keys: countSchema });
 
 const backupReportSchema = wireObject({
   /** It must equal the cluster's `backup_archive_id`. */
@@ -32,6 +34,11 @@ const backupReportSchema = wireObject({
   periods: z
     .array(typed<{ readonly from: number; readonly to: number }>(periodSchema))
     .max(PERIODS_MAX),
+  /** The number of keys at some points, oldest first. */
+  keyCounts: z
+    .array(typed<{ readonly time: number; readonly keys: number }>(keyCountSchema))
+    .max(KEY_COUNTS_MAX)
+    .optional(),
   /** Why the archiver is failing, or `null`. */
   error: textSchema.nullable(),
 });

@@ -6,7 +6,7 @@ import { usePoll } from '../api.ts';
 import { Badge, Card, Command, Empty, Notice, Segmented } from '../components/basics.tsx';
 import { Loaded, Message } from '../components/shared.tsx';
 import { type Column, Table } from '../components/table.tsx';
-import { formatAge, formatWholeSeconds } from '../lib/format.ts';
+import { formatAge, formatInteger, formatWholeSeconds } from '../lib/format.ts';
 import type { ClusterProps } from './cluster-page.tsx';
 
 type Span = Backup['periods'][number] & { readonly isGap: boolean };
@@ -106,8 +106,38 @@ function Restore({ cluster, backup }: { cluster: string; backup: Backup }) {
         </p>
         <Command text={`undermoon backup log ${location} --since 1h`} />
       </div>
+      {backup.keyCounts.length > 0 && (
+        <KeyCounts counts={backup.keyCounts} onPick={(picked) => (typed.value = picked)} />
+      )}
     </Card>
   );
+}
+
+function KeyCounts({
+  counts,
+  onPick,
+}: {
+  counts: Backup['keyCounts'];
+  onPick: (at: string) => void;
+}) {
+  const max = Math.max(1, ...counts.map(({ keys }) => keys));
+  const rows = counts.map(({ time, keys }) => ({ at: new Date(time).toISOString(), keys }));
+  const columns: Column<(typeof rows)[number]>[] = [
+    {
+      header: 'Choose a point (UTC)',
+      render: ({ at }) => (
+        <button type="button" class="button small" onClick={() => onPick(at)}>
+          {at}
+        </button>
+      ),
+    },
+    { header: 'Keys', isNumeric: true, render: ({ keys }) => formatInteger(keys) },
+    {
+      header: 'Keys over time',
+      render: ({ keys }) => <div class="key-bar" style={{ '--share': `${keys / max}` }} />,
+    },
+  ];
+  return <Table label="Keys over time" columns={columns} rows={rows.toReversed()} />;
 }
 
 function Verification({ backup }: { backup: Backup }) {

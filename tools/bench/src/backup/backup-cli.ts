@@ -59,7 +59,13 @@ export class BackupCli {
   export(at?: Date): Promise<number> {
     const file = path.join(this.directory, 'dump.rdb');
     rmSync(file, { force: true });
-    return this.#time('export', this.#location, file, ...(at ? ['--at', at.toISOString()] : []));
+    return this.#time(
+      'export',
+      this.#location,
+      file,
+      '--force',
+      ...(at ? ['--at', at.toISOString()] : []),
+    );
   }
 
   /** Reads the directory, because polling with `backup list` would disturb the measurements. */

@@ -103,7 +103,7 @@ export class MemoryArchive {
     for (const name of this.list('index/')) this.objects.delete(name);
     const ends = [marks.at(-1), marks[0]].flatMap((mark) => [mark?.sequence ?? 0, mark?.time ?? 0]);
     const name = `index/${[...ends, 0].map(pad).join('-')}-full-0-0-0`;
-    const trend = { shards: [], breaks: [], lastPointTime: null };
+    const trend = { shards: [], breaks: [], keySamples: [] };
     this.#write(name, JSON.stringify({ previous: null, marks, trend }));
     this.#write('bounds/newest', JSON.stringify({ index: name }));
   }

@@ -125,6 +125,9 @@ async function showBackup({ cluster, view }: Testbed): Promise<void> {
   await view.page.getByText('Enter a time within a restorable period').waitFor();
   await view.page.getByLabel('Point in time').fill(time);
   await view.page.getByText(`backup restore s3://backups/shop shop --at ${time}`).waitFor();
+  const beforeLoss = view.page.getByRole('row', { name: /120,450/ }).getByRole('button');
+  await beforeLoss.click();
+  await view.page.getByText(`shop --at ${await beforeLoss.innerText()}`).waitFor();
   await view.assertAccessible();
   await reportBackup(cluster);
   await warning.waitFor({ state: 'detached' });
