@@ -1,4 +1,5 @@
 // "Read the plan" and "What a restore needs" in docs/operations/backup.md.
+import { readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 
 import { changeSettings, deleteUser, setUser } from '@undermoon/admin';
@@ -119,6 +120,16 @@ it("expires keys by the cluster's clock, not by this host's", async () => {
     await restoreBackup({ ...options, match: 'session', ttl });
     expect(await db3.del('session')).toBe(1);
   }
+});
+
+it('never overwrites another file with a key or an export', async () => {
+  const file = locate('notes');
+  writeFileSync(file, 'foreign');
+  await expect(
+    initBackup({ ...archive, location: locate('other'), key: { file }, force: true }),
+  ).rejects.toThrow('hexadecimal');
+  expect((await run('export', file)).stderr).toContain('pass --force');
+  expect(readFileSync(file, 'utf8')).toBe('foreign');
 });
 
 it('refuses a selection without keys', async () => {

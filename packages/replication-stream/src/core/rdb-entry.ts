@@ -82,6 +82,7 @@ export class RdbEntry {
    * Reports the uncompressed and the encoded size of each string of a whole value, such as a member or a listpack.
    * Strings of modules and arrays are not reported. Throws `RangeError` for a part of a value.
    */
+  // Cold path: only the plan of an import measures values.
   measureStrings(onString: (bytes: number, encodedBytes: number) => void): void {
     if (!this.isFirst || !this.isLast || this.#steps === null)
       throw new RangeError('cannot measure part of a value');
