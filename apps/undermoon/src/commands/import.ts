@@ -72,7 +72,7 @@ export const IMPORT_COMMAND: Command = {
     {
       name: 'speed',
       value: 'MB/s',
-      doc: 'Fixed transfer rate, even if it increases latency on the source (default: adaptive)',
+      doc: 'Fixed transfer rate, even if it slows the source (default: adaptive)',
     },
     { name: 'force', doc: 'Import even if the cluster may run out of memory or evict keys' },
     ...BROKER_FLAGS,

@@ -36,7 +36,7 @@ import { addOutcome, NOTHING_WRITTEN } from './outcome.ts';
 import { checkDatabases, checkLibraries, checkSource, checkTargets } from './preflight.ts';
 import { listDatabases, type SourceServer } from './source-server.ts';
 import { TargetClients } from './target-clients.ts';
-import { checkMemory, fetchMasters, MemoryGuard } from './target-memory.ts';
+import { checkMemory, fetchMasters, MemoryGuard, type Master } from './target-memory.ts';
 import { checkMaySkip, listUnfinished, updateUnfinished } from './unfinished-imports.ts';
 
 /** The state of an import. */
@@ -128,21 +128,17 @@ export function importData(options: ImportOptions): Promise<ImportReport> {
     const names = [options.source].flat().map((url) => parseImportSource(url).name);
     checkNonNegative('bytesPerSecond', options.bytesPerSecond);
     const target = await resolveWritableTarget(context, options);
-    const countEvicted = (): Promise<number | null> =>
-      countEvictedKeys(target.nodes, target.access);
-    const evictedBefore = await countEvicted();
+    const evictedBefore = await countEvictedKeys(target.nodes, target.access);
     // An empty cluster has nothing to lose, and may be a smaller cache.
     const masters = options.force === true ? [] : await fetchMasters(target);
-    const hasOwnKeys = masters.some(({ keyCount }) => keyCount > 0);
-    const guard = (work: Promise<void>): Promise<void> =>
-      hasOwnKeys ? unlessFull(new MemoryGuard(target, masters), work) : work;
     const prepare = async (servers: readonly SourceServer[]): Promise<ImportTarget> => {
       if (servers.some((server) => target.nodes.some(({ address }) => address === server.address)))
         throw new AdminError('IMPORT', `cannot import cluster ${target.name} into itself`);
       await Promise.all(servers.map((server) => checkSource(server, options.cutOver === true)));
       await checkDatabases(target, context.access.proxies, listDatabases(servers));
       await checkLibraries(servers, onConflict === 'replace' ? null : target);
-      if (hasOwnKeys) checkMemory(await estimateSources(servers, target, onConflict, signal));
+      if (masters.some(({ keyCount }) => keyCount > 0))
+        checkMemory(await estimateSources(servers, target, onConflict, signal));
       const reportDuplicates = async (): Promise<void> =>
         (await findDuplicates(servers, target, signal)).report(onDuplicate, onWarning);
       await addOutcome(reportDuplicates(), NOTHING_WRITTEN);
@@ -155,7 +151,7 @@ export function importData(options: ImportOptions): Promise<ImportReport> {
     };
     const session = await startSession(source, target, prepare, signal);
     const createReport = async (): Promise<ImportReport> => {
-      const evicted = await countEvicted();
+      const evicted = await countEvictedKeys(target.nodes, target.access);
       const evictedKeys =
         evicted === null || evictedBefore === null ? null : evicted - evictedBefore;
       const { progress: transfers, leftOut } = session;
@@ -168,13 +164,13 @@ export function importData(options: ImportOptions): Promise<ImportReport> {
     try {
       session.setSpeed(options.bytesPerSecond ?? 0);
       reportProgress();
-      await guard(unlessAborted(signal, INCOMPLETE, () => session.ready()));
+      const copying = unlessAborted(signal, INCOMPLETE, () => session.ready());
+      await unlessFull(target, masters, copying);
       emit({ type: 'in-sync', ...(await createReport()) });
       const { forceSignal = new AbortController().signal } = options;
-      if (options.cutOver === true) {
-        await session.cutOver({ signal, forceSignal, onWarning });
-      } else {
-        await guard(session.follow(signal));
+      if (options.cutOver === true) await session.cutOver({ signal, forceSignal, onWarning });
+      else {
+        await unlessFull(target, masters, session.follow(signal));
         emit({ type: 'stopping', ...(await createReport()) });
         await unlessAborted(forceSignal, 'interrupted: the last writes may be missing', () =>
           session.catchUp(CATCH_UP_TIMEOUT_MS),
@@ -192,8 +188,13 @@ export function importData(options: ImportOptions): Promise<ImportReport> {
   });
 }
 
-/** Waits for `work`, but fails as soon as the guard does. The caller must then stop the transfers. */
-async function unlessFull(guard: MemoryGuard, work: Promise<void>): Promise<void> {
+/** Waits for `work`, but fails as soon as one of `masters` is full. The caller must then stop the transfers. */
+async function unlessFull(
+  target: ImportTarget,
+  masters: readonly Master[],
+  work: Promise<void>,
+): Promise<void> {
+  const guard = new MemoryGuard(target, masters);
   const ended = new AbortController();
   const watch = async (): Promise<void> => {
     while (!ended.signal.aborted) {

@@ -56,7 +56,6 @@ export class ValueWalker {
   walk(bytes: Uint8Array, from: number, end: number): number {
     const steps = this.#steps;
     const stringBytesMax = this.#stringBytesMax;
-    const onString = this.#onString;
     const loops = this.#left;
     let loop = this.#loop;
     // Keep the innermost loop's counter in a local for speed.
@@ -70,11 +69,10 @@ export class ValueWalker {
         case string:
           // The first byte of a short string is its length.
           next = at < end && bytes[at]! < 0x40 ? at + 1 + bytes[at]! : stringEnd(bytes, at, end);
-          if (onString !== null) onString(at, next);
+          this.#onString?.(at, next);
           break;
         case again:
-          left--;
-          if (left > 0) {
+          if (--left > 0) {
             following = steps[step + 1]!;
           } else {
             left = loops[--loop]!;
