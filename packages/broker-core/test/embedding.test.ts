@@ -13,7 +13,11 @@ import { addProxies, startBroker } from './http-fixture.ts';
 async function start(options: BrokerOptions = {}): Promise<Broker> {
   const broker = createBroker({
     ...options,
-    proxyGateway: { fetchRoles: async () => null, ...options.proxyGateway },
+    proxyGateway: {
+      fetchExistingData: async () => [],
+      fetchRoles: async () => null,
+      ...options.proxyGateway,
+    },
   });
   onTestFinished(() => broker.close());
   return broker.start();

@@ -29,7 +29,7 @@ async function serve(server: Server): Promise<string> {
 function create(options: BrokerOptions): Broker {
   const broker = createBroker({
     basePath: '/redis',
-    proxyGateway: { fetchRoles: async () => null },
+    proxyGateway: { fetchExistingData: async () => [], fetchRoles: async () => null },
     ...options,
   });
   onTestFinished(() => broker.close({ drainTimeoutMs: 0 }));

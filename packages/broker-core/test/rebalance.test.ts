@@ -9,7 +9,12 @@ const MB = 1_000_000;
 
 async function startWith(fetchSlotStats: FetchSlotStats) {
   const broker = createBroker({
-    proxyGateway: { fetchSlotStats, fetchRoles: async () => null, fetchStatus: async () => null },
+    proxyGateway: {
+      fetchSlotStats,
+      fetchExistingData: async () => [],
+      fetchRoles: async () => null,
+      fetchStatus: async () => null,
+    },
   });
   onTestFinished(() => broker.close());
   const { client } = await broker.start();

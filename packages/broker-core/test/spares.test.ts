@@ -103,7 +103,10 @@ test('a running proxy is replaced if its promotion ends while the failover is qu
   sync('mark-in-sync');
   store.must({ ...failover, statuses: buildStatuses(store.state) });
   const queued = { ...failover, statuses: buildStatuses(store.state) };
-  const proxyGateway = { fetchServers: async () => createServers('redis 7.0.1') };
+  const proxyGateway = {
+    fetchExistingData: async () => [],
+    fetchServers: async () => createServers('redis 7.0.1'),
+  };
   const survey = new SpareSurvey({ clock: systemClock, proxyGateway }, async () => undefined);
   await survey.prepare(store.state, queued, store.context);
   store.context = { ...store.context, servers: survey.result.servers };

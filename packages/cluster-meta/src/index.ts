@@ -128,6 +128,14 @@ export {
   getReleaseKey,
   type ServerProfile,
 } from './umctl/server-fit.ts';
+export {
+  adviseOnExistingData,
+  describeExistingData,
+  encodeExistingData,
+  type ExistingData,
+  isOccupied,
+  parseExistingData,
+} from './umctl/existing-data.ts';
 export { formatRelease, hasVectorWrites, parseServerUsage } from './umctl/server-usage.ts';
 export { buildSetCluster, buildSetRepl } from './umctl/build-commands.ts';
 export type { CommandOptions } from './umctl/build-commands.ts';

@@ -21,7 +21,7 @@ export type InternalKeyKind = 'bookkeeping' | 'journal' | 'moving' | 'other';
 /** By the database of the server. */
 const BOOKKEEPING_KEYS: Readonly<Record<number, RegExp>> = {
   0: new RegExp(`^(?:${WITNESS_PREFIX}|undermoon:(?:reading|import):|${UNFINISHED_IMPORTS_KEY}$)`),
-  [BOOKKEEPING_DATABASE]: new RegExp(`^(?:undermoon:(?:commit|reset)|${RECORD_KEY})$`),
+  [BOOKKEEPING_DATABASE]: new RegExp(`^(?:undermoon:(?:commit|owner|reset)|${RECORD_KEY})$`),
 };
 
 /** Checks whether a key has the prefix that proxies reserve for themselves. */

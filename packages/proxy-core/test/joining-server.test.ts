@@ -21,7 +21,14 @@ let epoch = 0;
 beforeEach(async () => {
   await using server = await RawClient.connect(servers[0]!.address);
   for (const name of ['a', 'b', 'c']) await server.command('SET', name, 'of a former life');
+  await markAsOwn(server);
 });
+
+async function markAsOwn(server: RawClient): Promise<void> {
+  await query(server, 'SELECT 15');
+  await server.command('SET', 'undermoon:owner', 'former released');
+  await query(server, 'SELECT 0');
+}
 
 /** Assigns the proxy to `cluster`, or frees it if the name is empty. */
 async function assignCluster(
@@ -153,6 +160,7 @@ test(
     const proxies = [await startProxy(), await startProxy()];
     for (const [index, server] of [first, second].entries()) {
       await query(server, 'SET a old');
+      await markAsOwn(server);
       await query(server, 'ACL SETUSER default -flushall');
       sides.push(await makeSpare(proxies[index]!, [master, replica][index]!));
     }
@@ -185,6 +193,7 @@ test.each(['yes', 'no'])(
     await using master = await startRedis({ args });
     await using before = await RawClient.connect(master.address);
     await query(before, 'SET a old');
+    await markAsOwn(before);
     await query(before, 'SAVE');
     const [first, partner] = [await startProxy(), await startProxy()];
     const sides = [await makeSpare(first, master), await makeSpare(partner, servers[1]!)];
@@ -240,6 +249,7 @@ test.each([false, true])(
     await using spare = await startRedis();
     await using server = await RawClient.connect(spare.address);
     await query(server, 'SET a old');
+    await markAsOwn(server);
     await query(server, 'ACL SETUSER default -flushall');
     let proxy = await startProxy();
     const replica = await makeSpare(proxy, spare);
@@ -262,6 +272,23 @@ test.each([false, true])(
     expect(await firstReply(proxy)).toBe('null');
   },
 );
+
+test('demotes a former master without a mark if its successor has the same history', async () => {
+  await using former = await startRedis({ args: ['--repl-diskless-sync-delay', '0'] });
+  await using successor = await startRedis();
+  await using first = await RawClient.connect(former.address);
+  await using second = await RawClient.connect(successor.address);
+  await query(first, 'SET a old');
+  await query(second, `REPLICAOF ${former.host} ${former.port}`);
+  await expect.poll(() => query(second, 'GET a'), POLL).toBe('old');
+  await query(second, 'REPLICAOF NO ONE');
+  const master = { proxy: (await startProxy()).address, server: successor.address };
+  const replica = { proxy: (await startProxy()).address, server: former.address };
+  const shard = assignOutOfSync(master, replica);
+  shard.sync = { ...shard.sync, masterRunId: await readRunId(master.server) };
+  await shard.waitFor('in-sync');
+  expect(await query(first, 'GET a')).toBe('old');
+});
 
 async function readRunId(address: string): Promise<string> {
   await using server = await RawClient.connect(address);

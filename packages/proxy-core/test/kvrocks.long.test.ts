@@ -59,6 +59,13 @@ async function startSide(flags: readonly string[], keys: readonly string[]): Pro
   return { ...side, restart };
 }
 
+/** Starts an empty server whose log has writes of its own. */
+async function startUsedSide(args: Parameters<typeof startSide>[0]): Promise<Side> {
+  const side = await startSide(args, ['own']);
+  await send(side, 'DEL own');
+  return side;
+}
+
 async function send({ server }: Side, line: string): Promise<string> {
   await using client = await RawClient.connect(server);
   return await query(client, line);
@@ -102,7 +109,7 @@ async function expectBlocked(shard: ManagedShard, reason: string): Promise<void>
 describe.skipIf(kvrocks === null)('a Kvrocks replica', { timeout: 60_000 }, () => {
   test('gets all keys as a new replica, an old master and a replacement, despite writes of its own', async () => {
     const first = await startSide(SAFE, KEYS);
-    const shard = new ManagedShard(first, await startSide(SAFE, ['own']));
+    const shard = new ManagedShard(first, await startUsedSide(SAFE));
     expect(await listDifferences(shard)).toEqual([]);
 
     shard.unreachable.add(first.proxy);
@@ -113,14 +120,14 @@ describe.skipIf(kvrocks === null)('a Kvrocks replica', { timeout: 60_000 }, () =
     shard.resume();
     expect(await listDifferences(shard)).toEqual([]);
 
-    shard.replaceReplica(await startSide(SAFE, ['own']));
+    shard.replaceReplica(await startUsedSide(SAFE));
     expect(await listDifferences(shard)).toEqual([]);
   });
 
   describe.each(['master', 'replica'] as const)('if the %s lacks use-rsid-psync', (role) => {
     test.each([false, true])('is not used (already following: %s)', async (isFollowing) => {
       const master = await startSide(role === 'master' ? [] : SAFE, KEYS);
-      const replica = await startSide(role === 'replica' ? [] : SAFE, ['own']);
+      const replica = await startUsedSide(role === 'replica' ? [] : SAFE);
       if (isFollowing) await send(replica, `REPLICAOF ${master.server.replace(':', ' ')}`);
       const shard = new ManagedShard(master, replica);
       await expectBlocked(shard, `${shard[role].server} does not compare replication IDs`);

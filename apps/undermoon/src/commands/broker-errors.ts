@@ -85,6 +85,7 @@ export function explainBrokerError(target: BrokerTarget, error: BrokerClientErro
     case 'LAYOUT_MISMATCH':
     case 'INVALID_SHAPE':
     case 'IN_USE':
+    case 'SERVER_NOT_EMPTY':
     case 'INVALID_USER':
     case 'USER_NOT_FOUND':
     case 'USER_LIMIT_EXCEEDED':

@@ -35,7 +35,7 @@ export const PROXY_COMMANDS: readonly Command[] = [
     args: ['address'],
     summary: 'Register a proxy and its Redis servers, or re-enable a failed proxy.',
     details:
-      'For a registered proxy, omitted options keep their values. Its host cannot be changed, and --redis must include the servers that are in shards.',
+      'For a registered proxy, omitted options keep their values. Its host cannot be changed, and --redis must include the servers that are in shards. A new server that has data is refused: copy the data with "undermoon import", or pass --erase.',
     flags: [
       {
         name: 'redis',
@@ -61,6 +61,7 @@ export const PROXY_COMMANDS: readonly Command[] = [
         doc: 'Position of the proxy, for a broker with enable_ordered_proxy',
       },
       { name: 'skip-check', doc: 'Even if it is down, or it and the others cannot connect' },
+      { name: 'erase', doc: 'Delete the existing data of its unused Redis servers now' },
       ...BROKER_FLAGS,
     ],
     examples: [
@@ -151,6 +152,7 @@ function readRegistration(invocation: Invocation): Omit<RegisterProxyOptions, 'b
     replicaAddress: readAddress('replica-address'),
     metricsAddress: readAddress('metrics-address'),
     skipCheck: invocation.has('skip-check'),
+    erase: invocation.has('erase'),
   };
 }
 

@@ -27,6 +27,8 @@ export interface RegisterProxyOptions extends ProxyOptions {
   readonly metricsAddress?: string | undefined;
   /** Registers it even if it is down, its links are broken or its clock is wrong. Default: false. */
   readonly skipCheck?: boolean | undefined;
+  /** Deletes the data that keeps any of its servers from being used, once and immediately. Default: false. */
+  readonly erase?: boolean | undefined;
 }
 
 const REGISTER_OPTIONS = [
@@ -39,6 +41,7 @@ const REGISTER_OPTIONS = [
   'replicaAddress',
   'metricsAddress',
   'skipCheck',
+  'erase',
 ] as const;
 
 /** The result of `registerProxy`. */
@@ -55,6 +58,7 @@ export interface RegisteredProxy {
  * broker and up to eight other proxies must be able to connect to its ports and servers, and it to theirs.
  * @throws AdminError REFUSED for what the broker would silently ignore: a change of the host or
  * index, or a Redis server that belongs to another proxy; and for a broken link, or a clock that is 30 s off
+ * @throws BrokerClientError SERVER_NOT_EMPTY if a new server has data of unknown origin, or `erase` fails
  */
 export function registerProxy(options: RegisterProxyOptions): Promise<RegisteredProxy> {
   return runOperation(options, REGISTER_OPTIONS, async ({ broker, access, signal }) => {
@@ -103,6 +107,7 @@ export function registerProxy(options: RegisterProxyOptions): Promise<Registered
         weight: options.weight ?? existing?.weight,
         replicaAddress: replica ?? existing?.replicaAddress ?? undefined,
         metricsAddress,
+        erase: options.erase,
       })
       .catch(ignoreAlreadyExists);
     const proxy = (await broker.topology()).proxies.get(address);

@@ -5,6 +5,7 @@ import { SLOT_COUNT } from '@undermoon/slots';
 import { getInstructions, type Instructions } from './installation.ts';
 import { withClientPortProblem } from './client-ports.ts';
 import { getProblemKind } from './problem-codes.ts';
+import { findExistingDataProblem } from './existing-data.ts';
 import { createProblem, type Problem, type ProblemDetails } from './problem.ts';
 import { findDownShards, findMissingReplicas } from './shard-problems.ts';
 import { getShape, listServers, listShards, type Shard } from './shards.ts';
@@ -223,6 +224,7 @@ function findProxyProblems(proxy: ProxyStatus, conditions: ClusterConditions): P
   }
   for (const node of nodes) {
     const problem =
+      findExistingDataProblem(proxy, node) ??
       findResetProblem(node) ??
       findBlockedServerProblem(proxy, node) ??
       findMaxClientsProblem(node) ??

@@ -1,6 +1,7 @@
 import {
   type ClusterConfig,
   getLaggingLossSeconds,
+  isOccupied,
   type NodeAddress,
   type NodeMeta,
 } from '@undermoon/cluster-meta';
@@ -109,6 +110,10 @@ function buildNode(
   const usage = direct?.usage ?? own?.usage ?? null;
   const owned = getOwnedSlots(node.slots);
   const isLagging = role === 'replica' && isLaggingReplica(node, own);
+  const existingData = own?.existingData;
+  const isRefused =
+    existingData &&
+    (own.state === 'not-reset' || isOccupied(existingData, [...sources.layout.clusters.keys()]));
   const mode = isUnmanaged(own) ? 'unmanaged' : (own?.mode ?? null);
   return {
     address,
@@ -128,6 +133,7 @@ function buildNode(
     ...(isIncoming === true && role === 'replica' && { isIncoming }),
     hasDataLoss: own?.state === 'data-loss',
     ...(own?.reason === undefined ? {} : { reason: own.reason }),
+    ...(isRefused && { existingData }),
     mode: shard === null && peers.length === 0 ? null : mode,
     ...(own?.condition && { condition: own.condition }),
     ...(direct?.limitedBy && { limitedBy: direct.limitedBy }),

@@ -127,6 +127,8 @@ function listKubernetesFixes(how: Instructions, state: InstallationState): Fixes
   return {
     METADATA_LOST: () =>
       `Do not delete the resource: the existing keys are still there. The operator registers the proxies again; "undermoon recover" shows what is still missing`,
+    SERVER_NOT_EMPTY: ({ fix, subject }) =>
+      `${fix}. To delete it, delete the pod's volume claim, and then the pod${how.restart('host', subject)}`,
     MEMORY_FULL: grow,
     MEMORY_HIGH: grow,
     ERROR_RATE_HIGH: (problem) => (how.unavailable.test(problem.fix) ? grow(problem) : problem.fix),

@@ -172,6 +172,12 @@ export const STATUS_PROBLEM_KINDS = {
     occursInRoleChange: true,
     text: 'A master has no lease and may not serve solo.',
   },
+  SERVER_NOT_EMPTY: {
+    group: 'cluster',
+    severities: ['critical', 'warning'],
+    check: 'health',
+    text: 'A server is not used, because it has data of unknown origin or of a cluster that the broker has lost.',
+  },
   SERVER_NOT_RESET: {
     group: 'cluster',
     severities: ['critical', 'warning'],

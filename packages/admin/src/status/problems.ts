@@ -30,6 +30,7 @@ import {
   type RunningMigration,
   type Snapshot,
 } from './snapshot.ts';
+import { findExistingDataProblem } from './existing-data.ts';
 import { findUnusableSpares } from './spares.ts';
 import { findUserWarnings } from './user-warnings.ts';
 
@@ -75,6 +76,9 @@ export function findProblemsWith(
     ...findDataLossProblems(snapshot),
     ...findMemberWarnings(snapshot),
     ...findUnusableSpares(snapshot),
+    ...proxies.flatMap((proxy) =>
+      proxy.nodes.filter(isUnused).flatMap((node) => findExistingDataProblem(proxy, node) ?? []),
+    ),
     ...(snapshot.backups ?? []).flatMap(findBackupWarnings),
     ...(members.get(null) ?? []).flatMap((proxy) =>
       withClientPortProblem(findSpareProblems(proxy, how), proxy, snapshot, how),

@@ -9,6 +9,7 @@ import type {
 } from '@undermoon/broker-api/client';
 import type {
   ClusterName,
+  ExistingData,
   NodeAddress,
   ProxyReport,
   RedisSettingProblem,
@@ -67,6 +68,8 @@ export interface NodeStatus {
   readonly hasDataLoss: boolean;
   /** Why its proxy does not use the server: the verdict on a restarted master, or the cause of a failed reset. */
   readonly reason?: string;
+  /** The data because of which the server is not used. */
+  readonly existingData?: ExistingData;
   /** How its proxy serves it. `null` if the proxy did not reply or does not know the server. */
   readonly mode: ServingMode | null;
   /** `null` if the server did not reply. */

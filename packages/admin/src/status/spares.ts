@@ -45,7 +45,7 @@ export function listFreeServers(proxies: readonly ProxyStatus[]): FreeServer[] {
       cluster === null ? isSpare(proxy) : epoch !== null && !isFailed && !isReported && !isDrained;
     if (!isUsable || proxy.clientOutage !== undefined) return [];
     return nodes
-      .filter((node) => isUnused(node) && !isUnresponsive(node))
+      .filter((node) => isUnused(node) && !isUnresponsive(node) && !node.existingData)
       .map((node) => ({ proxy, node }));
   });
 }
@@ -54,7 +54,9 @@ export function listFreeServers(proxies: readonly ProxyStatus[]): FreeServer[] {
 export function listIrreplaceable(snapshot: Snapshot): ClusterHost[] {
   if (snapshot.controlPlane?.usesSpares !== true) return [];
   const proxies = new Map(snapshot.proxies.map((proxy) => [proxy.address, proxy]));
-  const chunkSpares = snapshot.proxies.filter(isChunkSpare);
+  const chunkSpares = snapshot.proxies.filter(
+    (proxy) => isChunkSpare(proxy) && proxy.nodes.every((node) => !node.existingData),
+  );
   const free = listFreeServers(snapshot.proxies);
   const members = listShards(snapshot.proxies)
     .filter(({ cluster }) => getShape(snapshot, cluster).replicas > 0)

@@ -64,6 +64,11 @@ const addProxySchema = wireObject({
    * removes it if `null`. Older brokers ignore it.
    */
   metricsAddress: nodeAddressSchema.nullish(),
+  /**
+   * Deletes the data that keeps any of these servers from being used, once and immediately. Servers that work in a shard
+   * are never erased. Older brokers ignore it.
+   */
+  erase: z.boolean().optional(),
 });
 
 /** A proxy to register. All addresses are `host:port`. */
@@ -164,7 +169,13 @@ export const PROXY_ROUTES = defineRoutes('proxies', {
     role: 'admin',
     summary: 'Registers a proxy, or clears the failure state of a registered one.',
     body: addProxySchema,
-    codes: ['INVALID_PROXY_ADDRESS', 'MISSING_SERVER_PROXY_INDEX', 'ALREADY_EXISTED', 'IN_USE'],
+    codes: [
+      'INVALID_PROXY_ADDRESS',
+      'MISSING_SERVER_PROXY_INDEX',
+      'ALREADY_EXISTED',
+      'IN_USE',
+      'SERVER_NOT_EMPTY',
+    ],
   },
   removeProxy: {
     method: 'DELETE',

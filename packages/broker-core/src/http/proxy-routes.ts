@@ -6,6 +6,7 @@ import { paginate } from '../core/state/query.ts';
 import { listScrapeTargets } from '../core/state/scrape-targets.ts';
 import { collectStatuses } from '../proxies/fetch-status.ts';
 import { canSeeProxy, getVisibleState } from './access-policy.ts';
+import { checkNewServers, eraseServers } from './new-servers.ts';
 import { mutate, type RouteHandlers } from './route-definition.ts';
 
 /** Handlers for the registration and maintenance of proxies. */
@@ -48,8 +49,7 @@ export const PROXY_HANDLERS: RouteHandlers<'proxies'> = {
       const message = 'proxy_address: expected an address "host:port"';
       return { ok: false, code: 'INVALID_PROXY_ADDRESS', message, field: 'proxy_address' };
     }
-    const needsRecovery = await context.recovery.beforeRegistration(address);
-    const reply = await mutate(context, {
+    const command = {
       kind: 'add-proxy',
       address,
       nodeAddresses: nodes,
@@ -59,8 +59,21 @@ export const PROXY_HANDLERS: RouteHandlers<'proxies'> = {
       weight,
       replicaAddress,
       ...(metricsAddress === undefined ? {} : { metricsAddress }),
-      ...(needsRecovery ? { needsRecovery } : {}),
-    });
+    } as const;
+    const [needsRecovery, refusal] = await Promise.all([
+      context.recovery.beforeRegistration(address),
+      body.erase ? null : checkNewServers(context, command),
+    ]);
+    // A broker that is behind its proxies does not know whose data is needed, and has to learn about all of them.
+    const isRecovering = context.recovery.differences !== null;
+    if (body.erase && isRecovering) {
+      const message =
+        'cannot erase servers until the broker has recovered the newer metadata of its proxies';
+      return { ok: false, code: 'ROLES_DIFFER', message };
+    }
+    const error = body.erase ? await eraseServers(context, command) : refusal;
+    if (error !== null && !isRecovering) return error;
+    const reply = await mutate(context, { ...command, ...(needsRecovery && { needsRecovery }) });
     await context.recovery.afterRegistration(address);
     return reply;
   },

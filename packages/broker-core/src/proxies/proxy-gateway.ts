@@ -1,6 +1,7 @@
 import type { LinkTarget, MigrationTask, NodeAddress } from '@undermoon/cluster-meta';
 import type { Clock } from '@undermoon/runtime';
 import { checkLinks } from './check-links.ts';
+import { eraseServer, fetchExistingData } from './existing-data.ts';
 import { fetchProxyEpoch } from './fetch-epoch.ts';
 import { fetchMemory } from './fetch-memory.ts';
 import { fetchRoles } from './fetch-roles.ts';
@@ -23,6 +24,11 @@ export interface ProxyGateway {
     proxy: NodeAddress,
     nodes: readonly NodeAddress[],
   ) => ReturnType<typeof fetchServers>;
+  readonly fetchExistingData: (
+    proxy: NodeAddress,
+    servers: readonly NodeAddress[],
+  ) => ReturnType<typeof fetchExistingData>;
+  readonly eraseServer: (proxy: NodeAddress, server: NodeAddress) => ReturnType<typeof eraseServer>;
   readonly fetchSlotStats: FetchSlotStats;
   readonly relayStatus: (proxy: NodeAddress) => ReturnType<typeof relayStatus>;
   readonly relayKeys: (
@@ -47,6 +53,8 @@ export function createProxyGateway(access: ProxyAccess): ProxyGateway {
     fetchUsersInfo: (proxy) => fetchUsersInfo(proxy, access),
     fetchMemory: (proxy) => fetchMemory(proxy, access),
     fetchServers: (proxy, nodes) => fetchServers(proxy, nodes, access),
+    fetchExistingData: (proxy, servers) => fetchExistingData(proxy, servers, access),
+    eraseServer: (proxy, server) => eraseServer(proxy, server, access),
     fetchSlotStats: (proxy, args) => fetchSlotStats(proxy, args, access),
     relayStatus: (proxy) => relayStatus(proxy, access),
     relayKeys: (proxy, cluster, command) => relayKeys(proxy, cluster, command, access),

@@ -1,8 +1,9 @@
 import type { StoredProxy } from '@undermoon/broker-api';
-import type { NodeAddress } from '@undermoon/cluster-meta';
+import { isOccupied, type NodeAddress } from '@undermoon/cluster-meta';
 import type { Clock } from '@undermoon/runtime';
 import { apply } from '../core/operations/apply.ts';
 import { listReturns } from '../core/operations/drain-ops.ts';
+import { listPlacedServers } from '../core/placement/occupied-servers.ts';
 import { isSpare } from '../core/placement/proxy-pool.ts';
 import type { ServerProfiles } from '../core/state/proxy-status.ts';
 import type { ApplyContext, StoreCommand, StoreStep } from '../core/state/command.ts';
@@ -27,17 +28,24 @@ const PLACEMENTS: ReadonlySet<string> = new Set([
   'server-added',
 ]);
 
-type Survey = Required<Pick<ApplyContext, 'servers' | 'legacyProxies' | 'impairedServers'>>;
+type Survey = Required<
+  Pick<ApplyContext, 'servers' | 'legacyProxies' | 'impairedServers' | 'occupiedServers'>
+>;
 
-const NO_SURVEY: Survey = { servers: {}, legacyProxies: [], impairedServers: [] };
+const NO_SURVEY: Survey = {
+  servers: {},
+  legacyProxies: [],
+  impairedServers: [],
+  occupiedServers: [],
+};
 
 interface SurveyOptions {
   readonly clock: Clock;
-  readonly proxyGateway: Pick<ProxyGateway, 'fetchServers'>;
+  readonly proxyGateway: Pick<ProxyGateway, 'fetchServers' | 'fetchExistingData'>;
   readonly listImpairedServers?: () => readonly NodeAddress[];
 }
 
-/** Fetches the spares' versions and memory before a mutation that would choose among them, and the members' before a balance. */
+/** Fetches the spares' versions, memory and data before a mutation that would choose among them, and the members' before a balance. */
 export class SpareSurvey {
   readonly #options: SurveyOptions;
   readonly #retry: () => Promise<unknown>;
@@ -100,6 +108,7 @@ export class SpareSurvey {
       }
     }
     return this.#fetch(
+      state,
       [...proxies].flatMap((address) => step.state.proxies.get(address) ?? []),
       step,
     );
@@ -110,11 +119,26 @@ export class SpareSurvey {
     this.#cancelRetry = null;
   }
 
-  async #fetch(proxies: readonly StoredProxy[], { events }: StoreStep): Promise<void> {
+  async #fetch(
+    state: StoreState,
+    proxies: readonly StoredProxy[],
+    { events }: StoreStep,
+  ): Promise<void> {
     const { clock, proxyGateway } = this.#options;
-    const results = await mapInBatches(proxies, (proxy) =>
-      proxyGateway.fetchServers(proxy.proxyAddress, proxy.nodeAddresses),
-    );
+    const placed = new Set([...state.clusters.values()].flatMap(listPlacedServers));
+    const [results, found] = await Promise.all([
+      mapInBatches(proxies, (proxy) =>
+        proxyGateway.fetchServers(proxy.proxyAddress, proxy.nodeAddresses),
+      ),
+      mapInBatches(proxies, ({ proxyAddress, nodeAddresses }) => {
+        const free = nodeAddresses.filter((server) => !placed.has(server));
+        return proxyGateway.fetchExistingData(proxyAddress, free);
+      }),
+    ]);
+    const clusters = [...state.clusters.keys()];
+    const occupiedServers = found
+      .flatMap((list) => list ?? [])
+      .filter((data) => isOccupied(data, clusters));
     const profiles: Record<string, ServerProfiles[string]> = {};
     const legacyProxies: NodeAddress[] = [];
     for (const [index, { proxyAddress }] of proxies.entries()) {
@@ -123,7 +147,7 @@ export class SpareSurvey {
       if (servers) profiles[proxyAddress] = servers === 'legacy' ? [] : servers;
     }
     const impairedServers = this.#options.listImpairedServers?.() ?? [];
-    const survey = { servers: profiles, legacyProxies, impairedServers };
+    const survey = { servers: profiles, legacyProxies, impairedServers, occupiedServers };
     this.#last = { at: clock.monotonicMs(), survey };
     const isReplacement = events.some(({ kind }) => kind === 'proxy-replaced');
     if (!isReplacement || !results.includes(null) || this.#cancelRetry === null) return;

@@ -27,6 +27,7 @@ import type { NodeAddress } from '../node-address.ts';
 import type { Role } from '../node.ts';
 import type { RedisSettingProblem } from '../redis-settings.ts';
 import type { SyncState } from '../shard-sync.ts';
+import { EXISTING_DATA, type ExistingData } from './existing-data.ts';
 import { SERVER_CONDITIONS, type ServerCondition, type ServingMode } from './info-repl.ts';
 import type { MigrationProgress } from './migration-progress.ts';
 
@@ -129,6 +130,8 @@ export interface ServerState {
   readonly state: string;
   /** Why the proxy does not use the server, in the states `data-loss`, `not-reset` and `unsafe-replication`. */
   readonly reason?: string | undefined;
+  /** The data of a free server that may have to be kept, or the data that keeps a server out of its shard. */
+  readonly existingData?: ExistingData | undefined;
   /** How long the server has been unreachable, or running after data loss; 0 if it is up. */
   readonly downForMs: number;
   /** Present if the server is running but rejects commands. */
@@ -341,6 +344,7 @@ const SERVER = objectOf<ServerReport>({
   link: ['link', TEXT],
   state: ['state', TEXT],
   reason: ['reason', omissible(TEXT)],
+  existingData: ['existing_data', omissible(EXISTING_DATA)],
   downForMs: ['down_for_ms', AMOUNT],
   condition: ['condition', omissible(oneOf(SERVER_CONDITIONS))],
   runId: ['run_id', nullable(ID)],

@@ -11,10 +11,10 @@ import { BOOKKEEPING_DATABASE } from '@undermoon/slots';
 
 /** `BOOKKEEPING_DATABASE` as the argument of SELECT. */
 export const INTERNAL_DATABASE: string = `${BOOKKEEPING_DATABASE}`;
-const KEY = 'undermoon:commit';
+export const COMMIT_KEY = 'undermoon:commit';
 
 /** Checks for the marker without counting as a keyspace miss. */
-export const PROBE_MARKER: readonly string[] = ['MEMORY', 'USAGE', KEY];
+export const PROBE_MARKER: readonly string[] = ['MEMORY', 'USAGE', COMMIT_KEY];
 
 /** A marker as a server stores it. */
 export interface StoredMarker extends CommitMarker {
@@ -23,7 +23,7 @@ export interface StoredMarker extends CommitMarker {
 }
 
 /** Reads the marker. `INTERNAL_DATABASE` must be selected. */
-export const READ_MARKER: readonly string[] = ['XREVRANGE', KEY, '+', '-', 'COUNT', '1'];
+export const READ_MARKER: readonly string[] = ['XREVRANGE', COMMIT_KEY, '+', '-', 'COUNT', '1'];
 
 /** Builds the command that advances the marker. `INTERNAL_DATABASE` must be selected. */
 export function buildMarkerCommand(
@@ -33,7 +33,7 @@ export function buildMarkerCommand(
 ): readonly string[] {
   return [
     'XADD',
-    KEY,
+    COMMIT_KEY,
     'MAXLEN',
     '1',
     '*',

@@ -131,7 +131,9 @@ export const SERVER_INCIDENTS: readonly Incident[] = [
       for (const spare of spares) await spare.installServers();
       const { proxy, servers } = spares[0]!;
       const server = servers[0]!;
-      await queryText(server.address, 'MSET', '{a}', 'old', '{b}', 'old');
+      const script =
+        "redis.call('MSET', '{a}', 'old', '{b}', 'old') redis.call('SELECT', 15) return redis.call('SET', 'undermoon:owner', 'former released')";
+      await queryText(server.address, 'EVAL', script, '0');
       await queryText(server.address, 'ACL', 'SETUSER', 'default', '-flushall');
       const route = '/clusters/meta/reused';
       const created = await requestBroker(site.brokerUrl, 'POST', route, { node_number: 4 });

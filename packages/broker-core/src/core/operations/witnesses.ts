@@ -10,6 +10,7 @@ import {
 } from '@undermoon/broker-api';
 import { nextEpoch, type NodeAddress, type Witness } from '@undermoon/cluster-meta';
 import { groupBy } from '@undermoon/runtime';
+import { isAnyOccupied } from '../placement/occupied-servers.ts';
 import { isInService, listFreeServers } from '../placement/proxy-pool.ts';
 import type { ApplyContext } from '../state/command.ts';
 import { joinCluster } from '../state/epoch.ts';
@@ -35,6 +36,7 @@ export function appointWitnesses(
   if (!cluster.config.recreateLostShards) return state;
   const usable = listCandidates(state, cluster).filter(({ proxy, address }) => {
     const status = findBackendStatus(statuses, proxy, address);
+    if (status?.needsReset || isAnyOccupied([address], context)) return false;
     return status?.isUp === true && !status.isLegacy;
   });
   const members = new Set(cluster.proxies);

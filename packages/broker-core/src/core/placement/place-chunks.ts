@@ -16,6 +16,7 @@ import type { StoreState } from '../state/model.ts';
 import type { ServerProfiles } from '../state/proxy-status.ts';
 import { createShard } from '../state/shape.ts';
 import type { Member } from '../state/shard.ts';
+import { isAnyOccupied, NOT_EMPTY } from './occupied-servers.ts';
 import { place } from './place.ts';
 import {
   describeReserved,
@@ -40,7 +41,7 @@ export function addChunks(
   const proxies = state.enableOrderedProxy
     ? chooseOrdered(state, cluster, count * PROXIES_PER_CHUNK)
     : avoidImpaired(
-        listFree(state),
+        listFree(state).filter(({ nodeAddresses }) => !isAnyOccupied(nodeAddresses, context)),
         context,
         (free) => choosePairs(state, cluster, { count, free }, context.servers),
         (result) => 'code' in result,
@@ -76,7 +77,9 @@ export function chooseReplacement(
         requireDefined(shard.replicas[0]).address,
       );
       const replica = toShardServer(spare, requireDefined(spare.nodeAddresses[index]));
-      const misfit = findPairMisfit(state, cluster, [replica, getMaster(shard)], profiles);
+      const misfit = isAnyOccupied([replica.address], context)
+        ? NOT_EMPTY
+        : findPairMisfit(state, cluster, [replica, getMaster(shard)], profiles);
       if (misfit !== null) misfits.add(`${spare.proxyAddress} (${misfit})`);
       return misfit === null;
     });

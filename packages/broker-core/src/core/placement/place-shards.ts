@@ -16,6 +16,7 @@ import { listFormerShards } from '../state/former-replica.ts';
 import type { StoreState } from '../state/model.ts';
 import { listInSyncReplicas } from '../state/shard-record.ts';
 import { listShards, type Shard } from '../state/shard.ts';
+import { isAnyOccupied, NOT_EMPTY } from './occupied-servers.ts';
 import { place } from './place.ts';
 import type { ExistingShard, PlacementRequest, ServerRestriction } from './placement-types.ts';
 import {
@@ -252,6 +253,10 @@ class ClusterPool {
         // undermoon 0.6.2 lets two proxies register the same address.
         if ((this.servers.get(address)?.proxy ?? proxy.proxyAddress) !== proxy.proxyAddress)
           continue;
+        if (!this.servers.has(address) && isAnyOccupied([address], context)) {
+          this.#misfits.set(address, `${address} (${NOT_EMPTY})`);
+          continue;
+        }
         this.servers.set(address, toShardServer(proxy, address));
         const shard = former.find(({ formerReplica }) => formerReplica === address);
         if (shard || !isInService(state, proxy)) this.restrictions.set(address, 'unavailable');

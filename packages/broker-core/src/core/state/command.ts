@@ -16,6 +16,7 @@ import type {
   Durability,
   ClusterUser,
   Epoch,
+  ExistingData,
   LinkReport,
   MigrationTask,
   NodeAddress,
@@ -167,6 +168,8 @@ export interface ApplyContext {
   readonly legacyProxies?: readonly NodeAddress[];
   /** The servers with a broken link, a wrong clock or a full disk. A placement takes them only as a last resort. */
   readonly impairedServers?: readonly NodeAddress[];
+  /** The free servers of these proxies whose data must be kept. It counts only together with `servers`. */
+  readonly occupiedServers?: readonly ExistingData[];
   /** The active reporters that run undermoon 0.6. */
   readonly legacyCoordinators?: readonly string[];
 }

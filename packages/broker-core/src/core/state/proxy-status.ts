@@ -17,6 +17,8 @@ export interface BackendStatus {
   readonly isUp: boolean;
   /** Set if the server is unreachable or has lost its data: for how long. */
   readonly downForMs?: number;
+  /** Set if its proxy does not use the server, because it still has other data. */
+  readonly needsReset?: true;
   /** The `run_id` of the Redis process, or `null` if unknown. */
   readonly runId: string | null;
   /** Set if the server reports no `run_id`, as Kvrocks. Its slots cannot migrate. */
@@ -59,6 +61,7 @@ export function toBackendStatus({ nodeAddress, role, peers, status }: BackendInf
     isManaged: status.mode !== 'unmanaged',
     isUp: downForMs === 0 && !isLoading && !isUnresponsive && !hasDataLoss && !isWaiting,
     ...(downForMs > 0 && { downForMs }),
+    ...(status.state === 'not-reset' && { needsReset: true }),
     runId: status.runId,
     ...(status.lacksRunId && { lacksRunId: true }),
     hasSynced: status.hasSynced,

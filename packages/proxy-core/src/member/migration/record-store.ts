@@ -102,7 +102,14 @@ export class RecordStore {
     if (this.#cached !== null && this.#cached !== '') return true;
     const reply = await this.#client.call(['INFO', 'keyspace']);
     if (!reply.ok) return null;
-    return (getReplyText(reply.value) ?? '').includes(`db${DATABASE}:`);
+    if (!(getReplyText(reply.value) ?? '').includes(`db${DATABASE}:`)) return false;
+    // That database usually has only the owner mark. Unlike a read, this counts no keyspace miss.
+    const [selected, size] = await Promise.all([
+      // The connection must stay in this database, where the record is read and written.
+      this.#client.request(['SELECT', DATABASE]),
+      this.#client.request(['MEMORY', 'USAGE', RECORD_KEY]),
+    ]);
+    return !(selected.ok && size.ok && size.value.type === 'null');
   }
 
   read(): Promise<Outcome<MigrationRecord, RecordErrorCode>> {

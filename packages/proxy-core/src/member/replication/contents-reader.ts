@@ -30,6 +30,8 @@ export class ContentsReader {
   #isRedis8 = false;
   /** True from when a probe has found no marker until INFO shows that there may be one. */
   #isMarkerAbsent = false;
+  /** The keys of the proxies at the last sample. A single one that stays is the owner mark. */
+  #internalKeyCount = 0;
 
   constructor(client: RedisControlClient) {
     this.#client = client;
@@ -68,7 +70,10 @@ export class ContentsReader {
     const text = info ?? '';
     this.#isRedis8 ||= Number.parseInt(findInfoField(text, 'redis_version') ?? '', 10) >= 8;
     const databases = parseInfo(text.slice(Math.max(0, text.indexOf('# Keyspace'))));
-    if (info === null || databases.has(`db${INTERNAL_DATABASE}`)) this.#isMarkerAbsent = false;
+    const count = Number(/\d+/.exec(databases.get(`db${INTERNAL_DATABASE}`) ?? '')?.[0] ?? 0);
+    if (info === null || withMarker || count > Math.min(1, this.#internalKeyCount))
+      this.#isMarkerAbsent = false;
+    this.#internalKeyCount = count;
     const supportsMarker = selected?.ok === true && entries?.ok === true;
     const hasAof = findInfoField(text, 'aof_enabled') === '1';
     // A marker is absent only if it was read, or if the server has no database for it. One that is denied may exist.

@@ -12,10 +12,17 @@ import {
 } from './key-origin.ts';
 import { getServerState, type NodeAssignment, type ObservedRole } from './replication.ts';
 import { type GuardedMaster, MasterGuard, type MasterGuardOptions } from './master-guard.ts';
+import type { Ownership } from './ownership.ts';
 import type { PartnerLink, ReplicationUser } from './partner-link.ts';
 import { ReplicaLogin, type ReplicaLoginOptions } from './replica-login.ts';
 import { readServerRun, type ServerRun } from './server-queries.ts';
-import { deleteResetUser, emptyServer, hasResetMark, writeResetMark } from './server-reset.ts';
+import {
+  createResetUser,
+  deleteResetUser,
+  emptyServer,
+  hasResetMark,
+  writeResetMark,
+} from './server-reset.ts';
 import type { ServerSettings } from './server-settings.ts';
 
 export interface DataGuardOptions extends MasterGuardOptions, ReplicaLoginOptions {
@@ -89,6 +96,11 @@ export class DataGuard {
   /** True while the server may have data or settings from an earlier use. */
   get mustReset(): boolean {
     return this.#resolveOrigin().mustEmpty;
+  }
+
+  /** True for a master of a cluster that is served with the data that it has. */
+  get keepsData(): boolean {
+    return this.#desired.role === 'master' && this.#desired.clusterName !== null && !this.mustReset;
   }
 
   /** The run ID of the process that was last connected, or `null` if it is unknown. */
@@ -208,12 +220,24 @@ export class DataGuard {
    * replica must have its credentials, which show that it is not the only copy. Resolves to false if it must be tried
    * again.
    */
-  async reset(settings: ServerSettings, { keyCount }: ServerContents): Promise<boolean> {
+  async reset(
+    ownership: Ownership,
+    settings: ServerSettings,
+    { keyCount }: ServerContents,
+  ): Promise<boolean> {
     const [client, run, desired] = [this.#client, this.#process, this.#desired];
     if (run === 'busy' || !this.#hasReadResetMark) return !this.mustReset;
     this.#origin = { ...this.#resolveOrigin(), mayBeOwn: false };
     if (!this.#origin.mustEmpty) return true;
     const joining = { runId: this.runId, clusterName: desired.clusterName };
+    if (!(await ownership.mayErase())) {
+      // A restarted proxy would take this master for one of undermoon 0.6, and serve its keys.
+      if (ownership.existingData?.kind === 'foreign') await createResetUser(client, joining);
+      return false;
+    }
+    if (this.#desired !== desired) return false;
+    // A reset that fails halfway may have deleted the proof.
+    ownership.admit(this.runId);
     // The former cluster's settings go first, because they can make the server reject writes.
     const isFromOtherCluster = ![null, desired.clusterName].includes(this.#origin.cluster);
     const restoreProblem = isFromOtherCluster ? await settings.restore() : null;

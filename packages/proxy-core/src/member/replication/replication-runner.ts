@@ -22,11 +22,19 @@ import {
   mayBeReplicated,
 } from '../lease/shard-state.ts';
 import { grantWitnessLease } from '../lease/witness.ts';
-import { NodeWorker, type ReplicationStatus, type ServerLoad } from './node-worker.ts';
+import { NodeWorker } from './node-worker.ts';
 import type { NodeWorkerOptions } from './worker-options.ts';
 import { UNKNOWN_CONTENTS } from './history.ts';
+import type { Ownership } from './ownership.ts';
 import type { ReplicationUser, UserRequest } from './partner-link.ts';
-import { getHealth, isInShard, listPeerServers, NOT_OBSERVED } from './replication.ts';
+import {
+  getHealth,
+  isInShard,
+  listPeerServers,
+  NOT_OBSERVED,
+  type ReplicationStatus,
+  type ServerLoad,
+} from './replication.ts';
 import type { ServerSettings } from './server-settings.ts';
 
 export type { ReplicationStatus };
@@ -114,16 +122,27 @@ export class ReplicationRunner {
     // A free server keeps its settings, because it may have the only copy of its keys, and may rejoin.
     const isOtherCluster = cluster !== null && cluster !== (this.#settingsOwner ?? cluster);
     this.#settingsOwner = cluster ?? this.#settingsOwner;
-    for (const server of this.listServerSettings()) {
+    for (const { settings: server } of this.#workers.values()) {
       if (isOtherCluster) void server.restore();
       server.setDesired(settings);
       if (server.isDue) void server.apply();
     }
   }
 
-  /** Returns the state of the cluster's Redis settings on each local server. */
+  /** Returns the state of the cluster's Redis settings on each local server that gets them. */
   listServerSettings(): readonly ServerSettings[] {
-    return [...this.#workers.values()].map(({ settings }) => settings);
+    return [...this.#workers.values()]
+      .filter(({ ownership }) => !ownership.isRefused)
+      .map(({ settings }) => settings);
+  }
+
+  getOwnership(server: NodeAddress): Ownership | undefined {
+    return this.#workers.get(server)?.ownership;
+  }
+
+  /** Checks a server now, because it has changed. */
+  check(server: NodeAddress): void {
+    this.#workers.get(server)?.check();
   }
 
   /** Starts connecting. Nothing is sent before this call. */

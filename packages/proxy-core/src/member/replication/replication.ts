@@ -1,4 +1,5 @@
 import {
+  type BackendStatus,
   type Durability,
   getAddressHost,
   getAddressPort,
@@ -7,6 +8,8 @@ import {
   type NodeAddress,
   type ReplEntry,
   type ReplPeer,
+  type ServerHealth,
+  type ServerState,
   type SyncState,
 } from '@undermoon/cluster-meta';
 import { getReplyItems, getReplyText, type RespValue } from '@undermoon/resp';
@@ -25,6 +28,18 @@ export interface NodeAssignment extends ReplEntry {
   readonly maxLossMs: number;
   /** The longest lease that this proxy has granted as a witness. */
   readonly witnessLeaseMs?: number | undefined;
+}
+
+/** The cached figures about a server that only monitoring needs. */
+export type ServerLoad = Pick<
+  ServerState,
+  'lagMs' | 'usage' | 'reason' | 'existingData' | 'failedSyncCount' | 'directChanges'
+>;
+
+/** A local server with its desired role and its last observed role. */
+export interface ReplicationStatus extends BackendStatus, Pick<ServerHealth, 'problem'> {
+  readonly desired: ReplEntry;
+  readonly observed: ObservedRole;
 }
 
 /** The command needed to bring a server into its desired role. */

@@ -6,12 +6,11 @@ import { getReplyText } from '@undermoon/resp';
 import type { RedisControlClient } from '@undermoon/resp/node';
 import { BOOKKEEPING_DATABASE } from '@undermoon/slots';
 import { isRejected } from '../../sockets/is-rejected.ts';
+import { OWNER_KEY, RESET_KEY } from './owner-mark.ts';
 import { requestInternal } from './server-queries.ts';
 
-/** Its value is the cluster that the server is joining. */
-const MARK_KEY = 'undermoon:reset';
-const ONLY_ONE_INTERNAL_KEY = new RegExp(
-  String.raw`^# Keyspace\s+db${BOOKKEEPING_DATABASE}:keys=1,\S*\s*$`,
+const ONLY_INTERNAL_KEYS = new RegExp(
+  String.raw`^# Keyspace\s+db${BOOKKEEPING_DATABASE}:keys=[12],\S*\s*$`,
 );
 
 /** The process of a server, and the cluster that it is joining. */
@@ -36,8 +35,8 @@ const FLUSHES = [
 export async function emptyServer(client: RedisControlClient): Promise<string | null> {
   // An administrator may have deleted the other keys, because FLUSHALL is not allowed.
   const keyspace = await client.request(['INFO', 'keyspace']);
-  if (keyspace.ok && ONLY_ONE_INTERNAL_KEY.test(getReplyText(keyspace.value) ?? ''))
-    await requestInternal(client, ['DEL', MARK_KEY]);
+  if (keyspace.ok && ONLY_INTERNAL_KEYS.test(getReplyText(keyspace.value) ?? ''))
+    await requestInternal(client, ['DEL', RESET_KEY, OWNER_KEY]);
   const replies = await Promise.all(FLUSHES.map(({ command }) => client.request(command)));
   const info = await client.request(['INFO']);
   if (!info.ok) return `cannot verify that it is empty: ${info.message}`;
@@ -52,8 +51,8 @@ export async function emptyServer(client: RedisControlClient): Promise<string | 
 /** Records on the server that its reset has failed. `emptyServer` and `deleteResetUser` remove the marks. */
 export async function writeResetMark(client: RedisControlClient, joining: Joining): Promise<void> {
   await Promise.all([
-    client.request(['ACL', 'SETUSER', getResetUser(joining), 'off']),
-    requestInternal(client, ['SET', MARK_KEY, `${joining.clusterName}`]),
+    createResetUser(client, joining),
+    requestInternal(client, ['SET', RESET_KEY, `${joining.clusterName}`]),
   ]);
 }
 
@@ -64,11 +63,16 @@ export async function hasResetMark(
 ): Promise<boolean | null> {
   const [user, [selected, key]] = await Promise.all([
     client.request(['ACL', 'GETUSER', getResetUser(joining)]),
-    requestInternal(client, ['GET', MARK_KEY]),
+    requestInternal(client, ['GET', RESET_KEY]),
   ]);
   if (user.ok && user.value.type === 'array') return true;
   if (selected.ok && key.ok && getReplyText(key.value) === joining.clusterName) return true;
   return [user, selected, key].every((reply) => reply.ok || isRejected(reply)) ? false : null;
+}
+
+/** Records that a reset is due, without changing the server's data. */
+export async function createResetUser(client: RedisControlClient, joining: Joining): Promise<void> {
+  await client.request(['ACL', 'SETUSER', getResetUser(joining), 'off']);
 }
 
 /** Resolves to false if the user may still exist. */

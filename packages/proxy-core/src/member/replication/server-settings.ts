@@ -37,6 +37,7 @@ const RETRY_REJECTED_MS = 30_000;
 export class ServerSettings {
   readonly #client: RedisControlClient;
   readonly #options: { readonly clock: Clock; readonly logger: Logger };
+  readonly #mayChange: () => Promise<boolean>;
   #desired: RedisSettings = {};
   readonly #attempts = new Map<string, Attempt>();
   /** The parameters that a cluster can change, as they were when this proxy first saw the process. */
@@ -46,11 +47,14 @@ export class ServerSettings {
   readonly #queuedSets = new Map<string, Promise<ControlResult<RedisSettings>>>();
   readonly #queuedReads = new Map<string, Promise<void>>();
 
+  /** `mayChange` guards every change, because a setting such as `maxmemory` can delete keys. */
   constructor(
     client: RedisControlClient,
     options: { readonly clock: Clock; readonly logger: Logger },
+    mayChange: () => Promise<boolean>,
   ) {
     this.#client = client;
+    this.#mayChange = mayChange;
     this.#options = options;
   }
 
@@ -105,6 +109,7 @@ export class ServerSettings {
   /** Sends the settings that are due. Resolves when none are left or the server does not reply. Never rejects. */
   apply(): Promise<void> {
     return this.#enqueue(async () => {
+      if (!this.isDue || !(await this.#mayChange())) return;
       while (this.isDue) if (!(await this.#send(this.#listDue()))) return;
     });
   }
@@ -155,6 +160,7 @@ export class ServerSettings {
    */
   set(args: readonly string[]): Promise<ControlResult<RedisSettings>> {
     return this.#enqueueShared(this.#queuedSets, args, async () => {
+      if (this.#client.isConnected && !(await this.#mayChange())) return ok({});
       await this.#saveOriginals();
       const reply = await this.#client.request(['CONFIG', 'SET', ...args]);
       if (!reply.ok) return reply;

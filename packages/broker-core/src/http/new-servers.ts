@@ -1,0 +1,70 @@
+import { isOccupied, type NodeAddress } from '@undermoon/cluster-meta';
+import { addProxy } from '../core/operations/proxy-ops.ts';
+import { listPlacedServers, refuseServers } from '../core/placement/occupied-servers.ts';
+import type { StoreCommand, StoreError } from '../core/state/command.ts';
+import { findProxyCluster, type StoreState } from '../core/state/model.ts';
+import type { RouteContext } from './route-definition.ts';
+
+type AddProxy = Extract<StoreCommand, { kind: 'add-proxy' }>;
+
+/**
+ * Refuses a registration that adds a server with foreign data. One with the data of a cluster is accepted, because a
+ * recovery needs all proxies. So is one that cannot be checked now: its proxy checks again before it erases anything.
+ */
+export async function checkNewServers(
+  { runner: { state }, options }: RouteContext,
+  command: AddProxy,
+): Promise<StoreError | null> {
+  const known = state.proxies.get(command.address)?.nodeAddresses ?? [];
+  const added = listAccepted(state, command).filter((server) => !known.includes(server));
+  const found = (await options.proxyGateway.fetchExistingData(command.address, added)) ?? [];
+  const refused = found.filter(({ kind }) => kind === 'foreign' || kind === 'loading');
+  return refuseServers(refused, `${command.address} --redis ${command.nodeAddresses.join()}`);
+}
+
+/** Erases the data that keeps a proxy's servers from being used. The consent is not stored, so it covers no later data. */
+export async function eraseServers(
+  { runner: { state }, options: { proxyGateway } }: RouteContext,
+  command: AddProxy,
+): Promise<StoreError | null> {
+  const { address } = command;
+  const servers = listAccepted(state, command);
+  for (const { proxyAddress, nodeAddresses } of state.proxies.values()) {
+    const shared = proxyAddress !== address && servers.find((each) => nodeAddresses.includes(each));
+    if (shared) return cannotErase(shared, `it belongs to proxy ${proxyAddress}`);
+  }
+  // A proxy that has just restarted does not know which of its servers are in shards.
+  const placed = listPlacedServers(findProxyCluster(state, address));
+  const statuses = placed.length === 0 ? [] : await proxyGateway.fetchStatus(address);
+  const unused = servers.filter(
+    (server) =>
+      !placed.includes(server) ||
+      statuses?.some(({ node, needsReset }) => node === server && needsReset),
+  );
+  const found = statuses && (await proxyGateway.fetchExistingData(address, unused));
+  if (found === null)
+    return cannotErase(servers.join(', '), `proxy ${address} is unreachable or runs undermoon 0.6`);
+  const unready = found.filter(({ kind }) => kind === 'loading' || kind === 'unknown');
+  if (unready.length > 0) return refuseServers(unready, address);
+  // A former replica may be the only copy of its shard, and needs no consent once it is not.
+  const clusters = [...state.clusters.keys()];
+  for (const data of found) {
+    if (!placed.includes(data.server) && !isOccupied(data, clusters)) continue;
+    const problem = await proxyGateway.eraseServer(address, data.server);
+    if (problem !== null) return cannotErase(data.server, problem);
+  }
+  return null;
+}
+
+/** Lists the servers that the registration names and would keep. There are none if it would fail. */
+function listAccepted(state: StoreState, command: AddProxy): readonly NodeAddress[] {
+  const { state: next, outcome } = addProxy(state, command);
+  if (!outcome.ok && outcome.code !== 'ALREADY_EXISTED') return [];
+  const stored = next.proxies.get(command.address)?.nodeAddresses ?? [];
+  return command.nodeAddresses.filter((server) => stored.includes(server));
+}
+
+function cannotErase(servers: string, reason: string): StoreError {
+  const message = `cannot erase ${servers}: ${reason}. Remove the cause and try again`;
+  return { ok: false, code: 'SERVER_NOT_EMPTY', message };
+}

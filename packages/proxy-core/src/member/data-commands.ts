@@ -1,0 +1,102 @@
+// A broker sends these before it registers or places a server, so the proxy may not know that server yet.
+import type { Buffer } from 'node:buffer';
+import {
+  describeExistingData,
+  encodeExistingData,
+  type ExistingData,
+  type NodeAddress,
+  parseNodeAddress,
+} from '@undermoon/cluster-meta';
+import type { RedisControlClient } from '@undermoon/resp/node';
+import { decodeArg, writeError } from '../control/command-args.ts';
+import type { ControlCall } from '../control/control-state.ts';
+import type { ControlState } from './member-state.ts';
+import { readInventory } from './replication/owner-mark.ts';
+import { toExistingData } from './replication/ownership.ts';
+import { emptyServer } from './replication/server-reset.ts';
+
+/** A broker waits for a second, and one silent server must not hide the results of the others. */
+const CHECK_TIMEOUT_MS = 400;
+const ERASE_TIMEOUT_MS = 4000;
+
+/** Handles UMCTL CHECKDATA: lists those of the given servers that may have data to keep. */
+export function handleCheckData(
+  state: ControlState,
+  { args, writer }: ControlCall,
+): Promise<Buffer> | void {
+  const servers = args.slice(2).map((arg) => parseNodeAddress(arg.toString()));
+  if (servers.length > state.localNodesMax || !servers.every((server) => server !== null))
+    return writeError(writer, `ERR expected at most ${state.localNodesMax} addresses`);
+  const checks = servers.map(async (server) => {
+    const client = await connect(state, server, CHECK_TIMEOUT_MS);
+    const data = await inspect(state, server, client);
+    client.destroy();
+    const last = state.replication.getOwnership(server)?.existingData;
+    return (data?.kind === 'unknown' ? (last ?? data) : data) ?? [];
+  });
+  return Promise.all(checks).then((found) => writer.bulk(encodeExistingData(found.flat())).take());
+}
+
+/** Handles UMCTL ERASE: deletes the data that CHECKDATA reports. It never touches a server that works in a shard. */
+export function handleErase(
+  state: ControlState,
+  { args, writer }: ControlCall,
+): Promise<Buffer> | void {
+  const server = parseNodeAddress(decodeArg(args, 2) ?? '');
+  if (server === null) return writeError(writer, 'ERR expected the address of a Redis server');
+  return connect(state, server, ERASE_TIMEOUT_MS).then(async (client) => {
+    const problem = await erase(state, server, client);
+    client.destroy();
+    state.replication.check(server);
+    if (problem === null) writer.simple('OK');
+    else writeError(writer, `ERR ${problem}`);
+    return writer.take();
+  });
+}
+
+async function erase(
+  state: ControlState,
+  server: NodeAddress,
+  client: RedisControlClient,
+): Promise<string | null> {
+  const data = await inspect(state, server, client);
+  if (data === undefined) return null;
+  if (data.kind === 'loading' || data.kind === 'unknown') return describeExistingData(data);
+  state.options.logger.warn(
+    { node: server, keys: data.keyCount },
+    'erasing a Redis server, as requested by UMCTL ERASE',
+  );
+  // Only a master can be flushed. Kvrocks knows only this name of the command.
+  await client.request(['SLAVEOF', 'NO', 'ONE']);
+  const problem = await emptyServer(client);
+  // The next start would load the old snapshot.
+  if (problem === null) await client.request(['SAVE']);
+  return problem;
+}
+
+async function inspect(
+  { replication }: ControlState,
+  server: NodeAddress,
+  client: RedisControlClient,
+): Promise<ExistingData | undefined> {
+  const ownership = replication.getOwnership(server);
+  return ownership
+    ? ownership.inspect(client)
+    : toExistingData(server, await readInventory(client));
+}
+
+/** If the connection fails, so does every request. */
+async function connect(
+  { options: { servers, clock } }: ControlState,
+  address: NodeAddress,
+  timeoutMs: number,
+): Promise<RedisControlClient> {
+  const client = servers.createClient({
+    address,
+    clock,
+    connectTimeoutMs: timeoutMs,
+    commandTimeoutMs: timeoutMs,
+  });
+  await client.connect();
+  return client;
+}

@@ -1,0 +1,111 @@
+// The owner mark is a key that names the cluster whose data a server has. It is ordinary data, so it reaches every
+// replica, snapshot and AOF together with the keys that it vouches for, and FLUSHALL deletes it with them.
+
+import {
+  type ClusterName,
+  parseClusterName,
+  type ReplicationHistory,
+} from '@undermoon/cluster-meta';
+import { RECORD_KEY } from '@undermoon/migration';
+import { getReplyItems, getReplyText, parseInfo } from '@undermoon/resp';
+import type { ControlResult, RedisControlClient } from '@undermoon/resp/node';
+import { parseKeyCounts } from '@undermoon/slots';
+import { COMMIT_KEY, INTERNAL_DATABASE } from '../../protocol/commit-marker.ts';
+import { isRejected } from '../../sockets/is-rejected.ts';
+import { parseHistory } from './history.ts';
+import { requestInternal } from './server-queries.ts';
+
+export const OWNER_KEY = 'undermoon:owner';
+/** Its value is the cluster that the server is joining. See server-reset.ts. */
+export const RESET_KEY = 'undermoon:reset';
+const OWN_KEYS = [OWNER_KEY, RESET_KEY, COMMIT_KEY, RECORD_KEY];
+
+/** Figures that never rise on a server that nobody uses. */
+type Counts = readonly [keys: number, libraries: number, flushCalls: number];
+
+export interface OwnerMark {
+  readonly cluster: ClusterName;
+  /** True if a proxy has seen the server leave the cluster. */
+  readonly isReleased: boolean;
+  /** The lowest `Counts` since the server became free. Empty while it is in a shard. */
+  readonly limits: readonly number[];
+  /** The process whose flush calls `limits` counts. */
+  readonly runId?: string | null;
+}
+
+/** What a server holds, apart from the proxies' own keys. */
+export interface Inventory {
+  readonly runId: string | null;
+  readonly history: ReplicationHistory | null;
+  readonly counts: Counts;
+  readonly mark: OwnerMark | null;
+}
+
+/** Reads a server's inventory, or says why that is not possible now. It changes nothing. */
+export async function readInventory(
+  client: RedisControlClient,
+): Promise<Inventory | 'loading' | 'unknown'> {
+  const reply = await client.request(['INFO', 'all']);
+  if (!isConclusive(reply)) return 'unknown';
+  const text = toText(reply);
+  const info = parseInfo(text);
+  if (info.get('loading') === '1') return 'loading';
+  const runId = info.get('run_id') ?? null;
+  let keyCount = [...parseKeyCounts(info, (each) => each).values()].reduce((a, b) => a + b, 0);
+  let mark: OwnerMark | null = null;
+  if (runId === null) {
+    // The counts of Kvrocks are only as recent as its last DBSIZE SCAN.
+    const page = await client.request(['SCAN', '0', 'COUNT', '1000']);
+    if (!page.ok) return 'unknown';
+    keyCount = getReplyItems(getReplyItems(page.value)[1]).length;
+  } else if (info.has(`db${INTERNAL_DATABASE}`)) {
+    const [[, own], [, value]] = await Promise.all([
+      requestInternal(client, ['EXISTS', ...OWN_KEYS]),
+      requestInternal(client, ['GET', OWNER_KEY]),
+    ]);
+    if (!isConclusive(own) || !isConclusive(value)) return 'unknown';
+    keyCount = Math.max(0, keyCount - Number(toText(own)));
+    mark = parseMark(toText(value), runId);
+  }
+  const readNumber = (field: string): number => Number(/\d+/.exec(info.get(field) ?? '')?.[0] ?? 0);
+  const flushCalls = readNumber('cmdstat_flushall') + readNumber('cmdstat_flushdb');
+  const counts = [keyCount, readNumber('number_of_libraries'), flushCalls] as const;
+  return { runId, history: parseHistory(text), counts, mark };
+}
+
+/** Stores or deletes the mark, unless `mayWrite` objects at the last moment. Resolves to false if it is still due. */
+export async function writeMark(
+  client: RedisControlClient,
+  mark: OwnerMark | null,
+  mayWrite: () => boolean,
+): Promise<boolean> {
+  // Without that database, the mark would end up among the keys of clients.
+  const [selected] = await requestInternal(client, ['PING']);
+  if (!selected.ok || !mayWrite()) return isRejected(selected);
+  const command = mark === null ? ['DEL', OWNER_KEY] : ['SET', OWNER_KEY, formatMark(mark)];
+  const [, reply] = await requestInternal(client, command);
+  return isConclusive(reply);
+}
+
+function formatMark({ cluster, isReleased, limits, runId }: OwnerMark): string {
+  return [cluster, isReleased ? 'released' : 'member', ...limits, runId].join(' ').trimEnd();
+}
+
+function parseMark(text: string, runId: string): OwnerMark | null {
+  const [name = '', state, keys, libraries, flushCalls, countedRunId] = text.split(' ');
+  // A new process counts its calls from zero.
+  const limits =
+    keys === undefined ? [] : [keys, libraries, countedRunId === runId ? flushCalls : 0];
+  const cluster = state === 'released' || state === 'member' ? parseClusterName(name) : null;
+  return (
+    cluster && { cluster, isReleased: state === 'released', limits: limits.map(Number), runId }
+  );
+}
+
+function isConclusive(reply: ControlResult): boolean {
+  return reply.ok || isRejected(reply);
+}
+
+function toText(reply: ControlResult): string {
+  return (reply.ok ? getReplyText(reply.value) : null) ?? '';
+}
