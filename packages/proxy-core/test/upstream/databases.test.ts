@@ -46,6 +46,28 @@ test('serves the database in the URL only to clients that select it', async () =
   expect(await direct('KEYS', '*')).toEqual(['job']);
 });
 
+test.each([1, 2])('runs FLUSHALL on %i servers only if they allow it', async (count) => {
+  const servers = await Promise.all(Array.from({ length: count }, () => useRedis()));
+  const direct = await Promise.all(servers.map(useClient));
+  const upstream = servers.map(({ address }) => `redis://${address}`);
+  const send = await useClient(await useProxy({ upstream }));
+  const run = (lines: string[]) => Promise.all(lines.map((line) => send(...line.split(' '))));
+  const runInEach = (line: string) => run([0, 1, 2].flatMap((i) => [`SELECT ${i}`, line]));
+  for (const isAllowed of [true, false]) {
+    for (const each of direct)
+      await each('ACL', 'SETUSER', 'default', `${isAllowed ? '+' : '-'}flushall`);
+    for (const flush of [['FLUSHALL'], ['MULTI', 'FLUSHALL', 'EXEC']]) {
+      for (const database of [0, 1]) {
+        await runInEach('MSET a 1 b 2');
+        const replies = await run([`SELECT ${database}`, ...flush]);
+        expect(String(replies.at(-1))).toMatch(isAllowed ? /^OK$/ : /NOPERM|EXECABORT/);
+        const size = isAllowed ? 0 : 2;
+        expect(await runInEach('DBSIZE')).toEqual(['OK', size, 'OK', size, 'OK', size]);
+      }
+    }
+  }
+});
+
 describe('after a SELECT that only the proxy refuses', () => {
   const denySelect = {
     name: 'deny',

@@ -47,12 +47,21 @@ export function runDatabaseCommand(client: Client, id: number, args: readonly Bu
   else replyAsync(client, handler(client, args));
 }
 
+/**
+ * Checks whether FLUSHALL goes to the servers as it is, because the client may empty all that they have. An upstream that
+ * denies or has renamed the command can then refuse it.
+ */
+export function forwardsFlushAll({ context, session }: Client): boolean {
+  return context.options.servesAllDatabases && session.tenant === null;
+}
+
 /** Returns the FLUSHDB that does one database's share of FLUSHALL, which would also delete the bookkeeping database. */
 export function toFlushPart(args: readonly Buffer[]): readonly (string | Buffer)[] {
   return [TAGGED_COMMANDS.flushAll, ...args.slice(1)];
 }
 
 async function flushAll(client: Client, args: readonly Buffer[]): Promise<Buffer> {
+  if (forwardsFlushAll(client)) return sendToAll(client, COMMAND_ID.FLUSHALL, args);
   const reply = await flushDatabase(client, client, args);
   return isError(reply) ? reply : flushOtherDatabases(client, args);
 }

@@ -11,7 +11,11 @@ import {
 import { encodeCommand, type RequestScanner } from '@undermoon/resp';
 import { buildServerConfigGet } from '../fan-out/server-config.ts';
 import { hasValidFlushMode } from '../fan-out/server-commands.ts';
-import { flushOtherDatabases, toFlushPart } from '../cross-shard/database-commands.ts';
+import {
+  flushOtherDatabases,
+  forwardsFlushAll,
+  toFlushPart,
+} from '../cross-shard/database-commands.ts';
 import { recordQueuedScripts } from '../scripts/script-calls.ts';
 import { errorReply, REPLY_QUEUED, REPLY_OK, REPLY_SYNTAX } from '../../protocol/replies.ts';
 import type { Span } from '../../request/client.ts';
@@ -149,9 +153,12 @@ export function queueKeyless(
 function queueFlushAll(client: Client, args: readonly Buffer[]): void {
   if (!hasValidFlushMode(args)) return queueLocal(client, args, REPLY_SYNTAX);
   const { transaction, databaseSlot } = client.session;
-  const bytes = encodeCommand(toFlushPart(args));
-  queueForwarded(client, COMMAND_ID.FLUSHDB, { bytes, start: 0, end: bytes.length }, databaseSlot);
-  if (transaction === null || transaction.isAborted) return;
+  const isForwarded = forwardsFlushAll(client);
+  const bytes = encodeCommand(isForwarded ? args : toFlushPart(args));
+  const id = isForwarded ? COMMAND_ID.FLUSHALL : COMMAND_ID.FLUSHDB;
+  queueForwarded(client, id, { bytes, start: 0, end: bytes.length }, databaseSlot);
+  const reachesAllServers = databaseSlot === SLOT_NONE || client.context.servers.length === 1;
+  if (transaction === null || transaction.isAborted || (isForwarded && reachesAllServers)) return;
   const kept = args.map((arg) => transaction.retain(arg));
   transaction.completeLocally(kept, () => flushOtherDatabases(client, kept));
 }
