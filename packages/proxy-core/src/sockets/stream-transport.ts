@@ -12,8 +12,11 @@ import {
   type TransportHandler,
 } from './transport.ts';
 
+const EMPTY = new Uint8Array(0);
+
 class SocketTransport implements Transport {
   readonly #socket: net.Socket;
+  readonly #reportDrain: () => void;
   #isDropped = false;
   #linger: NodeJS.Timeout | null = null;
 
@@ -23,9 +26,11 @@ class SocketTransport implements Transport {
     socket.on('error', (error) => {
       failure = error;
     });
-    socket.on('drain', () => {
-      if (!this.#isDropped) handler.onDrain();
-    });
+    this.#reportDrain = () => {
+      if (!socket.destroyed && !socket.writableEnded && socket.writableLength === 0)
+        handler.onDrain();
+    };
+    socket.on('drain', this.#reportDrain);
     socket.on('end', () => {
       if (!this.#isDropped) handler.onEnd();
     });
@@ -52,8 +57,12 @@ class SocketTransport implements Transport {
   }
 
   write(bytes: Uint8Array): boolean {
-    this.#socket.write(bytes);
-    return this.#socket.writableLength === 0;
+    const socket = this.#socket;
+    const isBelowMark = socket.write(bytes);
+    if (socket.writableLength === 0) return true;
+    // A stream emits 'drain' only if its queue has reached the high-water mark.
+    if (isBelowMark) socket.write(EMPTY, this.#reportDrain);
+    return false;
   }
 
   pause(): void {
