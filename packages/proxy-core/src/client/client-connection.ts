@@ -264,6 +264,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
 
   onDrain(): void {
     this.#pauseBytes = this.context.options.outputPauseBytes;
+    this.flushJoinedWrites();
     this.resumeBackend();
     this.resumeLargeReply();
     this.flushPushes(false);
@@ -326,6 +327,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     this.flushPushes();
     this.context.loop.output.flush();
     if (this.heldBytes > 0) return;
+    this.flushJoinedWrites();
     this.transport?.end();
     // The socket lingers until the client closes its side, but the rest of the proxy treats the client as gone.
     if (!this.isBacklogged) this.onClose();

@@ -9,10 +9,9 @@ import type { PipelineWindow } from './pipeline-window.ts';
 import type { Backpressure } from '../backend/backpressure.ts';
 import { BACKEND_READ_BYTES, type Slab } from '../sockets/slab.ts';
 import { UNKNOWN_PEER, type Transport } from '../sockets/transport.ts';
+import { WriteJoiner } from './write-joiner.ts';
 
 const MUTED = { OFF: 1, SKIP: 2, CHANGED: 4 } as const;
-/** The memory of a queued write beyond its bytes. It is charged to smaller writes, for which it dominates. */
-const WRITE_OVERHEAD_BYTES = 512;
 
 /** Writes to one client and enforces its output buffer limits. Drops output while replies are turned off. */
 export abstract class ClientSending implements LargeReplyTarget {
@@ -41,8 +40,8 @@ export abstract class ClientSending implements LargeReplyTarget {
   #muted = 0;
   #changed: ChangedReply | null = null;
   #peer = UNKNOWN_PEER;
-  /** The overhead of the writes that were queued since the socket last drained. */
-  #overheadBytes = 0;
+  /** Set from a write that the socket has queued until it drains. */
+  #joiner: WriteJoiner | null = null;
 
   constructor(context: ProxyContext, session: Session) {
     this.context = context;
@@ -92,9 +91,7 @@ export abstract class ClientSending implements LargeReplyTarget {
 
   protected get sendingBytes(): number {
     const queuedBytes = this.transport?.queuedBytes ?? 0;
-    return (
-      (queuedBytes === 0 ? 0 : queuedBytes + this.#overheadBytes) + (this.#large?.leftBytes ?? 0)
-    );
+    return queuedBytes + (this.#joiner?.length ?? 0) + (this.#large?.leftBytes ?? 0);
   }
 
   setReplies(mode: 'on' | 'off' | 'reset'): void {
@@ -145,6 +142,7 @@ export abstract class ClientSending implements LargeReplyTarget {
 
   trySend(bytes: Uint8Array, start: number, end: number): number {
     if (this.#muted !== 0 || this.tap !== null || this.heldBytes > 0 || this.isClosed) return 0;
+    this.#joiner?.flush();
     const sentBytes = this.transport?.tryWrite?.(bytes, start, end) ?? 0;
     this.#countOutput(sentBytes);
     return sentBytes;
@@ -192,13 +190,26 @@ export abstract class ClientSending implements LargeReplyTarget {
     const transport = this.transport;
     if (transport === null || this.isClosed) return true;
     this.#countOutput(bytes.length);
-    if (transport.write(bytes, slab)) return true;
-    if (transport.queuedBytes <= bytes.length) this.#overheadBytes = 0;
-    else if (bytes.length < WRITE_OVERHEAD_BYTES) this.#overheadBytes += WRITE_OVERHEAD_BYTES;
+    if (slab !== null || this.#joiner?.add(bytes) !== true) {
+      this.#joiner?.flush();
+      if (transport.write(bytes, slab)) return true;
+      this.#joinWrites(transport);
+    }
     const waitingBytes = this.sendingBytes;
     this.#updateSharedBudget();
     this.limitOutput(waitingBytes - this.sharedBytes);
     return false;
+  }
+
+  // Cold path: only while the socket is backlogged.
+  #joinWrites(transport: Transport): void {
+    this.#joiner ??= new WriteJoiner(transport);
+  }
+
+  /** Must be called when the socket has drained, and before it is ended. */
+  protected flushJoinedWrites(): void {
+    this.#joiner?.flush();
+    this.#joiner = null;
   }
 
   #countOutput(size: number): void {
