@@ -237,7 +237,10 @@ it.for([
   expect(await countKeys()).toEqual([101, 1]);
 });
 
-it('stops following a source that outgrows the cluster, even a cache', async () => {
+it.for([
+  ['small keys', repeat(1000, "'SETRANGE', '{a}' .. i, 1e4, 'x'")],
+  ['a key that is evicted at once', ['setrange', 'a', '12000000', 'x']],
+] as const)('stops following a cache that outgrows the cluster with %s', async ([, fill]) => {
   const source = await createSource('a', [
     'config',
     'set',
@@ -251,8 +254,7 @@ it('stops following a source that outgrows the cluster, even a cache', async () 
   await limitMemory();
   let growing: Promise<unknown> | undefined;
   const onProgress = ({ type }: ImportEvent): void => {
-    if (type === 'in-sync')
-      growing = client.pipeline([repeat(1000, "'SETRANGE', '{a}' .. i, 1e4, 'x'")]).exec();
+    if (type === 'in-sync') growing = client.pipeline([[...fill]]).exec();
   };
   await expect(importData({ ...admin, source, onConflict: 'skip', onProgress })).rejects.toThrow(
     /^stopped because .* maxmemory/,

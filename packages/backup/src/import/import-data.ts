@@ -172,9 +172,9 @@ export function importData(options: ImportOptions): Promise<ImportReport> {
       else {
         await unlessFull(target, masters, session.follow(signal));
         emit({ type: 'stopping', ...(await createReport()) });
-        await unlessAborted(forceSignal, 'interrupted: the last writes may be missing', () =>
-          session.catchUp(CATCH_UP_TIMEOUT_MS),
-        );
+        const end = (): Promise<void> =>
+          unlessFull(target, masters, session.catchUp(CATCH_UP_TIMEOUT_MS));
+        await unlessAborted(forceSignal, 'interrupted: the last writes may be missing', end);
       }
       // The import is complete, and a cut-over is in effect, even if this fails.
       await updateUnfinished(target, 'SREM', names).catch((error: unknown) =>
@@ -204,6 +204,7 @@ async function unlessFull(
   };
   try {
     await Promise.race([work, addOutcome(watch(), INCOMPLETE_TARGET)]);
+    await addOutcome(guard.check(), INCOMPLETE_TARGET);
   } finally {
     ended.abort();
     guard.close();

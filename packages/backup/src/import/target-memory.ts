@@ -95,24 +95,27 @@ export function checkMemory(masters: readonly MasterMemory[]): void {
 
 /** Notices that masters are about to evict their own keys, because an estimate was too low or the data has grown. */
 export class MemoryGuard {
-  readonly #watched: readonly { client: ImportClient; startBytes: number }[];
+  readonly #watched: readonly { client: ImportClient; start: Master }[];
 
   /** @param masters Their state before the first write. */
   constructor({ access }: TargetServers, masters: readonly Master[]) {
-    this.#watched = masters.filter(canLoseKeys).map(({ address, usedBytes }) => ({
-      client: new ImportClient(address, access, 0),
-      startBytes: usedBytes,
+    this.#watched = masters.filter(canLoseKeys).map((start) => ({
+      client: new ImportClient(start.address, access, 0),
+      start,
     }));
   }
 
   /** @throws AdminError IMPORT */
   async check(): Promise<void> {
-    const checks = this.#watched.map(async ({ client, startBytes }) => {
-      const info = parseInfo(await client.callText('INFO', 'memory'));
-      const { usedBytes, maxBytes } = parseServerUsage(info, null);
-      if (maxBytes === 0 || usedBytes - startBytes <= FREE_SHARE.written * (maxBytes - startBytes))
-        return;
-      const message = `stopped because ${client.address} has reached its maxmemory of ${formatBytes(maxBytes)}, at which it evicts keys. ${ADVICE}`;
+    const checks = this.#watched.map(async ({ client, start }) => {
+      const info = parseInfo(await client.callText('INFO'));
+      const { usedBytes, maxBytes, evictedKeysTotal } = parseServerUsage(info, null);
+      const allowedBytes = FREE_SHARE.written * ((maxBytes || Infinity) - start.usedBytes);
+      // Evicting a large key can bring a master far below its limit again.
+      const evicted = evictedKeysTotal - start.evictedKeysTotal;
+      if (evicted <= 0 && usedBytes - start.usedBytes <= allowedBytes) return;
+      const effect = evicted > 0 ? `and has evicted ${evicted} keys` : 'at which it evicts keys';
+      const message = `stopped because ${client.address} has reached its maxmemory of ${formatBytes(maxBytes)}, ${effect}. ${ADVICE}`;
       throw new AdminError('IMPORT', message);
     });
     await Promise.all(checks);
