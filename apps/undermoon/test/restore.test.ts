@@ -222,6 +222,10 @@ const repeat = (count: number, args: string): string[] => [
 it.for([
   ['compressed values in one slot', () => repeat(100, "'SETRANGE', '{a}' .. i, 1e5, 'x'")],
   ['small elements', () => repeat(200_000, "'ZADD', 'z', i, i")],
+  [
+    'uneven elements',
+    () => repeat(400, "'ZADD', 'z', i, i .. string.rep('x', i > 200 and 6e4 or 1)"),
+  ],
   ['one large value', () => ['set', 'a', randomBytes(9e6).toString('base64')]],
 ] as const)('evicts no key for a file or a server with too much data: %s', async ([, fill]) => {
   const source = await createSource('large', [...fill()], ['select', '1'], ['set', 'small', '1']);
@@ -235,6 +239,23 @@ it.for([
   await importData({ ...options, source, cutOver: true, databases: { 1: 1 } });
   await load(['large.rdb'], { ...options, databases: { 1: 0 } });
   expect(await countKeys()).toEqual([101, 1]);
+});
+
+it('evicts no key for values that only the source stores compactly', async () => {
+  const setting = ['set-max-intset-entries', '5000'];
+  const source = await createSource(
+    'packed',
+    ['config', 'set', ...setting],
+    repeat(3000, "'SADD', 'a', i"),
+    repeat(100, "'COPY', 'a', '{a}' .. i"),
+  );
+  await limitMemory();
+  const options = { ...admin, onConflict: 'skip' } as const;
+  await expect(load(['packed.rdb'], options)).rejects.toThrow('not enough memory');
+  await expect(importData({ ...options, source, cutOver: true })).rejects.toThrow(
+    setting.join(' '),
+  );
+  expect(await countKeys()).toEqual([100, 0]);
 });
 
 it.for([

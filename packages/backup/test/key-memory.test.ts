@@ -20,6 +20,7 @@ it('estimates the memory of an RDB file, and errs on the high side', async () =>
     "'HSET', 'hash', i, 'value'",
     "'SADD', 'set', 'member' .. i",
     "'ZADD', i % 10, i, i",
+    "'ZADD', i, 1, string.rep('x', 70)",
     "'RPUSH', 'list', string.rep('x', 100)",
     "'RPUSH', i, 'item'",
     "'XADD', i % 5, '*', 'field', string.rep('x', 100)",
@@ -31,7 +32,7 @@ it('estimates the memory of an RDB file, and errs on the high side', async () =>
       path.join(server.dataDir, 'dump.rdb'),
       new AbortController().signal,
       (item) => {
-        if (item.type === 'key') estimate += estimateEntry(item.entry);
+        if (item.type === 'key') estimate += estimateEntry(item.entry, new Map());
       },
     );
     const usedBytes = await fetchUsed();

@@ -11,7 +11,7 @@ import { Duplicates } from './duplicates.ts';
 import { resolveWritableTarget } from './import-data.ts';
 import type { CommonImportOptions } from './import-options.ts';
 import { checkTargetOwners } from './import-session.ts';
-import { estimateEntry } from './key-memory.ts';
+import { estimateEntry, fetchEncodings } from './key-memory.ts';
 import { addOutcome, describeRetry, NOTHING_WRITTEN } from './outcome.ts';
 import { checkDatabases, checkLibraries } from './preflight.ts';
 import type { CheckedFile } from './rdb-files.ts';
@@ -123,6 +123,7 @@ export async function planLoad(context: Context, options: LoadOptions): Promise<
     onConflict,
     signal: context.signal,
     clock: await fetchTargetClock(target),
+    encodings: await fetchEncodings(target.nodes[0]?.address ?? '', target.access),
     duplicates: files.length > 1 || options.databases !== undefined ? new Duplicates() : null,
     rejected: options.skipUnsupported === true ? new Map() : null,
   };
@@ -194,7 +195,7 @@ async function runDry(
     masters.map((one) => [one.address, (one.maxBytes || Infinity) - one.usedBytes]),
   );
   const onKey = (key: RoutedKey): boolean => {
-    const { slot, bytes, memoryBytes, client } = describeKey(key, memory);
+    const { slot, bytes, memoryBytes, client } = describeKey(key, load, memory);
     bySlot[slot] = (bySlot[slot] ?? 0) + memoryBytes;
     // A server evicts keys to make room for its query buffer, which it can allocate at twice the size.
     const fits = bytes <= SMALL_VALUE_BYTES || 2 * bytes <= (free.get(client.address) ?? 0);
@@ -265,7 +266,11 @@ interface ProbedKey extends ClientKey, Omit<RoutedKey, 'item'> {
   readonly hasExpiringFields: boolean;
 }
 
-function describeKey({ item, slot, client }: RoutedKey, memory?: MemoryEstimate): ProbedKey {
+function describeKey(
+  { item, slot, client }: RoutedKey,
+  { encodings }: Load,
+  memory?: MemoryEstimate,
+): ProbedKey {
   const { database, key } = item;
   if (!('entry' in item)) {
     const bytes = key.length + item.payload.length;
@@ -273,7 +278,8 @@ function describeKey({ item, slot, client }: RoutedKey, memory?: MemoryEstimate)
   }
   const { type, expiresAt, kind, typeSince, valueStart, valueEnd } = item.entry;
   const bytes = key.length + valueEnd - valueStart;
-  const memoryBytes = memory?.estimate(type, bytes, expiresAt !== -1) ?? estimateEntry(item.entry);
+  const memoryBytes =
+    memory?.estimate(type, bytes, expiresAt !== -1) ?? estimateEntry(item.entry, encodings);
   const hasExpiringFields = kind === 'hash' && typeSince > RDB_VERSION_WITHOUT_FIELD_EXPIRY;
   return { database, key, slot, client, bytes, memoryBytes, expiresAt, hasExpiringFields };
 }
@@ -286,7 +292,7 @@ async function probeKeys(
   memory?: MemoryEstimate,
 ): Promise<void> {
   const batch: ProbedKey[] = [];
-  const onKey = (key: RoutedKey): void => void batch.push(describeKey(key, memory));
+  const onKey = (key: RoutedKey): void => void batch.push(describeKey(key, load, memory));
   const onBatch = async (): Promise<void> => {
     const byClient = groupBy(batch.splice(0), ({ client }) => client);
     const sent = [...byClient].map(async ([client, keys]) => {

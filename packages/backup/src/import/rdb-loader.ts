@@ -21,6 +21,7 @@ import { fetchDumpFormat, type ImportClient } from './import-client.ts';
 import type { ConflictPolicy } from './import-options.ts';
 import type { ImportTarget } from './import-session.ts';
 import { getSlotRanges } from './import-source.ts';
+import type { Encodings } from './key-memory.ts';
 import {
   copyValue,
   hasExpired,
@@ -52,6 +53,7 @@ export interface Load {
   readonly onConflict: ConflictPolicy;
   readonly signal: AbortSignal;
   readonly clock: TargetClock;
+  readonly encodings: Encodings;
   /** The dry run fills it, so that the next pass knows each key's first source. `null` if there is only one source. */
   readonly duplicates: Duplicates | null;
   /**

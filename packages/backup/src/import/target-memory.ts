@@ -60,7 +60,11 @@ export function projectMemory(master: Master, dataBytes: number, sentBytes: numb
   return { address, slots, keyCount, usedBytes, addedBytes, maxBytes, systemBytes, evictionPolicy };
 }
 
-function canLoseKeys({ keyCount, maxBytes, evictionPolicy }: Master | MasterMemory): boolean {
+export function canLoseKeys({
+  keyCount,
+  maxBytes,
+  evictionPolicy,
+}: Master | MasterMemory): boolean {
   return keyCount > 0 && maxBytes > 0 && evictionPolicy !== 'noeviction';
 }
 

@@ -31,7 +31,6 @@ interface SizeClass {
 }
 
 const SAMPLES_PER_CLASS = 16;
-const ELEMENTS_SAMPLED = '64';
 /** About what an empty key takes. */
 const KEY_BYTES = 50;
 /** MEMORY USAGE leaves out a key's bucket in the hash table, and its entry in the table of expiry times. */
@@ -75,7 +74,7 @@ export class KeyStats {
     for (const { key, weight, sizeClass } of this.#samples.splice(0)) {
       const name = Buffer.from(key.key, 'latin1');
       await server.call('SELECT', `${toServerDatabase(key.database)}`);
-      const bytes = await server.callInteger('MEMORY', 'USAGE', name, 'SAMPLES', ELEMENTS_SAMPLED);
+      const bytes = await server.callInteger('MEMORY', 'USAGE', name, 'SAMPLES', '0');
       if (bytes === null) continue;
       sizeClass.sampleWeight += weight;
       sizeClass.sampleMemory += bytes;

@@ -2,11 +2,20 @@ import { Buffer } from 'node:buffer';
 import { Crc64 } from './crc64.ts';
 import type { RdbType, ValueKind } from './rdb-format.ts';
 import { lengthBytes, LZF, readLength, SPECIAL } from './rdb-length.ts';
-import { RdbString } from './rdb-string.ts';
+import { copyString, RdbString } from './rdb-string.ts';
 import { ValueWalker } from './value-walker.ts';
 
 /** A DUMP payload ends with a 2-byte RDB version and an 8-byte checksum. */
 const FOOTER_BYTES = 10;
+/** Where the header of a packed value has its number of strings, by RDB type. */
+const COUNT_FIELDS: Readonly<Record<number, { at: number; size: number }>> = {
+  11: { at: 4, size: 4 },
+  12: { at: 8, size: 2 },
+  13: { at: 8, size: 2 },
+  16: { at: 4, size: 2 },
+  17: { at: 4, size: 2 },
+  20: { at: 4, size: 2 },
+};
 const VERSION_BYTES = 2;
 
 /** Up to this size, a loop copies faster than `copy`. */
@@ -80,7 +89,7 @@ export class RdbEntry {
 
   /**
    * Reports the uncompressed and the encoded size of each string of a whole value, such as a member or a listpack.
-   * Strings of modules and arrays are not reported. Throws `RangeError` for a part of a value.
+   * Throws `RangeError` for a part of a value.
    */
   // Cold path: only the plan of an import measures values.
   measureStrings(onString: (bytes: number, encodedBytes: number) => void): void {
@@ -96,6 +105,17 @@ export class RdbEntry {
     });
     walker.begin(this.#steps);
     walker.walk(bytes, this.valueStart, this.valueEnd);
+  }
+
+  /** Reads the number of strings from the header of a whole intset, ziplist or listpack value. Returns 0 for others. */
+  // Cold path: only the plan of an import measures values.
+  countPackedStrings(): number {
+    const field = COUNT_FIELDS[this.type];
+    if (field === undefined) return 0;
+    const packed = copyString(this.valueBytes, this.valueStart);
+    return packed === null || packed.length < field.at + field.size
+      ? 0
+      : packed.readUIntLE(field.at, field.size);
   }
 
   /** The size of the payload that `dump` returns. */

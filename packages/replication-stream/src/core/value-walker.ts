@@ -69,7 +69,6 @@ export class ValueWalker {
         case string:
           // The first byte of a short string is its length.
           next = at < end && bytes[at]! < 0x40 ? at + 1 + bytes[at]! : stringEnd(bytes, at, end);
-          this.#onString?.(at, next);
           break;
         case again:
           if (--left > 0) {
@@ -119,9 +118,18 @@ export class ValueWalker {
         this.at = at;
         return next;
       }
+      if (this.#onString !== null) this.#reportString(steps[step]!, bytes[at]!, at, next);
       at = next;
       step = following;
     }
+  }
+
+  #reportString(step: number, tag: number, at: number, end: number): void {
+    if (step === string) this.#onString?.(at, end);
+    else if (
+      step === arrayValue ? tag === ELEMENT_STRING : step === moduleFields && tag === FIELD_STRING
+    )
+      this.#onString?.(at + 1, end);
   }
 }
 
