@@ -95,8 +95,25 @@ it('a flush leaves no default point only if it has emptied everything selected',
     { databases: { 0: 3000, 2: 1 }, flushCount: 1 },
   );
   for (const databases of [undefined, [0], [0, 2]])
-    expect(await selectPoint(archive, { databases })).toMatchObject({ time: 2000, warnings: [] });
+    expect(await selectPoint(archive, { databases })).toMatchObject({ time: 2000, breaks: [] });
+  expect((await selectPoint(archive, {})).warnings.join()).toContain('flush of database 2');
   await expect(selectPoint(archive, { databases: [2] })).rejects.toThrow('flush of database 2');
+});
+
+it('a few new keys do not hide a FLUSHALL, and a small database does not prolong it', async () => {
+  const select = async (databases: MasterState['databases']): Promise<unknown> => {
+    const flushed = [{}, databases].map((keys) => ({ databases: keys, flushCount: 2 }));
+    return selectPoint(await archiveRounds({ databases: { 0: 1000, 1: 1 } }, ...flushed), {});
+  };
+  await expect(select({ 0: 1, 1: 1, 2: 1 })).rejects.toMatchObject({ code: 'BREAK' });
+  expect(await select({ 0: 900 })).toMatchObject({ time: 3000 });
+});
+
+it('a lost history matters only for the selected slots', async () => {
+  // Database 8 is in slot 14171.
+  const archive = await archiveRounds({}, { ...NEW, keys: 0, slots: [[0, 8191]] });
+  await expect(selectPoint(archive, { databases: [0] })).rejects.toMatchObject({ code: 'BREAK' });
+  expect(await selectPoint(archive, { databases: [8] })).toMatchObject({ time: 2000 });
 });
 
 it('the key counts keep the points around a loss, through later noise', () => {

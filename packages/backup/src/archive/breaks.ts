@@ -25,6 +25,8 @@ export interface Break {
   readonly slots: SlotRanges;
   /** Set for a flush. The numbers of keys are then those of this database. */
   readonly database?: number;
+  /** True if all of the shard's databases were emptied in that round. */
+  readonly isFlushAll?: boolean;
   /** The round in which it was seen. */
   readonly sequence: number;
   readonly time: number;
@@ -106,7 +108,7 @@ export function describeBreak(one: Break): string {
 }
 
 /** INFO does not say which database was flushed, and clients can write to it again before the next round. */
-const isEmptied = (keysBefore: number, keys: number): boolean => keys < keysBefore / 2;
+export const isEmptied = (keysBefore: number, keys: number): boolean => keys < keysBefore / 2;
 
 function isOpen({ shard, database, sequence, keysBefore }: Break, round: Round): boolean {
   const ageMs = round.sequence - sequence;
@@ -117,18 +119,19 @@ function isOpen({ shard, database, sequence, keysBefore }: Break, round: Round):
   return ageMs < OPEN_MS.min || (master?.keys ?? 0) < REFILLED * keysBefore;
 }
 
-type Loss = Pick<Break, 'kind' | 'database' | 'keysBefore' | 'keysAfter'>;
+type Loss = Pick<Break, 'kind' | 'database' | 'isFlushAll' | 'keysBefore' | 'keysAfter'>;
 
 function findLosses(before: MasterState, now: MasterState, elapsedMs: number): Loss[] {
   if (before.keys > 0 && hasLostHistory(before, now, elapsedMs))
     return [{ kind: 'restarted', keysBefore: before.keys, keysAfter: now.keys }];
   if (now.runId !== before.runId || now.flushCount <= before.flushCount) return [];
-  return Object.entries(before.databases).flatMap(([name, keysBefore]) => {
+  const all = Object.entries(before.databases).map(([name, keysBefore]) => {
     const database = Number(name);
-    const keysAfter = now.databases[database] ?? 0;
-    if (!isEmptied(keysBefore, keysAfter)) return [];
-    return { kind: 'flushed', database, keysBefore, keysAfter };
+    return { database, keysBefore, keysAfter: now.databases[database] ?? 0 };
   });
+  const emptied = all.filter(({ keysBefore, keysAfter }) => isEmptied(keysBefore, keysAfter));
+  const isFlushAll = emptied.length === all.length;
+  return emptied.map((one) => ({ ...one, kind: 'flushed', isFlushAll }));
 }
 
 function hasLostHistory(before: MasterState, now: MasterState, elapsedMs: number): boolean {

@@ -2,9 +2,10 @@ import { formatDuration } from '@undermoon/runtime';
 import { formatRanges, intersectRanges, subtractRanges, type SlotRanges } from '@undermoon/slots';
 
 import { BackupError } from '../errors.ts';
+import { KeyFilter, type KeyFilterOptions } from '../restore/key-filter.ts';
 import { CLOCK_SKEW_MAX_MS, formatTime, toTime } from '../time.ts';
 import { ignoreUnreadable, type Archive } from './archive.ts';
-import { describeBreak, type Break } from './breaks.ts';
+import { describeBreak, isEmptied, type Break } from './breaks.ts';
 import { getMasterOffset, parseIndexName, type IndexEntry, type Mark } from './layout.ts';
 import { findLostIndexes, listChainStarts } from './lost-indexes.ts';
 import { ALL_SLOTS, findMissingSlots, listRounds, GAP_MS } from './periods.ts';
@@ -48,9 +49,6 @@ export interface Selection extends Pick<Mark, 'sequence' | 'time' | 'config'> {
   readonly warnings: readonly string[];
 }
 
-/** The selected databases and shards. Default: all. */
-type Scope = Partial<Record<'databases' | 'shards', readonly number[] | undefined>>;
-
 /** Marks, and the breaks that were open when they were stored. */
 interface FoundMarks {
   readonly marks: readonly Mark[];
@@ -60,7 +58,7 @@ interface FoundMarks {
 /** @throws BackupError INVALID_ARGUMENT, NOT_COVERED, BREAK, STALE, or an error of `Archive.read` */
 export async function selectPoint(
   archive: Archive,
-  options: PointOptions & Scope,
+  options: PointOptions & KeyFilterOptions,
 ): Promise<Selection> {
   const at = options.at === undefined ? null : toTime(options.at, 'at');
   const selection = await select(archive, at, options.allowStale === true, options);
@@ -103,7 +101,7 @@ async function select(
   archive: Archive,
   at: number | null,
   canMix: boolean,
-  scope: Scope = {},
+  scope: KeyFilterOptions = {},
 ): Promise<Selection> {
   const entries = await archive.listIndexes();
   const full = entries.filter(({ isFull }) => isFull);
@@ -134,7 +132,7 @@ async function select(
     ({ sequence: seenAt, lastPointTime }) =>
       seenAt <= sequence && lastPointTime !== null && full.some(({ first }) => first < seenAt),
   );
-  const breaks = selectBreaks(open, marks, scope);
+  const [breaks, flushes] = selectBreaks(open, marks, new KeyFilter(scope));
   const isMixed = marks.some((mark) => mark.sequence !== sequence);
   const selection = { sequence, time, config, marks, isMixed, newer, breaks };
   const isAmbiguous = full.some(
@@ -145,23 +143,34 @@ async function select(
   const ambiguity = `the servers' clocks were set back, so ${formatTime(at ?? 0)} occurred more than once. "undermoon backup list" shows the periods in their true order`;
   return {
     ...selection,
-    warnings: [...losses, ...listWarnings(selection), ...(isAmbiguous ? [ambiguity] : [])],
+    warnings: [
+      ...losses,
+      ...flushes,
+      ...listWarnings(selection),
+      ...(isAmbiguous ? [ambiguity] : []),
+    ],
   };
 }
 
-/** Flushes count only if they have emptied everything selected. Otherwise, going back would lose other data. */
-function selectBreaks(all: readonly Break[], marks: readonly Mark[], scope: Scope): Break[] {
-  const isSelected = (shard: number, database?: number): boolean =>
-    database === undefined ||
-    (scope.shards?.includes(shard) !== false && scope.databases?.includes(database) !== false);
-  const breaks = all.filter(({ shard, database }) => isSelected(shard, database));
-  const isAllFlushed = marks.every(({ shard, keys }) =>
-    Object.keys(keys)
-      .map(Number)
-      .filter((database) => isSelected(shard, database))
-      .every((database) => breaks.some((one) => one.shard === shard && one.database === database)),
-  );
-  return breaks.filter(({ kind }) => kind === 'restarted' || isAllFlushed);
+/** Flushes only get warnings unless they have emptied everything selected, because going back would lose other data. */
+function selectBreaks(open: Break[], all: Mark[], filter: KeyFilter): [Break[], string[]] {
+  const isIn = ({ slots }: Mark, one: Break): boolean =>
+    intersectRanges(intersectRanges(slots, filter.slots), one.slots).length > 0 &&
+    (one.database === undefined || filter.hasDatabase(one.database));
+  const marks = all.filter(({ shard }) => filter.hasShard(shard));
+  const breaks = open.filter((one) => marks.some((mark) => isIn(mark, one)));
+  const isFlushed = (mark: Mark): boolean => {
+    const own = breaks.filter((one) => isIn(mark, one));
+    const counts = Object.entries(mark.keys).filter(([name]) => filter.hasDatabase(Number(name)));
+    const keys = counts.reduce((sum, [, count]) => sum + count, 0);
+    if (own.some((one) => one.isFlushAll === true && isEmptied(one.keysBefore, keys))) return true;
+    return counts.every(([name]) => own.some(({ database }) => database === Number(name)));
+  };
+  if (marks.every(isFlushed)) return [breaks, []];
+  const warnings = breaks
+    .filter(({ kind }) => kind === 'flushed')
+    .map((one) => `${describeBreak(one)}. If that was a mistake, see "undermoon backup log"`);
+  return [breaks.filter(({ kind }) => kind === 'restarted'), warnings];
 }
 
 /** The sequences of archivers that run at once agree only roughly, so their offsets decide. */
