@@ -465,12 +465,12 @@ it('undoes deletions as the guide says, and names the keys that it does not brin
   expect(restored.stdout).toMatch(/over time.*Z +200\n.*Z +0 +after this point/s);
   expect(await read()).toEqual(expected);
 
-  await db0!.del(carts.slice(1));
-  const skipping = await run(restore);
-  expect([skipping.code, skipping.stderr]).toEqual([
-    3,
-    expect.stringMatching(/skips 1 key.*"cart:0"/),
-  ]);
+  const at = /(\S+Z) +200\n/.exec(restored.stdout)![1]!;
+  for (const line of [restore, restore.replace(/--before \S+/, `--at ${at}`)]) {
+    await db0!.del(carts.slice(1));
+    const { code, stderr } = await run(line);
+    expect([code, stderr]).toEqual([3, expect.stringMatching(/skips 1 key.*"cart:0"/)]);
+  }
   await db0!.del(carts);
   const onPlan = async (): Promise<void> => void (await db0!.rpush('cart:7', 'new'));
   const late = await restoreBackup({ ...options, engine, before, onConflict: 'skip', onPlan });

@@ -151,7 +151,7 @@ export const BACKUP_COMMANDS: readonly Command[] = [
     details:
       'The cluster must be empty unless you pass --on-conflict. A restore never deletes keys.\n' +
       'It prints a plan first, and asks before it overwrites keys or changes existing users.\n' +
-      `${LEFT_OUT_DETAILS}\nSo are the keys that a restore with --before skips.\nIf the result differs from the plan, the exit code is 4.`,
+      `${LEFT_OUT_DETAILS}\nSo are the keys that an undo skips (--before, or --at with a filter).\nIf the result differs from the plan, the exit code is 4.`,
     flags: [
       ...SELECTION_FLAGS,
       { name: 'on-conflict', value: 'policy', doc: '"skip" or "replace" the keys that exist' },

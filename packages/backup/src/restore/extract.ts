@@ -50,7 +50,8 @@ export interface ExtractReport {
   readonly expiredKeys: number;
   /**
    * The writes and values of the selected keys that are missing: commands that the replay rejected, as a replica would,
-   * values that cannot be restored, and keys that a restore with `before` skips. If it is not empty, the result is incomplete.
+   * values that cannot be restored, and keys that an undo skips (`before`, or `at` with a filter).
+   * If it is not empty, the result is incomplete.
    */
   readonly leftOut: readonly LeftOut[];
 }

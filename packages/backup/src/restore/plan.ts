@@ -74,7 +74,7 @@ interface RestoreInputs extends ExportInputs, Pick<RestorePlan, 'settings' | 'ri
   readonly preview: LoadPlan;
 }
 
-interface PlanOptions extends Pick<ExtractOptions, 'allowEmpty'> {
+interface PlanOptions extends Pick<ExtractOptions, 'allowEmpty' | 'at'> {
   readonly onConflict?: string | undefined;
   readonly force?: boolean | undefined;
 }
@@ -118,9 +118,12 @@ export function createRestorePlan(inputs: RestoreInputs, options: PlanOptions): 
   });
   const keys = sumKeys(databases, 'keys');
   const report = { ...extracted, keys, leftOut: [...extracted.leftOut, ...preview.rejected] };
-  if (report.before !== null && sumKeys(databases, 'skippedKeys') > 0) {
-    const message = `the undo skips ${formatKeys(preview.existing.count)} that the cluster has: ${preview.existing.format()}. To overwrite their current values, pass --on-conflict replace`;
-    report.leftOut.push({ database: null, key: null, command: null, message });
+  if ((report.before ?? options.at) !== undefined && sumKeys(databases, 'skippedKeys') > 0) {
+    const message = `the restore skips ${formatKeys(preview.existing.count)} that the cluster has: ${preview.existing.format()}. To overwrite their current values, pass --on-conflict replace`;
+    // This is also how a failed restore of everything is repeated, which must be able to succeed.
+    if (report.before === null && inputs.point.keys.isUnfiltered)
+      report.warnings = [...report.warnings, message];
+    else report.leftOut.push({ database: null, key: null, command: null, message });
   }
   const masters = preview.masters.map((master) => applySettings(master, settings));
   const blockers = [

@@ -82,10 +82,12 @@ interface SelectionParts {
 /** The keys that a restore or an export takes from its replays. */
 export class KeySelection {
   readonly hasFunctions: boolean;
+  readonly isUnfiltered: boolean;
   readonly #parts: SelectionParts;
 
   constructor(parts: SelectionParts) {
     this.#parts = parts;
+    this.isUnfiltered = parts.isUnfiltered;
     this.hasFunctions = parts.touched?.hasFunctions ?? parts.isUnfiltered;
   }
 
@@ -109,7 +111,7 @@ export class KeySelection {
 
   /** Like `has`, for a key that a replay has found. */
   take(database: number, bytes: Buffer, start: number, end: number): boolean {
-    if (this.#parts.isUnfiltered) return true;
+    if (this.isUnfiltered) return true;
     const key = bytes.subarray(start, end);
     this.#parts.touched?.created.delete(database, key);
     return this.has(database, key);
