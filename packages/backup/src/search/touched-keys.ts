@@ -29,9 +29,8 @@ export class KeySet {
     if (names?.delete(formatName(database, key)) === true) this.size -= 1;
   }
 
-  *list(slots?: SlotRanges): Generator<ClientKey> {
-    for (const [slot, names] of this.#bySlot) {
-      if (slots !== undefined && !hasSlot(slots, slot)) continue;
+  *list(): Generator<ClientKey> {
+    for (const names of this.#bySlot.values()) {
       for (const name of names)
         yield { database: Number.parseInt(name, 10), key: name.slice(name.indexOf(' ') + 1) };
     }

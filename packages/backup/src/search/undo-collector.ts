@@ -1,4 +1,4 @@
-import { Buffer } from 'node:buffer';
+import type { Buffer } from 'node:buffer';
 
 import {
   databaseKeySlot,
@@ -75,10 +75,6 @@ export class UndoCollector {
     const { database, slots: owned } = found.write;
     const slot = getDatabaseSlot(database ?? 0);
     const slots: SlotRanges = database === null || database === 0 ? owned : [[slot, slot]];
-    for (const other of this.#others.list(slots)) {
-      if (other.database === (database ?? other.database))
-        this.#outdated.add(other.database, Buffer.from(other.key, 'latin1'));
-    }
     this.touched.addFlush(database, slots);
     this.stops.addRanges(found, slots);
   }
