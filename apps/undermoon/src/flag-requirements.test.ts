@@ -15,6 +15,11 @@ test.each([
   ['hotkeys --backend-tls', '--proxy a:1', '--backend-tls'],
   ['cluster scale --detach', '--dry-run', '--detach'],
   ['proxy failover a:1', '--yes', '--yes'],
+  ['backup restore a demo --yes', '--dry-run', '--yes'],
+  ['backup verify a', '--temp-dir b', '--temp-dir'],
+  ['backup export a a.rdb --temp-dir b', '--scratch c', '--temp-dir'],
+  ['import redis://a redis://b --on-duplicate first --speed 1', '--verify', '--speed'],
+  ['import demo redis://a --force --verify --cut-over', '--on-duplicate first', '--on-duplicate'],
   ['status --tls-ca-file ca', '--tls-mode disabled', '--tls-ca-file'],
 ])('warns about "%s" only with %s', async (line, more, flag) => {
   expect(await check(line)).toEqual([]);

@@ -25,6 +25,21 @@ const REQUIREMENTS: readonly FlagRequirement[] = [
     ...excludeFlag('proxy'),
   },
   { commands: ['cluster balance', 'proxy failover'], names: ['yes'], ...requireFlag('force') },
+  { commands: ['backup restore'], names: ['yes'], ...excludeFlag('dry-run') },
+  { commands: ['backup verify'], names: ['temp-dir', 'backend-tls'], ...requireFlag('replay') },
+  { commands: ['backup export', 'backup verify'], names: ['temp-dir'], ...excludeFlag('scratch') },
+  {
+    commands: ['import'],
+    names: ['speed', 'force'],
+    isMet: (line) => !line.has('verify') || line.has('cut-over'),
+    otherwise: 'with --verify, which imports nothing without --cut-over',
+  },
+  {
+    commands: ['import'],
+    names: ['on-duplicate'],
+    isMet: mayMergeKeys,
+    otherwise: 'with one source and no --db. For keys that the cluster has, pass --on-conflict',
+  },
   { names: ['detach', 'service'], ...excludeFlag('dry-run') },
   {
     names: ['tls-ca-file', 'tls-cert-file', 'tls-key-file', 'tls-server-name'],
@@ -55,6 +70,12 @@ function requireFlag(flag: string): Omit<FlagRequirement, 'names'> {
 
 function excludeFlag(flag: string): Omit<FlagRequirement, 'names'> {
   return { isMet: (line) => !line.has(flag), otherwise: `with --${flag}` };
+}
+
+/** A source that is neither a URL nor an RDB file can be a directory of files. */
+function mayMergeKeys(line: Invocation): boolean {
+  const sources = line.args.slice(line.command.omitsCluster?.(line.args) === true ? 0 : 1);
+  return line.has('db') || sources.length > 1 || !/:\/\/|\.rdb$/.test(sources.join());
 }
 
 /** `--backend-tls` and the scheme of a URL turn TLS on whatever the mode is. */
