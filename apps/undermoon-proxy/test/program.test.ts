@@ -70,7 +70,7 @@ describe('undermoon-proxy', () => {
     await using redis = await startRedis();
     const url = `redis://${redis.address}`;
     const plugins = ['--cache-keys', 'a*', '--audit-log-path', '-', '--audit-log-match', '@write'];
-    const args = ['--address', '127.0.0.1:0', '--upstream', url, ...plugins];
+    const args = ['--address', '127.0.0.1:0', '--upstream', url, '--databases', '1', ...plugins];
     await using program = startProgram(CLI, args, { env: { UNDERMOON_MIRROR_URL: `${url}/5` } });
     expect(await ask(await program.firstLine, 'INCR a')).toBe(':1\r\n');
     program.kill('SIGTERM');

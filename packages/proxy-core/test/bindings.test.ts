@@ -249,7 +249,9 @@ describe('one proxy', () => {
     expect(replies[1]).toBe('1');
     expect(countConnections(proxy)).toBeLessThan(12);
     // Idle ones make room soon.
-    await expect.poll(() => query(client, 'SET a 1'), PATIENT).toBe('OK');
+    await expect
+      .poll(() => pipeline(client, 'SELECT 15', 'SET a 1'), PATIENT)
+      .toEqual(['OK', 'OK']);
   });
 
   test('an outdated mirror is deleted only after its script has finished', async () => {

@@ -14,7 +14,13 @@ const redis8 = findRedis8();
 async function connectThroughProxy(redis: RedisServer, login = '') {
   const upstream = `redis://${login}${redis.address}`;
   // Each connection learns separately whether the server rejects MULTI, and a client may move between them.
-  const options = { address: '127.0.0.1:0', upstream, backendConnNum: 1, backendConnNumLarge: 1 };
+  const options = {
+    address: '127.0.0.1:0',
+    protectedMode: false,
+    upstream,
+    backendConnNum: 1,
+    backendConnNumLarge: 1,
+  };
   const proxy = await createProxyServer(options).listen();
   onTestFinished(() => proxy.close({ drainTimeoutMs: 0 }));
   const client = await connect(proxy.address);
