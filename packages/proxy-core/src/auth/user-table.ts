@@ -51,12 +51,13 @@ export class UserTable {
 
   /** Returns a user, or `null` if there is none. `default` always exists, and system users never do. */
   get(name: string): ProxyUser | null {
-    return this.#users.get(name) ?? (this.isConfigured(name) ? this.#getConfigured(name) : null);
+    const isConfigured = name === DEFAULT_USER || name === this.#login?.username;
+    return this.#users.get(name) ?? (isConfigured ? this.#getConfigured(name) : null);
   }
 
-  /** Checks whether the settings define a user. It exists without being installed, so it cannot be deleted. */
-  isConfigured(name: string): boolean {
-    return name === DEFAULT_USER || name === this.#login?.username;
+  /** True if clients log in as a user of the upstream other than `default`. */
+  get hasUpstreamUser(): boolean {
+    return this.#login !== null && this.#login.username !== DEFAULT_USER;
   }
 
   /** Returns all users, including the effective default user, sorted by name. */

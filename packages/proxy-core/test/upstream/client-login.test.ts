@@ -35,14 +35,13 @@ test.each([
   }
 });
 
-test('keeps the password of the upstream user when its rules change', async () => {
+test('does not let a user of the upstream open the proxy', async () => {
   const redis = await useProtectedRedis();
   const send = await useClient(await useProxy({ upstream: `redis://app:token@${redis.address}` }));
   await send('AUTH', 'app', 'token');
-  expect(await send('ACL', 'SETUSER', 'app', '-flushall')).toBe('OK');
-  expect(await send('ACL', 'DELUSER', 'app')).toBe("-ERR The 'app' user cannot be removed");
-  expect(await send('AUTH', 'app', 'token')).toBe('OK');
-  expect(await send('FLUSHALL')).toMatch(/^-NOPERM/);
+  expect(await send('ACL', 'SETUSER', 'default', 'nopass')).toMatch(/^-NOPERM .*own password/);
+  await send('RESET');
+  expect(await send('GET', 'a')).toMatch(/^-NOAUTH/);
 });
 
 test('serves anyone with protected mode off', async () => {
