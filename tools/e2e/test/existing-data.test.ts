@@ -316,3 +316,22 @@ test.each([
     await replace(spare, second);
   },
 );
+
+test('finds the keys of a server that denies INFO or is still loading', SLOW, async () => {
+  const [site, host] = await Promise.all([startSite(), startHost()]);
+  const run = (...command: string[]) => queryText(host.server.address, ...command);
+  await write(host.server, 3);
+  await run('ACL', 'SETUSER', 'default', '-info');
+  await expect(site.add(host)).rejects.toThrow('has 1 key of unknown origin');
+
+  await using source = await startRedis({ args: ['--repl-diskless-sync-delay', '0'] });
+  const fill = "for i = 1, 99999 do redis.call('SET', i, i) end return 0";
+  await queryText(source.address, 'EVAL', fill, '0');
+  await run('CONFIG', 'SET', 'key-load-delay', '300');
+  await run('CONFIG', 'SET', 'loading-process-events-interval-bytes', '1024');
+  await run('REPLICAOF', source.host, `${source.port}`);
+  await expect.poll(() => run('DBSIZE').catch(String), POLL).toContain('LOADING');
+  await expect(site.add(host)).rejects.toThrow('still loading');
+  await run('ACL', 'SETUSER', 'default', '+info');
+  await expect(site.add(host, true)).rejects.toThrow('still loading');
+});

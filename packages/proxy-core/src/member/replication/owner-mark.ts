@@ -19,6 +19,8 @@ export const OWNER_KEY = 'undermoon:owner';
 /** Its value is the cluster that the server is joining. See server-reset.ts. */
 export const RESET_KEY = 'undermoon:reset';
 const OWN_KEYS = [OWNER_KEY, RESET_KEY, COMMIT_KEY, RECORD_KEY];
+/** Kvrocks accepts any index in SELECT. */
+const DATABASES_MAX = 1024;
 
 /** Figures that never rise on a server that nobody uses. */
 type Counts = readonly [keys: number, libraries: number, flushCalls: number];
@@ -46,7 +48,7 @@ export async function readInventory(
   client: RedisControlClient,
 ): Promise<Inventory | 'loading' | 'unknown'> {
   const reply = await client.request(['INFO', 'all']);
-  if (!isConclusive(reply)) return 'unknown';
+  if (!reply.ok) return isRejected(reply) ? countWithoutInfo(client) : 'unknown';
   const text = toText(reply);
   const info = parseInfo(text);
   if (info.get('loading') === '1') return 'loading';
@@ -71,6 +73,27 @@ export async function readInventory(
   const flushCalls = readNumber('cmdstat_flushall') + readNumber('cmdstat_flushdb');
   const counts = [keyCount, readNumber('number_of_libraries'), flushCalls] as const;
   return { runId, history: parseHistory(text), counts, mark };
+}
+
+async function countWithoutInfo(client: RedisControlClient): ReturnType<typeof readInventory> {
+  let keyCount = 0;
+  for (let database = 0; database < DATABASES_MAX; database++) {
+    const [selected, size] = await Promise.all([
+      client.request(['SELECT', `${database}`]),
+      client.request(['DBSIZE']),
+      client.request(['SELECT', '0']),
+    ]);
+    if (!size.ok) return size.message.startsWith('LOADING') ? 'loading' : 'unknown';
+    if (!selected.ok) {
+      if (!selected.message.startsWith('ERR DB index')) break;
+      const libraries = await client.request(['FUNCTION', 'LIST']);
+      if (!isConclusive(libraries)) break;
+      const libraryCount = libraries.ok ? getReplyItems(libraries.value).length : 0;
+      return { runId: null, history: null, counts: [keyCount, libraryCount, 0], mark: null };
+    }
+    keyCount += Number(toText(size));
+  }
+  return 'unknown';
 }
 
 /** Stores or deletes the mark, unless `mayWrite` objects at the last moment. Resolves to false if it is still due. */
