@@ -335,3 +335,16 @@ test('finds the keys of a server that denies INFO or is still loading', SLOW, as
   await run('ACL', 'SETUSER', 'default', '+info');
   await expect(site.add(host, true)).rejects.toThrow('still loading');
 });
+
+test('erases neither the replicas nor the master of a foreign server', SLOW, async () => {
+  const [site, master, replica] = await Promise.all([startSite(), startHost(), startHost()]);
+  await write(master.server);
+  await queryText(master.server.address, 'CONFIG', 'SET', 'repl-diskless-sync-delay', '0');
+  await queryText(replica.server.address, 'REPLICAOF', '127.0.0.1', `${master.server.port}`);
+  await expect.poll(() => isKept(replica.server), POLL).toBe(true);
+  await expect(site.add(master, true)).rejects.toThrow('REPLICAOF NO ONE');
+  await expect(site.add(replica)).rejects.toMatchObject(NOT_EMPTY);
+  await site.add(replica, true);
+  expect(await isKept(master.server)).toBe(true);
+  await site.add(master, true);
+});

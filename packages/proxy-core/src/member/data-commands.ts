@@ -7,6 +7,7 @@ import {
   type NodeAddress,
   parseNodeAddress,
 } from '@undermoon/cluster-meta';
+import { getReplyText } from '@undermoon/resp';
 import type { RedisControlClient } from '@undermoon/resp/node';
 import { decodeArg, writeError } from '../control/command-args.ts';
 import type { ControlCall } from '../control/control-state.ts';
@@ -62,6 +63,10 @@ async function erase(
   const data = await inspect(state, server, client);
   if (data === undefined) return null;
   if (data.kind === 'loading' || data.kind === 'unknown') return describeExistingData(data);
+  const info = await client.request(['INFO', 'replication']);
+  if (!info.ok) return `cannot check whether it has replicas: ${info.message}`;
+  if (/^connected_slaves:[1-9]/m.test(getReplyText(info.value) ?? ''))
+    return 'that would also empty its replicas, unless you run REPLICAOF NO ONE on them';
   state.options.logger.warn(
     { node: server, keys: data.keyCount },
     'erasing a Redis server, as requested by UMCTL ERASE',
