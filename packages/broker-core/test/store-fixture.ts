@@ -183,7 +183,7 @@ export function buildRoleReports(
         return {
           node,
           role,
-          isManaged: sync !== undefined,
+          isManaged: sync !== undefined && !sync.isNew,
           peers,
           shard,
           slots: slots

@@ -62,6 +62,8 @@ export interface ShardSync extends SyncProposal {
   readonly witness?: Witness | undefined;
   /** True from the recreation of the shard until its new master has reported. That master must be emptied first. */
   readonly isRecreated?: boolean | undefined;
+  /** True if the shard is untracked and cannot have data from undermoon 0.6. Only the metadata of proxies says so. */
+  readonly isNew?: boolean | undefined;
 }
 
 /** A master's request to make its proposal the record of its shard. Coordinators relay it to the broker unchanged. */

@@ -348,3 +348,21 @@ test('erases neither the replicas nor the master of a foreign server', SLOW, asy
   expect(await isKept(master.server)).toBe(true);
   await site.add(master, true);
 });
+
+test('refuses a master whose proxy was down until the cluster existed', SLOW, async () => {
+  const [site, host] = await Promise.all([startSite(), startHost()]);
+  await write(host.server);
+  await site.pause();
+  host.stopProxy();
+  await site.add(host);
+  await site.create('shop');
+  await host.restartProxy();
+  await site.resume();
+  const readReport = () => queryText(host.address, 'UMCTL', 'REPORT');
+  await expect.poll(readReport, POLL).toContain('"kind":"foreign"');
+  await reboot(host);
+  await expect.poll(readReport, POLL).toContain('"kind":"foreign"');
+  expect(await isKept(host.server)).toBe(true);
+  await site.add(host, true);
+  await waitForMark(host.server, 'shop');
+});

@@ -58,6 +58,7 @@ const RECORD = namedObject<Omit<ShardSync, 'isTracked'> & { state: SyncState }>(
   witness: ['witness', omissible(WITNESS)],
   isWitnessed: ['witnessed', omissible(BOOLEAN)],
   isRecreated: ['recreated', omissible(BOOLEAN)],
+  isNew: ['new', omissible(BOOLEAN)],
 });
 
 /** The record of a shard. Its `state` saves other readers from deriving it; here it matters only if it is `untracked`. */

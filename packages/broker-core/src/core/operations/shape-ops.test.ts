@@ -490,7 +490,8 @@ test('a cluster of chunks must be converted, and then takes no node counts', () 
   expect(getMessage(store, change({ layout: 'shards', shards: 4 }))).toMatch(/^NO_AVAILABLE/);
   const legacy = new CheckedStore(store.state, { legacyProxies: [proxyAt(1)] });
   expect(legacy.code(change({ layout: 'shards' }))).toBe('VERSIONS_DIFFER');
-  const { shards } = store.cluster;
+  const { epoch: version } = store.cluster;
+  const shards = store.cluster.shards.map((each) => ({ ...each, sync: { ...each.sync, version } }));
   store.must(change({ layout: 'shards' }));
   expect(store.cluster).toMatchObject({ layout: 'shards', shards });
   for (const kind of ['add-nodes', 'add-nodes-up-to', 'shrink', 'scale'] as const) {

@@ -133,6 +133,8 @@ function convert(
   if (legacy !== null) return failed(state, legacy);
   const shards = cluster.shards.map((shard) => ({
     ...shard,
+    // Without a version, a shard from undermoon 0.6 would pass for a new one, and its keys for foreign ones.
+    sync: { ...shard.sync, version: shard.sync.version || cluster.epoch },
     servers: shard.servers.map((each) => ({
       ...each,
       host: requireDefined(state.proxies.get(each.proxy)).host,

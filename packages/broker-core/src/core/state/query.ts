@@ -1,6 +1,7 @@
 import type { ClusterInfo, ClusterMigrations, Page, StoredCluster } from '@undermoon/broker-api';
 import {
   EPOCH_ZERO,
+  UNTRACKED,
   isShardMaster,
   type ClusterMeta,
   type DocumentUsers,
@@ -92,12 +93,16 @@ export function memberView(cluster: ClusterMeta, address: NodeAddress): ProxyMet
   const replicaAddress =
     cluster.replicaAddresses.find(({ proxyAddress }) => proxyAddress === address)?.replicaAddress ??
     null;
+  const markIfNew = (node: NodeMeta): NodeMeta =>
+    cluster.layout === 'shards' && node.shard !== undefined && node.sync === undefined
+      ? { ...node, sync: { ...UNTRACKED, isNew: true } }
+      : node;
   return {
     address,
     replicaAddress,
     clusterName: cluster.name,
     epoch: cluster.epoch,
-    nodes: cluster.nodes.filter((node) => node.proxyAddress === address),
+    nodes: cluster.nodes.filter((node) => node.proxyAddress === address).map(markIfNew),
     peers: [...peers].map(([proxyAddress, slots]): PeerMeta => ({ proxyAddress, slots })),
     // A proxy without a replica address may be an older version that rejects unknown fields.
     replicas: replicaAddress === null ? null : cluster.replicas,

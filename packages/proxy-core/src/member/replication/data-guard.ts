@@ -100,7 +100,13 @@ export class DataGuard {
 
   /** True for a master of a cluster that is served with the data that it has. */
   get keepsData(): boolean {
-    return this.#desired.role === 'master' && this.#desired.clusterName !== null && !this.mustReset;
+    const { role, clusterName } = this.#desired;
+    return role === 'master' && clusterName !== null && !this.mustReset && !this.#isUnchecked;
+  }
+
+  /** True for a server of a new shard whose data this proxy has not looked at yet. */
+  get #isUnchecked(): boolean {
+    return this.#desired.sync?.isNew === true && !this.#hasReadResetMark;
   }
 
   /** The run ID of the process that was last connected, or `null` if it is unknown. */
@@ -125,7 +131,8 @@ export class DataGuard {
     const { role, peers } = this.#desired;
     if (role !== 'master') return undefined;
     const { mustEmpty, freeUntil } = this.#resolveOrigin();
-    if (mustEmpty || freeUntil !== null || this.#resetRunId !== null) return null;
+    if (mustEmpty || freeUntil !== null || this.#resetRunId !== null || this.#isUnchecked)
+      return null;
     return peers.length === 0 ? undefined : this.#masterGuard.servableRunId;
   }
 
@@ -193,8 +200,8 @@ export class DataGuard {
     this.#isConnected = false;
   }
 
-  /** Finds out whether an earlier proxy process failed to reset the server. It must precede `reset` and `check`. */
-  async readResetMark(): Promise<void> {
+  /** Finds out whether the server has joined its shard without a reset. It must precede `reset` and `check`. */
+  async readResetMark(ownership: Ownership): Promise<void> {
     if (this.#process === 'busy') this.#process = await readServerRun(this.#client);
     const [run, desired] = [this.#process, this.#desired];
     if (this.#hasReadResetMark || run === 'busy') return;
@@ -208,9 +215,11 @@ export class DataGuard {
     if (isUnused && desired.leaseMs !== null && desired.clusterName !== null) {
       const joining = { runId: this.runId, clusterName: desired.clusterName };
       const isMarked = await hasResetMark(this.#client, joining);
-      if (isMarked === null || this.#desired !== desired) return;
-      this.#mayHaveSavedMark = isMarked;
-      if (isMarked) this.#origin = { cluster: null, mustEmpty: true, freeUntil: null };
+      const isDue =
+        isMarked === false && this.#isUnchecked ? await ownership.hasOtherData() : isMarked;
+      if (isDue === null || this.#desired !== desired) return;
+      this.#mayHaveSavedMark = isMarked === true;
+      if (isDue) this.#origin = { cluster: null, mustEmpty: true, freeUntil: null };
     }
     this.#hasReadResetMark = true;
   }

@@ -117,6 +117,14 @@ export class Ownership {
     return !isRefused;
   }
 
+  /** Checks whether the server has data to keep that is not from its cluster. Resolves to `null` if that is unknown. */
+  async hasOtherData(): Promise<boolean | null> {
+    const inventory = await this.#read(this.#client);
+    if (typeof inventory === 'string') return null;
+    const data = toExistingData(this.#desired.nodeAddress, inventory);
+    return data !== undefined && data.cluster !== this.#desired.clusterName;
+  }
+
   /** Returns an up-to-date `existingData`. It uses the given connection, and changes nothing. */
   async inspect(client: RedisControlClient): Promise<ExistingData | undefined> {
     const { clusterName, nodeAddress } = this.#desired;
