@@ -366,3 +366,48 @@ test('refuses a master whose proxy was down until the cluster existed', SLOW, as
   await site.add(host, true);
   await waitForMark(host.server, 'shop');
 });
+
+async function startSurvivor(): Promise<Host> {
+  const host = await startHost();
+  await write(host.server);
+  await runIn(host.server, 15, 'SET', 'undermoon:owner', 'lost member');
+  await queryText(host.server.address, 'SAVE');
+  return host;
+}
+
+test("takes another cluster's server only if the broker has checked it", SLOW, async () => {
+  const [site, host, other] = await Promise.all([startSite(), startSurvivor(), startHost()]);
+  await host.server.kill();
+  await site.add(host);
+  await waitUntilFree(host);
+  await site.create('shop');
+  await host.server.restart();
+  const readReport = () => queryText(host.address, 'UMCTL', 'REPORT');
+  await expect.poll(readReport, POLL).toMatch(/"shard":1.*"kind":"unreleased"/);
+  expect(await isKept(host.server)).toBe(true);
+
+  await site.add(other);
+  await site.create('lost');
+  await site.call('DELETE', '/clusters/meta/shop');
+  await expect.poll(readReport, POLL).not.toContain('"shard":1');
+  await site.create('blog');
+  await waitForMark(host.server, 'blog');
+});
+
+test("does not make a lost cluster's server a witness", SLOW, async () => {
+  const [site, master, survivor, spare] = await Promise.all([
+    startSite(),
+    startHost(),
+    startSurvivor(),
+    startHost(),
+  ]);
+  await site.add(master);
+  const shape = { shards: 1, replicas: 0, recreateLostShards: true };
+  await createCluster({ broker: site.broker, cluster: 'shop', ...shape });
+  await site.add(survivor);
+  await site.waitForRefusal(survivor.server);
+  await site.add(spare);
+  await expect
+    .poll(async () => (await site.listShardServers())[0]?.repl.sync, POLL)
+    .toMatchObject({ witness: { node: spare.server.address } });
+});

@@ -81,16 +81,17 @@ export class SpareSurvey {
         PLACEMENTS.has(event.kind) ||
         (isForced && 'master' in event && step.state.clusters.get(event.name)?.layout === 'shards'),
     );
-    if (placements.length === 0) return null;
+    const known = listWitnesses(state, command);
+    const hasNewWitness = listWitnesses(step.state, command).some((each) => !known.includes(each));
+    if (placements.length === 0 && !hasNewWitness) return null;
     const balanced = command.kind === 'balance' ? state.clusters.get(command.name) : undefined;
     const returns = balanced === undefined ? [] : listReturns(state, balanced);
     const proxies = new Set<NodeAddress>(
       returns.flatMap(({ shard, replica }) => [shard.masterProxy, replica.proxy]),
     );
     // Any member of such a cluster may have a free server, or the master that one would replicate.
-    for (const name of new Set(
-      placements.flatMap((event) => ('name' in event ? event.name : [])),
-    )) {
+    const names = placements.flatMap((event) => ('name' in event ? event.name : []));
+    for (const name of new Set(command.kind === 'reconcile' ? [command.name, ...names] : names)) {
       const cluster = step.state.clusters.get(name);
       for (const proxy of cluster?.layout === 'shards' ? cluster.proxies : []) {
         if (!step.state.failedProxies.has(proxy)) proxies.add(proxy);
@@ -165,4 +166,9 @@ function anticipate(state: StoreState, command: StoreCommand, context: ApplyCont
   if (command.kind !== 'failover' || isDown(state, command.address, context)) return command;
   const member = findMember(state, command.address);
   return member === null || hostsMaster(member) ? command : { ...command, isForced: true };
+}
+
+function listWitnesses(state: StoreState, command: StoreCommand): NodeAddress[] {
+  const cluster = command.kind === 'reconcile' ? state.clusters.get(command.name) : undefined;
+  return cluster?.shards.flatMap(({ sync }) => sync.witness?.node ?? []) ?? [];
 }

@@ -32,8 +32,12 @@ export function handleCheckData(
     const client = await connect(state, server, CHECK_TIMEOUT_MS);
     const data = await inspect(state, server, client);
     client.destroy();
-    const last = state.replication.getOwnership(server)?.existingData;
-    return (data?.kind === 'unknown' ? (last ?? data) : data) ?? [];
+    const { reportedServers } = state.replication;
+    const ownership = state.replication.getOwnership(server);
+    const found = data?.kind === 'unknown' ? (ownership?.existingData ?? data) : data;
+    if (found?.kind === 'unreleased' && !ownership?.isRefused) reportedServers.add(server);
+    else reportedServers.delete(server);
+    return found ?? [];
   });
   return Promise.all(checks).then((found) => writer.bulk(encodeExistingData(found.flat())).take());
 }

@@ -38,6 +38,7 @@ export interface OwnershipOptions {
   readonly mayWrite: () => boolean;
   readonly getMasterUse: (master: NodeAddress, freeUntil: Epoch) => MasterUse;
   readonly partners: PartnerLinks;
+  readonly reportedServers?: ReadonlySet<NodeAddress>;
 }
 
 /** What `DataGuard` has concluded about a server. */
@@ -111,7 +112,9 @@ export class Ownership {
     const data = toExistingData(desired.nodeAddress, inventory);
     const use = data?.cluster === desired.clusterName ? this.#getUse() : 'new';
     const isRefused =
-      data?.kind === 'foreign' ? !(await this.#isUnmarkedCopy(inventory)) : use === 'owner';
+      data?.kind === 'foreign'
+        ? !(await this.#isUnmarkedCopy(inventory))
+        : use === 'owner' || (data !== undefined && this.#mayBeFromLostCluster(data));
     if (this.#desired !== desired || use === 'unknown') return false;
     this.#report(isRefused || desired.clusterName === null ? data : undefined);
     return !isRefused;
@@ -177,6 +180,13 @@ export class Ownership {
     const remembered = this.#remembered;
     const stored = await readInventory(client);
     return typeof stored === 'string' ? stored : withRemembered(stored, remembered);
+  }
+
+  /** Only the broker knows whether another cluster still exists, so it must have placed the server knowingly. */
+  #mayBeFromLostCluster({ server, cluster }: ExistingData): boolean {
+    const { clusterName, leaseMs } = this.#desired;
+    if (clusterName === null || leaseMs === null || cluster === clusterName) return false;
+    return this.#options.reportedServers?.has(server) !== true;
   }
 
   /** Recognizes a member whose data is older than the mark, or that cannot store one, after its proxy has restarted. */

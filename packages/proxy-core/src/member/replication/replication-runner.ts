@@ -51,6 +51,8 @@ const REVOKED = { until: 0, isReplica: true } as const;
  * the failover protocol of its shard.
  */
 export class ReplicationRunner {
+  /** The servers that had `unreleased` data at the broker's last check before they joined a shard. */
+  readonly reportedServers: Set<NodeAddress> = new Set();
   readonly #options: NodeWorkerOptions & ReplicationRunnerOptions;
   readonly #workers = new Map<NodeAddress, NodeWorker>();
   /** Servers that have left a managed shard. They have no permit until no routing table sends clients to them. */
@@ -304,6 +306,7 @@ export class ReplicationRunner {
       if (worker === undefined) {
         const created = new NodeWorker(assignment, {
           ...this.#options,
+          reportedServers: this.reportedServers,
           onCapacity: () => this.#limitDedicated(),
         });
         this.#workers.set(address, created);

@@ -1,3 +1,4 @@
+import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { DedicatedLimit } from '../../control/control-state.ts';
 import type { ServerPermits } from '../../event-loop/server-permits.ts';
 import type { ShardRunnerOptions } from '../lease/shard-runner.ts';
@@ -20,6 +21,7 @@ export interface NodeWorkerOptions
   /** Delay after the first failure. It doubles up to `checkIntervalMs`. */
   readonly retryMinMs: number;
   readonly permits: Pick<ServerPermits, 'set' | 'delete'>;
+  readonly reportedServers?: ReadonlySet<NodeAddress>;
   readonly dedicatedLimit?: DedicatedLimit;
   /** Called when `capacity` may have changed. */
   readonly onCapacity?: () => void;
