@@ -411,3 +411,16 @@ test("does not make a lost cluster's server a witness", SLOW, async () => {
     .poll(async () => (await site.listShardServers())[0]?.repl.sync, POLL)
     .toMatchObject({ witness: { node: spare.server.address } });
 });
+
+test('does not rewrite the mark of a cache that evicts other keys', SLOW, async () => {
+  const [site, host] = await Promise.all([startSite(), startHost()]);
+  const run = (...command: string[]) => queryText(host.server.address, ...command);
+  await site.add(host);
+  await site.create('shop');
+  await waitForMark(host.server, 'shop');
+  await run('SETEX', 'cached', '999', 'x');
+  await run('CONFIG', 'RESETSTAT');
+  await run('CONFIG', 'SET', 'maxmemory-policy', 'volatile-lru', 'maxmemory', '1');
+  await expect.poll(() => run('INFO', 'commandstats'), POLL).toMatch(/role:calls=([3-9]|\d\d)/);
+  expect(await run('INFO', 'commandstats')).not.toContain('cmdstat_set:');
+});

@@ -110,6 +110,12 @@ export async function writeMark(
   return isConclusive(reply);
 }
 
+/** Checks whether the server has exactly this mark. */
+export async function hasMark(client: RedisControlClient, mark: OwnerMark): Promise<boolean> {
+  const [, value] = await requestInternal(client, ['GET', OWNER_KEY]);
+  return toText(value) === formatMark(mark);
+}
+
 function formatMark({ cluster, isReleased, limits, runId }: OwnerMark): string {
   return [cluster, isReleased ? 'released' : 'member', ...limits, runId].join(' ').trimEnd();
 }

@@ -22,7 +22,7 @@ import type { Logger } from '@undermoon/runtime';
 import { INTERNAL_DATABASE } from '../../protocol/commit-marker.ts';
 import { findInfoField } from '../../protocol/info-field.ts';
 import type { MasterUse } from './key-origin.ts';
-import { type Inventory, type OwnerMark, readInventory, writeMark } from './owner-mark.ts';
+import { hasMark, type Inventory, type OwnerMark, readInventory, writeMark } from './owner-mark.ts';
 import type { PartnerLinks } from './partner-link.ts';
 import {
   getHealth,
@@ -152,8 +152,10 @@ export class Ownership {
     const stamp = `${cluster} ${findInfoField(info, 'run_id')} ${findInfoField(info, 'evicted_keys')}`;
     const keyspace = findInfoField(info, `db${INTERNAL_DATABASE}`) ?? '';
     const count = Number(/\d+/.exec(keyspace)?.[0] ?? 0);
-    const isDue = stamp !== this.#marked.stamp || count < this.#marked.internalKeyCount;
+    const mayBeGone = stamp !== this.#marked.stamp || count < this.#marked.internalKeyCount;
     const mark = { cluster, isReleased: false, limits: [] };
+    // A needless write would move the replication offset, and block this connection during a CLIENT PAUSE.
+    const isDue = mayBeGone && (count === 0 || !(await hasMark(this.#client, mark)));
     if (isDue && !(await writeMark(this.#client, mark, this.#options.mayWrite))) return;
     this.#marked = { stamp, internalKeyCount: Math.max(1, count) };
   }
