@@ -1,4 +1,4 @@
-import { spawn } from 'node:child_process';
+import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import {
   copyFileSync,
@@ -19,10 +19,13 @@ import {
   findProgram,
   freePort,
   onProcessExit,
+  RawClient,
+  startRedis,
   type TestAuthority,
   until,
 } from '@undermoon/testkit';
 import { expect, onTestFinished, test } from 'vitest';
+import { buildRestoreJob } from '../src/core/objects/backup.ts';
 import { buildStorageObjects } from '../src/core/objects/storage.ts';
 import type { Undermoon } from '../src/index.ts';
 
@@ -137,3 +140,20 @@ test.skipIf(findOpenssl() === null || findProgram('redis-cli') === null)(
   },
   90_000,
 );
+
+test('empties only the servers of its cluster before a restore', async () => {
+  await using server = await startRedis();
+  await using client = await RawClient.connect(server.address);
+  const spec = { ...RESOURCE.spec, clusterName: 'shop', shards: 1, replicas: 0, tls: undefined };
+  const job = buildRestoreJob({ ...RESOURCE, spec }, { location: 's3://a', keySecret: 'key' });
+  const { command } = (job['spec'] as StatefulSetSpec).template.spec.initContainers[0]!;
+  const script = command[2]!.replace('7001', `${server.port}`).replace(/^export .*/m, '');
+  await client.command('SET', 'order', 'kept');
+  for (const mark of [null, 'blog member', 'shop member']) {
+    await client.command('SELECT', '15');
+    if (mark !== null) await client.command('SET', 'undermoon:owner', mark);
+    await client.command('SELECT', '0');
+    execFileSync('sh', ['-euc', script, 'flush', server.host]);
+    expect((await client.command('GET', 'order')).type === 'null').toBe(mark === 'shop member');
+  }
+});

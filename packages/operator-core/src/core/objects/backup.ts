@@ -119,12 +119,13 @@ const listModuleArgs = (args: readonly string[]): readonly string[] =>
  * error. Ignoring errors is safe, because the restore refuses a cluster that has keys.
  */
 function buildFlushContainer(resource: Undermoon): Json {
-  const { tls } = resource.spec;
+  const { clusterName, tls } = resource.spec;
   const flags = tls === undefined ? '' : ` --tls --cacert ${getSecretPath('ca.crt')}`;
   const script = String.raw`cli=$(command -v valkey-cli || command -v redis-cli)
 export REDISCLI_AUTH="$(tr -d '\r' <${getSecretPath('redis-password')} | grep -m 1 .)"
 for host; do for port in ${getLayout(resource).redisPorts.join(' ')}; do
-  # Database 15 has the records of the proxies.
+  # Database 15 has the records of the proxies. Without their mark, the keys are not those of this cluster.
+  [ "$("$cli" -h "$host" -p $port${flags} -n 15 GET undermoon:owner </dev/null)" = '${clusterName} member' ] || continue
   for db in 0 $("$cli" -h "$host" -p $port${flags} INFO keyspace </dev/null | sed -n '/^db15:/d; s/^db\([1-9][0-9]*\):.*/\1/p'); do
     printf 'SELECT %s\nFLUSHDB ASYNC\nFUNCTION FLUSH\n' $db | "$cli" -h "$host" -p $port${flags}
   done
