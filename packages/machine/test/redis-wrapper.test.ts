@@ -1,6 +1,13 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { appendFileSync, mkdtempSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
+import {
+  appendFileSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  truncateSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { getReplyItems, getReplyText, parseInfo } from '@undermoon/resp';
 import { findEngine, freePort, killProcessGroup, RawClient } from '@undermoon/testkit';
@@ -141,4 +148,12 @@ it('lets a replica continue with a partial sync, and with its AOF', SLOW, async 
   rmSync(`${directory}/dump.rdb`);
   const { client } = await start(directory);
   expect(getReplyText(await client.command('GET', 'count'))).toBe('2');
+});
+
+it('keeps a snapshot that it finds in the directory of a master', SLOW, async () => {
+  const directory = createDirectory();
+  writeFileSync(`${directory}/dump.rdb`, 'foreign');
+  await (await start(directory)).stop();
+  await (await start(directory)).stop();
+  expect(readFileSync(`${directory}/dump.rdb`, 'utf8')).toBe('foreign');
 });

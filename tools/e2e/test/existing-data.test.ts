@@ -424,3 +424,22 @@ test('does not rewrite the mark of a cache that evicts other keys', SLOW, async 
   await expect.poll(() => run('INFO', 'commandstats'), POLL).toMatch(/role:calls=([3-9]|\d\d)/);
   expect(await run('INFO', 'commandstats')).not.toContain('cmdstat_set:');
 });
+
+test('serves unmarked chunks from their AOFs, and erases only the replicas', SLOW, async () => {
+  const [site, ...hosts] = await Promise.all([startSite(), startHost(2), startHost(2)]);
+  await site.pause();
+  for (const host of hosts) await site.add(host);
+  await createCluster({ broker: site.broker, cluster: 'shop', nodes: 4 });
+  const servers = hosts.flatMap((host) => host.servers);
+  for (const server of servers) {
+    await queryText(server.address, 'CONFIG', 'SET', 'appendonly', 'yes');
+    await write(server);
+  }
+  await site.resume();
+  for (const host of hosts) {
+    await waitForMark(host.server, 'shop');
+    await site.waitForRefusal(host.servers[1]!);
+    await site.add(host, true);
+  }
+  for (const server of servers) await expect.poll(() => isKept(server), POLL).toBe(true);
+});
