@@ -248,7 +248,7 @@ test('keeps a lost cluster until it is recovered', SLOW, async () => {
   await site.waitForRefusal(host.server);
   for (const name of ['shop', 'blog'])
     await expect(site.create(name)).rejects.toThrow(
-      /1 key of an earlier cluster shop.*undermoon recover/,
+      /1 key of an earlier cluster shop.*undermoon recover.*--db/,
     );
 
   // The broker cannot check a server whose proxy has not seen its data yet.

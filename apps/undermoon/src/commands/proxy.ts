@@ -121,6 +121,8 @@ async function add({ admin, invocation }: Call): Promise<void> {
   else if (wasKnown)
     printText(`proxy ${address} is already registered, with the Redis servers ${redis.join(' ')}`);
   else printText(`proxy ${address} added: Redis servers ${redis.join(' ')}, host ${host}`);
+  if (invocation.has('erase'))
+    printText('any data that kept its Redis servers from being used is erased');
   if (!isReachable)
     printText(
       'the proxy is unreachable; coordinators will report it as failed unless it starts soon',

@@ -79,8 +79,13 @@ export function adviseOnExistingData({ server, kind }: ExistingData, registratio
     kind === 'unreleased'
       ? 'If the broker has lost that cluster, start one without metadata, restart the proxies of such servers, and run "undermoon metadata restore <file>" and "undermoon recover". '
       : '';
+  const command = `undermoon import <cluster> redis://${server}`;
+  const copy =
+    kind === 'unreleased'
+      ? `"${command} --db <list>", listing its databases except 15`
+      : `"${command}"`;
   return (
-    `${recover}To keep the data, copy it to a cluster on other servers with "undermoon import <cluster> redis://${server}". ` +
+    `${recover}To keep the data, copy it to a cluster on other servers with ${copy}. ` +
     `To delete it, run "undermoon proxy add ${registration} --erase"`
   );
 }
