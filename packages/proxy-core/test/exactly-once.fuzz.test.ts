@@ -44,41 +44,53 @@ const ARGUMENTS: Readonly<Record<string, (key: string) => string[]>> = {
   fcall_ro: (key) => ['increment', '1', key],
   // It would block a server for seconds.
   pfselftest: () => ['invalid'],
+  // A message for one of the subscribers would look like a second reply.
+  psubscribe: () => ['unused'],
+  ssubscribe: (key) => [key],
+  subscribe: () => ['unused'],
   wait: () => ['0', '1'],
 };
 
-const TIMEOUTS: ProxyServerOptions = {
+const OPTIONS: ProxyServerOptions = {
   ...RELAXED_TIMEOUTS,
-  backendTimeoutMs: 300,
-  backendConnectTimeoutMs: 1000,
   backendWaitMs: 0,
   redirectTimeoutMs: 100,
   loginDelayMs: 0,
 };
-const MEMBER = { ...TIMEOUTS, standaloneAddress: '127.0.0.1:0', replicaAddress: '127.0.0.1:0' };
+/** Only for a silent shard, because SAVE on a busy disk can exceed them. */
+const SHORT_TIMEOUTS = { backendTimeoutMs: 300, backendConnectTimeoutMs: 1000 };
+const MEMBER = { standaloneAddress: '127.0.0.1:0', replicaAddress: '127.0.0.1:0' };
 
 type Shards = readonly [healthy: RedisServer, faulty: RedisServer];
 
 /** Starts the proxies for one kind of port, and returns its address. */
-const PORTS: Readonly<Record<string, (shards: Shards) => Promise<string | null>>> = {
-  cluster: async (shards) => (await useMember(shards)).address,
-  standalone: async (shards) => (await useMember(shards)).standaloneAddress,
-  control: async (shards) => (await useMember(shards)).controlAddress,
-  replica: async (shards) => (await useMember(shards)).replicaAddress,
-  'forwarding standalone': async ([healthy, faulty]) => {
-    const [near, far] = await Promise.all([useProxy(MEMBER), useProxy(MEMBER)]);
+const PORTS: Readonly<
+  Record<string, (shards: Shards, options: ProxyServerOptions) => Promise<string | null>>
+> = {
+  cluster: async (shards, options) => (await useMember(shards, options)).address,
+  standalone: async (shards, options) => (await useMember(shards, options)).standaloneAddress,
+  control: async (shards, options) => (await useMember(shards, options)).controlAddress,
+  replica: async (shards, options) => (await useMember(shards, options)).replicaAddress,
+  'forwarding standalone': async ([healthy, faulty], options) => {
+    const [near, far] = await Promise.all([
+      useProxy({ ...options, ...MEMBER }),
+      useProxy({ ...options, ...MEMBER }),
+    ]);
     await setCluster(near, [[healthy.address, HALVES[0]]], { peers: [[far.address, HALVES[1]]] });
     await setCluster(far, [[faulty.address, HALVES[1]]], { peers: [[near.address, HALVES[0]]] });
     return near.standaloneAddress;
   },
-  upstream: async (shards) => {
+  upstream: async (shards, options) => {
     const upstream = shards.map(({ address }) => `redis://${address}`);
-    return (await useProxy({ ...TIMEOUTS, upstream })).address;
+    return (await useProxy({ ...options, upstream })).address;
   },
 };
 
-async function useMember([healthy, faulty]: Shards): Promise<ProxyServer> {
-  const proxy = await useProxy(MEMBER);
+async function useMember(
+  [healthy, faulty]: Shards,
+  options: ProxyServerOptions,
+): Promise<ProxyServer> {
+  const proxy = await useProxy({ ...options, ...MEMBER });
   await setCluster(proxy, [
     [healthy.address, HALVES[0]],
     [faulty.address, HALVES[1]],
@@ -129,7 +141,8 @@ describe.each(Object.entries(PORTS))('the %s port', (port, start) => {
       const shards = await Promise.all([useRedis(), useRedis()]);
       const [healthy, faulty] = shards;
       const docs = await fetchCommandDocs(healthy);
-      const address = (await start(shards)) ?? '';
+      const address =
+        (await start(shards, { ...OPTIONS, ...(state === 'silent' && SHORT_TIMEOUTS) })) ?? '';
       for (const server of shards) {
         await using direct = await RawClient.connect(server.address);
         await direct.command('FUNCTION', 'LOAD', 'REPLACE', LIBRARY);

@@ -160,6 +160,8 @@ test.skipIf(kvrocks === null)(
     await proxy.listen();
     await using client = await RawClient.connect(proxy.address);
     expect(await query(client, 'SELECT 1')).toMatch(/Kvrocks has only database 0/);
+    expect(await query(client, 'FLUSHDB')).toMatch(/no database is selected/);
+    await query(client, 'SELECT 0');
     expect(await query(client, 'COPY kept copy DB 1')).toMatch(/Kvrocks has only database 0/);
     expect(await query(client, 'KEYS *')).toBe('[kept]');
   },
