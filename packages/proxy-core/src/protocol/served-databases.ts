@@ -8,7 +8,7 @@ export interface ServedDatabases {
 }
 
 /** Returns the lowest database that clients can select. It is 0, unless the upstream URL limits the proxy to another. */
-export function getFirstDatabase({ upstream }: Pick<ServedDatabases, 'upstream'>): number {
+export function getFirstDatabase({ upstream }: Partial<Pick<ServedDatabases, 'upstream'>>): number {
   return upstream?.database ?? 0;
 }
 

@@ -19,6 +19,7 @@ import type { PortKind } from '../routing/connection-label.ts';
 import type { Subscriptions } from './subscriptions.ts';
 import type { Transaction } from './transaction.ts';
 import { type Binding, DEFAULT_BINDING, getBinding, type ScriptUser } from '../protocol/binding.ts';
+import { getFirstDatabase } from '../protocol/served-databases.ts';
 
 /** Bits of `Session.slowPath`. Each is a reason why the session's commands cannot use the fast path. */
 export const SLOW_PATH = {
@@ -319,7 +320,7 @@ export class Session {
     this.refusedDatabase = null;
     this.slowPath &= ~SLOW_PATH.NO_DATABASE;
     // Every connection starts in database 0, even if the upstream URL limits the proxy to another.
-    if (database < (this.#auth.upstream?.database ?? 0)) this.refuseDatabase(database);
+    if (database < getFirstDatabase(this.#auth)) this.refuseDatabase(database);
   }
 
   refuseDatabase(database: number): void {

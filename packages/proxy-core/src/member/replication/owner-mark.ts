@@ -22,7 +22,7 @@ const OWN_KEYS = [OWNER_KEY, RESET_KEY, COMMIT_KEY, RECORD_KEY];
 /** Kvrocks accepts any index in SELECT. */
 const DATABASES_MAX = 1024;
 
-/** Figures that never rise on a server that nobody uses. */
+/** Counts that never increase on a server without clients. */
 type Counts = readonly [keys: number, libraries: number, flushCalls: number];
 
 export interface OwnerMark {

@@ -5,7 +5,7 @@
 // - it has the owner mark (owner-mark.ts), which outlasts restarts, or
 // - it shares a replication history with the master that is about to replace it, as data from undermoon 0.6 does.
 //
-// The proof ends when a free server gains keys or is flushed, because somebody else is then using it.
+// The proof ends when a free server gains keys or is flushed, because another application is then using it.
 
 import { isDeepStrictEqual } from 'node:util';
 import {
@@ -160,7 +160,7 @@ export class Ownership {
     this.#marked = { stamp, internalKeyCount: Math.max(1, count) };
   }
 
-  /** Limits the mark of a free master to what it holds now, or deletes it if somebody else has used the server. */
+  /** Stores the current counts of a free master in its mark, or deletes the mark if another application has used the server. */
   async #watchFree(info: string): Promise<void> {
     const desired = this.#desired;
     if (!HAS_DATA.test(info)) {
