@@ -10,8 +10,3 @@ export function toTime(value: Date | number, label: string): number {
   const expected = 'a valid Date, or milliseconds since the Unix epoch';
   throw new BackupError('INVALID_ARGUMENT', `${label}: expected ${expected}, got ${String(value)}`);
 }
-
-/** Formats a time as the option `at` accepts it on the command line. */
-export function formatTime(time: number): string {
-  return new Date(time).toISOString();
-}

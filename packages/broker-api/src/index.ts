@@ -165,3 +165,4 @@ export type {
   RouteRequest,
   RouteResponse,
 } from './routes.ts';
+export { listIrreplaceableHosts } from './irreplaceable-hosts.ts';

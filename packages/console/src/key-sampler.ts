@@ -1,6 +1,6 @@
 import { getKeyStats, getSlowLog, type AdminOptions, type KeyStats } from '@undermoon/admin';
 import type { ConsoleRequest, TokenRole } from '@undermoon/broker-api';
-import { getOrCreate, type Clock } from '@undermoon/runtime';
+import { getOrCreate, nameSome, type Clock } from '@undermoon/runtime';
 
 import type { SlowLog } from './api-types.ts';
 import { describeError } from './errors.ts';
@@ -146,6 +146,6 @@ function toNotice(error: unknown): string {
 function describeFailures(failures: KeyStats['failures']): string[] {
   const [first] = failures;
   if (first === undefined) return [];
-  const others = failures.length > 1 ? ` and ${failures.length - 1} more` : '';
-  return [`Data from proxy ${first.proxy}${others} is missing: ${first.reason}.`];
+  const proxies = failures.map(({ proxy }) => proxy);
+  return [`Data from proxy ${nameSome(proxies, 1)} is missing: ${first.reason}.`];
 }

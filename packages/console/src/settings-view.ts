@@ -6,11 +6,10 @@ import {
   type ProxyReport,
   type ServerUsage,
 } from '@undermoon/cluster-meta';
-import { groupBy } from '@undermoon/runtime';
+import { groupBy, nameSome } from '@undermoon/runtime';
 
 import type { Settings, SettingView } from './api-types.ts';
 
-const NAMED_MAX = 3;
 const VALUES_MAX = 5;
 
 type Reported = readonly { readonly address: string; readonly value: string }[];
@@ -41,7 +40,7 @@ export function buildSettings(config: ClusterConfig, proxies: readonly ProxyStat
       unconfirmed.length === 0
         ? []
         : [
-            `Other values may be in force on ${formatNames(unconfirmed)}, which cannot be reached or ${unconfirmed.length === 1 ? 'has' : 'have'} older metadata.`,
+            `Other values may be in force on ${nameSome(unconfirmed)}, which cannot be reached or ${unconfirmed.length === 1 ? 'has' : 'have'} older metadata.`,
           ],
   };
 }
@@ -80,7 +79,7 @@ function listInForce(
     ...groups.map((group, index) => {
       const [{ value, problem }] = group;
       const isUsual = index === 0 && problem === null;
-      const where = isUsual ? null : formatNames(group.map(({ address }) => address));
+      const where = isUsual ? null : nameSome(group.map(({ address }) => address));
       return { value, where, problem };
     }),
   ];
@@ -92,9 +91,4 @@ function readServers(read: (usage: ServerUsage) => string | number | null | unde
       const value = (shard === undefined ? null : usage && read(usage)) ?? null;
       return value === null ? [] : { address, value: `${value}` };
     });
-}
-
-function formatNames(names: readonly string[]): string {
-  const more = names.length > NAMED_MAX ? ` and ${names.length - NAMED_MAX} more` : '';
-  return names.slice(0, NAMED_MAX).join(', ') + more;
 }

@@ -7,7 +7,7 @@ import { getServerTime, loginPrompt, type Polled, SessionContext, usePoll } from
 import { Badge, Notice } from './components/basics.tsx';
 import { Connecting, Header } from './components/shell.tsx';
 import { Loaded } from './components/shared.tsx';
-import { formatTime, pluralize } from './lib/format.ts';
+import { formatTimeOfDay, pluralize } from './lib/format.ts';
 import { linkTo, route } from './route.ts';
 import { BackupView } from './views/backup.tsx';
 import { ClusterPage } from './views/cluster-page.tsx';
@@ -98,7 +98,7 @@ function Shell({ session }: { session: Session }) {
 
 function describeStaleness({ data, error, isLate }: Polled<Overview>): string | null {
   if (data === null) return null;
-  const shown = `This data is from ${formatTime(data.time)}.`;
+  const shown = `This data is from ${formatTimeOfDay(data.time)}.`;
   const impact = 'The state of the clusters is unknown; "undermoon status" can ask the proxies.';
   if (error !== null) return `Disconnected. ${error} ${impact} ${shown} Reconnecting…`;
   if (isLate) return `The broker is not responding. ${shown}`;

@@ -3,7 +3,7 @@ import type net from 'node:net';
 import type tls from 'node:tls';
 import { encodeCommand, INCOMPLETE, ReplyStream, scanReply } from '@undermoon/resp';
 import { openConnection, type RedisCredentials } from '@undermoon/resp/node';
-import { ok, err, type Clock, type Outcome } from '@undermoon/runtime';
+import { err, ok, withDeadline, type Clock, type Outcome } from '@undermoon/runtime';
 import type { TransferProgress } from './transfer-types.ts';
 import {
   describeError,
@@ -272,16 +272,15 @@ export class ServerLink {
    * @param clientId The connection's CLIENT ID, or an empty string if unknown.
    */
   async drainAndClose(clientId: string): Promise<void> {
-    const timeout = new Promise<boolean>((resolve) => {
-      this.#options.clock.after(DRAIN_TIMEOUT_MS, () => resolve(false));
-    });
+    const { clock } = this.#options;
     // After a finished transfer nothing is in flight. Skip the round trip, since clients are blocked for the
     // handover.
     const isIdle = this.pendingCount === 0;
     // Any reply to PING, even an error, shows that the commands before it are done.
     const drained = isIdle ? true : this.tryCall(['PING'], ANY_ERROR).then(() => true);
     this.#isDraining = true;
-    const isDrained = this.isUp && (await Promise.race([drained, timeout]));
+    const isDrained =
+      this.isUp && (await withDeadline(clock, DRAIN_TIMEOUT_MS, drained, () => false));
     this.destroy();
     // The server would still execute the commands that it has already received.
     if (!isDrained && clientId !== '') await closeClient(this.#options, clientId);

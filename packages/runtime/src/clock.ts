@@ -27,3 +27,26 @@ export function sleep(clock: Clock, delayMs: number, signal?: AbortSignal): Prom
     signal?.addEventListener('abort', end);
   });
 }
+
+/**
+ * Settles like `work`, unless that takes longer than `limitMs`. The work is not cancelled, and its late result or
+ * rejection is ignored.
+ * @param onExpiry Returns or throws the result for a timeout.
+ */
+export function withDeadline<T, Late>(
+  clock: Pick<Clock, 'after'>,
+  limitMs: number,
+  work: T | PromiseLike<T>,
+  onExpiry: () => Late,
+): Promise<T | Late> {
+  return new Promise((resolve, reject) => {
+    const cancel = clock.after(Math.max(limitMs, 0), () => {
+      try {
+        resolve(onExpiry());
+      } catch (error) {
+        reject(error);
+      }
+    });
+    void Promise.resolve(work).then(resolve, reject).finally(cancel);
+  });
+}

@@ -1,5 +1,5 @@
 export type { CancelTimer, Clock, Millis } from './clock.ts';
-export { sleep } from './clock.ts';
+export { sleep, withDeadline } from './clock.ts';
 export { CodedError } from './coded-error.ts';
 export { tryParseJson } from './parse-json.ts';
 export { getOrCreate } from './get-or-create.ts';
@@ -31,5 +31,6 @@ export { explainTlsError } from './tls-errors.ts';
 export { findNearest, findUnknownOption, rejectUnknownOptions, suggestion } from './nearest.ts';
 export { formatMetrics, Histogram, METRICS_CONTENT_TYPE } from './metrics.ts';
 export type { HistogramValue, MetricDefinition, MetricSample } from './metrics.ts';
-export { formatBytes, formatDuration, formatScaled } from './units.ts';
+export { formatBytes, formatDuration, formatScaled, formatTime } from './units.ts';
 export { requireDefined } from './require-defined.ts';
+export { nameSome } from './name-some.ts';

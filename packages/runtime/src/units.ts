@@ -32,3 +32,9 @@ export function formatDuration(ms: number | null | undefined): string {
     .flatMap(([count, unit]) => (count > 0 ? [`${count} ${unit}`] : []))
     .join(' ');
 }
+
+/** Formats a date or Unix milliseconds as an ISO 8601 time in UTC: `2026-01-31T12:00:00.250Z`, or `2026-01-31T12:00:00Z`. */
+export function formatTime(time: Date | number, precision: 'ms' | 'seconds' = 'ms'): string {
+  const text = new Date(time).toISOString();
+  return precision === 'ms' ? text : text.replace(/\.\d+/, '');
+}

@@ -1,7 +1,13 @@
 // What the commands of commands/backup.ts do. Each function returns the exit code.
 import { type AdminOptions, type ClusterOptions } from '@undermoon/admin';
 import * as backup from '@undermoon/backup';
-import { formatBytes, formatDuration, getErrorMessage, quoteForShell } from '@undermoon/runtime';
+import {
+  formatBytes,
+  formatDuration,
+  formatTime,
+  getErrorMessage,
+  quoteForShell,
+} from '@undermoon/runtime';
 
 import { getOwnCommand, usage, type Invocation } from '../command-line.ts';
 import { readClusterName, runWithBroker } from '../commands/broker-call.ts';
@@ -21,7 +27,7 @@ import { withStopSignals } from '../stop-signals.ts';
 import { readDuration, readTime } from '../time-flags.ts';
 import { formatList } from './list.ts';
 import { printMasterComparison } from './master-comparison.ts';
-import { BackupOutput, createLogger, explainBackupError, formatTime } from './output.ts';
+import { BackupOutput, createLogger, explainBackupError } from './output.ts';
 import { describeDanger, formatPlan } from './plan.ts';
 import { formatEntry, LOG_HEADER, readDatabasesAndShards, UndoAdvisor } from './undo.ts';
 

@@ -1,9 +1,8 @@
 import { describeBreak, type BackupList, type Period } from '@undermoon/backup';
-import { formatBytes, formatDuration } from '@undermoon/runtime';
+import { formatBytes, formatDuration, formatTime } from '@undermoon/runtime';
 import { formatRanges } from '@undermoon/slots';
 
 import { formatTable } from '../output/status-table.ts';
-import { formatTime } from './output.ts';
 
 /** Formats the periods, each followed by its gap, and then the breaks. */
 export function formatList({ periods, gaps, breaks }: BackupList): string {

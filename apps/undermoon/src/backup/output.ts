@@ -1,6 +1,12 @@
 import { AdminError } from '@undermoon/admin';
 import { BackupError, type Progress } from '@undermoon/backup';
-import { formatBytes, formatDuration, type LogFields, type Logger } from '@undermoon/runtime';
+import {
+  formatBytes,
+  formatDuration,
+  formatTime,
+  type LogFields,
+  type Logger,
+} from '@undermoon/runtime';
 
 import { CommandError } from '../errors.ts';
 import { LiveScreen } from '../output/live-screen.ts';
@@ -80,11 +86,6 @@ export function createLogger(
     write(msg + details.join(''), { level, time: formatTime(Date.now()), ...fields, msg });
   };
   return { debug: () => undefined, info: log('info'), warn: log('warn'), error: log('error') };
-}
-
-/** Formats a time for `--at`. Without the milliseconds, it would select the previous point. */
-export function formatTime(time: Date | number): string {
-  return new Date(time).toISOString();
 }
 
 /** Rethrows an expected failure of the library as a `CommandError` that names flags instead of options. */

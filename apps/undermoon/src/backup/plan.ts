@@ -1,10 +1,10 @@
 // The text of the plan that precedes a restore or an export.
 import type { DatabasePlan, ExportPlan, RestorePlan, UserChange } from '@undermoon/backup';
-import { formatBytes, formatDuration } from '@undermoon/runtime';
+import { formatBytes, formatDuration, formatTime } from '@undermoon/runtime';
 
 import { formatTable } from '../output/status-table.ts';
 import { formatAmount } from '../output/units.ts';
-import { formatTime, nameFlags } from './output.ts';
+import { nameFlags } from './output.ts';
 
 const COUNT_COLUMNS = [
   ['EXPIRED', 'expiredKeys'],

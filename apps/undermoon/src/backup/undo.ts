@@ -3,9 +3,9 @@ import { Buffer } from 'node:buffer';
 
 import type { KeyFilterOptions, LogEntry, LogFilter } from '@undermoon/backup';
 import { escapeBytes } from '@undermoon/resp';
+import { formatTime } from '@undermoon/runtime';
 
 import { usage, type Invocation } from '../command-line.ts';
-import { formatTime } from './output.ts';
 
 const BAR_WIDTH = 30;
 const formatRow = (position: string, time: string, shard: string, database: string): string =>

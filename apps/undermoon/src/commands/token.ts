@@ -5,6 +5,7 @@ import {
   TOKEN_ROLES,
   type NewToken,
 } from '@undermoon/broker-api/client';
+import { formatTime } from '@undermoon/runtime';
 
 import { usage, type Command, type Invocation } from '../command-line.ts';
 import { printJson, printText } from '../output/print.ts';
@@ -81,14 +82,10 @@ async function listTokens({ broker, invocation }: Call): Promise<void> {
     name,
     role,
     clusters?.join(',') ?? '(all)',
-    formatTime(createdAt),
-    expiresAt === undefined ? 'never' : formatTime(expiresAt),
+    formatTime(createdAt * 1000, 'seconds'),
+    expiresAt === undefined ? 'never' : formatTime(expiresAt * 1000, 'seconds'),
   ]);
   printText(formatTable(['NAME', 'ROLE', 'CLUSTERS', 'CREATED', 'EXPIRES'], rows));
-}
-
-function formatTime(seconds: number): string {
-  return new Date(seconds * 1000).toISOString().replace('.000', '');
 }
 
 async function revokeToken({ broker, invocation }: Call): Promise<void> {

@@ -1,8 +1,10 @@
 import path from 'node:path';
 import { text as readAll } from 'node:stream/consumers';
+import { parseMemorySize } from '@undermoon/cluster-meta';
 
 import * as machine from '@undermoon/machine';
 import { MachineError, PATHS, type MachineOptions } from '@undermoon/machine';
+import { formatTime } from '@undermoon/runtime';
 
 import type { Invocation } from '../command-line.ts';
 import { readClusterName } from '../commands/broker-call.ts';
@@ -16,7 +18,6 @@ import {
   formatJoinResult,
   formatMachineList,
   formatSummary,
-  formatTime,
   formatTokenCommand,
 } from './format.ts';
 
@@ -46,6 +47,7 @@ export async function runAction(action: Action, invocation: Invocation): Promise
 }
 
 export const init: Action = async (invocation, options) => {
+  const maxmemory = invocation.text('maxmemory');
   const durability = invocation.text('durability') ?? undefined;
   await machine.initMachine({
     ...options,
@@ -55,7 +57,7 @@ export const init: Action = async (invocation, options) => {
     replicas: readCount(invocation, 'replicas'),
     durability,
     address: invocation.text('address') ?? undefined,
-    maxMemoryBytes: parseSize(invocation.text('maxmemory')),
+    maxMemoryBytes: maxmemory === null ? undefined : (parseMemorySize(maxmemory) ?? NaN),
   });
   if (options.dryRun === true) return '';
   const invitation = await machine.inviteMachine(options);
@@ -207,7 +209,7 @@ function askToContinue(invocation: Invocation): (...warnings: string[]) => Promi
 
 /** The path is absolute, because in a directory such as /tmp, the pattern could match another user's program. */
 function formatInvitation({ name, token, expiresAt }: machine.Invitation): string {
-  return `Run this as root on each new machine, with the archive unpacked in your home directory. The token (${name}) is secret, and valid until ${formatTime(expiresAt)}:\n\n  ~/undermoon-*/bin/${formatTokenCommand('join', token)}`;
+  return `Run this as root on each new machine, with the archive unpacked in your home directory. The token (${name}) is secret, and valid until ${formatTime(expiresAt * 1000, 'seconds')}:\n\n  ~/undermoon-*/bin/${formatTokenCommand('join', token)}`;
 }
 
 function formatEvent(event: machine.MachineEvent): string {
@@ -237,11 +239,4 @@ function readCount(invocation: Invocation, flag: string): number | undefined {
 
 async function readToken({ args: [token] }: Invocation): Promise<string | undefined> {
   return token === '-' ? (await readAll(process.stdin)).trim() : token;
-}
-
-/** Returns `NaN` for a malformed size. */
-function parseSize(text: string | null): number | undefined {
-  if (text === null) return undefined;
-  const [, count, unit] = /^(\d+)([mg])b$/.exec(text.toLowerCase()) ?? [];
-  return Number(count) * 2 ** (unit === 'g' ? 30 : 20);
 }

@@ -1,5 +1,5 @@
 import { PATHS, PORTS, type MachineList, type PendingRotation } from '@undermoon/machine';
-import { formatBytes } from '@undermoon/runtime';
+import { formatBytes, formatTime } from '@undermoon/runtime';
 
 import { formatTable } from '../output/status-table.ts';
 
@@ -13,7 +13,9 @@ export function formatMachineList(result: MachineList): string {
     each.cluster ?? '(spare)',
     `${each.servers - each.freeServers} of ${each.servers}`,
     each.version ?? '-',
-    each.certificateExpiresAt === null ? '-' : formatTime(each.certificateExpiresAt).slice(0, 10),
+    each.certificateExpiresAt === null
+      ? '-'
+      : formatTime(each.certificateExpiresAt * 1000, 'seconds').slice(0, 10),
     each.problem ?? 'ok',
   ]);
   const head = [
@@ -98,8 +100,4 @@ If a machine is lost for good, run "undermoon machine remove <address>" instead.
  */
 export function formatTokenCommand(command: string, token: string): string {
   return `undermoon ${command} - <<< ${token}`;
-}
-
-export function formatTime(seconds: number): string {
-  return new Date(seconds * 1000).toISOString().replace('.000', '');
 }

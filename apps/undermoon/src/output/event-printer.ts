@@ -1,6 +1,6 @@
 import { findIncidents, type Incident } from '@undermoon/admin';
 import { TIMELINE_EVENTS_MAX, type TimelineEvent } from '@undermoon/broker-api/client';
-import { formatDuration } from '@undermoon/runtime';
+import { formatDuration, formatTime } from '@undermoon/runtime';
 
 import { printJson, printText } from './print.ts';
 
@@ -99,7 +99,7 @@ function getTime(entry: Entry): number {
 }
 
 function formatLine(time: number, severity: string, text: string): string {
-  return `${new Date(time).toISOString().replace(/\.\d+/, '')}  ${severity.padEnd(8)}  ${text}`;
+  return `${formatTime(time, 'seconds')}  ${severity.padEnd(8)}  ${text}`;
 }
 
 function formatEvent({ time, severity, message, actor }: TimelineEvent): string {

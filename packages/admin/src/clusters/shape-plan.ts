@@ -4,6 +4,7 @@ import type {
   ShapePlan,
   ShardServer,
 } from '@undermoon/broker-api/client';
+import { nameSome } from '@undermoon/runtime';
 
 const NAMES_SHOWN_MAX = 6;
 
@@ -39,20 +40,15 @@ export function describeFaultTolerance(tolerance: FaultTolerance): string[] {
   const pairs = fatalHostPairs.map((pair) => pair.hosts.join(' + '));
   const lines = [
     count === 0
-      ? `afterwards, the failure of any of these hosts takes shards down: ${formatNames(listFatal(hosts))}`
+      ? `afterwards, the failure of any of these hosts takes shards down: ${nameSome(listFatal(hosts), NAMES_SHOWN_MAX)}`
       : `afterwards, any ${count === 1 ? 'one host' : `${count} hosts`} can fail` +
-        (pairs.length === 0 ? '' : `, but not both of ${formatNames(pairs)}`),
+        (pairs.length === 0 ? '' : `, but not both of ${nameSome(pairs, NAMES_SHOWN_MAX)}`),
   ];
   if (zones.length === 0 || count === 0) return lines;
   const fatal = listFatal(zones);
   const zoneLine =
     fatal.length === 0
       ? 'any one zone can fail'
-      : `the failure of any of these zones takes shards down: ${formatNames(fatal)}`;
+      : `the failure of any of these zones takes shards down: ${nameSome(fatal, NAMES_SHOWN_MAX)}`;
   return [...lines, zoneLine];
-}
-
-function formatNames(names: readonly string[]): string {
-  const more = names.length - NAMES_SHOWN_MAX;
-  return names.slice(0, NAMES_SHOWN_MAX).join(', ') + (more > 0 ? ` and ${more} more` : '');
 }

@@ -195,7 +195,7 @@ function hasEnded({ absence }: Episode, time: number): boolean {
   return absence !== null && time >= absence.until;
 }
 
-function formatTime(time: number): string {
+function formatTimeOfDay(time: number): string {
   return `${new Date(time).toISOString().slice(11, 19)} UTC`;
 }
 
@@ -203,7 +203,7 @@ function describeStart(found: Problem, startedAt: number, locator: ProblemLocato
   const { code, subject, severity, cluster, message, access } = found;
   const place = { ...locator.locate(found), ...(access && { access }) };
   const problem = { code, subject, startedAt, durationMs: null, ...place };
-  const text = `Since ${formatTime(startedAt)}: ${message}.`;
+  const text = `Since ${formatTimeOfDay(startedAt)}: ${message}.`;
   return { kind: 'problem-started', severity, cluster, message: text, problem };
 }
 
@@ -267,7 +267,7 @@ function listOutages(proxies: readonly ProxyStatus[], time: number): ProblemEven
       kind: 'outage',
       severity: 'critical',
       cluster,
-      message: `Up to ${slotCount} slots of cluster ${cluster} were down for ${formatDuration(durationMs)} from ${formatTime(startedAt)}, as seen by proxy ${address}.`,
+      message: `Up to ${slotCount} slots of cluster ${cluster} were down for ${formatDuration(durationMs)} from ${formatTimeOfDay(startedAt)}, as seen by proxy ${address}.`,
       problem: {
         code: 'SLOTS_DOWN' satisfies ProblemCode,
         subject: cluster,

@@ -1,5 +1,6 @@
 import type { BlockedFailover } from '@undermoon/broker-api/client';
 import { type ClusterName, getAddressPort, getControlAddress } from '@undermoon/cluster-meta';
+import { formatTime } from '@undermoon/runtime';
 import { SLOT_COUNT } from '@undermoon/slots';
 
 import { getInstructions, type Instructions } from './installation.ts';
@@ -175,7 +176,7 @@ function findSlotProblems(proxies: readonly ProxyStatus[], cluster: ClusterName)
 
 function describeBlockedFailover(failover: BlockedFailover): Problem {
   const { node, reason, message, loss, command, since } = failover;
-  const time = new Date(since * 1000).toISOString().replace('.000', '');
+  const time = formatTime(since * 1000, 'seconds');
   // Forcing cannot restore service while the replica or its proxy is down.
   const isReplicaUnavailable = reason === 'PARTNER_DOWN' || reason === 'REPLICA_DOWN';
   const advice = isReplicaUnavailable

@@ -1,6 +1,6 @@
 // What clients experience. The proxies keep the last seconds, so one snapshot shows the same as a running monitor.
 import { RECENT_SECONDS, type ClusterName, type RecentCount } from '@undermoon/cluster-meta';
-import { getOrCreate } from '@undermoon/runtime';
+import { getOrCreate, nameSome } from '@undermoon/runtime';
 
 import { createProblem, type Problem } from './problem.ts';
 import { sum } from './rates.ts';
@@ -17,7 +17,6 @@ const BAD_SECONDS_MIN = 5;
 const CURRENT_SECONDS = 3;
 /** Fewer commands in the window are no problem, whatever their share. */
 const COUNTS_MIN = { errors: 20, slow: 10 };
-const NAMES_MAX = 3;
 /** The errors that clients cause. The others are symptoms of a server's condition. */
 const CLIENT_ERROR = /^(?:NO(?!REPLICAS)|WRONG|BUSY.|CROSSSLOT|EXECABORT|ERR|OTHER)/;
 const WRITE_ERROR = /^(?:OOM|MISCONF|NOREPLICAS)$/;
@@ -56,7 +55,7 @@ export function findTrafficProblems(
     const commonest = errors.rows.filter(({ type }) => type === types[0]);
     const sample = findSample(commonest);
     const example = sample === null ? '' : `such as ${sample.toUpperCase()}; `;
-    const message = `${errors.text} cluster ${cluster} fail with ${formatNames(types)} (${example}${describeAffected(errors.rows)})`;
+    const message = `${errors.text} cluster ${cluster} fail with ${nameSome(types) || 'unknown'} (${example}${describeAffected(errors.rows)})`;
     const fix = suggestFix(cluster, commonest);
     const severity = errors.share >= CRITICAL_SHARE ? 'critical' : 'warning';
     problems.push(createProblem('ERROR_RATE_HIGH', severity, cluster, { cluster, message, fix }));
@@ -91,7 +90,7 @@ export function findClientFailures(
     if (!isLasting(bad) || known.some((each) => each.shard === shard)) return [];
     const types = rank(own, ({ type }) => [type]);
     const access = types.every((type) => WRITE_ERROR.test(type)) ? 'writes' : 'all';
-    const error = `commands fail with ${formatNames(types)}`;
+    const error = `commands fail with ${nameSome(types) || 'unknown'}`;
     return [{ shard, access, port: null, address: master.proxy, error, isPortDown: false }];
   });
 }
@@ -184,12 +183,7 @@ function findAffected(rows: readonly Row[]): Pick<ErrorRate, 'users' | 'shards'>
 
 function describeAffected(rows: readonly Row[]): string {
   const { users, shards } = findAffected(rows);
-  return `user ${formatNames(users)}; shard ${formatNames(shards)}`;
-}
-
-function formatNames(names: readonly (string | number)[]): string {
-  const rest = names.length > NAMES_MAX ? ` and ${names.length - NAMES_MAX} more` : '';
-  return (names.slice(0, NAMES_MAX).join(', ') || 'unknown') + rest;
+  return `user ${nameSome(users) || 'unknown'}; shard ${nameSome(shards) || 'unknown'}`;
 }
 
 /** Returns the distinct keys, starting with the one that has the most commands. */

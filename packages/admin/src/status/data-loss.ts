@@ -1,6 +1,6 @@
 import type { TimelineEvent } from '@undermoon/broker-api/client';
 import type { ClusterMeta } from '@undermoon/cluster-meta';
-import { groupBy } from '@undermoon/runtime';
+import { formatTime, groupBy } from '@undermoon/runtime';
 
 import { createProblem, type Problem } from './problem.ts';
 import type { DataLoss, Snapshot } from './snapshot.ts';
@@ -42,7 +42,7 @@ export function findDataLossProblems({ dataLosses = [], time: now }: Snapshot): 
     ({ cluster, cause, loss = '' }) => `${cluster} ${cause} ${loss}`,
   );
   return [...groups.values()].map(([{ cluster, cause, time, loss }]) => {
-    const timestamp = new Date(time).toISOString().replace(/\.\d+/, '');
+    const timestamp = formatTime(time, 'seconds');
     const what =
       loss === undefined ? CAUSES[cause] : `${loss}, because a lagging replica was promoted`;
     const message = `at ${timestamp}, cluster ${cluster} ${cause === 'recreation' ? 'lost' : 'may have lost'} ${what}`;

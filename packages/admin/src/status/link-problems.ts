@@ -7,7 +7,7 @@ import {
   type LinkError,
   type LinkFault,
 } from '@undermoon/cluster-meta';
-import { formatDuration, groupBy } from '@undermoon/runtime';
+import { formatDuration, groupBy, nameSome } from '@undermoon/runtime';
 
 import {
   isClientPort,
@@ -18,7 +18,7 @@ import {
   type PlacedLink,
 } from './links.ts';
 import type { ProblemCode } from './problem-codes.ts';
-import { createProblem, nameSome, type Problem } from './problem.ts';
+import { createProblem, type Problem } from './problem.ts';
 import { listServers, listShards, type Shard } from './shards.ts';
 import type { Snapshot } from './snapshot.ts';
 

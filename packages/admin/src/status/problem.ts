@@ -1,5 +1,6 @@
 import type { ServiceFailure } from '@undermoon/broker-api/client';
 import type { ClusterName } from '@undermoon/cluster-meta';
+import { nameSome } from '@undermoon/runtime';
 
 import type { ProblemCode, Severity, SeverityOf } from './problem-codes.ts';
 
@@ -78,17 +79,8 @@ export function selectVisibleProblems(
 
 /** Names the first of several addresses, as in `h:1 and 2 more`. */
 export function nameFirst(items: readonly { readonly address: string }[]): string {
-  const first = items[0]?.address ?? '';
-  return items.length > 1 ? `${first} and ${items.length - 1} more` : first;
-}
-
-const NAMED_MAX = 3;
-
-/** Lists distinct names, as in `a and b` or `a, b, c, and 2 more`. */
-export function nameSome(items: readonly string[]): string {
-  const unique = [...new Set(items)];
-  const more = unique.length - NAMED_MAX;
-  return new Intl.ListFormat('en').format(
-    more > 1 ? [...unique.slice(0, NAMED_MAX), `${more} more`] : unique,
+  return nameSome(
+    items.map(({ address }) => address),
+    1,
   );
 }

@@ -1,5 +1,5 @@
 import type { ClusterName } from '@undermoon/cluster-meta';
-import { groupBy } from '@undermoon/runtime';
+import { formatTime, groupBy } from '@undermoon/runtime';
 
 import { describeMigrationProblem } from '../migrations/migration-progress.ts';
 import { findAvailabilityProblems, findFailedProxyProblem } from './availability.ts';
@@ -232,7 +232,7 @@ function findFreeServerProblems(
 
 function describeDrainedProxy({ address, cluster, drainedUntil }: ProxyStatus): Problem {
   if (drainedUntil !== undefined) {
-    const time = new Date(drainedUntil * 1000).toISOString().replace('.000', '');
+    const time = formatTime(drainedUntil * 1000, 'seconds');
     return createProblem('PROXY_DRAINED', 'info', address, {
       cluster,
       message: `proxy ${address} is drained for a reboot, and keeps its place until ${time}`,

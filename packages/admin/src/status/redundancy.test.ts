@@ -49,7 +49,7 @@ describe('findRedundancyWarnings', () => {
     ]);
     expect(others).toEqual([]);
     expect(warning?.code).toBe('SHARD_IN_ONE_ZONE');
-    expect(warning?.message).toContain('shards 3, 4 of cluster demo are in zone x');
+    expect(warning?.message).toContain('shards 3 and 4 of cluster demo are in zone x');
   });
 
   it('reports many shards in the same zone in one short warning', () => {

@@ -148,7 +148,7 @@ test('says in the headline if only the clients of one port are affected', () => 
     return formatOutage({ shards });
   };
   const partial = 'but only at the standalone port h:81';
-  expect(format({ 'h:81': TIMEOUT })).toBe(`reads and writes fail in shards 1, 2, ${partial}`);
+  expect(format({ 'h:81': TIMEOUT })).toBe(`reads and writes fail in shards 1 and 2, ${partial}`);
   expect(format({ 'h:81': TIMEOUT, 'h:1': TIMEOUT })).toBe(
     `reads and writes fail in shard 1; reads and writes fail in shard 2, ${partial}`,
   );

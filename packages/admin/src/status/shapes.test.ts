@@ -95,7 +95,7 @@ it('names the slots that wait for a host or a server without a replica', () => {
     {
       code: 'SHARD_DOWN',
       message: expect.stringMatching(
-        /^slots 0-5460, 5461-10921 \(shards 1, 2\) .* host host-1 /,
+        /^slots 0-5460, 5461-10921 \(shards 1 and 2\) .* host host-1 /,
       ) as string,
       fix: expect.stringContaining('"undermoon proxy failover 10.0.0.1:6001 --force"') as string,
     },

@@ -1,5 +1,6 @@
 import { isIdle, type StoredCluster } from '@undermoon/broker-api/client';
 import { getReplicaState, type ClusterName, type NodeAddress } from '@undermoon/cluster-meta';
+import { nameSome } from '@undermoon/runtime';
 
 import {
   findReplicationProblem,
@@ -14,8 +15,6 @@ import type { ShardMember, ShardView } from './view.ts';
 export interface Shard extends Pick<ShardView, 'id' | 'master' | 'replicas'> {
   readonly cluster: ClusterName;
 }
-
-const NAMED_MAX = 3;
 
 /** Extracts the shape of a cluster from the broker's metadata. */
 export function toShapeInfo(cluster: StoredCluster): ShapeInfo {
@@ -115,7 +114,5 @@ export function formatReplicaSync(
 
 /** Names some shards, as in `shard 1` or `shards 1, 2, 3 and 4 more`. */
 export function nameShards(shards: readonly { readonly id: number }[]): string {
-  const named = shards.slice(0, NAMED_MAX).map(({ id }) => id);
-  const more = shards.length > NAMED_MAX ? ` and ${shards.length - NAMED_MAX} more` : '';
-  return `${shards.length === 1 ? 'shard' : 'shards'} ${named.join(', ')}${more}`;
+  return `${shards.length === 1 ? 'shard' : 'shards'} ${nameSome(shards.map(({ id }) => id))}`;
 }

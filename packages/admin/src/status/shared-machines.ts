@@ -1,9 +1,8 @@
 // A host is a label, and one machine can have several. What the proxies report about their kernel reveals that.
 
-import { groupBy } from '@undermoon/runtime';
+import { groupBy, nameSome } from '@undermoon/runtime';
 
 import { getInstructions } from './installation.ts';
-import { nameSome } from './problem.ts';
 import { isDevelopmentSetup } from './redundancy.ts';
 import { listServers, listShards } from './shards.ts';
 import type { Snapshot } from './snapshot.ts';

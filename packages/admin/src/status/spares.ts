@@ -1,14 +1,14 @@
+import { listIrreplaceableHosts } from '@undermoon/broker-api/client';
 import {
   findMisfit,
   findServerMisfit,
   type ClusterName,
   type ServerUsage,
 } from '@undermoon/cluster-meta';
-import { findMatching, groupBy } from '@undermoon/runtime';
 
 import { getInstructions } from './installation.ts';
 import { createProblem, type Problem } from './problem.ts';
-import { getShape, listServers, listShards, type Shard } from './shards.ts';
+import { getShape, listServers, listShards } from './shards.ts';
 import {
   isSpare,
   isUnresponsive,
@@ -54,53 +54,26 @@ export function listFreeServers(proxies: readonly ProxyStatus[]): FreeServer[] {
 export function listIrreplaceable(snapshot: Snapshot): ClusterHost[] {
   if (snapshot.controlPlane?.usesSpares !== true) return [];
   const proxies = new Map(snapshot.proxies.map((proxy) => [proxy.address, proxy]));
-  const chunkSpares = snapshot.proxies.filter(
-    (proxy) => isChunkSpare(proxy) && proxy.nodes.every((node) => !node.existingData),
-  );
-  const free = listFreeServers(snapshot.proxies);
-  const members = listShards(snapshot.proxies)
-    .filter(({ cluster }) => getShape(snapshot, cluster).replicas > 0)
-    .flatMap((shard) => listServers(shard).map((server) => ({ shard, server })));
-  const isInChunk = ({ shard }: { shard: Shard }): boolean =>
-    getShape(snapshot, shard.cluster).layout === 'chunks';
-  return [...groupBy(members, ({ server }) => server.host)].flatMap(([host, own]) => {
-    const exposed = new Set<ClusterName>();
-    const taken = new Set<ProxyStatus>();
-    const halves = groupBy(own.filter(isInChunk), ({ server }) => server.proxy);
-    for (const [{ shard, server }] of halves.values()) {
-      const other = listServers(shard).find((each) => each !== server);
-      const survivor = other && proxies.get(other.proxy);
-      const fitting = findFirst(
-        chunkSpares,
-        halves.size,
-        (spare) =>
-          survivor !== undefined &&
-          spare.host !== host &&
-          spare.host !== survivor.host &&
-          !findChunkMisfit(snapshot, spare, survivor),
-      );
-      for (const spare of fitting) taken.add(spare);
-      if (fitting.length < halves.size) exposed.add(shard.cluster);
-    }
-    const rest = own.filter((each) => !isInChunk(each)).map(({ shard }) => shard);
-    for (const [cluster, shards] of groupBy(rest, (shard) => shard.cluster)) {
-      const matched = findMatching(shards, free, (shard, { proxy, node }) => {
-        if ((proxy.cluster ?? cluster) !== cluster || taken.has(proxy)) return false;
-        if (listServers(shard).some((server) => server.host === proxy.host)) return false;
-        const master = findUsage(proxies.get(shard.master.proxy), shard.master);
-        return !findReplicaMisfit(snapshot, cluster, findUsage(proxy, node), master);
-      });
-      for (const { proxy } of matched) taken.add(proxy);
-      if (matched.length < shards.length) exposed.add(cluster);
-    }
-    return [...exposed].map((cluster) => ({ cluster, host }));
+  const shards = listShards(snapshot.proxies).flatMap((shard) => {
+    const { cluster } = shard;
+    const { layout, replicas } = getShape(snapshot, cluster);
+    return replicas === 0 ? [] : { cluster, layout, servers: listServers(shard) };
   });
-}
-
-function findFirst<T>(items: readonly T[], count: number, isMatch: (item: T) => boolean): T[] {
-  const found: T[] = [];
-  for (const item of items) if (isMatch(item) && found.push(item) === count) break;
-  return found;
+  const free = listFreeServers(snapshot.proxies).map(({ proxy, node }) => {
+    const { address, host, cluster } = proxy;
+    return { proxy: address, host, cluster, usage: findUsage(proxy, node) };
+  });
+  return listIrreplaceableHosts(
+    shards,
+    free,
+    ({ usage }, survivor, { cluster }) =>
+      !findReplicaMisfit(
+        snapshot,
+        cluster,
+        usage,
+        findUsage(proxies.get(survivor.proxy), survivor),
+      ),
+  );
 }
 
 /** Warns about running spare proxies that could not replicate any server of any cluster. */
@@ -132,21 +105,12 @@ function findProxyMisfit(
   const { cluster } = member;
   if (cluster === null || getShape(snapshot, cluster).layout === 'chunks') {
     if (!isChunkSpare(spare)) return 'a chunk needs proxies with exactly two Redis servers';
-    return findChunkMisfit(snapshot, spare, member);
+    return findMisfit(listUsages(spare), listUsages(member), setsMaxmemory(snapshot, cluster));
   }
   const misfits = listUsages(spare).flatMap((replica) =>
     listUsages(member, isUsed).map((used) => findReplicaMisfit(snapshot, cluster, replica, used)),
   );
   return misfits.includes(null) ? null : (misfits[0] ?? null);
-}
-
-function findChunkMisfit(
-  snapshot: Snapshot,
-  spare: ProxyStatus,
-  survivor: ProxyStatus,
-): string | null {
-  const isSet = setsMaxmemory(snapshot, survivor.cluster);
-  return findMisfit(listUsages(spare), listUsages(survivor), isSet);
 }
 
 function findReplicaMisfit(

@@ -1,9 +1,9 @@
 // Finds breaks: a shard lost its history, or a flush emptied one of its databases. A falling number of keys is not a
 // break, because only the user knows whether it was intended. The archiver feeds each round to `advanceTrend` and stores
 // the result in every index, so a reader needs one index and no replay.
+import { formatTime } from '@undermoon/runtime';
 import { equalRanges, type SlotRanges } from '@undermoon/slots';
 
-import { formatTime } from '../time.ts';
 import { addKeySample, sumDatabases, type KeySample } from './key-counts.ts';
 
 const DAY_MS = 86_400_000;

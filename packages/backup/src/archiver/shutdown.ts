@@ -1,9 +1,8 @@
 // The steps of an archiver's exit. None of them depends on a store or a broker that never responds.
-import { getErrorMessage, sleep, type Logger } from '@undermoon/runtime';
+import { formatTime, getErrorMessage, sleep, type Logger } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
 
 import { BackupError } from '../errors.ts';
-import { formatTime } from '../time.ts';
 import type { Archiver } from './archiver.ts';
 
 /** The limit of each step that the archive can do without. */

@@ -1,5 +1,6 @@
 import { AdminError, throwIfAborted } from '@undermoon/admin';
 import { isInternalKey, KeyTable, quoteKey } from '@undermoon/migration';
+import { nameSome } from '@undermoon/runtime';
 import { hasSlot, intersectRanges, latin1KeySlot } from '@undermoon/slots';
 
 import { ImportClient } from './import-client.ts';
@@ -49,8 +50,7 @@ export class Duplicates {
   report(policy: DuplicatePolicy | undefined, onWarning?: (message: string) => void): void {
     const count = this.#count;
     if (count === 0) return;
-    const more = count > NAMED_MAX ? `, and ${count - NAMED_MAX} more` : '';
-    const found = `${count === 1 ? '1 key is' : `${count} keys are`} in more than one source: ${this.#named.join(', ')}${more}`;
+    const found = `${count === 1 ? '1 key is' : `${count} keys are`} in more than one source: ${nameSome(this.#named, NAMED_MAX, count)}`;
     if (policy !== 'first') throw new AdminError('IMPORT', `${found}. ${DUPLICATE_ADVICE}`);
     onWarning?.(`${found}. Only the value of the first source that has a key is imported`);
   }

@@ -1,6 +1,7 @@
 // What the clients of a running source rely on besides its keys. An import copies none of it.
 import type { Context } from '@undermoon/admin';
 import { getReplyItems, getReplyText, parseInfo } from '@undermoon/resp';
+import { nameSome } from '@undermoon/runtime';
 
 import { withClient, type ImportClient } from './import-client.ts';
 import type { ImportTarget } from './import-session.ts';
@@ -38,9 +39,10 @@ export async function describeLeftBehind(
   for (const { name } of existing?.users ?? []) missing.delete(name);
   const advice = `Before you switch clients, create those that they need with "undermoon user set ${cluster} <name> <rules>"; ACL LIST on the source shows the rules`;
   if (missing.size > 0) {
-    const named = [...missing].slice(0, NAMED_MAX).map((name) => JSON.stringify(name));
-    const more = missing.size > NAMED_MAX ? ` and ${missing.size - NAMED_MAX} more` : '';
-    warnings.push(`the source's ACL users are not imported: ${named.join(', ')}${more}. ${advice}`);
+    const names = Array.from(missing, (name) => JSON.stringify(name));
+    warnings.push(
+      `the source's ACL users are not imported: ${nameSome(names, NAMED_MAX)}. ${advice}`,
+    );
   }
   if (users.includes(null))
     warnings.push(`the source's ACL users are not imported, and cannot be listed. ${advice}`);

@@ -1,6 +1,7 @@
 // What a restore or an export will do, whether it may, and whether it did. Nothing here has effects.
 import type { SettingsPlan } from '@undermoon/admin';
 import { parseMemorySize } from '@undermoon/cluster-meta';
+import { formatTime } from '@undermoon/runtime';
 
 import type { Break } from '../archive/breaks.ts';
 import type { KeyCount } from '../archive/key-counts.ts';
@@ -8,7 +9,6 @@ import type { NewerData } from '../archive/select-point.ts';
 import { BackupError } from '../errors.ts';
 import { listLosses, type LoadPlan, type LoadResult } from '../import/planned-import.ts';
 import { describeShortage, type MasterMemory } from '../import/target-memory.ts';
-import { formatTime } from '../time.ts';
 import type { UserChange } from './archived-config.ts';
 import type { ExtractOptions, ExtractReport } from './extract.ts';
 import type { KeyStats } from './key-stats.ts';

@@ -2,6 +2,7 @@ import path from 'node:path';
 
 import { runOperation, type ClusterOptions } from '@undermoon/admin';
 import type { ClusterConfig, ClusterUser } from '@undermoon/cluster-meta';
+import { formatTime } from '@undermoon/runtime';
 
 import { openArchive } from '../archive/archive.ts';
 import { BackupError } from '../errors.ts';
@@ -11,7 +12,6 @@ import { addOutcome } from '../import/outcome.ts';
 import { planLoad, type LoadPlan } from '../import/planned-import.ts';
 import { trustFile } from '../import/rdb-files.ts';
 import { fetchTargetClock } from '../import/target-clock.ts';
-import { formatTime } from '../time.ts';
 import {
   checkRoles,
   findSettingChanges,

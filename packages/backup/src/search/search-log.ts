@@ -1,4 +1,5 @@
 import type { Buffer } from 'node:buffer';
+import { formatTime } from '@undermoon/runtime';
 
 import { formatRanges } from '@undermoon/slots';
 
@@ -6,7 +7,7 @@ import { openArchive, type ArchiveOptions } from '../archive/archive.ts';
 import { BackupError } from '../errors.ts';
 import type { Progress } from '../progress.ts';
 import { KEY_FILTER_OPTIONS } from '../restore/key-filter.ts';
-import { formatTime, toTime } from '../time.ts';
+import { toTime } from '../time.ts';
 import { FanOuts, type FanOut } from './fan-outs.ts';
 import { formatPosition } from './position.ts';
 import { scanLog, type Interval } from './scan-log.ts';

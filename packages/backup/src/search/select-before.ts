@@ -1,4 +1,4 @@
-import { formatDuration } from '@undermoon/runtime';
+import { formatDuration, formatTime } from '@undermoon/runtime';
 import {
   formatRanges,
   intersectRanges,
@@ -14,7 +14,6 @@ import { listMasterWarnings, type PointOptions, type Selection } from '../archiv
 import { BackupError } from '../errors.ts';
 import type { Progress } from '../progress.ts';
 import { KeyFilter, type KeyFilterOptions } from '../restore/key-filter.ts';
-import { formatTime } from '../time.ts';
 import { findWrites, type Surroundings } from './find-writes.ts';
 import { parsePosition } from './position.ts';
 import { SlotStops, type FoundWrite } from './slot-stops.ts';

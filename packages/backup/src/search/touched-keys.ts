@@ -1,6 +1,7 @@
 import type { Buffer } from 'node:buffer';
 
 import { quoteKey, type ClientKey } from '@undermoon/migration';
+import { nameSome } from '@undermoon/runtime';
 import { databaseKeySlot, hasSlot, unionRanges, type SlotRanges } from '@undermoon/slots';
 
 const NAMED_MAX = 10;
@@ -71,6 +72,5 @@ export function describeKeySet(keys: KeySet): string {
   for (const { database, key } of keys.list()) {
     if (names.push(`${quoteKey(key)} in database ${database}`) === NAMED_MAX) break;
   }
-  const more = keys.size > names.length ? ` and ${keys.size - names.length} more` : '';
-  return names.join(', ') + more;
+  return nameSome(names, NAMED_MAX, keys.size);
 }

@@ -90,3 +90,4 @@ export type {
   ShapeStatus,
 } from '../contract/shapes.ts';
 export { formatShape } from '../contract/shapes.ts';
+export { listIrreplaceableHosts } from '../irreplaceable-hosts.ts';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { fitsInMemory, isIdle, type StoredCluster } from '@undermoon/broker-api';
 import { parseClusterName } from '@undermoon/cluster-meta';
 import { omitEchoedArguments } from '@undermoon/resp';
-import { ok } from '@undermoon/runtime';
+import { formatBytes, ok } from '@undermoon/runtime';
 import { listBackups } from '../core/operations/backup-ops.ts';
 import { listProxiesToCheckForBalance } from '../core/operations/drain-ops.ts';
 import type { StoreError } from '../core/state/command.ts';
@@ -149,8 +149,7 @@ async function checkMemory(
   if (memory === null || memory.maxBytes === null) return null;
   const capacity = (memory.maxBytes * shards) / current;
   if (fitsInMemory(memory, capacity)) return null;
-  const [used, left] = [memory.usedBytes, capacity].map((bytes) => Math.ceil(bytes / 1024 / 1024));
-  const message = `cannot scale in cluster ${cluster.name}: not enough memory. The data uses ${used} MB; the remaining masters have ${left} MB, of which 10% must stay free. Increase maxmemory`;
+  const message = `cannot scale in cluster ${cluster.name}: not enough memory. The data uses ${formatBytes(memory.usedBytes)}; the remaining masters have ${formatBytes(capacity)}, of which 10% must stay free. Increase maxmemory`;
   return { ok: false, code: 'INSUFFICIENT_MEMORY', message };
 }
 

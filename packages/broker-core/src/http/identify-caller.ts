@@ -1,5 +1,6 @@
 import type { IncomingMessage } from 'node:http';
 import { parsePayload, tokenGrantSchema } from '@undermoon/broker-api';
+import { withDeadline } from '@undermoon/runtime';
 import type { Authorize, BrokerCaller } from '../authorize.ts';
 import { BrokerError } from '../errors.ts';
 import type { ResolvedBrokerOptions } from '../options.ts';
@@ -14,24 +15,20 @@ export async function identifyCaller(
   { clock, logger, authorizeTimeoutMs }: ResolvedBrokerOptions,
 ): Promise<Caller | null> {
   const controller = new AbortController();
-  let cancelTimer = (): void => undefined;
-  const timeout = new Promise<never>((_resolve, reject) => {
-    cancelTimer = clock.after(authorizeTimeoutMs, () => {
-      const error = new Error(`authorize did not finish within ${authorizeTimeoutMs} ms`);
-      reject(error);
-      controller.abort(error);
-    });
-  });
+  const expire = (): never => {
+    const error = new Error(`authorize did not finish within ${authorizeTimeoutMs} ms`);
+    controller.abort(error);
+    throw error;
+  };
   try {
-    const result = await Promise.race([timeout, authorize(request, { signal: controller.signal })]);
+    const work = authorize(request, { signal: controller.signal });
+    const result = await withDeadline(clock, authorizeTimeoutMs, work, expire);
     // In JavaScript, a lookup that finds nothing often returns `undefined` or `false`.
     return result ? toCaller(result) : null;
   } catch (error) {
     logger.error({ error }, 'authorize callback failed');
     const message = 'the authorize callback failed; see the broker log for details';
     throw new BrokerError('UNAUTHORIZED', message, { cause: error });
-  } finally {
-    cancelTimer();
   }
 }
 

@@ -17,7 +17,7 @@ import {
   type LinkTarget,
   type NodeAddress,
 } from '@undermoon/cluster-meta';
-import { getOrCreate, groupBy, sleep } from '@undermoon/runtime';
+import { getOrCreate, groupBy, sleep, withDeadline } from '@undermoon/runtime';
 import { REPORTERS_MAX } from '../core/state/failure-reports.ts';
 import {
   findImpairedServers,
@@ -387,10 +387,8 @@ export class LinkSurvey {
   }
 
   async #waitFor(checks: readonly (Promise<void> | null)[], limitMs: number): Promise<void> {
-    const done = new AbortController();
     const all = Promise.all(checks.filter((check) => check !== null));
-    await Promise.race([all, sleep(this.#options.clock, limitMs, done.signal)]);
-    done.abort();
+    await withDeadline(this.#options.clock, limitMs, all, () => null);
   }
 }
 

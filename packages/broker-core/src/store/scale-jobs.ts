@@ -1,6 +1,6 @@
 import { setMaxListeners } from 'node:events';
 import type { ClusterName, NodeAddress } from '@undermoon/cluster-meta';
-import { sleep, type Clock } from '@undermoon/runtime';
+import { nameSome, sleep, type Clock } from '@undermoon/runtime';
 import type { StoreError } from '../core/state/command.ts';
 import { isMigrating } from '../core/state/model.ts';
 import { hasIdleShard } from '../core/operations/scale-ops.ts';
@@ -121,8 +121,6 @@ export class ScaleJobs {
 }
 
 function notInSync(lagging: readonly NodeAddress[]): StoreError {
-  const named = lagging.slice(0, 3).join(', ');
-  const more = lagging.length > 3 ? ` and ${lagging.length - 3} more` : '';
-  const message = `${named}${more} did not receive the metadata in time; the nodes were added, so retry the request to continue`;
+  const message = `${nameSome(lagging)} did not receive the metadata in time; the nodes were added, so retry the request to continue`;
   return { ok: false, code: 'PROXY_NOT_SYNC', message };
 }

@@ -4,7 +4,7 @@ import Plot from 'uplot';
 import { formatBytes } from '@undermoon/runtime';
 
 import { getServerTime } from '../api.ts';
-import { formatMoment, formatTime } from '../lib/format.ts';
+import { formatMoment, formatTimeOfDay } from '../lib/format.ts';
 import { findMarkersAt, MARKER_STYLES, type Marker } from '../lib/markers.ts';
 import { readToken, theme } from '../theme.ts';
 
@@ -208,7 +208,7 @@ function createOptions(
         incrs: TICK_SECONDS.map((seconds) => seconds * 1000),
         grid: { show: false },
         values: (_plot, ticks, _axis, _space, tickMs) =>
-          ticks.map((tick) => formatTime(tick).slice(0, tickMs < 60_000 ? 8 : 5)),
+          ticks.map((tick) => formatTimeOfDay(tick).slice(0, tickMs < 60_000 ? 8 : 5)),
       },
       {
         ...axis,

@@ -2,7 +2,7 @@ import { useSignal } from '@preact/signals';
 import { useEffect, useMemo, useRef } from 'preact/hooks';
 
 import type { SlotHeat } from '../../src/api-types.ts';
-import { formatCount, formatTime } from '../lib/format.ts';
+import { formatCount, formatTimeOfDay } from '../lib/format.ts';
 import {
   findHeatCeiling,
   findPeaks,
@@ -41,7 +41,7 @@ export function HeatMap({ heat }: { heat: SlotHeat }) {
     const peak = findPeaks(rows[column] ?? [], bands)[Math.floor(y * bands)];
     if (time === undefined || peak === undefined) return null;
     const { bucket, rate } = peak;
-    return `${formatTime(time)} · slots ${describeBucket(heat, bucket)} · ${formatCount(rate)}/s`;
+    return `${formatTimeOfDay(time)} · slots ${describeBucket(heat, bucket)} · ${formatCount(rate)}/s`;
   };
   // Labels of narrower ranges would overlap.
   const labelled = owners.filter(({ start, end }) => end - start >= SLOT_COUNT / 20);
@@ -64,8 +64,8 @@ export function HeatMap({ heat }: { heat: SlotHeat }) {
         onPointerLeave={() => (pointer.value = null)}
       />
       <div class="heat-footer">
-        <time>{formatTime(times[0] ?? 0)}</time>
-        <time>{formatTime(times.at(-1) ?? 0)}</time>
+        <time>{formatTimeOfDay(times[0] ?? 0)}</time>
+        <time>{formatTimeOfDay(times.at(-1) ?? 0)}</time>
       </div>
       <div class="heat-footer">
         <span class="heat-legend">

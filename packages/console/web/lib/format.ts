@@ -39,15 +39,15 @@ export function formatAge(ms: number): string {
 }
 
 /** Formats Unix milliseconds as the local time of day: `21:04:59`. */
-export function formatTime(timeMs: number): string {
+export function formatTimeOfDay(timeMs: number): string {
   return timeOfDay.format(timeMs);
 }
 
-/** Formats a recent time like `formatTime`, with its weekday unless that is today: `Tue 21:04:59`. From six days on, it has the date instead. */
+/** Formats a recent time like `formatTimeOfDay`, with its weekday unless that is today: `Tue 21:04:59`. From six days on, it has the date instead. */
 export function formatMoment(timeMs: number, nowMs: number): string {
   const isToday = formatDay(timeMs) === formatDay(nowMs);
   const prefix = nowMs - timeMs < 6 * 86_400_000 ? weekday : date;
-  return isToday ? formatTime(timeMs) : `${prefix.format(timeMs)} ${formatTime(timeMs)}`;
+  return isToday ? formatTimeOfDay(timeMs) : `${prefix.format(timeMs)} ${formatTimeOfDay(timeMs)}`;
 }
 
 /** Formats Unix milliseconds as the local date. */
@@ -63,9 +63,4 @@ export function pluralize(count: number, singular: string, plural = `${singular}
 /** Turns a phrase into the start of a sentence. */
 export function capitalize(text: string): string {
   return text.charAt(0).toUpperCase() + text.slice(1);
-}
-
-/** Lists up to three names: `a, b, c and 2 more`. */
-export function formatFirst(names: readonly (string | number)[]): string {
-  return names.slice(0, 3).join(', ') + (names.length > 3 ? ` and ${names.length - 3} more` : '');
 }

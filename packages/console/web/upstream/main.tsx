@@ -1,4 +1,5 @@
 // The page of a proxy in upstream mode.
+import { nameSome } from '@undermoon/runtime';
 import { render } from 'preact';
 import { useRef } from 'preact/hooks';
 
@@ -6,7 +7,6 @@ import type { UpstreamView } from '../../src/api-types.ts';
 import { loginPrompt, serverName, usePoll } from '../api.ts';
 import { Badge, Command, Notice } from '../components/basics.tsx';
 import { Connecting, Header } from '../components/shell.tsx';
-import { formatFirst } from '../lib/format.ts';
 import { route } from '../route.ts';
 import { LoginView } from '../views/login.tsx';
 import { HotKeysView, SlowLogView, TrafficView } from './views.tsx';
@@ -59,8 +59,8 @@ function Advice({ servers, hasTraffic, url }: UpstreamView) {
   if (down.length > 0) {
     return (
       <Notice tone="critical">
-        The proxy cannot reach {formatFirst(down)}, so commands for the keys there fail, and the
-        slow log is incomplete. Check that Redis is running and accepts the proxy’s login. The proxy
+        The proxy cannot reach {nameSome(down)}, so commands for the keys there fail, and the slow
+        log is incomplete. Check that Redis is running and accepts the proxy’s login. The proxy
         reconnects automatically.
       </Notice>
     );

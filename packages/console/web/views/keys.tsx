@@ -14,7 +14,7 @@ import { Bar, Card, Empty } from '../components/basics.tsx';
 import { describeBucket, HeatMap } from '../components/heat-map.tsx';
 import { Loaded, Search, Notices } from '../components/shared.tsx';
 import { createNumberColumn, Table, type Column } from '../components/table.tsx';
-import { formatCount, formatPercent, formatTime, UNKNOWN } from '../lib/format.ts';
+import { formatCount, formatPercent, formatTimeOfDay, UNKNOWN } from '../lib/format.ts';
 import { matchesSearch } from '../lib/text.ts';
 import type { ClusterProps } from './cluster-page.tsx';
 
@@ -45,7 +45,7 @@ const BIG_KEY_COLUMNS: Column<Keys['bigKeys'][number]>[] = [
 ];
 
 export const SLOW_LOG_COLUMNS: Column<SlowLog['entries'][number]>[] = [
-  { header: 'Time', render: ({ time }) => formatTime(time) },
+  { header: 'Time', render: ({ time }) => formatTimeOfDay(time) },
   createNumberColumn('Duration', 'durationMs', formatDuration),
   { header: 'Command', render: ({ args }) => <Name text={args.join(' ')} /> },
   { header: 'Proxy', render: ({ proxy }) => <span class="address">{proxy}</span> },
@@ -85,7 +85,10 @@ export function KeysView({ cluster: { name } }: ClusterProps) {
             }
           </Loaded>
         </Card>
-        <Card title="Busiest slots" hint={sampledAt === undefined ? '' : formatTime(sampledAt)}>
+        <Card
+          title="Busiest slots"
+          hint={sampledAt === undefined ? '' : formatTimeOfDay(sampledAt)}
+        >
           <Loaded from={heat}>{(data) => <BusiestSlots heat={data} />}</Loaded>
         </Card>
       </div>
@@ -133,7 +136,7 @@ function KeyTables({ cluster }: { cluster: string }) {
               [hotKeys, bigKeys, users, prefixes].every(({ length }) => length === 0)
             }
           >
-            <Card title="Hot keys" hint={`Estimated from samples · ${formatTime(time)}`}>
+            <Card title="Hot keys" hint={`Estimated from samples · ${formatTimeOfDay(time)}`}>
               <Table
                 label="Hot keys"
                 columns={HOT_KEY_COLUMNS}

@@ -6,7 +6,7 @@ import { usePoll } from '../api.ts';
 import { Badge, Card, Empty } from '../components/basics.tsx';
 import { Loaded, Message, Progress, TimeLeft } from '../components/shared.tsx';
 import { type Column, Table } from '../components/table.tsx';
-import { capitalize, formatCount, formatTime, pluralize } from '../lib/format.ts';
+import { capitalize, formatCount, formatTimeOfDay, pluralize } from '../lib/format.ts';
 import type { ClusterProps } from './cluster-page.tsx';
 
 const MIGRATION_COLUMNS: Column<MigrationView>[] = [
@@ -33,7 +33,7 @@ const MIGRATION_COLUMNS: Column<MigrationView>[] = [
 ];
 
 const OPERATION_COLUMNS: Column<Operation>[] = [
-  { header: 'Started', render: ({ startedAt }) => formatTime(startedAt) },
+  { header: 'Started', render: ({ startedAt }) => formatTimeOfDay(startedAt) },
   { header: 'Action', render: ({ action }) => describeAction(action) },
   { header: 'By', render: ({ actor }) => actor },
   { header: 'State', render: (operation) => <OperationBadge operation={operation} /> },

@@ -1,4 +1,4 @@
-import { formatBytes, formatDuration } from '@undermoon/runtime';
+import { formatBytes, formatDuration, nameSome } from '@undermoon/runtime';
 import type { ClusterSummary, Health, Overview, ProblemView } from '../../src/api-types.ts';
 import { ActionButton, ClusterActions, CreateButton } from '../actions/action-button.tsx';
 import { getServerTime, usePoll } from '../api.ts';
@@ -17,9 +17,8 @@ import { createNumberColumn, Table, usePage, type Column } from '../components/t
 import {
   capitalize,
   formatCount,
-  formatFirst,
   formatInteger,
-  formatTime,
+  formatTimeOfDay,
   pluralize,
 } from '../lib/format.ts';
 import { SPANS_MS } from '../lib/periods.ts';
@@ -170,7 +169,7 @@ function Headline({ overview, isStale }: { overview: Overview; isStale: boolean 
         <h1>{titles[tone]}</h1>
         <p class="muted">
           {pluralize(clusters.length, 'cluster')} · {pluralize(proxies.total, 'proxy', 'proxies')}{' '}
-          on {pluralize(hostCount, 'host')} · updated {formatTime(time)}
+          on {pluralize(hostCount, 'host')} · updated {formatTimeOfDay(time)}
         </p>
       </div>
       {proxies.total > 0 && <Fleet {...proxies} />}
@@ -225,7 +224,7 @@ function Problem({ problem }: { problem: ProblemView }) {
           {hosts.length > 0 && (
             <>
               <dt>{hosts.length > 1 ? 'Hosts' : 'Host'}</dt>
-              <dd>{formatFirst(hosts)}</dd>
+              <dd>{nameSome(hosts)}</dd>
             </>
           )}
           {remediation !== null && (

@@ -1,4 +1,4 @@
-import { formatBytes, formatDuration } from '@undermoon/runtime';
+import { formatBytes, formatDuration, nameSome } from '@undermoon/runtime';
 
 import type { ClusterView, ErrorView, History, Series } from '../../src/api-types.ts';
 import { getServerTime, type Polled } from '../api.ts';
@@ -6,7 +6,7 @@ import { Card, Segmented } from '../components/basics.tsx';
 import { Chart, MarkerLabel } from '../components/chart.tsx';
 import { Loaded } from '../components/shared.tsx';
 import { createNumberColumn, Table, type Column } from '../components/table.tsx';
-import { formatCount, formatFirst, formatMoment, formatPercent, UNKNOWN } from '../lib/format.ts';
+import { formatCount, formatMoment, formatPercent, UNKNOWN } from '../lib/format.ts';
 import type { Marker } from '../lib/markers.ts';
 import { chartRange as range } from '../route.ts';
 
@@ -27,8 +27,8 @@ const CHARTS: (readonly [string, hint: string, keyof Series, typeof formatCount]
 const ERROR_COLUMNS: Column<ErrorView>[] = [
   { header: 'Error', render: ({ type }) => type },
   { header: 'Sample command', render: ({ sample }) => sample?.toUpperCase() ?? UNKNOWN },
-  { header: 'Users', render: ({ users }) => <span class="name">{formatFirst(users)}</span> },
-  { header: 'Shards', render: ({ shards }) => formatFirst(shards) },
+  { header: 'Users', render: ({ users }) => <span class="name">{nameSome(users)}</span> },
+  { header: 'Shards', render: ({ shards }) => nameSome(shards) },
   { header: 'Last seen', render: ({ lastAt }) => formatMoment(lastAt, getServerTime()) },
   createNumberColumn('Errors', 'count', formatCount),
 ];

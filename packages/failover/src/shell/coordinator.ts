@@ -1,7 +1,7 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { BrokerClientError, createBrokerClient, LinkReporter } from '@undermoon/broker-api/client';
 import type { BrokerClient } from '@undermoon/broker-api/client';
-import { formatMetrics } from '@undermoon/runtime';
+import { formatMetrics, withDeadline } from '@undermoon/runtime';
 import { serveMetrics, type HealthReport, type MetricsServer } from '@undermoon/runtime/node';
 import { listBrokenClientLinks } from '../core/client-ports.ts';
 import { getStatus, type CoordinatorStatus } from '../core/status.ts';
@@ -13,7 +13,6 @@ import {
   type ResolvedOptions,
 } from '../options.ts';
 import { BrokerGateway } from './broker-gateway.ts';
-import { withDeadline } from './deadline.ts';
 import { buildHealthReport } from './health.ts';
 import { COORDINATOR_METRICS, type CoordinatorStats } from './metrics.ts';
 import { ProxyGateway } from './proxy-gateway.ts';
@@ -220,7 +219,9 @@ class CoordinatorServer implements Coordinator {
 
   async #drain(drainTimeoutMs: number): Promise<void> {
     const { clock } = this.#options;
-    const expire = (): FailoverError => new FailoverError('CLOSED', 'drain timed out');
+    const expire = (): never => {
+      throw new FailoverError('CLOSED', 'drain timed out');
+    };
     try {
       await withDeadline(clock, drainTimeoutMs, this.#withdrawReports(), expire);
     } catch (error) {

@@ -1,10 +1,9 @@
 import type { ConnectionOptions } from 'node:tls';
 import { getControlTarget, type NodeAddress } from '@undermoon/cluster-meta';
 import { RedisControlClient, type ControlFailure, type ControlResult } from '@undermoon/resp/node';
-import { explainTlsError, type Clock } from '@undermoon/runtime';
+import { explainTlsError, withDeadline, type Clock } from '@undermoon/runtime';
 import type { Secret } from '@undermoon/runtime/node';
 import { FailoverError } from '../errors.ts';
-import { withDeadline } from './deadline.ts';
 
 export interface ProxyChannelOptions {
   readonly address: NodeAddress;
@@ -97,8 +96,9 @@ export class ProxyChannel {
     limitMs: number,
   ): Promise<ControlResult<T>> {
     const { address, clock } = this.#options;
-    const expire = (): Error =>
-      new FailoverError('PROXY_TIMEOUT', `${address}: no reply within ${limitMs} ms`);
+    const expire = (): never => {
+      throw new FailoverError('PROXY_TIMEOUT', `${address}: no reply within ${limitMs} ms`);
+    };
     this.#count(client, 1);
     try {
       const result = await withDeadline(clock, limitMs, work, expire);

@@ -1,4 +1,4 @@
-import { Histogram, type Clock, type Logger, type Random } from '@undermoon/runtime';
+import { Histogram, withDeadline, type Clock, type Logger, type Random } from '@undermoon/runtime';
 import { step } from '../core/coordinator.ts';
 import type { CoordinatorEffect } from '../core/effect.ts';
 import type { CoordinatorInput, ProbeReply } from '../core/event.ts';
@@ -8,7 +8,6 @@ import { isRoutineReply } from '../core/pacing.ts';
 import type { CoordinatorSettings } from '../core/settings.ts';
 import { newCoordinatorState, type CoordinatorState } from '../core/state.ts';
 import { FailoverError } from '../errors.ts';
-import { withDeadline } from './deadline.ts';
 import { WATCH_WAIT_MS } from './broker-gateway.ts';
 import type { CoordinatorStats } from './metrics.ts';
 import { logNotice } from './notice-log.ts';
@@ -159,8 +158,9 @@ export class Runner {
   async #perform(effect: RequestEffect): Promise<void> {
     const { clock, logger } = this.#options;
     const limitMs = this.#limitMs(effect);
-    const expire = (): FailoverError =>
-      new FailoverError('EFFECT_TIMEOUT', `${effect.kind} took longer than ${limitMs} ms`);
+    const expire = (): never => {
+      throw new FailoverError('EFFECT_TIMEOUT', `${effect.kind} took longer than ${limitMs} ms`);
+    };
     const startedAt = clock.monotonicMs();
     try {
       const input = await withDeadline(clock, limitMs, perform(effect, this.#options), expire);

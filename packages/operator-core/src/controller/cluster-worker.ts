@@ -4,12 +4,12 @@ import {
   KubernetesError,
   type KubernetesObject,
 } from '@undermoon/kubernetes-client';
-import { type Clock, type Logger, sleep } from '@undermoon/runtime';
+import { formatTime, sleep, type Clock, type Logger } from '@undermoon/runtime';
 import { isSubset } from '../core/objects/desired.ts';
 import { computeInvalidStatus, type UndermoonStatus } from '../core/plan/status.ts';
 import { parseUndermoon, UNDERMOON, type Undermoon } from '../core/resource.ts';
 import type { OperatorStats } from './metrics.ts';
-import { Reconciler, formatTimestamp } from './reconciler.ts';
+import { Reconciler } from './reconciler.ts';
 import { deleteCluster, addFinalizer } from './deletion.ts';
 import { ConflictError, FIELD_MANAGER } from './object-sync.ts';
 import { syncScale } from './scale-sync.ts';
@@ -144,7 +144,7 @@ export class ClusterWorker {
   async #recordEvent(resource: Undermoon, { phase, message }: UndermoonStatus): Promise<void> {
     const { kubernetes, clock } = this.#options;
     const { name, namespace, uid } = resource;
-    const now = formatTimestamp(clock.now());
+    const now = formatTime(clock.now(), 'seconds');
     await kubernetes.create(KINDS.event, {
       apiVersion: 'v1',
       kind: 'Event',
@@ -168,7 +168,7 @@ export class ClusterWorker {
       { ...(typeof recorded === 'object' && recorded) },
       object.metadata.generation ?? 0,
       message,
-      formatTimestamp(this.#options.clock.now()),
+      formatTime(this.#options.clock.now(), 'seconds'),
     );
     if (!isSubset(status, recorded)) await this.#applyStatus(status);
   }

@@ -12,7 +12,7 @@ import {
   KubernetesError,
   type KubernetesObject,
 } from '@undermoon/kubernetes-client';
-import { type Logger, type TlsOptions, unreachable } from '@undermoon/runtime';
+import { formatTime, unreachable, type Logger, type TlsOptions } from '@undermoon/runtime';
 import { ARCHIVER_TOKEN, getComponent, getObjectNames, PORTS, serviceHost } from '../core/names.ts';
 import {
   buildPasswordSecret,
@@ -101,7 +101,10 @@ export class Reconciler {
       const users = { reason: 'Pending', message: 'reconciliation is paused', managed } as const;
       const volumes = checkVolumes(resource, owned.all, null);
       const actions = { ...NO_ACTIONS, users, backup, volumes };
-      return { status: computeStatus(initial, actions, formatTimestamp(now)), hasActed: false };
+      return {
+        status: computeStatus(initial, actions, formatTime(now, 'seconds')),
+        hasActed: false,
+      };
     }
     const tooSmall = findShrinkBlocker(initial);
     const state = tooSmall === null ? initial : { ...initial, resource: tooSmall.resource };
@@ -143,7 +146,7 @@ export class Reconciler {
       status: computeStatus(
         credentials.isGenerated ? { ...state, secretProblem: null } : state,
         actions,
-        formatTimestamp(now),
+        formatTime(now, 'seconds'),
       ),
       hasActed: changed.length > 0 || steps.length > 0 || users.reason === 'Pending',
     };
@@ -420,7 +423,3 @@ const parsePods = (owned: OwnedObjects): readonly ObservedPod[] =>
     .of(KINDS.pod)
     .filter(isEssential)
     .map((pod) => parsePod(pod, Date.parse));
-
-/** Formats a time as a Kubernetes timestamp (RFC 3339, without fractional seconds). */
-export const formatTimestamp = (unixMs: number): string =>
-  new Date(unixMs).toISOString().replace(/\.\d+/, '');

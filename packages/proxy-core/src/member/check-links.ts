@@ -11,7 +11,7 @@ import {
 } from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
 import type { ControlResult, RedisControlClient } from '@undermoon/resp/node';
-import { type Clock, sleep } from '@undermoon/runtime';
+import { withDeadline, type Clock } from '@undermoon/runtime';
 import { isLoopbackHost } from '@undermoon/runtime/node';
 import { decodeArg, writeError } from '../control/command-args.ts';
 import type { ControlCall } from '../control/control-state.ts';
@@ -51,7 +51,7 @@ export function handleCheckLinks(
   let turn: Promise<unknown> = Promise.resolve();
   const checks = targets.value.map(async (target) => {
     const attempt = turn.then(() => checkLink(state, target));
-    turn = turn.then(() => Promise.race([attempt, sleep(clock, waitMs)]));
+    turn = turn.then(() => withDeadline(clock, waitMs, attempt, () => null));
     const first = await attempt;
     return first.error === null ? first : checkLink(state, target);
   });

@@ -1,7 +1,6 @@
 import { randomInt } from 'node:crypto';
-import { once } from 'node:events';
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import { type Clock, sleep } from '@undermoon/runtime';
+import { sleep, withDeadline, type Clock } from '@undermoon/runtime';
 import type { LoopRequest, QueryLoops } from '../event-loop/loop-request.ts';
 import { findLocalRanges } from '../routing/departures.ts';
 import { EMPTY_TABLE, getServedCluster, type RoutingTable } from '../routing/routing-table.ts';
@@ -47,9 +46,7 @@ export class ClientMover {
     const { clock } = this.#options;
     const expired = new AbortController();
     // An event loop that is stuck or destroyed never responds, and must not delay the shutdown.
-    const cancelTimer = clock.after(waitMs, () => expired.abort());
-    await Promise.race([once(expired.signal, 'abort'), this.#moveUntilGone(expired.signal)]);
-    cancelTimer();
+    await withDeadline(clock, waitMs, this.#moveUntilGone(expired.signal), () => expired.abort());
   }
 
   async #moveUntilGone(signal: AbortSignal): Promise<void> {

@@ -118,6 +118,7 @@ export class Connector {
         socketPath === undefined ? undefined : () => this.#checkSocket(options, socketPath),
       connectTimeoutMs,
       commandTimeoutMs,
+      serve: undefined,
       slow,
       clock,
       onDown,

@@ -3,10 +3,16 @@ import { closeSync, constants, fstatSync, openSync, write, writeSync } from 'nod
 import { type FileHandle, open } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { getErrorCode, getErrorMessage, type Logger, ThrottledLog } from '@undermoon/runtime';
+import {
+  getErrorCode,
+  getErrorMessage,
+  ThrottledLog,
+  withDeadline,
+  type Logger,
+} from '@undermoon/runtime';
+import { systemClock } from '@undermoon/runtime/node';
 import type { AuditLogSettings } from '../options/stock-plugin-options.ts';
 import type { CountEvent } from '../stats/plugin-counters.ts';
-import { waitAtMost } from './wait-at-most.ts';
 
 /** Indexes into the memory that the threads share. One writes at a time, because a write can be partial. */
 const IS_LOCKED = 0;
@@ -84,7 +90,7 @@ export class AuditFile {
   }
 
   async close(): Promise<void> {
-    await waitAtMost(CLOSE_WAIT_MS, this.#writing);
+    await withDeadline(systemClock, CLOSE_WAIT_MS, this.#writing, () => null);
     this.#isClosed = true;
     if (this.#lineCount > 0) this.#drop(this.#lineCount, 'the proxy has shut down');
   }

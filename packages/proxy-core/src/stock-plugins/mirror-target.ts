@@ -1,9 +1,10 @@
 // The mirror reaches its target through a second proxy without ports, whose upstream is that target. This reuses the
 // routing for clusters, TLS, logins, tenant prefixes, and the confinement of FLUSHALL and scripts to the proxy's databases.
 import { Buffer } from 'node:buffer';
-import { Duplex } from 'node:stream';
-import { encodeCommand, PASS_THROUGH_LIMITS, type RespValue, ValueDecoder } from '@undermoon/resp';
-import { getOrCreate, silentLogger } from '@undermoon/runtime';
+import type { Duplex } from 'node:stream';
+import { encodeCommand } from '@undermoon/resp';
+import { RedisControlClient } from '@undermoon/resp/node';
+import { silentLogger } from '@undermoon/runtime';
 import type { Grant } from '../auth/grant.ts';
 import type { ProxyOptions, ProxyServerOptions } from '../options/options.ts';
 import type { MirrorSettings } from '../options/stock-plugin-options.ts';
@@ -11,7 +12,6 @@ import type { MirrorSettings } from '../options/stock-plugin-options.ts';
 /** More idle links than this are closed. */
 const LINKS_MAX = 256;
 const CLIENTS_MAX = 2048;
-const CLOSED: RespValue = { type: 'error', value: 'ERR the connection to the target has closed' };
 
 /** `createMirrorProxy`, which this folder cannot import. */
 export type CreateProxy = (options: ProxyServerOptions) => {
@@ -33,46 +33,16 @@ export function encodeText(args: readonly (string | Uint8Array)[]): string {
   return encodeCommand(args).toString('latin1');
 }
 
-/** Returns the first error among some replies, also inside the reply to EXEC. */
-export function findError(replies: readonly RespValue[]): string | undefined {
-  const all = replies.flatMap((reply) => (reply.type === 'array' ? reply.items : reply));
-  return all.find((reply) => reply.type === 'error')?.value;
-}
-
-/** An in-memory connection to the second proxy. */
-class Link {
-  readonly stream: Duplex;
-  readonly #waiting: ((reply: RespValue) => void)[] = [];
-
-  constructor() {
-    const decoder = new ValueDecoder(PASS_THROUGH_LIMITS);
-    this.stream = new Duplex({
-      read: () => undefined,
-      write: (bytes: Buffer, _, done) => {
-        try {
-          decoder.push(bytes);
-          for (let reply; (reply = decoder.next());) this.#waiting.shift()?.(reply);
-        } catch {
-          this.stream.destroy();
-        }
-        done();
-      },
-      final: () => void this.stream.destroy(),
-    }).on('close', () => this.#waiting.splice(0).forEach((resolve) => resolve(CLOSED)));
-  }
-
-  async send(commands: Commands): Promise<readonly RespValue[]> {
-    if (this.stream.destroyed) return [CLOSED];
-    const replies = commands.map(() => new Promise<RespValue>((done) => this.#waiting.push(done)));
-    this.stream.push(Buffer.from(commands.join(''), 'latin1'));
-    return Promise.all(replies);
-  }
+/** Sends commands, and resolves with the first error, which may be inside the reply to EXEC. */
+async function run(link: RedisControlClient, commands: Commands): Promise<string | undefined> {
+  const results = await link.requestAll(Buffer.from(commands.join(''), 'latin1'), commands.length);
+  return results.find((result) => !result.ok)?.message;
 }
 
 /** The connections of one thread to the mirror's target. */
 export class MirrorTarget {
   readonly #create: () => ReturnType<CreateProxy>;
-  readonly #links = new Map<string, Link>();
+  readonly #links = new Map<string, RedisControlClient>();
   #proxy: ReturnType<CreateProxy>;
   #connecting: Promise<unknown> | null = null;
   #isDestroyed = false;
@@ -115,39 +85,45 @@ export class MirrorTarget {
     }));
   }
 
-  /** Sends groups of commands in order, and resolves with the replies to each. Call it once at a time for a destination. */
+  /** Sends groups of commands in order, and resolves with the error of each, if any. Call it once at a time for a destination. */
   async send(
     { database, grant }: Destination,
     groups: readonly Commands[],
-  ): Promise<readonly (readonly RespValue[])[]> {
+  ): Promise<(string | undefined)[]> {
     const id = JSON.stringify([database, grant]);
-    if (this.#links.get(id)?.stream.destroyed === true) this.#links.delete(id);
-    const isNew = !this.#links.has(id);
-    const link = getOrCreate(this.#links, id, () => new Link());
-    if (isNew) this.#proxy.handle(link.stream, { grant });
-    if (isNew && database !== 0) {
+    let link = this.#links.get(id);
+    if (link?.isConnected !== true) {
+      link = new RedisControlClient({
+        address: 'mirror',
+        serve: (stream) => this.#proxy.handle(stream, { grant }),
+        // The second proxy has its own timeouts, and the mirror limits its batches.
+        connectTimeoutMs: Infinity,
+        commandTimeoutMs: Infinity,
+        pendingMax: Infinity,
+      });
+      this.#links.set(id, link);
       // If SELECT fails, pipelined writes would end up in database 0.
-      const replies = await link.send([encodeText(['SELECT', `${database}`])]);
-      if (findError(replies) !== undefined) {
-        link.stream.destroy();
-        return groups.map(() => replies);
+      const opened = await (database === 0 ? link.connect() : link.call(['SELECT', `${database}`]));
+      if (!opened.ok) {
+        link.destroy();
+        return groups.map(() => opened.message);
       }
     }
-    return Promise.all(groups.map((commands) => link.send(commands)));
+    return Promise.all(groups.map((commands) => run(link, commands)));
   }
 
   /** Limits the number of links. No command may be in flight. */
   trim(): void {
     for (const [id, link] of this.#links) {
       if (this.#links.size <= LINKS_MAX) break;
-      link.stream.destroy();
+      link.destroy();
       this.#links.delete(id);
     }
   }
 
   destroy(): void {
     this.#isDestroyed = true;
-    for (const link of this.#links.values()) link.stream.destroy();
+    for (const link of this.#links.values()) link.destroy();
     this.#proxy.destroy();
   }
 }

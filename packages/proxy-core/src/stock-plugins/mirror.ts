@@ -4,7 +4,8 @@ import type { Buffer } from 'node:buffer';
 import { randomUUID } from 'node:crypto';
 import { setTimeout as delay, setImmediate } from 'node:timers/promises';
 import { omitEchoedArguments } from '@undermoon/resp';
-import { getErrorMessage, groupBy, ThrottledLog } from '@undermoon/runtime';
+import { getErrorMessage, groupBy, ThrottledLog, withDeadline } from '@undermoon/runtime';
+import { systemClock } from '@undermoon/runtime/node';
 import { formatScriptRules } from '../backend/mirrored-users.ts';
 import { isOutcomeUnknown } from '../commands/fan-out/send-by-key.ts';
 import type { ProxyOptions } from '../options/options.ts';
@@ -15,15 +16,8 @@ import { isError } from '../protocol/replies.ts';
 import type { Client, ProxyContext } from '../request/context.ts';
 import { isInCluster } from '../request/routes.ts';
 import type { CountEvent } from '../stats/plugin-counters.ts';
-import {
-  type CreateProxy,
-  type Destination,
-  encodeText,
-  findError,
-  MirrorTarget,
-} from './mirror-target.ts';
+import { type CreateProxy, type Destination, encodeText, MirrorTarget } from './mirror-target.ts';
 import { mayHaveRun } from './unknown-outcome.ts';
-import { waitAtMost } from './wait-at-most.ts';
 import { getFirstDatabase } from '../protocol/served-databases.ts';
 
 const SCRIPTS: readonly string[] = ['eval', 'evalsha', 'fcall'];
@@ -195,24 +189,26 @@ export class Mirror implements InternalPlugin {
   async #setup({ thread, call }: PluginContext): Promise<void> {
     this.#call = call;
     if (thread !== 0) return;
-    await waitAtMost(WAIT_MS, this.#target.connect()).catch((error: unknown) => {
-      const reason = describeConnectError(error);
-      // A target that is down may come back, but a wrong login or database is a configuration error.
-      if (!/Check the (?:login|database)/.test(reason))
-        return this.#options.logger.warn({ reason }, 'the target of the mirror is unreachable');
-      this.#target.destroy();
-      throw new Error(reason);
-    });
+    await withDeadline(systemClock, WAIT_MS, this.#target.connect(), () => null).catch(
+      (error: unknown) => {
+        const reason = describeConnectError(error);
+        // A target that is down may come back, but a wrong login or database is a configuration error.
+        if (!/Check the (?:login|database)/.test(reason))
+          return this.#options.logger.warn({ reason }, 'the target of the mirror is unreachable');
+        this.#target.destroy();
+        throw new Error(reason);
+      },
+    );
   }
 
   async #close(): Promise<void> {
-    await waitAtMost(WAIT_MS, this.#sending);
+    await withDeadline(systemClock, WAIT_MS, this.#sending, () => null);
     this.#closed.abort();
     this.#target.destroy();
     const { length } = this.#queue.splice(0);
     if (length > 0) this.#drop(length, 'the proxy has shut down');
     // The writes in flight now fail, and are counted.
-    await waitAtMost(RETRY_MS, this.#sending);
+    await withDeadline(systemClock, RETRY_MS, this.#sending, () => null);
   }
 
   async #sendAll(): Promise<void> {
@@ -235,10 +231,9 @@ export class Mirror implements InternalPlugin {
   async #verify(): Promise<void> {
     const key = `mirror-probe:${randomUUID()}`;
     const destination = { database: this.#settings.database ?? 0, grant: undefined };
-    const [replies = []] = await this.#target.send(destination, [
+    let [error] = await this.#target.send(destination, [
       [encodeText(['PSETEX', key, '60000', '1'])],
     ]);
-    let error = findError(replies);
     let isSame = false;
     if (error === undefined) {
       try {
@@ -273,8 +268,8 @@ export class Mirror implements InternalPlugin {
       const groups = writes.map(({ commands, needsMulti }) =>
         needsMulti ? [MULTI, ...commands, EXEC] : commands,
       );
-      const replies = await this.#target.send(this.#getDestination(first), [...loads, ...groups]);
-      errors = replies.slice(loads.length).map(findError);
+      const all = await this.#target.send(this.#getDestination(first), [...loads, ...groups]);
+      errors = all.slice(loads.length);
     } catch (error) {
       errors = writes.map(() => getErrorMessage(error));
     }

@@ -1,7 +1,8 @@
-import type { Socket } from 'node:net';
+import { Duplex } from 'node:stream';
 import type { ConnectionOptions } from 'node:tls';
 import { encodeCommand } from '../encode-command.ts';
 import { RespProtocolError } from '../errors.ts';
+import { PASS_THROUGH_LIMITS } from '../limits.ts';
 import { omitEchoedArguments, type RespValue } from '../resp-value.ts';
 import { rejectUnknownOptions } from '../unknown-options.ts';
 import { ValueDecoder } from '../value-decoder.ts';
@@ -57,6 +58,8 @@ export interface RedisControlClientOptions {
   readonly mayUseSocket?: (() => Promise<boolean>) | undefined;
   /** A `host:port` to try whenever `address` refuses the connection, or `socketPath` fails in any way. Default: none. */
   readonly fallbackAddress?: string | null | undefined;
+  /** Serves each connection in this process, as `ProxyServer.handle` does. `address` is then only a name. Default: none. */
+  readonly serve?: ((stream: Duplex) => void) | undefined;
   /** Options of `tls.connect`. Default: no TLS. */
   readonly tls?: ConnectionOptions | null | undefined;
   readonly credentials?: RedisCredentials | null | undefined;
@@ -96,6 +99,7 @@ const OPTION_NAMES = {
   socketPath: 0,
   mayUseSocket: 0,
   fallbackAddress: 0,
+  serve: 0,
   tls: 0,
   credentials: 0,
   isAuthOptional: 0,
@@ -120,7 +124,7 @@ const CONNECTED: ControlResult<null> = { ok: true, value: null };
  */
 export class RedisControlClient {
   readonly #options: RedisControlClientOptions;
-  #socket: Socket | null = null;
+  #socket: Duplex | null = null;
   #isConnected = false;
   #isDestroyed = false;
   #opening: Promise<ControlResult<null>> | null = null;
@@ -230,7 +234,7 @@ export class RedisControlClient {
   }
 
   #open(address: ConnectAddress): Promise<ControlResult<null>> {
-    const { clock, connectTimeoutMs: timeoutMs } = this.#options;
+    const { clock, connectTimeoutMs: timeoutMs, serve } = this.#options;
     const tls = typeof address === 'string' ? this.#options.tls : null;
     return new Promise((resolve) => {
       const onConnect = (): void => {
@@ -238,7 +242,9 @@ export class RedisControlClient {
         this.#readReplies(socket);
         resolve(CONNECTED);
       };
-      const socket = openConnection(address, { tls, clock, timeoutMs, onConnect });
+      const socket = serve
+        ? connectInProcess(serve)
+        : openConnection(address, { tls, clock, timeoutMs, onConnect });
       this.#socket = socket;
       let error: NodeJS.ErrnoException | null = null;
       socket.on('error', (cause) => {
@@ -253,12 +259,17 @@ export class RedisControlClient {
         );
         if (this.#socket === socket) this.#drop('CONNECTION_LOST', message);
       });
+      if (serve) onConnect();
     });
   }
 
-  #readReplies(socket: Socket): void {
-    const { logins, replyBytesMax = 2 ** 30 } = this.#options;
-    const decoder = new ValueDecoder({ bulkBytesMax: replyBytesMax });
+  #readReplies(socket: Duplex): void {
+    const { logins, serve, replyBytesMax = 2 ** 30 } = this.#options;
+    // A server in this process is trusted, and may pass on arrays of any length.
+    const decoder = new ValueDecoder({
+      bulkBytesMax: replyBytesMax,
+      ...(serve && PASS_THROUGH_LIMITS),
+    });
     let replyBytes = 0;
     socket.on('data', (chunk: Buffer) => {
       replyBytes += chunk.length;
@@ -308,6 +319,24 @@ export class RedisControlClient {
     this.#isConnected = false;
     for (const settle of this.#pending.splice(0)) settle(fail(code, message));
   }
+}
+
+/** Creates two connected streams, passes one to `serve` and returns the other. Closing either closes both. */
+function connectInProcess(serve: (stream: Duplex) => void): Duplex {
+  const createEnd = (getPeer: () => Duplex): Duplex =>
+    new Duplex({
+      read: () => undefined,
+      write: (chunk: Buffer, _encoding, done) => {
+        // The writer may reuse its buffer before the peer has read it.
+        getPeer().push(Buffer.from(chunk));
+        done();
+      },
+      final: () => void getPeer().destroy(),
+    }).on('close', () => getPeer().destroy());
+  const client: Duplex = createEnd(() => server);
+  const server = createEnd(() => client);
+  serve(server);
+  return client;
 }
 
 function toResult(value: RespValue): ControlResult {

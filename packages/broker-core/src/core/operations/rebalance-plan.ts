@@ -6,6 +6,7 @@ import {
   type StoredCluster,
 } from '@undermoon/broker-api';
 import type { NodeAddress } from '@undermoon/cluster-meta';
+import { formatBytes } from '@undermoon/runtime';
 import {
   listSlots,
   SLOT_COUNT,
@@ -130,6 +131,6 @@ function describeIncompleteSample(
   { scannedKeys, keyCount }: MemorySample,
   unlocatedBytes: number,
 ): RebalanceWarning {
-  const message = `${Math.round(unlocatedBytes / 1e6)} MB of ${master} are probably in big keys whose slots are unknown: only ${scannedKeys} of its ${keyCount} keys were scanned. Sample for longer`;
+  const message = `${formatBytes(unlocatedBytes)} of ${master} are probably in big keys whose slots are unknown: only ${scannedKeys} of its ${keyCount} keys were scanned. Sample for longer`;
   return { code: 'INCOMPLETE_SAMPLE', master, slot: null, message };
 }

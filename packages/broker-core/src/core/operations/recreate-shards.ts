@@ -43,7 +43,7 @@ function findRecreationTarget(
     message: `shard ${id} cannot be recreated, because ${cause}`,
     loss,
   });
-  const server = listFreeServers(state, cluster).find(
+  const server = listFreeServers(state, [cluster]).find(
     ({ address }) => address === sync.witness?.node,
   );
   if (server === undefined || !sync.isWitnessed)

@@ -1,3 +1,4 @@
+import fc from 'fast-check';
 import { describe, expect, test, vi } from 'vitest';
 import {
   addServersCommand,
@@ -5,6 +6,7 @@ import {
   formatDemo,
   settle,
   SHAPES,
+  storeWithServers,
   storeWithShards,
   syncReplicas,
   type StatusOverride,
@@ -12,7 +14,7 @@ import {
 import {
   buildStatuses,
   buildSyncRequest,
-  type CheckedStore,
+  CheckedStore,
   DEMO,
   epoch,
   forceFailover,
@@ -214,4 +216,33 @@ test.each([
   ];
   const { state, context } = storeWithShards(servers, ring);
   expect(checkResources(state, context).hostsCannotFail).toEqual(expected);
+});
+
+test('the repair of a failed host succeeds exactly if that was predicted', () => {
+  const input = fc.record({
+    servers: fc.array(fc.integer({ min: 1, max: 4 }), { minLength: 3, maxLength: 6 }),
+    shards: fc.integer({ min: 1, max: 5 }),
+    replicas: fc.integer({ min: 1, max: 2 }),
+  });
+  const outcomes = new Set<boolean>();
+  fc.assert(
+    fc.property(input, ({ servers, shards, replicas }) => {
+      const created = storeWithServers(servers);
+      fc.pre(created.code({ kind: 'create-cluster', name: DEMO, shards, replicas }) === null);
+      syncReplicas(created);
+      const { hostsCannotFail } = checkResources(created.state, created.context);
+      for (let n = 1; n <= servers.length; n++) {
+        const store = new CheckedStore(created.state);
+        failOver(store, n);
+        dropReplicas(store, n);
+        failOver(store, n);
+        const isRepaired = formatDemo(store).every(
+          (hosts) => hosts.length === replicas + 1 && !hosts.includes(`${n}`),
+        );
+        expect(isRepaired, `host-${n}`).toBe(!hostsCannotFail.includes(`host-${n}`));
+        outcomes.add(isRepaired);
+      }
+    }),
+  );
+  expect(outcomes.size).toBe(2);
 });

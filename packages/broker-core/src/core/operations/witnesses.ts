@@ -81,7 +81,7 @@ export function reviewWitnesses(state: StoreState): StoreState {
   for (const cluster of state.clusters.values()) {
     if (!cluster.shards.some(({ sync }) => sync.witness)) continue;
     const free = new Map(
-      listFreeServers(next, cluster).map(({ address, proxy }) => [address, proxy]),
+      listFreeServers(next, [cluster]).map(({ address, proxy }) => [address, proxy]),
     );
     const changes = new Map<StoredShard, undefined>();
     let isFreed = false;
@@ -98,7 +98,7 @@ export function reviewWitnesses(state: StoreState): StoreState {
 }
 
 function listCandidates(state: StoreState, cluster: StoredCluster): ShardServer[] {
-  return listFreeServers(state, cluster).filter(({ proxy }) => {
+  return listFreeServers(state, [cluster]).filter(({ proxy }) => {
     const stored = state.proxies.get(proxy);
     return stored !== undefined && isInService(state, stored);
   });

@@ -7,8 +7,8 @@ import {
   type ExistingData,
   type NodeAddress,
 } from '@undermoon/cluster-meta';
+import { nameSome } from '@undermoon/runtime';
 import type { ApplyContext, StoreError } from '../state/command.ts';
-import { formatList } from './proxy-pool.ts';
 
 /** The reason that a shortage gives for such a server. */
 export const NOT_EMPTY = 'it is not empty';
@@ -38,6 +38,6 @@ export function refuseServers(
   registration: string,
 ): StoreError | null {
   if (found[0] === undefined) return null;
-  const message = `${formatList(found.map(describeExistingData))}, so nothing was changed. ${adviseOnExistingData(found[0], registration)}`;
+  const message = `${nameSome(found.map(describeExistingData))}, so nothing was changed. ${adviseOnExistingData(found[0], registration)}`;
   return { ok: false, code: 'SERVER_NOT_EMPTY', message };
 }

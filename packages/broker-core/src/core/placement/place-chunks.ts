@@ -2,7 +2,7 @@
 
 import { getMaster, type StoredCluster, type StoredProxy } from '@undermoon/broker-api';
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import { requireDefined } from '@undermoon/runtime';
+import { nameSome, requireDefined } from '@undermoon/runtime';
 import {
   countChunks,
   fitsChunk,
@@ -109,7 +109,7 @@ export function chooseReplacement(
     listFormerShards(state, proxy).every(({ masterProxy }) => masterProxy === survivor.proxy);
   const isBlocked = Boolean(state.failures.get(survivor.proxy)?.blocked.length);
   const former = spares.find((proxy) => !isBlocked && isOwn(proxy) && isSuitable(proxy));
-  const except = misfits.size === 0 ? '' : `, except ${[...misfits].slice(0, 3).join(', ')}`;
+  const except = misfits.size === 0 ? '' : `, except ${nameSome(misfits)}`;
   return (
     former ?? `no free proxy outside host ${survivor.host}, where ${survivor.proxy} runs${except}`
   );

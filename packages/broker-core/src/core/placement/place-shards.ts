@@ -10,7 +10,7 @@ import {
   type StoredProxy,
 } from '@undermoon/broker-api';
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import { requireDefined } from '@undermoon/runtime';
+import { nameSome, requireDefined } from '@undermoon/runtime';
 import type { ApplyContext, StoreError } from '../state/command.ts';
 import { listFormerShards } from '../state/former-replica.ts';
 import type { StoreState } from '../state/model.ts';
@@ -25,7 +25,6 @@ import {
   findOrderedProxies,
   findPairMisfit,
   findProfile,
-  formatList,
   isAllocatable,
   isInService,
   isReservedForOthers,
@@ -342,7 +341,7 @@ class ClusterPool {
       .filter((each) => candidates.some(({ proxyAddress }) => proxyAddress === each))
       .map((each) => `${each} (undermoon 0.6)`);
     const unusable = [...this.#misfits.values(), ...legacy];
-    const except = unusable.length === 0 ? '' : `; cannot use ${formatList(unusable)}`;
+    const except = unusable.length === 0 ? '' : `; cannot use ${nameSome(unusable)}`;
     const missing = result.shortage.kind === 'servers' ? result.shortage.missingServers : 0;
     const { shardCount } = request;
     const limit =

@@ -18,6 +18,7 @@ import {
   type Epoch,
   type NodeAddress,
 } from '@undermoon/cluster-meta';
+import { formatTime } from '@undermoon/runtime';
 import { isUnusable } from '../state/client-outage.ts';
 import type { StoreState } from '../state/model.ts';
 import { findBackendStatus, type BackendStatus, type ProxyStatus } from '../state/proxy-status.ts';
@@ -199,7 +200,7 @@ function isRecordValid(shard: Shard, replica: BackendStatus): boolean {
 function describeMissedWrites({ shard: { master, leftSyncAt }, replica }: Promotion): string {
   if (leftSyncAt === null) return `all data of ${master} that ${replica.address} does not have`;
   // oxlint-disable-next-line no-restricted-globals -- formats a stored time and does not read the clock
-  const time = new Date(leftSyncAt * 1000).toISOString().replace('.000', '');
+  const time = formatTime(leftSyncAt * 1000, 'seconds');
   return `the writes that ${master} has acknowledged since about ${time}`;
 }
 

@@ -7,7 +7,7 @@ import {
   type NodeAddress,
   type ServerProfile,
 } from '@undermoon/cluster-meta';
-import { groupBy } from '@undermoon/runtime';
+import { groupBy, nameSome } from '@undermoon/runtime';
 import type { StoreError } from '../state/command.ts';
 import { listFormerShards } from '../state/former-replica.ts';
 import { compareText, type StoreState } from '../state/model.ts';
@@ -36,14 +36,19 @@ export function listMembers(state: StoreState, { proxies }: StoredCluster): Stor
   return proxies.flatMap((address) => state.proxies.get(address) ?? []);
 }
 
-/** Lists the servers in no shard that the cluster has or may claim. Their proxies may be reported, but not failed. */
-export function listFreeServers(state: StoreState, cluster: StoredCluster): ShardServer[] {
-  const { shards, plannedShards = [], vacatedProxies = [] } = cluster;
-  const used = new Set(
-    [...shards, ...plannedShards].flatMap(({ servers }) => servers.map(({ address }) => address)),
-  );
+/** Lists the servers in no shard that the clusters have or may claim. Their proxies may be reported, but not failed. */
+export function listFreeServers(
+  state: StoreState,
+  clusters: readonly StoredCluster[],
+): ShardServer[] {
+  const placed = clusters.flatMap(({ shards, plannedShards = [] }) => [
+    ...shards,
+    ...plannedShards,
+  ]);
+  const used = new Set(placed.flatMap(({ servers }) => servers.map(({ address }) => address)));
+  const vacatedProxies = clusters.flatMap((cluster) => cluster.vacatedProxies ?? []);
   const spares = [...state.proxies.values()].filter((proxy) => isAllocatable(state, proxy));
-  return [...listMembers(state, cluster), ...spares]
+  return [...clusters.flatMap((cluster) => listMembers(state, cluster)), ...spares]
     .filter((proxy) => !proxy.isDrained && !isUnusable(proxy))
     .filter(({ proxyAddress }) => !state.failedProxies.has(proxyAddress))
     .flatMap((proxy) => proxy.nodeAddresses.map((address) => toShardServer(proxy, address)))
@@ -143,7 +148,7 @@ export function describeShortage(shortage: ServerShortage | ReleaseShortage): st
     ...excludedZones.map((zone) => `zone ${zone}`),
     ...excludedHosts.map((host) => `host ${host}`),
   ];
-  return outside.length === 0 ? needed : `${needed} outside ${formatList(outside)}`;
+  return outside.length === 0 ? needed : `${needed} outside ${nameSome(outside)}`;
 }
 
 /** Explains why spares with a former replica are not used. It does not name those of other clusters, which the caller may not see. */
@@ -174,9 +179,4 @@ export function noResource(message: string): StoreError {
 
 function formatCount(count: number, noun: string): string {
   return `${count} ${noun}${count === 1 ? '' : 's'}`;
-}
-
-/** Names the first few items. */
-export function formatList(items: readonly string[]): string {
-  return items.slice(0, 3).join(', ') + (items.length > 3 ? ` and ${items.length - 3} more` : '');
 }

@@ -1,4 +1,4 @@
-import type { CancelTimer, Clock, Logger } from '@undermoon/runtime';
+import { withDeadline, type CancelTimer, type Clock, type Logger } from '@undermoon/runtime';
 import * as z from 'zod';
 import { parsePayloadText } from '@undermoon/broker-api';
 import { BrokerError } from '../../errors.ts';
@@ -127,15 +127,10 @@ export class EtcdLeadership {
     const lease = this.#lease;
     if (lease === null) return;
     const { client, clock, logger } = this.#options;
-    let cancelTimer: CancelTimer = () => undefined;
-    const timeout = new Promise<void>(
-      (resolve) => (cancelTimer = clock.after(STOP_MS_MAX, resolve)),
-    );
     const revoked = client.revokeLease(lease).catch((error: unknown) => {
       logger.warn({ error }, 'failed to revoke the etcd lease; it will expire');
     });
-    await Promise.race([revoked, timeout]);
-    cancelTimer();
+    await withDeadline(clock, STOP_MS_MAX, revoked, () => null);
   }
 
   /** Resolves once the election and watch loops have ended. */

@@ -1,4 +1,5 @@
 import { fitsInMemory } from '@undermoon/broker-api';
+import { formatBytes } from '@undermoon/runtime';
 import type { Undermoon } from '../resource.ts';
 import { storageSetName } from '../names.ts';
 import { getLayout, getShape } from '../shape.ts';
@@ -61,7 +62,7 @@ export function findShrinkBlocker(state: ObservedState): ShrinkBlocker | null {
   const message =
     used === null
       ? 'cannot shrink until all masters report their memory usage'
-      : `cannot shrink: the data uses about ${Number(used.toPrecision(2))} MB, but ${field} ${size} provides only ${capacity} MB; increase ${field} or maxMemory`;
+      : `cannot shrink: the data uses about ${formatBytes(Number(used.toPrecision(2)) * MIB)}, but ${field} ${size} provides only ${formatBytes(capacity * MIB)}; increase ${field} or maxMemory`;
   return { message, resource: { ...resource, spec: { ...spec, ...kept } } };
 }
 

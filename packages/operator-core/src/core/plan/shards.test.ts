@@ -160,7 +160,7 @@ describe('a change of shape', () => {
   test('keeps the shards that the data needs, but changes the replicas', () => {
     const memory = { usedBytes: 500 * 2 ** 20, maxBytes: null, isEvicting: false };
     const blocker = findShrinkBlocker({ ...observe([3, 1], [2, 2]), memory });
-    expect(blocker?.message).toContain('shards 2 provides only 512 MB');
+    expect(blocker?.message).toContain('shards 2 provides only 512 MiB');
     expect(blocker?.resource.spec).toMatchObject({ shards: 3, replicasPerShard: 2 });
   });
 

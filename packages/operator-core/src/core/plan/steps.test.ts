@@ -113,7 +113,7 @@ describe('shrinking below the size of the data', () => {
 
   test('keeps the current size and applies the rest of the spec', () => {
     const blocker = findShrinkBlocker(two({ memory: memoryOf(500, 1024) }));
-    expect(blocker?.message).toContain('500 MB, but chunkNumber 1 provides only 512 MB');
+    expect(blocker?.message).toContain('500 MiB, but chunkNumber 1 provides only 512 MiB');
     expect(blocker?.resource.spec).toEqual({ ...createResource(2).spec });
     expect(findShrinkBlocker(two({ memory: memoryOf(400, 1024) }))).toBeNull();
     expect(findShrinkBlocker(two())?.message).toContain('until all masters report');

@@ -5,7 +5,7 @@
 //
 // Invariant: a key with an idle waiter is being checked, or has a check scheduled. CLIENT TRACKING only brings that check
 // forward, so a lost notification delays a waiter by one interval at most.
-import { type CancelTimer, type Clock, groupBy } from '@undermoon/runtime';
+import { groupBy, withDeadline, type CancelTimer, type Clock } from '@undermoon/runtime';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
 import type { ProxyContext } from '../../request/context.ts';
 import type { AwaitedKeys, KeyWaiter, KeyWatch, KeyWatching } from '../../request/key-watch.ts';
@@ -261,7 +261,7 @@ export class KeyWatcher implements KeyWatching {
   ): Promise<void> {
     const names = keys.map(({ key }) => key);
     const probe = group && this.#links.probe(group, names, isTracked);
-    const states = probe && (await unlessStalled(this.#clock, probe));
+    const states = probe && (await withDeadline(this.#clock, STALLED_MS, probe, () => null));
     for (const [i, key] of keys.entries())
       void this.#settle(key, states?.[i] ?? KEY_STATE.UNKNOWN, isTracked, startMs);
   }
@@ -302,18 +302,15 @@ export class KeyWatcher implements KeyWatching {
       const poll = waiter.wake();
       if (isIdle) polls.push(poll);
       if (polls.length < Math.max(1, wokenCount)) continue;
-      const foundNothing = await unlessStalled(this.#clock, Promise.all(polls));
+      const foundNothing = await withDeadline(
+        this.#clock,
+        STALLED_MS,
+        Promise.all(polls),
+        () => null,
+      );
       if (foundNothing?.includes(true) === true) return;
       wokenCount += polls.length;
       polls = [];
     }
   }
-}
-
-/** Resolves with `null` if the promise takes longer than `STALLED_MS`. */
-function unlessStalled<T>(clock: Clock, promise: Promise<T>): Promise<T | null> {
-  return new Promise((resolve) => {
-    const cancel = clock.after(STALLED_MS, () => resolve(null));
-    void promise.then(resolve).finally(cancel);
-  });
 }

@@ -39,11 +39,11 @@ export function mergeInfo(replies: readonly Buffer[]): Fields {
     const numbers = isReadable ? found.get(name.slice(0, -'_human'.length)) : undefined;
     const field = name.slice(name.indexOf('.') + 1);
     if (numbers === undefined) return [name, mergeValues(field, values)];
-    return [name, formatBytes(Number(mergeValues(field.slice(0, -'_human'.length), numbers)))];
+    return [name, formatHumanField(Number(mergeValues(field.slice(0, -'_human'.length), numbers)))];
   });
 }
 
-function formatBytes(bytes: number): string {
+function formatHumanField(bytes: number): string {
   return bytes === 0 ? '0B' : formatMebibytes(bytes);
 }
 

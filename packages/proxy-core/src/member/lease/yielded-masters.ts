@@ -1,5 +1,5 @@
 import type { Epoch, NodeAddress } from '@undermoon/cluster-meta';
-import { type Clock, type Logger, sleep } from '@undermoon/runtime';
+import { sleep, withDeadline, type Clock, type Logger } from '@undermoon/runtime';
 import type { QueryLoops } from '../../event-loop/loop-request.ts';
 import type { MasterPosition } from './position.ts';
 
@@ -62,11 +62,8 @@ export class YieldedMasters {
       logger.info({ node: master, epoch }, 'yielding master to another proxy');
       onChange();
     }
-    const { settled } = existing;
-    const late = new Promise<'busy'>((resolve) => {
-      clock.after(REPLY_TIMEOUT_MS, () => resolve('busy'));
-    });
-    return Promise.race([settled.then(() => fetchPosition(master, epoch)), late]);
+    const position = existing.settled.then(() => fetchPosition(master, epoch));
+    return withDeadline(clock, REPLY_TIMEOUT_MS, position, () => 'busy' as const);
   }
 
   async #settle(master: NodeAddress, epoch: Epoch): Promise<void> {
