@@ -292,16 +292,6 @@ const REQUIREMENTS: readonly SettingRequirement<typeof PROXY_SETTINGS>[] = [
     otherwise: 'without backend_password',
   },
   {
-    names: ['backend_conn_num_large'],
-    isMet: (values) => (values.backend_conn_num_large ?? 0) >= values.backend_conn_num,
-    otherwise: 'below backend_conn_num',
-  },
-  {
-    names: ['backend_resend_bytes_max'],
-    isMet: (values) => values.backend_wait_timeout_ms > 0,
-    otherwise: 'while backend_wait_timeout_ms is 0',
-  },
-  {
     names: ['output_soft_ms'],
     isMet: (values) => values.output_soft_bytes > 0,
     otherwise: 'while output_soft_bytes is 0',

@@ -233,14 +233,6 @@ export const BROKER_OPTIONS = {
     unit: 'connections',
     doc: 'Maximum number of concurrent connections. A further one replaces the oldest that has not made a request with full admin rights, or is closed if there is none.',
   },
-  watchersMax: {
-    type: 'int',
-    group: 'Process',
-    default: 1000,
-    min: 0,
-    unit: 'requests',
-    doc: 'Maximum number of concurrent watch requests.',
-  },
   bodyBytesMax: {
     setting: false,
     type: 'int',
@@ -271,22 +263,6 @@ export const BROKER_OPTIONS = {
     min: 0,
     unit: 'milliseconds',
     doc: 'Maximum age of cached metadata that is served with a shared storage. With 0, every request queries the storage, so reads are never stale. Coordinators always get the latest cluster and proxy documents.',
-  },
-  forwardTimeoutMs: {
-    type: 'int',
-    group: 'etcd storage',
-    default: 5000,
-    min: 1,
-    unit: 'milliseconds',
-    doc: 'Maximum time that a write request waits for a leader to be elected.',
-  },
-  forwardResponseTimeoutMs: {
-    type: 'int',
-    group: 'etcd storage',
-    default: 60_000,
-    min: 1,
-    unit: 'milliseconds',
-    doc: 'Timeout for the response to a write request that was forwarded to the leader.',
   },
 } as const;
 
@@ -397,4 +373,10 @@ export const INTERNAL_LIMITS = {
   watchHeartbeatMs: 15_000,
   /** Upper limit on the `wait_ms` of a long poll. */
   watchWaitMsMax: 60_000,
+  /** Maximum number of concurrent watch requests. */
+  watchersMax: 1000,
+  /** Maximum time that a write request waits for a leader to be elected. */
+  forwardTimeoutMs: 5000,
+  /** Timeout for the response to a write request that was forwarded to the leader. */
+  forwardResponseTimeoutMs: 60_000,
 };

@@ -276,7 +276,7 @@ describe.skipIf(findEtcd() === null)(
       const { port } = silent.address() as AddressInfo;
       try {
         await claimToLead(etcd, 'http://127.0.0.1:1');
-        const limits = { forwardTimeoutMs: 300, forwardResponseTimeoutMs: 300 };
+        const limits = { internalLimits: { forwardTimeoutMs: 300, forwardResponseTimeoutMs: 300 } };
         const first = await start(etcd, limits);
         const second = await start(etcd, limits);
         await expect(add(first.client, 1)).rejects.toMatchObject({ code: 'RETRY', status: 409 });
@@ -300,7 +300,7 @@ describe.skipIf(findEtcd() === null)(
       const etcd = await createEtcd();
       // The resolver rejects an empty label without asking a name server.
       await claimToLead(etcd, 'http://lost..invalid:7799');
-      const { client } = await start(etcd, { forwardTimeoutMs: 300 });
+      const { client } = await start(etcd, { internalLimits: { forwardTimeoutMs: 300 } });
       await expect(add(client, 1)).rejects.toMatchObject({ code: 'RETRY', status: 409 });
     });
 
@@ -333,7 +333,6 @@ describe('etcd options', () => {
       names: 'replicaAddresses',
     },
     { options: { readAgeMsMax: -1 }, names: 'readAgeMsMax' },
-    { options: { forwardTimeoutMs: 0 }, names: 'forwardTimeoutMs' },
   ])('rejects $names by name', ({ options, names }) => {
     expect(() => createBroker(options)).toThrow(
       expect.objectContaining({

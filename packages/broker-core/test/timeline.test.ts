@@ -251,7 +251,7 @@ test('a new cluster does not inherit the events of a former one with its name', 
 test('a long poll ends with a matching event, a revoked token or a shutdown', async () => {
   const running = await startBroker({
     token: 'bootstrap secret',
-    watchersMax: 1,
+    internalLimits: { watchersMax: 1 },
     metricsAddress: '127.0.0.1:0',
   });
   const { broker, client } = running;

@@ -195,8 +195,7 @@ describe('an event stream', () => {
 
   test('is disconnected if the client stops reading', async () => {
     const { client, ask, broker } = await startBroker({
-      internalLimits: { watchBufferBytesMax: 100_000 },
-      watchersMax: 1,
+      internalLimits: { watchBufferBytesMax: 100_000, watchersMax: 1 },
     });
     const listener = new Listener(broker.address);
     const { data } = await listener.next();

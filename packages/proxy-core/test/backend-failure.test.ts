@@ -181,7 +181,7 @@ test('disconnects a server that violates the protocol without delivering a wrong
 
 test('pauses and then closes a client that does not read, without affecting other clients', async () => {
   const fixture = await startFixture(['0-16383'], {
-    outputPauseBytes: 256 * 1024,
+    internalLimits: { outputPauseBytes: 256 * 1024 },
     outputBytesMax: 4 * 1024 * 1024,
     outputSharedBytesMax: 0,
     outputWaitMs: 300,
@@ -202,7 +202,7 @@ test('pauses and then closes a client that does not read, without affecting othe
 });
 
 test('pauses the clients of a saturated backend and eventually serves all of them', async () => {
-  const fixture = await startFixture(['0-16383'], { backendPendingMax: 100 });
+  const fixture = await startFixture(['0-16383'], { internalLimits: { backendPendingMax: 100 } });
   const clients = await Promise.all(Array.from({ length: 10 }, () => fixture.connect()));
   const loads = clients.map(async (client, c) => {
     const commands = Array.from({ length: 2000 }, (_, i) =>

@@ -24,7 +24,7 @@ test('queues any amount of client input while the backend is connecting', async 
   const proxy = createProxyServer({
     address: '127.0.0.1:0',
     backendPassword: 'hidden',
-    backendQueuedBytesMax: 10_000,
+    internalLimits: { backendQueuedBytesMax: 10_000 },
   });
   await proxy.listen();
   await setCluster(proxy, [[redis.address, '0-16383']], { roles: false });

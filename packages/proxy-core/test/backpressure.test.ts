@@ -34,7 +34,7 @@ async function fetchPendingCounts(fixture: Fixture): Promise<number[]> {
 
 test('keeps a client paused until both of its saturated servers have drained', async () => {
   const fixture = await startFixture(HALVES, {
-    backendPendingMax: 10,
+    internalLimits: { backendPendingMax: 10 },
   });
   const client = await fixture.connect();
   await client.command('SET', onFirst, '1');
@@ -56,7 +56,7 @@ test('keeps a client paused until both of its saturated servers have drained', a
 
 test('resumes every client of a saturated server', async () => {
   const fixture = await startFixture(['0-16383'], {
-    backendPendingMax: 50,
+    internalLimits: { backendPendingMax: 50 },
   });
   const clients = await Promise.all(Array.from({ length: 100 }, () => fixture.connect()));
   await fixture.redis[0]?.kill('SIGSTOP');
@@ -75,7 +75,7 @@ test('resumes every client of a saturated server', async () => {
 test("counts replies queued behind another server's reply against the output limit", async () => {
   const fixture = await startFixture(HALVES, {
     backendTimeoutMs: 60_000,
-    outputPauseBytes: 65_536,
+    internalLimits: { outputPauseBytes: 65_536 },
     outputBytesMax: 1024 * 1024,
     outputSharedBytesMax: 0,
   });
@@ -92,7 +92,7 @@ test("counts replies queued behind another server's reply against the output lim
 });
 
 test('pauses a client with many small buffered replies and later delivers all of them', async () => {
-  const fixture = await startFixture(HALVES, { outputPauseBytes: 65_536 });
+  const fixture = await startFixture(HALVES, { internalLimits: { outputPauseBytes: 65_536 } });
   const client = await fixture.connect();
   await client.command('SET', onFirst, '1');
   await fixture.redis[0]?.kill('SIGSTOP');
@@ -124,9 +124,11 @@ test.each(['raw-handle', 'shared-buffer', 'data-events'] as const)(
   async (sockets) => {
     const fixture = await startFixture(['0-16383'], {
       sockets,
-      outputPauseBytes: 65_536,
-      // Also saturate the backend. It drains before the client starts reading.
-      backendPendingMax: 50,
+      internalLimits: {
+        outputPauseBytes: 65_536,
+        // Also saturate the backend. It drains before the client starts reading.
+        backendPendingMax: 50,
+      },
       outputBytesMax: 16 * 1024 * 1024,
       outputSharedBytesMax: 0,
     });
@@ -169,10 +171,4 @@ test('does not count a process stall against the backend timeout', async () => {
   expect(await client.reply()).toMatchObject({ value: Buffer.from('1') });
   await Promise.all([client.close(), other.close()]);
   await fixture.stop();
-});
-
-test('rejects an outputPauseBytes below 64 KiB', () => {
-  expect(() => createProxyServer({ outputPauseBytes: 1000 })).toThrow(
-    'outputPauseBytes: expected an integer of at least 65536',
-  );
 });

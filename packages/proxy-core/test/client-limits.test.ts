@@ -216,7 +216,7 @@ describe('in upstream mode', () => {
     const proxy = await useProxy({
       ...SHARED,
       upstream,
-      backendResendBytesMax: 0,
+      internalLimits: { backendResendBytesMax: 0 },
       protectedMode: false,
     });
     const send = await useClient(proxy);

@@ -94,7 +94,7 @@ test('supports a stream that keeps chunks and responds synchronously with string
 });
 
 test('stops reading while a command waits, and resumes afterwards', async () => {
-  const proxy = await startProxy({ backendPendingMax: 10 });
+  const proxy = await startProxy({ internalLimits: { backendPendingMax: 10 } });
   const [client, server] = duplexPair();
   proxy.handle(server);
   const direct = await RawClient.connect(redis.address);
@@ -115,7 +115,11 @@ test('stops reading while a command waits, and resumes afterwards', async () => 
 });
 
 test('disconnects a client that never reads at its output limit', async () => {
-  const limits = { outputPauseBytes: 65_536, outputBytesMax: 500_000, outputSharedBytesMax: 0 };
+  const limits = {
+    internalLimits: { outputPauseBytes: 65_536 },
+    outputBytesMax: 500_000,
+    outputSharedBytesMax: 0,
+  };
   const proxy = await startProxy({ ...limits, outputWaitMs: 0 });
   const stream = new Duplex({ read: () => undefined, write: () => undefined });
   stream.push(encodeSet('unread', 'x'.repeat(10_000)) + 'GET unread\r\n'.repeat(200));

@@ -36,7 +36,7 @@ test('closes a client that stays above the soft output limit, but not one that d
   const clock = jumpingClock();
   const fixture = await startFixture([ALL_SLOTS], {
     clock,
-    outputPauseBytes: 65_536,
+    internalLimits: { outputPauseBytes: 65_536 },
     outputSoftBytes: 1_000_000,
     outputSoftMs: 60_000,
   });
@@ -88,7 +88,6 @@ test('reports the limits in INFO and CONFIG', async () => {
     'clients_max',
     'control_connections_max',
     'output_bytes_max',
-    'output_pause_bytes',
     'output_shared_bytes_max',
     'output_wait_ms',
     'output_soft_bytes',
@@ -103,9 +102,6 @@ test('reports the limits in INFO and CONFIG', async () => {
     'script_cache_bytes_max',
     'slot_scan_timeout_ms',
     'dedicated_connections_max',
-    'backend_pending_max',
-    'backend_queued_bytes_max',
-    'backend_resend_bytes_max',
   ]);
   expect(limits.get('dedicated_connections_max')).toBe('7');
   await using client = await fixture.connect();

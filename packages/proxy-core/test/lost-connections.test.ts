@@ -113,7 +113,7 @@ test('fails commands immediately when the wait time is zero', async () => {
 test('pauses clients when the queue for a disconnected server is full', async () => {
   const fixture = await startFixture([ALL_SLOTS], {
     backendWaitMs: 60_000,
-    backendQueuedBytesMax: 50_000,
+    internalLimits: { backendQueuedBytesMax: 50_000 },
   });
   await using client = await fixture.connect();
   await fixture.redis[0]?.kill('SIGKILL');
@@ -178,7 +178,7 @@ test('retries a read repeatedly until the wait time expires', async () => {
 
 test('does not retry reads when the retry buffer is disabled', async () => {
   const replies = await play([[{ expect: ['GET', 'a'], connection: 'end' }]], ['GET a'], {
-    backendResendBytesMax: 0,
+    internalLimits: { backendResendBytesMax: 0 },
   });
   expect(replies[0]).toMatch(LOST);
 });

@@ -18,7 +18,7 @@ test('saves a snapshot with redis-cli --rdb that another server can load', async
     password: 'secret',
     outputBytesMax: 1_000_000,
     outputSharedBytesMax: 0,
-    outputPauseBytes: 65_536,
+    internalLimits: { outputPauseBytes: 65_536 },
   });
   const folder = await mkdtemp(path.join(tmpdir(), 'snapshot-'));
   await using client = await fixture.connect();

@@ -158,7 +158,7 @@ test('limits tracking clients by the size of the connection pool', async () => {
 
 test('closes a client that does not read its invalidations', async () => {
   const fixture = await start({
-    outputPauseBytes: 65_536,
+    internalLimits: { outputPauseBytes: 65_536 },
     outputBytesMax: 262_144,
     outputSharedBytesMax: 0,
   });

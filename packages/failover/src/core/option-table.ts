@@ -56,7 +56,7 @@ export const COORDINATOR_OPTIONS = {
   },
   pushesMax: {
     type: 'int',
-    group: 'Proxies',
+    setting: false,
     default: 32,
     min: 1,
     max: 10_000,
@@ -79,7 +79,7 @@ export const COORDINATOR_OPTIONS = {
   },
   watchBroker: {
     type: 'bool',
-    group: 'Brokers',
+    setting: false,
     default: true,
     doc: 'Watch the broker for changes and push them to the proxies immediately. A broker without watch support is polled every `tick_ms`.',
   },

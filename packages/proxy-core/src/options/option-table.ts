@@ -191,15 +191,6 @@ export const PROXY_OPTIONS = {
     isLimit: true,
     doc: 'Hard limit of the output buffer of a client. A client that exceeds it is disconnected.',
   },
-  outputPauseBytes: {
-    type: 'int',
-    group: 'Clients',
-    default: 1_048_576,
-    min: 65_536,
-    unit: 'bytes',
-    isLimit: true,
-    doc: 'Output buffer size above which the proxy stops reading from a client (backpressure).',
-  },
   outputSharedBytesMax: {
     type: 'int',
     group: 'Clients',
@@ -328,7 +319,7 @@ export const PROXY_OPTIONS = {
   },
   backendConnNumLarge: {
     type: 'int',
-    group: 'Redis servers',
+    setting: false,
     default: null,
     unset: 'six times `backend_conn_num`',
     min: 1,
@@ -357,24 +348,6 @@ export const PROXY_OPTIONS = {
     unit: 'connections',
     isLimit: true,
     doc: 'Maximum number of dedicated backend connections, which clients need for blocking commands, `WATCH` and key tracking. Lowered to fit the open file limit and `maxclients` of the local servers.',
-  },
-  backendPendingMax: {
-    type: 'int',
-    group: 'Redis servers',
-    default: 100_000,
-    min: 1,
-    unit: 'replies',
-    isLimit: true,
-    doc: 'Number of pending replies on a backend connection above which the proxy stops reading from its clients.',
-  },
-  backendQueuedBytesMax: {
-    type: 'int',
-    group: 'Redis servers',
-    default: 4_194_304,
-    min: 1,
-    unit: 'bytes',
-    isLimit: true,
-    doc: 'Amount of data queued for a Redis server above which the proxy stops reading from its clients.',
   },
   backendTimeoutMs: {
     setting: 'backend_timeout',
@@ -409,15 +382,6 @@ export const PROXY_OPTIONS = {
     min: 0,
     unit: 'milliseconds',
     doc: 'Maximum time that commands wait for an unreachable Redis server, counted from when it became unreachable. After that they fail immediately until it is back. The `undermoon-proxy` command also waits this long after its start for metadata. 0 disables waiting.',
-  },
-  backendResendBytesMax: {
-    type: 'int',
-    group: 'Redis servers',
-    default: 1_048_576,
-    min: 0,
-    unit: 'bytes',
-    isLimit: true,
-    doc: 'Size of the buffer of in-flight commands per backend connection, from which read-only commands are retried if the connection breaks. 0 disables retries.',
   },
   backendUsername: {
     type: 'string',
@@ -561,4 +525,12 @@ export const INTERNAL_LIMITS = {
    * stops reading from their clients. The commands are kept in case they are redirected.
    */
   redirectBytesMax: 67_108_864,
+  /** Output buffer size above which the proxy stops reading from a client (backpressure). */
+  outputPauseBytes: 1_048_576,
+  /** Number of pending replies on a backend connection above which the proxy stops reading from its clients. */
+  backendPendingMax: 100_000,
+  /** Amount of data queued for a Redis server above which the proxy stops reading from its clients. */
+  backendQueuedBytesMax: 4_194_304,
+  /** Size of the buffer of in-flight commands per backend connection, from which read-only commands are retried if the connection breaks. 0 disables retries. */
+  backendResendBytesMax: 1_048_576,
 };

@@ -76,7 +76,7 @@ test('sends the complete reply to a half-closed client, and nothing when replies
 
 test('counts the unsent part of a large reply against the output limit', async () => {
   const proxy = await startProxy({
-    outputPauseBytes: 65_536,
+    internalLimits: { outputPauseBytes: 65_536 },
     outputBytesMax: 65_536,
     outputSharedBytesMax: 0,
   });

@@ -132,7 +132,7 @@ describe('an interceptor', () => {
     const plugin = wrap('ping', (_, next) =>
       next().then((reply) => gate.promise.then(() => reply)),
     );
-    const { proxy } = await start(plugin, { outputPauseBytes: 65_536 });
+    const { proxy } = await start(plugin, { internalLimits: { outputPauseBytes: 65_536 } });
     let output = '';
     const stream = new Duplex({
       read() {},

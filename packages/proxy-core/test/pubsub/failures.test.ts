@@ -215,7 +215,7 @@ test('delays a subscription by at most the backend timeout when a proxy hangs', 
 });
 
 test('closes a slow subscriber at the hard limit without affecting another', async () => {
-  const options = { outputBytesMax: 2_000_000, outputPauseBytes: 65_536 };
+  const options = { outputBytesMax: 2_000_000, internalLimits: { outputPauseBytes: 65_536 } };
   const fixture = await startFixture([ALL_SLOTS], options);
   const slow = await fixture.connect();
   const quick = await fixture.connect();
@@ -241,7 +241,10 @@ test('closes a slow subscriber at the hard limit without affecting another', asy
 });
 
 test('sends the queued messages of a slow subscriber before it switches the protocol', async () => {
-  const fixture = await startFixture([ALL_SLOTS], { threads: 1, outputPauseBytes: 20_000_000 });
+  const fixture = await startFixture([ALL_SLOTS], {
+    threads: 1,
+    internalLimits: { outputPauseBytes: 20_000_000 },
+  });
   const [slow, quick] = [await fixture.connect(), await fixture.connect()];
   for (const client of [slow, quick]) {
     await query(client, 'HELLO 3');
@@ -262,7 +265,11 @@ test('sends the queued messages of a slow subscriber before it switches the prot
 });
 
 test('closes a slow subscriber that stays above the soft limit', async () => {
-  const options = { outputSoftBytes: 100_000, outputPauseBytes: 65_536, outputSoftMs: 300 };
+  const options = {
+    outputSoftBytes: 100_000,
+    internalLimits: { outputPauseBytes: 65_536 },
+    outputSoftMs: 300,
+  };
   const fixture = await startFixture([ALL_SLOTS], options);
   const slow = await fixture.connect();
   await query(slow, 'SUBSCRIBE a');

@@ -73,7 +73,10 @@ describe('client connection', () => {
   });
 
   test('pauses a client that stops reading and resumes it after a drain', async () => {
-    loop = new ScriptedLoop({ outputPauseBytes: 65_536, outputBytesMax: 300_000 });
+    loop = new ScriptedLoop({
+      internalLimits: { outputPauseBytes: 65_536 },
+      outputBytesMax: 300_000,
+    });
     const client = loop.client();
     client.fill();
     const large = `$70000\r\n${'x'.repeat(70_000)}\r\n`;
@@ -179,7 +182,7 @@ describe('backend connection', () => {
   });
 
   test('pauses its clients while the server is not reading', async () => {
-    loop = new ScriptedLoop({ backendQueuedBytesMax: 1000 });
+    loop = new ScriptedLoop({ internalLimits: { backendQueuedBytesMax: 1000 } });
     const client = loop.client();
     client.receive(encodeGets('b'));
     await loop.settle();

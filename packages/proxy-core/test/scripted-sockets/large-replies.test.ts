@@ -49,7 +49,11 @@ test.each([0, 1, 50_000, LARGE.length - 1])(
 test.each([100_000, 600_000, 1_100_000])(
   'pauses the server before a read would exceed an output limit of %i bytes',
   async (outputBytesMax) => {
-    const options = { outputBytesMax, outputPauseBytes: 65_536, outputSharedBytesMax: 0 };
+    const options = {
+      outputBytesMax,
+      internalLimits: { outputPauseBytes: 65_536 },
+      outputSharedBytesMax: 0,
+    };
     const { client, server } = await request(['b'], options);
     const reply = encodeLarge(2_000_000);
     const readBytes = Math.min(BACKEND_READ_BYTES, outputBytesMax);

@@ -37,7 +37,11 @@ export const PROXY_VARIANTS: readonly ProxyVariant[] = [
   { name: 'data events', options: { sockets: 'data-events' } },
   {
     name: 'one connection',
-    options: { sockets: 'raw-handle', backendConnNum: 1, backendResendBytesMax: 20_000 },
+    options: {
+      sockets: 'raw-handle',
+      backendConnNum: 1,
+      internalLimits: { backendResendBytesMax: 20_000 },
+    },
   },
 ];
 
