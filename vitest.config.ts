@@ -25,7 +25,11 @@ export default defineConfig({
     projects: [workspace, ...clusterProjects],
     // Integration tests mostly wait for timeouts and other processes, so three workers keep two cores busy.
     maxWorkers: 3,
-    reporters: ['default', './tools/repo-checks/src/tally-reporter.mjs'],
+    // A tier has hundreds of files, so it lists only those that fail.
+    reporters: [
+      process.env['UNDERMOON_TEST_TIERS'] ? 'minimal' : 'default',
+      './tools/repo-checks/src/tally-reporter.mjs',
+    ],
     coverage: {
       provider: 'v8',
       include: ['{packages,apps}/*/src/**/*.ts'],

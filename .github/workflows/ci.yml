@@ -38,9 +38,13 @@ jobs:
       - run: npm test
 
   full:
-    name: npm run test:full
+    name: npm run test:full -- ${{ matrix.target }}
     runs-on: ubuntu-latest
-    timeout-minutes: 45
+    timeout-minutes: 30
+    strategy:
+      fail-fast: false
+      matrix:
+        target: [checks, proxy, libraries, clusters]
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-node@v4
@@ -49,4 +53,4 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
       - run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends redis-tools
       # Root lets the tests create network namespaces and small disks.
-      - run: sudo --preserve-env env "PATH=$PATH" npm run test:full
+      - run: sudo --preserve-env env "PATH=$PATH" npm run test:full -- ${{ matrix.target }}

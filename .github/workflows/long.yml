@@ -1,4 +1,4 @@
-name: Long tests
+name: Long and release tests
 
 on:
   schedule:
@@ -18,8 +18,9 @@ jobs:
       - id: list
         run: |
           node --input-type=module >> "$GITHUB_OUTPUT" <<'EOF'
-          import { LONG_STEPS } from './tools/bootstrap/tiers.mjs';
-          console.log(`names=${JSON.stringify(Object.keys(LONG_STEPS))}`);
+          import { TIERS } from './tools/bootstrap/tiers.mjs';
+          const list = (tier) => Object.keys(TIERS[tier]).map((name) => `test:${tier} -- ${name}`);
+          console.log(`names=${JSON.stringify(['long', 'release'].flatMap(list))}`);
           EOF
 
   long:
@@ -33,13 +34,10 @@ jobs:
         step: ${{ fromJSON(needs.steps.outputs.names) }}
     steps:
       - uses: actions/checkout@v4
-        with:
-          # The performance guard builds its baseline commit.
-          fetch-depth: 0
       - uses: actions/setup-node@v4
         with:
           node-version: 24
       - uses: mamba-org/setup-micromamba@v2
       - run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends redis-tools
       # Root lets the tests create network namespaces and small disks.
-      - run: sudo --preserve-env env "PATH=$PATH" npm run test:long -- --campaign ${{ matrix.step }}
+      - run: sudo --preserve-env env "PATH=$PATH" npm run ${{ matrix.step }} --campaign --no-cache

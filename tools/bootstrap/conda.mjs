@@ -8,7 +8,7 @@ import { isExecutable, isInPath } from './apt.mjs';
  * path. A `program` found in PATH is used instead; it is `null` where the name does not identify the version.
  * @type {Readonly<Record<string, { program: string | null, package: string, variable: string }>>}
  */
-const TOOLS = {
+export const TOOLS = {
   valkey: { program: 'valkey-server', package: 'valkey-server=9.1', variable: 'UNDERMOON_VALKEY' },
   redis8: { program: null, package: 'redis-server=8.8', variable: 'UNDERMOON_REDIS8' },
   kvrocks: { program: 'kvrocks', package: 'kvrocks=2.14', variable: 'UNDERMOON_KVROCKS' },

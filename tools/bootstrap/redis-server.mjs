@@ -2,7 +2,12 @@ import { installWithApt, isExecutable, isInPath } from './apt.mjs';
 
 // Debian's redis-tools has no redis-server, but its RDB checker is the same binary and selects its mode by argv[0].
 // Unlike the redis-server package, it starts no system service.
-const SERVER_NAMES = ['redis-server', 'valkey-server', 'redis-check-rdb', 'valkey-check-rdb'];
+export const SERVER_NAMES = [
+  'redis-server',
+  'valkey-server',
+  'redis-check-rdb',
+  'valkey-check-rdb',
+];
 
 /**
  * Ensures that a Redis server is available in UNDERMOON_ENGINE or PATH. As root on a system with apt, installs one

@@ -1,17 +1,18 @@
 // Runs the steps of a test tier, and reports their results as a table.
 import { spawn } from 'node:child_process';
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
+import path from 'node:path';
 import { stripVTControlCharacters } from 'node:util';
 import { findFetchedServer } from './conda.mjs';
-import { SKIPPED_EXIT_CODE } from './tiers.mjs';
+import { getResultFolder, SKIPPED_EXIT_CODE } from './tiers.mjs';
 
 /** @typedef {import('./tiers.mjs').Step} Step */
 
 /**
  * @typedef {object} StepResult
  * @property {string} title
- * @property {'passed' | 'failed' | 'skipped'} outcome
+ * @property {'passed' | 'cached' | 'failed' | 'skipped'} outcome `cached` is an earlier pass with the same inputs.
  * @property {number} seconds
  * @property {string} detail Why the step, or a part of it, was skipped, or the command that repeats a failed step.
  */
@@ -46,29 +47,34 @@ export async function runChecks(checks, runner) {
 
 /**
  * Runs steps in order. A failed step does not stop the rest, so one run reports every problem.
- * @param {readonly Step[]} steps @param {Runner} runner
- * @param {object} [progress]
- * @param {string} progress.file Receives the results after every step.
- * @param {boolean} progress.resume Do not repeat the steps that have passed according to that file.
- * @returns {Promise<StepResult[]>}
+ * @param {readonly Step[]} steps @param {Runner} runner @returns {Promise<StepResult[]>}
  */
-export async function runSteps(steps, runner, progress) {
-  /** @type {StepResult[]} */
-  const earlier =
-    progress?.resume && existsSync(progress.file)
-      ? JSON.parse(readFileSync(progress.file, 'utf8'))
-      : [];
-  const recorded = new Map(earlier.map((result) => [result.title, result]));
+export async function runSteps(steps, runner) {
   const results = [];
-  for (const step of steps) {
-    const previous = recorded.get(step.title);
-    const result =
-      previous?.outcome === 'passed' ? previous : await runStep(step, runner, 'stream');
-    results.push(result);
-    recorded.set(step.title, result);
-    if (progress) writeFileSync(progress.file, JSON.stringify([...recorded.values()]));
-  }
+  for (const step of steps) results.push(await runStep(step, runner, 'stream'));
   return results;
+}
+
+/**
+ * Runs a target through nx, which reuses its last pass if its inputs are the same.
+ * @param {string} tier @param {string} name @param {Runner} runner
+ * @returns {Promise<{ results: StepResult[], tally: string }>} `tally` has the lines of tally-reporter.mjs.
+ */
+export async function runTarget(tier, name, { root, env }) {
+  const folder = path.join(root, getResultFolder(tier, name));
+  rmSync(folder, { recursive: true, force: true });
+  const startedAt = Date.now();
+  const args = ['exec', 'nx', 'run-many', '-t', `${tier}-${name}`];
+  await runPnpm([...args, '--output-style=stream-without-prefixes'], root, env, 'inherit');
+  const file = path.join(folder, 'steps.json');
+  if (!existsSync(file)) {
+    const detail = 'nx did not run it to the end';
+    return { results: [{ title: name, outcome: 'failed', seconds: 0, detail }], tally: '' };
+  }
+  /** @type {{ endedAt: number, results: StepResult[] }} */
+  const { endedAt, results } = JSON.parse(readFileSync(file, 'utf8'));
+  if (endedAt < startedAt) for (const result of results) result.outcome = 'cached';
+  return { results, tally: readFileSync(path.join(folder, 'tally.txt'), 'utf8') };
 }
 
 /** @param {readonly StepResult[]} results */

@@ -5,7 +5,7 @@
 //
 // Uses only Node.js built-ins, because it runs before anything is installed.
 import { spawnSync } from 'node:child_process';
-import { mkdirSync, readFileSync, rmSync } from 'node:fs';
+import { appendFileSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { installNetworkTools } from './apt.mjs';
@@ -13,8 +13,8 @@ import { fetchFromConda } from './conda.mjs';
 import { fetchDebianServer } from './debian-servers.mjs';
 import { ensureRedisServer } from './redis-server.mjs';
 import { runInPlace } from './run-child.mjs';
-import { formatResults, runChecks, runSteps } from './run-steps.mjs';
-import { FULL_STEPS, listCoverageSteps, LONG_STEPS, QUICK_STEPS, STATIC_CHECKS } from './tiers.mjs';
+import { formatResults, runSteps, runTarget } from './run-steps.mjs';
+import { listCoverageSteps, TIERS } from './tiers.mjs';
 import { fetchTool } from './tools.mjs';
 
 const root = path.dirname(path.dirname(path.dirname(fileURLToPath(import.meta.url))));
@@ -75,7 +75,7 @@ function report(results) {
   process.exitCode = hasFailed ? 1 : 0;
 }
 
-/** Installs the optional servers and tools of the full and long tiers. @param {NodeJS.ProcessEnv} env */
+/** Installs the optional servers and tools of the tiers beyond `npm test`. @param {NodeJS.ProcessEnv} env */
 function installTestTools(env) {
   const setting = { root, env, note, isRoot: process.getuid?.() === 0 };
   fetchDebianServer('etcd', setting);
@@ -96,39 +96,41 @@ function prepareAllTests(variables) {
   return env;
 }
 
-async function testQuick() {
-  const env = hideExtraCertificates(prepareWithRedis());
-  buildCommands(env);
-  report(await runSteps(QUICK_STEPS, { root, env, note }));
-}
-
-async function testFull() {
-  const runner = { root, env: hideExtraCertificates(prepareAllTests()), note };
-  report([...(await runChecks(STATIC_CHECKS, runner)), ...(await runSteps(FULL_STEPS, runner))]);
-}
-
-/** @param {string[]} args Flags, and the names of the steps to run. Without names, all steps run. */
-async function testLong(args) {
-  const known = Object.keys(LONG_STEPS);
-  const usage = `usage: npm run test:long -- [--resume] [--campaign] [${known.join('|')}]...`;
-  const isCampaign = args.includes('--campaign');
-  const names = args.filter((arg) => arg !== '--campaign' && arg !== '--resume');
-  const steps = (names.length === 0 ? known : names)
-    .flatMap((name) => LONG_STEPS[name] ?? fail(`Unknown argument "${name}".\n${usage}`))
-    .map((step) => ({
-      ...step,
-      args: [...step.args, ...((isCampaign ? step.campaign : step.size) ?? [])],
-    }));
+/** @param {string} tier @returns {NodeJS.ProcessEnv} */
+function prepareTier(tier) {
+  if (tier === 'full') return hideExtraCertificates(prepareAllTests());
+  if (tier === 'quick') {
+    const env = hideExtraCertificates(prepareWithRedis());
+    buildCommands(env);
+    return env;
+  }
   // The certificates stay, because several steps download their own tools.
-  const env = { ...prepareAllTests(), ...(isCampaign && { UNDERMOON_TEST_CAMPAIGN: '1' }) };
+  const env = prepareAllTests();
   for (const name of ['kvrocks', 'seaweedfs']) fetchFromConda(name, { root, env, note });
-  mkdirSync(path.join(root, '.tools'), { recursive: true });
-  const file = path.join(
-    root,
-    '.tools',
-    isCampaign ? 'campaign-results.json' : 'long-results.json',
-  );
-  report(await runSteps(steps, { root, env, note }, { file, resume: args.includes('--resume') }));
+  return env;
+}
+
+/** @param {string} tier @param {string[]} args Flags, and the names of the targets to run. Without names, all run. */
+async function runTier(tier, args) {
+  const known = Object.keys(TIERS[tier] ?? {});
+  const names = args.filter((arg) => arg !== '--campaign' && arg !== '--no-cache');
+  const unknown = names.find((name) => !known.includes(name));
+  if (unknown !== undefined)
+    fail(
+      `Unknown argument "${unknown}". Use --no-cache, --campaign, or any of: ${known.join(' ')}`,
+    );
+  const env = {
+    ...prepareTier(tier),
+    ...(args.includes('--campaign') && { UNDERMOON_TEST_CAMPAIGN: '1' }),
+    ...(args.includes('--no-cache') && { NX_SKIP_NX_CACHE: 'true' }),
+  };
+  const runs = [];
+  for (const name of names.length === 0 ? known : names)
+    runs.push(await runTarget(tier, name, { root, env, note }));
+  report(runs.flatMap(({ results }) => results));
+  const { UNDERMOON_TEST_TALLY } = process.env;
+  if (UNDERMOON_TEST_TALLY)
+    appendFileSync(UNDERMOON_TEST_TALLY, runs.map(({ tally }) => tally).join(''));
 }
 
 /** @param {string[]} filters Arguments for vitest, such as the files to run. */
@@ -240,11 +242,12 @@ else if (script === 'proxy') startProxy(prepare(), rest);
 else if (script === 'image') image(prepare());
 else if (script === 'archives') packArchives(prepare(), rest);
 else if (script === 'tarballs') packTarballs(prepare());
-else if (script === 'test') await testQuick();
-else if (script === 'test:full') await testFull();
-else if (script === 'test:long') await testLong(rest);
+else if (script === 'test') await runTier('quick', rest);
+else if (script === 'test:full') await runTier('full', rest);
+else if (script === 'test:long') await runTier('long', rest);
+else if (script === 'test:release') await runTier('release', rest);
 else if (script === 'coverage') await measureCoverage(rest);
 else
   fail(
-    'usage: node tools/bootstrap/run.mjs start|proxy|test|test:full|test:long|coverage|image|archives|tarballs',
+    'usage: node tools/bootstrap/run.mjs start|proxy|test|test:full|test:long|test:release|coverage|image|archives|tarballs',
   );

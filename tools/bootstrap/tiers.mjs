@@ -1,33 +1,62 @@
-// The steps of each test tier. vitest.tiers.ts assigns test files to tiers.
+// The test tiers. Each is a list of nx targets, whose passes are cached by their inputs, and a target is a list of steps.
+// vitest.tiers.ts assigns test files to tiers.
 
 /**
  * @typedef {object} Step
  * @property {string} title
  * @property {string[]} args Arguments for pnpm.
- * @property {string[]} [size] Further arguments that keep a step of the long tier small.
+ * @property {string[]} [size] Further arguments that keep a step of the long or release tier small.
  * @property {string[]} [campaign] Replaces `size` with `--campaign`.
  * @property {string} [tier] Value of UNDERMOON_TEST_TIERS.
  * @property {'redis8' | 'valkey'} [server] The server for UNDERMOON_ENGINE, instead of the installed one.
  */
 
+/**
+ * @typedef {object} Target
+ * @property {Step[]} steps
+ * @property {string[]} inputs The files that decide its result, as nx inputs.
+ * @property {string} [project] The folder of the package to which `default` and `^production` in `inputs` refer.
+ * @property {boolean} [isConcurrent] Whether its steps only read the workspace, and so can run at the same time.
+ */
+
 /** A step exits with this code when it cannot run or cannot judge on this machine (the Automake convention). */
 export const SKIPPED_EXIT_CODE = 77;
 
-/** @param {string} tier @returns {Step} */
-const vitestStep = (tier) => ({ title: `${tier} tests`, args: ['exec', 'vitest', 'run'], tier });
+/** @param {string} tier @param {string} title @param {string[]} args @returns {Step} */
+const vitestStep = (tier, title, ...args) => ({
+  title,
+  args: ['exec', 'vitest', 'run', ...args],
+  tier,
+});
 
-/** `npm test`. @type {Step[]} */
-export const QUICK_STEPS = [vitestStep('unit,smoke')];
+/** Returns the inputs for all files but these. Listing exceptions is safer, because a forgotten one only costs time. @param {string[]} globs */
+const allExcept = (...globs) => [
+  '{workspaceRoot}/**/*',
+  ...globs.map((glob) => `!{workspaceRoot}/${glob}`),
+];
 
-/**
- * The first part of `npm run test:full`. These steps only read the built workspace, so they run concurrently. The
- * slowest are listed first. @type {Step[]}
- */
-export const STATIC_CHECKS = [
+/** The proxy has most of the integration tests, and most changes do not affect it. */
+const PROXY = {
+  project: 'packages/proxy-core',
+  inputs: [
+    'default',
+    '^production',
+    '{workspaceRoot}/*.{json,ts,yaml}',
+    '{workspaceRoot}/tools/{bootstrap,codegen,repo-checks}/**/*',
+    '{workspaceRoot}/docs/reference/{configuration,metrics}.md',
+    '{workspaceRoot}/docs/guides/upstream.md',
+  ],
+};
+
+/** The only library whose tests start the commands. */
+const LOCAL_CLUSTER = 'packages/local-cluster';
+
+/** The slowest are listed first. @type {Step[]} */
+const STATIC_CHECKS = [
   { title: 'lint, types, import rules and repository checks', args: ['run', 'lint'] },
-  // The repository checks find dead links in the other pages. The long tier renders the site.
+  // The repository checks find dead links in the other pages. The release tier renders the site.
   { title: 'API reference', args: ['run', 'docs:api'] },
-  // packed-libraries.test.ts compiles examples with the packed types. The long tier and a release also run attw.
+  // packed-libraries.test.ts compiles examples with the packed types. The release tier also runs attw.
   {
     title: 'package contents',
     args: ['run', 'check:packages', '--skip-types'],
@@ -36,15 +65,9 @@ export const STATIC_CHECKS = [
   { title: 'format check', args: ['run', 'check:format'] },
 ];
 
-/** The rest of `npm run test:full`. @type {Step[]} */
-export const FULL_STEPS = [
-  vitestStep('full'),
-  { ...vitestStep('timed'), args: ['exec', 'vitest', 'run', '--no-file-parallelism'] },
-];
-
 /** `npm run coverage`: the tests of CI, except those that assert a latency. @param {string[]} filters @returns {Step[]} */
 export const listCoverageSteps = (filters) => [
-  { ...vitestStep('unit,smoke,full'), args: ['exec', 'vitest', 'run', '--coverage', ...filters] },
+  vitestStep('unit,smoke,full', 'tests', '--coverage', ...filters),
   { title: 'coverage report', args: ['exec', 'node', 'tools/repo-checks/src/coverage-report.mjs'] },
 ];
 
@@ -99,20 +122,14 @@ const repeatFault = (fault, size, campaign, ...flags) => ({
   campaign: [`--${fault}`, `${campaign}`],
 });
 
-/** `npm run test:long [-- NAME...]`. The nightly workflow has one job for each name. @type {Record<string, Step | Step[]>} */
-export const LONG_STEPS = {
-  tests: vitestStep('long'),
-  drill: { ...vitestStep('drill'), args: ['exec', 'vitest', 'run', '--no-file-parallelism'] },
+/** Fault injection and differential tests, which read neither the docs nor test files. @type {Record<string, Step | Step[]>} */
+const LONG_SUITES = {
   'generated-drill': {
     title: 'status during random faults',
     args: ['run', 'e2e', 'drill'],
     size: ['--rounds', '20', '--seed', '1'],
     campaign: ['--rounds', '100'],
   },
-  packages: { title: 'package contents and types', args: ['run', 'check:packages'] },
-  release: { title: 'release rehearsal', args: ['run', 'release', 'rehearse'] },
-  docs: { title: 'documentation site', args: ['run', 'docs:build'] },
-  guard: { title: 'performance regression guard', args: ['run', 'bench', 'guard'] },
   simulation: {
     title: 'cluster simulation',
     args: ['run', 'sim'],
@@ -161,22 +178,27 @@ export const LONG_STEPS = {
       ...limitMinutes(0.15, 3),
     })),
   ),
-  database1: [
-    ...['default', 'acl', 'tenant'].map((user) => ({
-      title: `differential test in database 1 --user ${user}`,
-      args: ['run', 'conformance', 'diff', '--database', '1', '--user', user],
-      ...limitMinutes(0.25, 5),
-    })),
-    {
-      title: "Redis' test suite in database 1",
-      args: ['run', 'conformance', 'redis-suite', '--port', 'database1', '--jobs', '4'],
-      // The limits are the known differences, which docs/reference/compatibility.md lists.
-      size: [...DATABASE_UNITS.flatMap((unit) => ['--unit', unit]), '--failures-max', '29'],
-      campaign: ['--failures-max', '47'],
-    },
-  ],
+  database1: ['default', 'acl', 'tenant'].map((user) => ({
+    title: `differential test in database 1 --user ${user}`,
+    args: ['run', 'conformance', 'diff', '--database', '1', '--user', user],
+    ...limitMinutes(0.25, 5),
+  })),
+};
+
+/** Packages, the site, other servers, third-party suites and deployments. @type {Record<string, Step | Step[]>} */
+const RELEASE_SUITES = {
+  packages: { title: 'package contents and types', args: ['run', 'check:packages'] },
+  rehearsal: { title: 'release rehearsal', args: ['run', 'release', 'rehearse'] },
+  docs: { title: 'documentation site', args: ['run', 'docs:build'] },
   redis8: listServerSteps('redis8'),
   valkey: listServerSteps('valkey'),
+  'redis-suite': {
+    title: "Redis' test suite in database 1",
+    args: ['run', 'conformance', 'redis-suite', '--port', 'database1', '--jobs', '4'],
+    // The limits are the known differences, which docs/reference/compatibility.md lists.
+    size: [...DATABASE_UNITS.flatMap((unit) => ['--unit', unit]), '--failures-max', '29'],
+    campaign: ['--failures-max', '47'],
+  },
   console: { title: 'web console in Chromium', args: ['run', 'e2e', 'console'] },
   frameworks: { title: 'frameworks', args: ['run', 'conformance', 'frameworks'] },
   sentinel: { title: 'stock clients with Sentinel', args: ['run', 'conformance', 'sentinel'] },
@@ -192,3 +214,74 @@ export const LONG_STEPS = {
     size: ['--only', 'install,setup,inspect,loss,sandbox,upgrade,rotation,reboot,shutdown'],
   },
 };
+
+/** @param {Record<string, Step | Step[]>} suites @param {string[]} inputs @returns {Record<string, Target>} */
+const toTargets = (suites, inputs) =>
+  Object.fromEntries(
+    Object.entries(suites).map(([name, steps]) => [name, { steps: [steps].flat(), inputs }]),
+  );
+
+/** @param {string} folder */
+const exclude = (folder) => `--exclude=${folder}/**`;
+
+/**
+ * The targets of `npm test` and of `npm run test:full`, `test:long` and `test:release`, in the order in which they run.
+ * The workflows have one job for each target. @type {Record<string, Record<string, Target>>}
+ */
+export const TIERS = {
+  quick: {
+    proxy: {
+      ...PROXY,
+      steps: [vitestStep('unit,smoke', 'unit and smoke tests of the proxy', `${PROXY.project}/`)],
+    },
+    others: {
+      inputs: allExcept(),
+      steps: [vitestStep('unit,smoke', 'other unit and smoke tests', exclude(PROXY.project))],
+    },
+  },
+  full: {
+    checks: { inputs: allExcept(), steps: STATIC_CHECKS, isConcurrent: true },
+    proxy: {
+      ...PROXY,
+      steps: [vitestStep('full', 'integration tests of the proxy', `${PROXY.project}/`)],
+    },
+    libraries: {
+      inputs: allExcept(
+        'apps/**/*',
+        'tools/{bench,cluster-sim,conformance,e2e,release}/**/*',
+        `${PROXY.project}/test/**/*`,
+      ),
+      steps: [
+        vitestStep(
+          'full',
+          'integration tests of the other libraries',
+          'packages/',
+          exclude(PROXY.project),
+          exclude(LOCAL_CLUSTER),
+        ),
+      ],
+    },
+    clusters: {
+      inputs: allExcept(),
+      steps: [
+        vitestStep(
+          'full',
+          'tests of commands and clusters',
+          'apps/',
+          'tools/',
+          `${LOCAL_CLUSTER}/`,
+        ),
+        vitestStep('timed', 'timed tests', '--no-file-parallelism'),
+      ],
+    },
+  },
+  long: {
+    tests: { inputs: allExcept(), steps: [vitestStep('long', 'long tests')] },
+    drill: { inputs: allExcept(), steps: [vitestStep('drill', 'drills', '--no-file-parallelism')] },
+    ...toTargets(LONG_SUITES, allExcept('**/*.md', '**/*.test.ts')),
+  },
+  release: toTargets(RELEASE_SUITES, allExcept()),
+};
+
+/** Returns the folder for a target's results, which nx restores from its cache. @param {string} tier @param {string} name */
+export const getResultFolder = (tier, name) => `.nx/results/${tier}-${name}`;

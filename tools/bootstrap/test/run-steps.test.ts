@@ -1,4 +1,4 @@
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
@@ -35,19 +35,4 @@ it('reports every step, with the reason for a skip and the command that repeats 
 it('reports a failed static check', async () => {
   const results = await runChecks([{ title: 'lint', args: ['exit 2'] }], createRunner());
   expect(results).toMatchObject([{ title: 'lint', outcome: 'failed' }]);
-});
-
-it('resumes with the steps that have not passed', async () => {
-  const runner = createRunner();
-  const file = path.join(runner.root, 'results.json');
-  const steps = [
-    { title: 'a', args: ['printf a >> log'] },
-    { title: 'b', args: ['printf b >> log; exit 1'] },
-    { title: 'c', args: ['printf c >> log'] },
-  ];
-  await runSteps(steps.slice(0, 2), runner, { file, resume: false });
-  const results = await runSteps(steps, runner, { file, resume: true });
-  expect(results.map(({ outcome }) => outcome)).toEqual(['passed', 'failed', 'passed']);
-  await runSteps(steps, runner, { file, resume: false });
-  expect(readFileSync(path.join(runner.root, 'log'), 'utf8')).toBe('abbcabc');
 });

@@ -2,10 +2,10 @@ import { appendFileSync } from 'node:fs';
 import path from 'node:path';
 import { stripVTControlCharacters } from 'node:util';
 
-const SLOWEST_FILES = 20;
+const SLOWEST_FILES = 10;
 
 /**
- * Prints the slowest files of a tier, and one closing line: "N passed, N failed[, N skipped]". If UNDERMOON_TEST_TALLY names a file, the three counts
+ * Prints the slowest files of the slower tiers, and one closing line: "N passed, N failed[, N skipped]". If UNDERMOON_TEST_TALLY names a file, the three counts
  * and one line per failure are also appended to it, so that CI can summarize several runs at the end of its log.
  */
 export default class TallyReporter {
@@ -30,7 +30,7 @@ export default class TallyReporter {
         else failures.push(describeFailure(`${file} > ${test.fullName}`, errors[0]));
       }
     }
-    if (process.env['UNDERMOON_TEST_TIERS'] && modules.length > SLOWEST_FILES)
+    if (/full|timed|long/.test(process.env['UNDERMOON_TEST_TIERS'] ?? ''))
       console.log(describeSlowest(modules));
     const tallyFile = process.env['UNDERMOON_TEST_TALLY'];
     const lines = [`${passed} ${failures.length} ${skipped}`, ...failures];

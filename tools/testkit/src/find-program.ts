@@ -27,11 +27,11 @@ function findFetched(variable: string, program: string, folder: string): string 
 export const findValkey = (): string | null =>
   findFetched('UNDERMOON_VALKEY', 'valkey-server', 'valkey');
 
-/** Finds Kvrocks, which only the long tier installs. */
+/** Finds Kvrocks, which only the long and release tiers install. */
 export const findKvrocks = (): string | null =>
   findFetched('UNDERMOON_KVROCKS', 'kvrocks', 'kvrocks');
 
-/** Finds SeaweedFS, an S3 server that only the long tier installs. */
+/** Finds SeaweedFS, an S3 server that only the long and release tiers install. */
 export const findSeaweedFs = (): string | null =>
   findFetched('UNDERMOON_SEAWEEDFS', 'weed', 'seaweedfs');
 

@@ -1,7 +1,7 @@
 /** Without `--campaign`, the long tier runs at most this multiple of CI's size. */
 const LONG_TIER_FACTOR = 3;
 
-/** Checks whether the long tier is running. It repeats the unit tests and the `*fuzz.test.ts` files. */
+/** Checks whether the long tier is running. It repeats the randomized unit tests and the `*fuzz.test.ts` files. */
 export function isLongTier(): boolean {
   return process.env['UNDERMOON_TEST_TIERS'] === 'long';
 }
