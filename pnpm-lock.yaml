@@ -1032,6 +1032,9 @@ importers:
       '@undermoon/proxy-core':
         specifier: workspace:*
         version: link:../../packages/proxy-core
+      '@undermoon/release':
+        specifier: workspace:*
+        version: link:../release
       '@undermoon/replication-stream':
         specifier: workspace:*
         version: link:../../packages/replication-stream

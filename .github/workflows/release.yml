@@ -79,9 +79,9 @@ jobs:
 
       - name: Copy the commands into the image's context
         run: |
-          mkdir tools/e2e/src/image/tarballs
+          mkdir .release/image
           for app in apps/*; do
-            cp ".release/npm/${app#apps/}-${GITHUB_REF_NAME#v}.tgz" tools/e2e/src/image/tarballs/
+            cp ".release/npm/${app#apps/}-${GITHUB_REF_NAME#v}.tgz" .release/image/
           done
       - uses: docker/setup-qemu-action@v3
       - uses: docker/setup-buildx-action@v3
@@ -101,7 +101,7 @@ jobs:
       - id: image
         uses: docker/build-push-action@v6
         with:
-          context: tools/e2e/src/image
+          context: .
           platforms: linux/amd64,linux/arm64
           tags: ${{ env.IMAGE }}:candidate
           labels: ${{ steps.metadata.outputs.labels }}

@@ -167,7 +167,7 @@ function startProxy(env, args) {
 function image(env) {
   const flags = ['--conditions=@undermoon/source', '--import', 'tsx'];
   note('building the container image');
-  process.exitCode = run('node', [...flags, 'tools/e2e/src/image/cli.ts'], env);
+  process.exitCode = run('node', [...flags, 'tools/release/src/image/cli.ts'], env);
 }
 
 /** @param {NodeJS.ProcessEnv} env @param {string[]} args */

@@ -1,4 +1,4 @@
-import { PROXY_OPTIONS } from '@undermoon/proxy-core';
+import { PROXY_OPTIONS, STOCK_PLUGIN_LIMITS } from '@undermoon/proxy-core';
 import {
   listTlsRequirements,
   type ProgramWithRules,
@@ -79,17 +79,14 @@ const OWN_SETTINGS = {
   cache_ttl_ms: {
     type: 'int',
     group: 'Plugins',
-    default: 1000,
-    min: 1,
+    ...STOCK_PLUGIN_LIMITS.cacheTtlMs,
     unit: 'milliseconds',
     doc: 'How long a cached reply is used.',
   },
   cache_bytes_max: {
     type: 'int',
     group: 'Plugins',
-    default: 67_108_864,
-    min: 1024,
-    max: 1_073_741_824,
+    ...STOCK_PLUGIN_LIMITS.bytesMax.cache,
     unit: 'bytes',
     doc: 'Memory for cached replies.',
   },
@@ -119,9 +116,7 @@ const OWN_SETTINGS = {
   mirror_bytes_max: {
     type: 'int',
     group: 'Plugins',
-    default: 33_554_432,
-    min: 1024,
-    max: 268_435_456,
+    ...STOCK_PLUGIN_LIMITS.bytesMax.mirror,
     unit: 'bytes',
     doc: 'Memory for writes that wait for the target.',
   },
@@ -149,9 +144,7 @@ const OWN_SETTINGS = {
   audit_log_bytes_max: {
     type: 'int',
     group: 'Plugins',
-    default: 16_777_216,
-    min: 1024,
-    max: 268_435_456,
+    ...STOCK_PLUGIN_LIMITS.bytesMax['audit-log'],
     unit: 'bytes',
     doc: 'Memory for records that wait for the disk.',
   },

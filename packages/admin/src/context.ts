@@ -4,7 +4,6 @@ import {
   createBrokerClient,
   isBrokerUnavailable,
   parseBrokerAddress,
-  redactUrl,
   type BrokerClient,
   type BrokerClientOptions,
   type BrokerTransportOptions,
@@ -15,7 +14,7 @@ import {
   type ClusterName,
   type NodeAddress,
 } from '@undermoon/cluster-meta';
-import { findUnknownOption } from '@undermoon/runtime';
+import { findUnknownOption, redactUrl } from '@undermoon/runtime';
 import type { SecretSource } from '@undermoon/runtime/node';
 
 import { ABORTED, throwIfAborted, unlessAborted } from './abort.ts';

@@ -12,7 +12,7 @@ export type { BackupList, Gap, Period, RestorablePeriod } from './archive/period
 export { describeBreak } from './archive/breaks.ts';
 export type { Break } from './archive/breaks.ts';
 export type { KeyCount } from './archive/key-counts.ts';
-export type { NewerData, PointOptions } from './archive/select-point.ts';
+export type { NewerData, PointCaveats, PointOptions } from './archive/select-point.ts';
 export type { Progress } from './progress.ts';
 export { initBackup } from './archiver/cluster-archive.ts';
 export type { InitBackupOptions, InitBackupResult } from './archiver/cluster-archive.ts';

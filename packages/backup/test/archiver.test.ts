@@ -1,14 +1,14 @@
-import { toAddress, type Context } from '@undermoon/admin';
+import { toAddress } from '@undermoon/admin';
 import { BrokerClientError } from '@undermoon/broker-api/client';
 import { DEFAULT_CLUSTER_CONFIG, type NodeMeta } from '@undermoon/cluster-meta';
 import { parseInfo } from '@undermoon/resp';
-import { silentLogger } from '@undermoon/runtime';
 import { startRedis } from '@undermoon/testkit';
 import { Redis } from 'ioredis';
 import { expect, it, onTestFinished, vi } from 'vitest';
 
 import { ALL_SLOTS } from '../src/archive/periods.ts';
-import { Archiver } from '../src/archiver/archiver.ts';
+import type { Archiver } from '../src/archiver/archiver.ts';
+import { createArchiver } from './create-archiver.ts';
 import { createMemoryArchive } from './memory-archive.ts';
 
 /** Archives one master. Its broker has a new epoch for each request, and changes the record of the shard, which is lagging, as given. */
@@ -39,13 +39,9 @@ async function startArchiver(change: (epoch: number) => object): Promise<Archive
       return Promise.resolve({ name: 'demo', epoch, config, nodes: [{ ...node, sync }] });
     },
   };
-  const access = { servers: { credentials: null, tls: null } };
-  const archiver = new Archiver({
-    ...({ broker, access } as unknown as Context),
+  const archiver = createArchiver(broker, {
     mode: 'snapshot',
     archive,
-    cluster: 'demo',
-    logger: silentLogger,
     snapshotIntervalMs: Infinity,
     keepMs: Infinity,
   });

@@ -3,19 +3,18 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 
-import { toAddress, type Context } from '@undermoon/admin';
+import { toAddress } from '@undermoon/admin';
 import type { BackupReport } from '@undermoon/broker-api/client';
 import { DEFAULT_CLUSTER_CONFIG } from '@undermoon/cluster-meta';
 import { encodeCommand, parseInfo } from '@undermoon/resp';
-import { silentLogger } from '@undermoon/runtime';
 import { findEngine, startRedis, until } from '@undermoon/testkit';
 import { Redis } from 'ioredis';
 import { expect, it, onTestFinished, vi } from 'vitest';
 
 import { selectPoint } from '../src/archive/select-point.ts';
-import { Archiver } from '../src/archiver/archiver.ts';
 import { Servers } from '../src/archiver/servers.ts';
 import { exportBackup } from '../src/index.ts';
+import { createArchiver } from './create-archiver.ts';
 import { createMemoryArchive, HIGH, KEY, LOW } from './memory-archive.ts';
 import { loadExport } from './recorded-archive.ts';
 
@@ -47,14 +46,10 @@ async function startCluster() {
     reportBackup: async (_: string, { newestTime }: BackupReport, sentAt: number) =>
       void reportedAges.push(sentAt - newestTime!),
   };
-  const access = { servers: { credentials: null, tls: null } };
   const startArchiver = async () => {
-    const archiver = new Archiver({
-      ...({ broker, access } as unknown as Context),
+    const archiver = createArchiver(broker, {
       mode: 'continuous',
       archive,
-      cluster: 'demo',
-      logger: silentLogger,
       snapshotIntervalMs: 86_400_000,
       keepMs: 86_400_000,
     });

@@ -4,7 +4,6 @@ import {
   type BrokerConsole,
   type BrokerMonitor,
 } from '@undermoon/broker-api';
-import { redactUrl } from '@undermoon/broker-api/client';
 import {
   DEFAULT_CLUSTER_CONFIG,
   getAddressHost,
@@ -13,6 +12,7 @@ import {
   type NodeAddress,
 } from '@undermoon/cluster-meta';
 import {
+  redactUrl,
   silentLogger,
   type Clock,
   type Logger,

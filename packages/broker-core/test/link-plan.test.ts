@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { findWrongClocks, planLinks } from '../src/core/state/link-plan.ts';
 import { emptyStore } from '../src/core/state/model.ts';
 import { resolveOptions } from '../src/options.ts';
-import { LinkSurvey } from '../src/store/link-survey.ts';
+import { LinkSurvey } from '../src/surveys/link-survey.ts';
 import type { StoredProxy } from '@undermoon/broker-api';
 import { address } from './store-fixture.ts';
 

@@ -43,3 +43,4 @@ export type { BackendStats } from './stats/proxy-stats.ts';
 export { formatProxyMetrics, PROXY_METRICS } from './stats/proxy-metrics.ts';
 export type { BackendLoad, NodeStats, ProxyStats } from './stats/stats-snapshot.ts';
 export type { FamilyStats, RequestStats } from './stats/traffic-counters.ts';
+export { STOCK_PLUGIN_LIMITS } from './options/stock-plugin-options.ts';

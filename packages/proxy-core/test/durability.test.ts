@@ -3,19 +3,12 @@ import { RawClient } from '@undermoon/testkit';
 import { expect, test } from 'vitest';
 import { ManagedShard } from './lease/managed-shard.ts';
 import { begin, DEMOTED, LEASE, type Shard, SOLO, startShard } from './permits.ts';
-import { formatReply, freeze, query, useReplicated } from './use-replicated.ts';
+import { awaitRetry, formatReply, freeze, query, useReplicated } from './use-replicated.ts';
 import { PRODUCTION_DEFAULTS } from './program-proxy.ts';
 
 const replicated = useReplicated({ ...PRODUCTION_DEFAULTS, replicaAckTimeoutMs: 60_000 });
 
 const MAYBE_EXECUTED = /may have been executed/;
-
-/** Waits until the proxy has seen a probe fail and has sent another. */
-async function awaitRetry({ direct }: Shard): Promise<void> {
-  await direct.command('CONFIG', 'RESETSTAT');
-  const twice = /cmdstat_wait:.*calls=(?:[2-9]|\d\d)/;
-  await expect.poll(() => query(direct, 'INFO commandstats'), { timeout: 50_000 }).toMatch(twice);
-}
 
 async function countSoloWrites({ client }: Shard): Promise<number> {
   return Number(/solo_writes:(\d+)/.exec(await query(client, 'INFO undermoon'))?.[1]);

@@ -19,7 +19,7 @@ import { expect, test } from 'vitest';
 import type { ProxyServerOptions } from '../src/index.ts';
 import { POLL } from './lease/managed-shard.ts';
 import { begin, overridePermits } from './permits.ts';
-import { freeze, query, useReplicated } from './use-replicated.ts';
+import { awaitRetry, freeze, query, useReplicated } from './use-replicated.ts';
 
 const { servers, startProxy, keep } = useReplicated({ replicaAckTimeoutMs: 60_000 });
 const ALL_SLOTS = [{ ranges: [[0, 16_383] as const], tag: { kind: 'none' } as const }];
@@ -115,13 +115,6 @@ async function assign(hosts: readonly Host[], layout: Layout): Promise<void> {
 async function listLinks({ direct }: Host): Promise<string[]> {
   const clients = await query(direct, 'CLIENT LIST TYPE replica');
   return Array.from(clients.matchAll(/^id=\d+/gm), ([id]) => id).toSorted();
-}
-
-/** Waits until the proxy has seen a probe fail and has sent another. */
-async function awaitRetry({ direct }: Host): Promise<void> {
-  await direct.command('CONFIG', 'RESETSTAT');
-  const twice = /cmdstat_wait:.*calls=(?:[2-9]|\d\d)/;
-  await expect.poll(() => query(direct, 'INFO commandstats'), POLL).toMatch(twice);
 }
 
 test('adds and removes a replica without disconnecting the others', async () => {

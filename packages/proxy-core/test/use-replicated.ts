@@ -81,3 +81,10 @@ export async function put({ master }: Pair, key: string, value: string): Promise
   await direct.command('SET', key, value);
   expect(await query(direct, 'WAIT 1 10000')).toBe('1');
 }
+
+/** Waits until the proxy has seen a probe of its master fail and has sent another. */
+export async function awaitRetry({ direct }: { readonly direct: RawClient }): Promise<void> {
+  await direct.command('CONFIG', 'RESETSTAT');
+  const twice = /cmdstat_wait:.*calls=(?:[2-9]|\d\d)/;
+  await expect.poll(() => query(direct, 'INFO commandstats')).toMatch(twice);
+}

@@ -34,3 +34,4 @@ export type { HistogramValue, MetricDefinition, MetricSample } from './metrics.t
 export { formatBytes, formatDuration, formatScaled, formatTime } from './units.ts';
 export { requireDefined } from './require-defined.ts';
 export { nameSome } from './name-some.ts';
+export { redactUrl } from './redact-url.ts';

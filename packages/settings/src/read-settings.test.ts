@@ -166,7 +166,9 @@ describe('the file', () => {
   it.each([':secret@host', 'redis//me:secret@host'])(
     'is reported without the password in %s',
     (path) => {
-      expect(refusal({ argv: [path] }).message).toMatch('file not found: (redacted)@host');
+      expect(refusal({ argv: [path] }).message).toMatch(
+        /file not found: (\w+:\/\/)?\(redacted\)@host/,
+      );
     },
   );
 

@@ -1,5 +1,5 @@
 import { parse, TomlError } from 'smol-toml';
-import { getErrorCode, getErrorMessage } from '@undermoon/runtime';
+import { getErrorCode, getErrorMessage, redactUrl } from '@undermoon/runtime';
 
 import type { Program } from './definition.ts';
 import { SettingsError } from './errors.ts';
@@ -56,7 +56,7 @@ function readWithOptionalExtension(
     ? `. The argument was read as a configuration file. ${fix}; see --help`
     : '';
   // It may be a mistyped URL with a password.
-  const shown = path.replace(/^.*:.*@/s, '(redacted)@');
+  const shown = path.includes(':') ? redactUrl(path) : path;
   throw new SettingsError({ code: 'FILE_NOT_FOUND', text: `file not found: ${shown}${advice}` });
 }
 

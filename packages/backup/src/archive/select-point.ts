@@ -36,17 +36,22 @@ export interface NewerData {
   readonly newerByMs: number;
 }
 
+/** What the data of a point can lack. */
+export interface PointCaveats {
+  /** True if the shards come from different times, which only `allowStale` accepts. */
+  readonly isMixed: boolean;
+  /** The archived writes that the point leaves out, because other shards were not archived at their time. */
+  readonly newer: readonly NewerData[];
+  /** The recent breaks that the point comes after. */
+  readonly breaks: readonly Break[];
+  /** Sentences for those three and for anything else that the result can lack, with advice. */
+  readonly warnings: readonly string[];
+}
+
 /** What to restore, and what its user must know. */
-export interface Selection extends Pick<Mark, 'sequence' | 'time' | 'config'> {
+export interface Selection extends Pick<Mark, 'sequence' | 'time' | 'config'>, PointCaveats {
   /** Newest first, narrowed so that each slot is in exactly one. The fields above are those of the first. */
   readonly marks: readonly Mark[];
-  /** True if the marks are from different rounds. */
-  readonly isMixed: boolean;
-  readonly newer: readonly NewerData[];
-  /** The recent breaks that the selection comes after. */
-  readonly breaks: readonly Break[];
-  /** Sentences for those three, and for lost indexes, vector sets and wrong clocks. */
-  readonly warnings: readonly string[];
 }
 
 /** Marks, and the breaks that were open when they were stored. */

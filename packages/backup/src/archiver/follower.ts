@@ -199,12 +199,12 @@ export class Follower {
       rejectedCount > 0 || needsMasterSnapshot(snapshotFrom, masterSample, sample);
     const snapshotSample = isFromMaster ? masterSample : sample;
     const shard = { sample, snapshotSample, rejectedCount };
-    if (current === undefined) return await this.#resume(shard, masterSample);
+    if (current === undefined) return void (await this.#open(shard, 'resume', masterSample));
     if (current.source.address !== sample.address && this.#shouldSwitch(current, sample, master)) {
       current.close();
       next?.close();
       this.#retire();
-      return await this.#resume(shard, masterSample);
+      return void (await this.#open(shard, 'resume', masterSample));
     }
     if (next !== undefined || !current.isEstablished) return;
     const { uploader, snapshotIntervalMs } = this.#options;
@@ -219,14 +219,6 @@ export class Follower {
         'a replica of this master has rejected commands',
       );
     for (const address of members) this.#failures.delete(address);
-  }
-
-  /** A restarted replica has lost its backlog. Reading the gap from the master avoids a snapshot and keeps every write. */
-  async #resume(shard: Shard, master: Sample | undefined): Promise<void> {
-    const canResume = (each: Sample | undefined): boolean =>
-      each !== undefined && !isShuttingDown(each) && findResumeOffset(this.#parents, each) !== null;
-    const sample = [shard.sample, master].find(canResume) ?? shard.sample;
-    await this.#open({ ...shard, sample }, 'resume');
   }
 
   /** Takes a snapshot, so that later points do not depend on damaged objects, or on the commands that a replica has rejected. */
@@ -251,11 +243,18 @@ export class Follower {
     return findResumeOffset([current], to) !== null;
   }
 
-  /** Returns `false` if the stream has to wait. */
-  async #open(shard: Shard, purpose: 'resume' | 'refresh'): Promise<boolean> {
+  /**
+   * Starts a stream, and returns `false` if it has to wait.
+   * @param master Resumed from if a restarted replica has lost its backlog. That avoids a snapshot and keeps every write.
+   */
+  async #open(shard: Shard, purpose: 'resume' | 'refresh', master?: Sample): Promise<boolean> {
     const { servers, uploader, logger } = this.#options;
-    const from = purpose === 'resume' ? findResumeOffset(this.#parents, shard.sample) : null;
-    const sample = from === null ? shard.snapshotSample : shard.sample;
+    const resumable = (purpose === 'resume' ? [shard.sample, master] : []).flatMap((sample) => {
+      const from = sample && findResumeOffset(this.#parents, sample);
+      return sample && from ? { sample, from } : [];
+    });
+    const chosen = resumable.find((each) => !isShuttingDown(each.sample)) ?? resumable[0];
+    const { sample, from } = chosen ?? { sample: shard.snapshotSample, from: null };
     if (sample === undefined || isShuttingDown(sample) || uploader.isFull) return false;
     const { address, info } = sample;
     if (from === null) {

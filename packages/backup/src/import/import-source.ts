@@ -5,7 +5,6 @@ import {
   BrokerClientError,
   createBrokerClient,
   parseBrokerAddress,
-  redactUrl,
 } from '@undermoon/broker-api/client';
 import {
   parseClusterName,
@@ -15,6 +14,7 @@ import {
   type NodeMeta,
 } from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
+import { redactUrl } from '@undermoon/runtime';
 import {
   getDatabaseSlot,
   hasSlot,

@@ -47,7 +47,7 @@ interface CurrentKey extends CountedKey {
 
 const RESTORE_BYTES_MAX = 512 * 1024 * 1024;
 const DUMP_FOOTER_BYTES = 10;
-/** A move has its source key in the same shard, and no slot is taken from two. */
+/** The origin of all restored keys. One is enough, because each slot is read from one shard. */
 const ORIGIN = 'backup';
 
 /** Copies keys from scratch servers to a file. It reads them as a replica, so the servers write nothing to disk. */

@@ -3,9 +3,8 @@ import type { SettingsPlan } from '@undermoon/admin';
 import { parseMemorySize } from '@undermoon/cluster-meta';
 import { formatTime } from '@undermoon/runtime';
 
-import type { Break } from '../archive/breaks.ts';
 import type { KeyCount } from '../archive/key-counts.ts';
-import type { NewerData } from '../archive/select-point.ts';
+import type { PointCaveats } from '../archive/select-point.ts';
 import { BackupError } from '../errors.ts';
 import { listLosses, type LoadPlan, type LoadResult } from '../import/planned-import.ts';
 import { describeShortage, type MasterMemory } from '../import/target-memory.ts';
@@ -30,17 +29,9 @@ export interface DatabasePlan {
 }
 
 /** What an export will write. The counts come from a replay, and are exact. */
-export interface ExportPlan extends ExtractReport {
+export interface ExportPlan extends ExtractReport, PointCaveats {
   /** The age of the point when the plan was made: by the cluster's clock for a restore, otherwise by this host's. */
   readonly ageMs: number;
-  /** True if the shards come from different times, which only `allowStale` accepts. */
-  readonly isMixed: boolean;
-  /** The archived writes that the point leaves out, because other shards were not archived at their time. */
-  readonly newer: readonly NewerData[];
-  /** The recent breaks that the point comes after. */
-  readonly breaks: readonly Break[];
-  /** Sentences for those three and for anything else that the result can lack, with advice. */
-  readonly warnings: readonly string[];
   /** The keys of the selected databases around their largest changes, up to the newest point. Other filters do not apply. */
   readonly keyCounts: readonly KeyCount[];
   /** The databases with selected keys, in ascending order. */

@@ -55,7 +55,7 @@ export type {
   UserUpdate,
 } from '../contract/users.ts';
 export type { BrokerMonitor, MonitorHost, ProblemEvent } from '../monitor.ts';
-export { BROKER_ADDRESS_FORMS, parseBrokerAddress, redactUrl } from '../payloads/broker-address.ts';
+export { BROKER_ADDRESS_FORMS, parseBrokerAddress } from '../payloads/broker-address.ts';
 export type { RouteResponse } from '../routes.ts';
 export type {
   BrokerCalls,

@@ -1,8 +1,8 @@
-import { findUnknownOption, type TlsOptions } from '@undermoon/runtime';
+import { findUnknownOption, redactUrl, type TlsOptions } from '@undermoon/runtime';
 import { Secret, TlsContext, type SecretSource } from '@undermoon/runtime/node';
 import type { Dispatcher } from 'undici';
 import type { MassFailure } from '../contract/failures.ts';
-import { BROKER_ADDRESS_FORMS, parseBrokerAddress, redactUrl } from '../payloads/broker-address.ts';
+import { BROKER_ADDRESS_FORMS, parseBrokerAddress } from '../payloads/broker-address.ts';
 import { BrokerClientError } from './errors.ts';
 
 /** HTTP headers by name. */

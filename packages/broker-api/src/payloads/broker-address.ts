@@ -22,11 +22,6 @@ export function parseBrokerAddress(text: string): string | null {
   return text.replace(/\/$/, '');
 }
 
-/** Hides the credentials in a URL, which may be malformed. */
-export function redactUrl(url: string): string {
-  return url.replace(/^(\w+:\/\/)?.*@/s, '$1(redacted)@');
-}
-
 export const brokerAddressSchema: z.ZodType<string> = z
   .string()
   .refine((text) => parseBrokerAddress(text) !== null, `expected ${BROKER_ADDRESS_FORMS}`)

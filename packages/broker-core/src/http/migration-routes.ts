@@ -10,7 +10,7 @@ import { isMigrating } from '../core/state/model.ts';
 import { clusterMigrations } from '../core/state/query.ts';
 import { mapInBatches } from '../proxies/proxy-command.ts';
 import { sampleCluster } from '../proxies/sample-cluster.ts';
-import { checkServersCanMigrate } from '../store/migration-support.ts';
+import { checkServersCanMigrate } from '../surveys/migration-support.ts';
 import {
   EMPTY,
   mutate,

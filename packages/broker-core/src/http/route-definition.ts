@@ -14,17 +14,17 @@ import type { ApplyContext, StoreCommand, StoreError } from '../core/state/comma
 import { BrokerError } from '../errors.ts';
 import type { ResolvedBrokerOptions } from '../options.ts';
 import type { AuditLog } from '../store/audit-log.ts';
-import type { ClientPortLoop } from '../store/client-port-loop.ts';
+import type { ClientPortLoop } from '../jobs/client-port-loop.ts';
 import type { DocumentCache } from '../store/document-cache.ts';
 import type { JsonDocument } from '../store/document.ts';
-import type { BrokerMetrics } from '../store/metrics.ts';
+import type { BrokerMetrics } from '../metrics/metrics.ts';
 import type { Mutation, Origin } from '../store/mutation.ts';
-import type { LinkSurvey } from '../store/link-survey.ts';
-import type { MemberWatch } from '../store/member-watch.ts';
-import type { ReporterRegistry } from '../store/reporter-registry.ts';
-import type { RoleRecovery } from '../store/role-recovery.ts';
-import type { ScaleJobs } from '../store/scale-jobs.ts';
-import type { Replicator } from '../store/standby-push.ts';
+import type { LinkSurvey } from '../surveys/link-survey.ts';
+import type { MemberWatch } from '../surveys/member-watch.ts';
+import type { ReporterRegistry } from '../surveys/reporter-registry.ts';
+import type { RoleRecovery } from '../jobs/role-recovery.ts';
+import type { ScaleJobs } from '../jobs/scale-jobs.ts';
+import type { Replicator } from '../jobs/standby-push.ts';
 import type { StoreRunner } from '../store/store-runner.ts';
 import type { Caller } from './access-policy.ts';
 

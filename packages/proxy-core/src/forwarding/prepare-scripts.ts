@@ -18,7 +18,12 @@ import { WRAPPER_ARGUMENTS } from '../lua/wrapped-scripts.ts';
 import type { Client, ProxyContext } from '../request/context.ts';
 import { getGuardMode } from './own-slots.ts';
 import { hashScript } from './script-loading.ts';
-import { copyScriptCall, findSlots, type ScannedCall, type ScriptRoute } from './wrap-call.ts';
+import {
+  copyScriptCall,
+  encodeGuardArgument,
+  type ScannedCall,
+  type ScriptRoute,
+} from './wrap-call.ts';
 
 export const NO_SCRIPT = 'NOSCRIPT No matching script. Please use EVAL.';
 const NOT_CALLED = 'TRYAGAIN the slot has moved to this proxy, and the function was not called';
@@ -78,7 +83,7 @@ function prepareCall(client: Client, call: ScannedCall, route: ScriptRoute): Buf
   const { binding, options } = route.connection;
   if (options.kind.confinesScripts) return copyScriptCall(client, call, null, route);
   const user = binding.mirror?.user ?? null;
-  const guard = getGuardMode(context, findSlots(client, route));
+  const guard = getGuardMode(context, encodeGuardArgument(client, route));
   if (isFunctionCall(call.id)) {
     // It needs no sandbox, or else it would be a script by now. Without a control password the guard is no boundary.
     const needsWrapper =

@@ -56,7 +56,7 @@ export function encodeScriptCall(
   const { context } = client;
   const { group, connection } = route;
   const user = connection.binding.mirror?.user ?? null;
-  const slots = findSlots(client, route);
+  const slots = encodeGuardArgument(client, route);
   const mayWrap = script !== null && !connection.options.kind.confinesScripts;
   const parts = mayWrap ? chooseParts(script.facts, user, getGuardMode(context, slots)) : 0;
   if (script === null || parts === 0) {
@@ -106,8 +106,11 @@ export function isWholeNode(client: Client, target: number): boolean {
   return isOnlyServer && isInCluster(client) && !isPeerProxy(client);
 }
 
-/** Returns the guard's argument, or `null` if no script needs the guard on this route. */
-export function findSlots(
+/**
+ * Encodes what the Lua guard needs to know: the server's slots, whether it is the client's whole node, and the nonce.
+ * @returns `null` if no script needs the guard on this route.
+ */
+export function encodeGuardArgument(
   client: Client,
   { connection, target, nonce = '' }: ScriptRoute,
 ): string | null {

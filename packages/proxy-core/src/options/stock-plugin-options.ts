@@ -14,10 +14,19 @@ import { createPluginCounters } from '../stats/plugin-counters.ts';
 import { resolveUpstream, type Upstream } from './upstream-option.ts';
 import { getFirstDatabase, isServedDatabase } from '../protocol/served-databases.ts';
 
-const MIB = 2 ** 20;
 const NAMES: readonly string[] = ['cache', 'mirror', 'audit-log'];
-const CACHE_MEMORY_BYTES = MIB;
+const CACHE_MEMORY_BYTES = 2 ** 20;
 const KEY_PATTERN = /^[^*]+\*?$|^\*$/;
+
+/** The defaults and bounds of the numeric options. The mirror and the audit log buffer strings, whose length is limited. */
+export const STOCK_PLUGIN_LIMITS = {
+  cacheTtlMs: { default: 1000, min: 1 },
+  bytesMax: {
+    cache: { default: 67_108_864, min: 1024, max: 1_073_741_824 },
+    mirror: { default: 33_554_432, min: 1024, max: 268_435_456 },
+    'audit-log': { default: 16_777_216, min: 1024, max: 268_435_456 },
+  },
+} as const;
 
 /** `bytesMax` is the share of one thread. All threads have the same `memory`. */
 export interface CacheSettings {
@@ -92,14 +101,14 @@ export function resolveStockPlugins(option: unknown, proxy: Proxy): StockPluginS
 
 function resolveCache(plugin: CachePlugin, proxy: Proxy): CacheSettings {
   checkOptionNames('cache', plugin, { use: 0, keys: 0, ttlMs: 0, bytesMax: 0 });
-  const { keys, ttlMs = 1000 } = plugin;
+  const { keys, ttlMs = STOCK_PLUGIN_LIMITS.cacheTtlMs.default } = plugin;
   check(
     'cache',
     isStringArray(keys) && keys.length > 0 && keys.every((key) => KEY_PATTERN.test(key)),
     'keys must list key names or prefixes that end with *, such as "config" or "user:*"',
   );
   check('cache', Number.isSafeInteger(ttlMs) && ttlMs > 0, 'ttlMs must be an integer above 0');
-  const bytesMax = shareBytes(plugin, 64 * MIB, proxy);
+  const bytesMax = shareBytes(plugin, proxy);
   return { keys, ttlMs, bytesMax, memory: new SharedArrayBuffer(CACHE_MEMORY_BYTES) };
 }
 
@@ -126,7 +135,7 @@ function resolveMirror(plugin: MirrorPlugin, proxy: Proxy): MirrorSettings {
   const isFile = caFile === undefined || (typeof caFile === 'string' && target.usesTls);
   check('mirror', isFile, 'caFile must be a path, and requires a rediss:// url');
   check('mirror', typeof scriptUsers === 'boolean', 'scriptUsers must be a boolean');
-  return { url, database, caFile, scriptUsers, bytesMax: shareBytes(plugin, 32 * MIB, proxy) };
+  return { url, database, caFile, scriptUsers, bytesMax: shareBytes(plugin, proxy) };
 }
 
 function parseTarget(url: string): Upstream {
@@ -168,16 +177,15 @@ function resolveAuditLog(plugin: AuditLogPlugin, proxy: Proxy): AuditLogSettings
     path: path === '-' ? null : resolve(path),
     match,
     args,
-    bytesMax: shareBytes(plugin, 16 * MIB, proxy),
+    bytesMax: shareBytes(plugin, proxy),
     memory: new SharedArrayBuffer(3 * Int32Array.BYTES_PER_ELEMENT),
   };
 }
 
-function shareBytes({ use, bytesMax }: StockPlugin, byDefault: number, { threads }: Proxy): number {
+function shareBytes({ use, bytesMax }: StockPlugin, { threads }: Proxy): number {
+  const { default: byDefault, min, max } = STOCK_PLUGIN_LIMITS.bytesMax[use];
   const bytes = bytesMax ?? byDefault;
-  // The buffers hold strings, whose length is limited.
-  const max = use === 'cache' ? 1024 * MIB : 256 * MIB;
-  const isValid = Number.isInteger(bytes) && bytes >= 1024 && bytes <= max;
-  check(use, isValid, `bytesMax must be an integer from 1024 to ${max}`);
+  const isValid = Number.isInteger(bytes) && bytes >= min && bytes <= max;
+  check(use, isValid, `bytesMax must be an integer from ${min} to ${max}`);
   return Math.floor(bytes / threads);
 }

@@ -1,5 +1,6 @@
 // Clients retry a pipeline or transaction that got no reply at all, but report an error if it got only some. A
 // stopping proxy therefore tries to close each connection between two requests.
+import type { Clock } from '@undermoon/runtime';
 import type { Client } from '../request/context.ts';
 
 const CHECK_INTERVAL_MS = 10;
@@ -7,11 +8,15 @@ const CHECK_INTERVAL_MS = 10;
 const PAUSE_WAIT_MS = 100;
 
 /** Keeps serving each client until it pauses, for at most `graceMs`, and closes it after its pending replies. */
-export function endBetweenRequests(clients: readonly Client[], graceMs: number): void {
+export function endBetweenRequests(
+  clients: readonly Client[],
+  graceMs: number,
+  clock: Clock,
+): void {
   const remaining = new Set(clients);
-  const startedAtMs = performance.now();
+  const startedAtMs = clock.monotonicMs();
   const check = (): void => {
-    const elapsedMs = performance.now() - startedAtMs;
+    const elapsedMs = clock.monotonicMs() - startedAtMs;
     for (const client of remaining) {
       if (client.isClosed || client.isEnding) remaining.delete(client);
       else if (elapsedMs < Math.min(graceMs, getWaitMs(client))) client.hasNewInput = false;
@@ -21,7 +26,7 @@ export function endBetweenRequests(clients: readonly Client[], graceMs: number):
       }
     }
     // After a stall of this process, timers run before the input that has arrived is read.
-    if (remaining.size > 0) setTimeout(() => setImmediate(check), CHECK_INTERVAL_MS).unref();
+    if (remaining.size > 0) clock.after(CHECK_INTERVAL_MS, () => setImmediate(check));
   };
   check();
 }

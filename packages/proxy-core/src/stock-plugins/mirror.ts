@@ -19,8 +19,8 @@ import type { CountEvent } from '../stats/plugin-counters.ts';
 import { type CreateProxy, type Destination, encodeText, MirrorTarget } from './mirror-target.ts';
 import { mayHaveRun } from './unknown-outcome.ts';
 import { getFirstDatabase } from '../protocol/served-databases.ts';
+import { WRITING_SCRIPTS } from './writing-scripts.ts';
 
-const SCRIPTS: readonly string[] = ['eval', 'evalsha', 'fcall'];
 /** These concern more than the mapped databases. */
 const NOT_MIRRORED = /^(?:function\||migrate$|move$|swapdb$)/;
 const ALL_RULES = '~* &* +@all';
@@ -59,7 +59,7 @@ interface Write {
 export class Mirror implements InternalPlugin {
   readonly plugin: InternalPlugin['plugin'] = {
     name: 'mirror',
-    match: ['@write', ...SCRIPTS],
+    match: ['@write', ...WRITING_SCRIPTS],
     setup: (context) => this.#setup(context),
     close: () => this.#close(),
   };
@@ -94,7 +94,7 @@ export class Mirror implements InternalPlugin {
     if (type.info?.isCustom === true || NOT_MIRRORED.test(command.name)) return null;
     const { transaction, tenant, acl } = client.session;
     const isBlocking = command.categories.includes('@blocking');
-    const isScript = SCRIPTS.includes(command.name);
+    const isScript = WRITING_SCRIPTS.has(command.name);
     const mirror = (): void => {
       const write = this.#findWrite(call, client, { transaction, tenant }, isBlocking);
       if (write === null) return;
@@ -160,7 +160,7 @@ export class Mirror implements InternalPlugin {
 
   #append(write: Write, { name, args }: Command): void {
     if (write.isDropped) return;
-    const rulesBytes = SCRIPTS.includes(name) ? (write.rules?.length ?? 0) : 0;
+    const rulesBytes = WRITING_SCRIPTS.has(name) ? (write.rules?.length ?? 0) : 0;
     const size = args.reduce(
       (sum, arg) => sum + arg.length + 16,
       WRITE_OVERHEAD_BYTES + rulesBytes,

@@ -10,6 +10,7 @@ import type { Client } from '../request/context.ts';
 import { type Session, SLOW_PATH } from '../session/session.ts';
 import type { CountEvent } from '../stats/plugin-counters.ts';
 import { BUFFER_OVERHEAD_BYTES, copyToRetain } from '../protocol/retained-memory.ts';
+import { WRITING_SCRIPTS } from './writing-scripts.ts';
 
 /** Reads whose reply depends only on their arguments and the values of their keys. */
 const CACHEABLE: ReadonlySet<string> = new Set(
@@ -20,7 +21,6 @@ const CACHEABLE: ReadonlySet<string> = new Set(
     'zrange zrevrange zrangebyscore zrevrangebyscore zscore zmscore zcard zcount zrank zrevrank',
   ].flatMap((line) => line.split(' ')),
 );
-const SCRIPTS: ReadonlySet<string> = new Set(['eval', 'evalsha', 'fcall']);
 /** The bucket of the writes that may change any key. */
 const ALL_KEYS = 0;
 const ENTRY_OVERHEAD_BYTES = BUFFER_OVERHEAD_BYTES + 128;
@@ -71,7 +71,8 @@ export class ReadCache implements InternalPlugin {
     const isWrite = categories.includes('@write');
     // Scripts and the commands of plugins can write to keys that they do not name.
     const isOpaque =
-      SCRIPTS.has(name) || (info?.isCustom === true && (isWrite || !categories.includes('@read')));
+      WRITING_SCRIPTS.has(name) ||
+      (info?.isCustom === true && (isWrite || !categories.includes('@read')));
     if (!isOpaque && !isWrite) return null;
     const buckets = isOpaque ? [] : this.#findBuckets(call);
     return this.#write(buckets.length === 0 ? [ALL_KEYS] : buckets, client.session);

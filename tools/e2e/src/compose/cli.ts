@@ -2,7 +2,7 @@
 // UNDERMOON_IMAGE to use an existing image.
 import { parseArgs } from 'node:util';
 import { parseToolArguments, SKIPPED_EXIT_CODE } from '@undermoon/testkit';
-import { buildImage } from '../image/build-image.ts';
+import { buildImage } from '@undermoon/release/image/build-image';
 import { findComposeTool } from './compose-project.ts';
 import { testCompose } from './compose-test.ts';
 

@@ -1,5 +1,5 @@
 import { execFileSync, spawnSync } from 'node:child_process';
-import type { ContainerEngine } from '../image/engine.ts';
+import type { ContainerEngine } from '@undermoon/release/image/engine';
 
 const ALL_PROFILES = ['--profile', 'backup', '--profile', 'restore'];
 

@@ -121,9 +121,9 @@ async function flushDatabase(
   const { tenant, keyPrefix } = client.session;
   if (tenant === null) return sendToAll(sender, COMMAND_ID.FLUSHDB, toFlushPart(args));
   const segments = keyPrefix.split(':').length - 1;
-  const name = TAGGED_COMMANDS.flushTenantKeys.reduce((last, tag, i) =>
-    i < segments ? tag : last,
-  );
+  // The tag tells a backup how many segments the tenant's prefix has.
+  const tags = TAGGED_COMMANDS.flushTenantKeys;
+  const name = tags[Math.min(segments, tags.length) - 1] ?? tags[0];
   const error = await scanPages(sender, keyPrefix, (keys) =>
     unlink(sender, name, keys.map(getBulkPayload)),
   );

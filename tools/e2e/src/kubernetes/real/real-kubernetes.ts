@@ -6,7 +6,7 @@ import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { findKubernetes, onProcessExit, startControlPlane } from '@undermoon/testkit';
-import { buildImage } from '../../image/build-image.ts';
+import { buildImage } from '@undermoon/release/image/build-image';
 import type { NodeSwitch } from '../target.ts';
 
 const NODES_PROGRAM = fileURLToPath(new URL('nodes.sh', import.meta.url));

@@ -8,8 +8,8 @@ import type { RoleReport } from '../core/state/reported-roles.ts';
 import { BrokerError } from '../errors.ts';
 import { collectRoleReports } from '../proxies/fetch-roles.ts';
 import type { ProxyGateway } from '../proxies/proxy-gateway.ts';
-import type { Origin } from './mutation.ts';
-import type { StoreRunner } from './store-runner.ts';
+import type { Origin } from '../store/mutation.ts';
+import type { StoreRunner } from '../store/store-runner.ts';
 
 export interface RoleRecoveryOptions {
   readonly runner: StoreRunner;

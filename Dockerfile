@@ -1,10 +1,10 @@
 # One image for all commands: undermoon, undermoon-proxy, undermoon-broker, undermoon-coordinator and undermoon-operator.
-# `npm run image` packs them into tarballs/ and builds this image.
+# `npm run image` packs them into .release/image/ and builds this image.
 ARG NODE_IMAGE=docker.io/library/node:24-bookworm-slim
 
 FROM ${NODE_IMAGE} AS install
 WORKDIR /opt/undermoon
-COPY tarballs /tmp/tarballs
+COPY .release/image /tmp/tarballs
 # The AWS package lets backups use an IAM role.
 RUN echo '{ "private": true }' > package.json \
   && npm install --omit=dev --no-audit --no-fund --loglevel=error /tmp/tarballs/*.tgz @aws-sdk/credential-provider-node@3 \
@@ -26,7 +26,7 @@ LABEL org.opencontainers.image.title="undermoon" \
   org.opencontainers.image.version="${VERSION}" \
   org.opencontainers.image.revision="${REVISION}"
 COPY --from=install /opt/undermoon /opt/undermoon
-COPY health.mjs /opt/undermoon/health.mjs
+COPY tools/release/src/image/health.mjs /opt/undermoon/health.mjs
 ENV NODE_ENV=production PATH=/opt/undermoon/node_modules/.bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 # Directory for the broker's metadata. Nothing else is written, so the root file system can be read-only.
 RUN install -d -o node -g node /var/lib/undermoon

@@ -4,7 +4,7 @@ import { Counter, Gauge, Histogram, Registry } from 'prom-client';
 import { BrokerError } from '../errors.ts';
 import { isShared, type MetaStorage } from '../persistence/meta-storage.ts';
 import { BROKER_GAUGES, type BrokerStats } from './metric-definitions.ts';
-import { isStandbyPush, type Mutation, SHARD_CHANGES } from './mutation.ts';
+import { isStandbyPush, type Mutation, SHARD_CHANGES } from '../store/mutation.ts';
 
 /** Provides gauge values at scrape time. */
 export interface MetricSources {

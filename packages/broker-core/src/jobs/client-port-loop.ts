@@ -7,9 +7,9 @@ import {
 import type { ApplyContext } from '../core/state/command.ts';
 import { collectStatuses } from '../proxies/fetch-status.ts';
 import type { ProxyGateway } from '../proxies/proxy-gateway.ts';
-import type { LinkSurvey } from './link-survey.ts';
-import type { ReporterRegistry } from './reporter-registry.ts';
-import type { StoreRunner } from './store-runner.ts';
+import type { LinkSurvey } from '../surveys/link-survey.ts';
+import type { ReporterRegistry } from '../surveys/reporter-registry.ts';
+import type { StoreRunner } from '../store/store-runner.ts';
 
 interface ClientPortOptions {
   readonly runner: StoreRunner;

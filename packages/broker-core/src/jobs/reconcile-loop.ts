@@ -10,7 +10,7 @@ import { listShards } from '../core/state/shard.ts';
 import { collectStatuses } from '../proxies/fetch-status.ts';
 import { mapInBatches } from '../proxies/proxy-command.ts';
 import type { ProxyGateway } from '../proxies/proxy-gateway.ts';
-import type { StoreRunner } from './store-runner.ts';
+import type { StoreRunner } from '../store/store-runner.ts';
 
 interface ReconcileOptions {
   readonly runner: StoreRunner;

@@ -1,11 +1,9 @@
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, readFileSync, rmSync } from 'node:fs';
-import { createRequire } from 'node:module';
 import path from 'node:path';
 import { type ContainerEngine, run } from './engine.ts';
 
-/** The directory that contains the Dockerfile. */
-const IMAGE_DIR: string = import.meta.dirname;
+const ROOT = path.join(import.meta.dirname, '../../../..');
 
 const COMMANDS = [
   'undermoon',
@@ -14,14 +12,13 @@ const COMMANDS = [
   'undermoon-coordinator',
   'undermoon-operator',
 ];
-const require = createRequire(import.meta.url);
 
 /** Packs the commands as for publishing and builds the image from the tarballs. Returns the image name. */
 export function buildImage(engine: ContainerEngine): string {
-  const tarballs = path.join(IMAGE_DIR, 'tarballs');
+  const tarballs = path.join(ROOT, '.release/image');
   rmSync(tarballs, { recursive: true, force: true });
-  mkdirSync(tarballs);
-  const manifests = COMMANDS.map((name) => require.resolve(`${name}/package.json`));
+  mkdirSync(tarballs, { recursive: true });
+  const manifests = COMMANDS.map((name) => path.join(ROOT, 'apps', name, 'package.json'));
   for (const manifest of manifests) {
     const cwd = path.dirname(manifest);
     run(['pnpm', '--silent', 'build'], { cwd });
@@ -29,7 +26,7 @@ export function buildImage(engine: ContainerEngine): string {
   }
   const version = readVersion(manifests[0] ?? '');
   const revision = execFileSync('git', ['rev-parse', 'HEAD'], {
-    cwd: IMAGE_DIR,
+    cwd: ROOT,
     encoding: 'utf8',
   });
   const image = `localhost/undermoon:${version}`;
@@ -39,7 +36,7 @@ export function buildImage(engine: ContainerEngine): string {
   const flags = buildArgs.flatMap((buildArg) => ['--build-arg', buildArg]);
   // Podman's default OCI format does not support HEALTHCHECK.
   const format = engine === 'podman' ? ['--format', 'docker'] : [];
-  run([engine, 'build', ...format, ...flags, ...tags, '.'], { cwd: IMAGE_DIR });
+  run([engine, 'build', ...format, ...flags, ...tags, '.'], { cwd: ROOT });
   return image;
 }
 

@@ -1,9 +1,9 @@
 import type { MonitorHost } from '@undermoon/broker-api';
-import type { LinkSurvey } from './link-survey.ts';
-import type { MemberWatch } from './member-watch.ts';
-import type { ReporterRegistry } from './reporter-registry.ts';
-import type { RoleRecovery } from './role-recovery.ts';
-import type { StoreRunner } from './store-runner.ts';
+import type { LinkSurvey } from '../surveys/link-survey.ts';
+import type { MemberWatch } from '../surveys/member-watch.ts';
+import type { ReporterRegistry } from '../surveys/reporter-registry.ts';
+import type { RoleRecovery } from '../jobs/role-recovery.ts';
+import type { StoreRunner } from '../store/store-runner.ts';
 
 interface Sources {
   readonly runner: StoreRunner;

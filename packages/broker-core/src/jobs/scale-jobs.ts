@@ -6,8 +6,8 @@ import { isMigrating } from '../core/state/model.ts';
 import { hasIdleShard } from '../core/operations/scale-ops.ts';
 import type { ProxyGateway } from '../proxies/proxy-gateway.ts';
 import { BATCH_SIZE } from '../proxies/proxy-command.ts';
-import type { Origin } from './mutation.ts';
-import type { StoreRunner } from './store-runner.ts';
+import type { Origin } from '../store/mutation.ts';
+import type { StoreRunner } from '../store/store-runner.ts';
 
 /** Options for `ScaleJobs`. */
 export interface ScaleJobsOptions {
