@@ -9,7 +9,10 @@ import { addKeySample, sumDatabases, type KeySample } from './key-counts.ts';
 const DAY_MS = 86_400_000;
 /** The share of its keys with which a restarted shard counts as complete. */
 const REFILLED = 0.9;
-/** Over a longer time, two failovers can hide that a history continues. */
+/**
+ * The longest gap between rounds across which histories are compared. In a longer one, two failovers can hide that a
+ * history continues.
+ */
 const TRACEABLE_MS = 300_000;
 const OPEN_MS = { min: DAY_MS, max: 7 * DAY_MS };
 const OPEN_MAX = 256;
@@ -52,7 +55,7 @@ export interface MasterState {
   readonly keys: number;
   /** The number of keys by database. */
   readonly databases: Readonly<Record<number, number>>;
-  /** Since the process started. */
+  /** Counted since the server started. */
   readonly flushCount: number;
 }
 

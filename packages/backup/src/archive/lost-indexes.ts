@@ -4,7 +4,10 @@ import type { ObjectError } from '../errors.ts';
 import { ignoreUnreadable, parseContents, readAhead, type Archive } from './archive.ts';
 import { parseIndexName, type Bound, type IndexEntry } from './layout.ts';
 
-/** Their folder sorts before the indexes, so a copy of a growing archive has the indexes that they name. */
+/**
+ * The names of the two bounds. They sort before the indexes, so a tool that copies a growing archive also gets the
+ * indexes that they name.
+ */
 export const NEWEST_BOUND = 'bounds/newest';
 export const OLDEST_BOUND = 'bounds/oldest';
 

@@ -157,7 +157,10 @@ async function select(
   };
 }
 
-/** Flushes only get warnings unless they have emptied everything selected, because going back would lose other data. */
+/**
+ * Decides whether flushes block the newest point. They do only if they have emptied everything selected, because an
+ * older point would lose other data.
+ */
 function selectBreaks(open: Break[], all: Mark[], filter: KeyFilter): [Break[], string[]] {
   const isIn = ({ slots }: Mark, one: Break): boolean =>
     intersectRanges(intersectRanges(slots, filter.slots), one.slots).length > 0 &&
@@ -178,7 +181,7 @@ function selectBreaks(open: Break[], all: Mark[], filter: KeyFilter): [Break[], 
   return [breaks.filter(({ kind }) => kind === 'restarted'), warnings];
 }
 
-/** The sequences of archivers that run at once agree only roughly, so their offsets decide. */
+/** Finds the newest point by its offsets, because the sequences of concurrent archivers agree only roughly. */
 async function findNewest(archive: Archive, full: readonly IndexEntry[]): Promise<FoundMarks> {
   const lastByRun = new Map(full.map((entry) => [entry.run, entry]));
   const [last, ...others] = [...lastByRun.values()].toSorted((a, b) => b.last - a.last);

@@ -4,7 +4,7 @@ import { getErrorMessage, type Logger } from '@undermoon/runtime';
 import type { Archive } from '../archive/archive.ts';
 import { sampleArchive } from '../verify/sample-archive.ts';
 
-/** More than the broker records. */
+/** The maximum number of findings that wait to be reported. It exceeds the number that the broker records. */
 const UNREPORTED_MAX = 64;
 
 interface MonitorOptions {

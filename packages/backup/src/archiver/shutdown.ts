@@ -1,5 +1,5 @@
 // The steps of an archiver's exit. None of them depends on a store or a broker that never responds.
-import { formatTime, getErrorMessage, sleep, type Logger } from '@undermoon/runtime';
+import { formatTime, getErrorMessage, sleep, withDeadline, type Logger } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
 
 import { BackupError } from '../errors.ts';
@@ -46,10 +46,7 @@ export async function uploadRest(
 
 /** Waits a limited time for a step, and ignores its failure. */
 export async function waitBriefly(step: Promise<unknown>): Promise<void> {
-  await waitUntil(
-    step.catch(() => undefined),
-    AbortSignal.timeout(STEP_MS),
-  );
+  await withDeadline(systemClock, STEP_MS, step, () => null).catch(() => null);
 }
 
 /** Resolves with `undefined` if the signal aborts first. */

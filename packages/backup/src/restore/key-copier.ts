@@ -33,7 +33,7 @@ interface CopyOptions {
   readonly onWarning?: ((message: string) => void) | undefined;
   /** How far the clock that decides about expiry is ahead of this host's. Default: 0. */
   readonly clockOffsetMs?: number;
-  /** Larger values cannot be imported. Default: 512 MiB, which is the servers' limit. */
+  /** The size of the largest value that can be imported. Default: 512 MiB, which is the servers' limit. */
   readonly valueBytesMax?: number;
 }
 
@@ -56,7 +56,10 @@ export class KeyCopier {
   readonly #output: Output;
   readonly #options: CopyOptions;
   readonly #keys: KeySelection;
-  /** A pattern for internal keys exports them unchanged, so that an administrator can get at their data. */
+  /**
+   * True if the pattern selects internal keys. They are then exported unchanged, so that an administrator can get at
+   * their data.
+   */
   readonly #includesInternalKeys: boolean;
   readonly #internalKeys: InternalKey[] = [];
   readonly #leftOut: LeftOut[] = [];

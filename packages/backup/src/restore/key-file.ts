@@ -24,7 +24,7 @@ export class KeyFile {
   readonly version: number;
   /** Resolves when the file is closed, with the error if it is incomplete. */
   readonly closed: Promise<BackupError | null>;
-  /** Is paused while the disk is behind. */
+  /** The source of the keys, which is paused while the disk is behind. */
   source: { pause(): void; resume(): void } | null = null;
   readonly #stream: WriteStream;
 

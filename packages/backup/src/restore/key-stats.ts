@@ -33,7 +33,10 @@ interface SizeClass {
 const SAMPLES_PER_CLASS = 16;
 /** About what an empty key takes. */
 const KEY_BYTES = 50;
-/** MEMORY USAGE leaves out a key's bucket in the hash table, and its entry in the table of expiry times. */
+/**
+ * The memory per key that MEMORY USAGE leaves out: its bucket in the hash table, and its entry in the table of expiry
+ * times.
+ */
 const BUCKET_BYTES = 12;
 const EXPIRY_BYTES = 36;
 

@@ -10,7 +10,7 @@ import type { KeySelection } from './select-data.ts';
 /** What all tags of a tenant's flush start with, so that other segments need not be decoded. */
 const TENANT_TAG = Buffer.from(TAGGED_COMMANDS.flushTenantKeys[0].slice(0, 4));
 const MOVE_KEY = Buffer.from('undermoon:moving:');
-/** The last segment of a history can be very short. */
+/** How many segments at the end of a history are examined, because the last one alone can be very short. */
 const RECENT_SEGMENTS = 2;
 const NAMED_MAX = 10;
 

@@ -131,7 +131,7 @@ function findEmptyBlockers(
 ): string[] {
   const { keys, expiredKeys, leftOut } = report;
   if (keys > 0 || options.allowEmpty === true) return [];
-  // Libraries alone undo a FUNCTION command.
+  // A selection with only function libraries is valid, because that undoes a FUNCTION command.
   if (report.before !== null && report.libraries > 0) return [];
   const time = formatTime(report.time);
   let reason = `the point of ${time} has none, or none that match. To bring back deleted keys, pass an earlier time from the plan as options.at, or find the deletion with "undermoon backup log"`;

@@ -39,10 +39,10 @@ export interface LogSender {
 
 const TOO_FEW_DATABASES = `has too few databases. Start it with "--databases ${DATABASE_COUNT}"`;
 const SAMPLE_BYTES = 256 * 1024;
-/** Each step takes two round trips, so these bound the time of the second replay. */
+/** Limits on the commands that the second replay runs one at a time and names. Each takes two round trips. */
 const STEPS_MAX = 200_000;
 const NAMED_MAX = 1000;
-/** Each key of a command becomes an entry of the report. */
+/** The most keys that are listed for one command, because each becomes an entry of the report. */
 const COMMAND_KEYS_MAX = 16;
 
 /** Finds the parts of a log that have rejected commands, without waiting for the server to catch up. */

@@ -23,7 +23,7 @@ type DataOptions = PointOptions & PositionOptions & KeyFilterOptions;
 export interface DataSelection extends Selection {
   readonly keys: KeySelection;
   readonly keyCounts: readonly KeyCount[];
-  /** They are needed only for the journals of unfinished moves. */
+  /** The marks without selected keys. They are replayed only for the journals of unfinished moves. */
   readonly otherMarks: readonly Mark[];
 }
 

@@ -11,9 +11,12 @@ export interface FanOut {
   readonly parts: Map<number, Set<number | null>>;
 }
 
-/** A tenant's flush scans for its keys, and any command can reach a shard late. Parts that are further apart count as two. */
+/**
+ * The longest pause between two parts of one command. A tenant's flush scans for its keys, and any command can reach a
+ * shard late.
+ */
 export const TENANT_PAUSE_MAX_MS = 5000;
-/** Once all shards have replied, a FLUSHALL continues with the other databases at once. */
+/** The shorter limit once all shards have replied, because a FLUSHALL then continues with the next database at once. */
 const PAUSE_MAX_MS = 500;
 const RETAINED_MAX = 1000;
 

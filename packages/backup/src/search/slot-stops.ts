@@ -51,7 +51,10 @@ export class SlotStops {
     return toRanges(this.#claims.keys());
   }
 
-  /** Their times are those of the last mark before each stop, so no key counts as expired that was not. */
+  /**
+   * Returns the marks at the stops. Each has the time of the last mark before its stop, so that no key counts as expired
+   * too early.
+   */
   createMarks(): Mark[] {
     return Array.from(
       groupBy([...this.#claims], ([, { stop }]) => stop),

@@ -257,7 +257,7 @@ class Master {
     if (!connected.ok) throw new Error(connected.message);
     const info = await this.#reader.fetchInfo('replication');
     if (info.get('role') !== 'master') throw new Error('it is changing its role');
-    // PSYNC would make the server fork.
+    // Skip a master without a backlog, because PSYNC would make it fork.
     if (info.get('repl_backlog_active') !== '1') throw new Error(TOO_OLD);
     const id = info.get('master_replid') ?? '';
     const extents = marks

@@ -18,7 +18,7 @@ const LIMITS = {
   ms: 20_000,
 };
 const CONCURRENT_KEYS_MAX = 16;
-/** The DUMP of any other type can differ between equal values. */
+/** The types whose values are compared. The DUMP of any other type can differ between equal values. */
 const COMPARABLE_TYPE = /^(?:string|list|set|zset|hash|stream|vectorset)$/;
 
 /** A key of a master. */
@@ -124,7 +124,7 @@ export async function sampleKeys(reader: KeyReader, signal?: AbortSignal): Promi
   let isComplete = true;
   for (const [database, count] of counts) {
     const share = total < LIMITS.keys ? Infinity : Math.ceil((LIMITS.keys * count) / total);
-    // Any number is a valid cursor.
+    // Start at a random position, so that each sample has other keys. Any number is a valid SCAN cursor.
     if (share !== Infinity) await read(database, share, randomInt(2 ** 32));
     if (!(await read(database, share, 0))) isComplete = false;
   }

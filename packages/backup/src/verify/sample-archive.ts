@@ -21,10 +21,10 @@ const MIB = 1024 * 1024;
 /** How much of the newest point, and of one other, a sample covers. The last object may exceed the bytes. */
 const NEWEST = { shards: 4, objects: 16, bytes: 8 * MIB };
 const OLDER = { shards: 1, objects: 4, bytes: 2 * MIB };
-/** For earlier findings. */
+/** How many earlier findings a sample checks again. */
 const KNOWN = { objects: 32, bytes: 4 * MIB };
 const CHAIN_STARTS_MAX = 4;
-/** The long-term averages. */
+/** The limits on the average load that sampling puts on the store. */
 const REQUESTS_PER_SECOND = 2;
 const BYTES_PER_SECOND = MIB / 4;
 /** S3 lists this many names per request. */

@@ -36,7 +36,7 @@ const INTERVAL_MS = 5000;
 /** Every second check also opens a new connection, which a process without file descriptors cannot do or accept. */
 const CONNECT_INTERVAL_MS = 2 * INTERVAL_MS;
 const TIMEOUT_MS = 2500;
-/** A single late reply on a busy machine is no broken link. */
+/** How long a link must fail before it is reported. A single late reply on a busy machine does not count. */
 const FAILING_MS_MIN = 2000;
 const NOTHING = '0';
 
@@ -132,7 +132,7 @@ export class LinkReporter {
   }
 
   #createClient(broker: string): BrokerClient {
-    // A report waits for the open connection, because a second one may be impossible.
+    // Use one connection per broker. A process without file descriptors cannot open a second one for its report.
     const limits = { timeoutMs: TIMEOUT_MS, connectionsMax: 1 };
     return createBrokerClient({ ...this.#options.client, ...limits, brokers: [broker] });
   }
@@ -150,7 +150,8 @@ export class LinkReporter {
     if (summary === this.#sent.summary && (summary === NOTHING || at - this.#sent.at < INTERVAL_MS))
       return;
     const body = { report: { ...getSource(), links }, clockOffsetMs };
-    // A follower forwards it. Where the storage elects no leader, each broker leads and needs its own report.
+    // Send the report to each broker that leads, which is all of them if the storage elects no leader. If none is
+    // reachable, send it to a follower, which forwards it.
     const leaders = [...this.#leads].filter(([, isLeader]) => isLeader);
     const receivers = leaders.length > 0 ? leaders : [...this.#leads].slice(0, 1);
     const failures = await Promise.all(
@@ -159,7 +160,7 @@ export class LinkReporter {
           this.#clients.get(broker)?.call('reportLinks', { body }).catch(toClientError) ?? [],
       ),
     );
-    // A rejection, as for a missing token, would only be repeated.
+    // A rejected report counts as sent, because its cause, such as a missing token, would also reject a retry.
     if (failures.some((failure) => !failure || (failure.status ?? 500) < 500))
       this.#sent = { summary, at };
   }

@@ -33,7 +33,7 @@ export async function eraseServers(
     const shared = proxyAddress !== address && servers.find((each) => nodeAddresses.includes(each));
     if (shared) return cannotErase(shared, `it belongs to proxy ${proxyAddress}`);
   }
-  // A proxy that has just restarted does not know which of its servers are in shards.
+  // Use the metadata to find the servers that are in shards, because a proxy that has just restarted does not know them.
   const placed = listPlacedServers(findProxyCluster(state, address));
   const statuses = placed.length === 0 ? [] : await proxyGateway.fetchStatus(address);
   const unused = servers.filter(
@@ -46,7 +46,8 @@ export async function eraseServers(
     return cannotErase(servers.join(', '), `proxy ${address} is unreachable or runs undermoon 0.6`);
   const unready = found.filter(({ kind }) => kind === 'loading' || kind === 'unknown');
   if (unready.length > 0) return refuseServers(unready, address);
-  // A former replica may be the only copy of its shard, and needs no consent once it is not.
+  // Do not erase a former replica, which may be the only copy of its shard. Once it is not, it can be reused without
+  // this.
   const clusters = [...state.clusters.keys()];
   for (const data of found) {
     if (!placed.includes(data.server) && !isOccupied(data, clusters)) continue;

@@ -22,10 +22,13 @@ interface ReconcileOptions {
   readonly isActive: () => boolean;
 }
 
-/** Coordinators push new metadata within milliseconds, so the first rounds after a change follow each other quickly. */
+/** The interval right after a change. It is short, because coordinators push new metadata within milliseconds. */
 const INTERVAL_MS_MIN = 50;
 const INTERVAL_MS_MAX = 1000;
-/** Proxies start deleting migrated keys within seconds and do not pause, so a longer stall is final. */
+/**
+ * How long an emptied shard's key count may stand still before its cleanup is given up. Proxies start deleting within
+ * seconds, and do not pause.
+ */
 const STALL_MS_MAX = 15_000;
 
 /** Polls the proxies of the clusters that are changing or degraded, and submits what they report as `reconcile`. */
@@ -83,7 +86,7 @@ export class ReconcileLoop {
   async #reconcile(cluster: StoredCluster): Promise<void> {
     const { runner, proxyGateway, context } = this.#options;
     const proxies = listProxiesToCheckForReconcile(runner.state, cluster);
-    // The statuses must not be older than the epochs.
+    // Fetch the epochs first, so that each status reflects at least that metadata.
     const entries = await mapInBatches(
       cluster.plannedShards || cluster.config.recreateLostShards ? proxies : [],
       async (proxy) => [proxy, await proxyGateway.fetchEpoch(proxy)] as const,

@@ -14,7 +14,7 @@ import type { Clock } from '@undermoon/runtime';
 import { createProxyClient, type ProxyAccess } from './proxy-command.ts';
 
 const CONNECT_TIMEOUT_MS = 1200;
-/** A proxy tries each target twice, with 1.2 s for connecting and again for the reply. */
+/** How long to wait for a proxy's check. It tries each target twice, with 1.2 s for connecting and again for the reply. */
 const CHECK_TIMEOUT_MS = 7000;
 
 /** The outcome of `UMCTL CHECKLINKS`. */

@@ -15,7 +15,7 @@ type Entry = SlowEntry & { readonly proxy: NodeAddress };
 type Failures = RouteResponse<'slowLog'>['failures'];
 type QueryProxies = (args: string[], onEntries: (entries: Entry[]) => void) => Promise<Failures>;
 
-/** Servers truncate arguments to less than this, but not client names. */
+/** The maximum length of any text in an entry. Servers truncate arguments to less than this, but not client names. */
 const TEXT_BYTES_MAX = 256;
 
 /** Merges the slow logs of a cluster's proxies, and joins the newest `count` entries with their callers. */
@@ -44,7 +44,10 @@ export async function fetchSlowLog(
   return { entries, failures, proxyCount: proxies.length };
 }
 
-/** Only the proxy that a client is connected to knows it, and that may have forwarded the command. */
+/**
+ * Asks all proxies which client sent each command. Only the client's own proxy knows, and it may have forwarded the
+ * command.
+ */
 async function joinCallers(
   entries: readonly Entry[],
   queryProxies: QueryProxies,

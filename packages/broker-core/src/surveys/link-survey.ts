@@ -336,7 +336,7 @@ export class LinkSurvey {
     updateSource(source, proxy, links, [startedAt, endedAt]);
   }
 
-  /** A link is not needed if its ends no longer belong together, and says nothing while its target is down. */
+  /** Checks whether a link is worth reporting: its ends could be in one cluster, and its target is not down. */
   #isNeeded(source: NodeAddress, target: LinkTarget): boolean {
     const [from, to] = [this.#findOwner(source), this.#findOwner(target.name)];
     if (from === undefined || to === undefined) return false;
@@ -379,7 +379,7 @@ export class LinkSurvey {
           tracker.record({ port: 'etcd', name, address }, error, now, now);
         if (cutOff.length > 0) pauseMs /= 2;
       } catch (cause) {
-        // Without any storage, this broker loses its lease and counts as down.
+        // This needs no report: a broker that reaches no storage loses its lease, and counts as down.
         logger.debug({ error: cause }, 'failed to check the links to the storage');
       }
       await sleep(clock, pauseMs, signal);

@@ -15,7 +15,10 @@ import { mapInBatches } from '../proxies/proxy-command.ts';
 
 /** How long a survey is used. It only has to last until its command is applied. */
 const VALID_MS = 10_000;
-/** A spare reports its servers shortly after a coordinator has sent it its first metadata. */
+/**
+ * The delay before a replacement is retried with a spare that has not reported yet. It does so soon after its first
+ * metadata.
+ */
 const RETRY_MS = 500;
 const PLACEMENTS: ReadonlySet<string> = new Set([
   'cluster-balanced',
@@ -66,7 +69,8 @@ export class SpareSurvey {
 
   /** Updates `result` if the command needs them. Returns `null` at once if it does not. */
   prepare(state: StoreState, command: StoreCommand, context: ApplyContext): Promise<void> | null {
-    // Clients may be waiting for these. Coordinators repeat the failover of a proxy until it has been replaced.
+    // Never delay these commands, because clients may be waiting for them. Coordinators repeat the failover of a proxy
+    // until it has been replaced, so a later command does the survey.
     if (command.kind === 'sync-shards' || command.kind === 'report-failure') return null;
     const mayPlace = 'name' in command || command.kind === 'failover' || command.kind === 'drain';
     if (!mayPlace && state.failedProxies.size === 0) return null;

@@ -53,7 +53,7 @@ const INTERVAL_TICKS = 3;
 const CHECKS_PER_TICK = 20;
 const RUNNING_MAX = 16;
 const FAILURES_MIN = 3;
-/** Multiplies `proxyDownMs`. */
+/** How long each symptom must last before the proxy is blamed, as a multiple of `proxyDownMs`. */
 const BLAME_FACTORS = { closed: 2, stalled: 10, denied: Infinity } as const;
 
 export function newClientPorts(): ClientPortState {
@@ -80,7 +80,8 @@ export function planChecks(
   const listPorts = (address: NodeAddress): NodeAddress[] => {
     const target = targets.get(address);
     const ports = target?.health === 'alive' ? (target.heartbeat?.clientPorts ?? []) : [];
-    // The announced host may be one that only clients can resolve, such as `localhost`.
+    // Connect to the host of the proxy's own address. The announced host may be one that only clients can resolve, such
+    // as `localhost`.
     return ports.flatMap((port) => parseNodeAddress(address.replace(/\d+$/, `${port}`)) ?? []);
   };
   const intervalMs = settings.tickMs * Math.max(INTERVAL_TICKS, checks.size / CHECKS_PER_TICK);
@@ -122,7 +123,8 @@ export function applyCheck(
   const before = check.outage;
   const heartbeat = targets.get(address)?.heartbeat ?? null;
   if (failure === undefined) {
-    // Giving up its masters has freed a few descriptors, which would not last if they came back.
+    // Keep blaming a proxy that is still short of file descriptors. The check passed only because giving up its masters
+    // freed a few.
     if (before?.isBlamed && heartbeat?.exhaustedFileLimit !== undefined)
       return {
         state: { ...state, checks: withEntries(state.checks, [[address, ended]]) },
@@ -132,7 +134,8 @@ export function applyCheck(
     const effects = before?.isBlamed ? [notify({ kind: 'proxy-usable', address })] : [];
     return { state: { ...state, checks: withEntries(state.checks, [[address, passed]]) }, effects };
   }
-  // A proxy that has been full for long has had no time yet to show that it is broken.
+  // Start counting again when a full proxy shows another symptom, because the time that it was full is no evidence of
+  // that.
   const earlier = before?.symptom === 'denied' && failure.symptom !== 'denied' ? null : before;
   const [since, count] = [earlier?.since ?? check.startedAt, (earlier?.count ?? 0) + 1];
   // Without file descriptors, a proxy may also leave connections in its accept queue. It is not merely busy then.
@@ -153,7 +156,8 @@ export function applyCheck(
   const outage = { ...failure, error, since, lastAt: at, count, isBlamed };
   const isUrgent = at - since < 2 * BLAME_FACTORS.closed * settings.proxyDownMs;
   const nextAt = isUrgent ? check.startedAt + settings.tickMs / 4 : check.nextAt;
-  // The first failure is also that of a proxy that has just died.
+  // On the second failure, check the other proxies at once for comparison. The first may only mean that the proxy has
+  // died.
   const hastened = (count === 2 ? [...state.checks] : [])
     .filter(([, other]) => other.passedAt < since)
     .map(([each, other]) => [each, { ...other, nextAt: at }] as const);

@@ -8,7 +8,7 @@ import type { CoordinatorSettings } from './settings.ts';
 import type { CoordinatorState, Pacing } from './state.ts';
 
 const TICKS_PER_PROBE = 4;
-/** Multiplies `tickMs`. It leaves time for a complete inventory after the last news. */
+/** The quiet time after which the coordinator is idle, as a multiple of `tickMs`. It allows one complete inventory. */
 const IDLE_AFTER_FACTOR = 2;
 
 /** Plans the next tick: by default in 50 ms, in 25 ms while a proxy is taking over, and in 200 ms while idle. */
@@ -72,7 +72,7 @@ function isRoutine(state: CoordinatorState, event: CoordinatorEvent): boolean {
     case 'probes-repeated':
       return true;
     case 'client-ports-checked':
-      // The next tick sees an outage, before the check is due again.
+      // Even a failed check can wait, because the next tick sees the outage before the check is due again.
       return true;
     case 'probe-succeeded':
       return isRepetition(state, event);

@@ -15,7 +15,7 @@ interface CheckOptions {
   readonly signal: AbortSignal;
 }
 
-/** It needs no login, reaches no Redis server, and counts in no statistic. */
+/** The command that a check sends. It needs no login, reaches no Redis server, and counts in no statistic. */
 const REQUEST = encodeCommand(['UMCTL', 'PROBE', 'PORT']);
 const MAX_CLIENTS_ERROR = 'ERR max number of clients reached';
 
@@ -59,7 +59,7 @@ export function checkClientPort(
     socket.on('error', ({ code = '', message }: NodeJS.ErrnoException) => {
       if (isConnected && (code === 'ECONNRESET' || code === 'EPIPE')) return;
       const error = toLinkError({ code: `CONNECT_FAILED ${code}`, message });
-      // This process may be the one without file descriptors.
+      // Do not blame the proxy if this process is the one without file descriptors.
       const isDenied = isConnected || code === 'EMFILE' || code === 'ENFILE';
       fail(isDenied ? 'denied' : 'closed', error.kind, error.message);
     });

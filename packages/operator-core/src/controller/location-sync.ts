@@ -5,7 +5,7 @@ import { ZONE_LABEL } from '../core/names.ts';
 import { listMovedProxies } from '../core/plan/locations.ts';
 import type { ObservedState } from '../core/plan/observed-state.ts';
 
-/** A node rarely changes its zone, so it is not read in every pass. */
+/** How long the zone of a node is cached. It rarely changes. */
 const ZONE_AGE_MS_MAX = 60_000;
 
 /** Keeps the host and the zone of each proxy in the broker equal to those of its pod. */

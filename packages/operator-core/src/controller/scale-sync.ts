@@ -22,7 +22,7 @@ export async function syncScale(
   const synced = Number(annotations?.[SCALE_ANNOTATION]);
   const { size } = getShape(resource);
   if (spec.scale === size && synced === size) return object;
-  // A new resource has the field only if it was copied from another one.
+  // Ignore `scale` in a new resource, which has the field only if it was copied from another one.
   const isScaled = resource.generation > 1 && spec.scale !== synced;
   const scale = isScaled ? (spec.scale ?? size) : size;
   return kubernetes.replace(UNDERMOON, {

@@ -3,7 +3,8 @@
 //
 //   -- blamed --> failing <--> recovering -- usable for a while --> over -- ten minutes --> forgotten
 //
-// Clients follow their masters. If they may be the cause, and it has hit another proxy of the cluster too, none move.
+// No master moves if the clients' load may be the cause and has hit another proxy of the cluster too. The clients would
+// follow their masters, and overload the next proxy.
 
 import type { ClientOutage, StoredProxy } from '@undermoon/broker-api';
 import {
@@ -34,7 +35,7 @@ import { toPromotionEvent } from './promotion-ops.ts';
 
 /** What the coordinators say about the client ports of one proxy. */
 interface Finding {
-  /** The link of one of them, if a quorum blames the proxy. */
+  /** The broken link that one coordinator reports, if a quorum blames the proxy. */
   readonly blamed: BrokenLink | null;
   /** True if a quorum cannot use this proxy, but can use another. */
   readonly isBroken: boolean;
@@ -102,7 +103,7 @@ function collectFindings(
   reports: readonly LinkReport[],
   context: ApplyContext,
 ): ReadonlyMap<string, Finding> {
-  // With a smaller quorum, two coordinators could each blame the proxy that the other can use.
+  // Require at least a majority. Otherwise two coordinators could each blame the proxy that the other can use.
   const quorum = Math.max(context.failureQuorum, Math.floor(reports.length / 2) + 1);
   const links = reports.flatMap((report) => {
     const own = [...groupBy(report.links.filter(isClientLink), ({ name }) => name)];
@@ -132,7 +133,7 @@ function advance(
     if (blamed !== null) return begin(state, proxy, blamed, now);
     return outage && getAge(outage, now) < MEMORY_SECONDS ? outage : undefined;
   }
-  // Nothing checks the client ports of a proxy that is down.
+  // The outage continues while the proxy is down, because nothing checks its client ports then.
   if (isBroken || isReportedDown(state, proxy.proxyAddress)) {
     const isSame =
       outage.phase === 'failing' && (blamed === null || getCause(blamed) === outage.cause);
@@ -141,7 +142,7 @@ function advance(
       : { ...outage, ...(blamed && describe(blamed)), phase: 'failing', since: now };
   }
   if (outage.phase === 'failing') return { ...outage, phase: 'recovering', since: now };
-  // A proxy without masters has few clients, so its recovery from their load proves little.
+  // Wait longer if load was the cause. A proxy without masters has few clients, so its recovery proves little.
   const factor = outage.cause === 'network' ? 2 : 4;
   const neededSeconds = Math.min(RECOVERY_SECONDS * factor ** (outage.count - 1), MEMORY_SECONDS);
   return getAge(outage, now) < neededSeconds ? outage : { ...outage, phase: 'over', since: now };
@@ -226,7 +227,7 @@ function isClientLink({ port }: BrokenLink): boolean {
   return port === 'cluster' || port === 'standalone';
 }
 
-// A time in the future came from another clock.
+// Returns the seconds since the phase began. That time can be in the future if a broker with another clock stored it.
 function getAge({ since }: ClientOutage, now: number): number {
   return Math.abs(now - since);
 }

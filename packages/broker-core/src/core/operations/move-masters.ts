@@ -48,7 +48,8 @@ export function replaceMasters(
   shards: readonly Shard[],
   context: ApplyContext,
 ): StoreStep {
-  // A shard that is giving up its slots is not planned, but its migrations can neither finish nor be cancelled without it.
+  // Include the shards that are being removed. The plan omits them, but their migrations can neither finish nor be
+  // cancelled without a master.
   const isPlanned = ({ id }: PlannedShard): boolean =>
     (cluster.plannedShards ?? cluster.shards).some((each) => each.id === id);
   const plannedShards = cluster.plannedShards?.concat(shards.filter((each) => !isPlanned(each)));
@@ -70,7 +71,8 @@ export function replaceMasters(
   const replaced = listShards(promoted)
     .filter(({ id }) => shards.some((old) => old.id === id))
     .map((shard) => withServers(cluster, shard, getServers(shard.id), version))
-    // A free server may have outdated keys, or those of another shard or cluster. Only a former replica keeps its own.
+    // Mark the shard as recreated, so that its new master is emptied: a free server may have outdated keys, or those of
+    // another shard. Only the shard's former replica keeps its data.
     .map((shard) =>
       shards.some(({ id, formerReplica }) => id === shard.id && formerReplica === shard.master)
         ? shard

@@ -60,7 +60,8 @@ export function promoteReplicas(
           : findBlocker(promotion);
     if (blocker === null) {
       if (promotion === null) {
-        // It is not stored, since only the master's return or an administrator can end it.
+        // Report the reason without storing it as a blocked failover. Only the master's return or an administrator can
+        // end it.
         blocked.push(explain(shard, describeOnlyCopy(shard)));
         continue;
       }

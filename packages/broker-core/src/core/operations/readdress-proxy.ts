@@ -97,7 +97,7 @@ function renameInCluster(
       ...(formerReplica && { formerReplica: rename(formerReplica) }),
       sync: {
         ...sync,
-        // Requests in flight name the old addresses.
+        // A new version rejects the masters' requests that are in flight, which name the old addresses.
         ...(isInvolved && sync.isTracked && { version }),
         inSync: sync.inSync.map(({ node, runId }) => ({ node: rename(node), runId })),
         ...(witness && { witness: { node: rename(witness.node), proxy: rename(witness.proxy) } }),

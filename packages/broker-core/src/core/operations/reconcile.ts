@@ -69,7 +69,8 @@ export function reconcile(
   const { name, statuses, epochs, agreed = [] } = observation;
   const cluster = state.clusters.get(name);
   if (cluster?.layout !== 'shards') return done(state, []);
-  // Restored metadata must stay behind the proxies' until it has been recovered from them.
+  // Do nothing while a proxy has a newer epoch. The broker's metadata is then outdated, and raising its epoch could
+  // overwrite the proxies' before it has been recovered from them.
   if (Object.values(epochs).some((epoch) => (epoch ?? 0) > state.globalEpoch))
     return done(state, []);
   const cancelled = cancelStrandedMigrations(state, cluster, agreed, context);
@@ -161,7 +162,8 @@ class Change {
     const promotions = this.#shards.flatMap((shard) => {
       const planned = this.#planned.get(shard.id);
       if (!planned || hasServer(planned, shard.master) || !this.#isServing(shard)) return [];
-      // A switchover restarts a full sync, and takes the old master out of the in-sync set if it is the only member.
+      // Wait until the planned replicas are in sync. A switchover would restart their full sync, and takes the old
+      // master out of the in-sync set if it is the only member.
       const joined = planned.servers.filter(({ address }) => hasServer(shard, address));
       if (!this.#haveSynced(shard, joined)) return [];
       const replica = joined.find(
@@ -243,7 +245,7 @@ class Change {
     return (this.#owners.get(address) ?? id) === id && !this.#isDown(proxy);
   }
 
-  /** Nothing deletes keys from a server outside a shard. */
+  /** Checks whether a shard has deleted its migrated keys, or given up. Once it is removed, nothing would delete them. */
   #isEmpty({ hasSlots, master, masterProxy }: Shard): boolean {
     const { statuses, isCleanupStalled } = this.#observation;
     const keyCount = findBackendStatus(statuses, masterProxy, master)?.keyCount ?? 0;
@@ -270,7 +272,7 @@ class Change {
     );
   }
 
-  /** A proxy is also reported if only one of its servers is down. */
+  /** Checks whether a proxy is both reported and unreachable. A report alone may be about one of its servers. */
   #isDown(proxy: NodeAddress): boolean {
     const isUnreachable = (this.#observation.epochs[proxy] ?? null) === null;
     return isUnreachable && isDown(this.#state, proxy, this.#context);

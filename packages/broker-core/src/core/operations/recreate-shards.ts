@@ -35,7 +35,7 @@ function findRecreationTarget(
   context: ApplyContext,
 ): ShardServer | PromotionBlocker | null {
   const { id, master, masterProxy, sync } = shard;
-  // A report names only the proxy. It may be about another of its servers, or be wrong.
+  // Keep a master that is up. A failure report names only the proxy, so it may be about another server, or be wrong.
   if (!isForced && findBackendStatus(statuses, masterProxy, master)?.isUp === true) return null;
   const loss = `all data of ${master}`;
   const refuse = (cause: string): PromotionBlocker => ({

@@ -18,7 +18,7 @@ import { listShards, withShards, type Shard } from '../state/shard.ts';
 
 /** A server behind a live proxy gets this long to restart. */
 const SERVER_DOWN_MS = 10_000;
-/** One of a shard without slots has no data to wait for, and holds up the migrations. */
+/** The same limit for a shard without slots. It is shorter, because the server has no data and holds up the migrations. */
 const EMPTY_SERVER_DOWN_MS = 1000;
 
 /** A step, and what the repair still lacks. */
@@ -133,7 +133,7 @@ function hasFailed(
 ): boolean {
   if (state.failedProxies.has(proxy)) return true;
   if (statuses.length === 0 || state.proxies.get(proxy)?.isDrained === true) return false;
-  // A proxy is never marked as failed while it has a master that cannot be replaced.
+  // Count a reported, unreachable proxy too. It is not marked as failed while it has a master that cannot be replaced.
   const isUnreachable = statuses.some((each) => each.proxy === proxy && each.servers === null);
   if (isUnreachable) return isReported(state, proxy, context);
   return (findBackendStatus(statuses, proxy, address)?.downForMs ?? 0) >= graceMs;
@@ -151,11 +151,11 @@ function canDiscard(
   if (statuses.some(({ proxy }) => proxy === masterProxy)) {
     return findBackendStatus(statuses, masterProxy, master)?.isUp === true;
   }
-  // The masters were up when the proxy was marked.
+  // Without the master's status, rely on the failover: it marks a proxy as failed only while its masters are up.
   return state.failedProxies.has(server.proxy) && !isDown(state, masterProxy, context);
 }
 
-// This runs after every mutation.
+// Caches `lacksReplicas`, which runs after every mutation.
 const lacking = new WeakMap<StoredCluster, boolean>();
 
 function lacksReplicas(cluster: StoredCluster): boolean {
@@ -198,7 +198,7 @@ function plan(
   const cached = last.get(cluster.name);
   if (cached?.key === key) return cached.repair;
   const repair = placeRepair(state, cluster, failed, context);
-  // A placement that changes something also depends on the other clusters.
+  // Cache only a placement that changes nothing. Any other also depends on the other clusters, which the key omits.
   const planned = cluster.plannedShards ?? cluster.shards;
   const isSame = repair.shards.every(({ servers }, index) =>
     servers.every(({ address }) => hasServer(requireDefined(planned[index]), address)),

@@ -48,7 +48,7 @@ export function appointWitnesses(
     for (const shard of shards) {
       const { sync, servers } = shard;
       const master = getMaster(shard);
-      // A master that is down could not confirm another witness.
+      // Skip a shard whose master is down, because that could not confirm another witness.
       if (servers.length > 1 || sync.requestId === null || isDown(state, master.proxy, context))
         continue;
       if (usable.some(({ address }) => address === sync.witness?.node)) continue;
@@ -104,7 +104,10 @@ function listCandidates(state: StoreState, cluster: StoredCluster): ShardServer[
   });
 }
 
-/** The new version voids the masters' requests about the former witnesses. Proxies that were only witnesses are freed. */
+/**
+ * Stores the witnesses with a new version, which rejects the masters' requests about the former ones. Frees the proxies
+ * that were only witnesses.
+ */
 function storeWitnesses(
   state: StoreState,
   cluster: StoredCluster,
@@ -121,7 +124,7 @@ function storeWitnesses(
   const witnesses = new Set(changed.shards.flatMap(({ sync }) => sync.witness?.proxy ?? []));
   const used = new Set([...listUsedProxies(cluster), ...witnesses]);
   const dismissed = new Set([...changes.keys()].map(({ sync }) => sync.witness?.proxy));
-  // A drained proxy still routes the requests of its clients.
+  // A drained proxy stays a member, because it still routes the requests of its clients.
   const freed = cluster.proxies.filter(
     (proxy) => dismissed.has(proxy) && !used.has(proxy) && !state.proxies.get(proxy)?.isDrained,
   );

@@ -88,7 +88,7 @@ function climb(pool: ServerPool, reorderable: ReadonlySet<Shard>): boolean {
       exchange(pool, costs, crowded?.servers[1], shard?.servers[1]);
     }
   }
-  // Without a gain, the regular pattern of the first placement is easier to read.
+  // If nothing improved, restore the first placement, whose regular pattern is easier to read.
   if (!costs.hasImproved) for (const change of initial) applyChange(change);
   return costs.hasImproved;
 }

@@ -74,7 +74,7 @@ function canRemove(pool: ServerPool, shards: readonly Shard[]): boolean {
   return pool.usedHostCount - vacated >= minHosts && !shards.some((shard) => shard.isFrozen);
 }
 
-// The slots of a shard whose master has failed cannot migrate.
+// Sorts the shards on the fullest hosts first. One whose master has failed comes last, because its slots cannot migrate.
 function compareForRemoval(left: Shard, right: Shard): number {
   return Number(left.isFrozen) - Number(right.isFrozen) || sumLoads(right) - sumLoads(left);
 }

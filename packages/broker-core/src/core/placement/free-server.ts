@@ -93,7 +93,7 @@ function compareRanks(left: Rank, right: Rank): number {
     left.weightGap - right.weightGap ||
     left.scatter - right.scatter ||
     left.links - right.links ||
-    // The largest zone is the first to run out of partners.
+    // Prefer the zone with the most free servers, because it is the first to run out of partners in other zones.
     right.zoneFree - left.zoneFree ||
     right.free - left.free
   );

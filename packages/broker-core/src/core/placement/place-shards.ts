@@ -117,7 +117,8 @@ export function placeRepair(
     if (!isPlanned.has(address)) pool.restrictions.set(address, 'unavailable');
   }
   for (const [address, restriction] of departing) pool.restrictions.set(address, restriction);
-  // `place` leaves a shard alone if its master has failed. One that is only planned has no data to protect.
+  // If all servers of a planned shard have failed, mark its master as leaving. `place` does not change a shard whose
+  // master has failed, to protect its data, but this one has none yet.
   for (const { servers } of planned) {
     const [first] = servers;
     if (first && servers.every(({ address }) => departing.has(address))) {
@@ -154,12 +155,15 @@ export function listUsableProxies(
   const isUsable = (proxy: StoredProxy): boolean =>
     isSpare(state, proxy) &&
     !legacyProxies.includes(proxy.proxyAddress) &&
-    // Joining a cluster may empty all servers of a proxy.
+    // Skip a proxy with another cluster's former replica, because joining may empty all of its servers.
     !isReservedForOthers(state, proxy, cluster);
   return [...listMembers(state, cluster), ...[...state.proxies.values()].filter(isUsable)];
 }
 
-/** A move in progress counts as finished, because its old server may be meant for another shard. */
+/**
+ * Describes a shard to `place`. A move in progress counts as finished, because its old server may be meant for another
+ * shard.
+ */
 function toExisting(
   state: StoreState,
   shard: Shard,
@@ -296,7 +300,7 @@ class ClusterPool {
     const shard = this.shards.get(id);
     if ((this.#reserved.get(address)?.id ?? id) !== id) return 'it is reserved';
     if (shard === undefined) return null;
-    // A server fits itself if it is up.
+    // A discarded shard has no master to match. Comparing the server with itself checks only that it is up.
     const pair = [server, this.discarded.has(id) ? server : getMaster(shard)] as const;
     const isTaken = shard.servers.some(
       (each) =>
@@ -332,7 +336,8 @@ class ClusterPool {
       servers: servers.map((address) => requireDefined(this.servers.get(address))),
     }));
     if (result.shortage === null) return { shards, shortage: null };
-    // The survey also covers other clusters, which the caller may not see.
+    // Name only the proxies that this cluster could use. The survey also covers other clusters, which the caller may not
+    // see.
     const candidates = listUsableProxies(this.#state, this.#cluster, {
       ...this.#context,
       legacyProxies: [],

@@ -60,7 +60,10 @@ function placeOnRelease(
   return { pool, result: { ok: true, shards, shortage } };
 }
 
-/** A shard passes a server on only after it has its own new ones, so shards that wait for each other would never finish. */
+/**
+ * Checks whether shards wait for each other's servers. They would never finish, because a shard releases a server only
+ * after it has its new ones.
+ */
 function hasCircularMoves({ shards }: ServerPool): boolean {
   for (let waiting = new Set(shards); waiting.size > 0;) {
     const blocked = [...waiting].filter((shard) =>
@@ -78,7 +81,7 @@ function toPlacedShard(
   { id, servers, before, master, isFrozen }: Shard,
   copies: number,
 ): PlacedShard {
-  // A server that is leaving still has the data.
+  // If replacements are missing, keep a leaving server rather than a failed one, because it still has the data.
   const getValue = (server: Shard['servers'][number]): number =>
     Number(server.restriction === 'leaving') + Number(server === master);
   const departing = before.filter(isDeparting).toSorted((a, b) => getValue(b) - getValue(a));

@@ -13,7 +13,7 @@ import { findMember } from './shard.ts';
 
 const PARTNERS_MAX = 8;
 const SERVERS_PER_PEER_MAX = 4;
-/** A placement lasts, so it does not react to a single failed check. */
+/** How long a link must fail before placement avoids its server. One failed check should not decide where data lives. */
 const FAILING_MS_MIN = 2000;
 
 /** What a plan depends on besides the metadata. */

@@ -30,7 +30,8 @@ export function findLoadError(before: StoreState, after: StoreState): string | n
     const parsed = reload(changes);
     if (!parsed.ok) return parsed.message;
     const violations = storeViolations(after);
-    // A custom storage may have supplied an inconsistent state, which must not block every failover.
+    // Report only new violations. A custom storage may have supplied an inconsistent state, which must not block every
+    // failover.
     const known = new Set(violations.length > 0 ? storeViolations(before) : []);
     return violations.find((violation) => !known.has(violation)) ?? null;
   } catch (error) {

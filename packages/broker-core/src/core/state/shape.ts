@@ -189,7 +189,10 @@ function findBlocker(
   return null;
 }
 
-/** A source refuses to cancel once its destination may own the slots. Without a replica, only force then replaces that. */
+/**
+ * Advises how to end a change that waits for this shard. A source refuses to cancel once its destination may own the
+ * slots, so a lost destination without a replica may need a forced failover.
+ */
 function suggestCancel(state: StoreState, cluster: StoredCluster, shard: StoredShard): string {
   const cancel = `cancel the change with "undermoon cluster migrations ${cluster.name} --cancel"`;
   const isDestination = cluster.migrations.some(({ to }) => to === shard.id);

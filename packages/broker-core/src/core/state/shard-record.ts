@@ -11,7 +11,10 @@ import {
 } from '@undermoon/cluster-meta';
 import { listShards, withShards, type Shard } from './shard.ts';
 
-/** Until a new master has reported, the old one may have the only copy, and the promotion can be reversed. */
+/**
+ * Checks whether a new master has yet to report. Until then, the old one may have the only copy, and the promotion can
+ * be reversed.
+ */
 export function isPromoting({ sync, hasSlots }: Shard): boolean {
   return hasSlots && getSyncState(sync) === 'promoting';
 }
@@ -100,6 +103,6 @@ export function replaceReplica(
   const servers = shard.servers.map((each) => (each.proxy === replica.proxy ? successor : each));
   const replaced = { ...removeServer(shard, replica.address, version), servers };
   if (!isTracked(shard) || replaced.sync.inSync.length > 0) return replaced;
-  // A replacement that fails before it has synced has less data than the replica that it replaced.
+  // Keep the first former replica. A replacement that fails before it has synced has less data than that one.
   return { ...replaced, leftSyncAt: null, formerReplica: shard.formerReplica ?? replica.address };
 }
