@@ -3,6 +3,7 @@ import { spawn } from 'node:child_process';
 import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import path from 'node:path';
+import { createInterface } from 'node:readline';
 import { stripVTControlCharacters } from 'node:util';
 import { findFetchedServer } from './conda.mjs';
 import { getResultFolder, SKIPPED_EXIT_CODE } from './tiers.mjs';
@@ -26,6 +27,8 @@ import { getResultFolder, SKIPPED_EXIT_CODE } from './tiers.mjs';
 
 /** The lines in which a suite says what it cannot run: `skipped: reason` or `name: skipped, reason`. */
 const SKIP_LINE = /^(?:[\w -]+:? )?skipped[:,] .+/gim;
+/** A target prints this line before and after its output, so that the report of nx around it can be left out. */
+export const OUTPUT_DELIMITER = '-- test output --';
 const SKIPS_MAX = 3;
 /** A process that a step leaves behind can keep its output open. */
 const OUTPUT_DRAIN_MS = 1000;
@@ -65,9 +68,21 @@ export async function runTarget(tier, name, { root, env }) {
   rmSync(folder, { recursive: true, force: true });
   const startedAt = Date.now();
   const args = ['exec', 'nx', 'run-many', '-t', `${tier}-${name}`];
-  await runPnpm([...args, '--output-style=stream-without-prefixes'], root, env, 'inherit');
+  const nx = spawn('pnpm', [...args, '--output-style=stream-without-prefixes'], {
+    cwd: root,
+    env: { ...env, FORCE_COLOR: '0' },
+    stdio: ['ignore', 'pipe', 'inherit'],
+  });
+  const report = [];
+  let isOutput = false;
+  for await (const line of createInterface(nx.stdout)) {
+    if (line.endsWith(OUTPUT_DELIMITER)) isOutput = !isOutput;
+    else if (isOutput) console.log(line);
+    else report.push(line);
+  }
   const file = path.join(folder, 'steps.json');
   if (!existsSync(file)) {
+    console.log(report.join('\n'));
     const detail = 'nx did not run it to the end';
     return { results: [{ title: name, outcome: 'failed', seconds: 0, detail }], tally: '' };
   }
@@ -101,7 +116,7 @@ async function runStep({ title, args, tier, server }, { root, env, note }, mode)
   };
   const startedAt = performance.now();
   const stepEnv = { ...env, UNDERMOON_TEST_BUILT: '1', ...variables };
-  // Vitest reports its skipped tests itself, and shows its progress only on a terminal.
+  // Vitest reports its skipped tests itself.
   const { code, output } = await runPnpm(args, root, stepEnv, tier ? 'inherit' : mode);
   const seconds = (performance.now() - startedAt) / 1000;
   if (code !== 0 && code !== SKIPPED_EXIT_CODE) {

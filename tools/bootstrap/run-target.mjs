@@ -1,7 +1,7 @@
 // The command of a test tier's nx target: runs its steps, and writes their results for run.mjs to report.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
-import { runChecks, runSteps } from './run-steps.mjs';
+import { OUTPUT_DELIMITER, runChecks, runSteps } from './run-steps.mjs';
 import { getResultFolder, TIERS } from './tiers.mjs';
 
 const [tier = '', name = ''] = process.argv.slice(2);
@@ -23,7 +23,9 @@ const steps = target.steps.map((step) => ({
   args: [...step.args, ...((isCampaign ? step.campaign : step.size) ?? [])],
 }));
 const run = target.isConcurrent ? runChecks : runSteps;
-const results = await run(steps, { root, env, note: console.error });
+console.log(OUTPUT_DELIMITER);
+const results = await run(steps, { root, env, note: console.log });
+console.log(OUTPUT_DELIMITER);
 writeFileSync(path.join(folder, 'steps.json'), JSON.stringify({ endedAt: Date.now(), results }));
 // nx caches only a success. A skipped step must be tried again, because the machine may have changed.
 process.exitCode = results.every(({ outcome }) => outcome === 'passed') ? 0 : 1;

@@ -11,6 +11,7 @@ import { fileURLToPath } from 'node:url';
 import { installNetworkTools } from './apt.mjs';
 import { fetchFromConda } from './conda.mjs';
 import { fetchDebianServer } from './debian-servers.mjs';
+import { listPublicFilters } from './public-packages.mjs';
 import { ensureRedisServer } from './redis-server.mjs';
 import { runInPlace } from './run-child.mjs';
 import { formatResults, runSteps, runTarget } from './run-steps.mjs';
@@ -184,7 +185,7 @@ function packTarballs(env) {
   runQuietly('pnpm', ['run', 'build'], env, 'the build failed');
   const output = path.join(root, '.release/npm');
   rmSync(output, { recursive: true, force: true });
-  const filters = ['--filter=./packages/*', '--filter=./apps/*'];
+  const filters = listPublicFilters();
   runQuietly('pnpm', [...filters, 'pack', '--pack-destination', output], env, 'packing failed');
   note(`in your project, run: npm install ${output}/*.tgz`);
 }

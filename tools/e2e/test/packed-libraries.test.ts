@@ -25,11 +25,14 @@ const EXAMPLES = path.join(ROOT, 'docs/examples');
 interface Manifest {
   readonly name: string;
   readonly version: string;
+  readonly private?: boolean;
   readonly dependencies?: Record<string, string>;
   readonly devDependencies?: Record<string, string>;
 }
 
-const names = await readdir(PACKAGES);
+const names: string[] = [];
+for (const name of await readdir(PACKAGES))
+  if (!(await readManifest(path.join(PACKAGES, name))).private) names.push(name);
 const folders = [
   ...names.map((name) => path.join(PACKAGES, name)),
   // @undermoon/local-cluster depends on the server commands.

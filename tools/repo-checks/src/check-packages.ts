@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { publint } from 'publint';
 import { formatMessage } from 'publint/utils';
+import { listPublicFilters } from '../../bootstrap/public-packages.mjs';
 import {
   checkBuiltFile,
   checkDependenciesUsed,
@@ -22,7 +23,7 @@ const ROOT = path.join(import.meta.dirname, '../../..');
 export async function checkPackages(skipTypes: boolean): Promise<Problem[]> {
   const scratch = mkdtempSync(path.join(tmpdir(), 'undermoon-pack-'));
   try {
-    const filters = ['--filter=./packages/*', '--filter=./apps/*'];
+    const filters = listPublicFilters();
     execFileSync('pnpm', [...filters, 'pack', '--pack-destination', scratch], { cwd: ROOT });
     const tarballs = readdirSync(scratch);
     if (tarballs.length === 0) throw new Error('pnpm packed no package');

@@ -31,9 +31,18 @@ export function manifestPath({ folder, name }: Member): string {
 
 /** Checks the fields that every published package needs, and that all of them share one version. */
 export function checkManifests(members: readonly Member[]): Problem[] {
-  const published = members.filter(({ folder }) => folder !== 'tools');
+  const published = members.filter(
+    ({ folder, manifest }) => folder !== 'tools' && !manifest.private,
+  );
   const versions = new Set(published.map(({ manifest }) => manifest.version));
   const problems = published.flatMap(checkPublished);
+  const privateNames = members.flatMap(({ manifest }) =>
+    manifest.private ? (manifest.name ?? []) : [],
+  );
+  for (const member of published) {
+    for (const name of privateNames.filter((each) => member.manifest.dependencies?.[each]))
+      problems.push(problem(manifestPath(member), `depends on ${name}, which is not published`));
+  }
   if (versions.size > 1) {
     problems.push(
       problem('package.json', `packages have different versions: ${[...versions].join(', ')}`),
@@ -55,7 +64,6 @@ function checkPublished(member: Member): Problem[] {
   if (manifest.name !== expectedName) messages.push(`name must be ${expectedName}`);
   if (!manifest.description) messages.push('description is missing');
   if (manifest.license !== 'Apache-2.0') messages.push('license must be Apache-2.0');
-  if (manifest.private) messages.push('private keeps it from being published');
   if (manifest.type !== 'module') messages.push('type must be module');
   if (manifest.engines?.node !== '>=20.19') messages.push('engines.node must be >=20.19');
   if (!manifest.files?.includes('dist')) messages.push('files must include dist');

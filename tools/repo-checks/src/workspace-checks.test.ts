@@ -39,7 +39,6 @@ describe('checkManifests', () => {
     ['name must be @undermoon/resp', { name: 'resp' }],
     ['description is missing', { description: '' }],
     ['license must be Apache-2.0', { license: 'MIT' }],
-    ['private keeps it from being published', { private: true }],
     ['type must be module', { type: 'commonjs' }],
     ['engines.node must be >=20.19', { engines: { node: '>=22' } }],
     ['files must include dist', { files: ['src'] }],
@@ -50,6 +49,14 @@ describe('checkManifests', () => {
     expect(checkManifests([member('packages', 'resp', manifest)]).map(renderProblem)).toEqual([
       `packages/resp/package.json: ${message}`,
     ]);
+  });
+
+  it('finds a dependency on a private package', () => {
+    const user = member('packages', 'resp', {
+      dependencies: { '@undermoon/settings': 'workspace:*' },
+    });
+    const problems = checkManifests([user, member('packages', 'settings', { private: true })]);
+    expect(problems.map(renderProblem).join()).toContain('which is not published');
   });
 
   it('finds a missing README, a second version and a tool that could be published', () => {

@@ -23,7 +23,6 @@ const LIMITS: Readonly<Record<string, InstallSize>> = {
   '@undermoon/local-cluster': { packages: 107, megabytes: 36 },
   '@undermoon/machine': { packages: 34, megabytes: 13 },
   '@undermoon/migration': { packages: 8, megabytes: 1.2 },
-  '@undermoon/operator-core': { packages: 13, megabytes: 11 },
   '@undermoon/proxy-core': { packages: 12, megabytes: 5 },
   '@undermoon/replication-stream': { packages: 4, megabytes: 0.6 },
   '@undermoon/resp': { packages: 1, megabytes: 0.3 },

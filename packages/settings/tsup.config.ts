@@ -1,3 +1,0 @@
-import { lib } from '../../tsup.base.ts';
-
-export default lib({ entry: ['src/index.ts', 'src/cli/index.ts', 'src/node/index.ts'] });
