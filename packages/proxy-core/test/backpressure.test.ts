@@ -4,7 +4,6 @@ import { systemClock } from '@undermoon/runtime/node';
 import { stringKeySlot } from '@undermoon/slots';
 import { jumpingClock } from '@undermoon/testkit';
 import { expect, test } from 'vitest';
-import { createProxyServer } from './program-proxy.ts';
 import { type Fixture, startFixture } from './fixture.ts';
 
 const HALVES = ['0-8191', '8192-16383'] as const;

@@ -79,6 +79,16 @@ test.each([
   expect(String(client.receivedBytes).slice(-last.length)).toBe(last);
 });
 
+test('ends an open transaction on every thread within a short drain timeout', async () => {
+  const fixture = await startFixture(['0-16383'], { threads: 2 });
+  onTestFinished(() => fixture.stop());
+  const clients = await Promise.all(Array.from({ length: 8 }, () => fixture.connect()));
+  for (const client of clients) await client.command('MULTI');
+  await fixture.proxy.close({ drainTimeoutMs: 200 });
+  await Promise.all(clients.map(({ closed }) => closed));
+  for (const client of clients) expect(String(client.receivedBytes)).toBe('+OK\r\n');
+});
+
 test('delivers the last reply to a client that keeps sending after QUIT', async () => {
   const fixture = await startFixture(['0-16383']);
   for (let round = 0; round < 20; round++) {

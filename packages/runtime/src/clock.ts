@@ -40,13 +40,8 @@ export function withDeadline<T, Late>(
   onExpiry: () => Late,
 ): Promise<T | Late> {
   return new Promise((resolve, reject) => {
-    const cancel = clock.after(Math.max(limitMs, 0), () => {
-      try {
-        resolve(onExpiry());
-      } catch (error) {
-        reject(error);
-      }
-    });
+    const expire = async (): Promise<Late> => onExpiry();
+    const cancel = clock.after(Math.max(limitMs, 0), () => resolve(expire()));
     void Promise.resolve(work).then(resolve, reject).finally(cancel);
   });
 }

@@ -199,7 +199,6 @@ function isRecordValid(shard: Shard, replica: BackendStatus): boolean {
 
 function describeMissedWrites({ shard: { master, leftSyncAt }, replica }: Promotion): string {
   if (leftSyncAt === null) return `all data of ${master} that ${replica.address} does not have`;
-  // oxlint-disable-next-line no-restricted-globals -- formats a stored time and does not read the clock
   const time = formatTime(leftSyncAt * 1000, 'seconds');
   return `the writes that ${master} has acknowledged since about ${time}`;
 }
