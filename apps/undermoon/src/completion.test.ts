@@ -22,7 +22,7 @@ it.each([
   ['token ', ['create', 'list', 'revoke']],
   ['cluster config ', ['get', 'set', 'unset']],
   ['cluster config set ', []],
-  ['cluster scale demo --no', ['--nodes']],
+  ['cluster scale demo --sh', ['--shards']],
   ['top --count 1 --int', ['--interval']],
   ['top --count ', []],
   ['upgrade demo --ru', ['--run']],

@@ -14,7 +14,7 @@ test.each([
   ['events --expand', '--raw', '--expand'],
   ['hotkeys --backend-tls', '--proxy a:1', '--backend-tls'],
   ['cluster scale --detach', '--dry-run', '--detach'],
-  ['proxy failover a:1', '--yes', '--yes'],
+  ['cluster migrations --limit 1', '--dry-run', '--limit'],
   ['backup restore a demo --yes', '--dry-run', '--yes'],
   ['backup verify a', '--temp-dir b', '--temp-dir'],
   ['backup export a a.rdb --temp-dir b', '--scratch c', '--temp-dir'],

@@ -12,7 +12,7 @@ const REQUIREMENTS: readonly FlagRequirement[] = [
   {
     commands: ['cluster rebalance'],
     names: ['threshold', 'sample'],
-    isMet: (line) => (line.text('by') ?? 'slots') !== 'slots',
+    isMet: (line) => !['slots', 'masters'].includes(line.text('by') ?? 'slots'),
     otherwise: 'without --by memory or --by traffic',
     isError: true,
   },
@@ -24,7 +24,7 @@ const REQUIREMENTS: readonly FlagRequirement[] = [
     names: ['broker-token-file', 'backend-tls'],
     ...excludeFlag('proxy'),
   },
-  { commands: ['cluster balance', 'proxy failover'], names: ['yes'], ...requireFlag('force') },
+  { commands: ['cluster migrations'], names: ['limit', 'speed'], ...excludeFlag('dry-run') },
   { commands: ['backup restore'], names: ['yes'], ...excludeFlag('dry-run') },
   { commands: ['backup verify'], names: ['temp-dir', 'backend-tls'], ...requireFlag('replay') },
   { commands: ['backup export', 'backup verify'], names: ['temp-dir'], ...excludeFlag('scratch') },

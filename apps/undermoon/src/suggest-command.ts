@@ -17,6 +17,7 @@ const SYNONYMS: readonly (readonly [guesses: string, words: string])[] = [
   ['log logs history', 'events log'],
   ['monitor watch stats metrics', 'top'],
   ['resize reshard grow shrink', 'scale'],
+  ['balance', 'rebalance'],
   ['migrate', 'import migrations'],
   ['save', 'snapshot dump'],
   ['promote', 'failover'],

@@ -250,7 +250,7 @@ it.skipIf(findSeaweedFs() === null)(
       }),
       key: { file: path.join(reader.directory, 'credentials/backup.key') },
     };
-    await cluster.scale(8);
+    await cluster.scale({ shards: 4 });
 
     // A login shell would reset PATH.
     const cronJob = reader.next().replace(/.* root bash -lc/, 'bash -c');

@@ -34,10 +34,10 @@ it('changes all settings or none, and keeps them in a dump', async () => {
     const [proxy, ...nodes] = ports.map((port) => `127.0.0.1:${port}`);
     await post('proxies/meta', { proxy_address: proxy, nodes, host });
   }
-  await post('clusters/meta/demo', { node_number: 4 });
+  await run('cluster create demo --shards 2');
 
   const output = await run('cluster config set demo durability replicated hz 20', 1);
-  expect(output).toContain('durability: async -> replicated\nhz: not set -> 20\n');
+  expect(output).toContain('from async to replicated, and hz from unset to 20.');
   expect(output).toContain('hz is stored, but no server could check');
   expect(await run('cluster config set demo hz 30 split_commands on', 2)).toContain('true, false');
   expect(await run('cluster config unset demo hz durability', 2)).toMatch(/no replica.*--yes/s);

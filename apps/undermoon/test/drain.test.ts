@@ -2,18 +2,29 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { type AddressInfo } from 'node:net';
 
+import { createBroker } from '@undermoon/broker-core';
 import { expect, it } from 'vitest';
 
 import { runCommand, type CommandEnd } from './in-process.ts';
 
+const PROXY = '127.1.0.1:6001';
+
 /**
- * Runs `undermoon proxy drain` against a broker that rejects the first two requests because a replica is not in
- * sync.
+ * Runs `undermoon proxy drain` against a broker that is unavailable for the first `outages` lookups of the proxy, and
+ * rejects the first two drains because a replica is not in sync.
  */
-async function drain(...flags: readonly string[]): Promise<CommandEnd & { requests: number }> {
-  let requests = 0;
+async function drain(
+  outages: number,
+  ...flags: readonly string[]
+): Promise<CommandEnd & { requests: number }> {
+  await using real = await createBroker({ address: '127.0.0.1:0' }).listen();
+  await real.client.addProxy({ proxyAddress: PROXY, nodes: ['127.1.0.1:7001'] });
+  const proxy = await (await fetch(`${real.url}/api/v3/proxies/meta/${PROXY}`)).text();
+  let [lookups, requests] = [0, 0];
   const broker = createServer((request, response) => {
     request.resume();
+    if (request.url?.includes('proxies/meta'))
+      return void response.writeHead(lookups++ < outages ? 503 : 200).end(proxy);
     if (!request.url?.includes('drain')) return void response.writeHead(404).end();
     requests += 1;
     response.statusCode = requests <= 2 ? 409 : 200;
@@ -21,7 +32,7 @@ async function drain(...flags: readonly string[]): Promise<CommandEnd & { reques
   });
   await once(broker.listen(0, '127.0.0.1'), 'listening');
   const url = `http://127.0.0.1:${(broker.address() as AddressInfo).port}`;
-  const args = ['proxy', 'drain', '127.1.0.1:6001', ...flags, '--broker', url];
+  const args = ['proxy', 'drain', PROXY, ...flags, '--broker', url];
   const end = await runCommand(args);
   broker.close();
   return { ...end, requests };
@@ -29,6 +40,6 @@ async function drain(...flags: readonly string[]): Promise<CommandEnd & { reques
 
 // The operator's pods run this command before they stop.
 it('retries until the replicas are in sync only with --wait', async () => {
-  expect(await drain('--wait', '100')).toMatchObject({ code: 0, requests: 3, stderr: '' });
-  expect(await drain()).toMatchObject({ code: 1, requests: 1 });
+  expect(await drain(2, '--wait', '100')).toMatchObject({ code: 0, requests: 3, stderr: '' });
+  expect(await drain(0)).toMatchObject({ code: 1, requests: 1 });
 });

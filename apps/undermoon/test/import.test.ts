@@ -259,7 +259,7 @@ it(
       const fetchMemory = async (): Promise<unknown> =>
         (await fetch(`${old.broker}/api/v3/clusters/memory/demo`)).json();
       await expect.poll(fetchMemory).toMatchObject({ memory: { max_bytes: 4 * 100 * 1024 } });
-      const flags = ['--nodes', '4', '--broker', old.broker];
+      const flags = ['--shards', '2', '--broker', old.broker];
       for (const more of [[], ['--dry-run']]) {
         const small = await runCommand(['cluster', 'scale', 'demo', ...flags, ...more]);
         expect([small.code, small.stderr]).toEqual([1, expect.stringContaining('pass --force')]);

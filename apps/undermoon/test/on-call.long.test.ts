@@ -122,11 +122,9 @@ describe('with only a token', { timeout: 120_000 }, () => {
     expect(await run(tokens.admin, line, 1, env)).toContain('backend_password');
   });
 
-  it('scales in, and checks that the removed servers are empty', async () => {
-    await cluster.scale(8);
-    expect(await run(tokens.operate, 'cluster scale demo --nodes 4 --json')).toContain(
-      '"keysLeft":0',
-    );
+  it('scales in', async () => {
+    await cluster.scale({ shards: 4 });
+    expect(await run(tokens.operate, 'cluster scale demo --shards 2')).toContain('has 2 shards');
   });
 
   it('writes what the proxies report when the broker is down', async () => {

@@ -19,7 +19,7 @@ it('uses the only cluster, but never in place of a name or for a destructive com
   };
   expect(await run('cluster info', 1)).toContain('no clusters yet');
 
-  await client.createCluster(parseClusterName('demo')!, 4);
+  await client.createCluster(parseClusterName('demo')!, { shards: 2 });
   expect(await run('cluster info')).toMatch(/^demo: /);
   await run('cluster config set durability replicated');
   expect(await run('cluster config get durability')).toMatch(/durability +replicated/);
@@ -43,6 +43,6 @@ it('uses the only cluster, but never in place of a name or for a destructive com
     expect(await run(`${line} --yes`, 2)).toContain('requires <name>');
   expect(await run('import a.rdb --on-conflict replace', 2)).toContain('name the cluster');
 
-  await client.createCluster(parseClusterName('other')!, 4);
+  await client.createCluster(parseClusterName('other')!, { shards: 2 });
   expect(await run('user delete app', 2)).toContain('name one: demo, other');
 });

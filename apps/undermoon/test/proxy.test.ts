@@ -51,7 +51,7 @@ it('adds proxies that are then listed and used', { timeout: 60_000 }, async () =
     wasFailed: false,
     isReachable: false,
   });
-  await client.createCluster(parseClusterName('demo')!, 4);
+  await client.createCluster(parseClusterName('demo')!, { shards: 2 });
   await add(10);
   const list = await run('proxy', 'list');
   expect(list.stdout).toBe(
@@ -104,7 +104,8 @@ it(
     const blockedMessage =
       "undermoon: the broker rejected the request: FAILOVER_BLOCKED: the replica's proxy 127.1.0.2:6001 is unreachable, rejects the broker's login or has no roles yet; " +
       '"undermoon proxy failover 127.1.0.1:6001 --force" would lose all data of 127.1.0.1:7001 if 127.1.0.2:7002 comes back empty\n';
-    expect(await run(...failover)).toMatchObject({ code: 1, stdout: '', stderr: blockedMessage });
+    const blocked = await run(...failover, '--yes');
+    expect([blocked.code, blocked.stderr]).toEqual([1, expect.stringContaining(blockedMessage)]);
     expect(await run(...failover, '--node', '127.1.0.1:7002')).toMatchObject({
       code: 1,
       stderr: expect.stringContaining('it is a replica. Its master is 127.1.0.2:7001') as unknown,
@@ -112,14 +113,13 @@ it(
     // Without a terminal, --force cannot be confirmed.
     expect(await run(...failover, '--force')).toMatchObject({
       code: 2,
-      stdout: '',
-      stderr: expect.stringContaining('would lose all data of 127.1.0.1:7001') as unknown,
+      stderr: expect.stringContaining('loses all data of 127.1.0.1:7001') as unknown,
     });
     expect((await client.store()).failedProxies.size).toBe(0);
     // The spare replaces the first proxy.
     expect(await run(...failover, '--force', '--yes')).toMatchObject({
       code: 0,
-      stdout: 'proxy 127.1.0.1:6001 is out of service; replaced by 127.1.0.10:6001\n',
+      stdout: expect.stringContaining('Proxy 127.1.0.1:6001 is out of service.') as unknown,
     });
     expect((await run('proxy', 'list')).stdout).toMatch(/127\.1\.0\.1:6001 .* - +failed /);
     const back = await run('proxy', 'add', '127.1.0.1:6001');

@@ -33,10 +33,10 @@ it('previews and creates a cluster, and refuses one that does not fit', async ()
   expect(impossible).toMatchObject({ code: 1, stdout: '' });
   expect(impossible.stderr).toMatch(/need 2 more servers.* "undermoon proxy add <address> --redis/);
   const { stdout } = await run('cluster create demo --shards 3 --dry-run');
-  expect(stdout).toMatch(/^cluster demo would have 3 shards with 1 replica each\n/);
-  expect(stdout).toMatch(/\n3 +create on 10\.0\.0\.\d:700\d, 10\.0\.0\.\d:700\d\n/);
+  expect(stdout).toMatch(/^Create cluster demo with 3 shards with 1 replica each on /);
+  expect(stdout).toMatch(/Shard 3: create on 10\.0\.0\.\d:700\d, 10\.0\.0\.\d:700\d\n/);
   expect(stdout).toContain(
-    '\nafterwards, any one host can fail, but not both of 10.0.0.1 + 10.0.0.2',
+    '\nAfterwards, any one host can fail, but not both of 10.0.0.1 + 10.0.0.2',
   );
   expect(await broker.client.clusterNames()).toEqual([]);
   await broker.client.createCluster('demo', { shards: 3 });
@@ -82,7 +82,7 @@ it('replaces a dead master without a replica by force, after showing the loss', 
   dead = await findProxy();
   expect(await run(`proxy failover ${dead} --force --yes`)).toMatchObject({
     code: 0,
-    stderr: expect.stringContaining('would lose all data of') as string,
+    stderr: expect.stringContaining('loses all data of') as string,
   });
   expect(await findProxy()).not.toBe(dead);
 });
@@ -92,8 +92,8 @@ it('shows what would be down before it asks to remove replicas', async () => {
   await broker.client.createCluster('demo', { shards: 2 });
   const end = await run('cluster scale demo --replicas 0');
   expect(end).toMatchObject({ code: 2, stderr: expect.stringContaining('Pass --yes') as string });
-  expect(end.stdout).toMatch(/\n1 +remove 10\.0\.0\.\d:700\d\n/);
-  expect(end.stdout).toContain('any of these hosts takes shards down: 10.0.0.1, 10.0.0.2\n');
+  expect(end.stdout).toMatch(/Shard 1: remove 10\.0\.0\.\d:700\d\n/);
+  expect(end.stdout).toContain('any of these hosts takes shards down: 10.0.0.1, 10.0.0.2.\n');
   expect((await broker.client.clusterInfo('demo')).shape?.desiredReplicas).toBe(1);
   expect((await run('cluster scale demo --replicas 0 --yes --detach')).code).toBe(0);
   expect((await run('cluster list')).stdout).toContain(' change to 2 shards without replicas\n');
@@ -109,13 +109,13 @@ it('says how to follow an interrupted change, and exits with code 1 if it is can
   first.kill('SIGINT');
   const interrupted = await first.ended;
   expect(interrupted.code).toBe(1);
-  expect(interrupted.stdout).toContain('\nslots to migrate: 546');
+  expect(interrupted.stdout).toContain('and migrate 546');
   expect(interrupted.stderr).toContain(
     'continues in the background. To follow it, run "undermoon cluster scale demo".',
   );
   const second = startCommand(toArgv('cluster scale demo --json'));
   await vi.waitFor(() => expect(second.stdout).toContain('"desiredShards":3'), { timeout: 30_000 });
-  await broker.client.cancelMigrations('demo');
+  expect((await run('cluster migrations demo --cancel')).code).toBe(0);
   expect(await second.ended).toMatchObject({
     code: 1,
     stderr:
@@ -149,9 +149,12 @@ it('warns if slots would migrate from or to a proxy that is down', async () => {
     expect(stdout).toContain(`Proxy 10.0.0.${n}:6001 or one of its servers is down`);
 }, 60_000);
 
-it('takes --nodes until a cluster is converted, and --shards afterwards', async () => {
+it('scales a cluster of chunks only after it is converted', async () => {
   await addHosts(2, 2, 2, 2);
-  await broker.client.createCluster('demo', 4);
+  expect((await run('cluster create demo --nodes 6')).stderr).toContain('multiple of 4');
+  const created = await run('cluster create demo --nodes 4 --json');
+  expect(JSON.parse(created.stdout)).toMatchObject({ created: 'demo', nodeNumber: 4 });
+  expect((await run('cluster info demo')).stdout).toContain('(4 nodes in chunks)');
   for (const line of ['cluster scale demo --shards 3', 'cluster scale demo']) {
     expect((await run(line)).stderr).toContain('"undermoon cluster convert demo"');
   }
@@ -160,6 +163,5 @@ it('takes --nodes until a cluster is converted, and --shards afterwards', async 
     const { stdout } = await run(`cluster convert demo ${flags}`);
     expect(JSON.parse(stdout)).toEqual({ converted: 'demo', shards: 2, replicas: 1 });
   }
-  expect((await run('cluster scale demo --nodes 8')).stderr).toContain('Scale it with --shards');
   expect(await run('cluster scale demo --shards 3 --dry-run')).toMatchObject({ code: 0 });
 });

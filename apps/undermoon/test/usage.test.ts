@@ -72,6 +72,7 @@ it.each([
     {},
     'undermoon: --tour kills a host, so it needs --replicas 1 or 2\n',
   ],
+  [['up', '--nodes=4', '--tour'], {}, 'undermoon: --tour scales the cluster, but --nodes '],
   [['up', '--nodes', '6'], {}, 'undermoon: --nodes: expected a multiple of 4 '],
   [
     ['status', '--broker', 'ftp://x'],

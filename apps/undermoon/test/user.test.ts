@@ -18,7 +18,7 @@ it('sets, lists and deletes a user, and names the proxies that lack the change',
       host: `host-${port}`,
     });
   }
-  await client.createCluster(parseClusterName('demo')!, 4);
+  await client.createCluster(parseClusterName('demo')!, { shards: 2 });
   const run = (line: string): Promise<CommandEnd> =>
     runCommand(['user', ...line.split(' '), '--broker', broker.address]);
 

@@ -7,7 +7,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { scaleCluster, type ScaleOptions } from './clusters/scale-cluster.ts';
 
 // Nothing listens there: these calls must fail before they send a request.
-const OPTIONS: ScaleOptions = { broker: 'http://127.0.0.1:1', cluster: 'demo', nodes: 8 };
+const OPTIONS: ScaleOptions = { broker: 'http://127.0.0.1:1', cluster: 'demo', shards: 4 };
 
 it.each([
   [
@@ -15,9 +15,8 @@ it.each([
     'broker: expected host:port or http[s]://host[:port][/path], got "nowhere"',
   ],
   [{ cluster: 'a b' }, 'cluster: expected 1 to 31 characters from A-Z a-z 0-9 @ - _, got "a b"'],
-  [{ nodes: 0.5 }, 'nodes: expected a positive integer, got 0.5'],
+  [{ shards: 0.5 }, 'shards: expected a positive integer, got 0.5'],
   [{ replicas: 3 }, 'replicas: expected an integer from 0 to 2, got 3'],
-  [{ shards: 3 }, 'nodes: cannot be combined with shards or replicas'],
 ])('rejects the options %j', async (change, message) => {
   await expect(scaleCluster({ ...OPTIONS, ...change })).rejects.toMatchObject({
     code: 'INVALID_ARGUMENT',
@@ -26,7 +25,7 @@ it.each([
 });
 
 it.each([
-  [{ node: 8 }, 'unknown option "node", did you mean "nodes"?'],
+  [{ shard: 8 }, 'unknown option "shard", did you mean "shards"?'],
   [{ tls: { caFil: 'a' } }, 'unknown option "tls.caFil", did you mean "tls.caFile"?'],
   [
     { credentials: { server: {} } },

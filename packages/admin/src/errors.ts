@@ -6,6 +6,10 @@ export type AdminErrorCode =
   | 'INVALID_OPTION'
   /** An option is missing or malformed. */
   | 'INVALID_ARGUMENT'
+  /** The broker has no such cluster. */
+  | 'CLUSTER_NOT_FOUND'
+  /** No such proxy is registered. */
+  | 'PROXY_NOT_FOUND'
   /** The request conflicts with the state of the cluster. The message says how. */
   | 'REFUSED'
   /** A replica is not known to be in sync, so the change could lose writes. `force` overrides this. */

@@ -1,12 +1,10 @@
 export { createCluster, DURABILITIES, previewCreation } from './clusters/create-cluster.ts';
 export type { CreateClusterOptions, CreatedCluster } from './clusters/create-cluster.ts';
 export {
-  checkScaleIn,
   convertCluster,
   planRebalance,
   previewScaling,
   rebalanceCluster,
-  removeFreeNodes,
   scaleCluster,
 } from './clusters/scale-cluster.ts';
 export type {
@@ -16,8 +14,9 @@ export type {
   ScalingOptions,
   ScalingResult,
 } from './clusters/scale-cluster.ts';
-export { warnOfPlan } from './clusters/plan-warnings.ts';
-export { describeFaultTolerance, listShardChanges } from './clusters/shape-plan.ts';
+export { planAction } from './actions/plan-action.ts';
+export type { Action, ActionPlan, ActionResult } from './actions/action.ts';
+export { fetchCluster } from './clusters/fetch-cluster.ts';
 export type { ShapeOptions } from './clusters/shape-request.ts';
 export { changeSettings, listSettings, planSettings } from './clusters/settings.ts';
 export type {

@@ -30,6 +30,8 @@ export type { RestoreOptions, RestoreReport } from './restore/restore-backup.ts'
 export type { ScratchOptions } from './restore/scratch-server.ts';
 export { searchLog } from './search/search-log.ts';
 export type { LogEntry, SearchOptions } from './search/search-log.ts';
+export { WriteSummary } from './search/write-summary.ts';
+export type { WritesPerSecond } from './search/write-summary.ts';
 export type { LogFilter } from './search/write-filter.ts';
 export type { PositionOptions } from './search/select-before.ts';
 export { verifyBackup } from './verify/verify-backup.ts';

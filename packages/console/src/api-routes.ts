@@ -17,12 +17,11 @@ import { parseClusterName, parseNodeAddress } from '@undermoon/cluster-meta';
 import { SLOT_COUNT } from '@undermoon/slots';
 import * as z from 'zod';
 
-import type { Action, ActionKind, ConsoleRoutes, Session, Timeline } from './api-types.ts';
+import type { ActionKind, ConsoleRoutes, Session, Timeline } from './api-types.ts';
 import { Collector, type ClusterFrame, type Frame } from './collector.ts';
 import { Document, ViewCache } from './document.ts';
 import { ConsoleError, describeError } from './errors.ts';
-import { Operations } from './operations.ts';
-import { ACTION_ROUTES } from './previews.ts';
+import { ACTION_ROUTES, Operations } from './operations.ts';
 import { buildSettings } from './settings-view.ts';
 import { buildTimeline } from './timeline.ts';
 import { RANGES } from './track.ts';
@@ -60,14 +59,13 @@ const cluster = z.string().refine((name) => parseClusterName(name) !== null, {
 });
 const address = z.string().refine((text) => parseNodeAddress(text) !== null, 'expected host:port');
 const setting = z.string().max(256);
-const SIZE = {
-  shards: z.int().positive().max(SLOT_COUNT).optional(),
-  replicas: z.int().min(0).max(REPLICAS_MAX).optional(),
-  nodes: z.int().positive().optional(),
-};
 const actionSchema = z.discriminatedUnion('kind', [
-  z.object({ kind: z.literal('create'), cluster, ...SIZE }).transform(toSizedAction),
-  z.object({ kind: z.literal('scale'), cluster, ...SIZE }).transform(toSizedAction),
+  z.object({
+    kind: z.enum(['create', 'scale']),
+    cluster,
+    shards: z.int().positive().max(SLOT_COUNT),
+    replicas: z.int().min(0).max(REPLICAS_MAX),
+  }),
   z.object({ kind: z.literal('rebalance'), cluster, by: z.enum(['slots', 'memory', 'traffic']) }),
   z.object({ kind: z.literal('configure'), cluster, name: setting, value: setting.nullable() }),
   z.object({ kind: z.enum(['drain', 'undrain']), proxy: address }),
@@ -87,19 +85,6 @@ const historySchema = z.object({
   range: z.enum(RANGES).default('5m'),
   shard: z.coerce.number().int().positive().optional(),
 });
-
-function toSizedAction(
-  input: { kind: 'create' | 'scale'; cluster: string } & z.output<z.ZodObject<typeof SIZE>>,
-  context: z.RefinementCtx,
-): Action {
-  const { shards, replicas, nodes, ...target } = input;
-  if (nodes !== undefined && (shards ?? replicas) === undefined) return { ...target, nodes };
-  if (nodes === undefined && shards !== undefined && replicas !== undefined) {
-    return { ...target, shards, replicas };
-  }
-  context.addIssue('expected either shards and replicas, or nodes');
-  return z.NEVER;
-}
 
 /** The access rule and the handler of each route. */
 export const API_ROUTES: Readonly<Record<keyof ConsoleRoutes, ApiRoute>> = {

@@ -141,14 +141,10 @@ export interface ClusterSummary extends Traffic, Usage {
   /** What clients cannot do, such as `writes fail in shard 1`, or `null`. */
   readonly outage: string | null;
   readonly shardCount: number;
-  /** `chunks` is scaled by its number of Redis servers, and `shards` by shards and replicas. */
-  readonly layout: 'chunks' | 'shards';
   /** The desired number of replicas per shard. */
   readonly replicas: number;
   /** The number of shards after the change of shape in progress, or `null` if there is none. */
   readonly plannedShardCount: number | null;
-  /** The number of Redis servers in shards. */
-  readonly nodeCount: number;
   /** The number of its proxies' servers that are in no shard. */
   readonly freeServerCount: number;
   readonly proxyCount: number;
@@ -492,10 +488,11 @@ export interface Settings {
   readonly notices: readonly string[];
 }
 
-/** The size of a cluster. A cluster of chunks has `nodes` instead, a number of Redis servers that is a multiple of 4. */
-export type Size =
-  | { readonly shards: number; readonly replicas: number }
-  | { readonly nodes: number };
+/** The size of a cluster. */
+export interface Size {
+  readonly shards: number;
+  readonly replicas: number;
+}
 
 /** A change to preview and then carry out. */
 export type Action =

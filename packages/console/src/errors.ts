@@ -7,9 +7,7 @@ const STATUS = {
   INVALID_REQUEST: 400,
   CONFIRMATION_REQUIRED: 400,
   CLUSTER_NOT_FOUND: 404,
-  PROXY_NOT_FOUND: 404,
   PREVIEW_EXPIRED: 409,
-  REFUSED: 409,
   LOADING: 503,
   NOT_RUNNING: 503,
   OVERLOADED: 503,
@@ -32,7 +30,8 @@ export function describeError(error: unknown): Failure | null {
     return { status: STATUS[error.code], error: error.code, message: error.message };
   }
   if (error instanceof AdminError) {
-    const status = error.code === 'INVALID_ARGUMENT' ? 400 : 409;
+    const status =
+      error.code === 'INVALID_ARGUMENT' ? 400 : error.code.endsWith('_NOT_FOUND') ? 404 : 409;
     return { status, error: error.code, message: error.message };
   }
   if (!(error instanceof BrokerClientError)) return null;

@@ -1,14 +1,35 @@
 import { randomUUID } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 
-import type { AccessOptions, ScalingEvent } from '@undermoon/admin';
-import type { ConsoleRequest, MonitorHost } from '@undermoon/broker-api';
+import {
+  planAction,
+  type AccessOptions,
+  type ActionPlan,
+  type AdminOptions,
+  type ScalingEvent,
+} from '@undermoon/admin';
+import type { BrokerRouteName, ConsoleRequest, MonitorHost } from '@undermoon/broker-api';
 
-import type { Action, Confirmation, Operation, Preview } from './api-types.ts';
+import type { Action, ActionKind, Confirmation, Operation, Preview } from './api-types.ts';
 import { ConsoleError, describeError } from './errors.ts';
-import type { Admin, Plan } from './plan.ts';
-import { ACTION_ROUTES, planAction } from './previews.ts';
 
+/** The broker route whose access rule applies to each action and to its preview. */
+export const ACTION_ROUTES: Readonly<Record<ActionKind, BrokerRouteName>> = {
+  create: 'createCluster',
+  scale: 'changeShape',
+  rebalance: 'rebalanceCluster',
+  pause: 'pauseMigrations',
+  resume: 'resumeMigrations',
+  cancel: 'cancelMigrations',
+  drain: 'drainProxy',
+  undrain: 'undrainProxy',
+  failover: 'failover',
+  configure: 'changeClusterConfig',
+  delete: 'deleteCluster',
+};
+
+/** How long a drain waits for replicas to be in sync. */
+const DRAIN_WAIT_MS = 10_000;
 const STEPS_MAX = 50;
 const PREVIEW_TTL_MS = 300_000;
 const ENDED_TTL_MS = 3_600_000;
@@ -26,7 +47,7 @@ type Sender = Pick<ConsoleRequest, 'caller' | 'checkAccess' | 'createClient'>;
 
 interface PendingAction {
   readonly action: Action;
-  readonly plan: Plan;
+  readonly plan: ActionPlan;
   readonly actor: string;
   readonly createdAt: number;
 }
@@ -58,9 +79,9 @@ export class Operations {
 
   async preview(sender: Sender, action: Action): Promise<Preview> {
     checkAccess(sender, action);
-    const plan = await this.#runAs(sender, (admin) => planAction(admin, action));
+    const plan = await this.#plan(sender, action);
     const { summary, command, steps = [], tolerance = [], warnings = [], risk } = plan;
-    const id = plan.run === null ? null : randomUUID();
+    const id = plan.isEmpty ? null : randomUUID();
     if (id !== null) {
       const createdAt = this.#host.clock.monotonicMs();
       this.#previews.set(id, { action, plan, actor: sender.caller.actor, createdAt });
@@ -119,28 +140,37 @@ export class Operations {
     return operation;
   }
 
-  /** The cluster may have changed since the preview, so that a scale-out would now scale in, or a failover lose data. */
+  #plan(sender: Sender, request: Action): Promise<ActionPlan> {
+    const action =
+      request.kind === 'configure'
+        ? { ...request, settings: { [request.name]: request.value } }
+        : { ...request, ...(request.kind === 'drain' && { waitMs: DRAIN_WAIT_MS }) };
+    return this.#runAs(sender, (admin) => planAction({ ...admin, action }));
+  }
+
+  /** Throws if the plan differs from its preview: a scale-out might now scale in, or a failover lose data. */
   async #checkUnchanged(sender: Sender, { action, plan }: PendingAction): Promise<void> {
     // A measurement never repeats exactly, and the previewed moves are the ones that are carried out.
     if (action.kind === 'rebalance' && action.by !== 'slots') return;
-    const current = await this.#runAs(sender, (admin) => planAction(admin, action));
+    const current = await this.#plan(sender, action);
     if (isDeepStrictEqual({ ...current, run: null }, { ...plan, run: null })) return;
     const message = 'the cluster has changed since the preview; preview the action again';
     throw new ConsoleError('PREVIEW_EXPIRED', message);
   }
 
-  async #run(sender: Sender, operation: Operation, plan: Plan): Promise<void> {
+  async #run(sender: Sender, operation: Operation, plan: ActionPlan): Promise<void> {
     const { clock, logger } = this.#host;
     const onProgress = (event: ScalingEvent): void => {
       const message = describeStep(event);
       if (message !== null) this.#store({ ...operation, message });
     };
     try {
-      const message = await this.#runAs(
-        sender,
-        async (admin) => plan.run?.(admin, onProgress) ?? '',
+      const result = await this.#runAs(sender, (admin) =>
+        plan.run(admin, { onProgress, waitWhilePaused: true }),
       );
-      this.#store({ ...operation, state: 'succeeded', message, endedAt: clock.now() });
+      const message = [result.message, ...(result.warnings ?? [])].join(' ');
+      const state = result.isPartial ? 'failed' : 'succeeded';
+      this.#store({ ...operation, state, message, endedAt: clock.now() });
     } catch (error) {
       const failure = describeError(error);
       if (failure === null) logger.error({ error }, 'an action of the console failed');
@@ -150,7 +180,7 @@ export class Operations {
     }
   }
 
-  async #runAs<T>(sender: Sender, callback: (admin: Admin) => Promise<T>): Promise<T> {
+  async #runAs<T>(sender: Sender, callback: (admin: AdminOptions) => Promise<T>): Promise<T> {
     const broker = sender.createClient();
     const close = (): void => void broker.close();
     this.#signal.addEventListener('abort', close);
@@ -211,11 +241,7 @@ function checkAccess(sender: Sender, action: Action): void {
 function describeStep(event: ScalingEvent): string | null {
   if (event.type === 'progress' && event.migrations.length > 0)
     return event.migrations.some(({ state }) => state === 'paused') ? 'Paused.' : PHASES.migrating;
-  if (event.type === 'shape') {
-    const { blocker, phase } = event.status;
-    return blocker === null ? PHASES[phase] : `Blocked: ${blocker}.`;
-  }
-  if (event.type !== 'emptying') return null;
-  const left = event.keys === null ? '' : `: ${event.keys} left`;
-  return `Deleting migrated keys from the servers that leave${left}.`;
+  if (event.type !== 'shape') return null;
+  const { blocker, phase } = event.status;
+  return blocker === null ? PHASES[phase] : `Blocked: ${blocker}.`;
 }

@@ -24,7 +24,6 @@ import { round } from './round.ts';
 type Scope = readonly string[] | null;
 
 const LIST_LENGTH_MAX = 100;
-const CHUNK_NODES = 4;
 
 /** Checks whether a caller may see a cluster. `null` stands for the spares and the installation as a whole. */
 function isVisible(scope: Scope, cluster: string | null): boolean {
@@ -188,17 +187,14 @@ function listOwners({ monitored }: ClusterFrame): Api.SlotHeat['owners'] {
 
 function summarize(frame: Frame, cluster: ClusterFrame): Api.ClusterSummary {
   const { name, shape, shards, freeServers, traffic, keyCount, memoryBytes } = cluster.monitored;
-  const nodeCount = shards.reduce((sum, { replicas }) => sum + 1 + replicas.length, 0);
   const limit = shards.reduce((sum, { master }) => sum + (master.maxMemoryBytes ?? NaN), 0);
   return {
     name,
     health: getHealth(frame.problems.filter((problem) => problem.cluster === name)),
     outage: formatOutage(cluster.monitored),
     shardCount: shards.length,
-    layout: shape?.layout ?? 'chunks',
     replicas: shape?.replicas ?? 1,
     plannedShardCount: shape?.plannedShardCount ?? null,
-    nodeCount,
     freeServerCount: freeServers.length,
     proxyCount: frame.snapshot.proxies.filter((proxy) => proxy.cluster === name).length,
     migration: cluster.migration?.summary ?? null,
@@ -281,9 +277,7 @@ function suggestAction(
   if (code === 'PROXY_DRAINED' && remediation === null) return { kind: 'undrain', proxy: subject };
   if (cluster === null || (code !== 'MEMORY_FULL' && code !== 'MEMORY_HIGH')) return null;
   const { shape, shards = [] } = frame.clusters.get(cluster)?.monitored ?? {};
-  if (shape?.layout !== 'shards')
-    return { kind: 'scale', cluster, nodes: 2 * shards.length + CHUNK_NODES };
-  if (shape.plannedShardCount !== null) return null;
+  if (shape?.layout !== 'shards' || shape.plannedShardCount !== null) return null;
   return { kind: 'scale', cluster, shards: shards.length + 1, replicas: shape.replicas };
 }
 

@@ -92,12 +92,10 @@ export interface LocalCluster extends AsyncDisposable {
   restartHost(host: number | LocalProxy, options?: WaitOptions): Promise<void>;
   /**
    * Changes the number of shards or replicas, and resolves when all slots have migrated and the cluster is healthy.
-   * It starts
-   * more hosts if there are too few spare ones, also to replace killed members. Removed hosts keep running as spares.
-   * @param target A number is the total of masters and replicas, as in undermoon 0.6. Chunks come in pairs of shards.
-   * @throws LocalClusterError INVALID_ARGUMENT, BROKER, CHILD_FAILED, NOT_READY or INTERRUPTED
+   * It starts more hosts if there are too few spare ones, also to replace killed members. Removed hosts keep running as spares.
+   * @throws LocalClusterError INVALID_ARGUMENT (also for a cluster of chunks), BROKER, CHILD_FAILED, NOT_READY or INTERRUPTED
    */
-  scale(target: ScaleTarget | number, options?: WaitOptions): Promise<void>;
+  scale(target: ScaleTarget, options?: WaitOptions): Promise<void>;
   /** Queries the broker, every proxy and every Redis server. */
   snapshot(): Promise<Snapshot>;
   /**

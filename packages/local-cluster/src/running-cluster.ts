@@ -34,7 +34,7 @@ import type { LocalProcess, LocalProxy } from './local-process.ts';
 import type { ClientOptions } from './logins.ts';
 import { rejectUnknownOptions } from './options.ts';
 import { waitUntilReady, type Deadline } from './readiness.ts';
-import { countHosts, resolveTarget, type ScaleTarget, type Shape } from './shape.ts';
+import { countHosts, resolveTarget, type ScaleTarget } from './shape.ts';
 
 /** What the launcher provides to a `RunningCluster`. */
 export interface ClusterResources extends Pick<
@@ -179,9 +179,9 @@ export class RunningCluster implements LocalCluster {
     await this.#waitUntilHealthy(deadline);
   }
 
-  async scale(target: ScaleTarget | number, options?: WaitOptions): Promise<void> {
+  async scale(target: ScaleTarget, options?: WaitOptions): Promise<void> {
     const deadline = this.#createDeadline(options);
-    if (typeof target === 'object') rejectUnknownOptions(target, { shards: true, replicas: true });
+    rejectUnknownOptions(target, { shards: true, replicas: true });
     const shape = resolveTarget(target, await this.brokerClient.clusterInfo(this.name));
     const usable = (await this.snapshot()).proxies.filter(
       (proxy) =>
@@ -309,16 +309,15 @@ export class RunningCluster implements LocalCluster {
     if (count > 0) await this.register(await this.#resources.startHosts(count));
   }
 
-  /** Any other rejection is reported by the change itself. */
-  async #lacksServers(shape: Shape): Promise<boolean> {
-    if ('nodes' in shape) return false;
+  /** Checks whether the broker needs more servers for a shape. Any other rejection is reported by the change itself. */
+  async #lacksServers(shape: ScaleTarget): Promise<boolean> {
     return previewScaling({ ...this.adminOptions, cluster: this.name, ...shape }).then(
       () => false,
       (error: unknown) => error instanceof AdminError && error.code === 'INSUFFICIENT_SERVERS',
     );
   }
 
-  async #migrate(shape: Shape, deadline: Deadline): Promise<void> {
+  async #migrate(shape: ScaleTarget, deadline: Deadline): Promise<void> {
     const timeout = AbortSignal.timeout(Math.max(0, deadline.at - Date.now()));
     const signal = AbortSignal.any([deadline.signal, timeout]);
     await waitUntilReady({
@@ -330,10 +329,6 @@ export class RunningCluster implements LocalCluster {
         } catch (error) {
           if (signal.aborted) return [`scaling to ${JSON.stringify(shape)} has not finished`];
           if (!(error instanceof AdminError || error instanceof BrokerClientError)) throw error;
-          // The new proxies were slow to receive their metadata. Repeating the request resumes it.
-          const cause = error instanceof AdminError ? error.cause : error;
-          if (cause instanceof BrokerClientError && cause.code === 'PROXY_NOT_SYNC')
-            return [error.message];
           throw new LocalClusterError('BROKER', error.message, { cause: error });
         }
       },

@@ -32,17 +32,21 @@ export function findShapeProblem(shape: Shape, min: 0 | 1): string | null {
 }
 
 /**
- * Completes the argument of `scale` with the cluster's current counts, in the form that its layout needs.
+ * Completes the argument of `scale` with the cluster's current counts.
  * @throws LocalClusterError INVALID_ARGUMENT
  */
-export function resolveTarget(target: ScaleTarget | number, info: ClusterInfo): Shape {
-  const { desiredShards = info.nodeNumberWithSlots / 2, desiredReplicas = 1 } = info.shape ?? {};
-  const { shards = desiredShards, replicas = desiredReplicas }: ScaleTarget =
-    typeof target === 'number' ? { shards: target / (desiredReplicas + 1) } : target;
-  const isChunks = info.shape === undefined;
-  const shape = isChunks ? { nodes: 2 * shards } : { shards, replicas };
+export function resolveTarget(
+  target: ScaleTarget,
+  { name, shape: current }: ClusterInfo,
+): { shards: number; replicas: number } {
+  if (current === undefined) {
+    const message = `cannot scale: cluster ${name} consists of chunks. Start it with shards instead of nodes, or convert it with "undermoon cluster convert ${name}" or convertCluster() of @undermoon/admin`;
+    throw new LocalClusterError('INVALID_ARGUMENT', message);
+  }
+  const { shards = current.desiredShards, replicas = current.desiredReplicas } = target;
+  const shape = { shards, replicas };
   const problem =
-    isChunks && replicas !== 1 ? 'a cluster of chunks has one replica' : findShapeProblem(shape, 1);
+    typeof target === 'object' ? findShapeProblem(shape, 1) : 'expected { shards, replicas }';
   if (problem === null) return shape;
   throw new LocalClusterError('INVALID_ARGUMENT', `cannot scale: ${problem}`);
 }

@@ -1,4 +1,5 @@
 import type { LocalCluster } from './local-cluster.ts';
+import { resolveTarget } from './shape.ts';
 import { TourWorkload, type WorkloadReport } from './tour-workload.ts';
 
 /** A step of the tour. */
@@ -17,15 +18,14 @@ const STEP_TIMEOUT_MS = 180_000;
  * Adds two shards to a cluster, kills one host and removes two shards, while a cluster client writes and reads.
  * The cluster must be healthy and have replicas. Its durability is set to `replicated`.
  * @returns What the client observed.
- * @throws LocalClusterError NOT_READY if a step does not finish, or INTERRUPTED
+ * @throws LocalClusterError INVALID_ARGUMENT for a cluster of chunks, NOT_READY if a step does not finish, or INTERRUPTED
  */
 export async function runTour(
   cluster: LocalCluster,
   { signal = new AbortController().signal, onStep }: TourOptions = {},
 ): Promise<WorkloadReport> {
   const { name, brokerClient: broker } = cluster;
-  const { shape, nodeNumber } = await broker.clusterInfo(name);
-  const shards = shape?.shards ?? nodeNumber / 2;
+  const { shards } = resolveTarget({}, await broker.clusterInfo(name));
   // With asynchronous replication, killing a host could lose acknowledged writes.
   await broker.changeClusterConfig(name, [['durability', 'replicated']]);
   const wait = { signal, timeoutMs: STEP_TIMEOUT_MS };

@@ -66,7 +66,7 @@ it('evens out memory', TIMEOUT, async () => {
   expect(await measureSkew(readMemory)).toBeGreaterThan(3);
   const preview = await runCli('--by', 'memory', '--dry-run');
   console.info(preview.stdout);
-  expect(preview.stdout).toMatch(/ 4096 -> \d+ .*slots to migrate: \d+, with about/s);
+  expect(preview.stdout).toMatch(/ 4096 -> \d+ .*Migrate \d+ slots to even out/s);
   const unconfirmed = await runCli('--by', 'memory');
   expect(unconfirmed).toMatchObject({
     code: 2,
@@ -79,7 +79,7 @@ it('evens out memory', TIMEOUT, async () => {
   });
   const isEven = async (): Promise<boolean> => (await measureSkew(readMemory)) < 1.2;
   await until('the source has deleted the migrated keys', isEven, { ...WAIT, intervalMs: 1000 });
-  expect((await runCli('--by', 'memory', '--dry-run')).stdout).toContain('is balanced');
+  expect((await runCli('--by', 'memory', '--dry-run')).stdout).toContain('No migration would');
 });
 
 it('evens out traffic by separating two hot keys', TIMEOUT, async () => {

@@ -145,7 +145,9 @@ describe.skipIf(findOpenssl() === null)('undermoon up --secure', { timeout: 2 * 
     };
     await expect.poll(fetchSummary, poll).toMatchObject([new Set(['broker', 'proxy']), []]);
     await expect.poll(() => undermoon('status --json', viewer), poll).toContain('criticalHosts');
-    await expect(undermoon('cluster balance demo', viewer)).rejects.toThrow('--role operate');
+    await expect(undermoon('cluster rebalance demo --by masters', viewer)).rejects.toThrow(
+      '--role operate',
+    );
     await undermoon('token revoke viewer');
     await expect(undermoon('status', viewer)).rejects.toThrow('invalid, expired or revoked');
     await expect(undermoon('status', 'UNDERMOON_TLS_CA_FILE=')).rejects.toThrow('--tls-ca-file');

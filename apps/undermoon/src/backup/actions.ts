@@ -29,7 +29,7 @@ import { formatList } from './list.ts';
 import { printMasterComparison } from './master-comparison.ts';
 import { BackupOutput, createLogger, explainBackupError } from './output.ts';
 import { describeDanger, formatPlan } from './plan.ts';
-import { formatEntry, LOG_HEADER, readDatabasesAndShards, UndoAdvisor } from './undo.ts';
+import { formatEntry, LOG_HEADER, readDatabasesAndShards, listUndoAdvice } from './undo.ts';
 
 const NO_BACKUPS =
   'nothing to restore yet. Use "undermoon backup run" or "undermoon backup snapshot"';
@@ -149,27 +149,31 @@ export function log(invocation: Invocation): Promise<number> {
     const closed = new AbortController();
     process.stdout.once('error', () => closed.abort());
     const { onProgress, onWarning } = output;
-    const advisor = new UndoAdvisor(query);
+    const summary = new backup.WriteSummary();
     const advise = (): void =>
       output.explain(
-        ...advisor.listLines((flags) =>
+        ...listUndoAdvice(summary, query, (flags) =>
           formatCommand(invocation, ['restore', archive.location, cluster, ...flags]),
         ),
       );
     try {
       for await (const entry of backup.searchLog({ ...archive, ...query, onProgress, onWarning })) {
         if (closed.signal.aborted) return;
-        if (advisor.isEmpty) output.explain(LOG_HEADER);
-        advisor.add(entry);
+        if (summary.seconds.size === 0) output.explain(LOG_HEADER);
+        summary.add(entry);
         output.print(...formatEntry(entry));
       }
     } catch (error) {
       // The writes after a damaged part of the log have been listed too.
-      if (error instanceof backup.BackupError && error.code === 'DAMAGED' && !advisor.isEmpty)
+      if (
+        error instanceof backup.BackupError &&
+        error.code === 'DAMAGED' &&
+        summary.seconds.size > 0
+      )
         advise();
       throw error;
     }
-    if (!advisor.isEmpty) return advise();
+    if (summary.seconds.size > 0) return advise();
     output.explain(`no matching writes; the archive ends at ${formatTime(newest)}`);
   });
 }

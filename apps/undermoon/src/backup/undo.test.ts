@@ -1,17 +1,17 @@
 import { Buffer } from 'node:buffer';
 
-import type { LogEntry, LogFilter } from '@undermoon/backup';
+import { WriteSummary, type LogEntry, type LogFilter } from '@undermoon/backup';
 import { expect, it } from 'vitest';
 
-import { UndoAdvisor } from './undo.ts';
+import { listUndoAdvice } from './undo.ts';
 
 type Fields = Partial<LogEntry> & { readonly key?: string };
 
 /** Returns the advice. The position of each entry is its index. */
 function suggest(filter: LogFilter, ...entries: Fields[]): string {
-  const advisor = new UndoAdvisor(filter);
+  const summary = new WriteSummary();
   for (const [i, { key, ...fields }] of entries.entries()) {
-    advisor.add({
+    summary.add({
       position: `p${i}`,
       from: 0,
       to: 1000,
@@ -25,7 +25,7 @@ function suggest(filter: LogFilter, ...entries: Fields[]): string {
       ...fields,
     });
   }
-  return advisor.listLines((flags) => flags.join(' ')).join('\n');
+  return listUndoAdvice(summary, filter, (flags) => flags.join(' ')).join('\n');
 }
 
 it('counts matches per second, and leaves the choice of the moment to the user', () => {

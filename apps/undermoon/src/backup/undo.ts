@@ -1,7 +1,7 @@
 // The listing of `undermoon backup log`, and the commands that undo what it has listed.
 import { Buffer } from 'node:buffer';
 
-import type { KeyFilterOptions, LogEntry, LogFilter } from '@undermoon/backup';
+import type { KeyFilterOptions, LogEntry, LogFilter, WriteSummary } from '@undermoon/backup';
 import { escapeBytes } from '@undermoon/resp';
 import { formatTime } from '@undermoon/runtime';
 
@@ -35,88 +35,65 @@ export function formatEntry(entry: LogEntry): [json: unknown, line: string] {
   return [{ ...entry, keys, args }, row + parts.join(' ')];
 }
 
-/** Counts the listed writes per second, and shows how to undo them. Which of them were a mistake is the user's choice. */
-export class UndoAdvisor {
-  readonly #filter: LogFilter;
-  readonly #seconds = new Map<number, { position: string; writes: number; keys: number }>();
-  #onConflict: LogEntry['onConflict'] = 'skip';
-  #hasTenant = false;
-
-  constructor(filter: LogFilter) {
-    this.#filter = filter;
+/**
+ * Explains how to undo the listed writes. Which of them were a mistake is the user's choice.
+ * @param formatRestore Turns flags into a command to paste.
+ */
+export function listUndoAdvice(
+  summary: WriteSummary,
+  filter: LogFilter,
+  formatRestore: (flags: string[]) => string,
+): string[] {
+  const [only] = summary.seconds.size === 1 ? summary.seconds.values() : [];
+  const suggest = (...flags: string[]): string =>
+    formatRestore(['--before', ...flags, ...listRestoreFlags(summary, filter)]);
+  const note =
+    summary.onConflict === 'skip'
+      ? '\nWith "skip", keys that exist keep their values and are named; "replace" overwrites them.'
+      : '\nWith "replace", later writes to those keys are lost too. A restore never deletes keys, so created keys stay.';
+  if (only?.writes === 1) {
+    const title =
+      '\nTo undo this write, restore the keys that it changed, as they were just before it:';
+    return [title, suggest(only.position, '--touched'), note];
   }
+  const moment = only ? 'these writes' : 'the mistake, pass the position at which it began';
+  return [
+    `\nMatches per second:\n${formatSeconds(summary)}`,
+    filter.match === undefined
+      ? '\nTo undo several writes at once, repeat this search with --key and a pattern for their keys.'
+      : `\nTo restore all matching keys as they were before ${moment}:\n${suggest(only?.position ?? 'POSITION')}`,
+    '\nTo undo one write, pass its position:',
+    suggest('POSITION', '--touched'),
+    note,
+  ];
+}
 
-  get isEmpty(): boolean {
-    return this.#seconds.size === 0;
-  }
-
-  add({ to, position, keys, onConflict, tenant }: LogEntry): void {
-    const time = 1000 * Math.ceil(to / 1000);
-    const second = this.#seconds.get(time) ?? { position, writes: 0, keys: 0 };
-    this.#seconds.set(time, second);
-    second.writes += 1;
-    second.keys += keys.length;
-    if (onConflict === 'replace') this.#onConflict = onConflict;
-    this.#hasTenant ||= tenant !== null;
-  }
-
-  /** @param formatRestore Turns flags into a command to paste. */
-  listLines(formatRestore: (flags: string[]) => string): string[] {
-    const [only] = this.#seconds.size === 1 ? this.#seconds.values() : [];
-    const suggest = (...flags: string[]): string =>
-      formatRestore(['--before', ...flags, ...this.#listFlags()]);
-    const note =
-      this.#onConflict === 'skip'
-        ? '\nWith "skip", keys that exist keep their values and are named; "replace" overwrites them.'
-        : '\nWith "replace", later writes to those keys are lost too. A restore never deletes keys, so created keys stay.';
-    if (only?.writes === 1) {
-      const title =
-        '\nTo undo this write, restore the keys that it changed, as they were just before it:';
-      return [title, suggest(only.position, '--touched'), note];
-    }
-    const moment = only ? 'these writes' : 'the mistake, pass the position at which it began';
-    return [
-      `\nMatches per second:\n${this.#formatSeconds()}`,
-      this.#filter.match === undefined
-        ? '\nTo undo several writes at once, repeat this search with --key and a pattern for their keys.'
-        : `\nTo restore all matching keys as they were before ${moment}:\n${suggest(only?.position ?? 'POSITION')}`,
-      '\nTo undo one write, pass its position:',
-      suggest('POSITION', '--touched'),
-      note,
-    ];
-  }
-
-  #formatSeconds(): string {
-    const max = [...this.#seconds.values()].reduce((most, { keys }) => Math.max(most, keys), 1);
-    const rows = Array.from(this.#seconds, ([time, { position, writes, keys }]) => {
-      const bar = '#'.repeat(Math.ceil((BAR_WIDTH * keys) / max));
-      return (
-        formatRow(
-          position,
-          formatTime(time),
-          `${writes}`.padStart(6),
-          `${keys || '-'}`.padStart(7),
-        ) + bar
-      );
-    });
-    return [formatRow('FIRST POSITION', 'RAN BEFORE', 'WRITES', '   KEYS').trimEnd(), ...rows].join(
-      '\n',
+function formatSeconds(summary: WriteSummary): string {
+  const max = [...summary.seconds.values()].reduce((most, { keys }) => Math.max(most, keys), 1);
+  const rows = Array.from(summary.seconds, ([time, { position, writes, keys }]) => {
+    const bar = '#'.repeat(Math.ceil((BAR_WIDTH * keys) / max));
+    return (
+      formatRow(position, formatTime(time), `${writes}`.padStart(6), `${keys || '-'}`.padStart(7)) +
+      bar
     );
-  }
+  });
+  return [formatRow('FIRST POSITION', 'RAN BEFORE', 'WRITES', '   KEYS').trimEnd(), ...rows].join(
+    '\n',
+  );
+}
 
-  #listFlags(): string[] {
-    const { command, match, databases, shards } = this.#filter;
-    const flags = {
-      // It decides whether the position of a tenant's flush stands for all of its parts.
-      command: this.#hasTenant ? command : undefined,
-      match,
-      db: databases?.join(),
-      shard: shards?.join(),
-      'on-conflict': this.#onConflict,
-    };
-    return Object.entries(flags).flatMap(([name, value]) => {
-      if (value === undefined) return [];
-      return value.startsWith('-') ? `--${name}=${value}` : [`--${name}`, value];
-    });
-  }
+function listRestoreFlags(summary: WriteSummary, filter: LogFilter): string[] {
+  const { command, match, databases, shards } = filter;
+  const flags = {
+    // A tenant's flush is logged in parts. --command decides whether a position means one part or the whole flush.
+    command: summary.hasTenant ? command : undefined,
+    match,
+    db: databases?.join(),
+    shard: shards?.join(),
+    'on-conflict': summary.onConflict,
+  };
+  return Object.entries(flags).flatMap(([name, value]) => {
+    if (value === undefined) return [];
+    return value.startsWith('-') ? `--${name}=${value}` : [`--${name}`, value];
+  });
 }

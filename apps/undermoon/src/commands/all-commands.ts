@@ -20,7 +20,7 @@ const MODULES: readonly (readonly [words: readonly string[], load: Loader])[] = 
   [['backup'], async () => (await import('./backup.ts')).BACKUP_COMMANDS],
   [['proxy'], async () => (await import('./proxy.ts')).PROXY_COMMANDS],
   [
-    ['cluster', 'proxy', 'forget', 'recover'],
+    ['proxy', 'forget', 'recover'],
     async () => (await import('./maintenance.ts')).MAINTENANCE_COMMANDS,
   ],
   [['metadata'], async () => (await import('./metadata.ts')).METADATA_COMMANDS],

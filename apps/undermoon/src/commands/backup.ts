@@ -2,7 +2,7 @@ import type * as Actions from '../backup/actions.ts';
 import type { Command, Flag } from '../command-line.ts';
 import { BROKER_FLAGS, JSON_FLAG } from './broker-target.ts';
 import { YES_FLAG } from './confirm.ts';
-import { DRY_RUN } from './preview.ts';
+import { DRY_RUN } from './run-action.ts';
 import { startsWithLocation } from './only-cluster.ts';
 import { SNAPSHOT_FROM_FLAG } from './snapshot-source.ts';
 

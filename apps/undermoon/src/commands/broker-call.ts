@@ -33,17 +33,12 @@ export async function runWithBroker(
         const isUnknown = error instanceof BrokerClientError && error.code === 'CLUSTER_NOT_FOUND';
         if (!isUnknown || filled.command.args[0] !== '[cluster]') throw error;
         // In "cluster scale 4", the argument was not meant as a name.
-        const text = describeUnknownCluster(readClusterName(filled));
+        const text = `cluster ${readClusterName(filled)} not found. Run "undermoon cluster list" to see all clusters`;
         throw new CommandError('FAILED', text + formatExamples(filled.command), { cause: error });
       }
     }),
   );
   return exitCode ?? 0;
-}
-
-/** Says that a cluster does not exist, and how to find those that do. */
-export function describeUnknownCluster(name: ClusterName): string {
-  return `cluster ${name} not found. Run "undermoon cluster list" to see all clusters`;
 }
 
 /** Returns the cluster name in an argument, by default the first. */

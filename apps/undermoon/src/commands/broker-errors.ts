@@ -19,12 +19,7 @@ const EXPLANATIONS: Readonly<Partial<Record<BrokerClientError['code'], string>>>
     'a slot migration is in progress. Run "undermoon cluster migrations" to list migrations, or add --cancel to cancel those not yet handed over',
   NODE_NUMBER_CHANGING: 'the cluster is already being scaled. Try again later',
   SLOTS_ALREADY_EVEN: 'the slots are already balanced',
-  FREE_NODE_NOT_FOUND:
-    'no nodes can be removed: every shard, or in a cluster of chunks every chunk, owns slots',
-  FREE_NODE_FOUND: 'some nodes own no slots. Run "undermoon cluster remove-free" to remove them',
   MIGRATION_TASK_NOT_FOUND: 'no slot migration is in progress',
-  PROXY_NOT_SYNC:
-    'the nodes were added, but their proxies have not received the metadata yet. Check that a coordinator is running, then repeat the command',
   PROXY_NOT_FOUND: 'proxy not found. Run "undermoon proxy list" to see all proxies',
   MISSING_SERVER_PROXY_INDEX: 'a broker with enable_ordered_proxy requires --index',
   ROLES_DIFFER:

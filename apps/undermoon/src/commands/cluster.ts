@@ -1,35 +1,22 @@
 import {
-  createCluster,
   DURABILITIES,
+  fetchCluster,
   formatSlots,
   formatSlotsWithMigrations,
   getNodeMigrations,
   getOwnedSlots,
-  previewCreation,
   type NodeMigration,
 } from '@undermoon/admin';
-import { formatShape, type BrokerClient, type ClusterInfo } from '@undermoon/broker-api/client';
-import {
-  clusterConfigFields,
-  isShardMaster,
-  type ClusterMeta,
-  type ClusterName,
-  type NodeMeta,
-} from '@undermoon/cluster-meta';
+import { formatShape, type ClusterInfo } from '@undermoon/broker-api/client';
+import { clusterConfigFields, isShardMaster, type NodeMeta } from '@undermoon/cluster-meta';
 
 import { usage, type Command, type Invocation } from '../command-line.ts';
-import { CommandError } from '../errors.ts';
 import { formatTable } from '../output/status-table.ts';
 import { BROKER_FLAGS } from './broker-target.ts';
-import {
-  describeUnknownCluster,
-  runWithBroker,
-  readClusterName,
-  type Call,
-} from './broker-call.ts';
-import { requireConfirmation, YES_FLAG } from './confirm.ts';
+import { runWithBroker, readClusterName, type Call } from './broker-call.ts';
+import { YES_FLAG } from './confirm.ts';
 import { NO_CLUSTERS, printJson, printText } from '../output/print.ts';
-import { DRY_RUN, printPlan } from './preview.ts';
+import { DRY_RUN, runAction } from './run-action.ts';
 import { NODES_FLAG, readRecreateFlag, readShapeFlags, RECREATE_FLAG } from './shape-flags.ts';
 
 const KEYS_NOTE = 'and reappear in any new cluster created on the same proxies';
@@ -80,7 +67,7 @@ export const CLUSTER_COMMANDS: readonly Command[] = [
     args: ['name'],
     summary: 'Delete a cluster and release its proxies.',
     details: `The keys remain on the Redis servers ${KEYS_NOTE}.`,
-    flags: [YES_FLAG, ...BROKER_FLAGS],
+    flags: [YES_FLAG, DRY_RUN, ...BROKER_FLAGS],
     examples: ['undermoon cluster delete mine', 'undermoon cluster delete mine --yes'],
     run: (invocation) => runWithBroker(invocation, deleteCluster),
   },
@@ -143,35 +130,15 @@ async function showCluster({ broker, invocation }: Call): Promise<void> {
   );
 }
 
-async function create(call: Call): Promise<void> {
-  const { admin, invocation } = call;
-  const name = readClusterName(invocation);
-  const flags = readShapeFlags(invocation);
-  const { nodes, shards, replicas = 1 } = flags;
-  if ((shards ?? nodes) === undefined) throw usage('cluster create requires --shards <number>');
-  const options = {
-    cluster: name,
-    ...flags,
-    durability: readDurability(invocation),
-    recreateLostShards: readRecreateFlag(invocation, replicas),
-  };
-  if (invocation.has('dry-run'))
-    return printPlan(call, await previewCreation({ ...admin, ...options }));
-  const { proxies, existingKeys: keys } = await createCluster({ ...admin, ...options });
-  const size = shards === undefined ? { nodeNumber: nodes } : { shards, replicas };
-  if (invocation.has('json')) printJson({ created: name, ...size, proxies, keys });
-  else {
-    const lines = [
-      `cluster ${name} created: ${size.shards === undefined ? `${nodes} nodes` : formatShape(size)} at ${proxies.join(' ')}`,
-      'the proxies will be configured within seconds; check with "undermoon status"',
-    ];
-    if (keys !== null && keys > 0) {
-      lines.push(
-        `existing keys on its Redis servers: ${keys}. To delete them, run FLUSHALL on each of its proxies`,
-      );
-    }
-    printText(lines.join('\n'));
-  }
+function create(call: Call): Promise<number> {
+  const { invocation } = call;
+  const cluster = readClusterName(invocation);
+  const size = readShapeFlags(invocation);
+  if ((size.shards ?? size.nodes) === undefined)
+    throw usage('cluster create requires --shards <number>');
+  const durability = readDurability(invocation);
+  const recreateLostShards = readRecreateFlag(invocation, size.replicas);
+  return runAction(call, { kind: 'create', cluster, ...size, durability, recreateLostShards });
 }
 
 function readDurability(invocation: Invocation): string | undefined {
@@ -180,24 +147,8 @@ function readDurability(invocation: Invocation): string | undefined {
   throw usage(`--durability: expected ${DURABILITIES.join(', ')}, got ${JSON.stringify(value)}`);
 }
 
-async function deleteCluster({ broker, invocation }: Call): Promise<void> {
-  const name = readClusterName(invocation);
-  const proxies = getProxies(await fetchCluster(broker, name));
-  const prompt = `Delete cluster ${name}? Its ${proxies.length} proxies will be released. The keys remain on the Redis servers, but clients lose access to them.`;
-  await requireConfirmation(invocation, prompt);
-  await broker.deleteCluster(name);
-  if (invocation.has('json')) printJson({ deleted: name, proxies });
-  else printText(`cluster ${name} deleted; released proxies: ${proxies.join(' ')}`);
-}
-
-export async function fetchCluster(broker: BrokerClient, name: ClusterName): Promise<ClusterMeta> {
-  const meta = await broker.cluster(name);
-  if (meta !== null) return meta;
-  throw new CommandError('FAILED', describeUnknownCluster(name));
-}
-
-function getProxies({ nodes }: ClusterMeta): string[] {
-  return [...new Set(nodes.map(({ proxyAddress }) => proxyAddress))];
+function deleteCluster(call: Call): Promise<number> {
+  return runAction(call, { kind: 'delete', cluster: readClusterName(call.invocation) });
 }
 
 interface NodeJson {

@@ -1,13 +1,13 @@
-import { changeSettings, listSettings, planSettings } from '@undermoon/admin';
+import { fetchCluster, listSettings } from '@undermoon/admin';
 import { findConfigField, findRedisSettingName } from '@undermoon/cluster-meta';
 
 import { usage, type Command } from '../command-line.ts';
-import { formatWarning, printJson, printText } from '../output/print.ts';
+import { printJson, printText } from '../output/print.ts';
 import { formatTable } from '../output/status-table.ts';
 import { readClusterName, runWithBroker, type Call } from './broker-call.ts';
 import { BROKER_FLAGS } from './broker-target.ts';
-import { fetchCluster } from './cluster.ts';
-import { requireConfirmation, YES_FLAG } from './confirm.ts';
+import { YES_FLAG } from './confirm.ts';
+import { DRY_RUN, runAction } from './run-action.ts';
 
 /** `undermoon cluster config …`. */
 export const CONFIG_COMMANDS: readonly Command[] = [
@@ -33,7 +33,7 @@ export const CONFIG_COMMANDS: readonly Command[] = [
       'Redis settings need no confirmation, although a lower maxmemory can evict keys.\n' +
       'Proxies apply Redis settings to every server that joins or restarts. A value that a server rejects stays stored, and the exit code is 1.\n' +
       'On Kubernetes, set durability and failover_max_loss in the Undermoon resource.',
-    flags: [YES_FLAG, ...BROKER_FLAGS],
+    flags: [YES_FLAG, DRY_RUN, ...BROKER_FLAGS],
     examples: [
       'undermoon cluster config set demo durability replicated',
       'undermoon cluster config set demo maxmemory 2gb maxmemory-policy allkeys-lru',
@@ -46,7 +46,7 @@ export const CONFIG_COMMANDS: readonly Command[] = [
     rest: 'settings',
     omitsCluster: startsWithSetting,
     summary: 'Reset settings to their defaults.',
-    flags: [YES_FLAG, ...BROKER_FLAGS],
+    flags: [YES_FLAG, DRY_RUN, ...BROKER_FLAGS],
     examples: ['undermoon cluster config unset demo split_commands maxmemory-policy'],
     run: (invocation) => runWithBroker(invocation, unset),
   },
@@ -86,30 +86,7 @@ async function show({ broker, invocation }: Call): Promise<void> {
   printText(formatTable(['SETTING', 'VALUE', 'DEFAULT', 'DESCRIPTION'], rows));
 }
 
-async function change(call: Call, settings: Record<string, string | null>): Promise<number> {
-  const { admin, broker, invocation } = call;
-  const cluster = readClusterName(invocation);
-  const plan = planSettings((await fetchCluster(broker, cluster)).config, settings);
-  for (const message of [...plan.notes, ...plan.risks])
-    process.stderr.write(`${formatWarning({ message })}\n`);
-  if (plan.risks.length > 0) await requireConfirmation(invocation, `Change cluster ${cluster}?`);
-  const { pending, warnings, unchecked } = await changeSettings({ ...admin, cluster, settings });
-  if (invocation.has('json'))
-    printJson({ cluster, settings, ...plan, pending, warnings, unchecked });
-  else {
-    if (plan.changes.length === 0) printText(`cluster ${cluster} already has these settings`);
-    for (const { name, from, to } of plan.changes)
-      printText(`${name}: ${from ?? 'not set'} -> ${to ?? 'not set'}`);
-    for (const warning of warnings) printText(formatWarning(warning));
-    for (const name of unchecked) {
-      const message = `${name} is stored, but no server could check its value. Run "undermoon status" once the servers are up`;
-      printText(formatWarning({ message }));
-    }
-    for (const proxy of pending) {
-      const message = `proxy ${proxy} has not confirmed the change. It applies it once a coordinator reaches it`;
-      printText(formatWarning({ message }));
-    }
-  }
-  if (unchecked.length > 0) return 1;
-  return warnings.some(({ code }) => code === 'REDIS_SETTING_REJECTED') ? 1 : 0;
+function change(call: Call, settings: Record<string, string | null>): Promise<number> {
+  const cluster = readClusterName(call.invocation);
+  return runAction(call, { kind: 'configure', cluster, settings });
 }

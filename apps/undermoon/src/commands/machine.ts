@@ -155,7 +155,11 @@ export const MACHINE_COMMANDS: readonly Command[] = [
     summary: 'Replace the internal passwords, tokens and CAs.',
     details:
       'Run it without a token on one machine. It prints the command for the others. Pass - to read the token from stdin.',
-    flags: [YES_FLAG, DRY_RUN_FLAG, { name: 'service', doc: 'Used by the unit undermoon-rotate' }],
+    flags: [
+      YES_FLAG,
+      DRY_RUN_FLAG,
+      { name: 'service', doc: 'Used by the unit undermoon-rotate', isAdvanced: true },
+    ],
     examples: ['undermoon machine rotate'],
     run: runLazily('rotate'),
   },

@@ -59,6 +59,7 @@ export const PROXY_COMMANDS: readonly Command[] = [
         name: 'index',
         value: 'number',
         doc: 'Position of the proxy, for a broker with enable_ordered_proxy',
+        isAdvanced: true,
       },
       { name: 'skip-check', doc: 'Even if it is down, or it and the others cannot connect' },
       { name: 'erase', doc: 'Delete the existing data of its unused Redis servers now' },

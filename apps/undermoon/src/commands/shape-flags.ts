@@ -2,14 +2,15 @@ import { REPLICAS_MAX } from '@undermoon/broker-api/client';
 
 import { readInteger, usage, type Flag, type Invocation } from '../command-line.ts';
 
-/** A cluster cannot have more shards than slots. */
+/** The highest values of the flags. A cluster cannot have more shards than slots. */
 const LIMITS = { shards: 16_384, nodes: 100_000 };
 
-/** The form of undermoon 0.6. */
+/** Creates a cluster of chunks, the layout of undermoon 0.6. */
 export const NODES_FLAG: Flag = {
   name: 'nodes',
   value: 'number',
-  doc: 'Only for clusters of chunks, as in undermoon 0.6: the number of Redis servers, a multiple of 4',
+  doc: 'Create chunks, as undermoon 0.6 did, with this many Redis servers, a multiple of 4',
+  isAdvanced: true,
 };
 
 /** The setting `recreate_lost_shards` of a new cluster. */

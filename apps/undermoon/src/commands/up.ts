@@ -112,11 +112,16 @@ function readUpRequest(invocation: Invocation, self: string): UpRequest {
     readInteger(invocation, flag, { min: 1, max: PORT_MAX, otherwise });
   const { nodes, shards = DEFAULTS.shards, replicas } = readShapeFlags(invocation, LIMITS);
   if (isTour && replicas === 0) throw usage('--tour kills a host, so it needs --replicas 1 or 2');
+  if (isTour && nodes !== undefined) {
+    throw usage(
+      '--tour scales the cluster, but --nodes creates chunks, which need "undermoon cluster convert" first. Pass --shards instead',
+    );
+  }
   const hostsPerSpare = nodes === undefined ? 1 : 2;
   const spares = readInteger(invocation, 'spare', {
     min: 0,
     max: SPARE_MAX,
-    otherwise: isTour ? Math.ceil(TOUR_SPARE / hostsPerSpare) : DEFAULTS.spare,
+    otherwise: isTour ? TOUR_SPARE : DEFAULTS.spare,
   });
   const options = {
     name: invocation.text('cluster') ?? undefined,

@@ -20,8 +20,8 @@ const PHASES: Readonly<Record<ShapeStatus['phase'], string>> = {
 
 /** Prints the progress of a scaling operation as JSON lines, as text, or as a live table on a terminal. */
 export class ScalingPrinter {
-  /** What the operation is waiting for, if anything. */
-  phase: 'shape' | 'migration' | 'cleanup' | 'check' | null = null;
+  /** What the operation waits for: the broker's response, the change itself, or the final check of the servers. */
+  phase: 'request' | 'change' | 'check' = 'request';
   readonly #cluster: string;
   readonly #isJson: boolean;
   readonly #screen: LiveScreen | null;
@@ -35,13 +35,16 @@ export class ScalingPrinter {
     this.#screen = process.stdout.isTTY && !isJson ? new LiveScreen(process.stdout) : null;
   }
 
-  print(event: Exclude<ScalingEvent, { type: 'planned' }>): void {
+  print(event: ScalingEvent): void {
     switch (event.type) {
-      case 'waiting':
-        this.phase = event.phase;
-        return;
+      case 'planned':
+        this.phase = 'change';
+        return this.#printEither(
+          { rebalanced: this.#cluster, migrations: event.migrationCount },
+          `${event.migrationCount} migrations planned; list them with "undermoon cluster migrations ${this.#cluster}"`,
+        );
       case 'shape':
-        this.phase = event.status.phase === 'complete' ? 'check' : 'shape';
+        this.phase = event.status.phase === 'complete' ? 'check' : 'change';
         return this.#printShape(event.status);
       case 'progress':
         return this.#printProgress(event.migrations);
@@ -58,20 +61,9 @@ export class ScalingPrinter {
       }
       case 'broker-unreachable': {
         const consequence =
-          this.phase === 'migration' ? 'migrations continue without it' : 'retrying';
+          this.#previous.length > 0 ? 'migrations continue without it' : 'retrying';
         return this.#printLine(`the broker is unreachable; ${consequence}`);
       }
-      case 'emptying': {
-        const { keys } = event;
-        const left = keys === null ? 'progress unknown' : `${keys} keys left`;
-        return this.#printEither(
-          { event: 'emptying', keys },
-          `waiting for nodes without slots to delete their migrated keys: ${left}`,
-        );
-      }
-      case 'nodes-removed':
-        this.phase = null;
-        return this.#printRemoval(event.nodes, event.keysLeft);
     }
   }
 
@@ -101,18 +93,6 @@ export class ScalingPrinter {
     this.#screen?.draw(rows.length === 0 ? [] : formatTable(HEAD, rows).split('\n'));
     this.#previous = migrations;
     this.#previousAt = now;
-  }
-
-  #printRemoval(nodes: number, keysLeft: number | null): void {
-    this.#printEither(
-      { removedFrom: this.#cluster, keysLeft },
-      `removed the nodes without slots; cluster ${this.#cluster} has ${nodes} nodes`,
-    );
-    if (keysLeft === 0) return;
-    const state = keysLeft === null ? 'may still contain keys' : `still contain ${keysLeft} keys`;
-    this.#printLine(
-      `their Redis servers ${state}; they will be flushed when they next join a cluster`,
-    );
   }
 
   #printEither(json: unknown, text: string): void {

@@ -1,4 +1,5 @@
 import {
+  fetchCluster,
   AdminError,
   ClusterMonitor,
   createClusterAccess,
@@ -12,7 +13,6 @@ import { BrokerClientError, isBrokerUnavailable } from '@undermoon/broker-api/cl
 import type { ClusterName } from '@undermoon/cluster-meta';
 
 import type { Call } from '../commands/broker-call.ts';
-import { fetchCluster } from '../commands/cluster.ts';
 import { toClusterJson } from '../commands/status.ts';
 import { hasColor, printJson, printText } from '../output/print.ts';
 import { withStopSignals } from '../stop-signals.ts';

@@ -1,6 +1,12 @@
 import type { ClusterPlan, ClusterShape, InitialSettings } from '@undermoon/broker-api/client';
 import { DURABILITIES as MODES } from '@undermoon/cluster-meta';
-import { invalidArgument, runOperation, toClusterName, type ClusterOptions } from '../context.ts';
+import {
+  checkPositiveInteger,
+  invalidArgument,
+  runOperation,
+  toClusterName,
+  type ClusterOptions,
+} from '../context.ts';
 import { AdminError } from '../errors.ts';
 import { countKeysWithFallback } from '../key-counts.ts';
 import { checkShapeOptions, rethrowShapeError, type ShapeOptions } from './shape-request.ts';
@@ -19,6 +25,8 @@ const OPTION_NAMES = [
 
 /** Options of `createCluster`. It needs `shards` or `nodes`, and `replicas` defaults to 1. */
 export interface CreateClusterOptions extends ClusterOptions, ShapeOptions {
+  /** Instead of `shards` and `replicas`: creates chunks, as undermoon 0.6 did, with this many Redis servers, a multiple of 4. */
+  readonly nodes?: number | undefined;
   /** One of `DURABILITIES`. Default: the broker's. */
   readonly durability?: string | undefined;
   /** The setting `recreate_lost_shards`, which needs `replicas: 0`. Default: false. */
@@ -84,7 +92,11 @@ function readSize(options: CreateClusterOptions): ClusterShape | number {
   const { shards, replicas, nodes } = options;
   if (options.recreateLostShards && replicas !== 0)
     throw invalidArgument('replicas', '0 in a cluster that recreates lost shards', replicas ?? 1);
-  if (nodes !== undefined) return nodes;
+  if (nodes !== undefined) {
+    checkPositiveInteger('nodes', nodes);
+    if ((shards ?? replicas) === undefined) return nodes;
+    throw new AdminError('INVALID_ARGUMENT', 'nodes: cannot be combined with shards or replicas');
+  }
   if (shards !== undefined) return { shards, replicas };
   throw invalidArgument('shards', 'a positive integer', shards);
 }

@@ -11,13 +11,16 @@ import { Inspector } from '../status/inspector.ts';
 import { isUnresponsive, type Snapshot } from '../status/snapshot.ts';
 
 const POLL_INTERVAL_MS = 250;
-/** Once the broker has finished, only a failure can keep a server from being ready. This outlasts its failover. */
+/** How long the servers may take to be ready once the broker has finished. It leaves time for a failover. */
 const READY_WAIT_MS = 60_000;
 
-/** @throws AdminError REFUSED if the cluster consists of chunks */
+/**
+ * Returns the current and the desired shape of a cluster.
+ * @throws AdminError REFUSED if the cluster consists of chunks
+ */
 export function requireShape({ name, shape }: ClusterInfo): ShapeStatus {
   if (shape !== undefined) return shape;
-  const message = `cluster ${name} consists of chunks. Convert it with "undermoon cluster convert ${name}", or scale it with --nodes`;
+  const message = `cluster ${name} consists of chunks; convert it first with "undermoon cluster convert ${name}", which moves no data`;
   throw new AdminError('REFUSED', message);
 }
 

@@ -1,35 +1,22 @@
 import {
-  BrokerClientError,
-  fitsInMemory,
   REBALANCE_LIMITS,
-  type BrokerClient,
   type ClusterPlan,
   type RebalancePlan,
   type RebalanceQuery,
   type ShapeRequest,
 } from '@undermoon/broker-api/client';
-import type { ClusterName } from '@undermoon/cluster-meta';
 
-import { throwIfAborted } from '../abort.ts';
-import {
-  checkPositiveInteger,
-  runAbortable,
-  toAddress,
-  toClusterName,
-  type ClusterOptions,
-} from '../context.ts';
+import { runAbortable, toAddress, toClusterName, type ClusterOptions } from '../context.ts';
 import { AdminError } from '../errors.ts';
 import {
   followMigrations,
   type ScalingContext,
   type ScalingEvent,
 } from '../migrations/follow-migrations.ts';
-import { countNodesAfterMigrations } from '../migrations/slot-ownership.ts';
 import { followShape, requireShape } from './follow-shape.ts';
-import { CHUNK_NODES, freeNodes, hasFreeChunk } from './free-nodes.ts';
 import { checkShapeOptions, rethrowShapeError, type ShapeOptions } from './shape-request.ts';
 
-/** Options of `removeFreeNodes`. */
+/** The options of every operation that migrates slots. */
 export interface ScalingOptions extends ClusterOptions {
   /** Called as the slot migrations make progress. */
   readonly onProgress?: ((event: ScalingEvent) => void) | undefined;
@@ -50,7 +37,7 @@ export interface RebalanceOptions extends ScalingOptions {
 
 /** Options of `scaleCluster`. An omitted count stays as it is. */
 export interface ScaleOptions extends Omit<RebalanceOptions, 'plan'>, ShapeOptions {
-  /** The addresses of proxies that leave the cluster. Their servers are moved to other proxies first. Not for chunks. */
+  /** The addresses of proxies that leave the cluster. Their servers are moved to other proxies first. */
   readonly vacate?: readonly string[] | undefined;
   /** Scales in even if the data does not fit into `maxmemory` of the remaining masters. */
   readonly force?: boolean | undefined;
@@ -62,19 +49,18 @@ export interface ScalingResult {
   readonly migrationCount: number;
 }
 
-const SCALE_OPTIONS = ['shards', 'replicas', 'nodes', 'vacate', 'force', 'detach'] as const;
+const SCALE_OPTIONS = ['shards', 'replicas', 'vacate', 'force', 'detach'] as const;
 
 /**
  * Changes the number of shards or replicas, and waits until all slots have migrated and every replica is in sync.
  * Aborting does not stop the change. Calling it again, also without any count, resumes the wait.
- * @throws AdminError INSUFFICIENT_SERVERS, INSUFFICIENT_MEMORY, REFUSED if the counts do not fit the cluster's layout,
+ * @throws AdminError INSUFFICIENT_SERVERS, INSUFFICIENT_MEMORY, REFUSED if the cluster consists of chunks,
  * MIGRATION_PAUSED, MIGRATION_CANCELLED, TIMEOUT or INTERRUPTED
  */
 export function scaleCluster(options: ScaleOptions): Promise<ScalingResult> {
   return runScaling(options, SCALE_OPTIONS, async (context) => {
     const { broker, cluster } = context;
     const request = toShapeRequest(options);
-    if (options.nodes !== undefined) return scaleChunks(context, options.nodes, options);
     if ((request.shards ?? request.replicas ?? request.vacate) !== undefined) {
       await broker.changeShape(cluster, request).catch(rethrowShapeError);
     }
@@ -91,9 +77,8 @@ export function scaleCluster(options: ScaleOptions): Promise<ScalingResult> {
  * Returns what `scaleCluster` would move, and what could then fail. It changes nothing.
  * @throws AdminError INSUFFICIENT_SERVERS, INSUFFICIENT_MEMORY or REFUSED
  */
-export function previewScaling(options: Omit<ScaleOptions, 'nodes'>): Promise<ClusterPlan> {
-  const names = SCALE_OPTIONS.filter((name) => name !== 'nodes');
-  return runScaling(options, names, ({ broker, cluster: name }) =>
+export function previewScaling(options: ScaleOptions): Promise<ClusterPlan> {
+  return runScaling(options, SCALE_OPTIONS, ({ broker, cluster: name }) =>
     broker
       .previewChange({ kind: 'changeShape', name, ...toShapeRequest(options) })
       .catch(rethrowShapeError),
@@ -121,15 +106,12 @@ export function convertCluster(
 
 function toShapeRequest(options: ScaleOptions): ShapeRequest {
   checkShapeOptions(options);
-  const { shards, replicas, nodes, force: isForced = false } = options;
-  if (nodes !== undefined && options.vacate !== undefined) {
-    throw new AdminError('INVALID_ARGUMENT', 'nodes: cannot be combined with vacate');
-  }
+  const { shards, replicas, force: isForced = false } = options;
   const vacate = options.vacate?.map((address) => toAddress(address, 'vacate'));
   return { shards, replicas, vacate, isForced };
 }
 
-/** A cancelled move leaves the counts as they are, so they do not show it. */
+/** Throws if one of the proxies still has a server in a shard. The counts alone do not reveal a cancelled move. */
 async function checkVacated(
   { broker, cluster }: ScalingContext,
   proxies: readonly string[],
@@ -142,49 +124,6 @@ async function checkVacated(
   if (left === undefined) return;
   const message = `the change was cancelled or replaced, and ${left.address} is still in shard ${left.shard}`;
   throw new AdminError('MIGRATION_CANCELLED', message);
-}
-
-/** Migrates the slots, and then removes the chunks that are left without any. */
-async function scaleChunks(
-  context: ScalingContext,
-  nodes: number,
-  { force = false, detach = false }: ScaleOptions,
-): Promise<ScalingResult> {
-  const { broker, cluster, signal } = context;
-  if ((await broker.clusterInfo(cluster)).shape !== undefined) {
-    const message = `cluster ${cluster} does not consist of chunks. Scale it with --shards and --replicas`;
-    throw new AdminError('REFUSED', message);
-  }
-  if (!(await isAlreadyPlanned(broker, cluster, nodes))) {
-    if (!force) await checkMemory(broker, cluster, nodes);
-    // The broker would remove free nodes at once, with the keys that they have not deleted yet.
-    const current = (await broker.cluster(cluster))?.nodes ?? [];
-    const isScaleIn = nodes < current.length && nodes % CHUNK_NODES === 0;
-    if (isScaleIn && hasFreeChunk(current)) await freeNodes(context, nodes);
-    throwIfAborted(signal);
-    await broker.scaleCluster(cluster, nodes);
-  }
-  const [{ migrations }, info] = await Promise.all([
-    broker.migrations(cluster),
-    broker.clusterInfo(cluster),
-  ]);
-  const migrationCount = migrations.length;
-  const surplusNodes = migrationCount === 0 ? 0 : info.nodeNumber - nodes;
-  context.emit({ type: 'planned', migrationCount, surplusNodes });
-  if (!detach && migrationCount > 0) await followMigrations(context);
-  if (!detach && surplusNodes > 0) await freeNodes(context, nodes);
-  return { migrationCount };
-}
-
-/**
- * Runs the memory check of `scaleCluster` for a cluster of chunks, without changing anything.
- * @throws AdminError INSUFFICIENT_MEMORY
- */
-export function checkScaleIn(options: ClusterOptions & { readonly nodes: number }): Promise<void> {
-  return runAbortable(options, ['cluster', 'nodes'], async ({ broker }) => {
-    checkPositiveInteger('nodes', options.nodes);
-    return checkMemory(broker, toClusterName(options.cluster), options.nodes);
-  });
 }
 
 /**
@@ -223,15 +162,10 @@ export function rebalanceCluster(options: RebalanceOptions): Promise<ScalingResu
     else if (plan.moves.length > 0) await broker.moveSlots(cluster, plan.moves);
     const migrationCount =
       plan?.moves.length ?? (await broker.migrations(cluster)).migrations.length;
-    context.emit({ type: 'planned', migrationCount, surplusNodes: 0 });
+    context.emit({ type: 'planned', migrationCount });
     if (options.detach !== true && migrationCount > 0) await followMigrations(context);
     return { migrationCount };
   });
-}
-
-/** Waits until the nodes without slots have deleted their keys, then removes them from the cluster. */
-export function removeFreeNodes(options: ScalingOptions): Promise<void> {
-  return runScaling(options, [], (context) => freeNodes(context));
 }
 
 function runScaling<Options extends ScalingOptions, Result>(
@@ -254,38 +188,5 @@ function runScaling<Options extends ScalingOptions, Result>(
         waitWhilePaused,
       });
     },
-  );
-}
-
-/** Checks whether pending migrations already lead to a cluster of this size. */
-async function isAlreadyPlanned(
-  broker: BrokerClient,
-  name: ClusterName,
-  nodes: number,
-): Promise<boolean> {
-  const [{ migrations }, cluster] = await Promise.all([
-    broker.migrations(name),
-    broker.cluster(name),
-  ]);
-  const tasks = migrations.map(({ task }) => task);
-  return tasks.length > 0 && countNodesAfterMigrations(cluster?.nodes ?? [], tasks) === nodes;
-}
-
-/** Masters that run out of memory during a scale-in would reject client writes. */
-async function checkMemory(broker: BrokerClient, name: ClusterName, nodes: number): Promise<void> {
-  const { nodeNumberWithSlots } = await broker.clusterInfo(name);
-  if (nodes >= nodeNumberWithSlots) return;
-  const memory = await broker.clusterMemory(name).catch((error: unknown) => {
-    // Brokers of undermoon 0.6 do not have this route.
-    if (error instanceof BrokerClientError) return null;
-    throw error;
-  });
-  if (memory === null || memory.maxBytes === null) return;
-  const capacity = (memory.maxBytes * nodes) / nodeNumberWithSlots;
-  if (fitsInMemory(memory, capacity)) return;
-  const [used, left] = [memory.usedBytes, capacity].map((bytes) => Math.ceil(bytes / 1024 / 1024));
-  throw new AdminError(
-    'INSUFFICIENT_MEMORY',
-    `cannot scale in cluster ${name}: not enough memory. The data uses ${used} MB; the remaining masters have ${left} MB, of which 10% must stay free. Increase maxmemory`,
   );
 }

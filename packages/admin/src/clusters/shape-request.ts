@@ -9,21 +9,18 @@ export interface ShapeOptions {
   readonly shards?: number | undefined;
   /** Replicas per shard, from 0 to 2. */
   readonly replicas?: number | undefined;
-  /** Only for a cluster of chunks, as in undermoon 0.6, and without the other two: the number of Redis servers, a multiple of 4. */
-  readonly nodes?: number | undefined;
 }
 
-/** @throws AdminError INVALID_ARGUMENT */
-export function checkShapeOptions({ shards, replicas, nodes }: ShapeOptions): void {
+/**
+ * Checks that the given counts are in range.
+ * @throws AdminError INVALID_ARGUMENT
+ */
+export function checkShapeOptions({ shards, replicas }: ShapeOptions): void {
   if (shards !== undefined) checkPositiveInteger('shards', shards);
-  if (nodes !== undefined) checkPositiveInteger('nodes', nodes);
   const isValid =
     replicas === undefined ||
     (Number.isInteger(replicas) && replicas >= 0 && replicas <= REPLICAS_MAX);
   if (!isValid) throw invalidArgument('replicas', `an integer from 0 to ${REPLICAS_MAX}`, replicas);
-  if (nodes !== undefined && (shards ?? replicas) !== undefined) {
-    throw new AdminError('INVALID_ARGUMENT', 'nodes: cannot be combined with shards or replicas');
-  }
 }
 
 /** Converts the broker's rejection of a shape to an `AdminError` that says what to do. */

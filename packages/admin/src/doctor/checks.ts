@@ -337,7 +337,7 @@ function checkPlacement(evidence: Evidence): Outcome {
     ]),
     ...reportPerCluster('MASTERS_UNBALANCED', 'info', displaced, (names, { cluster }) => [
       `master ${names} took over from the preferred server of its shard, so the load may be uneven`,
-      `Run "undermoon cluster balance ${cluster}"`,
+      `Run "undermoon cluster rebalance ${cluster} --by masters"`,
     ]),
   ];
   const members = shards.flatMap(listServers);

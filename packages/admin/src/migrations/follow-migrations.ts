@@ -30,23 +30,17 @@ export interface MigrationList {
   readonly migrations: readonly MigrationStatus[];
 }
 
-/** Progress of `scaleCluster`, `rebalanceCluster` and `removeFreeNodes`. */
+/** Progress of `scaleCluster` and `rebalanceCluster`. */
 export type ScalingEvent =
-  /** The broker has planned the migrations. `surplusNodes` will own no slots afterwards. */
-  | { readonly type: 'planned'; readonly migrationCount: number; readonly surplusNodes: number }
+  /** The broker has planned the migrations of a rebalance. */
+  | { readonly type: 'planned'; readonly migrationCount: number }
   /** The state of a change of shape, at first and whenever it changes. */
   | { readonly type: 'shape'; readonly status: ShapeStatus }
-  /** The operation starts waiting for migrations, or for nodes without slots to become empty. */
-  | { readonly type: 'waiting'; readonly phase: 'migration' | 'cleanup' }
   /** All unfinished migrations, twice a second. The last such event has none. */
   | { readonly type: 'progress'; readonly migrations: readonly MigrationStatus[] }
   | { readonly type: 'migrated' | 'cancelled'; readonly migration: MigrationStatus }
   /** The broker is retried for a minute. Migrations continue without it. */
-  | { readonly type: 'broker-unreachable' }
-  /** Keys left on nodes without slots, every five seconds; `null` if a server did not reply. */
-  | { readonly type: 'emptying'; readonly keys: number | null }
-  /** The nodes without slots have left the cluster, which now has `nodes`. */
-  | { readonly type: 'nodes-removed'; readonly nodes: number; readonly keysLeft: number | null };
+  | { readonly type: 'broker-unreachable' };
 
 /** A `Context` for operations that report `ScalingEvent`s. */
 export interface ScalingContext extends Context {
@@ -88,7 +82,6 @@ export async function followMigrations(context: ScalingContext): Promise<number>
   let previous: readonly MigrationStatus[] = [];
   let cancelledSlots = 0;
   let finishedCount = 0;
-  emit({ type: 'waiting', phase: 'migration' });
   try {
     for (;;) {
       const { isPaused, migrations: tasks } = await query(() => broker.migrations(cluster));

@@ -138,7 +138,7 @@ export function removeProxy(options: ProxyOptions): Promise<StoredProxy | null> 
       if (!(error instanceof BrokerClientError && error.code === 'IN_USE')) throw error;
       throw new AdminError(
         'REFUSED',
-        `proxy ${address} is in use by cluster ${proxy?.cluster}. Release it with "undermoon cluster scale", "remove-free" or "delete", ` +
+        `proxy ${address} is in use by cluster ${proxy?.cluster}. Release it with "undermoon cluster scale" or "delete", ` +
           `or replace it with a spare using "undermoon proxy failover ${address}"`,
         { cause: error },
       );

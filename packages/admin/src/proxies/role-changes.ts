@@ -1,5 +1,7 @@
+import { isDeepStrictEqual } from 'node:util';
+
 import { BrokerClientError, type BrokerClient } from '@undermoon/broker-api/client';
-import type { NodeAddress } from '@undermoon/cluster-meta';
+import type { NodeAddress, NodeMeta } from '@undermoon/cluster-meta';
 
 import { sleep, throwIfAborted } from '../abort.ts';
 import {
@@ -44,11 +46,14 @@ export interface FailoverResult {
 /** The result of `recoverMetadata`. */
 export interface RecoveryResult {
   readonly epoch: number;
+  /** Whether any cluster's members, roles, slots or settings have changed. */
+  readonly isChanged: boolean;
   /** Proxies that did not reply. */
   readonly unreachable: readonly string[];
 }
 
-const RETRY_INTERVAL_MS = 500;
+/** The pause between two attempts to drain a proxy. */
+export const RETRY_INTERVAL_MS = 500;
 /** The broker keeps the old masters until their successors have reported, which takes about one lease. */
 const TAKEOVER_WAIT_MS = 10_000;
 const TAKEOVER_POLL_MS = 100;
@@ -82,14 +87,26 @@ export function drainProxy(options: DrainOptions): Promise<void> {
           (await isMovingMasters(broker, address).catch(() => hasMoved));
         if (isMoving && !hasMoved) options.onMove?.();
         hasMoved ||= isMoving;
-        // A status below 409 means that the request itself is wrong.
-        const isRetryable =
-          (error.status === null || error.status >= 409) &&
+        const mayRecover =
+          isRetryable(error) &&
           !(error.code === 'NO_AVAILABLE_RESOURCE' && (await hasNoReplicas(broker, address)));
-        if (!isMoving && (!isRetryable || performance.now() >= deadline)) rethrowRejection(error);
+        if (!isMoving && (!mayRecover || performance.now() >= deadline)) rethrowRejection(error);
       }
     }
   });
+}
+
+/** Checks whether a failed request may succeed later. A status below 409 means that the request itself is wrong. */
+export function isRetryable({ status }: BrokerClientError): boolean {
+  return status === null || status >= 409;
+}
+
+/** Throws if the target of a failover is a replica. The broker would accept it as a repeated request, and do nothing. */
+export function rejectReplica(server: NodeMeta | undefined): void {
+  if (server?.role !== 'replica') return;
+  const [peer] = server.peers;
+  const hint = peer ? `. Its master is ${peer.nodeAddress} on proxy ${peer.proxyAddress}` : '';
+  throw new AdminError('REFUSED', `cannot fail over ${server.address}: it is a replica${hint}`);
 }
 
 /** Checks whether a proxy's cluster is known to have no replicas, so that there is none to wait for. */
@@ -129,15 +146,7 @@ export function failOverProxy(options: FailoverOptions): Promise<FailoverResult>
     const isForced = options.force === true;
     if (options.node !== undefined) {
       const node = toAddress(options.node);
-      // The broker accepts a replica without doing anything, because coordinators repeat their requests.
-      const server = (await broker.proxy(address))?.nodes.find((each) => each.address === node);
-      if (server?.role === 'replica') {
-        const [peer] = server.peers;
-        const hint = peer
-          ? `. Its master is ${peer.nodeAddress} on proxy ${peer.proxyAddress}`
-          : '';
-        throw new AdminError('REFUSED', `cannot fail over ${node}: it is a replica${hint}`);
-      }
+      rejectReplica((await broker.proxy(address))?.nodes.find((each) => each.address === node));
       await broker.failover(address, { isForced, node }).catch(rethrowRejection);
       return { isOutOfService: false, replacement: null };
     }
@@ -183,11 +192,21 @@ export function balanceMasters(options: ClusterOptions & ForceOption): Promise<v
  */
 export function recoverMetadata(options: AdminOptions & ForceOption): Promise<RecoveryResult> {
   return runOperation(options, ['force'], async ({ broker }) => {
+    const before = await fetchLayout(broker);
     const { failedAddresses } = await broker
       .recoverEpochs({ isForced: options.force === true })
       .catch(rethrowRejection);
-    return { epoch: await broker.epoch(), unreachable: failedAddresses };
+    const isChanged = !isDeepStrictEqual(before, await fetchLayout(broker));
+    return { epoch: await broker.epoch(), isChanged, unreachable: failedAddresses };
   });
+}
+
+/** Fetches the members, roles, slots and settings of all clusters, without the epochs, which every recovery raises. */
+async function fetchLayout(broker: BrokerClient): Promise<unknown> {
+  return [...(await broker.topology()).clusters.values()].map(({ config, shards }) => ({
+    config,
+    shards: shards.map(({ servers, master, slots }) => ({ servers, master, slots })),
+  }));
 }
 
 /** Keeps the broker's own explanation, since these codes mean something else when scaling. */

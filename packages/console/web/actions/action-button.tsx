@@ -68,11 +68,8 @@ export function ClusterActions(props: {
   children?: ComponentChildren;
 }) {
   const { cluster, look = '', children } = props;
-  const { name, layout, nodeCount, shardCount, plannedShardCount, replicas } = cluster;
-  const size =
-    layout === 'chunks'
-      ? { nodes: nodeCount + 4 }
-      : { shards: plannedShardCount ?? shardCount, replicas };
+  const { name, shardCount, plannedShardCount, replicas } = cluster;
+  const size = { shards: plannedShardCount ?? shardCount, replicas };
   return (
     <span class="actions">
       <ActionButton look={look} action={{ kind: 'scale', cluster: name, ...size }} />

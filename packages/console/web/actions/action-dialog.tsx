@@ -66,10 +66,7 @@ function Dialog({ initial }: { initial: Draft }) {
   const { action, typed, error, isBusy, isBlocked, ...steps } = useActionSteps(initial, close);
   const preview = steps.preview.value;
   const hasFields =
-    'nodes' in initial ||
-    'shards' in initial ||
-    'by' in initial ||
-    ('value' in initial && initial.value !== null);
+    'shards' in initial || 'by' in initial || ('value' in initial && initial.value !== null);
   useLayoutEffect(() => {
     dialog.current?.showModal();
     if (!hasFields) void steps.advance();
@@ -170,27 +167,25 @@ function Fields({ action, onChange }: { action: Draft; onChange: (action: Draft)
 }
 
 function SizeFields({ size, onChange }: { size: Size; onChange: (size: Size) => void }) {
-  if ('nodes' in size) {
-    return (
-      <NumberField
-        label="Nodes"
-        hint="The number of Redis servers. Every 4 form 2 shards and need 2 proxies."
-        step={4}
-        value={size.nodes}
-        onInput={(nodes) => onChange({ nodes })}
-      />
-    );
-  }
   const { shards, replicas } = size;
   return (
     <>
-      <NumberField
-        label="Shards"
-        hint="Each shard has one master, and an equal share of the slots."
-        step={1}
-        value={shards}
-        onInput={(value) => onChange({ shards: value, replicas })}
-      />
+      <label class="field">
+        Shards
+        <input
+          type="number"
+          required
+          min={1}
+          aria-describedby="size-hint"
+          value={shards || ''}
+          onInput={({ currentTarget }) =>
+            onChange({ shards: Number(currentTarget.value), replicas })
+          }
+        />
+      </label>
+      <p id="size-hint" class="muted">
+        Each shard has one master, and an equal share of the slots.
+      </p>
       <div class="field">
         Replicas per shard
         <Segmented
@@ -204,35 +199,6 @@ function SizeFields({ size, onChange }: { size: Size; onChange: (size: Size) => 
           {pluralize(replicas + 1, 'host')}.
         </p>
       </div>
-    </>
-  );
-}
-
-function NumberField(props: {
-  label: string;
-  hint: string;
-  step: number;
-  value: number;
-  onInput: (value: number) => void;
-}) {
-  const { label, hint, step, value, onInput } = props;
-  return (
-    <>
-      <label class="field">
-        {label}
-        <input
-          type="number"
-          required
-          min={step}
-          step={step}
-          aria-describedby="size-hint"
-          value={value || ''}
-          onInput={({ currentTarget }) => onInput(Number(currentTarget.value))}
-        />
-      </label>
-      <p id="size-hint" class="muted">
-        {hint}
-      </p>
     </>
   );
 }

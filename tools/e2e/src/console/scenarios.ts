@@ -107,7 +107,7 @@ async function changeSettings({ cluster, view }: Testbed): Promise<void> {
 
   await view.openAction('Reset durability');
   await dialog.getByText('that no replica has').waitFor();
-  await view.confirm('Reset');
+  await view.confirm('Reset', cluster.name);
   await view.waitForSuccess('Reset durability');
   assert.equal((await fetchConfig())?.durability, 'async');
 }

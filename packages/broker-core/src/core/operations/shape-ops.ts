@@ -122,7 +122,10 @@ function convert(
 ): StoreStep {
   const { name, layout, ...shape } = command;
   if (layout === undefined) {
-    const message = `cluster ${name} consists of chunks; convert it first with "undermoon cluster convert ${name}"`;
+    const fix = state.enableOrderedProxy
+      ? `change chunkNumber of its Undermoon resource, or without the operator, POST to /api/v3/clusters/migrations/auto/${name}/<nodes>`
+      : `convert it first with "undermoon cluster convert ${name}", which moves no data`;
+    const message = `cluster ${name} consists of chunks; ${fix}`;
     return rejected(state, 'LAYOUT_MISMATCH', message);
   }
   if (state.enableOrderedProxy) {

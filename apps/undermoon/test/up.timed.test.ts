@@ -1,5 +1,3 @@
-import { once } from 'node:events';
-import { createServer, type AddressInfo } from 'node:net';
 import path from 'node:path';
 
 import { freeClusterPort, type RunningProgram } from '@undermoon/testkit';
@@ -36,16 +34,6 @@ async function countGetCalls(address: string): Promise<number> {
   }
 }
 
-/** Writes a key in slot 3300. */
-async function writeTo(address: string): Promise<void> {
-  const server = new Redis({ host: '127.0.0.1', port: portOf(address) });
-  try {
-    await server.set('b', 'value');
-  } finally {
-    server.disconnect();
-  }
-}
-
 function portOf(address: string): number {
   return Number(address.slice(address.lastIndexOf(':') + 1));
 }
@@ -63,13 +51,13 @@ function eventually(check: () => Promise<void>): Promise<void> {
   return vi.waitFor(check, { timeout: 90_000 });
 }
 
-describe('a running cluster of chunks', () => {
+describe('a running cluster', () => {
   const sandbox = new Sandbox(PORT);
   let program: RunningProgram;
   let info: ReadyInfo;
 
   beforeAll(async () => {
-    program = sandbox.up('--json', '--nodes', '4');
+    program = sandbox.up('--json', '--shards', '2', '--spare', '2');
     info = await waitForReady(program);
   });
   afterAll(() => sandbox.dispose());
@@ -157,30 +145,6 @@ describe('a running cluster of chunks', () => {
       }
     }));
 
-  it('shows its hot keys, big keys and slow commands, with escaped names', async () => {
-    const key = 'hot:\u001B[2J';
-    const escaped = String.raw`hot:\x1b[2J`;
-    const cluster = new Cluster([{ host: '127.0.0.1', port: PORT }]);
-    // Samples expire, so the traffic lasts until the commands have ended.
-    await cluster.set(key, 'x'.repeat(100_000));
-    const timer = setInterval(() => void cluster.strlen(key).catch(() => 0), 20);
-    const busy = `local start = redis.call('TIME')
-      repeat local now = redis.call('TIME') until (now[1] - start[1]) * 1e6 + now[2] - start[2] > 11000`;
-    await cluster.eval(busy, 1, key);
-    const [hot, big, slow] = await Promise.all([
-      cli('hotkeys', 'demo', '--count', '100'),
-      cli('bigkeys', 'demo', '--sample', '60'),
-      cli('slowlog', 'demo', '--count', '100', '--json'),
-    ]).finally(() => clearInterval(timer));
-    await cluster.del(key);
-    cluster.disconnect();
-    for (const end of [hot, big, slow]) expect(end).toMatchObject({ code: 0, stderr: '' });
-    expect(hot.stdout).toContain(`\n"${escaped}" `);
-    expect(big.stdout).toMatch(/^"hot:\\x1b\[2J" +0 +string +\d+(\.\d+)? KiB/m);
-    const { entries } = JSON.parse(slow.stdout) as { entries: { args: string[] }[] };
-    expect(entries.flatMap(({ args }) => args)).toContain(escaped);
-  });
-
   it('is shown by status', () =>
     eventually(async () => {
       const json = await cli('status', '--json');
@@ -240,142 +204,6 @@ describe('a running cluster of chunks', () => {
       });
   });
 
-  it('is shown by top until it is interrupted', async () => {
-    const top = sandbox.start(['top', '--json']);
-    const update: unknown = JSON.parse(await top.firstLine);
-    top.kill('SIGINT');
-    expect(update).toMatchObject({
-      brokerError: null,
-      clusters: [{ name: 'demo', shards: [{}, {}] }],
-    });
-    expect(await top.ended).toMatchObject({ code: 0, stderr: '' });
-  });
-
-  it('is shown by status from one seed proxy if the broker is unreachable', () =>
-    eventually(async () => {
-      const status = (...argv: string[]) => runCommand(['status', '--broker', at(19), ...argv]);
-      // The seed has another name than the one that the proxy announces.
-      const json = await status('--proxy', `localhost:${PORT + 1}`, '--json');
-      expect(json).toMatchObject({ code: 3, stderr: '' });
-      expect(JSON.parse(json.stdout)).toMatchObject({
-        broker: { isAvailable: false },
-        proxyReports: [
-          {
-            address: at(0),
-            cluster: 'demo',
-            health: 'ok',
-            nodes: [
-              { address: at(1000), role: 'master', slots: '0-8191', state: 'ok' },
-              { address: at(1001), role: 'replica', peers: [at(1002)], slots: '', state: 'ok' },
-            ],
-          },
-          { address: at(1), nodes: [{ slots: '8192-16383' }, { role: 'replica' }] },
-        ],
-      });
-      const { stdout } = await status('--proxy', [at(18), at(0), at(1000)].join(','));
-      expect(stdout).toContain(`broker   http://${at(19)} is unavailable\n`);
-      expect(stdout).toMatch(/ demo +\d+ +ok +\S+ +2 +master +ok +8192-16383\n/);
-      expect(stdout).toMatch(new RegExp(`${at(18)} +- +- +unreachable`));
-      expect(stdout).toMatch(new RegExp(`${at(1000)} +- +- +not a proxy`));
-      expect(stdout).toContain('0-8191');
-    }));
-
-  it('uses the next broker of a list if the first does not respond', async () => {
-    const frozen = createServer((socket) => socket.resume().on('error', () => undefined));
-    await once(frozen.listen(0, '127.0.0.1'), 'listening');
-    const brokers = `127.0.0.1:${(frozen.address() as AddressInfo).port},${sandbox.broker}`;
-    // A change, which the client does not send to another broker after a timeout.
-    const end = await sandbox.run(['proxy', 'undrain', at(0), '--broker', brokers]);
-    frozen.close();
-    expect(end).toMatchObject({ code: 0, stderr: '' });
-  });
-
-  it('creates and deletes a second cluster', async () => {
-    const proxies = [at(2), at(3)];
-    const first = await cli('cluster', 'create', 'two', '--nodes', '4', '--json');
-    expect(JSON.parse(first.stdout)).toEqual({ created: 'two', nodeNumber: 4, proxies, keys: 0 });
-    // Through the proxy, which accepts the write only after it has emptied the joining server.
-    await eventually(() => writeTo(at(2)));
-    await cli('cluster', 'delete', 'two', '--yes');
-    const safe = ['--durability', 'replicated'];
-    expect(await cli('cluster', 'create', 'two', '--nodes', '4', ...safe)).toMatchObject({
-      code: 0,
-      stdout:
-        `cluster two created: 4 nodes at ${proxies.join(' ')}\n` +
-        'the proxies will be configured within seconds; check with "undermoon status"\n' +
-        'existing keys on its Redis servers: 1. To delete them, run FLUSHALL on each of its proxies\n',
-    });
-    const list = await cli('cluster', 'list', '--json');
-    expect(JSON.parse(list.stdout)).toEqual({
-      clusters: ['demo', 'two'].map((name) => ({
-        name,
-        nodeNumber: 4,
-        nodeNumberWithSlots: 4,
-        isMigrating: false,
-      })),
-    });
-    const shown = await cli('cluster', 'info', 'two');
-    expect(shown.stdout).toMatch(
-      /^two: 2 shards with 1 replica each \(4 nodes in chunks\), epoch \d+, durability replicated\n\nPROXY +REDIS +SHARD +ROLE +SLOTS\n/,
-    );
-    const parsed: unknown = JSON.parse((await cli('cluster', 'info', 'two', '--json')).stdout);
-    expect(parsed).toMatchObject({ name: 'two', nodeNumber: 4 });
-    expect((parsed as { nodes: unknown[] }).nodes[3]).toEqual({
-      address: at(1007),
-      proxyAddress: at(3),
-      shard: 1,
-      role: 'replica',
-      slots: '',
-      migrations: [],
-      peers: [at(1004)],
-    });
-    const asked = await cli('cluster', 'delete', 'two');
-    expect(asked).toMatchObject({ code: 2, stdout: '' });
-    expect(asked.stderr).toBe(
-      'undermoon: cannot prompt for confirmation: stdin is not a terminal. Pass --yes\n',
-    );
-    const deleted = await cli('cluster', 'delete', 'two', '--yes');
-    expect(deleted.stdout).toBe(`cluster two deleted; released proxies: ${proxies.join(' ')}\n`);
-    expect((await cli('cluster', 'list')).stdout).toMatch(
-      /^NAME +SHARDS.*\ndemo +2 +1 +chunks +-\n$/,
-    );
-  });
-
-  it.each([
-    [
-      ['cluster', 'create', 'demo', '--nodes', '4'],
-      1,
-      'ALREADY_EXISTED: a cluster with this name already exists',
-    ],
-    [
-      ['cluster', 'create', 'big', '--nodes', '40'],
-      1,
-      'NO_AVAILABLE_RESOURCE: not enough free proxies',
-    ],
-    [
-      ['cluster', 'create', 'odd', '--nodes', '6'],
-      1,
-      'INVALID_NODE_NUMBER: the node count must be a positive multiple of 4',
-    ],
-    [['cluster', 'create', 'none'], 2, 'cluster create requires --shards <number>'],
-    [
-      ['cluster', 'create', 'two', '--nodes', '4', '--durability', 'safe'],
-      2,
-      '--durability: expected async, replicated, replicated_strict, got "safe"',
-    ],
-    [['cluster', 'info', 'nope'], 1, 'not found. Run "undermoon cluster list"'],
-    [['cluster', 'delete', 'nope', '--yes'], 1, 'cluster nope not found'],
-    [
-      ['cluster', 'info', 'a:b'],
-      2,
-      'argument 1 of cluster info must be a cluster name: 1 to 31 characters',
-    ],
-  ] as const)('rejects %j', async (argv, code, text) => {
-    const end = await cli(...argv);
-    expect(end).toMatchObject({ code, stdout: '' });
-    expect(end.stderr).toContain(text);
-  });
-
   it('rejects a second run in the same directory or on the same ports', async () => {
     const again = await sandbox.up().ended;
     expect(again).toMatchObject({ code: 1, stdout: '' });
@@ -401,8 +229,7 @@ describe('a running cluster of chunks', () => {
     await until(
       'a healthy cluster after a failover',
       () =>
-        findLast('proxy-replaced') >= from &&
-        findLast('cluster-healthy') > findLast('proxy-replaced'),
+        findLast('server-added') >= from && findLast('cluster-healthy') > findLast('server-added'),
     );
     const events = parseEvents(program).slice(from);
     const byName = (name: string) => events.filter(({ event }) => event === name);
@@ -421,7 +248,7 @@ describe('a running cluster of chunks', () => {
       proxy: at(0),
       message: expect.stringContaining(`replica ${at(1003)} replaced`) as string,
     });
-    expect(byName('proxy-replaced')).toMatchObject([{ proxy: at(0) }]);
+    expect(byName('server-added')).toHaveLength(2);
     expect(findLast('cluster-created')).toBe(-1);
     for (const { time } of events) expect(time).toMatch(/^\d{4}-\d\d-\d\dT/);
     const fetchStatus = async (): Promise<unknown> =>

@@ -1,0 +1,146 @@
+// The plans for creating, scaling, configuring and deleting a cluster.
+import { formatShape, type BrokerClient } from '@undermoon/broker-api/client';
+import { quoteForShell } from '@undermoon/runtime';
+
+import { createCluster, previewCreation } from '../clusters/create-cluster.ts';
+import { fetchCluster } from '../clusters/fetch-cluster.ts';
+import { requireShape } from '../clusters/follow-shape.ts';
+import { previewScaling, scaleCluster } from '../clusters/scale-cluster.ts';
+import { changeSettings, planSettings } from '../clusters/settings.ts';
+import { runOperation } from '../context.ts';
+import { orElse } from '../status/metadata.ts';
+import type { Action, ActionPlan } from './action.ts';
+import { describeChange, formatCommand } from './describe-change.ts';
+
+export async function planCreate(
+  broker: BrokerClient,
+  { kind: _, ...options }: Action<'create'>,
+): Promise<ActionPlan> {
+  const { cluster, ...flags } = options;
+  const { nodes, shards, replicas = 1 } = flags;
+  // A broker of undermoon 0.6 can create chunks, but cannot preview that.
+  const plan = await orElse(null, previewCreation({ broker, ...options }));
+  const size = shards === undefined ? { nodeNumber: nodes } : { shards, replicas };
+  const shape = size.shards === undefined ? `${nodes} Redis servers` : formatShape(size);
+  const count = plan?.addedProxies.length ?? 'free';
+  return {
+    cluster,
+    summary: `Create cluster ${cluster} with ${shape} on ${count} ${count === 1 ? 'proxy' : 'proxies'}.`,
+    command: formatCommand(`cluster create ${cluster}`, flags),
+    ...(plan && (await describeChange(broker, plan))),
+    run: async (admin) => {
+      const { proxies, existingKeys: keys } = await createCluster({ ...admin, ...options });
+      const warning = `Existing keys on its Redis servers: ${keys}. To delete them, run FLUSHALL on each of its proxies.`;
+      return {
+        message: `Cluster ${cluster} was created. Clients can connect to ${proxies[0]} within seconds.`,
+        warnings: keys ? [warning] : [],
+        details: { created: cluster, ...size, proxies, keys },
+      };
+    },
+  };
+}
+
+export async function planScale(
+  broker: BrokerClient,
+  { kind: _, ...options }: Action<'scale'>,
+): Promise<ActionPlan> {
+  const { cluster, force, detach } = options;
+  const isRequest = (options.shards ?? options.replicas) !== undefined;
+  const plan = isRequest ? await previewScaling({ broker, ...options }) : null;
+  const { phase, desiredShards, desiredReplicas } = requireShape(await broker.clusterInfo(cluster));
+  const { shards = desiredShards, replicas = desiredReplicas } = options;
+  const shape = formatShape({ shards, replicas });
+  const command = formatCommand(`cluster scale ${cluster}`, { shards, replicas, force });
+  const run: ActionPlan['run'] = async (admin, progress) => {
+    await scaleCluster({ ...admin, ...progress, ...options });
+    const message = detach
+      ? `Cluster ${cluster} is changing to ${shape}. To follow it, run "undermoon cluster scale ${cluster}".`
+      : `Cluster ${cluster} has ${shape}.`;
+    return { message, details: { scaled: cluster, shards, replicas } };
+  };
+  if (plan === null)
+    return { cluster, command, run, summary: `Wait until cluster ${cluster} has ${shape}.` };
+  const common = { cluster, command, run, ...(await describeChange(broker, plan)) };
+  // Having no steps is not enough: such a request can still end a change in progress, or accept a missing replica.
+  if (common.steps.length === 0 && phase === 'complete' && replicas === desiredReplicas)
+    return { ...common, summary: `Cluster ${cluster} already has ${shape}.`, isEmpty: true };
+  const dataLoss =
+    replicas === 0
+      ? 'Each shard keeps a single copy, so a host that fails takes its slots down, and can lose their keys.'
+      : 'Each shard keeps only two copies, so two hosts that fail together can lose its keys.';
+  return {
+    ...common,
+    summary: `Scale cluster ${cluster} to ${shape}${plan.slotCount === 0 ? '' : `, and migrate ${plan.slotCount} slots`}.`,
+    risk: replicas < desiredReplicas ? { dataLoss, confirmText: cluster } : undefined,
+  };
+}
+
+export async function planConfigure(
+  broker: BrokerClient,
+  { cluster, settings }: Action<'configure'>,
+): Promise<ActionPlan> {
+  const plan = planSettings((await fetchCluster(broker, cluster)).config, settings);
+  const changes = plan.changes.map(
+    ({ name, from, to }, i) =>
+      `${name}${i === 0 ? ` of cluster ${cluster}` : ''} from ${from ?? 'unset'} to ${to ?? 'unset'}`,
+  );
+  const isEmpty = changes.length === 0;
+  const commands = Object.entries(settings).map(([name, value]) => {
+    const args = value === null ? ['unset', cluster, name] : ['set', cluster, name, value];
+    return `undermoon cluster config ${args.map(quoteForShell).join(' ')}`;
+  });
+  const dataLoss = plan.risks.join(' ');
+  return {
+    cluster,
+    isEmpty,
+    summary: isEmpty
+      ? `Cluster ${cluster} already has these settings.`
+      : `Change ${changes.join(', and ')}.`,
+    command: commands.join(' && '),
+    warnings: plan.notes,
+    risk: dataLoss === '' ? undefined : { dataLoss, confirmText: cluster },
+    details: plan,
+    run: async (admin) => {
+      const result = await changeSettings({ ...admin, cluster, settings });
+      const { pending, warnings, unchecked } = result;
+      return {
+        message: `The settings of cluster ${cluster} are stored.`,
+        warnings: [
+          ...warnings.map(({ message, fix }) => `${message}. ${fix}.`),
+          ...unchecked.map(
+            (name) =>
+              `${name} is stored, but no server could check its value. Run "undermoon status" once the servers are up.`,
+          ),
+          ...pending.map(
+            (proxy) =>
+              `Proxy ${proxy} has not confirmed the change. It applies it once a coordinator reaches it.`,
+          ),
+        ],
+        isPartial:
+          unchecked.length > 0 || warnings.some(({ code }) => code === 'REDIS_SETTING_REJECTED'),
+        details: { cluster, settings, ...plan, ...result },
+      };
+    },
+  };
+}
+
+export async function planDelete(
+  broker: BrokerClient,
+  { cluster }: Action<'delete'>,
+): Promise<ActionPlan> {
+  const { nodes } = await fetchCluster(broker, cluster);
+  const proxies = [...new Set(nodes.map(({ proxyAddress }) => proxyAddress))];
+  const dataLoss =
+    'Clients lose access to all keys. The keys remain on the Redis servers, but can be overwritten as soon as these are used again.';
+  return {
+    cluster,
+    summary: `Delete cluster ${cluster} and release its ${proxies.length} proxies.`,
+    command: `undermoon cluster delete ${cluster}`,
+    steps: proxies.map((proxy) => `Release proxy ${proxy}`),
+    risk: { dataLoss, confirmText: cluster },
+    run: async (admin) => {
+      await runOperation(admin, [], (context) => context.broker.deleteCluster(cluster));
+      return { message: `Cluster ${cluster} was deleted.`, details: { deleted: cluster, proxies } };
+    },
+  };
+}

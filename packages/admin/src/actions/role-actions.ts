@@ -1,0 +1,210 @@
+// The plans for moving the master role: drains, failovers, and the return to the preferred servers.
+import { BrokerClientError, type BrokerClient } from '@undermoon/broker-api/client';
+import {
+  getLaggingLossSeconds,
+  getSyncState,
+  isShardMaster,
+  type NodeMeta,
+} from '@undermoon/cluster-meta';
+
+import { sleep, throwIfAborted } from '../abort.ts';
+import { fetchCluster } from '../clusters/fetch-cluster.ts';
+import { AdminError } from '../errors.ts';
+import { warnOfLastSpare } from '../proxies/list-proxies.ts';
+import {
+  balanceMasters,
+  drainProxy,
+  failOverProxy,
+  isRetryable,
+  rejectReplica,
+  RETRY_INTERVAL_MS,
+  undrainProxy,
+  type FailoverResult,
+} from '../proxies/role-changes.ts';
+import { orElse } from '../status/metadata.ts';
+import type { Action, ActionPlan } from './action.ts';
+import { formatCommand } from './describe-change.ts';
+
+export async function planMasterBalance(
+  broker: BrokerClient,
+  { cluster }: Action<'rebalance'>,
+): Promise<ActionPlan> {
+  // The preferred server of a displaced master is its first peer.
+  const masters = (await fetchCluster(broker, cluster)).nodes
+    .filter(({ isDisplaced }) => isDisplaced)
+    .map((master) => ({ ...master, peers: master.peers.slice(0, 1) }));
+  const exception = 'except in shards with a drained or failed proxy';
+  return {
+    cluster,
+    summary: `Move the masters of cluster ${cluster} back to their preferred servers, ${exception}.`,
+    command: `undermoon cluster rebalance ${cluster} --by masters`,
+    steps: masters.map((master) => describePromotion(master, 'its preferred server')),
+    warnings: warnOfStaleReplicas(masters, 'It stays the master unless one catches up.'),
+    run: async (admin) => {
+      await balanceMasters({ ...admin, cluster });
+      const message = `The masters of cluster ${cluster} are balanced, ${exception}.`;
+      return { message, details: { balanced: cluster } };
+    },
+  };
+}
+
+export async function planDrain(
+  broker: BrokerClient,
+  { proxy: address, waitMs = 0, onMove }: Action<'drain'>,
+  signal: AbortSignal,
+): Promise<ActionPlan> {
+  // Planning and running share `waitMs`, because either can find the broker unavailable.
+  const deadline = performance.now() + waitMs;
+  const fetchWithRetries = (): ReturnType<typeof fetchProxy> =>
+    fetchProxy(broker, address).catch(async (error: unknown) => {
+      const mayRecover = error instanceof BrokerClientError && isRetryable(error);
+      if (!mayRecover || performance.now() >= deadline) throw error;
+      await sleep(RETRY_INTERVAL_MS, signal);
+      throwIfAborted(signal);
+      return fetchWithRetries();
+    });
+  const { cluster, nodes } = await fetchWithRetries();
+  const remainingMs = Math.max(0, deadline - performance.now());
+  const masters = nodes.filter(isShardMaster);
+  return {
+    cluster,
+    summary: `Move all masters off proxy ${address}, so that its host can be restarted.`,
+    command: `undermoon proxy drain ${address}`,
+    steps: [
+      ...masters.map((master) => describePromotion(master, 'a free server, after a full sync')),
+      'Give the proxy no masters until it is undrained',
+    ],
+    warnings: warnOfStaleReplicas(masters, 'The drain fails unless one catches up.'),
+    run: async (admin) => {
+      await drainProxy({ ...admin, address, waitMs: remainingMs, onMove });
+      const message = `Proxy ${address} is drained. To undo this, run "undermoon proxy undrain ${address}".`;
+      return { message, details: { drained: address } };
+    },
+  };
+}
+
+export async function planUndrain(
+  broker: BrokerClient,
+  { proxy: address }: Action<'undrain'>,
+): Promise<ActionPlan> {
+  return {
+    cluster: (await fetchProxy(broker, address)).cluster,
+    summary: `Allow proxy ${address} to have masters again.`,
+    command: `undermoon proxy undrain ${address}`,
+    steps: ['Coordinators move its masters back once its replicas are in sync'],
+    run: async (admin) => {
+      await undrainProxy({ ...admin, address });
+      const message = `Proxy ${address} may have masters again.`;
+      return { message, details: { undrained: address } };
+    },
+  };
+}
+
+export async function planFailover(
+  broker: BrokerClient,
+  action: Action<'failover'>,
+): Promise<ActionPlan> {
+  const { proxy: address, node, force } = action;
+  const { cluster, nodes } = await fetchProxy(broker, address);
+  const servers = nodes.filter((server) => node === undefined || server.address === node);
+  const masters = servers.filter(isShardMaster);
+  if (node !== undefined && masters.length === 0) {
+    rejectReplica(servers[0]);
+    throw new AdminError('REFUSED', `cannot fail over ${node}: it is not a master of ${address}`);
+  }
+  const dataLoss = cluster && (await describeFailoverLoss(broker, action, cluster, masters));
+  const steps = masters.map((master) => describePromotion(master, 'an empty free server'));
+  const consequence = force
+    ? 'One is promoted anyway.'
+    : 'The failover fails unless one catches up.';
+  const warnings = warnOfStaleReplicas(masters, consequence);
+  if (node === undefined) {
+    steps.push('Take the proxy out of service, and replace it if there is a spare');
+    warnings.push(...(await warnOfLastSpare({ broker, proxies: [address] })));
+  }
+  return {
+    cluster,
+    summary: `${force ? 'Force the failover of' : 'Fail over'} ${node ? `master ${node}` : `proxy ${address}`}.`,
+    command: formatCommand(`proxy failover ${address}`, { node, force }),
+    steps,
+    warnings,
+    risk: dataLoss === null ? undefined : { dataLoss, confirmText: node ?? address },
+    run: async (admin) => {
+      // Force skips the broker's safety checks, so it is used only if they block the failover.
+      const result = await failOverProxy({ ...admin, address, node }).catch((error: unknown) => {
+        if (!force || !(error instanceof AdminError) || error.code !== 'DATA_LOSS_RISK')
+          throw error;
+        return failOverProxy({ ...admin, address, node, force });
+      });
+      const details = { failedOver: node ?? address, ...result };
+      return { message: describeFailover(action, result), details };
+    },
+  };
+}
+
+function describeFailover({ proxy, node }: Action<'failover'>, result: FailoverResult): string {
+  if (node !== undefined) return `${node} is no longer a master.`;
+  if (!result.isOutOfService) return `Proxy ${proxy} has no masters. It was not replaced.`;
+  return result.replacement === null
+    ? `Proxy ${proxy} is out of service. "undermoon status" shows whether its servers were replaced.`
+    : `Proxy ${proxy} was replaced by ${result.replacement}.`;
+}
+
+/**
+ * Says what a failover can lose, or returns `null` if it keeps all acknowledged writes.
+ * @throws AdminError REFUSED if it would lose a whole shard, unless it is forced or the cluster is a cache
+ */
+async function describeFailoverLoss(
+  broker: BrokerClient,
+  { proxy, node, force }: Action<'failover'>,
+  cluster: string,
+  masters: readonly NodeMeta[],
+): Promise<string | null> {
+  const withoutReplicas = masters
+    .filter(({ peers, slots }) => peers.length === 0 && slots.length > 0)
+    .map(({ address }) => address)
+    .join(' and ');
+  if (force === true) {
+    const losses = ((await orElse(null, broker.failovers()))?.blocked ?? [])
+      .filter((blocked) => blocked.address === proxy && (node ?? blocked.node) === blocked.node)
+      .map(({ loss }) => loss);
+    // The broker knows the exact loss only if it has blocked this failover before.
+    const worstCase = withoutReplicas
+      ? `all data of ${withoutReplicas}`
+      : 'every write that only this proxy’s servers have, which can be all of their data';
+    return `A forced failover irreversibly loses ${losses.join(', and ') || worstCase}. Make sure that the old master is really down: if it is only partitioned, it keeps serving.`;
+  }
+  const { config } = await fetchCluster(broker, cluster);
+  if (withoutReplicas) {
+    if (config.recreateLostShards) return `A failover loses all data of ${withoutReplicas}.`;
+    const forced = formatCommand(`proxy failover ${proxy}`, { node, force: true });
+    const message = `cannot fail over ${withoutReplicas}: it has no replica. If its proxy is running, drain that instead. If its data is gone for good, run "${forced}"`;
+    throw new AdminError('REFUSED', message);
+  }
+  if (masters.length === 0 || config.durability !== 'async') return null;
+  return masters.some(({ sync }) => getSyncState(sync) === 'lagging')
+    ? `A replica is lagging, so a failover can lose up to ${getLaggingLossSeconds(config)} s of writes.`
+    : 'With the durability "async", a failover can lose the writes of the last few seconds. If the proxy is healthy, drain it instead, which loses nothing.';
+}
+
+/** Describes who succeeds a master: one of its replicas, or `substitute` if it has none. */
+function describePromotion({ address, peers }: NodeMeta, substitute: string): string {
+  if (peers.length === 0) return `Replace master ${address} with ${substitute}`;
+  return `Promote replica ${peers.map(({ nodeAddress }) => nodeAddress).join(' or ')} in place of master ${address}`;
+}
+
+function warnOfStaleReplicas(masters: readonly NodeMeta[], consequence: string): string[] {
+  return masters
+    .filter(({ peers, sync }) => peers.length > 0 && getSyncState(sync) === 'out-of-sync')
+    .map(({ address }) => `No replica of ${address} is in sync. ${consequence}`);
+}
+
+async function fetchProxy(
+  broker: BrokerClient,
+  address: string,
+): Promise<{ readonly cluster: string | null; readonly nodes: readonly NodeMeta[] }> {
+  const proxy = await broker.proxy(address);
+  if (proxy !== null) return { cluster: proxy.clusterName, nodes: proxy.nodes };
+  const message = `proxy ${address} not found. Run "undermoon proxy list" to see all proxies`;
+  throw new AdminError('PROXY_NOT_FOUND', message);
+}
