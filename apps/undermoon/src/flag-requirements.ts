@@ -3,7 +3,7 @@ import { checkRequirements, type Requirement } from '@undermoon/settings/cli';
 import { usage, type Invocation } from './command-line.ts';
 
 interface FlagRequirement extends Requirement<Invocation> {
-  /** Default: every command that has the flags. */
+  /** The commands that it applies to. Default: every command that has the flags. */
   readonly commands?: readonly string[];
 }
 
@@ -72,13 +72,16 @@ function excludeFlag(flag: string): Omit<FlagRequirement, 'names'> {
   return { isMet: (line) => !line.has(flag), otherwise: `with --${flag}` };
 }
 
-/** A source that is neither a URL nor an RDB file can be a directory of files. */
+/**
+ * Checks whether an import can read the same key twice. A source that is neither a URL nor an RDB file can be a
+ * directory of files.
+ */
 function mayMergeKeys(line: Invocation): boolean {
   const sources = line.args.slice(line.command.omitsCluster?.(line.args) === true ? 0 : 1);
   return line.has('db') || sources.length > 1 || !/:\/\/|\.rdb$/.test(sources.join());
 }
 
-/** `--backend-tls` and the scheme of a URL turn TLS on whatever the mode is. */
+/** Checks whether any connection may use TLS. `--backend-tls` and the scheme of a URL turn TLS on whatever the mode is. */
 function mayUseTls(line: Invocation): boolean {
   const { args, command, env } = line;
   if (line.text('tls-mode')?.toLowerCase() !== 'disabled') return true;

@@ -16,7 +16,7 @@ for (const topic of new Set(['', ...topics])) {
     const lines = forms.map((form) => form.trim());
     const request = parseCommandLine(lines[0]?.split(' ') ?? [], commands, {});
     if (request.kind !== 'help') throw new Error(`"${lines[0]}" does not ask for help`);
-    // cac can only print a page.
+    // Capture each page from the console, because cac can print a page but not return it.
     console.info = (text: string): void => void pages.push([lines, text]);
     printHelp('undermoon', '{version}', buildHelp(commands, request.topic, request.isFull));
   }

@@ -73,7 +73,8 @@ export function suggestCommands(
   const meanings = [...parts, next].map((word) => listMeanings(word, vocabulary));
   const matches = commands.filter((words) => words.some((word) => meanings[0]?.includes(word)));
   const own = matches.filter((words) => group.every((word) => words.includes(word)));
-  // Anything is about a cluster, but "backup delete" must not lead to "cluster delete".
+  // Suggest another group's commands only after "cluster", which users put before anything. "backup delete" must not
+  // lead to "cluster delete".
   const others = matches.filter((words) => words.length === 1 || group[0] === 'cluster');
   const candidates = own.length > 0 ? own : others;
   const scores = candidates.map((words) => {

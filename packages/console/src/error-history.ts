@@ -29,7 +29,7 @@ interface Entry {
   readonly type: string;
   readonly lastAt: number;
   readonly sample: string | null;
-  /** Like `shards`, each with the time at which it was last affected. */
+  /** The affected users, each with the time of its last error. `shards` has the same form. */
   readonly users: Pairs<string>;
   readonly shards: Pairs<number>;
   /** The number of errors in each step that had any, by its start. */

@@ -2,7 +2,7 @@ import type { HistoryRange, Series } from './api-types.ts';
 import { round } from './round.ts';
 import { TIERS, type Field, type Track } from './track.ts';
 
-/** Views can be 15 seconds apart. A much longer time without one is a gap. */
+/** The time without a sample that a chart shows as a gap. Regular samples can be 15 seconds apart. */
 const GAP_MS = 45_000;
 
 interface Point {
@@ -43,7 +43,8 @@ export class Ring {
     const index = (ring: Ring): Map<number, Point> =>
       new Map(ring.list().map((point) => [Math.floor(point.time / stepMs), point]));
     const [own, theirs] = [index(this), index(other)];
-    // Points from a broker whose clock is ahead would stop the chart until then.
+    // Ignore points after our latest one. Those of a broker whose clock is ahead would freeze the chart until that
+    // time.
     const latest = Math.floor((this.#times[this.head] ?? Infinity) / stepMs);
     const points = [...new Map([...own, ...theirs])]
       .filter(([step]) => step <= latest)

@@ -23,7 +23,7 @@ export interface ClusterSample {
 export class ShardMeter {
   #readings = new Map<string, Reading>();
 
-  /** `proxies` are those of the cluster. */
+  /** Turns a view of the cluster into samples. `proxies` are those of the cluster. */
   measure(cluster: MonitoredCluster, proxies: readonly ProxyStatus[]): ClusterSample {
     const previous = this.#readings;
     this.#readings = new Map();
@@ -33,7 +33,7 @@ export class ShardMeter {
     const shards = new Map<number, Sample>();
     for (const { id, master, replicas, traffic } of cluster.shards) {
       const rates = [master, ...replicas].map(({ address }) => this.#readings.get(address)?.rates);
-      // Without clients, the only lookups are undermoon's own.
+      // Ignore key lookups while there is no client traffic, because they are undermoon's own.
       const lookups = traffic?.opsPerSecond ? rates : [];
       shards.set(id, {
         ...toTrafficFields(traffic, master.replication === null),
@@ -63,7 +63,10 @@ export class ShardMeter {
   }
 }
 
-/** A server that is down reports nothing, but must still lower the minimum of its point. */
+/**
+ * Converts traffic to the fields of a sample. A server that is down reports nothing, but must still lower the minimum
+ * of its point.
+ */
 export function toTrafficFields(
   traffic: Traffic | null,
   isDown: boolean,
@@ -91,12 +94,12 @@ export function advance(
     misses: (usage.missesTotal - before.missesTotal) / seconds,
     evictions: (usage.evictedKeysTotal - before.evictedKeysTotal) / seconds,
   };
-  // CONFIG RESETSTAT, or a step of the clock.
+  // A negative value means that CONFIG RESETSTAT has reset the counters, or that the clock was set back.
   const isReset = Math.min(seconds, ...Object.values(rates)) < 0;
   return { usage, runId, rates: isReset ? null : rates };
 }
 
-/** Returns `null` if no value is known. */
+/** Adds up the known values, or returns `null` if there is none. */
 export function sumKnown(values: readonly (number | null | undefined)[]): number | null {
   let sum: number | null = null;
   for (const value of values) if (typeof value === 'number') sum = (sum ?? 0) + value;

@@ -12,7 +12,8 @@ export function buildTimeline(all: readonly TimelineEvent[], limit: number): Tim
   const owners = new Map(incidents.flatMap(({ id, events }) => events.map((event) => [event, id])));
   const newestFirst = all.toReversed();
   const getEntry = (event: TimelineEvent): number => owners.get(event) ?? event.id;
-  // Routine changes and harmless incidents must not push these out of the overview.
+  // Pin the incidents that matter most. Routine changes and harmless incidents must not push these out of the
+  // overview.
   const pinned = incidents
     .filter(({ severity, state }) => severity === 'critical' || state === 'mitigated')
     .toSorted((a, b) => PIN_RANKS[a.state] - PIN_RANKS[b.state])

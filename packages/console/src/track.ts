@@ -33,10 +33,13 @@ const SMALLEST = 0.001;
 const CODES_PER_E = 1770;
 
 export type Field = (typeof FIELDS)[number][0];
-/** `null` is unknown. */
+/** The value of each field at one time, or `null` if it is unknown. */
 export type Sample = Readonly<Record<Field, number | null>>;
 
-/** Takes 21 kB. Points are addressed by their position in a tier, whose times `ClusterHistory` keeps. */
+/**
+ * The chart data of a shard or a cluster, in 21 kB. Points are addressed by their position in a tier, whose times
+ * `ClusterHistory` keeps.
+ */
 export class Track {
   readonly #codes = new Uint16Array(POINT_COUNT * FIELDS.length);
   /** The sum and the number of the samples in the latest point of each tier, by field. */
@@ -124,7 +127,7 @@ function locate(range: HistoryRange, field: number): number {
   return field * POINT_COUNT + TIERS[range].offset;
 }
 
-/** Of two means, the first wins. */
+/** Merges two encoded values of one point. Means cannot be merged without their counts, so the first one wins. */
 function combine(kind: 'mean' | 'min' | 'max', first = UNKNOWN, second = UNKNOWN): number {
   if (kind === 'mean' || first === UNKNOWN || second === UNKNOWN) return first || second;
   return kind === 'min' ? Math.min(first, second) : Math.max(first, second);

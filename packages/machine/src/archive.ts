@@ -34,10 +34,10 @@ export function withArchive<T>(
   use: (command: string) => Promise<T>,
 ): Promise<T> {
   return runOnHost(options, ['archive'], async (host) => {
-    // The command of the archive checks everything else.
+    // Only check that this machine has joined a cluster. The archive's own command checks everything else.
     await openMachine(host, { checksAddress: false });
     await deleteAbandoned(host);
-    // /tmp may be in memory, or forbid running programs.
+    // Unpack next to the releases, because /tmp may be in memory, or forbid running programs.
     const temporary = `${PATHS.releases}/unpacked-${process.pid}`;
     host.report({ type: 'step', text: `check ${options.archive}` });
     try {

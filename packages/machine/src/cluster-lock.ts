@@ -6,7 +6,10 @@ import { ETCD_PREFIX, type Machine } from './machine.ts';
 const TTL_SECONDS = 30;
 const RENEWAL_MS = 5000;
 
-/** A key in etcd with a lease. Its value is the holder's address, so a repeated command takes it over at once. */
+/**
+ * A lock that the machines share, stored as an etcd key with a lease. The value is the holder's address, so a command
+ * that is repeated on that machine takes the lock over at once.
+ */
 export class ClusterLock {
   readonly #machine: Machine;
   readonly #name: string;
@@ -26,7 +29,10 @@ export class ClusterLock {
     this.#findBlocker = findBlocker;
   }
 
-  /** Returns what it has to wait for. It does not hold the lock meanwhile, since the repair may need it. */
+  /**
+   * Tries to take the lock, and returns `null` or the reason to wait. It releases the lock if `findBlocker` finds a
+   * problem, because the command that repairs it may need the lock.
+   */
   async acquire(): Promise<string | null> {
     const machine = this.#machine;
     const { address } = machine.state;
@@ -45,7 +51,10 @@ export class ClusterLock {
     return blocker;
   }
 
-  /** The lease expires if the command is suspended or cut off. Another machine may then have gone ahead. */
+  /**
+   * Checks that the lock is still held, and otherwise waits to take it again. Its lease expires if the command is
+   * suspended or cut off from etcd.
+   */
   async confirm(): Promise<void> {
     const { host } = this.#machine;
     if (host.isDryRun || (await this.#renew()) > 0) return;

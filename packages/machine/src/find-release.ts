@@ -25,7 +25,7 @@ export interface Release {
   readonly checksums: ReadonlyMap<string, string>;
 }
 
-/** Returns `null` unless the directory contains a release. */
+/** Reads the release in a directory, or returns `null` if there is none. */
 export function findRelease(source: string): Release | null {
   const files = ['release.json', CHECKSUMS].map((name) => path.join(source, name));
   if (!files.every((file) => existsSync(file))) return null;
@@ -55,7 +55,7 @@ export function parseChecksums(text: string): Map<string, string> {
   return new Map(Array.from(lines, ([, checksum = '', name = '']) => [name, checksum]));
 }
 
-/** It is synchronous, which is several times faster for thousands of small files. */
+/** Returns the SHA-256 of a file. It is synchronous, which is several times faster for thousands of small files. */
 export function hashFile(file: string): string {
   const hash = createHash('sha256');
   const buffer = Buffer.allocUnsafe(65_536);

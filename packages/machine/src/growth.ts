@@ -23,10 +23,10 @@ import { ETCD_PREFIX, type Machine } from './machine.ts';
 import { canLowerMaxMemory, planGrowth, type ClusterUsage, type Shape } from './sizing.ts';
 import { generateSecret, type Bundle } from './state.ts';
 
-/** Later machines are spares. */
+/** The number of machines up to which a join grows the cluster. Later machines are spares. */
 export const EARLY_MACHINES = 3;
 const SHAPES_KEY = `${ETCD_PREFIX}shapes`;
-/** The durability that the cluster gets with its first replica. */
+/** The etcd key of the durability that the cluster gets with its first replica. */
 const DURABILITY_KEY = `${ETCD_PREFIX}durability`;
 
 /** A cluster with the shape that it has or is changing to. Members come first in `machines`. */
@@ -37,7 +37,10 @@ export interface ClusterState extends ClusterUsage {
   readonly unready: readonly ProxyStatus[];
 }
 
-/** Returns `null` if the machines' cluster does not exist, or an operator has replaced it with one of chunks. */
+/**
+ * Reads the cluster's shape, machines and memory use. Returns `null` if the machines' cluster does not exist, or an
+ * operator has replaced it with one of chunks.
+ */
 export async function readCluster(
   admin: AdminOptions,
   bundle: Bundle,
@@ -102,7 +105,7 @@ export async function createFirstCluster(machine: Machine): Promise<string | nul
       return `${used.address} may have data, which "undermoon cluster create" would delete`;
     const shape = { shards: size.servers, replicas: 0 };
     await recordShapes(machine, [shape]);
-    // Without a replica, it would acknowledge no write.
+    // `replicated_strict` acknowledges no write without a replica, so it is postponed until the first one is added.
     const isStrict = bundle.durability === 'replicated_strict';
     if (isStrict) await machine.withEtcd((etcd) => etcd.put(DURABILITY_KEY, bundle.durability));
     const durability = isStrict ? 'replicated' : bundle.durability;
@@ -134,7 +137,7 @@ export function lowerMaxMemory(machine: Machine): Promise<void> {
     const cluster = await fetchCluster(machine);
     if (cluster === null) return null;
     const meta = await machine.withBroker((broker) => broker.cluster(bundle.cluster));
-    // The servers may not have applied what another machine has just stored.
+    // Prefer the stored setting, because the servers may not have applied what another machine has just stored.
     const current = Number(meta?.config.redis?.['maxmemory']) || cluster.maxMemoryBytes;
     if (current <= maxMemoryBytes) return null;
     if (!canLowerMaxMemory(cluster, maxMemoryBytes))
@@ -177,17 +180,17 @@ async function requestGrowth(machine: Machine): Promise<string | null> {
     await recordShapes(machine, []);
     return null;
   }
-  // Otherwise, the plan would leave this machine out, and it would end up as a spare.
+  // Wait until this machine's proxy counts as healthy, or the plan would leave it out and make it a spare.
   if (cluster.unready.some(({ address }) => address === machine.proxyAddress))
     return 'the coordinators do not consider the proxy healthy yet. See "undermoon status"';
-  // A machine that replaces a lost one is needed for the repair.
+  // Let a repair finish before growing, because it may need this machine's servers.
   const problem = await findClusterProblem(machine);
   if (problem !== null) return problem;
   const machines = cluster.machines.slice(0, Math.max(EARLY_MACHINES, cluster.members.length));
   const shape = planGrowth({ ...cluster, machines }, bundle.replicas);
   if (shape === null) return null;
   if (encodeShape(shape) !== encodeShape(cluster)) {
-    // After an interruption, the broker may have either.
+    // Record both the old and the new shape, because the broker may have either if this command is interrupted.
     await recordShapes(machine, [cluster, shape]);
     await machine.withBroker((broker) => broker.changeShape(bundle.cluster, shape));
   }
@@ -215,7 +218,7 @@ const PHASES = {
   cleanup: 'emptied shards are being removed',
 };
 
-/** Repeats `change` until it returns `null`, while no other machine makes one. */
+/** Repeats `change` until it returns `null`, under a lock that keeps other machines from changing the cluster. */
 async function changeCluster(machine: Machine, text: string, change: Condition): Promise<void> {
   const lock = new ClusterLock(machine, 'growth', 'changing the cluster', change);
   try {
@@ -225,7 +228,7 @@ async function changeCluster(machine: Machine, text: string, change: Condition):
   }
 }
 
-/** An empty list ends the growth for good. */
+/** Records the shapes that automatic growth has requested. An empty list ends the growth for good. */
 function recordShapes(machine: Machine, shapes: readonly Shape[]): Promise<unknown> {
   return machine.withEtcd<unknown>((etcd) =>
     shapes.length === 0

@@ -30,7 +30,7 @@ interface Newcomer {
   readonly servers: number;
   /** How many control machines the cluster should have. */
   readonly seats: number;
-  /** Those at the time of the invitation. */
+  /** The control machines at the time of the invitation. */
   readonly controlMachines: readonly string[];
 }
 
@@ -89,12 +89,15 @@ function listTargets(
     toLinkTarget('control', name),
     toLinkTarget('cluster', name),
     ...listRedisPorts(servers).map((port) => toLinkTarget('redis', `${host}:${port}`)),
-    // Only the connection counts, and a proxy sends no credentials to this kind of port.
+    // Probe the other ports as standalone ports: only the connection matters, and a proxy sends no credentials there.
     ...others.map((port) => ({ port: 'standalone', name, address: `${host}:${port}` }) as const),
   ];
 }
 
-/** The proxy of each machine connects on behalf of its broker, coordinator, etcd member and Redis servers. */
+/**
+ * Checks that the running machines can connect to this one. The proxy of each machine connects on behalf of its
+ * broker, coordinator, etcd member and Redis servers.
+ */
 async function checkInbound(
   system: System,
   broker: BrokerClient,

@@ -36,7 +36,8 @@ export function readdressMachine(options: ReaddressOptions = {}): Promise<void> 
     if (!host.system.listAddresses().includes(old)) {
       const address = await planChange(machine, options);
       const control = etcdPeers ? CONTROL_SERVICES.map((name) => `undermoon-${name}`) : [];
-      // Before the state changes, so that a repeated command never stops what already serves at the new address.
+      // Stop the services before saving the new address, so that a repeated command never stops those that already use
+      // it.
       await host.systemctl('stop', ...listDataUnits(size.servers), ...control);
       const rename = (each: string): string => (each === old ? address : each);
       await machine.save({
@@ -54,7 +55,7 @@ export function readdressMachine(options: ReaddressOptions = {}): Promise<void> 
   });
 }
 
-/** Changes nothing, and returns the new address. */
+/** Checks that the address can be changed, and returns the new one. It changes nothing. */
 async function planChange(machine: Machine, options: ReaddressOptions): Promise<string> {
   const { host } = machine;
   const { address: old, formerAddresses = [], size, joining } = machine.state;
@@ -126,14 +127,14 @@ async function updateMember(machine: Machine): Promise<string | null> {
   const members = await machine.listMembers();
   const stale = members.find(({ address }) => state.formerAddresses?.includes(address));
   if (stale === undefined) return null;
-  // The endpoints that etcd has just listed include the old address.
+  // Restore the saved state, because listing the members has brought back the old address as an endpoint.
   machine.state = state;
   await machine.withEtcd((etcd) => etcd.updateMember(stale.id, getPeerUrl(state.address)));
   return 'the old address is still listed';
 }
 
 async function updateProxy(machine: Machine): Promise<string | null> {
-  // A proxy that does not listen yet would be failed over.
+  // Wait for the services before telling the broker, because a proxy that does not listen yet would be failed over.
   const problem = await machine.checkDataServices();
   if (problem !== null) return problem;
   const proxies = await listProxies(machine.admin);

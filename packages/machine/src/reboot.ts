@@ -11,9 +11,9 @@ import { openMachine, runOnHost, type Machine } from './machine.ts';
 
 const HANDOVER_MS = 60_000;
 const SETTLE_MS = 15_000;
-/** Outlasts the default `failover_max_loss`. */
+/** How long shutdown waits for masters to stop needing this broker. Must exceed `failover_max_loss`. */
 const LAGGING_MS = 60_000;
-/** Outlasts the election of a leader. */
+/** How long shutdown retries while no broker responds. Must exceed the time to elect a leader. */
 const BROKER_WAIT_MS = 5000;
 
 /** Options of `runRebootStep`. */
@@ -29,7 +29,7 @@ export interface RebootOptions extends MachineOptions {
 }
 
 /** What the broker knows about this machine. */
-interface Place {
+interface Membership {
   readonly proxy: StoredProxy | undefined;
   readonly isAsync: boolean;
   /** The shards in which it has a server, unless the cluster has no replicas. */
@@ -47,7 +47,7 @@ export function runRebootStep(options: RebootOptions): Promise<void> {
       throw new MachineError('INVALID_OPTION', 'expected the step handover, detach or resume');
     if (!(graceMs > 0 && graceMs <= 86_400_000))
       throw new MachineError('INVALID_OPTION', 'expected a grace period of at most a day');
-    // Without the lock, which a command that is about to be killed may hold.
+    // This does not take the machine's lock, because a command that the shutdown is about to kill may hold it.
     const machine = await openMachine(host);
     if (step === 'handover') await handOver(machine, graceMs);
     else await (step === 'detach' ? detach(machine) : resume(machine));
@@ -79,13 +79,17 @@ async function handOver(machine: Machine, graceMs: number): Promise<void> {
   });
 }
 
-/** A master needs a broker to continue without a replica, so an election or the loss of the quorum must come later. */
+/**
+ * Waits until no master depends on this machine's replicas. A master needs a broker to continue without a replica, so
+ * this must happen before the local broker stops, which can cause an election or the loss of the quorum.
+ */
 async function detach(machine: Machine): Promise<void> {
   await waitAtShutdown(machine, 'detach the replicas', SETTLE_MS, ({ shards }) => {
     const needed = shards.find(({ sync, own }) => getReplicaState(sync, own) === 'in-sync');
     return needed === undefined ? null : `shard ${needed.id} still waits for ${needed.own}`;
   });
-  // The master of a lagging replica holds a lease from the broker. Of two etcd members, none can leave until that ends.
+  // The master of a lagging replica holds a lease from the broker. If etcd has only two members, stopping this one
+  // ends the quorum and that lease, so wait until the master no longer needs it.
   await waitAtShutdown(machine, 'release the broker', LAGGING_MS, async ({ isAsync, shards }) => {
     const lagging = shards.find(({ sync, own }) => getReplicaState(sync, own) === 'lagging');
     if (!isAsync || lagging === undefined || (await machine.listMembers()).length > 2) return null;
@@ -96,7 +100,7 @@ async function detach(machine: Machine): Promise<void> {
 async function resume(machine: Machine): Promise<void> {
   const checkAofs = machine.createAofCheck();
   const takeBack = async (): Promise<string | null> => {
-    const { proxy, shards } = await fetchPlace(machine);
+    const { proxy, shards } = await fetchMembership(machine);
     if (proxy?.drainedUntil === undefined) return null;
     const behind = shards.find(
       ({ master, sync, own }) => master !== own && getReplicaState(sync, own) !== 'in-sync',
@@ -107,11 +111,11 @@ async function resume(machine: Machine): Promise<void> {
       (await machine.checkDataServices()) ??
       (await checkAofs()) ??
       machine.withBroker(async (broker) => {
-        // Only the drain keeps a reported proxy from being replaced.
+        // Stay drained while the proxy is reported as down, because it would be replaced as soon as the drain ends.
         if ((await broker.failures()).includes(proxyAddress))
           return 'the coordinators still report the proxy as down';
         await broker.undrainProxy(proxyAddress);
-        // Otherwise the coordinators do it later.
+        // Move the masters back now. If that fails, the coordinators do it later.
         if (cluster !== null) await succeeds(broker.balanceCluster(cluster));
         return null;
       })
@@ -120,36 +124,39 @@ async function resume(machine: Machine): Promise<void> {
   await machine.host.retry('take the masters back', takeBack, LONG_WAIT_MS);
 }
 
-/** Gives up early if the brokers or the machines that share a shard are gone, as when all of them shut down. */
+/**
+ * Polls until `findProblem` returns `null`. It fails early if the brokers or the machines that share a shard are gone,
+ * as when all of them shut down.
+ */
 function waitAtShutdown(
   machine: Machine,
   text: string,
   timeoutMs: number,
-  findProblem: (place: Place) => Promise<string | null> | string | null,
+  findProblem: (membership: Membership) => Promise<string | null> | string | null,
 ): Promise<void> {
   const { system } = machine.host;
   let heardAt = system.monotonicMs();
-  const isAlone = async ({ servers, own }: Place['shards'][number]): Promise<boolean> => {
+  const isAlone = async ({ servers, own }: Membership['shards'][number]): Promise<boolean> => {
     const others = servers.filter(({ address }) => address !== own);
     const errors = await Promise.all(others.map(({ proxy }) => system.tryConnect(proxy)));
     return !errors.includes(null);
   };
   const check = async (): Promise<string | null> => {
-    const place = await fetchPlace(machine).catch(getErrorMessage);
-    if (typeof place === 'string') {
-      if (system.monotonicMs() - heardAt < BROKER_WAIT_MS) return place;
-      refuse(`cannot ${text}: ${place}`);
+    const membership = await fetchMembership(machine).catch(getErrorMessage);
+    if (typeof membership === 'string') {
+      if (system.monotonicMs() - heardAt < BROKER_WAIT_MS) return membership;
+      refuse(`cannot ${text}: ${membership}`);
     }
     heardAt = system.monotonicMs();
-    const problem = await findProblem(place);
-    if (problem !== null && (await Promise.all(place.shards.map(isAlone))).includes(true))
+    const problem = await findProblem(membership);
+    if (problem !== null && (await Promise.all(membership.shards.map(isAlone))).includes(true))
       refuse(`cannot ${text}, because another machine is down: ${problem}`);
     return problem;
   };
   return machine.host.retry(text, check, timeoutMs);
 }
 
-async function fetchPlace(machine: Machine): Promise<Place> {
+async function fetchMembership(machine: Machine): Promise<Membership> {
   const { proxies, clusters } = await machine.withBroker((broker) => broker.topology());
   const proxy = [...proxies.values()].find((each) => each.proxyAddress === machine.proxyAddress);
   const shards = [...clusters.values()]

@@ -10,11 +10,14 @@ import { findLargestShape, fitsInShards } from './sizing.ts';
 interface RemovalPlan {
   readonly member: Member | undefined;
   readonly proxy: ProxyStatus | undefined;
-  /** The machine is lost, and the others have no room. etcd admits no successor until its member is gone. */
+  /**
+   * A new machine must join before the removal can finish. The machine is lost, and the others have no room. etcd
+   * admits no successor until its member is gone.
+   */
   readonly needsSuccessor: boolean;
 }
 
-/** Changes nothing, and throws REFUSED unless every step of the removal can succeed. */
+/** Plans the removal of a machine without changing anything. Throws REFUSED unless every step can succeed. */
 export async function planRemoval(machine: Machine, address: string): Promise<RemovalPlan> {
   const member = (await machine.listMembers()).find((each) => each.address === address);
   const { snapshot } = await getStatus(machine.admin);
@@ -34,7 +37,7 @@ export async function planRemoval(machine: Machine, address: string): Promise<Re
   if ((await findShortage(machine, proxy)) === null)
     return { member, proxy, needsSuccessor: false };
   const noRoom = 'the other machines have no room for its servers, so nothing was changed';
-  if (isServing) refuse(`${noRoom}. ${await adviseOnRoom(machine, snapshot, proxy)}`);
+  if (isServing) refuse(`${noRoom}. ${await adviseOnCapacity(machine, snapshot, proxy)}`);
   if (member !== undefined && (await machine.checkService('etcd', address)) === null)
     refuse(
       `${noRoom}. ${address} is running, but its proxy does not respond. Run "systemctl restart undermoon-proxy" there, or turn the machine off for good. Then repeat this command`,
@@ -42,7 +45,7 @@ export async function planRemoval(machine: Machine, address: string): Promise<Re
   return { member, proxy, needsSuccessor: true };
 }
 
-/** Returns the other voters. */
+/** Checks that the control plane works without a machine, and returns the other etcd voters. */
 export async function requireControlPlaneWithout(
   machine: Machine,
   address: string,
@@ -63,7 +66,10 @@ export async function requireControlPlaneWithout(
   return others;
 }
 
-/** The broker ends a change of shape only when every shard is in sync, including those that do not move. */
+/**
+ * Says which other machine would keep the move from finishing, or returns `null`. The broker ends a change of shape
+ * only when every shard is in sync, including those that do not move.
+ */
 function findMoveBlocker({ proxies }: Snapshot, leaving: ProxyStatus): string | null {
   for (const proxy of proxies) {
     if (proxy === leaving || proxy.cluster !== leaving.cluster) continue;
@@ -79,8 +85,8 @@ function findMoveBlocker({ proxies }: Snapshot, leaving: ProxyStatus): string | 
   return null;
 }
 
-/** Lists only the ways after which the removal succeeds. */
-async function adviseOnRoom(
+/** Says how to get enough free servers for a removal. It lists only remedies after which the removal succeeds. */
+async function adviseOnCapacity(
   machine: Machine,
   snapshot: Snapshot,
   proxy: ProxyStatus,
@@ -118,7 +124,7 @@ function findOnlyCopy({ proxies, blocked }: Snapshot, proxy: ProxyStatus): strin
   return proxy.nodes.find((node) => {
     if (node.shard === null) return false;
     const peers = servers.filter((each) => each !== node && each.shard === node.shard);
-    // A running master without replicas is moved.
+    // A master without replicas is moved with its data, so it is at risk only if it is down.
     if (peers.length === 0) return isUnresponsive(node);
     return (
       isBlocked ||

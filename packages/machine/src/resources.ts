@@ -1,7 +1,7 @@
 import type { Host } from './host.ts';
 import type { Resources } from './sizing.ts';
 
-/** Node.js reads only the limits of its own cgroup. These apply to the services: a container's, and those of their slice. */
+/** The cgroups whose limits apply to the services: a container's root, and their slice. Node.js reads only its own cgroup. */
 const CGROUPS = ['', 'system.slice/'];
 
 /** Returns the cores and memory that the services can use. */
@@ -24,7 +24,7 @@ export async function readResources(host: Host): Promise<Resources> {
   return { cores: Math.ceil(findLowestLimit(cores)), memoryBytes: findLowestLimit(bytes) };
 }
 
-/** No limit is written as `max`, `-1` or no file. */
+/** Returns the lowest of some cgroup limits. `max`, `-1` and a missing file all mean unlimited. */
 function findLowestLimit(values: readonly number[]): number {
   return Math.min(...values.filter((value) => value > 0));
 }

@@ -34,7 +34,10 @@ SystemCallFilter=~@privileged`;
 /** Paths that `SERVER_SANDBOX` hides. */
 export const HIDDEN_PATH: RegExp = /^\/(?:tmp|var\/tmp|home|root|run\/user)\//;
 
-/** It runs as root, but without Unix sockets it cannot reach systemd. A home directory may hold an AWS profile. */
+/**
+ * For the archiver. It runs as root, but without Unix sockets it cannot reach systemd. A home directory may hold an
+ * AWS profile.
+ */
 export const BACKUP_SANDBOX: string = `${COMMON}
 CapabilityBoundingSet=CAP_DAC_OVERRIDE
 ProtectHome=read-only

@@ -7,11 +7,17 @@ import { SERVERS_MAX } from './layout.ts';
 const MIB = 2 ** 20;
 const GIB = 2 ** 30;
 export const MAX_MEMORY_BYTES_MIN: number = 16 * MIB;
-/** For the kernel, the proxy and the control plane, where a third of the memory would not be enough. */
+/** The least memory that is left for the kernel, the proxy and the control plane. On a small machine, a third is not enough. */
 const RESERVED_BYTES_MIN = 512 * MIB;
-/** A smaller server is mostly buffers, and a larger one takes more than a minute to sync. */
+/**
+ * The preferred range of a server's `maxmemory`. A smaller server is mostly buffers, and a larger one takes more than
+ * a minute to sync.
+ */
 const SERVER_BYTES = { min: 256 * MIB, max: 10 * GIB };
-/** Machines of one type report slightly different amounts of memory. */
+/**
+ * The factor by which memory sizes may differ and still count as equal. Machines of one type report slightly different
+ * amounts of memory.
+ */
 const TOLERANCE = 1.05;
 
 export interface Resources {
@@ -54,7 +60,10 @@ function getDataBytes(memoryBytes: number): number {
   );
 }
 
-/** With two or more, even a fork that copies every page fits. With one per copy, three machines hold three shards. */
+/**
+ * Returns the fewest servers for a machine. Two ensure that one server's fork fits even if it copies every page, and
+ * `replicas + 1` give the cluster as many shards as machines.
+ */
 function getServersMin(replicas: number): number {
   return Math.max(2, replicas + 1);
 }
@@ -135,7 +144,10 @@ export function sizeEarlyMachine(
   return capacity > 0 ? unchanged : null;
 }
 
-/** An eviction policy does not count, because a join must not delete data. */
+/**
+ * Checks whether the data fits into a lower `maxmemory`. An eviction policy does not count, because a join must not
+ * delete data.
+ */
 export function canLowerMaxMemory(cluster: ClusterUsage, maxMemoryBytes: number): boolean {
   if (maxMemoryBytes >= cluster.maxMemoryBytes) return true;
   return (

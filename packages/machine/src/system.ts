@@ -25,7 +25,7 @@ const ETCD_TIMEOUT_MS = 2000;
 const REDIS_TIMEOUTS = { connectTimeoutMs: 5000, commandTimeoutMs: 10_000 };
 const HEALTH_TIMEOUT_MS = 10_000;
 const PROBE_TIMEOUT_MS = 30_000;
-/** It allows for one lost SYN. */
+/** The time limit of `tryConnect`. It allows for the retransmission of one lost SYN. */
 const CONNECT_TIMEOUT_MS = 2500;
 /** The types in statfs(2) of NFS, CIFS, SMB2, Ceph, Lustre and FUSE, which has GlusterFS, sshfs and mounted buckets. */
 const NETWORK_FILE_SYSTEMS = new Set([
@@ -216,7 +216,7 @@ export const localSystem: System = {
   },
 };
 
-/** `su` and cron leave the sbin directories out of `PATH`. */
+/** Returns `PATH` with the sbin directories. `su` and cron leave the sbin directories out of `PATH`. */
 export function getSearchPath(): string {
   // oxlint-disable-next-line node/no-process-env -- programs are found as the operator's shell would find them
   return `${process.env['PATH'] ?? '/usr/bin:/bin'}:/usr/sbin:/sbin`;

@@ -12,7 +12,7 @@ const COUNT_COLUMNS = [
   ['OVERWRITTEN', 'overwrittenKeys'],
 ] as const;
 
-/** Unlike `formatCount`, it never rounds. */
+/** Formats a count with thousands separators. Unlike `formatCount`, it never rounds. */
 const formatExactly = (count: number): string => count.toLocaleString('en-US');
 
 /** Formats a plan, without its blockers and the names of what it leaves out. */

@@ -3,7 +3,7 @@ import { formatBytes, formatTime } from '@undermoon/runtime';
 
 import { formatTable } from '../output/status-table.ts';
 
-/** Clients learn the other Sentinels from these. */
+/** How many Sentinel addresses are printed. Clients discover the others through these. */
 const SENTINELS_SHOWN = 3;
 
 export function formatMachineList(result: MachineList): string {

@@ -6,13 +6,13 @@ import { printJson, printText } from './print.ts';
 
 /** What `undermoon events` prints, and how. */
 export interface EventPrinterOptions {
-  /** Unix milliseconds. An incident counts if it was not over by then, or had an event afterwards. */
+  /** The start of the period, in Unix milliseconds. An incident counts if it was not over by then, or had an event afterwards. */
   readonly since: number | null;
   readonly cluster: string | null;
   /** The number of past incidents and single events. */
   readonly limit: number;
   readonly isJson: boolean;
-  /** Forms no incidents. */
+  /** Prints every event by itself, without grouping them into incidents. */
   readonly isRaw: boolean;
   /** Lists the events of an incident in text too. JSON always has them. */
   readonly isExpanded: boolean;
@@ -57,7 +57,7 @@ export class EventPrinter {
 
   #add(added: readonly TimelineEvent[]): Entry[] {
     const { since, cluster, isRaw } = this.#options;
-    // Events repeat after the position in the timeline was lost.
+    // Drop the events that were sent again, which happens after the position in the timeline was lost.
     const earlier = this.#events.filter(({ id }) => id < (added[0]?.id ?? Infinity));
     const events = [...earlier, ...added].slice(-2 * TIMELINE_EVENTS_MAX);
     const incidents = isRaw ? [] : findIncidents(events);

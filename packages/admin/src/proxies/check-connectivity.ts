@@ -20,10 +20,10 @@ import { groupBy } from '@undermoon/runtime';
 import { sleep, throwIfAborted } from '../abort.ts';
 import { orElse } from '../status/metadata.ts';
 
-/** A script may register a proxy right after starting it, so a refused connection is tried again. */
+/** How often a refused connection is tried, because a script may register a proxy right after starting it. */
 const START_ATTEMPTS = 4;
 const START_PAUSE_MS = 1000;
-/** A failover to a host whose clock is ahead expires keys that much earlier. */
+/** The largest accepted difference between clocks. A failover to a host whose clock is ahead expires keys that much earlier. */
 const CLOCK_OFFSET_MS_MAX = 30_000;
 
 /** A proxy that is about to be registered. */

@@ -4,7 +4,10 @@ import { getReplyText } from '@undermoon/resp';
 import { RedisControlClient } from '@undermoon/resp/node';
 import type { Outcome } from '@undermoon/runtime';
 
-/** Above the time that a report waits for a server, and below the time that the page waits. */
+/**
+ * The time limit of a query. It is longer than the proxy waits for a server, and shorter than the page waits for a
+ * response.
+ */
 const TIMEOUT_MS = 7000;
 const GRANT = { user: 'console', rules: '%R~* +umctl' };
 

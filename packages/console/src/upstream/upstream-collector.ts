@@ -16,9 +16,9 @@ import { SharedQuery } from '../shared-query.ts';
 import { mapRanges, RANGES, TIERS, Track } from '../track.ts';
 import { ProxyLink, type ObservedProxy } from './proxy-link.ts';
 
-/** A little less than the interval of the page. */
+/** How long a result is reused. It is just below the page's polling interval, so that each poll gets new data. */
 const INTERVAL_MS = 900;
-/** Keeps the charts going while no page is open. */
+/** How often the proxy is queried while no page is open, so that the charts have no gaps. */
 const IDLE_INTERVAL_MS = 5000;
 const KEY_COUNT = 50;
 const SLOW_LOG_COUNT = 200;
@@ -64,7 +64,10 @@ export class UpstreamCollector {
     for (const link of this.#links) link.close();
   }
 
-  /** Each query has its own connection, so that one that waits for a frozen server does not delay the others. */
+  /**
+   * Lets all pages share the result of a query. Each query has its own connection, so that one that waits for a frozen
+   * server does not delay the others.
+   */
   #share<T>(query: (link: ProxyLink) => Promise<T>, isAnonymous = false): () => Promise<T> {
     const link = new ProxyLink(this.#proxy, isAnonymous);
     const shared = new SharedQuery<T>();
@@ -107,7 +110,7 @@ export class UpstreamCollector {
     this.#readings = new Map();
     for (const { address, usage, runId } of servers)
       if (usage !== null) this.#readings.set(address, advance(previous.get(address), usage, runId));
-    // A partial total would look like data loss while a master is down.
+    // Report totals only if every server has a reading. A partial total would look like data loss.
     const readings = this.#readings.size === servers.length ? [...this.#readings.values()] : [];
     const sample = {
       ...traffic,
