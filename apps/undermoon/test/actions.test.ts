@@ -36,9 +36,9 @@ afterEach(async () => {
   rmSync(directory, { recursive: true });
 });
 
-/** Doubles the weight of one proxy, so that a rebalance has two migrations. */
+/** Halves the weight of one proxy, so that a rebalance has two migrations. */
 async function skewWeights(): Promise<void> {
-  expect((await run(`proxy add ${PROXY} --weight 200 --skip-check`)).code).toBe(0);
+  expect((await run(`proxy add ${PROXY} --weight 50 --skip-check`)).code).toBe(0);
 }
 
 async function expectDryRun(line: string, text: string): Promise<void> {

@@ -93,18 +93,18 @@ describe('a running cluster', () => {
             health: 'ok',
             nodes: [
               { address: at(1000), role: 'master', slots: '0-8191', state: 'ok' },
-              { address: at(1001), role: 'replica', peers: [at(1002)], slots: '', state: 'ok' },
+              { address: at(1001), role: 'replica', peers: [at(1003)], slots: '', state: 'ok' },
             ],
           },
-          { address: at(1), nodes: [{ slots: '8192-16383' }, { role: 'replica' }] },
+          { address: at(1), nodes: [{ role: 'replica' }, { slots: '8192-16383' }] },
         ],
       });
       const { stdout } = await status('--proxy', [at(18), at(0), at(1000)].join(','));
       expect(stdout).toContain(`broker   http://${at(19)} is unavailable\n`);
-      expect(stdout).toMatch(/ demo +\d+ +ok +\S+ +2 +master +ok +8192-16383\n/);
+      expect(stdout).toMatch(/ demo +\d+ +ok +\S+ +1 +master +ok +0-8191\n/);
       expect(stdout).toMatch(new RegExp(`${at(18)} +- +- +unreachable`));
       expect(stdout).toMatch(new RegExp(`${at(1000)} +- +- +not a proxy`));
-      expect(stdout).toContain('0-8191');
+      expect(stdout).toContain('8192-16383');
     }));
 
   it('uses the next broker of a list if the first does not respond', async () => {
@@ -150,8 +150,8 @@ describe('a running cluster', () => {
     );
     const parsed: unknown = JSON.parse((await cli('cluster', 'info', 'two', '--json')).stdout);
     expect(parsed).toMatchObject({ name: 'two', nodeNumber: 4 });
-    expect((parsed as { nodes: unknown[] }).nodes[3]).toEqual({
-      address: at(1007),
+    expect((parsed as { nodes: unknown[] }).nodes[2]).toEqual({
+      address: at(1006),
       proxyAddress: at(3),
       shard: 1,
       role: 'replica',

@@ -103,12 +103,12 @@ it(
     const failover = ['proxy', 'failover', '127.1.0.1:6001'];
     const blockedMessage =
       "undermoon: the broker rejected the request: FAILOVER_BLOCKED: the replica's proxy 127.1.0.2:6001 is unreachable, rejects the broker's login or has no roles yet; " +
-      '"undermoon proxy failover 127.1.0.1:6001 --force" would lose all data of 127.1.0.1:7001 if 127.1.0.2:7002 comes back empty\n';
+      '"undermoon proxy failover 127.1.0.1:6001 --force" would lose all data of 127.1.0.1:7001 if 127.1.0.2:7001 comes back empty\n';
     const blocked = await run(...failover, '--yes');
     expect([blocked.code, blocked.stderr]).toEqual([1, expect.stringContaining(blockedMessage)]);
     expect(await run(...failover, '--node', '127.1.0.1:7002')).toMatchObject({
       code: 1,
-      stderr: expect.stringContaining('it is a replica. Its master is 127.1.0.2:7001') as unknown,
+      stderr: expect.stringContaining('it is a replica. Its master is 127.1.0.2:7002') as unknown,
     });
     // Without a terminal, --force cannot be confirmed.
     expect(await run(...failover, '--force')).toMatchObject({
@@ -193,7 +193,7 @@ it.each([
     1,
     'proxy 127.1.0.2:6001 is already registered on host rack. ',
   ],
-  [['add', '127.1.0.2:6001', '--redis', 'a:1,a:2'], 1, 'proxy 127.1.0.2:6001'],
+  [['add', '127.1.0.2:6001', '--redis', 'a:1,a:2'], 1, 'nodes: 127.1.0.2:7001'],
   [
     ['add', '10.9.9.9:6001', '--redis', 'a:1,a:2', '--replica-address', '127.1.0.2:6101'],
     1,

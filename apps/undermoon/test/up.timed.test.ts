@@ -135,7 +135,7 @@ describe('a running cluster', () => {
         await Promise.all(Array.from({ length: 100 }, (_, i) => client.set(`key:${i}`, `${i}`)));
         const before = await calls();
         await Promise.all(Array.from({ length: 100 }, (_, i) => client.get(`key:${i}`)));
-        const [m1 = 0, r2 = 0, m2 = 0, r1 = 0] = (await calls()).map((n, i) => n - before[i]!);
+        const [m1 = 0, r2 = 0, r1 = 0, m2 = 0] = (await calls()).map((n, i) => n - before[i]!);
         expect([m1, m2, r1 + r2]).toEqual([0, 0, 100]);
         expect(Math.min(r1, r2)).toBeGreaterThan(10);
         const ports = client.nodes('slave').map(({ options }) => options.port);
@@ -158,8 +158,8 @@ describe('a running cluster', () => {
             isHealthy: true,
             problems: [],
             shards: [
-              { id: 1, master: at(1000), replicas: [at(1003)], slots: '0-8191' },
-              { id: 2, master: at(1002), replicas: [at(1001)] },
+              { id: 1, master: at(1000), replicas: [at(1002)], slots: '0-8191' },
+              { id: 2, master: at(1003), replicas: [at(1001)] },
             ],
           },
         ],
@@ -185,7 +185,7 @@ describe('a running cluster', () => {
       const { stdout } = await sandbox.run(['status']);
       expect(stdout).toContain('cluster  demo: healthy\n');
       expect(stdout).toContain('\nbackup   none\n');
-      expect(stdout).toMatch(new RegExp(`\n1 +0-8191 +${at(1000)} +${at(1003)} `));
+      expect(stdout).toMatch(new RegExp(`\n1 +0-8191 +${at(1000)} +${at(1002)} `));
       expect(stdout).toMatch(
         new RegExp(`\n${at(0)} +:${PORT + 1000} :${PORT + 1001} +host-1 +demo +\\d+ +\\d+ +ok\n`),
       );
@@ -246,7 +246,7 @@ describe('a running cluster', () => {
     expect(byName('failover').at(-1)).toMatchObject({
       cluster: 'demo',
       proxy: at(0),
-      message: expect.stringContaining(`replica ${at(1003)} replaced`) as string,
+      message: expect.stringContaining(`replica ${at(1002)} replaced`) as string,
     });
     expect(byName('server-added')).toHaveLength(2);
     expect(findLast('cluster-created')).toBe(-1);

@@ -100,19 +100,15 @@ function describeFaultTolerance(tolerance: FaultTolerance): string[] {
   const pairs = fatalHostPairs.map((pair) => pair.hosts.join(' + '));
   const lines = [
     count === 0
-      ? `Afterwards, the failure of any of these hosts takes shards down: ${formatNames(listFatal(hosts))}`
+      ? `Afterwards, the failure of any of these hosts takes shards down: ${nameSome(listFatal(hosts), NAMES_SHOWN_MAX)}`
       : `Afterwards, any ${count === 1 ? 'one host' : `${count} hosts`} can fail` +
-        (pairs.length === 0 ? '' : `, but not both of ${formatNames(pairs)}`),
+        (pairs.length === 0 ? '' : `, but not both of ${nameSome(pairs, NAMES_SHOWN_MAX)}`),
   ];
   if (zones.length === 0 || count === 0) return lines;
   const fatal = listFatal(zones);
   const zoneLine =
     fatal.length === 0
       ? 'Any one zone can fail'
-      : `The failure of any of these zones takes shards down: ${formatNames(fatal)}`;
+      : `The failure of any of these zones takes shards down: ${nameSome(fatal, NAMES_SHOWN_MAX)}`;
   return [...lines, zoneLine];
-}
-
-function formatNames(names: readonly string[]): string {
-  return nameSome(names, NAMES_SHOWN_MAX);
 }
