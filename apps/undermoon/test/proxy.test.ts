@@ -113,7 +113,7 @@ it(
     // Without a terminal, --force cannot be confirmed.
     expect(await run(...failover, '--force')).toMatchObject({
       code: 2,
-      stderr: expect.stringContaining('loses all data of 127.1.0.1:7001') as unknown,
+      stderr: expect.stringContaining('can be all of their data') as unknown,
     });
     expect((await client.store()).failedProxies.size).toBe(0);
     // The spare replaces the first proxy.
@@ -130,10 +130,7 @@ it(
     expect(await client.failedProxies()).toEqual([]);
     // Remove the last spare, so that the next failed proxy stays in its cluster.
     await client.removeProxy(address('127.1.0.1:6001'));
-    const forced = { isForced: true };
-    await expect(client.failover(address('127.1.0.2:6001'), forced)).rejects.toMatchObject({
-      code: 'NO_AVAILABLE_RESOURCE',
-    });
+    expect((await run('proxy', 'failover', '127.1.0.2:6001', '--force', '--yes')).code).toBe(0);
     const member = await run('proxy', 'add', '127.1.0.2:6001');
     expect(member.stdout).toBe(
       'proxy 127.1.0.2:6001 is no longer marked as failed and is still in cluster demo\n' +

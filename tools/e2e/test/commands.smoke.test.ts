@@ -45,7 +45,8 @@ function undermoon(...argv: readonly string[]): Promise<ToolRun> {
 
 async function json(...argv: readonly string[]): Promise<unknown> {
   const { code, stdout, stderr } = await undermoon(...argv, '--json');
-  expect({ code, stderr }).toEqual({ code: 0, stderr: '' });
+  // The warnings of a plan go to stderr.
+  expect([code, stderr.replaceAll(/^warning .*\n/gm, '')]).toEqual([0, '']);
   return JSON.parse(stdout);
 }
 

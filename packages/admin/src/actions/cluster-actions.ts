@@ -14,8 +14,9 @@ import { describeChange, formatCommand } from './describe-change.ts';
 
 export async function planCreate(
   broker: BrokerClient,
-  { kind: _, ...options }: Action<'create'>,
+  action: Action<'create'>,
 ): Promise<ActionPlan> {
+  const { kind: _, ...options } = action;
   const { cluster, ...flags } = options;
   const { nodes, shards, replicas = 1 } = flags;
   // A broker of undermoon 0.6 can create chunks, but cannot preview that.
@@ -42,8 +43,9 @@ export async function planCreate(
 
 export async function planScale(
   broker: BrokerClient,
-  { kind: _, ...options }: Action<'scale'>,
+  action: Action<'scale'>,
 ): Promise<ActionPlan> {
+  const { kind: _, ...options } = action;
   const { cluster, force, detach } = options;
   const isRequest = (options.shards ?? options.replicas) !== undefined;
   const plan = isRequest ? await previewScaling({ broker, ...options }) : null;

@@ -168,7 +168,7 @@ async function describeFailoverLoss(
     const losses = ((await orElse(null, broker.failovers()))?.blocked ?? [])
       .filter((blocked) => blocked.address === proxy && (node ?? blocked.node) === blocked.node)
       .map(({ loss }) => loss);
-    // The broker knows the exact loss only if it has blocked this failover before.
+    // The broker states the exact loss only for the blocked failovers that it lists. Otherwise assume the worst.
     const worstCase = withoutReplicas
       ? `all data of ${withoutReplicas}`
       : 'every write that only this proxy’s servers have, which can be all of their data';
