@@ -99,6 +99,49 @@ describe('the replica address', () => {
     );
   });
 
+  test('forwards only the reads of a listed replica that has not synced to its master', async () => {
+    const pairs = await startPairs();
+    const [low, high] = pairs;
+    const proxy = low.replicaProxy;
+    const client = await connectReader(proxy, LOW);
+    await put(low, LOW, 'low');
+    const meta = buildMetadata(proxy, pairs, 2);
+    const shard = { server: parseNodeAddress(low.replica.address)!, slots: low.slots };
+    const replicas = meta.replicas!.with(0, { ...meta.replicas![0]!, shard });
+    proxy.setMetadata({
+      ...meta,
+      nodes: meta.nodes.filter(({ role }) => role === 'master'),
+      replicas,
+    });
+
+    const calls = await getCalls(low.master);
+    const lines = [
+      `GET ${LOW}`,
+      `SET ${LOW} x`,
+      `MGET ${LOW}`,
+      `GET ${HIGH}`,
+      `GET ${LOW}`,
+      'SELECT 1',
+      `GET ${LOW}`,
+    ];
+    expect(await Promise.all(lines.map((line) => query(client, line)))).toEqual([
+      'low',
+      `MOVED ${stringKeySlot(LOW)} ${low.proxy.address}`,
+      '[low]',
+      `MOVED ${stringKeySlot(HIGH)} ${high.proxy.address}`,
+      'low',
+      expect.stringContaining('cluster mode'),
+      'low',
+    ]);
+    const script = ['EVAL_RO', "return redis.call('STRLEN', KEYS[1])", '1', LOW];
+    expect(formatReply(await client.command(...script))).toBe('3');
+    expect(await query(await connect(replicaAt(proxy)), `GET ${LOW}`)).toMatch(/^MOVED/);
+
+    applyMetadata(pairs, 3);
+    await expect.poll(() => query(client, `GET ${LOW}`)).toBe('low');
+    expect(await getCalls(low.master)).toBe(calls + 3);
+  });
+
   test('serves READONLY clients from the replica and redirects other keys', async () => {
     const [low, high] = await startPairs();
     const client = await connectReader(low.replicaProxy, LOW);

@@ -40,6 +40,7 @@ import { findReadonlyTarget } from '../forwarding/readonly-mode.ts';
 import { chooseScriptPath } from '../commands/scripts/script-calls.ts';
 import { needsOrderChecks } from '../forwarding/command-order.ts';
 import { mayStayBound } from '../forwarding/bind-client.ts';
+import { waitsForReadRoutes } from '../forwarding/syncing-replicas.ts';
 
 /**
  * Parses the commands in `bytes[start, length)` and routes each one. Consecutive commands for the same server are
@@ -202,6 +203,7 @@ function dispatchOne(client: Client, scanner: RequestScanner, span: Span): boole
   if (scanner.isInline) return dispatchInline(client, span);
   if (scanner.argc === 0) return true;
   if (delayLogin(client, scanner, span.bytes)) return false;
+  if (client.session.isReadonly && waitsForReadRoutes(client, scanner, span.bytes)) return false;
   const container = lookupCommand(span.bytes, scanner.argStart[0]!, scanner.argEnd[0]!);
   const isHooked = usesPlugins(client);
   if (!isHooked && forwardPrefixed(client, scanner, span, container)) return true;

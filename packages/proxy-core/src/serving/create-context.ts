@@ -102,5 +102,6 @@ export function createInitialContext(
     servers: [],
     ownPort: null,
     splitBy: null,
+    syncing: null,
   };
 }

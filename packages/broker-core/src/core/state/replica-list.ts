@@ -1,11 +1,16 @@
 import type { StoredCluster } from '@undermoon/broker-api';
-import { getReplicaState, type ListedReplica, type ReplicaAddress } from '@undermoon/cluster-meta';
+import {
+  getReplicaState,
+  type ListedReplica,
+  type NodeAddress,
+  type ReplicaAddress,
+} from '@undermoon/cluster-meta';
 import { groupBy } from '@undermoon/runtime';
 import { unionRanges } from '@undermoon/slots';
 import { diffStates } from './changes.ts';
 import { bumpCluster } from './epoch.ts';
 import type { StoreState } from './model.ts';
-import { listShards } from './shard.ts';
+import { listShards, type Shard } from './shard.ts';
 
 /**
  * Lists the addresses announced to clients as replicas, leaving out failed proxies. Clients keep one role per address,
@@ -18,7 +23,8 @@ export function listedReplicas(
   const byMaster = groupBy(listShards(cluster), ({ masterProxy }) => masterProxy);
   const outgoing = groupBy(cluster.migrations, ({ from }) => from);
   return cluster.proxies.flatMap((master) => {
-    const listed = (byMaster.get(master) ?? []).flatMap(({ id, slots: stable, sync, replicas }) => {
+    const listed = (byMaster.get(master) ?? []).flatMap((shard) => {
+      const { id, slots: stable, replicas } = shard;
       const slots = (outgoing.get(id) ?? []).reduce(
         (all, { ranges }) => unionRanges(all, ranges),
         stable,
@@ -27,15 +33,22 @@ export function listedReplicas(
         const address = byMaster.has(proxy) ? state.proxies.get(proxy)?.replicaAddress : proxy;
         if (!address || state.failedProxies.has(proxy)) return [];
         if (cluster.layout === 'chunks') return [{ master, address }];
-        // A replica that is being added would redirect all reads.
-        return getReplicaState(sync, server) === 'out-of-sync'
-          ? []
-          : [{ master, address, shard: { server, slots } }];
+        return isListed(shard, server) ? [{ master, address, shard: { server, slots } }] : [];
       });
     });
     // In a chunk, one proxy replicates all masters of the other.
     return cluster.layout === 'chunks' ? listed.slice(0, 1) : listed;
   });
+}
+
+/**
+ * Leaves out a replica that is out of sync, because it may be stale or down. The replacement of a shard's only replica is
+ * listed at once, because clients reload their slot maps after the failure but not after the sync. Until then, its proxy
+ * forwards reads to the master.
+ */
+function isListed({ sync, replicas, formerReplica }: Shard, replica: NodeAddress): boolean {
+  const isReplacement = formerReplica !== undefined && replicas.length === 1;
+  return isReplacement || getReplicaState(sync, replica) !== 'out-of-sync';
 }
 
 /** Lists the replica addresses of a cluster's proxies, in their order. */

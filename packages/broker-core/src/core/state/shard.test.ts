@@ -168,3 +168,13 @@ test('lists each replica with the slots of its shard, unless it is out of sync',
     })),
   );
 });
+
+test.for([
+  ['lists', [1, 2], 1],
+  ['with two replicas, does not list', [1, 2, 3], 0],
+] as const)('%s the replacement of a replica before it is in sync', ([, proxies, count]) => {
+  const store = storeWithShards([1, 1, 1], [[...proxies]]);
+  const record = { ...createOutOfSync(store.cluster.epoch), formerReplica: proxyAt(4) };
+  const cluster = withShards(store.cluster, [{ ...store.cluster.shards[0]!, ...record }]);
+  expect(clusterView(store.state, cluster, 0).replicas).toHaveLength(count);
+});
