@@ -224,6 +224,9 @@ importers:
       '@undermoon/cluster-meta':
         specifier: workspace:*
         version: link:../../packages/cluster-meta
+      '@undermoon/embedded-cluster':
+        specifier: workspace:*
+        version: link:../../tools/embedded-cluster
       '@undermoon/local-cluster':
         specifier: workspace:*
         version: link:../../packages/local-cluster
@@ -1014,6 +1017,9 @@ importers:
       '@undermoon/console':
         specifier: workspace:*
         version: link:../../packages/console
+      '@undermoon/embedded-cluster':
+        specifier: workspace:*
+        version: link:../embedded-cluster
       '@undermoon/failover':
         specifier: workspace:*
         version: link:../../packages/failover
@@ -1086,6 +1092,30 @@ importers:
       zod:
         specifier: 'catalog:'
         version: 4.6.7
+
+  tools/embedded-cluster:
+    dependencies:
+      '@undermoon/admin':
+        specifier: workspace:*
+        version: link:../../packages/admin
+      '@undermoon/broker-api':
+        specifier: workspace:*
+        version: link:../../packages/broker-api
+      '@undermoon/broker-core':
+        specifier: workspace:*
+        version: link:../../packages/broker-core
+      '@undermoon/cluster-meta':
+        specifier: workspace:*
+        version: link:../../packages/cluster-meta
+      '@undermoon/failover':
+        specifier: workspace:*
+        version: link:../../packages/failover
+      '@undermoon/proxy-core':
+        specifier: workspace:*
+        version: link:../../packages/proxy-core
+      '@undermoon/testkit':
+        specifier: workspace:*
+        version: link:../testkit
 
   tools/release:
     dependencies:

@@ -1,4 +1,5 @@
 import { searchLog } from '@undermoon/backup';
+import { EmbeddedCluster } from '@undermoon/embedded-cluster';
 import { findEngine, freeClusterPort } from '@undermoon/testkit';
 import { Redis } from 'ioredis';
 import { expect, it, onTestFinished } from 'vitest';
@@ -8,7 +9,8 @@ import { Sandbox, until } from './running-up.ts';
 it('finds a deletion in a continuous backup, and undoes it with the printed command', async () => {
   const sandbox = new Sandbox(await freeClusterPort());
   onTestFinished(() => sandbox.dispose());
-  const cluster = await sandbox.startCluster();
+  const cluster = await EmbeddedCluster.start();
+  onTestFinished(() => cluster.stop());
   const client = new Redis(`redis://${cluster.proxies[0]!.standaloneAddress}/3`);
   onTestFinished(() => client.disconnect());
   const env = { UNDERMOON_BROKER: cluster.brokerUrl, UNDERMOON_ENGINE: findEngine().path };

@@ -1,3 +1,4 @@
+import { EmbeddedCluster } from '@undermoon/embedded-cluster';
 import { freeClusterPort, startRedisCluster } from '@undermoon/testkit';
 import { Cluster } from 'ioredis';
 import { expect, it } from 'vitest';
@@ -16,12 +17,12 @@ it(
   { timeout: 180_000 },
   async () => {
     const sandbox = new Sandbox(await freeClusterPort());
+    await using _target = await EmbeddedCluster.start(sandbox.ports);
     await using cluster = await startRedisCluster({ slots: SLOTS });
     const [first, second] = cluster.nodes;
     const source = new Cluster([{ host: first.host, port: first.port }], CLIENT_OPTIONS);
     const target = new Cluster([{ host: '127.0.0.1', port: sandbox.port }], CLIENT_OPTIONS);
     try {
-      await sandbox.startCluster();
       await Promise.all([source.connect(), target.connect()]);
       const keys = Array.from({ length: 2000 }, (_, i) => `${i}`);
       await Promise.all(keys.map((key) => source.set(key, key, 'PX', 3_600_000 + Number(key))));

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 
+import { EmbeddedCluster } from '@undermoon/embedded-cluster';
 import {
   createAuthority,
   findOpenssl,
@@ -20,7 +21,10 @@ import { Sandbox, until } from './running-up.ts';
 
 const KEYS = 1000;
 const sandbox = new Sandbox(await freeClusterPort());
-beforeAll(async () => void (await sandbox.startCluster()));
+beforeAll(async () => {
+  const cluster = await EmbeddedCluster.start(sandbox.ports);
+  return () => cluster.stop();
+});
 afterAll(() => sandbox.dispose());
 // An import requires an empty target.
 afterEach(async () => {
@@ -232,7 +236,8 @@ it(
       return client;
     };
     try {
-      const { proxies } = await old.startCluster({ nodes: 8 });
+      await using oldCluster = await EmbeddedCluster.start({ ...old.ports, shards: 4 });
+      const { proxies } = oldCluster;
       const [source, target] = [clientAt(old.port), clientAt(sandbox.port)];
       const keys = Array.from({ length: KEYS }, (_, i) => `key:${i}`);
       await Promise.all(keys.map((key) => source.set(key, key)));
@@ -259,7 +264,7 @@ it(
       const fetchMemory = async (): Promise<unknown> =>
         (await fetch(`${old.broker}/api/v3/clusters/memory/demo`)).json();
       await expect.poll(fetchMemory).toMatchObject({ memory: { max_bytes: 4 * 100 * 1024 } });
-      const flags = ['--nodes', '4', '--broker', old.broker];
+      const flags = ['--shards', '2', '--broker', old.broker];
       for (const more of [[], ['--dry-run']]) {
         const small = await runCommand(['cluster', 'scale', 'demo', ...flags, ...more]);
         expect([small.code, small.stderr]).toEqual([1, expect.stringContaining('pass --force')]);

@@ -1,14 +1,14 @@
 import { fileURLToPath } from 'node:url';
 
 import { scaleCluster } from '@undermoon/admin';
-import { startCluster } from '@undermoon/local-cluster';
-import { findEngine, RawClient, startProgram } from '@undermoon/testkit';
+import { EmbeddedCluster } from '@undermoon/embedded-cluster';
+import { RawClient, startProgram } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
 
 const CLI = fileURLToPath(new URL('../src/cli.ts', import.meta.url));
 
 it('lists a stalled migration with its reason', { timeout: 180_000 }, async () => {
-  await using cluster = await startCluster({ spareProxies: 2, engine: findEngine().path });
+  await using cluster = await EmbeddedCluster.start({ spareProxies: 2 });
   const { brokerClient, name } = cluster;
   const members = await cluster.getMembers();
   const masters = (await brokerClient.cluster(name))?.nodes.filter(({ role }) => role === 'master');

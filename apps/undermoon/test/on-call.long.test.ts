@@ -5,8 +5,8 @@ import { readFileSync, statSync } from 'node:fs';
 import path from 'node:path';
 
 import { createClusterAccess, toAddress, withProbe } from '@undermoon/admin';
-import type { LocalCluster } from '@undermoon/local-cluster';
-import { freeClusterPort } from '@undermoon/testkit';
+import { type LocalCluster, startCluster } from '@undermoon/local-cluster';
+import { findEngine, freeClusterPort } from '@undermoon/testkit';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 
 import { Sandbox, until } from './running-up.ts';
@@ -35,7 +35,7 @@ function extract(file: string): string {
 
 beforeAll(async () => {
   sandbox = new Sandbox(await freeClusterPort());
-  cluster = await sandbox.startCluster({ nodes: 4, secure: true, spareProxies: 2 });
+  cluster = await startCluster({ engine: findEngine().path, secure: true, spareProxies: 2 });
   const broker = cluster.brokerClient;
   tokens = {
     admin: await broker.createToken('admin', { role: 'admin' }),
@@ -55,7 +55,7 @@ beforeAll(async () => {
   }
 }, 120_000);
 
-afterAll(() => sandbox.dispose(), 60_000);
+afterAll(() => Promise.all([cluster.stop(), sandbox.dispose()]), 60_000);
 
 describe('with only a token', { timeout: 120_000 }, () => {
   it('shows keys to the role operate', async () => {

@@ -10,7 +10,7 @@ import {
   takeSnapshot,
   type RestoreOptions,
 } from '@undermoon/backup';
-import type { LocalCluster } from '@undermoon/local-cluster';
+import { EmbeddedCluster } from '@undermoon/embedded-cluster';
 import { findEngine, freeClusterPort } from '@undermoon/testkit';
 import { Redis } from 'ioredis';
 import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
@@ -26,7 +26,7 @@ const locate = (name: string): string => path.join(sandbox.directory, name);
 const archive = { ...admin, location: locate('archive'), key: { file: locate('key') } };
 const options: RestoreOptions = { ...archive, engine: findEngine().path };
 const env = { UNDERMOON_BROKER: sandbox.broker, UNDERMOON_BACKUP_KEY_FILE: archive.key.file };
-let cluster: LocalCluster;
+let cluster: EmbeddedCluster;
 let db0: Redis;
 let db3: Redis;
 let masters: Redis[] = [];
@@ -45,7 +45,7 @@ async function sumInfo(name: string): Promise<number> {
 }
 
 beforeAll(async () => {
-  cluster = await sandbox.startCluster();
+  cluster = await EmbeddedCluster.start(sandbox.ports);
   const url = `redis://${cluster.proxies[0]!.standaloneAddress}`;
   [db0, db3] = [new Redis(url), new Redis(`${url}/3`)];
   masters = (await cluster.brokerClient.cluster('demo'))!.nodes
@@ -64,7 +64,7 @@ beforeAll(async () => {
 });
 afterAll(() => {
   for (const client of [db0, db3, ...masters]) client?.disconnect();
-  return sandbox.dispose();
+  return Promise.all([cluster.stop(), sandbox.dispose()]);
 });
 beforeEach(async () => {
   // The proxies would undo a value on the servers that differs from the cluster's.

@@ -25,7 +25,7 @@ import {
   type ImportEvent,
   type RdbImportOptions,
 } from '@undermoon/backup';
-import type { LocalCluster } from '@undermoon/local-cluster';
+import { EmbeddedCluster } from '@undermoon/embedded-cluster';
 import { findEngine, findProgram, freeClusterPort, startRedis } from '@undermoon/testkit';
 import { Redis } from 'ioredis';
 import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from 'vitest';
@@ -35,12 +35,12 @@ import { Sandbox, until } from './running-up.ts';
 
 const redisCli = findProgram('redis-cli');
 const sandbox = new Sandbox(await freeClusterPort());
-let cluster: LocalCluster;
+let cluster: EmbeddedCluster;
 /** Clients of the standalone port, by database. */
 let [db0, db1]: Redis[] = [];
 
 beforeAll(async () => {
-  cluster = await sandbox.startCluster({ spareProxies: 2 });
+  cluster = await EmbeddedCluster.start({ ...sandbox.ports, spareProxies: 2 });
   const { standaloneAddress } = cluster.proxies.find(({ address }) =>
     address.endsWith(`:${sandbox.port}`),
   )!;
@@ -48,7 +48,7 @@ beforeAll(async () => {
 });
 afterAll(() => {
   for (const client of [db0, db1]) client?.disconnect();
-  return sandbox.dispose();
+  return Promise.all([cluster.stop(), sandbox.dispose()]);
 });
 beforeEach(() => db0!.flushall());
 

@@ -4,13 +4,7 @@ import path from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 
-import {
-  getProcessStartTime,
-  type LocalCluster,
-  type LocalClusterOptions,
-  readRunFile,
-  startCluster,
-} from '@undermoon/local-cluster';
+import { getProcessStartTime, readRunFile } from '@undermoon/local-cluster';
 import {
   findEngine,
   killProcessGroup,
@@ -34,7 +28,6 @@ export class Sandbox {
   readonly brokerPort: number;
   readonly port: number;
   readonly #programs: RunningProgram[] = [];
-  #cluster: LocalCluster | undefined;
 
   /** `port` must come from `freeClusterPort`. */
   constructor(port: number) {
@@ -47,24 +40,17 @@ export class Sandbox {
     return `http://127.0.0.1:${this.brokerPort}`;
   }
 
+  /** The ports of `up`, as options for a cluster that a test starts itself. */
+  get ports(): { readonly port: number; readonly brokerPort: number } {
+    return { port: this.port, brokerPort: this.brokerPort };
+  }
+
   /** Starts `undermoon up` in this directory. */
   up(...argv: string[]): RunningProgram {
     const ports = ['--port', `${this.port}`, '--broker-port', `${this.brokerPort}`];
     const program = startProgram(CLI, ['up', ...ports, ...argv], { cwd: this.directory, env: ENV });
     this.#programs.push(program);
     return program;
-  }
-
-  /** Starts a cluster on the same ports as `up`, for tests of other commands. It starts faster and tolerates a busy machine. */
-  async startCluster(options: LocalClusterOptions = {}): Promise<LocalCluster> {
-    const { port, brokerPort } = this;
-    this.#cluster = await startCluster({
-      port,
-      brokerPort,
-      engine: ENV.UNDERMOON_ENGINE,
-      ...options,
-    });
-    return this.#cluster;
   }
 
   /** Runs a CLI command and waits for it to exit. */
@@ -86,7 +72,6 @@ export class Sandbox {
 
   /** Kills any remaining processes and removes the directory. */
   async dispose(): Promise<void> {
-    await this.#cluster?.stop();
     for (const program of this.#programs) {
       const pids = [...this.recorded().values()];
       program.kill('SIGTERM');

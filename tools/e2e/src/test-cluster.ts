@@ -13,6 +13,9 @@ const START_TIMEOUT_MS = 60_000;
 /** A restarted Redis server loads the RDB file of its last full sync, as it does in production. */
 const KEEP_DATA = { keepData: true };
 
+/** Coordinator settings for tests without a failover, so that a busy machine neither causes one nor lets leases expire. */
+export const NO_FAILOVER = { lease_ms: 5000, proxy_down_ms: 60_000, redis_down_ms: 15_000 };
+
 /** Starts a cluster as `startIdleCluster` does, and runs `BackgroundClients` on it. `stop` rejects if a proxy froze. */
 export async function startTestCluster(options: LocalClusterOptions = {}): Promise<LocalCluster> {
   const cluster = await startIdleCluster({ standalonePorts: true, ...options });
@@ -29,7 +32,7 @@ export async function startTestCluster(options: LocalClusterOptions = {}): Promi
 }
 
 /**
- * Starts a local cluster, by default one chunk with two spare proxies, and waits until it is able to fail over.
+ * Starts a local cluster, by default the one of `undermoon up` with two spare proxies, and waits until it can fail over.
  *
  * The default preset is `test`, with one coordinator. Measurements, timed tests and fault campaigns pass
  * `preset: 'production'`, which has two, and fails over a proxy that gets no CPU for about a second.
@@ -39,9 +42,7 @@ export async function startTestCluster(options: LocalClusterOptions = {}): Promi
  * at random.
  */
 export async function startIdleCluster(options: LocalClusterOptions = {}): Promise<LocalCluster> {
-  const hasShape = (options.shards ?? options.replicas ?? options.serversPerProxy) !== undefined;
   const cluster = await startCluster({
-    nodes: hasShape ? undefined : 4,
     preset: 'test',
     spareProxies: 2,
     standalonePorts: false,

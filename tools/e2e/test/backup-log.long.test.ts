@@ -148,10 +148,10 @@ test(
       written.set(key, { sentAt, repliedAt: Date.now() });
     }
     const client = connect(cluster.url);
-    for (const nodes of [8, 4]) {
+    for (const shards of [4, 2]) {
       const state = { isScaling: true };
       const scaled = cluster
-        .scale(nodes, WAIT)
+        .scale({ shards }, WAIT)
         .then(waitForPoint)
         .finally(() => (state.isScaling = false));
       while (state.isScaling) await write(client);

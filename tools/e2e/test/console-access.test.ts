@@ -121,8 +121,8 @@ describe('with tokens', () => {
     broker = await startBroker({ token: ADMIN });
     const { client } = broker;
     await addProxies(broker, 6);
-    await client.createCluster('red', 4);
-    await client.createCluster('blue', 4);
+    await client.createCluster('red', { shards: 2, replicas: 1 });
+    await client.createCluster('blue', { shards: 2, replicas: 1 });
     member = (await client.cluster('red'))!.nodes[0]!.proxyAddress;
     const hash = createHash('sha256').update(join).digest('hex');
     await client.createToken('join', { role: 'join', expiresAt: 2 ** 32, hash, payload: '' });
@@ -165,9 +165,9 @@ describe('with tokens', () => {
 
   it('applies the rule of the broker to each action', async () => {
     const actions: [Action, string][] = [
-      [{ kind: 'create', cluster: 'red', nodes: 4 }, 'admin own'],
+      [{ kind: 'create', cluster: 'red', shards: 2, replicas: 1 }, 'admin own'],
       [{ kind: 'delete', cluster: 'red' }, 'admin own'],
-      [{ kind: 'scale', cluster: 'red', nodes: 8 }, 'operate admin own'],
+      [{ kind: 'scale', cluster: 'red', shards: 4, replicas: 1 }, 'operate admin own'],
       [{ kind: 'configure', cluster: 'red', name: 'hz', value: '20' }, 'operate admin own'],
       [{ kind: 'rebalance', cluster: 'red', by: 'slots' }, 'operate admin own'],
       [{ kind: 'pause', cluster: 'red' }, 'operate admin own'],
@@ -224,7 +224,12 @@ describe('with tokens', () => {
 
   it('creates and deletes a cluster in the name of the caller', async () => {
     const token = await broker.client.createToken('alice', { role: 'admin' });
-    const created = await run(broker, token, { kind: 'create', cluster: 'green', nodes: 4 });
+    const created = await run(broker, token, {
+      kind: 'create',
+      cluster: 'green',
+      shards: 2,
+      replicas: 1,
+    });
     expect(created).toMatchObject({ state: 'succeeded', actor: 'token:alice' });
 
     const { json: preview } = await call(broker, token, 'api/previews', {
@@ -251,7 +256,7 @@ describe('with tokens', () => {
       (await call(broker, token, 'api/overview')).json.operations.every(
         ({ id }) => id !== created.id,
       );
-    await broker.client.createCluster('green', 4);
+    await broker.client.createCluster('green', { shards: 2, replicas: 1 });
     await until('the former operations are hidden', hasNone, WAIT);
     await broker.client.deleteCluster('green');
   });
@@ -333,7 +338,7 @@ describe('with tokens', () => {
 it('needs no login without tokens, but rejects other sites and DNS rebinding', async () => {
   await using broker = await startBroker();
   await addProxies(broker, 2);
-  const action = { kind: 'create', cluster: 'red', nodes: 4 } as const;
+  const action = { kind: 'create', cluster: 'red', shards: 2, replicas: 1 } as const;
   expect((await call(broker, {}, 'api/session')).json.isAuthenticated).toBe(false);
   expect(
     (await call(broker, { origin: 'http://evil.example' }, 'api/previews', action)).status,
@@ -345,11 +350,11 @@ it('needs no login without tokens, but rejects other sites and DNS rebinding', a
 it('does not carry out a preview that is no longer accurate', async () => {
   await using broker = await startBroker();
   await addProxies(broker, 6);
-  await broker.client.createCluster('red', 4);
-  const action = { kind: 'scale', cluster: 'red', nodes: 8 };
+  await broker.client.createCluster('red', { shards: 2, replicas: 1 });
+  const action = { kind: 'scale', cluster: 'red', shards: 4, replicas: 1 };
   const { id: previewId } = (await call(broker, {}, 'api/previews', action)).json;
   await broker.client.deleteCluster('red');
-  await broker.client.createCluster('red', 12);
+  await broker.client.createCluster('red', { shards: 6, replicas: 1 });
   const { json } = await call(broker, {}, 'api/operations', { previewId });
   expect(json.message).toContain('has changed since the preview');
   expect((await broker.client.migrations('red')).migrations).toEqual([]);
@@ -366,7 +371,11 @@ it('runs under a path, with the users of the application', async () => {
   expect((await fetch(`${broker.url}/ui`)).url).toBe(`${broker.url}/ui/`);
   const mounted = { url: `${broker.url}/ui` } as Broker;
   expect((await call(mounted, {}, 'api/session')).status).toBe(401);
-  await run(mounted, { cookie: 'user=bob' }, { kind: 'create', cluster: 'red', nodes: 4 });
+  await run(
+    mounted,
+    { cookie: 'user=bob' },
+    { kind: 'create', cluster: 'red', shards: 2, replicas: 1 },
+  );
   const { events } = await broker.client.events({ cluster: 'red' });
   expect(events.filter(({ problem }) => problem === undefined)).toMatchObject([
     { actor: 'user:bob' },
@@ -400,7 +409,7 @@ it("shows the values of slow commands only to an admin, and audits each caller's
   const proxyGateway = { relayKeys: async () => ({ reply, failure: null }) };
   await using broker = await startBroker({ token: ADMIN, proxyGateway });
   await addProxies(broker, 2);
-  await broker.client.createCluster('red', 4);
+  await broker.client.createCluster('red', { shards: 2, replicas: 1 });
   const operate = await broker.client.createToken('on-call', { role: 'operate' });
   const read = async (token: string, view = 'slowlog') =>
     (await call(broker, token, `api/clusters/red/${view}`)).text;
@@ -437,7 +446,12 @@ it.skipIf(findEtcd() === null)(
     await using leader = await startBroker(options);
     await addProxies(leader, 2);
     await using follower = await startBroker(options);
-    const { id } = await run(follower, ADMIN, { kind: 'create', cluster: 'red', nodes: 4 });
+    const { id } = await run(follower, ADMIN, {
+      kind: 'create',
+      cluster: 'red',
+      shards: 2,
+      replicas: 1,
+    });
     expect((await call(leader, ADMIN, 'api/overview')).json.operations).toMatchObject([
       { id, state: 'succeeded' },
     ]);

@@ -9,6 +9,7 @@ import { findEngine, keySlot, until } from '@undermoon/testkit';
 import { Cluster } from 'ioredis';
 import { expect, it, onTestFinished } from 'vitest';
 
+import { NO_FAILOVER } from '../src/test-cluster.ts';
 import { useCluster } from './use-cluster.ts';
 
 const TIMEOUT = { timeout: 120_000 };
@@ -16,7 +17,12 @@ const WAIT = { timeoutMs: 60_000 };
 const HOT_KEY = 'hot:<b>';
 
 const running = useCluster(() =>
-  startCluster({ nodes: 4, secure: true, spareProxies: 2, engine: findEngine().path }),
+  startCluster({
+    secure: true,
+    settings: { coordinator: NO_FAILOVER },
+    spareProxies: 2,
+    engine: findEngine().path,
+  }),
 );
 
 function call<T>(url: string, body?: unknown): Promise<T> {
@@ -94,9 +100,9 @@ it('shows traffic, keys and heat, and follows a scale-out', TIMEOUT, async () =>
     ]);
   await Promise.all(Array.from({ length: 500 }, (_, n) => client.set(`k${n}`, 'x'.repeat(10_000))));
   await setSpeed(1000);
-  const preview = await start({ kind: 'scale', cluster: 'demo', nodes: 8 });
+  const preview = await start({ kind: 'scale', cluster: 'demo', shards: 4, replicas: 1 });
   expect(preview.summary).toBe(
-    'Scale cluster demo from 4 to 8 Redis servers, and migrate 8192 slots.',
+    'Scale cluster demo to 4 shards with 1 replica each, and migrate 8192 slots.',
   );
   await waitFor<Api.ClusterView>('clusters/demo', ({ summary }) => summary.migration);
   await start({ kind: 'pause', cluster: 'demo' });

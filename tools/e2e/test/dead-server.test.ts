@@ -18,11 +18,11 @@ const KEYS = 50;
 
 const running = useCluster(() =>
   startTestCluster({
-    preset: 'production',
+    coordinators: 2,
     spareProxies: 0,
     settings: {
       broker: { failure_quorum: 2 },
-      coordinator: { redis_down_ms: DOWN_MS, proxy_down_ms: 4000 },
+      coordinator: { redis_down_ms: DOWN_MS },
     },
   }),
 );

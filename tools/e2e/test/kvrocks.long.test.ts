@@ -35,7 +35,6 @@ describe.skipIf(kvrocks === null)('a cluster of Kvrocks', { timeout: 120_000 }, 
     writeFileSync(engine, WRAPPER, { mode: 0o755 });
     const settings = { coordinator: { balance_roles: false } };
     return startCluster({
-      nodes: 4,
       engine,
       settings,
       preset: 'production',
@@ -90,7 +89,7 @@ describe.skipIf(kvrocks === null)('a cluster of Kvrocks', { timeout: 120_000 }, 
       code: 'MIGRATION_UNSUPPORTED',
       message: expect.stringContaining('no run_id') as string,
     };
-    await expect(scaleCluster({ ...options, nodes: 8 })).rejects.toMatchObject(error);
+    await expect(scaleCluster({ ...options, shards: 4 })).rejects.toMatchObject(error);
     expect((await untilInSync()).nodes).toHaveLength(nodes.length);
   });
 

@@ -3,13 +3,7 @@ import { expect, it } from 'vitest';
 import { clusterDocument } from '../src/broker-http.ts';
 import { untilHealthy } from '../src/cluster-state.ts';
 import { openIoredis } from '../src/ioredis-client.ts';
-import {
-  requestCluster,
-  beginScaling,
-  revive,
-  untilMigrationsFinish,
-  VICTIMS,
-} from '../src/migration/scaling-faults.ts';
+import { beginScaling, revive, untilScaled, VICTIMS } from '../src/migration/scaling-faults.ts';
 import { killAll, startTestCluster } from '../src/test-cluster.ts';
 import { Workload } from '../src/workload.ts';
 import { printedSeed, startNodes, useCluster } from './use-cluster.ts';
@@ -52,13 +46,13 @@ it.each(VICTIMS)(
     workload.start();
     await fill();
     await untilHealthy(cluster, 60_000);
-    const ends = await beginScaling(cluster, 8);
+    const ends = await beginScaling(cluster, 4);
     workload.beginFault();
     const faultAt = performance.now();
     await killAll(pidsOf(ends, cluster));
     // Restart the processes, as a supervisor would. Until then, only a replica known to be in sync may be promoted.
     await revive(cluster);
-    await untilMigrationsFinish(cluster);
+    await untilScaled(cluster);
     await untilHealthy(cluster, 60_000);
     await workload.pause();
     const times = {
@@ -72,9 +66,7 @@ it.each(VICTIMS)(
     if (name === 'a coordinator') expect(workload.stats.errors).toBe(0);
     await client.close();
     // Restore the original layout for the next test.
-    await requestCluster(cluster, 'POST', 'migrations/auto/demo/4');
-    await untilMigrationsFinish(cluster);
-    await requestCluster(cluster, 'DELETE', 'free_nodes/demo');
+    await cluster.scale({ shards: 2 }, { timeoutMs: 120_000 });
     await untilHealthy(cluster, 60_000);
   },
 );

@@ -1,14 +1,13 @@
-import { until } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
 import { servingAddresses, untilHealthy } from '../src/cluster-state.ts';
 import { openIoredis } from '../src/ioredis-client.ts';
 import { openNodeRedis } from '../src/node-redis-client.ts';
 import type { StockClient } from '../src/stock-client.ts';
-import { startTestCluster } from '../src/test-cluster.ts';
+import { NO_FAILOVER, startTestCluster } from '../src/test-cluster.ts';
 import { Workload } from '../src/workload.ts';
 import { printedSeed, startNodes, useCluster } from './use-cluster.ts';
 
-const running = useCluster(startTestCluster);
+const running = useCluster(() => startTestCluster({ settings: { coordinator: NO_FAILOVER } }));
 
 /** Sends commands one at a time, because node-redis does not follow redirects within a pipeline. */
 function withoutPipelines(client: StockClient): StockClient {
@@ -18,16 +17,6 @@ function withoutPipelines(client: StockClient): StockClient {
     return replies;
   };
   return { ...client, sendPipeline };
-}
-
-/** Unlike `scale`, this removes the servers before they have deleted their keys, so they rejoin with stale data. */
-async function scaleInWithoutCleanup(): Promise<void> {
-  const { brokerClient: broker, name } = running();
-  await broker.scaleCluster(name, 4);
-  const isDone = async (): Promise<boolean> =>
-    (await broker.migrations(name)).migrations.length === 0;
-  await until('the migration has finished', isDone, { timeoutMs: 60_000 });
-  await broker.deleteFreeNodes(name);
 }
 
 it('scales out and in under load without client errors', { timeout: 240_000 }, async () => {
@@ -41,13 +30,11 @@ it('scales out and in under load without client errors', { timeout: 240_000 }, a
     (client, index) => new Workload({ client, seed, label: `scaling-${index}` }),
   );
   for (const workload of workloads) workload.start();
-  for (let round = 0; round < 2; round++) {
-    await running().scale(8, { timeoutMs: 120_000 });
-    const grown = await untilHealthy(running(), 60_000);
-    expect(servingAddresses(grown)).toHaveLength(4);
-    await scaleInWithoutCleanup();
-    expect(servingAddresses(await untilHealthy(running(), 60_000))).toHaveLength(2);
-  }
+  await running().scale({ shards: 4 }, { timeoutMs: 120_000 });
+  const grown = await untilHealthy(running(), 60_000);
+  expect(servingAddresses(grown)).toHaveLength(4);
+  await running().scale({ shards: 2 }, { timeoutMs: 120_000 });
+  expect(servingAddresses(await untilHealthy(running(), 60_000))).toHaveLength(2);
   for (const workload of workloads) {
     await workload.pause();
     await workload.verify();

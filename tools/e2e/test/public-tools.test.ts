@@ -1,9 +1,9 @@
+import { EmbeddedCluster } from '@undermoon/embedded-cluster';
 import { describe, expect, it } from 'vitest';
 import { runTool, type ToolRun } from '../src/run-tool.ts';
-import { startIdleCluster } from '../src/test-cluster.ts';
 import { useCluster } from './use-cluster.ts';
 
-const running = useCluster(() => startIdleCluster({ spareProxies: 1 }));
+const running = useCluster(() => EmbeddedCluster.start({ spareProxies: 1 }));
 
 function port(index = 0): string {
   return String(running().proxies[index]?.port);

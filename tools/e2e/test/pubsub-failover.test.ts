@@ -14,8 +14,7 @@ import { startNodes, useCluster } from './use-cluster.ts';
 const HEAL_MS = 30_000;
 const NEWS = 'news';
 
-// Two chunks, and one spare proxy.
-const running = useCluster(() => startTestCluster({ nodes: 8, spareProxies: 1 }));
+const running = useCluster(() => startTestCluster({ shards: 4, spareProxies: 1 }));
 
 const open: (() => Promise<unknown>)[] = [];
 

@@ -13,7 +13,7 @@ const CLI = fileURLToPath(new URL('../../../apps/undermoon/src/cli.ts', import.m
 const TIMEOUT = { timeout: 400_000 };
 const WAIT = { timeoutMs: 120_000 };
 
-const running = useCluster(() => startTestCluster({ nodes: 8 }));
+const running = useCluster(() => startTestCluster({ shards: 4 }));
 
 const runCli = (...argv: string[]) =>
   startProgram(CLI, [
@@ -188,8 +188,8 @@ it('restarts the broker, scales and fails over on the uneven layout', TIMEOUT, a
   await untilHealthy(running(), WAIT.timeoutMs);
   expect((await listMasters()).map(({ slots }) => slots)).toEqual(layout);
   await underLoad('scaling', async () => {
-    await running().scale(12, WAIT);
-    await running().scale(4, WAIT);
+    await running().scale({ shards: 6 }, WAIT);
+    await running().scale({ shards: 2 }, WAIT);
   });
   await untilHealthy(running(), WAIT.timeoutMs);
   const options = { ...running().adminOptions, cluster: running().name };

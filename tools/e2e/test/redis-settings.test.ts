@@ -1,14 +1,13 @@
 import { changeSettings, getStatus } from '@undermoon/admin';
+import { EmbeddedCluster } from '@undermoon/embedded-cluster';
 import { RawClient, until } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
 import { untilHealthy } from '../src/cluster-state.ts';
-import { startTestCluster } from '../src/test-cluster.ts';
 import { useCluster } from './use-cluster.ts';
 
 const WAIT_MS = 60_000;
 
-// Two spares for scaling, and one in case a slow restart is taken for a failure.
-const running = useCluster(() => startTestCluster({ spareProxies: 3 }));
+const running = useCluster(() => EmbeddedCluster.start({ spareProxies: 2 }));
 
 /** Sends a command over a new connection, and returns the reply, or its last element, as text. */
 async function send(address: string, line: string): Promise<string> {
@@ -95,7 +94,7 @@ it(
     await untilHealthy(cluster, WAIT_MS);
     const [current] = await cluster.getMembers();
     expect(await send(current!.address, 'CONFIG SET timeout 900')).toBe('OK');
-    await cluster.scale(8);
+    await cluster.scale({ shards: 4 });
     for (const { address } of await cluster.getMembers()) {
       const hasTimeout = async () => (await send(address, 'CONFIG GET timeout')) === '900';
       await until(`timeout on ${address}`, hasTimeout, { timeoutMs: WAIT_MS });

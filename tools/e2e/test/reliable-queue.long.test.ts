@@ -69,7 +69,7 @@ it(
     await using client = await RawClient.connect(proxies[1]!.standaloneAddress!);
     await client.command('RPUSH', LISTS[0], ...JOBS);
 
-    expect(await runWorkers(proxies, () => cluster.scale(8))).toEqual([]);
+    expect(await runWorkers(proxies, () => cluster.scale({ shards: 4 }))).toEqual([]);
     expect(await listJobs(client)).toEqual(JOBS);
 
     await untilHealthy(cluster, PATIENT.timeoutMs);

@@ -1,10 +1,11 @@
+import type { LocalProcess } from '@undermoon/local-cluster';
 import { until } from '@undermoon/testkit';
 import { Cluster } from 'ioredis';
 import { createCluster } from 'redis';
 import { afterAll, describe, expect, it } from 'vitest';
 import { requestBroker, clusterDocument, type ClusterDocument } from '../src/broker-http.ts';
 import { untilHealthy } from '../src/cluster-state.ts';
-import { queryNode, queryFields } from '../src/query-node.ts';
+import { queryNode, queryFields, queryText } from '../src/query-node.ts';
 import { startTestCluster } from '../src/test-cluster.ts';
 import { useCluster } from './use-cluster.ts';
 
@@ -86,6 +87,23 @@ async function read(reader: Reader, index: number): Promise<string> {
   }
 }
 
+/** Reads every key once, and returns the distinct outcomes. */
+async function readAll(reader: Reader): Promise<Set<string>> {
+  return new Set(
+    await Promise.all(Array.from({ length: KEY_COUNT }, (_, index) => read(reader, index))),
+  );
+}
+
+/** Keeps a server busy with a snapshot, which a full sync has to wait for. Returns a function that cancels it. */
+async function blockSync(server: LocalProcess): Promise<() => void> {
+  await queryText(server.address, 'CONFIG', 'SET', 'rdb-key-save-delay', '3000000');
+  await queryText(server.address, 'BGSAVE');
+  await queryText(server.address, 'CONFIG', 'SET', 'rdb-key-save-delay', '0');
+  const findChild = () => /saving started by pid (\d+)/.exec(server.readLog());
+  const [, pid] = await until('the snapshot starts', findChild, { timeoutMs: HEALTHY_MS });
+  return () => process.kill(Number(pid), 'SIGUSR1');
+}
+
 /** Reads keys continuously until `over` is aborted, and counts the outcomes. */
 async function readUntil(reader: Reader, over: AbortSignal): Promise<Record<string, number>> {
   const counts: Record<string, number> = {};
@@ -116,9 +134,7 @@ async function untilFromReplicas(reader: Reader): Promise<number> {
     `${reader.name} reads from replicas`,
     async () => {
       const before = await getCalls(document);
-      const indexes = Array.from({ length: KEY_COUNT }, (_, index) => index);
-      const outcomes = await Promise.all(indexes.map((index) => read(reader, index)));
-      expect(new Set(outcomes)).toEqual(new Set(['right']));
+      expect(await readAll(reader)).toEqual(new Set(['right']));
       const after = await getCalls(document);
       const fromReplicas = after.replica - before.replica;
       return fromReplicas >= (reader.name === TAKES_TURNS ? KEY_COUNT / 4 : KEY_COUNT)
@@ -136,11 +152,16 @@ describe('clients that read from replicas', { timeout: 120_000 }, () => {
     for (const reader of readers) expect(await untilFromReplicas(reader)).toBeGreaterThan(0);
   });
 
-  it('read no wrong value during a failover, and find the new replicas', async () => {
+  it('read no wrong value during a failover, read while the new replicas sync, and then use them', async () => {
+    const [, survivor, spare] = running().proxies;
+    // Keep the spare's servers from syncing, so that the clients reload their slot maps before they have.
+    const blocks = await Promise.all(survivor!.redis.map(blockSync));
     const over = new AbortController();
     const results = readers.map((reader) => readUntil(reader, over.signal));
     await running().killHost(0);
-    await untilHealthy(running(), HEALTHY_MS);
+    await expect
+      .poll(() => queryText(survivor!.address, 'CLUSTER', 'NODES'))
+      .toContain(spare!.address);
     over.abort();
     for (const [index, { right = 0, error = 0, ...wrong }] of (
       await Promise.all(results)
@@ -150,6 +171,11 @@ describe('clients that read from replicas', { timeout: 120_000 }, () => {
       // node-redis waits 5 s for each unreachable node.
       expect(right).toBeGreaterThan(readers[index]?.name === TAKES_TURNS ? 0 : 1000);
     }
+    for (const reader of readers)
+      await expect.poll(() => readAll(reader)).toEqual(new Set(['right']));
+    for (const { address } of spare!.redis) expect(await queryText(address, 'DBSIZE')).toBe('0');
+    for (const unblock of blocks) unblock();
+    await untilHealthy(running(), HEALTHY_MS);
     for (const reader of readers) expect(await untilFromReplicas(reader)).toBeGreaterThan(0);
   });
 

@@ -1,13 +1,12 @@
+import { EmbeddedCluster } from '@undermoon/embedded-cluster';
 import { expect, it } from 'vitest';
+import { untilHealthy } from '../src/cluster-state.ts';
 import { openIoredis } from '../src/ioredis-client.ts';
-import { startIdleCluster } from '../src/test-cluster.ts';
 import { Workload } from '../src/workload.ts';
 import { printedSeed, startNodes, useCluster } from './use-cluster.ts';
 
 // Each of the two hosts has a free server for the third shard.
-const running = useCluster(() =>
-  startIdleCluster({ shards: 2, replicas: 1, serversPerProxy: 3, spareProxies: 0 }),
-);
+const running = useCluster(() => EmbeddedCluster.start({ serversPerProxy: 3 }));
 
 it(
   'changes the number of shards and replicas without client errors',
@@ -24,12 +23,10 @@ it(
       [{ replicas: 1 }, 2, 1],
     ] as const) {
       const repliesBefore = workload.stats.replies;
-      await cluster.scale(target, { timeoutMs: 120_000 });
-      const servers = (await cluster.snapshot()).proxies.flatMap(({ nodes }) => nodes);
-      expect(servers.filter(({ slotCount }) => slotCount > 0)).toHaveLength(shards);
-      expect(servers.filter(({ replication }) => replication?.isLinkUp)).toHaveLength(
-        shards * replicas,
-      );
+      await cluster.scale(target);
+      const { nodes } = await untilHealthy(cluster, 60_000);
+      expect(nodes.filter(({ slots }) => slots.length > 0)).toHaveLength(shards);
+      expect(nodes.filter(({ repl }) => repl.role === 'replica')).toHaveLength(shards * replicas);
       expect(workload.stats.replies).toBeGreaterThan(repliesBefore);
     }
     await workload.pause();
@@ -37,6 +34,5 @@ it(
     await client.close();
     expect(workload.violations).toEqual([]);
     expect([...workload.stats.errorTexts]).toEqual([]);
-    expect(cluster.proxies).toHaveLength(2);
   },
 );

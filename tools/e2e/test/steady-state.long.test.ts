@@ -12,7 +12,7 @@ const WORK_MS = 3000;
 const SLOTS_TIMEOUT_MS = 20_000;
 
 // Eight nodes, so that two of the four masters are behind proxies that are not among the clients' seeds.
-const running = useCluster(() => startIdleCluster({ nodes: 8, spareProxies: 0 }));
+const running = useCluster(() => startIdleCluster({ shards: 4, spareProxies: 0 }));
 
 const CLIENTS = [
   { name: 'ioredis RESP3', open: openIoredis, protocol: 3 },

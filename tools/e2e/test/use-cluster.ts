@@ -1,11 +1,10 @@
-import type { LocalCluster } from '@undermoon/local-cluster';
 import { chooseSeed } from '@undermoon/testkit';
 import { afterAll, beforeAll, beforeEach } from 'vitest';
 
 const START_TIMEOUT_MS = 90_000;
 
 /** Starts one cluster for all tests in a file, and prints its log tails when a test fails. */
-export function useCluster<T extends Pick<LocalCluster, 'formatLogTails' | 'stop'>>(
+export function useCluster<T extends { stop(): Promise<void>; formatLogTails?(): string }>(
   start: () => Promise<T>,
 ): () => T {
   let cluster: T | null = null;
@@ -17,7 +16,7 @@ export function useCluster<T extends Pick<LocalCluster, 'formatLogTails' | 'stop
     cluster = await start();
   }, START_TIMEOUT_MS);
   beforeEach(({ onTestFailed }) => {
-    onTestFailed(() => console.error(running().formatLogTails()));
+    onTestFailed(() => console.error(running().formatLogTails?.() ?? ''));
   });
   afterAll(() => cluster?.stop());
   return running;
@@ -31,6 +30,8 @@ export function printedSeed(what: string): number {
 }
 
 /** Returns all proxies as seed nodes, because a client falls back to its seeds after losing all known nodes. */
-export function startNodes(cluster: LocalCluster): readonly string[] {
+export function startNodes(cluster: {
+  proxies: readonly { address: string }[];
+}): readonly string[] {
   return cluster.proxies.map(({ address }) => address);
 }

@@ -1,15 +1,15 @@
 import { deleteUser, getStatus, setUser } from '@undermoon/admin';
+import { EmbeddedCluster } from '@undermoon/embedded-cluster';
 import { RawClient, slotTags, until } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
 import { untilHealthy } from '../src/cluster-state.ts';
-import { startTestCluster } from '../src/test-cluster.ts';
 import { useCluster } from './use-cluster.ts';
 
 const WAIT_MS = 60_000;
 const KEY = `app:{${slotTags()[0]}}`;
 
-// One spare for the failover, and one in case a slow restart is taken for a failure.
-const running = useCluster(() => startTestCluster({ spareProxies: 2 }));
+// Two spares for scaling, and one for the failover.
+const running = useCluster(() => EmbeddedCluster.start({ spareProxies: 3 }));
 
 /** Sends commands over a new connection, and returns each reply as text. */
 async function send(address: string, ...lines: readonly string[]): Promise<string[]> {
@@ -44,7 +44,7 @@ async function expectUsersInForce(proxyCount: number): Promise<void> {
 }
 
 it(
-  'users that are set at any proxy are in force on all, after a restart, a failover and scaling',
+  'users that are set at any proxy are in force on all, after a restart, scaling and a failover',
   { timeout: 300_000 },
   async () => {
     const cluster = running();
@@ -65,17 +65,18 @@ it(
     const { problems: warnings } = await getStatus({ broker: cluster.brokerUrl });
     expect(warnings.map(({ code }) => code)).toContain('USERS_WITHOUT_CONTROL_PASSWORD');
 
-    await first!.restart();
+    await cluster.startProxy(first!);
     await expectUsersInForce(2);
 
+    await cluster.scale({ shards: 4 });
+    await expectUsersInForce(4);
+
+    await cluster.enableFailover();
     const [victim] = await cluster.getMembers();
-    await cluster.killHost(victim);
+    await cluster.killHost(victim!);
     await until('a replacement', async () => !(await listMembers()).includes(victim!.address), {
       timeoutMs: WAIT_MS,
     });
-    await expectUsersInForce(2);
-
-    await cluster.scale(8);
     await expectUsersInForce(4);
   },
 );

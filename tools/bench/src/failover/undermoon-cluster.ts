@@ -2,17 +2,17 @@ import { balanceMasters, drainProxy, undrainProxy } from '@undermoon/admin';
 import { ChaosCluster } from '@undermoon/e2e/chaos/chaos-cluster';
 import { crashAll, freezeAll } from '@undermoon/e2e/chaos/data-host';
 import type { Network } from '@undermoon/e2e/chaos/network';
-import { createChunks } from '@undermoon/e2e/chaos/shapes';
+import { createDefaultShape } from '@undermoon/e2e/chaos/shapes';
 import { until } from '@undermoon/testkit';
 import type { FailoverSubject, FaultKind, Inject } from './subject.ts';
 
 const READY_MS = 120_000;
 
-/** Starts one chunk, a spare, two coordinators and a broker, all with default settings. */
+/** Starts two shards on two hosts, a spare, two coordinators and a broker, all with default settings. */
 export async function startUndermoon(network: Network, prefix: string): Promise<FailoverSubject> {
   let currentDurability = 'async';
   const cluster = new ChaosCluster(network, {
-    ...createChunks(1, 1),
+    ...createDefaultShape(1),
     durability: currentDurability,
     prefix,
   });

@@ -153,7 +153,10 @@ async function startStandIns(count: number): Promise<Installation> {
     for (let first = 0; first < count; first += STAND_IN_CLUSTER_SIZE) {
       for (let next = first; next < first + STAND_IN_CLUSTER_SIZE; next += BATCH_SIZE)
         await Promise.all(Array.from({ length: BATCH_SIZE }, (_, index) => register(next + index)));
-      await brokerClient.createCluster(`idle-${first}`, 2 * STAND_IN_CLUSTER_SIZE);
+      await brokerClient.createCluster(`idle-${first}`, {
+        shards: STAND_IN_CLUSTER_SIZE,
+        replicas: 1,
+      });
     }
     await Promise.all(cluster.coordinators.map((coordinator) => coordinator.start()));
     await waitUntilSettled();

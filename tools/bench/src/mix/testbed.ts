@@ -76,7 +76,7 @@ export class Testbed implements AsyncDisposable {
     const { broker, coordinators, proxies, seeds, url } = this.track(
       await startIdleCluster({
         preset: 'production',
-        nodes: 2 * MIX_SHARDS,
+        shards: MIX_SHARDS,
         spareProxies: 0,
         standalonePorts: true,
       }),

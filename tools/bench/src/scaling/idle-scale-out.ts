@@ -1,3 +1,4 @@
+import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { setTimeout as wait } from 'node:timers/promises';
 import { promisify } from 'node:util';
@@ -61,12 +62,9 @@ async function measureUndermoon(engine: string, keysPerSlot: number): Promise<Sc
   const run = (...args: string[]): Promise<unknown> =>
     promisify(execFile)(process.execPath, [cli, 'cluster', ...args, '--broker', brokerUrl]);
   const sources = new Set(await fillCluster(cluster, { keysPerSlot, fields: 0 }));
-  await run('add-nodes', name, '--nodes', '4');
   await untilHealthy(cluster, READY_MS);
-  const { nodes } = await clusterDocument(brokerUrl, name);
-  const masters = new Set<string>(
-    nodes.filter(({ repl }) => repl.role === 'master').map(({ address }) => address),
-  );
+  // The new shards do not exist yet, so their masters are predicted here and checked afterwards.
+  const masters = new Set<string>(proxies.map(({ redis }) => redis[0].address));
   const from = proxies.filter(({ address }) => sources.has(address));
   const to = proxies.filter(({ address }) => !sources.has(address));
   const pickServers = (hosts: typeof proxies, isMaster: boolean): number[] =>
@@ -83,7 +81,15 @@ async function measureUndermoon(engine: string, keysPerSlot: number): Promise<Sc
     broker: [cluster.broker.pid],
     coordinators: listPids(cluster.coordinators),
   };
-  return await measureScaleOut([...sources][0] ?? '', pids, () => run('rebalance', name));
+  const result = await measureScaleOut([...sources][0] ?? '', pids, () =>
+    run('scale', name, '--shards', '4'),
+  );
+  const { nodes } = await clusterDocument(brokerUrl, name);
+  assert.deepEqual(
+    new Set(nodes.filter(({ slots }) => slots.length > 0).map(({ address }) => address)),
+    masters,
+  );
+  return result;
 }
 
 async function measureValkey(engine: string, keysPerSlot: number): Promise<ScaleOut> {

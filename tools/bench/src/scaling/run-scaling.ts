@@ -1,5 +1,5 @@
 import { setTimeout as wait } from 'node:timers/promises';
-import { requestBroker, clusterDocument } from '@undermoon/e2e/broker-http';
+import { clusterDocument } from '@undermoon/e2e/broker-http';
 import { untilHealthy } from '@undermoon/e2e/cluster-state';
 import { startIdleCluster } from '@undermoon/e2e/test-cluster';
 import type { LocalCluster } from '@undermoon/local-cluster';
@@ -172,7 +172,7 @@ export async function runScaling(command: ScalingCommand): Promise<number> {
   return missedGoals.length === 0 ? 0 : 1;
 }
 
-/** Fills a one-chunk cluster, scales it to two chunks under load, and stops it. */
+/** Fills a cluster of two shards, scales it to four under load, and stops it. */
 async function measure(contents: Contents): Promise<Round> {
   const cluster = await startIdleCluster({ preset: 'production' });
   try {
@@ -212,7 +212,7 @@ async function grow(cluster: LocalCluster, load: ClusterLoad, loadShare: number)
   const memory = cluster.proxies.map(({ pid }) => residentBytes(pid));
   const since = performance.now();
   const copied = load.firstRedirection.then(() => load.take());
-  await requestClusterApi(cluster, 'POST', 'migrations/auto/demo/8');
+  await cluster.brokerClient.changeShape(cluster.name, { shards: 4 });
   await until('all slots have moved', () => isSettled(cluster), {
     timeoutMs: MIGRATION_TIMEOUT_MS,
     intervalMs: 50,
@@ -247,20 +247,6 @@ function formatKey(tag: string | undefined, number: number): string {
   return `{${tag}}:${number}`;
 }
 
-async function requestClusterApi(
-  cluster: LocalCluster,
-  method: string,
-  path: string,
-): Promise<unknown> {
-  const { status, text, json } = await requestBroker(
-    cluster.brokerUrl,
-    method,
-    `/clusters/${path}`,
-  );
-  if (status !== 200) throw new Error(`${method} ${path}: ${status} ${text}`);
-  return json;
-}
-
 /** Returns the total number of keys on all masters. */
 async function keyCount({ brokerUrl, name }: LocalCluster): Promise<number> {
   const { nodes } = await clusterDocument(brokerUrl, name);
@@ -274,11 +260,9 @@ async function keyCount({ brokerUrl, name }: LocalCluster): Promise<number> {
   return count;
 }
 
-async function isSettled(cluster: LocalCluster): Promise<boolean> {
-  const { migrations } = (await requestClusterApi(cluster, 'GET', 'migrations/demo')) as {
-    migrations: readonly unknown[];
-  };
-  return migrations.length === 0;
+async function isSettled({ brokerClient, name }: LocalCluster): Promise<boolean> {
+  const { shape, isMigrating } = await brokerClient.clusterInfo(name);
+  return shape?.shards === 4 && !isMigrating;
 }
 
 interface Summary extends Record<

@@ -1,6 +1,7 @@
 import { setTimeout as wait } from 'node:timers/promises';
 import { drainProxy, scaleCluster, undrainProxy } from '@undermoon/admin';
 import { until } from '@undermoon/testkit';
+import { requestCluster } from '../migration/scaling-faults.ts';
 import type { ChaosCluster } from './chaos-cluster.ts';
 import { type DataHost, freezeAll, type LabRedis } from './data-host.ts';
 import { degradeHost } from './degrade.ts';
@@ -123,18 +124,19 @@ async function drain(
 
 /** Requests other numbers of shards and replicas. The change continues during the following faults. */
 function scale(cluster: ChaosCluster, target: Counts): Promise<boolean> {
-  const size = cluster.options.layout === 'chunks' ? { nodes: 2 * target.shards } : target;
   const request = async (): Promise<boolean> => {
     const shards = await cluster.fetchShards();
     const isCurrent =
       shards.length === target.shards &&
       shards.every(({ length }) => length === target.replicas + 1);
     if (isCurrent) throw new Error('the cluster has this shape');
-    await scaleCluster({ ...cluster.admin(), cluster: cluster.name, ...size, detach: true });
+    if (cluster.options.layout === 'chunks')
+      await requestCluster(cluster, 'POST', `migrations/auto/${cluster.name}/${2 * target.shards}`);
+    else await scaleCluster({ ...cluster.admin(), cluster: cluster.name, ...target, detach: true });
     return true;
   };
   return logOutcome(
-    `scale to ${JSON.stringify(size)}`,
+    `scale to ${JSON.stringify(target)}`,
     until('the broker accepts', request, SCALE),
   );
 }

@@ -13,14 +13,14 @@ import type { ChaosCluster, ChaosClusterOptions, Placement } from './chaos-clust
 import type { Clients } from './clients.ts';
 import { CONTROL_PASSWORD, crashAll, type DataHost } from './data-host.ts';
 import type { PreloadedKeys } from './preloaded-keys.ts';
-import { createChunks } from './shapes.ts';
+import { createChunks, createDefaultShape } from './shapes.ts';
 
 /** Generous, because scenarios check safety and not speed. */
 const WAIT = { timeoutMs: 40_000 };
 /** How long clients get to expose a second master. */
 const OBSERVE_MS = 2000;
 
-/** A healthy cluster under load, one of its lists in the first chunk, and the initial placement of that list. */
+/** A healthy cluster under load, one of its lists in the first shard, and the initial placement of that list. */
 interface Stage extends Placement {
   /** The first replica. */
   readonly replica: DataHost;
@@ -42,9 +42,10 @@ export interface Scenario {
   inject(stage: Stage): Promise<void>;
 }
 
-const ONE_CHUNK = { ...createChunks(1, 0), durability: 'replicated' };
-const CHUNK_AND_SPARE = { ...ONE_CHUNK, ...createChunks(1, 1) };
-const TWO_CHUNKS = { ...ONE_CHUNK, ...createChunks(2, 0) };
+const TWO_HOSTS = { ...createDefaultShape(0), durability: 'replicated' };
+const THREE_HOSTS = { ...TWO_HOSTS, ...createDefaultShape(1) };
+/** For scenarios that need two separate pairs of hosts, which only chunks guarantee. */
+const TWO_CHUNKS = { ...createChunks(2, 0), durability: 'replicated' };
 
 const embeddedEvents: string[] = [];
 
@@ -72,7 +73,7 @@ export const SCENARIOS: readonly Scenario[] = [
   {
     name: 'rejecting-firewall',
     title: 'a firewall rejects connections instead of dropping packets: no split brain',
-    cluster: ONE_CHUNK,
+    cluster: TWO_HOSTS,
     async inject(stage) {
       const { cluster, master, replica } = stage;
       cluster.network.split([master.host], [replica.host, ...cluster.controlHosts], 'reject');
@@ -118,7 +119,7 @@ export const SCENARIOS: readonly Scenario[] = [
     name: 'stale-replica',
     title:
       "the replication link is down, then the master's host is lost: the stale replica is not promoted, and status explains why",
-    cluster: ONE_CHUNK,
+    cluster: TWO_HOSTS,
     async inject({ cluster, clients, key, master, replica }) {
       cluster.network.split([master.host], [replica.host]);
       const since = performance.now();
@@ -143,7 +144,7 @@ export const SCENARIOS: readonly Scenario[] = [
     name: 'only-copy-lost',
     title:
       'the host of a solo master never returns: the shard waits for --force, and then recovers',
-    cluster: CHUNK_AND_SPARE,
+    cluster: THREE_HOSTS,
     intervention: 'proxy failover --force',
     async inject({ cluster, clients, key, master, replica }) {
       cluster.network.split([master.host], [replica.host]);
@@ -158,7 +159,7 @@ export const SCENARIOS: readonly Scenario[] = [
     name: 'late-broker',
     title:
       'brokers and coordinators die with a host and return later: the in-sync replica is promoted',
-    cluster: ONE_CHUNK,
+    cluster: TWO_HOSTS,
     async inject(stage) {
       const { cluster, master } = stage;
       const restart = await crashAll([cluster.broker, ...cluster.coordinators]);
@@ -186,7 +187,7 @@ export const SCENARIOS: readonly Scenario[] = [
   {
     name: 'partner-restarts',
     title: "a host is lost while its partner's proxy restarts: the failover needs no --force",
-    cluster: ONE_CHUNK,
+    cluster: TWO_HOSTS,
     async inject({ clients, master, replica }) {
       const [, restart] = await Promise.all([master.destroy(), replica.proxy.crash()]);
       restart();
@@ -209,7 +210,7 @@ export const SCENARIOS: readonly Scenario[] = [
   {
     name: 'no-spare',
     title: 'a failover succeeds but there is no spare: an embedded coordinator emits failover-done',
-    cluster: { ...ONE_CHUNK, coordinators: 0 },
+    cluster: { ...TWO_HOSTS, coordinators: 0 },
     async beforeStart({ brokerAddress }) {
       await createCoordinator({
         brokers: [brokerAddress],
@@ -235,7 +236,7 @@ export const SCENARIOS: readonly Scenario[] = [
   {
     name: 'overload',
     title: 'heavy CPU overload without any fault: no write is lost',
-    cluster: CHUNK_AND_SPARE,
+    cluster: THREE_HOSTS,
     async inject({ cluster }) {
       // Each process stalls independently, as under CPU starvation, without loading the machine.
       const endsAt = performance.now() + 10_000;
@@ -256,7 +257,7 @@ export const SCENARIOS: readonly Scenario[] = [
     name: 'broker-restored',
     title:
       'the broker is restored from a backup taken before a failover: the old roles do not return',
-    cluster: CHUNK_AND_SPARE,
+    cluster: THREE_HOSTS,
     async inject({ cluster, clients, preloaded, master }) {
       const backup = (await requestBroker(cluster.brokerUrl, 'GET', '/metadata')).text;
       await failOverProxy({ ...cluster.admin(WAIT.timeoutMs), address: master.proxyAddress });
@@ -273,7 +274,7 @@ export const SCENARIOS: readonly Scenario[] = [
   {
     name: 'never-read',
     title: '50 clients request 20 MB each and never read it: no write is lost',
-    cluster: ONE_CHUNK,
+    cluster: TWO_HOSTS,
     async inject({ clients, key, master }) {
       await using writer = await RawClient.connect(master.proxyAddress);
       const reply = await writer.command('SET', `${key}:large`, Buffer.alloc(20 * 2 ** 20));
@@ -294,7 +295,7 @@ export const SCENARIOS: readonly Scenario[] = [
     name: 'stock-client',
     title:
       'ioredis sends mixed commands while one component after another fails: every reply matches the model',
-    cluster: CHUNK_AND_SPARE,
+    cluster: THREE_HOSTS,
     inject: runStockClient,
   },
 ];

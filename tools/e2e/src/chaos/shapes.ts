@@ -12,6 +12,8 @@ export interface Shape extends Counts {
   readonly layout: 'chunks' | 'shards';
   /** The number of Redis servers on each host. */
   readonly hosts: readonly number[];
+  /** The cluster is created on this many hosts, and the others become spares. Default: all. */
+  readonly initialHosts?: number;
 }
 
 /** The parts of the initial shape that are not left to the seed. `chunks` excludes the others. */
@@ -28,6 +30,12 @@ export const DATA_HOSTS = 7;
 const SHARDS_MAX = 5;
 const SERVERS_MAX = 4;
 const CHUNKS_PROBABILITY = 0.2;
+
+/** Returns the shape that `undermoon up` creates by default, with further hosts as spares. */
+export function createDefaultShape(spares: number): Shape {
+  const hosts = Array.from({ length: 2 + spares }, () => 2);
+  return { layout: 'shards', shards: 2, replicas: 1, hosts, initialHosts: 2 };
+}
 
 /** Returns the shape of a cluster of chunks, with further hosts as spares. */
 export function createChunks(chunks: number, spares: number): Shape {

@@ -30,7 +30,6 @@ const { values } = parseToolArguments(
 
 async function testConsole(executablePath: string): Promise<void> {
   await using cluster = await startCluster({
-    nodes: 4,
     name: 'shop',
     spareProxies: 3,
     secure: true,

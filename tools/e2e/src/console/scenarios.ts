@@ -185,7 +185,7 @@ async function scaleOut({ cluster, view }: Testbed): Promise<void> {
   await setSpeed(cluster, 200_000);
   await view.show('Migrations');
   const dialog = await view.openAction(`Scale ${name}`);
-  await dialog.getByLabel('Nodes').fill('8');
+  await dialog.getByLabel('Shards', { exact: true }).fill('4');
   await dialog.getByRole('button', { name: 'Preview' }).click();
   await dialog.getByRole('list', { name: 'Steps' }).waitFor();
   assert.equal((await cluster.getMembers()).length, 2, 'a preview changes nothing');
@@ -215,7 +215,7 @@ async function scaleOut({ cluster, view }: Testbed): Promise<void> {
 async function cancelScaleIn({ cluster, view }: Testbed): Promise<void> {
   await setSpeed(cluster, 1000);
   const dialog = await view.openAction(`Scale ${cluster.name}`);
-  await dialog.getByLabel('Nodes').fill('4');
+  await dialog.getByLabel('Shards', { exact: true }).fill('2');
   await dialog.getByRole('button', { name: 'Preview' }).click();
   await view.confirm('Scale');
   await view.perform('Cancel migrations');
@@ -331,7 +331,7 @@ async function useReadToken({ cluster, view }: Testbed): Promise<void> {
   // Hiding the buttons is not what protects the cluster.
   const headers = { authorization: `Bearer ${token}` };
   const api = `${cluster.brokerUrl}/api`;
-  const data = { kind: 'scale', cluster: cluster.name, nodes: 4 };
+  const data = { kind: 'scale', cluster: cluster.name, shards: 2, replicas: 1 };
   assert.equal((await page.request.post(`${api}/previews`, { headers, data })).status(), 403);
   const keys = await page.request.get(`${api}/clusters/${cluster.name}/keys`, { headers });
   assert.equal(keys.status(), 403);

@@ -8,7 +8,7 @@ interface Testbed {
   readonly view: ConsolePage;
 }
 
-/** The steps for a cluster with the layout `shards`. Each continues where the previous one ended. */
+/** The steps that change the numbers of shards and replicas. Each continues where the previous one ended. */
 export const SHAPE_SCENARIOS: Record<string, (testbed: Testbed) => Promise<void>> = {
   'shows three shards': (testbed) => checkShape(testbed, 3, 1),
   'explains an impossible shape': async ({ cluster, view }) => {

@@ -62,7 +62,7 @@ async function run(): Promise<number> {
       await addClient('standalone', testbed.routeTo(founders));
     });
     await step('scale out', async () => {
-      await cluster.scale(8, WAIT);
+      await cluster.scale({ shards: 4 }, WAIT);
       // Without a load balancer, a client depends on the proxy whose address it is configured with.
       if (values['load-balancer']) await addClient('standalone-added', testbed.routeTo(added));
       testbed.routeTo(cluster.proxies);
@@ -75,7 +75,7 @@ async function run(): Promise<number> {
     });
     await step('upgrade', () => upgradeCluster({ ...all, restart: (at) => testbed.restart(at) }));
     testbed.routeTo(founders);
-    await step('scale in', () => cluster.scale(4, WAIT));
+    await step('scale in', () => cluster.scale({ shards: 2 }, WAIT));
     await step('stop the removed proxies', () =>
       Promise.all(added.map((one) => one.kill('SIGTERM'))),
     );

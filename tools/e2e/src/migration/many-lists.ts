@@ -10,7 +10,7 @@ import {
   requestCluster,
   beginScaling,
   revive,
-  untilMigrationsFinish,
+  untilScaled,
   type Victim,
   VICTIMS,
 } from './scaling-faults.ts';
@@ -87,7 +87,7 @@ async function pushWhileScaling(cluster: LocalCluster): Promise<string> {
   try {
     await pushers.waitForWrites(0, WAIT_MS, LISTS_PER_WORKER);
     for (const [index, victim] of ROUNDS.entries()) {
-      await scale(cluster, pushers, index % 2 === 0 ? 8 : 4, victim);
+      await scale(cluster, pushers, index % 2 === 0 ? 4 : 2, victim);
     }
     const isEnough = (): boolean => pushers.acknowledged >= PUSHES_MIN;
     await until('enough elements were pushed', isEnough, { timeoutMs: WAIT_MS });
@@ -105,21 +105,16 @@ async function pushWhileScaling(cluster: LocalCluster): Promise<string> {
 async function scale(
   cluster: LocalCluster,
   pushers: CheckedWriter,
-  nodes: 4 | 8,
+  shards: number,
   victim: Victim | null,
 ): Promise<void> {
-  console.error(`      scaling to ${nodes} nodes, killing ${victim?.[0] ?? 'nothing'}`);
+  console.error(`      scaling to ${shards} shards, killing ${victim?.[0] ?? 'nothing'}`);
   if (victim !== null && REPLACED.includes(victim)) {
     // A proxy is replaced only once it has no masters left, and an earlier round may have given it two.
     await requestCluster(cluster, 'PUT', `balance/${cluster.name}`);
     await untilRecovered(cluster);
-    if (nodes === 8) {
-      // A master is failed over only once its replica is in sync, which a transfer to a new master does not wait for.
-      await requestCluster(cluster, 'PUT', `nodes/${cluster.name}`, { cluster_node_number: nodes });
-      await untilRecovered(cluster);
-    }
   }
-  const ends = await beginScaling(cluster, nodes);
+  const ends = await beginScaling(cluster, shards);
   if (victim !== null) {
     await untilListsArrive(ends.destination.server.address);
     await pushers.duringFault(async () => {
@@ -130,8 +125,7 @@ async function scale(
       await untilServed(cluster, pushers);
     });
   }
-  await untilMigrationsFinish(cluster);
-  if (nodes === 4) await requestCluster(cluster, 'DELETE', `free_nodes/${cluster.name}`);
+  await untilScaled(cluster);
   await untilRecovered(cluster);
 }
 

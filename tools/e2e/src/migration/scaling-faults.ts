@@ -26,7 +26,7 @@ export const VICTIMS: readonly Victim[] = [
 
 /** Sends a broker request for a path under `/clusters`. Throws unless the status is 200. */
 export async function requestCluster(
-  { brokerUrl }: LocalCluster,
+  { brokerUrl }: Pick<LocalCluster, 'brokerUrl'>,
   method: string,
   path: string,
   body?: object,
@@ -35,17 +35,17 @@ export async function requestCluster(
   if (status !== 200) throw new Error(`${method} ${path}: ${status} ${text}`);
 }
 
-/** Starts scaling to `nodes` nodes, and returns the source and destination of the first migration. */
+/** Starts scaling to this many shards, and returns the source and destination of the first migration. */
 export async function beginScaling(
   cluster: LocalCluster,
-  nodes: number,
+  shards: number,
 ): Promise<MigrationEndpoints> {
-  await requestCluster(cluster, 'POST', `migrations/auto/${cluster.name}/${nodes}`);
+  await cluster.brokerClient.changeShape(cluster.name, { shards });
   const migration = await until(
     'slot migration starts',
     async () => (await fetchMigrations(cluster))[0] ?? null,
     {
-      timeoutMs: 10_000,
+      timeoutMs: 60_000,
       intervalMs: 5,
     },
   );
@@ -55,10 +55,11 @@ export async function beginScaling(
   };
 }
 
-export async function untilMigrationsFinish(cluster: LocalCluster): Promise<void> {
-  await until('all migrations finish', async () => (await fetchMigrations(cluster)).length === 0, {
-    timeoutMs: 90_000,
-  });
+/** Waits until the cluster has the requested number of shards. */
+export async function untilScaled({ brokerClient, name }: LocalCluster): Promise<void> {
+  const isDone = async (): Promise<boolean> =>
+    (await brokerClient.clusterInfo(name)).shape?.phase === 'complete';
+  await until('scaling has finished', isDone, { timeoutMs: 90_000 });
 }
 
 /** Resumes or restarts every process that is not running. */

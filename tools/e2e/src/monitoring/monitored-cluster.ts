@@ -13,10 +13,9 @@ export interface MonitoredCluster extends AsyncDisposable {
   readonly prometheus: Prometheus;
 }
 
-/** Starts a cluster of four nodes with two spare proxies, and the Prometheus server at `program`. */
+/** Starts a cluster of two shards with two spare proxies, and the Prometheus server at `program`. */
 export async function startMonitoredCluster(program: string): Promise<MonitoredCluster> {
   const cluster = await startCluster({
-    nodes: 4,
     engine: findEngine().path,
     spareProxies: 2,
     metricsPorts: true,

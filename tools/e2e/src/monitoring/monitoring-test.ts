@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { until } from '@undermoon/testkit';
+import { untilScaled } from '../migration/scaling-faults.ts';
 import { reportBackup } from '../report-backup.ts';
 import { readDashboardQueries, readRules } from './files.ts';
 import { fetchMetrics, fetchOperatorMetrics } from './fetch-metrics.ts';
@@ -78,12 +79,13 @@ async function scaleOut(testbed: MonitoredCluster, promtool: string): Promise<vo
   for (let index = 0; index < 200; index += 1) await client.set(`bulk:${index}`, VALUE);
   // Slow enough to be scraped.
   await broker.changeClusterConfig(name, [['migration_fixed_bytes_per_second', '200000']]);
-  await broker.scaleCluster(name, 8);
+  await broker.changeShape(name, { shards: 4 });
   await waitForData(prometheus, (expr) => DURING_CHANGES.test(expr));
   await waitForData(prometheus, () => true);
   await lintMetrics(testbed, promtool);
   await broker.changeClusterConfig(name, [['migration_fixed_bytes_per_second', '0']]);
   await waitForNone(prometheus, 'undermoon_broker_migrations > 0');
+  await untilScaled(cluster);
 }
 
 /** Keeps a host down for longer than the alerts about replicas and proxies wait. */

@@ -2,8 +2,9 @@
 // cluster changes and fails. Every write must reach its database and server in order, and only if its user may send it.
 import { getErrorMessage } from '@undermoon/runtime';
 import { type SeededRandom, until } from '@undermoon/testkit';
-import { EmbeddedCluster } from './embedded-cluster.ts';
+import { clusterDocument } from '../broker-http.ts';
 import { FuzzClient } from './fuzz-client.ts';
+import { ClusterEvents, prepareFuzzCluster, startFuzzCluster } from './fuzz-cluster.ts';
 import { Model } from './model.ts';
 
 const CLIENTS_PER_PROXY = 2;
@@ -22,16 +23,23 @@ export interface SessionFuzzOptions {
 
 /** Runs a phase of planned changes, in which no command may fail, and then one with faults. Throws at the first problem. */
 export async function fuzzSessions({ random, events, threads }: SessionFuzzOptions): Promise<void> {
-  await using cluster = new EmbeddedCluster(random.fork('cluster'), threads);
-  await cluster.start();
+  await using cluster = await startFuzzCluster(threads);
+  await prepareFuzzCluster(cluster);
+  const clusterEvents = new ClusterEvents(cluster, random.fork('cluster'));
+  const runEvent = async (event: ClusterEvent): Promise<void> => {
+    await clusterEvents[event]();
+    await cluster.waitUntilHealthy();
+  };
   const model = new Model();
-  const clients = cluster.standaloneAddresses
+  const clients = cluster.proxies
+    .map(({ standaloneAddress }) => standaloneAddress)
     .flatMap((address) => Array.from({ length: CLIENTS_PER_PROXY }, () => address))
     .map((address, id) => new FuzzClient(id, address, random.fork(`client ${id}`), model));
   const draw = (kinds: readonly ClusterEvent[]): ClusterEvent[] =>
     Array.from({ length: events }, () => random.pick(kinds));
   const compare = async (): Promise<true> => {
-    const problems = await model.compare(await cluster.untilHealthy());
+    await cluster.waitUntilHealthy();
+    const problems = await model.compare(await clusterDocument(cluster.brokerUrl, cluster.name));
     if (problems.length > 0) throw new Error(problems.slice(0, 20).join('\n'));
     return true;
   };
@@ -40,14 +48,14 @@ export async function fuzzSessions({ random, events, threads }: SessionFuzzOptio
     const plan = hasFaults
       ? [...FAULTS, ...draw([...PLANNED, ...FAULTS])]
       : [...PLANNED, ...draw(PLANNED)];
-    await runPhase(cluster, clients, plan, hasFaults);
+    await runPhase(runEvent, clients, plan, hasFaults);
     // Replicas catch up, and the sources of migrations delete their keys.
     await until('the servers match the model', compare, { timeoutMs: 30_000, intervalMs: 200 });
   }
 }
 
 async function runPhase(
-  cluster: EmbeddedCluster,
+  runEvent: (event: ClusterEvent) => Promise<void>,
   clients: readonly FuzzClient[],
   plan: readonly ClusterEvent[],
   hasFaults: boolean,
@@ -66,8 +74,7 @@ async function runPhase(
     for (const event of plan) {
       if (stopping.signal.aborted) return;
       started.push(event);
-      await cluster[event]();
-      await cluster.untilHealthy();
+      await runEvent(event);
       await untilAllProgress();
     }
   };

@@ -103,7 +103,7 @@ export const CLIENT_INCIDENTS: readonly Incident[] = [
     title: 'short-lived clients send BLPOP during scaling, which is no incident',
     async run({ site, onCall }) {
       await using _clients = startBackgroundClients(site);
-      for (const nodes of [8, 4]) await scaleCluster({ ...site.admin, cluster: CLUSTER, nodes });
+      for (const shards of [4, 2]) await scaleCluster({ ...site.admin, cluster: CLUSTER, shards });
       await onCall.findEvent('migration-started');
       await onCall.findEvent('migration-finished');
       const events = await onCall.listEvents();

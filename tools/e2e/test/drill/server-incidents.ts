@@ -136,7 +136,10 @@ export const SERVER_INCIDENTS: readonly Incident[] = [
       await queryText(server.address, 'EVAL', script, '0');
       await queryText(server.address, 'ACL', 'SETUSER', 'default', '-flushall');
       const route = '/clusters/meta/reused';
-      const created = await requestBroker(site.brokerUrl, 'POST', route, { node_number: 4 });
+      const created = await requestBroker(site.brokerUrl, 'POST', route, {
+        shards: 2,
+        replicas: 1,
+      });
       expect(created).toMatchObject({ status: 200 });
       const { message, fix } = await onCall.findRecorded('SERVER_NOT_RESET', server.address);
       expect(message).toContain('FLUSHALL');
