@@ -157,7 +157,8 @@ it(
   TIMEOUT,
   async () => {
     const { brokerClient: broker, name } = running();
-    const [a, b] = await listMasters();
+    const [a, ...others] = await listMasters();
+    const b = others.find(({ proxyAddress }) => proxyAddress === a!.peers[0]?.proxyAddress);
     const [start, end] = a!.slots[0]!.ranges[0]!;
     const ranges = [[start, Math.floor((start + end) / 2)]] as const;
     const isDrained = () =>

@@ -11,7 +11,7 @@ import { printedSeed, startNodes, useCluster } from './use-cluster.ts';
 const WORK_MS = 3000;
 const SLOTS_TIMEOUT_MS = 20_000;
 
-// Eight nodes, so that two of the four masters are behind proxies that are not among the clients' seeds.
+// Four shards, so that two of the masters are behind proxies that are not among the clients' seeds.
 const running = useCluster(() => startIdleCluster({ shards: 4, spareProxies: 0 }));
 
 const CLIENTS = [
