@@ -2,7 +2,7 @@ import { balanceMasters, drainProxy, undrainProxy } from '@undermoon/admin';
 import { ChaosCluster } from '@undermoon/e2e/chaos/chaos-cluster';
 import { crashAll, freezeAll } from '@undermoon/e2e/chaos/data-host';
 import type { Network } from '@undermoon/e2e/chaos/network';
-import { createDefaultShape } from '@undermoon/e2e/chaos/shapes';
+import { createShards } from '@undermoon/e2e/chaos/shapes';
 import { until } from '@undermoon/testkit';
 import type { FailoverSubject, FaultKind, Inject } from './subject.ts';
 
@@ -12,7 +12,7 @@ const READY_MS = 120_000;
 export async function startUndermoon(network: Network, prefix: string): Promise<FailoverSubject> {
   let currentDurability = 'async';
   const cluster = new ChaosCluster(network, {
-    ...createDefaultShape(1),
+    ...createShards(2, 1),
     durability: currentDurability,
     prefix,
   });

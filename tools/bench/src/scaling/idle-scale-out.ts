@@ -1,4 +1,3 @@
-import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { setTimeout as wait } from 'node:timers/promises';
 import { promisify } from 'node:util';
@@ -26,6 +25,7 @@ const ROLES = [
   'CLI',
 ] as const;
 type Role = (typeof ROLES)[number];
+type RolePids = Partial<Record<Role, readonly number[]>>;
 
 /** One scale-out from two to four masters, until the last slot has its new owner. */
 interface ScaleOut {
@@ -63,33 +63,31 @@ async function measureUndermoon(engine: string, keysPerSlot: number): Promise<Sc
     promisify(execFile)(process.execPath, [cli, 'cluster', ...args, '--broker', brokerUrl]);
   const sources = new Set(await fillCluster(cluster, { keysPerSlot, fields: 0 }));
   await untilHealthy(cluster, READY_MS);
-  // The new shards do not exist yet, so their masters are predicted here and checked afterwards.
-  const masters = new Set<string>(proxies.map(({ redis }) => redis[0].address));
   const from = proxies.filter(({ address }) => sources.has(address));
   const to = proxies.filter(({ address }) => !sources.has(address));
-  const pickServers = (hosts: typeof proxies, isMaster: boolean): number[] =>
-    listPids(
-      hosts.flatMap(({ redis }) => redis).filter((x) => masters.has(x.address) === isMaster),
+  const findRoles = async (): Promise<RolePids> => {
+    const { nodes } = await clusterDocument(brokerUrl, name);
+    const masters = new Set<string>(
+      nodes.filter(({ repl }) => repl.role === 'master').map(({ address }) => address),
     );
-  const pids = {
-    'source proxies': listPids(from),
-    'destination proxies': listPids(to),
-    'source masters': pickServers(from, true),
-    'destination masters': pickServers(to, true),
-    'source replicas': pickServers(from, false),
-    'destination replicas': pickServers(to, false),
-    broker: [cluster.broker.pid],
-    coordinators: listPids(cluster.coordinators),
+    const pickServers = (hosts: typeof proxies, isMaster: boolean): number[] =>
+      listPids(
+        hosts.flatMap(({ redis }) => redis).filter((x) => masters.has(x.address) === isMaster),
+      );
+    return {
+      'source proxies': listPids(from),
+      'destination proxies': listPids(to),
+      'source masters': pickServers(from, true),
+      'destination masters': pickServers(to, true),
+      'source replicas': pickServers(from, false),
+      'destination replicas': pickServers(to, false),
+      broker: [cluster.broker.pid],
+      coordinators: listPids(cluster.coordinators),
+    };
   };
-  const result = await measureScaleOut([...sources][0] ?? '', pids, () =>
+  return await measureScaleOut([...sources][0] ?? '', listPids(cluster.processes), findRoles, () =>
     run('scale', name, '--shards', '4'),
   );
-  const { nodes } = await clusterDocument(brokerUrl, name);
-  assert.deepEqual(
-    new Set(nodes.filter(({ slots }) => slots.length > 0).map(({ address }) => address)),
-    masters,
-  );
-  return result;
 }
 
 async function measureValkey(engine: string, keysPerSlot: number): Promise<ScaleOut> {
@@ -116,8 +114,11 @@ async function measureValkey(engine: string, keysPerSlot: number): Promise<Scale
     'source replicas': listPids(nodes.slice(4, 6)),
     'destination replicas': listPids(nodes.slice(6)),
   };
-  return await measureScaleOut(nodes[0].address, pids, () =>
-    Promise.all(commands.map((send) => send())),
+  return await measureScaleOut(
+    nodes[0].address,
+    listPids(nodes),
+    () => Promise.resolve(pids),
+    () => Promise.all(commands.map((send) => send())),
   );
 }
 
@@ -125,9 +126,11 @@ function listPids(processes: readonly { readonly pid: number }[]): number[] {
   return processes.map(({ pid }) => pid);
 }
 
+/** `findRoles` is called afterwards, because the servers of new shards get their roles during the scale-out. */
 async function measureScaleOut(
   address: string,
-  pids: Partial<Record<Role, readonly number[]>>,
+  allPids: readonly number[],
+  findRoles: () => Promise<RolePids>,
   start: () => Promise<unknown>,
 ): Promise<ScaleOut> {
   await using client = await RawClient.connect(address);
@@ -135,26 +138,32 @@ async function measureScaleOut(
     const reply = await client.command('CLUSTER', 'SLOTS');
     return reply.type === 'array' && reply.items.length === 4;
   };
-  const masters = pids['source masters'] ?? [];
-  const sampleUs = (role: Role): number => {
-    if (role === 'CLI') return endedChildrenCpuUs(process.pid);
-    if (role !== 'forked children') return sumCpuUs(pids[role] ?? []);
-    return masters.reduce((sum, pid) => sum + endedChildrenCpuUs(pid), 0);
-  };
+  const sampleUs = () =>
+    new Map(
+      allPids.map((pid) => [pid, { own: sumCpuUs([pid]), children: endedChildrenCpuUs(pid) }]),
+    );
   await wait(SETTLE_MS);
-  const before = new Map(ROLES.map((role) => [role, sampleUs(role)]));
+  const [before, cliBeforeUs] = [sampleUs(), endedChildrenCpuUs(process.pid)];
   const since = performance.now();
-  const finish = async (): Promise<{ seconds: number; after: Map<Role, number> }> => {
+  const finish = async () => {
     await until('all slots have moved', hasMoved, { timeoutMs: READY_MS, intervalMs: 20 });
-    const seconds = (performance.now() - since) / 1000;
-    return { seconds, after: new Map(ROLES.map((role) => [role, sampleUs(role)])) };
+    return { seconds: (performance.now() - since) / 1000, after: sampleUs() };
   };
   const [{ seconds, after }] = await Promise.all([finish(), start()]);
-  after.set('CLI', sampleUs('CLI'));
+  const pids = await findRoles();
+  const masters = pids['source masters'] ?? [];
+  const getUsedUs = (role: Role): number => {
+    if (role === 'CLI') return endedChildrenCpuUs(process.pid) - cliBeforeUs;
+    const part = role === 'forked children' ? 'children' : 'own';
+    return (part === 'children' ? masters : (pids[role] ?? [])).reduce(
+      (sum, pid) => sum + (after.get(pid)?.[part] ?? 0) - (before.get(pid)?.[part] ?? 0),
+      0,
+    );
+  };
   const cpuSeconds: ScaleOut['cpuSeconds'] = {};
   let totalCpuSeconds = 0;
   for (const role of ROLES) {
-    const used = ((after.get(role) ?? 0) - (before.get(role) ?? 0)) / 1e6;
+    const used = getUsedUs(role) / 1e6;
     const count = (role === 'forked children' ? masters : pids[role])?.length ?? 1;
     if (used > 0) cpuSeconds[role] = used / count;
     totalCpuSeconds += used;

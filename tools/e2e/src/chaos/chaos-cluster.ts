@@ -140,8 +140,13 @@ export class ChaosCluster {
         (await fetch(url, { method: 'HEAD', signal: AbortSignal.timeout(REQUEST_MS) })).ok;
       await until(`${name} is healthy`, isHealthy, START);
     }
-    const { initialHosts = this.dataHosts.length } = this.options;
-    await this.#register(this.dataHosts.slice(0, initialHosts));
+    for (const { proxyAddress: address, servers } of this.dataHosts) {
+      const redis = servers.map((server) => server.address);
+      for (const node of [address, ...redis]) {
+        await until(`${node} responds`, () => queryText(node, 'PING'), START);
+      }
+      await registerProxy({ ...this.admin(START.timeoutMs), address, redis });
+    }
     const { layout, shards, replicas, durability, failoverMaxLoss } = this.options;
     await createCluster({
       ...this.admin(START.timeoutMs),
@@ -149,20 +154,9 @@ export class ChaosCluster {
       ...(layout === 'chunks' ? { nodes: 2 * shards } : { shards, replicas }),
       durability,
     });
-    await this.#register(this.dataHosts.slice(initialHosts));
     if (failoverMaxLoss !== undefined)
       await this.configure({ failover_max_loss: `${failoverMaxLoss}` });
     await this.repair(START.timeoutMs);
-  }
-
-  async #register(hosts: readonly DataHost[]): Promise<void> {
-    for (const { proxyAddress: address, servers } of hosts) {
-      const redis = servers.map((server) => server.address);
-      for (const node of [address, ...redis]) {
-        await until(`${node} responds`, () => queryText(node, 'PING'), START);
-      }
-      await registerProxy({ ...this.admin(START.timeoutMs), address, redis });
-    }
   }
 
   /** Changes settings of the cluster. */

@@ -13,7 +13,7 @@ import type { ChaosCluster, ChaosClusterOptions, Placement } from './chaos-clust
 import type { Clients } from './clients.ts';
 import { CONTROL_PASSWORD, crashAll, type DataHost } from './data-host.ts';
 import type { PreloadedKeys } from './preloaded-keys.ts';
-import { createChunks, createDefaultShape } from './shapes.ts';
+import { createShards } from './shapes.ts';
 
 /** Generous, because scenarios check safety and not speed. */
 const WAIT = { timeoutMs: 40_000 };
@@ -42,10 +42,10 @@ export interface Scenario {
   inject(stage: Stage): Promise<void>;
 }
 
-const TWO_HOSTS = { ...createDefaultShape(0), durability: 'replicated' };
-const THREE_HOSTS = { ...TWO_HOSTS, ...createDefaultShape(1) };
-/** For scenarios that need two separate pairs of hosts, which only chunks guarantee. */
-const TWO_CHUNKS = { ...createChunks(2, 0), durability: 'replicated' };
+// With two servers per host, the broker forms pairs of hosts that replicate each other.
+const ONE_PAIR = { ...createShards(2, 0), durability: 'replicated' };
+const PAIR_AND_SPARE = { ...ONE_PAIR, ...createShards(2, 1) };
+const TWO_PAIRS = { ...createShards(4, 0), durability: 'replicated' };
 
 const embeddedEvents: string[] = [];
 
@@ -53,8 +53,8 @@ export const SCENARIOS: readonly Scenario[] = [
   {
     name: 'zones-split',
     title:
-      'two zones lose each other while another chunk has both masters on one host: no split brain',
-    cluster: { ...TWO_CHUNKS, durability: 'async' },
+      'two zones lose each other while another pair has both masters on one host: no split brain',
+    cluster: { ...TWO_PAIRS, durability: 'async' },
     async inject(stage) {
       const { cluster, clients, key, master, replica } = stage;
       const other = await cluster.locate(clients.keys.at(-1) ?? key);
@@ -73,7 +73,7 @@ export const SCENARIOS: readonly Scenario[] = [
   {
     name: 'rejecting-firewall',
     title: 'a firewall rejects connections instead of dropping packets: no split brain',
-    cluster: TWO_HOSTS,
+    cluster: ONE_PAIR,
     async inject(stage) {
       const { cluster, master, replica } = stage;
       cluster.network.split([master.host], [replica.host, ...cluster.controlHosts], 'reject');
@@ -84,8 +84,8 @@ export const SCENARIOS: readonly Scenario[] = [
   {
     name: 'half-cut-off',
     title:
-      'a host is cut off from its partner and the control plane, but reaches the other chunk: no write is lost',
-    cluster: TWO_CHUNKS,
+      'a host is cut off from its partner and the control plane, but reaches the other pair: no write is lost',
+    cluster: TWO_PAIRS,
     async inject(stage) {
       const { cluster, master, replica } = stage;
       cluster.network.split([master.host], [replica.host, ...cluster.controlHosts]);
@@ -97,7 +97,7 @@ export const SCENARIOS: readonly Scenario[] = [
     name: 'half-open',
     title:
       'a firewall resets only one end of a connection between proxies: the client that waits on it gets a reply',
-    cluster: TWO_CHUNKS,
+    cluster: TWO_PAIRS,
     async inject({ cluster, clients, key, master }) {
       const { master: other } = await cluster.locate(clients.keys.at(-1) ?? key);
       await using waiter = await RawClient.connect(other.standaloneAddress);
@@ -119,7 +119,7 @@ export const SCENARIOS: readonly Scenario[] = [
     name: 'stale-replica',
     title:
       "the replication link is down, then the master's host is lost: the stale replica is not promoted, and status explains why",
-    cluster: TWO_HOSTS,
+    cluster: ONE_PAIR,
     async inject({ cluster, clients, key, master, replica }) {
       cluster.network.split([master.host], [replica.host]);
       const since = performance.now();
@@ -144,7 +144,7 @@ export const SCENARIOS: readonly Scenario[] = [
     name: 'only-copy-lost',
     title:
       'the host of a solo master never returns: the shard waits for --force, and then recovers',
-    cluster: THREE_HOSTS,
+    cluster: PAIR_AND_SPARE,
     intervention: 'proxy failover --force',
     async inject({ cluster, clients, key, master, replica }) {
       cluster.network.split([master.host], [replica.host]);
@@ -159,7 +159,7 @@ export const SCENARIOS: readonly Scenario[] = [
     name: 'late-broker',
     title:
       'brokers and coordinators die with a host and return later: the in-sync replica is promoted',
-    cluster: TWO_HOSTS,
+    cluster: ONE_PAIR,
     async inject(stage) {
       const { cluster, master } = stage;
       const restart = await crashAll([cluster.broker, ...cluster.coordinators]);
@@ -174,12 +174,12 @@ export const SCENARIOS: readonly Scenario[] = [
   {
     name: 'two-dead-masters',
     title:
-      'the master Redis of each host of a chunk dies: both shards fail over, in opposite directions',
-    cluster: TWO_CHUNKS,
+      'the master Redis of each host of a pair dies: both shards fail over, in opposite directions',
+    cluster: TWO_PAIRS,
     async inject({ cluster, clients, master, masterServer, replica }) {
       const placements = await Promise.all(clients.keys.map((key) => cluster.locate(key)));
       const opposite = placements.find((placement) => placement.master === replica);
-      assert(opposite?.replicas[0] === master, 'each host of the chunk has one master');
+      assert(opposite?.replicas[0] === master, 'each host of the pair has one master');
       await crashAll([masterServer, opposite.masterServer]);
       await clients.untilWritable(WAIT.timeoutMs);
     },
@@ -187,7 +187,7 @@ export const SCENARIOS: readonly Scenario[] = [
   {
     name: 'partner-restarts',
     title: "a host is lost while its partner's proxy restarts: the failover needs no --force",
-    cluster: TWO_HOSTS,
+    cluster: ONE_PAIR,
     async inject({ clients, master, replica }) {
       const [, restart] = await Promise.all([master.destroy(), replica.proxy.crash()]);
       restart();
@@ -196,8 +196,8 @@ export const SCENARIOS: readonly Scenario[] = [
   },
   {
     name: 'zone-lost',
-    title: 'a zone with two members and two spares is lost: both chunks fail over',
-    cluster: { ...TWO_CHUNKS, ...createChunks(2, 2) },
+    title: 'a zone with two members and two spares is lost: both pairs fail over',
+    cluster: { ...TWO_PAIRS, ...createShards(4, 2) },
     async inject({ cluster, clients }) {
       const zone = cluster
         .listHostsByRole(await cluster.fetchShards())
@@ -210,7 +210,7 @@ export const SCENARIOS: readonly Scenario[] = [
   {
     name: 'no-spare',
     title: 'a failover succeeds but there is no spare: an embedded coordinator emits failover-done',
-    cluster: { ...TWO_HOSTS, coordinators: 0 },
+    cluster: { ...ONE_PAIR, coordinators: 0 },
     async beforeStart({ brokerAddress }) {
       await createCoordinator({
         brokers: [brokerAddress],
@@ -236,7 +236,7 @@ export const SCENARIOS: readonly Scenario[] = [
   {
     name: 'overload',
     title: 'heavy CPU overload without any fault: no write is lost',
-    cluster: THREE_HOSTS,
+    cluster: PAIR_AND_SPARE,
     async inject({ cluster }) {
       // Each process stalls independently, as under CPU starvation, without loading the machine.
       const endsAt = performance.now() + 10_000;
@@ -257,7 +257,7 @@ export const SCENARIOS: readonly Scenario[] = [
     name: 'broker-restored',
     title:
       'the broker is restored from a backup taken before a failover: the old roles do not return',
-    cluster: THREE_HOSTS,
+    cluster: PAIR_AND_SPARE,
     async inject({ cluster, clients, preloaded, master }) {
       const backup = (await requestBroker(cluster.brokerUrl, 'GET', '/metadata')).text;
       await failOverProxy({ ...cluster.admin(WAIT.timeoutMs), address: master.proxyAddress });
@@ -274,7 +274,7 @@ export const SCENARIOS: readonly Scenario[] = [
   {
     name: 'never-read',
     title: '50 clients request 20 MB each and never read it: no write is lost',
-    cluster: TWO_HOSTS,
+    cluster: ONE_PAIR,
     async inject({ clients, key, master }) {
       await using writer = await RawClient.connect(master.proxyAddress);
       const reply = await writer.command('SET', `${key}:large`, Buffer.alloc(20 * 2 ** 20));
@@ -295,7 +295,7 @@ export const SCENARIOS: readonly Scenario[] = [
     name: 'stock-client',
     title:
       'ioredis sends mixed commands while one component after another fails: every reply matches the model',
-    cluster: THREE_HOSTS,
+    cluster: PAIR_AND_SPARE,
     inject: runStockClient,
   },
 ];

@@ -12,8 +12,6 @@ export interface Shape extends Counts {
   readonly layout: 'chunks' | 'shards';
   /** The number of Redis servers on each host. */
   readonly hosts: readonly number[];
-  /** The cluster is created on this many hosts, and the others become spares. Default: all. */
-  readonly initialHosts?: number;
 }
 
 /** The parts of the initial shape that are not left to the seed. `chunks` excludes the others. */
@@ -31,16 +29,15 @@ const SHARDS_MAX = 5;
 const SERVERS_MAX = 4;
 const CHUNKS_PROBABILITY = 0.2;
 
-/** Returns the shape that `undermoon up` creates by default, with further hosts as spares. */
-export function createDefaultShape(spares: number): Shape {
-  const hosts = Array.from({ length: 2 + spares }, () => 2);
-  return { layout: 'shards', shards: 2, replicas: 1, hosts, initialHosts: 2 };
+/** Returns the shape that `undermoon up` creates: one host with two servers for each shard, and further hosts as spares. */
+export function createShards(shards: number, spares: number): Shape {
+  const hosts = Array.from({ length: shards + spares }, () => 2);
+  return { layout: 'shards', shards, replicas: 1, hosts };
 }
 
 /** Returns the shape of a cluster of chunks, with further hosts as spares. */
 export function createChunks(chunks: number, spares: number): Shape {
-  const hosts = Array.from({ length: 2 * chunks + spares }, () => 2);
-  return { layout: 'chunks', shards: 2 * chunks, replicas: 1, hosts };
+  return { ...createShards(2 * chunks, spares), layout: 'chunks' };
 }
 
 /**

@@ -31,11 +31,7 @@ export class MaintenanceTestbed implements AsyncDisposable {
     for (const proxy of cluster.proxies) await proxy.restart(testbed.#getStartOptions(proxy));
     // A spare that took long to restart may have been reported as failed.
     while ((await cluster.snapshot()).proxies.some(({ isFailed }) => isFailed)) await sleep(100);
-    // The broker spreads a cluster over all hosts that are not drained.
-    const spares = cluster.proxies.slice(2);
-    for (const { address } of spares) await cluster.brokerClient.drainProxy(address);
     await createCluster({ ...cluster.adminOptions, cluster: cluster.name, shards: 2 });
-    for (const { address } of spares) await cluster.brokerClient.undrainProxy(address);
     await cluster.waitUntilHealthy(WAIT);
     return testbed;
   }

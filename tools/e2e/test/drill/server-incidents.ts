@@ -27,7 +27,7 @@ export const SERVER_INCIDENTS: readonly Incident[] = [
       await onCall.runFix(problem, 'undermoon proxy remove', 'admin');
       expect(fix).toMatch(/^Restart its Redis servers with the version/);
       await upgraded.installServers();
-      await onCall.findEvent('proxy-replaced');
+      await onCall.findEvent('server-added');
       await onCall.expectResolved();
       await removed.installServers();
       await site.register(removed);
@@ -39,7 +39,7 @@ export const SERVER_INCIDENTS: readonly Incident[] = [
     async run({ site, onCall, host, master, replica }) {
       const free = await fillDisk(master);
       await onCall.findRecorded('DISK_WRITE_ERROR', master.address);
-      await onCall.findEvent('proxy-replaced');
+      await onCall.findEvent('server-added');
       expect((await site.locate()).master.address).toBe(replica.address);
       // The cluster has healed itself, but the disk is still full.
       const { fix } = await onCall.findRecorded('PROXY_FAILED', host.proxy.address);

@@ -173,10 +173,8 @@ export class Site {
     while (this.hosts.length < HOST_COUNT) this.hosts.push(new Host(await reserveAddresses(2)));
     for (const host of this.hosts) await host.installServers();
     for (const service of this.services) await service.start();
-    // The broker spreads a cluster over all hosts, so the spares are registered afterwards.
-    for (const host of this.hosts.slice(0, 2)) await this.register(host);
+    for (const host of this.hosts) await this.register(host);
     await createCluster({ ...this.admin, cluster: CLUSTER, shards: 2 });
-    for (const host of this.hosts.slice(2)) await this.register(host);
     const { code, stdout, stderr } = await this.runCli(
       ['token', 'create', 'on-call', '--role', 'operate'],
       'admin',
