@@ -144,3 +144,21 @@ test('migrates within a proxy, to it and from it at once, with two replicas and 
   ]);
   for (const stop of stops) expect(await stop()).toBeNull();
 });
+
+test('lists the functions of a master with slots, because a new one may have none yet', async () => {
+  const fixture = await ShapeFixture.start(
+    { servers: [1, 1], shards: [[0], [1]], ownerCount: 1 },
+    { standaloneAddress: '127.0.0.1:0' },
+  );
+  const [owner, added] = fixture.shards.map(({ master }) => master);
+  const library = "#!lua name=shop\nredis.register_function('one', function() return 1 end)";
+  await query(
+    await connect(added!.redis.address),
+    'ACL SETUSER default -function|restore -function|load',
+  );
+  await (await connect(owner!.redis.address)).command('FUNCTION', 'LOAD', library);
+  fixture.begin([{ from: 0, to: 1, ranges: [[0, 99]] }]);
+  expect(await query(await connect(added!.proxy.standaloneAddress), 'FUNCTION LIST')).toContain(
+    'shop',
+  );
+});

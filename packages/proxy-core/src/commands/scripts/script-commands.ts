@@ -330,9 +330,10 @@ function createParts({ context }: Client, args: readonly Buffer[]): readonly Fan
   return context.servers.map((_, target) => ({ target, command }));
 }
 
-/** Forwards a command to the first server, for queries that all servers would answer identically. */
+/** Forwards a query about functions to the first server with slots. That of a new shard may not have them yet. */
 function sendToFirst(client: Client, args: readonly Buffer[]): void {
-  const [group] = client.context.servers;
+  const { servers, owners } = client.context;
+  const group = servers.find((_, target) => owners.slots.includes(target)) ?? servers[0];
   const command = encodeCommand(args);
   if (group === undefined) client.reply(REPLY_SLOT_DOWN);
   else {
