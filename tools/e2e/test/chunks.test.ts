@@ -14,10 +14,9 @@ const running = useCluster(() => startIdleCluster({ nodes: 4, standalonePorts: t
 /** The keys that exist. */
 let expected: string[] = [];
 
-/** Checks the number of proxies and the keys. Then it replaces the keys, so that any stale copy differs. */
-async function expectServed(proxyCount: number): Promise<void> {
+/** Checks the keys and replaces them, so that any stale copy differs. Returns the addresses of the members. */
+async function verifyKeys(): Promise<readonly string[]> {
   const document = await untilHealthy(running(), WAIT_MS);
-  expect(memberAddresses(document)).toHaveLength(proxyCount);
   const { standaloneAddress } = getProxy(running(), servingAddresses(document)[0]);
   const client = new Redis(`redis://${standaloneAddress}`);
   try {
@@ -28,6 +27,7 @@ async function expectServed(proxyCount: number): Promise<void> {
   } finally {
     client.disconnect();
   }
+  return memberAddresses(document);
 }
 
 async function scale(nodes: number): Promise<void> {
@@ -38,26 +38,26 @@ async function scale(nodes: number): Promise<void> {
 
 it('creates a chunk', async () => {
   expect((await running().brokerClient.clusterInfo('demo')).shape).toBeUndefined();
-  await expectServed(2);
+  expect(await verifyKeys()).toHaveLength(2);
 });
 
 it('scales out and in over HTTP', SLOW, async () => {
   await scale(8);
-  await expectServed(4);
+  expect(await verifyKeys()).toHaveLength(4);
   await scale(4);
   // This does not wait until the servers have deleted their keys, so the next tests may get spares with stale data.
   await requestCluster(running(), 'DELETE', 'free_nodes/demo');
-  await expectServed(2);
+  expect(await verifyKeys()).toHaveLength(2);
 });
 
 it('fails over a host, and replaces it with a spare', SLOW, async () => {
   const killed = await running().killHost();
-  await expectServed(2);
+  expect(await verifyKeys()).toHaveLength(2);
   expect(await running().getMembers()).not.toContain(killed);
 });
 
 it('converts the cluster, which can then have any number of shards', SLOW, async () => {
   await requestCluster(running(), 'PUT', 'shape/demo', { layout: 'shards' });
   await running().scale({ shards: 3 }, { timeoutMs: 2 * WAIT_MS });
-  await expectServed(3);
+  expect(await verifyKeys()).toHaveLength(3);
 });

@@ -19,8 +19,11 @@ async function writeKeys({ proxies, shards }: ShapeFixture): Promise<void> {
     for (const { proxy } of replicas) {
       const reader = await connect(proxy.replicaAddress ?? proxy.address);
       await query(reader, 'READONLY');
+      // Unlike a single read, a transaction is never forwarded to the master.
+      const read = (key: string) =>
+        Promise.all(['MULTI', `GET ${key}`, 'EXEC'].map((line) => query(reader, line)));
       for (const key of keys.split(' '))
-        await expect.poll(() => query(reader, `GET ${key}`), POLL).toBe(key);
+        await expect.poll(() => read(key), POLL).toContain(`[${key}]`);
     }
   }
 }
