@@ -62,6 +62,11 @@ export interface ClusterDocument {
   readonly nodes: readonly NodeDocument[];
 }
 
+/** Checks whether a server belongs to a shard. A member also lists its other servers, such as one that was replaced. */
+export function isInShard({ slots, repl }: NodeDocument): boolean {
+  return slots.length > 0 || repl.peers.length > 0;
+}
+
 /** Returns the first node that lists a slot. */
 export function findMaster({ nodes }: ClusterDocument, slot: number): NodeDocument | undefined {
   return nodes.find(({ slots }) =>

@@ -1,6 +1,6 @@
 import { getReplyText } from '@undermoon/resp';
 import { until } from '@undermoon/testkit';
-import { clusterDocument, type ClusterDocument } from './broker-http.ts';
+import { clusterDocument, type ClusterDocument, isInShard } from './broker-http.ts';
 import { queryFields, queryNode, proxyEpoch } from './query-node.ts';
 
 /** Identifies a cluster, however it was started. */
@@ -56,9 +56,9 @@ async function checkProxy(address: string, epoch: number): Promise<void> {
     throw new Error(`${address} is at epoch ${current}, the cluster at ${epoch}`);
 }
 
-/** Throws unless every Redis server has the role listed in `document` and every replica can be promoted. */
+/** Throws unless every server of a shard has the role listed in `document` and every replica can be promoted. */
 async function checkReplication(document: ClusterDocument): Promise<void> {
-  for (const node of document.nodes) {
+  for (const node of document.nodes.filter(isInShard)) {
     const info = await queryFields(node.address, 'INFO', 'replication');
     const role = info.get('role') === 'slave' ? 'replica' : info.get('role');
     if (role !== node.repl.role) throw new Error(`${node.address} is a ${role}`);

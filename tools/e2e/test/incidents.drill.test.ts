@@ -52,5 +52,10 @@ for (const incident of [...CONTROL_PLANE_INCIDENTS, ...CLIENT_INCIDENTS, ...SERV
       await site.stop();
       throw error;
     }
+    // The incidents need two spares, and replacing a single server turns one into a member.
+    if ((await site.locate()).spares.length < 2) {
+      shared = null;
+      await site.stop();
+    }
   });
 }

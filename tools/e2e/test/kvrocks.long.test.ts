@@ -7,7 +7,7 @@ import { startCluster } from '@undermoon/local-cluster';
 import { findKvrocks, until } from '@undermoon/testkit';
 import { Cluster, Redis } from 'ioredis';
 import { afterAll, describe, expect, it, onTestFinished } from 'vitest';
-import { clusterDocument, type ClusterDocument } from '../src/broker-http.ts';
+import { clusterDocument, isInShard, type ClusterDocument } from '../src/broker-http.ts';
 import { queryFields } from '../src/query-node.ts';
 import { crashHost, getProxy } from '../src/test-cluster.ts';
 import { useCluster } from './use-cluster.ts';
@@ -46,7 +46,7 @@ describe.skipIf(kvrocks === null)('a cluster of Kvrocks', { timeout: 120_000 }, 
   function untilInSync(): Promise<ClusterDocument> {
     const check = async (): Promise<ClusterDocument> => {
       const document = await clusterDocument(running().brokerUrl, running().name);
-      for (const { address, repl } of document.nodes) {
+      for (const { address, repl } of document.nodes.filter(isInShard)) {
         expect(repl.sync?.state).toBe('in-sync');
         if (repl.role === 'master') continue;
         const peer = repl.peers[0]?.node_address ?? '';

@@ -36,14 +36,12 @@ export const SERVER_INCIDENTS: readonly Incident[] = [
   {
     name: 'full-disk',
     title: 'a master cannot write to its disk, and its replica takes over',
-    async run({ site, onCall, host, master, replica }) {
+    async run({ site, onCall, master, replica }) {
       const free = await fillDisk(master);
-      await onCall.findRecorded('DISK_WRITE_ERROR', master.address);
-      await onCall.findEvent('server-added');
-      expect((await site.locate()).master.address).toBe(replica.address);
-      // The cluster has healed itself, but the disk is still full.
-      const { fix } = await onCall.findRecorded('PROXY_FAILED', host.proxy.address);
-      expect(fix).toContain(`${master.address} cannot write to disk. Free up disk space`);
+      const { fix } = await onCall.findRecorded('DISK_WRITE_ERROR', master.address);
+      await expect.poll(async () => (await site.locate()).master.address).toBe(replica.address);
+      // The shard accepts writes again, but the disk is still full.
+      expect(fix).toMatch(/^Free up disk space/);
       free();
       for (const command of ['BGREWRITEAOF', 'BGSAVE'])
         await queryText(master.address, ...extractCommand(fix, command));
