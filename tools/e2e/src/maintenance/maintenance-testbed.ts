@@ -31,7 +31,7 @@ export class MaintenanceTestbed implements AsyncDisposable {
     for (const proxy of cluster.proxies) await proxy.restart(testbed.#getStartOptions(proxy));
     // A spare that took long to restart may have been reported as failed.
     while ((await cluster.snapshot()).proxies.some(({ isFailed }) => isFailed)) await sleep(100);
-    await createCluster({ ...cluster.adminOptions, cluster: cluster.name, nodes: 4 });
+    await createCluster({ ...cluster.adminOptions, cluster: cluster.name, shards: 2 });
     await cluster.waitUntilHealthy(WAIT);
     return testbed;
   }

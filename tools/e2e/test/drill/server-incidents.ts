@@ -27,7 +27,7 @@ export const SERVER_INCIDENTS: readonly Incident[] = [
       await onCall.runFix(problem, 'undermoon proxy remove', 'admin');
       expect(fix).toMatch(/^Restart its Redis servers with the version/);
       await upgraded.installServers();
-      await onCall.findEvent('proxy-replaced');
+      await onCall.findEvent('server-added');
       await onCall.expectResolved();
       await removed.installServers();
       await site.register(removed);
@@ -36,14 +36,12 @@ export const SERVER_INCIDENTS: readonly Incident[] = [
   {
     name: 'full-disk',
     title: 'a master cannot write to its disk, and its replica takes over',
-    async run({ site, onCall, host, master, replica }) {
+    async run({ site, onCall, master, replica }) {
       const free = await fillDisk(master);
-      await onCall.findRecorded('DISK_WRITE_ERROR', master.address);
-      await onCall.findEvent('proxy-replaced');
-      expect((await site.locate()).master.address).toBe(replica.address);
-      // The cluster has healed itself, but the disk is still full.
-      const { fix } = await onCall.findRecorded('PROXY_FAILED', host.proxy.address);
-      expect(fix).toContain(`${master.address} cannot write to disk. Free up disk space`);
+      const { fix } = await onCall.findRecorded('DISK_WRITE_ERROR', master.address);
+      await expect.poll(async () => (await site.locate()).master.address).toBe(replica.address);
+      // The shard accepts writes again, but the disk is still full.
+      expect(fix).toMatch(/^Free up disk space/);
       free();
       for (const command of ['BGREWRITEAOF', 'BGSAVE'])
         await queryText(master.address, ...extractCommand(fix, command));
@@ -136,7 +134,10 @@ export const SERVER_INCIDENTS: readonly Incident[] = [
       await queryText(server.address, 'EVAL', script, '0');
       await queryText(server.address, 'ACL', 'SETUSER', 'default', '-flushall');
       const route = '/clusters/meta/reused';
-      const created = await requestBroker(site.brokerUrl, 'POST', route, { node_number: 4 });
+      const created = await requestBroker(site.brokerUrl, 'POST', route, {
+        shards: 2,
+        replicas: 1,
+      });
       expect(created).toMatchObject({ status: 200 });
       const { message, fix } = await onCall.findRecorded('SERVER_NOT_RESET', server.address);
       expect(message).toContain('FLUSHALL');

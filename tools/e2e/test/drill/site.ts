@@ -174,7 +174,7 @@ export class Site {
     for (const host of this.hosts) await host.installServers();
     for (const service of this.services) await service.start();
     for (const host of this.hosts) await this.register(host);
-    await createCluster({ ...this.admin, cluster: CLUSTER, nodes: 4 });
+    await createCluster({ ...this.admin, cluster: CLUSTER, shards: 2 });
     const { code, stdout, stderr } = await this.runCli(
       ['token', 'create', 'on-call', '--role', 'operate'],
       'admin',
