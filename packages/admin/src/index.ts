@@ -99,7 +99,7 @@ export {
   getOwnedSlots,
 } from './slot-ranges.ts';
 export type { NodeMigration } from './slot-ranges.ts';
-export { formatReplicaSync, nameShards } from './status/shards.ts';
+export { formatReplicaSync, nameShards } from './status/shard-texts.ts';
 export { findIncidents } from './incidents/find-incidents.ts';
 export type { Incident, IncidentEffect, ShardOutage } from './incidents/incident.ts';
 export { computeRates, toTraffic } from './status/rates.ts';
@@ -109,38 +109,34 @@ export type { ComponentMargin, Margin } from './status/margin.ts';
 export type { ClusterChange, ClusterEvent } from './status/cluster-events.ts';
 export { getStatus } from './status/get-status.ts';
 export type { ClusterStatus, Status, StatusOptions } from './status/get-status.ts';
-export { Inspector } from './status/inspector.ts';
-export {
-  getCompletedFraction,
-  getProxyHealth,
-  isSpare,
-  isUnresponsive,
-  isUnused,
-} from './status/snapshot.ts';
+export { getCompletedFraction, isUnresponsive, isUnused } from './status/snapshot.ts';
+export { getProxyHealth, isSpare } from './status/conditions.ts';
 export type {
   CertificateStatus,
   DataLoss,
   Deployment,
   NodeStatus,
-  ProxyHealth,
+  PlannedWork,
   ProxyStatus,
   Replication,
   RunningMigration,
   ShapeInfo,
   Snapshot,
 } from './status/snapshot.ts';
+export type { ProxyHealth } from './status/conditions.ts';
 export { findBrokerOutage } from './status/broker-outage.ts';
 export type { BrokerOutage, BrokerOutageOptions } from './status/broker-outage.ts';
+
 export { findDownSlots } from './status/down-slots.ts';
 export { surveyProxies } from './status/survey-proxies.ts';
 export type { SurveyedProxy, SurveyedServer, SurveyOptions } from './status/survey-proxies.ts';
 export { watchCluster } from './status/watch-cluster.ts';
 export type { WatchClusterOptions } from './status/watch-cluster.ts';
 export type { ClusterEvents } from './status/cluster-events.ts';
-export { findAvailabilityProblems } from './status/availability.ts';
-export type { FailoverConditions } from './status/availability.ts';
-export { findClusterProblems, findProblems } from './status/problems.ts';
-export { formatOutage } from './status/service-problems.ts';
+export { findBlocker, MAINTENANCE_EXEMPTIONS } from './status/health.ts';
+export type { ClusterHealth, Exemptions, JudgedView } from './status/health.ts';
+export { findProblems } from './status/problems.ts';
+export { formatOutage } from './status/shard-texts.ts';
 export type { ClusterService, Service, ServiceState, ShardService } from './status/service.ts';
 export { selectVisibleProblems } from './status/problem.ts';
 export type { Problem } from './status/problem.ts';
@@ -164,6 +160,7 @@ export type {
   ErrorRate,
   MigrationView,
   MonitorView,
+  ObservedView,
   ShardMember,
   ShardView,
   Traffic,

@@ -70,7 +70,6 @@ export class NodeProbe {
   readonly #access: NodeAccess;
   #client: RedisControlClient | null = null;
   #requiresAuth = false;
-  #wasRelayed = false;
   #tlsProblem: string | null = null;
   #failure: string | null = null;
   #hasTimedOut = false;
@@ -84,11 +83,6 @@ export class NodeProbe {
   /** True if the last reply was an authentication error. */
   get requiresAuth(): boolean {
     return this.#requiresAuth;
-  }
-
-  /** True if the probe has a password for the server, or has needed the relay for lack of one. */
-  get isProtected(): boolean {
-    return this.#access.credentials !== null || this.#wasRelayed;
   }
 
   /** Why the last command got no reply, or `null` if it got one. */
@@ -174,7 +168,6 @@ export class NodeProbe {
         ? ((await this.#access.relay?.(this.#address, args.join(' '))) ?? null)
         : null;
     this.#requiresAuth = isDenied && relayed === null;
-    this.#wasRelayed ||= relayed !== null;
     if (relayed === null) return result;
     this.#failure = null;
     return relayed.type === 'error' ? err('ERROR_REPLY', relayed.value) : ok(relayed);

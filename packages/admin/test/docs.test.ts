@@ -27,7 +27,7 @@ it('docs/reference/problems.md lists the problem codes (UPDATE_DOCS=1 writes the
   const sections = {
     rules:
       '`status` exits with code 3 if any problem is critical.\n\n' +
-      `For three seconds after a role change, \`top\` and the console show these as \`info\`: ${listCodes('occursInRoleChange')}.`,
+      `For three seconds after a role change, \`up\`, \`top\` and the console show these as \`info\`: ${listCodes('occursInRoleChange')}.`,
     ...Object.fromEntries(KINDS.map(([, { group }]) => [group, formatTable(group)])),
   };
   const page = readFileSync(PAGE, 'utf8');
@@ -47,8 +47,12 @@ it('docs/reference/problems.md lists the problem codes (UPDATE_DOCS=1 writes the
 it('documents no problem code that is unused', () => {
   const source = ['status', 'doctor']
     .map((name) => new URL(`../src/${name}/`, import.meta.url))
-    .flatMap((folder) => readdirSync(folder).map((file) => new URL(file, folder)))
-    .filter(({ pathname }) => !pathname.endsWith('.test.ts'))
+    .flatMap((folder) =>
+      readdirSync(folder, { recursive: true, encoding: 'utf8' }).map(
+        (file) => new URL(file, folder),
+      ),
+    )
+    .filter(({ pathname }) => /(?<!\.test)\.ts$/.test(pathname))
     .map((file) => readFileSync(file, 'utf8'))
     .join('\n');
   expect(Object.keys(PROBLEM_KINDS).filter((code) => !source.includes(`'${code}'`))).toEqual([]);

@@ -7,6 +7,8 @@ import {
 } from '@undermoon/cluster-meta';
 
 import type { NodeStatus, ProxyStatus, Snapshot } from '../src/status/snapshot.ts';
+import { judgeCluster } from '../src/status/health.ts';
+import { findProblems } from '../src/status/problems.ts';
 
 /** The name of the cluster in all test snapshots. */
 export const DEMO: ClusterName = clusterName('demo');
@@ -43,7 +45,6 @@ function node({ port, peer, role, slots }: NodeShape): NodeStatus {
     migrations: [],
     requiresAuth: false,
     tlsProblem: null,
-    isIndirect: false,
     hasSaveError: false,
     isFull: false,
     isOutOfSync: false,
@@ -151,4 +152,9 @@ export function failedOver(): Snapshot {
       ),
     ],
   };
+}
+
+/** Returns the messages of the problems that make the cluster unhealthy. */
+export function listFaults(snapshot: Snapshot): string[] {
+  return judgeCluster(findProblems(snapshot), DEMO).problems;
 }

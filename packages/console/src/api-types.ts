@@ -1,4 +1,4 @@
-// The contract between the console's server and its page. It has no imports, so that the browser can share it.
+// The contract between the console's server and its page. It imports only types, so that the browser can share it.
 //
 // - URLs are relative to the page, because the console can be mounted under any path.
 // - The page sends its token as `Authorization: Bearer <token>`. There are no cookies.
@@ -7,6 +7,8 @@
 // - Every API response has the header `X-Undermoon-Time`, the server's clock.
 // - Times are Unix milliseconds. `null` means unknown, never zero.
 // - Key names, prefixes, user names and slow log arguments come from clients. Render them as text.
+
+import type { Incident } from '@undermoon/admin';
 
 /** The routes of the console's API. `:name` is a cluster. A failure has the body `ApiError`. */
 export interface ConsoleRoutes {
@@ -449,19 +451,7 @@ export interface Timeline {
 }
 
 /** An `Incident` of `@undermoon/admin`, without its events. */
-export interface IncidentView {
-  readonly id: number;
-  readonly severity: Severity;
-  readonly state: 'ongoing' | 'mitigated' | 'resolved';
-  readonly startedAt: number;
-  /** `null` while it is ongoing. */
-  readonly endedAt: number | null;
-  readonly hosts: readonly string[];
-  readonly clusters: readonly string[];
-  readonly title: string;
-  readonly resolution: string;
-  /** The title, the effect and the resolution in one line. */
-  readonly summary: string;
+export interface IncidentView extends Omit<Incident, 'effect' | 'events'> {
   /** It is one of the few that matter most: they were critical, or their cause remains. */
   readonly isPinned: boolean;
   /** The effect on clients in words, or `none`. */

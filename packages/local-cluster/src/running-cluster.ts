@@ -1,8 +1,8 @@
 import {
   AdminError,
+  ClusterMonitor,
   createClusterAccess,
-  findClusterProblems,
-  Inspector,
+  findBlocker,
   previewScaling,
   registerProxy,
   scaleCluster,
@@ -81,7 +81,7 @@ export class RunningCluster implements LocalCluster {
   readonly proxies: readonly LocalProxy[];
   readonly #resources: ClusterResources;
   readonly #access: ClusterAccess;
-  readonly #inspector: Inspector;
+  readonly #monitor: ClusterMonitor;
   /** The members as last reported by the broker, longest-serving first, so that `url` rarely changes. */
   #members: readonly LocalProxy[] = [];
   #stopped: Promise<void> | undefined;
@@ -106,7 +106,7 @@ export class RunningCluster implements LocalCluster {
       token,
       tls: this.#access.tls,
     });
-    this.#inspector = new Inspector(this.brokerClient, this.#access);
+    this.#monitor = new ClusterMonitor(this.brokerClient, this.#access);
   }
 
   get processes(): readonly LocalProcess[] {
@@ -142,8 +142,8 @@ export class RunningCluster implements LocalCluster {
     return members;
   }
 
-  snapshot(): Promise<Snapshot> {
-    return this.#inspector.snapshot();
+  async snapshot(): Promise<Snapshot> {
+    return (await this.#monitor.next({ skipProbes: true })).snapshot;
   }
 
   async waitUntilHealthy(options?: WaitOptions): Promise<void> {
@@ -235,7 +235,7 @@ export class RunningCluster implements LocalCluster {
     try {
       await this.#resources.release();
     } finally {
-      this.#inspector.close();
+      this.#monitor.close();
       await this.brokerClient.close();
     }
   }
@@ -341,7 +341,16 @@ export class RunningCluster implements LocalCluster {
   }
 
   #waitUntilHealthy(deadline: Deadline): Promise<void> {
-    return this.#poll(deadline, async () => findClusterProblems(await this.snapshot(), this.name));
+    return this.#poll(deadline, async () => {
+      // Proxies cache a failed probe, so probing before the rest is ready would prolong the wait.
+      for (const skipProbes of [true, false]) {
+        const view = await this.#monitor.next({ skipProbes });
+        // The errors of clients are often what a test is about.
+        const blocker = findBlocker(view, this.name, { codes: ['ERROR_RATE_HIGH'] });
+        if (blocker !== null) return [blocker];
+      }
+      return [];
+    });
   }
 
   /** Polls until `check` finds no problem, and refreshes the members. Broker errors count as problems. */

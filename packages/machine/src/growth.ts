@@ -3,7 +3,8 @@
 import {
   changeSettings,
   createCluster,
-  findAvailabilityProblems,
+  findBlocker,
+  MAINTENANCE_EXEMPTIONS,
   getStatus,
   isSpare,
   runOperation,
@@ -198,15 +199,14 @@ async function requestGrowth(machine: Machine): Promise<string | null> {
 /** Returns what the cluster has yet to do. It does not count a repair for which there are too few servers. */
 export async function findClusterProblem(machine: Machine): Promise<string | null> {
   const { admin, state } = machine;
-  const { snapshot } = await getStatus(admin);
-  const cluster = await readCluster(admin, state.bundle, snapshot);
+  const status = await getStatus(admin);
+  const cluster = await readCluster(admin, state.bundle, status.snapshot);
   if (cluster === null) return null;
   for (const member of cluster.members.filter(isLost))
     if ((await findShortage(machine, member)) !== null) return null;
   const { phase, blocker } = cluster.status;
   if (phase !== 'complete') return blocker ?? PHASES[phase];
-  const [problem] = findAvailabilityProblems(snapshot, toClusterName(state.bundle.cluster));
-  return problem?.message ?? null;
+  return findBlocker(status, state.bundle.cluster, MAINTENANCE_EXEMPTIONS);
 }
 
 const PHASES = {

@@ -1,7 +1,8 @@
 import { basename } from 'node:path';
 import {
   failOverProxy,
-  findAvailabilityProblems,
+  findBlocker,
+  MAINTENANCE_EXEMPTIONS,
   getStatus,
   warnOfLastSpare,
   listProxies,
@@ -118,14 +119,14 @@ async function releaseProxy(
     cluster ?? (epoch === null ? null : await findUnfinishedReplacement(machine, nodes));
   if (syncing !== null) {
     const findProblem = async (): Promise<string | null> => {
-      const { snapshot } = await getStatus(admin);
+      const status = await getStatus(admin);
       // Another lost machine keeps the cluster degraded, and may have to wait for this removal.
       if (
         epoch === null &&
-        snapshot.proxies.some((each) => each.cluster === syncing && isLost(each))
+        status.snapshot.proxies.some((each) => each.cluster === syncing && isLost(each))
       )
         return null;
-      return findAvailabilityProblems(snapshot, syncing)[0]?.message ?? null;
+      return findBlocker(status, syncing, MAINTENANCE_EXEMPTIONS);
     };
     await host.retry('wait until their successors are in sync', findProblem, LONG_WAIT_MS);
   }

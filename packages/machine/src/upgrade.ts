@@ -1,5 +1,6 @@
 import {
-  findAvailabilityProblems,
+  findBlocker,
+  MAINTENANCE_EXEMPTIONS,
   getStatus,
   listProxies,
   upgradeCluster,
@@ -129,7 +130,8 @@ async function restartProxy(machine: Machine): Promise<void> {
 /** A machine whose restart has failed stays drained or has a dead service, which stops the others here. */
 async function findRestartBlocker(machine: Machine): Promise<string | null> {
   const { address, bundle, controlMachines, isRestarting } = machine.state;
-  const { snapshot, clusters } = await getStatus(machine.admin);
+  const status = await getStatus(machine.admin);
+  const { snapshot, clusters } = status;
   const drained = snapshot.proxies.find(
     (each) => each.isDrained && each.address !== machine.proxyAddress,
   );
@@ -140,8 +142,10 @@ async function findRestartBlocker(machine: Machine): Promise<string | null> {
   if (clusters.some(({ migrations }) => migrations.length > 0))
     return 'a slot migration is running';
   if (isRestarting !== true) {
-    const [problem] = snapshot.clusters.flatMap((name) => findAvailabilityProblems(snapshot, name));
-    if (problem !== undefined) return problem.message;
+    const [problem] = snapshot.clusters.flatMap(
+      (name) => findBlocker(status, name, MAINTENANCE_EXEMPTIONS) ?? [],
+    );
+    if (problem !== undefined) return problem;
     const cluster = await readCluster(machine.admin, bundle, snapshot);
     if (cluster !== null && cluster.status.phase !== 'complete')
       return 'the cluster is being scaled';

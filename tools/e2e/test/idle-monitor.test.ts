@@ -1,9 +1,6 @@
-import {
-  ClusterMonitor,
-  createClusterAccess,
-  watchCluster,
-  type MonitorView,
-} from '@undermoon/admin';
+import { EventEmitter, once } from 'node:events';
+
+import { ClusterMonitor, createClusterAccess, type MonitorView } from '@undermoon/admin';
 import { createBrokerClient, type MonitorHost } from '@undermoon/broker-api/client';
 import { createBroker } from '@undermoon/broker-core';
 import { expect, onTestFinished, test, vi } from 'vitest';
@@ -49,17 +46,27 @@ test('a monitor inside the broker reads the failures only when something has cha
   await expect.poll(listCodes, wait).toContain('MASS_FAILURE');
 });
 
-test('watchCluster waits for the broker instead of polling it while nothing changes', async () => {
+test('next() never returns what a request before the call has read', async () => {
   await using broker = await createBroker({ address: '127.0.0.1:0' }).listen();
-  const controller = new AbortController();
-  const watching = watchCluster({
-    broker: broker.address,
-    cluster: 'demo',
-    signal: controller.signal,
-    onEvent: () => undefined,
-  });
-  const readMetrics = async (): Promise<string> => (await fetch(`${broker.url}/metrics`)).text();
-  await expect.poll(readMetrics, { timeout: 20_000, interval: 250 }).toMatch(/_watchers 1$/m);
-  controller.abort();
-  await watching;
+  await using client = createBrokerClient({ brokers: [broker.address] });
+  const steps = new EventEmitter();
+  const topology = vi
+    .fn<typeof client.topology>(() => client.topology())
+    .mockImplementationOnce(async () => {
+      const outdated = await client.topology();
+      steps.emit('read');
+      await once(steps, 'changed');
+      return outdated;
+    });
+  const monitor = new ClusterMonitor({ ...client, topology }, createClusterAccess({}));
+  const running = monitor.run(new AbortController().signal);
+  onTestFinished(() => (monitor.close(), running));
+  await once(steps, 'read');
+  await fetch(`${broker.url}/api/v3/epoch/50`, { method: 'PUT' });
+  const view = monitor.next();
+  steps.emit('changed');
+  expect((await view).snapshot.epoch).toBe(50);
+
+  await broker.close();
+  await expect(monitor.next()).rejects.toMatchObject({ code: 'BROKER_UNREACHABLE' });
 });

@@ -113,7 +113,7 @@ function printOutage(invocation: Invocation, url: string, outage: BrokerOutage):
   const style = getTextStyle(hasColor(invocation.env));
   printText([...formatProblems(problems, style), '', `broker   ${url} ${reason}`].join('\n'));
   if (proxies.length === 0) return;
-  const head = ['PROXY', 'CLUSTER', 'EPOCH', 'HEALTH', 'REDIS', 'SHARD', 'ROLE', 'STATE', 'SLOTS'];
+  const head = ['PROXY', 'CLUSTER', 'HEALTH', 'REDIS', 'SHARD', 'ROLE', 'STATE', 'SLOTS'];
   printText('\nAs reported by these proxies; there may be other clusters:');
   printText(formatTable(head, proxies.flatMap(formatRows)));
 }
@@ -129,8 +129,8 @@ function describeRole({ role, shard, peers, slots }: SurveyedProxy['nodes'][numb
   return shard === undefined && peers.length === 0 && slots === '' ? 'free' : role;
 }
 
-function formatRows({ address, cluster, epoch, health, nodes }: SurveyedProxy): string[][] {
-  const head = [address, cluster ?? '-', String(epoch ?? '-'), health];
+function formatRows({ address, cluster, health, nodes }: SurveyedProxy): string[][] {
+  const head = [address, cluster ?? '-', health];
   if (cluster === null) return [[...head, '', '', '', '', '']];
   return nodes.map((node, index) => [
     ...(index === 0 ? head : head.map(() => '')),

@@ -132,16 +132,15 @@ function toStatusJson(url: string, status: Status): unknown {
 }
 
 function formatStatus(url: string, status: Status, style: TextStyle): string {
-  const { snapshot, brokerVersion } = status;
+  const { snapshot } = status;
   // A broker that lost metadata may not know all clusters and proxies, so do not claim that there are none.
   const isComplete = snapshot.differences.length === 0;
   const sections = [
     formatProblems(status.problems, style),
     [
-      ...wrap('broker   ', `${url} (API version ${brokerVersion})`, style.columns),
+      ...wrap('broker   ', url, style.columns),
       ...formatBrokers(status, style),
       ...formatCertificates(status),
-      `epoch    ${snapshot.epoch}`,
       ...formatMargin(status, style),
       ...(isComplete && snapshot.clusters.length === 0 ? [NO_CLUSTERS] : []),
       ...(isComplete && snapshot.proxies.length === 0 ? [NO_PROXIES] : []),
@@ -211,7 +210,7 @@ function describeShape(
   if (shape === null) return [];
   const { layout, replicas, plannedShardCount } = shape;
   const isUnknown = problems.some(
-    ({ code, cluster }) => cluster === name && (code === 'AUTH_REQUIRED' || code === 'TLS_FAILED'),
+    ({ code, cluster }) => cluster === name && code === 'ACCESS_DENIED',
   );
   const groups = [...groupBy(shards, (shard) => formatReplicaSync(shard, replicas))];
   const sync =
@@ -238,7 +237,7 @@ function describeShape(
 }
 
 function formatHeadline(cluster: ClusterStatus, status: Status, style: TextStyle): string {
-  const { name, isHealthy, problems, shards } = cluster;
+  const { name, health, isHealthy, problems, shards } = cluster;
   const outage = formatOutage(cluster);
   const has = (code: ProblemCode): boolean =>
     status.problems.some((each) => each.code === code && each.subject === name);
@@ -246,14 +245,15 @@ function formatHeadline(cluster: ClusterStatus, status: Status, style: TextStyle
     ({ master, service }) => service.writes === 'ok' || master.slotCount === 0,
   );
   const isBlind = status.snapshot.service?.blindness?.usesBroker === false;
-  const summary = outage ?? (isHealthy ? 'healthy' : formatAmount(problems.length, 'problem'));
+  const summary =
+    outage ?? (health === 'unhealthy' ? formatAmount(problems.length, 'problem') : health);
   const notes = [
     has('ERROR_RATE_HIGH') && 'many commands fail',
     has('RECENT_DATA_LOSS') && 'writes may have been lost recently',
     isBlind && 'reads and writes were not tested',
   ].filter((note) => note !== false);
   return [
-    paint(summary, isHealthy ? 'good' : 'bad', style),
+    paint(summary, health === 'unhealthy' ? 'bad' : 'good', style),
     ...(!isHealthy && outage === null && isServed ? ['every shard can be read and written'] : []),
     ...notes.map((note) => paint(note, 'caution', style)),
   ].join('; ');

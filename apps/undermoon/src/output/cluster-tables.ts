@@ -48,7 +48,6 @@ const PROXY_COLUMNS = {
   HOST: { format: ({ host }) => host },
   ZONE: { format: ({ zone }) => zone ?? '-' },
   CLUSTER: { format: ({ cluster, isFailed }) => cluster ?? (isFailed ? '-' : '(spare)') },
-  EPOCH: { isNumeric: true, format: ({ epoch }) => `${epoch ?? '-'}` },
   CONNS: { isNumeric: true, format: ({ clientCount }) => formatCount(clientCount) },
   HEALTH: { format: (proxy, style) => paintHealth(getProxyHealth(proxy), style) },
 } satisfies Record<string, Column<ProxyStatus>>;
@@ -91,7 +90,7 @@ export function formatShardTable(
 /** Formats one line per proxy, below a heading. */
 export function formatProxyTable(proxies: readonly ProxyStatus[], style: TableStyle): string[] {
   const zone = proxies.some((proxy) => proxy.zone !== null) ? (['ZONE'] as const) : [];
-  const head = ['PROXY', 'REDIS', 'HOST', ...zone, 'CLUSTER', 'EPOCH', 'CONNS', 'HEALTH'] as const;
+  const head = ['PROXY', 'REDIS', 'HOST', ...zone, 'CLUSTER', 'CONNS', 'HEALTH'] as const;
   return formatColumns(PROXY_COLUMNS, head, proxies, style);
 }
 

@@ -18,7 +18,6 @@ function node(port: number, peer: number, shard: number, slots = ''): NodeStatus
     migrations: [],
     requiresAuth: false,
     tlsProblem: null,
-    isIndirect: false,
     hasSaveError: false,
     isFull: false,
     isOutOfSync: false,

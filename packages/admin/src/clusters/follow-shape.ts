@@ -7,12 +7,15 @@ import { sleep } from '../abort.ts';
 import { retryWhileBrokerIsDown } from '../broker-retry.ts';
 import { AdminError } from '../errors.ts';
 import { followMigrations, type ScalingContext } from '../migrations/follow-migrations.ts';
-import { Inspector } from '../status/inspector.ts';
-import { isUnresponsive, type Snapshot } from '../status/snapshot.ts';
+import { ClusterMonitor } from '../monitor/cluster-monitor.ts';
+import { findBlocker, MAINTENANCE_EXEMPTIONS } from '../status/health.ts';
+import { isUnused, type Snapshot } from '../status/snapshot.ts';
 
 const POLL_INTERVAL_MS = 250;
 /** Once the broker has finished, only a failure can keep a server from being ready. This outlasts its failover. */
 const READY_WAIT_MS = 60_000;
+/** Without access to a process, the broker's record that the change is complete has to suffice. */
+const EXEMPTIONS = { codes: [...MAINTENANCE_EXEMPTIONS.codes, 'ACCESS_DENIED'] } as const;
 
 /** @throws AdminError REFUSED if the cluster consists of chunks */
 export function requireShape({ name, shape }: ClusterInfo): ShapeStatus {
@@ -33,7 +36,7 @@ export async function followShape(
   const { broker, cluster, access, signal, emit } = context;
   const query = <T>(request: () => Promise<T>): Promise<T> =>
     retryWhileBrokerIsDown(request, () => emit({ type: 'broker-unreachable' }), signal);
-  const inspector = new Inspector(broker, access, { allowsIndirect: true });
+  const monitor = new ClusterMonitor(broker, access);
   let previous: ShapeStatus | null = null;
   let migrationCount = 0;
   let deadline = Infinity;
@@ -51,7 +54,14 @@ export async function followShape(
         deadline = Infinity;
         continue;
       }
-      const problem = findShapeProblem(await query(() => inspector.snapshot()), cluster, target);
+      const view = await query(() => monitor.next());
+      // A proxy without a server in any shard is no part of the shape.
+      const subjects = view.snapshot.proxies.flatMap(({ address, nodes }) =>
+        nodes.every(isUnused) ? address : [],
+      );
+      const problem =
+        findShapeProblem(view.snapshot, cluster, target) ??
+        findBlocker(view, cluster, { ...EXEMPTIONS, subjects });
       if (problem === null) return migrationCount;
       deadline = Math.min(deadline, performance.now() + READY_WAIT_MS);
       if (performance.now() < deadline) continue;
@@ -59,11 +69,11 @@ export async function followShape(
       throw new AdminError('TIMEOUT', message);
     }
   } finally {
-    inspector.close();
+    monitor.close();
   }
 }
 
-/** Says why a cluster does not have a shape with every server in its role and in sync, or returns `null`. */
+/** Says why a cluster does not have a shape yet, or returns `null`. */
 function findShapeProblem(
   { proxies }: Pick<Snapshot, 'proxies'>,
   cluster: ClusterName,
@@ -71,25 +81,13 @@ function findShapeProblem(
 ): string | null {
   const servers = proxies
     .filter((proxy) => proxy.cluster === cluster)
-    .flatMap((proxy) => proxy.nodes.map((node) => ({ proxy, ...node })))
+    .flatMap((proxy) => proxy.nodes)
     .filter(({ shard }) => shard !== null);
   const masters = servers.filter(({ slotCount }) => slotCount > 0);
   if (masters.length !== target.shards) return `${masters.length} shards have slots`;
   for (const { shard } of masters) {
     const count = servers.filter((server) => server.shard === shard).length - 1;
     if (count !== target.replicas) return `shard ${shard} has ${count} replicas`;
-  }
-  for (const server of servers) {
-    const { address, proxy, role, replication } = server;
-    // Without a password for a process, only the broker's record of it is known.
-    if (proxy.epoch === null ? !proxy.requiresAuth : proxy.epoch < proxy.desiredEpoch) {
-      return `proxy ${proxy.address} does not have the current metadata`;
-    }
-    if (isUnresponsive(server) && !proxy.requiresAuth) return `${role} ${address} is unreachable`;
-    if (role === 'replica' && (server.isOutOfSync || replication?.isLinkUp === false)) {
-      return `replica ${address} is not in sync`;
-    }
-    if (replication !== null && replication.role !== role) return `${address} is not a ${role} yet`;
   }
   return null;
 }

@@ -22,8 +22,9 @@ import {
   type ClusterOptions,
 } from '../context.ts';
 import { AdminError } from '../errors.ts';
-import { takeSnapshot } from '../status/inspector.ts';
-import type { Problem } from '../status/problem.ts';
+import { withMonitor } from '../monitor/cluster-monitor.ts';
+import { getInstructions } from '../status/installation.ts';
+import { addFixes, type Problem } from '../status/problem.ts';
 import { findSettingWarnings } from '../status/setting-warnings.ts';
 import type { ProxyStatus } from '../status/snapshot.ts';
 
@@ -128,7 +129,7 @@ export function planSettings(
  */
 export function changeSettings(options: SettingsOptions): Promise<SettingsResult> {
   return runOperation(options, ['cluster', 'settings', 'timeoutMs'], async (context) => {
-    const { broker, access, signal } = context;
+    const { broker, signal } = context;
     const { timeoutMs = DEFAULT_TIMEOUT_MS } = options;
     checkNonNegative('timeoutMs', timeoutMs);
     const cluster = toClusterName(options.cluster);
@@ -139,7 +140,10 @@ export function changeSettings(options: SettingsOptions): Promise<SettingsResult
     await broker.changeClusterConfig(cluster, fields);
     const endAt = performance.now() + timeoutMs;
     for (;;) {
-      const proxies = (await takeSnapshot(broker, access)).proxies
+      const { snapshot } = await withMonitor(context, (monitor) =>
+        monitor.next({ skipProbes: true }),
+      );
+      const proxies = snapshot.proxies
         .filter((proxy) => proxy.cluster === cluster)
         .map((proxy) => ({
           ...proxy,
@@ -147,7 +151,7 @@ export function changeSettings(options: SettingsOptions): Promise<SettingsResult
         }));
       const pending = proxies.filter(isPending);
       if (pending.every(({ epoch }) => epoch === null) || performance.now() >= endAt) {
-        const warnings = findSettingWarnings(proxies);
+        const warnings = addFixes(findSettingWarnings(proxies), getInstructions(snapshot));
         const isChecked = proxies.some(
           (proxy) =>
             !isPending(proxy) && proxy.nodes.some(({ replication }) => replication !== null),

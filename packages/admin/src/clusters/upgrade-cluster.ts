@@ -12,12 +12,13 @@ import {
   type Context,
 } from '../context.ts';
 import { AdminError } from '../errors.ts';
-import { withProbe } from '../node-probe.ts';
+import { withProbe, type NodeAccess } from '../node-probe.ts';
 import { isMovingMasters } from '../proxies/role-changes.ts';
-import { Inspector } from '../status/inspector.ts';
-import { findAvailabilityProblems } from '../status/availability.ts';
+import { withMonitor, type ClusterMonitor } from '../monitor/cluster-monitor.ts';
+import { findBlocker, MAINTENANCE_EXEMPTIONS } from '../status/health.ts';
 import {
   isUnresponsive,
+  isUnused,
   type NodeStatus,
   type ProxyStatus,
   type Snapshot,
@@ -56,9 +57,12 @@ export interface UpgradeOptions extends ClusterOptions {
 }
 
 interface Upgrade extends Context {
-  readonly inspector: Inspector;
+  readonly monitor: ClusterMonitor;
   readonly timeoutMs: number;
 }
+
+/** The `run_id` of each process that has replied, by address. It is `undefined` for one that has none, such as a proxy of 0.6. */
+type RunIds = ReadonlyMap<NodeAddress, string | undefined>;
 
 const POLL_INTERVAL_MS = 500;
 /** Outlasts a leader change, but reports a wrong broker address soon. */
@@ -97,13 +101,10 @@ export function upgradeCluster(options: UpgradeOptions): Promise<readonly string
     const cluster = toClusterName(options.cluster);
     checkPositiveInteger('timeoutMs', timeoutMs);
     if (typeof restart !== 'function') throw invalidArgument('restart', 'a function', restart);
-    // The broker does not relay the run IDs that prove a restart, so an upgrade needs its own logins.
-    const { relay: _, ...direct } = context.access.proxies;
-    const inspector = new Inspector(context.broker, { ...context.access, proxies: direct });
-    const upgrade = { ...context, inspector, timeoutMs };
-    try {
+    return withMonitor(context, async (monitor) => {
+      const upgrade = { ...context, monitor, timeoutMs };
       const first = { ...upgrade, timeoutMs: Math.min(timeoutMs, FIRST_CONTACT_MS) };
-      const snapshot = await poll(first, null, () => inspector.snapshot());
+      const { snapshot } = await poll(first, null, () => monitor.next({ skipProbes: true }));
       const proxies = selectProxies(snapshot, cluster, options);
       const undrainable = await findUndrainable(upgrade, snapshot, proxies);
       if (undrainable.length > 0 && options.allowDowntime !== true)
@@ -127,9 +128,7 @@ export function upgradeCluster(options: UpgradeOptions): Promise<readonly string
         restarted.push(address);
       }
       return restarted;
-    } finally {
-      inspector.close();
-    }
+    });
   });
 }
 
@@ -237,7 +236,7 @@ async function upgradeProxy(
 async function restartProxy(
   upgrade: Upgrade,
   proxy: ProxyStatus,
-  before: readonly string[],
+  before: RunIds,
   restart: UpgradeOptions['restart'],
   report: (step: UpgradeEvent['step']) => void,
 ): Promise<ProxyStatus> {
@@ -247,8 +246,8 @@ async function restartProxy(
   await unlessAborted(signal, `aborted while restarting ${address}`, () => restart(address));
   await poll(upgrade, address, async () => {
     const now = await fetchRunIds(upgrade, proxy);
-    if (now.length < before.length) return 'some of its servers are unreachable';
-    const isUnchanged = now.every((id) => before.includes(id));
+    if (now.size < before.size) return 'some of its servers are unreachable';
+    const isUnchanged = [...now].every(([process, id]) => before.get(process) === id);
     return isUnchanged ? 'neither the proxy nor its Redis servers were restarted' : null;
   });
   report('sync');
@@ -280,29 +279,45 @@ function waitUntilAvailable(
   { mayBeDown = false } = {},
 ): Promise<ProxyStatus> {
   return poll(upgrade, address, async () => {
-    const snapshot = await upgrade.inspector.snapshot();
+    const view = await upgrade.monitor.next();
+    const { snapshot } = view;
     const proxy = requireProxy(snapshot.proxies, address);
     const members = snapshot.proxies.filter(({ cluster }) => cluster && cluster === proxy.cluster);
-    for (const each of [proxy, ...members]) checkLogins(each);
-    if (proxy.cluster === null) {
-      return mayBeDown || !isDown(proxy) ? proxy : 'some of its servers are unreachable';
-    }
-    const exempt =
-      mayBeDown && proxy.isDrained && !hasMasters(proxy) ? [proxy, ...proxy.nodes] : [];
-    // A master that is out of memory is tolerated: the restart may be what gives it more.
-    const problem = findAvailabilityProblems(snapshot, proxy.cluster).find(({ subject }) =>
-      exempt.every((server) => server.address !== subject),
-    );
-    return problem?.message ?? proxy;
+    const isExempt =
+      mayBeDown && (proxy.cluster === null || (proxy.isDrained && !hasMasters(proxy)));
+    const checks = [...new Set([proxy, ...members])].map(async (each) => {
+      const runIds = await fetchRunIds(upgrade, each);
+      return isExempt && each === proxy ? null : findOutdatedReport(each, runIds);
+    });
+    const outdated = (await Promise.all(checks)).find((reason) => reason !== null);
+    if (proxy.cluster === null)
+      return isExempt || !isDown(proxy)
+        ? (outdated ?? proxy)
+        : 'some of its servers are unreachable';
+    const subjects = isExempt ? [proxy, ...proxy.nodes].map((each) => each.address) : [];
+    const codes = [...MAINTENANCE_EXEMPTIONS.codes];
+    // With replicated_strict, writes can fail until the stopped replicas have been restarted.
+    if (isExempt && isDown(proxy)) codes.push('SHARD_UNAVAILABLE');
+    return findBlocker(view, proxy.cluster, { codes, subjects }) ?? outdated ?? proxy;
   });
 }
 
-/** Fails at once, because waiting does not supply a password. */
-function checkLogins(proxy: ProxyStatus): void {
-  const locked = [proxy, ...proxy.nodes].find(({ requiresAuth }) => requiresAuth);
-  if (locked === undefined) return;
-  const variable = locked === proxy ? 'UNDERMOON_CONTROL_PASSWORD' : 'UNDERMOON_BACKEND_PASSWORD';
-  throw new AdminError('REFUSED', `${locked.address} requires a password. Set ${variable}`);
+/**
+ * Says why a proxy's report no longer describes the running processes, or returns `null`. A proxy can take a second to
+ * notice that a server has hung or restarted, and reports it as in sync until then.
+ */
+function findOutdatedReport(
+  { address, nodes, report }: ProxyStatus,
+  runIds: RunIds,
+): string | null {
+  if (!runIds.has(address)) return `proxy ${address} is unreachable`;
+  for (const { address: server } of nodes.filter((node) => !isUnused(node))) {
+    if (!runIds.has(server)) return `Redis server ${server} is unreachable`;
+    const reported = report?.servers.find((each) => each.address === server)?.runId;
+    if (reported && reported !== (runIds.get(server) ?? reported))
+      return `Redis server ${server} has just restarted`;
+  }
+  return null;
 }
 
 /** Repeats `attempt` while it returns a string, which says what is wrong, or fails with a transient broker error. */
@@ -328,16 +343,23 @@ async function poll<T>(
   }
 }
 
-/** Returns the `run_id` of the proxy and of its Redis servers, omitting those that do not reply. */
-async function fetchRunIds({ access }: Upgrade, proxy: ProxyStatus): Promise<string[]> {
-  const servers = [
-    { address: proxy.address, login: access.proxies },
-    ...proxy.nodes.map(({ address }) => ({ address, login: access.servers })),
-  ];
-  const infos = await Promise.all(
-    servers.map(({ address, login }) =>
-      withProbe(address, login, (probe) => probe.queryFields('INFO', 'server')),
-    ),
+/**
+ * Queries a proxy and its Redis servers directly, because the broker does not relay run IDs.
+ * @throws AdminError REFUSED if a password is missing, which waiting would not supply
+ */
+async function fetchRunIds({ access }: Upgrade, proxy: ProxyStatus): Promise<RunIds> {
+  const { relay: _, ...direct } = access.proxies;
+  const runIds = new Map<NodeAddress, string | undefined>();
+  const query = (address: NodeAddress, login: NodeAccess, variable: string): Promise<void> =>
+    withProbe(address, login, async (probe) => {
+      const info = await probe.queryFields('INFO', 'server');
+      if (probe.requiresAuth)
+        throw new AdminError('REFUSED', `${address} requires a password. Set ${variable}`);
+      if (info !== null) runIds.set(address, info.get('run_id'));
+    });
+  await query(proxy.address, direct, 'UNDERMOON_CONTROL_PASSWORD');
+  await Promise.all(
+    proxy.nodes.map(({ address }) => query(address, access.servers, 'UNDERMOON_BACKEND_PASSWORD')),
   );
-  return infos.flatMap((fields) => fields?.get('run_id') ?? []);
+  return runIds;
 }

@@ -3,7 +3,7 @@ import { getErrorCode } from '@undermoon/runtime';
 
 import { runAbortable, type AdminOptions } from '../context.ts';
 import { getStatus } from '../status/get-status.ts';
-import { getProxyHealth } from '../status/snapshot.ts';
+import { getProxyHealth } from '../status/conditions.ts';
 import { surveyProxies } from '../status/survey-proxies.ts';
 import { diagnose } from './diagnose.ts';
 

@@ -10,12 +10,13 @@ import { formatDuration, groupBy } from '@undermoon/runtime';
 
 import { describeBareCluster } from '../status/margin.ts';
 import { sum } from '../status/rates.ts';
-import type { CheckName, ProblemCode, SeverityOf, WarningCode } from '../status/problem-codes.ts';
-import { createProblem, nameFirst, type Problem } from '../status/problem.ts';
+import type { CheckName, ProblemCode, SeverityOf } from '../status/problem-codes.ts';
+import { createFinding, nameFirst, type Finding, type FindingDetails } from '../status/problem.ts';
 import { isDevelopmentSetup } from '../status/redundancy.ts';
 import { getShape, listServers, listShards, type Shard } from '../status/shards.ts';
 import { describeSharedMachine, mergeSharedHosts } from '../status/shared-machines.ts';
-import { getProxyHealth, isSpare, isUnused, type Snapshot } from '../status/snapshot.ts';
+import { getProxyHealth, isSpare } from '../status/conditions.ts';
+import { isUnused, type Snapshot } from '../status/snapshot.ts';
 import { listIrreplaceable, listFreeServers } from '../status/spares.ts';
 
 interface Located {
@@ -39,7 +40,7 @@ interface Evidence {
 interface Outcome {
   /** `null` if there is no evidence. */
   readonly summary: string | null;
-  readonly findings: readonly Problem[];
+  readonly findings: readonly Finding[];
 }
 
 interface Check {
@@ -91,22 +92,23 @@ function reportPerCluster<Code extends ProblemCode, Item extends Located>(
   code: Code,
   severity: SeverityOf<Code>,
   affected: readonly Item[],
-  describe: (names: string, first: Item) => readonly [message: string, fix: string],
-): Problem[] {
+  describe: (names: string, first: Item) => FindingDetails<Code>,
+): Finding[] {
   return [...groupBy(affected, ({ cluster }) => cluster)].map(([cluster, group]) => {
-    const [message, fix] = describe(nameFirst(group), group[0]);
-    return createProblem(code, severity, group[0].address, { cluster, message, fix });
+    const details = describe(nameFirst(group), group[0]);
+    return createFinding(code, severity, group[0].address, { ...details, cluster });
   });
 }
 
 /** Creates one finding for all affected proxies, because proxies are configured alike regardless of their cluster. */
-function reportOnce<Item extends Located>(
-  code: WarningCode,
+function reportOnce<Code extends ProblemCode, Item extends Located>(
+  code: Code,
+  severity: SeverityOf<Code>,
   affected: readonly Item[],
-  describe: (names: string, first: Item) => readonly [message: string, fix: string],
-): Problem[] {
+  describe: (names: string, first: Item) => FindingDetails<Code>,
+): Finding[] {
   const merged = affected.map((item) => ({ ...item, cluster: null }));
-  return reportPerCluster(code, 'warning', merged, describe);
+  return reportPerCluster(code, severity, merged, describe);
 }
 
 function count(number: number, singular: string, plural = `${singular}s`): string {
@@ -125,12 +127,11 @@ function summarizeHealth({ snapshot: { clusters, proxies } }: Evidence): Outcome
 function checkVersions({ snapshot, servers }: Evidence): Outcome {
   const running = snapshot.proxies.filter(({ epoch, isFailed }) => epoch !== null && !isFailed);
   const versions = listDistinct(running.map(({ version }) => version ?? '0.6'));
-  const findings: Problem[] = [];
+  const findings: Finding[] = [];
   if (versions.length > 1) {
     findings.push(
-      createProblem('PROXY_VERSIONS_DIFFER', 'warning', running[0]?.address ?? '', {
+      createFinding('VERSIONS_DIFFER', 'warning', running[0]?.address ?? '', {
         message: `the proxies run different versions of undermoon: ${versions.join(', ')}`,
-        fix: 'Install one version everywhere. Restart the spares, and the other proxies with "undermoon upgrade <cluster>"',
       }),
     );
   }
@@ -138,10 +139,9 @@ function checkVersions({ snapshot, servers }: Evidence): Outcome {
     const releases = listDistinct(own.map(formatRelease));
     if (releases.length === 1) continue;
     findings.push(
-      createProblem('REDIS_VERSIONS_DIFFER', 'warning', cluster ?? '', {
+      createFinding('VERSIONS_DIFFER', 'warning', cluster ?? '', {
         cluster,
         message: `cluster ${cluster} mixes ${releases.join(' and ')}. A replica of another version than its master can fail to sync, miss writes or crash`,
-        fix: `Install one version everywhere, and restart the servers with "undermoon upgrade ${cluster}"`,
       }),
     );
   }
@@ -149,10 +149,14 @@ function checkVersions({ snapshot, servers }: Evidence): Outcome {
     (one) => one.role === 'master' && one.hasVectorWrites === true,
   );
   findings.push(
-    ...reportPerCluster('VECTOR_UPDATES_NOT_REPLICATED', 'warning', withVectors, (names, first) => [
-      `clients use vector sets on Redis server ${names}, but ${formatRelease(first)} does not replicate a VADD that updates an element. A failover loses such updates, and a backup has them only from its next snapshot of the master`,
-      'Update an element with VREM and VADD in one transaction, and its attributes with VSETATTR. If clients only add elements, nothing is lost',
-    ]),
+    ...reportPerCluster(
+      'VECTOR_UPDATES_NOT_REPLICATED',
+      'warning',
+      withVectors,
+      (names, first) => ({
+        message: `clients use vector sets on Redis server ${names}, but ${formatRelease(first)} does not replicate a VADD that updates an element. A failover loses such updates, and a backup has them only from its next snapshot of the master`,
+      }),
+    ),
   );
   const engines = listDistinct(servers.map(({ engine, version }) => `${engine} ${version}`));
   const all = [...versions.map((version) => `undermoon ${version}`), ...engines];
@@ -171,10 +175,9 @@ function checkPersistence({ servers }: Evidence): Outcome {
   const affected = servers.filter(
     (server) => describePersistence(server) === 'none' && server.evictionPolicy === 'noeviction',
   );
-  const findings = reportPerCluster('NO_PERSISTENCE', 'warning', affected, (names, { cluster }) => [
-    `nothing is saved to disk by Redis server ${names}, so a shard is lost if all its servers stop`,
-    `Set "appendonly yes" in redis.conf and restart with "undermoon upgrade ${cluster}", or enable snapshots with "undermoon cluster config set ${cluster} save '3600 1'"`,
-  ]);
+  const findings = reportPerCluster('NO_PERSISTENCE', 'warning', affected, (names) => ({
+    message: `nothing is saved to disk by Redis server ${names}, so a shard is lost if all its servers stop`,
+  }));
   const isUnknown = modes.every((mode) => mode === 'unknown');
   return { summary: isUnknown ? null : modes.join(', '), findings };
 }
@@ -186,10 +189,9 @@ function checkBackup(evidence: Evidence): Outcome {
     .map((cluster) => {
       const own = evidence.servers.filter((server) => server.cluster === cluster);
       const isCache = own.some(({ evictionPolicy }) => evictionPolicy.startsWith('allkeys-'));
-      return createProblem('NO_BACKUP', isCache ? 'info' : 'warning', cluster, {
+      return createFinding('NO_BACKUP', isCache ? 'info' : 'warning', cluster, {
         cluster,
         message: `cluster ${cluster} has no backup, so deleted or lost data cannot be restored`,
-        fix: `Run "undermoon backup init ${cluster} <location> --key-file <file>", then keep "undermoon backup run ${cluster} <location> --key-file <file>" running`,
       });
     });
   const current = backups.filter(({ isStale, damage }) => !isStale && damage.length === 0);
@@ -207,7 +209,7 @@ export function listFollowedClusters({ backups = [] }: Snapshot): ClusterName[] 
   return backups.flatMap(({ cluster, report }) => (report?.mode === 'continuous' ? cluster : []));
 }
 
-function findSmallBacklogs({ snapshot, servers, laterServers }: Evidence): Problem[] {
+function findSmallBacklogs({ snapshot, servers, laterServers }: Evidence): Finding[] {
   const followed = new Set<ClusterName | null>(listFollowedClusters(snapshot));
   const later = new Map(laterServers.map(({ address, backlog }) => [address, backlog]));
   // A replica's offset jumps when it syncs.
@@ -223,10 +225,10 @@ function findSmallBacklogs({ snapshot, servers, laterServers }: Evidence): Probl
   affected.sort((a, b) => b.neededBytes - a.neededBytes);
   return reportPerCluster('BACKLOG_SMALL', 'warning', affected, (names, busiest) => {
     const size = `${Math.ceil((2 * busiest.neededBytes) / 2 ** 20)}mb`;
-    return [
-      `repl-backlog-size holds only ${formatDuration(busiest.heldMs)} of writes on Redis server ${names}, so a longer interruption of the backup needs a new snapshot`,
-      `Run "undermoon cluster config set ${busiest.cluster} repl-backlog-size ${size}"`,
-    ];
+    return {
+      message: `repl-backlog-size holds only ${formatDuration(busiest.heldMs)} of writes on Redis server ${names}, so a longer interruption of the backup needs a new snapshot`,
+      size,
+    };
   });
 }
 
@@ -237,14 +239,12 @@ function checkLimits({ proxies }: Evidence): Outcome {
   const getShare = ({ clientCount, clientsMax }: Proxy): number => clientCount / clientsMax;
   const crowded = proxies.filter((proxy) => getShare(proxy) >= HIGH_CLIENT_SHARE);
   const findings = [
-    ...reportOnce('OPEN_FILES_LOW', lowLimit, (names, { openFilesMax, clientsMax }) => [
-      `the open file limit of proxy ${names} is low (${openFilesMax}, for at most ${clientsMax} clients)`,
-      'Set LimitNOFILE=65536 in its systemd unit, or run "ulimit -n 65536" before starting it',
-    ]),
-    ...reportOnce('CLIENTS_HIGH', crowded, (names, { clientCount, clientsMax }) => [
-      `the client limit of proxy ${names} is near (${clientCount} of ${clientsMax})`,
-      'Raise clients_max and the open file limit, or use fewer connections',
-    ]),
+    ...reportOnce('OPEN_FILES_LOW', 'warning', lowLimit, (names, { openFilesMax, clientsMax }) => ({
+      message: `the open file limit of proxy ${names} is low (${openFilesMax}, for at most ${clientsMax} clients)`,
+    })),
+    ...reportOnce('CLIENTS_HIGH', 'warning', crowded, (names, { clientCount, clientsMax }) => ({
+      message: `the client limit of proxy ${names} is near (${clientCount} of ${clientsMax})`,
+    })),
   ];
   const [busiest] = proxies.toSorted((a, b) => getShare(b) - getShare(a));
   const summary =
@@ -262,14 +262,12 @@ function checkMemory({ servers }: Evidence): Outcome {
     .filter((own) => sum(own.map(({ maxBytes }) => maxBytes)) > own[0].systemBytes)
     .flat();
   const findings = [
-    ...reportPerCluster('NO_MAXMEMORY', 'warning', unlimited, (names, { cluster }) => [
-      `maxmemory is not set on Redis server ${names}, so the data can outgrow the machine`,
-      `Run "undermoon cluster config set ${cluster} maxmemory <size>"`,
-    ]),
-    ...reportPerCluster('MEMORY_OVERCOMMITTED', 'warning', overcommitted, (names, { cluster }) => [
-      `the maxmemory values on the machine of Redis server ${names} add up to more than its memory`,
-      `Add memory, or lower the limit with "undermoon cluster config set ${cluster} maxmemory <size>"`,
-    ]),
+    ...reportPerCluster('NO_MAXMEMORY', 'warning', unlimited, (names) => ({
+      message: `maxmemory is not set on Redis server ${names}, so the data can outgrow the machine`,
+    })),
+    ...reportPerCluster('MEMORY_OVERCOMMITTED', 'warning', overcommitted, (names) => ({
+      message: `the maxmemory values on the machine of Redis server ${names} add up to more than its memory`,
+    })),
   ];
   if (servers.length === 0) return { summary: null, findings };
   const shares = servers.flatMap((each) =>
@@ -289,10 +287,10 @@ function checkCapacity({ snapshot }: Evidence): Outcome {
   }));
   const findings = reportPerCluster('NO_SPARE', 'warning', affected, (names, { cluster }) => {
     const isChunks = getShape(snapshot, cluster).layout === 'chunks';
-    return [
-      `no spare could replace host ${names} in cluster ${cluster}, so its failure would leave shards with a replica less`,
-      `Start a proxy with ${isChunks ? 'two Redis servers' : 'as many Redis servers as that host has'} on another host, and run "undermoon proxy add <address> --redis <servers>"`,
-    ];
+    return {
+      message: `no spare could replace host ${names} in cluster ${cluster}, so its failure would leave shards with a replica less`,
+      isChunks,
+    };
   });
   const unused = listFreeServers(snapshot.proxies).filter(({ proxy }) => proxy.cluster !== null);
   const spares =
@@ -331,14 +329,12 @@ function checkPlacement(evidence: Evidence): Outcome {
     .filter(canBalance)
     .map(({ cluster, master }) => ({ address: master.address, cluster }));
   const findings = [
-    ...reportPerCluster('SHARD_ON_ONE_HOST', 'warning', colocated, (names, { address }) => [
-      `two servers of a shard share a machine at proxy ${names}, so losing it loses both copies`,
-      `Add a spare on another machine with "undermoon proxy add <address> --redis <servers>", then run "undermoon proxy failover ${address}"`,
-    ]),
-    ...reportPerCluster('MASTERS_UNBALANCED', 'info', displaced, (names, { cluster }) => [
-      `master ${names} took over from the preferred server of its shard, so the load may be uneven`,
-      `Run "undermoon cluster balance ${cluster}"`,
-    ]),
+    ...reportPerCluster('SHARD_ON_ONE_HOST', 'warning', colocated, (names) => ({
+      message: `two servers of a shard share a machine at proxy ${names}, so losing it loses both copies`,
+    })),
+    ...reportPerCluster('MASTERS_UNBALANCED', 'info', displaced, (names) => ({
+      message: `master ${names} took over from the preferred server of its shard, so the load may be uneven`,
+    })),
   ];
   const members = shards.flatMap(listServers);
   const zones = listDistinct(members.flatMap(({ zone }) => zone ?? []));
@@ -356,19 +352,17 @@ function checkPlacement(evidence: Evidence): Outcome {
 /** Shards may differ on purpose, but a failover should not change the settings of one. */
 function checkConfiguration({ servers }: Evidence): Outcome {
   const byAddress = new Map(servers.map((server) => [server.address, server]));
-  const compare = (name: string, read: (server: Server) => unknown): Problem[] => {
+  const compare = (name: string, read: (server: Server) => unknown): Finding[] => {
     const affected = servers.flatMap((server) => {
       const peer = byAddress.get(server.peer ?? '');
       const differs = peer !== undefined && server.role === 'replica';
       const isKnown = differs && read(server) !== undefined && read(peer) !== undefined;
       return isKnown && read(server) !== read(peer) ? [{ ...server, other: peer }] : [];
     });
-    return reportPerCluster('SHARD_SETTINGS_DIFFER', 'warning', affected, (names, first) => [
-      `${name} differs between the master and the replica at Redis server ${names} (${String(read(first))}, but ${String(read(first.other))} on ${first.peer}), so ${name === 'databases' ? 'writes to a database that a replica lacks end up in another' : 'a failover changes it'}`,
-      name === 'appendonly' || name === 'databases'
-        ? `Use one value in every redis.conf, and restart with "undermoon upgrade ${first.cluster}"`
-        : `Run "undermoon cluster config set ${first.cluster} ${name} <value>"`,
-    ]);
+    return reportPerCluster('SHARD_SETTINGS_DIFFER', 'warning', affected, (names, first) => ({
+      message: `${name} differs between the master and the replica at Redis server ${names} (${String(read(first))}, but ${String(read(first.other))} on ${first.peer}), so ${name === 'databases' ? 'writes to a database that a replica lacks end up in another' : 'a failover changes it'}`,
+      name,
+    }));
   };
   const findings = [
     ...compare('maxmemory', ({ maxBytes }) => maxBytes),
@@ -387,22 +381,21 @@ function checkSecurity({ snapshot, proxies }: Evidence): Outcome {
   const bypassable = proxies.filter(({ hasBackendPassword }) => !hasBackendPassword);
   const plaintext = proxies.filter(({ tlsMode }) => tlsMode !== 'require');
   const findings = [
-    ...reportOnce('NO_PASSWORD', open, (names) => [
-      `clients need no password at proxy ${names}`,
-      'Set password and control_password on all proxies',
-    ]),
-    ...reportOnce('NO_CONTROL_PASSWORD', uncontrolled, (names) => [
-      `any client can run admin commands (UMCTL) at proxy ${names}`,
-      'Set the same control_password on all brokers, coordinators and proxies',
-    ]),
-    ...reportOnce('NO_BACKEND_PASSWORD', bypassable, (names) => [
-      `the Redis servers of proxy ${names} need no password, so clients that can reach them can bypass the proxy`,
-      'Set requirepass and masterauth on the Redis servers, and backend_password on the proxies',
-    ]),
-    ...reportOnce('NO_TLS', plaintext, (names) => [
-      `plaintext connections are accepted by proxy ${names}`,
-      'Set tls_cert_file, tls_key_file and tls_ca_file, and move tls_mode through allow and prefer to require',
-    ]),
+    ...reportOnce('NO_PASSWORD', 'warning', open, (names) => ({
+      message: `clients need no password at proxy ${names}`,
+      setting: 'password' as const,
+    })),
+    ...reportOnce('NO_PASSWORD', 'warning', uncontrolled, (names) => ({
+      message: `any client can run admin commands (UMCTL) at proxy ${names}`,
+      setting: 'control_password' as const,
+    })),
+    ...reportOnce('NO_PASSWORD', 'warning', bypassable, (names) => ({
+      message: `the Redis servers of proxy ${names} need no password, so clients that can reach them can bypass the proxy`,
+      setting: 'backend_password' as const,
+    })),
+    ...reportOnce('NO_TLS', 'warning', plaintext, (names) => ({
+      message: `plaintext connections are accepted by proxy ${names}`,
+    })),
   ];
   const [first] = findings;
   const etcd = findEtcdWarnings(snapshot);
@@ -410,20 +403,17 @@ function checkSecurity({ snapshot, proxies }: Evidence): Outcome {
     return { summary: 'passwords and TLS are required', findings };
   if (first === undefined || !isDevelopmentSetup(snapshot))
     return { summary: 'not fully protected', findings: [...findings, ...etcd] };
-  const note = createProblem('DEVELOPMENT_SECURITY', 'info', first.subject, {
+  const note = createFinding('DEVELOPMENT_SECURITY', 'info', first.subject, {
     message: 'passwords or TLS are not required, which is fine on loopback addresses',
-    fix: 'To try them, run "undermoon up --secure"',
   });
   return { summary: 'loopback addresses only', findings: [note, ...etcd] };
 }
 
-function findEtcdWarnings({ controlPlane }: Snapshot): Problem[] {
+function findEtcdWarnings({ controlPlane }: Snapshot): Finding[] {
   const { hasTls = true, isAuthenticated = true } = controlPlane?.etcd ?? {};
   if (hasTls && isAuthenticated) return [];
   const message = isAuthenticated
     ? 'the broker connects to etcd without TLS, which exposes its password and the metadata'
     : `etcd needs no password or client certificate${hasTls ? '' : ' and no TLS'}, so anyone who can reach it can change the metadata`;
-  const fix =
-    'Start etcd with TLS and --client-cert-auth, and set etcd_tls, etcd_ca_file, etcd_cert_file and etcd_key_file on the brokers';
-  return [createProblem('ETCD_UNPROTECTED', 'warning', 'broker', { message, fix })];
+  return [createFinding('ETCD_UNPROTECTED', 'warning', 'broker', { message })];
 }

@@ -3,8 +3,8 @@ import type { ReportChange } from '@undermoon/testkit/reports';
 import { expect, it } from 'vitest';
 
 import { createLayout, observeLayout } from '../../test/reports.ts';
-import { DEMO, healthyCluster } from '../../test/snapshots.ts';
-import { findClusterProblems, findProblems, needsAttention } from '../status/problems.ts';
+import { DEMO, healthyCluster, listFaults } from '../../test/snapshots.ts';
+import { findProblems, needsAttention } from '../status/problems.ts';
 import type { Snapshot } from '../status/snapshot.ts';
 import { runChecks } from './diagnose.ts';
 
@@ -42,9 +42,9 @@ it('passes every check of a sound installation', () => {
 const DIFFER = 'configuration warning SHARD_SETTINGS_DIFFER';
 
 it.each<[ReportChange, string[]]>([
-  [{ version: '0.2.0' }, ['versions warning PROXY_VERSIONS_DIFFER']],
+  [{ version: '0.2.0' }, ['versions warning VERSIONS_DIFFER']],
   [{ usage: { version: '7.2.5' } }, []],
-  [{ usage: { version: '8.0.1' } }, ['versions warning REDIS_VERSIONS_DIFFER']],
+  [{ usage: { version: '8.0.1' } }, ['versions warning VERSIONS_DIFFER']],
   [{ usage: { hasVectorWrites: true } }, ['versions warning VECTOR_UPDATES_NOT_REPLICATED']],
   [{ usage: { hasAof: false } }, ['persistence warning NO_PERSISTENCE', DIFFER]],
   [{ usage: { hasAof: false, save: '3600 1' } }, [DIFFER]],
@@ -56,10 +56,10 @@ it.each<[ReportChange, string[]]>([
   [{ usage: { maxBytes: 0 } }, ['memory warning NO_MAXMEMORY', DIFFER]],
   [{ usage: { systemBytes: 2 ** 30 } }, ['memory warning MEMORY_OVERCOMMITTED']],
   [{ usage: { usedBytes: 2 ** 30 } }, ['memory critical MEMORY_FULL']],
-  [{ coveredSlots: 0 }, ['health critical PROXY_NOT_SERVING']],
+  [{ coveredSlots: 0 }, ['health critical PROXY_BEHIND']],
   [{ hasPassword: false }, ['security warning NO_PASSWORD']],
-  [{ hasControlPassword: false }, ['security warning NO_CONTROL_PASSWORD']],
-  [{ hasBackendPassword: false }, ['security warning NO_BACKEND_PASSWORD']],
+  [{ hasControlPassword: false }, ['security warning NO_PASSWORD']],
+  [{ hasBackendPassword: false }, ['security warning NO_PASSWORD']],
   [{ tlsMode: 'prefer' }, ['security warning NO_TLS']],
 ])('judges a proxy that reports %j', (change, findings) => {
   expect(listFindings(observeLayout(createLayout(2), change))).toEqual(findings);
@@ -88,7 +88,7 @@ it.each([
 it('softens production advice in a development setup, but not real problems', () => {
   const change = { hasPassword: false, tlsMode: 'disabled', openFilesMax: 256, coveredSlots: 0 };
   expect(listFindings(observeLayout(createLayout(2, '127.0.0'), change))).toEqual([
-    'health critical PROXY_NOT_SERVING',
+    'health critical PROXY_BEHIND',
     'limits info OPEN_FILES_LOW',
     'security info DEVELOPMENT_SECURITY',
   ]);
@@ -120,7 +120,7 @@ it.each<[Partial<BackupReport>, string]>([
   const [problem] = findProblems(snapshot);
   expect(problem?.message).toMatch(/2 min old.*disk full/);
   expect(problem?.fix).toContain(command);
-  expect(findClusterProblems(snapshot, DEMO)).toEqual([]);
+  expect(listFaults(snapshot)).toEqual([]);
   expect(needsAttention(snapshot)).toBe(false);
 });
 

@@ -1,16 +1,15 @@
-import { sleep, throwIfAborted } from '../abort.ts';
+import { sleep } from '../abort.ts';
 import { runAbortable, type AdminOptions } from '../context.ts';
-import { takeSnapshot } from '../status/inspector.ts';
-import { measureService } from '../status/measure-service.ts';
-import { adaptFixes } from '../status/installation-fixes.ts';
 import { getProblemKind, type CheckName, type Severity } from '../status/problem-codes.ts';
-import { sortBySeverity, type Problem } from '../status/problem.ts';
+import { addFixes, sortBySeverity, type Problem } from '../status/problem.ts';
 import { findProblems } from '../status/problems.ts';
 import { isDevelopmentSetup } from '../status/redundancy.ts';
 import type { Snapshot } from '../status/snapshot.ts';
 import { CHECKS, collectEvidence, listFollowedClusters } from './checks.ts';
+import { withMonitor } from '../monitor/cluster-monitor.ts';
+import { getInstructions } from '../status/installation.ts';
 
-/** Proxies refresh the figures of their servers about once a second. */
+/** How long the write rate is measured. It spans several of the samples that proxies take about once a second. */
 const WRITE_SAMPLE_MS = 3000;
 
 /** The outcome of one check. */
@@ -36,14 +35,14 @@ export interface Diagnosis {
  * If a cluster has a continuous backup, it measures the write rate for three seconds.
  */
 export function diagnose(options: AdminOptions): Promise<Diagnosis> {
-  return runAbortable(options, [], async (context) => {
-    const { broker, access, signal } = context;
-    const snapshot = await measureService(context);
-    if (listFollowedClusters(snapshot).length === 0) return runChecks(snapshot);
-    await sleep(WRITE_SAMPLE_MS, signal);
-    throwIfAborted(signal);
-    return runChecks(snapshot, await takeSnapshot(broker, access));
-  });
+  return runAbortable(options, [], (context) =>
+    withMonitor(context, async (monitor) => {
+      const { snapshot } = await monitor.inspect();
+      if (listFollowedClusters(snapshot).length === 0) return runChecks(snapshot);
+      await sleep(WRITE_SAMPLE_MS, context.signal);
+      return runChecks(snapshot, (await monitor.next({ skipProbes: true })).snapshot);
+    }),
+  );
 }
 
 /** The pure part of `diagnose`. Write rates are measured between `snapshot` and `later`. */
@@ -53,9 +52,9 @@ export function runChecks(snapshot: Snapshot, later?: Snapshot): Diagnosis {
   const outcomes = CHECKS.map(({ name, run }) => ({ name, ...run(evidence) }));
   const all = sortBySeverity([
     ...findProblems(snapshot),
-    ...adaptFixes(
+    ...addFixes(
       outcomes.flatMap(({ findings }) => findings),
-      snapshot,
+      getInstructions(snapshot),
     ).map((each): Problem => (isDevelopment ? { ...each, severity: 'info' } : each)),
   ]);
   const checks = outcomes.map(({ name, summary }): CheckResult => {

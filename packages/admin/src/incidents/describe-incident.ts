@@ -3,11 +3,16 @@ import { formatDuration } from '@undermoon/runtime';
 
 import { nameFirst } from '../status/problem.ts';
 import { findEffect, isPlanned } from './effect.ts';
-import { DOWN_CODES, getProblemText, isAftermath, isFailure, type Fact } from './facts.ts';
+import { getProblemText, isAftermath, isFailure, type Fact } from './facts.ts';
 import type { Incident } from './incident.ts';
+import { findProblemKind, isDownCode } from '../status/problem-codes.ts';
 
 /** The events that put something else in the place of a failed component. */
 const REPLACEMENT_KINDS = new Set(['proxy-replaced', 'server-removed', 'shard-recreated']);
+
+/** The problems and events that leave a shard with fewer usable copies of its data. */
+const LOST_COPY =
+  /^(?:REPLICA_(?:OUT_OF_SYNC|MISSING)|replica-out-of-sync|DISK_WRITE_ERROR|MASTER_RESTARTED)$/;
 
 /** Describes a group, whose first fact is the one that it was formed around. */
 export function describeIncident(group: readonly [Fact, ...Fact[]]): Incident {
@@ -17,7 +22,7 @@ export function describeIncident(group: readonly [Fact, ...Fact[]]): Incident {
   const found = facts.filter(({ part }) => part === 'cause' || part === 'act');
   const causes = found.length > 0 ? found : [group[0]];
   const { effect, start: effectStart, end: effectEnd } = findEffect(facts);
-  // Until a problem or a failover follows a coordinator's report, only its withdrawal shows that it is over.
+  // A coordinator has reported a proxy, and nothing has followed yet. Such an incident lasts until the report is withdrawn.
   const isSuspected =
     causes.every(({ name }) => name === 'proxy-down') && events.at(-1)?.kind === 'proxy-down';
   const faultEnd = isSuspected ? Infinity : Math.max(...faults.map(({ end }) => end));
@@ -26,13 +31,13 @@ export function describeIncident(group: readonly [Fact, ...Fact[]]): Incident {
   const end = effectEnd > -Infinity ? effectEnd : Math.min(replacedAt, causeEnd);
   const startedAt = Math.min(effectStart, ...faults.map(({ start }) => start));
   const hosts = [...new Set(causes.flatMap((fact) => fact.hosts))];
-  const { title, noun } = describeCause(causes, hosts, facts);
+  const { title, wentDown = false } = describeCause(causes, hosts, facts);
   const resolution = [
     ...describeSteps(facts),
-    ...describeOutcome(causes, facts, { noun, startedAt, causeEnd }),
+    ...describeOutcome(causes, facts, { wentDown, startedAt, causeEnd }),
   ].join('; ');
   const hasEffect = effect.outages.length + effect.failedCommands + effect.losses.length > 0;
-  const isCritical = hasEffect || events.some(({ severity }) => severity === 'critical');
+  const isCritical = hasEffect || facts.some((fact) => isHarmful(fact, facts));
   const impact = effect.summary === 'none' ? 'no effect on clients' : effect.summary;
   return {
     id: events[0]?.id ?? 0,
@@ -52,24 +57,32 @@ export function describeIncident(group: readonly [Fact, ...Fact[]]): Incident {
   };
 }
 
-/** `noun` is set if something went down. */
+/** Checks for a critical fact that has cost redundancy or made commands fail. A lease that only lapsed for a moment has not. */
+function isHarmful({ name, event }: Fact, facts: readonly Fact[]): boolean {
+  if (event.severity !== 'critical') return false;
+  // Without the control plane, no replica can take over.
+  if (name === 'ERROR_RATE_HIGH' || findProblemKind(name)?.group === 'control-plane') return true;
+  return facts.some((fact) => isFailure(fact) || LOST_COPY.test(fact.name));
+}
+
+/** Returns the title of an incident, and whether its cause is a component that went down. */
 function describeCause(
   causes: readonly Fact[],
   hosts: readonly string[],
   facts: readonly Fact[],
-): { title: string; noun?: string } {
+): { title: string; wentDown?: true } {
   const [first] = causes;
   if (first === undefined) return { title: '' };
   const place = hosts.length === 0 ? '' : ` on host ${hosts.join(' and ')}`;
   if (isPlanned(facts))
     return { title: `Proxy ${first.subject}${place} was failed over by ${first.event.actor}` };
-  const down = causes.filter(({ name }) => DOWN_CODES.has(name));
-  // A proxy is also marked as failed if only its servers are down, and its servers are unreachable along with it.
+  const down = causes.filter(({ name }) => isDownCode(name));
+  // The problems that name what is down. "Marked as failed" does not, because a proxy also gets that mark for a dead server.
   const specific = down.filter((fact) => !isAftermath(fact));
   const other = causes.find((fact) => !isFailure(fact));
-  const isMasked = other !== undefined && specific.every(({ start }) => start > other.start);
+  const hasEarlierCause = other !== undefined && specific.every(({ start }) => start > other.start);
   const restart = causes.find(({ name }) => name === 'master-restarted');
-  if (!causes.some(isFailure) || (isMasked && specific.length === 0)) {
+  if (!causes.some(isFailure) || (hasEarlierCause && specific.length === 0)) {
     const { event, part } = other ?? first;
     const text = getProblemText(event);
     if (part === 'symptom' && hosts.length === 0) return { title: capitalize(text) };
@@ -80,7 +93,9 @@ function describeCause(
   if (restart !== undefined && specific.length === 0)
     return { title: `Redis server ${restart.event.master}${place} restarted` };
   const known = specific.length > 0 ? specific : down;
-  const parts = new Map(known.map(({ subject, name }) => [subject, DOWN_CODES.get(name) ?? '']));
+  const parts = new Map(
+    known.map(({ subject, name }) => [subject, findProblemKind(name)?.downComponent ?? '']),
+  );
   for (const { subject, proxy } of known)
     if (subject !== proxy && proxy !== null && parts.has(proxy)) parts.delete(subject);
   const names = [...parts].map(([subject, noun]) => `${noun} ${subject}`);
@@ -89,13 +104,13 @@ function describeCause(
   if (hosts.length > 0 && (hasProxy || nouns.size > 1)) {
     const what = names.length > 0 ? listNames(names) : `proxy ${first.subject}`;
     const verb = isMaintenance(causes) ? 'went down during maintenance' : 'failed';
-    return { title: `Host ${hosts.join(' and ')} ${verb} (${what})`, noun: 'it' };
+    return { title: `Host ${hosts.join(' and ')} ${verb} (${what})`, wentDown: true };
   }
   const master = causes.find(({ event }) => event.master !== undefined)?.event.master;
   if (names.length === 0 && master === undefined)
-    return { title: `Proxy ${first.subject}${place} was reported as down`, noun: 'it' };
+    return { title: `Proxy ${first.subject}${place} was reported as down`, wentDown: true };
   const what = names.length > 0 ? listNames(names) : `master ${master}`;
-  return { title: `${capitalize(what)}${place} failed`, noun: 'it' };
+  return { title: `${capitalize(what)}${place} failed`, wentDown: true };
 }
 
 /** Every proxy involved was drained, as for a reboot, and the broker did not have to act. */
@@ -147,16 +162,16 @@ function describeSteps(facts: readonly Fact[]): string[] {
 function describeOutcome(
   causes: readonly Fact[],
   facts: readonly Fact[],
-  { noun, startedAt, causeEnd }: { noun: string | undefined; startedAt: number; causeEnd: number },
+  { wentDown, startedAt, causeEnd }: { wentDown: boolean; startedAt: number; causeEnd: number },
 ): string[] {
   if (causes.every(({ part }) => part === 'act')) return [];
-  const hasProblem = causes.some(({ name, end }) => DOWN_CODES.has(name) && end === Infinity);
+  const hasProblem = causes.some(({ name, end }) => isDownCode(name) && end === Infinity);
   if (causeEnd === Infinity) {
     const isDown = causes.some(
       (fact) => fact.end === Infinity && !/^proxy.failed$/i.test(fact.name),
     );
-    if (noun === undefined && !hasProblem) return ['it has not ended'];
-    return [noun !== undefined && isDown ? 'it is still down' : 'it is still out of service'];
+    if (!wentDown && !hasProblem) return ['it has not ended'];
+    return [wentDown && isDown ? 'it is still down' : 'it is still out of service'];
   }
   const after = `after ${formatDuration(Math.max(1000, Math.round((causeEnd - startedAt) / 1000) * 1000))}`;
   const removal = facts.findLast(({ name }) => name === 'proxy-removed')?.event;
@@ -172,8 +187,8 @@ function describeOutcome(
   const isBack = facts.some(({ name }) => name === 'proxy-recovered');
   if (!isBack && final?.kind === 'problem-changed') return [`another problem followed ${after}`];
   if (isBack || final !== undefined)
-    return [`it ${noun !== undefined || isBack ? 'came back' : 'ended'} ${after}`, ...rest];
-  // A report also ends when a failover has made it pointless.
+    return [`it ${wentDown || isBack ? 'came back' : 'ended'} ${after}`, ...rest];
+  // `proxy-up` also follows a failover, so it means a false alarm only if the report was the only cause.
   const isWithdrawn =
     causes.every(({ name }) => name === 'proxy-down') && facts.at(-1)?.name === 'proxy-up';
   return isWithdrawn ? ['the report was withdrawn', ...rest] : rest;

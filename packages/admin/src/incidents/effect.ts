@@ -1,7 +1,7 @@
 import { formatDuration, groupBy } from '@undermoon/runtime';
 
 import { sum } from '../status/rates.ts';
-import { nameShards } from '../status/shards.ts';
+import { nameShards } from '../status/shard-texts.ts';
 import { isFailure, type Fact } from './facts.ts';
 import type { IncidentEffect, ShardOutage } from './incident.ts';
 
@@ -12,8 +12,9 @@ interface Period extends Omit<ShardOutage, 'durationMs'> {
 
 /** Probes confirm an outage within this time. */
 const PROBE_DELAY_MS = 15_000;
-/** The same if the broker restarts meanwhile. */
+/** Probes confirm an outage within this time if the broker restarts meanwhile. */
 const BROKER_RESTART_MS = 60_000;
+/** How much longer than the probes a proxy may take to reach a new master. One that takes longer was cut off itself. */
 const ROUTING_DELAY_MS = 5000;
 /** The states of a master in which commands fail. */
 const BLOCKING_CODES = /^(?:MASTER_|MEMORY_FULL|SERVER_(?:BUSY|LOADING|LOGIN_REJECTED))/;
@@ -34,12 +35,14 @@ export function findEffect(facts: readonly Fact[]): {
   const byShard = groupBy(periods, ({ cluster, shard, access }) => `${cluster} ${shard} ${access}`);
   const outages = [...byShard.values()].map((own): ShardOutage => {
     const [{ cluster, shard, access, isInferred }] = own;
-    return { cluster, shard, access, durationMs: measure(own), isInferred };
+    return { cluster, shard, access, durationMs: sumDurations(own), isInferred };
   });
   const failedCommands = sum(facts.map(({ event }) => event.problem?.count ?? 0));
   const losses = [...new Set(facts.flatMap((fact) => describeLoss(fact, facts) ?? []))];
-  const erring = facts.filter(({ name }) => name === 'ERROR_RATE_HIGH' || name === 'LATENCY_HIGH');
-  const symptoms = erring.map(({ name }) =>
+  const trafficProblems = facts.filter(
+    ({ name }) => name === 'ERROR_RATE_HIGH' || name === 'LATENCY_HIGH',
+  );
+  const symptoms = trafficProblems.map(({ name }) =>
     name === 'LATENCY_HIGH' ? 'commands were slow' : 'many commands failed',
   );
   const parts = [
@@ -50,16 +53,19 @@ export function findEffect(facts: readonly Fact[]): {
     ...(outages.length + failedCommands === 0 ? new Set(symptoms) : []),
     ...losses,
   ];
-  // Probes miss an outage of a few seconds.
+  // After a critical event, "none" would claim too much, because probes miss an outage of a few seconds.
   if (parts.length === 0 && facts.some(({ event }) => event.severity === 'critical'))
     parts.push('no effect on clients was observed');
-  const end = Math.max(...(periods.length > 0 ? periods : erring).map((each) => each.end));
+  const end = Math.max(...(periods.length > 0 ? periods : trafficProblems).map((each) => each.end));
   const start = Math.min(...periods.map((each) => each.start));
   const summary = parts.join('; ') || 'none';
   return { effect: { outages, failedCommands, losses, summary }, start, end };
 }
 
-/** Probes are the best evidence. A failover can be over before they notice, and without a broker there are none. */
+/**
+ * Lists the periods in which shards were unavailable. Failed probes are the best evidence. Otherwise, a period is inferred
+ * from a failover, which can be over before a probe notices it, or taken from what the proxies remember.
+ */
 function listPeriods(facts: readonly Fact[]): Period[] {
   const toPeriods = ({ event, start, end }: Fact, shards: readonly (number | null)[]): Period[] =>
     shards.map((shard) => {
@@ -93,7 +99,7 @@ function listPeriods(facts: readonly Fact[]): Period[] {
       return { ...period, start: Math.min(period.start, onset, ...starts), isInferred: true };
     });
   const named = [...probed, ...inferred];
-  // Proxies can take a moment longer than the probes to reach a new master. One that was cut off takes much longer.
+  // An outage lasts until the proxies have reached the new master too.
   const extend = (period: Period): Period => {
     const ends = down.flatMap(({ cluster, end }) =>
       cluster === period.cluster && end <= period.end + ROUTING_DELAY_MS ? end : [],
@@ -106,7 +112,7 @@ function listPeriods(facts: readonly Fact[]): Period[] {
   ];
 }
 
-/** Probes come seconds apart, so failed commands or the state of the master can show an outage earlier. */
+/** Returns when a probed outage began. Probes come seconds apart, so failed commands or the master's state can show it earlier. */
 function findStart({ start, shards }: Fact, facts: readonly Fact[]): number {
   const earlier = facts.filter((other) => {
     if (other.end < start) return false;
@@ -127,7 +133,8 @@ export function isPlanned(facts: readonly Fact[]): boolean {
   return first !== undefined && first.event.actor !== null;
 }
 
-function measure(periods: readonly Period[]): number | null {
+/** Adds up periods, counting overlaps once. Returns `null` if one has not ended. */
+function sumDurations(periods: readonly Period[]): number | null {
   let total = 0;
   let coveredUntil = -Infinity;
   for (const { start, end } of periods.toSorted((a, b) => a.start - b.start)) {

@@ -1,7 +1,7 @@
 // Reads the timeline as facts: things that held for a period or happened at one time, and their part in an incident.
 import { getProblemKey, type TimelineEvent } from '@undermoon/broker-api/client';
 
-import { PROBLEM_KINDS, type ProblemKind } from '../status/problem-codes.ts';
+import { findProblemKind, isDownCode } from '../status/problem-codes.ts';
 
 /** One occurrence of a problem, or a single event. */
 export interface Fact {
@@ -29,18 +29,6 @@ export interface Fact {
   isDrained?: boolean;
 }
 
-/** The problems of a component that does not respond, with the noun for it. */
-export const DOWN_CODES: ReadonlyMap<string, string> = new Map([
-  ['PROXY_UNREACHABLE', 'proxy'],
-  ['PROXY_FAILED', 'proxy'],
-  ['MASTER_UNREACHABLE', 'Redis server'],
-  ['REPLICA_UNREACHABLE', 'Redis server'],
-  ['SPARE_UNREACHABLE', 'spare'],
-  ['ETCD_MEMBER_DOWN', 'etcd member'],
-  ['BROKER_DOWN', 'broker'],
-  ['COORDINATOR_DOWN', 'coordinator'],
-]);
-
 /** The events at which the broker learns of a failure or acts on it. */
 const FAILURE_KINDS = new Set([
   'proxy-down',
@@ -51,24 +39,8 @@ const FAILURE_KINDS = new Set([
   'shard-recreated',
 ]);
 
-/** The problems of a component that can be healthy itself. Any problem without a host counts too. */
-const SYMPTOM_CODES = new Set([
-  'SHARD_UNAVAILABLE',
-  'MASS_FAILURE',
-  'PROXY_BEHIND',
-  'PROXY_NOT_SERVING',
-  'MASTER_NOT_SERVING',
-  'MIN_REPLICAS_NOT_MET',
-  'REPLICA_LAGGING',
-  'REPLICA_OUT_OF_SYNC',
-  'FULL_SYNC_FAILING',
-  'WRONG_ROLE',
-  'MIGRATION_DELAYED',
-]);
-
-/** The warnings of other checks are advice on the setup. */
+/** The checks whose warnings are faults. Those of the other checks are advice on the setup, and start no incident. */
 const FAULT_CHECKS = new Set(['health', 'memory', 'persistence']);
-const KINDS: Readonly<Record<string, ProblemKind>> = PROBLEM_KINDS;
 
 /** Pairs the starts and ends of problems, and returns all facts in the order of their starts. */
 export function listFacts(events: readonly TimelineEvent[]): Fact[] {
@@ -91,11 +63,13 @@ export function listFacts(events: readonly TimelineEvent[]): Fact[] {
       started.end = Math.max(started.start, problem.startedAt + (problem.durationMs ?? 0));
       open.delete(key);
     }
-    const isBack =
+    // A proxy that fails again must have been back in between, even if no event says so.
+    const endsPreviousFailure =
       ['proxy-recovered', 'proxy-removed', 'proxy-added', 'proxy-failed'].includes(kind) ||
       (kind === 'problem-ended' && problem?.code === 'PROXY_FAILED');
     const failure = failed.get(fact.subject);
-    if (isBack && failure?.end === Infinity && failure.start <= fact.end) failure.end = time;
+    if (endsPreviousFailure && failure?.end === Infinity && failure.start <= fact.end)
+      failure.end = time;
     if (kind === 'proxy-failed' && proxy !== null) failed.set(proxy, fact);
   }
   return facts.toSorted((a, b) => a.start - b.start);
@@ -103,7 +77,7 @@ export function listFacts(events: readonly TimelineEvent[]): Fact[] {
 
 /** Checks whether a fact says that a component does not respond. */
 export function isFailure({ name }: Fact): boolean {
-  return DOWN_CODES.has(name) || FAILURE_KINDS.has(name);
+  return isDownCode(name) || FAILURE_KINDS.has(name);
 }
 
 /** Checks for the state in which a component stays after the system has stopped using it. */
@@ -123,7 +97,13 @@ function toFact(event: TimelineEvent): Fact {
     return {
       ...common,
       name: kind,
-      part: FAILURE_KINDS.has(kind) && proxy !== null ? 'cause' : 'note',
+      // The report that a drained proxy is down has the severity `info`, and starts no incident.
+      part:
+        FAILURE_KINDS.has(kind) &&
+        proxy !== null &&
+        !(kind === 'proxy-down' && event.severity === 'info')
+          ? 'cause'
+          : 'note',
       start: time,
       end: kind === 'proxy-failed' ? Infinity : time,
       subject: proxy ?? event.server ?? '',
@@ -132,7 +112,7 @@ function toFact(event: TimelineEvent): Fact {
       shards: shard === undefined ? [] : [shard],
     };
   }
-  // A time that a proxy has reported is by its own clock.
+  // A problem cannot start after it was recorded, but `startedAt` may come from a proxy whose clock is ahead.
   const start = Math.min(problem.startedAt, time);
   return {
     ...common,
@@ -153,7 +133,9 @@ function classifyProblem(
 ): Fact['part'] {
   if (kind === 'direct-change') return 'act';
   if (kind === 'commands-failed' || code === 'RECENT_DATA_LOSS') return 'note';
-  if (DOWN_CODES.has(code)) return 'cause';
-  if (severity !== 'critical' && !FAULT_CHECKS.has(KINDS[code]?.check ?? 'health')) return 'note';
-  return SYMPTOM_CODES.has(code) || (hosts.length === 0 && cluster !== null) ? 'symptom' : 'cause';
+  if (isDownCode(code)) return 'cause';
+  const { check = 'health', isSymptom = false } = findProblemKind(code) ?? {};
+  if (severity !== 'critical' && !FAULT_CHECKS.has(check)) return 'note';
+  // A problem of a cluster that names no host has its cause elsewhere.
+  return isSymptom || (hosts.length === 0 && cluster !== null) ? 'symptom' : 'cause';
 }

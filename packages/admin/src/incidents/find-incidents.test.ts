@@ -263,5 +263,21 @@ it('forms no incident from planned changes or advice on the setup', () => {
   const planned = ['proxy-drained', 'server-added', 'replica-out-of-sync', 'replica-in-sync'].map(
     (kind, time) => at(time, kind, { proxy: 'a:1', shard: 1 }),
   );
-  expect(tell(planned, during(0, null, 'SINGLE_BROKER', 'broker', { cluster: null }))).toEqual([]);
+  expect(
+    tell(planned, during(0, null, 'BROKERS_ON_ONE_HOST', 'broker', { cluster: null })),
+  ).toEqual([]);
+});
+
+it.each([
+  ['MASTER_NOT_SERVING', 'warning'],
+  ['MASTER_UNREACHABLE', 'critical'],
+  ['NO_COORDINATOR', 'critical'],
+])('rates a critical %s that no client has noticed as %s', (code, severity) => {
+  expect(findIncidents(during(0, 2, code, 'a:2', { severity: 'critical' }))).toMatchObject([
+    { severity },
+  ]);
+});
+
+it('makes no incident of the expected report that a drained proxy is down', () => {
+  expect(tell(at(0, 'proxy-down', { proxy: 'a:1', severity: 'info' }))).toEqual([]);
 });

@@ -39,11 +39,11 @@ export function findIncidents(events: readonly TimelineEvent[]): Incident[] {
       fact,
       groups.findLast((group) => hasSameCause(fact, group)),
     );
-  const hosted = groups.filter((group) => group.some(isFailure));
+  const failureGroups = groups.filter((group) => group.some(isFailure));
   for (const group of groups.filter(([first]) => first.hosts.length === 0 && !isFailure(first))) {
-    // The control plane falters while it gets over the loss of one of its members.
+    // A problem of the control plane is a symptom if one of its members was lost at that time, as during an election.
     const [{ start }] = group;
-    const owner = hosted.find((each) => each.some((fact) => isLostMember(fact, start)));
+    const owner = failureGroups.find((each) => each.some((fact) => isLostMember(fact, start)));
     if (owner === undefined) continue;
     owner.push(...group.map((fact): Fact => ({ ...fact, part: 'symptom' })));
     groups.splice(groups.indexOf(group), 1);
@@ -61,15 +61,15 @@ export function findIncidents(events: readonly TimelineEvent[]): Incident[] {
 
 function hasSameCause(fact: Fact, group: Group): boolean {
   const isOnset = fact.start - group[0].start <= ONSET_MS;
-  // A failure is news, even if its component has had another problem for long.
+  // A failure starts its own incident, even if its component has long had a lesser problem.
   if (isFailure(fact) && !isOnset && !isAftermath(fact) && !group.some(isFailure)) return false;
   return group.some((earlier) => {
     const isRelated = fact.subject === earlier.subject || fact.proxy === earlier.subject;
     const isParent = fact.subject === earlier.proxy;
     if (fact.start > earlier.end + GAP_MS) return false;
-    // The broker's events name only the proxy, which can have another server that has long been down.
-    const isRetold = fact.event.problem === undefined && sharesShard(fact, earlier);
-    const isLate = isAftermath(fact) || isRetold;
+    // The broker's events name only the proxy. They belong to an old problem of one of its servers only if the shard matches.
+    const isSameShardEvent = fact.event.problem === undefined && sharesShard(fact, earlier);
+    const isLate = isAftermath(fact) || isSameShardEvent;
     if (isRelated || (isParent && (isOnset || (isLate && !isAftermath(earlier))))) return true;
     // A problem without a proxy, as of a link or a clock, is about the host as a whole.
     const isHostWide = [fact, earlier].some(({ proxy }) => proxy === null);
@@ -94,7 +94,10 @@ function findBestGroup(fact: Fact, groups: readonly Group[]): Group | undefined 
   return best.group;
 }
 
-/** Returns how well `other` explains a symptom or a note, or 0 if it does not. */
+/**
+ * Returns how well `other` explains a symptom or a note: about 6 for the same component, 4 for the same shard, 3 for the
+ * same host, 2 for the same cluster, 1 for the same time only, and 0 if it does not.
+ */
 function rankFit(fact: Fact, other: Fact): number {
   const { name, event, start } = fact;
   // Coordinators can act on a closed port before the broker has made a problem of it.
@@ -119,7 +122,7 @@ function rankFit(fact: Fact, other: Fact): number {
     }
     if (!REPAIR_KINDS.test(name)) return 0;
   }
-  if (!isActive(other, start)) return 0;
+  if (!canExplain(other, start)) return 0;
   // A cause fits better than another symptom, and what still lasts better than what is over.
   const bonus =
     (other.part === 'cause' || other.part === 'act' ? 0.5 : 0) -
@@ -135,14 +138,14 @@ function rankFit(fact: Fact, other: Fact): number {
   // A shard suffers only from what concerns it or its whole cluster.
   const isClusterWide =
     other.shards.length === 0 && (isRepair || other.event.problem !== undefined);
-  const isVague = fact.shards.length === 0 || name.startsWith('PROXY_');
-  if (isSameCluster && (isVague || isClusterWide)) return 2 + bonus;
+  const fitsAnyShard = fact.shards.length === 0 || name.startsWith('PROXY_');
+  if (isSameCluster && (fitsAnyShard || isClusterWide)) return 2 + bonus;
   const isControlPlane = other.hosts.length === 0 && other.event.cluster === null;
   return isControlPlane || (event.cluster === null && fact.part === 'symptom') ? 1 + bonus : 0;
 }
 
-/** A lasting warning, such as a host that stays dead, explains only what follows on its start or its end. */
-function isActive(fact: Fact, time: number): boolean {
+/** Checks whether a fact can explain something at `time`. A lasting warning, as of a dead host, can only near its start or end. */
+function canExplain(fact: Fact, time: number): boolean {
   if (time < fact.start - CONSEQUENCE_MS) return false;
   const isAcute = fact.event.severity === 'critical' || fact.part === 'symptom';
   return isAcute || time - fact.start <= CONSEQUENCE_MS || fact.end - time <= GAP_MS;

@@ -6,7 +6,7 @@ import type { Severity } from '../status/problem-codes.ts';
 export interface Incident {
   /** The ID of its first event. */
   readonly id: number;
-  /** `critical` if clients were affected or may have lost writes, or if one of its events is critical. */
+  /** `critical` if clients were affected or may have lost writes, or if a critical event has reduced redundancy. */
   readonly severity: Exclude<Severity, 'info'>;
   /**
    * - `ongoing`: clients are affected, or they never were and the cause is neither gone nor replaced.

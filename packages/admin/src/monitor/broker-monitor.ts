@@ -6,8 +6,7 @@ import { AdminError } from '../errors.ts';
 import { findMargin, type Margin } from '../status/margin.ts';
 import { selectVisibleProblems } from '../status/problem.ts';
 import { BROKER_VANTAGE } from '../status/service-tracker.ts';
-import type { Snapshot } from '../status/snapshot.ts';
-import type { MonitorView } from '../status/view.ts';
+import type { MonitorView, ObservedView } from '../status/view.ts';
 import { ClusterMonitor } from './cluster-monitor.ts';
 import { ProblemRecorder } from './problem-recorder.ts';
 
@@ -18,12 +17,12 @@ const IDLE_MS_PER_PROXY = 150;
 const IDLE_MS_MAX = 15_000;
 /** The installation counts as watched for this long after a read. */
 const WATCHED_MS = 10_000;
+/** The first reader waits for a new view if the last one is older than this, for up to `VIEW_WAIT_MS`. */
 const FRESH_MS = 3000;
 const VIEW_WAIT_MS = 3000;
 
-/** A `MonitorView` of a broker whose metadata has been read at least once. */
-export interface PolledView extends MonitorView {
-  readonly snapshot: Snapshot;
+/** A view with its failure margin. */
+export interface PolledView extends ObservedView {
   /** `null` if it is unknown, as while `brokerError` is set. */
   readonly margin: Margin | null;
 }
@@ -148,7 +147,7 @@ export class BrokerPoller implements Omit<BrokerMonitor, 'start' | 'stop'> {
   }
 
   #adjust(): void {
-    // A follower polls too. Once it has lost its storage, it could no longer find out which proxies there are.
+    // Only a standby stops polling. A follower must already know the proxies when it loses its storage, to report on them then.
     if (!this.isWatched && this.#host.getRole() === 'standby') return this.#stopMonitor();
     if (this.#running === null) this.#runMonitor().catch(this.#logError);
     this.#running?.monitor.setIntervalMs(this.#intervalMs);
@@ -182,7 +181,7 @@ export class BrokerPoller implements Omit<BrokerMonitor, 'start' | 'stop'> {
   async #update(view: MonitorView): Promise<void> {
     const { snapshot, brokerError } = view;
     if (snapshot === null) return;
-    this.#recorder.update(view).catch(this.#logError);
+    this.#recorder.update(view, this.#host.clock.monotonicMs()).catch(this.#logError);
     const update = ++this.#updateCount;
     const isLatest = (): boolean => update === this.#updateCount && !this.#signal.aborted;
     const margin = brokerError === null ? findMargin(snapshot) : null;

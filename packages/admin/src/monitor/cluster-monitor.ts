@@ -1,28 +1,33 @@
 import { BrokerClientError, type BrokerClient } from '@undermoon/broker-api/client';
 import type { NodeAddress } from '@undermoon/cluster-meta';
+import { getOrCreate, requireDefined, withDeadline } from '@undermoon/runtime';
+import { systemClock } from '@undermoon/runtime/node';
 
-import { sleep } from '../abort.ts';
+import { sleep, throwIfAborted } from '../abort.ts';
 import type { ClusterAccess } from '../cluster-access.ts';
-import { checkOptionNames, checkPositiveInteger } from '../context.ts';
-import { NodeProbe, type NodeAccess } from '../node-probe.ts';
+import { checkOptionNames, checkPositiveInteger, type Context } from '../context.ts';
+import { NodeProbe } from '../node-probe.ts';
 import { withBrokerRelay } from '../status/broker-relay.ts';
 import {
   fetchDeployment,
   fetchFailures,
   fetchLayout,
+  orElse,
   type Failures,
   type Layout,
 } from '../status/metadata.ts';
-import { observeProxy } from '../status/observe.ts';
-import { fetchBrokerView, probePorts, PROBES_MAX } from '../status/probe-ports.ts';
-import { BROKER_VANTAGE, LOCAL_VANTAGE } from '../status/service-tracker.ts';
+import { completeObservation, observeProxy } from '../status/observe.ts';
+import { fetchBrokerView, probeMembers, probePorts, PROBES_MAX } from '../status/probe-ports.ts';
+import { BROKER_VANTAGE, CONFIRM_MS, LOCAL_VANTAGE, RETRIES } from '../status/service-tracker.ts';
 import { MonitorState } from './monitor-state.ts';
-import type { MonitorView } from '../status/view.ts';
+import type { MonitorView, ObservedView } from '../status/view.ts';
+import { getProblemKind } from '../status/problem-codes.ts';
+import { computeRates } from '../status/rates.ts';
 
 /** Options of `ClusterMonitor`. */
 export interface MonitorOptions {
-  /** Called when the metadata or the health of a proxy changes, and otherwise once per interval, or about every 10 s with 1,000 proxies. */
-  readonly onUpdate: (view: MonitorView) => void;
+  /** Called by `run` when the metadata or the health of a proxy changes, and otherwise once per interval, or about every 10 s with 1,000 proxies. */
+  readonly onUpdate?: (view: MonitorView) => void;
   /** Time between updates. Up to 100 proxies are polled per interval. Default: 1000. */
   readonly intervalMs?: number | undefined;
   /** Names this process in the problems that its probes find. Default: `this machine`. */
@@ -38,26 +43,35 @@ export interface MonitorOptions {
 const REPLY_WAIT_MS = 250;
 /** The minimum time between two updates that are caused by metadata changes. */
 const CHANGE_GAP_MS = 250;
-/** A view takes time in proportion to the number of proxies, of which each round polls only a part. */
+/** The minimum time between views, for each extra round that polling all proxies takes. Building a large view is expensive. */
 const VIEW_GAP_MS_PER_ROUND = 1000;
 /** A broker that takes longer to return its epoch is reported, although the request continues. */
 const BROKER_WAIT_MS = 1500;
 /** That time is counted in steps, so that a stall of this process is not blamed on the broker. */
 const WAIT_STEP_MS = 250;
 const WATCH_RETRY_MS = 1000;
-/** Failure reports expire without changing the revision. */
+/** How long the broker's failures are cached. Reports of failures expire without changing its revision. */
 const FAILURES_AGE_MS_MAX = 30_000;
 /** The `Deployment` is fetched once in this many polls of all proxies. */
 const DEPLOYMENT_CYCLES = 30;
+/** How long the broker may take to have the proxies check their links. */
+const LINKS_WAIT_MS = 3000;
+/** How often `next` observes the installation if the metadata keeps changing meanwhile. */
+const ATTEMPTS_MAX = 3;
 
 /**
- * Continuously polls the broker and the proxies of all clusters, and derives rates and latencies per shard. It keeps
- * one connection to each proxy, probes its ports for clients every few seconds, and never connects to a Redis server.
+ * Observes the broker and the proxies of all clusters, continuously with `run` or on demand with `next`, and derives
+ * problems, rates and latencies. It keeps one connection to each proxy, and probes its ports for clients.
  * Without the control password, it queries the proxies through the broker.
  */
 export class ClusterMonitor {
   readonly #broker: BrokerClient;
-  #access: NodeAccess;
+  #access: ClusterAccess;
+  /** The requests in flight, apart from the watch and the deployment. */
+  readonly #tasks = new Set<Promise<void>>();
+  /** The end of the last update or observation. They run one at a time. */
+  #turn: Promise<unknown> = Promise.resolve();
+  #hasChosenRoute = false;
   readonly #onUpdate: MonitorOptions['onUpdate'];
   readonly #getRevision: MonitorOptions['getRevision'];
   readonly #vantage: string;
@@ -83,12 +97,12 @@ export class ClusterMonitor {
   #deploymentAt = Number.NEGATIVE_INFINITY;
 
   /** @throws AdminError INVALID_OPTION or INVALID_ARGUMENT */
-  constructor(broker: BrokerClient, access: ClusterAccess, options: MonitorOptions) {
+  constructor(broker: BrokerClient, access: ClusterAccess, options: MonitorOptions = {}) {
     checkOptionNames(options, ['onUpdate', 'intervalMs', 'vantage', 'getRevision']);
     this.#vantage = options.vantage ?? LOCAL_VANTAGE;
     this.#state = new MonitorState(this.#vantage);
     this.#broker = broker;
-    this.#access = withBrokerRelay(access.proxies, broker);
+    this.#access = { ...access, proxies: withBrokerRelay(access.proxies, broker) };
     this.#onUpdate = options.onUpdate;
     this.#getRevision = options.getRevision;
     this.setIntervalMs(options.intervalMs ?? this.#intervalMs);
@@ -106,12 +120,12 @@ export class ClusterMonitor {
 
   /**
    * Polls until the signal is aborted, then closes its connections. Outages of the broker and the proxies are reported
-   * in the views. Rejects if `onUpdate` throws. Call it only once.
+   * in the views. It never connects to a Redis server. Rejects if `onUpdate` throws. Call it only once.
    */
   async run(stop: AbortSignal): Promise<void> {
     if (stop.aborted) return;
     const { signal } = this.#end;
-    stop.addEventListener('abort', () => this.#end.abort(), { signal });
+    stop.addEventListener('abort', () => this.close(), { signal });
     signal.addEventListener('abort', () => this.#wakeUp.abort());
     void this.#guard(this.#watch(signal));
     try {
@@ -121,37 +135,147 @@ export class ClusterMonitor {
         const now = performance.now();
         const isRound = now >= roundAt + this.#intervalMs;
         if (isRound) roundAt = now;
-        await this.#update(isRound, signal);
-        if (!signal.aborted) this.#publish(isWoken);
-        if (!signal.aborted) this.#probeService();
+        await this.#takeTurn(async () => {
+          await this.#update(isRound, signal);
+          if (!signal.aborted) this.#publish(isWoken);
+          if (!signal.aborted) this.#probeService();
+        });
         // Timers can fire up to a millisecond early.
         const delayMs = roundAt + this.#intervalMs - performance.now() + 2;
         await sleep(Math.max(0, delayMs), this.#wakeUp.signal);
       }
       if (this.#errors.length > 0) throw this.#errors[0];
     } finally {
-      this.#end.abort();
-      this.#closeProbes(() => true);
+      this.close();
     }
+  }
+
+  /**
+   * Resolves with a view that was observed after the call. It queries a Redis server only if its proxy has no figures
+   * for it. `skipProbes` leaves out the ports for clients. Without `run`, call `close` when done.
+   * @throws BrokerClientError if the broker cannot be queried, or AdminError INTERRUPTED after `close`
+   */
+  next({ skipProbes = false }: { readonly skipProbes?: boolean } = {}): Promise<ObservedView> {
+    return this.#takeTurn(async () => {
+      await this.#observe(!skipProbes);
+      return this.#createView(!skipProbes);
+    });
+  }
+
+  /**
+   * Like `next`, for a report: it adds the `Deployment`, new link checks and the broker's probes. While something fails,
+   * it observes for up to about three seconds more, so that the short wait of a switchover is not reported.
+   * @param sampleMs Measures the traffic for this long afterwards.
+   */
+  inspect(sampleMs = 0): Promise<ObservedView> {
+    const [broker, state] = [this.#broker, this.#state];
+    return this.#takeTurn(async () => {
+      const startedAt = performance.now();
+      for (let round = 1; ; round++) {
+        const isFirst = round === 1;
+        const [deployment, members] = await Promise.all([
+          isFirst ? fetchDeployment(broker) : state.deployment,
+          isFirst
+            ? orElse(
+                null,
+                broker.call('members', { query: { checkLinks: true }, waitMs: LINKS_WAIT_MS }),
+              )
+            : null,
+          fetchBrokerView(state.service, broker),
+          this.#observe(true),
+        ]);
+        state.deployment = deployment;
+        if (members?.controlPlane) state.setControlPlane(members.controlPlane);
+        const view = this.#createView(true);
+        const mayPass = performance.now() - startedAt < CONFIRM_MS && isChangingRoles(view);
+        if (round === RETRIES.roundsMax || !(state.service.isPending || mayPass))
+          return sampleMs === 0 ? view : this.#addTraffic(view, sampleMs);
+        await sleep(RETRIES.delayMs, this.#end.signal);
+      }
+    });
+  }
+
+  /** Ends `run`, and closes all connections. */
+  close(): void {
+    this.#end.abort();
+    this.#closeProbes(() => true);
+  }
+
+  #takeTurn<T>(work: () => Promise<T>): Promise<T> {
+    const result = this.#turn.then(work);
+    this.#turn = result.catch(() => undefined);
+    return result;
+  }
+
+  /** Reads the metadata and polls every proxy, without using anything that is cached. */
+  async #observe(usesProbes: boolean): Promise<void> {
+    const [broker, state, { signal }] = [this.#broker, this.#state, this.#end];
+    // The late reply to an earlier request must not replace a newer one.
+    await Promise.all(this.#tasks);
+    for (let attempt = 1; attempt <= ATTEMPTS_MAX; attempt++) {
+      throwIfAborted(signal);
+      const [layout, failures] = await Promise.all([fetchLayout(broker), fetchFailures(broker)]);
+      this.#layout = layout;
+      state.setMetadata(layout, failures, 0);
+      state.expireAll();
+      await this.#pollOutdated();
+      if (this.#errors.length > 0) throw this.#errors[0];
+      throwIfAborted(signal);
+      const { proxies } = requireDefined(state.createSnapshot(Date.now(), false) ?? undefined);
+      const queries = proxies.map(async (proxy) => {
+        const polled = state.getObservation(proxy.address);
+        const observation = await completeObservation(proxy, polled, this.#access);
+        state.amendPoll(proxy.address, { observation });
+      });
+      await Promise.all([
+        ...queries,
+        probeMembers(state.service, usesProbes ? proxies : [], this.#access.proxies),
+      ]);
+      // A proxy is ahead of the broker only if no change has happened since the layout was read.
+      if ((await broker.epoch()) === layout.epoch)
+        return state.setMetadata(layout, failures, state.observedEpoch);
+    }
+  }
+
+  #createView(usesProbes: boolean): ObservedView {
+    const view = requireDefined(
+      this.#state.createView(Date.now(), this.#intervalMs, usesProbes) ?? undefined,
+    );
+    return { ...view, snapshot: requireDefined(view.snapshot ?? undefined) };
+  }
+
+  async #addTraffic({ snapshot }: ObservedView, sampleMs: number): Promise<ObservedView> {
+    await sleep(sampleMs, this.#end.signal);
+    const samples = snapshot.proxies.map(async ({ address, report }) => {
+      const later = report && (await this.#probes.get(address)?.queryReport());
+      this.#state.amendPoll(address, { rates: computeRates(report ?? null, later ?? null) });
+    });
+    await Promise.all(samples);
+    return this.#createView(true);
   }
 
   async #update(isRound: boolean, signal: AbortSignal): Promise<void> {
     const state = this.#state;
-    if (!this.#isFetching) await this.#refreshMetadata(signal);
+    if (!this.#isFetching) await this.#refreshMetadata();
     if (signal.aborted) return;
+    if (isRound) await waitBriefly(this.#poll(state.startRound()));
+    await this.#pollOutdated();
+  }
+
+  async #pollOutdated(): Promise<void> {
+    const state = this.#state;
     this.#closeProbes((address) => !state.has(address));
-    if (isRound) await waitFor(this.#poll(state.startRound()), signal, REPLY_WAIT_MS);
-    for (let due; !signal.aborted && (due = state.startRequiredPolls()).length > 0;) {
-      await waitFor(this.#poll(due), signal);
-    }
-    const isFirst =
-      this.#published.at === Number.NEGATIVE_INFINITY && (this.#layout?.clusters.size ?? 0) > 0;
-    if (isFirst && state.observedEpoch === 0 && this.#vantage !== BROKER_VANTAGE) {
-      // No proxy has replied. This machine may reach only the broker, which then relays.
-      this.#access = withBrokerRelay({ ...this.#access, isRemote: true }, this.#broker);
-      this.#closeProbes(() => true);
-      if (!signal.aborted) await waitFor(this.#poll(state.startRound()), signal);
-    }
+    for (let due; !this.#end.signal.aborted && (due = state.startRequiredPolls()).length > 0;)
+      await this.#poll(due);
+    if (this.#hasChosenRoute || this.#layout === null) return;
+    this.#hasChosenRoute = true;
+    if (!state.hasNoReplies || this.#vantage === BROKER_VANTAGE) return;
+    // No proxy has replied to the first poll. This machine may reach only the broker, which then relays.
+    const proxies = withBrokerRelay({ ...this.#access.proxies, isRemote: true }, this.#broker);
+    this.#access = { ...this.#access, proxies };
+    this.#closeProbes(() => true);
+    state.expireAll();
+    await this.#pollOutdated();
   }
 
   #publish(isWoken: boolean): void {
@@ -163,13 +287,13 @@ export class ClusterMonitor {
     const view = this.#state.createView(Date.now(), this.#intervalMs);
     if (view === null) return;
     this.#published = { at: now, layout: this.#layout };
-    this.#onUpdate(view);
+    this.#onUpdate?.(view);
   }
 
-  async #refreshMetadata(signal: AbortSignal): Promise<void> {
+  async #refreshMetadata(): Promise<void> {
     const previous = this.#layout;
-    const fetching = this.#guard(this.#fetchMetadata());
-    await waitFor(fetching, signal, REPLY_WAIT_MS);
+    const fetching = this.#track(this.#fetchMetadata());
+    await waitBriefly(fetching);
     if (!this.#isFetching) return;
     void fetching.finally(() => {
       if (this.#isLayoutStale || this.#layout !== previous) this.#wakeUp.abort();
@@ -264,28 +388,31 @@ export class ClusterMonitor {
 
   #poll(addresses: readonly NodeAddress[]): Promise<void> {
     const polls = addresses.map(async (address) => {
-      const probe = this.#probes.get(address) ?? new NodeProbe(address, this.#access);
-      this.#probes.set(address, probe);
+      const onDown = (): void => {
+        if (this.#state.expire(address)) this.#wakeUp.abort();
+      };
+      const connect = (): NodeProbe => new NodeProbe(address, { ...this.#access.proxies, onDown });
+      const probe = getOrCreate(this.#probes, address, connect);
       this.#state.finishPoll(address, await observeProxy(probe));
       // A probe that was closed during the poll may have reconnected.
       if (this.#probes.get(address) !== probe) probe.close();
     });
-    return this.#guard(Promise.all(polls));
+    return this.#track(Promise.all(polls));
   }
 
-  /** The results appear in a later update. */
+  /** Starts the probes that are due. Their results appear in a later update. */
   #probeService(): void {
     const state = this.#state;
     const due = state.listDueProbes(Date.now(), this.#intervalMs);
     const targets = due.filter(({ proxy }) => !this.#probing.has(proxy));
     for (const target of targets.slice(0, PROBES_MAX - this.#probing.size)) {
       this.#probing.add(target.proxy);
-      const probe = probePorts(state.service, target, this.#access);
-      void this.#guard(probe.finally(() => this.#probing.delete(target.proxy)));
+      const probe = probePorts(state.service, target, this.#access.proxies);
+      void this.#track(probe.finally(() => this.#probing.delete(target.proxy)));
     }
     if (!state.service.isBlind || this.#vantage === BROKER_VANTAGE)
       state.service.recordBroker(0, null);
-    else if (targets.length > 0) void this.#guard(fetchBrokerView(state.service, this.#broker));
+    else if (targets.length > 0) void this.#track(fetchBrokerView(state.service, this.#broker));
   }
 
   #closeProbes(shouldClose: (address: NodeAddress) => boolean): void {
@@ -294,6 +421,13 @@ export class ClusterMonitor {
       probe.close();
       this.#probes.delete(address);
     }
+  }
+
+  /** Like `#guard`, for a request that changes the state when it ends. */
+  #track(request: Promise<unknown>): Promise<void> {
+    const task = this.#guard(request).finally(() => this.#tasks.delete(task));
+    this.#tasks.add(task);
+    return task;
   }
 
   /** Makes `run` reject if a task that it may not be waiting for does. */
@@ -305,17 +439,29 @@ export class ClusterMonitor {
   }
 }
 
-/** Waits until a task has ended, the signal is aborted or the time is up. The task continues. */
-function waitFor(task: Promise<void>, signal: AbortSignal, timeoutMs?: number): Promise<void> {
-  return new Promise((resolve) => {
-    const finish = (): void => {
-      clearTimeout(timer);
-      signal.removeEventListener('abort', finish);
-      resolve();
-    };
-    const timer = timeoutMs === undefined ? undefined : setTimeout(finish, timeoutMs);
-    signal.addEventListener('abort', finish);
-    if (signal.aborted) finish();
-    void task.then(finish);
-  });
+/** Runs an operation with a monitor, which is closed afterwards or when the operation is aborted. */
+export async function withMonitor<T>(
+  { broker, access, signal }: Context,
+  operation: (monitor: ClusterMonitor) => Promise<T>,
+): Promise<T> {
+  const monitor = new ClusterMonitor(broker, access);
+  const close = (): void => monitor.close();
+  signal.addEventListener('abort', close);
+  try {
+    return await operation(monitor);
+  } finally {
+    signal.removeEventListener('abort', close);
+    close();
+  }
+}
+
+function waitBriefly(task: Promise<void>): Promise<void> {
+  return withDeadline(systemClock, REPLY_WAIT_MS, task, () => undefined);
+}
+
+function isChangingRoles({ problems }: MonitorView): boolean {
+  const critical = problems.filter(({ severity }) => severity === 'critical');
+  return (
+    critical.length > 0 && critical.every(({ code }) => getProblemKind(code).occursInRoleChange)
+  );
 }

@@ -5,14 +5,17 @@ import type { ProxyStatus } from '../status/snapshot.ts';
 
 /** A burst has ended once no command has failed for this long. */
 const END_MS = 5000;
-/** Limits the memory while nothing can be saved. */
+/** The maximum number of unsaved events, which accumulate while the broker's storage is down. */
 const BURSTS_MAX = 50;
 
 interface Burst {
+  /** Unix milliseconds. */
   readonly startedAt: number;
+  /** The first and the last failure by the monotonic clock, so that a step of the wall clock changes no duration. */
+  readonly firstAt: number;
   lastAt: number;
   count: number;
-  /** Failures without a problem, as of one client that overfills a transaction, are not worth an event. */
+  /** The installation had a problem meanwhile. Other bursts, as from one client that overfills a transaction, get no event. */
   hasProblem: boolean;
 }
 
@@ -26,7 +29,7 @@ export class FailedCommands {
   /** `hasProblem` says whether the installation has a problem that started or was critical during a burst. */
   update(
     proxies: readonly ProxyStatus[],
-    time: number,
+    { time, monotonicMs }: { readonly time: number; readonly monotonicMs: number },
     hasProblem: (since: number) => boolean,
   ): void {
     const previous = this.#totals;
@@ -38,15 +41,21 @@ export class FailedCommands {
       if (now !== undefined) this.#totals.set(address, now);
       if (cluster === null || before === undefined || before.bootId !== report?.bootId) continue;
       if (total <= before.total) continue;
-      const create = (): Burst => ({ startedAt: time, lastAt: time, count: 0, hasProblem: false });
+      const create = (): Burst => ({
+        startedAt: time,
+        firstAt: monotonicMs,
+        lastAt: monotonicMs,
+        count: 0,
+        hasProblem: false,
+      });
       const burst = getOrCreate(this.#bursts, cluster, create);
       burst.count += total - before.total;
-      burst.lastAt = time;
+      burst.lastAt = monotonicMs;
     }
     for (const [cluster, burst] of this.#bursts) {
-      const { startedAt, lastAt, count } = burst;
+      const { startedAt, firstAt, lastAt, count } = burst;
       burst.hasProblem ||= hasProblem(startedAt - END_MS);
-      if (time - lastAt < END_MS) continue;
+      if (monotonicMs - lastAt < END_MS) continue;
       this.#bursts.delete(cluster);
       if (!burst.hasProblem || this.events.size >= BURSTS_MAX) continue;
       this.events.add({
@@ -58,7 +67,7 @@ export class FailedCommands {
           code: 'COMMANDS_FAILED',
           subject: cluster,
           startedAt,
-          durationMs: lastAt - startedAt,
+          durationMs: Math.round(lastAt - firstAt),
           count,
         },
       });

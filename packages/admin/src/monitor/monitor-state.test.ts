@@ -141,7 +141,7 @@ it('reports the broker as behind only if it still is after the proxies were poll
   const replies: Replies = () => ({ epoch: 6 as Epoch });
   expect(listCodes(driver.round(replies))).toEqual([]);
   driver.change(driver.layout);
-  expect(listCodes(driver.round(replies))).toEqual(['BROKER_BEHIND']);
+  expect(listCodes(driver.round(replies))).toEqual(['METADATA_LOST']);
 });
 
 it('keeps measuring while the broker is unreachable, and promises no failover', () => {

@@ -4,23 +4,25 @@ import { groupBy } from '@undermoon/runtime';
 import { buildSnapshot } from '../status/build-snapshot.ts';
 import { findClientFailures } from '../status/client-traffic.ts';
 import { describeUnreachableBroker } from '../status/control-plane.ts';
-import { findDownSlots } from '../status/down-slots.ts';
 import type { Assignment, Failures, Layout } from '../status/metadata.ts';
 import { NO_REPLY, type Observation } from '../status/observe.ts';
 import { getProblemKind } from '../status/problem-codes.ts';
-import { sortBySeverity, type Problem } from '../status/problem.ts';
-import { findProblemsWith } from '../status/problems.ts';
+import { addFixes, sortBySeverity, type Problem } from '../status/problem.ts';
+import { findProblems } from '../status/problems.ts';
 import {
   getRunningMigrations,
   type Deployment,
   type RunningMigration,
   type Snapshot,
 } from '../status/snapshot.ts';
-import { computeRates, sum, type ProxyRates } from '../status/rates.ts';
+import { computeRates, type ProxyRates } from '../status/rates.ts';
 import { LOCAL_VANTAGE, ServiceTracker, type ProbeTarget } from '../status/service-tracker.ts';
 import { getShape } from '../status/shards.ts';
 import { summarizeCluster } from '../status/summarize.ts';
 import type { MigrationView, MonitorView } from '../status/view.ts';
+import { getInstructions } from '../status/installation.ts';
+import { isRunning } from '../status/service.ts';
+import { withoutStartupFailures } from '../status/planned-work.ts';
 
 /** The number of proxies that are polled per interval. */
 const POLL_BUDGET = 100;
@@ -86,6 +88,39 @@ export class MonitorState {
     return Math.max(1, Math.ceil(this.#proxies.size / POLL_BUDGET));
   }
 
+  /** There are proxies, and none of them has replied to its last poll. */
+  get hasNoReplies(): boolean {
+    const all = [...this.#proxies.values()];
+    return all.length > 0 && !all.some(({ observation }) => isRunning(observation));
+  }
+
+  /** Requires a new poll of every proxy. */
+  expireAll(): void {
+    for (const proxy of this.#proxies.values()) proxy.isOutdated = true;
+  }
+
+  /** Requires a new poll of a proxy that has disconnected. Returns false if a poll has noticed that, or is about to. */
+  expire(address: NodeAddress): boolean {
+    const proxy = this.#proxies.get(address);
+    if (proxy === undefined || proxy.isPolling || proxy.observation.epoch === null) return false;
+    proxy.isOutdated = true;
+    return true;
+  }
+
+  /** Returns the outcome of a proxy's last poll. */
+  getObservation(address: NodeAddress): Observation {
+    return this.#proxies.get(address)?.observation ?? NO_REPLY;
+  }
+
+  /** Adds to the outcome of a proxy's last poll. */
+  amendPoll(
+    address: NodeAddress,
+    change: { observation: Observation } | { rates: ProxyRates | null },
+  ): void {
+    const proxy = this.#proxies.get(address);
+    if (proxy !== undefined) Object.assign(proxy, change);
+  }
+
   /** Checks whether a proxy is registered. */
   has(address: NodeAddress): boolean {
     return this.#proxies.has(address);
@@ -101,6 +136,14 @@ export class MonitorState {
     this.#proxies = new Map(
       layout.proxies.map((next) => [next.address, assign(this.#proxies.get(next.address), next)]),
     );
+  }
+
+  /** Replaces the members and links of the last metadata with newer ones. */
+  setControlPlane(controlPlane: Failures['controlPlane']): void {
+    this.#metadata &&= {
+      ...this.#metadata,
+      failures: { ...this.#metadata.failures, controlPlane },
+    };
   }
 
   /** Starts polls of up to `POLL_BUDGET` proxies without which a view would show problems that do not exist. */
@@ -144,11 +187,13 @@ export class MonitorState {
   }
 
   /** Returns `null` until a request to the broker has succeeded or failed. `time` is in Unix milliseconds. */
-  createView(time: number, intervalMs: number): MonitorView | null {
+  createView(time: number, intervalMs: number, usesProbes = true): MonitorView | null {
     const { brokerError } = this;
     this.hasHealthChanged = false;
-    const snapshot = this.#createSnapshot(time);
-    if (snapshot === null && brokerError === null) return null;
+    const observed = this.createSnapshot(time, usesProbes);
+    if (observed === null && brokerError === null) return null;
+    const problems = this.#findProblems(observed);
+    const snapshot = observed && withoutStartupFailures(observed, problems);
     const baselines = new Map<string, Progress>();
     const members = groupBy(snapshot?.proxies ?? [], ({ cluster }) => cluster);
     const clusters = snapshot?.clusters.map((name) => {
@@ -171,24 +216,15 @@ export class MonitorState {
       brokerError,
       pollIntervalMs: intervalMs * this.roundsPerCycle,
       snapshot,
-      problems: this.#findProblems(snapshot),
+      problems,
       clusters: clusters ?? [],
     };
   }
 
   #findProblems(snapshot: Snapshot | null): Problem[] {
-    const outage = this.brokerError === null ? [] : [describeUnreachableBroker(this.brokerError)];
-    if (snapshot === null) return outage;
-    if (outage.length > 0) {
-      const reports = snapshot.proxies.map(({ cluster, report, epoch, nodes }) => ({
-        cluster: report?.cluster ?? cluster,
-        slotCount: sum(
-          (report?.servers ?? (epoch === null ? [] : nodes)).map(({ slotCount }) => slotCount),
-        ),
-        unavailableSlots: report?.unavailableSlots ?? 0,
-      }));
-      outage.unshift(...findDownSlots(reports));
-    }
+    const { brokerError } = this;
+    if (snapshot === null)
+      return addFixes([describeUnreachableBroker(brokerError ?? '')], getInstructions({}));
     const changing = new Set<string>();
     for (const proxy of this.#proxies.values()) {
       proxy.rolesChangedAt ??= snapshot.time;
@@ -198,9 +234,9 @@ export class MonitorState {
     }
     const adjust = (problem: Problem): Problem =>
       getProblemKind(problem.code).occursInRoleChange && changing.has(problem.subject)
-        ? { ...problem, severity: 'info' }
+        ? { ...problem, severity: 'info', isProgress: true }
         : problem;
-    return sortBySeverity(findProblemsWith(snapshot, outage).map(adjust));
+    return sortBySeverity(findProblems(snapshot, brokerError).map(adjust));
   }
 
   #startPolls(candidates: readonly ProxyState[]): NodeAddress[] {
@@ -216,7 +252,8 @@ export class MonitorState {
     return chosen.map(({ assignment }) => assignment.address);
   }
 
-  #createSnapshot(time: number): Snapshot | null {
+  /** Returns `null` until the metadata has been read. Only with `usesProbes` does it judge what clients can do. */
+  createSnapshot(time: number, usesProbes: boolean): Snapshot | null {
     if (this.#metadata === null) return null;
     const { layout, failures } = this.#metadata;
     const states = [...this.#proxies.values()];
@@ -229,7 +266,9 @@ export class MonitorState {
       },
       failures,
       proxies: new Map(states.map((each) => [each.assignment.address, each.observation])),
+      isReplicaPortUp: (proxy) => (usesProbes ? this.service.isReplicaPortUp(proxy) : null),
     });
+    if (!usesProbes) return snapshot;
     const service = this.service.evaluate(snapshot.proxies, time, findClientFailures);
     return { ...snapshot, service, deployment: this.deployment };
   }

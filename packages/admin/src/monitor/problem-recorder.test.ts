@@ -7,6 +7,8 @@ import { ProblemRecorder } from './problem-recorder.ts';
 class Driver {
   timeline: readonly (ProblemEvent & { time: number })[] = [];
   time = 0;
+  /** How far the wall clock has been set forward. */
+  stepMs = 0;
   role: 'active' | 'follower' = 'active';
   brokerError: string | null = null;
   recorder = this.createRecorder();
@@ -45,8 +47,8 @@ class Driver {
   ): Promise<void> {
     for (let second = 0; second < seconds; second++, this.time += 1000) {
       const { time, brokerError } = this;
-      const view = { time, brokerError, problems, snapshot: { proxies } };
-      await this.recorder.update(view as unknown as MonitorView);
+      const view = { time: time + this.stepMs, brokerError, problems, snapshot: { proxies } };
+      await this.recorder.update(view as unknown as MonitorView, time);
     }
   }
 }
@@ -57,41 +59,9 @@ function createDown(code: string, subject: string, severity = 'warning'): object
   return { code, subject, severity, cluster: 'demo', message: `${subject} is down` };
 }
 
-function createCluster(): Driver {
-  const driver = new Driver();
-  const created = { id: 1, kind: 'cluster-created', cluster: 'demo', time: 0 };
-  driver.timeline = [created] as unknown as Driver['timeline'];
-  return driver;
-}
-
 function listCodes({ timeline }: Driver): string[] {
   return timeline.flatMap(({ kind, problem }) => (kind === 'problem-started' ? problem.code : []));
 }
-
-const WRONG_ROLE = createDown('WRONG_ROLE', 'h:2');
-const MASTER_DOWN = createDown('MASTER_UNREACHABLE', 'h:2', 'critical');
-
-it('records nothing while a new cluster starts, but the same problems afterwards', async () => {
-  const driver = createCluster();
-  const unchecked = {
-    ...PROXY,
-    report: { errors: {}, servers: [{ address: 'h:2', downForMs: 0 }] },
-  };
-  await driver.show(4, [MASTER_DOWN], [unchecked]);
-  await driver.show(8, [WRONG_ROLE, createDown('SHARD_UNAVAILABLE', 'demo', 'critical')], [PROXY]);
-  await driver.show(1, [], [PROXY]);
-  expect(listCodes(driver)).toEqual([]);
-  await driver.show(3, [WRONG_ROLE], [PROXY]);
-  expect(listCodes(driver)).toEqual(['WRONG_ROLE']);
-});
-
-it('records a startup that fails or does not end', async () => {
-  const [failed, stuck] = [createCluster(), createCluster()];
-  await failed.show(3, [MASTER_DOWN, WRONG_ROLE], [PROXY]);
-  expect(listCodes(failed)).toEqual(['MASTER_UNREACHABLE', 'WRONG_ROLE']);
-  await stuck.show(33, [WRONG_ROLE], [PROXY]);
-  expect(listCodes(stuck)).toEqual(['WRONG_ROLE']);
-});
 
 it('records a broken link only if it outlasts one slow check', async () => {
   const driver = new Driver();
@@ -144,10 +114,11 @@ it('counts the commands that fail during a problem, and records a direct change 
   await driver.show(1, [], fail(100));
   await driver.show(10, [], fail(101));
   await driver.show(1, [createDown('SERVER_BUSY', 'h:2', 'critical')], fail(111));
+  driver.stepMs = 3_600_000;
   await driver.show(10, [], fail(131));
   expect(driver.timeline).toMatchObject([
     { kind: 'direct-change', problem: { code: 'FLUSHALL', hosts: ['a'], shards: [3] } },
-    { kind: 'commands-failed', problem: { count: 30 } },
+    { kind: 'commands-failed', problem: { count: 30, durationMs: 1000 } },
   ]);
 });
 

@@ -8,18 +8,17 @@ import {
 } from '@undermoon/broker-api/client';
 import { formatDuration, groupBy } from '@undermoon/runtime';
 
-import { DOWN_CODES, getProblemText } from '../incidents/facts.ts';
-import type { ProblemCode } from '../status/problem-codes.ts';
+import { getProblemText } from '../incidents/facts.ts';
+import { isDownCode, type ProblemCode } from '../status/problem-codes.ts';
 import type { Problem } from '../status/problem.ts';
 import type { ProxyStatus } from '../status/snapshot.ts';
 import type { MonitorView } from '../status/view.ts';
 import { FailedCommands } from './failed-commands.ts';
 import { ProblemLocator } from './problem-place.ts';
-import { StartupFilter } from './startup-filter.ts';
 
 /** A problem must be seen for this long, which takes at least two polls. */
 const START_MS = 1500;
-/** One check that timed out on a busy machine shows as a broken link until the next one has ended. */
+/** How long a broken link must be seen. It outlasts two checks, because a single one can time out on a busy machine. */
 const LINK_START_MS = 6000;
 /** A problem has ended once it stays away for this long. The time doubles with each end after the second in an hour. */
 const END_MS = 5000;
@@ -50,11 +49,9 @@ export class ProblemRecorder {
   readonly #host: Pick<MonitorHost, 'state' | 'getRole' | 'recordProblems'>;
   readonly #episodes = new Set<Episode>();
   readonly #failed = new FailedCommands();
-  readonly #startup = new StartupFilter();
   #recordedReports = new Set<string>();
   #timeline: readonly TimelineEvent[] | undefined;
   #past: ReadonlyMap<string, readonly TimelineEvent[]> = new Map();
-  #creations: readonly TimelineEvent[] = [];
   #storageDownAt = -Infinity;
   #isSaving = false;
 
@@ -63,7 +60,7 @@ export class ProblemRecorder {
   }
 
   /** Saves what has changed in one write, or keeps it until the storage is back. */
-  async update(view: MonitorView): Promise<void> {
+  async update(view: MonitorView, monotonicMs: number): Promise<void> {
     const { time, brokerError } = view;
     const isActive = this.#host.getRole() === 'active';
     if (brokerError !== null) this.#storageDownAt = time;
@@ -71,7 +68,7 @@ export class ProblemRecorder {
     const locator = new ProblemLocator(view.snapshot);
     const proxies = view.snapshot?.proxies ?? [];
     this.#track(view, locator);
-    this.#failed.update(proxies, time, (since) =>
+    this.#failed.update(proxies, { time, monotonicMs }, (since) =>
       [...this.#episodes].some(
         ({ start }) => start.severity === 'critical' || start.problem.startedAt >= since,
       ),
@@ -105,9 +102,9 @@ export class ProblemRecorder {
     const others = [...this.#episodes].filter((each) => each.key !== key && each.hasLasted);
     return others.find(({ start: { problem: other }, absence: end }) => {
       if (other.startedAt > since + END_MS || (end !== null && end.since <= since)) return false;
-      if (DOWN_CODES.has(other.code)) return other.subject === subject || other.subject === proxy;
+      if (isDownCode(other.code)) return other.subject === subject || other.subject === proxy;
       // A component that has another problem is no longer down.
-      if (DOWN_CODES.has(start.problem.code) || other.startedAt < since) return false;
+      if (isDownCode(start.problem.code) || other.startedAt < since) return false;
       if (other.subject !== subject) return false;
       if (access === undefined) return subject !== start.cluster;
       return other.access !== undefined && shards.every((shard) => other.shards?.includes(shard));
@@ -118,20 +115,16 @@ export class ProblemRecorder {
   #groupPastEvents(): ReadonlyMap<string, readonly TimelineEvent[]> {
     const { timeline } = this.#host.state();
     if (timeline !== this.#timeline) {
-      const events = groupBy(timeline ?? [], ({ kind }) =>
-        kind.startsWith('problem-') ? 'problem' : kind,
-      );
-      this.#past = groupBy(events.get('problem') ?? [], getProblemKey);
-      this.#creations = events.get('cluster-created') ?? [];
+      const events = timeline?.filter(({ kind }) => kind.startsWith('problem-'));
+      this.#past = groupBy(events ?? [], getProblemKey);
       this.#timeline = timeline;
     }
     return this.#past;
   }
 
   #track(view: MonitorView, locator: ProblemLocator): void {
-    const { time } = view;
+    const { time, problems } = view;
     const past = this.#groupPastEvents();
-    const problems = this.#startup.select(view, this.#creations);
     const known = new Set([...this.#episodes].map(({ key }) => key));
     // Continues the problems whose start another broker has recorded.
     for (const [key, events] of past) {
@@ -143,9 +136,9 @@ export class ProblemRecorder {
     }
     // A server that is dropped from its shard is as down as before, although that is no longer a warning.
     const isFollowed = ({ code, subject }: Problem): boolean =>
-      DOWN_CODES.has(code) &&
+      isDownCode(code) &&
       [...this.#episodes].some(({ start }) => start.problem.subject === subject);
-    // A failure has lasted for some seconds when it is confirmed. If it continues another, those are already counted.
+    // An outage starts at its first failed probe, seconds before it is confirmed, unless an open episode covers that time.
     const getStart = ({ code, subject, failures = [] }: Problem): number =>
       failures.length > 0 &&
       [...this.#episodes].every(
@@ -213,7 +206,7 @@ function describeEnd(
   locator: ProblemLocator,
 ): ProblemEvent {
   const durationMs = Math.max(0, (absence?.since ?? 0) - start.problem.startedAt);
-  // Nobody saw it end while no broker was running.
+  // A problem from an earlier broker may have ended at any time before this one took over.
   const duration = `${absence?.isInherited ? 'at most ' : ''}${formatDuration(durationMs)}`;
   const problem = { ...start.problem, durationMs };
   const common = { severity: 'info', cluster: start.cluster, problem } as const;
@@ -222,7 +215,7 @@ function describeEnd(
     const message = `Continues as ${successor.problem.code} after ${duration}: ${text}.`;
     return { ...common, kind: 'problem-changed', message };
   }
-  if (!DOWN_CODES.has(problem.code) || locator.has(problem.subject))
+  if (!isDownCode(problem.code) || locator.has(problem.subject))
     return { ...common, kind: 'problem-ended', message: `Ended after ${duration}: ${text}.` };
   const message = `Removed from the installation after ${duration}: ${text}.`;
   return { ...common, kind: 'problem-ended', message, problem: { ...problem, isRemoved: true } };
@@ -255,7 +248,10 @@ function listDirectChanges(
   });
 }
 
-// Of the reports of one outage, the broker keeps the one that starts first. It names its proxy, which may have been partitioned.
+/**
+ * Lists the past outages that proxies remember. Of several reports of one outage, the broker keeps the earliest. Each
+ * names its proxy, because that proxy alone may have been cut off.
+ */
 function listOutages(proxies: readonly ProxyStatus[], time: number): ProblemEvent[] {
   return proxies.flatMap(({ address, cluster, report }) => {
     if (cluster === null || report?.cluster !== cluster) return [];

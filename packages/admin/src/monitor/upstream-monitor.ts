@@ -5,7 +5,7 @@ import { checkOptionNames, checkPositiveInteger, toAddress, toClusterName } from
 import { AdminError } from '../errors.ts';
 import { buildProxy } from '../status/build-snapshot.ts';
 import { toObservation } from '../status/observe.ts';
-import { createProblem } from '../status/problem.ts';
+import { addFixes, createFinding } from '../status/problem.ts';
 import { computeRates } from '../status/rates.ts';
 import { summarizeCluster } from '../status/summarize.ts';
 import type { ClusterView } from '../status/view.ts';
@@ -15,6 +15,7 @@ import {
   type UpstreamProxyOptions,
 } from '../upstream-proxy.ts';
 import type { MonitorOptions } from './cluster-monitor.ts';
+import { getInstructions } from '../status/installation.ts';
 
 /**
  * Like `ClusterMonitor`, for a proxy in upstream mode. Each view has one cluster named `upstream`, or a problem if the
@@ -22,7 +23,9 @@ import type { MonitorOptions } from './cluster-monitor.ts';
  * @throws AdminError REFUSED if the first poll fails, INVALID_OPTION or INVALID_ARGUMENT
  */
 export async function monitorUpstreamProxy(
-  options: UpstreamProxyOptions & Omit<MonitorOptions, 'vantage'>,
+  options: UpstreamProxyOptions &
+    Pick<MonitorOptions, 'intervalMs'> &
+    Required<Pick<MonitorOptions, 'onUpdate'>>,
 ): Promise<void> {
   checkOptionNames(options, [...UPSTREAM_PROXY_OPTIONS, 'onUpdate', 'intervalMs']);
   const { signal = new AbortController().signal, intervalMs = 1000, onUpdate } = options;
@@ -38,8 +41,9 @@ export async function monitorUpstreamProxy(
     } catch (error) {
       if (signal.aborted) return;
       if (before === null || !(error instanceof AdminError)) throw error;
-      const details = { cluster: null, message: error.message, fix: 'Check that it is running' };
-      const problems = [createProblem('PROXY_UNREACHABLE', 'critical', address, details)];
+      const details = { message: error.message, needsSpare: false };
+      const finding = createFinding('PROXY_UNREACHABLE', 'critical', address, details);
+      const problems = addFixes([finding], getInstructions({}));
       onUpdate({ ...view, time: Date.now(), clusters: [], problems });
     }
   }

@@ -7,10 +7,15 @@ import { expect, it, onTestFinished } from 'vitest';
 import { findBrokerOutage } from './broker-outage.ts';
 import { describeUnreachableBroker } from './control-plane.ts';
 import type { Problem } from './problem.ts';
+import { getInstructions } from './installation.ts';
+import { addFixes } from './problem.ts';
+
+const createOutage = (reason: string) =>
+  addFixes([describeUnreachableBroker(reason)], getInstructions({}))[0]!;
 
 /** Nothing listens on this port. */
 const DOWN = '127.0.0.1:1';
-const NO_STORAGE = describeUnreachableBroker('no quorum');
+const NO_STORAGE = createOutage('no quorum');
 /** Longer than a test may take, so that no result depends on it. */
 const timeoutMs = 600_000;
 
@@ -42,7 +47,7 @@ it.each([
   expect(await findBrokerOutage({ broker, timeoutMs })).toEqual({
     reason,
     hasReports: true,
-    problems: [problems[0] ?? describeUnreachableBroker(`it ${reason}`)],
+    problems: [problems[0] ?? createOutage(`it ${reason}`)],
     proxies: [],
   });
 });

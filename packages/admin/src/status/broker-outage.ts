@@ -18,12 +18,15 @@ import {
 import { createClusterAccess } from '../cluster-access.ts';
 import { describeUnreachableBroker } from './control-plane.ts';
 import { findDownSlots } from './down-slots.ts';
-import { adaptFixes } from './installation-fixes.ts';
 import { getInstructions } from './installation.ts';
-import { measureWithoutBroker } from './measure-service.ts';
+import type { NodeAccess } from '../node-probe.ts';
+import { probeMembers } from './probe-ports.ts';
+import { LOCAL_VANTAGE, RETRIES, ServiceTracker } from './service-tracker.ts';
+import type { Service } from './service.ts';
 import { findServiceProblems } from './service-problems.ts';
 import type { ProblemCode } from './problem-codes.ts';
 import { surveyProxies, type SurveyedProxy } from './survey-proxies.ts';
+import { addFixes } from './problem.ts';
 
 /** The proxies are queried after this long, while the brokers may still respond. */
 const HEAD_START_MS = 300;
@@ -99,15 +102,34 @@ export async function findBrokerOutage(options: BrokerOutageOptions): Promise<Br
     if (relayed === null && outage.hasReports) {
       const access = createClusterAccess(options).proxies;
       const areSlotsDown = outage.problems.some(({ code }) => code === 'SLOTS_DOWN');
-      const service = await measureWithoutBroker(proxies, access, areSlotsDown);
+      const service = await probeSurveyed(proxies, access, areSlotsDown);
       const how = getInstructions(options);
       const causes = [describeUnreachableBroker(`it ${outage.reason}`)];
-      const problems = findServiceProblems({ service }, causes, how);
+      const problems = addFixes(findServiceProblems({ service }, causes), how);
       return { ...outage, problems: [...problems, ...outage.problems] };
     }
     return outage.hasReports || hasFailed ? outage : null;
   } finally {
     await Promise.all(brokers.map((broker) => broker.close()));
+  }
+}
+
+/**
+ * Probes the ports of surveyed proxies. A shard is named only if one of its proxies has replied.
+ * @param areSlotsDown The proxies already report an outage, so there is no need to wait for confirmation.
+ */
+async function probeSurveyed(
+  proxies: readonly SurveyedProxy[],
+  access: NodeAccess,
+  areSlotsDown: boolean,
+): Promise<Service> {
+  const tracker = new ServiceTracker(LOCAL_VANTAGE, areSlotsDown);
+  const members = proxies.map((proxy) => ({ ...proxy, report: proxy }));
+  for (let round = 1; ; round++) {
+    await probeMembers(tracker, members, access);
+    const service = tracker.evaluate(members, Date.now());
+    if (round === RETRIES.roundsMax || !tracker.isPending) return service;
+    await sleep(RETRIES.delayMs);
   }
 }
 
@@ -161,7 +183,7 @@ function describeOutage(
   return {
     reason,
     hasReports,
-    problems: [...adaptFixes(own, { installation }), ...(relayed ?? [])],
+    problems: [...addFixes(own, getInstructions({ installation })), ...(relayed ?? [])],
     proxies,
   };
 }

@@ -8,7 +8,7 @@ import {
 
 import { countTaggedSlots, formatSlots, getNodeMigrations, getOwnedSlots } from '../slot-ranges.ts';
 import type { Assignment, Failures, Layout } from './metadata.ts';
-import { NO_REPLY, type DirectObservation, type Observation } from './observe.ts';
+import { NO_REPLY, type Observation } from './observe.ts';
 import {
   isLaggingReplica,
   isMemoryFull,
@@ -25,8 +25,8 @@ export interface SnapshotSources {
   readonly layout: Layout;
   readonly failures: Failures;
   readonly proxies: ReadonlyMap<NodeAddress, Observation>;
-  /** The Redis servers that were queried directly. The others are described by their proxies. */
-  readonly servers?: ReadonlyMap<NodeAddress, DirectObservation>;
+  /** Returns the result of the last probe of a proxy's replica port, or `null` if there is none. */
+  readonly isReplicaPortUp?: (proxy: NodeAddress) => boolean | null;
 }
 
 /** Combines the broker's metadata with what the proxies and Redis servers have reported. */
@@ -53,12 +53,13 @@ export function buildSnapshot(sources: SnapshotSources): Snapshot {
     clustersWithMaxmemory: [...layout.clusters].flatMap(([name, { config }]) =>
       config.redis?.['maxmemory'] === undefined ? [] : name,
     ),
+    plannedWork: layout.plannedWork,
     dataLosses: layout.dataLosses,
   };
 }
 
 /** The part of the sources that describes proxies. */
-interface ProxySources extends Pick<SnapshotSources, 'proxies' | 'servers'> {
+interface ProxySources extends Pick<SnapshotSources, 'proxies' | 'isReplicaPortUp'> {
   readonly layout: Pick<Layout, 'clusters' | 'shards' | 'shapes'>;
   readonly failures: Pick<Failures, 'failed' | 'reported'>;
 }
@@ -73,7 +74,7 @@ export function buildProxy(assignment: Assignment, sources: ProxySources): Proxy
   return {
     version: report?.version ?? null,
     clientCount: report?.clientCount ?? null,
-    isReplicaAddressUp: observation.isReplicaAddressUp ?? null,
+    isReplicaAddressUp: sources.isReplicaPortUp?.(address) ?? null,
     epoch: observation.epoch,
     coveredSlots: observation.coveredSlots,
     coordinatorSeenMs: report?.coordinatorSeenMs ?? null,
@@ -106,8 +107,11 @@ function buildNode(
   );
   const own = proxy.servers.get(address);
   const other = master && sources.proxies.get(master.proxyAddress)?.servers.get(master.nodeAddress);
-  const direct = sources.servers?.get(address);
+  const queried = proxy.queriedServers?.get(address);
+  // The proxy's report comes first, because it is the same for every observer.
+  const direct = own ? undefined : queried;
   const usage = direct?.usage ?? own?.usage ?? null;
+  const limitedBy = usage?.limitedBy ?? (queried?.isAtMaxClients ? 'maxclients' : undefined);
   const owned = getOwnedSlots(node.slots);
   const isLagging = role === 'replica' && isLaggingReplica(node, own);
   const existingData = own?.existingData;
@@ -123,7 +127,7 @@ function buildNode(
     slots: formatSlots(owned),
     slotCount: countTaggedSlots(owned),
     migrations: getNodeMigrations(node.slots),
-    isIndirect: direct === undefined,
+    ...(own && queried?.replication && { isCutOff: true }),
     replication: direct === undefined ? inferReplication(node, proxy) : direct.replication,
     requiresAuth: direct?.requiresAuth ?? false,
     tlsProblem: direct?.tlsProblem ?? null,
@@ -136,7 +140,7 @@ function buildNode(
     ...(isRefused && { existingData }),
     mode: shard === null && peers.length === 0 ? null : mode,
     ...(own?.condition && { condition: own.condition }),
-    ...(direct?.limitedBy && { limitedBy: direct.limitedBy }),
+    ...(limitedBy && { limitedBy }),
     hasSaveError: usage?.hasSaveError ?? false,
     isFull: usage !== null && isMemoryFull(usage),
     memoryBytes: usage?.usedBytes ?? null,

@@ -1,4 +1,4 @@
-import { createProblem, type Problem } from './problem.ts';
+import { createFinding, type Finding } from './problem.ts';
 import type { CertificateStatus, Snapshot } from './snapshot.ts';
 
 const DAY_SECONDS = 86_400;
@@ -18,7 +18,7 @@ export function listCertificates({ deployment, proxies }: Snapshot): Certificate
 export function findCertificateWarnings(
   certificates: readonly CertificateStatus[],
   nowSeconds: number,
-): Problem[] {
+): Finding[] {
   const [first, ...others] = certificates.filter(
     ({ expiresAt }) => expiresAt - nowSeconds < WARNING_SECONDS,
   );
@@ -27,7 +27,6 @@ export function findCertificateWarnings(
   const when = days <= 0 ? 'has expired' : `expires within ${days} ${days === 1 ? 'day' : 'days'}`;
   const more = others.length === 0 ? '' : `, and ${others.length} more within 30 days`;
   const message = `the TLS certificate or CA of ${first.kind} ${first.address} ${when}${more}`;
-  const fix = 'Replace the files; they are reloaded without a restart';
   const severity = days <= 0 ? 'critical' : 'warning';
-  return [createProblem('CERTIFICATE_EXPIRES', severity, first.address, { message, fix })];
+  return [createFinding('CERTIFICATE_EXPIRES', severity, first.address, { message })];
 }

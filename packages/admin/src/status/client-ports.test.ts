@@ -4,7 +4,8 @@ import { expect, it } from 'vitest';
 
 import { install } from '../../test/three-hosts.ts';
 import { findProblems } from './problems.ts';
-import { isSpare, type ProxyStatus, type Snapshot } from './snapshot.ts';
+import { isSpare } from './conditions.ts';
+import type { ProxyStatus, Snapshot } from './snapshot.ts';
 
 const [MEMBER, SPARE] = ['10.0.0.1:6001', '10.0.0.3:6001'];
 const OUTAGE: ClientOutage = {
@@ -60,5 +61,5 @@ it('names the file limit of a proxy that seems to be down', () => {
 it('counts no proxy as a spare that has only just recovered', () => {
   const snapshot = change(SPARE, { clientOutage: { ...OUTAGE, phase: 'recovering' } });
   expect(snapshot.proxies.filter(isSpare)).toEqual([]);
-  expect(findProblems(snapshot).map(({ code }) => code)).toContain('PROXY_RECOVERING');
+  expect(findProblems(snapshot).map(({ code }) => code)).toContain('PROXY_DRAINED');
 });

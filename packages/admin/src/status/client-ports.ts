@@ -1,24 +1,19 @@
 // Proxies that run but accept no clients.
-import { describeFileShortage } from '@undermoon/cluster-meta';
+import { describeFileShortage, getAddressPort } from '@undermoon/cluster-meta';
 
-import type { Instructions } from './installation.ts';
-import { createProblem, type Problem } from './problem.ts';
+import { createFinding, type Finding } from './problem.ts';
 import type { ProxyStatus, Snapshot } from './snapshot.ts';
 
-const LIMIT_SETTINGS: Partial<Record<Instructions['kind'], string>> = {
-  manual: ' (LimitNOFILE in its systemd unit, or ulimit -n)',
-  machines: ' (LimitNOFILE, with "systemctl edit undermoon-proxy")',
-  compose: ' (ulimits.nofile in compose.yaml)',
-};
-
-/** Adds why a proxy accepts no clients to its other problems. If it is out of file descriptors, it only seems to be down. */
+/**
+ * Adds the reason why a proxy accepts no clients to its other problems. A proxy without file descriptors seems to be
+ * down although it runs, so that reason replaces the others.
+ */
 export function withClientPortProblem(
-  others: readonly Problem[],
+  others: readonly Finding[],
   proxy: ProxyStatus,
   snapshot: Pick<Snapshot, 'controlPlane'>,
-  how: Instructions,
-): readonly Problem[] {
-  const problem = findClientPortProblem(proxy, snapshot, how);
+): readonly Finding[] {
+  const problem = findClientPortProblem(proxy, snapshot);
   if (problem === null) return others;
   return problem.code === 'PROXY_OUT_OF_FILES' && proxy.epoch === null
     ? [problem]
@@ -28,8 +23,7 @@ export function withClientPortProblem(
 function findClientPortProblem(
   proxy: ProxyStatus,
   { controlPlane }: Pick<Snapshot, 'controlPlane'>,
-  how: Instructions,
-): Problem | null {
+): Finding | null {
   const { address, cluster, host, epoch, isReported, clientOutage, nodes } = proxy;
   const outage =
     clientOutage?.phase === 'failing' && !(isReported && epoch === null) ? clientOutage : null;
@@ -39,41 +33,41 @@ function findClientPortProblem(
   const severity = hasSlots ? 'critical' : 'warning';
   const details = {
     cluster,
+    host,
     remediation: outage && describeRemediation(outage.keepsMasters, hasSlots),
   };
   if (shortage !== null) {
-    return createProblem('PROXY_OUT_OF_FILES', severity, address, {
+    return createFinding('PROXY_OUT_OF_FILES', severity, address, {
       ...details,
       message: `proxy ${address} turns new connections away: ${shortage}`,
-      fix: `Raise its open file limit${LIMIT_SETTINGS[how.kind] ?? ''}, and restart it${how.restart('proxy', address)}. If the limit is high already, check fs.file-max on ${host}`,
     });
   }
   if (outage === null) return null;
-  const port = outage.address.slice(outage.address.lastIndexOf(':') + 1);
-  return createProblem('PROXY_UNUSABLE', severity, address, {
+  return createFinding('PROXY_UNUSABLE', severity, address, {
     ...details,
     message: `proxy ${address} is running, but the coordinators cannot use its ${outage.port} port ${outage.address}: ${outage.error}`,
-    fix:
-      outage.cause === 'network'
-        ? `Allow connections from clients and coordinators to TCP port ${port} on ${host}`
-        : `Check its CPU usage and its log${how.log('proxy', address)}, and any firewall in front of TCP port ${port}`,
+    cause: outage.cause,
+    port: getAddressPort(outage.address),
   });
 }
 
-/** Notes that a proxy is still held back after such a problem. */
-export function findClientPortRecovery({ address, cluster, clientOutage }: ProxyStatus): Problem[] {
+/** Reports a proxy that accepts clients again, but that the broker does not give masters yet. */
+export function findClientPortRecovery({ address, cluster, clientOutage }: ProxyStatus): Finding[] {
   if (clientOutage?.phase !== 'recovering') return [];
   return [
-    createProblem('PROXY_RECOVERING', 'info', address, {
+    createFinding('PROXY_DRAINED', 'info', address, {
       cluster,
       message: `proxy ${address} accepts clients again, but gets no masters yet`,
       remediation: 'It is used again once it has stayed usable for a while',
-      fix: `To use it now, run "undermoon proxy undrain ${address}"`,
+      purpose: 'recovery',
     }),
   ];
 }
 
-/** Such a proxy replies only on connections that are already open, such as those of the coordinators. */
+/**
+ * Describes a proxy's lack of file descriptors, or returns `null`. Such a proxy may reject our connection, so the
+ * coordinators' link checks count too: their connections were already open.
+ */
 function findFileShortage(
   { address, report }: ProxyStatus,
   controlPlane: Snapshot['controlPlane'],

@@ -3,6 +3,7 @@ import { expect, test } from 'vitest';
 
 import { findTrafficProblems } from './client-traffic.ts';
 import type { ProxyStatus } from './snapshot.ts';
+import { getInstructions } from './installation.ts';
 
 const steady = (count: number): number[] => Array.from({ length: 8 }, () => count);
 const DENIED = { type: 'NOPERM', user: 'shop', backend: '', command: 'set', counts: steady(660) };
@@ -30,8 +31,8 @@ test('names the error, the user and the shard, also during an outage', () => {
     '66% of the commands in cluster demo fail with NOPERM (user shop; shard 3)',
   );
   expect(find({ sample: 'set' })[0]?.message).toContain('NOPERM (such as SET; user shop;');
-  expect(problem?.fix).toContain('"undermoon user set demo shop +set"');
-  expect(find({ user: '$(reboot)' })[0]?.fix).toContain('demo <user> +set');
+  expect(problem?.getFix(getInstructions({}))).toContain('"undermoon user set demo shop +set"');
+  expect(find({ user: '$(reboot)' })[0]?.getFix(getInstructions({}))).toContain('demo <user> +set');
 });
 
 test('finds one slow shard in a busy cluster', () => {

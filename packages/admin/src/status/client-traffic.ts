@@ -2,12 +2,13 @@
 import { RECENT_SECONDS, type ClusterName, type RecentCount } from '@undermoon/cluster-meta';
 import { getOrCreate, nameSome } from '@undermoon/runtime';
 
-import { createProblem, type Problem } from './problem.ts';
+import { createFinding, type Finding } from './problem.ts';
 import { sum } from './rates.ts';
 import type { Symptom } from './service.ts';
 import { listShards } from './shards.ts';
 import type { ProxyStatus } from './snapshot.ts';
 import type { ErrorRate } from './view.ts';
+import type { CommonError } from './fix-details.ts';
 
 /** A second is bad if this share of the commands of the cluster or of a shard failed, or was slow. */
 const BAD_SHARE = 0.05;
@@ -39,7 +40,7 @@ export function findTrafficProblems(
   proxies: readonly ProxyStatus[],
   cluster: ClusterName,
   hasOutage: boolean,
-): Problem[] {
+): Finding[] {
   const rows = listRows(proxies);
   const totals = rows.filter(({ type }) => type === 'all');
   const failed = rows.filter((row) => isError(row) && (!hasOutage || CLIENT_ERROR.test(row.type)));
@@ -49,21 +50,20 @@ export function findTrafficProblems(
     totals,
     COUNTS_MIN.slow,
   );
-  const problems: Problem[] = [];
+  const problems: Finding[] = [];
   if (errors !== null) {
     const types = rank(errors.rows, ({ type }) => [type]);
     const commonest = errors.rows.filter(({ type }) => type === types[0]);
     const sample = findSample(commonest);
     const example = sample === null ? '' : `such as ${sample.toUpperCase()}; `;
     const message = `${errors.text} cluster ${cluster} fail with ${nameSome(types) || 'unknown'} (${example}${describeAffected(errors.rows)})`;
-    const fix = suggestFix(cluster, commonest);
+    const details = { cluster, message, ...toCommonError(commonest) };
     const severity = errors.share >= CRITICAL_SHARE ? 'critical' : 'warning';
-    problems.push(createProblem('ERROR_RATE_HIGH', severity, cluster, { cluster, message, fix }));
+    problems.push(createFinding('ERROR_RATE_HIGH', severity, cluster, details));
   }
   if (slow !== null && !hasOutage) {
     const message = `${slow.text} cluster ${cluster} take more than 100 ms (${describeAffected(slow.rows)})`;
-    const fix = `Run "undermoon slowlog ${cluster}", and stop the client that sends the slow commands. If there are none, check the CPU and the network of the shard's hosts`;
-    problems.push(createProblem('LATENCY_HIGH', 'warning', cluster, { cluster, message, fix }));
+    problems.push(createFinding('LATENCY_HIGH', 'warning', cluster, { cluster, message }));
   }
   return problems;
 }
@@ -148,26 +148,11 @@ function indexByShard(rows: readonly Row[]): ReadonlyMap<number, readonly Row[]>
   return index;
 }
 
-function suggestFix(cluster: ClusterName, rows: readonly Row[]): string {
+function toCommonError(rows: readonly Row[]): CommonError {
   const type = rows[0]?.type ?? '';
-  if (type === 'NOPERM') {
-    const [user = ''] = rank(rows, (row) => [row.user]);
-    const rules = rank(rows, (row) => (row.user === user ? [row.command] : [])).map((command) => {
-      if (command === '') return `'~<key pattern>'`;
-      return command.includes('|') ? `'+${command}'` : `+${command}`;
-    });
-    // The command is meant to be pasted into a shell.
-    const name = /^\w[\w.@:-]*$/.test(user) ? user : '<user>';
-    return `If the access is intended, run "undermoon user set ${cluster} ${name} ${rules.join(' ')}". Otherwise, stop the client; ACL LOG on a proxy shows it, and what was denied`;
-  }
-  if (type === 'NOAUTH' || type === 'WRONGPASS')
-    return `Give the clients a valid password, and check with "undermoon user list ${cluster}" that their user is enabled. ACL LOG on a proxy shows failed logins`;
-  if (type === 'CROSSSLOT') return 'Give the keys of each command the same {hash tag}';
-  if (type === 'OOM')
-    return `Delete keys, or run "undermoon cluster config set ${cluster} maxmemory <size>"`;
-  return CLIENT_ERROR.test(type)
-    ? 'Correct or roll back the application of these users, which gets the full error message'
-    : "Check the shard's Redis servers and the network between the proxies. docs/operations/troubleshooting.md explains the error that the clients get";
+  const [user = ''] = rank(rows, (row) => [row.user]);
+  const commands = rank(rows, (row) => (row.user === user ? [row.command] : []));
+  return { type, isClientError: CLIENT_ERROR.test(type), user, commands };
 }
 
 function findSample(rows: readonly Row[]): string | null {

@@ -2,6 +2,10 @@ import { describe, expect, it } from 'vitest';
 
 import { DEMO, healthyCluster } from '../../test/snapshots.ts';
 import { HealthTracker } from './cluster-events.ts';
+import { findProblems } from './problems.ts';
+import type { Snapshot } from './snapshot.ts';
+
+const toView = (snapshot: Snapshot) => ({ snapshot, problems: findProblems(snapshot) });
 
 describe('a cluster that is deleted', () => {
   const whole = healthyCluster();
@@ -13,8 +17,8 @@ describe('a cluster that is deleted', () => {
 
   it('is not unhealthy', () => {
     const health = new HealthTracker(DEMO);
-    expect(health.update(deleted, 1000)).toEqual([]);
-    expect(health.update(whole, 2000)).toEqual([]);
+    expect(health.update(toView(deleted), 1000)).toEqual([]);
+    expect(health.update(toView(whole), 2000)).toEqual([]);
   });
 });
 
@@ -23,12 +27,12 @@ describe('HealthTracker', () => {
     const whole = healthyCluster();
     const broken = { ...whole, proxies: whole.proxies.map((proxy) => ({ ...proxy, epoch: null })) };
     const health = new HealthTracker(DEMO);
-    expect(health.update(whole, 1000)).toEqual([]);
-    expect(health.update(broken, 2000)).toMatchObject([{ event: 'cluster-unhealthy' }]);
-    expect(health.update(broken, 3000)).toEqual([]);
-    expect(health.update(whole, 4500)).toEqual([
+    expect(health.update(toView(whole), 1000)).toEqual([]);
+    expect(health.update(toView(broken), 2000)).toMatchObject([{ event: 'cluster-unhealthy' }]);
+    expect(health.update(toView(broken), 3000)).toEqual([]);
+    expect(health.update(toView(whole), 4500)).toEqual([
       { event: 'cluster-healthy', cluster: 'demo', afterMs: 2500 },
     ]);
-    expect(health.update(whole, 5000)).toEqual([]);
+    expect(health.update(toView(whole), 5000)).toEqual([]);
   });
 });

@@ -2,8 +2,7 @@ import type { TimelineEvent } from '@undermoon/broker-api/client';
 import type { ClusterName } from '@undermoon/cluster-meta';
 import type { Variants } from '@undermoon/runtime';
 
-import { findClusterProblems } from './problems.ts';
-import type { Snapshot } from './snapshot.ts';
+import { findBlocker, judgeCluster, type JudgedView } from './health.ts';
 
 /** A change that `watchCluster` observed. */
 export type ClusterEvent = Variants<ClusterEvents, 'event'> | ClusterChange;
@@ -42,25 +41,20 @@ export class HealthTracker {
     this.#cluster = cluster;
   }
 
-  /** False if the last snapshot showed a problem. */
-  get isHealthy(): boolean {
-    return this.#unhealthySince === null;
-  }
-
   /** `now` in milliseconds. */
-  update(snapshot: Snapshot, now: number): ClusterEvent[] {
+  update(view: JudgedView, now: number): ClusterEvent[] {
     const cluster = this.#cluster;
-    if (!snapshot.clusters.includes(cluster)) {
+    if (!view.snapshot?.clusters.includes(cluster)) {
       this.#unhealthySince = null;
       return [];
     }
-    const problems = findClusterProblems(snapshot, cluster);
+    const { problems } = judgeCluster(view.problems, cluster);
     if (problems.length > 0) {
       if (this.#unhealthySince !== null) return [];
       this.#unhealthySince = now;
       return [{ event: 'cluster-unhealthy', cluster, problems }];
     }
-    if (this.#unhealthySince === null) return [];
+    if (this.#unhealthySince === null || findBlocker(view, cluster) !== null) return [];
     const afterMs = now - this.#unhealthySince;
     this.#unhealthySince = null;
     return [{ event: 'cluster-healthy', cluster, afterMs }];

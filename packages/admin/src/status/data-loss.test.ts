@@ -2,9 +2,9 @@ import type { TimelineEvent } from '@undermoon/broker-api/client';
 import { DEFAULT_CLUSTER_CONFIG, type Durability } from '@undermoon/cluster-meta';
 import { expect, it } from 'vitest';
 
-import { DEMO, healthyCluster } from '../../test/snapshots.ts';
-import { listDataLosses } from './data-loss.ts';
-import { findClusterProblems, findProblems } from './problems.ts';
+import { DEMO, healthyCluster, listFaults } from '../../test/snapshots.ts';
+import { listDataLosses } from './history.ts';
+import { findProblems } from './problems.ts';
 import type { Snapshot } from './snapshot.ts';
 
 type Event = Partial<TimelineEvent>;
@@ -30,7 +30,7 @@ it.each<[Event[], Durability, string[]]>([
 ])('rates %j with %s durability as %j', (events, durability, severities) => {
   const snapshot = observe(events, durability);
   expect(findProblems(snapshot).map(({ severity }) => severity)).toEqual(severities);
-  expect(findClusterProblems(snapshot, DEMO)).toEqual([]);
+  expect(listFaults(snapshot)).toEqual([]);
 });
 
 it('reports the latest loss for an hour', () => {

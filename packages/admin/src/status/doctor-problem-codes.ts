@@ -3,17 +3,11 @@
  * @internal
  */
 export const DOCTOR_PROBLEM_KINDS = {
-  PROXY_VERSIONS_DIFFER: {
+  VERSIONS_DIFFER: {
     group: 'doctor',
     severities: ['warning'],
     check: 'versions',
-    text: 'The proxies run different versions of undermoon.',
-  },
-  REDIS_VERSIONS_DIFFER: {
-    group: 'doctor',
-    severities: ['warning'],
-    check: 'versions',
-    text: 'The servers of a cluster differ in engine, major or minor version. See [Mixed versions](compatibility.md#mixed-versions).',
+    text: 'The proxies, or the servers of a cluster, run [different versions](compatibility.md#mixed-versions) or engines.',
   },
   VECTOR_UPDATES_NOT_REPLICATED: {
     group: 'doctor',
@@ -91,19 +85,7 @@ export const DOCTOR_PROBLEM_KINDS = {
     group: 'doctor',
     severities: ['warning'],
     check: 'security',
-    text: 'Clients need no password. See [Passwords](../security/overview.md#passwords).',
-  },
-  NO_CONTROL_PASSWORD: {
-    group: 'doctor',
-    severities: ['warning'],
-    check: 'security',
-    text: 'Any client can run `UMCTL`.',
-  },
-  NO_BACKEND_PASSWORD: {
-    group: 'doctor',
-    severities: ['warning'],
-    check: 'security',
-    text: 'A proxy does not log in to its Redis servers.',
+    text: 'Clients, `UMCTL` or the Redis servers need no password. See [Passwords](../security/overview.md#passwords).',
   },
   ETCD_UNPROTECTED: {
     group: 'doctor',
@@ -121,6 +103,6 @@ export const DOCTOR_PROBLEM_KINDS = {
     group: 'doctor',
     severities: ['info'],
     check: 'security',
-    text: 'Replaces `NO_PASSWORD`, `NO_CONTROL_PASSWORD`, `NO_BACKEND_PASSWORD` and `NO_TLS` on loopback addresses.',
+    text: 'Replaces `NO_PASSWORD` and `NO_TLS` on loopback addresses.',
   },
 } as const;

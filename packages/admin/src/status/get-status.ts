@@ -1,40 +1,30 @@
 import type { BackupStatus, RunningBroker } from '@undermoon/broker-api/client';
-import type { NodeAddress } from '@undermoon/cluster-meta';
 
-import { sleep } from '../abort.ts';
-import { checkNonNegative, runAbortable, type AdminOptions, type Context } from '../context.ts';
-import { computeRates, type ProxyRates } from './rates.ts';
-import { summarizeCluster } from './summarize.ts';
-import type { ClusterSummary } from './view.ts';
-import { withProbe } from '../node-probe.ts';
+import { checkNonNegative, runAbortable, type AdminOptions } from '../context.ts';
+import type { ClusterView } from './view.ts';
 import { listCertificates } from './certificates.ts';
-import { measureService } from './measure-service.ts';
 import { findMargin, type Margin } from './margin.ts';
-import { observeProxy } from './observe.ts';
 import { orElse } from './metadata.ts';
 import type { Problem } from './problem.ts';
-import { findClusterProblems, findProblems, needsAttention } from './problems.ts';
-import { getShape } from './shards.ts';
-import {
-  getRunningMigrations,
-  type CertificateStatus,
-  type RunningMigration,
-  type Snapshot,
-} from './snapshot.ts';
+import { needsAttention } from './problems.ts';
+import type { CertificateStatus, Snapshot } from './snapshot.ts';
+import { withMonitor } from '../monitor/cluster-monitor.ts';
+import { judgeCluster, type ClusterHealth } from './health.ts';
 
 /** Options of `getStatus`. */
 export interface StatusOptions extends AdminOptions {
-  /** Measures the traffic for this long. Default: 0, with which every `traffic` is `null`. */
+  /** Measures the traffic for this long. Default: 0, with which `traffic` is normally `null`. */
   readonly sampleMs?: number | undefined;
 }
 
 /** The health of one cluster. */
-export interface ClusterStatus extends ClusterSummary {
-  /** No shard fails reads or writes, fewer than a quarter of the commands fail, and every replica is in sync. */
+export interface ClusterStatus extends ClusterView {
+  readonly health: ClusterHealth;
+  /** `health` is `healthy`. Wait for this before you restart anything. */
   readonly isHealthy: boolean;
   /** The messages of the problems that make it unhealthy. */
   readonly problems: readonly string[];
-  readonly migrations: readonly RunningMigration[];
+
   /** Why a change of shape may not finish by itself, or `null`. */
   readonly blocker: string | null;
   /** `null` if the cluster has no archive. A stale backup does not affect `isHealthy`. */
@@ -60,7 +50,7 @@ export interface Status {
 }
 
 /**
- * Queries the broker, every proxy and every Redis server, and probes the ports for clients. That takes three seconds
+ * Queries the broker and every proxy, and probes the ports for clients. That takes three seconds
  * longer while something fails. A server that does not reply is reported in the result; only a failed broker request throws. Without a broker, use `surveyProxies`.
  */
 export function getStatus(options: StatusOptions): Promise<Status> {
@@ -68,66 +58,31 @@ export function getStatus(options: StatusOptions): Promise<Status> {
     const { broker } = context;
     const { sampleMs = 0 } = options;
     checkNonNegative('sampleMs', sampleMs);
-    const [brokerVersion, snapshot] = await Promise.all([
+    const [brokerVersion, view] = await Promise.all([
       broker.version(),
-      measureService(context),
+      withMonitor(context, (monitor) => monitor.inspect(sampleMs)),
     ]);
-    const rates = sampleMs === 0 ? null : await measureRates(context, snapshot, sampleMs);
-    const found = findProblems(snapshot);
-    const clusters = snapshot.clusters.map(async (name) => {
-      const effects = found.filter(
-        ({ subject, cluster, severity }) =>
-          subject === name && cluster === name && severity === 'critical',
-      );
-      const messages = effects.map(({ message }) => message);
-      const problems = [...new Set([...messages, ...findClusterProblems(snapshot, name)])];
-      const migrations = getRunningMigrations(snapshot, name);
-      const members = snapshot.proxies.filter(({ cluster }) => cluster === name);
-      const summary = summarizeCluster(
-        name,
-        getShape(snapshot, name),
-        members,
-        (proxy) => rates?.get(proxy),
-        snapshot.service,
-      );
+    const { snapshot } = view;
+    const clusters = view.clusters.map(async (summary) => {
+      const { name } = summary;
+      const { health, problems } = judgeCluster(view.problems, name);
       const backup = snapshot.backups?.find(({ cluster }) => cluster === name) ?? null;
       const isChanging = summary.shape?.plannedShardCount !== null;
       const info = isChanging
         ? await orElse(null, broker.clusterInfo(name), 'CLUSTER_NOT_FOUND')
         : null;
       const blocker = info?.shape?.blocker ?? null;
-      return {
-        ...summary,
-        isHealthy: problems.length === 0,
-        problems,
-        migrations,
-        blocker,
-        backup,
-      };
+      return { ...summary, health, isHealthy: health === 'healthy', problems, blocker, backup };
     });
     return {
       brokerVersion,
       brokers: snapshot.deployment?.brokers ?? null,
-      problems: found,
+      problems: view.problems,
       margin: findMargin(snapshot),
       certificates: listCertificates(snapshot),
       clusters: await Promise.all(clusters),
-      needsAttention: needsAttention(snapshot),
+      needsAttention: needsAttention(snapshot, view.problems),
       snapshot,
     };
   });
-}
-
-async function measureRates(
-  { access, signal }: Context,
-  { proxies }: Snapshot,
-  sampleMs: number,
-): Promise<ReadonlyMap<NodeAddress, ProxyRates | null>> {
-  await sleep(sampleMs, signal);
-  const rates = proxies.map(async ({ address, cluster, report }) => {
-    if (cluster === null || report === undefined || signal.aborted) return [address, null] as const;
-    const later = await withProbe(address, access.proxies, observeProxy);
-    return [address, computeRates(report, later.report)] as const;
-  });
-  return new Map(await Promise.all(rates));
 }

@@ -28,23 +28,64 @@ export interface Instructions {
   readonly remove: (proxy: string) => string;
   /** The command line that runs the CLI. */
   readonly cli: string;
-  /** Matches the commands that are missing here, or that would work against what manages the installation. */
-  readonly unavailable: RegExp;
+  /** How to edit the custom resource, as the end of a sentence. Empty outside Kubernetes. */
+  readonly edit: string;
+  /** Where the open file limit of a proxy is set. */
+  readonly fileLimit: string;
+  /** The command that shows the rules for connections between components, if one is known. */
+  readonly showFirewall?: string;
+  /** How to change the shape of a cluster. Like the next three, it returns the end of a sentence. */
+  readonly scale: (cluster: Cluster, shape: { shards?: number; replicas?: number }) => string;
+  readonly setMemory: (cluster: Cluster) => string;
+  /** How to change a Redis setting that takes effect at once. */
+  readonly setRedis: (cluster: Cluster, name: string) => string;
+  /** How to change a Redis setting that needs a restart. */
+  readonly reconfigureRedis: (cluster: Cluster) => string;
+  /** How to get all processes to one version. Like `startBackup`, it returns a sentence. */
+  readonly upgrade: (cluster: Cluster) => string;
+  readonly startBackup: (cluster: Cluster) => string;
 }
 
-const PROXY_ADD = '"undermoon proxy add <address> --redis <servers>"';
+type Cluster = string | null;
 
-const BY_HAND: Instructions = {
-  kind: 'manual',
-  start: () => '',
-  restart: () => '',
-  log: () => '',
-  configure: () => '',
-  addSpare: `add a spare with ${PROXY_ADD}`,
-  remove: (proxy) => `unregister it with "undermoon proxy remove ${proxy}"`,
-  cli: 'undermoon',
-  unavailable: /"undermoon machine /,
+const PROXY_ADD = 'proxy add <address> --redis <servers>';
+/** The Redis settings that the operator manages, with their fields of the custom resource. */
+const SPEC_FIELDS: Readonly<Record<string, string>> = {
+  maxmemory: 'maxMemory',
+  'maxmemory-policy': 'maxMemoryPolicy',
+  save: 'persistence',
 };
+
+function describeManualSetup(state: InstallationState, cli = 'undermoon'): Instructions {
+  return {
+    kind: 'manual',
+    start: () => '',
+    restart: () => '',
+    log: () => '',
+    configure: () => '',
+    addSpare: `add a spare with "${cli} ${PROXY_ADD}"`,
+    remove: (proxy) => `unregister it with "${cli} proxy remove ${proxy}"`,
+    cli,
+    edit: '',
+    fileLimit: 'LimitNOFILE in its systemd unit, or ulimit -n',
+    scale: (cluster, shape) => {
+      const convert = hasShards(state, cluster) ? '' : `"${cli} cluster convert ${cluster}" and `;
+      const flags = Object.entries(shape).map(([name, count]) => `--${name} ${count}`);
+      return ` with ${convert}"${cli} cluster scale ${cluster} ${flags.join(' ')}"`;
+    },
+    setMemory: (cluster) => ` with "${cli} cluster config set ${cluster} maxmemory <size>"`,
+    setRedis: (cluster, name) => ` with "${cli} cluster config set ${cluster} ${name} <value>"`,
+    reconfigureRedis: (cluster) => ` in redis.conf, and restart with "${cli} upgrade ${cluster}"`,
+    upgrade: (cluster) =>
+      `Install one version everywhere, and restart with "${cli} upgrade ${cluster}"`,
+    startBackup: (cluster) =>
+      `Run "${cli} backup init ${cluster} <location> --key-file <file>", then keep "${cli} backup run ${cluster} <location> --key-file <file>" running`,
+  };
+}
+
+function hasShards({ shapes = [] }: InstallationState, cluster: Cluster): boolean {
+  return shapes.some((shape) => shape.cluster === cluster && shape.layout === 'shards');
+}
 
 /** Returns the instructions for the broker's `installation` setting. An unknown one counts as set up by hand. */
 export function getInstructions(state: InstallationState): Instructions {
@@ -53,9 +94,9 @@ export function getInstructions(state: InstallationState): Instructions {
   if (namespace && name) return describeKubernetes(state, namespace, name);
   if (installation === 'machines') return describeMachines(state);
   if (installation === 'compose') return describeCompose(state);
-  if (installation !== 'up') return BY_HAND;
+  if (installation !== 'up') return describeManualSetup(state);
   return {
-    ...BY_HAND,
+    ...describeManualSetup(state),
     kind: 'up',
     log: () => ' under the directory of "undermoon up"',
     addSpare: 'start over with "undermoon up --spare <hosts>", which deletes the data',
@@ -88,6 +129,7 @@ function describeMachines(state: InstallationState): Instructions {
       return ` with "${command} ${listUnits(component, address).join(separator)}" on ${machine}`;
     };
   return {
+    ...describeManualSetup(state),
     kind: 'machines',
     start: run('systemctl start'),
     restart: run('systemctl restart'),
@@ -95,8 +137,12 @@ function describeMachines(state: InstallationState): Instructions {
     configure: (component) => ` in /etc/undermoon/${component}.local.conf`,
     addSpare: 'add a machine: "undermoon machine invite" prints the command to run on it',
     remove: (proxy) => `remove its machine with "undermoon machine remove ${getHost(proxy)}"`,
-    cli: 'undermoon',
-    unavailable: /"(?:etcdctl|ulimit|undermoon (?:upgrade|proxy remove|backup run))/,
+    fileLimit: 'LimitNOFILE, with "systemctl edit undermoon-proxy"',
+    reconfigureRedis: () =>
+      ' in /etc/undermoon/redis.local.conf. Then, on one machine after another, run "undermoon proxy drain <address>", restart each server with "systemctl restart undermoon-redis@<port>", and run "undermoon proxy undrain <address>"',
+    upgrade: () =>
+      'Run "undermoon machine upgrade <archive>" with the same version on all machines',
+    startBackup: () => 'Run "undermoon machine backup <location>"',
   };
 }
 
@@ -116,21 +162,26 @@ function describeCompose(state: InstallationState): Instructions {
     (component, address) =>
       ` with "docker compose ${command} ${listServices(component, address).join(' ')}"`;
   const broker = state.controlPlane?.members.find(({ kind, isUp }) => kind === 'broker' && isUp);
+  const cli = `docker compose exec ${broker?.host ?? 'control-c'} undermoon`;
+  const file = ' in compose.yaml, applied with "docker compose up --detach"';
   return {
-    ...BY_HAND,
+    ...describeManualSetup(state, cli),
     kind: 'compose',
     start: run('up --detach'),
     restart: run('restart'),
     log: run('logs --tail 100'),
-    configure: () => ' in compose.yaml, applied with "docker compose up --detach"',
-    addSpare: `add a proxy and its Redis servers to compose.yaml, run "docker compose up --detach", and register them with ${PROXY_ADD}`,
-    cli: `docker compose exec ${broker?.host ?? 'control-c'} undermoon`,
-    unavailable: /"(?:etcdctl|ulimit|undermoon (?:machine|upgrade|backup (?:run|init)))/,
+    configure: () => file,
+    addSpare: `add a proxy and its Redis servers to compose.yaml, run "docker compose up --detach", and register them with "${cli} ${PROXY_ADD}"`,
+    fileLimit: 'ulimits.nofile in compose.yaml',
+    reconfigureRedis: () => file,
+    upgrade: () => `Use one image for all hosts${file}`,
+    startBackup: () =>
+      'Run "docker volume create undermoon-backup" and "docker compose --profile backup up --detach"',
   };
 }
 
 function describeKubernetes(
-  { proxies = [] }: InstallationState,
+  state: InstallationState,
   namespace: string,
   name: string,
 ): Instructions {
@@ -148,9 +199,12 @@ function describeKubernetes(
     return isServer ? `-c redis-${address.slice(-1)}` : '--all-containers';
   };
   const wait = `see what the operator is waiting for with "${kubectl} describe undermoon ${name}"`;
-  const running = proxies.find(({ epoch }) => epoch !== null);
+  const running = state.proxies?.find(({ epoch }) => epoch !== null);
   const pod = running === undefined ? `${name}-a-0` : getPod(running.address);
+  const manual = describeManualSetup(state, `${kubectl} exec ${pod} -c proxy -- undermoon`);
+  const edit = ` with "${kubectl} edit undermoon ${name}" (or in its Helm values)`;
   return {
+    ...manual,
     kind: 'kubernetes',
     start: (component, address) =>
       ` by removing the cause that "${kubectl} describe pod ${select(component, address)}" shows`,
@@ -158,16 +212,21 @@ function describeKubernetes(
     log: (component, address) =>
       ` with "${kubectl} logs --tail 100 ${select(component, address)} ${getContainer(component, address)}"`,
     configure: (component) =>
-      ` in spec.${component === 'redis' ? 'redisArgs' : `settings.${component}`}${formatEdit(namespace, name)}`,
+      ` in spec.${component === 'redis' ? 'redisArgs' : `settings.${component}`}${edit}`,
     addSpare: wait,
     remove: () => wait,
-    cli: `${kubectl} exec ${pod} -c proxy -- undermoon`,
-    unavailable:
-      /"(?:etcdctl|ulimit|undermoon (?:machine|upgrade|forget|proxy (?:add|remove)|cluster (?:scale|convert)|backup (?:run|init)|cluster config set \S+ (?:maxmemory|maxmemory-policy|save) ))/,
+    edit,
+    fileLimit: "in the nodes' container runtime",
+    showFirewall: `${kubectl} describe networkpolicy`,
+    scale: (cluster, shape) =>
+      ` in spec.${hasShards(state, cluster) ? (shape.shards ? 'shards' : 'replicasPerShard') : 'chunkNumber'}${edit}`,
+    setMemory: () => ` in spec.maxMemory${edit}`,
+    setRedis: (cluster, setting) =>
+      Object.hasOwn(SPEC_FIELDS, setting)
+        ? ` in spec.${SPEC_FIELDS[setting]}${edit}`
+        : manual.setRedis(cluster, setting),
+    reconfigureRedis: () => ` in spec.redisArgs${edit}`,
+    upgrade: () => `If this lasts, ${wait}`,
+    startBackup: () => `Set spec.backup${edit}`,
   };
-}
-
-/** Returns the end of a sentence that names a field of the custom resource. */
-export function formatEdit(namespace: string, name: string): string {
-  return ` with "kubectl -n ${namespace} edit undermoon ${name}" (or in its Helm values)`;
 }

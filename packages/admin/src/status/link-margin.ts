@@ -77,7 +77,7 @@ function toRisk(host: string, kind: LinkRisk['kind'], link: PlacedLink): LinkRis
   return { host, kind, consequence: `cause an outage, because ${describeLink(link.from, link)}` };
 }
 
-/** After the loss of any of its servers, a shard depends on the links to each of the others. */
+/** Finds the hosts that a shard cannot lose, because a link to one of its remaining servers is broken. */
 function findShardRisks(
   snapshot: Snapshot,
   shard: Shard,
@@ -94,7 +94,7 @@ function findShardRisks(
       const inbound = host === lost ? [] : (byProxy.get(proxy) ?? []);
       const link = inbound.find((each) => {
         const { port, name, from } = each;
-        // Clients are on other hosts, so any source stands for them.
+        // If any component cannot reach a port for clients, assume that clients cannot either.
         if (isClientPort(each)) return true;
         if (from.host === lost) return false;
         if (port === 'redis')
@@ -107,7 +107,7 @@ function findShardRisks(
   );
 }
 
-/** As a last resort, the broker uses a free server that clients cannot reach, and may later make it a master. */
+/** Finds the hosts whose repair could use a free server that clients cannot reach. That server may later become a master. */
 function findRepairRisks(
   { proxies, controlPlane }: Snapshot,
   shards: readonly Shard[],
@@ -123,7 +123,7 @@ function findRepairRisks(
     .flatMap(({ host }) => (host === link.to.host ? [] : toRisk(host, 'replica', link)));
 }
 
-// Replicas get expiry times as Unix times, and judge them by their own clock once they are promoted.
+/** Finds a replica whose clock is ahead. Expiry times are Unix times, so it would expire keys early once it is promoted. */
 function findExpiryRisk(
   { master, replicas }: Shard,
   offsets: ReadonlyMap<string, number>,
@@ -137,7 +137,7 @@ function findExpiryRisk(
   return null;
 }
 
-/** A master that cannot save its data rejects writes. */
+/** Finds a replica with a full disk. Once it is promoted, it would fail to save its data and reject writes. */
 function findDiskRisk({ master, replicas }: Shard, fullDisks: readonly LinkEnd[]): LinkRisk | null {
   const full = fullDisks.find(({ name, proxy }) => {
     const usage = proxy?.report?.servers.find(({ address }) => address === name)?.usage;

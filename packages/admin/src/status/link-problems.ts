@@ -4,7 +4,6 @@ import {
   findLinkFaults,
   getAddressPort,
   type ClusterName,
-  type LinkError,
   type LinkFault,
 } from '@undermoon/cluster-meta';
 import { formatDuration, groupBy, nameSome } from '@undermoon/runtime';
@@ -18,13 +17,13 @@ import {
   type PlacedLink,
 } from './links.ts';
 import type { ProblemCode } from './problem-codes.ts';
-import { createProblem, type Problem } from './problem.ts';
+import { createFinding, type Finding } from './problem.ts';
 import { listServers, listShards, type Shard } from './shards.ts';
 import type { Snapshot } from './snapshot.ts';
 
 type Fault = LinkFault<PlacedLink>;
 
-/** A proxy that shuts down refuses clients for a moment. */
+/** How long a link must fail to be reported. A proxy that shuts down refuses clients for a moment before it exits. */
 const FAILING_MS_MIN = 2000;
 
 /** The problems whose own advice cannot work while a link of their shard is broken. */
@@ -37,7 +36,7 @@ const SYMPTOMS: ReadonlySet<ProblemCode> = new Set([
 ]);
 
 /** Adds the broken links, the wrong clocks and the full disks to the other problems, and corrects the advice of those that they cause. */
-export function addLinkProblems(snapshot: Snapshot, problems: readonly Problem[]): Problem[] {
+export function addLinkProblems(snapshot: Snapshot, problems: readonly Finding[]): Finding[] {
   const links = listBrokenLinks(snapshot).filter((link) => link.failingForMs >= FAILING_MS_MIN);
   const shards = links.length === 0 ? [] : listShards(snapshot.proxies);
   return [
@@ -47,15 +46,16 @@ export function addLinkProblems(snapshot: Snapshot, problems: readonly Problem[]
     ...problems.map((problem) => {
       const cause = links.length === 0 ? undefined : findCause(problem, links, shards);
       if (cause === undefined) return problem;
+      const { getFix } = describeFault({ culprit: 'path', links: [cause] }, shards);
       const message = `${problem.message}; ${describeLink(cause.from, cause)}`;
-      return { ...problem, message, remediation: null, fix: suggestFix('path', [cause]) };
+      return { ...problem, message, remediation: null, getFix };
     }),
     ...findClockProblems(snapshot),
     ...findDiskProblems(snapshot),
   ];
 }
 
-function isExplained(link: PlacedLink, problems: readonly Problem[]): boolean {
+function isExplained(link: PlacedLink, problems: readonly Finding[]): boolean {
   return problems.some(({ code, subject }) =>
     code === 'PROXY_OUT_OF_FILES'
       ? subject === link.name || subject === link.from.name
@@ -64,11 +64,11 @@ function isExplained(link: PlacedLink, problems: readonly Problem[]): boolean {
 }
 
 function findCause(
-  { code, subject }: Problem,
+  { code, subject }: Finding,
   links: readonly PlacedLink[],
   shards: readonly Shard[],
 ): PlacedLink | undefined {
-  if (code === 'PROXY_BEHIND' || code === 'PROXY_NOT_SERVING')
+  if (code === 'PROXY_BEHIND')
     return links.find(
       (link) =>
         link.port === 'control' && link.from.kind === 'coordinator' && link.name === subject,
@@ -96,7 +96,7 @@ function findCause(
   );
 }
 
-function describeFault({ culprit, links }: Fault, shards: readonly Shard[]): Problem {
+function describeFault({ culprit, links }: Fault, shards: readonly Shard[]): Finding {
   const [{ from, to, error }] = links;
   const sources = nameSome(links.map((link) => `${link.from.kind} ${link.from.name}`));
   const targets = nameSome(links.map(describeLinkTarget));
@@ -110,16 +110,21 @@ function describeFault({ culprit, links }: Fault, shards: readonly Shard[]): Pro
   const affected = shards.filter(
     (shard) => shard.cluster === cluster && links.some((link) => isUsedBy(shard, link)),
   );
-  return createProblem('LINK_DOWN', 'warning', culprit === 'source' ? from.host : to.name, {
+  return createFinding('LINK_DOWN', 'warning', culprit === 'source' ? from.host : to.name, {
     cluster,
     hosts: [...new Set(blamed.map(({ host }) => host))],
     shards: affected.map(({ id }) => id),
     message: `${sources} cannot reach ${targets}: ${error.message}${cause}`,
-    fix: suggestFix(culprit, links),
+    error: error.kind,
+    isSourceAtFault: culprit === 'source',
+    from,
+    to,
+    sourceHosts: [...new Set(links.map((link) => link.from.host))],
+    ports: [...new Set(links.flatMap(({ address }) => getAddressPort(address) || []))],
   });
 }
 
-/** A problem that names proxies of several clusters belongs to none, so that limited tokens do not see it. */
+/** Returns the only cluster of these components, or `null`. A token that is limited to one cluster must not see another's proxies. */
 function findCluster(ends: readonly LinkEnd[]): ClusterName | null {
   const [cluster = null, other] = new Set(ends.flatMap(({ proxy }) => proxy?.cluster ?? []));
   return other === undefined ? cluster : null;
@@ -130,29 +135,8 @@ function isUsedBy(shard: Shard, link: PlacedLink): boolean {
   return servers.some(({ address, proxy }) => link.name === address || link.name === proxy);
 }
 
-function suggestFix(culprit: Fault['culprit'], links: Fault['links']): string {
-  const [{ from, to, error }] = links;
-  const numbers = [...new Set(links.flatMap(({ address }) => getAddressPort(address) || []))];
-  const ports =
-    numbers.length === 0
-      ? 'the port'
-      : `TCP port${numbers.length > 1 ? 's' : ''} ${nameSome(numbers.map(String))}`;
-  const hosts = nameSome(links.map((link) => link.from.host));
-  const network =
-    culprit === 'source'
-      ? `Allow connections from ${from.host} to ${ports} of the other hosts, and check its routes and its open file limit`
-      : `Allow connections from ${hosts} to ${ports} on ${to.host}, and check that ${to.name} listens on an address that they can reach and is below its open file limit`;
-  const fixes: Partial<Record<LinkError['kind'], string>> = {
-    dns: `Check name resolution on ${hosts}`,
-    tls: `Check the certificates and the TLS settings of ${from.name} and ${to.name}`,
-    login: `Give ${from.name} and ${to.name} the same password`,
-    rejected: `Check the connection limit, the open file limit and the log of ${to.name}`,
-  };
-  return fixes[error.kind] ?? network;
-}
-
 /** Returns one warning per host, because its components share a clock. */
-function findClockProblems(snapshot: Snapshot): Problem[] {
+function findClockProblems(snapshot: Snapshot): Finding[] {
   const byHost = groupBy(listWrongClocks(snapshot), ({ host }) => host);
   return [...byHost].map(([host, clocks]) => {
     const servers = clocks.filter(({ kind }) => kind === 'redis');
@@ -166,23 +150,21 @@ function findClockProblems(snapshot: Snapshot): Problem[] {
       servers.length === 0
         ? 'its times in logs and events are wrong, and so would be the TTLs of a Redis server there'
         : `keys with a TTL expire that much early after a failover or a migration ${early} it, and late after one ${late} it`;
-    return createProblem('CLOCK_SKEW', 'warning', host, {
+    return createFinding('CLOCK_SKEW', 'warning', host, {
       cluster: findCluster(clocks),
       hosts: [host],
       message: `the clock of host ${host} (${nameSome(names)}) is ${offset} ${offsetMs > 0 ? 'ahead of' : 'behind'} the others: ${effect}`,
-      fix: `Synchronize the clock of ${host} with NTP`,
     });
   });
 }
 
 /** Returns one warning per host. Redis itself notices a full disk only when a write fails. */
-function findDiskProblems(snapshot: Snapshot): Problem[] {
+function findDiskProblems(snapshot: Snapshot): Finding[] {
   return [...groupBy(listFullDisks(snapshot), ({ host }) => host)].map(([host, servers]) =>
-    createProblem('DISK_FULL', 'warning', host, {
+    createFinding('DISK_FULL', 'warning', host, {
       cluster: findCluster(servers),
       hosts: [host],
       message: `the disk of host ${host} (${nameSome(servers.map(({ name }) => `Redis server ${name}`))}) is full: saving data and receiving a full sync can fail`,
-      fix: `Free up disk space on ${host}`,
     }),
   );
 }

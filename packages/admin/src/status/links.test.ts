@@ -170,7 +170,7 @@ it.each([
 it('names the link from a proxy to a free server that is running', () => {
   const base = install();
   const spare = base.proxies[2]!;
-  const node = { ...spare.nodes[0]!, isIndirect: false };
+  const node = { ...spare.nodes[0]!, isCutOff: true as const };
   const servers = [
     { ...base.proxies[0]!.report!.servers[0]!, address: node.address, downForMs: 5000 },
   ];
@@ -187,7 +187,7 @@ it('names the link from a proxy to a free server that is running', () => {
 it('names the link from a proxy to its own replica, if that is running', () => {
   const base = install();
   const first = base.proxies[0]!;
-  const nodes = first.nodes.map((node) => ({ ...node, isIndirect: false }));
+  const nodes = first.nodes.map((node) => ({ ...node, isCutOff: true as const }));
   const servers = first.report!.servers.map((server) => ({ ...server, downForMs: 5000 }));
   const proxies = base.proxies.with(0, { ...first, nodes, report: { ...first.report!, servers } });
   const replica = getServer(1, 'replica');

@@ -23,7 +23,7 @@ export interface PlacedLink extends BrokenLink {
   readonly to: LinkEnd;
 }
 
-/** After a restart, the failures of the checks before it are reported for a few seconds longer. */
+/** Links to a process that started this recently are ignored, because their failed checks may be from before the start. */
 const RESTART_MS = 5000;
 
 /** Checks whether clients use the port at the end of a link. */
@@ -96,8 +96,8 @@ function createLocator({
       // Only its proxy can tell a server that is down from one behind a firewall.
       const reported = report?.servers.find((server) => server.address === node.address);
       const isDown = reported === undefined ? isUnresponsive(node) : reported.downForMs > 0;
-      // It replies to this machine. A master may only have been blocked by a slow command.
-      const isCutOff = node.slotCount === 0 && !node.isIndirect && !isUnresponsive(node);
+      // A master with slots does not count as cut off, because a slow command may have blocked it until just now.
+      const isCutOff = node.slotCount === 0 && node.isCutOff === true;
       if (!isDown || isCutOff) running.set(node.address, { name: node.address, host, proxy });
     }
   }

@@ -6,7 +6,8 @@ import { findLinkRisks, withoutCutOffSpares, type LinkRisk } from './link-margin
 import { findHostName, listBrokenLinks } from './links.ts';
 import { nameFirst } from './problem.ts';
 import { sum } from './rates.ts';
-import { getShape, listServers, listShards, nameShards, type Shard } from './shards.ts';
+import { getShape, listServers, listShards, type Shard } from './shards.ts';
+import { nameShards } from './shard-texts.ts';
 import { describeSharedMachine, mergeSharedHosts } from './shared-machines.ts';
 import type { Snapshot } from './snapshot.ts';
 import { findUnusableSpares, listIrreplaceable, listFreeServers } from './spares.ts';

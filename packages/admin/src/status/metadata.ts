@@ -1,14 +1,22 @@
 import {
   BrokerClientError,
   TIMELINE_EVENTS_MAX,
+  isIdle,
   type BrokerClient,
+  type StoredCluster,
 } from '@undermoon/broker-api/client';
-import type { ClusterMeta, ClusterName, NodeAddress, NodeMeta } from '@undermoon/cluster-meta';
+import {
+  getReplicaState,
+  type ClusterMeta,
+  type ClusterName,
+  type NodeAddress,
+  type NodeMeta,
+} from '@undermoon/cluster-meta';
 import { groupBy } from '@undermoon/runtime';
 
-import { DATA_LOSS_WINDOW_MS, listDataLosses } from './data-loss.ts';
-import { toShapeInfo } from './shards.ts';
-import type { Deployment, ProxyStatus, Snapshot } from './snapshot.ts';
+import { findPlannedWork, HISTORY_MS, listDataLosses } from './history.ts';
+
+import type { Deployment, ProxyStatus, ShapeInfo, Snapshot } from './snapshot.ts';
 
 /** What the broker has assigned to a proxy. */
 export interface Assignment extends Pick<
@@ -27,7 +35,7 @@ export interface Assignment extends Pick<
 }
 
 /** The clusters and the registered proxies. */
-export interface Layout extends Pick<Snapshot, 'dataLosses' | 'shapes'> {
+export interface Layout extends Pick<Snapshot, 'dataLosses' | 'plannedWork' | 'shapes'> {
   readonly epoch: number;
   readonly clusters: ReadonlyMap<ClusterName, ClusterMeta>;
   /** Sorted by address. */
@@ -58,7 +66,7 @@ export async function fetchLayout(
 ): Promise<Layout> {
   const store = await broker.topology();
   // The timeline is read after the topology, so it has the events that led to this epoch.
-  const query = { since: Date.now() - DATA_LOSS_WINDOW_MS, limit: TIMELINE_EVENTS_MAX };
+  const query = { since: Date.now() - HISTORY_MS, limit: TIMELINE_EVENTS_MAX };
   const [timeline, ...documents] = await Promise.all([
     orElse(null, broker.events(query)),
     ...[...store.clusters.values()].map(async ({ name, epoch }) => {
@@ -107,6 +115,7 @@ export async function fetchLayout(
           shards.flatMap(({ id, servers }) => servers.map(({ address }) => [address, id])),
         ),
     ),
+    plannedWork: clusters.map(({ name }) => findPlannedWork(timeline?.events ?? [], name)),
     dataLosses: clusters.flatMap((cluster) => listDataLosses(timeline?.events ?? [], cluster)),
   };
 }
@@ -169,4 +178,43 @@ export async function orElse<T>(fallback: T, request: Promise<T>, ...codes: stri
     if (error instanceof BrokerClientError && expected.includes(error.code)) return fallback;
     throw error;
   }
+}
+
+/** Extracts the shape of a cluster from the broker's metadata. */
+export function toShapeInfo(cluster: StoredCluster): ShapeInfo {
+  const { name, layout, replicas, shards, plannedShards, config } = cluster;
+  return {
+    cluster: name,
+    layout,
+    replicas,
+    isStrict: config.durability === 'replicated_strict',
+    plannedShardCount: plannedShards?.length ?? null,
+    ...(layout === 'shards' && plannedShards === undefined && findLeftovers(cluster)),
+    incomingServers: shards.flatMap(({ servers, master, sync }) => {
+      const others = servers.flatMap(({ address }) => (address === master ? [] : address));
+      const behind = others.filter((address) => getReplicaState(sync, address) !== 'in-sync');
+      return others.length - behind.length >= replicas ? behind : [];
+    }),
+    displacedMasters: shards.flatMap(({ servers, master }) =>
+      servers[0]?.address === master ? [] : master,
+    ),
+    ...(config.recreateLostShards && { witnesses: Object.fromEntries(listWitnesses(cluster)) }),
+  };
+}
+
+function findLeftovers(cluster: StoredCluster): Pick<ShapeInfo, 'leftovers'> {
+  const { shards, replicas } = cluster;
+  const idleShards = shards.filter((shard) => isIdle(cluster, shard)).map(({ id }) => id);
+  const oversizedShards = shards
+    .filter(({ servers }) => servers.length > replicas + 1)
+    .map(({ id }) => id);
+  return idleShards.length + oversizedShards.length === 0
+    ? {}
+    : { leftovers: { idleShards, oversizedShards } };
+}
+
+function listWitnesses({ shards }: StoredCluster): (readonly [NodeAddress, NodeAddress])[] {
+  return shards.flatMap(({ master, sync }) =>
+    sync.witness && sync.isWitnessed ? [[master, sync.witness.node] as const] : [],
+  );
 }

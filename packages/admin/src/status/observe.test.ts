@@ -20,13 +20,14 @@ it('finds the setting because of which a server rejects writes or connections', 
   await using redis = await startRedis();
   const server = address(redis.address);
   await withProbe(server, null, async (probe) => {
-    expect(await observeServer(probe)).not.toHaveProperty('limitedBy');
+    expect(await observeServer(probe)).not.toHaveProperty('usage.limitedBy');
     await probe.query('CONFIG', 'SET', 'min-replicas-to-write', '1');
-    expect(await observeServer(probe)).toMatchObject({ limitedBy: 'min-replicas-to-write' });
+    expect(await observeServer(probe)).toHaveProperty('usage.limitedBy', 'min-replicas-to-write');
     await probe.query('CONFIG', 'SET', 'maxclients', '1');
+    expect(await observeServer(probe)).toHaveProperty('usage.limitedBy', 'maxclients');
     for (const credentials of [null, { username: 'default', password: 'secret' }]) {
       const observation = await withProbe(server, { credentials, tls: null }, observeServer);
-      expect(observation).toMatchObject({ limitedBy: 'maxclients' });
+      expect(observation).toMatchObject({ isAtMaxClients: true });
     }
   });
 });

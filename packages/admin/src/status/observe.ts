@@ -7,7 +7,8 @@ import {
   type ServerUsage,
 } from '@undermoon/cluster-meta';
 
-import type { NodeProbe } from '../node-probe.ts';
+import type { ClusterAccess } from '../cluster-access.ts';
+import { withProbe, type NodeProbe } from '../node-probe.ts';
 import { fetchLegacyReport, type LegacyReport } from './legacy-report.ts';
 import { parseReplication } from './server-info.ts';
 import type { NodeStatus, ProxyStatus } from './snapshot.ts';
@@ -25,15 +26,16 @@ export interface Observation extends Pick<
   readonly servers: ReadonlyMap<NodeAddress, ServerState | null>;
   /** Checked only for a failed proxy. */
   readonly isClusterPortUp?: boolean;
-  /** Absent if the replica address was not checked. */
-  readonly isReplicaAddressUp?: boolean | undefined;
+  /** The Redis servers that were queried directly, because the proxy has no figures for them. */
+  readonly queriedServers?: ReadonlyMap<NodeAddress, DirectObservation>;
 }
 
 /** The outcome of querying a Redis server directly. */
-export interface DirectObservation extends Pick<
+interface DirectObservation extends Pick<
   NodeStatus,
-  'replication' | 'requiresAuth' | 'tlsProblem' | 'limitedBy'
+  'replication' | 'requiresAuth' | 'tlsProblem'
 > {
+  readonly isAtMaxClients: boolean;
   readonly usage: ServerUsage | null;
 }
 
@@ -78,16 +80,31 @@ export function toObservation(report: ProxyReport): Observation {
   return { ...NO_REPLY, epoch, coveredSlots, report, servers };
 }
 
-/** Queries a Redis server. Its proxy's figures are a second old, and a proxy of undermoon 0.6 has none. */
+/** Finds out what a poll has left open: the servers that the proxy has no figures for, and whether a failed proxy is running. */
+export async function completeObservation(
+  { address, nodes, isFailed }: ProxyStatus,
+  observation: Observation,
+  access: ClusterAccess,
+): Promise<Observation> {
+  const anonymous = { tls: access.proxies.tls, credentials: null };
+  const queries = nodes
+    .filter((node) => observation.servers.get(node.address)?.downForMs !== 0)
+    .map(
+      async ({ address: node }) =>
+        [node, await withProbe(node, access.servers, observeServer)] as const,
+    );
+  const [isClusterPortUp, ...servers] = await Promise.all([
+    isFailed && withProbe(address, anonymous, (probe) => probe.isReachable()),
+    ...queries,
+  ]);
+  return { ...observation, isClusterPortUp, queriedServers: new Map(servers) };
+}
+
+/** Queries a Redis server directly. */
 export async function observeServer(probe: NodeProbe): Promise<DirectObservation> {
   const info = await probe.queryFields('INFO');
   const replication = parseReplication(info);
   const usage = info === null || replication === null ? null : parseServerUsage(info, null);
-  const { requiresAuth, tlsProblem } = probe;
-  const observation = { replication, usage, requiresAuth, tlsProblem };
-  if (probe.isAtMaxClients) return { ...observation, limitedBy: 'maxclients' };
-  // INFO has this field only while min-replicas-to-write is in effect.
-  const lacksReplica =
-    replication?.role === 'master' && info?.get('min_slaves_good_slaves') === '0';
-  return lacksReplica ? { ...observation, limitedBy: 'min-replicas-to-write' } : observation;
+  const { requiresAuth, tlsProblem, isAtMaxClients } = probe;
+  return { replication, usage, requiresAuth, tlsProblem, isAtMaxClients };
 }

@@ -10,8 +10,8 @@ import { getReplyText } from '@undermoon/resp';
 import { RedisControlClient } from '@undermoon/resp/node';
 
 import type { NodeAccess } from '../node-probe.ts';
-import type { ProbeTarget, ServiceTracker } from './service-tracker.ts';
-import type { PortProbe } from './service.ts';
+import { toProbeTarget, type ProbeTarget, type ServiceTracker } from './service-tracker.ts';
+import type { PortProbe, ServiceMember } from './service.ts';
 
 /** The maximum number of proxies that are probed at once. */
 export const PROBES_MAX = 100;
@@ -44,13 +44,13 @@ export async function probePorts(
   tracker.record(proxy, at, await Promise.all(results));
 }
 
-/** Probes all proxies that are due, a limited number at a time. */
-export async function probeDue(
+/** Probes the proxies that are in a cluster, a limited number at a time. */
+export async function probeMembers(
   tracker: ServiceTracker,
-  maxAgeMs: number,
+  proxies: readonly ServiceMember[],
   access: NodeAccess,
 ): Promise<void> {
-  const due = tracker.listDue(Date.now(), maxAgeMs);
+  const due = proxies.filter(({ cluster }) => cluster !== null).map(toProbeTarget);
   const workers = Array.from({ length: PROBES_MAX }, async () => {
     for (let next; (next = due.pop()) !== undefined;) await probePorts(tracker, next, access);
   });

@@ -1,4 +1,4 @@
-// Every problem code. The tables of docs/reference/problems.md are generated from this one.
+// Every problem code. The tables of docs/reference/problems.md are generated from this one, and fixes.ts has the advice.
 import { DOCTOR_PROBLEM_KINDS } from './doctor-problem-codes.ts';
 
 /**
@@ -33,6 +33,10 @@ export interface ProblemKind {
   readonly occursInRoleChange?: true;
   /** A proxy that is behind has it merely because it follows the old metadata, so it is left out then. */
   readonly followsFromOldMetadata?: true;
+  /** Present if it says that a component does not respond: the noun for that component. */
+  readonly downComponent?: string;
+  /** Its subject can be healthy itself, and only suffer from a fault elsewhere. */
+  readonly isSymptom?: true;
   /** Its meaning, as Markdown for the reference. */
   readonly text: string;
 }
@@ -48,17 +52,11 @@ export const STATUS_PROBLEM_KINDS = {
     check: 'health',
     text: 'The broker cannot persist changes.',
   },
-  BROKER_BEHIND: {
-    group: 'control-plane',
-    severities: ['critical'],
-    check: 'health',
-    text: 'Proxies have newer metadata than the broker, as after [restoring a backup](../operations/backup.md#restore-a-broker).',
-  },
   METADATA_LOST: {
     group: 'control-plane',
     severities: ['critical'],
     check: 'health',
-    text: "The broker's metadata [conflicts](../operations/backup.md#metadata-conflicts) with that of the proxies.",
+    text: "The broker's metadata is older than that of the proxies, or [conflicts](../operations/backup.md#metadata-conflicts) with it.",
   },
   NO_COORDINATOR: {
     group: 'control-plane',
@@ -76,6 +74,7 @@ export const STATUS_PROBLEM_KINDS = {
     group: 'control-plane',
     severities: ['critical'],
     check: 'health',
+    isSymptom: true,
     text: 'A coordinator limits failover because most proxies are unreachable.',
   },
   FAILOVER_BLOCKED: {
@@ -101,12 +100,14 @@ export const STATUS_PROBLEM_KINDS = {
     group: 'cluster',
     severities: ['critical'],
     check: 'health',
+    isSymptom: true,
     text: '[Reads or writes fail](../operations/monitoring.md#reads-and-writes). It names the port, the error and any known cause.',
   },
   PROXY_UNREACHABLE: {
     group: 'cluster',
     severities: ['critical', 'warning'],
     check: 'health',
+    downComponent: 'proxy',
     text: 'A proxy does not reply on its control port, the cluster port + 10000.',
   },
   PROXY_UNUSABLE: {
@@ -114,12 +115,6 @@ export const STATUS_PROBLEM_KINDS = {
     severities: ['critical', 'warning'],
     check: 'health',
     text: 'A proxy runs but accepts no new clients. Critical while it has slots.',
-  },
-  PROXY_RECOVERING: {
-    group: 'cluster',
-    severities: ['info'],
-    check: 'health',
-    text: 'A proxy accepts clients again, but gets no masters yet.',
   },
   PROXY_OUT_OF_FILES: {
     group: 'cluster',
@@ -131,6 +126,7 @@ export const STATUS_PROBLEM_KINDS = {
     group: 'cluster',
     severities: ['warning'],
     check: 'health',
+    downComponent: 'proxy',
     text: 'A proxy was taken out of service. Once a spare has replaced it, the cluster is healthy again.',
   },
   PROXY_BEHIND: {
@@ -138,14 +134,8 @@ export const STATUS_PROBLEM_KINDS = {
     severities: ['critical', 'warning'],
     check: 'health',
     occursInRoleChange: true,
+    isSymptom: true,
     text: 'A proxy has not received the current metadata. It is critical only if it also lacks slot owners.',
-  },
-  PROXY_NOT_SERVING: {
-    group: 'cluster',
-    severities: ['critical'],
-    check: 'health',
-    followsFromOldMetadata: true,
-    text: 'A proxy does not know the owner of every slot.',
   },
   REPLICA_ADDRESS_DOWN: {
     group: 'cluster',
@@ -157,6 +147,7 @@ export const STATUS_PROBLEM_KINDS = {
     group: 'cluster',
     severities: ['critical', 'warning'],
     check: 'health',
+    downComponent: 'Redis server',
     text: 'A master does not reply.',
   },
   SHARD_DOWN: {
@@ -170,6 +161,7 @@ export const STATUS_PROBLEM_KINDS = {
     severities: ['critical'],
     check: 'health',
     occursInRoleChange: true,
+    isSymptom: true,
     text: 'A master has no lease and may not serve solo.',
   },
   SERVER_NOT_EMPTY: {
@@ -212,18 +204,20 @@ export const STATUS_PROBLEM_KINDS = {
     group: 'cluster',
     severities: ['critical', 'warning'],
     check: 'health',
-    text: 'A server has reached `maxclients`. Found only if the server can be queried directly.',
+    text: 'A server has reached `maxclients`.',
   },
   MIN_REPLICAS_NOT_MET: {
     group: 'cluster',
     severities: ['critical'],
     check: 'health',
-    text: 'A master with `min-replicas-to-write` has no replica. Found only if it can be queried directly.',
+    isSymptom: true,
+    text: 'A master with `min-replicas-to-write` has no replica.',
   },
   REPLICA_UNREACHABLE: {
     group: 'cluster',
     severities: ['warning'],
     check: 'health',
+    downComponent: 'Redis server',
     text: 'A replica does not reply.',
   },
   REPLICA_MISSING: {
@@ -236,6 +230,7 @@ export const STATUS_PROBLEM_KINDS = {
     group: 'cluster',
     severities: ['warning'],
     check: 'health',
+    isSymptom: true,
     text: 'A replica is [behind](../operations/failover.md#lagging-replicas), but can be promoted.',
   },
   REPLICA_OUT_OF_SYNC: {
@@ -244,12 +239,14 @@ export const STATUS_PROBLEM_KINDS = {
     check: 'health',
     occursInRoleChange: true,
     followsFromOldMetadata: true,
+    isSymptom: true,
     text: 'A replica [cannot be promoted](../operations/failover.md#out-of-sync-and-solo) yet. Not reported for one that is being moved in.',
   },
   FULL_SYNC_FAILING: {
     group: 'cluster',
     severities: ['warning'],
     check: 'health',
+    isSymptom: true,
     text: 'A replica keeps failing its full sync. The message names the cause if it can be inferred.',
   },
   REPLICATION_UNSAFE: {
@@ -264,6 +261,7 @@ export const STATUS_PROBLEM_KINDS = {
     check: 'health',
     occursInRoleChange: true,
     followsFromOldMetadata: true,
+    isSymptom: true,
     text: 'A server does not have its assigned role or master yet.',
   },
   MEMORY_FULL: {
@@ -284,23 +282,11 @@ export const STATUS_PROBLEM_KINDS = {
     check: 'health',
     text: 'Some slots have no owner.',
   },
-  CLUSTER_NOT_FOUND: {
-    group: 'cluster',
-    severities: ['critical'],
-    check: 'health',
-    text: 'The cluster has no proxies, as while it is being deleted.',
-  },
-  AUTH_REQUIRED: {
+  ACCESS_DENIED: {
     group: 'cluster',
     severities: ['warning'],
     check: 'health',
-    text: 'The command lacks a password, so it cannot check a proxy or server.',
-  },
-  TLS_FAILED: {
-    group: 'cluster',
-    severities: ['warning'],
-    check: 'health',
-    text: 'The command cannot establish TLS with a proxy or server.',
+    text: 'The command lacks a password or cannot establish TLS, so it cannot check a proxy or server.',
   },
 
   CLIENT_PORTS_UNREACHABLE: {
@@ -355,6 +341,7 @@ export const STATUS_PROBLEM_KINDS = {
     group: 'other',
     severities: ['warning'],
     check: 'health',
+    isSymptom: true,
     text: 'A running slot migration has hit an error, or waits for a replica.',
   },
   MIGRATION_PAUSED: {
@@ -379,12 +366,13 @@ export const STATUS_PROBLEM_KINDS = {
     group: 'other',
     severities: ['info'],
     check: 'health',
-    text: 'A proxy is drained for maintenance.',
+    text: 'A proxy is drained for maintenance, or gets no masters yet after it was unusable.',
   },
   SPARE_UNREACHABLE: {
     group: 'other',
     severities: ['info'],
     check: 'capacity',
+    downComponent: 'spare',
     text: 'A spare or a free server does not reply, and has not been marked as failed.',
   },
   SPARE_UNUSABLE: {
@@ -397,31 +385,28 @@ export const STATUS_PROBLEM_KINDS = {
     group: 'other',
     severities: ['warning'],
     check: 'health',
+    downComponent: 'etcd member',
     text: 'An etcd member [is down](../operations/deployment.md#members-that-are-down) or cut off.',
   },
   BROKER_DOWN: {
     group: 'other',
     severities: ['warning'],
     check: 'health',
+    downComponent: 'broker',
     text: "A broker's etcd lease has ended.",
   },
   COORDINATOR_DOWN: {
     group: 'other',
     severities: ['warning'],
     check: 'health',
+    downComponent: 'coordinator',
     text: 'A coordinator no longer contacts the broker.',
   },
-  SINGLE_BROKER: {
+  BROKERS_ON_ONE_HOST: {
     group: 'other',
     severities: ['warning'],
     check: 'placement',
-    text: 'Only one broker is running. See [redundancy warnings](../operations/deployment.md#redundancy-warnings).',
-  },
-  BROKERS_SHARE_HOST: {
-    group: 'other',
-    severities: ['warning'],
-    check: 'placement',
-    text: 'All brokers run on one host.',
+    text: 'All running brokers are on one host. See [redundancy warnings](../operations/deployment.md#redundancy-warnings).',
   },
   SHARD_IN_ONE_ZONE: {
     group: 'other',
@@ -510,12 +495,19 @@ export type ProblemCode = keyof typeof PROBLEM_KINDS;
 export type SeverityOf<Code extends ProblemCode> =
   (typeof PROBLEM_KINDS)[Code]['severities'][number];
 
-/** The codes that can have the severity `warning`. */
-export type WarningCode = {
-  [Code in ProblemCode]: 'warning' extends SeverityOf<Code> ? Code : never;
-}[ProblemCode];
-
 /** Returns what all problems with a code have in common. */
 export function getProblemKind(code: ProblemCode): ProblemKind {
   return PROBLEM_KINDS[code];
+}
+
+const KINDS: ReadonlyMap<string, ProblemKind> = new Map(Object.entries(PROBLEM_KINDS));
+
+/** Like `getProblemKind`, for a name from the timeline, which can be an event kind or a code of another version. */
+export function findProblemKind(name: string): ProblemKind | undefined {
+  return KINDS.get(name);
+}
+
+/** Checks for the code of a component that does not respond. */
+export function isDownCode(name: string): boolean {
+  return findProblemKind(name)?.downComponent !== undefined;
 }

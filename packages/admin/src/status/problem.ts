@@ -3,6 +3,9 @@ import type { ClusterName } from '@undermoon/cluster-meta';
 import { nameSome } from '@undermoon/runtime';
 
 import type { ProblemCode, Severity, SeverityOf } from './problem-codes.ts';
+import type { DetailsOf } from './fix-details.ts';
+import { FIXES } from './fixes.ts';
+import type { Instructions } from './installation.ts';
 
 /** Something that is wrong, and how to fix it. The wording may change; branch on `code`. */
 export interface Problem {
@@ -28,27 +31,42 @@ export interface Problem {
   readonly failures?: readonly ServiceFailure[];
   /** For `SHARD_UNAVAILABLE`, the codes of the problems that can explain it. Empty if there are none. */
   readonly causes?: readonly ProblemCode[];
+  /** Present if it is a normal stage of planned work or of a role change. Its severity is then `info`. */
+  readonly isProgress?: true;
 }
 
-/** The texts of a problem, and its place. */
-export type ProblemDetails = Pick<Problem, 'message' | 'fix'> &
-  Partial<Pick<Problem, 'cluster' | 'remediation' | 'hosts' | 'shards' | 'access'>>;
+/** A problem whose fix has not been written yet, because that depends on the installation. */
+export interface Finding extends Omit<Problem, 'fix'> {
+  readonly getFix: (how: Instructions) => string;
+}
+
+/** The texts of a problem, its place, and what its fix depends on. */
+export type FindingDetails<Code extends ProblemCode> = Pick<Problem, 'message'> &
+  Partial<Pick<Problem, 'cluster' | 'remediation' | 'hosts' | 'shards' | 'access'>> &
+  DetailsOf<Code>;
 
 const SEVERITIES: readonly Severity[] = ['critical', 'warning', 'info'];
 
-/** Creates a problem. `cluster` and `remediation` default to `null`. */
-export function createProblem<Code extends ProblemCode>(
+/** Creates a finding. `cluster` and `remediation` default to `null`. */
+export function createFinding<Code extends ProblemCode>(
   code: Code,
   severity: SeverityOf<Code>,
   subject: string,
-  { cluster = null, message, remediation = null, fix, hosts, shards, access }: ProblemDetails,
-): Problem {
+  details: FindingDetails<Code>,
+): Finding {
+  const { cluster = null, message, remediation = null, hosts, shards, access } = details;
   const place = { ...(hosts && { hosts }), ...(shards && { shards }), ...(access && { access }) };
-  return { code, severity, subject, cluster, message, remediation, fix, ...place };
+  const getFix = (how: Instructions): string => FIXES[code]({ ...details, subject, cluster }, how);
+  return { code, severity, subject, cluster, message, remediation, getFix, ...place };
+}
+
+/** Writes the fixes of some findings for an installation. */
+export function addFixes(findings: readonly Finding[], how: Instructions): Problem[] {
+  return findings.map(({ getFix, ...finding }) => ({ ...finding, fix: getFix(how) }));
 }
 
 /** Puts the most severe problems first, and otherwise keeps the order. */
-export function sortBySeverity(problems: readonly Problem[]): Problem[] {
+export function sortBySeverity<T extends Pick<Problem, 'severity'>>(problems: readonly T[]): T[] {
   return problems.toSorted(
     (a, b) => SEVERITIES.indexOf(a.severity) - SEVERITIES.indexOf(b.severity),
   );

@@ -1,16 +1,15 @@
 import { describe, expect, it } from 'vitest';
 
-import { findAvailabilityProblems } from './availability.ts';
-import { findClusterProblems, findProblems, needsAttention } from './problems.ts';
+import { findProblems, needsAttention } from './problems.ts';
+import { getProxyHealth } from './conditions.ts';
 import {
-  getProxyHealth,
   getCompletedFraction,
   getRunningMigrations,
   type NodeStatus,
   type ProxyStatus,
   type Snapshot,
 } from './snapshot.ts';
-import { address, DEMO, failedOver, healthyCluster } from '../../test/snapshots.ts';
+import { address, DEMO, failedOver, healthyCluster, listFaults } from '../../test/snapshots.ts';
 
 /** Creates a healthy cluster with one proxy or one Redis server changed. */
 function withProxy(
@@ -39,11 +38,9 @@ function describeAll(snapshot: Snapshot): string[] {
 
 describe('findProblems', () => {
   it('reports nothing for a healthy cluster, ignoring spare and failed proxies', () => {
-    expect(findClusterProblems(healthyCluster(), DEMO)).toEqual([]);
-    expect(findClusterProblems(failedOver(), DEMO)).toEqual([]);
-    expect(findClusterProblems(withProxy(2, { epoch: null, coveredSlots: null }), DEMO)).toEqual(
-      [],
-    );
+    expect(listFaults(healthyCluster())).toEqual([]);
+    expect(listFaults(failedOver())).toEqual([]);
+    expect(listFaults(withProxy(2, { epoch: null, coveredSlots: null }))).toEqual([]);
   });
 
   it('does not advise undraining a rebooting proxy, which would get it replaced', () => {
@@ -52,16 +49,10 @@ describe('findProblems', () => {
     expect(text).not.toContain('proxy undrain');
   });
 
-  it('reports a missing cluster', () => {
-    expect(findClusterProblems({ ...healthyCluster(), proxies: [] }, DEMO)).toEqual([
-      'cluster demo not found',
-    ]);
-  });
-
   it.each([
     [{ epoch: null }, 'proxy h:1 is unreachable', 'unreachable'],
     [{ isFailed: true }, 'proxy h:1 is marked as failed', 'failed'],
-    [{ epoch: 4 }, 'proxy h:1 is at epoch 4, expected 5', 'behind'],
+    [{ epoch: 4 }, 'proxy h:1 does not have the current metadata', 'behind'],
     [{ coveredSlots: 8192 }, 'proxy h:1 knows the owners of 8192 of 16384 slots', 'not serving'],
     [{ coveredSlots: null }, 'proxy h:1 knows the owners of 0 of 16384 slots', 'not serving'],
     [{ coveredSlots: null, requiresAuth: true }, 'proxy h:1 requires a password', 'auth required'],
@@ -72,7 +63,7 @@ describe('findProblems', () => {
     ],
   ] as const)('proxy %j', (change, problem, health) => {
     const snapshot = withProxy(0, change);
-    expect(findClusterProblems(snapshot, DEMO)).toEqual([problem]);
+    expect(listFaults(snapshot)).toEqual([problem]);
     expect(getProxyHealth(snapshot.proxies[0]!)).toBe(health);
   });
 
@@ -99,13 +90,13 @@ describe('findProblems', () => {
     ],
   ] as const)('Redis server %i %j', (index, replication, problem) => {
     const snapshot = withProxy(0, {}, index, { replication });
-    expect(findClusterProblems(snapshot, DEMO)).toEqual([problem]);
+    expect(listFaults(snapshot)).toEqual([problem]);
     expect(getProxyHealth(snapshot.proxies[0]!)).toBe('replica out of sync');
   });
 
   it('reports an unreachable master as down, not as out of sync', () => {
     const snapshot = withProxy(0, {}, 0, { replication: null });
-    expect(findClusterProblems(snapshot, DEMO)).toEqual(['Redis master h:11 is unreachable']);
+    expect(listFaults(snapshot)).toEqual(['Redis master h:11 is unreachable']);
     expect(getProxyHealth(snapshot.proxies[0]!)).toBe('Redis down');
   });
 
@@ -132,7 +123,7 @@ describe('findProblems', () => {
 
   it('reports a connected replica that the broker would not promote', () => {
     const snapshot = withProxy(0, {}, 1, { isOutOfSync: true });
-    expect(findClusterProblems(snapshot, DEMO)).toEqual([
+    expect(listFaults(snapshot)).toEqual([
       'Redis server h:12 is out of sync with h:21 and cannot be promoted until it has caught up',
     ]);
     expect(getProxyHealth(snapshot.proxies[0]!)).toBe('replica out of sync');
@@ -140,7 +131,7 @@ describe('findProblems', () => {
 
   it('reports a lagging replica, and what its promotion could lose', () => {
     const snapshot = withProxy(0, {}, 1, { isOutOfSync: true, lagging: { maxLossSeconds: 33 } });
-    expect(findClusterProblems(snapshot, DEMO)).toEqual([
+    expect(listFaults(snapshot)).toEqual([
       'Redis server h:12 is lagging behind h:21; a failover would lose up to 33 s of writes',
     ]);
     expect(getProxyHealth(snapshot.proxies[0]!)).toBe('replica lagging');
@@ -148,7 +139,7 @@ describe('findProblems', () => {
 
   it('reports a master that has no lease and is not solo', () => {
     const snapshot = withProxy(0, {}, 0, { mode: 'waiting' });
-    expect(findClusterProblems(snapshot, DEMO)).toEqual([
+    expect(listFaults(snapshot)).toEqual([
       expect.stringMatching(/^Redis server h:11 is not serving: it has no lease/),
     ]);
     expect(getProxyHealth(snapshot.proxies[0]!)).toBe('not serving');
@@ -225,14 +216,14 @@ describe('findProblems', () => {
     expect(needsAttention(snapshot)).toBe(true);
   });
 
-  it('reports a full master, but not as an availability problem', () => {
+  it('reports a full master, but not a full replica', () => {
     const snapshot = withProxy(0, {}, 0, { isFull: true });
-    expect(findClusterProblems(snapshot, DEMO)).toEqual([
+    expect(listFaults(snapshot)).toEqual([
       'Redis server h:11 has reached maxmemory and rejects writes',
     ]);
-    expect(findAvailabilityProblems(snapshot, DEMO)).toEqual([]);
+
     expect(getProxyHealth(snapshot.proxies[0]!)).toBe('memory full');
-    expect(findClusterProblems(withProxy(0, {}, 1, { isFull: true }), DEMO)).toEqual([]);
+    expect(listFaults(withProxy(0, {}, 1, { isFull: true }))).toEqual([]);
   });
 
   it('reports a broker whose metadata is older than that of the proxies', () => {
@@ -242,7 +233,7 @@ describe('findProblems', () => {
       ),
     ]);
     expect(describeAll({ ...healthyCluster(), epoch: 4 })).toEqual([
-      "critical BROKER_BEHIND: proxy h:1 and 2 more reported newer metadata (epoch 5) and rejected the broker's. " +
+      "critical METADATA_LOST: proxy h:1 and 2 more reported newer metadata (epoch 5) and rejected the broker's. " +
         'Run "undermoon recover" to rebuild the broker metadata from the proxies',
     ]);
   });
@@ -314,7 +305,7 @@ describe('findProblems', () => {
     const node = { memoryBytes: 95, maxMemoryBytes: 100 };
     const snapshot = withProxy(0, {}, 0, { ...node, evictsKeys: false });
     expect(findProblems(snapshot)).toMatchObject([{ code: 'MEMORY_HIGH', cluster: DEMO }]);
-    expect(findClusterProblems(snapshot, DEMO)).toEqual([]);
+    expect(listFaults(snapshot)).toEqual([]);
     expect(findProblems(withProxy(0, {}, 0, { ...node, evictsKeys: true }))).toEqual([]);
   });
 
@@ -383,7 +374,7 @@ describe('findProblems', () => {
 
   it('reports nothing for a drained proxy that is otherwise healthy', () => {
     const drained = withProxy(0, { isDrained: true });
-    expect(findClusterProblems(drained, DEMO)).toEqual([]);
+    expect(listFaults(drained)).toEqual([]);
     expect(getProxyHealth(drained.proxies[0]!)).toBe('drained');
     expect(getProxyHealth({ ...drained.proxies[0]!, epoch: null })).toBe('unreachable');
   });
@@ -407,13 +398,13 @@ describe('findProblems', () => {
   it('reports Redis servers that require a password', () => {
     const snapshot = withProxy(0, {}, 1, { replication: null, requiresAuth: true });
     expect(describeAll(snapshot)).toEqual([
-      'warning AUTH_REQUIRED: Redis server h:12 requires a password. Set UNDERMOON_BACKEND_PASSWORD',
+      'warning ACCESS_DENIED: Redis server h:12 requires a password. Set UNDERMOON_BACKEND_PASSWORD',
     ]);
     expect(getProxyHealth(snapshot.proxies[0]!)).toBe('auth required');
   });
 
   it('counts slots without an owner', () => {
-    expect(findClusterProblems(withProxy(0, {}, 0, { slotCount: 8000 }), DEMO)).toEqual([
+    expect(listFaults(withProxy(0, {}, 0, { slotCount: 8000 }))).toEqual([
       '16192 of 16384 slots have an owner',
     ]);
   });

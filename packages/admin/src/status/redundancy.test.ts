@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 
 import { createLayout, observeLayout } from '../../test/reports.ts';
 import { address } from '../../test/snapshots.ts';
-import type { Problem } from './problem.ts';
+import type { Finding } from './problem.ts';
 import { findRedundancyWarnings } from './redundancy.ts';
 
 type Zones = readonly [string | null, string | null];
@@ -13,7 +13,7 @@ function check(
   chunkZones: readonly Zones[],
   brokers: readonly RunningBroker[] | null = null,
   network = '10.0.0',
-): Problem[] {
+): Finding[] {
   const zones = chunkZones.flat();
   const snapshot = observeLayout(createLayout(zones.length, network));
   return findRedundancyWarnings(
@@ -31,8 +31,8 @@ function brokersAt(...addresses: string[]): RunningBroker[] {
 
 describe('findRedundancyWarnings', () => {
   it.each([
-    [brokersAt('a:7799'), ['SINGLE_BROKER']],
-    [brokersAt('a:7799', 'a:7800'), ['BROKERS_SHARE_HOST']],
+    [brokersAt('a:7799'), ['BROKERS_ON_ONE_HOST']],
+    [brokersAt('a:7799', 'a:7800'), ['BROKERS_ON_ONE_HOST']],
     [brokersAt('a:7799', 'a:7800', 'b:7799'), []],
     [null, []],
   ])('checks that the brokers %j survive the loss of a host', (brokers, codes) => {

@@ -1,11 +1,12 @@
 import type { RunningBroker } from '@undermoon/broker-api/client';
 import { getAddressHost } from '@undermoon/cluster-meta';
 import { isLoopbackHost } from '@undermoon/runtime/node';
-import { groupBy, quoteForShell } from '@undermoon/runtime';
+import { groupBy } from '@undermoon/runtime';
 
 import { findCutOffBroker } from './control-plane.ts';
-import { createProblem, nameFirst, type Problem } from './problem.ts';
-import { listServers, listShards, nameShards } from './shards.ts';
+import { createFinding, nameFirst, type Finding } from './problem.ts';
+import { listServers, listShards } from './shards.ts';
+import { nameShards } from './shard-texts.ts';
 import type { Snapshot } from './snapshot.ts';
 
 /** Checks whether all proxies have loopback addresses. Such a setup lives and dies with its one machine. */
@@ -17,7 +18,7 @@ export function isDevelopmentSetup({ proxies }: Snapshot): boolean {
 export function findRedundancyWarnings(
   snapshot: Snapshot,
   brokers: readonly RunningBroker[] | null,
-): Problem[] {
+): Finding[] {
   if (snapshot.clusters.length === 0 || isDevelopmentSetup(snapshot)) return [];
   // A broker that is down has its own warning, with the right fix.
   const isDown = snapshot.controlPlane?.members.some(
@@ -27,7 +28,7 @@ export function findRedundancyWarnings(
 }
 
 /** Warns about each etcd member, broker and coordinator that is down. */
-export function findMemberWarnings(snapshot: Snapshot): Problem[] {
+export function findMemberWarnings(snapshot: Snapshot): Finding[] {
   const { controlPlane, deployment } = snapshot;
   const isBrokerCutOff = findCutOffBroker(snapshot) !== null;
   const leader = deployment?.brokers?.find(({ isLeader }) => isLeader)?.address;
@@ -39,22 +40,19 @@ export function findMemberWarnings(snapshot: Snapshot): Problem[] {
     if (kind === 'etcd') {
       // Only the leader decides this, so the cause may be its own link.
       const link = leader && address ? `: broker ${leader} gets no response from ${address}` : '';
-      return createProblem('ETCD_MEMBER_DOWN', 'warning', name, {
+      return createFinding('ETCD_MEMBER_DOWN', 'warning', name, {
         message: `etcd member ${state}${link}`,
-        fix: `Start etcd on ${host}. If it is gone for good, remove it with "etcdctl member remove <id>", and add another`,
+        host,
       });
     }
-    const details = {
-      message: `${kind} ${state}`,
-      fix: `Start undermoon-${kind} on ${host}, or a replacement elsewhere. If it was removed on purpose, run "undermoon forget ${quoteForShell(name)}"`,
-    };
-    if (kind === 'broker') return createProblem('BROKER_DOWN', 'warning', name, details);
-    return createProblem('COORDINATOR_DOWN', 'warning', name, details);
+    const details = { message: `${kind} ${state}`, host };
+    if (kind === 'broker') return createFinding('BROKER_DOWN', 'warning', name, details);
+    return createFinding('COORDINATOR_DOWN', 'warning', name, details);
   });
 }
 
 /** Warns about proxies that use no leases, whose shards can suffer split brain in a network partition. */
-export function findLeaseWarnings({ proxies }: Snapshot): Problem[] {
+export function findLeaseWarnings({ proxies }: Snapshot): Finding[] {
   // A spare that has just joined a cluster uses no leases until it has received its roles.
   const unmanaged = proxies.filter(
     ({ epoch, desiredEpoch, nodes }) =>
@@ -63,9 +61,8 @@ export function findLeaseWarnings({ proxies }: Snapshot): Problem[] {
   );
   if (unmanaged[0] === undefined) return [];
   return [
-    createProblem('NO_LEASES', 'warning', unmanaged[0].address, {
+    createFinding('NO_LEASES', 'warning', unmanaged[0].address, {
       message: `no leases are used by proxy ${nameFirst(unmanaged)}, so a network partition can cause split brain and lose writes`,
-      fix: 'Upgrade all proxies, coordinators and brokers from undermoon 0.6, and do not set "lease" to 0',
     }),
   ];
 }
@@ -75,22 +72,20 @@ function getBrokerHost(address: string): string {
   return url.hostname.replace(/^\[|\]$/g, '');
 }
 
-function findBrokerWarnings(brokers: readonly RunningBroker[]): Problem[] {
+function findBrokerWarnings(brokers: readonly RunningBroker[]): Finding[] {
   const [host, ...otherHosts] = new Set(brokers.map(({ address }) => getBrokerHost(address)));
   if (host === undefined || otherHosts.length > 0) return [];
   const risk = 'failover is unavailable and a master that loses its replica stops serving';
-  if (brokers.length === 1) {
-    const message = `only one broker is running. While it is down, ${risk}`;
-    const fix = 'Run three brokers on different hosts with --storage-type etcd';
-    return [createProblem('SINGLE_BROKER', 'warning', 'broker', { message, fix })];
-  }
-  const message = `all ${brokers.length} running brokers are on host ${host}. While it is down, ${risk}`;
-  const fix = 'Run a broker on another host';
-  return [createProblem('BROKERS_SHARE_HOST', 'warning', 'broker', { message, fix })];
+  const state =
+    brokers.length === 1
+      ? 'only one broker is running'
+      : `all ${brokers.length} running brokers are on host ${host}`;
+  const message = `${state}. While it is down, ${risk}`;
+  return [createFinding('BROKERS_ON_ONE_HOST', 'warning', 'broker', { message })];
 }
 
 /** Returns one warning per cluster and zone, so that a large cluster in a single zone does not flood the output. */
-function findZoneWarnings({ proxies }: Snapshot): Problem[] {
+function findZoneWarnings({ proxies }: Snapshot): Finding[] {
   const exposed = listShards(proxies).flatMap((shard) => {
     const servers = listServers(shard);
     const inSync = servers.filter(({ isInSync }) => isInSync);
@@ -105,12 +100,11 @@ function findZoneWarnings({ proxies }: Snapshot): Problem[] {
     (shards) => {
       const { cluster, zone, master, replicas, isSpread } =
         shards.find((each) => !each.isSpread) ?? shards[0];
-      return createProblem('SHARD_IN_ONE_ZONE', 'warning', master.proxy, {
+      return createFinding('SHARD_IN_ONE_ZONE', 'warning', master.proxy, {
         cluster,
         message: `all in-sync copies of ${nameShards(shards)} of cluster ${cluster} are in zone ${zone}, so losing that zone loses their data`,
-        fix: isSpread
-          ? 'Bring the replicas in the other zones back in sync'
-          : `Add a spare in another zone with "undermoon proxy add <address> --redis <servers> --zone <zone>", then move a replica there with "undermoon proxy failover ${replicas[0]?.proxy}"`,
+        isSpread,
+        replicaProxy: replicas[0]?.proxy,
       });
     },
   );

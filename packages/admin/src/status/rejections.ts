@@ -6,42 +6,30 @@ export interface Rejection {
   /** The problem that says the same in more detail. No other problem can be the cause. */
   readonly code: ProblemCode;
   readonly cause: string;
-  readonly fix: string;
 }
 
 /** Explains the error of a probe, or returns `null` if it is no rejection by the master. `master` names that server. */
 export function explainRejection(error: string, master: string): Rejection | null {
   switch (error.split(' ', 1)[0]) {
     case 'OOM':
-      return {
-        code: 'MEMORY_FULL',
-        cause: `${master} has reached maxmemory`,
-        fix: 'Delete keys, or raise its maxmemory',
-      };
+      return { code: 'MEMORY_FULL', cause: `${master} has reached maxmemory` };
     case 'MISCONF':
-      return {
-        code: 'DISK_WRITE_ERROR',
-        cause: `${master} cannot write to disk`,
-        fix: 'Free up disk space, and check its log',
-      };
+      return { code: 'DISK_WRITE_ERROR', cause: `${master} cannot write to disk` };
     case 'BUSY':
       return {
         code: 'SERVER_BUSY',
         cause: `${master} is running a script or function that has not ended`,
-        fix: 'Send it "SCRIPT KILL" or "FUNCTION KILL"',
       };
     case 'NOREPLICAS':
       return {
         code: 'MIN_REPLICAS_NOT_MET',
         cause: `${master} has fewer working replicas than its min-replicas-to-write`,
-        fix: 'Restore its replicas. To accept writes without them, send it "CONFIG SET min-replicas-to-write 0"',
       };
     case 'NOAUTH':
     case 'NOPERM':
       return {
         code: 'SERVER_LOGIN_REJECTED',
         cause: `the password or the ACL of ${master} denies commands to its proxy`,
-        fix: 'Send it "ACL LOG" to see what was denied, and restore the password and the rules of the proxy\'s user',
       };
     default:
       return null;

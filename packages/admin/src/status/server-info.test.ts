@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest';
 import { createLayout, NO_FAILURES } from '../../test/reports.ts';
 import type { NodeProbe } from '../node-probe.ts';
 import { buildSnapshot } from './build-snapshot.ts';
-import { observeServer } from './observe.ts';
+import { NO_REPLY, observeServer } from './observe.ts';
 import { isMemoryFull, isOutOfSync, parseReplication } from './server-info.ts';
 
 const backend = (state: Partial<ServerState>): ServerState => state as ServerState;
@@ -69,7 +69,8 @@ it('finds a full memory and a full disk without the help of the proxy', async ()
   const layout = createLayout(2);
   const server = layout.proxies[0]!.nodes[0]!.address;
   const servers = new Map([[server, await observeServer(probe as NodeProbe)]]);
-  const sources = { time: 0, layout, failures: NO_FAILURES, proxies: new Map(), servers };
+  const proxies = new Map([[layout.proxies[0]!.address, { ...NO_REPLY, queriedServers: servers }]]);
+  const sources = { time: 0, layout, failures: NO_FAILURES, proxies };
   expect(buildSnapshot(sources).proxies[0]?.nodes[0]).toMatchObject({
     isFull: true,
     hasSaveError: true,

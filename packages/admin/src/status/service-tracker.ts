@@ -20,6 +20,11 @@ export const BROKER_VANTAGE = 'the broker';
 /** The `seenBy` of the probes of a command. */
 export const LOCAL_VANTAGE = 'this machine';
 
+/** How long a proxy repeats the result of a probe. */
+const PROBE_CACHE_MS = 500;
+/** How a command repeats its probes while a failure is unconfirmed. The limit is for failures that keep changing. */
+export const RETRIES = { delayMs: 750, roundsMax: 8 } as const;
+
 const LOOPBACK = /^(?:localhost$|127\.|\[?::1\]?$)/;
 
 /** The ports of one proxy. */
@@ -33,8 +38,8 @@ interface Sighting extends Symptom {
   readonly seenBy: string;
   readonly at: number;
   readonly since?: number;
-  /** It can be neither a switchover nor a stall, so it counts at once. */
-  readonly isCertain?: boolean;
+  /** How long it must last to count, if other evidence rules out a switchover and a stall. Default: `CONFIRM_MS`. */
+  readonly confirmMs?: number;
 }
 
 /** Remembers the probes of one vantage point, and which failures have lasted. It does no I/O, and takes times in Unix milliseconds. */
@@ -50,7 +55,7 @@ export class ServiceTracker {
   #suspects = new Set<NodeAddress>();
   /** The last evaluation has seen a failure that is too recent to count. */
   isPending = false;
-  /** The last evaluation had a `blindness`. */
+  /** No cluster port had ever replied at the last evaluation. See `Service.blindness`. */
   isBlind = false;
 
   /** @param isOutageKnown Other evidence rules out a switchover or a stall, so every failure counts at once. */
@@ -74,7 +79,7 @@ export class ServiceTracker {
           isSuspect(proxy.address),
       )
       .toSorted((a, b) => getTime(a) - getTime(b))
-      .map(toTarget);
+      .map(toProbeTarget);
   }
 
   /** Records the results of probes that began at `at`. */
@@ -86,12 +91,22 @@ export class ServiceTracker {
       if (error === null || error.includes('max number of')) this.#reached.add(port);
   }
 
+  /** Checks a proxy's replica port. Returns `null` unless it was probed while the proxy's cluster port was usable. */
+  isReplicaPortUp(proxy: NodeAddress): boolean | null {
+    const ports = this.#probes.get(proxy)?.ports ?? [];
+    const replica = ports.find(({ port }) => port === 'replica');
+    return replica !== undefined && ports[0]?.error === null ? replica.error === null : null;
+  }
+
   /** Records the problems of the broker's monitor as a second vantage point, or `null` if it has none. */
   recordBroker(at: number, problems: readonly ReportedProblem[] | null): void {
     this.#broker = problems && { at, problems };
   }
 
-  /** @param findClientErrors Returns the failures that the clients of a cluster's proxies have had. */
+  /**
+   * Judges the shards of these proxies by the recorded probes.
+   * @param findClientErrors Returns the failures that the clients of a cluster's proxies have had.
+   */
   evaluate<Member extends ServiceMember>(
     proxies: readonly Member[],
     time: number,
@@ -129,14 +144,14 @@ export class ServiceTracker {
     );
     const owners = new Map(
       members.flatMap((proxy) =>
-        toTarget(proxy).ports.map(({ address }): [string, ServiceMember] => [address, proxy]),
+        toProbeTarget(proxy).ports.map(({ address }): [string, ServiceMember] => [address, proxy]),
       ),
     );
     const sightings = symptoms.map((symptom): Sighting => {
       const owner = owners.get(symptom.address);
       const at = this.#probes.get(owner?.address ?? '')?.at ?? 0;
       const isCertain = owner !== undefined && !isRunning(owner) && /REFUSED/.test(symptom.error);
-      return { ...symptom, seenBy: this.#vantage, at, isCertain };
+      return { ...symptom, seenBy: this.#vantage, at, ...(isCertain && { confirmMs: 0 }) };
     });
     const indexes = new Map(sightings.map((each, index) => [getKey(cluster, each), index]));
     const { at = 0, problems = [] } = this.#broker ?? {};
@@ -145,8 +160,10 @@ export class ServiceTracker {
     )) {
       const index = indexes.get(getKey(cluster, failure)) ?? -1;
       const own = sightings[index];
-      if (own !== undefined) sightings[index] = { ...own, since: failure.since, isCertain: true };
-      // Only whether a port can be used depends on the vantage point. Anything else is news that is out of date.
+      // Our probe may have got the cached result of the broker's, which would confirm an outage that has just ended.
+      const confirmMs = own?.isPortDown ? 0 : PROBE_CACHE_MS;
+      if (own !== undefined) sightings[index] = { ...own, since: failure.since, confirmMs };
+      // Only the broker has seen it. A port can be closed to the broker alone, but our newer probe disproves any other failure.
       else if (usesBroker || failure.isPortDown) sightings.push({ ...failure, at });
     }
     const failing = new Set(
@@ -165,24 +182,26 @@ export class ServiceTracker {
   }
 
   #confirm(
-    found: Omit<ClusterService, 'failures'> & { readonly sightings: readonly Sighting[] },
+    found: Pick<ClusterService, 'cluster' | 'served'> & { readonly sightings: readonly Sighting[] },
     before: ReadonlyMap<string, number>,
     time: number,
   ): ClusterService {
     const { cluster, served, sightings } = found;
+    const unconfirmed: Omit<ServiceFailure, 'since'>[] = [];
     const failures = sightings.flatMap(
-      ({ at, isCertain = false, ...sighting }): ServiceFailure[] => {
+      ({ at, confirmMs = CONFIRM_MS, ...sighting }): ServiceFailure[] => {
         const key = getKey(cluster, sighting);
-        // The probe may be older than the metadata that it was compared with, so its own time is no start.
+        // A failure starts at the evaluation that first finds it. Its probe is older, and may predate a change of roles.
         const firstSeen = before.get(key) ?? time;
         this.#firstSeen.set(key, firstSeen);
-        if (at - firstSeen >= CONFIRM_MS || isCertain || this.#isOutageKnown)
+        if (at - firstSeen >= confirmMs || confirmMs === 0 || this.#isOutageKnown)
           return [{ ...sighting, since: sighting.since ?? firstSeen }];
         this.isPending = true;
+        unconfirmed.push(sighting);
         return [];
       },
     );
-    return { cluster, served, failures };
+    return { cluster, served, failures, unconfirmed };
   }
 
   #findBlindness(): Service['blindness'] {
@@ -201,8 +220,12 @@ function getKey(cluster: string, { shard, port, address }: Symptom): string {
   return `${cluster} ${shard} ${port} ${address}`;
 }
 
-/** A loopback address of another machine cannot be probed. */
-function toTarget({ address: proxy, replicaAddress, report }: ServiceMember): ProbeTarget {
+/** Lists a proxy's ports for clients, without those that are on the loopback address of another machine. */
+export function toProbeTarget({
+  address: proxy,
+  replicaAddress,
+  report,
+}: ServiceMember): ProbeTarget {
   const isLoopback = (address: NodeAddress): boolean => LOOPBACK.test(getAddressHost(address));
   const addresses = [
     ['cluster', proxy],

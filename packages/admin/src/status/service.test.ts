@@ -7,7 +7,7 @@ import { address, DEMO, healthyCluster } from '../../test/snapshots.ts';
 import { findClientFailures } from './client-traffic.ts';
 import { selectVisibleProblems, type Problem } from './problem.ts';
 import { findProblems, needsAttention } from './problems.ts';
-import { formatOutage } from './service-problems.ts';
+import { formatOutage } from './shard-texts.ts';
 import { CONFIRM_MS, ServiceTracker } from './service-tracker.ts';
 import { getShardService, type PortProbe } from './service.ts';
 import type { ProxyStatus, Snapshot } from './snapshot.ts';
@@ -98,7 +98,9 @@ test('finds the cause for a standalone port whose proxy cannot report it', () =>
     seenBy: 'x',
     since: 0,
   } as const;
-  const service = { clusters: [{ cluster: DEMO, served: [], failures: [failure] }] };
+  const service = {
+    clusters: [{ cluster: DEMO, served: [], unconfirmed: [], failures: [failure] }],
+  };
   expect(listEffects({ ...snapshot, service })[0]?.causes).toEqual(['PROXY_UNREACHABLE']);
 });
 

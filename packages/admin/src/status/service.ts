@@ -21,6 +21,8 @@ export interface ClusterService {
   readonly served: readonly number[];
   /** The failures that have lasted for three seconds. */
   readonly failures: readonly ServiceFailure[];
+  /** The failures that are too recent to count, or that belong to the start of a new cluster. */
+  readonly unconfirmed: readonly Omit<ServiceFailure, 'since'>[];
 }
 
 /** What was measured of all clusters. */
@@ -79,7 +81,11 @@ interface ShardPlan {
 }
 
 /** Checks whether a proxy runs, as far as its control port shows. */
-export function isRunning({ epoch, requiresAuth, tlsProblem }: ServiceMember): boolean {
+export function isRunning({
+  epoch,
+  requiresAuth,
+  tlsProblem,
+}: Pick<ServiceMember, 'epoch' | 'requiresAuth' | 'tlsProblem'>): boolean {
   return epoch !== null || requiresAuth === true || typeof tlsProblem === 'string';
 }
 
@@ -98,7 +104,7 @@ export function judgeShards(
   }
   const down = new Set(symptoms.flatMap(({ shard, access }) => (access === 'all' ? shard : [])));
   const others = shards.filter(({ id }) => !down.has(id));
-  // Clients are steered away from a proxy that is down, failed or drained, but not from one that merely fails them.
+  // Clients are sent to every running proxy that is neither failed nor drained, so each of those must reach all shards.
   for (const proxy of proxies.filter(
     (each) => isRunning(each) && !each.isFailed && !each.isDrained,
   ))

@@ -1,9 +1,9 @@
 import { groupBy } from '@undermoon/runtime';
-import { createProblem, nameFirst, type Problem } from './problem.ts';
+import { createFinding, nameFirst, type Finding } from './problem.ts';
 import type { ProxyStatus } from './snapshot.ts';
 
 /** Warns about Redis settings that servers have rejected or no longer have. Servers with the same problem share a warning. */
-export function findSettingWarnings(proxies: readonly ProxyStatus[]): Problem[] {
+export function findSettingWarnings(proxies: readonly ProxyStatus[]): Finding[] {
   const problems = proxies.flatMap(({ cluster, settingProblems = [] }) =>
     settingProblems
       .filter(({ kind }) => kind !== 'pending')
@@ -15,18 +15,17 @@ export function findSettingWarnings(proxies: readonly ProxyStatus[]): Problem[] 
   return [...groups.values()].map((group) => {
     const [{ cluster, address, name, kind, value, detail }] = group;
     const servers = `Redis server ${nameFirst(group)}`;
-    const set = `"undermoon cluster config set ${cluster} ${name} <value>"`;
     if (kind === 'rejected') {
-      return createProblem('REDIS_SETTING_REJECTED', 'warning', address, {
+      return createFinding('REDIS_SETTING_REJECTED', 'warning', address, {
         cluster,
+        name,
         message: `${servers} rejected ${name} "${value}" of cluster ${cluster}: ${detail}`,
-        fix: `Correct it with ${set}, or remove it with "undermoon cluster config unset ${cluster} ${name}"`,
       });
     }
-    return createProblem('REDIS_SETTING_DRIFT', 'warning', address, {
+    return createFinding('REDIS_SETTING_DRIFT', 'warning', address, {
       cluster,
+      name,
       message: `${name} is "${detail}" on ${servers}, but "${value}" in cluster ${cluster}`,
-      fix: `Restore it with CONFIG SET on the server, or store the new value with ${set}`,
     });
   });
 }

@@ -2,12 +2,15 @@ import type { StoredCluster } from '@undermoon/broker-api/client';
 import { expect, it } from 'vitest';
 
 import { createShapeLayout, observeLayout, type ShapeSpec } from '../../test/reports.ts';
-import { DEMO } from '../../test/snapshots.ts';
+import { DEMO, listFaults } from '../../test/snapshots.ts';
 import { runChecks } from '../doctor/diagnose.ts';
 import { findMargin } from './margin.ts';
-import { findClusterProblems, findProblems, needsAttention } from './problems.ts';
-import { formatReplicaSync, listShards, toShapeInfo } from './shards.ts';
-import { getProxyHealth, type NodeStatus, type ProxyStatus, type Snapshot } from './snapshot.ts';
+import { findProblems, needsAttention } from './problems.ts';
+import { formatReplicaSync } from './shard-texts.ts';
+import { listShards } from './shards.ts';
+import { toShapeInfo } from './metadata.ts';
+import { getProxyHealth } from './conditions.ts';
+import type { NodeStatus, ProxyStatus, Snapshot } from './snapshot.ts';
 import { listIrreplaceable } from './spares.ts';
 import { summarizeCluster } from './summarize.ts';
 
@@ -109,7 +112,7 @@ it('names the slots that wait for a host or a server without a replica', () => {
 
 it('does not let a free server make its cluster unhealthy', () => {
   const snapshot = observe(BARE, { '1.3': { replication: null }, '2.2': { isFull: true } });
-  expect(findClusterProblems(snapshot, DEMO)).toEqual([]);
+  expect(listFaults(snapshot)).toEqual([]);
   expect(snapshot.proxies.map(getProxyHealth)).toEqual(['ok', 'ok']);
   expect(listCodes(snapshot)).toEqual(['SPARE_UNREACHABLE']);
 });

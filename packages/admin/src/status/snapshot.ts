@@ -17,7 +17,6 @@ import type {
   ServerCondition,
   ServingMode,
 } from '@undermoon/cluster-meta';
-import { SLOT_COUNT } from '@undermoon/slots';
 
 import { type MigrationProgress, findMigrationProgress } from '../migrations/migration-progress.ts';
 import type { NodeMigration } from '../slot-ranges.ts';
@@ -46,13 +45,13 @@ export interface NodeStatus {
   readonly migrations: readonly NodeMigration[];
   /** It requires a password that is missing or wrong. */
   readonly requiresAuth: boolean;
-  /** It was not queried directly, so `replication` is what its proxy reports. */
-  readonly isIndirect: boolean;
+  /** Present if its proxy cannot reach it, although it has replied to this machine. */
+  readonly isCutOff?: true;
   /** The cause and the fix if no TLS connection to it can be established. */
   readonly tlsProblem: string | null;
   /** Present if its proxy reports that it is running but rejects commands. */
   readonly condition?: ServerCondition;
-  /** The setting because of which it rejects new connections or writes. Only a direct query shows it. */
+  /** The setting because of which it rejects new connections or writes.  */
   readonly limitedBy?: 'maxclients' | 'min-replicas-to-write';
   /** Its last write to disk failed, so it may reject client writes. */
   readonly hasSaveError: boolean;
@@ -101,7 +100,7 @@ export interface ProxyStatus {
   /** `null` if it has no replica address, or if that was not checked. */
   readonly isReplicaAddressUp: boolean | null;
   readonly cluster: ClusterName | null;
-  /** The epoch of its metadata at the broker. A `ClusterMonitor` lets it trail by one poll. */
+  /** The epoch of its metadata at the broker. `ClusterMonitor.run` lets it trail by one poll. */
   readonly desiredEpoch: number;
   /** The epoch that it reports; `null` if it did not reply. */
   readonly epoch: number | null;
@@ -155,6 +154,7 @@ export interface Snapshot {
   readonly differences: readonly string[];
   /** Possible data loss in the last hour, oldest first. */
   readonly dataLosses?: readonly DataLoss[] | undefined;
+  readonly plannedWork?: readonly PlannedWork[] | undefined;
   /** The backups of the clusters that have an archive. */
   readonly backups?: readonly BackupStatus[] | undefined;
   /** Absent if the broker runs undermoon 0.6, or the token is limited to clusters. */
@@ -163,9 +163,9 @@ export interface Snapshot {
   readonly installation?: string | undefined;
   /** The clusters whose settings replace the `maxmemory` of a spare that joins them. */
   readonly clustersWithMaxmemory?: readonly ClusterName[] | undefined;
-  /** What clients can do. Absent in the snapshots of an `Inspector`, which probes no ports for clients. */
+  /** What clients can do. Absent if the ports for clients were not probed. */
   readonly service?: Service | undefined;
-  /** Absent in the snapshots of an `Inspector`, because it takes longer to collect. */
+  /** Absent until it has been fetched, which `ClusterMonitor.next` does not do. */
   readonly deployment?: Deployment | undefined;
 }
 
@@ -191,6 +191,18 @@ export interface ShapeInfo {
   readonly displacedMasters: readonly NodeAddress[];
   /** Present with `recreate_lost_shards`: for each master that has a witness, that server. */
   readonly witnesses?: Readonly<Record<string, NodeAddress>>;
+}
+
+/** What the last hour of the timeline says about planned work on a cluster. Times are Unix milliseconds. */
+export interface PlannedWork {
+  readonly cluster: ClusterName;
+  readonly createdAt: number | undefined;
+  /** When the work last made a step. Absent if there was none, or if something has failed since. */
+  readonly lastStepAt: number | undefined;
+  /** When each proxy was last drained, by address. */
+  readonly drainedAt: Readonly<Record<string, number>>;
+  /** The shards that have had a failure, and no replica that caught up since. Their syncs are repairs. */
+  readonly degradedShards: readonly number[];
 }
 
 /** An event in the broker's timeline at which a cluster may have lost acknowledged writes. */
@@ -227,41 +239,6 @@ export interface Deployment {
   readonly users: readonly { readonly cluster: ClusterName; readonly status: UserStatus }[];
 }
 
-/** A short summary of the health of a proxy. */
-export type ProxyHealth =
-  | 'ok'
-  | 'unreachable'
-  | 'failed'
-  | 'drained'
-  | 'behind'
-  | 'auth required'
-  | 'TLS error'
-  | 'out of files'
-  | 'accepts no clients'
-  | 'not serving'
-  | 'Redis down'
-  | 'Redis busy'
-  | 'Redis loading'
-  | 'Redis denies login'
-  | 'Redis at maxclients'
-  | 'replica port down'
-  | 'disk write error'
-  | 'memory full'
-  | 'replica lagging'
-  | 'replica out of sync';
-
-/** Summarizes the health of a proxy and its Redis servers. */
-export function getProxyHealth(proxy: ProxyStatus): ProxyHealth {
-  const health = getCondition(proxy);
-  return health === 'ok' && proxy.isDrained ? 'drained' : health;
-}
-
-/** Checks whether a proxy could replace a failed one. */
-export function isSpare(proxy: ProxyStatus): boolean {
-  const { cluster, isReported, clientOutage } = proxy;
-  return cluster === null && !isReported && !clientOutage && getProxyHealth(proxy) === 'ok';
-}
-
 /** Checks whether a Redis server is in no shard. Behind a cluster's proxy, it is a spare of that cluster. */
 export function isUnused({ shard, peers, slotCount }: NodeStatus): boolean {
   return shard === null && peers.length === 0 && slotCount === 0;
@@ -270,65 +247,6 @@ export function isUnused({ shard, peers, slotCount }: NodeStatus): boolean {
 /** Checks whether a Redis server did not reply at all. */
 export function isUnresponsive({ replication, requiresAuth }: NodeStatus): boolean {
   return replication === null && !requiresAuth;
-}
-
-/** Returns why a running server rejects all commands, or `null`. Loading is a normal part of a replica's full sync. */
-export function findBlockingCondition(node: NodeStatus): 'busy' | 'loading' | 'denied' | null {
-  if (node.condition === 'busy' || node.condition === 'denied') return node.condition;
-  return node.condition === 'loading' && node.replication?.role !== 'replica' ? 'loading' : null;
-}
-
-function getCondition(proxy: ProxyStatus): ProxyHealth {
-  if (proxy.isFailed) return 'failed';
-  const outage = proxy.clientOutage?.phase === 'failing' ? proxy.clientOutage : null;
-  if (outage !== null && !proxy.isReported)
-    return outage.cause === 'files' ? 'out of files' : 'accepts no clients';
-  if ([proxy, ...proxy.nodes].some(({ tlsProblem }) => tlsProblem !== null)) return 'TLS error';
-  if (proxy.epoch === null) return proxy.requiresAuth ? 'auth required' : 'unreachable';
-  if (proxy.cluster === null) return proxy.nodes.some(isUnresponsive) ? 'Redis down' : 'ok';
-  if (proxy.epoch < proxy.desiredEpoch) return 'behind';
-  if (proxy.requiresAuth) return 'auth required';
-  const nodes = proxy.nodes.filter((node) => !isUnused(node));
-  const blocked = nodes.map(findBlockingCondition).find((condition) => condition !== null);
-  if (blocked !== undefined)
-    return blocked === 'denied' ? 'Redis denies login' : `Redis ${blocked}`;
-  if (nodes.some(({ limitedBy }) => limitedBy === 'maxclients')) return 'Redis at maxclients';
-  if (proxy.coveredSlots !== SLOT_COUNT || nodes.some(isWaiting)) return 'not serving';
-  if (nodes.some(isUnresponsive)) return 'Redis down';
-  if (proxy.isReplicaAddressUp === false) return 'replica port down';
-  if (nodes.some(({ requiresAuth }) => requiresAuth)) return 'auth required';
-  const behind = nodes.filter((node) => !node.isIncoming && findReplicationProblem(node) !== null);
-  if (behind.length > 0)
-    return behind.every(({ lagging }) => lagging) ? 'replica lagging' : 'replica out of sync';
-  if (nodes.some(({ hasSaveError }) => hasSaveError)) return 'disk write error';
-  return nodes.some(rejectsWritesForMemory) ? 'memory full' : 'ok';
-}
-
-// Replicas ignore `maxmemory` for replicated writes.
-function rejectsWritesForMemory({ role, isFull }: NodeStatus): boolean {
-  return role === 'master' && isFull;
-}
-
-/** Checks for a master with slots that has no lease and may not serve solo. */
-export function isWaiting({ mode, replication, slotCount }: NodeStatus): boolean {
-  return mode === 'waiting' && replication?.role === 'master' && slotCount > 0;
-}
-
-/** Returns why a Redis server is not in its desired role with all keys of its shard, or `null`. */
-export function findReplicationProblem(node: NodeStatus): string | null {
-  const actual = node.replication;
-  if (actual === null) return 'is unreachable';
-  if (actual.role !== node.role) return `is still a ${actual.role}, not a ${node.role}`;
-  if (node.role === 'master') return null;
-  const [master = null] = node.peers;
-  if (actual.masterAddress !== master) {
-    return `replicates from ${actual.masterAddress ?? 'no master'}, expected ${master ?? 'no master'}`;
-  }
-  if (node.lagging) return `is lagging behind ${master}`;
-  if (!actual.isLinkUp) return `is not yet in sync with ${master}`;
-  return node.isOutOfSync
-    ? `is out of sync with ${master} and cannot be promoted until it has caught up`
-    : null;
 }
 
 /** A slot migration in progress. */

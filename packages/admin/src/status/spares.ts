@@ -6,11 +6,10 @@ import {
   type ServerUsage,
 } from '@undermoon/cluster-meta';
 
-import { getInstructions } from './installation.ts';
-import { createProblem, type Problem } from './problem.ts';
+import { createFinding, type Finding } from './problem.ts';
 import { getShape, listServers, listShards } from './shards.ts';
+import { isSpare } from './conditions.ts';
 import {
-  isSpare,
   isUnresponsive,
   isUnused,
   type NodeStatus,
@@ -77,24 +76,20 @@ export function listIrreplaceable(snapshot: Snapshot): ClusterHost[] {
 }
 
 /** Warns about running spare proxies that could not replicate any server of any cluster. */
-export function findUnusableSpares(snapshot: Snapshot): Problem[] {
+export function findUnusableSpares(snapshot: Snapshot): Finding[] {
   const members = snapshot.proxies.filter(
     (proxy) => proxy.cluster !== null && listUsages(proxy, isUsed).length > 0,
   );
   return snapshot.proxies.filter(isSpare).flatMap((spare) => {
     const explain = (member: ProxyStatus) => findProxyMisfit(snapshot, spare, member);
     if (members[0] === undefined || !members.every(explain)) return [];
-    return createProblem('SPARE_UNUSABLE', 'warning', spare.address, {
+    const { cluster } = members[0];
+    const isChunks = cluster !== null && getShape(snapshot, cluster).layout === 'chunks';
+    return createFinding('SPARE_UNUSABLE', 'warning', spare.address, {
       message: `spare proxy ${spare.address} cannot replace any proxy: ${explain(members[0])}`,
-      fix: `${suggestFit(snapshot, spare, members[0])}, or ${getInstructions(snapshot).remove(spare.address)}`,
+      chunkCluster: isChunks && !isChunkSpare(spare) ? cluster : null,
     });
   });
-}
-
-function suggestFit(snapshot: Snapshot, spare: ProxyStatus, { cluster }: ProxyStatus): string {
-  return cluster !== null && getShape(snapshot, cluster).layout === 'chunks' && !isChunkSpare(spare)
-    ? `Let the cluster use any server with "undermoon cluster convert ${cluster}"`
-    : `Restart its Redis servers with the version and memory of the cluster's${getInstructions(snapshot).kind === 'machines' ? ' with "undermoon machine upgrade"' : ''}`;
 }
 
 function findProxyMisfit(

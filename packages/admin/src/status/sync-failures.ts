@@ -1,10 +1,11 @@
 import { formatRelease, type ServerState } from '@undermoon/cluster-meta';
 
-import { createProblem, type Problem } from './problem.ts';
+import { createFinding, type Finding } from './problem.ts';
 import type { ProxyStatus } from './snapshot.ts';
+import type { DetailsOf } from './fix-details.ts';
 
 /** Lists the replicas whose full syncs keep failing, each with the likely cause. */
-export function findSyncFailures(proxies: readonly ProxyStatus[]): Problem[] {
+export function findSyncFailures(proxies: readonly ProxyStatus[]): Finding[] {
   const servers = proxies.flatMap(({ report }) => report?.servers ?? []);
   const nodes = proxies.flatMap((proxy) => proxy.nodes);
   return servers.flatMap((master) => {
@@ -17,28 +18,28 @@ export function findSyncFailures(proxies: readonly ProxyStatus[]): Problem[] {
     const failing = replicas.filter(({ isOutOfSync }) => isOutOfSync || replicas.length === 1);
     return failing.map(({ address: replica }) => {
       const reported = servers.find((server) => server.address === replica);
-      const [cause, fix] = explain(master, reported);
+      const [cause, details] = explain(master, reported);
       const count = `${failing.length > 1 ? 'up to ' : ''}${failedSyncCount}`;
-      return createProblem('FULL_SYNC_FAILING', 'warning', replica, {
+      return createFinding('FULL_SYNC_FAILING', 'warning', replica, {
         message: `Redis replica ${replica} has failed ${count} full syncs from ${address}${cause}`,
         remediation: 'The sync is retried, with pauses of up to 30 seconds',
-        fix,
+        ...details,
       });
     });
   });
 }
 
 // Redis states the cause only in its log, so it is inferred from what the servers report.
-function explain(master: ServerState, replica: ServerState | undefined): [string, string] {
+function explain(
+  master: ServerState,
+  replica: ServerState | undefined,
+): [string, DetailsOf<'FULL_SYNC_FAILING'>] {
   const full = [master, replica].find((server) => server?.usage?.hasSaveError === true);
-  if (full !== undefined) return [`: ${full.address} cannot write to disk`, 'Free up disk space'];
+  if (full !== undefined) return [`: ${full.address} cannot write to disk`, { isDiskFull: true }];
   const [ours, theirs] = [master, replica].map((each) => each?.usage && formatRelease(each.usage));
-  const check =
-    'the logs of both servers, which name the cause. Usually the disk or the memory of the replica is full, ' +
-    'or the writes during a sync exceed "client-output-buffer-limit replica" on the master';
-  if (!ours || !theirs || ours === theirs) return ['', `Read ${check}`];
+  if (!ours || !theirs || ours === theirs) return ['', {}];
   return [
     `: it runs ${theirs}, which may be unable to load the data of ${ours}`,
-    `Restart the replica with ${ours}. If that does not help, read ${check}`,
+    { masterRelease: ours },
   ];
 }

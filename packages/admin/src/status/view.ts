@@ -90,9 +90,13 @@ export interface MonitorView {
   /** `null` until the broker has responded once. */
   readonly snapshot: Snapshot | null;
   /**
-   * The result of `findProblems`, plus `BROKER_UNREACHABLE` and any `SLOTS_DOWN` while `brokerError` is set. The normal stages of a role change
-   * have the severity `info` for three seconds.
+   * The result of `findProblems`. The normal stages of any role change count as progress for three seconds.
    */
   readonly problems: readonly Problem[];
   readonly clusters: readonly ClusterView[];
+}
+
+/** A `MonitorView` of a broker that has responded. */
+export interface ObservedView extends MonitorView {
+  readonly snapshot: Snapshot;
 }

@@ -4,13 +4,14 @@ import {
   type BrokerClient,
 } from '@undermoon/broker-api/client';
 
-import { sleep, unlessAborted } from '../abort.ts';
+import { unlessAborted } from '../abort.ts';
 import { runOperation, toClusterName, type ClusterOptions } from '../context.ts';
 import { AdminError } from '../errors.ts';
 import { HealthTracker, type ClusterChange, type ClusterEvent } from './cluster-events.ts';
-import { Inspector } from './inspector.ts';
 import { orElse } from './metadata.ts';
 import type { Snapshot } from './snapshot.ts';
+import { ClusterMonitor } from '../monitor/cluster-monitor.ts';
+import type { MonitorView } from './view.ts';
 
 /** Options of `watchCluster`. */
 export interface WatchClusterOptions extends ClusterOptions {
@@ -22,10 +23,6 @@ export interface WatchClusterOptions extends ClusterOptions {
   readonly onSnapshot?: ((snapshot: Snapshot | null) => void) | undefined;
 }
 
-const POLL_INTERVAL_MS = 500;
-/** A healthy cluster is idle after this many polls without a change. */
-const IDLE_AFTER_POLLS = 6;
-const IDLE_INTERVAL_MS = 5000;
 const CHANGES: readonly ClusterChange['event'][] = [
   'cluster-created',
   'cluster-deleted',
@@ -39,92 +36,40 @@ const CHANGES: readonly ClusterChange['event'][] = [
   'shard-removed',
 ];
 
-/**
- * Polls a cluster twice a second and reports what changed. While it is healthy and its number of keys is constant, it is
- * polled every five seconds, and as soon as its metadata changes or a process disconnects. Resolves when the signal is aborted.
- */
+/** Monitors a cluster, and reports the changes of its health, masters and members. Resolves when the signal is aborted. */
 export async function watchCluster(options: WatchClusterOptions): Promise<void> {
   const { signal, onEvent, onSnapshot } = options;
   if (signal.aborted) return;
   await runOperation(options, ['cluster', 'onEvent', 'onSnapshot'], async (context) => {
     const cluster = toClusterName(options.cluster);
-    const idle = new IdleWait(context.broker);
-    const onDown = (): void => idle.reset();
-    const { tls, proxies, servers } = context.access;
-    const access = { tls, proxies: { ...proxies, onDown }, servers: { ...servers, onDown } };
-    const inspector = new Inspector(context.broker, access);
-    signal.addEventListener('abort', onDown);
     const health = new HealthTracker(cluster);
     const readChanges = followTimeline(context.broker, cluster);
-    // The timeline is read last, so that it has the causes of what the snapshot shows.
-    const read = async () => [await inspector.snapshot(), await readChanges()] as const;
     let isBrokerDown = false;
-    try {
-      // Find the end of the timeline now, because the first snapshot can take a second. The loop reports a failure.
-      await poll(readChanges, signal);
-      for (; !signal.aborted; await sleep(POLL_INTERVAL_MS, signal)) {
-        await idle.wait();
-        const result = await poll(read, signal);
-        if (signal.aborted) return;
-        if (result instanceof Error) {
-          if (!isBrokerDown) onEvent({ event: 'broker-unreachable', reason: result.message });
-          isBrokerDown = true;
-          idle.reset();
-          onSnapshot?.(null);
-          continue;
-        }
-        if (isBrokerDown) onEvent({ event: 'broker-reachable' });
-        isBrokerDown = false;
-        const [snapshot, changes] = result;
-        onSnapshot?.(snapshot);
-        for (const event of [...changes, ...health.update(snapshot, Date.now())]) onEvent(event);
-        idle.record(snapshot, health.isHealthy);
-      }
-    } finally {
-      signal.removeEventListener('abort', onDown);
-      inspector.close();
-    }
+    const report = async (view: MonitorView): Promise<void> => {
+      const { brokerError: reason } = view;
+      // The timeline is read after the view, so that it has the causes of what the view shows.
+      const changes = reason === null ? await tryReading(readChanges, signal) : [];
+      if (signal.aborted) return;
+      if (isBrokerDown !== (reason !== null))
+        onEvent(
+          reason === null ? { event: 'broker-reachable' } : { event: 'broker-unreachable', reason },
+        );
+      isBrokerDown = reason !== null;
+      onSnapshot?.(isBrokerDown ? null : view.snapshot);
+      for (const event of [...changes, ...health.update(view, view.time)]) onEvent(event);
+    };
+    // Find the end of the timeline now, because the first view can take a second.
+    await tryReading(readChanges, signal);
+    let reported = Promise.resolve();
+    const monitor = new ClusterMonitor(context.broker, context.access, {
+      onUpdate: (view) => {
+        reported = reported.then(() => report(view));
+        reported.catch(() => monitor.close());
+      },
+    });
+    await monitor.run(signal);
+    await reported;
   });
-}
-
-/** Delays the polls of an idle cluster. */
-class IdleWait {
-  readonly #broker: BrokerClient;
-  #cursor: Parameters<BrokerClient['watch']>[0] = null;
-  #waiting: AbortController | null = null;
-  #summary = '';
-  #unchangedCount = 0;
-
-  constructor(broker: BrokerClient) {
-    this.#broker = broker;
-  }
-
-  record(snapshot: Snapshot, isHealthy: boolean): void {
-    const nodes = snapshot.proxies.flatMap((proxy) => proxy.nodes);
-    const summary = [snapshot.epoch, ...nodes.map(({ keyCount }) => keyCount)].join();
-    const isUnchanged = isHealthy && summary === this.#summary;
-    this.#unchangedCount = isUnchanged ? this.#unchangedCount + 1 : 0;
-    this.#summary = summary;
-  }
-
-  /** Ends the wait and the idleness. */
-  reset(): void {
-    this.#unchangedCount = 0;
-    this.#waiting?.abort();
-  }
-
-  /** Resolves at once unless the cluster is idle. */
-  async wait(): Promise<void> {
-    if (this.#unchangedCount < IDLE_AFTER_POLLS) return;
-    this.#waiting = new AbortController();
-    const { signal } = this.#waiting;
-    const options = { waitMs: IDLE_INTERVAL_MS - POLL_INTERVAL_MS, signal };
-    // The next poll reports an outage. A broker of undermoon 0.6 cannot be watched.
-    const changes = await poll(() => this.#broker.watch(this.#cursor, options), signal);
-    this.#waiting = null;
-    if (!(changes instanceof Error))
-      this.#cursor = { epoch: changes.epoch, stream: changes.stream };
-  }
 }
 
 /** Returns a function that reads the changes since its last successful call. A broker of undermoon 0.6 reports none. */
@@ -142,11 +87,15 @@ function followTimeline(broker: BrokerClient, cluster: string): () => Promise<Cl
   };
 }
 
-async function poll<T>(read: () => Promise<T>, signal: AbortSignal): Promise<T | Error> {
+/** Returns no changes if the broker cannot be queried. The monitor reports that, and the next read catches up. */
+async function tryReading(
+  read: () => Promise<ClusterChange[]>,
+  signal: AbortSignal,
+): Promise<ClusterChange[]> {
   try {
     return await unlessAborted(signal, 'aborted', read);
   } catch (error) {
-    if (error instanceof BrokerClientError || error instanceof AdminError) return error;
+    if (error instanceof BrokerClientError || error instanceof AdminError) return [];
     throw error;
   }
 }

@@ -1,8 +1,8 @@
 import type { ClusterName } from '@undermoon/cluster-meta';
 
-import { getInstructions } from './installation.ts';
-import { createProblem, type Problem } from './problem.ts';
-import { getShape, listShards, nameShards, type Shard } from './shards.ts';
+import { createFinding, type Finding } from './problem.ts';
+import { getShape, listShards, type Shard } from './shards.ts';
+import { nameShards } from './shard-texts.ts';
 import { isUnresponsive, type Snapshot } from './snapshot.ts';
 
 /** Lists the shards of a cluster that could not be recreated now. Returns `null` if it never recreates any. */
@@ -21,16 +21,15 @@ export function listUnwitnessedShards(snapshot: Snapshot, cluster: ClusterName):
 }
 
 /** Warns about each cluster with `recreate_lost_shards` that could not recreate all its shards. */
-export function findWitnessWarnings(snapshot: Snapshot): Problem[] {
+export function findWitnessWarnings(snapshot: Snapshot): Finding[] {
   return snapshot.clusters.flatMap((cluster) => {
     const shards = listUnwitnessedShards(snapshot, cluster) ?? [];
     if (shards.length === 0) return [];
-    return createProblem('NO_WITNESS', 'warning', cluster, {
+    return createFinding('NO_WITNESS', 'warning', cluster, {
       cluster,
       message: `cluster ${cluster} has no witness for ${nameShards(shards)}, so a recreation would have to be forced: nothing could stop a master that is only cut off from serving outdated data`,
       remediation:
         'A free server on another host becomes the witness. Each master of a host needs its own',
-      fix: `If this lasts, ${getInstructions(snapshot).addSpare}`,
     });
   });
 }

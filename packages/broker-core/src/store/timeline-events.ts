@@ -55,6 +55,12 @@ const MESSAGE_LENGTH_MAX = 500;
 const ACTOR_LENGTH_MAX = 100;
 /** More events of one kind for one cluster in a single mutation are summarized. */
 const REPEATS_MAX = 4;
+/** What the restart of a proxy causes. These are no warnings if it was drained first. */
+const RESTART_KINDS: ReadonlySet<TimelineEventKind> = new Set([
+  'proxy-down',
+  'replica-lagging',
+  'replica-out-of-sync',
+]);
 
 /** Returns the timeline events of a mutation, with IDs that continue the timeline. */
 export function describeChange(change: PendingChange, nowMs: number): TimelineEvent[] {
@@ -64,12 +70,13 @@ export function describeChange(change: PendingChange, nowMs: number): TimelineEv
   return summarize(createDrafts(change)).map((draft, index) => {
     const { kind, severity = 'info', proxy = null, actor = caller } = draft;
     const stored = proxy && (before.proxies.get(proxy) ?? step.state.proxies.get(proxy));
+    const isExpected = stored?.isDrained === true && RESTART_KINDS.has(kind);
     const host = (stored ?? findOwner(before, draft.server))?.host;
     return {
       id: firstId + index,
       time: Math.floor(nowMs),
       kind,
-      severity,
+      severity: isExpected ? 'info' : severity,
       message: sanitize(draft.message, MESSAGE_LENGTH_MAX),
       cluster: draft.cluster ?? stored?.cluster ?? null,
       proxy,

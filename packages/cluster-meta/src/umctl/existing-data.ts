@@ -73,19 +73,23 @@ export function describeExistingData(data: ExistingData): string {
 }
 
 /** Says how to keep or to erase the data. `registration` has the arguments of `undermoon proxy add`. */
-export function adviseOnExistingData({ server, kind }: ExistingData, registration: string): string {
+export function adviseOnExistingData(
+  { server, kind }: ExistingData,
+  registration: string,
+  /** The command line that runs the CLI. */
+  cli = 'undermoon',
+  /** How to delete the data, as a clause. */
+  erase: string = `run "${cli} proxy add ${registration} --erase"`,
+): string {
   if (kind === 'unknown' || kind === 'loading') return 'Try again once it is ready';
   const recover =
     kind === 'unreleased'
-      ? 'If the broker has lost that cluster, start one without metadata, restart the proxies of such servers, and run "undermoon metadata restore <file>" and "undermoon recover". '
+      ? `If the broker has lost that cluster, start one without metadata, restart the proxies of such servers, and run "${cli} metadata restore <file>" and "${cli} recover". `
       : '';
-  const command = `undermoon import <cluster> redis://${server}`;
+  const command = `${cli} import <cluster> redis://${server}`;
   const copy =
     kind === 'unreleased'
       ? `"${command} --db <list>", listing its databases except 15`
       : `"${command}"`;
-  return (
-    `${recover}To keep the data, copy it to a cluster on other servers with ${copy}. ` +
-    `To delete it, run "undermoon proxy add ${registration} --erase"`
-  );
+  return `${recover}To keep the data, copy it to a cluster on other servers with ${copy}. To delete it, ${erase}`;
 }

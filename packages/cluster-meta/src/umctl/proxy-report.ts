@@ -99,6 +99,8 @@ export interface ServerUsage {
     | undefined;
   /** Present if it has run VADD, and is of a version that does not replicate updates of elements. */
   readonly hasVectorWrites?: boolean | undefined;
+  /** Present if it rejects new connections or writes because of this setting. */
+  readonly limitedBy?: 'maxclients' | 'min-replicas-to-write' | undefined;
 }
 
 /** A command that changed a Redis server without passing through a proxy. */
@@ -325,6 +327,7 @@ const USAGE = objectOf<ServerUsage>({
   hasSaveError: ['save_error', BOOLEAN],
   backlog: ['backlog', omissible(BACKLOG)],
   hasVectorWrites: ['vector_writes', omissible(BOOLEAN)],
+  limitedBy: ['limited_by', omissible(oneOf(['maxclients', 'min-replicas-to-write'] as const))],
 });
 
 const DIRECT_CHANGE = objectOf<DirectChange>({

@@ -14,6 +14,7 @@ export function parseServerUsage(
   const sizeBytes = read('repl_backlog_size');
   const time = Math.floor(read('server_time_usec') / 1000);
   const backlog = { sizeBytes, offset: read('master_repl_offset'), time };
+  const limitedBy = findReachedLimit(fields);
   return {
     engine,
     version: fields.get(`${engine}_version`) ?? '',
@@ -38,8 +39,19 @@ export function parseServerUsage(
       // Redis schedules another rewrite if it has no AOF yet, and persists nothing meanwhile.
       (fields.get('aof_last_bgrewrite_status') === 'err' && read('aof_rewrite_scheduled') === 1),
     ...(sizeBytes > 0 && time > 0 && { backlog }),
+    ...(limitedBy && { limitedBy }),
     ...(hasVectorWrites(fields) && { hasVectorWrites: true }),
   };
+}
+
+function findReachedLimit(fields: ReadonlyMap<string, string>): ServerUsage['limitedBy'] {
+  // Replicas count towards the limit, but not as connected clients.
+  const count = Number(fields.get('connected_clients')) + Number(fields.get('connected_slaves'));
+  if (count >= (Number(fields.get('maxclients')) || Infinity)) return 'maxclients';
+  // INFO has this field only while min-replicas-to-write is in effect.
+  const lacksReplica =
+    fields.get('role') === 'master' && fields.get('min_slaves_good_slaves') === '0';
+  return lacksReplica ? 'min-replicas-to-write' : undefined;
 }
 
 /**

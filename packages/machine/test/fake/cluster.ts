@@ -10,6 +10,8 @@ import { createBroker, proxyView, type BackendStatus, type Broker } from '@under
 import { encodeProxyReport, getAddressHost, getAddressPort } from '@undermoon/cluster-meta';
 import { getReplicaState, getSyncState, isShardMaster } from '@undermoon/cluster-meta';
 import type { Epoch, NodeAddress, NodeMeta, ProxyMeta, SyncRequest } from '@undermoon/cluster-meta';
+import { parseServerUsage, type ServerReport } from '@undermoon/cluster-meta';
+import { getReplyText, parseInfo } from '@undermoon/resp';
 import type { ControlResult } from '@undermoon/resp/node';
 import { getOrCreate, type Clock } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
@@ -169,14 +171,16 @@ export class FakeCluster {
       const { clusterName: cluster, nodes } = view;
       const desiredEpoch = this.broker.state().globalEpoch;
       const version = /\/opt\/undermoon\/([\d.]+)/.exec(service.unit)![1]!;
-      return toBulk(encodeProxyReport(createReport({ cluster, desiredEpoch, nodes }, { version })));
+      const report = createReport({ cluster, desiredEpoch, nodes }, { version });
+      const servers = report.servers.map((server) => this.#checkServer(server));
+      return toBulk(encodeProxyReport({ ...report, servers }));
     }
     if (args[0] !== 'INFO')
       return { ok: false, code: 'ERROR_REPLY', message: 'ERR Invalid sub command' };
     const node = view?.nodes.find((each) => each.address === address);
     const master = node?.role === 'replica' ? node.peers[0]!.nodeAddress : null;
     const fields = {
-      run_id: service.runId,
+      run_id: isRedis ? RUN_ID : service.runId,
       role: master === null ? 'master' : 'slave',
       master_host: master && getAddressHost(master),
       master_port: master && getAddressPort(master),
@@ -187,6 +191,23 @@ export class FakeCluster {
     };
     const lines = Object.entries(fields).map(([name, value]) => `${name}:${value}\r\n`);
     return toBulk(lines.join(''));
+  }
+
+  /** Updates a server's entry in a report, as its proxy would. */
+  #checkServer(server: ServerReport): ServerReport {
+    const reply = this.reply(server.address, ['INFO']);
+    if (!reply.ok)
+      return {
+        ...server,
+        observedRole: 'unreachable',
+        state: 'unreachable',
+        downForMs: 1000,
+        usage: null,
+      };
+    const info = parseInfo(getReplyText(reply.value)!);
+    const { usedBytes, maxBytes, keyCount } = parseServerUsage(info, null);
+    const link = info.get('master_link_status') === 'up' ? 'connected' : 'none';
+    return { ...server, link, usage: { ...server.usage!, usedBytes, maxBytes, keyCount } };
   }
 
   /** Lets the masters report their replicas, the migrations finish and the broker take its next steps. */

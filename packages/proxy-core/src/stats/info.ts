@@ -43,6 +43,8 @@ export const FRESHNESS = 'Freshness';
 
 export interface ProcessInfo {
   readonly processId: number;
+  /** 40 hex digits that change when the process restarts. */
+  readonly runId: string;
   readonly os: string;
   readonly usedMemoryBytes: number;
   readonly residentMemoryBytes: number;
@@ -150,7 +152,7 @@ function serverFields(info: InfoSnapshot): Fields {
     ['arch_bits', 64],
     ['multiplexing_api', 'libuv'],
     ['process_id', info.process.processId],
-    ['run_id', info.nodeId],
+    ['run_id', info.process.runId],
     ['tcp_port', info.port],
     ['uptime_in_seconds', info.stats.uptimeSeconds],
     ['uptime_in_days', Math.floor(info.stats.uptimeSeconds / 86_400)],
