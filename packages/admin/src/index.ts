@@ -133,15 +133,14 @@ export type { SurveyedProxy, SurveyedServer, SurveyOptions } from './status/surv
 export { watchCluster } from './status/watch-cluster.ts';
 export type { WatchClusterOptions } from './status/watch-cluster.ts';
 export type { ClusterEvents } from './status/cluster-events.ts';
-export { findBlocker, MAINTENANCE_EXEMPTIONS } from './status/health.ts';
+export { findBlocker, judgeCluster, MAINTENANCE_EXEMPTIONS } from './status/health.ts';
 export type { ClusterHealth, Exemptions, JudgedView } from './status/health.ts';
 export { findProblems } from './status/problems.ts';
 export { formatOutage } from './status/shard-texts.ts';
 export type { ClusterService, Service, ServiceState, ShardService } from './status/service.ts';
 export { selectVisibleProblems } from './status/problem.ts';
 export type { Problem } from './status/problem.ts';
-export { DOCTOR_PROBLEM_KINDS } from './status/doctor-problem-codes.ts';
-export { getProblemKind, PROBLEM_KINDS, STATUS_PROBLEM_KINDS } from './status/problem-codes.ts';
+export { getProblemKind, PROBLEM_KINDS } from './status/problem-codes.ts';
 export type { CheckName, ProblemCode, ProblemKind, Severity } from './status/problem-codes.ts';
 export { collectBundle } from './doctor/bundle.ts';
 export type { Bundle, BundleOptions } from './doctor/bundle.ts';

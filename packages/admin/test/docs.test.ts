@@ -5,7 +5,7 @@ import { expect, it } from 'vitest';
 import { PROBLEM_KINDS, type ProblemKind } from '../src/status/problem-codes.ts';
 
 const PAGE = new URL('../../../docs/reference/problems.md', import.meta.url);
-const KINDS = Object.entries<ProblemKind>(PROBLEM_KINDS);
+const KINDS = [...PROBLEM_KINDS];
 
 /** Pads the cells as the formatter does. */
 function formatTable(group: ProblemKind['group']): string {
@@ -55,5 +55,5 @@ it('documents no problem code that is unused', () => {
     .filter(({ pathname }) => /(?<!\.test)\.ts$/.test(pathname))
     .map((file) => readFileSync(file, 'utf8'))
     .join('\n');
-  expect(Object.keys(PROBLEM_KINDS).filter((code) => !source.includes(`'${code}'`))).toEqual([]);
+  expect([...PROBLEM_KINDS.keys()].filter((code) => !source.includes(`'${code}'`))).toEqual([]);
 });

@@ -4,6 +4,7 @@ import {
   formatOutage,
   formatReplicaSync,
   getProxyHealth,
+  judgeCluster,
   isSpare,
   selectVisibleProblems,
   type NodeStatus,
@@ -40,7 +41,7 @@ export function buildOverview(
   const proxies = frame.snapshot.proxies.filter(({ cluster }) => isVisible(scope, cluster));
   const problems = selectVisibleProblems(frame.problems, scope);
   const clusters = [...frame.clusters].filter(([name]) => isVisible(scope, name));
-  const severities = proxies.map(getProxySeverity);
+  const severities = proxies.map((proxy) => getProxySeverity(proxy, problems));
   return {
     time: frame.time,
     health: getHealth(problems),
@@ -74,7 +75,7 @@ export function listOperations(
 }
 
 /** Lists the proxies within the scope. */
-export function buildTopology({ time, snapshot }: Frame, scope: Scope): Api.Topology {
+export function buildTopology({ time, snapshot, problems }: Frame, scope: Scope): Api.Topology {
   const proxies = snapshot.proxies
     .filter(({ cluster }) => isVisible(scope, cluster))
     .map((proxy): Api.ProxyView => {
@@ -84,7 +85,7 @@ export function buildTopology({ time, snapshot }: Frame, scope: Scope): Api.Topo
         host,
         zone,
         cluster,
-        health: getProxySeverity(proxy),
+        health: getProxySeverity(proxy, problems),
         status: getProxyHealth(proxy),
         isSpare: isSpare(proxy),
         isDrained,
@@ -99,6 +100,7 @@ export function buildTopology({ time, snapshot }: Frame, scope: Scope): Api.Topo
 export function buildClusterView(frame: Frame, cluster: ClusterFrame): Api.ClusterView {
   const { name, shape, shards } = cluster.monitored;
   const desired = shape?.replicas ?? 0;
+  const isChanging = judgeCluster(frame.problems, name).health === 'changing';
   const proxies = new Map(frame.snapshot.proxies.map((proxy) => [proxy.address, proxy]));
   const toView = (server: ShardMember): Api.ServerView =>
     toServerView(server, proxies.get(server.proxy));
@@ -124,7 +126,7 @@ export function buildClusterView(frame: Frame, cluster: ClusterFrame): Api.Clust
         shard: shard.id,
         slots,
         slotCount,
-        health: isDown ? 'critical' : health,
+        health: isChanging ? 'ok' : isDown ? 'critical' : health,
         reads,
         writes,
         master,
@@ -252,9 +254,11 @@ function getServerState(node: NodeStatus, proxy: ProxyStatus | undefined): Api.S
   return node.isFull ? 'full' : 'ok';
 }
 
-function getProxySeverity(proxy: ProxyStatus): Api.Health {
+function getProxySeverity(proxy: ProxyStatus, problems: readonly Problem[]): Api.Health {
   const status = getProxyHealth(proxy);
   if (status === 'ok' || status === 'drained') return 'ok';
+  const isChanging = judgeCluster(problems, proxy.cluster ?? '').health === 'changing';
+  if (isChanging && proxy.epoch !== null) return 'ok';
   const hasOutage = proxy.nodes.some(
     (node) => node.slotCount > 0 && isFailing(getServerState(node, proxy)),
   );

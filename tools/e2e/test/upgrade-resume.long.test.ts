@@ -118,6 +118,32 @@ it(
   TEST_MS,
 );
 
+it('finishes if only the proxy is restarted', { timeout: TEST_MS }, async () => {
+  const proxy = getProxy(running(), (await findProxies()).first);
+  const only = [proxy.address];
+  expect(await upgrade({ only, restart: () => proxy.kill().then(() => proxy.start()) })).toEqual(
+    only,
+  );
+});
+
+it(
+  'does not start while a hung replica is still reported as in sync',
+  { timeout: TEST_MS },
+  async () => {
+    await running().waitUntilHealthy();
+    const nodes = (await running().snapshot()).proxies.flatMap((proxy) => proxy.nodes);
+    const replica = nodes.find(({ role }) => role === 'replica')!;
+    const { pid } = running().processes.find(({ address }) => address === replica.address)!;
+    const steps: string[] = [];
+    process.kill(pid, 'SIGSTOP');
+    const upgrading = upgrade({ timeoutMs: 1, onProgress: ({ step }) => steps.push(step) });
+    await expect(upgrading.finally(() => process.kill(pid, 'SIGCONT'))).rejects.toMatchObject({
+      code: 'TIMEOUT',
+    });
+    expect(steps).toEqual([]);
+  },
+);
+
 it('refuses an unknown cluster or proxy', async () => {
   await expect(upgrade({ cluster: 'dmeo' })).rejects.toMatchObject({ code: 'REFUSED' });
   await expect(upgrade({ only: ['10.0.0.1:1'] })).rejects.toMatchObject({ code: 'REFUSED' });

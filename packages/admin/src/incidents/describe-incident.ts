@@ -5,7 +5,7 @@ import { nameFirst } from '../status/problem.ts';
 import { findEffect, isPlanned } from './effect.ts';
 import { getProblemText, isAftermath, isFailure, type Fact } from './facts.ts';
 import type { Incident } from './incident.ts';
-import { findProblemKind, isDownCode } from '../status/problem-codes.ts';
+import { isDownCode, PROBLEM_KINDS } from '../status/problem-codes.ts';
 
 /** The events that put something else in the place of a failed component. */
 const REPLACEMENT_KINDS = new Set(['proxy-replaced', 'server-removed', 'shard-recreated']);
@@ -61,7 +61,7 @@ export function describeIncident(group: readonly [Fact, ...Fact[]]): Incident {
 function isHarmful({ name, event }: Fact, facts: readonly Fact[]): boolean {
   if (event.severity !== 'critical') return false;
   // Without the control plane, no replica can take over.
-  if (name === 'ERROR_RATE_HIGH' || findProblemKind(name)?.group === 'control-plane') return true;
+  if (name === 'ERROR_RATE_HIGH' || PROBLEM_KINDS.get(name)?.group === 'control-plane') return true;
   return facts.some((fact) => isFailure(fact) || LOST_COPY.test(fact.name));
 }
 
@@ -94,7 +94,7 @@ function describeCause(
     return { title: `Redis server ${restart.event.master}${place} restarted` };
   const known = specific.length > 0 ? specific : down;
   const parts = new Map(
-    known.map(({ subject, name }) => [subject, findProblemKind(name)?.downComponent ?? '']),
+    known.map(({ subject, name }) => [subject, PROBLEM_KINDS.get(name)?.downComponent ?? '']),
   );
   for (const { subject, proxy } of known)
     if (subject !== proxy && proxy !== null && parts.has(proxy)) parts.delete(subject);

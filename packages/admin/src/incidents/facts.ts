@@ -1,7 +1,7 @@
 // Reads the timeline as facts: things that held for a period or happened at one time, and their part in an incident.
 import { getProblemKey, type TimelineEvent } from '@undermoon/broker-api/client';
 
-import { findProblemKind, isDownCode } from '../status/problem-codes.ts';
+import { isDownCode, PROBLEM_KINDS } from '../status/problem-codes.ts';
 
 /** One occurrence of a problem, or a single event. */
 export interface Fact {
@@ -134,7 +134,7 @@ function classifyProblem(
   if (kind === 'direct-change') return 'act';
   if (kind === 'commands-failed' || code === 'RECENT_DATA_LOSS') return 'note';
   if (isDownCode(code)) return 'cause';
-  const { check = 'health', isSymptom = false } = findProblemKind(code) ?? {};
+  const { check = 'health', isSymptom = false } = PROBLEM_KINDS.get(code) ?? {};
   if (severity !== 'critical' && !FAULT_CHECKS.has(check)) return 'note';
   // A problem of a cluster that names no host has its cause elsewhere.
   return isSymptom || (hosts.length === 0 && cluster !== null) ? 'symptom' : 'cause';

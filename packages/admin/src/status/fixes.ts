@@ -348,7 +348,8 @@ export const FIXES: { readonly [Code in ProblemCode]: Fix<Code> } = {
     if (how.kind === 'kubernetes') return `Add a node, and ${movePod(subject, how)}`;
     return `Add a spare on another machine with "${how.cli} proxy add <address> --redis <servers>", then run "${how.cli} proxy failover ${subject}"`;
   },
-  MASTERS_UNBALANCED: ({ cluster }, { cli }) => `Run "${cli} cluster rebalance ${cluster}"`,
+  MASTERS_UNBALANCED: ({ cluster }, { cli }) =>
+    `Run "${cli} cluster rebalance ${cluster} --by masters"`,
   SHARD_SETTINGS_DIFFER: ({ cluster, name }, how) => {
     if (how.kind === 'kubernetes') return `If this lasts, ${how.addSpare}`;
     const needsRestart = name === 'appendonly' || name === 'databases';

@@ -1,4 +1,5 @@
 import type { RequestListener } from 'node:http';
+import { performance } from 'node:perf_hooks';
 import { setTimeout as delay } from 'node:timers/promises';
 import { silentLogger, type Logger } from '../logger.ts';
 import { formatMetrics, METRICS_CONTENT_TYPE, type MetricDefinition } from '../metrics.ts';
