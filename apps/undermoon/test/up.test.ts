@@ -223,7 +223,7 @@ describe('a running cluster of chunks', () => {
       expect(stdout).toContain('\nbackup   none\n');
       expect(stdout).toMatch(new RegExp(`\n1 +0-8191 +${at(1000)} +${at(1003)} `));
       expect(stdout).toMatch(
-        new RegExp(`\n${at(0)} +:${PORT + 1000} :${PORT + 1001} +host-1 +demo +\\d+ +\\d+ +ok\n`),
+        new RegExp(`\n${at(0)} +:${PORT + 1000} :${PORT + 1001} +host-1 +demo +\\d+ +ok\n`),
       );
       expect(stdout).not.toMatch(/.{101}/);
     }));
@@ -274,9 +274,9 @@ describe('a running cluster of chunks', () => {
       });
       const { stdout } = await status('--proxy', [at(18), at(0), at(1000)].join(','));
       expect(stdout).toContain(`broker   http://${at(19)} is unavailable\n`);
-      expect(stdout).toMatch(/ demo +\d+ +ok +\S+ +2 +master +ok +8192-16383\n/);
-      expect(stdout).toMatch(new RegExp(`${at(18)} +- +- +unreachable`));
-      expect(stdout).toMatch(new RegExp(`${at(1000)} +- +- +not a proxy`));
+      expect(stdout).toMatch(/ demo +ok +\S+ +2 +master +ok +8192-16383\n/);
+      expect(stdout).toMatch(new RegExp(`${at(18)} +- +unreachable`));
+      expect(stdout).toMatch(new RegExp(`${at(1000)} +- +not a proxy`));
       expect(stdout).toContain('0-8191');
     }));
 

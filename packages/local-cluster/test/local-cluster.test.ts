@@ -77,9 +77,10 @@ describe('a cluster with passwords', () => {
         .flatMap(({ nodes }) => nodes)
         .find(({ address }) => address === redis.address)?.replication;
     redis.pause();
-    expect(await getReplication()).toBeNull();
+    // The snapshot shows what the server's proxy has noticed.
+    await expect.poll(getReplication, { timeout: 30_000 }).toBeNull();
     redis.resume();
-    expect(await getReplication()).toMatchObject({ role: 'master' });
+    await expect.poll(getReplication, { timeout: 30_000 }).toMatchObject({ role: 'master' });
   });
 
   it('reports a process that fails to restart, with its log', async () => {

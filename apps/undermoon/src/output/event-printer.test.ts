@@ -5,7 +5,7 @@ import { EventPrinter, type EventPrinterOptions } from './event-printer.ts';
 
 const [CREATED, DOWN, FAILOVER, IN_SYNC] = [
   { kind: 'cluster-created', proxy: null },
-  { kind: 'proxy-down' },
+  { kind: 'proxy-down', severity: 'warning' as const },
   { kind: 'failover', master: 'h:2', replica: 'g:2', shard: 1 },
   { kind: 'replica-in-sync', shard: 1 },
 ].map((fields, id): TimelineEvent => {

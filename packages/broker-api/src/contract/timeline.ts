@@ -229,6 +229,8 @@ const problemSchema = wireObject({
   message: z.string(),
   remediation: z.string().nullable(),
   fix: z.string(),
+  /** Present for a normal stage of planned work or of a role change. */
+  isProgress: z.optional(z.boolean()),
   /** Present for `SHARD_UNAVAILABLE`. */
   failures: z.optional(listOf<ServiceFailure>(serviceFailureSchema)),
 });

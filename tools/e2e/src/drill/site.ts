@@ -117,7 +117,9 @@ export class DrillSite {
   async isQuiet(): Promise<boolean> {
     const { problems } = await this.#client.call('problems', {});
     return (
-      problems?.every((each) => each.severity === 'info' || isHistorical(each.message)) ?? false
+      problems?.every(
+        (each) => (each.severity === 'info' && !each.isProgress) || isHistorical(each.message),
+      ) ?? false
     );
   }
 
