@@ -144,6 +144,30 @@ test('records no warning for a drain', async () => {
   ]);
 });
 
+test('records no warning for the restart of a drained proxy', async () => {
+  const running = await startSyncedCluster({ proxies: 2, nodes: 4 });
+  await running.client.drainProxy(proxyAt(1));
+  await syncShards(running, 'mark-in-sync');
+  const next = await follow(running.client);
+  await syncShards(running, 'mark-out-of-sync');
+  await running.client.reportFailure(proxyAt(1), 'c1');
+  expect((await next()).map(({ severity }) => severity)).toEqual(['info', 'info', 'info']);
+});
+
+test('records no warning for the replicas of shards that receive their first slots', async () => {
+  const running = await startBroker();
+  await running.client.restoreMetadata(EXPANDING_DUMP);
+  await syncShards(running, 'mark-in-sync');
+  const next = await follow(running.client);
+  await syncShards(running, 'mark-out-of-sync');
+  expect((await next()).map(({ severity }) => severity)).toEqual([
+    'warning',
+    'warning',
+    'info',
+    'info',
+  ]);
+});
+
 test('records that a master has restarted, even if its replica stays in sync', async () => {
   const running = await startSyncedCluster({ proxies: 2, nodes: 4 });
   const { client } = running;

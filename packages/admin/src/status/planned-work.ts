@@ -100,7 +100,7 @@ function selectSteps(
     if (remediation === null) return false;
     if (code === 'REPLICA_MISSING') return isChanging;
     const isLinked = server?.link === 'sync' || server?.link === 'connected';
-    if (code === 'REPLICA_OUT_OF_SYNC' && isLinked) return true;
+    if (isLinked && (code === 'REPLICA_OUT_OF_SYNC' || code === 'REPLICA_LAGGING')) return true;
     return isApplying && getProblemKind(code).occursInRoleChange === true;
   });
 }

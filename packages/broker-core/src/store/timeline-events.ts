@@ -201,12 +201,15 @@ function describeShardEvent(
     : `Replica ${replica} of master ${master} in cluster ${cluster}`;
   const base = { kind, cluster, proxy: server?.proxy ?? proxy, master, replica, actor: null };
   if (kind === 'replica-in-sync') return { ...base, message: `${subject} is in sync.` };
+  // A new shard's replicas can fall behind while its first slots are copied, whose source still has the data.
+  const migrations = before.clusters.get(cluster)?.migrations ?? [];
+  const isFilling = shard?.slots.length === 0 && migrations.some(({ to }) => to === shard.id);
   if (kind === 'replica-lagging') {
     const message = `${subject} is lagging, and can still be promoted.`;
-    return { ...base, severity: 'warning', message };
+    return { ...base, severity: isFilling ? 'info' : 'warning', message };
   }
   // A former master is out of sync after every promotion, even a planned one. A failover has its own warning.
-  const severity = isFormerMaster ? 'info' : 'warning';
+  const severity = isFormerMaster || isFilling ? 'info' : 'warning';
   return { ...base, severity, message: `${subject} is out of sync.` };
 }
 
