@@ -187,7 +187,7 @@ describe('a running cluster', () => {
       expect(stdout).toContain('\nbackup   none\n');
       expect(stdout).toMatch(new RegExp(`\n1 +0-8191 +${at(1000)} +${at(1002)} `));
       expect(stdout).toMatch(
-        new RegExp(`\n${at(0)} +:${PORT + 1000} :${PORT + 1001} +host-1 +demo +\\d+ +\\d+ +ok\n`),
+        new RegExp(`\n${at(0)} +:${PORT + 1000} :${PORT + 1001} +host-1 +demo +\\d+ +ok\n`),
       );
       expect(stdout).not.toMatch(/.{101}/);
     }));

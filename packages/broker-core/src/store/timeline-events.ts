@@ -55,6 +55,12 @@ const MESSAGE_LENGTH_MAX = 500;
 const ACTOR_LENGTH_MAX = 100;
 /** More events of one kind for one cluster in a single mutation are summarized. */
 const REPEATS_MAX = 4;
+/** What the restart of a proxy causes. These are no warnings if it was drained first. */
+const RESTART_KINDS: ReadonlySet<TimelineEventKind> = new Set([
+  'proxy-down',
+  'replica-lagging',
+  'replica-out-of-sync',
+]);
 
 /** Returns the timeline events of a mutation, with IDs that continue the timeline. */
 export function describeChange(change: PendingChange, nowMs: number): TimelineEvent[] {
@@ -64,12 +70,13 @@ export function describeChange(change: PendingChange, nowMs: number): TimelineEv
   return summarize(createDrafts(change)).map((draft, index) => {
     const { kind, severity = 'info', proxy = null, actor = caller } = draft;
     const stored = proxy && (before.proxies.get(proxy) ?? step.state.proxies.get(proxy));
+    const isExpected = stored?.isDrained === true && RESTART_KINDS.has(kind);
     const host = (stored ?? findOwner(before, draft.server))?.host;
     return {
       id: firstId + index,
       time: Math.floor(nowMs),
       kind,
-      severity,
+      severity: isExpected ? 'info' : severity,
       message: sanitize(draft.message, MESSAGE_LENGTH_MAX),
       cluster: draft.cluster ?? stored?.cluster ?? null,
       proxy,
@@ -194,12 +201,15 @@ function describeShardEvent(
     : `Replica ${replica} of master ${master} in cluster ${cluster}`;
   const base = { kind, cluster, proxy: server?.proxy ?? proxy, master, replica, actor: null };
   if (kind === 'replica-in-sync') return { ...base, message: `${subject} is in sync.` };
+  // A new shard's replicas can fall behind while its first slots are copied, whose source still has the data.
+  const migrations = before.clusters.get(cluster)?.migrations ?? [];
+  const isFilling = shard?.slots.length === 0 && migrations.some(({ to }) => to === shard.id);
   if (kind === 'replica-lagging') {
     const message = `${subject} is lagging, and can still be promoted.`;
-    return { ...base, severity: 'warning', message };
+    return { ...base, severity: isFilling ? 'info' : 'warning', message };
   }
   // A former master is out of sync after every promotion, even a planned one. A failover has its own warning.
-  const severity = isFormerMaster ? 'info' : 'warning';
+  const severity = isFormerMaster || isFilling ? 'info' : 'warning';
   return { ...base, severity, message: `${subject} is out of sync.` };
 }
 
