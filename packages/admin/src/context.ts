@@ -20,7 +20,7 @@ import type { SecretSource } from '@undermoon/runtime/node';
 import { ABORTED, throwIfAborted, unlessAborted } from './abort.ts';
 import { createClusterAccess, type AccessOptions, type ClusterAccess } from './cluster-access.ts';
 import { AdminError } from './errors.ts';
-import { withBrokerRelay } from './status/broker-relay.ts';
+import { withBrokerRelay } from './status/collect/broker-relay.ts';
 
 /** Options that every operation accepts. */
 export interface AdminOptions extends AccessOptions, BrokerTransportOptions {

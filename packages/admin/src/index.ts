@@ -98,18 +98,18 @@ export {
   getOwnedSlots,
 } from './slot-ranges.ts';
 export type { NodeMigration } from './slot-ranges.ts';
-export { formatReplicaSync, nameShards } from './status/shard-texts.ts';
+export { formatReplicaSync, nameShards } from './status/describe/shard-texts.ts';
 export { findIncidents } from './incidents/find-incidents.ts';
 export type { Incident, IncidentEffect, ShardOutage } from './incidents/incident.ts';
-export { computeRates, toTraffic } from './status/rates.ts';
-export type { ProxyRates, Rates } from './status/rates.ts';
-export { findMargin } from './status/margin.ts';
-export type { ComponentMargin, Margin } from './status/margin.ts';
+export { computeRates, toTraffic } from './status/collect/rates.ts';
+export type { ProxyRates, Rates } from './status/collect/rates.ts';
+export { findMargin } from './status/judge/margin.ts';
+export type { ComponentMargin, Margin } from './status/judge/margin.ts';
 export type { ClusterChange, ClusterEvent } from './status/cluster-events.ts';
 export { getStatus } from './status/get-status.ts';
 export type { ClusterStatus, Status, StatusOptions } from './status/get-status.ts';
 export { getCompletedFraction, isUnresponsive, isUnused } from './status/snapshot.ts';
-export { getProxyHealth, isSpare } from './status/conditions.ts';
+export { getProxyHealth, isSpare } from './status/judge/conditions.ts';
 export type {
   CertificateStatus,
   DataLoss,
@@ -122,21 +122,30 @@ export type {
   ShapeInfo,
   Snapshot,
 } from './status/snapshot.ts';
-export type { ProxyHealth } from './status/conditions.ts';
+export type { ProxyHealth } from './status/judge/conditions.ts';
 export { findBrokerOutage } from './status/broker-outage.ts';
 export type { BrokerOutage, BrokerOutageOptions } from './status/broker-outage.ts';
 
-export { findDownSlots } from './status/down-slots.ts';
-export { surveyProxies } from './status/survey-proxies.ts';
-export type { SurveyedProxy, SurveyedServer, SurveyOptions } from './status/survey-proxies.ts';
+export { findDownSlots } from './status/judge/down-slots.ts';
+export { surveyProxies } from './status/collect/survey-proxies.ts';
+export type {
+  SurveyedProxy,
+  SurveyedServer,
+  SurveyOptions,
+} from './status/collect/survey-proxies.ts';
 export { watchCluster } from './status/watch-cluster.ts';
 export type { WatchClusterOptions } from './status/watch-cluster.ts';
 export type { ClusterEvents } from './status/cluster-events.ts';
-export { findBlocker, judgeCluster, MAINTENANCE_EXEMPTIONS } from './status/health.ts';
-export type { ClusterHealth, Exemptions, JudgedView } from './status/health.ts';
-export { findProblems } from './status/problems.ts';
-export { formatOutage } from './status/shard-texts.ts';
-export type { ClusterService, Service, ServiceState, ShardService } from './status/service.ts';
+export { findBlocker, judgeCluster, MAINTENANCE_EXEMPTIONS } from './status/judge/health.ts';
+export type { ClusterHealth, Exemptions, JudgedView } from './status/judge/health.ts';
+export { findProblems } from './status/judge/problems.ts';
+export { formatOutage } from './status/describe/shard-texts.ts';
+export type {
+  ClusterService,
+  Service,
+  ServiceState,
+  ShardService,
+} from './status/judge/service.ts';
 export { selectVisibleProblems } from './status/problem.ts';
 export type { Problem } from './status/problem.ts';
 export { getProblemKind, PROBLEM_KINDS } from './status/problem-codes.ts';

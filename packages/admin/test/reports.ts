@@ -8,9 +8,9 @@ import {
 import { SLOT_COUNT } from '@undermoon/slots';
 import { createReport, RUN_ID, type ReportChange } from '@undermoon/testkit/reports';
 
-import { buildSnapshot } from '../src/status/build-snapshot.ts';
-import type { Assignment, Failures, Layout } from '../src/status/metadata.ts';
-import { toObservation } from '../src/status/observe.ts';
+import { buildSnapshot } from '../src/status/collect/build-snapshot.ts';
+import type { Assignment, Failures, Layout } from '../src/status/collect/metadata.ts';
+import { toObservation } from '../src/status/collect/observe.ts';
 import type { Snapshot } from '../src/status/snapshot.ts';
 import { address, DEMO } from './snapshots.ts';
 

@@ -7,8 +7,8 @@ import {
 } from '@undermoon/cluster-meta';
 
 import type { NodeStatus, ProxyStatus, Snapshot } from '../src/status/snapshot.ts';
-import { judgeCluster } from '../src/status/health.ts';
-import { findProblems } from '../src/status/problems.ts';
+import { judgeCluster } from '../src/status/judge/health.ts';
+import { findProblems } from '../src/status/judge/problems.ts';
 
 /** The name of the cluster in all test snapshots. */
 export const DEMO: ClusterName = clusterName('demo');

@@ -8,7 +8,7 @@ import { requireShape } from '../clusters/follow-shape.ts';
 import { previewScaling, scaleCluster } from '../clusters/scale-cluster.ts';
 import { changeSettings, planSettings } from '../clusters/settings.ts';
 import { runOperation } from '../context.ts';
-import { orElse } from '../status/metadata.ts';
+import { orElse } from '../status/collect/metadata.ts';
 import type { Action, ActionPlan } from './action.ts';
 import { describeChange, formatCommand } from './describe-change.ts';
 

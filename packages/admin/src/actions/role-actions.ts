@@ -21,7 +21,7 @@ import {
   undrainProxy,
   type FailoverResult,
 } from '../proxies/role-changes.ts';
-import { orElse } from '../status/metadata.ts';
+import { orElse } from '../status/collect/metadata.ts';
 import type { Action, ActionPlan } from './action.ts';
 import { formatCommand } from './describe-change.ts';
 

@@ -8,7 +8,7 @@ import { retryWhileBrokerIsDown } from '../broker-retry.ts';
 import { AdminError } from '../errors.ts';
 import { followMigrations, type ScalingContext } from '../migrations/follow-migrations.ts';
 import { ClusterMonitor } from '../monitor/cluster-monitor.ts';
-import { findBlocker, MAINTENANCE_EXEMPTIONS } from '../status/health.ts';
+import { findBlocker, MAINTENANCE_EXEMPTIONS } from '../status/judge/health.ts';
 import { isUnused, type Snapshot } from '../status/snapshot.ts';
 
 const POLL_INTERVAL_MS = 250;

@@ -23,9 +23,9 @@ import {
 } from '../context.ts';
 import { AdminError } from '../errors.ts';
 import { withMonitor } from '../monitor/cluster-monitor.ts';
-import { getInstructions } from '../status/installation.ts';
+import { getInstructions } from '../status/describe/installation.ts';
 import { addFixes, type Problem } from '../status/problem.ts';
-import { findSettingWarnings } from '../status/setting-warnings.ts';
+import { findSettingWarnings } from '../status/judge/setting-warnings.ts';
 import type { ProxyStatus } from '../status/snapshot.ts';
 
 const DEFAULT_TIMEOUT_MS = 10_000;

@@ -15,7 +15,7 @@ import { AdminError } from '../errors.ts';
 import { withProbe, type NodeAccess } from '../node-probe.ts';
 import { isMovingMasters } from '../proxies/role-changes.ts';
 import { withMonitor, type ClusterMonitor } from '../monitor/cluster-monitor.ts';
-import { findBlocker, MAINTENANCE_EXEMPTIONS } from '../status/health.ts';
+import { findBlocker, MAINTENANCE_EXEMPTIONS } from '../status/judge/health.ts';
 import {
   isUnresponsive,
   isUnused,

@@ -3,8 +3,8 @@ import { getErrorCode } from '@undermoon/runtime';
 
 import { runAbortable, type AdminOptions } from '../context.ts';
 import { getStatus } from '../status/get-status.ts';
-import { getProxyHealth } from '../status/conditions.ts';
-import { surveyProxies } from '../status/survey-proxies.ts';
+import { getProxyHealth } from '../status/judge/conditions.ts';
+import { surveyProxies } from '../status/collect/survey-proxies.ts';
 import { diagnose } from './diagnose.ts';
 
 /** Options of `collectBundle`. */

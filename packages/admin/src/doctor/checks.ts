@@ -8,16 +8,16 @@ import {
 } from '@undermoon/cluster-meta';
 import { formatDuration, groupBy } from '@undermoon/runtime';
 
-import { describeBareCluster } from '../status/margin.ts';
-import { sum } from '../status/rates.ts';
+import { describeBareCluster } from '../status/judge/margin.ts';
+import { sum } from '../status/collect/rates.ts';
 import type { CheckName, ProblemCode, SeverityOf } from '../status/problem-codes.ts';
 import { createFinding, nameFirst, type Finding, type FindingDetails } from '../status/problem.ts';
-import { isDevelopmentSetup } from '../status/redundancy.ts';
-import { getShape, listServers, listShards, type Shard } from '../status/shards.ts';
-import { describeSharedMachine, mergeSharedHosts } from '../status/shared-machines.ts';
-import { getProxyHealth, isSpare } from '../status/conditions.ts';
+import { isDevelopmentSetup } from '../status/judge/redundancy.ts';
+import { getShape, listServers, listShards, type Shard } from '../status/judge/shards.ts';
+import { describeSharedMachine, mergeSharedHosts } from '../status/judge/shared-machines.ts';
+import { getProxyHealth, isSpare } from '../status/judge/conditions.ts';
 import { isUnused, type Snapshot } from '../status/snapshot.ts';
-import { listIrreplaceable, listFreeServers } from '../status/spares.ts';
+import { listIrreplaceable, listFreeServers } from '../status/judge/spares.ts';
 
 interface Located {
   readonly address: string;

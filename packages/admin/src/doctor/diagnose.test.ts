@@ -4,7 +4,7 @@ import { expect, it } from 'vitest';
 
 import { createLayout, observeLayout } from '../../test/reports.ts';
 import { DEMO, healthyCluster, listFaults } from '../../test/snapshots.ts';
-import { findProblems, needsAttention } from '../status/problems.ts';
+import { findProblems, needsAttention } from '../status/judge/problems.ts';
 import type { Snapshot } from '../status/snapshot.ts';
 import { runChecks } from './diagnose.ts';
 

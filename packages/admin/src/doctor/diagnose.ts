@@ -2,12 +2,12 @@ import { sleep } from '../abort.ts';
 import { runAbortable, type AdminOptions } from '../context.ts';
 import { getProblemKind, type CheckName, type Severity } from '../status/problem-codes.ts';
 import { addFixes, sortBySeverity, type Problem } from '../status/problem.ts';
-import { findProblems } from '../status/problems.ts';
-import { isDevelopmentSetup } from '../status/redundancy.ts';
+import { findProblems } from '../status/judge/problems.ts';
+import { isDevelopmentSetup } from '../status/judge/redundancy.ts';
 import type { Snapshot } from '../status/snapshot.ts';
 import { CHECKS, collectEvidence, listFollowedClusters } from './checks.ts';
 import { withMonitor } from '../monitor/cluster-monitor.ts';
-import { getInstructions } from '../status/installation.ts';
+import { getInstructions } from '../status/describe/installation.ts';
 
 /** How long the write rate is measured. It spans several of the samples that proxies take about once a second. */
 const WRITE_SAMPLE_MS = 3000;

@@ -1,7 +1,7 @@
 import { formatDuration, groupBy } from '@undermoon/runtime';
 
-import { sum } from '../status/rates.ts';
-import { nameShards } from '../status/shard-texts.ts';
+import { sum } from '../status/collect/rates.ts';
+import { nameShards } from '../status/describe/shard-texts.ts';
 import { isFailure, type Fact } from './facts.ts';
 import type { IncidentEffect, ShardOutage } from './incident.ts';
 

@@ -3,9 +3,9 @@ import type { CancelTimer } from '@undermoon/runtime';
 
 import { createClusterAccess, type AccessOptions } from '../cluster-access.ts';
 import { AdminError } from '../errors.ts';
-import { findMargin, type Margin } from '../status/margin.ts';
+import { findMargin, type Margin } from '../status/judge/margin.ts';
 import { selectVisibleProblems } from '../status/problem.ts';
-import { BROKER_VANTAGE } from '../status/service-tracker.ts';
+import { BROKER_VANTAGE } from '../status/judge/service-tracker.ts';
 import type { MonitorView, ObservedView } from '../status/view.ts';
 import { ClusterMonitor } from './cluster-monitor.ts';
 import { ProblemRecorder } from './problem-recorder.ts';

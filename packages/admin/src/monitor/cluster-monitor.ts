@@ -7,7 +7,7 @@ import { sleep, throwIfAborted } from '../abort.ts';
 import type { ClusterAccess } from '../cluster-access.ts';
 import { checkOptionNames, checkPositiveInteger, type Context } from '../context.ts';
 import { NodeProbe } from '../node-probe.ts';
-import { withBrokerRelay } from '../status/broker-relay.ts';
+import { withBrokerRelay } from '../status/collect/broker-relay.ts';
 import {
   fetchDeployment,
   fetchFailures,
@@ -15,14 +15,24 @@ import {
   orElse,
   type Failures,
   type Layout,
-} from '../status/metadata.ts';
-import { completeObservation, observeProxy } from '../status/observe.ts';
-import { fetchBrokerView, probeMembers, probePorts, PROBES_MAX } from '../status/probe-ports.ts';
-import { BROKER_VANTAGE, CONFIRM_MS, LOCAL_VANTAGE, RETRIES } from '../status/service-tracker.ts';
+} from '../status/collect/metadata.ts';
+import { completeObservation, observeProxy } from '../status/collect/observe.ts';
+import {
+  fetchBrokerView,
+  probeMembers,
+  probePorts,
+  PROBES_MAX,
+} from '../status/collect/probe-ports.ts';
+import {
+  BROKER_VANTAGE,
+  CONFIRM_MS,
+  LOCAL_VANTAGE,
+  RETRIES,
+} from '../status/judge/service-tracker.ts';
 import { MonitorState } from './monitor-state.ts';
 import type { MonitorView, ObservedView } from '../status/view.ts';
 import { getProblemKind } from '../status/problem-codes.ts';
-import { computeRates } from '../status/rates.ts';
+import { computeRates } from '../status/collect/rates.ts';
 
 /** Options of `ClusterMonitor`. */
 export interface MonitorOptions {

@@ -3,8 +3,8 @@ import { createReport, createTraffic, type ReportChange } from '@undermoon/testk
 import { expect, it } from 'vitest';
 
 import { createLayout, NO_FAILURES } from '../../test/reports.ts';
-import type { Assignment, Layout } from '../status/metadata.ts';
-import { NO_REPLY, toObservation } from '../status/observe.ts';
+import type { Assignment, Layout } from '../status/collect/metadata.ts';
+import { NO_REPLY, toObservation } from '../status/collect/observe.ts';
 import { MonitorState } from './monitor-state.ts';
 import type { MonitorView } from '../status/view.ts';
 

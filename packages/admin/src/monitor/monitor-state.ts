@@ -1,28 +1,32 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { groupBy } from '@undermoon/runtime';
 
-import { buildSnapshot } from '../status/build-snapshot.ts';
-import { findClientFailures } from '../status/client-traffic.ts';
-import { describeUnreachableBroker } from '../status/control-plane.ts';
-import type { Assignment, Failures, Layout } from '../status/metadata.ts';
-import { NO_REPLY, type Observation } from '../status/observe.ts';
+import { buildSnapshot } from '../status/collect/build-snapshot.ts';
+import { findClientFailures } from '../status/judge/client-traffic.ts';
+import { describeUnreachableBroker } from '../status/judge/control-plane.ts';
+import type { Assignment, Failures, Layout } from '../status/collect/metadata.ts';
+import { NO_REPLY, type Observation } from '../status/collect/observe.ts';
 import { getProblemKind } from '../status/problem-codes.ts';
 import { addFixes, sortBySeverity, type Problem } from '../status/problem.ts';
-import { findProblems } from '../status/problems.ts';
+import { findProblems } from '../status/judge/problems.ts';
 import {
   getRunningMigrations,
   type Deployment,
   type RunningMigration,
   type Snapshot,
 } from '../status/snapshot.ts';
-import { computeRates, type ProxyRates } from '../status/rates.ts';
-import { LOCAL_VANTAGE, ServiceTracker, type ProbeTarget } from '../status/service-tracker.ts';
-import { getShape } from '../status/shards.ts';
-import { summarizeCluster } from '../status/summarize.ts';
+import { computeRates, type ProxyRates } from '../status/collect/rates.ts';
+import {
+  LOCAL_VANTAGE,
+  ServiceTracker,
+  type ProbeTarget,
+} from '../status/judge/service-tracker.ts';
+import { getShape } from '../status/judge/shards.ts';
+import { summarizeCluster } from '../status/describe/summarize.ts';
 import type { MigrationView, MonitorView } from '../status/view.ts';
-import { getInstructions } from '../status/installation.ts';
-import { isRunning } from '../status/service.ts';
-import { withoutStartupFailures } from '../status/planned-work.ts';
+import { getInstructions } from '../status/describe/installation.ts';
+import { isRunning } from '../status/judge/service.ts';
+import { withoutStartupFailures } from '../status/judge/planned-work.ts';
 
 /** The number of proxies that are polled per interval. */
 const POLL_BUDGET = 100;

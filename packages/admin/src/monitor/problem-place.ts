@@ -2,7 +2,7 @@
 import type { ProblemEvent } from '@undermoon/broker-api/client';
 import { getAddressHost, parseNodeAddress } from '@undermoon/cluster-meta';
 
-import { findHostName } from '../status/links.ts';
+import { findHostName } from '../status/judge/links.ts';
 import type { Problem } from '../status/problem.ts';
 import type { ProxyStatus, Snapshot } from '../status/snapshot.ts';
 

@@ -3,11 +3,11 @@ import type { NodeAddress, NodeMeta, ProxyReport } from '@undermoon/cluster-meta
 import { sleep } from '../abort.ts';
 import { checkOptionNames, checkPositiveInteger, toAddress, toClusterName } from '../context.ts';
 import { AdminError } from '../errors.ts';
-import { buildProxy } from '../status/build-snapshot.ts';
-import { toObservation } from '../status/observe.ts';
+import { buildProxy } from '../status/collect/build-snapshot.ts';
+import { toObservation } from '../status/collect/observe.ts';
 import { addFixes, createFinding } from '../status/problem.ts';
-import { computeRates } from '../status/rates.ts';
-import { summarizeCluster } from '../status/summarize.ts';
+import { computeRates } from '../status/collect/rates.ts';
+import { summarizeCluster } from '../status/describe/summarize.ts';
 import type { ClusterView } from '../status/view.ts';
 import {
   fetchUpstream,
@@ -15,7 +15,7 @@ import {
   type UpstreamProxyOptions,
 } from '../upstream-proxy.ts';
 import type { MonitorOptions } from './cluster-monitor.ts';
-import { getInstructions } from '../status/installation.ts';
+import { getInstructions } from '../status/describe/installation.ts';
 
 /**
  * Like `ClusterMonitor`, for a proxy in upstream mode. Each view has one cluster named `upstream`, or a problem if the

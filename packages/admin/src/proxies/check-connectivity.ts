@@ -18,7 +18,7 @@ import {
 import { groupBy } from '@undermoon/runtime';
 
 import { sleep, throwIfAborted } from '../abort.ts';
-import { orElse } from '../status/metadata.ts';
+import { orElse } from '../status/collect/metadata.ts';
 
 /** How often a refused connection is tried, because a script may register a proxy right after starting it. */
 const START_ATTEMPTS = 4;

@@ -5,9 +5,9 @@ import type { AddressInfo } from 'node:net';
 import { expect, it, onTestFinished } from 'vitest';
 
 import { findBrokerOutage } from './broker-outage.ts';
-import { describeUnreachableBroker } from './control-plane.ts';
+import { describeUnreachableBroker } from './judge/control-plane.ts';
 import type { Problem } from './problem.ts';
-import { getInstructions } from './installation.ts';
+import { getInstructions } from './describe/installation.ts';
 import { addFixes } from './problem.ts';
 
 const createOutage = (reason: string) =>

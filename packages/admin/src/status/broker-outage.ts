@@ -16,16 +16,16 @@ import {
   type AdminOptions,
 } from '../context.ts';
 import { createClusterAccess } from '../cluster-access.ts';
-import { describeUnreachableBroker } from './control-plane.ts';
-import { findDownSlots } from './down-slots.ts';
-import { getInstructions } from './installation.ts';
+import { describeUnreachableBroker } from './judge/control-plane.ts';
+import { findDownSlots } from './judge/down-slots.ts';
+import { getInstructions } from './describe/installation.ts';
 import type { NodeAccess } from '../node-probe.ts';
-import { probeMembers } from './probe-ports.ts';
-import { LOCAL_VANTAGE, RETRIES, ServiceTracker } from './service-tracker.ts';
-import type { Service } from './service.ts';
-import { findServiceProblems } from './service-problems.ts';
+import { probeMembers } from './collect/probe-ports.ts';
+import { LOCAL_VANTAGE, RETRIES, ServiceTracker } from './judge/service-tracker.ts';
+import type { Service } from './judge/service.ts';
+import { findServiceProblems } from './judge/service-problems.ts';
 import type { ProblemCode } from './problem-codes.ts';
-import { surveyProxies, type SurveyedProxy } from './survey-proxies.ts';
+import { surveyProxies, type SurveyedProxy } from './collect/survey-proxies.ts';
 import { addFixes } from './problem.ts';
 
 /** The proxies are queried after this long, while the brokers may still respond. */

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 
 import { DEMO, healthyCluster } from '../../test/snapshots.ts';
 import { HealthTracker } from './cluster-events.ts';
-import { findProblems } from './problems.ts';
+import { findProblems } from './judge/problems.ts';
 import type { Snapshot } from './snapshot.ts';
 
 const toView = (snapshot: Snapshot) => ({ snapshot, problems: findProblems(snapshot) });

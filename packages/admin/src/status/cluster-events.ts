@@ -2,7 +2,7 @@ import type { TimelineEvent } from '@undermoon/broker-api/client';
 import type { ClusterName } from '@undermoon/cluster-meta';
 import type { Variants } from '@undermoon/runtime';
 
-import { findBlocker, judgeCluster, type JudgedView } from './health.ts';
+import { findBlocker, judgeCluster, type JudgedView } from './judge/health.ts';
 
 /** A change that `watchCluster` observed. */
 export type ClusterEvent = Variants<ClusterEvents, 'event'> | ClusterChange;

@@ -2,14 +2,14 @@ import type { BackupStatus, RunningBroker } from '@undermoon/broker-api/client';
 
 import { checkNonNegative, runAbortable, type AdminOptions } from '../context.ts';
 import type { ClusterView } from './view.ts';
-import { listCertificates } from './certificates.ts';
-import { findMargin, type Margin } from './margin.ts';
-import { orElse } from './metadata.ts';
+import { listCertificates } from './judge/certificates.ts';
+import { findMargin, type Margin } from './judge/margin.ts';
+import { orElse } from './collect/metadata.ts';
 import type { Problem } from './problem.ts';
-import { needsAttention } from './problems.ts';
+import { needsAttention } from './judge/problems.ts';
 import type { CertificateStatus, Snapshot } from './snapshot.ts';
 import { withMonitor } from '../monitor/cluster-monitor.ts';
-import { judgeCluster, type ClusterHealth } from './health.ts';
+import { judgeCluster, type ClusterHealth } from './judge/health.ts';
 
 /** Options of `getStatus`. */
 export interface StatusOptions extends AdminOptions {

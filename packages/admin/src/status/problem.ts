@@ -3,9 +3,9 @@ import type { ClusterName } from '@undermoon/cluster-meta';
 import { nameSome } from '@undermoon/runtime';
 
 import type { ProblemCode, Severity, SeverityOf } from './problem-codes.ts';
-import type { DetailsOf } from './fix-details.ts';
-import { FIXES } from './fixes.ts';
-import type { Instructions } from './installation.ts';
+import type { DetailsOf } from './describe/fix-details.ts';
+import { FIXES } from './describe/fixes.ts';
+import type { Instructions } from './describe/installation.ts';
 
 /** Something that is wrong, and how to fix it. The wording may change; branch on `code`. */
 export interface Problem {

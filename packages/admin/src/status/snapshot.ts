@@ -20,7 +20,7 @@ import type {
 
 import { type MigrationProgress, findMigrationProgress } from '../migrations/migration-progress.ts';
 import type { NodeMigration } from '../slot-ranges.ts';
-import type { Service } from './service.ts';
+import type { Service } from './judge/service.ts';
 
 /** The replication state that a Redis server reports. */
 export interface Replication {

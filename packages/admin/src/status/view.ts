@@ -1,7 +1,7 @@
 import type { ClusterName, NodeAddress } from '@undermoon/cluster-meta';
 
 import type { Problem } from './problem.ts';
-import type { ShardService } from './service.ts';
+import type { ShardService } from './judge/service.ts';
 import type { NodeStatus, RunningMigration, ShapeInfo, Snapshot } from './snapshot.ts';
 
 /** Rates and latencies between the last two polls of the proxies. */

@@ -8,7 +8,7 @@ import { unlessAborted } from '../abort.ts';
 import { runOperation, toClusterName, type ClusterOptions } from '../context.ts';
 import { AdminError } from '../errors.ts';
 import { HealthTracker, type ClusterChange, type ClusterEvent } from './cluster-events.ts';
-import { orElse } from './metadata.ts';
+import { orElse } from './collect/metadata.ts';
 import type { Snapshot } from './snapshot.ts';
 import { ClusterMonitor } from '../monitor/cluster-monitor.ts';
 import type { MonitorView } from './view.ts';

@@ -3,11 +3,12 @@
 import { Buffer } from 'node:buffer';
 import type { Duplex } from 'node:stream';
 import { encodeCommand } from '@undermoon/resp';
-import { RedisControlClient } from '@undermoon/resp/node';
+import type { RedisControlClient } from '@undermoon/resp/node';
 import { silentLogger } from '@undermoon/runtime';
 import type { Grant } from '../auth/grant.ts';
 import type { ProxyOptions, ProxyServerOptions } from '../options/options.ts';
 import type { MirrorSettings } from '../options/stock-plugin-options.ts';
+import { createInProcessClient } from '../sockets/in-process-client.ts';
 
 /** More idle links than this are closed. */
 const LINKS_MAX = 256;
@@ -93,14 +94,7 @@ export class MirrorTarget {
     const id = JSON.stringify([database, grant]);
     let link = this.#links.get(id);
     if (link?.isConnected !== true) {
-      link = new RedisControlClient({
-        address: 'mirror',
-        serve: (stream) => this.#proxy.handle(stream, { grant }),
-        // The second proxy has its own timeouts, and the mirror limits its batches.
-        connectTimeoutMs: Infinity,
-        commandTimeoutMs: Infinity,
-        pendingMax: Infinity,
-      });
+      link = createInProcessClient((stream) => this.#proxy.handle(stream, { grant }));
       this.#links.set(id, link);
       // If SELECT fails, pipelined writes would end up in database 0.
       const opened = await (database === 0 ? link.connect() : link.call(['SELECT', `${database}`]));
