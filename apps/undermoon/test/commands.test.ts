@@ -101,9 +101,9 @@ describe('a running cluster', () => {
       });
       const { stdout } = await status('--proxy', [at(18), at(0), at(1000)].join(','));
       expect(stdout).toContain(`broker   http://${at(19)} is unavailable\n`);
-      expect(stdout).toMatch(/ demo +\d+ +ok +\S+ +1 +master +ok +0-8191\n/);
-      expect(stdout).toMatch(new RegExp(`${at(18)} +- +- +unreachable`));
-      expect(stdout).toMatch(new RegExp(`${at(1000)} +- +- +not a proxy`));
+      expect(stdout).toMatch(/ demo +ok +\S+ +1 +master +ok +0-8191\n/);
+      expect(stdout).toMatch(new RegExp(`${at(18)} +- +unreachable`));
+      expect(stdout).toMatch(new RegExp(`${at(1000)} +- +not a proxy`));
       expect(stdout).toContain('8192-16383');
     }));
 

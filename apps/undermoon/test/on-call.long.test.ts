@@ -3,8 +3,9 @@ import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { readFileSync, statSync } from 'node:fs';
 import path from 'node:path';
+import { createClusterAccess } from '@undermoon/admin';
 
-import { createClusterAccess, toAddress, withProbe } from '@undermoon/admin';
+import { toAddress, withProbe } from '@undermoon/admin/internal';
 import { type LocalCluster, startCluster } from '@undermoon/local-cluster';
 import { findEngine, freeClusterPort } from '@undermoon/testkit';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';

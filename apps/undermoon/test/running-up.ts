@@ -4,7 +4,7 @@ import path from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 
-import { getProcessStartTime, readRunFile } from '@undermoon/local-cluster';
+import { getProcessStartTime, readRunFile } from '@undermoon/local-cluster/internal';
 import {
   findEngine,
   killProcessGroup,

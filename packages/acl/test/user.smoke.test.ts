@@ -1,12 +1,8 @@
 // What the differential test cannot compare with Redis: commands of modules, and the deliberate differences.
 import { KeyPositions } from '@undermoon/commands';
 import { expect, test } from 'vitest';
-import {
-  applyRules,
-  compileUser,
-  type DiscoveredCommandInfo,
-  validateUserName,
-} from '../src/index.ts';
+import { applyRules, compileUser, type DiscoveredCommandInfo } from '../src/index.ts';
+import { validateUserName } from '../src/rules.ts';
 import { createRequest } from './request.ts';
 
 function check(rules: string, command: string): string {

@@ -1,13 +1,15 @@
 import {
-  BROKER_ADDRESS_FORMS,
   BrokerClientError,
   createBrokerClient,
-  isBrokerUnavailable,
-  parseBrokerAddress,
   type BrokerClient,
   type BrokerClientOptions,
   type BrokerTransportOptions,
 } from '@undermoon/broker-api/client';
+import {
+  BROKER_ADDRESS_FORMS,
+  isBrokerUnavailable,
+  parseBrokerAddress,
+} from '@undermoon/broker-api/internal';
 import {
   parseClusterName,
   parseNodeAddress,

@@ -1,4 +1,8 @@
-export { createCluster, DURABILITIES, previewCreation } from './clusters/create-cluster.ts';
+export type { Action, ActionFields, ActionPlan, ActionResult } from './actions/action.ts';
+export { planAction } from './actions/plan-action.ts';
+export { createClusterAccess } from './cluster-access.ts';
+export type { AccessOptions, ClusterAccess, ClusterCredentials } from './cluster-access.ts';
+export { createCluster, previewCreation } from './clusters/create-cluster.ts';
 export type { CreateClusterOptions, CreatedCluster } from './clusters/create-cluster.ts';
 export {
   convertCluster,
@@ -14,44 +18,26 @@ export type {
   ScalingOptions,
   ScalingResult,
 } from './clusters/scale-cluster.ts';
-export { planAction } from './actions/plan-action.ts';
-export type { Action, ActionPlan, ActionResult } from './actions/action.ts';
-export { fetchCluster } from './clusters/fetch-cluster.ts';
-export type { ShapeOptions } from './clusters/shape-request.ts';
 export { changeSettings, listSettings, planSettings } from './clusters/settings.ts';
 export type {
-  SettingStatus,
   SettingsOptions,
   SettingsPlan,
   SettingsResult,
+  SettingStatus,
 } from './clusters/settings.ts';
+export type { ShapeOptions } from './clusters/shape-request.ts';
 export { upgradeCluster } from './clusters/upgrade-cluster.ts';
 export type { UpgradeEvent, UpgradeOptions } from './clusters/upgrade-cluster.ts';
 export { deleteUser, setUser } from './clusters/users.ts';
 export type { SetUserOptions, UserChangeResult, UserOptions } from './clusters/users.ts';
-export { createClusterAccess } from './cluster-access.ts';
-export type { AccessOptions, ClusterAccess, ClusterCredentials } from './cluster-access.ts';
-export {
-  checkNonNegative,
-  connectToBrokers,
-  invalidArgument,
-  parseBrokerUrls,
-  runOperation,
-  toAddress,
-  toClusterName,
-} from './context.ts';
-export type {
-  AdminOptions,
-  BrokerLogin,
-  ClusterOptions,
-  Context,
-  ProxyOptions,
-} from './context.ts';
+export type { AdminOptions, BrokerLogin, ClusterOptions, ProxyOptions } from './context.ts';
+export type { Bundle } from './doctor/bundle.ts';
+export { diagnose } from './doctor/diagnose.ts';
+export type { CheckResult, Diagnosis } from './doctor/diagnose.ts';
 export { AdminError } from './errors.ts';
 export type { AdminErrorCode } from './errors.ts';
-export { throwIfAborted, unlessAborted } from './abort.ts';
-export { countEvictedKeys, countKeys } from './key-counts.ts';
-export { hasMigrations } from './migrations/slot-ownership.ts';
+export { findIncidents } from './incidents/find-incidents.ts';
+export type { Incident, IncidentEffect, ShardOutage } from './incidents/incident.ts';
 export { getKeyStats } from './keys/key-stats.ts';
 export type { KeyStats, KeyStatsOptions, LocatedHotKey } from './keys/key-stats.ts';
 export type { ProxyFailure } from './keys/query-proxies.ts';
@@ -63,17 +49,14 @@ export type {
   MigrationStatus,
   ScalingEvent,
 } from './migrations/follow-migrations.ts';
-export { describeMigrationProblem } from './migrations/migration-progress.ts';
 export type { MigrationProgress } from './migrations/migration-progress.ts';
-export { explainServerTlsFailure, getConnectOptions, NodeProbe, withProbe } from './node-probe.ts';
+export { createBrokerMonitor } from './monitor/broker-monitor.ts';
+export type { PolledView, ViewListener } from './monitor/broker-monitor.ts';
+export { ClusterMonitor } from './monitor/cluster-monitor.ts';
+export type { MonitorOptions } from './monitor/cluster-monitor.ts';
 export type { Credentials, NodeAccess } from './node-probe.ts';
 export { listProxies, warnOfLastSpare } from './proxies/list-proxies.ts';
 export type { ProxyInfo, ProxyState } from './proxies/list-proxies.ts';
-export {
-  isConnectFailure,
-  listLiveProxies,
-  selectBlockedLinks,
-} from './proxies/check-connectivity.ts';
 export { registerProxy, removeProxy } from './proxies/register-proxy.ts';
 export type { RegisteredProxy, RegisterProxyOptions } from './proxies/register-proxy.ts';
 export {
@@ -90,26 +73,33 @@ export type {
   ForceOption,
   RecoveryResult,
 } from './proxies/role-changes.ts';
-export {
-  countTaggedSlots,
-  formatSlots,
-  formatSlotsWithMigrations,
-  getNodeMigrations,
-  getOwnedSlots,
-} from './slot-ranges.ts';
 export type { NodeMigration } from './slot-ranges.ts';
-export { formatReplicaSync, nameShards } from './status/describe/shard-texts.ts';
-export { findIncidents } from './incidents/find-incidents.ts';
-export type { Incident, IncidentEffect, ShardOutage } from './incidents/incident.ts';
-export { computeRates, toTraffic } from './status/collect/rates.ts';
+export { findBrokerOutage } from './status/broker-outage.ts';
+export type { BrokerOutage, BrokerOutageOptions } from './status/broker-outage.ts';
+export type { ClusterChange, ClusterEvent, ClusterEvents } from './status/cluster-events.ts';
 export type { ProxyRates, Rates } from './status/collect/rates.ts';
-export { findMargin } from './status/judge/margin.ts';
-export type { ComponentMargin, Margin } from './status/judge/margin.ts';
-export type { ClusterChange, ClusterEvent } from './status/cluster-events.ts';
+export { surveyProxies } from './status/collect/survey-proxies.ts';
+export type {
+  SurveyedProxy,
+  SurveyedServer,
+  SurveyOptions,
+} from './status/collect/survey-proxies.ts';
 export { getStatus } from './status/get-status.ts';
 export type { ClusterStatus, Status, StatusOptions } from './status/get-status.ts';
-export { getCompletedFraction, isUnresponsive, isUnused } from './status/snapshot.ts';
-export { getProxyHealth, isSpare } from './status/judge/conditions.ts';
+export type { ProxyHealth } from './status/judge/conditions.ts';
+export { findBlocker } from './status/judge/health.ts';
+export type { ClusterHealth, Exemptions, JudgedView } from './status/judge/health.ts';
+export { findMargin } from './status/judge/margin.ts';
+export type { ComponentMargin, Margin } from './status/judge/margin.ts';
+export { findProblems } from './status/judge/problems.ts';
+export type {
+  ClusterService,
+  Service,
+  ServiceState,
+  ShardService,
+} from './status/judge/service.ts';
+export type { CheckName, ProblemCode, Severity } from './status/problem-codes.ts';
+export type { Problem } from './status/problem.ts';
 export type {
   CertificateStatus,
   DataLoss,
@@ -122,45 +112,6 @@ export type {
   ShapeInfo,
   Snapshot,
 } from './status/snapshot.ts';
-export type { ProxyHealth } from './status/judge/conditions.ts';
-export { findBrokerOutage } from './status/broker-outage.ts';
-export type { BrokerOutage, BrokerOutageOptions } from './status/broker-outage.ts';
-
-export { findDownSlots } from './status/judge/down-slots.ts';
-export { surveyProxies } from './status/collect/survey-proxies.ts';
-export type {
-  SurveyedProxy,
-  SurveyedServer,
-  SurveyOptions,
-} from './status/collect/survey-proxies.ts';
-export { watchCluster } from './status/watch-cluster.ts';
-export type { WatchClusterOptions } from './status/watch-cluster.ts';
-export type { ClusterEvents } from './status/cluster-events.ts';
-export { findBlocker, judgeCluster, MAINTENANCE_EXEMPTIONS } from './status/judge/health.ts';
-export type { ClusterHealth, Exemptions, JudgedView } from './status/judge/health.ts';
-export { findProblems } from './status/judge/problems.ts';
-export { formatOutage } from './status/describe/shard-texts.ts';
-export type {
-  ClusterService,
-  Service,
-  ServiceState,
-  ShardService,
-} from './status/judge/service.ts';
-export { selectVisibleProblems } from './status/problem.ts';
-export type { Problem } from './status/problem.ts';
-export { getProblemKind, PROBLEM_KINDS } from './status/problem-codes.ts';
-export type { CheckName, ProblemCode, ProblemKind, Severity } from './status/problem-codes.ts';
-export { collectBundle } from './doctor/bundle.ts';
-export type { Bundle, BundleOptions } from './doctor/bundle.ts';
-export { diagnose } from './doctor/diagnose.ts';
-export type { CheckResult, Diagnosis } from './doctor/diagnose.ts';
-export { BrokerPoller, createBrokerMonitor } from './monitor/broker-monitor.ts';
-export type { PolledView, ViewListener } from './monitor/broker-monitor.ts';
-export { ClusterMonitor } from './monitor/cluster-monitor.ts';
-export { monitorUpstreamProxy } from './monitor/upstream-monitor.ts';
-export type { UpstreamProxyOptions } from './upstream-proxy.ts';
-export type { MonitorOptions } from './monitor/cluster-monitor.ts';
-export { addProblemHosts } from './monitor/problem-place.ts';
 export type {
   ClusterSummary,
   ClusterView,
@@ -172,3 +123,6 @@ export type {
   ShardView,
   Traffic,
 } from './status/view.ts';
+export { watchCluster } from './status/watch-cluster.ts';
+export type { WatchClusterOptions } from './status/watch-cluster.ts';
+export type { UpstreamProxyOptions } from './upstream-proxy.ts';

@@ -1,4 +1,4 @@
-import { toAddress } from '@undermoon/admin';
+import { toAddress } from '@undermoon/admin/internal';
 import { BrokerClientError } from '@undermoon/broker-api/client';
 import { DEFAULT_CLUSTER_CONFIG, type NodeMeta } from '@undermoon/cluster-meta';
 import { parseInfo } from '@undermoon/resp';

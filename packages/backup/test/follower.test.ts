@@ -1,4 +1,4 @@
-import { toAddress } from '@undermoon/admin';
+import { toAddress } from '@undermoon/admin/internal';
 import type { NodeMeta } from '@undermoon/cluster-meta';
 import { parseInfo } from '@undermoon/resp';
 import { silentLogger } from '@undermoon/runtime';

@@ -3,8 +3,8 @@ import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { countKeys } from '@undermoon/admin/internal';
 
-import { countKeys } from '@undermoon/admin';
 import {
   CLUSTER_CODEC,
   DEFAULT_CLUSTER_CONFIG,

@@ -1,7 +1,8 @@
 import { randomInt } from 'node:crypto';
 
 import { parseClusterName, parseNodeAddress, type NodeMeta } from '@undermoon/cluster-meta';
-import { JOURNAL_BYTES_MAX, KeyOwners } from '@undermoon/migration';
+import { KeyOwners } from '@undermoon/migration';
+import { JOURNAL_BYTES_MAX } from '@undermoon/migration/internal';
 import { encodeCommand } from '@undermoon/resp';
 import { startRedis, type RedisServerOptions } from '@undermoon/testkit';
 import { Redis } from 'ioredis';

@@ -1,7 +1,7 @@
 // Runs every write command of a server on values with short timers, and restores the result after those have elapsed.
 import { Buffer } from 'node:buffer';
+import { readRdbFile } from '@undermoon/migration/internal';
 
-import { readRdbFile } from '@undermoon/migration';
 import { openReplicationStream } from '@undermoon/replication-stream';
 import {
   encodeCommand,

@@ -2,8 +2,8 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
+import { toAddress } from '@undermoon/admin/internal';
 
-import { toAddress } from '@undermoon/admin';
 import type { BackupReport } from '@undermoon/broker-api/client';
 import { DEFAULT_CLUSTER_CONFIG } from '@undermoon/cluster-meta';
 import { encodeCommand, parseInfo } from '@undermoon/resp';

@@ -3,8 +3,8 @@ import { randomBytes } from 'node:crypto';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
+import { toAddress } from '@undermoon/admin/internal';
 
-import { toAddress } from '@undermoon/admin';
 import type {
   BackupCheck,
   BackupDamage,

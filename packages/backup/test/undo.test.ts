@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 
-import { readRdbFile, RECORD_KEY, TAGGED_COMMANDS } from '@undermoon/migration';
+import { readRdbFile, RECORD_KEY, TAGGED_COMMANDS } from '@undermoon/migration/internal';
 import { encodeCommand } from '@undermoon/resp';
 import type { SlotRanges } from '@undermoon/slots';
 import { findEngine } from '@undermoon/testkit';

@@ -8,7 +8,8 @@ import {
   type TimelineEventKind,
 } from '@undermoon/broker-api';
 import { joinHostPort, type ClusterName } from '@undermoon/cluster-meta';
-import { toBrokerUrl, type BrokerClient } from '@undermoon/broker-api/client';
+import type { BrokerClient } from '@undermoon/broker-api/client';
+import { toBrokerUrl } from '@undermoon/broker-api/internal';
 import type { FastifyInstance } from 'fastify';
 import { getErrorCode, sleep } from '@undermoon/runtime';
 import type { ApplyContext } from './core/state/command.ts';

@@ -1,12 +1,12 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import {
-  API_PREFIX,
   BROKER_ROUTES,
   type BrokerMethod,
   type BrokerRoute,
   type MetaSnapshot,
   type RouteAccess,
 } from '@undermoon/broker-api';
+import { API_PREFIX } from '@undermoon/broker-api/internal';
 import type { StoreCommand, StoreOutcome } from './core/state/command.ts';
 import { BrokerError, checkOptionNames } from './errors.ts';
 

@@ -1,4 +1,4 @@
-import { parseBrokerAddress } from '@undermoon/broker-api';
+import { parseBrokerAddress } from '@undermoon/broker-api/internal';
 
 /**
  * The options of a broker that are plain values. This table is the single source for their types, defaults, ranges,

@@ -1,9 +1,5 @@
-import {
-  BROKER_ADDRESS_FORMS,
-  parseBrokerAddress,
-  type BrokerConsole,
-  type BrokerMonitor,
-} from '@undermoon/broker-api';
+import type { BrokerConsole, BrokerMonitor } from '@undermoon/broker-api';
+import { BROKER_ADDRESS_FORMS, parseBrokerAddress } from '@undermoon/broker-api/internal';
 import {
   DEFAULT_CLUSTER_CONFIG,
   getAddressHost,

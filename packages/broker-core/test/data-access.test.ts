@@ -3,10 +3,10 @@ import { createHash } from 'node:crypto';
 import {
   BROKER_ROUTES,
   routePath,
-  TOKEN_ROLES,
   type BrokerRouteName,
   type RouteContract,
 } from '@undermoon/broker-api';
+import { TOKEN_ROLES } from '@undermoon/broker-api/internal';
 import { encodeSlowEntries } from '@undermoon/cluster-meta';
 import { expect, test } from 'vitest';
 import { addProxies, BACKUP_REPORT, bearer, startBroker } from './http-fixture.ts';

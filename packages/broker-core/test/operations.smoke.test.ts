@@ -1,12 +1,8 @@
 import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import {
-  AUDIT_TEXT_LENGTH_MAX,
-  BROKER_ROUTES,
-  parsePayload,
-  type AuditEntry,
-} from '@undermoon/broker-api';
+import { BROKER_ROUTES, parsePayload, type AuditEntry } from '@undermoon/broker-api';
+import { AUDIT_TEXT_LENGTH_MAX } from '@undermoon/broker-api/internal';
 import { silentLogger, type LogFields } from '@undermoon/runtime';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { createBroker } from '../src/index.ts';

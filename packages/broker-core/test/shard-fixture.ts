@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
-import { metaStoreToJson, UNTRACKED_RECORD } from '@undermoon/broker-api';
+import { metaStoreToJson } from '@undermoon/broker-api';
+import { UNTRACKED_RECORD } from '@undermoon/broker-api/internal';
 import { SLOT_COUNT } from '@undermoon/slots';
 import type { StoreCommand } from '../src/core/state/command.ts';
 import {

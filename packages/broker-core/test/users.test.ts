@@ -1,9 +1,10 @@
 import { mkdtempSync, readdirSync, readFileSync, rmSync, cpSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
-import { hashPassword } from '@undermoon/acl';
-import { META_STORE_VERSIONS, metaStoreToJson } from '@undermoon/broker-api';
+import { hashPassword } from '@undermoon/acl/internal';
+import { metaStoreToJson } from '@undermoon/broker-api';
 import { createBrokerClient } from '@undermoon/broker-api/client';
+import { META_STORE_VERSIONS } from '@undermoon/broker-api/internal';
 import {
   NO_USERS,
   USER_LIMITS,

@@ -2,17 +2,19 @@ import { setMaxListeners } from 'node:events';
 
 import {
   BROKER_ROUTES,
-  CONSOLE_TIME_HEADER,
   parsePayload,
-  REPLICAS_MAX,
-  TIMELINE_EVENTS_MAX,
-  includesRole,
   type BrokerRoute,
   type ConsoleRequest,
   type ConsoleResponse,
   type MonitorHost,
   type RouteAccess,
 } from '@undermoon/broker-api';
+import {
+  CONSOLE_TIME_HEADER,
+  includesRole,
+  REPLICAS_MAX,
+  TIMELINE_EVENTS_MAX,
+} from '@undermoon/broker-api/internal';
 import { parseClusterName, parseNodeAddress } from '@undermoon/cluster-meta';
 import { SLOT_COUNT } from '@undermoon/slots';
 import * as z from 'zod';

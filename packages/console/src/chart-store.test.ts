@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { createServer, type AddressInfo } from 'node:net';
-
 import type { ProxyStatus } from '@undermoon/admin';
+
 import { expect, it, onTestFinished } from 'vitest';
 
 import { createSample, toClusterSample } from '../test/samples.ts';

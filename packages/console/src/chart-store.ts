@@ -1,6 +1,7 @@
 // The charts of a cluster are kept in the memory of some of its proxies. That works with every storage, and does not
 // wear it out. A broker may have no disk of its own.
-import { withProbe, type NodeAccess, type ProxyStatus } from '@undermoon/admin';
+import type { NodeAccess, ProxyStatus } from '@undermoon/admin';
+import { withProbe } from '@undermoon/admin/internal';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 
 import type { ClusterHistory } from './history.ts';

@@ -1,9 +1,9 @@
 import {
-  BrokerPoller,
   createClusterAccess,
   type ClusterView as MonitoredCluster,
   type PolledView,
 } from '@undermoon/admin';
+import { BrokerPoller } from '@undermoon/admin/internal';
 import type { ClusterMigrations, MonitorHost, StoredCluster } from '@undermoon/broker-api';
 import { groupBy } from '@undermoon/runtime';
 

@@ -1,6 +1,7 @@
 import { fileURLToPath } from 'node:url';
 
-import { API_PREFIX, type BrokerConsole, type ConsoleRoute } from '@undermoon/broker-api';
+import type { BrokerConsole, ConsoleRoute } from '@undermoon/broker-api';
+import { API_PREFIX } from '@undermoon/broker-api/internal';
 import { findUnknownOption } from '@undermoon/runtime';
 
 import { API_ROUTES, handleApiRequest, startServices, type Services } from './api-routes.ts';

@@ -1,9 +1,5 @@
-import {
-  countTaggedSlots,
-  formatSlots,
-  type MonitorView,
-  type RunningMigration,
-} from '@undermoon/admin';
+import type { MonitorView, RunningMigration } from '@undermoon/admin';
+import { countTaggedSlots, formatSlots } from '@undermoon/admin/internal';
 import type { ClusterMigrations } from '@undermoon/broker-api';
 
 import type { MigrationSummary, MigrationView } from './api-types.ts';

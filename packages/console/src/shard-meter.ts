@@ -1,5 +1,9 @@
 // Turns the views of a cluster into the samples of its charts.
-import type { ClusterView as MonitoredCluster, ProxyStatus, Traffic } from '@undermoon/admin';
+import {
+  type ClusterView as MonitoredCluster,
+  type ProxyStatus,
+  type Traffic,
+} from '@undermoon/admin';
 import type { ServerUsage } from '@undermoon/cluster-meta';
 
 import type { Sample } from './track.ts';

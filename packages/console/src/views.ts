@@ -1,18 +1,20 @@
 // Builds the responses from a frame. `scope` is the clusters that the caller is limited to, or `null`.
 import {
-  addProblemHosts,
-  formatOutage,
-  formatReplicaSync,
-  getProxyHealth,
-  judgeCluster,
-  isSpare,
-  selectVisibleProblems,
   type NodeStatus,
   type Problem,
   type ProxyStatus,
   type ShardMember,
   type Traffic as MonitoredTraffic,
 } from '@undermoon/admin';
+import {
+  addProblemHosts,
+  formatOutage,
+  formatReplicaSync,
+  getProxyHealth,
+  isSpare,
+  judgeCluster,
+  selectVisibleProblems,
+} from '@undermoon/admin/internal';
 import { SLOT_COUNT } from '@undermoon/slots';
 
 import type * as Api from './api-types.ts';

@@ -1,4 +1,5 @@
-import { getOwnedSlots, type NodeStatus, type ProxyStatus, type Snapshot } from '@undermoon/admin';
+import type { NodeStatus, ProxyStatus, Snapshot } from '@undermoon/admin';
+import { getOwnedSlots } from '@undermoon/admin/internal';
 import type { NodeMeta } from '@undermoon/cluster-meta';
 import { hasSlot, SLOT_COUNT, stringKeySlot } from '@undermoon/slots';
 

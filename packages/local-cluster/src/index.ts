@@ -12,9 +12,6 @@ export type {
 } from './local-process.ts';
 export type { ClientOptions } from './logins.ts';
 export type { ClusterSettings, LocalClusterOptions } from './options.ts';
-export { getProcessStartTime } from './process-identity.ts';
-export { readRunFile } from './run-file.ts';
-export type { RecordedProcess, RunRecord } from './run-file.ts';
 export type { ScaleTarget } from './shape.ts';
 export { startCluster } from './start-cluster.ts';
 export type { WorkloadReport } from './tour-workload.ts';

@@ -1,5 +1,4 @@
 import { readFileSync } from 'node:fs';
-
 import type { AdminOptions } from '@undermoon/admin';
 
 import type { CredentialFiles } from './credentials.ts';

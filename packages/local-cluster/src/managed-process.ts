@@ -1,7 +1,7 @@
 import { rmSync } from 'node:fs';
 import type { ConnectionOptions } from 'node:tls';
+import { withProbe } from '@undermoon/admin/internal';
 
-import { withProbe } from '@undermoon/admin';
 import { getAddressPort } from '@undermoon/cluster-meta';
 
 import { readLogFile, type Child, type ProcessExit, type ProcessKind } from './child.ts';

@@ -1,6 +1,6 @@
 import { isIPv4 } from 'node:net';
+import { PROXY_SERVERS_MAX } from '@undermoon/broker-api/internal';
 
-import { PROXY_SERVERS_MAX } from '@undermoon/broker-api/client';
 import { parseClusterName, type ClusterName } from '@undermoon/cluster-meta';
 import { findUnknownOption } from '@undermoon/runtime';
 

@@ -6,11 +6,11 @@ import {
   previewScaling,
   registerProxy,
   scaleCluster,
-  withProbe,
   type AdminOptions,
   type ClusterAccess,
   type Snapshot,
 } from '@undermoon/admin';
+import { withProbe } from '@undermoon/admin/internal';
 import {
   BrokerClientError,
   createBrokerClient,

@@ -1,4 +1,5 @@
-import { REPLICAS_MAX, type ClusterInfo } from '@undermoon/broker-api/client';
+import type { ClusterInfo } from '@undermoon/broker-api/client';
+import { REPLICAS_MAX } from '@undermoon/broker-api/internal';
 
 import { LocalClusterError } from './errors.ts';
 

@@ -4,7 +4,8 @@ import { fileURLToPath } from 'node:url';
 import { RawClient, startProgram, until } from '@undermoon/testkit';
 import { expect, it, onTestFinished } from 'vitest';
 
-import { getProcessStartTime, startCluster, type LocalCluster } from '../src/index.ts';
+import { startCluster, type LocalCluster } from '../src/index.ts';
+import { getProcessStartTime } from '../src/process-identity.ts';
 
 // They hash to both halves of the slot range.
 const KEYS = ['a', 'b', 'c', 'd'];

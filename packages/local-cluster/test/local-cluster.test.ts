@@ -5,12 +5,8 @@ import path from 'node:path';
 import { RawClient } from '@undermoon/testkit';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 
-import {
-  getProcessStartTime,
-  startCluster,
-  type LocalCluster,
-  type LocalProcess,
-} from '../src/index.ts';
+import { startCluster, type LocalCluster, type LocalProcess } from '../src/index.ts';
+import { getProcessStartTime } from '../src/process-identity.ts';
 
 const PASSWORD = '0123';
 const CONTROL_PASSWORD = 'control-secret';

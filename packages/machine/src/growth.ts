@@ -4,15 +4,17 @@ import {
   changeSettings,
   createCluster,
   findBlocker,
-  MAINTENANCE_EXEMPTIONS,
   getStatus,
-  isSpare,
-  runOperation,
-  toClusterName,
   type AdminOptions,
   type ProxyStatus,
   type Snapshot,
 } from '@undermoon/admin';
+import {
+  isSpare,
+  MAINTENANCE_EXEMPTIONS,
+  runOperation,
+  toClusterName,
+} from '@undermoon/admin/internal';
 import { BrokerClientError, type ShapeStatus } from '@undermoon/broker-api/client';
 import { formatBytes } from '@undermoon/runtime';
 

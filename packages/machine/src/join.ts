@@ -1,15 +1,8 @@
 import { createHash } from 'node:crypto';
 import { writeFile } from 'node:fs/promises';
-import {
-  DURABILITIES,
-  getProxyHealth,
-  getStatus,
-  listProxies,
-  registerProxy,
-  toClusterName,
-  undrainProxy,
-} from '@undermoon/admin';
-import { REPLICAS_MAX } from '@undermoon/broker-api/client';
+import { getStatus, listProxies, registerProxy, undrainProxy } from '@undermoon/admin';
+import { DURABILITIES, getProxyHealth, toClusterName } from '@undermoon/admin/internal';
+import { REPLICAS_MAX } from '@undermoon/broker-api/internal';
 import { getErrorMessage } from '@undermoon/runtime';
 
 import { listBrokers } from './config-files.ts';

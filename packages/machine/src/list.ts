@@ -1,4 +1,5 @@
-import { findMargin, getProxyHealth, getStatus } from '@undermoon/admin';
+import { findMargin, getStatus } from '@undermoon/admin';
+import { getProxyHealth } from '@undermoon/admin/internal';
 
 import { countSeats } from './control-plane.ts';
 import { formatScaleCommand, readCluster, type ClusterState } from './growth.ts';

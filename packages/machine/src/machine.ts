@@ -1,12 +1,6 @@
 import { X509Certificate } from 'node:crypto';
-import {
-  createClusterAccess,
-  listProxies,
-  runOperation,
-  toAddress,
-  withProbe,
-  type AdminOptions,
-} from '@undermoon/admin';
+import { createClusterAccess, listProxies, type AdminOptions } from '@undermoon/admin';
+import { runOperation, toAddress, withProbe } from '@undermoon/admin/internal';
 import type { BrokerClient } from '@undermoon/broker-api/client';
 import type { EtcdMember } from '@undermoon/broker-core/etcd';
 import { findUnknownOption, getErrorMessage, type TlsOptions } from '@undermoon/runtime';

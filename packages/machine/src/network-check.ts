@@ -1,16 +1,13 @@
 // Checks the network before a machine joins. Nothing is installed yet, so placeholders listen on its ports.
+import type { AdminOptions } from '@undermoon/admin';
 import {
   isConnectFailure,
   listLiveProxies,
   runOperation,
   selectBlockedLinks,
-  type AdminOptions,
-} from '@undermoon/admin';
-import {
-  LINK_SOURCES_MAX,
-  type BrokerClient,
-  type StoredProxy,
-} from '@undermoon/broker-api/client';
+} from '@undermoon/admin/internal';
+import type { BrokerClient, StoredProxy } from '@undermoon/broker-api/client';
+import { LINK_SOURCES_MAX } from '@undermoon/broker-api/internal';
 import {
   getAddressHost,
   getAddressPort,

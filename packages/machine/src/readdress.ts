@@ -1,7 +1,8 @@
 // A machine with a new address restarts with its data, and etcd and the broker rename it in place.
 // An etcd member takes part as long as it can connect to the others, even if they cannot connect to it. So it restores
 // the quorum that the change of its own URL needs.
-import { listProxies, toAddress } from '@undermoon/admin';
+import { listProxies } from '@undermoon/admin';
+import { toAddress } from '@undermoon/admin/internal';
 
 import { getPeerUrl } from './config-files.ts';
 import { startControlPlane } from './control-plane.ts';

@@ -1,5 +1,6 @@
 // Everything that could stop a removal is checked here, before its first change.
-import { getStatus, isUnresponsive, type ProxyStatus, type Snapshot } from '@undermoon/admin';
+import { getStatus, type ProxyStatus, type Snapshot } from '@undermoon/admin';
+import { isUnresponsive } from '@undermoon/admin/internal';
 
 import { refuse } from './errors.ts';
 import { EARLY_MACHINES, findShortage, formatScaleCommand, isLost, readCluster } from './growth.ts';

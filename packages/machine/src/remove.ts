@@ -2,14 +2,14 @@ import { basename } from 'node:path';
 import {
   failOverProxy,
   findBlocker,
-  MAINTENANCE_EXEMPTIONS,
   getStatus,
-  warnOfLastSpare,
   listProxies,
   removeProxy,
   undrainProxy,
+  warnOfLastSpare,
   type ProxyStatus,
 } from '@undermoon/admin';
+import { MAINTENANCE_EXEMPTIONS } from '@undermoon/admin/internal';
 import { getErrorMessage } from '@undermoon/runtime';
 
 import { renderConfigs, renderCredentials } from './config-files.ts';

@@ -1,5 +1,6 @@
 import { dirname } from 'node:path';
-import { getStatus, isUnresponsive } from '@undermoon/admin';
+import { getStatus } from '@undermoon/admin';
+import { isUnresponsive } from '@undermoon/admin/internal';
 
 import { MachineError, refuse } from './errors.ts';
 import { LONG_WAIT_MS, succeeds, type MachineOptions } from './host.ts';

@@ -1,7 +1,7 @@
 // How many servers and threads a machine runs, and which shape a set of machines can hold. The servers of a cluster have
 // equal `maxmemory`, so a larger machine runs more of them. Everything here is pure.
-import { fitsInMemory } from '@undermoon/broker-api/client';
 
+import { fitsInMemory } from '@undermoon/broker-api/internal';
 import { SERVERS_MAX } from './layout.ts';
 
 const MIB = 2 ** 20;

@@ -1,11 +1,11 @@
 import {
   findBlocker,
-  MAINTENANCE_EXEMPTIONS,
   getStatus,
   listProxies,
   upgradeCluster,
   type UpgradeEvent,
 } from '@undermoon/admin';
+import { MAINTENANCE_EXEMPTIONS } from '@undermoon/admin/internal';
 
 import { ClusterLock } from './cluster-lock.ts';
 import type { ConfirmOptions } from './control-plane.ts';

@@ -1,7 +1,8 @@
 import { isShardMaster } from '@undermoon/cluster-meta';
 import { expect, it } from 'vitest';
 
-import { removeMachine, runRebootStep } from '../src/index.ts';
+import { removeMachine } from '../src/index.ts';
+import { runRebootStep } from '../src/reboot.ts';
 import type { FakeMachine } from './fake/machine.ts';
 import { createCluster, createFirstMachine, type Site } from './fake/site.ts';
 import { CPU_BOUND } from './scenarios.ts';

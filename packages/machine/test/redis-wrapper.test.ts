@@ -13,8 +13,7 @@ import { getReplyItems, getReplyText, parseInfo } from '@undermoon/resp';
 import { findEngine, freePort, killProcessGroup, RawClient } from '@undermoon/testkit';
 import { startRedis, until } from '@undermoon/testkit';
 import { expect, it, onTestFinished } from 'vitest';
-
-import { REDIS_WRAPPER } from '../src/index.ts';
+import { REDIS_WRAPPER } from '../src/redis-wrapper.ts';
 
 const WAIT = { timeoutMs: 30_000 };
 const SLOW = { timeout: 120_000 };

@@ -5,7 +5,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
-import { isConnectFailure } from '@undermoon/admin';
+import { isConnectFailure } from '@undermoon/admin/internal';
 import { toLinkError, toLinkTarget } from '@undermoon/cluster-meta';
 import { RedisControlClient } from '@undermoon/resp/node';
 import { findEngine, freePort, startRedis } from '@undermoon/testkit';

@@ -1,7 +1,7 @@
 // Proxies as Sentinels, in one process. The cluster's name is "test".
 import { once } from 'node:events';
 import { connect as connectSocket, createServer, type Socket } from 'node:net';
-import { hashPassword } from '@undermoon/acl';
+import { hashPassword } from '@undermoon/acl/internal';
 import { getDatabaseSlot } from '@undermoon/slots';
 import { listenAsProxy, RawClient, startRedis } from '@undermoon/testkit';
 import { Redis } from 'ioredis';

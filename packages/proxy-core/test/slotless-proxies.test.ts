@@ -1,6 +1,6 @@
 // Proxies that own no slots but have standalone clients: members without a master, and spares.
 import { createServer } from 'node:net';
-import { hashPassword } from '@undermoon/acl';
+import { hashPassword } from '@undermoon/acl/internal';
 import { encodeUserSet } from '@undermoon/cluster-meta';
 import { RawClient, startRedis, listenAsProxy } from '@undermoon/testkit';
 import { Cluster, Redis } from 'ioredis';

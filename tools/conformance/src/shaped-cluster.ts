@@ -1,4 +1,4 @@
-import { DURABILITIES } from '@undermoon/admin';
+import { DURABILITIES } from '@undermoon/admin/internal';
 import { type ProgramSettings, startCluster } from '@undermoon/local-cluster';
 import { exitWithUsage, findEngine, numberArgument } from '@undermoon/testkit';
 import type { Target } from './targets.ts';

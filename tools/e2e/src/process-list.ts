@@ -1,5 +1,5 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
-import { getProcessStartTime } from '@undermoon/local-cluster';
+import { getProcessStartTime } from '@undermoon/local-cluster/internal';
 import { runTool } from './run-tool.ts';
 
 export interface ListedProcess {

@@ -1,4 +1,5 @@
-import { findDownSlots, surveyProxies } from '@undermoon/admin';
+import { surveyProxies } from '@undermoon/admin';
+import { findDownSlots } from '@undermoon/admin/internal';
 import type { History } from '@undermoon/console';
 import { until } from '@undermoon/testkit';
 import { expect, it } from 'vitest';

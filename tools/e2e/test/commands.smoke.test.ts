@@ -1,9 +1,5 @@
-import {
-  ClusterMonitor,
-  connectToBrokers,
-  createClusterAccess,
-  type MonitorView,
-} from '@undermoon/admin';
+import { ClusterMonitor, createClusterAccess, type MonitorView } from '@undermoon/admin';
+import { connectToBrokers } from '@undermoon/admin/internal';
 import { freeClusterPort, until } from '@undermoon/testkit';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { brokerEpoch, clusterDocument } from '../src/broker-http.ts';

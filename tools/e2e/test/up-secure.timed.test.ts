@@ -1,8 +1,8 @@
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import path from 'node:path';
 import type { Snapshot, Status } from '@undermoon/admin';
+import { readRunFile } from '@undermoon/local-cluster/internal';
 import { getReplyText } from '@undermoon/resp';
-import { readRunFile } from '@undermoon/local-cluster';
 import {
   createTestTls,
   findOpenssl,

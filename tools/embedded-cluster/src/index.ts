@@ -1,10 +1,10 @@
 import {
-  type AdminOptions,
   createCluster,
   getStatus,
   listProxies,
   registerProxy,
   scaleCluster,
+  type AdminOptions,
 } from '@undermoon/admin';
 import { type BrokerClient, createBrokerClient } from '@undermoon/broker-api/client';
 import { createBroker } from '@undermoon/broker-core';

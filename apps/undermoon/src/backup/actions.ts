@@ -1,5 +1,5 @@
 // What the commands of commands/backup.ts do. Each function returns the exit code.
-import { type AdminOptions, type ClusterOptions } from '@undermoon/admin';
+import type { AdminOptions, ClusterOptions } from '@undermoon/admin';
 import * as backup from '@undermoon/backup';
 import {
   formatBytes,

@@ -1,13 +1,10 @@
 import path from 'node:path';
+import { createClusterAccess, type AccessOptions } from '@undermoon/admin';
 
-import {
-  connectToBrokers,
-  createClusterAccess,
-  parseBrokerUrls,
-  type AccessOptions,
-} from '@undermoon/admin';
-import { readRunFile } from '@undermoon/local-cluster';
-import { toBrokerUrl, type BrokerClient } from '@undermoon/broker-api/client';
+import { connectToBrokers, parseBrokerUrls } from '@undermoon/admin/internal';
+import type { BrokerClient } from '@undermoon/broker-api/client';
+import { toBrokerUrl } from '@undermoon/broker-api/internal';
+import { readRunFile } from '@undermoon/local-cluster/internal';
 import type { SecretSource } from '@undermoon/runtime/node';
 
 import type { Flag, Invocation } from '../command-line.ts';

@@ -1,6 +1,6 @@
 import { gzipSync } from 'node:zlib';
+import { collectBundle } from '@undermoon/admin/internal';
 
-import { collectBundle } from '@undermoon/admin';
 import { createTar } from 'nanotar';
 
 import manifest from '../../package.json' with { type: 'json' };

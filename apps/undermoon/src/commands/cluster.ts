@@ -1,3 +1,4 @@
+import type { NodeMigration } from '@undermoon/admin';
 import {
   DURABILITIES,
   fetchCluster,
@@ -5,9 +6,9 @@ import {
   formatSlotsWithMigrations,
   getNodeMigrations,
   getOwnedSlots,
-  type NodeMigration,
-} from '@undermoon/admin';
-import { formatShape, type ClusterInfo } from '@undermoon/broker-api/client';
+} from '@undermoon/admin/internal';
+import type { ClusterInfo } from '@undermoon/broker-api/client';
+import { formatShape } from '@undermoon/broker-api/internal';
 import { clusterConfigFields, isShardMaster, type NodeMeta } from '@undermoon/cluster-meta';
 
 import { usage, type Command, type Invocation } from '../command-line.ts';

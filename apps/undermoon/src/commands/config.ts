@@ -1,4 +1,5 @@
-import { fetchCluster, listSettings } from '@undermoon/admin';
+import { listSettings } from '@undermoon/admin';
+import { fetchCluster } from '@undermoon/admin/internal';
 import { findConfigField, findRedisSettingName } from '@undermoon/cluster-meta';
 
 import { usage, type Command } from '../command-line.ts';

@@ -1,14 +1,13 @@
 import { setTimeout as delay } from 'node:timers/promises';
+import { toClusterName } from '@undermoon/admin/internal';
 
-import { toClusterName } from '@undermoon/admin';
 import {
   BrokerClientError,
-  isBrokerUnavailable,
-  TIMELINE_EVENTS_MAX,
   type BrokerClient,
   type TimelineEvent,
   type TimelineQuery,
 } from '@undermoon/broker-api/client';
+import { isBrokerUnavailable, TIMELINE_EVENTS_MAX } from '@undermoon/broker-api/internal';
 
 import { readInteger, type Command, type Invocation } from '../command-line.ts';
 import { EventPrinter } from '../output/event-printer.ts';

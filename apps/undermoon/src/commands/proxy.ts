@@ -3,9 +3,9 @@ import {
   listProxies,
   registerProxy,
   removeProxy,
-  toAddress,
   type RegisterProxyOptions,
 } from '@undermoon/admin';
+import { toAddress } from '@undermoon/admin/internal';
 import type { StoredProxy } from '@undermoon/broker-api/client';
 import { getAddressHost, type NodeAddress } from '@undermoon/cluster-meta';
 import { quoteForShell } from '@undermoon/runtime';

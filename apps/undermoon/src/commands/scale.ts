@@ -1,5 +1,6 @@
 import { AdminError, convertCluster, getMigrations, type ActionPlan } from '@undermoon/admin';
-import { formatShape, REBALANCE_LIMITS, type BrokerClient } from '@undermoon/broker-api/client';
+import type { BrokerClient } from '@undermoon/broker-api/client';
+import { formatShape, REBALANCE_LIMITS } from '@undermoon/broker-api/internal';
 import type { ClusterName } from '@undermoon/cluster-meta';
 
 import { readInteger, usage, type Command, type Invocation } from '../command-line.ts';

@@ -1,5 +1,4 @@
-import { REPLICAS_MAX } from '@undermoon/broker-api/client';
-
+import { REPLICAS_MAX } from '@undermoon/broker-api/internal';
 import { readInteger, usage, type Flag, type Invocation } from '../command-line.ts';
 
 /** The highest values of the flags. A cluster cannot have more shards than slots. */

@@ -4,11 +4,11 @@ import path from 'node:path';
 
 import {
   findBrokerOutage,
-  toAddress,
   type BrokerOutage,
   type Snapshot,
   type SurveyedProxy,
 } from '@undermoon/admin';
+import { toAddress } from '@undermoon/admin/internal';
 import type { BrokerClientError } from '@undermoon/broker-api/client';
 import { parseNodeAddress } from '@undermoon/cluster-meta';
 

@@ -1,16 +1,19 @@
 import {
-  formatOutage,
-  formatReplicaSync,
-  getCompletedFraction,
-  getProxyHealth,
   getStatus,
-  nameShards,
   type ClusterStatus,
   type ClusterSummary,
   type ProblemCode,
   type Status,
 } from '@undermoon/admin';
-import { BrokerClientError, formatShape, isBrokerUnavailable } from '@undermoon/broker-api/client';
+import {
+  formatOutage,
+  formatReplicaSync,
+  getCompletedFraction,
+  getProxyHealth,
+  nameShards,
+} from '@undermoon/admin/internal';
+import { BrokerClientError } from '@undermoon/broker-api/client';
+import { formatShape, isBrokerUnavailable } from '@undermoon/broker-api/internal';
 import { formatDuration, groupBy } from '@undermoon/runtime';
 
 import type { Command } from '../command-line.ts';

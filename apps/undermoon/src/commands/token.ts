@@ -1,10 +1,6 @@
-import { toClusterName } from '@undermoon/admin';
-import {
-  parseTokenName,
-  TOKEN_NAME_RULE,
-  TOKEN_ROLES,
-  type NewToken,
-} from '@undermoon/broker-api/client';
+import { toClusterName } from '@undermoon/admin/internal';
+import type { NewToken } from '@undermoon/broker-api/client';
+import { parseTokenName, TOKEN_NAME_RULE, TOKEN_ROLES } from '@undermoon/broker-api/internal';
 import { formatTime } from '@undermoon/runtime';
 
 import { usage, type Command, type Invocation } from '../command-line.ts';

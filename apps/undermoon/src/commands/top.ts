@@ -1,5 +1,4 @@
-import { toClusterName } from '@undermoon/admin';
-
+import { toClusterName } from '@undermoon/admin/internal';
 import { readInteger, type Command } from '../command-line.ts';
 import { runTop } from '../top/run-top.ts';
 import { runWithBroker } from './broker-call.ts';

@@ -5,11 +5,11 @@ import { createInterface } from 'node:readline/promises';
 
 import {
   AdminError,
-  toAddress,
   upgradeCluster,
   type UpgradeEvent,
   type UpgradeOptions,
 } from '@undermoon/admin';
+import { toAddress } from '@undermoon/admin/internal';
 import { getAddressHost, getAddressPort, type NodeAddress } from '@undermoon/cluster-meta';
 
 import { readInteger, usage, type Command, type Invocation } from '../command-line.ts';

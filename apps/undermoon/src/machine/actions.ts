@@ -4,6 +4,7 @@ import { parseMemorySize } from '@undermoon/cluster-meta';
 
 import * as machine from '@undermoon/machine';
 import { MachineError, PATHS, type MachineOptions } from '@undermoon/machine';
+import { runRebootStep, REDIS_WRAPPER } from '@undermoon/machine/internal';
 import { formatTime } from '@undermoon/runtime';
 
 import type { Invocation } from '../command-line.ts';
@@ -197,11 +198,11 @@ export const sync: Action = async (_invocation, options) => {
 
 export const hook: Action = async (invocation, options) => {
   const [step = ''] = invocation.args;
-  await machine.runRebootStep({ ...options, step, graceMs: readDuration(invocation, 'grace') });
+  await runRebootStep({ ...options, step, graceMs: readDuration(invocation, 'grace') });
   return `The step ${step} is complete.`;
 };
 
-export const wrapper: Action = () => Promise.resolve(machine.REDIS_WRAPPER.trimEnd());
+export const wrapper: Action = () => Promise.resolve(REDIS_WRAPPER.trimEnd());
 
 function askToContinue(invocation: Invocation): (...warnings: string[]) => Promise<void> {
   return (...warnings) => requireConfirmation(invocation, [...warnings, 'Continue?'].join(' '));

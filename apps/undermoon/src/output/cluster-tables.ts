@@ -1,13 +1,6 @@
-import {
-  getProxyHealth,
-  isUnresponsive,
-  isUnused,
-  type ClusterSummary,
-  type ProxyStatus,
-  type ShardMember,
-  type ShardView,
-} from '@undermoon/admin';
-import { formatShape } from '@undermoon/broker-api/client';
+import type { ClusterSummary, ProxyStatus, ShardMember, ShardView } from '@undermoon/admin';
+import { getProxyHealth, isUnresponsive, isUnused } from '@undermoon/admin/internal';
+import { formatShape } from '@undermoon/broker-api/internal';
 import { getAddressHost, getAddressPort } from '@undermoon/cluster-meta';
 import { formatBytes, formatDuration } from '@undermoon/runtime';
 

@@ -1,5 +1,6 @@
 import { findIncidents, type Incident } from '@undermoon/admin';
-import { TIMELINE_EVENTS_MAX, type TimelineEvent } from '@undermoon/broker-api/client';
+import type { TimelineEvent } from '@undermoon/broker-api/client';
+import { TIMELINE_EVENTS_MAX } from '@undermoon/broker-api/internal';
 import { formatDuration, formatTime } from '@undermoon/runtime';
 
 import { printJson, printText } from './print.ts';

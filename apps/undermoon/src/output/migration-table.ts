@@ -1,8 +1,5 @@
-import {
-  describeMigrationProblem,
-  type MigrationList,
-  type MigrationStatus,
-} from '@undermoon/admin';
+import type { MigrationList, MigrationStatus } from '@undermoon/admin';
+import { describeMigrationProblem } from '@undermoon/admin/internal';
 
 import { formatTable } from './status-table.ts';
 

@@ -1,8 +1,5 @@
-import {
-  describeMigrationProblem,
-  type MigrationStatus,
-  type ScalingEvent,
-} from '@undermoon/admin';
+import type { MigrationStatus, ScalingEvent } from '@undermoon/admin';
+import { describeMigrationProblem } from '@undermoon/admin/internal';
 import type { ShapeStatus } from '@undermoon/broker-api/client';
 
 import { LiveScreen } from './live-screen.ts';

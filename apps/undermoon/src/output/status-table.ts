@@ -1,13 +1,10 @@
+import type { NodeStatus, ProxyHealth, ProxyStatus, Snapshot } from '@undermoon/admin';
 import {
   formatSlotsWithMigrations,
   getProxyHealth,
   isUnresponsive,
   isUnused,
-  type NodeStatus,
-  type ProxyHealth,
-  type ProxyStatus,
-  type Snapshot,
-} from '@undermoon/admin';
+} from '@undermoon/admin/internal';
 import Table from 'cli-table3';
 
 /** Table rendering options. */

@@ -1,12 +1,11 @@
-import {
-  formatOutage,
-  isUnresponsive,
-  type ClusterView,
-  type KeyStats,
-  type MigrationView,
-  type MonitorView,
-  type ShardView,
+import type {
+  ClusterView,
+  KeyStats,
+  MigrationView,
+  MonitorView,
+  ShardView,
 } from '@undermoon/admin';
+import { formatOutage, isUnresponsive } from '@undermoon/admin/internal';
 import { formatDuration } from '@undermoon/runtime';
 
 import { formatShardTable, formatTotals, type ShardColumn } from '../output/cluster-tables.ts';

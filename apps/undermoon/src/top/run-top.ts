@@ -1,15 +1,15 @@
 import {
-  fetchCluster,
   AdminError,
   ClusterMonitor,
   createClusterAccess,
   getKeyStats,
-  monitorUpstreamProxy,
   type AdminOptions,
-  type UpstreamProxyOptions,
   type MonitorView,
+  type UpstreamProxyOptions,
 } from '@undermoon/admin';
-import { BrokerClientError, isBrokerUnavailable } from '@undermoon/broker-api/client';
+import { fetchCluster, monitorUpstreamProxy } from '@undermoon/admin/internal';
+import { BrokerClientError } from '@undermoon/broker-api/client';
+import { isBrokerUnavailable } from '@undermoon/broker-api/internal';
 import type { ClusterName } from '@undermoon/cluster-meta';
 
 import type { Call } from '../commands/broker-call.ts';

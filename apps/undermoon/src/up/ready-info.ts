@@ -1,4 +1,4 @@
-import { formatShape } from '@undermoon/broker-api/client';
+import { formatShape } from '@undermoon/broker-api/internal';
 import type { LocalCluster, LocalProcess } from '@undermoon/local-cluster';
 import { quoteForShell } from '@undermoon/runtime';
 

@@ -1,5 +1,4 @@
 import type { Snapshot } from '@undermoon/admin';
-
 import { formatStatusTable, type TableStyle } from '../output/status-table.ts';
 import { isErrorEvent, formatEvent, type UpEvent } from './events.ts';
 import { LiveScreen } from '../output/live-screen.ts';

@@ -7,7 +7,7 @@ import type { AdminOptions } from '../context.ts';
 import type { DrainOptions, FailoverOptions } from '../proxies/role-changes.ts';
 
 /** The fields of each kind of action. They mean the same as the options of the operation that carries it out. */
-interface ActionFields {
+export interface ActionFields {
   create: Omit<CreateClusterOptions, keyof AdminOptions>;
   /** Without a count, it waits for the change that is in progress. */
   scale: Pick<ScaleOptions, 'cluster' | 'shards' | 'replicas' | 'force' | 'detach'>;

@@ -1,5 +1,6 @@
 // The plans for creating, scaling, configuring and deleting a cluster.
-import { formatShape, type BrokerClient } from '@undermoon/broker-api/client';
+import type { BrokerClient } from '@undermoon/broker-api/client';
+import { formatShape } from '@undermoon/broker-api/internal';
 import { quoteForShell } from '@undermoon/runtime';
 
 import { createCluster, previewCreation } from '../clusters/create-cluster.ts';

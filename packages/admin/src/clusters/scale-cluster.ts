@@ -1,10 +1,10 @@
-import {
-  REBALANCE_LIMITS,
-  type ClusterPlan,
-  type RebalancePlan,
-  type RebalanceQuery,
-  type ShapeRequest,
+import type {
+  ClusterPlan,
+  RebalancePlan,
+  RebalanceQuery,
+  ShapeRequest,
 } from '@undermoon/broker-api/client';
+import { REBALANCE_LIMITS } from '@undermoon/broker-api/internal';
 
 import { runAbortable, toAddress, toClusterName, type ClusterOptions } from '../context.ts';
 import { AdminError } from '../errors.ts';

@@ -1,4 +1,5 @@
-import { BrokerClientError, REPLICAS_MAX } from '@undermoon/broker-api/client';
+import { BrokerClientError } from '@undermoon/broker-api/client';
+import { REPLICAS_MAX } from '@undermoon/broker-api/internal';
 
 import { checkPositiveInteger, invalidArgument } from '../context.ts';
 import { AdminError } from '../errors.ts';

@@ -1,4 +1,4 @@
-import { TIMELINE_EVENTS_MAX } from '@undermoon/broker-api/client';
+import { TIMELINE_EVENTS_MAX } from '@undermoon/broker-api/internal';
 import { getErrorCode } from '@undermoon/runtime';
 
 import { runAbortable, type AdminOptions } from '../context.ts';

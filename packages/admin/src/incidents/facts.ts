@@ -1,5 +1,6 @@
 // Reads the timeline as facts: things that held for a period or happened at one time, and their part in an incident.
-import { getProblemKey, type TimelineEvent } from '@undermoon/broker-api/client';
+import type { TimelineEvent } from '@undermoon/broker-api/client';
+import { getProblemKey } from '@undermoon/broker-api/internal';
 
 import { isDownCode, PROBLEM_KINDS } from '../status/problem-codes.ts';
 

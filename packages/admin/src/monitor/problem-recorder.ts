@@ -1,11 +1,7 @@
 // Turns the list of problems into timeline events. The broker drops those that it already has, so any broker may submit
 // what it has seen, and submit it again after a failure.
-import {
-  getProblemKey,
-  type MonitorHost,
-  type ProblemEvent,
-  type TimelineEvent,
-} from '@undermoon/broker-api/client';
+import type { MonitorHost, ProblemEvent, TimelineEvent } from '@undermoon/broker-api/client';
+import { getProblemKey } from '@undermoon/broker-api/internal';
 import { formatDuration, groupBy } from '@undermoon/runtime';
 
 import { getProblemText } from '../incidents/facts.ts';

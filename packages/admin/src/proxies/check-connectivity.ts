@@ -1,11 +1,7 @@
 // Checks the links of a proxy before it is registered, so that a firewall is not found by the first failover.
 
-import {
-  LINK_SOURCES_MAX,
-  type BrokerClient,
-  type MetaStore,
-  type StoredProxy,
-} from '@undermoon/broker-api/client';
+import type { BrokerClient, MetaStore, StoredProxy } from '@undermoon/broker-api/client';
+import { LINK_SOURCES_MAX } from '@undermoon/broker-api/internal';
 import {
   describeLink,
   LINKS_MAX,

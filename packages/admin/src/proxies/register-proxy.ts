@@ -1,8 +1,5 @@
-import {
-  BrokerClientError,
-  PROXY_SERVERS_MAX,
-  type StoredProxy,
-} from '@undermoon/broker-api/client';
+import { BrokerClientError, type StoredProxy } from '@undermoon/broker-api/client';
+import { PROXY_SERVERS_MAX } from '@undermoon/broker-api/internal';
 import { getAddressHost, parseNodeAddress, type NodeAddress } from '@undermoon/cluster-meta';
 
 import { invalidArgument, runOperation, toAddress, type ProxyOptions } from '../context.ts';

@@ -3,10 +3,10 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import {
   BrokerClientError,
   createBrokerClient,
-  isBrokerUnavailable,
   type BrokerClient,
   type ReportedProblem,
 } from '@undermoon/broker-api/client';
+import { isBrokerUnavailable } from '@undermoon/broker-api/internal';
 
 import {
   checkOptionNames,

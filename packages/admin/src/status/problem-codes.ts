@@ -449,7 +449,10 @@ const GROUPS = {
 type Groups = typeof GROUPS;
 type Entries = Groups['control-plane'] & Groups['cluster'] & Groups['other'] & Groups['doctor'];
 
-/** Identifies a kind of problem, such as `FAILOVER_BLOCKED`. See `docs/reference/problems.md`. */
+/**
+ * Identifies a kind of problem, such as `FAILOVER_BLOCKED`. See `docs/reference/problems.md`.
+ * @useDeclaredType
+ */
 export type ProblemCode = keyof Entries;
 
 /** The severities that the table allows for a code. */

@@ -1,8 +1,5 @@
-import {
-  BrokerClientError,
-  TIMELINE_EVENTS_MAX,
-  type BrokerClient,
-} from '@undermoon/broker-api/client';
+import { BrokerClientError, type BrokerClient } from '@undermoon/broker-api/client';
+import { TIMELINE_EVENTS_MAX } from '@undermoon/broker-api/internal';
 
 import { unlessAborted } from '../abort.ts';
 import { runOperation, toClusterName, type ClusterOptions } from '../context.ts';

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
 
-import { explainServerTlsFailure, type Context } from '@undermoon/admin';
+import { explainServerTlsFailure, type Context } from '@undermoon/admin/internal';
 import { BrokerClientError, type BackupReport } from '@undermoon/broker-api/client';
 import { clusterConfigFields, type ClusterMeta } from '@undermoon/cluster-meta';
 import { getErrorMessage, type Logger } from '@undermoon/runtime';

@@ -1,13 +1,9 @@
 // Which archive belongs to which cluster. Both store the same random ID, so that two clusters never share one.
 import { randomBytes, randomUUID } from 'node:crypto';
 import { writeFile } from 'node:fs/promises';
+import type { ClusterOptions, NodeAccess } from '@undermoon/admin';
 
-import {
-  runOperation,
-  toClusterName,
-  type ClusterOptions,
-  type NodeAccess,
-} from '@undermoon/admin';
+import { runOperation, toClusterName } from '@undermoon/admin/internal';
 import type { BrokerClient } from '@undermoon/broker-api/client';
 import { isShardMaster, type ClusterMeta } from '@undermoon/cluster-meta';
 import { getErrorCode, getErrorMessage } from '@undermoon/runtime';

@@ -1,6 +1,7 @@
 import { once, setMaxListeners } from 'node:events';
+import type { ClusterOptions } from '@undermoon/admin';
 
-import { runOperation, type ClusterOptions } from '@undermoon/admin';
+import { runOperation } from '@undermoon/admin/internal';
 import type { BackupReport } from '@undermoon/broker-api/client';
 import { getErrorMessage, silentLogger, sleep, type Logger } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';

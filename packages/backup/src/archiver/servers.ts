@@ -1,11 +1,12 @@
-import { getConnectOptions, type NodeAccess } from '@undermoon/admin';
+import type { NodeAccess } from '@undermoon/admin';
+import { getConnectOptions } from '@undermoon/admin/internal';
 import {
   getAddressHost,
   getAddressPort,
   getReplicaRunId,
   type NodeMeta,
 } from '@undermoon/cluster-meta';
-import { parseRecord, RECORD_KEY } from '@undermoon/migration';
+import { parseRecord, RECORD_KEY } from '@undermoon/migration/internal';
 import type { ReplicationStreamOptions } from '@undermoon/replication-stream';
 import { getReplyItems, getReplyText, parseInfo } from '@undermoon/resp';
 import { RedisControlClient } from '@undermoon/resp/node';

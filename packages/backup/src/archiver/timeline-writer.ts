@@ -1,6 +1,6 @@
 import { Buffer } from 'node:buffer';
-
 import type { NodeAccess } from '@undermoon/admin';
+
 import { openReplicationStream, type ReplicationStream } from '@undermoon/replication-stream';
 import { getErrorMessage } from '@undermoon/runtime';
 

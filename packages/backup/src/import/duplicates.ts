@@ -1,5 +1,6 @@
-import { AdminError, throwIfAborted } from '@undermoon/admin';
-import { isInternalKey, KeyTable, quoteKey } from '@undermoon/migration';
+import { AdminError } from '@undermoon/admin';
+import { throwIfAborted } from '@undermoon/admin/internal';
+import { isInternalKey, KeyTable, quoteKey } from '@undermoon/migration/internal';
 import { nameSome } from '@undermoon/runtime';
 import { hasSlot, intersectRanges, latin1KeySlot } from '@undermoon/slots';
 

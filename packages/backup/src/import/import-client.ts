@@ -1,18 +1,14 @@
 import { setTimeout as wait } from 'node:timers/promises';
 
-import {
-  AdminError,
-  explainServerTlsFailure,
-  getConnectOptions,
-  type NodeAccess,
-} from '@undermoon/admin';
+import { AdminError, type NodeAccess } from '@undermoon/admin';
+import { explainServerTlsFailure, getConnectOptions } from '@undermoon/admin/internal';
 import {
   buildFormatProbe,
   describeError,
   detectDumpFormat,
   TRANSIENT_ERROR,
   type DumpFormat,
-} from '@undermoon/migration';
+} from '@undermoon/migration/internal';
 import { getReplyText } from '@undermoon/resp';
 import { RedisControlClient, type ControlResult } from '@undermoon/resp/node';
 

@@ -1,5 +1,5 @@
+import { AdminError } from '@undermoon/admin';
 import {
-  AdminError,
   checkNonNegative,
   countEvictedKeys,
   countKeys,
@@ -9,7 +9,7 @@ import {
   toClusterName,
   unlessAborted,
   type Context,
-} from '@undermoon/admin';
+} from '@undermoon/admin/internal';
 import type { ClusterName, NodeMeta } from '@undermoon/cluster-meta';
 import { KeyOwners, type LeftOut } from '@undermoon/migration';
 import { sleep } from '@undermoon/runtime';

@@ -1,4 +1,5 @@
-import { invalidArgument, type ClusterOptions } from '@undermoon/admin';
+import type { ClusterOptions } from '@undermoon/admin';
+import { invalidArgument } from '@undermoon/admin/internal';
 
 /** What an import does with a key that the cluster already has. With `fail`, the cluster must be empty. */
 export type ConflictPolicy = 'fail' | 'skip' | 'replace';

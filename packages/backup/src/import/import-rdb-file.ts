@@ -1,4 +1,5 @@
-import { AdminError, runOperation } from '@undermoon/admin';
+import { AdminError } from '@undermoon/admin';
+import { runOperation } from '@undermoon/admin/internal';
 
 import { resolveWritableTarget } from './import-data.ts';
 import {

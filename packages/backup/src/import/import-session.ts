@@ -2,7 +2,8 @@ import assert from 'node:assert/strict';
 import { randomBytes, randomUUID } from 'node:crypto';
 import { setTimeout as wait } from 'node:timers/promises';
 
-import { AdminError, unlessAborted, type AdminErrorCode } from '@undermoon/admin';
+import { AdminError, type AdminErrorCode } from '@undermoon/admin';
+import { unlessAborted } from '@undermoon/admin/internal';
 import { BrokerClientError } from '@undermoon/broker-api/client';
 import {
   type ClusterName,
@@ -11,8 +12,6 @@ import {
   type NodeMeta,
 } from '@undermoon/cluster-meta';
 import {
-  buildRestorePayload,
-  createLeftOut,
   KeyOwner,
   KeyOwners,
   SharedSource,
@@ -21,6 +20,7 @@ import {
   type ResolvedKey,
   type SlotTransfer,
 } from '@undermoon/migration';
+import { buildRestorePayload, createLeftOut } from '@undermoon/migration/internal';
 import { silentLogger } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
 import { intersectRanges, type SlotRanges, toServerDatabase } from '@undermoon/slots';

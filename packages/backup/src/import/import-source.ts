@@ -1,11 +1,9 @@
 import { isIP } from 'node:net';
 
-import { AdminError, hasMigrations, type ClusterAccess, type Credentials } from '@undermoon/admin';
-import {
-  BrokerClientError,
-  createBrokerClient,
-  parseBrokerAddress,
-} from '@undermoon/broker-api/client';
+import { AdminError, type ClusterAccess, type Credentials } from '@undermoon/admin';
+import { hasMigrations } from '@undermoon/admin/internal';
+import { BrokerClientError, createBrokerClient } from '@undermoon/broker-api/client';
+import { parseBrokerAddress } from '@undermoon/broker-api/internal';
 import {
   parseClusterName,
   parseNodeAddress,

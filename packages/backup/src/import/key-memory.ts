@@ -1,7 +1,8 @@
 // Estimates the memory of keys before they are written. Measuring them on the cluster could already evict its keys.
 import type { Buffer } from 'node:buffer';
 
-import { AdminError, throwIfAborted, type NodeAccess } from '@undermoon/admin';
+import { AdminError, type NodeAccess } from '@undermoon/admin';
+import { throwIfAborted } from '@undermoon/admin/internal';
 import { parseServerUsage, type ServerUsage } from '@undermoon/cluster-meta';
 import type { RdbEntry } from '@undermoon/replication-stream';
 import { getReplyItems, getReplyText, parseInfo } from '@undermoon/resp';

@@ -1,5 +1,5 @@
 // What the clients of a running source rely on besides its keys. An import copies none of it.
-import type { Context } from '@undermoon/admin';
+import type { Context } from '@undermoon/admin/internal';
 import { getReplyItems, getReplyText, parseInfo } from '@undermoon/resp';
 import { nameSome } from '@undermoon/runtime';
 

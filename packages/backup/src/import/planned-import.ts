@@ -1,8 +1,10 @@
 // The one way to load RDB files into a cluster: plan, let the caller check the plan, write, and verify.
 import { Buffer } from 'node:buffer';
 
-import { AdminError, type Context } from '@undermoon/admin';
-import { quoteKey, type ClientKey, type LeftOut } from '@undermoon/migration';
+import { AdminError } from '@undermoon/admin';
+import type { Context } from '@undermoon/admin/internal';
+import type { ClientKey, LeftOut } from '@undermoon/migration';
+import { quoteKey } from '@undermoon/migration/internal';
 import { encodeCommand } from '@undermoon/resp';
 import { groupBy } from '@undermoon/runtime';
 import { listSlots, SLOT_COUNT } from '@undermoon/slots';

@@ -2,7 +2,7 @@ import type { Buffer } from 'node:buffer';
 import { randomUUID } from 'node:crypto';
 
 import { AdminError, type NodeAccess } from '@undermoon/admin';
-import { UNAVAILABLE_ERROR } from '@undermoon/migration';
+import { UNAVAILABLE_ERROR } from '@undermoon/migration/internal';
 import { toServerDatabase } from '@undermoon/slots';
 
 import { withClient, type ImportClient } from './import-client.ts';

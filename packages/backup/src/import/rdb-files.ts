@@ -1,16 +1,16 @@
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 
-import { AdminError, throwIfAborted } from '@undermoon/admin';
+import { AdminError } from '@undermoon/admin';
+import { throwIfAborted } from '@undermoon/admin/internal';
+import type { DumpedValue, InternalKey } from '@undermoon/migration';
 import {
   classifyInternalKey,
   INTERNAL_KEYS_MAX,
   JOURNAL_BYTES_MAX,
   readRdbFile,
-  type DumpedValue,
-  type InternalKey,
   type RdbFileItem,
-} from '@undermoon/migration';
+} from '@undermoon/migration/internal';
 import { listSlots, SLOT_COUNT, type SlotRanges } from '@undermoon/slots';
 import { getErrorMessage } from '@undermoon/runtime';
 

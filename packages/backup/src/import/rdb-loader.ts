@@ -3,17 +3,14 @@ import type { Buffer } from 'node:buffer';
 import { randomUUID } from 'node:crypto';
 
 import { AdminError } from '@undermoon/admin';
+import { MoveResolver, type ClientKey, type LeftOut, type ResolvedKey } from '@undermoon/migration';
 import {
   createLeftOut,
   describeError,
   isPortableValue,
-  MoveResolver,
   quoteKey,
-  type ClientKey,
-  type LeftOut,
   type RdbFileItem,
-  type ResolvedKey,
-} from '@undermoon/migration';
+} from '@undermoon/migration/internal';
 import { getDatabaseSlot, latin1KeySlot, listSlots, SLOT_COUNT } from '@undermoon/slots';
 
 import type { Duplicates, RankedSource } from './duplicates.ts';

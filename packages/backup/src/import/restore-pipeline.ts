@@ -1,7 +1,8 @@
 import { Buffer } from 'node:buffer';
 
 import type { NodeMeta } from '@undermoon/cluster-meta';
-import { buildRestorePayload, type ClientKey, type DumpFormat } from '@undermoon/migration';
+import type { ClientKey } from '@undermoon/migration';
+import { buildRestorePayload, type DumpFormat } from '@undermoon/migration/internal';
 
 import type { ImportClient } from './import-client.ts';
 import type { RdbKey } from './rdb-files.ts';

@@ -1,13 +1,12 @@
 import { Buffer } from 'node:buffer';
 
 import {
-  classifyInternalKey,
-  JOURNAL_BYTES_MAX,
   MoveResolver,
   type DumpedValue,
   type InternalKey,
   type Resolution,
 } from '@undermoon/migration';
+import { classifyInternalKey, JOURNAL_BYTES_MAX } from '@undermoon/migration/internal';
 import { getReplyText } from '@undermoon/resp';
 import { hasSlot, latin1KeySlot } from '@undermoon/slots';
 

@@ -1,9 +1,10 @@
 import { setTimeout as wait } from 'node:timers/promises';
 import type { ConnectionOptions } from 'node:tls';
 
-import { AdminError, NodeProbe, type Credentials } from '@undermoon/admin';
+import { AdminError, type Credentials } from '@undermoon/admin';
+import { NodeProbe } from '@undermoon/admin/internal';
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import { describeError, TRANSIENT_ERROR } from '@undermoon/migration';
+import { describeError, TRANSIENT_ERROR } from '@undermoon/migration/internal';
 import { getReplyText, parseInfo, type RespValue } from '@undermoon/resp';
 import { SLOT_COUNT, type SlotRanges, toServerDatabase } from '@undermoon/slots';
 

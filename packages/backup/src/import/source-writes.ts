@@ -1,4 +1,5 @@
-import { AdminError, type NodeProbe } from '@undermoon/admin';
+import { AdminError } from '@undermoon/admin';
+import type { NodeProbe } from '@undermoon/admin/internal';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import type { Buffer } from 'node:buffer';
-
 import type { NodeAccess } from '@undermoon/admin';
+
 import type { NodeMeta } from '@undermoon/cluster-meta';
 import {
   getDatabaseSlot,

@@ -1,6 +1,7 @@
 // An import writes directly to the masters, so the cluster's durability setting does not cover it. Without this wait,
 // a failover just after a successful import could promote a replica that lacks its data.
-import { AdminError, throwIfAborted, withProbe, type NodeAccess } from '@undermoon/admin';
+import { AdminError, type NodeAccess } from '@undermoon/admin';
+import { throwIfAborted, withProbe } from '@undermoon/admin/internal';
 import { BrokerClientError } from '@undermoon/broker-api/client';
 import type { NodeAddress, NodeMeta } from '@undermoon/cluster-meta';
 import { parseInfo } from '@undermoon/resp';

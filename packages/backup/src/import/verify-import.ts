@@ -1,13 +1,13 @@
 import { Buffer } from 'node:buffer';
 
-import { runOperation, throwIfAborted, toClusterName } from '@undermoon/admin';
+import { runOperation, throwIfAborted, toClusterName } from '@undermoon/admin/internal';
+import type { ResolvedKey } from '@undermoon/migration';
 import {
   classifyInternalKey,
   hasSameElements,
   INTERNAL_KEYS_MAX,
   isInternalKey,
-  type ResolvedKey,
-} from '@undermoon/migration';
+} from '@undermoon/migration/internal';
 import { keySlot, type SlotRanges } from '@undermoon/slots';
 
 import { ImportClient } from './import-client.ts';

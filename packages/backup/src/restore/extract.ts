@@ -1,5 +1,4 @@
 import type { LeftOut } from '@undermoon/migration';
-
 import {
   countHistoryBytes,
   type Archive,

@@ -3,17 +3,19 @@ import { Buffer } from 'node:buffer';
 import { rename, rm } from 'node:fs/promises';
 
 import {
-  classifyInternalKey,
-  type ClientKey,
-  createLeftOut,
-  type InternalKey,
-  isInternalKey,
-  isPortableValue,
-  type LeftOut,
   MoveResolver,
-  readRdbFile,
+  type ClientKey,
+  type InternalKey,
+  type LeftOut,
   type ResolvedKey,
 } from '@undermoon/migration';
+import {
+  classifyInternalKey,
+  createLeftOut,
+  isInternalKey,
+  isPortableValue,
+  readRdbFile,
+} from '@undermoon/migration/internal';
 import { openReplicationStream, type RdbEntry } from '@undermoon/replication-stream';
 import { databaseKeySlot, hasSlot, toClientDatabase } from '@undermoon/slots';
 

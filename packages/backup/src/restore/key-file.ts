@@ -2,8 +2,8 @@ import type { Buffer } from 'node:buffer';
 import { once } from 'node:events';
 import { createWriteStream, type WriteStream } from 'node:fs';
 import { finished } from 'node:stream/promises';
-
 import type { ClientKey } from '@undermoon/migration';
+
 import { RdbWriter, type RdbEntry } from '@undermoon/replication-stream';
 import { FILE_MODE } from '@undermoon/runtime/node';
 

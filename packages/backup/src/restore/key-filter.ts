@@ -1,6 +1,6 @@
 import { Buffer } from 'node:buffer';
+import { matchesGlob } from '@undermoon/acl/internal';
 
-import { matchesGlob } from '@undermoon/acl';
 import { getDatabaseSlot, unionRanges, type SlotRanges } from '@undermoon/slots';
 
 import { ALL_SLOTS } from '../archive/periods.ts';

@@ -1,6 +1,6 @@
 import { Buffer } from 'node:buffer';
-
 import type { ClientKey } from '@undermoon/migration';
+
 import { SLOT_COUNT, toServerDatabase } from '@undermoon/slots';
 
 import type { MemoryEstimate } from '../import/planned-import.ts';

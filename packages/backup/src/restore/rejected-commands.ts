@@ -4,7 +4,8 @@ import assert from 'node:assert/strict';
 import type { Buffer } from 'node:buffer';
 
 import { KeyPositions } from '@undermoon/commands';
-import { type ClientKey, createLeftOut, isInternalKey, type LeftOut } from '@undermoon/migration';
+import type { ClientKey, LeftOut } from '@undermoon/migration';
+import { createLeftOut, isInternalKey } from '@undermoon/migration/internal';
 import { parseInfo, PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
 import { toClientDatabase } from '@undermoon/slots';
 

@@ -1,6 +1,7 @@
 import path from 'node:path';
+import type { ClusterOptions } from '@undermoon/admin';
 
-import { runOperation, type ClusterOptions } from '@undermoon/admin';
+import { runOperation } from '@undermoon/admin/internal';
 import type { ClusterConfig, ClusterUser } from '@undermoon/cluster-meta';
 import { formatTime } from '@undermoon/runtime';
 

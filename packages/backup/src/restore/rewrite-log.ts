@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { Buffer } from 'node:buffer';
 
 import { argumentIs } from '@undermoon/commands';
-import { classifyInternalKey, withoutIdempotence } from '@undermoon/migration';
+import { classifyInternalKey, withoutIdempotence } from '@undermoon/migration/internal';
 import { encodeCommand, PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
 
 /** The year 3084, which is within the range that Redis allows for a field. */

@@ -2,7 +2,12 @@ import assert from 'node:assert/strict';
 import { Buffer } from 'node:buffer';
 
 import { getKeyFlags, KeyPositions, locateKeys, resolveCommand } from '@undermoon/commands';
-import { isInternalKey, parseRecord, RECORD_KEY, TAGGED_COMMANDS } from '@undermoon/migration';
+import {
+  isInternalKey,
+  parseRecord,
+  RECORD_KEY,
+  TAGGED_COMMANDS,
+} from '@undermoon/migration/internal';
 import { PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
 import {
   databaseKeySlot,

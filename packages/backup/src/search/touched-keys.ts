@@ -1,6 +1,7 @@
 import type { Buffer } from 'node:buffer';
+import type { ClientKey } from '@undermoon/migration';
 
-import { quoteKey, type ClientKey } from '@undermoon/migration';
+import { quoteKey } from '@undermoon/migration/internal';
 import { nameSome } from '@undermoon/runtime';
 import { databaseKeySlot, hasSlot, unionRanges, type SlotRanges } from '@undermoon/slots';
 

@@ -2,14 +2,10 @@
 // and is read at another offset than that of the point. So its replication stream is followed over a range that
 // includes both, and only the keys that the stream does not name are compared.
 import type { Buffer } from 'node:buffer';
+import type { AdminOptions, NodeAccess } from '@undermoon/admin';
 
-import {
-  getConnectOptions,
-  runOperation,
-  type AdminOptions,
-  type NodeAccess,
-} from '@undermoon/admin';
-import { quoteKey } from '@undermoon/migration';
+import { getConnectOptions, runOperation } from '@undermoon/admin/internal';
+import { quoteKey } from '@undermoon/migration/internal';
 import { openReplicationStream, type ReplicationStream } from '@undermoon/replication-stream';
 import { RedisControlClient } from '@undermoon/resp/node';
 import { getErrorMessage, sleep } from '@undermoon/runtime';

@@ -2,7 +2,7 @@ import { Buffer } from 'node:buffer';
 import { randomInt } from 'node:crypto';
 
 import { hasVectorWrites } from '@undermoon/cluster-meta';
-import { isInternalKey } from '@undermoon/migration';
+import { isInternalKey } from '@undermoon/migration/internal';
 import { getReplyItems, getReplyText, parseInfo, type RespValue } from '@undermoon/resp';
 import type { RedisControlClient } from '@undermoon/resp/node';
 import { getErrorMessage } from '@undermoon/runtime';

@@ -1,4 +1,5 @@
-import { runOperation, type AdminOptions } from '@undermoon/admin';
+import type { AdminOptions } from '@undermoon/admin';
+import { runOperation } from '@undermoon/admin/internal';
 import { groupBy } from '@undermoon/runtime';
 
 import { parseTimeline } from '../archive/layout.ts';

@@ -1,62 +1,3 @@
-export type { AuditEntry } from '../contract/audit.ts';
-export type {
-  BackupCheck,
-  BackupDamage,
-  BackupReport,
-  BackupStatus,
-  BackupVerification,
-} from '../contract/backups.ts';
-export type { ControlMember, ControlPlane, RunningBroker } from '../contract/broker.ts';
-export { fitsInMemory } from '../contract/clusters.ts';
-export type { ClusterInfo, SlowCommand } from '../contract/clusters.ts';
-export type {
-  BlockedFailover,
-  FailoverOptions,
-  MassFailure,
-  ResourceCheck,
-  SuspendedReporter,
-} from '../contract/failures.ts';
-export { LINK_SOURCES_MAX } from '../contract/links.ts';
-export type { ClientOutage, MetaSnapshot, MetaStore, StoredProxy } from '../contract/meta-store.ts';
-export type { StoredShard } from '../contract/stored-cluster.ts';
-export type { ClusterPlan } from '../contract/migrations.ts';
-export type { NewProxy, ProxyReplies, RelayedReply } from '../contract/proxies.ts';
-export { REBALANCE_LIMITS } from '../contract/rebalance.ts';
-export type {
-  MasterLoad,
-  RebalanceMetric,
-  RebalancePlan,
-  RebalanceQuery,
-  RebalanceWarning,
-  SlotLoad,
-  SlotMove,
-} from '../contract/rebalance.ts';
-export { TOKEN_ROLES } from '../contract/route.ts';
-export type { TokenRole } from '../contract/route.ts';
-export { isIdle, PROXY_SERVERS_MAX, REPLICAS_MAX } from '../contract/stored-cluster.ts';
-export type { PlannedShard, ShardServer, StoredCluster } from '../contract/stored-cluster.ts';
-export { getProblemKey, TIMELINE_EVENTS_MAX } from '../contract/timeline.ts';
-export type {
-  ReportedProblem,
-  ServiceFailure,
-  TimelineEvent,
-  TimelineEventKind,
-  TimelinePage,
-  TimelineQuery,
-  TimelineSeverity,
-} from '../contract/timeline.ts';
-export { parseTokenName, TOKEN_NAME_RULE } from '../contract/tokens.ts';
-export type { NewToken, TokenGrant, TokenInfo } from '../contract/tokens.ts';
-export type {
-  ProxyUserStatus,
-  UserList,
-  UserPayload,
-  UserStatus,
-  UserUpdate,
-} from '../contract/users.ts';
-export type { BrokerMonitor, MonitorHost, ProblemEvent } from '../monitor.ts';
-export { BROKER_ADDRESS_FORMS, parseBrokerAddress } from '../payloads/broker-address.ts';
-export type { RouteResponse } from '../routes.ts';
 export type {
   BrokerCalls,
   BrokerClient,
@@ -71,14 +12,41 @@ export type {
   WatchOptions,
 } from './broker-calls.ts';
 export { createBrokerClient } from './broker-client.ts';
-export { isBrokerUnavailable } from './broker-list.ts';
-export { createConnector, isConnectFailure, toBrokerUrl } from './connector.ts';
-export { LinkReporter, type LinkReporterOptions } from './link-reporter.ts';
-export type { ClockOffset, LinkFindings } from '../contract/links.ts';
 export { BrokerClientError } from './errors.ts';
 export type { BrokerClientErrorCode, BrokerClientErrorDetail } from './errors.ts';
 export type { BrokerClientOptions, BrokerHeaders, BrokerTransportOptions } from './options.ts';
 export type { CallOptions, CallRoute, InputParts, RouteInput } from './route-calls.ts';
+export type { AuditEntry } from '../contract/audit.ts';
+export type {
+  BackupCheck,
+  BackupDamage,
+  BackupReport,
+  BackupStatus,
+  BackupVerification,
+} from '../contract/backups.ts';
+export type { ControlMember, ControlPlane, RunningBroker } from '../contract/broker.ts';
+export type { ClusterInfo, SlowCommand } from '../contract/clusters.ts';
+export type {
+  BlockedFailover,
+  FailoverOptions,
+  MassFailure,
+  ResourceCheck,
+  SuspendedReporter,
+} from '../contract/failures.ts';
+export type { ClockOffset, LinkFindings } from '../contract/links.ts';
+export type { ClientOutage, MetaSnapshot, MetaStore, StoredProxy } from '../contract/meta-store.ts';
+export type { ClusterPlan } from '../contract/migrations.ts';
+export type { NewProxy, ProxyReplies, RelayedReply } from '../contract/proxies.ts';
+export type {
+  MasterLoad,
+  RebalanceMetric,
+  RebalancePlan,
+  RebalanceQuery,
+  RebalanceWarning,
+  SlotLoad,
+  SlotMove,
+} from '../contract/rebalance.ts';
+export type { TokenRole } from '../contract/route.ts';
 export type {
   ClusterShape,
   FailureImpact,
@@ -89,5 +57,28 @@ export type {
   ShapeRequest,
   ShapeStatus,
 } from '../contract/shapes.ts';
-export { formatShape } from '../contract/shapes.ts';
-export { listIrreplaceableHosts } from '../irreplaceable-hosts.ts';
+export type {
+  PlannedShard,
+  ShardServer,
+  StoredCluster,
+  StoredShard,
+} from '../contract/stored-cluster.ts';
+export type {
+  ReportedProblem,
+  ServiceFailure,
+  TimelineEvent,
+  TimelineEventKind,
+  TimelinePage,
+  TimelineQuery,
+  TimelineSeverity,
+} from '../contract/timeline.ts';
+export type { NewToken, TokenGrant, TokenInfo } from '../contract/tokens.ts';
+export type {
+  ProxyUserStatus,
+  UserList,
+  UserPayload,
+  UserStatus,
+  UserUpdate,
+} from '../contract/users.ts';
+export type { BrokerMonitor, MonitorHost, ProblemEvent } from '../monitor.ts';
+export type { RouteResponse } from '../routes.ts';

@@ -1,11 +1,9 @@
+import { BROKER_ROUTES, type MetaSnapshot, type RouteAccess } from '@undermoon/broker-api';
 import {
-  BROKER_ROUTES,
   MASS_FAILURE_HEADER,
   parseMassFailure,
   REPORTER_HEADER,
-  type MetaSnapshot,
-  type RouteAccess,
-} from '@undermoon/broker-api';
+} from '@undermoon/broker-api/internal';
 import { LoginThrottle, sleep } from '@undermoon/runtime';
 import type { ConnectionLimit } from '@undermoon/runtime/node';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';

@@ -3,12 +3,12 @@ import { createHash, randomBytes } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
 import {
   BROKER_ROUTES,
-  includesRole,
   type BrokerRoute,
   type RouteAccess,
   type TimelineEvent,
   type TokenGrant,
 } from '@undermoon/broker-api';
+import { includesRole } from '@undermoon/broker-api/internal';
 import { parseNodeAddress, type NodeAddress } from '@undermoon/cluster-meta';
 import type { Clock } from '@undermoon/runtime';
 import {

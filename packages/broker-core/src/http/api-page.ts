@@ -2,7 +2,7 @@
 import { readFile } from 'node:fs/promises';
 import Module from 'node:module';
 import { join } from 'node:path';
-import { API_PREFIX } from '@undermoon/broker-api';
+import { API_PREFIX } from '@undermoon/broker-api/internal';
 import type { FastifyInstance } from 'fastify';
 import { getErrorCode } from '@undermoon/runtime';
 import { BrokerError } from '../errors.ts';

@@ -1,5 +1,6 @@
 import type { IncomingMessage } from 'node:http';
-import { API_PREFIX, BROKER_ROUTES } from '@undermoon/broker-api';
+import { BROKER_ROUTES } from '@undermoon/broker-api';
+import { API_PREFIX } from '@undermoon/broker-api/internal';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { sendError } from './http-errors.ts';
 

@@ -1,9 +1,5 @@
-import {
-  metaStoreToJson,
-  parseBrokerAddress,
-  redactMetaStore,
-  type RunningBroker,
-} from '@undermoon/broker-api';
+import { metaStoreToJson, type RunningBroker } from '@undermoon/broker-api';
+import { parseBrokerAddress, redactMetaStore } from '@undermoon/broker-api/internal';
 import { formatMetrics, METRICS_CONTENT_TYPE, ok } from '@undermoon/runtime';
 import { PROCESS_METRICS } from '@undermoon/runtime/node';
 import { getUsers } from '../core/operations/user-ops.ts';

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
-import { fitsInMemory, isIdle, type StoredCluster } from '@undermoon/broker-api';
+import type { StoredCluster } from '@undermoon/broker-api';
+import { fitsInMemory, isIdle } from '@undermoon/broker-api/internal';
 import { parseClusterName } from '@undermoon/cluster-meta';
 import { omitEchoedArguments } from '@undermoon/resp';
 import { formatBytes, ok } from '@undermoon/runtime';

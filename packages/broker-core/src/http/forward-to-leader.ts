@@ -1,14 +1,14 @@
+import { BROKER_ROUTES, type BrokerErrorCode, type BrokerMethod } from '@undermoon/broker-api';
 import {
-  BROKER_ROUTES,
   CONSOLE_TIME_HEADER,
+  createConnector,
   errorBodySchema,
+  isConnectFailure,
   MASS_FAILURE_HEADER,
   parsePayloadText,
   REPORTER_HEADER,
-  type BrokerErrorCode,
-  type BrokerMethod,
-} from '@undermoon/broker-api';
-import { createConnector, isConnectFailure, toBrokerUrl } from '@undermoon/broker-api/client';
+  toBrokerUrl,
+} from '@undermoon/broker-api/internal';
 import { explainTlsError, type Clock, type Logger } from '@undermoon/runtime';
 import type { Secret, TlsContext } from '@undermoon/runtime/node';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';

@@ -1,6 +1,7 @@
 import { STATUS_CODES } from 'node:http';
 import type { Socket } from 'node:net';
-import { BROKER_STATUS, isBrokerErrorCode, type BrokerErrorCode } from '@undermoon/broker-api';
+import { BROKER_STATUS, type BrokerErrorCode } from '@undermoon/broker-api';
+import { isBrokerErrorCode } from '@undermoon/broker-api/internal';
 import type { FastifyReply } from 'fastify';
 import { getErrorCode } from '@undermoon/runtime';
 import type { StoreError } from '../core/state/command.ts';

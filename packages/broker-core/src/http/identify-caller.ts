@@ -1,5 +1,6 @@
 import type { IncomingMessage } from 'node:http';
-import { parsePayload, tokenGrantSchema } from '@undermoon/broker-api';
+import { parsePayload } from '@undermoon/broker-api';
+import { tokenGrantSchema } from '@undermoon/broker-api/internal';
 import { withDeadline } from '@undermoon/runtime';
 import type { Authorize, BrokerCaller } from '../authorize.ts';
 import { BrokerError } from '../errors.ts';

@@ -1,6 +1,6 @@
 import { createHmac, randomUUID } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
-import { REPORTER_HEADER } from '@undermoon/broker-api';
+import { REPORTER_HEADER } from '@undermoon/broker-api/internal';
 import { Secret } from '@undermoon/runtime/node';
 import type { FastifyRequest } from 'fastify';
 import type { Origin } from '../store/mutation.ts';

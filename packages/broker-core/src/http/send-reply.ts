@@ -1,4 +1,5 @@
-import { dryRunResponseSchema, encodePayload, type RouteContract } from '@undermoon/broker-api';
+import { encodePayload, type RouteContract } from '@undermoon/broker-api';
+import { dryRunResponseSchema } from '@undermoon/broker-api/internal';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import type { StoreError } from '../core/state/command.ts';
 import { JsonDocument } from '../store/document.ts';

@@ -1,6 +1,7 @@
 // Routes for the ACL users of clusters. Rules are applied here, so that commands, and with them the state and the audit
 // log, contain password hashes only.
-import { applyRules, parseDefinition, validateUserName } from '@undermoon/acl';
+import { applyRules, parseDefinition } from '@undermoon/acl';
+import { validateUserName } from '@undermoon/acl/internal';
 import type { ProxyUserStatus, StoredCluster, UserUpdate } from '@undermoon/broker-api';
 import type { ClusterName, ClusterUser, NodeAddress } from '@undermoon/cluster-meta';
 import { ok } from '@undermoon/runtime';

@@ -1,11 +1,7 @@
 import { open, rename, rm, type FileHandle } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
-import {
-  auditEntrySchema,
-  encodePayload,
-  parsePayloadText,
-  type AuditEntry,
-} from '@undermoon/broker-api';
+import { encodePayload, type AuditEntry } from '@undermoon/broker-api';
+import { auditEntrySchema, parsePayloadText } from '@undermoon/broker-api/internal';
 import { getErrorCode, type Logger } from '@undermoon/runtime';
 import {
   DIRECTORY_MODE,

@@ -1,4 +1,5 @@
-import { STATUS_COMMANDS, type ProxyReplies, type RelayedReply } from '@undermoon/broker-api';
+import type { ProxyReplies, RelayedReply } from '@undermoon/broker-api';
+import { STATUS_COMMANDS } from '@undermoon/broker-api/internal';
 import { KEY_SCAN_MS_MAX, type NodeAddress } from '@undermoon/cluster-meta';
 import { getReplyText, type RespValue } from '@undermoon/resp';
 import { err, type Outcome } from '@undermoon/runtime';

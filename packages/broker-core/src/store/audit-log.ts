@@ -1,9 +1,5 @@
-import {
-  AUDIT_TEXT_LENGTH_MAX,
-  type AuditEntry,
-  type AuditQuery,
-  type BlockedReasonCode,
-} from '@undermoon/broker-api';
+import type { AuditEntry, AuditQuery, BlockedReasonCode } from '@undermoon/broker-api';
+import { AUDIT_TEXT_LENGTH_MAX } from '@undermoon/broker-api/internal';
 import {
   applyConfigField,
   DEFAULT_CLUSTER_CONFIG,

@@ -1,4 +1,5 @@
-import { isBrokerErrorCode, type TimelineEvent } from '@undermoon/broker-api';
+import type { TimelineEvent } from '@undermoon/broker-api';
+import { isBrokerErrorCode } from '@undermoon/broker-api/internal';
 import type { Logger } from '@undermoon/runtime';
 import { apply } from '../core/operations/apply.ts';
 import {

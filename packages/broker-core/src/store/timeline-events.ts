@@ -2,14 +2,14 @@
 // `StoreEvent`s of each mutation that passes through the runner. Messages are built from names and addresses, never
 // from whole commands, which can contain password and token hashes.
 
-import {
-  formatShape,
-  type BlockedFailover,
-  type StoredProxy,
-  type TimelineEvent,
-  type TimelineEventKind,
-  type TimelineSeverity,
+import type {
+  BlockedFailover,
+  StoredProxy,
+  TimelineEvent,
+  TimelineEventKind,
+  TimelineSeverity,
 } from '@undermoon/broker-api';
+import { formatShape } from '@undermoon/broker-api/internal';
 import { getReplicaState, type NodeAddress } from '@undermoon/cluster-meta';
 import { groupBy } from '@undermoon/runtime';
 import { listBlockedFailovers } from '../core/operations/blocked-failover.ts';

@@ -1,11 +1,5 @@
-import {
-  LINK_SOURCES_MAX,
-  type ClockOffset,
-  type ControlMember,
-  type LinkFindings,
-  type StoredProxy,
-} from '@undermoon/broker-api';
-import { LinkReporter } from '@undermoon/broker-api/client';
+import type { ClockOffset, ControlMember, LinkFindings, StoredProxy } from '@undermoon/broker-api';
+import { LINK_SOURCES_MAX, LinkReporter } from '@undermoon/broker-api/internal';
 import {
   LINKS_MAX,
   LinkTracker,

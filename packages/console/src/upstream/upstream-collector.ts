@@ -1,4 +1,4 @@
-import { computeRates, toTraffic } from '@undermoon/admin';
+import { computeRates, toTraffic } from '@undermoon/admin/internal';
 import {
   mergeKeyTraffic,
   parseKeyReport,

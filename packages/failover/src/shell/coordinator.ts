@@ -1,6 +1,7 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import { BrokerClientError, createBrokerClient, LinkReporter } from '@undermoon/broker-api/client';
+import { BrokerClientError, createBrokerClient } from '@undermoon/broker-api/client';
 import type { BrokerClient } from '@undermoon/broker-api/client';
+import { LinkReporter } from '@undermoon/broker-api/internal';
 import { formatMetrics, withDeadline } from '@undermoon/runtime';
 import { serveMetrics, type HealthReport, type MetricsServer } from '@undermoon/runtime/node';
 import { listBrokenClientLinks } from '../core/client-ports.ts';

@@ -1,4 +1,4 @@
-import { REPLICAS_MAX } from '@undermoon/broker-api';
+import { REPLICAS_MAX } from '@undermoon/broker-api/internal';
 import { DURABILITIES } from '@undermoon/cluster-meta';
 import type { KubernetesObject } from '@undermoon/kubernetes-client';
 import { MIXED_LAYOUTS, UNDERMOON } from './resource.ts';

@@ -1,4 +1,4 @@
-import { REPLICAS_MAX } from '@undermoon/broker-api';
+import { REPLICAS_MAX } from '@undermoon/broker-api/internal';
 import type { Kind, KubernetesObject } from '@undermoon/kubernetes-client';
 import { DURABILITIES, type Durability } from '@undermoon/cluster-meta';
 import * as z from 'zod';

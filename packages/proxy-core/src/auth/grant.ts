@@ -1,10 +1,5 @@
-import {
-  type AclUser,
-  compileUser,
-  formatDefinition,
-  parseDefinition,
-  validateUserName,
-} from '@undermoon/acl';
+import { type AclUser, compileUser, formatDefinition, parseDefinition } from '@undermoon/acl';
+import { validateUserName } from '@undermoon/acl/internal';
 import { err, findUnknownOption, ok, type Outcome } from '@undermoon/runtime';
 import { findPrefixError, type Tenant } from '../protocol/tenant.ts';
 import { DEFAULT_USER } from './user-table.ts';

@@ -1,4 +1,4 @@
-import { hashPassword } from '@undermoon/acl';
+import { hashPassword } from '@undermoon/acl/internal';
 import type { ParsedGrant } from './grant.ts';
 import { DEFAULT_USER, type ProxyUser, type UserTable } from './user-table.ts';
 

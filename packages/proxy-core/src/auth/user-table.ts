@@ -1,4 +1,5 @@
-import { type AclUser, compileUser, hashPassword } from '@undermoon/acl';
+import { type AclUser, compileUser } from '@undermoon/acl';
+import { hashPassword } from '@undermoon/acl/internal';
 import { type ClusterUser, isSameUser } from '@undermoon/cluster-meta';
 import { createUsageMemory, UserUsage } from './user-usage.ts';
 

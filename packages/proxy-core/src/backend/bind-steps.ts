@@ -1,5 +1,5 @@
 // The exchanges that give a connection its binding. They do no I/O, so the handshake and `rebind.ts` share them.
-import { hashPassword } from '@undermoon/acl';
+import { hashPassword } from '@undermoon/acl/internal';
 import { NEWER_KEY_COMMANDS } from '@undermoon/commands';
 import { getReplyItems, getReplyText, omitEchoedArguments, type RespValue } from '@undermoon/resp';
 import { toServerDatabase } from '@undermoon/slots';

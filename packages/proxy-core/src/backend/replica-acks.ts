@@ -16,7 +16,7 @@
 // marker, and its replies do not wait for it.
 
 import type { Durability, NodeAddress } from '@undermoon/cluster-meta';
-import { NOOP_WRITE } from '@undermoon/migration';
+import { NOOP_WRITE } from '@undermoon/migration/internal';
 import { encodeCommand } from '@undermoon/resp';
 import type { Logger } from '@undermoon/runtime';
 import type { DataLoop } from '../event-loop/data-loop.ts';

@@ -1,6 +1,7 @@
 // The ACL rules of the mirrors. A strict mirror lacks every command with which a script could pass the server's check
 // although the gate would deny it. A sandbox mirror has them, and `wrapper/check-access.lua` checks their arguments.
-import { type AclUser, describeSelector, parseDefinition, type Selector } from '@undermoon/acl';
+import { type AclUser, parseDefinition, type Selector } from '@undermoon/acl';
+import { describeSelector } from '@undermoon/acl/internal';
 import {
   COMMAND_FLAG,
   COMMAND_NAMES,

@@ -8,7 +8,7 @@ import {
   LAST_KEY,
   NEWER_KEY_COMMANDS,
 } from '@undermoon/commands';
-import { TAGGED_COMMANDS } from '@undermoon/migration';
+import { TAGGED_COMMANDS } from '@undermoon/migration/internal';
 import { SLOT_COUNT } from '@undermoon/slots';
 import { TENANT_SCRIPT_COMMANDS } from '../auth/tenant-commands.ts';
 import { joinLua } from '../protocol/join-lua.ts';

@@ -1,4 +1,4 @@
-import { isCategory, isDiscoverableCommand } from '@undermoon/acl';
+import { isCategory, isDiscoverableCommand } from '@undermoon/acl/internal';
 import { ACL_CATEGORY_NAMES, COMMAND_FLAG, COMMAND_NAMES, hasFlag } from '@undermoon/commands';
 import { findUnknownOption, suggestion } from '@undermoon/runtime';
 import { ProxyError } from '../errors.ts';

@@ -1,4 +1,4 @@
-import { matchesGlob } from '@undermoon/acl';
+import { matchesGlob } from '@undermoon/acl/internal';
 
 /** The work for one match is limited to a fixed number of steps, plus some for each byte of the text. */
 const STEPS_BASE = 10_000;

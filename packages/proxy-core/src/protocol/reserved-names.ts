@@ -1,4 +1,4 @@
-import { MARK_CHANNEL_PREFIX } from '@undermoon/migration';
+import { MARK_CHANNEL_PREFIX } from '@undermoon/migration/internal';
 
 /** The prefix of all keys that proxies create: temporary keys and migration state. It is reserved in every database. */
 export const RESERVED_KEY_PREFIX = 'undermoon:';

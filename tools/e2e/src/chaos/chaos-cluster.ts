@@ -1,11 +1,11 @@
 import { mkdirSync, rmSync } from 'node:fs';
 import path from 'node:path';
 import {
-  type AdminOptions,
   createCluster,
   getStatus,
   listProxies,
   registerProxy,
+  type AdminOptions,
 } from '@undermoon/admin';
 import { type BrokerClient, createBrokerClient } from '@undermoon/broker-api/client';
 import type { StoredCluster } from '@undermoon/broker-api';

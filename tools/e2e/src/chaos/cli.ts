@@ -1,5 +1,5 @@
 import { parseArgs } from 'node:util';
-import { DURABILITIES } from '@undermoon/admin';
+import { DURABILITIES } from '@undermoon/admin/internal';
 import {
   chooseSeed,
   findEtcd,

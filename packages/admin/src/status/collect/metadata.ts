@@ -1,10 +1,9 @@
 import {
   BrokerClientError,
-  TIMELINE_EVENTS_MAX,
-  isIdle,
   type BrokerClient,
   type StoredCluster,
 } from '@undermoon/broker-api/client';
+import { isIdle, TIMELINE_EVENTS_MAX } from '@undermoon/broker-api/internal';
 import {
   getReplicaState,
   type ClusterMeta,

@@ -1,4 +1,4 @@
-import { listIrreplaceableHosts } from '@undermoon/broker-api/client';
+import { listIrreplaceableHosts } from '@undermoon/broker-api/internal';
 import {
   findMisfit,
   findServerMisfit,

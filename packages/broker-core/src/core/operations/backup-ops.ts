@@ -1,12 +1,12 @@
 // Reports are part of the stored state, so that every broker has them, also after a restart. They change no epoch,
 // because no proxy or coordinator has to learn about them.
-import {
-  BACKUP_DAMAGE_MAX,
-  type BackupFindings,
-  type BackupStatus,
-  type BackupVerification,
-  type StoredBackup,
+import type {
+  BackupFindings,
+  BackupStatus,
+  BackupVerification,
+  StoredBackup,
 } from '@undermoon/broker-api';
+import { BACKUP_DAMAGE_MAX } from '@undermoon/broker-api/internal';
 import type { ClusterName } from '@undermoon/cluster-meta';
 import { done, rejected, type StoreCommands, type StoreStep } from '../state/command.ts';
 import { withBackup, type StoreState } from '../state/model.ts';

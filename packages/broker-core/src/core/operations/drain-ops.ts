@@ -1,6 +1,7 @@
 // Planned switchovers: draining a proxy and balancing a cluster.
 
-import { getMaster, type StoredCluster, type StoredProxy } from '@undermoon/broker-api';
+import type { StoredCluster, StoredProxy } from '@undermoon/broker-api';
+import { getMaster } from '@undermoon/broker-api/internal';
 import {
   findServerMisfit,
   nextEpoch,

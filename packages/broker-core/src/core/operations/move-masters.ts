@@ -1,7 +1,8 @@
 // A master without a replica can only be relieved by a free server: after a sync if it is drained, and at once and without
 // its data if its failover is forced.
 
-import { getMaster, type PlannedShard, type StoredCluster } from '@undermoon/broker-api';
+import type { PlannedShard, StoredCluster } from '@undermoon/broker-api';
+import { getMaster } from '@undermoon/broker-api/internal';
 import { nextEpoch, type NodeAddress } from '@undermoon/cluster-meta';
 import { requireDefined } from '@undermoon/runtime';
 import { placeRepair } from '../placement/place-shards.ts';

@@ -1,11 +1,11 @@
-import {
-  getMaster,
-  type ClusterPlan,
-  type PlannedShard,
-  type ServerChange,
-  type ShapePlan,
-  type StoredCluster,
+import type {
+  ClusterPlan,
+  PlannedShard,
+  ServerChange,
+  ShapePlan,
+  StoredCluster,
 } from '@undermoon/broker-api';
+import { getMaster } from '@undermoon/broker-api/internal';
 import type { ClusterName } from '@undermoon/cluster-meta';
 import { countSlots } from '@undermoon/slots';
 import { requireDefined } from '@undermoon/runtime';

@@ -1,4 +1,5 @@
-import { DEFAULT_WEIGHT, type ShardServer, type StoredProxy } from '@undermoon/broker-api';
+import type { ShardServer, StoredProxy } from '@undermoon/broker-api';
+import { DEFAULT_WEIGHT } from '@undermoon/broker-api/internal';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import {
   done,

@@ -1,10 +1,10 @@
-import {
-  getFreeBytes,
-  type RebalancePlan,
-  type RebalanceWarning,
-  type SlotLoad,
-  type StoredCluster,
+import type {
+  RebalancePlan,
+  RebalanceWarning,
+  SlotLoad,
+  StoredCluster,
 } from '@undermoon/broker-api';
+import { getFreeBytes } from '@undermoon/broker-api/internal';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { formatBytes } from '@undermoon/runtime';
 import {

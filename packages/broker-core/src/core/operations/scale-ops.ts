@@ -1,10 +1,5 @@
-import {
-  isIdle,
-  listIdleProxies,
-  type PlannedShard,
-  type StoredCluster,
-  type StoredShard,
-} from '@undermoon/broker-api';
+import type { PlannedShard, StoredCluster, StoredShard } from '@undermoon/broker-api';
+import { isIdle, listIdleProxies } from '@undermoon/broker-api/internal';
 import { nextEpoch, SHARD_ID_MAX, type ClusterName } from '@undermoon/cluster-meta';
 import { requireDefined } from '@undermoon/runtime';
 import { countSlots, subtractRanges } from '@undermoon/slots';

@@ -1,6 +1,7 @@
 // Requests for a shape. Each one plans all shards at once and stores that plan, which `reconcile.ts` then carries out.
 
-import { getMaster, type PlannedShard, type StoredCluster } from '@undermoon/broker-api';
+import type { PlannedShard, StoredCluster } from '@undermoon/broker-api';
+import { getMaster } from '@undermoon/broker-api/internal';
 import { SHARD_ID_MAX } from '@undermoon/cluster-meta';
 import { requireDefined } from '@undermoon/runtime';
 import { placeShape, type Shape } from '../placement/place-shards.ts';

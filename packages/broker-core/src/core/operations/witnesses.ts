@@ -2,12 +2,8 @@
 // there. One server can witness any number of shards, but only one of each host. So the loss of any one host needs no
 // more free servers than that host has masters.
 
-import {
-  getMaster,
-  type ShardServer,
-  type StoredCluster,
-  type StoredShard,
-} from '@undermoon/broker-api';
+import type { ShardServer, StoredCluster, StoredShard } from '@undermoon/broker-api';
+import { getMaster } from '@undermoon/broker-api/internal';
 import { nextEpoch, type NodeAddress, type Witness } from '@undermoon/cluster-meta';
 import { groupBy } from '@undermoon/runtime';
 import { isAnyOccupied } from '../placement/occupied-servers.ts';

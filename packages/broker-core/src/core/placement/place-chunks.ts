@@ -1,6 +1,7 @@
 // A chunk is placed like one shard whose two servers are whole proxies.
 
-import { getMaster, type StoredCluster, type StoredProxy } from '@undermoon/broker-api';
+import type { StoredCluster, StoredProxy } from '@undermoon/broker-api';
+import { getMaster } from '@undermoon/broker-api/internal';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { nameSome, requireDefined } from '@undermoon/runtime';
 import {

@@ -1,14 +1,7 @@
 // Chooses the servers of a cluster with the layout `shards`. Nothing here changes the cluster.
 
-import {
-  formatShape,
-  getMaster,
-  isIdle,
-  type PlannedShard,
-  type ShardServer,
-  type StoredCluster,
-  type StoredProxy,
-} from '@undermoon/broker-api';
+import type { PlannedShard, ShardServer, StoredCluster, StoredProxy } from '@undermoon/broker-api';
+import { formatShape, getMaster, isIdle } from '@undermoon/broker-api/internal';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { nameSome, requireDefined } from '@undermoon/runtime';
 import type { ApplyContext, StoreError } from '../state/command.ts';

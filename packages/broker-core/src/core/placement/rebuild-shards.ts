@@ -3,13 +3,8 @@
 // them. Proxies do not know the layout, the desired number of replicas or the preferred masters, so those come from the
 // broker's state if it has the cluster, and are inferred from the shards otherwise.
 
-import {
-  REPLICAS_MAX,
-  UNTRACKED_RECORD,
-  type StoredCluster,
-  type StoredMigration,
-  type StoredShard,
-} from '@undermoon/broker-api';
+import type { StoredCluster, StoredMigration, StoredShard } from '@undermoon/broker-api';
+import { REPLICAS_MAX, UNTRACKED_RECORD } from '@undermoon/broker-api/internal';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { groupBy } from '@undermoon/runtime';
 import {

@@ -1,4 +1,5 @@
-import { listIrreplaceableHosts, type HostRisk, type ResourceCheck } from '@undermoon/broker-api';
+import type { HostRisk, ResourceCheck } from '@undermoon/broker-api';
+import { listIrreplaceableHosts } from '@undermoon/broker-api/internal';
 import { groupBy } from '@undermoon/runtime';
 import { listFreeServers } from './proxy-pool.ts';
 import type { ApplyContext } from '../state/command.ts';

@@ -1,4 +1,5 @@
-import { SHARD_SERVERS_MAX, type StoredCluster, type StoredShard } from '@undermoon/broker-api';
+import type { StoredCluster, StoredShard } from '@undermoon/broker-api';
+import { SHARD_SERVERS_MAX } from '@undermoon/broker-api/internal';
 import { EPOCH_ZERO, proxyToJson, SHARD_ID_MAX, type NodeAddress } from '@undermoon/cluster-meta';
 import { countSlots, SLOT_COUNT } from '@undermoon/slots';
 import { requireDefined } from '@undermoon/runtime';

@@ -1,7 +1,7 @@
 // Which links each proxy needs, now or after a failover or a repair. The cost per proxy does not grow with the
 // installation: beyond its own shards, it checks a rotating sample.
 import type { ClockOffset, LinkFindings, StoredProxy } from '@undermoon/broker-api';
-import { CLOCK_OFFSET_MS_MIN } from '@undermoon/broker-api';
+import { CLOCK_OFFSET_MS_MIN } from '@undermoon/broker-api/internal';
 import {
   findLinkFaults,
   toLinkTarget,

@@ -1,9 +1,5 @@
-import {
-  metaStoreSchema,
-  metaStoreToJson,
-  parsePayloadText,
-  type TimelineEvent,
-} from '@undermoon/broker-api';
+import { metaStoreSchema, metaStoreToJson, type TimelineEvent } from '@undermoon/broker-api';
+import { parsePayloadText } from '@undermoon/broker-api/internal';
 import { getErrorMessage } from '@undermoon/runtime';
 import { storeViolations } from './invariants.ts';
 import { emptyStore, type StoreState } from './model.ts';

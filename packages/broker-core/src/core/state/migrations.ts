@@ -1,9 +1,5 @@
-import {
-  getMaster,
-  type ShardServer,
-  type StoredCluster,
-  type StoredMigration,
-} from '@undermoon/broker-api';
+import type { ShardServer, StoredCluster, StoredMigration } from '@undermoon/broker-api';
+import { getMaster } from '@undermoon/broker-api/internal';
 import type { TaggedSlots } from '@undermoon/cluster-meta';
 import { getOrCreate, groupBy } from '@undermoon/runtime';
 import { subtractRanges, unionRanges } from '@undermoon/slots';

@@ -1,11 +1,9 @@
+import { metaStoreSchema, metaStoreToJson, parsePayload } from '@undermoon/broker-api';
 import {
   chooseMetaStoreVersion,
-  META_STORE_VERSIONS,
-  metaStoreSchema,
-  metaStoreToJson,
   getMetaStoreVersion,
-  parsePayload,
-} from '@undermoon/broker-api';
+  META_STORE_VERSIONS,
+} from '@undermoon/broker-api/internal';
 import { done, rejected, type StoreError, type StoreStep } from './command.ts';
 import { FORCED_EPOCH_MAX } from './epoch.ts';
 import { storeViolations } from './invariants.ts';

@@ -1,13 +1,11 @@
-import {
-  getMaster,
-  isIdle,
-  UNTRACKED_RECORD,
-  type PlannedShard,
-  type ShapeStatus,
-  type ShardServer,
-  type StoredCluster,
-  type StoredShard,
+import type {
+  PlannedShard,
+  ShapeStatus,
+  ShardServer,
+  StoredCluster,
+  StoredShard,
 } from '@undermoon/broker-api';
+import { getMaster, isIdle, UNTRACKED_RECORD } from '@undermoon/broker-api/internal';
 import type { Epoch, NodeAddress } from '@undermoon/cluster-meta';
 import { requireDefined } from '@undermoon/runtime';
 import { isUnusable } from './client-outage.ts';

@@ -1,12 +1,5 @@
-import {
-  DEFAULT_WEIGHT,
-  getMaster,
-  isIdle,
-  type PlannedShard,
-  type ShardServer,
-  type StoredCluster,
-  type StoredShard,
-} from '@undermoon/broker-api';
+import type { PlannedShard, ShardServer, StoredCluster, StoredShard } from '@undermoon/broker-api';
+import { DEFAULT_WEIGHT, getMaster, isIdle } from '@undermoon/broker-api/internal';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { findProxyCluster, type StoreState } from './model.ts';
 

@@ -1,4 +1,5 @@
-import { TIMELINE_EVENTS_MAX, type TimelineEvent, type TimelineQuery } from '@undermoon/broker-api';
+import type { TimelineEvent, TimelineQuery } from '@undermoon/broker-api';
+import { TIMELINE_EVENTS_MAX } from '@undermoon/broker-api/internal';
 import { expect, test } from 'vitest';
 import { emptyStore, type StoreState } from './model.ts';
 import { getLastEventId, readTimeline, withEvents } from './timeline.ts';

@@ -4,14 +4,13 @@
 // An event's ID is its time in milliseconds, or the previous ID plus one if that is higher. A counter would repeat
 // IDs after the storage is lost or rolled back, or a standby takes over, and readers would then skip new events.
 
-import {
-  getProblemKey,
-  TIMELINE_EVENTS_MAX,
-  type ProblemEvent,
-  type TimelineEvent,
-  type TimelinePage,
-  type TimelineQuery,
+import type {
+  ProblemEvent,
+  TimelineEvent,
+  TimelinePage,
+  TimelineQuery,
 } from '@undermoon/broker-api';
+import { getProblemKey, TIMELINE_EVENTS_MAX } from '@undermoon/broker-api/internal';
 import type { StoreState } from './model.ts';
 
 /** A full timeline is trimmed to this length, so that most changes only append to it. */

@@ -1,11 +1,8 @@
 import { promisify } from 'node:util';
 import { constants, gunzip, gzip } from 'node:zlib';
 import {
-  chooseMetaStoreVersion,
-  epochSchema,
   metaStoreSchema,
   metaStoreToJson,
-  parsePayloadText,
   type MetaStore,
   type ReportedFailure,
   type StoredBackup,
@@ -14,6 +11,11 @@ import {
   type StoredToken,
   type TimelineEvent,
 } from '@undermoon/broker-api';
+import {
+  chooseMetaStoreVersion,
+  epochSchema,
+  parsePayloadText,
+} from '@undermoon/broker-api/internal';
 import type { ClusterName, Epoch, NodeAddress } from '@undermoon/cluster-meta';
 import * as z from 'zod';
 import { emptyStore } from '../../core/state/model.ts';

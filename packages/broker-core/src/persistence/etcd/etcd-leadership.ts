@@ -1,6 +1,6 @@
+import { parsePayloadText } from '@undermoon/broker-api/internal';
 import { withDeadline, type CancelTimer, type Clock, type Logger } from '@undermoon/runtime';
 import * as z from 'zod';
-import { parsePayloadText } from '@undermoon/broker-api';
 import { BrokerError } from '../../errors.ts';
 import type { EtcdClient } from './etcd-client.ts';
 import { base64, endOfPrefix, type EtcdEntry } from './etcd-wire.ts';

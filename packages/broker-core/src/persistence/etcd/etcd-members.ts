@@ -1,4 +1,5 @@
-import { controlMembersSchema, encodePayload, parsePayloadText } from '@undermoon/broker-api';
+import { encodePayload } from '@undermoon/broker-api';
+import { controlMembersSchema, parsePayloadText } from '@undermoon/broker-api/internal';
 import { toMember, type MemberStore } from '../meta-storage.ts';
 import type { EtcdClient } from './etcd-client.ts';
 

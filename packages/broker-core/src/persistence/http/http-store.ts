@@ -1,4 +1,4 @@
-import { createConnector } from '@undermoon/broker-api/client';
+import { createConnector } from '@undermoon/broker-api/internal';
 import { explainTlsError, getErrorMessage } from '@undermoon/runtime';
 import type { TlsContext } from '@undermoon/runtime/node';
 import { Agent, errors, request } from 'undici';

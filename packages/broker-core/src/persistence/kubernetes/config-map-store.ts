@@ -1,9 +1,6 @@
 import { gunzipSync, gzipSync } from 'node:zlib';
-import {
-  controlMembersSchema,
-  MEMBERS_ANNOTATION,
-  type ControlMember,
-} from '@undermoon/broker-api';
+import type { ControlMember } from '@undermoon/broker-api';
+import { controlMembersSchema, MEMBERS_ANNOTATION } from '@undermoon/broker-api/internal';
 import {
   createKubernetesClient,
   KINDS,

@@ -1,8 +1,5 @@
-import {
-  type ControlMember,
-  controlMembersSchema,
-  MEMBERS_ANNOTATION,
-} from '@undermoon/broker-api';
+import type { ControlMember } from '@undermoon/broker-api';
+import { controlMembersSchema, MEMBERS_ANNOTATION } from '@undermoon/broker-api/internal';
 import type { KubernetesObject } from '@undermoon/kubernetes-client';
 import {
   buildObject,

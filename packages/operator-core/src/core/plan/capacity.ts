@@ -1,4 +1,4 @@
-import { fitsInMemory } from '@undermoon/broker-api';
+import { fitsInMemory } from '@undermoon/broker-api/internal';
 import { formatBytes } from '@undermoon/runtime';
 import type { Undermoon } from '../resource.ts';
 import { storageSetName } from '../names.ts';

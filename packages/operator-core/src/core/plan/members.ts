@@ -1,10 +1,5 @@
-import {
-  getMaster,
-  isIdle,
-  type MetaStore,
-  type StoredCluster,
-  type StoredProxy,
-} from '@undermoon/broker-api';
+import type { MetaStore, StoredCluster, StoredProxy } from '@undermoon/broker-api';
+import { getMaster, isIdle } from '@undermoon/broker-api/internal';
 import { type NodeAddress, parseNodeAddress } from '@undermoon/cluster-meta';
 import { proxyHost, storageSetName } from '../names.ts';
 import type { Undermoon } from '../resource.ts';

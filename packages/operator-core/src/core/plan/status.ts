@@ -1,4 +1,5 @@
-import { getMaster, type StoredCluster } from '@undermoon/broker-api';
+import type { StoredCluster } from '@undermoon/broker-api';
+import { getMaster } from '@undermoon/broker-api/internal';
 import * as z from 'zod';
 import { getSelector } from '../names.ts';
 import type { BackupPlan, RestoreStage } from '../objects/desired.ts';

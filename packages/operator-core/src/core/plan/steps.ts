@@ -1,4 +1,5 @@
-import { type ClusterShape, listIdleProxies, type StoredCluster } from '@undermoon/broker-api';
+import type { ClusterShape, StoredCluster } from '@undermoon/broker-api';
+import { listIdleProxies } from '@undermoon/broker-api/internal';
 import { type Durability, formatLockedSettings, type NodeAddress } from '@undermoon/cluster-meta';
 import { SIDES, storageSetName } from '../names.ts';
 import { listRedisParameters } from '../objects/storage.ts';

@@ -1,4 +1,5 @@
-import { applyRules, hashPassword, validateUserName } from '@undermoon/acl';
+import { applyRules } from '@undermoon/acl';
+import { hashPassword, validateUserName } from '@undermoon/acl/internal';
 import type { ClusterUser } from '@undermoon/cluster-meta';
 import * as z from 'zod';
 import { findKeyProblem, readSecretLines, type SecretValues } from '../objects/secrets.ts';

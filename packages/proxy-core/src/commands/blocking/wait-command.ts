@@ -1,4 +1,4 @@
-import { MARK_CHANNEL_PREFIX } from '@undermoon/migration';
+import { MARK_CHANNEL_PREFIX } from '@undermoon/migration/internal';
 import { REPLY_SLOT_DOWN } from '../../protocol/replies.ts';
 import { mergeByMinimum } from '../../protocol/minimum-reply.ts';
 import {

@@ -1,7 +1,7 @@
 // FLUSHALL, and the commands on a whole database that have to be limited to a tenant.
 import { Buffer } from 'node:buffer';
 import { COMMAND_ID } from '@undermoon/commands';
-import { TAGGED_COMMANDS } from '@undermoon/migration';
+import { TAGGED_COMMANDS } from '@undermoon/migration/internal';
 import { encodeCommand } from '@undermoon/resp';
 import { getDatabaseSlot } from '@undermoon/slots';
 import { groupBy, sleep } from '@undermoon/runtime';

@@ -1,4 +1,5 @@
-import { type AclDenial, formatDenial } from '@undermoon/acl';
+import type { AclDenial } from '@undermoon/acl';
+import { formatDenial } from '@undermoon/acl/internal';
 import { type CommandFrame, parseRedisInteger } from '@undermoon/commands';
 import { renderClient } from '../../session/client-line.ts';
 import { type DeniedAttempt, type DenialEntry, mergeDenied } from '../../auth/denial-log.ts';

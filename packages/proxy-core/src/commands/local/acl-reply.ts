@@ -1,4 +1,5 @@
-import { describeFlags, describeSelector, parseDefinition, type Selector } from '@undermoon/acl';
+import { parseDefinition, type Selector } from '@undermoon/acl';
+import { describeFlags, describeSelector } from '@undermoon/acl/internal';
 import {
   ACL_CATEGORY_NAMES,
   commandName,

@@ -1,4 +1,4 @@
-import { MARK_CHANNEL_PREFIX } from '@undermoon/migration';
+import { MARK_CHANNEL_PREFIX } from '@undermoon/migration/internal';
 import { RespWriter } from '@undermoon/resp';
 import { keySlot, latin1KeySlot } from '@undermoon/slots';
 import {

@@ -1,5 +1,5 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import { WITNESS_PREFIX } from '@undermoon/migration';
+import { WITNESS_PREFIX } from '@undermoon/migration/internal';
 import { getDatabaseSlot, latin1KeySlot, toClientDatabase } from '@undermoon/slots';
 import type { RoutingTable } from '../../routing/routing-table.ts';
 import type { TopicKind } from '../../session/subscriptions.ts';

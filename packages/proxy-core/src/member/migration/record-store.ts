@@ -1,5 +1,10 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import { type MigrationRecord, parseRecord, formatRecord, RECORD_KEY } from '@undermoon/migration';
+import {
+  formatRecord,
+  parseRecord,
+  RECORD_KEY,
+  type MigrationRecord,
+} from '@undermoon/migration/internal';
 import { getReplyText, parseInfo } from '@undermoon/resp';
 import type { ControlFailure, RedisControlClient } from '@undermoon/resp/node';
 import { ok, type Clock, type Outcome, err } from '@undermoon/runtime';

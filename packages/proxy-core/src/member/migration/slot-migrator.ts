@@ -6,7 +6,8 @@ import {
   type MigrationTask,
   type NodeAddress,
 } from '@undermoon/cluster-meta';
-import { SharedSource, sweepSlots, redactKeys } from '@undermoon/migration';
+import { SharedSource, sweepSlots } from '@undermoon/migration';
+import { redactKeys } from '@undermoon/migration/internal';
 import { getReplyText } from '@undermoon/resp';
 import type { OwnLookups } from '../../stats/own-lookups.ts';
 import type { Logger } from '@undermoon/runtime';

@@ -1,9 +1,9 @@
 import {
-  type MigrationRecord,
-  parseRecord,
-  type RecordEntry,
   formatRecord,
-} from '@undermoon/migration';
+  parseRecord,
+  type MigrationRecord,
+  type RecordEntry,
+} from '@undermoon/migration/internal';
 import { describe, expect, test } from 'vitest';
 import {
   findEntry,

@@ -1,7 +1,7 @@
-import type { MigrationRecord, RecordEntry } from '@undermoon/migration';
+import type { MigrationRecord, RecordEntry } from '@undermoon/migration/internal';
 import { equalRanges, type SlotRanges, subtractRanges } from '@undermoon/slots';
 
-export type { MigrationRecord } from '@undermoon/migration';
+export type { MigrationRecord } from '@undermoon/migration/internal';
 
 /** Finds the entry for exactly these ranges. */
 export function findEntry(record: MigrationRecord, ranges: SlotRanges): RecordEntry | null {

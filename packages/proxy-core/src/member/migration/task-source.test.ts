@@ -1,5 +1,5 @@
+import type { MigrationRecord } from '@undermoon/migration/internal';
 import fc from 'fast-check';
-import type { MigrationRecord } from '@undermoon/migration';
 import { expect, test } from 'vitest';
 import { isTaken, withHandover, withoutAttempt, withRecordEntry } from './task-record.ts';
 import {

@@ -6,7 +6,7 @@ import {
   parseClusterName,
   type ReplicationHistory,
 } from '@undermoon/cluster-meta';
-import { RECORD_KEY } from '@undermoon/migration';
+import { RECORD_KEY } from '@undermoon/migration/internal';
 import { getReplyItems, getReplyText, parseInfo } from '@undermoon/resp';
 import type { ControlResult, RedisControlClient } from '@undermoon/resp/node';
 import { parseKeyCounts } from '@undermoon/slots';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
-import { toClusterName } from '@undermoon/admin';
+import { toClusterName } from '@undermoon/admin/internal';
 import type { BrokerClient } from '@undermoon/broker-api/client';
 import { KINDS, type KubernetesObject } from '@undermoon/kubernetes-client';
 import { RawClient, until } from '@undermoon/testkit';

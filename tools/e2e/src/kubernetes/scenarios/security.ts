@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { toClusterName } from '@undermoon/admin';
+import { toClusterName } from '@undermoon/admin/internal';
 import { KINDS } from '@undermoon/kubernetes-client';
 import type { Scenario } from '../scenario.ts';
 import { removeAll } from './objects.ts';

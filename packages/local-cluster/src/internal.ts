@@ -1,0 +1,3 @@
+// For undermoon's own packages. These exports can change in any release.
+export { getProcessStartTime } from './process-identity.ts';
+export { readRunFile } from './run-file.ts';
