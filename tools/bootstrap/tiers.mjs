@@ -1,5 +1,6 @@
 // The test tiers. Each is a list of nx targets, whose passes are cached by their inputs, and a target is a list of steps.
 // vitest.tiers.ts assigns test files to tiers.
+import { readdirSync } from 'node:fs';
 
 /**
  * @typedef {object} Step
@@ -221,8 +222,11 @@ const toTargets = (suites, inputs) =>
     Object.entries(suites).map(([name, steps]) => [name, { steps: [steps].flat(), inputs }]),
   );
 
-/** @param {string} folder */
-const exclude = (folder) => `--exclude=${folder}/**`;
+/** Returns vitest's filters for all packages but these. Its `--exclude` does not apply to projects. @param {string[]} excluded */
+const selectPackages = (...excluded) =>
+  readdirSync(new URL('../../packages', import.meta.url))
+    .filter((name) => !excluded.includes(`packages/${name}`))
+    .map((name) => `packages/${name}/`);
 
 /**
  * The targets of `npm test` and of `npm run test:full`, `test:long` and `test:release`, in the order in which they run.
@@ -236,7 +240,15 @@ export const TIERS = {
     },
     others: {
       inputs: allExcept(),
-      steps: [vitestStep('unit,smoke', 'other unit and smoke tests', exclude(PROXY.project))],
+      steps: [
+        vitestStep(
+          'unit,smoke',
+          'other unit and smoke tests',
+          'apps/',
+          'tools/',
+          ...selectPackages(PROXY.project),
+        ),
+      ],
     },
   },
   full: {
@@ -255,9 +267,7 @@ export const TIERS = {
         vitestStep(
           'full',
           'integration tests of the other libraries',
-          'packages/',
-          exclude(PROXY.project),
-          exclude(LOCAL_CLUSTER),
+          ...selectPackages(PROXY.project, LOCAL_CLUSTER),
         ),
       ],
     },

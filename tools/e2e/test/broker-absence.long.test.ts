@@ -1,6 +1,6 @@
 import { surveyProxies } from '@undermoon/admin';
 import { findDownSlots } from '@undermoon/admin/internal';
-import type { History } from '@undermoon/console';
+import type { History } from '@undermoon/console/api-types';
 import { until } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
 import { clusterDocument } from '../src/broker-http.ts';

@@ -7,17 +7,17 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 
 import { createBroker, type Broker, type BrokerOptions } from '@undermoon/broker-core';
-import {
-  createConsole,
-  type Action,
-  type ApiError,
-  type ConsoleRoutes,
-  type Operation,
-  type Overview,
-  type Preview,
-  type Session,
-  type Timeline,
-} from '@undermoon/console';
+import { createConsole } from '@undermoon/console';
+import type {
+  Action,
+  ApiError,
+  ConsoleRoutes,
+  Operation,
+  Overview,
+  Preview,
+  Session,
+  Timeline,
+} from '@undermoon/console/api-types';
 import { ValueDecoder } from '@undermoon/resp';
 import { findEtcd, startEtcd, until, listenAsProxy } from '@undermoon/testkit';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';

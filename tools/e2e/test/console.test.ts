@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { request } from 'node:https';
 import { json } from 'node:stream/consumers';
 
-import type * as Api from '@undermoon/console';
+import type * as Api from '@undermoon/console/api-types';
 import { startCluster } from '@undermoon/local-cluster';
 import { findEngine, keySlot, until } from '@undermoon/testkit';
 import { Cluster } from 'ioredis';

@@ -1,5 +1,5 @@
 import { scaleCluster } from '@undermoon/admin';
-import type { SlowLog } from '@undermoon/console';
+import type { SlowLog } from '@undermoon/console/api-types';
 import { encodeCommand, getReplyText } from '@undermoon/resp';
 import { RawClient, until } from '@undermoon/testkit';
 import { expect } from 'vitest';

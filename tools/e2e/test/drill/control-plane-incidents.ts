@@ -1,5 +1,5 @@
 import type { Diagnosis, Margin, Problem } from '@undermoon/admin';
-import type { History, Overview } from '@undermoon/console';
+import type { History, Overview } from '@undermoon/console/api-types';
 import { findOpenssl, until } from '@undermoon/testkit';
 import { expect } from 'vitest';
 import { repeat, send } from './clients.ts';

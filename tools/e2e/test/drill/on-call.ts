@@ -3,7 +3,7 @@ import {
   type ReportedProblem,
   type TimelineEvent,
 } from '@undermoon/broker-api/client';
-import type { Overview } from '@undermoon/console';
+import type { Overview } from '@undermoon/console/api-types';
 import { until } from '@undermoon/testkit';
 import { expect } from 'vitest';
 import { type Site, WAIT } from './site.ts';
