@@ -7,10 +7,15 @@ import { SERVER_NAMES } from './redis-server.mjs';
 const PROGRAMS = [
   ...SERVER_NAMES,
   'etcd',
+  // Tests are skipped without these, and their target still passes.
+  'openssl',
+  'redis-cli',
+  'valkey-cli',
   ...Object.values(TOOLS).flatMap(({ program }) => program ?? []),
 ];
 /** The variables that select programs, seeds and sizes. */
-const VARIABLE = /^UNDERMOON_(?!TEST_TALLY)|^UPDATE_DOCS$|_(?:SEED|RUNS|ROUNDS|EVENTS|MINUTES)$/;
+const VARIABLE =
+  /^UNDERMOON_(?!TEST_TALLY)|^KUBE(?:BUILDER|CONFIG_TEST|RNETES_TEST)|^UPDATE_DOCS$|_(?:SEED|RUNS|ROUNDS|EVENTS|MINUTES)$/;
 
 const { PATH = '', UNDERMOON_ENGINE = '' } = process.env;
 console.log(process.version, process.platform, process.arch, `uid ${process.getuid?.()}`);
