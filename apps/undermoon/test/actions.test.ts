@@ -74,6 +74,24 @@ it.each([
   expect(await broker.client.metadata()).toEqual(before);
 });
 
+it('names the former replica before a forced failover ends its protection', async () => {
+  const dump = JSON.stringify(await broker.client.metadata());
+  const edited = dump.replace('"master":"127.1.0.1:7001"', '$&,"former_replica":"127.1.0.4:7001"');
+  await broker.client.restoreMetadata(JSON.parse(edited), { isStandby: true });
+  await expectDryRun(`proxy failover ${PROXY} --force`, 'former replica 127.1.0.4:7001');
+});
+
+it('states the loss of every master, even if only one is blocked', async () => {
+  await broker.client.failover(PROXY, { isForced: true, node: '127.1.0.1:7001' });
+  const { nodes } = (await broker.client.cluster('demo'))!;
+  const { proxyAddress: proxy, address: node } = nodes.find((each) => each.isDisplaced)!;
+  await broker.client.reportFailure(proxy, 'coordinator');
+  await expect(broker.client.failover(proxy, { node })).rejects.toThrow('FAILOVER_BLOCKED');
+  const [blocked] = (await broker.client.failovers()).blocked;
+  await expectDryRun(`proxy failover ${proxy} --force`, blocked!.loss);
+  await expectDryRun(`proxy failover ${proxy} --force`, 'can be all of their data');
+});
+
 it('does not ask before a failover that keeps all acknowledged writes', async () => {
   await broker.client.changeClusterConfig('demo', [['durability', 'replicated']]);
   expect((await run(`proxy failover ${PROXY}`)).stderr).toContain('FAILOVER_BLOCKED');

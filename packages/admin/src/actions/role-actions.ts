@@ -160,20 +160,11 @@ async function describeFailoverLoss(
   cluster: string,
   masters: readonly NodeMeta[],
 ): Promise<string | null> {
+  if (force === true) return describeForcedLoss(broker, cluster, masters);
   const withoutReplicas = masters
     .filter(({ peers, slots }) => peers.length === 0 && slots.length > 0)
     .map(({ address }) => address)
     .join(' and ');
-  if (force === true) {
-    const losses = ((await orElse(null, broker.failovers()))?.blocked ?? [])
-      .filter((blocked) => blocked.address === proxy && (node ?? blocked.node) === blocked.node)
-      .map(({ loss }) => loss);
-    // The broker states the exact loss only for the blocked failovers that it lists. Otherwise assume the worst.
-    const worstCase = withoutReplicas
-      ? `all data of ${withoutReplicas}`
-      : 'every write that only this proxy’s servers have, which can be all of their data';
-    return `A forced failover irreversibly loses ${losses.join(', and ') || worstCase}. Make sure that the old master is really down: if it is only partitioned, it keeps serving.`;
-  }
   const { config } = await fetchCluster(broker, cluster);
   if (withoutReplicas) {
     if (config.recreateLostShards) return `A failover loses all data of ${withoutReplicas}.`;
@@ -185,6 +176,27 @@ async function describeFailoverLoss(
   return masters.some(({ sync }) => getSyncState(sync) === 'lagging')
     ? `A replica is lagging, so a failover can lose up to ${getLaggingLossSeconds(config)} s of writes.`
     : 'With the durability "async", a failover can lose the writes of the last few seconds. If the proxy is healthy, drain it instead, which loses nothing.';
+}
+
+/** Says what a forced failover loses. The broker knows that only for the masters that it lists as blocked. */
+async function describeForcedLoss(
+  broker: BrokerClient,
+  cluster: string,
+  masters: readonly NodeMeta[],
+): Promise<string> {
+  const blocked = (await orElse(null, broker.failovers()))?.blocked ?? [];
+  const shards = (await broker.topology()).clusters.get(cluster)?.shards ?? [];
+  const worstCase =
+    'every write that only this proxy’s servers have, which can be all of their data';
+  const losses = masters.map(({ address, peers }) => {
+    const known = blocked.find(({ node }) => node === address);
+    if (known !== undefined) return known.loss;
+    const former = shards.find(({ master }) => master === address)?.formerReplica;
+    if (former !== undefined)
+      return `up to all data of ${address} (the former replica ${former} may still have it: first run SAVE there and copy its RDB file)`;
+    return peers.length === 0 ? `all data of ${address}` : worstCase;
+  });
+  return `A forced failover irreversibly loses ${[...new Set(losses)].join(', and ') || worstCase}. Make sure that the old master is really down: if it is only partitioned, it keeps serving.`;
 }
 
 /** Describes who succeeds a master: one of its replicas, or `substitute` if it has none. */
