@@ -222,11 +222,18 @@ const toTargets = (suites, inputs) =>
     Object.entries(suites).map(([name, steps]) => [name, { steps: [steps].flat(), inputs }]),
   );
 
-/** Returns vitest's filters for all packages but these. Its `--exclude` does not apply to projects. @param {string[]} excluded */
-const selectPackages = (...excluded) =>
-  readdirSync(new URL('../../packages', import.meta.url))
-    .filter((name) => !excluded.includes(`packages/${name}`))
-    .map((name) => `packages/${name}/`);
+/**
+ * Returns a Vitest filter for each package in these folders. A filter for a whole folder would miss the packages that are
+ * Vitest projects of their own, and projects ignore `--exclude`.
+ * @param {string[]} folders @param {string[]} exceptions
+ */
+const listPackages = (folders, ...exceptions) =>
+  folders
+    .flatMap((folder) =>
+      readdirSync(new URL(`../../${folder}`, import.meta.url)).map((name) => `${folder}/${name}`),
+    )
+    .filter((each) => !exceptions.includes(each))
+    .map((each) => `${each}/`);
 
 /**
  * The targets of `npm test` and of `npm run test:full`, `test:long` and `test:release`, in the order in which they run.
@@ -244,9 +251,7 @@ export const TIERS = {
         vitestStep(
           'unit,smoke',
           'other unit and smoke tests',
-          'apps/',
-          'tools/',
-          ...selectPackages(PROXY.project),
+          ...listPackages(['packages', 'apps', 'tools'], PROXY.project),
         ),
       ],
     },
@@ -267,7 +272,7 @@ export const TIERS = {
         vitestStep(
           'full',
           'integration tests of the other libraries',
-          ...selectPackages(PROXY.project, LOCAL_CLUSTER),
+          ...listPackages(['packages'], PROXY.project, LOCAL_CLUSTER),
         ),
       ],
     },
@@ -277,8 +282,7 @@ export const TIERS = {
         vitestStep(
           'full',
           'tests of commands and clusters',
-          'apps/',
-          'tools/',
+          ...listPackages(['apps', 'tools']),
           `${LOCAL_CLUSTER}/`,
         ),
         vitestStep('timed', 'timed tests', '--no-file-parallelism'),
