@@ -69,6 +69,8 @@ it.each<[string, string, Snapshot, object[], number]>([
   ['a new cluster that hangs', 'unhealthy', failing(HEALTHY, 'no reply'), [CREATED], 5],
   ['a new cluster that loses a proxy', 'unhealthy', withFirst({ epoch: null }), [CREATED], 5],
   ['a restart after a drain', 'changing', stopped(), [DRAINED], 300],
+  ['a drain after a failure', 'unhealthy', stopped(), [FAILOVER, DRAINED], 5],
+  ['a drain after a repair', 'changing', stopped(), [FAILOVER, CAUGHT_UP, DRAINED], 5],
   ['a drained proxy that stays down', 'unhealthy', stopped(), [DRAINED], 600],
   [
     'a drained proxy with slots',

@@ -119,7 +119,9 @@ function selectRestarts(
       drainedUntil === undefined
         ? isRecent(snapshot, work.drainedAt[address], WORK_MS_MAX)
         : time < drainedUntil * 1000;
-    if (!isOnTime) return [];
+    // A drain does not turn an earlier failure into planned work.
+    const wasDegraded = nodes.some(({ shard }) => work.degradedShards.includes(shard ?? -1));
+    if (!isOnTime || wasDegraded) return [];
     const members = controlPlane?.members.filter(
       (each) => findHostName(proxies, each.host) === host,
     );
