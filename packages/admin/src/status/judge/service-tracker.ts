@@ -93,6 +93,8 @@ export class ServiceTracker {
 
   /** Checks a proxy's replica port. Returns `null` unless it was probed while the proxy's cluster port was usable. */
   isReplicaPortUp(proxy: NodeAddress): boolean | null {
+    // The broker does not need the replica ports, so they may be closed to it on purpose.
+    if (this.#vantage === BROKER_VANTAGE && !this.#reached.has('replica')) return null;
     const ports = this.#probes.get(proxy)?.ports ?? [];
     const replica = ports.find(({ port }) => port === 'replica');
     return replica !== undefined && ports[0]?.error === null ? replica.error === null : null;

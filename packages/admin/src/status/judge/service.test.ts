@@ -8,7 +8,7 @@ import { findClientFailures } from './client-traffic.ts';
 import { selectVisibleProblems, type Problem } from '../problem.ts';
 import { findProblems, needsAttention } from './problems.ts';
 import { formatOutage } from '../describe/shard-texts.ts';
-import { CONFIRM_MS, ServiceTracker } from './service-tracker.ts';
+import { BROKER_VANTAGE, CONFIRM_MS, ServiceTracker } from './service-tracker.ts';
 import { getShardService, type PortProbe } from './service.ts';
 import type { ProxyStatus, Snapshot } from '../snapshot.ts';
 
@@ -212,4 +212,17 @@ test.each([
   const report = { cluster: DEMO, servers: [], recent: [row, { ...row, type: 'all' }] };
   const snapshot = withProxy(0, { report });
   expect(listStates(measure([{}, {}], { snapshot }))).toEqual([state, 'ok ok']);
+});
+
+test('the broker reports a closed replica port only once it has reached one', () => {
+  const tracker = new ServiceTracker(BROKER_VANTAGE);
+  const proxy = healthyCluster().proxies[0]!.address;
+  const results = [TIMEOUT.error, null, TIMEOUT.error].map((error) => {
+    tracker.record(proxy, 0, [
+      { port: 'cluster', address: proxy, error: null, backends: null },
+      { port: 'replica', address: proxy, error, backends: null },
+    ]);
+    return tracker.isReplicaPortUp(proxy);
+  });
+  expect(results).toEqual([null, true, false]);
 });
