@@ -14,8 +14,10 @@ import { isUnused, type Snapshot } from '../status/snapshot.ts';
 const POLL_INTERVAL_MS = 250;
 /** How long the servers may take to be ready once the broker has finished. It leaves time for a failover. */
 const READY_WAIT_MS = 60_000;
-/** Without access to a process, the broker's record that the change is complete has to suffice. */
-const EXEMPTIONS = { codes: [...MAINTENANCE_EXEMPTIONS.codes, 'ACCESS_DENIED'] } as const;
+/** This machine may lack access to a process or a replica port. The broker's record that the change is complete then has to suffice. */
+const EXEMPTIONS = {
+  codes: [...MAINTENANCE_EXEMPTIONS.codes, 'ACCESS_DENIED', 'REPLICA_ADDRESS_DOWN'],
+} as const;
 
 /**
  * Returns the current and the desired shape of a cluster.
@@ -62,13 +64,14 @@ export async function followShape(
       const subjects = view.snapshot.proxies.flatMap(({ address, nodes }) =>
         nodes.every(isUnused) ? address : [],
       );
-      const problem =
-        findShapeProblem(view.snapshot, cluster, target) ??
-        findBlocker(view, cluster, { ...EXEMPTIONS, subjects });
+      const mismatch = findShapeProblem(view.snapshot, cluster, target);
+      const problem = mismatch ?? findBlocker(view, cluster, { ...EXEMPTIONS, subjects });
       if (problem === null) return migrationCount;
       deadline = Math.min(deadline, performance.now() + READY_WAIT_MS);
       if (performance.now() < deadline) continue;
-      const message = `cluster ${cluster} has not reached its shape: ${problem}. Run "undermoon status"`;
+      const state =
+        mismatch === null ? 'has its new shape, but is not healthy' : 'has not reached its shape';
+      const message = `cluster ${cluster} ${state}: ${problem}. Run "undermoon status"`;
       throw new AdminError('TIMEOUT', message);
     }
   } finally {
