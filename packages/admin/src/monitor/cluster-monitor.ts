@@ -168,7 +168,13 @@ export class ClusterMonitor {
   next({ skipProbes = false }: { readonly skipProbes?: boolean } = {}): Promise<ObservedView> {
     return this.#takeTurn(async () => {
       await this.#observe(!skipProbes);
-      return this.#createView(!skipProbes);
+      const { service } = this.#state;
+      if (!service.isBlind) service.recordBroker(0, null);
+      const view = this.#createView(!skipProbes);
+      if (skipProbes || !service.isBlind || this.#vantage === BROKER_VANTAGE) return view;
+      // This machine reaches no cluster port, so only the broker's probes can show that a shard fails.
+      await fetchBrokerView(service, this.#broker);
+      return this.#createView(true);
     });
   }
 
