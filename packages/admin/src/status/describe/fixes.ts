@@ -112,8 +112,8 @@ export const FIXES: { readonly [Code in ProblemCode]: Fix<Code> } = {
   },
   BROKER_UNREACHABLE: (_, { start, log }) =>
     `Start a broker${start('broker')}, or restore its storage or connectivity. Check its log${log('broker')}`,
-  SLOTS_DOWN: (_, { start }) =>
-    `Restore the broker and its storage${start('broker')} so that failover resumes, or start the proxies and Redis servers that are down`,
+  SLOTS_DOWN: () =>
+    'Restore the broker and its storage so that failover resumes, or start the proxies and Redis servers that are down',
 
   SHARD_UNAVAILABLE: ({ address, isPortDown, isTimeout, hasListedCause, rejection }, how) => {
     if (hasListedCause) return 'Follow the fix of its cause';

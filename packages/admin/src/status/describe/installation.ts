@@ -168,7 +168,8 @@ function describeCompose(state: InstallationState): Instructions {
     ...describeManualSetup(state, cli),
     kind: 'compose',
     start: run('up --detach'),
-    restart: run('restart'),
+    // "docker compose restart" would ignore changes to compose.yaml.
+    restart: run('up --detach --no-deps --force-recreate'),
     log: run('logs --tail 100'),
     configure: () => file,
     addSpare: `add a proxy and its Redis servers to compose.yaml, run "docker compose up --detach", and register them with "${cli} ${PROXY_ADD}"`,
