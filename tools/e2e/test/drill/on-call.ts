@@ -124,7 +124,7 @@ export class OnCall {
     }
   }
 
-  /** Waits until neither tool shows a problem, and every problem in the timeline has ended. */
+  /** Waits until neither tool shows a problem, planned work is done, and every problem in the timeline has ended. */
   async waitUntilQuiet(): Promise<void> {
     const probe = async () => {
       const open = new Set<string>();
@@ -136,7 +136,8 @@ export class OnCall {
       if (open.size > 0) throw new Error(`no end of ${[...open].join(', ')}`);
       const shown = summarize(Object.values(await this.listProblems()).flat());
       if (shown !== '') throw new Error(shown);
-      return true;
+      const [status] = await this.query<{ problems: ReportedProblem[] }>('status');
+      return status!.problems.every(({ isProgress }) => isProgress !== true);
     };
     await until('no problem is left', probe, { ...WAIT, intervalMs: 1000 });
   }
