@@ -167,7 +167,8 @@ describe.each(members)('%s', (member) => {
       (name) => `packages/${name}` === member,
     );
     if (!isUnderTestkit) allowed.add('tools/testkit');
-    for (const name of getRow(member)?.testImports ?? []) allowed.add(`packages/${name}`);
+    for (const name of getRow(member)?.testImports ?? [])
+      allowed.add(name.startsWith('tools/') ? name : `packages/${name}`);
     expect(findViolations(`${member} tests`, `${member}/src/all.test.ts`)).toEqual(
       others.filter((other) => !allowed.has(other)).toSorted(),
     );
