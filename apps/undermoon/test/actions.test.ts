@@ -77,6 +77,7 @@ it.each([
 it('names the former replica before a forced failover ends its protection', async () => {
   const dump = JSON.stringify(await broker.client.metadata());
   const edited = dump.replace('"master":"127.1.0.1:7001"', '$&,"former_replica":"127.1.0.4:7001"');
+  expect(edited).not.toBe(dump);
   await broker.client.restoreMetadata(JSON.parse(edited), { isStandby: true });
   await expectDryRun(`proxy failover ${PROXY} --force`, 'former replica 127.1.0.4:7001');
 });

@@ -117,6 +117,8 @@ describe('after a SELECT that only the proxy refuses', () => {
     await setCluster(proxy, [[redis.address, ALL_SLOTS]]);
     const send = await useClient({ address: proxy.standaloneAddress ?? '' });
     expect(await send('MSET', 'job', 'private', 'private', '1')).toBe('OK');
+    // On a busy machine, the slow log can have that MSET. As in Redis, it belongs to no database.
+    expect(await send('SLOWLOG', 'RESET')).toBe('OK');
     const skipped =
       /^(?:quit|reset|sync|monitor|multi|pfselftest|.?subscribe|client\|(?:kill|pause))$/;
     const commands = COMMAND_NAMES.filter((name) => !skipped.test(name)).map((name) => [
