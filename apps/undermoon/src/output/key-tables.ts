@@ -1,7 +1,7 @@
 // The names arrive as printable ASCII, so they are only quoted here.
 import type { KeyStats, SlowLogEntry } from '@undermoon/admin';
 import type { AccessRates, KeyMemory, KeyUsage } from '@undermoon/cluster-meta';
-import { formatBytes, formatDuration } from '@undermoon/runtime';
+import { formatBytes, formatDuration, formatTime } from '@undermoon/runtime';
 
 import { formatTable } from './status-table.ts';
 import { formatCount } from './units.ts';
@@ -92,7 +92,7 @@ export function formatSlowLog(entries: readonly SlowLogEntry[]): string {
   const rows = entries.map(({ atMs, durationUs, proxy, client, clientName, user, args }) => {
     const command = args.map((arg) => (/^[^ \\']+$/.test(arg) ? arg : `"${arg}"`)).join(' ');
     return [
-      new Date(atMs).toISOString().replace('.000', ''),
+      formatTime(atMs, 'seconds'),
       formatDuration(durationUs / 1000),
       proxy,
       clientName === '' ? client : `${client} (${clientName})`,

@@ -7,6 +7,8 @@ import {
   type ReportedProblem,
 } from '@undermoon/broker-api/client';
 import { isBrokerUnavailable } from '@undermoon/broker-api/internal';
+import { withDeadline } from '@undermoon/runtime';
+import { systemClock } from '@undermoon/runtime/node';
 
 import {
   checkOptionNames,
@@ -84,7 +86,7 @@ export async function findBrokerOutage(options: BrokerOutageOptions): Promise<Br
   const brokers = urls.map((url) => createBrokerClient({ ...login, brokers: [url] }));
   try {
     const probe = hasFailed ? Promise.resolve(false) : isAnyAvailable(brokers);
-    if (await Promise.race([probe, sleep(HEAD_START_MS, false, { ref: false })])) return null;
+    if (await withDeadline(systemClock, HEAD_START_MS, probe, () => false)) return null;
     // A broker without its storage still polls the proxies, and has the password for them.
     const replies = brokers.map(async (broker) => (await broker.call('problems', {})).problems);
     const fetching = Promise.all([

@@ -1,4 +1,5 @@
-import { getErrorMessage, type Logger } from '@undermoon/runtime';
+import { getErrorMessage, withDeadline, type Logger } from '@undermoon/runtime';
+import { systemClock } from '@undermoon/runtime/node';
 import { EXIT_CODES } from '../cli/exit-codes.ts';
 import type { RunSwitches } from '../flags.ts';
 
@@ -149,13 +150,11 @@ function printReady({ name, server, switches, describeNextStep }: RunOptions): v
 
 async function stop(options: RunOptions, second: Promise<string>): Promise<number> {
   const { server, logger, shutdownTimeoutMs } = options;
-  let timer: NodeJS.Timeout | undefined;
-  const stuck = new Promise<string>((resolve) => {
-    timer = setTimeout(resolve, shutdownTimeoutMs + CLOSE_GRACE_MS, 'shutdown timed out');
-  });
+  const limitMs = shutdownTimeoutMs + CLOSE_GRACE_MS;
   const closed = server.close({ drainTimeoutMs: shutdownTimeoutMs }).then(() => null);
   try {
-    const forceReason = await Promise.race([closed, second, stuck]);
+    const ended = Promise.race([closed, second]);
+    const forceReason = await withDeadline(systemClock, limitMs, ended, () => 'shutdown timed out');
     if (forceReason === null) {
       logger.info({}, 'stopped');
       return EXIT_CODES.ok;
@@ -168,7 +167,6 @@ async function stop(options: RunOptions, second: Promise<string>): Promise<numbe
     server.destroy();
     return EXIT_CODES.failure;
   } finally {
-    clearTimeout(timer);
     // Avoid an unhandled rejection if `close` fails after a forced shutdown.
     closed.catch(() => undefined);
   }
