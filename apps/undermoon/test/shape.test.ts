@@ -36,7 +36,7 @@ it('previews and creates a cluster, and refuses one that does not fit', async ()
   expect(stdout).toMatch(/^Create cluster demo with 3 shards with 1 replica each on /);
   expect(stdout).toMatch(/Shard 3: create on 10\.0\.0\.\d:700\d, 10\.0\.0\.\d:700\d\n/);
   expect(stdout).toContain(
-    '\nAfterwards, any one host can fail, but not both of 10.0.0.1 + 10.0.0.2',
+    '\nAfterwards, any one host can fail, but none of these pairs: 10.0.0.1 + 10.0.0.2',
   );
   expect(await broker.client.clusterNames()).toEqual([]);
   await broker.client.createCluster('demo', { shards: 3 });
@@ -93,7 +93,7 @@ it('shows what would be down before it asks to remove replicas', async () => {
   const end = await run('cluster scale demo --replicas 0');
   expect(end).toMatchObject({ code: 2, stderr: expect.stringContaining('Pass --yes') as string });
   expect(end.stdout).toMatch(/Shard 1: remove 10\.0\.0\.\d:700\d\n/);
-  expect(end.stdout).toContain('any of these hosts takes shards down: 10.0.0.1, 10.0.0.2.\n');
+  expect(end.stdout).toContain('any of these hosts takes shards down: 10.0.0.1 and 10.0.0.2.\n');
   expect((await broker.client.clusterInfo('demo')).shape?.desiredReplicas).toBe(1);
   expect((await run('cluster scale demo --replicas 0 --yes --detach')).code).toBe(0);
   expect((await run('cluster list')).stdout).toContain(' change to 2 shards without replicas\n');

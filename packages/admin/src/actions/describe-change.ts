@@ -102,7 +102,9 @@ function describeFaultTolerance(tolerance: FaultTolerance): string[] {
     count === 0
       ? `Afterwards, the failure of any of these hosts takes shards down: ${nameSome(listFatal(hosts), NAMES_SHOWN_MAX)}`
       : `Afterwards, any ${count === 1 ? 'one host' : `${count} hosts`} can fail` +
-        (pairs.length === 0 ? '' : `, but not both of ${nameSome(pairs, NAMES_SHOWN_MAX)}`),
+        (pairs.length === 0
+          ? ''
+          : `, but none of these pairs: ${nameSome(pairs, NAMES_SHOWN_MAX)}`),
   ];
   if (zones.length === 0 || count === 0) return lines;
   const fatal = listFatal(zones);
