@@ -1,13 +1,14 @@
 import { changeSettings, getStatus } from '@undermoon/admin';
-import { EmbeddedCluster } from '@undermoon/embedded-cluster';
 import { RawClient, until } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
 import { untilHealthy } from '../src/cluster-state.ts';
+import { NO_FAILOVER, startIdleCluster } from '../src/test-cluster.ts';
 import { useCluster } from './use-cluster.ts';
 
 const WAIT_MS = 60_000;
 
-const running = useCluster(() => EmbeddedCluster.start({ spareProxies: 2 }));
+// A proxy gives each change 10 s. In an embedded cluster, 150 clients and all components would share one event loop.
+const running = useCluster(() => startIdleCluster({ settings: { coordinator: NO_FAILOVER } }));
 
 /** Sends a command over a new connection, and returns the reply, or its last element, as text. */
 async function send(address: string, line: string): Promise<string> {
