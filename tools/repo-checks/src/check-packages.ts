@@ -4,7 +4,6 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { publint } from 'publint';
 import { formatMessage } from 'publint/utils';
-import { listPublicFilters } from '../../bootstrap/public-packages.mjs';
 import {
   checkBuiltFile,
   checkDependenciesUsed,
@@ -23,7 +22,7 @@ const ROOT = path.join(import.meta.dirname, '../../..');
 export async function checkPackages(skipTypes: boolean): Promise<Problem[]> {
   const scratch = mkdtempSync(path.join(tmpdir(), 'undermoon-pack-'));
   try {
-    const filters = listPublicFilters();
+    const filters = ['--filter=./packages/*', '--filter=./apps/*'];
     execFileSync('pnpm', [...filters, 'pack', '--pack-destination', scratch], { cwd: ROOT });
     const tarballs = readdirSync(scratch);
     if (tarballs.length === 0) throw new Error('pnpm packed no package');
@@ -39,6 +38,8 @@ async function checkTarball(scratch: string, name: string, skipTypes: boolean): 
   const tarball = path.join(scratch, name);
   const directory = mkdtempSync(path.join(scratch, 'unpacked-'));
   execFileSync('tar', ['-xzf', tarball, '--strip-components=1'], { cwd: directory });
+  // pnpm also packs the packages that are not published.
+  if ('private' in readManifest(directory)) return [];
   return [
     ...checkUnpacked(directory),
     ...(await lintManifest(directory)),
