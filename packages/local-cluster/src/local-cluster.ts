@@ -96,7 +96,7 @@ export interface LocalCluster extends AsyncDisposable {
    * @throws LocalClusterError INVALID_ARGUMENT (also for a cluster of chunks), BROKER, CHILD_FAILED, NOT_READY or INTERRUPTED
    */
   scale(target: ScaleTarget, options?: WaitOptions): Promise<void>;
-  /** Queries the broker, every proxy and every Redis server. */
+  /** Queries the broker and every proxy. A proxy can take a second to notice a change of its Redis servers. */
   snapshot(): Promise<Snapshot>;
   /**
    * Waits until every slot is served and every replica is in sync.

@@ -192,17 +192,17 @@ export function balanceMasters(options: ClusterOptions & ForceOption): Promise<v
  */
 export function recoverMetadata(options: AdminOptions & ForceOption): Promise<RecoveryResult> {
   return runOperation(options, ['force'], async ({ broker }) => {
-    const before = await fetchLayout(broker);
+    const before = await fetchRecoverableState(broker);
     const { failedAddresses } = await broker
       .recoverEpochs({ isForced: options.force === true })
       .catch(rethrowRejection);
-    const isChanged = !isDeepStrictEqual(before, await fetchLayout(broker));
+    const isChanged = !isDeepStrictEqual(before, await fetchRecoverableState(broker));
     return { epoch: await broker.epoch(), isChanged, unreachable: failedAddresses };
   });
 }
 
 /** Fetches the members, roles, slots and settings of all clusters, without the epochs, which every recovery raises. */
-async function fetchLayout(broker: BrokerClient): Promise<unknown> {
+async function fetchRecoverableState(broker: BrokerClient): Promise<unknown> {
   return [...(await broker.topology()).clusters.values()].map(({ config, shards }) => ({
     config,
     shards: shards.map(({ servers, master, slots }) => ({ servers, master, slots })),
