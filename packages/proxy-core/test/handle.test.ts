@@ -165,6 +165,8 @@ test('sends pending replies on close, and then destroys new streams', async () =
   server.once('data', () => {
     queueMicrotask(() => void proxy.close());
   });
+  // The stream lingers until the client has ended its side, and `close` does not wait for that.
+  const closed = once(server, 'close');
   client.write('INCR closing\r\n');
   client.on('end', () => client.end());
   const chunks: Buffer[] = [];
@@ -173,10 +175,10 @@ test('sends pending replies on close, and then destroys new streams', async () =
     'end',
   );
   expect(Buffer.concat(chunks).toString()).toBe(':1\r\n');
-  await proxy.close();
+  await Promise.all([proxy.close(), closed]);
   const [late] = duplexPair();
   proxy.handle(late);
-  expect([server.destroyed, late.destroyed]).toEqual([true, true]);
+  expect(late.destroyed).toBe(true);
 });
 
 test('reports the given address, and rejects invalid arguments', async () => {
