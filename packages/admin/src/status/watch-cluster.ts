@@ -16,7 +16,7 @@ export interface WatchClusterOptions extends ClusterOptions {
   readonly signal: AbortSignal;
   /** Called for each change of the cluster. */
   readonly onEvent: (event: ClusterEvent) => void;
-  /** Called after every poll, with `null` if the broker could not be queried. */
+  /** Called with the result of the latest poll, or with `null` if the broker could not be queried. */
   readonly onSnapshot?: ((snapshot: Snapshot | null) => void) | undefined;
 }
 
@@ -58,9 +58,12 @@ export async function watchCluster(options: WatchClusterOptions): Promise<void> 
     // Find the end of the timeline now, because the first view can take a second.
     await tryReading(readChanges, signal);
     let reported = Promise.resolve();
+    let latest: MonitorView | null = null;
     const monitor = new ClusterMonitor(context.broker, context.access, {
       onUpdate: (view) => {
-        reported = reported.then(() => report(view));
+        latest = view;
+        // Skip views that were replaced while a slow broker held up a report, so that the reports do not fall behind.
+        reported = reported.then(() => (view === latest ? report(view) : undefined));
         reported.catch(() => monitor.close());
       },
     });
