@@ -225,5 +225,12 @@ const CODE_BY_STATUS: Readonly<Record<number, BrokerClientErrorCode>> = {
 
 function fallbackError(broker: string, context: string, status: number): BrokerClientError {
   const code = CODE_BY_STATUS[status] ?? (status === 400 ? 'INVALID_REQUEST' : 'BAD_RESPONSE');
-  return new BrokerClientError(code, `${context} without an error code`, { broker, status });
+  const advice =
+    code === 'ROUTE_NOT_FOUND' || code === 'METHOD_NOT_ALLOWED'
+      ? '. Check the URL. If this is a broker of undermoon 0.6, it lacks this operation: upgrade it first'
+      : '';
+  return new BrokerClientError(code, `${context} without an error code${advice}`, {
+    broker,
+    status,
+  });
 }
