@@ -24,7 +24,8 @@ export interface UnusedServer {
   readonly cluster: ClusterName | null;
 }
 
-const CHUNK_PROXY_SERVERS = 2;
+/** The number of Redis servers behind each proxy of a chunk. */
+export const CHUNK_PROXY_SERVERS = 2;
 
 /**
  * Lists the hosts whose servers might not all be replaced, once for each cluster that would lack a replica.

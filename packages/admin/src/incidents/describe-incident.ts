@@ -10,10 +10,6 @@ import { isDownCode, PROBLEM_KINDS } from '../status/problem-codes.ts';
 /** The events that put something else in the place of a failed component. */
 const REPLACEMENT_KINDS = new Set(['proxy-replaced', 'server-removed', 'shard-recreated']);
 
-/** The problems and events that leave a shard with fewer usable copies of its data. */
-const LOST_COPY =
-  /^(?:REPLICA_(?:OUT_OF_SYNC|MISSING)|replica-out-of-sync|DISK_WRITE_ERROR|MASTER_RESTARTED)$/;
-
 /** Describes a group, whose first fact is the one that it was formed around. */
 export function describeIncident(group: readonly [Fact, ...Fact[]]): Incident {
   const facts = group.toSorted((a, b) => a.start - b.start);
@@ -62,7 +58,11 @@ function isHarmful({ name, event }: Fact, facts: readonly Fact[]): boolean {
   if (event.severity !== 'critical') return false;
   // Without the control plane, no replica can take over.
   if (name === 'ERROR_RATE_HIGH' || PROBLEM_KINDS.get(name)?.group === 'control-plane') return true;
-  return facts.some((fact) => isFailure(fact) || LOST_COPY.test(fact.name));
+  return facts.some((fact) => isFailure(fact) || losesCopy(fact));
+}
+
+function losesCopy({ name }: Fact): boolean {
+  return name === 'replica-out-of-sync' || PROBLEM_KINDS.get(name)?.losesCopy === true;
 }
 
 /** Returns the title of an incident, and whether its cause is a component that went down. */

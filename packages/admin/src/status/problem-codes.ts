@@ -37,6 +37,8 @@ export interface ProblemKind {
   readonly downComponent?: string;
   /** Its subject can be healthy itself, and only suffer from a fault elsewhere. */
   readonly isSymptom?: true;
+  /** It leaves a shard with fewer usable copies of its data. */
+  readonly losesCopy?: true;
   /** Its meaning, as Markdown for the reference. */
   readonly text: string;
 }
@@ -134,6 +136,7 @@ const GROUPS = {
     },
     MASTER_RESTARTED: {
       severities: ['critical'],
+      losesCopy: true,
       text: 'A master has restarted and may have less data than its replica.',
     },
     SERVER_BUSY: {
@@ -164,6 +167,7 @@ const GROUPS = {
     },
     REPLICA_MISSING: {
       severities: ['warning'],
+      losesCopy: true,
       text: 'A shard has fewer replicas than its cluster asks for.',
     },
     REPLICA_LAGGING: {
@@ -173,6 +177,7 @@ const GROUPS = {
     },
     REPLICA_OUT_OF_SYNC: {
       severities: ['warning'],
+      losesCopy: true,
       occursInRoleChange: true,
       followsFromOldMetadata: true,
       isSymptom: true,
@@ -201,6 +206,7 @@ const GROUPS = {
     },
     DISK_WRITE_ERROR: {
       severities: ['critical', 'warning'],
+      losesCopy: true,
       check: 'persistence',
       text: 'The last AOF write or RDB save failed.',
     },

@@ -1,4 +1,4 @@
-import { listIrreplaceableHosts } from '@undermoon/broker-api/internal';
+import { CHUNK_PROXY_SERVERS, listIrreplaceableHosts } from '@undermoon/broker-api/internal';
 import {
   findMisfit,
   findServerMisfit,
@@ -28,8 +28,6 @@ interface ClusterHost {
   readonly cluster: ClusterName;
   readonly host: string;
 }
-
-const CHUNK_PROXY_SERVERS = 2;
 
 /** Checks whether a proxy could replace one of a chunk. */
 export function isChunkSpare(proxy: ProxyStatus): boolean {
