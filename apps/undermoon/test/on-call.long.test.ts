@@ -3,8 +3,8 @@ import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { readFileSync, statSync } from 'node:fs';
 import path from 'node:path';
-import { createClusterAccess } from '@undermoon/admin';
 
+import { createClusterAccess } from '@undermoon/admin';
 import { toAddress, withProbe } from '@undermoon/admin/internal';
 import { type LocalCluster, startCluster } from '@undermoon/local-cluster';
 import { findEngine, freeClusterPort } from '@undermoon/testkit';
@@ -94,6 +94,11 @@ describe('with only a token', { timeout: 120_000 }, () => {
       maxAgeMs: 1,
       periods: [],
       error: `cannot read the key ${KEY}`,
+    });
+    // The timeline keeps a problem's first message, and the backup was already stale before that report.
+    await broker.reportBackupCheck('demo', {
+      archiveId: 'a1',
+      retentionError: `cannot delete ${KEY}`,
     });
     expect(await run(tokens.admin, 'doctor', 3)).toContain(KEY);
     await until('the timeline quotes the key', async () =>

@@ -177,7 +177,7 @@ test('verifies the certificate by name after a move', async () => {
   );
   const upstream = `rediss://${name.address}`;
   const send = await useClient(
-    await useProxy({ upstream, tls: { ...tls.options, mode: 'disabled' } }),
+    await useProxy({ upstream, protectedMode: false, tls: { ...tls.options, mode: 'disabled' } }),
   );
   await send('SET', 'a', '1');
   name.records = [1];
