@@ -209,7 +209,7 @@ async function scaleOut({ cluster, view }: Testbed): Promise<void> {
   await view.waitForSuccess(`Scale ${name}`);
   await view.page.getByText('No slots are migrating').waitFor();
   assert.equal((await cluster.getMembers()).length, 4);
-  await assertRecorded(cluster, 'migration-started');
+  await assertRecorded(cluster, 'shape-requested');
 }
 
 async function cancelScaleIn({ cluster, view }: Testbed): Promise<void> {
