@@ -1,7 +1,7 @@
 import { ClusterMonitor, createClusterAccess, type MonitorView } from '@undermoon/admin';
 import { connectToBrokers } from '@undermoon/admin/internal';
 import { freeClusterPort, until } from '@undermoon/testkit';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { brokerEpoch, clusterDocument } from '../src/broker-http.ts';
 import { servingAddresses } from '../src/cluster-state.ts';
 import { openIoredis } from '../src/ioredis-client.ts';
@@ -83,6 +83,26 @@ async function startIdleMonitor(): Promise<(names: string) => Promise<unknown>> 
 }
 
 describe('undermoon commands against a running cluster', { timeout: 180_000 }, () => {
+  it('a report includes a member that went down while the proxies were observed', async () => {
+    const broker = await connectToBrokers([up.ready.broker]);
+    const monitor = new ClusterMonitor(broker, createClusterAccess());
+    onTestFinished(async () => {
+      monitor.close();
+      await broker.close();
+    });
+    const { controlPlane } = await broker.call('members');
+    const members = [{ kind: 'etcd', name: 'lost', host: 'lost', isUp: false }];
+    const original = { ...broker };
+    const listFailures = vi.spyOn(broker, 'failures');
+    // The member goes down once the first requests of the observation have been answered.
+    vi.spyOn(broker, 'call').mockImplementation(async (...args) =>
+      args[0] === 'members' && listFailures.mock.settledResults[0]?.type === 'fulfilled'
+        ? { controlPlane: { ...controlPlane, members } }
+        : original.call(...args),
+    );
+    expect((await monitor.inspect()).snapshot.controlPlane?.members).toEqual(members);
+  });
+
   it('status reports the state of the broker and the proxies', async () => {
     const epochBefore = await brokerEpoch(up.ready.broker);
     const { epoch, proxies } = await waitForHealthyStatus();

@@ -189,7 +189,7 @@ export class ClusterMonitor {
       const startedAt = performance.now();
       for (let round = 1; ; round++) {
         const isFirst = round === 1;
-        const [deployment, members] = await Promise.all([
+        const [deployment] = await Promise.all([
           isFirst ? fetchDeployment(broker) : state.deployment,
           isFirst
             ? orElse(
@@ -201,6 +201,8 @@ export class ClusterMonitor {
           this.#observe(true),
         ]);
         state.deployment = deployment;
+        // Read the members last. Observing takes seconds while a host is cut off, and they may be marked as down meanwhile.
+        const members = await orElse(null, broker.call('members'));
         if (members?.controlPlane) state.setControlPlane(members.controlPlane);
         const view = this.#createView(true);
         const mayPass = performance.now() - startedAt < CONFIRM_MS && isChangingRoles(view);
