@@ -40,7 +40,8 @@ export function findLinkRisks(snapshot: Snapshot): LinkRisk[] {
   const links = listBrokenLinks(snapshot);
   const offsets = new Map(listWrongClocks(snapshot).map(({ name, offsetMs }) => [name, offsetMs]));
   const fullDisks = listFullDisks(snapshot);
-  if (links.length + offsets.size + fullDisks.length === 0) return [];
+  const staleRoutes = findStaleRouteRisks(snapshot);
+  if (links.length + offsets.size + fullDisks.length === 0) return staleRoutes;
   const shards = listShards(snapshot.proxies);
   const plane = new ControlLinks(snapshot, links);
   const byProxy = groupBy(links, ({ to }) => to.proxy?.address ?? '');
@@ -52,6 +53,7 @@ export function findLinkRisks(snapshot: Snapshot): LinkRisk[] {
     ...findRepairRisks(snapshot, shards, links),
     ...shards.flatMap((shard) => findExpiryRisk(shard, offsets) ?? []),
     ...shards.flatMap((shard) => findDiskRisk(shard, fullDisks) ?? []),
+    ...staleRoutes,
   ];
   return [...groupBy(risks, ({ host }) => host).values()].map(([first]) => first);
 }
@@ -121,6 +123,20 @@ function findRepairRisks(
     .filter(({ cluster }) => (link.to.proxy?.cluster ?? cluster) === cluster)
     .flatMap(listServers)
     .flatMap(({ host }) => (host === link.to.host ? [] : toRisk(host, 'replica', link)));
+}
+
+/**
+ * Lists the hosts of masters while a failed proxy still accepts clients, but gets no metadata. It would not learn of a
+ * failover, and keep sending the clients that have it as a seed to the lost host.
+ */
+function findStaleRouteRisks({ proxies }: Snapshot): LinkRisk[] {
+  const stale = proxies.find(
+    (each) => each.isFailed && each.isClusterPortUp && each.epoch === null,
+  );
+  if (stale === undefined) return [];
+  const consequence = `cause an outage for the clients of proxy ${stale.address}, which gets no new metadata`;
+  const hosts = new Set(listShards(proxies).map(({ master }) => master.host));
+  return [...hosts].map((host) => ({ host, kind: 'replica', consequence }));
 }
 
 /** Finds a replica whose clock is ahead. Expiry times are Unix times, so it would expire keys early once it is promoted. */

@@ -34,6 +34,15 @@ it('counts neither a replica nor a spare on the same host', () => {
   }
 });
 
+it('counts a failed proxy as a risk only while it gives clients its old routes', () => {
+  const failed = { isFailed: true, epoch: null };
+  for (const proxy3 of [failed, { isFailed: true, isClusterPortUp: true } as const])
+    expect(findMargin(install({ proxy3 }))?.risk).toBeNull();
+  expect(findMargin(install({ proxy3: { ...failed, isClusterPortUp: true } }))?.risk).toMatch(
+    /^losing host-1 could cause an outage for the clients of proxy .+ losing host-2 is not safe/,
+  );
+});
+
 it('respects a fixed failure quorum', () => {
   expect(findMargin(install({ coordinator1: DOWN }, {}, 2))?.risk).toContain(
     'too few coordinators',
