@@ -75,6 +75,18 @@ export function withoutCutOffSpares(snapshot: Snapshot): Snapshot {
   return { ...snapshot, proxies };
 }
 
+/**
+ * Lists the hosts on which other hosts reach neither etcd nor some other port. Such a host is probably cut off, and its
+ * links show that seconds before the leader marks its members as down.
+ */
+export function listCutOffHosts(snapshot: Snapshot): string[] {
+  const remote = listBrokenLinks(snapshot).filter(({ from, to }) => from.host !== to.host);
+  return [...groupBy(remote, ({ to }) => to.host)].flatMap(([host, links]) => {
+    const ports = new Set(links.map(({ port }) => port));
+    return ports.has('etcd') && ports.size > 1 ? host : [];
+  });
+}
+
 function toRisk(host: string, kind: LinkRisk['kind'], link: PlacedLink): LinkRisk {
   return { host, kind, consequence: `cause an outage, because ${describeLink(link.from, link)}` };
 }

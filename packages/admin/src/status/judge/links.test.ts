@@ -108,6 +108,14 @@ it.each<[string, Cut[], string[]]>([
   ],
   ['a broker cannot reach another', [['broker1', 'broker', 'broker2']], ['host-3']],
   [
+    'a host is cut off, and its members are not marked as down yet',
+    [
+      ['broker1', 'etcd', 'etcd3'],
+      ['coordinator2', 'broker', 'broker3'],
+    ],
+    ['host-1', 'host-2'],
+  ],
+  [
     'a broker reaches only its own etcd member',
     [
       ['broker1', 'etcd', 'etcd2'],

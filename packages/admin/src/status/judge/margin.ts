@@ -2,7 +2,12 @@ import type { ControlMember } from '@undermoon/broker-api/client';
 import type { ClusterName } from '@undermoon/cluster-meta';
 import { groupBy } from '@undermoon/runtime';
 
-import { findLinkRisks, withoutCutOffSpares, type LinkRisk } from './link-margin.ts';
+import {
+  findLinkRisks,
+  listCutOffHosts,
+  withoutCutOffSpares,
+  type LinkRisk,
+} from './link-margin.ts';
 import { findHostName, listBrokenLinks } from './links.ts';
 import { nameFirst } from '../problem.ts';
 import { sum } from '../collect/rates.ts';
@@ -57,6 +62,7 @@ export function findMargin(observed: Snapshot): Margin | null {
   );
   if (!controlPlane || unreadiness !== null || differences.length > 0 || isLocked) return null;
   const { members, failureQuorum, usesSpares } = controlPlane;
+  const cutOff = listCutOffHosts(snapshot);
   // The components that the failure of two hosts could take down.
   const fragile: (keyof typeof CONSEQUENCES)[] = [];
   const control = (['etcd', 'broker', 'coordinator'] as const).flatMap((kind) => {
@@ -65,7 +71,10 @@ export function findMargin(observed: Snapshot): Margin | null {
     const needed = { etcd: Math.floor(own.length / 2) + 1, broker: 1, coordinator: failureQuorum }[
       kind
     ];
-    const hosts = own.filter(({ isUp }) => isUp).map(({ host }) => findHostName(proxies, host));
+    const hosts = own
+      .filter(({ isUp }) => isUp)
+      .map(({ host }) => findHostName(proxies, host))
+      .filter((host) => !cutOff.includes(host));
     const critical = hosts.filter((host) => hosts.filter((each) => each !== host).length < needed);
     const sizes = [...groupBy(hosts, (host) => host).values()].map(({ length }) => length);
     if (sum(sizes.toSorted((a, b) => b - a).slice(2)) < needed) fragile.push(kind);
