@@ -16,6 +16,12 @@ export type { ConfigField } from './cluster-config-fields.ts';
 export { parseClusterName } from './cluster-name.ts';
 export type { ClusterName } from './cluster-name.ts';
 export type { ClusterMeta, ListedReplica, PeerMeta, ProxyMeta, ReplicaAddress } from './cluster.ts';
+export {
+  DEFAULT_FAILURE_TIMEOUT_MS,
+  DEFAULT_REPLACEMENT_DELAY_MS,
+  deriveDeadlines,
+  type Deadlines,
+} from './deadlines.ts';
 export { EPOCH_ZERO, nextEpoch, parseEpoch } from './epoch.ts';
 export type { Epoch } from './epoch.ts';
 export { CLUSTER_CONFIG_CODEC } from './json/cluster-config.ts';
