@@ -85,7 +85,7 @@ export const COORDINATOR_PROGRAM: ProgramWithRules<typeof COORDINATOR_SETTINGS> 
     reporter_id: 'Name in failure reports. Must be unique per coordinator.',
     broker_token_file: 'File with an admin token of the broker.',
     control_password_file: 'File with the control password of the proxies.',
-    proxy_down_ms: 'Time until a proxy counts as down.',
+    failure_timeout_ms: 'Time until a silent proxy is failed over.',
     disable_failover: 'Report failures, but never request a failover.',
     tls_ca_file: 'CA certificates (PEM). Enables TLS.',
   },

@@ -16,7 +16,7 @@ export function toProxyOptions(values: SettingValues<typeof PROXY_SETTINGS>): Pr
       entriesMax: values.slowlog_len,
       sampleRate: values.slowlog_sample_rate,
     },
-    metadataWaitMs: values.backend_wait_timeout_ms,
+    metadataWaitMs: values.failure_timeout_ms,
     // The proxy owns this process, so it can safely block the event loop briefly and use private Node.js APIs.
     sockets: 'raw-handle',
     pausesWhenBusy: values.backend_batch_strategy !== 'disabled',

@@ -264,7 +264,7 @@ const REQUIREMENTS: readonly SettingRequirement<typeof PROXY_SETTINGS>[] = [
     otherwise: 'without upstream_sentinel_name',
   },
   {
-    names: ['control_connections_max', 'replica_ack_timeout_ms'],
+    names: ['control_connections_max'],
     isMet: (values) => values.upstream === null,
     otherwise: 'with upstream',
   },

@@ -20,6 +20,7 @@ export {
   DEFAULT_FAILURE_TIMEOUT_MS,
   DEFAULT_REPLACEMENT_DELAY_MS,
   deriveDeadlines,
+  hasServerFailed,
   type Deadlines,
 } from './deadlines.ts';
 export { EPOCH_ZERO, nextEpoch, parseEpoch } from './epoch.ts';

@@ -26,7 +26,7 @@ function watchInvariants(world: World, label: string): void {
     known.set(coordinator, fresh);
     return fresh;
   };
-  const windowMs = DEFAULT_SETTINGS.proxyDownMs / 2;
+  const windowMs = DEFAULT_SETTINGS.deadlines.proxyGoneMs;
 
   world.onDeliver = (to, input) => {
     const { repliedAt, pushing, acked } = of(to);

@@ -363,9 +363,8 @@ describe('options', () => {
     [{ massFailurePercent: 0 }, 'massFailurePercent'],
     [{ massFailurePercent: 101 }, 'massFailurePercent'],
     [{ massFailureMin: 0 }, 'massFailureMin'],
-    [{ redisDownMs: -1 }, 'redisDownMs'],
-    [{ redisDownMs: 0.5 }, 'redisDownMs'],
-    [{ proxyDownMs: 0 }, 'proxyDownMs'],
+    [{ failureTimeoutMs: 0.5 }, 'failureTimeoutMs'],
+    [{ failureTimeoutMs: 0 }, 'failureTimeoutMs'],
     [{ pushesMax: Number.NaN }, 'pushesMax'],
   ])('rejects %j and names the option', (options, name) => {
     expect(() => createCoordinator(options)).toThrow(

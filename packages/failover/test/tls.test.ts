@@ -32,7 +32,7 @@ describe.skipIf(findOpenssl() === null)(
       const proxy = address(await listenAsProxy(server));
       onTestFinished(() => void server.close());
       const probe = ({ peerOptions }: TlsContext): Promise<unknown> => {
-        const limits = { timeoutMs: TIMEOUT_MS, probeTimeoutMs: TIMEOUT_MS };
+        const limits = { timeoutMs: TIMEOUT_MS, failureTimeoutMs: TIMEOUT_MS };
         const gateway = new ProxyGateway({
           ...limits,
           clock: systemClock,

@@ -37,8 +37,8 @@ export interface LocalClusterOptions {
   /** Additional proxies with their Redis servers, which are registered but unused. Default: 0. */
   readonly spareProxies?: number | undefined;
   /**
-   * `test` tolerates the pauses of a busy CI machine and never moves masters on its own. A failover takes about two
-   * seconds. `production` leaves the programs' own defaults in place. Default: `test`.
+   * `test` polls the broker more often, and does not move masters back after a failover.
+   * `production` leaves the programs' own defaults in place. Default: `test`.
    */
   readonly preset?: 'test' | 'production' | undefined;
   /** Number of coordinators. Default: 1, or 2 with the `production` preset. */
@@ -91,15 +91,7 @@ export interface LocalClusterOptions {
   readonly onExit?: ((process: LocalProcess, exit: ProcessExit) => void) | undefined;
 }
 
-// The timeouts are longer than in production, so that a starved process is not taken for dead. A killed proxy refuses
-// connections, and is failed over after half of `proxy_down_ms`.
-const TEST_COORDINATOR_SETTINGS: ProgramSettings = {
-  tick_ms: 250,
-  proxy_down_ms: 4000,
-  redis_down_ms: 2000,
-  lease_ms: 2000,
-  balance_roles: false,
-};
+const TEST_COORDINATOR_SETTINGS: ProgramSettings = { tick_ms: 250, balance_roles: false };
 
 /** Returns the caller's settings on top of those of the preset. */
 export function resolveSettings({ preset, settings = {} }: LocalClusterOptions): ClusterSettings {

@@ -156,7 +156,7 @@ test('configures all local servers from any event loop, in command order', async
 });
 
 test('fails commands that need a server when none is reachable', async () => {
-  const fixture = await startFixture([ALL_SLOTS], { backendWaitMs: 0 });
+  const fixture = await startFixture([ALL_SLOTS], { failureTimeoutMs: 0 });
   await using client = await fixture.connect();
   expect(replyToStrings(await client.command('CONFIG', 'GET', NAME))).toEqual([NAME, '']);
   await fixture.redis[0]!.stop();

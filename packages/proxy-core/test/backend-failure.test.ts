@@ -46,7 +46,7 @@ test.each([
   await using proxy = await createProxyServer({
     address: '127.0.0.1:0',
     activeRedirection: true,
-    backendWaitMs: 0,
+    failureTimeoutMs: 0,
     backendRetryDelayMs: 60_000,
   }).listen();
   await setCluster(proxy, [['127.0.0.1:1', HALVES[0]]], {
@@ -61,7 +61,7 @@ test.each([
 });
 
 test('fails commands with a timeout error when a server is frozen', async () => {
-  const fixture = await startFixture(['0-16383'], { backendTimeoutMs: 300 });
+  const fixture = await startFixture(['0-16383'], { backendTimeoutMs: 300, failureTimeoutMs: 300 });
   const client = await fixture.connect();
   await client.command('SET', 'a', '1');
   await fixture.redis[0]?.kill('SIGSTOP');
@@ -90,7 +90,7 @@ test('reports that a command for an unreachable server was not executed', async 
 });
 
 test('uses another connection to a restarted server while one waits to reconnect', async () => {
-  const options = { backendConnNum: 2, backendWaitMs: 0, backendRetryDelayMs: 60_000 };
+  const options = { backendConnNum: 2, failureTimeoutMs: 0, backendRetryDelayMs: 60_000 };
   const fixture = await startFixture(['0-16383'], options);
   await fixture.redis[0]?.kill();
   await using first = await fixture.connect();

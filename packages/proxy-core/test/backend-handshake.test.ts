@@ -6,7 +6,7 @@ import { createProxyServer } from './program-proxy.ts';
 import { setCluster, startFixture } from './fixture.ts';
 
 test('times out when a server accepts the connection but never completes the handshake', async () => {
-  const fixture = await startFixture(['0-16383'], { backendTimeoutMs: 300 });
+  const fixture = await startFixture(['0-16383'], { backendTimeoutMs: 300, failureTimeoutMs: 300 });
   const client = await fixture.connect();
   await client.command('HELLO', '3');
   await fixture.redis[0]?.kill('SIGSTOP');
@@ -100,7 +100,7 @@ test('logs a wrong backend password once', async () => {
     address: '127.0.0.1:0',
     backendPassword: 'wrong',
     backendRetryDelayMs: 0,
-    backendWaitMs: 0,
+    failureTimeoutMs: 0,
     logger: { debug: drop, info: drop, error: drop, warn: (fields) => warnings.push(fields) },
   });
   await proxy.listen();

@@ -154,7 +154,11 @@ test.each(['raw-handle', 'shared-buffer', 'data-events'] as const)(
 
 test('does not count a process stall against the backend timeout', async () => {
   const clock = jumpingClock();
-  const fixture = await startFixture(['0-16383'], { clock, backendTimeoutMs: 2000 });
+  const fixture = await startFixture(['0-16383'], {
+    clock,
+    backendTimeoutMs: 2000,
+    failureTimeoutMs: 2000,
+  });
   const client = await fixture.connect();
   await client.command('SET', 'a', '1');
   await fixture.redis[0]?.kill('SIGSTOP');

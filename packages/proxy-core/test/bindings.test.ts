@@ -50,7 +50,7 @@ describe('two proxies', () => {
   }
 
   beforeAll(async () => {
-    pair = await startStandalonePair({ redirectTimeoutMs: 60_000 });
+    pair = await startStandalonePair();
   });
   beforeEach(async () => {
     for (const index of [0, 1]) await assignSlots(index, HALVES);
@@ -161,7 +161,7 @@ describe('one proxy', () => {
   const countConnections = (proxy: ProxyServer) => proxy.stats().backends[0]?.connectionCount;
 
   test('commands that wait for a peer follow the slot of their database after a failover', async () => {
-    const { proxy, server, client } = await start({ backendWaitMs: 60_000 });
+    const { proxy, server, client } = await start();
     await using other = await startRedis();
     const keyless = await connect(proxy.standaloneAddress);
     await pipeline(client, 'AUTH alice any', `SELECT ${FAR}`, `${CALL} get app:{b}`);

@@ -286,7 +286,7 @@ test('unblocks clients and aborts watched transactions when their slots migrate'
 });
 
 test('redirects a blocked read but fails a blocked pop when slots leave a frozen server', async () => {
-  const fixture = await startFixture([ALL_SLOTS], { backendTimeoutMs: 300 });
+  const fixture = await startFixture([ALL_SLOTS], { backendTimeoutMs: 300, failureTimeoutMs: 300 });
   const redis = fixture.redis[0]!;
   await using blocked = await fixture.connect();
   await using reading = await fixture.connect();

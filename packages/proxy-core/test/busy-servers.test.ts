@@ -20,7 +20,7 @@ const SCRIPT = `local t = redis.call('TIME'); local e = t[1] * 1000 + t[2] / 100
   repeat t = redis.call('TIME') until t[1] * 1000 + t[2] / 1000 > e return 'done'`;
 
 test('completes a long script and the commands queued behind it', async () => {
-  const options = { backendTimeoutMs: TIMEOUT_MS };
+  const options = { backendTimeoutMs: TIMEOUT_MS, failureTimeoutMs: TIMEOUT_MS };
   const pair = await startStandalonePair(options, ['--busy-reply-threshold', '100']);
   // "b" belongs to the first proxy, "a" to the second.
   const near = await pair.connect(0);
@@ -47,7 +47,12 @@ test('completes a long script and the commands queued behind it', async () => {
 
 test('keeps replying BUSY while it extends the timeout of a script', async () => {
   using clock = startTickClock();
-  const options = { clock, backendTimeoutMs: TIMEOUT_MS, internalLimits: { briefWaitMs: 60_000 } };
+  const options = {
+    clock,
+    backendTimeoutMs: TIMEOUT_MS,
+    failureTimeoutMs: TIMEOUT_MS,
+    internalLimits: { briefWaitMs: 60_000 },
+  };
   const pair = await startStandalonePair(options, ['--busy-reply-threshold', '10']);
   onTestFinished(() => pair.stop());
   await using runner = await pair.connect(0);
@@ -183,7 +188,7 @@ test('waits for a busy server on a new connection too', async () => {
   const proxy = createProxyServer({
     address: '127.0.0.1:0',
     backendPassword: 'hidden',
-    backendWaitMs: 100,
+    failureTimeoutMs: 25,
     backendTimeoutMs: 60_000,
   });
   await proxy.listen();
@@ -204,7 +209,11 @@ test('waits for a busy server on a new connection too', async () => {
 
 test('stops waiting for an unresponsive server that no longer owns slots', async () => {
   using clock = startTickClock();
-  const fixture = await startFixture([ALL_SLOTS], { clock, backendTimeoutMs: 1000 });
+  const fixture = await startFixture([ALL_SLOTS], {
+    clock,
+    backendTimeoutMs: 1000,
+    failureTimeoutMs: 1000,
+  });
   await using client = await fixture.connect();
   await client.command('SET', 'a', '1');
   await fixture.redis[0]?.kill('SIGSTOP');

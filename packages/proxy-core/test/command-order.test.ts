@@ -49,7 +49,6 @@ async function startProxy(options: ProxyServerOptions = {}): Promise<ProxyServer
     standaloneAddress: '127.0.0.1:0',
     backendConnNum: 1,
     backendConnNumLarge: 1,
-    redirectTimeoutMs: 60_000,
     ...options,
   });
   onTestFinished(() => proxy.destroy());
@@ -208,7 +207,7 @@ test('keeps the order if a slot handover ends between two commands', async () =>
 describe('a transaction that waits for a local server, and is resent to a receiver that is behind', () => {
   /** Returns the replies to `commands`, which must use `key`. */
   async function sendDuringFailover(commands: string): Promise<string[]> {
-    const cluster = await startSwitchover({ backendWaitMs: 60_000 });
+    const cluster = await startSwitchover();
     await cluster.assignToStoppedServer();
     const replies = commands.split(';').map((text) => cluster.client.command(...text.split(' ')));
     await cluster.untilForwarded();

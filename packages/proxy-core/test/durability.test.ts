@@ -6,7 +6,7 @@ import { begin, DEMOTED, LEASE, type Shard, SOLO, startShard } from './permits.t
 import { awaitRetry, formatReply, freeze, query, useReplicated } from './use-replicated.ts';
 import { PRODUCTION_DEFAULTS } from './program-proxy.ts';
 
-const replicated = useReplicated({ ...PRODUCTION_DEFAULTS, replicaAckTimeoutMs: 60_000 });
+const replicated = useReplicated({ ...PRODUCTION_DEFAULTS });
 
 const MAYBE_EXECUTED = /may have been executed/;
 
@@ -78,7 +78,7 @@ test.each([
   'fails a write that the replica does not acknowledge in time (%s)',
   async (durability, permit) => {
     const { client, replica, setPermit } = await startShard(replicated, durability, {
-      replicaAckTimeoutMs: 200,
+      failureTimeoutMs: 50,
     });
     setPermit(permit);
     const thaw = freeze(replica);

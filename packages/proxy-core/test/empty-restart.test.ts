@@ -32,8 +32,7 @@ const SECRET = 'of-the-operator';
 const logger = new RecordingLogger();
 const { startProxy } = useReplicated({
   replicationCheckIntervalMs: 100,
-  backendWaitMs: 300,
-  replicaAckTimeoutMs: 1000,
+  failureTimeoutMs: 250,
   logger,
 });
 const servers: RedisServer[] = [];

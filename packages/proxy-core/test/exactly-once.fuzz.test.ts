@@ -53,8 +53,7 @@ const ARGUMENTS: Readonly<Record<string, (key: string) => string[]>> = {
 
 const OPTIONS: ProxyServerOptions = {
   ...RELAXED_TIMEOUTS,
-  backendWaitMs: 0,
-  redirectTimeoutMs: 100,
+  failureTimeoutMs: 25,
   loginDelayMs: 0,
 };
 /** Only for a silent shard, because SAVE on a busy disk can exceed them. */

@@ -141,7 +141,7 @@ describe.concurrent('an interrupted move', { timeout: 120_000 }, () => {
     const other = await bed.connect(await bed.startShardsProxy(servers));
     const startMover = async () => {
       const proxy = await bed.startShardsProxy(relays, {
-        backendWaitMs: 0,
+        failureTimeoutMs: 0,
         backendRetryDelayMs: 1,
       });
       return { proxy, client: await bed.connect(proxy) };

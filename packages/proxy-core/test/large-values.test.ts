@@ -204,7 +204,11 @@ test('resumes the other clients when the slow one disconnects', async () => {
 });
 
 test('does not count time spent waiting for a client against the backend timeout', async () => {
-  const fixture = await startShared({ backendTimeoutMs: 300, outputWaitMs: 1000 });
+  const fixture = await startShared({
+    backendTimeoutMs: 300,
+    failureTimeoutMs: 300,
+    outputWaitMs: 1000,
+  });
   const other = await fixture.connect();
   const slow = await requestWithoutReading(fixture, other);
   expect(await other.command('GET', 'small')).toMatchObject({ value: Buffer.from('s') });

@@ -52,7 +52,7 @@ async function play(
 }
 
 test('queues commands while a server restarts and executes them in order', async () => {
-  const fixture = await startFixture([ALL_SLOTS], { backendWaitMs: 60_000 });
+  const fixture = await startFixture([ALL_SLOTS]);
   await using client = await fixture.connect();
   await client.command('SET', 'a', '1');
   await fixture.redis[0]?.kill('SIGKILL');
@@ -75,7 +75,7 @@ test('fails all queued commands at one deadline, then fails fast until the serve
     monotonicMs: () => (isRunning ? (nowMs += 200) : nowMs),
   };
   const fixture = await startFixture(['0-8191', '8192-16383'], {
-    backendWaitMs: 2000,
+    failureTimeoutMs: 500,
     clock,
   });
   await using client = await fixture.connect();
@@ -103,7 +103,7 @@ test('fails all queued commands at one deadline, then fails fast until the serve
 });
 
 test('fails commands immediately when the wait time is zero', async () => {
-  const fixture = await startFixture([ALL_SLOTS], { backendWaitMs: 0 });
+  const fixture = await startFixture([ALL_SLOTS], { failureTimeoutMs: 0 });
   await using client = await fixture.connect();
   await fixture.redis[0]?.kill('SIGKILL');
   expect(await client.command('GET', 'b')).toMatchObject({ type: 'error' });
@@ -112,7 +112,6 @@ test('fails commands immediately when the wait time is zero', async () => {
 
 test('pauses clients when the queue for a disconnected server is full', async () => {
   const fixture = await startFixture([ALL_SLOTS], {
-    backendWaitMs: 60_000,
     internalLimits: { backendQueuedBytesMax: 50_000 },
   });
   await using client = await fixture.connect();
@@ -158,15 +157,13 @@ test('does not retry a read that precedes a lost write', async () => {
 
 test('retries a read repeatedly until the wait time expires', async () => {
   const drop: readonly ScriptStep[] = [{ expect: ['GET', 'a'], connection: 'end' }];
-  expect(
-    await play([drop, drop, [{ expect: ['GET', 'a'], reply: ':7\r\n' }]], ['GET a'], {
-      backendWaitMs: 10_000,
-    }),
-  ).toEqual(['7']);
+  expect(await play([drop, drop, [{ expect: ['GET', 'a'], reply: ':7\r\n' }]], ['GET a'])).toEqual([
+    '7',
+  ]);
   await using peer = await startScriptedPeer({
     connections: Array.from({ length: 50 }, () => drop),
   });
-  const proxy = createProxyServer({ address: '127.0.0.1:0', backendWaitMs: 300 });
+  const proxy = createProxyServer({ address: '127.0.0.1:0', failureTimeoutMs: 75 });
   await proxy.listen();
   await setCluster(proxy, [[peer.address, ALL_SLOTS]], { roles: false });
   await using client = await RawClient.connect(proxy.address);
@@ -200,6 +197,7 @@ test('does not retry after a timeout and discards the late reply', async () => {
   const proxy = createProxyServer({
     address: '127.0.0.1:0',
     backendTimeoutMs: 300,
+    failureTimeoutMs: 300,
   });
   await proxy.listen();
   await setCluster(proxy, [[relay.address, ALL_SLOTS]], { roles: false });
@@ -218,7 +216,6 @@ test('does not retry after a timeout and discards the late reply', async () => {
 
 test('reroutes queued commands by a new routing table, to another server or with MOVED', async () => {
   const fixture = await startFixture(['0-8191', '8192-16383'], {
-    backendWaitMs: 60_000,
     standaloneAddress: '127.0.0.1:0',
   });
   const [down, up] = fixture.redis;
@@ -275,7 +272,6 @@ test('gives standalone clients the reply of the proxy that took over', async () 
   const proxy = createProxyServer({
     address: '127.0.0.1:0',
     standaloneAddress: '127.0.0.1:0',
-    backendWaitMs: 60_000,
   });
   await proxy.listen();
   const gone = await startRedis();
@@ -302,7 +298,7 @@ test('gives standalone clients the reply of the proxy that took over', async () 
 });
 
 test('queues a blocking command for a disconnected server like any other', async () => {
-  const fixture = await startFixture([ALL_SLOTS], { backendWaitMs: 60_000 });
+  const fixture = await startFixture([ALL_SLOTS]);
   await using client = await fixture.connect();
   await fixture.redis[0]?.kill('SIGKILL');
   const popped = client.command('BLPOP', 'q', '0');
@@ -315,7 +311,7 @@ test('queues a blocking command for a disconnected server like any other', async
 });
 
 test('reloads a script that the server lost before sending a queued EVALSHA', async () => {
-  const fixture = await startFixture([ALL_SLOTS], { backendWaitMs: 60_000 });
+  const fixture = await startFixture([ALL_SLOTS]);
   await using client = await fixture.connect();
   const loaded = await client.command('SCRIPT', 'LOAD', 'return ARGV[1]');
   const digest = 'value' in loaded ? String(loaded.value) : '';

@@ -85,7 +85,7 @@ test.each([1, 2])('counts each command once across proxies with %d threads', asy
 });
 
 test('counts a command that fails on an unreachable server as unavailable', async () => {
-  const pair = await startStandalonePair({ backendWaitMs: 0 });
+  const pair = await startStandalonePair({ failureTimeoutMs: 0 });
   onTestFinished(() => pair.stop());
   await pair.redis[0]!.kill();
   await using client = await pair.connect(0);

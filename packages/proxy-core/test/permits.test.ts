@@ -158,7 +158,7 @@ async function replyAfter(shard: Shard, change: () => void) {
 }
 
 test('holds a reply that arrives after the lapse, and fails it only after a demotion', async () => {
-  const shard = await startShard(replicated, 'async', { replicaAckTimeoutMs: 60_000 });
+  const shard = await startShard(replicated, 'async');
   for (const [permit, reply] of [
     [SOLO, /^OK$/],
     [DEMOTED, MAYBE_EXECUTED],
@@ -179,7 +179,7 @@ test('delivers the replies of a demoted master for the rest of its lease', async
 
 test('fails commands once the wait has run out, until the permit returns', async () => {
   // The backend timeout would close the connection after one second, but does not apply to held replies.
-  const options = { replicaAckTimeoutMs: 1600, backendTimeoutMs: 200 };
+  const options = { failureTimeoutMs: 400, backendTimeoutMs: 200 };
   const shard = await startShard(replicated, 'async', options);
   const write = await replyAfter(shard, () => shard.setPermit(LAPSED));
   const startMs = performance.now();

@@ -17,7 +17,7 @@ let client: TextClient;
 type Step = readonly [command: string, reply: string];
 
 beforeEach(async () => {
-  shards = await Shards.startProxies(redis, { backendWaitMs: 60_000 });
+  shards = await Shards.startProxies(redis, {});
   client = await shards.connect();
 });
 

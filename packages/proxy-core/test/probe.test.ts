@@ -76,7 +76,7 @@ test('needs the lease for reads, and an acknowledging replica for durable writes
 
 test('needs no login, and names no address when a peer fails', async () => {
   const passwords = { password: 'client', controlPassword: 'control-secret' };
-  const options = { ...passwords, standaloneAddress: '127.0.0.1:0', backendWaitMs: 0 };
+  const options = { ...passwords, standaloneAddress: '127.0.0.1:0', failureTimeoutMs: 0 };
   const peer = [`127.0.0.1:${await freePort()}`, '100-16383'] as const;
   const fixture = await startFixture(['0-99'], options, [peer]);
   onTestFinished(() => fixture.stop());

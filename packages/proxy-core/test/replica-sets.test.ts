@@ -21,7 +21,7 @@ import { POLL } from './lease/managed-shard.ts';
 import { begin, overridePermits } from './permits.ts';
 import { awaitRetry, freeze, query, useReplicated } from './use-replicated.ts';
 
-const { servers, startProxy, keep } = useReplicated({ replicaAckTimeoutMs: 60_000 });
+const { servers, startProxy, keep } = useReplicated();
 const ALL_SLOTS = [{ ranges: [[0, 16_383] as const], tag: { kind: 'none' } as const }];
 
 /** A server, its proxy, and connections to both. */
@@ -179,7 +179,7 @@ test('acknowledges a write once every needed replica has it, whatever the others
 });
 
 test('serves a master without replicas at once, and after a restart', async () => {
-  const a = await startHost(0, { replicaAckTimeoutMs: 100 });
+  const a = await startHost(0, { failureTimeoutMs: 25 });
   await push([a], { members: [a], durability: 'replicated' });
   expect(await query(a.client, 'SET key 1')).toBe('OK');
   await a.server.kill();

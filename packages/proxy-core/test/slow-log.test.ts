@@ -110,6 +110,7 @@ test('logs fan-out and failed commands, and supports the undermoon 0.6 format', 
   const fixture = await startFixture(['0-8191', '8192-16383'], {
     slowLog: ALL,
     backendTimeoutMs: 300,
+    failureTimeoutMs: 300,
   });
   await using client = await fixture.connect();
   await client.command('KEYS', '*');
@@ -244,6 +245,7 @@ test('times a transaction without a reply until it times out', async () => {
   const fixture = await startFixture([ALL_SLOTS], {
     latencyMonitorThresholdMs: 40,
     backendTimeoutMs: 300,
+    failureTimeoutMs: 300,
   });
   await using client = await fixture.connect();
   await using server = await RawClient.connect(fixture.redis[0]!.address);

@@ -196,7 +196,7 @@ test('follows the redirection of a part without exposing it to the client', asyn
 });
 
 test('retries a part while another proxy is briefly unavailable', async () => {
-  await open(ON, { backendWaitMs: 60_000, backendRetryDelayMs: 20 });
+  await open(ON, { backendRetryDelayMs: 20 });
   const client = await connect();
   const [first, second] = proxies as [ProxyServer, ProxyServer];
   await client.command('MSET', ...pairs);
@@ -239,7 +239,7 @@ test('tracks remote keys that are read by parts of a split command', async () =>
 });
 
 test('fails the entire command when one part fails', async () => {
-  await open(ON, { backendWaitMs: 0 });
+  await open(ON, { failureTimeoutMs: 0 });
   const client = await connect();
   await client.command('MSET', ...pairs);
   await servers[2]?.stop();

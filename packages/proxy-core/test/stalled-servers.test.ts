@@ -36,7 +36,11 @@ test.concurrent.for([
   ],
 ])('fails %j %j when the server is frozen', async (commands, { expect }) => {
   using clock = startTickClock();
-  const fixture = await startFixture([ALL_SLOTS], { clock, backendTimeoutMs: TIMEOUT_MS });
+  const fixture = await startFixture([ALL_SLOTS], {
+    clock,
+    backendTimeoutMs: TIMEOUT_MS,
+    failureTimeoutMs: TIMEOUT_MS,
+  });
   const redis = fixture.redis[0]!;
   await using client = await fixture.connect();
   await client.command('HELLO', '3');
@@ -55,7 +59,10 @@ test.concurrent.for([
 });
 
 test.concurrent('fails WAIT when the server is frozen', async ({ expect }) => {
-  const fixture = await startFixture([ALL_SLOTS], { backendTimeoutMs: TIMEOUT_MS });
+  const fixture = await startFixture([ALL_SLOTS], {
+    backendTimeoutMs: TIMEOUT_MS,
+    failureTimeoutMs: TIMEOUT_MS,
+  });
   const redis = fixture.redis[0]!;
   await using client = await fixture.connect();
   await client.send(encodeCommand(['WAIT', '1', '0']));
@@ -69,7 +76,10 @@ test.concurrent('fails WAIT when the server is frozen', async ({ expect }) => {
 test.concurrent('lets an ioredis command block for a long time on a responsive server', async ({
   expect,
 }) => {
-  const fixture = await startFixture([ALL_SLOTS], { backendTimeoutMs: 1000 });
+  const fixture = await startFixture([ALL_SLOTS], {
+    backendTimeoutMs: 1000,
+    failureTimeoutMs: 1000,
+  });
   const redis = fixture.redis[0]!;
   const io = new Redis({ port: Number(fixture.proxy.address.split(':')[1]) });
   const popped = io.blpop('a', 0);
@@ -97,7 +107,11 @@ test.concurrent("applies the proxy's timeout when a server ignores the timeout o
       return name === 'CLIENT' ? ':7\r\n' : '';
     },
   });
-  const options = { address: '127.0.0.1:0', backendTimeoutMs: TIMEOUT_MS } as const;
+  const options = {
+    address: '127.0.0.1:0',
+    backendTimeoutMs: TIMEOUT_MS,
+    failureTimeoutMs: TIMEOUT_MS,
+  } as const;
   const proxy = createProxyServer(options);
   await proxy.listen();
   await setCluster(proxy, [[peer.address, ALL_SLOTS]], { roles: false });

@@ -261,7 +261,7 @@ describe('blocking pops across several servers', () => {
 });
 
 test('fails only the commands of a lost server, or EXEC if there are no others', async () => {
-  const shards = await Shards.start(4, { backendWaitMs: 0 });
+  const shards = await Shards.start(4, { failureTimeoutMs: 0 });
   await shards.sendMetadata(TWO_EACH);
   const client = await shards.connect();
   await client.query(`MGET ${a} ${b} ${c}`);

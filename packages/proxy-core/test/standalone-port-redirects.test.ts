@@ -230,7 +230,7 @@ test.each([
 
 test('replies with an error rather than MOVED when the proxies never agree', async () => {
   await closeAll();
-  await open({ redirectTimeoutMs: 300 });
+  await open({ failureTimeoutMs: 75 });
   await moving.makeThirdStale();
   const replies = await Promise.all([
     client.command('SET', key, 'a'),

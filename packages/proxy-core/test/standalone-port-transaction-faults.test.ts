@@ -193,7 +193,7 @@ async function waitRoundTrips(count: number): Promise<void> {
 
 test('reroutes a queued transaction as a unit to the proxy that now owns its slots', async () => {
   await shards.stop();
-  shards = await Shards.start(2, { backendWaitMs: 60_000, backendRetryDelayMs: 20 });
+  shards = await Shards.start(2, { backendRetryDelayMs: 20 });
   await shards.sendMetadata(AT_FIRST);
   const client = await shards.connect();
   const transaction = ['MULTI', `INCR ${x}`, 'ECHO e', `INCR ${y}`, 'EXEC', 'PING'];
@@ -208,7 +208,7 @@ test('reroutes a queued transaction as a unit to the proxy that now owns its slo
 
 test('rejects a rerouted transaction as a unit when the target proxy has stale metadata', async () => {
   await shards.stop();
-  shards = await Shards.start(2, { backendWaitMs: 60_000, backendRetryDelayMs: 20 });
+  shards = await Shards.start(2, { backendRetryDelayMs: 20 });
   await shards.sendMetadata(AT_FIRST);
   const client = await shards.connect();
   await client.query('PING');
@@ -240,7 +240,7 @@ test.each([
   'reroutes queued multi-key commands to the new owners of their slots: %s',
   async (_, owners) => {
     await shards.stop();
-    shards = await Shards.start(2, { backendWaitMs: 60_000, backendRetryDelayMs: 20 });
+    shards = await Shards.start(2, { backendRetryDelayMs: 20 });
     await shards.sendMetadata([['0-16383', 0, 0]]);
     const client = await shards.connect();
     await client.query(`MGET ${x} ${y}`);
@@ -263,7 +263,7 @@ async function waitUntilDispatched(proxy: number): Promise<void> {
 
 test('reroutes a transaction queued for another proxy to the server that now owns its slots', async () => {
   await shards.stop();
-  shards = await Shards.start(2, { backendWaitMs: 60_000, backendRetryDelayMs: 20 });
+  shards = await Shards.start(2, { backendRetryDelayMs: 20 });
   await shards.sendMetadata(AT_SECOND);
   const client = await shards.connect();
   shards.proxies[1]?.destroy();
@@ -278,7 +278,7 @@ test('reroutes a transaction queued for another proxy to the server that now own
 
 test('rejects a queued transaction whose slots end up on different servers', async () => {
   await shards.stop();
-  shards = await Shards.start(2, { backendWaitMs: 60_000, backendRetryDelayMs: 20 });
+  shards = await Shards.start(2, { backendRetryDelayMs: 20 });
   await shards.sendMetadata([['0-16383', 0, 0]]);
   const client = await shards.connect();
   await client.query('PING');

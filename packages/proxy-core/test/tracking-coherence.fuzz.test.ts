@@ -100,7 +100,6 @@ test(`leaves no stale value in any client cache (PROXY_SEED=${seed})`, async () 
   const fixture = await startFixture([...HALVES], {
     ...PRODUCTION_DEFAULTS,
     standaloneAddress: '127.0.0.1:0',
-    backendWaitMs: 60_000,
   });
   const standalone = fixture.proxy.standaloneAddress ?? '';
   const { address } = fixture.proxy;

@@ -205,7 +205,6 @@ test('reports an unknown outcome and does not retry when the server is lost duri
     address: '127.0.0.1:0',
     // A timeout would open one more connection than the script expects.
     backendTimeoutMs: 30_000,
-    backendWaitMs: 30_000,
   });
   await proxy.listen();
   await setCluster(proxy, [[peer.address, ALL_SLOTS]], { roles: false });

@@ -37,6 +37,8 @@ export type Count =
   | 'migrations'
   | 'decisions'
   | 'acknowledged'
+  | 'graceWrites'
+  | 'failedWrites'
   | 'destroyed'
   | 'lost';
 
@@ -87,6 +89,8 @@ export function run(scenario: Scenario, onLine?: (line: string) => void): RunRes
     shapeChanges: world.counts.get('shape-reached') ?? 0,
     migrations: world.counts.get('migration-committed') ?? 0,
     acknowledged: ledger.acknowledged,
+    graceWrites: world.graceWrites,
+    failedWrites: world.failedWrites,
     decisions: world.operatorDecisions,
     destroyed: ledger.destroyed,
     lost: ledger.lost,

@@ -131,6 +131,7 @@ export interface Scenario {
   /** `null` means a majority of the live coordinators. */
   readonly failureQuorum: number | null;
   readonly leaseMs: number;
+  readonly failureTimeoutMs: number;
   readonly persistence: Persistence;
   /** Duration of a full resync. */
   readonly fullSyncMs: number;

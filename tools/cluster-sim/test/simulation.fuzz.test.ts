@@ -2,6 +2,7 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { createRequire } from 'node:module';
+import { DEFAULT_FAILURE_TIMEOUT_MS } from '@undermoon/cluster-meta';
 import { isLongTier, sizeForTier } from '@undermoon/testkit';
 import { build, type Plugin } from 'esbuild';
 import { describe, expect, it } from 'vitest';
@@ -35,6 +36,8 @@ const SETUP: Omit<Scenario, 'incidents'> = {
   coordinators: 1,
   failureQuorum: 1,
   leaseMs: 1000,
+  // Shorter than the default, so that short faults cause failovers.
+  failureTimeoutMs: 1200,
   persistence: 'none',
   fullSyncMs: 100,
 };
@@ -198,6 +201,66 @@ describe('the simulated cluster', () => {
     },
   );
 });
+
+describe.each(['async', 'replicated', 'replicated_strict'] as const)(
+  'a stall with the default failure timeout and %s',
+  { timeout: 120_000 },
+  (durability) => {
+    const ONE_REPLICA = { ...TWO_REPLICAS, shape: { shards: 1, replicas: 1 } };
+    const DRAIN: Fault = { kind: 'drain', target: MASTER, at: 300, forMs: 13_000 };
+    const STALLS = [MASTER, { ...MASTER, role: 'replica' } as const].flatMap((target): Fault[] => [
+      { kind: 'proxy-frozen', target, at: 0, forMs: 4000 },
+      { kind: 'host-frozen', target, at: 0, forMs: 4000 },
+      { kind: 'redis-frozen', target, at: 0, forMs: target === MASTER ? 12_000 : 4000 },
+      { ...LINK, target, from: 'all', forMs: 4000 },
+      { ...LINK, target, from: 'peers', forMs: 4000 },
+    ]);
+    const SETUPS = isLongTier() ? [ONE_REPLICA, TWO_REPLICAS] : [TWO_REPLICAS];
+
+    function simulate(setup: Partial<Scenario>, faults: readonly Fault[]): RunResult {
+      const settings = { durability, failureTimeoutMs: DEFAULT_FAILURE_TIMEOUT_MS };
+      const result = runOriginal({
+        ...SETUP,
+        ...setup,
+        ...settings,
+        incidents: [{ idleMs: 0, faults }],
+      });
+      expect(result.violation).toBeNull();
+      return result;
+    }
+
+    it.each(SETUPS)('causes no failover and fails no write: $shape', (setup) => {
+      for (const stall of STALLS) {
+        const { counts } = simulate(setup, [stall]);
+        expect({ stall, ...counts }).toMatchObject({
+          stall,
+          promotions: 0,
+          failedWrites: 0,
+          lost: 0,
+        });
+      }
+    });
+
+    it.each(SETUPS)('fails no write during a switchover: $shape', (setup) => {
+      const results = STALLS.flatMap((stall) =>
+        [50, 299].map((at) => ({
+          stall,
+          at,
+          ...simulate(setup, [DRAIN, { ...stall, at }]).counts,
+        })),
+      );
+      expect(results.filter(({ failedWrites, lost }) => failedWrites + lost > 0)).toEqual([]);
+      expect(results.some(({ graceWrites }) => graceWrites > 0)).toBe(true);
+    });
+
+    it.each(SETUPS)('causes one failover within 7 s if it lasts: $shape', (setup) => {
+      const stall = { kind: 'host-frozen', target: MASTER, at: 0, forMs: 30_000 } as const;
+      const { counts, longestOutageMs } = simulate(setup, [stall]);
+      expect(counts.promotions).toBe(1);
+      expect(longestOutageMs).toBeLessThan(7000);
+    });
+  },
+);
 
 describe('a lagging replica', { timeout: 60_000 }, () => {
   function simulate(faults: readonly Fault[], setup: Partial<Scenario> = {}): RunResult {

@@ -13,9 +13,6 @@ const START_TIMEOUT_MS = 60_000;
 /** A restarted Redis server loads the RDB file of its last full sync, as it does in production. */
 const KEEP_DATA = { keepData: true };
 
-/** Coordinator settings for tests without a failover, so that a busy machine neither causes one nor lets leases expire. */
-export const NO_FAILOVER = { lease_ms: 5000, proxy_down_ms: 60_000, redis_down_ms: 15_000 };
-
 /** Starts a cluster as `startIdleCluster` does, and runs `BackgroundClients` on it. `stop` rejects if a proxy froze. */
 export async function startTestCluster(options: LocalClusterOptions = {}): Promise<LocalCluster> {
   const cluster = await startIdleCluster({ standalonePorts: true, ...options });
@@ -35,7 +32,7 @@ export async function startTestCluster(options: LocalClusterOptions = {}): Promi
  * Starts a local cluster, by default the one of `undermoon up` with two spare proxies, and waits until it can fail over.
  *
  * The default preset is `test`, with one coordinator. Measurements, timed tests and fault campaigns pass
- * `preset: 'production'`, which has two, and fails over a proxy that gets no CPU for about a second.
+ * `preset: 'production'`, which has two.
  *
  * With either preset, masters are not moved back after a failover unless `balance_roles` is set. Such a switchover
  * starts on a timer and leaves the replica out of sync for a moment, so a test's next fault would block the failover

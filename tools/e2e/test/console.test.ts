@@ -9,7 +9,6 @@ import { findEngine, keySlot, until } from '@undermoon/testkit';
 import { Cluster } from 'ioredis';
 import { expect, it, onTestFinished } from 'vitest';
 
-import { NO_FAILOVER } from '../src/test-cluster.ts';
 import { useCluster } from './use-cluster.ts';
 
 const TIMEOUT = { timeout: 120_000 };
@@ -19,7 +18,6 @@ const HOT_KEY = 'hot:<b>';
 const running = useCluster(() =>
   startCluster({
     secure: true,
-    settings: { coordinator: NO_FAILOVER },
     spareProxies: 2,
     engine: findEngine().path,
   }),

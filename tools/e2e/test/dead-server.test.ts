@@ -12,8 +12,8 @@ import { startWriteProbe } from '../src/writers.ts';
 import { startNodes, useCluster } from './use-cluster.ts';
 
 const HEALTHY_MS = 30_000;
-/** Shorter than the default, because a server that hangs is given ten times as long. */
-const DOWN_MS = 500;
+/** Shorter than the default, because a server that hangs is given three times as long. */
+const FAILURE_TIMEOUT_MS = 2000;
 const KEYS = 50;
 
 const running = useCluster(() =>
@@ -22,7 +22,7 @@ const running = useCluster(() =>
     spareProxies: 0,
     settings: {
       broker: { failure_quorum: 2 },
-      coordinator: { redis_down_ms: DOWN_MS },
+      coordinator: { failure_timeout_ms: FAILURE_TIMEOUT_MS },
     },
   }),
 );
@@ -130,6 +130,6 @@ it('fails over only the shard of a dead server, and keeps its proxy in service',
 
 it('waits longer for a server that hangs, and makes it a replica when it resumes', async () => {
   const victim = await prepareVictim();
-  expect(await failMaster(victim, pauseAll)).toBeGreaterThan(10 * DOWN_MS);
+  expect(await failMaster(victim, pauseAll)).toBeGreaterThan(3 * FAILURE_TIMEOUT_MS);
   await reviveMaster(victim);
 }, 120_000);

@@ -41,8 +41,7 @@ async function startHost(serverCount = 1) {
 async function startSite() {
   const server = await createBroker({ address: '127.0.0.1:0', storage: 'memory' }).listen();
   const broker = `http://${server.address}`;
-  const start = () =>
-    createCoordinator({ brokers: [broker], redisDownMs: 60_000, proxyDownMs: 60_000 }).listen();
+  const start = () => createCoordinator({ brokers: [broker], disableFailover: true }).listen();
   let coordinator = await start();
   onTestFinished(async () => {
     await coordinator.close();

@@ -3,11 +3,11 @@ import { servingAddresses, untilHealthy } from '../src/cluster-state.ts';
 import { openIoredis } from '../src/ioredis-client.ts';
 import { openNodeRedis } from '../src/node-redis-client.ts';
 import type { StockClient } from '../src/stock-client.ts';
-import { NO_FAILOVER, startTestCluster } from '../src/test-cluster.ts';
+import { startTestCluster } from '../src/test-cluster.ts';
 import { Workload } from '../src/workload.ts';
 import { printedSeed, startNodes, useCluster } from './use-cluster.ts';
 
-const running = useCluster(() => startTestCluster({ settings: { coordinator: NO_FAILOVER } }));
+const running = useCluster(() => startTestCluster());
 
 /** Sends commands one at a time, because node-redis does not follow redirects within a pipeline. */
 function withoutPipelines(client: StockClient): StockClient {

@@ -4,12 +4,11 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { requestBroker, brokerEpoch, brokerMetadata } from '../src/broker-http.ts';
 import { queryNode, queryText, proxyEpoch } from '../src/query-node.ts';
 import { isAlive } from '../src/process-list.ts';
-import { NO_FAILOVER, startIdleCluster } from '../src/test-cluster.ts';
+import { startIdleCluster } from '../src/test-cluster.ts';
 import { useCluster } from './use-cluster.ts';
 
 // A periodic replication PING would change the offsets that the tests compare.
 const settings = {
-  coordinator: NO_FAILOVER,
   redis: { 'repl-ping-replica-period': 3600, 'repl-timeout': 7200 },
 };
 const running = useCluster(() => startIdleCluster({ spareProxies: 0, settings }));

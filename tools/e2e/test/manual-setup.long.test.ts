@@ -52,9 +52,6 @@ it.skipIf(etcd === null || !hasTools || findLabBlocker() !== null)(
       ETCD_ELECTION_TIMEOUT: '5000',
       UNDERMOON_ETCD_TIMEOUT_MS: '10000',
       UNDERMOON_ETCD_LEASE_TTL_SECONDS: '30',
-      UNDERMOON_PROXY_DOWN_MS: '4000',
-      UNDERMOON_REDIS_DOWN_MS: '2000',
-      UNDERMOON_LEASE_MS: '2000',
       // Nothing restarts a broker here.
       UNDERMOON_STORAGE_START_TIMEOUT_MS: '480000',
     };

@@ -13,9 +13,7 @@ import { useCluster } from './use-cluster.ts';
 
 const TIMEOUT_MS = 60_000;
 
-const running = useCluster(() =>
-  startIdleCluster({ spareProxies: 0, settings: { coordinator: { proxy_down_ms: 3000 } } }),
-);
+const running = useCluster(() => startIdleCluster({ spareProxies: 0 }));
 
 it.skipIf(process.platform !== 'linux')(
   'switches the masters of a proxy without file descriptors over, and records why',

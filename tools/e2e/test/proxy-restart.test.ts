@@ -9,10 +9,7 @@ import { useCluster } from './use-cluster.ts';
 const REPLY_MS = 60_000;
 
 // Commands that cannot be forwarded wait until the proxy is back, and no failover races with its restart.
-const settings = {
-  proxy: { backend_wait_timeout_ms: 30_000 },
-  coordinator: { proxy_down_ms: 120_000 },
-};
+const settings = { coordinator: { disable_failover: true } };
 const running = useCluster(() =>
   startTestCluster({ spareProxies: 0, standalonePorts: true, settings }),
 );

@@ -2,13 +2,13 @@ import { changeSettings, getStatus } from '@undermoon/admin';
 import { RawClient, until } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
 import { untilHealthy } from '../src/cluster-state.ts';
-import { NO_FAILOVER, startIdleCluster } from '../src/test-cluster.ts';
+import { startIdleCluster } from '../src/test-cluster.ts';
 import { useCluster } from './use-cluster.ts';
 
 const WAIT_MS = 60_000;
 
 // A proxy gives each change 10 s. In an embedded cluster, 150 clients and all components would share one event loop.
-const running = useCluster(() => startIdleCluster({ settings: { coordinator: NO_FAILOVER } }));
+const running = useCluster(() => startIdleCluster());
 
 /** Sends a command over a new connection, and returns the reply, or its last element, as text. */
 async function send(address: string, line: string): Promise<string> {

@@ -18,16 +18,6 @@ import {
 import { freePort, type RedisServer, startRedis, until } from '@undermoon/testkit';
 
 const WAIT = { timeoutMs: 60_000, intervalMs: 100 };
-const FAILOVER_MS = 2000;
-const LEASE_MS_MAX = 5000;
-/** Commands wait instead of failing, however slow the machine is. */
-const LONG_TIMEOUTS = {
-  backendWaitMs: WAIT.timeoutMs,
-  backendTimeoutMs: WAIT.timeoutMs,
-  redirectTimeoutMs: WAIT.timeoutMs,
-  loopHoldTimeoutMs: WAIT.timeoutMs,
-  replicaAckTimeoutMs: WAIT.timeoutMs,
-};
 
 export interface EmbeddedClusterOptions {
   /** At least 2, which is the default. The cluster starts with one proxy and one replica per shard. */
@@ -56,7 +46,7 @@ export interface EmbeddedProxy {
 
 /**
  * A broker, a coordinator and proxies in this process, with real Redis servers. It needs less CPU time than a cluster of
- * processes. It fails over only after `enableFailover`, so a busy machine cannot change its layout.
+ * processes. It fails over only after `enableFailover`, so a test can restart its processes without changing its layout.
  */
 export class EmbeddedCluster implements AsyncDisposable {
   readonly name = 'demo';
@@ -133,7 +123,7 @@ export class EmbeddedCluster implements AsyncDisposable {
 
   async enableFailover(): Promise<void> {
     await this.#coordinator?.close();
-    await this.#startCoordinator(FAILOVER_MS);
+    await this.#startCoordinator({ disableFailover: false });
   }
 
   /** Kills Redis servers, and waits until none of them is a master. Requires `enableFailover`. */
@@ -159,7 +149,6 @@ export class EmbeddedCluster implements AsyncDisposable {
     this.#running.get(proxy)?.destroy();
     const { address, standaloneAddress, replicaAddress } = proxy;
     const server = createProxyServer({
-      ...LONG_TIMEOUTS,
       address,
       standaloneAddress,
       replicaAddress,
@@ -186,7 +175,7 @@ export class EmbeddedCluster implements AsyncDisposable {
     const { shards = 2, spareProxies = 0, durability } = this.#options;
     await this.#broker.listen();
     while (this.proxies.length < shards) await this.#addHost();
-    await this.#startCoordinator(WAIT.timeoutMs);
+    await this.#startCoordinator({ disableFailover: true });
     const shape = { shards, replicas: 1, durability };
     await createCluster({ ...this.adminOptions, cluster: this.name, ...shape });
     while (this.proxies.length < shards + spareProxies) await this.#addHost();
@@ -215,17 +204,12 @@ export class EmbeddedCluster implements AsyncDisposable {
     });
   }
 
-  /** @param downMs How long a proxy may be unresponsive, and how long a lease lasts. */
-  async #startCoordinator(downMs: number): Promise<void> {
+  async #startCoordinator({ disableFailover }: { disableFailover: boolean }): Promise<void> {
     this.#coordinator = await createCoordinator({
       brokers: [this.brokerUrl],
       controlPassword: this.#options.controlPassword,
       tickMs: 250,
-      proxyTimeoutMs: WAIT.timeoutMs,
-      brokerTimeoutMs: WAIT.timeoutMs,
-      proxyDownMs: downMs,
-      leaseMs: Math.min(downMs, LEASE_MS_MAX),
-      redisDownMs: downMs / 4,
+      disableFailover,
       returnAfterMs: 100,
       balanceRoles: false,
     }).listen();

@@ -56,13 +56,13 @@ class Site {
   }
 }
 
-test.each(['h1:6001', 'h1:6379'])('blames a proxy within 6.5 s after %s closes', (port) => {
+test.each(['h1:6001', 'h1:6379'])('blames a proxy within 9 s after %s closes', (port) => {
   const site = new Site(2);
   site.pass(10_000);
   expect(site.checks).toBe(8);
   site.broken.set(port, 'closed');
-  expect(site.pass(2400)).toEqual([]);
-  expect(site.pass(4100)).toEqual([port]);
+  expect(site.pass(5000)).toEqual([]);
+  expect(site.pass(4000)).toEqual([port]);
   site.broken.clear();
   site.pass(3500);
   expect(site.links).toEqual([]);
@@ -112,9 +112,9 @@ test('leaves a dead proxy to the failure detector', () => {
   const site = new Site(2);
   site.pass(1000);
   site.broken.set('h1:6001', 'closed');
-  expect(site.pass(7000)).toEqual(['h1:6001']);
+  expect(site.pass(9000)).toEqual(['h1:6001']);
   site.dead.add('h1:6001');
-  site.pass(2000);
+  site.pass(6000);
   expect(site.links).toEqual([]);
 });
 
@@ -132,7 +132,7 @@ test('keeps blaming a proxy that accepts a client but is still short of file des
   site.pass(1000);
   site.heartbeat = { clientPorts: [6001], exhaustedFileLimit: 64 };
   site.broken.set('h1:6001', 'stalled');
-  expect(site.pass(6500)).toEqual(['h1:6001']);
+  expect(site.pass(9000)).toEqual(['h1:6001']);
   site.broken.clear();
   expect(site.pass(4000)).toEqual(['h1:6001']);
   site.heartbeat = { clientPorts: [6001] };

@@ -2,7 +2,7 @@
 // stays open. This coordinator only reports broken links, and says whether it blames the proxy; the broker decides what
 // moves. It blames a proxy if
 //
-// - it has failed several checks in a row, for twice `proxyDownMs`, although it replies to heartbeats, and
+// - it has failed several checks in a row, for the failure timeout, although it replies to heartbeats, and
 // - at least half of the proxies have passed a check since. Otherwise the cause may be a firewall that admits only
 //   applications. A proxy that has never passed needs more than half, because such a firewall admits its own host too.
 
@@ -53,8 +53,6 @@ const INTERVAL_TICKS = 3;
 const CHECKS_PER_TICK = 20;
 const RUNNING_MAX = 16;
 const FAILURES_MIN = 3;
-/** How long each symptom must last before the proxy is blamed, as a multiple of `proxyDownMs`. */
-const BLAME_FACTORS = { closed: 2, stalled: 10, denied: Infinity } as const;
 
 export function newClientPorts(): ClientPortState {
   return { checks: new Map(), nextPlanAt: -Infinity, nextId: 1 };
@@ -140,8 +138,8 @@ export function applyCheck(
   const [since, count] = [earlier?.since ?? check.startedAt, (earlier?.count ?? 0) + 1];
   // Without file descriptors, a proxy may also leave connections in its accept queue. It is not merely busy then.
   const isStuck = failure.symptom === 'stalled' && heartbeat?.exhaustedFileLimit !== undefined;
-  const factor = BLAME_FACTORS[isStuck ? 'closed' : failure.symptom];
-  const hasLasted = count >= FAILURES_MIN && at - since >= factor * settings.proxyDownMs;
+  const blameAfterMs = getBlameAfterMs(isStuck ? 'closed' : failure.symptom, settings);
+  const hasLasted = count >= FAILURES_MIN && at - since >= blameAfterMs;
   const others = [...targets].filter(
     ([each, { health }]) => each !== address && health === 'alive',
   );
@@ -154,7 +152,7 @@ export function applyCheck(
     hasLasted && !settings.disableFailover && margin >= (proven.includes(failure.address) ? 0 : 1);
   const error = explainError(failure.error, heartbeat);
   const outage = { ...failure, error, since, lastAt: at, count, isBlamed };
-  const isUrgent = at - since < 2 * BLAME_FACTORS.closed * settings.proxyDownMs;
+  const isUrgent = at - since < 2 * getBlameAfterMs('closed', settings);
   const nextAt = isUrgent ? check.startedAt + settings.tickMs / 4 : check.nextAt;
   // On the second failure, check the other proxies at once for comparison. The first may only mean that the proxy has
   // died.
@@ -165,6 +163,14 @@ export function applyCheck(
   const port = getAddressPort(failure.address);
   const notice = notify({ kind: 'proxy-unusable', address, port, message: error.message });
   return { state: { ...state, checks }, effects: isBlamed && !before?.isBlamed ? [notice] : [] };
+}
+
+/** Returns how long a symptom must last before the proxy is blamed. */
+function getBlameAfterMs(
+  symptom: PortFailure['symptom'],
+  { deadlines }: CoordinatorSettings,
+): number {
+  return { closed: deadlines.silentMs, stalled: deadlines.serverBusyMs, denied: Infinity }[symptom];
 }
 
 /** Checks whether this coordinator holds a proxy at fault for a broken client port. */

@@ -19,7 +19,7 @@ import { notify, type CoordinatorEffect } from './effect.ts';
 import * as epochs from './epoch-recovery.ts';
 import type { CoordinatorEvent } from './event.ts';
 import * as failures from './failure-handler.ts';
-import { listUnhealthyServers } from './failures.ts';
+import { listUnhealthyServers, trackIsolatedMasters } from './failures.ts';
 import * as sync from './meta-sync.ts';
 import * as migrations from './migration-sync.ts';
 import { onHealing, planHealing } from './plan-healing.ts';
@@ -180,7 +180,8 @@ function onTick(state: CoordinatorState, event: EventOf<'tick'>): CoordinatorSte
     (from: CoordinatorState) => planProbes(from, event),
     (from: CoordinatorState) => planInspections(from, event),
     (from: CoordinatorState) => planPortChecks(from, event),
-    (from: CoordinatorState) => planFailovers(from, event.at),
+    (from: CoordinatorState) =>
+      planFailovers(trackIsolatedMasters(from, event.at, lateMs), event.at),
     (from: CoordinatorState) => planHealing(from, event),
     (from: CoordinatorState) => planCommits(from, event.at),
     (from: CoordinatorState) => planPushes(from, event.at),

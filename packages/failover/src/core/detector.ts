@@ -1,7 +1,7 @@
 // Failure detector for proxies. It only decides when to try a failover; safety does not depend on it. Each proxy has
 // at most one probe in flight, so heartbeats are applied in the order in which they were requested.
 //
-//   unknown, alive -- a probe fails or is overdue --> suspect -- no reply for `proxyDownMs` --> down
+//   unknown, alive -- a probe fails or is overdue --> suspect -- no reply by the deadline --> down
 //   any state      -- heartbeat --> alive
 //   any state      -- error reply --> rejecting, which is never failed over
 //
@@ -26,7 +26,7 @@ export interface Target {
   readonly hasReplied: boolean;
   /** When the first probe since the last reply was sent, moved forward by this process's own stalls. */
   readonly waitingSince: number | null;
-  /** True if the last probe could not connect and did not have to wait for that result. */
+  /** True if the connection of the last probe was refused. */
   readonly isRefusing: boolean;
   /** The last time at which its silence proved nothing. It must be down for the full time after that. */
   readonly suspendedAt: number;
@@ -45,11 +45,6 @@ export interface DetectorState {
 
 export type ProbeResult = Extract<CoordinatorEvent, { kind: `probe-${string}` }>;
 type DetectorStep = Step<DetectorState, CoordinatorEffect>;
-
-/** Multiplies `proxyDownMs` for a proxy that has never replied, since it may still be starting. */
-const STARTUP_FACTOR = 2.5;
-/** Multiplies `proxyDownMs` for a proxy that refuses connections, since it cannot be merely busy. */
-const REFUSING_FACTOR = 0.5;
 
 const NEW_TARGET: Target = {
   health: 'unknown',
@@ -256,9 +251,9 @@ function judgeSilence(
   return silentMs >= 2 * settings.probeIntervalMs ? 'suspect' : target.health;
 }
 
-function getDownMs(target: Target, { proxyDownMs }: CoordinatorSettings): number {
-  if (!target.hasReplied) return proxyDownMs * STARTUP_FACTOR;
-  return target.isRefusing ? proxyDownMs * REFUSING_FACTOR : proxyDownMs;
+/** A proxy that refuses connections is gone, unless it has never replied: then it may still be starting. */
+function getDownMs(target: Target, { deadlines }: CoordinatorSettings): number {
+  return target.hasReplied && target.isRefusing ? deadlines.proxyGoneMs : deadlines.silentMs;
 }
 
 function isFailing({ health }: Target): boolean {

@@ -1,9 +1,10 @@
 // Derives from the probes what has failed. Whether a replica may be promoted is the broker's decision.
 
 import {
-  type ClusterName,
   getReplicaState,
+  hasServerFailed,
   isShardMaster,
+  type ClusterName,
   type NodeAddress,
   type NodeMeta,
   type ReplPeer,
@@ -15,12 +16,8 @@ import { countServedSlots } from './documents.ts';
 import type { FailoverScope } from './failure-handler.ts';
 import type { CoordinatorState } from './state.ts';
 
-/** Multiplies `redisDownMs` for a server that accepts connections, since it is probably busy rather than dead. */
-const UNRESPONSIVE_FACTOR = 10;
-/** Multiplies `redisDownMs` for a server on a proxy without masters, since no client is waiting for it. */
-const IDLE_FACTOR = 5;
-/** Multiplies `redisDownMs` for a replica next to a master. Replacing it moves that master, so a restart gets time. */
-const REPLICA_FACTOR = 15;
+/** The time for a master to have its replicas marked as lagging, and for its failover, as a multiple of `leaseMs`. */
+const SOLO_MARGIN_LEASES = 3;
 
 /** Lists the proxies that need a failover, each with what is to be failed over. */
 export function findFailures(
@@ -35,12 +32,36 @@ export function findFailures(
       : [
           ...new Set([
             ...findServerFailures(state, address),
-            ...listIsolatedMasters(state, address),
+            ...listIsolatedMasters(state, address).filter(
+              (master) => at >= (state.isolatedDeadlines.get(master) ?? Infinity),
+            ),
           ]),
         ];
     if (scopes.length > 0) failures.set(address, scopes);
   }
   return failures;
+}
+
+/** Updates `isolatedDeadlines`. Called on every tick, with the time for which this process was stalled. */
+export function trackIsolatedMasters(
+  state: CoordinatorState,
+  at: number,
+  lateMs: number,
+): CoordinatorState {
+  const isolatedDeadlines = new Map<NodeAddress, number>();
+  for (const address of state.broker.laggingByProxy.keys()) {
+    // The master goes solo after `failover_max_loss`, and can then no longer be failed over.
+    const maxLossMs = (findCluster(state.broker, address)?.config.failoverMaxLoss ?? 0) * 1000;
+    const waitMs = Math.min(
+      state.settings.deadlines.linkSilentMs,
+      maxLossMs - SOLO_MARGIN_LEASES * state.settings.leaseMs,
+    );
+    for (const master of listIsolatedMasters(state, address)) {
+      const deadline = state.isolatedDeadlines.get(master);
+      isolatedDeadlines.set(master, deadline === undefined ? at + waitMs : deadline + lateMs);
+    }
+  }
+  return { ...state, isolatedDeadlines };
 }
 
 /** Returns the servers of a live proxy that have a problem, however recent. */
@@ -59,7 +80,7 @@ export function listDownMasters(
 ): readonly NodeAddress[] {
   return listUnhealthyServers(state, address)
     .filter(({ problem }) => problem !== 'write-error')
-    .filter((server) => server.problem === 'data-loss' || hasLasted(state, server, 1))
+    .filter((server) => hasLasted(state, server))
     .map(({ node }) => node)
     .filter((node) => listMasters(state, address).some((master) => master.address === node));
 }
@@ -94,22 +115,25 @@ function findServerFailures(
   address: NodeAddress,
 ): readonly FailoverScope[] {
   const unhealthy = listUnhealthyServers(state, address);
-  if (state.settings.redisDownMs === 0 || unhealthy.length === 0) return [];
+  if (unhealthy.length === 0) return [];
   // While the cluster documents are being read, a member would look like a spare.
   const clusterName = state.broker.clusterByProxy.get(address) ?? null;
   if (state.sync.entries.get(address)?.desired?.clusterName !== clusterName) return [];
+  const { silentMs, serverBusyMs } = state.settings.deadlines;
   const masters = listMasters(state, address);
   // Outside chunks, the broker itself replaces a replica that stays down, and leaves its proxy in service.
   const replaceable = findCluster(state.broker, address)?.layout === 'shards' ? [] : unhealthy;
   if (masters.length === 0) {
-    return replaceable.some((server) => hasLasted(state, server, IDLE_FACTOR)) ? ['proxy'] : [];
+    // No client is waiting for these servers.
+    return replaceable.some((server) => hasLasted(state, server, silentMs)) ? ['proxy'] : [];
   }
   const down = listDownMasters(state, address);
   if (state.broker.isLegacy === false) {
+    // Replacing a replica moves the master next to it, so a restart gets time.
     const hasFailedReplica = replaceable.some(
       (server) =>
         masters.every((master) => master.address !== server.node) &&
-        hasLasted(state, server, REPLICA_FACTOR),
+        hasLasted(state, server, serverBusyMs),
     );
     const isReplaced = hasFailedReplica && hasSpare(state);
     return [...new Set([...down, ...listSwitchovers(state, masters, unhealthy, isReplaced)])];
@@ -141,7 +165,7 @@ function listSwitchovers(
     const others = listUnhealthyServers(state, replica.proxyAddress);
     if (isReplaced && others.length === 0) return true;
     const own = unhealthy.find(({ node }) => node === address);
-    const cannotWrite = own?.problem === 'write-error' && hasLasted(state, own, 1);
+    const cannotWrite = own?.problem === 'write-error' && hasLasted(state, own);
     return cannotWrite && others.every(({ node }) => node !== replica.nodeAddress);
   };
   return masters
@@ -184,11 +208,8 @@ function hasSpare(state: CoordinatorState): boolean {
   );
 }
 
-function hasLasted({ settings }: CoordinatorState, server: ServerHealth, factor: number): boolean {
-  const isBusy = server.problem === 'unresponsive';
-  return (
-    server.downForMs >= settings.redisDownMs * Math.max(isBusy ? UNRESPONSIVE_FACTOR : 1, factor)
-  );
+function hasLasted({ settings }: CoordinatorState, server: ServerHealth, minMs = 0): boolean {
+  return hasServerFailed(server, settings.deadlines) && server.downForMs >= minMs;
 }
 
 function listMasters({ broker }: CoordinatorState, address: NodeAddress): readonly NodeMeta[] {

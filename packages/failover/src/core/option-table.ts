@@ -1,4 +1,5 @@
 import { parseBrokerAddress } from '@undermoon/broker-api/internal';
+import { DEFAULT_FAILURE_TIMEOUT_MS } from '@undermoon/cluster-meta';
 
 /**
  * The options of a coordinator that are plain values. This table is the single source for their types, defaults, ranges,
@@ -52,7 +53,7 @@ export const COORDINATOR_OPTIONS = {
     type: 'int',
     default: 2000,
     min: 1,
-    doc: 'Timeout for connecting to a proxy and for each reply. Probes time out before `proxyDownMs`.',
+    doc: 'Timeout for connecting to a proxy and for each reply. Probes wait for `failureTimeoutMs` instead.',
   },
   pushesMax: {
     type: 'int',
@@ -102,25 +103,16 @@ export const COORDINATOR_OPTIONS = {
     min: 20,
     max: 60_000,
     unit: 'milliseconds',
-    doc: 'Interval for polling the broker. Proxies are probed five times per interval, or per `lease_ms` or `proxy_down_ms` if that is shorter.',
+    doc: 'Interval for polling the broker. Proxies are probed five times per interval, or per `lease_ms` or `failure_timeout_ms` if that is shorter.',
   },
-  proxyDownMs: {
+  failureTimeoutMs: {
     type: 'int',
     group: 'Failover',
-    default: 1200,
+    default: DEFAULT_FAILURE_TIMEOUT_MS,
     min: 20,
     max: 86_400_000,
     unit: 'milliseconds',
-    doc: 'Time that a proxy may leave probes unanswered before it is failed over. Half of this applies if it refuses connections.',
-  },
-  redisDownMs: {
-    type: 'int',
-    group: 'Failover',
-    default: 1000,
-    min: 0,
-    max: 86_400_000,
-    unit: 'milliseconds',
-    doc: 'Time that a Redis master may be down while its proxy is reachable, before its replica is promoted. Ten times this applies if it accepts connections but does not reply. 0 disables this.',
+    doc: 'Time that a proxy or its host may be silent before it is failed over. A busy Redis master gets three times as long, and a process that has exited is failed over within a second. Proxies hold commands meanwhile. Use the same value for all coordinators and brokers.',
   },
   leaseMs: {
     type: 'int',

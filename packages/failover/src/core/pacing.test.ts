@@ -46,7 +46,7 @@ test('an idle coordinator probes members five times per second, and does little 
 
 test.each([
   ['dead', 600],
-  ['frozen', 1200],
+  ['frozen', 5000],
 ] as const)(
   'an idle coordinator reports a %s member %i ms after the next probe',
   (mode, downMs) => {
@@ -54,7 +54,7 @@ test.each([
       const { world } = createIdleWorld(seed);
       const failedAt = world.now;
       world.proxy(A).mode = mode;
-      world.run(2000);
+      world.run(downMs + 1000);
       const report = world.log.find(({ effect }) => effect.kind === 'report-failure')!;
       expect(report.at - failedAt).toBeGreaterThanOrEqual(downMs - world.faults.delayMs);
       // The last 50 ms are one tick.

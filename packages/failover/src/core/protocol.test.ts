@@ -423,7 +423,7 @@ describe('a proxy that is down', () => {
     story.event({ ...report, kind: 'report-done' });
     story.event(createFailureEvent(story.one('withdraw-report'), 'BROKER_TIMEOUT'));
     chunk.manual.delete('withdraw-report');
-    expect(chunk.pass(1100).reported.size).toBe(0);
+    expect(chunk.pass(4900).reported.size).toBe(0);
     expect(story.take('failover')).toEqual([]);
     expect(story.state.failures.cases.size).toBe(0);
   });
@@ -446,7 +446,7 @@ describe('a proxy that is down', () => {
       chunk.pass(50);
     }
     expect(chunk.reported.size).toBe(0);
-    expect([...chunk.pass(450).reported]).toEqual([A]);
+    expect([...chunk.pass(4250).reported]).toEqual([A]);
   });
 
   test('gets the full time again after this coordinator was cut off from all proxies', () => {
@@ -462,8 +462,8 @@ describe('a proxy that is down', () => {
 
 describe('a Redis server that is down', () => {
   test.each([
-    ['normal', A1, 'down', 1000, A1],
-    ['normal', A1, 'unresponsive', 10_000, A1],
+    ['normal', A1, 'down', 800, A1],
+    ['normal', A1, 'unresponsive', 15_000, A1],
     ['second', A2, 'down', 5000, null],
   ] as const)(
     'in position %s, %s is failed over when %s for %i ms',
@@ -504,14 +504,14 @@ describe('a Redis server that is down', () => {
     expect(story.one('failover').node).toBe(A2);
   });
 
-  test.each([
-    ['it is a replica next to a master, and there is no spare', {}, A2],
-    ['redisDownMs is 0', { redisDownMs: 0 }, A1],
-  ])('is left alone if %s', (_, settings, node) => {
-    const chunk = new Chunk(settings);
-    chunk.setServers(A, { node, problem: 'down', downForMs: 60_000 });
-    expect(chunk.pass(2000).reported.size).toBe(0);
-  });
+  test.each([['it is a replica next to a master, and there is no spare', {}, A2]])(
+    'is left alone if %s',
+    (_, settings, node) => {
+      const chunk = new Chunk(settings);
+      chunk.setServers(A, { node, problem: 'down', downForMs: 60_000 });
+      expect(chunk.pass(2000).reported.size).toBe(0);
+    },
+  );
 
   test('is reported to a broker of undermoon 0.6.2 only if its replica has synced', () => {
     const chunk = new Chunk({}, true);
@@ -524,7 +524,7 @@ describe('a Redis server that is down', () => {
 });
 
 describe('a running master is switched over', () => {
-  const WRITE_ERROR = { node: A1, problem: 'write-error', downForMs: 1000 } as const;
+  const WRITE_ERROR = { node: A1, problem: 'write-error', downForMs: 800 } as const;
   const DEAD_REPLICA = { node: A2, problem: 'down', downForMs: 15_000 } as const;
 
   function createChunk(): Chunk {
@@ -591,6 +591,7 @@ test.each([
   const nodes = [{ ...master!, peers: [...master!.peers, second] }, ...others, replica];
   for (const proxy of row.dead) chunk.modes.set(proxy, 'dead');
   chunk.cluster = { ...cluster, nodes, config: { ...cluster.config, durability: row.durability } };
+  expect(chunk.pass(7500).reported.has(A)).toBe(false);
   const failovers = chunk.pass(2000).story.take('failover');
   expect(failovers.filter(({ node }) => node !== null)).toMatchObject(row.expected);
 });

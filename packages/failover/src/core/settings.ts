@@ -1,4 +1,9 @@
-import { parseNodeAddress, type NodeAddress } from '@undermoon/cluster-meta';
+import {
+  deriveDeadlines,
+  parseNodeAddress,
+  type Deadlines,
+  type NodeAddress,
+} from '@undermoon/cluster-meta';
 import { OptionValidator, type OptionValues } from '@undermoon/runtime';
 import { COORDINATOR_OPTIONS } from './option-table.ts';
 
@@ -9,6 +14,7 @@ export interface CoordinatorSettings extends Omit<
   CoordinatorValues,
   'brokerToken' | 'controlPassword'
 > {
+  readonly deadlines: Deadlines;
   /** Interval between probes of a proxy. */
   readonly probeIntervalMs: number;
   /** Interval between repeated reports of a dead proxy, since reports expire at the broker. */
@@ -32,10 +38,12 @@ export interface CoordinatorSettings extends Omit<
 
 export function deriveSettings(options: CoordinatorValues): CoordinatorSettings {
   const { brokerToken: _token, controlPassword: _password, ...values } = options;
-  const { tickMs, proxyDownMs, leaseMs } = values;
-  const probeIntervalMs = Math.min(tickMs, proxyDownMs, leaseMs === 0 ? Infinity : leaseMs) / 5;
+  const { tickMs, failureTimeoutMs, leaseMs } = values;
+  const probeIntervalMs =
+    Math.min(tickMs, failureTimeoutMs, leaseMs === 0 ? Infinity : leaseMs) / 5;
   return {
     ...values,
+    deadlines: deriveDeadlines(failureTimeoutMs, leaseMs),
     probeIntervalMs,
     reportIntervalMs: 5 * tickMs,
     stallMs: Math.max(tickMs, 1000),
@@ -50,7 +58,7 @@ export function deriveSettings(options: CoordinatorValues): CoordinatorSettings 
   };
 }
 
-/** With these, a proxy is reported 0.6 to 0.9 s after it starts refusing connections, or 1.2 to 1.5 s after it hangs. */
+/** With these, a proxy is reported 0.6 to 0.9 s after it starts refusing connections, or 5 to 5.3 s after it hangs. */
 export const DEFAULT_SETTINGS: CoordinatorSettings = deriveSettings(
   new OptionValidator(Error, parseNodeAddress).resolve(COORDINATOR_OPTIONS, {}, {}),
 );

@@ -38,6 +38,8 @@ export interface CoordinatorState {
   readonly sync: MetaSyncState;
   readonly migrations: MigrationSyncState;
   readonly failures: FailureHandlerState;
+  /** For each master that hears from none of its healthy replicas, the time at which it is failed over. */
+  readonly isolatedDeadlines: ReadonlyMap<NodeAddress, number>;
   readonly epochs: EpochWatchState;
   /** The inspection schedule of each proxy. */
   readonly inspections: ReadonlyMap<NodeAddress, Job>;
@@ -61,6 +63,7 @@ export function newCoordinatorState(settings: CoordinatorSettings): CoordinatorS
     sync: newMetaSync(),
     migrations: newMigrationSync(),
     failures: newFailureHandler(),
+    isolatedDeadlines: new Map(),
     epochs: newEpochWatch(),
     inspections: new Map(),
     nextInspectionId: 1,

@@ -19,7 +19,7 @@ export interface CoordinatorStatus {
   readonly alive: number;
   /** Proxies whose last probe failed or is overdue, but that are not down yet. */
   readonly suspect: number;
-  /** Proxies that have not replied for `proxyDownMs`. */
+  /** Proxies that have exited, or have been silent for `failureTimeoutMs`. */
   readonly down: number;
   /** Proxies that reject probes, usually because of a wrong `controlPassword`. */
   readonly rejecting: number;

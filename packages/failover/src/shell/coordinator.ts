@@ -51,9 +51,6 @@ export function createCoordinator(options: CoordinatorOptions = {}): Coordinator
   return new CoordinatorServer(resolveOptions(options));
 }
 
-/** Leaves time for a second probe on a new connection before the proxy is reported. */
-const PROBE_TIMEOUT_FRACTION = 0.75;
-
 function withOwnErrors<T>(configureClient: () => T): T {
   try {
     return configureClient();
@@ -107,10 +104,7 @@ class CoordinatorServer implements Coordinator {
       timeoutMs: proxyTimeoutMs,
       controlPassword: options.controlPassword,
       tls: options.tls.peerOptions,
-      probeTimeoutMs: Math.min(
-        proxyTimeoutMs,
-        options.settings.proxyDownMs * PROBE_TIMEOUT_FRACTION,
-      ),
+      failureTimeoutMs: options.settings.failureTimeoutMs,
       compress: enableCompression,
     });
     this.#runner = new Runner({

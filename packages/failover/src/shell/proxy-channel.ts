@@ -1,7 +1,7 @@
 import type { ConnectionOptions } from 'node:tls';
 import { getControlTarget, type NodeAddress } from '@undermoon/cluster-meta';
 import { RedisControlClient, type ControlFailure, type ControlResult } from '@undermoon/resp/node';
-import { explainTlsError, withDeadline, type Clock } from '@undermoon/runtime';
+import { explainTlsError, withDeadline, type CancelTimer, type Clock } from '@undermoon/runtime';
 import type { Secret } from '@undermoon/runtime/node';
 import { FailoverError } from '../errors.ts';
 
@@ -14,9 +14,11 @@ export interface ProxyChannelOptions {
 }
 
 const REPLY_BYTES_MAX = 16 * 1024 * 1024;
+/** The maximum number of connections that `callHedged` uses. */
+const ATTEMPTS_MAX = 10;
 const ERROR_CODES: Partial<Record<ControlFailure, FailoverError['code']>> = {
+  // Only a refusal shows that the process is gone. A missing route or a failed DNS lookup may pass in a moment.
   CONNECT_REFUSED: 'PROXY_UNREACHABLE',
-  CONNECT_FAILED: 'PROXY_UNREACHABLE',
   AUTH_REFUSED: 'PROXY_AUTH_FAILED',
   CONNECT_TIMEOUT: 'PROXY_TIMEOUT',
   // An earlier command timed out waiting for the same connection.
@@ -51,10 +53,34 @@ export class ProxyChannel {
     return this.#await(client, client.request(args), timeoutMs);
   }
 
-  /** Allows `limitMs` for connecting and the reply together. */
-  async callWithin(args: readonly string[], limitMs: number): Promise<ControlResult> {
-    const client = this.#acquire();
-    return this.#await(client, client.call(args), limitMs);
+  /**
+   * Allows `limitMs` for connecting and the reply together. While there is no reply, the command is repeated on new
+   * connections, and the first result counts. So a slow proxy has the whole time, and the end of a network outage is
+   * noticed long before TCP would retransmit. The channel must have no other command in flight.
+   */
+  async callHedged(args: readonly string[], limitMs: number): Promise<ControlResult> {
+    const { address, clock } = this.#options;
+    let cancelNext: CancelTimer | undefined;
+    try {
+      return await new Promise((resolve, reject) => {
+        const attempt = (index: number): void => {
+          if (index === ATTEMPTS_MAX || (index > 0 && this.#isDestroyed))
+            return reject(
+              new FailoverError('PROXY_TIMEOUT', `${address}: no reply within ${limitMs} ms`),
+            );
+          if (index > 0) this.renew();
+          const client = this.#acquire();
+          cancelNext = clock.after(limitMs / ATTEMPTS_MAX, () => attempt(index + 1));
+          this.#await(client, client.call(args), limitMs).then(resolve, (error: Error) => {
+            if (!(error instanceof FailoverError) || error.code !== 'PROXY_TIMEOUT') reject(error);
+          });
+        };
+        attempt(0);
+      });
+    } finally {
+      cancelNext?.();
+      for (const [client, count] of this.#inFlight) if (count > 0) this.#close(client);
+    }
   }
 
   /** Makes the next command open a new connection. */

@@ -35,7 +35,7 @@ function gateway(options: Partial<ProxyGatewayOptions> = {}): ProxyGateway {
   const created = new ProxyGateway({
     clock: new VirtualClock(),
     timeoutMs: TIMEOUT_MS,
-    probeTimeoutMs: TIMEOUT_MS,
+    failureTimeoutMs: TIMEOUT_MS,
     compress: false,
     ...options,
   });
@@ -65,11 +65,27 @@ describe('a probe', () => {
     peer.handler = () => new RespWriter(2).bulk(encodeHeartbeat(createHeartbeat())).take();
     expect(await proxies.probe(peer.address, 4096)).toEqual({ ok: true, value: createHeartbeat() });
     expect(peer.commands.slice(2)).toEqual([
-      ['UMCTL', 'HEARTBEAT'],
-      ['UMCTL', 'HEARTBEAT', 'DOWN', '4096'],
+      ['UMCTL', 'HEARTBEAT', 'TIMEOUT', expect.stringMatching(/^\d+$/)],
+      ['UMCTL', 'HEARTBEAT', 'TIMEOUT', expect.stringMatching(/^\d+$/), 'DOWN', '4096'],
     ]);
     expect(peer.connectionCount).toBe(1);
   });
+
+  test.each(['old', 'new'])(
+    'repeats a probe, and takes the reply on the %s connection',
+    async (which) => {
+      const [peer, clock] = [await peerProxy(), new VirtualClock()];
+      const proxies = gateway({ clock });
+      peer.isFrozen = true;
+      const probe = proxies.probe(peer.address, 0);
+      await peer.until(() => peer.commands.length === 1);
+      clock.advance(TIMEOUT_MS / 10);
+      await peer.until(() => peer.commands.length === 2);
+      [...peer.connections][which === 'old' ? 0 : 1]?.write('-Invalid sub command\r\n');
+      expect(await probe).toEqual({ ok: true, value: null });
+      expect(proxies.connectionCount).toBeLessThanOrEqual(1);
+    },
+  );
 
   test('does not take a Redis server on the port of a proxy for a sign of life', async () => {
     const peer = await peerProxy();
@@ -122,7 +138,7 @@ describe('a probe', () => {
   test('times out on a frozen proxy and leaks no connection', async () => {
     const peer = await peerProxy();
     const clock = new VirtualClock();
-    const proxies = gateway({ clock, probeTimeoutMs: 100 });
+    const proxies = gateway({ clock, failureTimeoutMs: 100 });
     await proxies.probe(peer.address, 0);
     peer.isFrozen = true;
     const first = catchRejection(proxies.probe(peer.address, 0));

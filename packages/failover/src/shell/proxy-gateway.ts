@@ -47,8 +47,8 @@ export interface ProxyGatewayOptions {
   readonly clock: Clock;
   /** Timeout for connecting, and for each command. */
   readonly timeoutMs: number;
-  /** Timeout for a probe, including connecting. */
-  readonly probeTimeoutMs: number;
+  /** Timeout for a probe, including connecting. Proxies derive their own deadlines from it. */
+  readonly failureTimeoutMs: number;
   readonly compress: boolean;
   /** The password for admin commands, if the proxies require one. */
   readonly controlPassword?: Secret | null;
@@ -92,12 +92,14 @@ export class ProxyGateway {
     isUnusable = false,
   ): Promise<Outcome<Heartbeat | null, string>> {
     const channels = this.#getChannels(address);
-    const args = ['UMCTL', 'HEARTBEAT', ...(downSlots > 0 ? ['DOWN', String(downSlots)] : [])];
+    const { failureTimeoutMs } = this.#options;
+    const args = ['UMCTL', 'HEARTBEAT', 'TIMEOUT', String(failureTimeoutMs)];
+    if (downSlots > 0) args.push('DOWN', String(downSlots));
     if (isUnusable) args.push('UNUSABLE');
     if (seed !== undefined) args.push('SEED', seed.clusterName, seed.member);
     const startedAt = this.#options.clock.monotonicMs();
     try {
-      const reply = await channels.probe.callWithin(args, this.#options.probeTimeoutMs);
+      const reply = await channels.probe.callHedged(args, failureTimeoutMs);
       const foreign = reply.ok ? null : explainForeignReply(reply.message);
       if (foreign !== null) throw new FailoverError('PROXY_UNREACHABLE', `${address}: ${foreign}`);
       this.#recordProbe(address, null, startedAt);
@@ -115,7 +117,8 @@ export class ProxyGateway {
 
   /** Opens a new connection to each of these client ports, and returns those that fail. */
   async checkClientPorts(ports: readonly NodeAddress[]): Promise<PortFailure[]> {
-    const { clock, tls = null, probeTimeoutMs: connectTimeoutMs, timeoutMs } = this.#options;
+    const { clock, tls = null, failureTimeoutMs, timeoutMs } = this.#options;
+    const connectTimeoutMs = Math.min(timeoutMs, failureTimeoutMs / 3);
     const { signal } = this.#destroyed;
     const options = { clock, tls, connectTimeoutMs, replyTimeoutMs: timeoutMs, signal };
     const results = await Promise.all(ports.map((port) => checkClientPort(port, options)));
@@ -218,10 +221,16 @@ export class ProxyGateway {
     if (this.#destroyed.signal.aborted)
       throw new FailoverError('CLOSED', 'the coordinator is closed');
 
-    const { clock, timeoutMs, probeTimeoutMs, controlPassword = null, tls = null } = this.#options;
+    const {
+      clock,
+      timeoutMs,
+      failureTimeoutMs,
+      controlPassword = null,
+      tls = null,
+    } = this.#options;
     const common = { address, clock, controlPassword, tls };
     return getOrCreate(this.#channels, address, () => ({
-      probe: new ProxyChannel({ ...common, timeoutMs: probeTimeoutMs }),
+      probe: new ProxyChannel({ ...common, timeoutMs: failureTimeoutMs }),
       work: new ProxyChannel({ ...common, timeoutMs }),
     }));
   }

@@ -188,7 +188,7 @@ export class Runner {
     const { proxyTimeoutMs, brokerTimeoutMs } = this.#options;
     switch (effect.kind) {
       case 'probe':
-        return 2 * proxyTimeoutMs;
+        return 2 * this.state.settings.failureTimeoutMs;
       case 'check-client-ports':
       case 'inspect':
       case 'push':

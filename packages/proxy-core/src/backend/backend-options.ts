@@ -2,9 +2,9 @@ import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { Logger } from '@undermoon/runtime';
 import type { BackendEndpoint } from './backend-endpoint.ts';
 import type { ConnectionGate } from './connection-gate.ts';
-import type { ReplyTimeout } from './reply-timeout.ts';
 import type { ServerLimits } from './server-limits.ts';
 import type { Binding } from '../protocol/binding.ts';
+import type { BackendTimeouts } from './backend-timeouts.ts';
 
 export interface BackendOptions extends BackendEndpoint {
   readonly address: NodeAddress;
@@ -12,10 +12,10 @@ export interface BackendOptions extends BackendEndpoint {
   /** The binding that the handshake establishes. */
   readonly binding: Binding;
   readonly connectTimeoutMs: number;
-  readonly replyTimeout: ReplyTimeout;
+  readonly timeouts: BackendTimeouts;
   readonly retryDelayMs: number;
-  /** How long commands wait for an unreachable server. With 0, they fail as soon as connecting fails. */
-  readonly waitMs: number;
+  /** False if commands fail as soon as connecting fails, instead of waiting for the server. */
+  readonly mayWait: boolean;
   /** Maximum bytes of in-flight commands to retain, so that reads can be resent after a connection loss. */
   readonly resendBytesMax: number;
   /** Reading from clients pauses while more than this many bytes are retained in case of a redirect. */

@@ -66,7 +66,7 @@ export class BackendGroup {
   readonly isProxy: boolean;
   /** The replicas that serve the reads of this upstream master. */
   replicas: readonly BackendGroup[] = [];
-  /** True if the server has lost all its slots. Its connections fail as soon as a reply is overdue. */
+  /** True if the server has lost all its slots. Its connections time out sooner. */
   isFormerMaster = false;
   /** True once a redirect to the server has been followed. It may then have writes even without owning a slot. */
   isRedirectTarget = false;
@@ -316,12 +316,14 @@ export class BackendPool {
       for (const connection of group.connections()) {
         connection.tick();
         if (connection.isUnresponsive) group.isUnresponsive = true;
-        if (group.isFormerMaster) connection.failIfLate();
-        else if (connection.checkDeadline()) late.add(group.address);
+        const isLate = group.isFormerMaster
+          ? checkSlotless(connection)
+          : connection.checkDeadline();
+        if (isLate) late.add(group.address);
       }
     }
     for (const connection of iterateSnapshot(this.#draining)) {
-      connection.failIfLate();
+      if (checkSlotless(connection)) late.add(connection.options.address);
       if (connection.state === 'closed' || connection.pending === 0) {
         connection.destroy();
         this.#draining.delete(connection);
@@ -349,6 +351,16 @@ export class BackendPool {
     this.#groups.clear();
     this.#draining.clear();
   }
+}
+
+/** Like `checkDeadline`, for a backend that has lost its slots. */
+function checkSlotless(connection: BackendConnection): boolean {
+  const { kind, gate, timeouts, isExternal } = connection.options;
+  // Another proxy may be waiting for a switchover, so the probes decide about it.
+  if (kind.isAlwaysResponsive || gate?.isInDemotionGrace === true)
+    return connection.checkDeadline();
+  connection.failIfSilent(isExternal === true ? timeouts.replyMs : timeouts.slotlessMs);
+  return false;
 }
 
 function isIdle({ pending, state, isFailing }: BackendConnection): boolean {

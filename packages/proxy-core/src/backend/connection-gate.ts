@@ -1,5 +1,6 @@
 import type { Durability } from '@undermoon/cluster-meta';
 import type { PermitView } from '../event-loop/server-permits.ts';
+import type { HeldReplies } from './held-replies.ts';
 import type { ServerRefusal } from './server-refusal.ts';
 import type { AckSource } from './unacked-replies.ts';
 
@@ -7,6 +8,7 @@ import type { AckSource } from './unacked-replies.ts';
 export interface GateWaiter {
   /** Number of commands that have reached the server, and whose replies have not been delivered. */
   readonly sentCount: number;
+  readonly heldReplies: HeldReplies;
   /** Sends the held commands and delivers the held replies. */
   resume(): void;
   /** Closes the connection. Commands that were never sent are routed again. */

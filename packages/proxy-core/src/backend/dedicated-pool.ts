@@ -39,6 +39,8 @@ export interface DedicatedPoolOptions extends Omit<
 > {
   readonly getEndpoint: (address: NodeAddress) => BackendEndpoint;
   readonly shared: SharedConnections;
+  /** Checks whether the routing table assigns any slot to a server or proxy. */
+  readonly hasSlots: (address: NodeAddress) => boolean;
   readonly gates: ServerGates;
   /** Both reserved and idle connections count towards these. */
   readonly limits: ConnectionLimits;
@@ -130,13 +132,14 @@ export class DedicatedPool {
     this.#loop = loop;
     this.#options = options;
     this.#liveness = new LivenessCheck({
-      replyTimeout: options.replyTimeout,
+      timeouts: options.timeouts,
       connectTimeoutMs: options.connectTimeoutMs,
       nowMs: () => loop.runningMs,
       control: (address) => this.#getPing(address),
-      onUnresponsive: (address, sentAtMs) => {
-        // Otherwise the probe's connection was only queued behind those of many workers.
-        if ((this.#openedAtMs.get(address) ?? -1) <= sentAtMs) this.#failUnresponsive(address);
+      onSilent: (address, sinceMs) => {
+        // The probe's connection may only be queued behind those of many workers.
+        const heardAtMs = Math.max(sinceMs, this.#openedAtMs.get(address) ?? 0);
+        this.#onSilent(address, loop.runningMs - heardAtMs);
       },
       onBusy: (address) => {
         for (const connection of this.#getNonBlocking(address)) connection.noteBusy();
@@ -243,7 +246,7 @@ export class DedicatedPool {
       // Commands must not wait for a reconnect: a restarted server reuses client IDs.
       connection = this.#createConnection(address, {
         protocol: 2,
-        waitMs: 0,
+        mayWait: false,
         gate: null,
         ...overrides,
       });
@@ -321,9 +324,10 @@ export class DedicatedPool {
 
   #tickAuxiliary(connections: Map<NodeAddress, BackendConnection>, late: Set<NodeAddress>): void {
     for (const [address, connection] of Array.from(connections)) {
-      // Another proxy handles PING itself, so a busy Redis server cannot explain the delay.
+      // Another proxy handles PING itself, so the connection may be dead, and the next probe needs a new one.
       const { isAlwaysResponsive } = connection.options.kind;
-      if (connections === this.#pings && isAlwaysResponsive) connection.failIfLate();
+      if (connections === this.#pings && isAlwaysResponsive)
+        connection.failIfSilent(this.#options.timeouts.replyMs);
       else if (connection.checkDeadline() && isAlwaysResponsive) late.add(address);
       if (this.#addresses.has(address) || connection.pending > 0) continue;
       connections.delete(address);
@@ -342,14 +346,17 @@ export class DedicatedPool {
 
   #sweep(): void {
     const { blocked, late } = this.#swept;
+    const { timeouts } = this.#options;
     blocked.clear();
     late.clear();
     for (const [address, atMs] of this.#openedAtMs)
-      if (this.#loop.runningMs - atMs >= this.#options.waitMs) this.#openedAtMs.delete(address);
+      if (this.#loop.runningMs - atMs >= timeouts.deadlines.commandWaitMs)
+        this.#openedAtMs.delete(address);
     for (const entry of iterateSnapshot(this.#reserved)) {
       // When many workers start at once, their connections queue up. A server that is accepting them is not down.
       entry.connection.tick(this.#openedAtMs.has(entry.address));
-      if (!entry.holder.isBlocking && this.isReplaced(entry)) entry.connection.failIfLate();
+      if (!entry.holder.isBlocking && this.isReplaced(entry))
+        entry.connection.failIfSilent(timeouts.replyMs);
       else if (isLate(entry)) late.add(entry.address);
       entry.holder.onTick?.();
       if (isWaiting(entry)) blocked.add(entry.address);
@@ -361,14 +368,20 @@ export class DedicatedPool {
     return [...this.#options.shared.connectionsTo(address), ...this.connectionsTo(address)];
   }
 
-  #failUnresponsive(address: NodeAddress): void {
-    // A Redis server may just be busy. A proxy is never busy for long, so an unresponsive one is treated as down.
+  /** Holds the commands of a silent backend until it has been failed over, or that is no longer expected. */
+  #onSilent(address: NodeAddress, silentMs: number): void {
+    const { timeouts, hasSlots } = this.#options;
+    if (silentMs < timeouts.slotlessMs) return;
+    const isFailedOver = !hasSlots(address);
+    if (!isFailedOver && silentMs < timeouts.giveUpMs) return;
+    // The connections to a Redis server have their own deadlines, because it may just be busy.
     for (const connection of [...this.#getNonBlocking(address), this.#controls.get(address)]) {
-      if (connection?.options.kind.isAlwaysResponsive === true) connection.failIfLate();
+      if (connection?.options.kind.isAlwaysResponsive === true)
+        connection.failIfSilent(timeouts.overdueMs, isFailedOver);
     }
     for (const entry of iterateSnapshot(this.#reserved)) {
-      if (entry.address !== address || !isWaiting(entry)) continue;
-      entry.connection.checkDeadline(Number.NEGATIVE_INFINITY);
+      if (entry.address === address && isWaiting(entry))
+        entry.connection.failIfSilent(timeouts.overdueMs);
     }
   }
 

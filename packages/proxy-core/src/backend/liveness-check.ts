@@ -1,29 +1,31 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
+import { getOrCreate } from '@undermoon/runtime';
 import type { BackendConnection } from './backend-connection.ts';
+import type { BackendTimeouts } from './backend-timeouts.ts';
 import type { BackendLoss } from './lost-replies.ts';
 import { sendTextCommand } from './reply-text.ts';
-import type { ReplyTimeout } from './reply-timeout.ts';
 
-/** The error that a server returns while a script runs for longer than `busy-reply-threshold`. */
-const BUSY = '-BUSY ';
+/** The replies to PING while a script runs for longer than `busy-reply-threshold`, and while a proxy pauses its clients. */
+const EXPLAINED_DELAY = /^(?:-BUSY |\+PAUSED)/;
 
 /** A server with blocked or overdue commands. */
 interface Watched {
   /** When the last probe was sent or completed. */
   sinceMs: number;
   isProbing: boolean;
+  /** When the first probe since the last reply was sent, if it has timed out. */
+  silentSinceMs: number | null;
 }
 
 interface LivenessCheckOptions {
-  /** A server is probed after this much time without a reply. */
-  readonly replyTimeout: ReplyTimeout;
+  readonly timeouts: BackendTimeouts;
   readonly connectTimeoutMs: number;
   readonly nowMs: () => number;
   /** Returns a connection that is used only for probes. */
   readonly control: (address: NodeAddress) => BackendConnection;
-  /** Called when a probe that was sent at `sentAtMs` has got no reply. */
-  readonly onUnresponsive: (address: NodeAddress, sentAtMs: number) => void;
-  /** Called when the server reports that it is running a slow script. */
+  /** Called on every tick while no probe since `sinceMs` has got a reply. */
+  readonly onSilent: (address: NodeAddress, sinceMs: number) => void;
+  /** Called when the server reports that it delays commands on purpose. */
   readonly onBusy: (address: NodeAddress) => void;
 }
 
@@ -46,14 +48,17 @@ export class LivenessCheck {
       if (!addresses.has(address)) this.#watched.delete(address);
     }
     const nowMs = this.#options.nowMs();
+    const { timeouts, onSilent } = this.#options;
     for (const address of addresses) {
-      const existing = this.#watched.get(address);
-      if (existing === undefined) {
-        const sinceMs = late.has(address) ? nowMs - this.#options.replyTimeout.ms : nowMs;
-        this.#watched.set(address, { sinceMs, isProbing: false });
-      } else if (!existing.isProbing && nowMs - existing.sinceMs >= this.#options.replyTimeout.ms) {
-        this.#probe(address, existing);
-      }
+      const watched = getOrCreate(this.#watched, address, () => ({
+        sinceMs: late.has(address) ? -Infinity : nowMs,
+        isProbing: false,
+        silentSinceMs: null,
+      }));
+      const { sinceMs, isProbing, silentSinceMs } = watched;
+      if (isProbing || silentSinceMs !== null) onSilent(address, silentSinceMs ?? sinceMs);
+      const isDue = silentSinceMs !== null || nowMs - sinceMs >= timeouts.overdueMs;
+      if (!isProbing && isDue) this.#probe(address, watched);
     }
   }
 
@@ -62,19 +67,18 @@ export class LivenessCheck {
     watched.sinceMs = nowMs();
     watched.isProbing = true;
     sendTextCommand(control(address), ['PING'], (text, loss) => {
-      if (text?.startsWith(BUSY) === true) this.#options.onBusy(address);
-      this.#onProbeResult(address, watched, loss ?? null);
+      if (EXPLAINED_DELAY.test(text ?? '')) this.#options.onBusy(address);
+      this.#onProbeResult(watched, loss ?? null);
     });
   }
 
-  #onProbeResult(address: NodeAddress, watched: Watched, loss: BackendLoss | null): void {
-    const { replyTimeout, connectTimeoutMs, nowMs, onUnresponsive } = this.#options;
-    const waitedMs = nowMs() - watched.sinceMs;
+  #onProbeResult(watched: Watched, loss: BackendLoss | null): void {
+    const { timeouts, connectTimeoutMs, nowMs } = this.#options;
+    // A connection that is refused or closed immediately shows that the host is up.
+    const isPrompt = nowMs() - watched.sinceMs < Math.min(timeouts.replyMs, connectTimeoutMs) / 2;
+    if (loss === null) watched.silentSinceMs = null;
+    else if (loss === 'timeout' || !isPrompt) watched.silentSinceMs ??= watched.sinceMs;
     watched.isProbing = false;
     watched.sinceMs = nowMs();
-    if (loss === null || this.#watched.get(address) !== watched) return;
-    // A connection that is refused or closed immediately shows that the host is up.
-    if (loss === 'timeout' || waitedMs >= Math.min(replyTimeout.ms, connectTimeoutMs))
-      onUnresponsive(address, nowMs() - waitedMs);
   }
 }

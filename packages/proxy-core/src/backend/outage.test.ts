@@ -1,7 +1,11 @@
 import { expect, test } from 'vitest';
 import { Outage } from './outage.ts';
 
-const LIMITS = { waitMs: 1000, retryDelayMs: 100 };
+const LIMITS = {
+  mayWait: true,
+  timeouts: { deadlines: { commandWaitMs: 1000 } },
+  retryDelayMs: 100,
+};
 
 test('lets commands wait until waitMs after the outage began, then rejects them', () => {
   const outage = new Outage(LIMITS);
@@ -53,7 +57,7 @@ test('treats a server that accepts and closes connections as one outage', () => 
 });
 
 test('does not let commands wait when waitMs is 0', () => {
-  const outage = new Outage({ waitMs: 0, retryDelayMs: 100 });
+  const outage = new Outage({ ...LIMITS, mayWait: false });
   expect(outage.onRequest(0)).toBe(false);
   expect([outage.isActive, outage.deadlineMs]).toEqual([false, Infinity]);
 });

@@ -1,8 +1,8 @@
 const RETRY_DELAY_MS_MAX = 1000;
 
 export interface OutageLimits {
-  /** How long commands may wait, measured from the start of the outage. 0 disables waiting. */
-  readonly waitMs: number;
+  readonly mayWait: boolean;
+  readonly timeouts: { readonly deadlines: { readonly commandWaitMs: number } };
   /** Delay after a failed connection attempt. It grows linearly with each failure, up to one second. */
   readonly retryDelayMs: number;
 }
@@ -33,6 +33,11 @@ export class Outage {
     this.#limits = limits;
   }
 
+  /** How long commands may wait, measured from the start of the outage. 0 disables waiting. */
+  get waitMs(): number {
+    return this.#limits.mayWait ? this.#limits.timeouts.deadlines.commandWaitMs : 0;
+  }
+
   /** Number of failed attempts and broken connections since the server last replied. */
   get failures(): number {
     return this.#failures;
@@ -48,13 +53,13 @@ export class Outage {
    * instead.
    */
   get deadlineMs(): number {
-    const { waitMs } = this.#limits;
+    const { waitMs } = this;
     return waitMs === 0 ? Infinity : this.#sinceMs + waitMs;
   }
 
   /** Records that a command found no connection. Returns `false` if the command must be rejected. */
   onRequest(nowMs: number): boolean {
-    const { waitMs } = this.#limits;
+    const { waitMs } = this;
     if (waitMs === 0) return false;
     if (this.#sinceMs < 0) this.#sinceMs = nowMs;
     return nowMs - this.#sinceMs < waitMs;
@@ -74,7 +79,7 @@ export class Outage {
   }
 
   onBroken(nowMs: number): void {
-    const wasHealthy = this.#sinceMs < 0 || nowMs - this.#connectedAtMs >= this.#limits.waitMs;
+    const wasHealthy = this.#sinceMs < 0 || nowMs - this.#connectedAtMs >= this.waitMs;
     if (!wasHealthy) {
       this.onRefused(nowMs);
       return;

@@ -25,8 +25,9 @@ import type { TurnFlush } from '../event-loop/turn-flush.ts';
 import { buildMarkerCommand, INTERNAL_DATABASE } from '../protocol/commit-marker.ts';
 import { SOLO_WRITES } from '../stats/loop-counters.ts';
 import type { BackendConnection, ReplySink } from './backend-connection.ts';
+import type { BackendTimeouts } from './backend-timeouts.ts';
 import type { BackendLoss } from './lost-replies.ts';
-import type { AckSource, UnackedReplies } from './unacked-replies.ts';
+import type { AckSource, AckWaiter } from './unacked-replies.ts';
 
 /** The timeout of one WAIT. It is short, because a WAIT whose replies were released solo delays the next probe. */
 const WAIT_MS = 100;
@@ -42,14 +43,13 @@ const PROBE_CONNECTION = {
   protocol: 2,
   gate: null,
   isDedicated: true,
-  waitMs: 0,
+  mayWait: false,
   resendBytesMax: 0,
 } as const;
 
 export interface ReplicaAcksOptions {
   readonly address: NodeAddress;
-  /** Maximum time for which a command waits for the permit, or a reply for the replica. */
-  readonly timeoutMs: number;
+  readonly timeouts: BackendTimeouts;
   readonly counters: Float64Array;
   readonly logger: Logger;
   /** Opens a connection that is used only for probes. */
@@ -59,13 +59,14 @@ export interface ReplicaAcksOptions {
 /** The part of `ServerGate` that the acknowledgements need. */
 interface Gate {
   readonly durability: Durability;
+  readonly isInDemotionGrace: boolean;
   /** Calls `poll` every few milliseconds while `isWaiting` is true. */
   startPolling(): void;
 }
 
 /** Buffered replies that are released together. */
 interface Round {
-  readonly replies: UnackedReplies[];
+  readonly replies: AckWaiter[];
   /** When the first of them arrived. */
   sinceMs: number;
 }
@@ -85,6 +86,8 @@ export class ReplicaAcks implements AckSource, TurnFlush, ReplySink {
   /** The offset that the replica must reach for the covered replies, or `null` until the master has reported it. */
   #offset: number | null = null;
   #isScheduled = false;
+  /** True from a timeout until the master has a replica again. */
+  #hasTimedOut = false;
   /** True if writes were acknowledged solo since the last commit marker was sent. */
   #isMarkerDue = false;
   /** The commands that write a marker with this version, without and with a probe for this many replicas behind them. */
@@ -115,7 +118,7 @@ export class ReplicaAcks implements AckSource, TurnFlush, ReplySink {
     return this.#permit.isReplicated(replicas);
   }
 
-  cover(unacked: UnackedReplies): void {
+  cover(unacked: AckWaiter): void {
     if (this.#next.replies.push(unacked) === 1) this.#next.sinceMs = this.#loop.runningMs;
     this.#gate.startPolling();
     this.#schedule();
@@ -144,17 +147,26 @@ export class ReplicaAcks implements AckSource, TurnFlush, ReplySink {
     if (!this.isWaiting) return;
     const oldest = this.#covered.replies.length > 0 ? this.#covered : this.#next;
     if (isDemoted) this.#endAll((unacked) => unacked.abort('lost'));
-    else if (!this.isRequired) this.#endAll((unacked) => unacked.release(false));
-    else if (this.#loop.runningMs - oldest.sinceMs >= this.#options.timeoutMs) {
+    else if (!this.isRequired && !this.#gate.isInDemotionGrace)
+      this.#endAll((unacked) => unacked.release(false));
+    else if (this.#loop.runningMs - oldest.sinceMs >= this.#timeoutMs) {
       const { address: node, logger } = this.#options;
-      logger.warn({ node }, 'replica did not acknowledge writes in time');
+      if (!this.#hasTimedOut) logger.warn({ node }, 'replica did not acknowledge writes in time');
+      this.#hasTimedOut = this.#permit.neededCount === 0;
       if (oldest === this.#next) this.#beginRound();
       this.#endRound((unacked) => unacked.abort('timeout'));
     } else if (oldest === this.#covered && this.#pendingReplies === 0) this.#sendMarked('probe');
   }
 
+  /** Once a wait for a missing replica has run out, later writes fail soon, so that they do not hold up reads. */
+  get #timeoutMs(): number {
+    const { commandWaitMs } = this.#options.timeouts.deadlines;
+    return this.#hasTimedOut ? WAIT_MS : Math.max(commandWaitMs, WAIT_MS);
+  }
+
   tick(isMaster: boolean): void {
-    if (isMaster || this.isWaiting) this.#connection?.checkDeadline(this.#options.timeoutMs);
+    if (this.#permit.neededCount > 0) this.#hasTimedOut = false;
+    if (isMaster || this.isWaiting) this.#connection?.checkDeadline(WAIT_MS);
     else this.destroy();
   }
 
@@ -253,14 +265,14 @@ export class ReplicaAcks implements AckSource, TurnFlush, ReplySink {
     for (const unacked of this.#covered.replies) unacked.seal();
   }
 
-  #endRound(end: (unacked: UnackedReplies) => void): void {
+  #endRound(end: (unacked: AckWaiter) => void): void {
     const { replies } = this.#covered;
     for (const unacked of replies) end(unacked);
     replies.length = 0;
     if (this.isWaiting) this.#schedule();
   }
 
-  #endAll(end: (unacked: UnackedReplies) => void): void {
+  #endAll(end: (unacked: AckWaiter) => void): void {
     this.#endRound(end);
     this.#beginRound();
     this.#endRound(end);
@@ -277,7 +289,7 @@ function listAcks(role: string, offset: number): ListedAck[] {
   return acks;
 }
 
-function releaseReplicated(unacked: UnackedReplies): void {
+function releaseReplicated(unacked: AckWaiter): void {
   unacked.release(true);
 }
 

@@ -7,13 +7,12 @@ import type { ConnectionGate, GateWaiter } from './connection-gate.ts';
 import { ReplicaAcks, type ReplicaAcksOptions } from './replica-acks.ts';
 import { ServerRefusal, type ServerRefusalOptions } from './server-refusal.ts';
 import { FORMER_ADDRESSES_MAX } from '../protocol/retained-memory.ts';
+import type { BackendTimeouts } from './backend-timeouts.ts';
 
 /** How often the permit is read while something waits for it. Changes arrive through shared memory, without an event. */
 const POLL_MS = 4;
 /** A wait that lasts longer than this may be the fault of the server, which is then asked for its state. */
 const PROBE_AFTER_MS = 100;
-/** How long after its lease a demoted master may still acknowledge the writes in flight, once they are replicated. */
-const DEMOTION_GRACE_MS = 2000;
 
 type ServerGateOptions = ReplicaAcksOptions & Pick<ServerRefusalOptions, 'ping'>;
 
@@ -31,7 +30,7 @@ export class ServerGate implements ConnectionGate {
   readonly #loop: DataLoop;
   readonly #address: NodeAddress;
   readonly #permit: PermitView;
-  readonly #timeoutMs: number;
+  readonly #timeouts: BackendTimeouts;
   readonly #waiters = new Set<GateWaiter>();
   #listing: Listing = 'none';
   #epoch = 0;
@@ -51,7 +50,7 @@ export class ServerGate implements ConnectionGate {
     this.#loop = loop;
     this.#address = options.address;
     this.#permit = loop.permits.watch(options.address);
-    this.#timeoutMs = options.timeoutMs;
+    this.#timeouts = options.timeouts;
     this.acks = new ReplicaAcks(loop, this, this.#permit, options);
     const nowMs = (): number => loop.runningMs;
     this.refusal = new ServerRefusal({ nowMs, ping: options.ping, onBusy: () => this.#onBusy() });
@@ -75,11 +74,14 @@ export class ServerGate implements ConnectionGate {
   /**
    * True while a demoted master may deliver replicated replies without a lease, which it can no longer renew. Their
    * commands were sent under the lease, and every replica that may be promoted without force has their effects.
+   * Safety does not depend on the length of this period, which allows for a slow command.
    */
   get isInDemotionGrace(): boolean {
     if (!this.#permit.isReplica) return false;
     const { until } = this.#permit;
-    return until !== Infinity && this.#loop.clock.now() < until + DEMOTION_GRACE_MS;
+    return (
+      until !== Infinity && this.#loop.clock.now() < until + this.#timeouts.deadlines.serverBusyMs
+    );
   }
 
   /** True once the wait has run out. Commands then fail immediately until the server can be used again. */
@@ -138,20 +140,28 @@ export class ServerGate implements ConnectionGate {
     // A server that was demoted and promoted again since the last poll may have replaced its data.
     const hasSkippedTerm = term > this.#term + 1;
     const isDemoted = hasSkippedTerm || (!isOpen && (isReplica || this.#listing === 'none'));
-    this.acks.poll(hasSkippedTerm || (isDemoted && !this.isInDemotionGrace));
-    if (this.#closedSinceMs >= 0) this.#pollWaiters(isOpen, isDemoted);
+    const isInGrace = isDemoted && !hasSkippedTerm && this.isInDemotionGrace;
+    this.acks.poll(isDemoted && !isInGrace);
+    if (this.#isAwaited) this.#pollWaiters(isOpen, isDemoted, isInGrace);
     this.#cancelPoll = null;
-    if (this.#closedSinceMs >= 0 || this.acks.isWaiting) this.startPolling();
+    if (this.#isAwaited || this.acks.isWaiting) this.startPolling();
   };
 
-  #pollWaiters(isOpen: boolean, isDemoted: boolean): void {
+  get #isAwaited(): boolean {
+    return this.#closedSinceMs >= 0 || this.#waiters.size > 0;
+  }
+
+  #pollWaiters(isOpen: boolean, isDemoted: boolean, isInGrace: boolean): void {
     const isRerouted = this.#listing === 'none' || this.isReplica;
     if (isOpen || isRerouted) this.#closedSinceMs = -1;
+    else if (this.#closedSinceMs < 0) this.#closedSinceMs = this.#loop.runningMs;
     this.#wasTimedOut =
-      this.#closedSinceMs >= 0 && this.#loop.runningMs - this.#closedSinceMs >= this.#timeoutMs;
+      this.#closedSinceMs >= 0 &&
+      this.#loop.runningMs - this.#closedSinceMs >= this.#timeouts.deadlines.commandWaitMs;
     for (const waiter of iterateSnapshot(this.#waiters)) {
+      if (isInGrace && waiter.sentCount > 0) waiter.heldReplies.awaitAcks(this.acks);
       // Unsent commands for a demoted master keep waiting, until the table says where they should go.
-      if (isRerouted || (isDemoted && waiter.sentCount > 0)) waiter.abort('lost');
+      else if (isRerouted || (isDemoted && waiter.sentCount > 0)) waiter.abort('lost');
       else if (this.#wasTimedOut) waiter.abort('timeout');
       else if (isOpen) waiter.resume();
     }

@@ -12,14 +12,17 @@ export interface AckSource {
   /** True if a reply to a write must wait for the replica. It must be read after the reply has arrived. */
   readonly isRequired: boolean;
   /** Includes these replies in the next probe. */
-  cover(replies: UnackedReplies): void;
+  cover(replies: AckWaiter): void;
   /** Records that writes were acknowledged without the replica. */
   countUnreplicated(writeCount: number): void;
 }
 
+/** Replies that wait for the replicas. Each `cover` leads to one `seal`, and then to one `release` or `abort`. */
+export type AckWaiter = Pick<UnackedReplies, 'seal' | 'release' | 'abort'>;
+
 interface HoldingConnection {
   readonly pending: number;
-  deliver(buffer: Buffer, length: number, isReplicated: boolean): void;
+  deliver(buffer: Buffer, length: number): void;
   abort(loss: 'lost' | 'timeout'): void;
   pauseReading(isPaused: boolean): void;
 }
@@ -118,7 +121,7 @@ export class UnackedReplies {
     this.#sealedLength = 0;
     if (bytes.length > MAX_REUSED_BYTES) this.#sealed = Buffer.allocUnsafe(INITIAL_BYTES);
     if (this.#isPaused) this.#pause(false);
-    if (length > 0) this.#connection.deliver(bytes, length, isReplicated);
+    if (length > 0) this.#connection.deliver(bytes, length);
   }
 
   /**

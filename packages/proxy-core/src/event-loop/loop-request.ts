@@ -1,4 +1,4 @@
-import type { Epoch, KeyTraffic, NodeAddress, SlowEntry } from '@undermoon/cluster-meta';
+import type { Deadlines, Epoch, KeyTraffic, NodeAddress, SlowEntry } from '@undermoon/cluster-meta';
 import type { ClientLimits } from '../options/client-limits.ts';
 import type { ClientFilter } from '../session/client-filter.ts';
 import { type DenialEntry, mergeDenied } from '../auth/denial-log.ts';
@@ -77,6 +77,8 @@ const KINDS = {
   /** Applies the settings after CONFIG SET. */
   settings: ignore as Action<{ settings: LiveSettings }>,
   'client-limits': ignore as Action<{ limits: ClientLimits }>,
+  /** Applies the coordinators' failure timeout. */
+  deadlines: ignore as Action<{ deadlines: Deadlines }>,
   /** LATENCY: returns one entry for each event name. */
   latency: mergeEvents as ListQuery<LatencyEvent>,
   /** LATENCY RESET: removes the named events, or all if `names` is `null`, and returns them. */

@@ -9,8 +9,6 @@ import type { ControlCall } from '../control/control-state.ts';
 import type { ControlState } from './member-state.ts';
 import { decodeArg, writeError } from '../control/command-args.ts';
 
-/** A server that is down for longer counts as failed. Matches the default of `backend_wait_timeout_ms`. */
-const OUTAGE_MS = 1500;
 const QUOTED_BYTES_MAX = 512;
 const RELAYED: readonly string[] = ['SLOTS', 'SHARDS', 'NODES', 'INFO'];
 const NO_CLUSTER = 'CLUSTERDOWN This proxy is not part of a cluster; try another node';
@@ -131,13 +129,7 @@ function executeUncached(state: ControlState, call: ControlCall): void {
  * are judged from this proxy's own checks.
  */
 export function countDownSlots({ table, downSlots, replication }: ControlState): number {
-  const down = replication
-    .statuses()
-    .filter(
-      ({ mode, downForMs, hasDataLoss }) =>
-        mode === 'waiting' || hasDataLoss || downForMs > OUTAGE_MS,
-    )
-    .map(({ desired }) => desired.nodeAddress);
+  const down = replication.listFailedServers();
   const ownCount = down.length === 0 ? 0 : countSlots(findLocalRanges(table, down));
   return ownCount + getDownSlots(downSlots);
 }

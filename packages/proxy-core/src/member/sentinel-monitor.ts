@@ -17,11 +17,12 @@ import {
 import { ALL_EVENTS, listMasterNames, type SentinelView } from '../request/sentinel-view.ts';
 import { isRejected } from '../sockets/is-rejected.ts';
 import { ProxyCalls } from '../sockets/proxy-calls.ts';
+import type { MemberDeadlines } from './member-deadlines.ts';
 import type { ReplicationRunner } from './replication/replication-runner.ts';
 import { decideMasters, type PeerHealth, type ProxyStatus } from './sentinel-health.ts';
 
 const PROBE_INTERVAL_MS = 500;
-const PROBE_TIMEOUT_MS = 1500;
+const PROBE_TIMEOUT_MS_MIN = 1500;
 /** Below the timeout by more than one interval, so no proxy still names an address when another announces its failure. */
 const SUSPECT_MS = 700;
 /** How long a lookup waits for the first probes if it can do without them. Clients give Sentinels little time. */
@@ -37,6 +38,7 @@ const [UNMANAGED, UNUSABLE] = [1, 2];
 const NAMED_DATABASES_MAX = 128;
 
 interface LocalState {
+  readonly deadlines: MemberDeadlines;
   readonly replication: ReplicationRunner;
   readonly heartbeatAt: number | null;
 }
@@ -69,7 +71,7 @@ export class SentinelMonitor {
   constructor(options: ProxyControlOptions, getState: () => LocalState) {
     this.#options = options;
     this.#getState = getState;
-    this.#calls = new ProxyCalls(options.clock, PROBE_TIMEOUT_MS, options.peers);
+    this.#calls = new ProxyCalls(options.clock, PROBE_TIMEOUT_MS_MIN, options.peers);
   }
 
   onTable(table: RoutingTable): void {
@@ -114,7 +116,7 @@ export class SentinelMonitor {
   /** Withdraws this proxy, and returns the time in milliseconds until every Sentinel has announced that. */
   leave(): number {
     this.#isLeaving = true;
-    const isWatched = this.#options.clock.monotonicMs() - this.#probedAtMs < PROBE_TIMEOUT_MS;
+    const isWatched = this.#options.clock.monotonicMs() - this.#probedAtMs < PROBE_TIMEOUT_MS_MIN;
     return isWatched || this.#isInUse() ? ANNOUNCE_MS : 0;
   }
 
@@ -150,6 +152,9 @@ export class SentinelMonitor {
   async #probe(proxy: NodeAddress, peer: Peer, isRetry = false): Promise<void> {
     const { clock } = this.#options;
     if (!this.#isInUse()) return this.#probeOnly([]);
+    // A timeout makes clients leave the proxy and lose their commands in flight, so it must outlast a stall.
+    const timeoutMs = Math.max(PROBE_TIMEOUT_MS_MIN, this.#getState().deadlines.current.silentMs);
+    this.#calls.setTimeoutMs(timeoutMs);
     const startMs = clock.monotonicMs();
     // After a stall of this event loop, the second timer lets it read the reply first.
     peer.cancel = clock.after(SUSPECT_MS, () => {
@@ -160,8 +165,7 @@ export class SentinelMonitor {
     peer.cancel();
     if (this.#peers.get(proxy) !== peer) return;
     // A lost connection proves nothing yet, and neither does a timeout that fired late because this proxy was stalled.
-    const isTimeout =
-      Math.abs(clock.monotonicMs() - startMs - PROBE_TIMEOUT_MS) < PROBE_INTERVAL_MS;
+    const isTimeout = Math.abs(clock.monotonicMs() - startMs - timeoutMs) < PROBE_INTERVAL_MS;
     if (!reply.ok && !isTimeout && !isRetry && peer.status !== null)
       return this.#probe(proxy, peer, true);
     Object.assign(peer, { status: this.#readStatus(reply), isSuspect: false, newSinceMs: null });

@@ -1,3 +1,5 @@
+import { DEFAULT_FAILURE_TIMEOUT_MS } from '@undermoon/cluster-meta';
+
 /**
  * The proxy options that are also settings. This table is the single source for their types, defaults, ranges,
  * validation and tooltips, for CONFIG GET, and for the settings of undermoon-proxy and their documentation. INFO lists
@@ -356,15 +358,16 @@ export const PROXY_OPTIONS = {
     default: 3000,
     min: 1,
     unit: 'milliseconds',
-    doc: 'Time to wait for a reply before probing the Redis server on another connection. The proxy keeps waiting for a server that is busy with a script, and gives up on an unresponsive one after five times this timeout.',
+    doc: 'A Redis server that has not replied for a third of this time is probed on another connection. The proxy keeps waiting for a server that is busy with a script. It gives up on an unresponsive one after five times this timeout, or four times `failure_timeout_ms` if that is longer.',
   },
-  replicaAckTimeoutMs: {
+  failureTimeoutMs: {
     type: 'int',
     group: 'Redis servers',
-    default: 5000,
-    min: 1,
+    default: DEFAULT_FAILURE_TIMEOUT_MS,
+    min: 0,
+    max: 86_400_000,
     unit: 'milliseconds',
-    doc: 'Maximum time that commands wait while their master has no lease, and that a write waits for its replicas with durability `replicated` or `replicated_strict`. After that they fail. Set it to several times the coordinator lease.',
+    doc: 'Commands wait up to four times this long for a server, a replica or a failover, and then fail until the outage ends. With 0, they do not wait. Coordinators replace this value with their own, so set it only in upstream mode or without coordinators. The `undermoon-proxy` command also waits this long after its start for metadata.',
   },
   backendConnectTimeoutMs: {
     type: 'int',
@@ -373,15 +376,6 @@ export const PROXY_OPTIONS = {
     min: 1,
     unit: 'milliseconds',
     doc: 'Timeout for connecting to a Redis server.',
-  },
-  backendWaitMs: {
-    setting: 'backend_wait_timeout_ms',
-    type: 'int',
-    group: 'Redis servers',
-    default: 1500,
-    min: 0,
-    unit: 'milliseconds',
-    doc: 'Maximum time that commands wait for an unreachable Redis server, counted from when it became unreachable. After that they fail immediately until it is back. The `undermoon-proxy` command also waits this long after its start for metadata. 0 disables waiting.',
   },
   backendUsername: {
     type: 'string',
@@ -448,14 +442,6 @@ export const PROXY_OPTIONS = {
     max: 10_000,
     unit: 'databases',
     doc: "Number of databases that clients of the standalone port can `SELECT`, numbered from 0. Must be the same on all proxies of a cluster, whose Redis servers need one more if it is above 15. In upstream mode, these are the upstream's own databases.",
-  },
-  redirectTimeoutMs: {
-    type: 'int',
-    group: 'Redirection',
-    default: 5000,
-    min: 0,
-    unit: 'milliseconds',
-    doc: 'Maximum time that the proxy follows redirections for a forwarded command while other proxies have newer or older metadata. In front of a Redis Cluster, it also limits the retries after TRYAGAIN, CLUSTERDOWN and LOADING.',
   },
   latencyMonitorThresholdMs: {
     type: 'int',

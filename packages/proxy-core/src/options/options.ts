@@ -74,7 +74,7 @@ export interface ProxyRuntimeOptions {
   sockets?: SocketKind | undefined;
   /**
    * Maximum time after the start that commands wait for the first metadata instead of failing with CLUSTERDOWN, in
-   * milliseconds. Ignored with `upstream`. Default: 0. The `undermoon-proxy` command uses `backend_wait_timeout_ms`.
+   * milliseconds. Ignored with `upstream`. Default: 0. The `undermoon-proxy` command uses `failure_timeout_ms`.
    */
   metadataWaitMs?: number | undefined;
   /** Delay before reconnecting to a Redis server after a failed attempt, in milliseconds. Default: 100. */

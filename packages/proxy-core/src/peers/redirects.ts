@@ -36,7 +36,7 @@ export class Redirects implements RedirectedCommands<Client> {
   }
 
   createRetryBudget({ context }: Client): RetryBudget {
-    return { untilMs: context.loop.runningMs + context.options.redirectTimeoutMs, hops: 0 };
+    return { untilMs: context.loop.runningMs + context.timeouts.deadlines.commandWaitMs, hops: 0 };
   }
 
   follow(
@@ -84,11 +84,11 @@ export class Redirects implements RedirectedCommands<Client> {
   again(redirected: Redirected<Client>): void {
     const { client, retryBudget } = redirected;
     const context = getForwardingContext(client);
-    const { slots, groups, loop, options } = context;
+    const { slots, groups, loop, timeouts } = context;
     const [slot = 0] = redirected.slots;
     const group = groups[slots[slot] ?? -1];
     if (loop.runningMs >= retryBudget.untilMs) {
-      const time = `within ${options.redirectTimeoutMs} ms (redirect_timeout_ms)`;
+      const time = `within ${timeouts.deadlines.commandWaitMs} ms`;
       const { cause } = retryBudget;
       const text =
         cause === undefined

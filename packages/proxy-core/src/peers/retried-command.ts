@@ -52,8 +52,7 @@ export class RetriedCommand extends BufferingSink implements Repeated<Client> {
   }
 
   giveUp(): void {
-    const { redirectTimeoutMs } = this.client.context.options;
-    const time = `within ${redirectTimeoutMs} ms (redirect_timeout_ms)`;
+    const time = `within ${this.client.context.timeouts.deadlines.commandWaitMs} ms`;
     const { address, kind } = this.#source.options;
     const text = kind.speaksUmctl
       ? `proxy ${address} had no backend available`

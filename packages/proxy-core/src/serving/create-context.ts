@@ -59,7 +59,7 @@ export function createInitialContext(
     | 'controlBudget'
     | 'loops'
     | 'sharedConnectionCount'
-    | 'replyTimeout'
+    | 'timeouts'
   >,
 ): Omit<ProxyContext, 'getContext' | 'moves' | 'keyWatcher' | 'createInternalClient'> {
   const { options } = parts;

@@ -7,6 +7,7 @@ import { DedicatedPool } from '../backend/dedicated-pool.ts';
 import { createPeerEndpoint, createServerEndpoint } from './endpoints.ts';
 import type { PortContexts } from './port-contexts.ts';
 import type { BackendCredentials } from '../backend/backend-handshake.ts';
+import { BackendTimeouts } from '../backend/backend-timeouts.ts';
 import { renewLogin } from '../backend/log-in.ts';
 import type { ServingLoopParts } from './create-context.ts';
 import type { ConnectionCountOptions } from '../event-loop/connection-count.ts';
@@ -29,7 +30,7 @@ export class LoopBackends {
     const connection = createConnectionOptions(parts, getContexts);
     this.gates = new ServerGates(loop, (address) => ({
       address,
-      timeoutMs: options.replicaAckTimeoutMs,
+      timeouts: connection.timeouts,
       counters,
       logger,
       ping: (callback) => sendTextCommand(this.dedicated.urgent(address), ['PING'], callback),
@@ -57,6 +58,7 @@ export class LoopBackends {
     this.dedicated = new DedicatedPool(loop, {
       ...this.options,
       shared: this.pool,
+      hasSlots: (address) => getContexts().hasSlots(address),
       limits: options,
       hasOtherLoops: loopCount > 1,
       idleMs: options.dedicatedIdleMs,
@@ -106,9 +108,9 @@ function createConnectionOptions(parts: ServingLoopParts, getContexts: () => Por
             getExpectedRunId,
           },
     connectTimeoutMs: options.backendConnectTimeoutMs,
-    replyTimeout: { ms: options.backendTimeoutMs },
+    timeouts: new BackendTimeouts(options),
     retryDelayMs: options.backendRetryDelayMs,
-    waitMs: options.backendWaitMs,
+    mayWait: true,
     resendBytesMax: options.backendResendBytesMax,
     redirectBytesMax: options.redirectBytesMax,
     queuedBytesMax: options.backendQueuedBytesMax,

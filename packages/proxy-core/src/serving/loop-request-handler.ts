@@ -76,6 +76,7 @@ function createHandlers({ clients, gates, getContext, getConnections }: LoopPart
     'sampled-keys': sync((_, { sampler }) => sampler.recent.listKeys()),
     settings: sync(({ settings }, context) => applySettings(context, clients, settings)),
     'client-limits': sync(({ limits }, { limiter }) => limiter.setLimits(limits, clients.all())),
+    deadlines: sync(({ deadlines }, { timeouts }) => void (timeouts.deadlines = deadlines)),
     latency: sync((_, { loop }) => loop.latency.events),
     'latency-reset': sync(({ names }, { loop }) => loop.latency.reset(names)),
     denied: sync((_, { denialLog }) => denialLog.entries),
@@ -103,10 +104,10 @@ function copyBytes(bytes: Uint8Array | null): Uint8Array | null {
 }
 
 function applySettings(context: ProxyContext, clients: LoopClients, settings: LiveSettings): void {
-  const { counters, denialLog, loop, replyTimeout, slowLog } = context;
+  const { counters, denialLog, loop, timeouts, slowLog } = context;
   clients.clientsMax = settings.clientsMax;
   clients.sessionTimeoutMs = settings.sessionTimeoutMs;
-  replyTimeout.ms = settings.backendTimeoutMs;
+  timeouts.replyMs = settings.backendTimeoutMs;
   loop.latency.thresholdMs = settings.latencyMonitorThresholdMs;
   denialLog.entriesMax = settings.aclLogEntriesMax;
   slowLog.change(settings, counters[COMMANDS_PROCESSED] ?? 0);

@@ -5,7 +5,7 @@ import { RecordingLogger } from '../control/control-fixture.ts';
 import { query, useReplicated } from '../use-replicated.ts';
 import { ManagedShard, POLL, type Side } from './managed-shard.ts';
 
-const { servers, startProxy } = useReplicated({ backendWaitMs: 200, replicaAckTimeoutMs: 200 });
+const { servers, startProxy } = useReplicated({ failureTimeoutMs: 50 });
 
 const toSide = (proxy: ProxyServer, index: number): Side => ({
   proxy: proxy.address,

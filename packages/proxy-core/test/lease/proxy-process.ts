@@ -5,8 +5,7 @@ const threads = Number(process.argv[2]);
 const proxy = createProxyServer({
   address: '127.0.0.1:0',
   threads,
-  backendWaitMs: 200,
-  replicaAckTimeoutMs: 200,
+  failureTimeoutMs: 50,
 });
 await proxy.listen();
 process.stdout.write(`${proxy.address}\n`);

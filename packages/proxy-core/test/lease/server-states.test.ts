@@ -73,8 +73,6 @@ test.each([
       {
         ...PRODUCTION_DEFAULTS,
         backendPassword: 'hidden',
-        backendWaitMs: 60_000,
-        replicaAckTimeoutMs: 60_000,
       },
       { durability },
     );
@@ -141,7 +139,7 @@ test.each(['master', 'replica'] as const)(
 );
 
 test('a blocking command is told that the master has reached maxclients', async () => {
-  const { master } = await startShard({}, { backendWaitMs: 1000 });
+  const { master } = await startShard({}, { failureTimeoutMs: 250 });
   const [client, direct] = [await connect(master.proxy), await connect(master.server)];
   await expect.poll(() => query(client, 'RPUSH list 1'), POLL).toBe('1');
   await direct.command('CONFIG', 'SET', 'maxclients', '1');
@@ -154,10 +152,7 @@ test('a blocking command is told that the master has reached maxclients', async 
 });
 
 test('SCRIPT KILL gets through while the script delays a switchover', async () => {
-  const { master, shard } = await startShard(
-    { args: ['--busy-reply-threshold', '10'] },
-    { backendWaitMs: 600_000 },
-  );
+  const { master, shard } = await startShard({ args: ['--busy-reply-threshold', '10'] }, {});
   const [runner, direct] = [await connect(master.proxy), await connect(master.server)];
   const ended = runner.command('EVAL', ENDLESS, '1', 'key');
   await expect.poll(() => query(direct, 'PING'), POLL).toMatch(BUSY);
@@ -167,7 +162,7 @@ test('SCRIPT KILL gets through while the script delays a switchover', async () =
 });
 
 test('a master ends its blocking commands before it yields', async () => {
-  const { master, shard } = await startShard({}, { backendWaitMs: 600_000 });
+  const { master, shard } = await startShard({}, {});
   const [worker, direct] = [await connect(master.proxy), await connect(master.server)];
   worker.command('BLPOP', 'jobs', '0').catch(() => undefined);
   await expect.poll(() => query(direct, 'INFO clients'), POLL).toContain('blocked_clients:1');
@@ -179,7 +174,7 @@ test('a master that is loading its data replies LOADING', async () => {
   const args = ['--key-load-delay', '100000', '--loading-process-events-interval-bytes', '1024'];
   const { master, shard } = await startShard(
     { args: [...args, '--rdbcompression', 'no'] },
-    { backendWaitMs: 200, replicaAckTimeoutMs: 200 },
+    { failureTimeoutMs: 50 },
   );
   const [client, direct] = [await connect(master.proxy), await connect(master.server)];
   await direct.command('EVAL', "for i = 1, 600 do redis.call('SETRANGE', i, 2000, 'x') end", '0');

@@ -217,7 +217,7 @@ describe('an old master that has the new metadata first', { timeout: 60_000 }, (
   });
 
   test('redirects after a time limit', async () => {
-    const shard = await startShard(500, (await startProxy({ backendWaitMs: 0 })).address);
+    const shard = await startShard(500, (await startProxy({ failureTimeoutMs: 0 })).address);
     shard.unreachable.add(shard.replica.proxy);
     await demote(shard);
     expect(await fetchCount(shard.replica)).toBe(getRedirect(shard.master));
@@ -287,7 +287,7 @@ describe('a replica is promoted', { timeout: 60_000 }, () => {
   });
 
   test('when the old master hangs, and its late replies are discarded', async () => {
-    const shard = await startShard(1000);
+    const shard = await startShard(1000, (await startProxy({ failureTimeoutMs: 500 })).address);
     await using client = await RawClient.connect(shard.master.proxy);
     process.kill(serverAt(0).pid, 'SIGSTOP');
     const late = query(client, 'INCR count');

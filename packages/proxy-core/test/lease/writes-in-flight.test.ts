@@ -1,20 +1,30 @@
-// Replicated writes that are in flight during a planned switchover.
+// Commands that are in flight during a planned switchover.
+import { DEFAULT_FAILURE_TIMEOUT_MS, type Durability } from '@undermoon/cluster-meta';
 import { RawClient } from '@undermoon/testkit';
 import { describe, expect, test, vi } from 'vitest';
 import { ServerPermits } from '../../src/event-loop/server-permits.ts';
 import { formatReply, freeze, query, useReplicated } from '../use-replicated.ts';
 import { ManagedShard, POLL } from './managed-shard.ts';
 
-const { servers, startProxy, keep } = useReplicated({ replicaAckTimeoutMs: 60_000 });
+const { servers, startProxy, keep } = useReplicated();
 
 const connect = async (address: string): Promise<RawClient> =>
   keep(await RawClient.connect(address));
 
-async function startShard(leaseMs = 1000) {
-  const first = { proxy: (await startProxy()).address, server: servers[0]!.address };
+/** Shortens the grace period to 1.5 s. */
+const IMPATIENT = { failureTimeoutMs: 500 };
+
+async function startShard({
+  leaseMs = 1000,
+  durability = 'replicated' as Durability,
+  failureTimeoutMs = DEFAULT_FAILURE_TIMEOUT_MS,
+} = {}) {
+  const first = {
+    proxy: (await startProxy({ failureTimeoutMs })).address,
+    server: servers[0]!.address,
+  };
   const second = { proxy: (await startProxy()).address, server: servers[1]!.address };
-  const options = { leaseMs, durability: 'replicated' } as const;
-  const shard = await ManagedShard.start(first, second, options);
+  const shard = await ManagedShard.start(first, second, { leaseMs, durability });
   const [client, old] = [await connect(first.proxy), await connect(first.server)];
   expect(await query(client, 'INCR count')).toBe('1');
   // The master must not drop a frozen replica before the switchover begins.
@@ -38,7 +48,7 @@ async function demoteAndAwaitExpiry(shard: ManagedShard): Promise<void> {
 
 describe('a demoted master', { timeout: 60_000 }, () => {
   test('acknowledges the writes that arrive before its new routing table', async () => {
-    const { shard, client } = await startShard(60_000);
+    const { shard, client } = await startShard({ leaseMs: 60_000 });
     shard.withoutRouting.add(shard.master.proxy);
     await demote(shard);
     for (const count of ['2', '3', '4']) expect(await query(client, 'INCR count')).toBe(count);
@@ -57,18 +67,21 @@ describe('a demoted master', { timeout: 60_000 }, () => {
     expect(await query(await connect(shard.master.proxy), 'GET count')).toBe('2');
   });
 
-  test('acknowledges a write that it executes after the lease has expired', async () => {
-    const { shard, client, old } = await startShard();
-    await query(old, 'CLIENT PAUSE 60000 WRITE');
-    const reply = query(client, 'INCR count');
-    await expect.poll(() => query(old, 'INFO clients'), POLL).toContain('blocked_clients:1');
-    await demoteAndAwaitExpiry(shard);
-    await query(old, 'CLIENT UNPAUSE');
-    expect(await reply).toBe('2');
-  });
+  test.each(['async', 'replicated'] as const)(
+    'acknowledges a write that it executes after the lease has expired, with %s',
+    async (durability) => {
+      const { shard, client, old } = await startShard({ durability });
+      await query(old, 'CLIENT PAUSE 60000 WRITE');
+      const reply = query(client, 'INCR count');
+      await expect.poll(() => query(old, 'INFO clients'), POLL).toContain('blocked_clients:1');
+      await demoteAndAwaitExpiry(shard);
+      await query(old, 'CLIENT UNPAUSE');
+      expect(await reply).toBe('2');
+    },
+  );
 
   test('fails a write that its successor does not receive', async () => {
-    const { shard, client, old } = await startShard();
+    const { shard, client, old } = await startShard(IMPATIENT);
     freeze(servers[1]!);
     const reply = query(client, 'INCR count');
     await expect.poll(() => query(old, 'GET count'), POLL).toBe('2');
@@ -76,15 +89,38 @@ describe('a demoted master', { timeout: 60_000 }, () => {
     expect(await reply).toMatch(/may have been executed/);
   });
 
-  test('fails a write that it executes after its successor has died', async () => {
-    const { shard, client, old } = await startShard();
-    await query(old, 'CLIENT PAUSE 60000 WRITE');
-    const reply = query(client, 'INCR count');
-    await expect.poll(() => query(old, 'INFO clients'), POLL).toContain('blocked_clients:1');
-    await demote(shard);
-    await servers[1]!.kill();
-    await query(old, 'CLIENT UNPAUSE');
-    expect(await reply).toMatch(/may have been executed/);
+  test.each(['async', 'replicated'] as const)(
+    'fails a write that it executes after its successor has died, with %s',
+    async (durability) => {
+      const { shard, client, old } = await startShard({ ...IMPATIENT, durability });
+      await query(old, 'CLIENT PAUSE 60000 WRITE');
+      const reply = query(client, 'INCR count');
+      await expect.poll(() => query(old, 'INFO clients'), POLL).toContain('blocked_clients:1');
+      await demoteAndAwaitExpiry(shard);
+      await servers[1]!.kill();
+      await query(old, 'CLIENT UNPAUSE');
+      expect(await reply).toMatch(/may have been executed/);
+    },
+  );
+
+  test('delays the takeover for a slow server, and then answers or redirects every command', async () => {
+    const { shard, client } = await startShard({ durability: 'async' });
+    const [former, other] = [shard.master, await connect(shard.master.proxy)];
+    const thaw = freeze(servers[0]!);
+    await client.send('INCR count\r\nGET count\r\n');
+    await expect.poll(() => shard.fetchStatus(former), POLL).toHaveProperty('mode', 'waiting');
+    const held = query(other, 'INCR count');
+    shard.promote();
+    shard.resume();
+    await vi.waitUntil(
+      async () => ((await shard.fetchStatus(former))?.downForMs ?? 0) > 3500,
+      POLL,
+    );
+    thaw();
+    expect([await client.reply(), await client.reply()].map(formatReply)).toEqual(['2', '2']);
+    expect(await held).toMatch(/^MOVED/);
+    await shard.waitFor('in-sync');
+    expect(await query(await connect(shard.master.proxy), 'GET count')).toBe('2');
   });
 
   test('sends no new write after the lease has expired', async () => {
@@ -99,7 +135,7 @@ describe('a demoted master', { timeout: 60_000 }, () => {
   });
 
   test('yields only after it has redirected its blocked clients', async () => {
-    const { shard, client, old } = await startShard(60_000);
+    const { shard, client, old } = await startShard({ leaseMs: 60_000 });
     const reply = query(client, 'BLPOP jobs 0');
     await expect.poll(() => query(old, 'INFO clients'), POLL).toContain('blocked_clients:1');
     const thaw = freeze(servers[1]!);

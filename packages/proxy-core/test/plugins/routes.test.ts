@@ -217,7 +217,7 @@ describe.each(['sync', 'async', 'wrapping'] as const)('a %s hook', (mode) => {
         [{ expect: ['get', 's'], reply: ['$6\r\nsec', 'ret\r\n'] }],
       ],
     });
-    const { client, seen } = await start({ backendWaitMs: 60_000 }, {}, [peer]);
+    const { client, seen } = await start({}, {}, [peer]);
     expect(await run(client, 'get s')).toEqual(['hidden']);
     expect(seen).toEqual(['get s']);
   });

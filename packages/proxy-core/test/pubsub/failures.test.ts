@@ -200,7 +200,7 @@ test('delays a subscription by at most the backend timeout when a proxy hangs', 
   const sockets: { destroy(): void }[] = [];
   const hanging = createServer((socket) => sockets.push(socket));
   const address = await listenAsProxy(hanging);
-  const options = { backendTimeoutMs: 300 };
+  const options = { backendTimeoutMs: 300, failureTimeoutMs: 300 };
   const fixture = await startFixture(['0-8000'], options, [[address, '8001-16383']]);
   await using subscriber = await fixture.connect();
   expect(await query(subscriber, 'SUBSCRIBE a')).toBe('subscribe a 1');

@@ -64,7 +64,6 @@ async function startProxy(options: ProxyServerOptions = {}): Promise<ProxyServer
     standaloneAddress: '127.0.0.1:0',
     controlPassword: 'control-secret',
     databases: 4,
-    redirectTimeoutMs: 60_000,
     ...options,
   });
   await proxy.listen();
@@ -461,7 +460,7 @@ describe('one server', () => {
   }
 
   test('a script that waits for a restarting server is confined', async () => {
-    const { redis, client } = await start([], { backendWaitMs: 60_000 });
+    const { redis, client } = await start([]);
     expect(await send(client, ...STEAL)).toMatch(DENIED);
     await pipeline(client, [['MULTI'], STEAL]);
     await redis.restart();
@@ -471,7 +470,7 @@ describe('one server', () => {
   });
 
   test('EVALSHA does not overtake the load of its script on another connection', async () => {
-    const options = { backendWaitMs: 60_000, backendConnNum: 4, backendConnNumLarge: 4 };
+    const options = { backendConnNum: 4, backendConnNumLarge: 4 };
     const { redis, client, connect } = await start([], options);
     const clients = await Promise.all(Array.from({ length: 4 }, connect));
     await Promise.all(clients.map((each) => send(each, ...STEAL)));
@@ -591,7 +590,7 @@ describe('one server', () => {
 
 test('a script that waits for an unreachable peer is confined if this proxy takes over', async () => {
   const redis = await startRedis();
-  const proxy = await startProxy({ backendWaitMs: 60_000 });
+  const proxy = await startProxy();
   onTestFinished(async () => {
     proxy.destroy();
     await redis.stop();
@@ -620,7 +619,7 @@ test("EVALSHA through a peer does not wait for that peer's other server", async 
   await using healthy = await startRedis();
   await using stalled = await startRedis();
   // These are longer than the timeout of the test.
-  const options = { backendTimeoutMs: 600_000, backendWaitMs: 600_000 };
+  const options = { backendTimeoutMs: 600_000 };
   const [entry, owner] = [await startProxy(options), await startProxy(options)];
   onTestFinished(() => entry.destroy());
   onTestFinished(() => owner.destroy());

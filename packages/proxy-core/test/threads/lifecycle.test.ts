@@ -227,7 +227,11 @@ test('closes idle sessions on every event loop', async () => {
 });
 
 test('times out a hung server on every event loop', async () => {
-  const fixture = await startFixture([ALL_SLOTS], { threads: 2, backendTimeoutMs: 200 });
+  const fixture = await startFixture([ALL_SLOTS], {
+    threads: 2,
+    backendTimeoutMs: 200,
+    failureTimeoutMs: 200,
+  });
   const clients = await Promise.all(Array.from({ length: 4 }, () => fixture.connect()));
   for (const client of clients) await client.command('SET', 'a', '1');
   await fixture.redis[0]?.kill('SIGSTOP');

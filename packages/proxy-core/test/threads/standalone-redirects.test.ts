@@ -90,7 +90,7 @@ test('retries on both event loops while two proxies redirect to each other', asy
 });
 
 test('replies with an error rather than MOVED on both event loops when the proxies never agree', async () => {
-  await open({ redirectTimeoutMs: 300 });
+  await open({ failureTimeoutMs: 75 });
   await moving.makeThirdStale();
   const replies = await Promise.all(
     clients.map((client, i) => client.command('SET', high[i] ?? '', 'a')),

@@ -79,7 +79,6 @@ class SwapFixture {
         ...PRODUCTION_DEFAULTS,
         ...RELAXED_TIMEOUTS,
         // A loaded machine may need longer than the default to connect.
-        backendWaitMs: 60_000,
         address: '127.0.0.1:0',
         threads: 2,
         ...mode.options,

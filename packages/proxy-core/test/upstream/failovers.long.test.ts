@@ -15,7 +15,6 @@ import { callNode } from './redis-cluster-fixture.ts';
 const SERVED_WITHIN_MS = 5000;
 const DEFAULTS = {
   backendConnectTimeoutMs: undefined,
-  backendWaitMs: undefined,
   backendTimeoutMs: undefined,
 };
 const THREADS = { threads: 2 };

@@ -18,7 +18,6 @@ test('follows a virtual IP from a demoted master, with blocked and subscribed cl
   const logger = createLogSink();
   const proxy = await useProxy({
     upstream: `redis://${address}`,
-    redirectTimeoutMs: 50_000,
     logger,
   });
   const [send, worker, subscriber, onOld, onNext] = await Promise.all([

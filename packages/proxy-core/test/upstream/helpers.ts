@@ -23,7 +23,6 @@ export function useProxy(options: ProxyServerOptions): Promise<ProxyServer> {
   const proxy = createProxyServer({
     address: '127.0.0.1:0',
     backendConnectTimeoutMs: 30_000,
-    backendWaitMs: 30_000,
     backendTimeoutMs: 30_000,
     ...options,
   });

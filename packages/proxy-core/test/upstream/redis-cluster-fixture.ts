@@ -114,7 +114,6 @@ export class ClusterFixture {
     const proxy = createProxyServer({
       ...RELAXED_TIMEOUTS,
       backendConnectTimeoutMs: PATIENT.timeoutMs,
-      redirectTimeoutMs: PATIENT.timeoutMs,
       address: '127.0.0.1:0',
       upstream: `redis://${this.node(1).address}`,
       ...options,

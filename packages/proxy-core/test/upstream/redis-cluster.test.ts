@@ -386,9 +386,7 @@ describe('a migrating slot', () => {
   });
 
   test('limits the redirected replies that wait behind a retried command', async () => {
-    const client = await fixture.connect(
-      await fixture.startProxy({ outputBytesMax: 2 ** 20, redirectTimeoutMs: 600_000 }),
-    );
+    const client = await fixture.connect(await fixture.startProxy({ outputBytesMax: 2 ** 20 }));
     const [stuck, large] = createKeys();
     await call(client, 'SET', stuck, 'v');
     const migrations = [];
@@ -402,8 +400,8 @@ describe('a migrating slot', () => {
     for (const migration of migrations) await migration.finish();
   });
 
-  test('reports the cause after redirect_timeout_ms', async () => {
-    const client = await fixture.connect(await fixture.startProxy({ redirectTimeoutMs: 0 }));
+  test('reports the cause when the wait runs out', async () => {
+    const client = await fixture.connect(await fixture.startProxy({ failureTimeoutMs: 0 }));
     const tag = fixture.createTag(0);
     await call(client, 'SET', tag, 'v');
     const migration = await fixture.beginMigration(tag, fixture.node(0), fixture.node(1));

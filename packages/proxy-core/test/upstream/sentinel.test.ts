@@ -51,7 +51,6 @@ async function useGroup(options: ProxyServerOptions = {}) {
     backendPassword: 'server',
     protectedMode: false,
     upstreamHoldMs: 50_000,
-    redirectTimeoutMs: 50_000,
     ...options,
   });
   return { master, replica, relay, onMaster, leader, proxy, send: await useClient(proxy) };

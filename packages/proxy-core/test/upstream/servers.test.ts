@@ -215,7 +215,7 @@ test.each(['', 'default:any@'])(
     const shards = await Promise.all([useRedis(), useRedis()]);
     const [full, healthy] = await Promise.all([useClient(shards[0]), useClient(shards[1])]);
     const upstream = shards.map(({ address }) => `redis://${login}${address}`).join(',');
-    const proxy = await useProxy({ upstream, backendWaitMs: 300, protectedMode: false });
+    const proxy = await useProxy({ upstream, failureTimeoutMs: 75, protectedMode: false });
     const [send, other] = await Promise.all([useClient(proxy), useClient(proxy)]);
     const atMaxClients = matching(/^-ERR maxclients reached /);
     const queueIncrements = async (): Promise<void> => {

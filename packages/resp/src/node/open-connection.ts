@@ -11,6 +11,8 @@ export type ConnectAddress =
 export interface Timers {
   /** Calls `callback` once after the delay, unless the returned function is called first. */
   after(delayMs: number, callback: () => void): () => void;
+  /** Reads a monotonic clock. With it, a stall of this process does not cause a timeout. */
+  monotonicMs?(): number;
 }
 
 /** Options of `openConnection`. */
@@ -35,7 +37,24 @@ export const SYSTEM_TIMERS: Timers = {
     const timer = setTimeout(callback, delayMs);
     return () => clearTimeout(timer);
   },
+  monotonicMs: () => performance.now(),
 };
+
+/** A timer that is this late shows that the process was stalled. The peer then gets as much time again. */
+const STALL_MS = 100;
+
+/**
+ * Starts a timeout for a peer, and returns a function that cancels it. After a stall, Node.js runs timers before it reads
+ * what has arrived meanwhile, so a timeout that fires late is postponed once.
+ */
+export function startTimeout(clock: Timers, timeoutMs: number, onTimeout: () => void): () => void {
+  const lateAtMs = (clock.monotonicMs?.() ?? 0) + timeoutMs + STALL_MS;
+  let cancel = clock.after(timeoutMs, () => {
+    if ((clock.monotonicMs?.() ?? 0) < lateAtMs) onTimeout();
+    else cancel = clock.after(STALL_MS, onTimeout);
+  });
+  return () => cancel();
+}
 
 /**
  * Opens a TCP, TLS or Unix socket connection with Nagle's algorithm disabled, and returns the socket at once.
@@ -48,7 +67,7 @@ export function openConnection(address: ConnectAddress, options: ConnectOptions)
   const socket = connect(target, options.tls);
   socket.setNoDelay(true);
   socket.setKeepAlive(true, KEEPALIVE_IDLE_MS);
-  const cancelTimeout = clock.after(timeoutMs, () => {
+  const cancelTimeout = startTimeout(clock, timeoutMs, () => {
     const error = new Error(`no connection within ${timeoutMs} ms`);
     socket.destroy(Object.assign(error, { code: 'ETIMEDOUT' }));
   });

@@ -179,3 +179,12 @@ test('stays closed when destroyed while connecting', async () => {
   expect(getCode(await client.call(['PING']))).toBe('NOT_CONNECTED');
   expect(getState()).toEqual([false, 0]);
 });
+
+test('reads a reply that arrived while this process was stalled, instead of timing out', async () => {
+  const replyAndStall = (socket: Socket): void => {
+    socket.write('+PONG\r\n');
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 450);
+  };
+  const { client } = await setUp([replyAndStall], { commandTimeoutMs: 300 });
+  expect(await client.call(['PING'])).toMatchObject({ ok: true });
+});

@@ -8,6 +8,7 @@ import { rejectUnknownOptions } from '../unknown-options.ts';
 import { ValueDecoder } from '../value-decoder.ts';
 import {
   openConnection,
+  startTimeout,
   SYSTEM_TIMERS,
   type ConnectAddress,
   type Timers,
@@ -183,10 +184,11 @@ export class RedisControlClient {
       for (let i = 0; i < count; i++) onResult(failure);
       return;
     }
-    const cancelSlow = slow && clock.after(slow.afterMs, slow.onSlow);
+    const cancelSlow = slow && startTimeout(clock, slow.afterMs, slow.onSlow);
     const expire = (): void =>
       this.#drop('COMMAND_TIMEOUT', `no reply within ${commandTimeoutMs} ms`);
-    const cancel = commandTimeoutMs === Infinity ? null : clock.after(commandTimeoutMs, expire);
+    const cancel =
+      commandTimeoutMs === Infinity ? null : startTimeout(clock, commandTimeoutMs, expire);
     for (let i = 1; i < count; i++) this.#pending.push(onResult);
     this.#pending.push((result) => {
       cancelSlow?.();

@@ -6,12 +6,8 @@ import type { Shard } from '../model/broker.ts';
 import { getBrokerLeaseMs } from '../model/shard-driver.ts';
 import type { World } from '../world.ts';
 
-/** Time to detect a failure, promote the replica and get a confirmed mark-out-of-sync request, in addition to two leases. */
-const FAILOVER_MS = 8000;
-/** A Redis that accepts connections but does not reply is given this much longer. */
-const UNRESPONSIVE_MS = 10_000;
-/** Maximum time that a replica tries to catch up with an old master that is alive. */
-const CATCH_UP_MS = 30_000;
+/** Time to promote the replica and get a confirmed mark-out-of-sync request, in addition to the failure timeout and two leases. */
+const FAILOVER_MS = 6800;
 
 /** Returns the first reason why a shard is not served, in sync, done migrating and in the desired shape, or `null` if there is none. */
 export function findHealthProblem(world: World): string | null {
@@ -81,11 +77,15 @@ export class FailoverWatch {
       }
       const outage = this.#outages.get(id) ?? { since: now, extraMs: 0, fenceMs: 0 };
       this.#outages.set(id, outage);
-      if (world.getProxy(masterProxy).nodes.get(master)?.shard?.isCatchingUp === true)
-        outage.extraMs = CATCH_UP_MS;
-      if (world.getServer(master).process.isFrozen) outage.extraMs ||= UNRESPONSIVE_MS;
+      const { silentMs, serverBusyMs } = world.deadlines;
+      const driver = world.getProxy(masterProxy).nodes.get(master)?.shard;
+      const isBusy = [master, driver?.takeoverSource?.nodeAddress ?? master].some(
+        (address) => world.getServer(address).process.isFrozen,
+      );
+      if (isBusy || driver?.isCatchingUp === true) outage.extraMs = serverBusyMs;
       if (shard.record.mayHaveBrokerLease) outage.fenceMs = getBrokerLeaseMs(world);
-      const limitMs = FAILOVER_MS + 2 * world.scenario.leaseMs + outage.extraMs + outage.fenceMs;
+      const limitMs =
+        silentMs + FAILOVER_MS + 2 * world.scenario.leaseMs + outage.extraMs + outage.fenceMs;
       if (now - outage.since > limitMs) {
         world.fail(
           'failover',

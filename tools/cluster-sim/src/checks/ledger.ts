@@ -47,8 +47,10 @@ export class Ledger {
   }
 
   acknowledge(write: Write, server: string, at: number, lossMsMax: number | null): void {
-    this.verify(write.key, write, server);
     this.acknowledged++;
+    // A demoted master may reply after its successor has acknowledged a later write, which then vouches for this one.
+    if (containsWrite(this.#writes[write.key]?.at(-1)?.write ?? null, write)) return;
+    this.verify(write.key, write, server);
     this.acknowledgedAt[write.key] = at;
     this.#writes[write.key]?.push({ write, at, server, lossMsMax, isDestroyed: false });
   }

@@ -25,9 +25,9 @@ const WRITE_MS = 1000;
 const WINDOW_MARGIN_MS = 2000;
 
 /** Returns the time after the last host has died by which every shard must have been judged. */
-export function getToleranceMs({ leaseMs }: Pick<Scenario, 'leaseMs'>): number {
-  // Detection, two leases and a broker lease, and then the write.
-  return 8000 + 5 * leaseMs + 2 * WRITE_MS;
+export function getToleranceMs({ leaseMs, failureTimeoutMs }: Omit<Scenario, 'incidents'>): number {
+  // Detection of two failures in turn, two leases and a broker lease, and then the write.
+  return 2 * failureTimeoutMs + 5600 + 5 * leaseMs + 2 * WRITE_MS;
 }
 
 /**

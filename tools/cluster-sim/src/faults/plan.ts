@@ -1,6 +1,6 @@
 // Generates a scenario from a seed.
 
-import type { Durability } from '@undermoon/cluster-meta';
+import { DEFAULT_FAILURE_TIMEOUT_MS, type Durability } from '@undermoon/cluster-meta';
 import { getToleranceMs, STALL_MS_MAX } from '../checks/tolerance.ts';
 import { type LinkFault, SeededRandom } from '../engine/index.ts';
 import type {
@@ -58,6 +58,8 @@ export function planScenario(seed: number, length: number): Scenario {
     leaseMs: random.pick([1000, 1000, 1000, 4000]),
     persistence: random.pick(['none', 'rdb', 'everysec', 'always'] as const),
     fullSyncMs: random.pick([100, 100, 800, 4000]),
+    // With the shorter one, more of the faults cause a failover.
+    failureTimeoutMs: random.pick([1200, DEFAULT_FAILURE_TIMEOUT_MS]),
   };
   const incidents = Array.from({ length }, () => planIncident(random, setup, isScaling));
   return { ...setup, incidents };

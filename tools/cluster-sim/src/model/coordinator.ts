@@ -15,7 +15,8 @@ import type { ProxyModel } from './proxy.ts';
 
 type EffectOf<K extends CoordinatorEffect['kind']> = Extract<CoordinatorEffect, { kind: K }>;
 
-const PROBE_TIMEOUT_MS = 900;
+/** Stands in for the repeated attempts of a real probe. */
+const PROBE_TIMEOUT_MS = 700;
 const PROXY_TIMEOUT_MS = 2000;
 const BROKER_TIMEOUT_MS = 3000;
 const REPORT_INTERVAL_MS = 1000;
@@ -37,6 +38,7 @@ export class CoordinatorModel {
     this.state = newCoordinatorState({
       ...DEFAULT_SETTINGS,
       leaseMs: this.#world.scenario.leaseMs,
+      deadlines: this.#world.deadlines,
     });
     this.#dispatch({ kind: 'tick' });
     this.#reportLinks(false);

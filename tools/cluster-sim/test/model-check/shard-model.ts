@@ -4,7 +4,8 @@
 // Timeouts fire at any time. Requests and metadata may be lost or delayed, proxies restart, one Redis server at a time
 // restarts empty, and the broker may promote or remove any member of the set.
 //
-// A lease lasts until a successor has waited for it, which is the worst case. Only one request per version can be
+// A lease lasts until a successor has waited for it, which is the worst case. The grace period of a demoted master
+// lasts until it follows another one. Only one request per version can be
 // committed, so one slot holds it, and a proxy only needs to know whether it has the latest version. A resync is one
 // step. Clocks, the loss bound of `async`, AOF restarts, slot migration and a restored broker are left to the simulator.
 
@@ -25,6 +26,7 @@ export const SAFEGUARDS = [
   'keep the lagging state through a promotion',
   'lag only with replicas that have granted a lease',
   'propose nothing before the takeover',
+  'wait for every needed replica after a demotion',
 ] as const;
 
 type Safeguard = (typeof SAFEGUARDS)[number];
@@ -139,6 +141,7 @@ function addReplicaSteps(state: State, self: number, { without }: Model, step: A
     return step('grants a lease', self, (next) => add(next, LEASES + master, bit(self)));
   step('attaches to its master', self, (next) => {
     next[SOURCE + self] = master;
+    next[NEEDED + self] = 0;
     copyData(next, master, self);
   });
 }
@@ -178,11 +181,14 @@ function addTakeovers(
 
 function addWrites(state: State, self: number, model: Model, step: AddStep): void {
   const needed = get(state, NEEDED + self);
-  if (!isServing(state, self, model) || needed & ~getCurrentFollowers(state, self)) return;
-  const isHasty = model.without === 'wait for every needed replica' && hasSeveral(needed);
+  const isInGrace = getKnownMaster(state, self) !== self && needed !== 0;
+  if (!isInGrace && !isServing(state, self, model)) return;
+  if (needed & ~getCurrentFollowers(state, self)) return;
+  const suffix = isInGrace ? ' after a demotion' : '';
+  const isHasty = model.without === `wait for every needed replica${suffix}` && hasSeveral(needed);
   const missed =
     (bit(model.servers) - 1) & ~bit(self) & ~(isHasty ? needed & (needed - 1) : needed);
-  step('acknowledges a write', self, (next) => add(next, LACKING, missed));
+  step(`acknowledges a write${suffix}`, self, (next) => add(next, LACKING, missed));
 }
 
 function addBrokerSteps(state: State, self: number, { without }: Model, step: AddStep): void {
@@ -208,6 +214,7 @@ function addBrokerSteps(state: State, self: number, { without }: Model, step: Ad
 
 function addRestarts(state: State, self: number, { servers, without }: Model, step: AddStep): void {
   step('restarts its proxy', self, (next) => {
+    next[NEEDED + self] = 0;
     learnTerm(next, self, get(state, TERM));
     if (getKnownMaster(next, self) === self && without !== 'need all replicas after a restart')
       next[NEEDED + self] = (bit(servers) - 1) & ~bit(self);
@@ -215,6 +222,7 @@ function addRestarts(state: State, self: number, { servers, without }: Model, st
   if (get(state, RESTARTED) !== 0) return;
   step('restarts its Redis empty', self, (next) => {
     stopServing(next, self);
+    if (getKnownMaster(state, self) !== self) next[NEEDED + self] = 0;
     for (let other = 0; other < servers; other++) {
       const isLockedOut =
         get(state, SOURCE + other) === self && without !== 'do not follow a restarted master';
@@ -300,10 +308,12 @@ function stopServing(state: State, self: number): void {
 }
 
 function learnTerm(state: State, self: number, term: number): void {
+  const mayHaveWrites = has(state, READY, self) || getKnownMaster(state, self) !== self;
+  const kept = mayHaveWrites ? get(state, NEEDED + self) : 0;
   stopServing(state, self);
   remove(state, OUTDATED, bit(self));
   state[VIEW + self] = term;
-  state[NEEDED + self] = getKnownMaster(state, self) === self ? get(state, IN_SYNC + term) : 0;
+  state[NEEDED + self] = getKnownMaster(state, self) === self ? get(state, IN_SYNC + term) : kept;
 }
 
 function dropRequest(state: State): void {

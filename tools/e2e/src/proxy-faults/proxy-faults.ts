@@ -114,7 +114,7 @@ async function startTestbed(random: SeededRandom, options: ProxyServerOptions): 
   const proxy = createProxyServer({
     address: '127.0.0.1:0',
     standaloneAddress: '127.0.0.1:0',
-    backendWaitMs: WAIT_MS,
+    failureTimeoutMs: WAIT_MS / 4,
     backendTimeoutMs: TIMEOUT_MS,
     backendRetryDelayMs: 20,
     ...options,
@@ -172,7 +172,7 @@ async function injectFaults(
     else if (what === 'refuse' || what === 'outage') {
       relay.refuse(true);
       relay.cut();
-      // An outage lasts longer than `backendWaitMs`.
+      // An outage lasts longer than commands wait.
       await wait(what === 'refuse' ? random.int(WAIT_MS) : WAIT_MS + 300);
       relay.refuse(false);
     } else if (what === 'kill') {

@@ -30,13 +30,7 @@ export const WAIT = { timeoutMs: 40_000, intervalMs: 250 };
 
 const CONTROL_PASSWORD = 'test-control-password';
 const HOST_COUNT = 4;
-/** The timeouts of the `test` preset, so that a busy machine causes no incidents of its own. */
-const COORDINATOR_SETTINGS = {
-  proxy_down_ms: 4000,
-  redis_down_ms: 2000,
-  lease_ms: 2000,
-  balance_roles: false,
-};
+const COORDINATOR_SETTINGS = { balance_roles: false };
 
 type Settings = Record<string, string | number | boolean>;
 

@@ -94,6 +94,7 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
   #redirectedAtMs = 0;
   /** The connection on which CLIENT UNBLOCK found no blocked command. It uses another one, so it can arrive first. */
   #missed: DedicatedConnection | null = null;
+  #isUnblockRejected = false;
   /** The reply after `fail`. The command is not retried. */
   #failure: Buffer | null = null;
   /** Set when the command was unblocked for a slot handover. It is resent once the new owner is known. */
@@ -190,11 +191,15 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
   }
 
   onTick(): void {
-    const { loop, replyTimeout, dedicated, options } = this.client.context;
+    const { loop, timeouts, dedicated, options } = this.client.context;
     if (this.#redirection === null || this.#reservation === null) return;
+    // Closing the connection fails the command, so a switchover waits for a server or proxy that is only slow.
+    const { isExternal = false } = this.#reservation.connection.options;
+    const isSwitchover = !isExternal && this.#failure === null && !this.#isUnblockRejected;
+    const replyMs = isSwitchover ? timeouts.giveUpMs : timeouts.replyMs;
     const waitMs = dedicated.isReplaced(this.#reservation)
       ? options.backendConnectTimeoutMs
-      : replyTimeout.ms;
+      : replyMs;
     if (loop.runningMs - this.#redirectedAtMs >= waitMs) {
       closeConnection(this.client, this.#reservation, this);
     } else if (this.#missed === this.#reservation && !this.#isStarted) {
@@ -274,12 +279,12 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
    */
   #handleError(source: BackendConnection): void {
     if (this.#failure !== null) return this.reject(this.#failure);
-    const { isStandalone, redirects, loop, options } = this.client.context;
+    const { isStandalone, redirects, loop, timeouts } = this.client.context;
     const error = Buffer.concat(this.#error);
     const localRedirect = this.#redirection;
     const { kind, address, isExternal } = source.options;
     if (isExternal === true && !kind.redirects && isForcedUnblock(String(error))) {
-      const waitMs = Math.min(options.redirectTimeoutMs, this.timeoutMs ?? Infinity);
+      const waitMs = Math.min(timeouts.deadlines.commandWaitMs, this.timeoutMs ?? Infinity);
       this.#demoted = { address, untilMs: loop.runningMs + waitMs };
       this.#isSuspended = true;
       reportDemotion(this.client.context, address);
@@ -326,8 +331,15 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
     else {
       const { dedicated } = this.client.context;
       unblockClient(dedicated, reservation, 'ERROR', (text, loss) => {
-        if (loss === 'unreachable') drop();
-        else if (text === ':0') this.#missed = reservation;
+        // The link to another proxy may be down for a moment. Its probes decide when to give up.
+        const { kind, address } = reservation.connection.options;
+        const isLinkDown =
+          kind.speaksUmctl &&
+          this.#failure === null &&
+          dedicated.control(address).hasFailedToConnect;
+        if (text === ':0' || isLinkDown) this.#missed = reservation;
+        else if (loss === 'unreachable') drop();
+        else if (text?.startsWith('-') === true) this.#isUnblockRejected = true;
       });
     }
   }

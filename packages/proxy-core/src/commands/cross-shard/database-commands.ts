@@ -74,7 +74,7 @@ export async function flushOtherDatabases(
   const { context, session } = client;
   const { upstream, databases } = context.options;
   if (upstream !== null && databases === upstream.database + 1) return REPLY_OK;
-  const endAtMs = context.clock.monotonicMs() + context.replyTimeout.ms;
+  const endAtMs = context.clock.monotonicMs() + context.timeouts.slotlessMs;
   let used = await fetchUsedDatabases(client);
   while (used === KEYS_UNKNOWN && context.clock.monotonicMs() < endAtMs) {
     await sleep(context.clock, OUTDATED_RETRY_MS);

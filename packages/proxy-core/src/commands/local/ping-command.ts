@@ -7,6 +7,7 @@ import { encodeClientReply } from '../../request/encode-reply.ts';
 import type { LocalClient } from '../../request/context.ts';
 
 const EMPTY = Buffer.alloc(0);
+const REPLY_PAUSED = Buffer.from('+PAUSED\r\n');
 
 /**
  * Handles PING. The proxy replies itself, unless a server is stuck in a long script; then it returns that server's
@@ -17,6 +18,9 @@ export function ping(client: LocalClient, args: readonly Buffer[]): void {
     client.reply(arityReply('ping'));
     return;
   }
+  // Another proxy would take a connection with a paused command for dead. See `LivenessCheck`.
+  if (client.session.isPeerLink && args.length === 1 && client.context.directory.isPaused(true))
+    return client.reply(REPLY_PAUSED);
   const suspects = client.context.servers.filter((group) => group.isUnresponsive || group.wasBusy);
   // With replies pending, this PING would only run on Redis after the script has finished.
   if (suspects.length === 0 || client.underlying.pendingReplies > 0)

@@ -18,7 +18,7 @@ import {
   MASTER_CHECK,
 } from '../../backend/backend-handshake.ts';
 import type { DataLoop } from '../../event-loop/data-loop.ts';
-import { type ReplyTimeout, getHardTimeoutMs } from '../../backend/reply-timeout.ts';
+import type { BackendTimeouts } from '../../backend/backend-timeouts.ts';
 import type { ConnectHandler, Transport } from '../../sockets/transport.ts';
 import type { TurnFlush } from '../../event-loop/turn-flush.ts';
 import { decodeValue } from '../../protocol/decode-value.ts';
@@ -34,7 +34,7 @@ export interface LinkOptions extends BackendEndpoint {
   readonly address: NodeAddress;
   readonly connectTimeoutMs: number;
   /** The link is checked with PING after this long without data. */
-  readonly replyTimeout: ReplyTimeout;
+  readonly timeouts: BackendTimeouts;
   /** The initial reconnect delay. It doubles after each failed attempt, at most six times. */
   readonly retryDelayMs: number;
   readonly messageBytesMax: number;
@@ -152,11 +152,12 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
     if (this.#state !== 'handshake' && this.#state !== 'ready') return;
     if (this.#state === 'ready') this.#renewLogin();
     const idleMs = runningMs - this.#lastReadMs;
-    if (idleMs < this.options.replyTimeout.ms) return;
+    const { timeouts, kind } = this.options;
+    if (idleMs < timeouts.replyMs) return;
     if (this.#state === 'handshake' || this.#isPinged || this.#pending.pendingCount > 0) {
       // A local server may just be busy. It publishes nothing in that state, so waiting longer loses no messages.
-      if (this.options.kind.isAlwaysResponsive || idleMs >= getHardTimeoutMs(this.options))
-        this.#fail();
+      const limitMs = kind.isAlwaysResponsive ? timeouts.deadlines.linkSilentMs : timeouts.giveUpMs;
+      if (idleMs >= limitMs) this.#fail();
     } else {
       this.#isPinged = true;
       this.#lastReadMs = runningMs;

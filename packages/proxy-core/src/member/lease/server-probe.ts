@@ -1,12 +1,12 @@
 import { Buffer } from 'node:buffer';
 import { randomBytes } from 'node:crypto';
 import { encodeCommand, getReplyText } from '@undermoon/resp';
-import type { RedisControlClient } from '@undermoon/resp/node';
+import type { ControlFailure, RedisControlClient } from '@undermoon/resp/node';
 import { parseReading, type ServerReading } from './server-sample.ts';
 import type { Connector, ControlClientOptions } from '../../sockets/connector.ts';
 
 export interface ServerProbeOptions extends ControlClientOptions {
-  /** Called when the server does not accept a connection. */
+  /** Called when the server turns a connection away. */
   readonly onUnreachable: (reason: string) => void;
 }
 
@@ -18,6 +18,14 @@ const LATER_SAMPLE = encodeSections(['replication', 'persistence']);
 function encodeSections(names: readonly string[]): { bytes: Buffer; count: number } {
   const commands = names.map((name) => encodeCommand(['INFO', name]));
   return { bytes: Buffer.concat(commands), count: commands.length };
+}
+
+/** A server that is `silent` may only be busy, with a full accept queue. */
+export type ConnectFailure = 'refused' | 'silent' | 'failed';
+
+export function classifyConnectFailure(code: ControlFailure): ConnectFailure {
+  if (code === 'CONNECT_REFUSED') return 'refused';
+  return code === 'CONNECT_TIMEOUT' || code === 'COMMAND_TIMEOUT' ? 'silent' : 'failed';
 }
 
 /** Samples a local server over a connection of its own, so that no other control traffic delays a lease. */
@@ -53,7 +61,8 @@ export class ServerProbe {
     const opened = client.isConnected && this.#runId !== null ? null : await client.connect();
     this.isRefused = opened?.ok === false && opened.code === 'CONNECT_REFUSED';
     if (opened?.ok === false) {
-      if (opened.code !== 'AUTH_REFUSED') this.#onUnreachable(opened.message);
+      if (opened.code !== 'AUTH_REFUSED' && classifyConnectFailure(opened.code) !== 'silent')
+        this.#onUnreachable(opened.message);
       return null;
     }
     const runId = this.#runId;

@@ -1,13 +1,16 @@
 // The state of one local Redis server in the failover protocol, and what follows from it. See shard.ts for the rules.
 
 import {
+  getSyncState,
+  hasServerFailed,
+  type Deadlines,
   type Durability,
   type Epoch,
-  getSyncState,
   type InSyncReplica,
   type NodeAddress,
   type ReplPeer,
   type Role,
+  type ServerHealth,
   type ServingMode,
   type ShardSync,
   type SyncRequest,
@@ -27,6 +30,7 @@ export interface ShardAssignment {
   readonly durability: Durability;
   /** The cluster's `failover_max_loss`. */
   readonly maxLossMs: number;
+  readonly deadlines: Deadlines;
   /** The longest lease that this proxy has granted as a witness. */
   readonly witnessLeaseMs?: number | undefined;
 }
@@ -135,6 +139,8 @@ export interface ShardState {
   readonly assignment: ShardAssignment;
   /** The last master that the server was assigned to. After a promotion, it may have left the shard. */
   readonly formerMaster: ReplPeer | null;
+  /** When the proxy of that master last asked for a lease. */
+  readonly masterHeardAt: number;
   /** The last successful sample in the current role. */
   readonly server: ServerSample | null;
   /** When that sample was requested, or `-Infinity` if a later one failed. */
@@ -202,6 +208,17 @@ export function getPermit(state: ShardState, at: number): Permit {
     isSolo,
     replicas: listNodes(needed),
   };
+}
+
+/**
+ * Checks whether a master that has yielded should wait for its commands in flight. The time counts from the start of the
+ * fault, so a switchover outlasts a stall, and a failover does not wait a second time.
+ */
+export function expectsReplies(state: ShardState, server: ServerHealth, at: number): boolean {
+  const { deadlines } = state.assignment;
+  if (server.problem === 'unresponsive') return !hasServerFailed(server, deadlines);
+  const { until } = getPermit(state, at);
+  return server.problem === null && until < Infinity && at < until + deadlines.linkSilentMs;
 }
 
 function listNodes(replicas: readonly Replica[]): NodeAddress[] {

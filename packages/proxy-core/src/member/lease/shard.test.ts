@@ -1,4 +1,7 @@
 import {
+  deriveDeadlines,
+  getSyncState,
+  UNTRACKED,
   type Durability,
   type Epoch,
   type NodeAddress,
@@ -6,8 +9,6 @@ import {
   type ShardSync,
   type SyncProposal,
   type SyncRequest,
-  getSyncState,
-  UNTRACKED,
 } from '@undermoon/cluster-meta';
 import { describe, expect, it } from 'vitest';
 import {
@@ -69,7 +70,15 @@ class Shard {
     };
     this.state = createShard(
       { node: SELF.nodeAddress, proxy: SELF.proxyAddress, instanceId: 'boot' },
-      { role, peers, leaseMs: LEASE_MS, sync, durability: 'replicated', maxLossMs: 30_000 },
+      {
+        role,
+        peers,
+        leaseMs: LEASE_MS,
+        sync,
+        durability: 'replicated',
+        deadlines: deriveDeadlines(),
+        maxLossMs: 30_000,
+      },
       0,
       0,
     );
@@ -433,11 +442,19 @@ describe('a master with two replicas', () => {
     });
   });
 
-  it('gets no grace period if it is demoted after its lease has expired', () => {
-    const master = start();
-    master.replica = null;
-    master.wait(LEASE_MS + 1).assign({ role: 'replica', peers: [PEER], sync: createPromotion(2) });
-    expect(getPermit(master.state, master.at).until).toBe(-Infinity);
+  it('has a grace period without a lease only while an in-sync successor takes over', () => {
+    const demote = (...records: readonly ShardSync[]): number => {
+      const master = start();
+      master.replica = null;
+      master.wait(LEASE_MS + 1);
+      for (const sync of records) master.assign({ role: 'replica', peers: [PEER], sync });
+      return getPermit(master.state, master.at).until;
+    };
+    const promotion = createPromotion(2);
+    expect(demote(promotion)).toBeGreaterThan(0);
+    expect(demote({ ...promotion, brokerLeaseMs: 3000 })).toBe(-Infinity);
+    expect(demote({ ...promotion, inSync: [] })).toBe(-Infinity);
+    expect(demote(promotion, { ...promotion, requestId: 'reported' })).toBe(-Infinity);
   });
 });
 
@@ -549,14 +566,14 @@ describe('a promoted replica', () => {
     const shard = promote((replica) => {
       replica.yieldReply = { kind: 'timeout' };
     });
-    expect(mayPromote(shard.wait(2950).state)).toBe(false);
+    expect(mayPromote(shard.wait(5450).state)).toBe(false);
     expect(mayPromote(shard.wait(100).state)).toBe(true);
   });
 
   it('does not delay the failover of a master that has been silent', () => {
     const shard = promote((replica) => {
       replica.yieldReply = { kind: 'timeout' };
-      replica.wait(600);
+      replica.wait(5000);
     });
     expect(mayPromote(shard.wait(550).state)).toBe(true);
   });

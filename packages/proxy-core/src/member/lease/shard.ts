@@ -11,6 +11,8 @@
 // Adding    It first needs the replica, then waits for it to catch up, and only then proposes it.
 // Fencing   A promoted server grants no more leases. It serves and proposes only after the last one has expired or the
 //           old master has confirmed that it stopped. See takeover.ts. It then needs leases like any other master.
+// Demotion  A demoted master sends no more commands without a lease, but delivers the replies to those in flight once
+//           all replicas that it needed have their effects. See `ServerGate`.
 // Witness   A master without replicas may need a lease from a free server instead. See witness.ts.
 //
 // Invariant: the master needs every replica that the broker may consider in sync. Since the broker promotes only such a
@@ -44,6 +46,7 @@ import {
   applyYieldReply,
   beginTakeover,
   getDeadline,
+  getTakeoverLimits,
   type Takeover,
   type YieldReply,
 } from './takeover.ts';
@@ -100,6 +103,7 @@ export function createShard(
     nextId: 1,
     assignment,
     formerMaster: role === 'replica' ? (peers[0] ?? null) : null,
+    masterHeardAt: -Infinity,
     server: null,
     sampledAt: -Infinity,
     acceptedRunId: null,
@@ -158,11 +162,13 @@ export function applyClockJump(state: ShardState, jumpMs: number): ShardState {
  * @returns The state to continue with, and the reply, whose duration is 0 if the lease is denied.
  */
 export function grantLease(
-  state: ShardState,
+  before: ShardState,
   { master, leaseMs: requestedMs, term }: LeaseRequest,
   sample: Pick<ServerSample, 'runId' | 'following' | 'isLinked' | 'position'>,
   at: number,
 ): { readonly state: ShardState; readonly grant: LeaseGrant } {
+  const state =
+    before.formerMaster?.nodeAddress === master ? { ...before, masterHeardAt: at } : before;
   const { assignment } = state;
   const { runId, position } = sample;
   // In an earlier term, this server could still be told to follow a master that came in between.
@@ -252,7 +258,7 @@ function onAssigned(state: ShardState, assignment: ShardAssignment, at: number):
     const takeover = isReported ? null : state.takeover;
     const brokerLeaseUntil = getBrokerLeaseUntil(state, sync);
     const next = { ...state, assignment, formerMaster, brokerLeaseUntil, takeover };
-    if (role === 'replica') return next;
+    if (role === 'replica') return { ...next, replicas: keepForGrace(state, assignment, at) };
     const replicas = peers.map(
       (peer) =>
         state.replicas.find((each) => isSamePeer(each.peer, peer)) ?? createReplica(peer, false),
@@ -276,14 +282,20 @@ function onAssigned(state: ShardState, assignment: ShardAssignment, at: number):
       { ...next, replicas: peers.map((peer) => createReplica(peer, true)) },
       before,
     );
-  // A demoted master may deliver the replies that are in flight, since its successor waits for the lease. One that has
-  // already lost its lease gets no grace period (see `ServerGate`), which would only delay the failover.
+  return { ...next, replicas: keepForGrace(state, assignment, at) };
+}
+
+/**
+ * Returns the replicas of a demoted master, whose leases start its grace period. If these have expired, it gets one only
+ * while an in-sync successor is taking over. Otherwise nothing would confirm its replies, and clients would wait in vain.
+ */
+function keepForGrace(state: ShardState, { sync }: ShardAssignment, at: number): Replica[] {
   const { until } = getPermit(state, at);
-  const replicas = state.replicas.map(({ peer, isNeeded, leaseUntil }) => ({
+  const hasGrace = at < until || (getSyncState(sync) === 'promoting' && sync.brokerLeaseMs === 0);
+  return state.replicas.map(({ peer, isNeeded, leaseUntil }) => ({
     ...createReplica(peer, isNeeded),
-    leaseUntil: at < until ? Math.min(leaseUntil, until) : -Infinity,
+    leaseUntil: hasGrace ? Math.min(leaseUntil, until) : -Infinity,
   }));
-  return { ...next, replicas };
 }
 
 /** Applies a record to the set of needed replicas. */
@@ -337,9 +349,11 @@ function createTakeover(state: ShardState, { following }: ServerSample, at: numb
   const { peers, sync } = state.assignment;
   const source = [state.formerMaster, ...peers].find((peer) => peer?.nodeAddress === following);
   const rivals = sync.inSync.map(({ node }) => node).filter((node) => node !== following);
-  // By the time that a silent master is failed over, its lease has mostly or entirely expired.
-  const isAlive = state.grantedUntil - at > getLeaseMs(state) / 2;
-  return beginTakeover(source ?? null, rivals, isAlive, at);
+  const limits = getTakeoverLimits(state.assignment);
+  return beginTakeover(
+    { source: source ?? null, rivals, limits, startedAt: at },
+    state.masterHeardAt,
+  );
 }
 
 function onLeaseReply(state: ShardState, replica: Replica, grant: LeaseReply): ShardState {

@@ -6,8 +6,17 @@
 //   comparing     The old master's position was not reached, so another in-sync replica may be ahead. That one would
 //                 need a full sync, so the broker is asked to promote it instead. Safety does not depend on this.
 //   done          The replica may be promoted.
+//
+// A switchover and a failover take the same steps. The old master's silence counts from when it was last heard, so the
+// first waits for a master that stalls, and in the second that time has already passed.
 
-import type { NodeAddress, ReplPeer } from '@undermoon/cluster-meta';
+import type {
+  Deadlines,
+  Durability,
+  NodeAddress,
+  ReplPeer,
+  ShardSync,
+} from '@undermoon/cluster-meta';
 import { unreachable } from '@undermoon/runtime';
 import { hasReached, type Position } from './position.ts';
 
@@ -21,78 +30,100 @@ export type YieldReply =
   | { readonly kind: 'unavailable' }
   | { readonly kind: 'timeout' };
 
-export type Takeover = {
+/** How long a takeover waits for the old master. */
+interface TakeoverLimits {
+  /** While its proxy is silent. */
+  readonly silentMs: number;
+  /** While its proxy replies that it is busy. */
+  readonly busyMs: number;
+  /** While the replica receives nothing from it. */
+  readonly stalledMs: number;
+}
+
+interface TakeoverBase {
+  readonly limits: TakeoverLimits;
   readonly startedAt: number;
   /** The old master and its proxy, or `null` if unknown. */
   readonly source: ReplPeer | null;
   /** The other in-sync replicas whose position is not known yet. */
   readonly rivals: readonly NodeAddress[];
-} & (
-  | { readonly phase: 'fencing'; readonly replyDeadline: number }
-  | {
-      readonly phase: 'catching-up';
-      readonly target: Position;
-      readonly reached: Position | null;
-      readonly progressAt: number;
-      /** Time of the last sign of life from the old master: a reply, or progress of the replica. */
-      readonly heardAt: number;
-    }
-  | {
-      readonly phase: 'comparing';
-      readonly outcome: TakeoverOutcome;
-      readonly since: number;
-      /** The rival that is furthest ahead. */
-      readonly ahead: { readonly node: NodeAddress; readonly position: Position } | null;
-    }
-  | { readonly phase: 'done'; readonly outcome: TakeoverOutcome }
-);
+}
+
+export type Takeover = TakeoverBase &
+  (
+    | { readonly phase: 'fencing'; readonly replyDeadline: number }
+    | {
+        readonly phase: 'catching-up';
+        readonly target: Position;
+        readonly reached: Position | null;
+        readonly progressAt: number;
+        /** Time of the last sign of life from the old master: a reply, or progress of the replica. */
+        readonly heardAt: number;
+      }
+    | {
+        readonly phase: 'comparing';
+        readonly outcome: TakeoverOutcome;
+        readonly since: number;
+        /** The rival that is furthest ahead. */
+        readonly ahead: { readonly node: NodeAddress; readonly position: Position } | null;
+      }
+    | { readonly phase: 'done'; readonly outcome: TakeoverOutcome }
+  );
 
 /** How a takeover ended. Only `caught-up` guarantees that no asynchronously replicated write is lost. */
 export type TakeoverOutcome = 'caught-up' | 'incomplete' | 'master-down' | 'lease-expired';
 
 /** Time to wait for the old master's position even if its lease has already expired. */
 const REPLY_WAIT_MS = 500;
-/** The same if its proxy is probably alive, or while it replies that it is busy. */
-const BUSY_WAIT_MS = 3000;
-/** Maximum time that clients wait for an old master that has yielded and then become unresponsive. */
-const SILENCE_MS_MAX = 5000;
-/** Maximum time without progress while the old master is alive, which allows the replica to reconnect. */
-const STALL_MS_MAX = 30_000;
 /** Maximum time to wait for the position of a rival, which may have failed too. */
 const RIVAL_WAIT_MS = 100;
 /** Maximum time to wait for the promotion of a rival that is ahead, which the broker may reject. */
 const PROMOTION_WAIT_MS = 1000;
 
-/** `isAlive` means that the old master was heard from a moment ago, as in a planned switchover. */
-export function beginTakeover(
-  source: ReplPeer | null,
-  rivals: readonly NodeAddress[],
-  isAlive: boolean,
-  at: number,
-): Takeover {
-  const replyDeadline = source === null ? at : at + (isAlive ? BUSY_WAIT_MS : REPLY_WAIT_MS);
-  return { startedAt: at, source, rivals, phase: 'fencing', replyDeadline };
+export function getTakeoverLimits(shard: {
+  readonly deadlines: Deadlines;
+  readonly durability: Durability;
+  readonly sync: ShardSync;
+}): TakeoverLimits {
+  const { silentMs, linkSilentMs, serverBusyMs } = shard.deadlines;
+  // In the replicated modes, a replica of the set has every acknowledged write. Catching up only spares the old master a
+  // full sync, which is not worth a wait for a link that was already lagging.
+  const isComplete = shard.durability !== 'async' && shard.sync.inSync.length > 0;
+  const linkMs = shard.sync.brokerLeaseMs > 0 ? 0 : linkSilentMs;
+  return {
+    silentMs: silentMs + REPLY_WAIT_MS,
+    busyMs: serverBusyMs + REPLY_WAIT_MS,
+    stalledMs: (isComplete ? linkMs : serverBusyMs) + REPLY_WAIT_MS,
+  };
+}
+
+/** @param heardAt When the old master's proxy was last heard from. */
+export function beginTakeover(base: TakeoverBase, heardAt: number): Takeover {
+  const { source, startedAt, limits } = base;
+  const waitUntil = Math.max(startedAt + REPLY_WAIT_MS, heardAt + limits.silentMs);
+  return { ...base, phase: 'fencing', replyDeadline: source === null ? startedAt : waitUntil };
 }
 
 export function applyYieldReply(takeover: Takeover, reply: YieldReply, at: number): Takeover {
   if (takeover.phase === 'done' || takeover.phase === 'comparing') return takeover;
   if (takeover.phase === 'catching-up') {
+    if (reply.kind === 'busy') return { ...takeover, heardAt: at };
     if (reply.kind !== 'yielded') return takeover;
     return reply.position === null
       ? finish(takeover, 'incomplete', at)
       : { ...takeover, heardAt: at };
   }
-  const { startedAt, source, rivals } = takeover;
+  const { startedAt, source, rivals, limits } = takeover;
   switch (reply.kind) {
     case 'yielded': {
       if (reply.position === null) return finish(takeover, 'master-down', at);
       const progress = { target: reply.position, reached: null, progressAt: at, heardAt: at };
-      return { startedAt, source, rivals, phase: 'catching-up', ...progress };
+      return { startedAt, source, rivals, limits, phase: 'catching-up', ...progress };
     }
     case 'busy':
       return {
         ...takeover,
-        replyDeadline: Math.min(at + 2 * REPLY_WAIT_MS, startedAt + BUSY_WAIT_MS),
+        replyDeadline: Math.min(at + limits.silentMs, startedAt + limits.busyMs),
       };
     case 'unavailable':
       return { ...takeover, replyDeadline: at };
@@ -140,7 +171,8 @@ export function getDeadline(takeover: Takeover, grantedUntil: number): number {
     if (takeover.ahead !== null) return takeover.since + PROMOTION_WAIT_MS;
     return takeover.since + (takeover.rivals.length > 0 ? RIVAL_WAIT_MS : 0);
   }
-  return Math.min(takeover.heardAt + SILENCE_MS_MAX, takeover.progressAt + STALL_MS_MAX);
+  const { heardAt, progressAt, limits } = takeover;
+  return Math.min(heardAt + limits.silentMs, progressAt + limits.stalledMs);
 }
 
 /** Ends the takeover if its deadline has passed. */
@@ -152,11 +184,11 @@ export function applyDeadline(takeover: Takeover, grantedUntil: number, at: numb
 }
 
 function finish(
-  { startedAt, source, rivals }: Takeover,
+  { startedAt, source, rivals, limits }: Takeover,
   outcome: TakeoverOutcome,
   at: number,
 ): Takeover {
-  const common = { startedAt, source, rivals, outcome };
+  const common = { startedAt, source, rivals, limits, outcome };
   return outcome === 'caught-up' || rivals.length === 0
     ? { ...common, phase: 'done' }
     : { ...common, phase: 'comparing', since: at, ahead: null };

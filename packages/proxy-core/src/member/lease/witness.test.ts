@@ -1,4 +1,10 @@
-import { type Epoch, type NodeAddress, type ShardSync, UNTRACKED } from '@undermoon/cluster-meta';
+import {
+  deriveDeadlines,
+  UNTRACKED,
+  type Epoch,
+  type NodeAddress,
+  type ShardSync,
+} from '@undermoon/cluster-meta';
 import { expect, it } from 'vitest';
 import { getServingMode, type ShardAssignment, type ShardState } from './shard-state.ts';
 import { createShard, getNextTickAt, type ShardEvent, stepShard } from './shard.ts';
@@ -47,6 +53,7 @@ class Master {
       leaseMs: LEASE_MS,
       durability: 'async',
       maxLossMs: 30_000,
+      deadlines: deriveDeadlines(),
     } as const;
     this.state = createShard(
       { ...MASTER, instanceId: 'boot' },

@@ -7,13 +7,17 @@ export interface YieldedMastersOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly queryLoops: QueryLoops;
-  /** Called once the master has no more commands in flight. */
-  readonly fetchPosition: (master: NodeAddress, epoch: Epoch) => Promise<MasterPosition>;
+  readonly servers: {
+    /** Checks whether the commands in flight are worth waiting for. */
+    expectsReplies(master: NodeAddress): boolean;
+    /** Called once the master has no more commands in flight. */
+    fetchFinalPosition(master: NodeAddress, epoch: Epoch): Promise<MasterPosition>;
+  };
   /** Called whenever a master has been yielded. */
   readonly onChange: () => void;
 }
 
-/** Time to wait for in-flight commands before abandoning their replies. */
+/** Time to wait for in-flight commands whose replies are no longer expected, before abandoning them. */
 const DRAIN_MS = 1000;
 const POLL_INTERVAL_MS = 2;
 /** After this time the reply is 'busy', and the other proxy retries. */
@@ -52,7 +56,7 @@ export class YieldedMasters {
 
   /** Stops serving a local master. Returns the replication position that its successor must reach. */
   async yield(master: NodeAddress, epoch: Epoch): Promise<MasterPosition> {
-    const { logger, clock, onChange, fetchPosition } = this.#options;
+    const { logger, clock, onChange, servers } = this.#options;
     let existing = this.#yielded.get(master);
     if (existing === undefined || existing.epoch < epoch) {
       // Deferred, so that the event loops are told to stop sending before they are asked for pending replies.
@@ -62,18 +66,20 @@ export class YieldedMasters {
       logger.info({ node: master, epoch }, 'yielding master to another proxy');
       onChange();
     }
-    const position = existing.settled.then(() => fetchPosition(master, epoch));
+    const position = existing.settled.then(() => servers.fetchFinalPosition(master, epoch));
     return withDeadline(clock, REPLY_TIMEOUT_MS, position, () => 'busy' as const);
   }
 
   async #settle(master: NodeAddress, epoch: Epoch): Promise<void> {
-    const { clock, logger, queryLoops } = this.#options;
+    const { clock, logger, queryLoops, servers } = this.#options;
     const leave = (isNow: boolean): Promise<number> =>
       new Promise((resolve) => {
         queryLoops({ kind: 'leave', master, epoch, isNow }, resolve);
       });
-    const deadline = clock.monotonicMs() + DRAIN_MS;
-    while ((await leave(false)) > 0 && clock.monotonicMs() < deadline) {
+    let deadline = clock.monotonicMs() + DRAIN_MS;
+    while ((await leave(false)) > 0) {
+      if (servers.expectsReplies(master)) deadline = clock.monotonicMs() + DRAIN_MS;
+      else if (clock.monotonicMs() >= deadline) break;
       await sleep(clock, POLL_INTERVAL_MS);
     }
     const lost = await leave(true);

@@ -2,14 +2,9 @@ import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { SharedSource } from '@undermoon/migration';
 import type { Logger } from '@undermoon/runtime';
 import type { SlotRanges } from '@undermoon/slots';
+import type { MemberDeadlines } from '../member-deadlines.ts';
 import type { TaskEnd } from './task-end.ts';
 import type { RecordStore, ServerAccess } from './record-store.ts';
-
-/**
- * Maximum time that clients are blocked while the slot owner is unknown. After that they get errors until it is
- * known.
- */
-export const OWNER_WAIT_MS_MAX = 5000;
 
 /** A request to delete the keys in some slots. It is abandoned once `isNeeded` returns false. */
 export interface Sweep {
@@ -27,6 +22,7 @@ export interface Sweep {
 /** The services shared by all migrations of a proxy. */
 export interface MigrationContext extends ServerAccess {
   readonly logger: Logger;
+  readonly deadlines: MemberDeadlines;
   /** Lists the replicas that the metadata assigns to a local master. */
   listReplicas(server: NodeAddress): readonly NodeAddress[];
   /** Lists those of them that the broker may consider in sync. It is empty for a solo or unmanaged master. */

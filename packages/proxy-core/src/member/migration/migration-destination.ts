@@ -13,7 +13,7 @@ import {
   withoutAttempt,
   withRecordEntry,
 } from './task-record.ts';
-import { OWNER_WAIT_MS_MAX, type MigrationContext } from './migration-context.ts';
+import type { MigrationContext } from './migration-context.ts';
 import type { RecordStore } from './record-store.ts';
 import { fetchRelease } from './server-release.ts';
 import { findSweepBlocker } from './sweep-blocker.ts';
@@ -174,7 +174,10 @@ export class MigrationDestination {
     if (this.#isStopped || this.#ownership !== 'unknown') return;
     if (!record.ok) {
       this.#context.reportStall(this.end, record.message);
-      if (!this.#isWaitOver && this.#context.clock.monotonicMs() - since >= OWNER_WAIT_MS_MAX) {
+      if (
+        !this.#isWaitOver &&
+        this.#context.clock.monotonicMs() - since >= this.#context.deadlines.current.commandWaitMs
+      ) {
         this.#isWaitOver = true;
         this.#context.onRoutes();
       }

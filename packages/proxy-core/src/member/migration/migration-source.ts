@@ -24,7 +24,7 @@ import {
   type SourceTask,
   stepSource,
 } from './task-source.ts';
-import { OWNER_WAIT_MS_MAX, type MigrationContext } from './migration-context.ts';
+import type { MigrationContext } from './migration-context.ts';
 import type { MigrationVerb } from './migration-destination.ts';
 
 /** The protocol reuses the UMCTL subcommands of undermoon 0.6, with its own version string. */
@@ -253,11 +253,14 @@ export class MigrationSource {
     this.#cancelWait();
     this.#isWaitOver = false;
     if (!isOwnerUnknown(this.#state)) return;
-    this.#cancelWait = this.#context.clock.after(OWNER_WAIT_MS_MAX, () => {
-      this.#isWaitOver = true;
-      this.#reportStall('the destination has not confirmed whether it owns the slots');
-      this.#context.onRoutes();
-    });
+    this.#cancelWait = this.#context.clock.after(
+      this.#context.deadlines.current.commandWaitMs,
+      () => {
+        this.#isWaitOver = true;
+        this.#reportStall('the destination has not confirmed whether it owns the slots');
+        this.#context.onRoutes();
+      },
+    );
   }
 
   async #call(verb: MigrationVerb): Promise<void> {

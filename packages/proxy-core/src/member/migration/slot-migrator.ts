@@ -31,6 +31,7 @@ const HIDDEN_KEY = 'a key (named in the log of the source proxy)';
 
 export interface SlotMigratorOptions extends ServerAccess {
   readonly logger: Logger;
+  readonly deadlines: MigrationContext['deadlines'];
   readonly queryLoops: QueryLoops;
   readonly lookups?: Pick<OwnLookups, 'add'>;
   /** Lists the local servers that are configured as masters, including those without slots. */

@@ -1,13 +1,14 @@
-import type {
-  ClusterConfig,
-  Durability,
-  Epoch,
-  Heartbeat,
-  NodeAddress,
-  RedisSettings,
-  ReplEntry,
-  ServerHealth,
-  SyncRequest,
+import {
+  hasServerFailed,
+  type ClusterConfig,
+  type Durability,
+  type Epoch,
+  type Heartbeat,
+  type NodeAddress,
+  type RedisSettings,
+  type ReplEntry,
+  type ServerHealth,
+  type SyncRequest,
 } from '@undermoon/cluster-meta';
 import type { CancelTimer } from '@undermoon/runtime';
 import { LOCAL_NODES_MAX } from '../../event-loop/server-permits.ts';
@@ -15,11 +16,12 @@ import { elapsedMs, passTime, startElapsed } from '../lease/elapsed-time.ts';
 import type { MasterPosition } from '../lease/position.ts';
 import { isTakingOver } from '../lease/shard.ts';
 import {
+  expectsReplies,
   getPermit,
   isRecordedMaster,
+  mayBeReplicated,
   type LeaseReply,
   type LeaseRequest,
-  mayBeReplicated,
 } from '../lease/shard-state.ts';
 import { grantWitnessLease } from '../lease/witness.ts';
 import { NodeWorker } from './node-worker.ts';
@@ -249,9 +251,32 @@ export class ReplicationRunner {
     return [...this.#workers].filter(([, worker]) => worker.isAwaited).map(([address]) => address);
   }
 
-  /** See `NodeWorker.fetchFinalPosition`. */
+  /** See `NodeWorker.fetchFinalPosition`. A server that has hung for too long has no position to wait for. */
   async fetchFinalPosition(master: NodeAddress, epoch: Epoch): Promise<MasterPosition> {
-    return (await this.#workers.get(master)?.fetchFinalPosition(epoch)) ?? null;
+    const worker = this.#workers.get(master);
+    if (worker === undefined) return null;
+    // The pause that this requests still helps if the server wakes up.
+    const position = worker.fetchFinalPosition(epoch);
+    return hasServerFailed(worker.summary, this.#options.deadlines.current) ? null : position;
+  }
+
+  /** See `expectsReplies` in shard-state.ts. */
+  expectsReplies(master: NodeAddress): boolean {
+    const worker = this.#workers.get(master);
+    return worker?.shard
+      ? expectsReplies(worker.shard.state, worker.summary, this.#options.now())
+      : false;
+  }
+
+  /** Lists the servers that have failed or cannot serve. One whose lease has lapsed in a stall does not count. */
+  listFailedServers(): readonly NodeAddress[] {
+    const [deadlines, at] = [this.#options.deadlines.current, this.#options.now()];
+    const hasFailed = ({ summary, shard }: NodeWorker): boolean => {
+      if (summary.problem !== null) return hasServerFailed(summary, deadlines);
+      if (shard?.state.assignment.role !== 'master') return false;
+      return at >= getPermit(shard.state, at).until + deadlines.silentMs;
+    };
+    return [...this.#workers].filter(([, worker]) => hasFailed(worker)).map(([address]) => address);
   }
 
   /**

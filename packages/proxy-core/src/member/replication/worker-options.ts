@@ -2,6 +2,7 @@ import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { DedicatedLimit } from '../../control/control-state.ts';
 import type { ServerPermits } from '../../event-loop/server-permits.ts';
 import type { ShardRunnerOptions } from '../lease/shard-runner.ts';
+import type { MemberDeadlines } from '../member-deadlines.ts';
 import type { ClientLimitOptions } from './client-limits.ts';
 import type { DataGuardOptions } from './data-guard.ts';
 import type { DirectChangeOptions } from './direct-changes.ts';
@@ -14,6 +15,7 @@ export interface NodeWorkerOptions
     ShardRunnerOptions,
     ClientLimitOptions,
     DirectChangeOptions {
+  readonly deadlines: MemberDeadlines;
   /** Interval between role checks of a healthy server. */
   readonly checkIntervalMs: number;
   readonly connectTimeoutMs: number;

@@ -9,14 +9,15 @@ import type { Epoch } from '@undermoon/cluster-meta';
 import type { RedisControlClient } from '@undermoon/resp/node';
 import type { CancelTimer, Clock, Logger } from '@undermoon/runtime';
 import { isRejected } from '../../sockets/is-rejected.ts';
+import type { MemberDeadlines } from '../member-deadlines.ts';
 
 export interface WritePauseOptions {
   readonly clock: Clock;
   readonly logger: Logger;
+  readonly deadlines: MemberDeadlines;
 }
 
-/** Well below the default of `replica_ack_timeout_ms`, so that a pause that is left behind fails no command. */
-const PAUSE_MS = 2000;
+const PAUSE_MS_MIN = 2000;
 const RENEWAL_MS = 250;
 
 /** Pauses the writes of one server with CLIENT PAUSE WRITE. */
@@ -71,7 +72,9 @@ export class WritePause {
 
   async #renew(): Promise<void> {
     const pause = this.#pause;
-    const isSupported = await this.#send('PAUSE', `${PAUSE_MS}`, 'WRITE');
+    // It outlasts a stall of this proxy. Commands wait longer, so a pause that is left behind fails none.
+    const pauseMs = Math.max(PAUSE_MS_MIN, this.#options.deadlines.current.silentMs);
+    const isSupported = await this.#send('PAUSE', `${pauseMs}`, 'WRITE');
     if (this.#pause !== pause) return;
     this.#isRejected = !isSupported;
     if (isSupported)

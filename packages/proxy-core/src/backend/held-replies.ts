@@ -1,0 +1,66 @@
+import { type AckSource, type AckWaiter, MAX_BUFFERED_BYTES } from './unacked-replies.ts';
+
+interface HoldingConnection {
+  abort(loss: 'lost' | 'timeout'): void;
+  pauseReading(isPaused: boolean): void;
+}
+
+/**
+ * The replies that one connection has received while its master had no permit. They are delivered when the permit returns,
+ * or during the grace period of a demoted master once its replicas have confirmed them. See `ServerGate`.
+ */
+export class HeldReplies implements AckWaiter {
+  readonly #connection: HoldingConnection;
+  readonly #deliver: (replies: Buffer) => void;
+  readonly #chunks: Buffer[] = [];
+  #bytes = 0;
+  /** The number of chunks that the probe in flight covers. */
+  #sealedCount = 0;
+  #isAwaitingAcks = false;
+
+  constructor(connection: HoldingConnection, deliver: (replies: Buffer) => void) {
+    this.#connection = connection;
+    this.#deliver = deliver;
+  }
+
+  get isEmpty(): boolean {
+    return this.#bytes === 0;
+  }
+
+  /** Copies and holds replies. */
+  add(buffer: Buffer, length: number): void {
+    this.#chunks.push(Buffer.from(buffer.subarray(0, length)));
+    this.#bytes += length;
+    if (this.#bytes > MAX_BUFFERED_BYTES) this.#connection.pauseReading(true);
+  }
+
+  /** Removes and returns the oldest chunks, by default all. */
+  take(count: number = Infinity): Buffer {
+    if (this.#bytes > MAX_BUFFERED_BYTES) this.#connection.pauseReading(false);
+    const replies = Buffer.concat(this.#chunks.splice(0, count));
+    this.#bytes -= replies.length;
+    this.#sealedCount = 0;
+    return replies;
+  }
+
+  /** Has the replies delivered once the needed replicas have reached the master's current offset. */
+  awaitAcks(acks: AckSource): void {
+    if (this.isEmpty || this.#isAwaitingAcks) return;
+    this.#isAwaitingAcks = true;
+    acks.cover(this);
+  }
+
+  seal(): void {
+    this.#sealedCount = this.#chunks.length;
+  }
+
+  release(isReplicated: boolean): void {
+    this.#isAwaitingAcks = false;
+    if (isReplicated && this.#sealedCount > 0) this.#deliver(this.take(this.#sealedCount));
+  }
+
+  abort(loss: 'lost' | 'timeout'): void {
+    this.#isAwaitingAcks = false;
+    if (this.#sealedCount > 0) this.#connection.abort(loss);
+  }
+}

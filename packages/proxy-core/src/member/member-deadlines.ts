@@ -1,0 +1,28 @@
+import { type Deadlines, deriveDeadlines } from '@undermoon/cluster-meta';
+
+/** A coordinator counts as being in contact for this long after its last heartbeat. */
+export const COORDINATOR_CONTACT_MS = 3000;
+
+/** The deadlines of a proxy. They follow from the coordinators' settings, so that commands outlast their failovers. */
+export class MemberDeadlines {
+  current: Deadlines;
+  readonly #onChange: (deadlines: Deadlines) => void;
+  /** When a coordinator last named the current failure timeout. */
+  #confirmedAtMs = -Infinity;
+
+  /** @param failureTimeoutMs Applies until the first heartbeat. */
+  constructor(failureTimeoutMs: number, onChange: (deadlines: Deadlines) => void) {
+    this.current = deriveDeadlines(failureTimeoutMs);
+    this.#onChange = onChange;
+  }
+
+  /** Accepts the failure timeout in a heartbeat. While coordinators disagree, the longest one applies. */
+  onHeartbeat(failureTimeoutMs: number, leaseMs: number, nowMs: number): void {
+    const { silentMs, commandWaitMs } = this.current;
+    if (failureTimeoutMs < silentMs && nowMs - this.#confirmedAtMs < COORDINATOR_CONTACT_MS) return;
+    this.#confirmedAtMs = nowMs;
+    this.current = deriveDeadlines(failureTimeoutMs, leaseMs);
+    if (failureTimeoutMs !== silentMs || this.current.commandWaitMs !== commandWaitMs)
+      this.#onChange(this.current);
+  }
+}
