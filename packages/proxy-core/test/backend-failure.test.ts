@@ -2,7 +2,7 @@ import { encodeCommand } from '@undermoon/resp';
 import { RawClient, startRedis, startScriptedPeer } from '@undermoon/testkit';
 import { expect, test } from 'vitest';
 import { createProxyServer } from './program-proxy.ts';
-import { RELAXED_TIMEOUTS, setCluster, startFixture } from './fixture.ts';
+import { RELAXED_TIMEOUTS, setCluster, SHORT_HOLD, startFixture } from './fixture.ts';
 import { TextClient } from './shards.ts';
 import { HALVES, replyToStrings } from './standalone-fixture.ts';
 
@@ -10,7 +10,7 @@ const SLEEP_SCRIPT =
   "local t=redis.call('TIME'); local e=t[1]*1000+t[2]/1000+tonumber(ARGV[1]); repeat t=redis.call('TIME') until t[1]*1000+t[2]/1000>e return 'woke'";
 
 test('fails in-flight commands when a server is killed and recovers after its restart', async () => {
-  const fixture = await startFixture(['0-16383'], { backendRetryDelayMs: 10 });
+  const fixture = await startFixture(['0-16383'], { ...SHORT_HOLD, backendRetryDelayMs: 10 });
   const [redis] = fixture.redis;
   const client = await fixture.connect();
   expect(await client.command('SET', 'a', '1')).toMatchObject({ value: 'OK' });
@@ -74,7 +74,11 @@ test('fails commands with a timeout error when a server is frozen', async () => 
 });
 
 test('reports that a command for an unreachable server was not executed', async () => {
-  const proxy = createProxyServer({ address: '127.0.0.1:0', backendConnectTimeoutMs: 500 });
+  const proxy = createProxyServer({
+    ...SHORT_HOLD,
+    address: '127.0.0.1:0',
+    backendConnectTimeoutMs: 500,
+  });
   await proxy.listen();
   const gone = await startRedis();
   await gone.stop();
@@ -140,7 +144,7 @@ test('closes the client when its reply is truncated', async () => {
       ],
     ],
   });
-  const proxy = createProxyServer({ address: '127.0.0.1:0' });
+  const proxy = createProxyServer({ ...SHORT_HOLD, address: '127.0.0.1:0' });
   await proxy.listen();
   await setCluster(proxy, [[peer.address, '0-16383']], { roles: false });
   const [client, waiting] = [

@@ -3,7 +3,7 @@ import { RawClient, startRedis, startScriptedPeer } from '@undermoon/testkit';
 import { expect, onTestFinished, test } from 'vitest';
 import type { LogFields } from '@undermoon/runtime';
 import { createProxyServer } from './program-proxy.ts';
-import { setCluster, startFixture } from './fixture.ts';
+import { setCluster, SHORT_HOLD, startFixture } from './fixture.ts';
 
 test('times out when a server accepts the connection but never completes the handshake', async () => {
   const fixture = await startFixture(['0-16383'], { backendTimeoutMs: 300, failureTimeoutMs: 300 });
@@ -77,7 +77,7 @@ test('does not insert an error into a partial reply when garbage follows its rem
       ],
     ],
   });
-  const proxy = createProxyServer({ address: '127.0.0.1:0' });
+  const proxy = createProxyServer({ ...SHORT_HOLD, address: '127.0.0.1:0' });
   await proxy.listen();
   await setCluster(proxy, [[peer.address, '0-16383']], { roles: false });
   const client = await RawClient.connect(proxy.address);

@@ -296,7 +296,7 @@ test('redirects a blocked read but fails a blocked pop when slots leave a frozen
   await redis.kill('SIGSTOP');
   const peers = [['10.9.8.7:6001', ALL_SLOTS]] as const;
   await setCluster(fixture.proxy, [], { epoch: 2, peers, roles: false });
-  const lost = `connection to ${redis.address} was lost, the command may have been executed`;
+  const lost = `no reply from ${redis.address} for too long, the command may have been executed`;
   expect(await blocked.reply()).toEqual({ type: 'error', value: `ERR ${lost}` });
   expect(await reading.reply()).toEqual({ type: 'error', value: 'MOVED 15495 10.9.8.7:6001' });
   await redis.kill('SIGCONT');

@@ -217,7 +217,7 @@ test('stops waiting for an unresponsive server that no longer owns slots', async
   await using client = await fixture.connect();
   await client.command('SET', 'a', '1');
   await fixture.redis[0]?.kill('SIGSTOP');
-  await client.send(encodeCommand(['GET', 'a']));
+  await client.send(encodeCommand(['INCR', 'a']));
   const peers = [['127.0.0.1:1', HALVES[0]]] as const;
   await setCluster(fixture.proxy, [], { epoch: 2, peers, roles: false });
   const startMs = clock.monotonicMs();

@@ -1,7 +1,7 @@
 // CONFIG SET of client limits takes effect immediately on all event loops.
 import { RawClient } from '@undermoon/testkit';
 import { expect, test } from 'vitest';
-import { ALL_SLOTS, startFixture } from './fixture.ts';
+import { ALL_SLOTS, SHORT_HOLD, startFixture } from './fixture.ts';
 
 async function fetchStrings(client: RawClient, ...command: string[]): Promise<string[]> {
   const reply = await client.command(...command);
@@ -51,7 +51,7 @@ test.each([1, 2])('applies timeout on %i event loops', async (threads) => {
 });
 
 test.each([1, 2])('applies backend_timeout on %i event loops', async (threads) => {
-  const fixture = await startFixture([ALL_SLOTS], { threads });
+  const fixture = await startFixture([ALL_SLOTS], { ...SHORT_HOLD, threads });
   const [redis] = fixture.redis;
   const clients = await Promise.all([1, 2, 3, 4].map(() => fixture.connect()));
   for (const client of clients) await client.command('SET', 'a', '1');

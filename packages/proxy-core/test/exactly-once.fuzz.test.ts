@@ -53,7 +53,7 @@ const ARGUMENTS: Readonly<Record<string, (key: string) => string[]>> = {
 
 const OPTIONS: ProxyServerOptions = {
   ...RELAXED_TIMEOUTS,
-  failureTimeoutMs: 25,
+  failureTimeoutMs: 0,
   loginDelayMs: 0,
 };
 /** Only for a silent shard, because SAVE on a busy disk can exceed them. */

@@ -10,6 +10,9 @@ export const ALL_SLOTS = '0-16383';
 /** Effectively disables the timeout for pausing event loops, since a loaded machine can exceed the default. */
 export const RELAXED_TIMEOUTS = { loopHoldTimeoutMs: 60_000 } as const;
 
+/** Commands wait 1.5 s for a server that is down, instead of 20 s. */
+export const SHORT_HOLD = { failureTimeoutMs: 375 } as const;
+
 /** A proxy with real Redis servers. `stop` shuts all of them down. */
 export interface Fixture {
   readonly redis: readonly RedisServer[];

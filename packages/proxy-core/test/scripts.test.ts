@@ -4,7 +4,7 @@ import { RawClient } from '@undermoon/testkit';
 import { Cluster } from 'ioredis';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { createProxyServer } from './program-proxy.ts';
-import { ALL_SLOTS, setCluster, startFixture } from './fixture.ts';
+import { ALL_SLOTS, setCluster, SHORT_HOLD, startFixture } from './fixture.ts';
 import { startReferencePair, recordTranscript, type ReferencePair } from './reference.ts';
 
 // SHA-1 of "return 1".
@@ -179,7 +179,11 @@ test('runs ioredis scripts, also in a pipeline after a server restart', async ()
 });
 
 test('fails when a server is unreachable and runs later commands once, in order', async () => {
-  const proxy = createProxyServer({ address: '127.0.0.1:0', standaloneAddress: '127.0.0.1:0' });
+  const proxy = createProxyServer({
+    ...SHORT_HOLD,
+    address: '127.0.0.1:0',
+    standaloneAddress: '127.0.0.1:0',
+  });
   await proxy.listen();
   await setCluster(proxy, [['127.0.0.1:1', ALL_SLOTS]], { roles: false });
   const lines = ['SCRIPT LOAD x', 'SCRIPT FLUSH', 'SCRIPT KILL', 'FUNCTION FLUSH', 'FUNCTION LIST'];

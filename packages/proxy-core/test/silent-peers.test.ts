@@ -1,5 +1,5 @@
 // Commands that are forwarded to a proxy that sends nothing. The tests mostly wait, so they run concurrently.
-import { type RawClient, startFaultRelay, until } from '@undermoon/testkit';
+import { type RawClient, startFaultRelay } from '@undermoon/testkit';
 import { test } from 'vitest';
 import { ALL_SLOTS, setCluster, startFixture } from './fixture.ts';
 import { formatReply, query } from './use-replicated.ts';
@@ -65,9 +65,10 @@ test.concurrent('after a failover, fails only the write that had been sent', asy
   relay.freeze();
   await reader.send('EXISTS other\r\n');
   await writer.send('INCR count\r\n');
-  await until('the proxy is probed', () => links.count > count);
+  // Each probe that times out is followed by one on a new connection.
+  await expect.poll(() => links.count).toBeGreaterThan(count);
   await writer.send('INCR count\r\n');
-  await until('the proxy is probed again', () => links.count > count + 1);
+  await expect.poll(() => links.count).toBeGreaterThan(count + 1);
   await setCluster(front.proxy, [[front.redis[0]!.address, ALL_SLOTS]], { epoch: 2 });
   expect(formatReply(await writer.reply())).toMatch(/may have been executed/);
   expect(formatReply(await writer.reply())).toBe('1');

@@ -6,7 +6,7 @@ import { createClient } from 'redis';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import type { ProxyServer } from '../src/index.ts';
 import { createProxyServer } from './program-proxy.ts';
-import { setCluster } from './fixture.ts';
+import { setCluster, SHORT_HOLD } from './fixture.ts';
 
 const PASSWORD = 'secret of the clients';
 const RANGES = ['0-4000', '4001-8191', '8192-16383'] as const;
@@ -190,7 +190,11 @@ test('works with standalone client libraries', async () => {
 });
 
 test('fails the entire command when a server is unreachable or a slot is unassigned', async () => {
-  const proxy = createProxyServer({ address: '127.0.0.1:0', standaloneAddress: '127.0.0.1:0' });
+  const proxy = createProxyServer({
+    ...SHORT_HOLD,
+    address: '127.0.0.1:0',
+    standaloneAddress: '127.0.0.1:0',
+  });
   await proxy.listen();
   await setCluster(proxy, [['127.0.0.1:1', '0-5000']], { roles: false });
   const one = await RawClient.connect(proxy.standaloneAddress ?? '');

@@ -5,7 +5,7 @@ import { createClient } from 'redis';
 import { afterEach, expect, test } from 'vitest';
 import type { ProxyServerOptions } from '../src/index.ts';
 import { createProxyServer } from './program-proxy.ts';
-import { ALL_SLOTS, type Fixture, setCluster, startFixture } from './fixture.ts';
+import { ALL_SLOTS, setCluster, SHORT_HOLD, startFixture, type Fixture } from './fixture.ts';
 import { connectReadOnly, applyMetadata } from './replicated.ts';
 
 const ALL_KEYS = '>2\r\n$10\r\ninvalidate\r\n_\r\n';
@@ -67,7 +67,7 @@ async function trackedBy(fixture: Fixture): Promise<string> {
 }
 
 test('invalidates all keys when a server restarts and resumes tracking', async () => {
-  const fixture = await start();
+  const fixture = await start(SHORT_HOLD);
   const { address } = fixture.proxy;
   const reader = await connect(address);
   const broad = await connect(address);

@@ -16,6 +16,7 @@ import {
 } from '../stats/connection-budget.ts';
 import { BOUND_CONNECTIONS, NET_INPUT_BYTES } from '../stats/loop-counters.ts';
 import { decodeValue } from '../protocol/decode-value.ts';
+import { checkDeadline, checkSlotless } from './reply-deadline.ts';
 import { sendOnce } from './reply-text.ts';
 import { READ_LIMITS, ServerLimits } from './server-limits.ts';
 
@@ -316,9 +317,7 @@ export class BackendPool {
       for (const connection of group.connections()) {
         connection.tick();
         if (connection.isUnresponsive) group.isUnresponsive = true;
-        const isLate = group.isFormerMaster
-          ? checkSlotless(connection)
-          : connection.checkDeadline();
+        const isLate = group.isFormerMaster ? checkSlotless(connection) : checkDeadline(connection);
         if (isLate) late.add(group.address);
       }
     }
@@ -351,16 +350,6 @@ export class BackendPool {
     this.#groups.clear();
     this.#draining.clear();
   }
-}
-
-/** Like `checkDeadline`, for a backend that has lost its slots. */
-function checkSlotless(connection: BackendConnection): boolean {
-  const { kind, gate, timeouts, isExternal } = connection.options;
-  // Another proxy may be waiting for a switchover, so the probes decide about it.
-  if (kind.isAlwaysResponsive || gate?.isInDemotionGrace === true)
-    return connection.checkDeadline();
-  connection.failIfSilent(isExternal === true ? timeouts.replyMs : timeouts.slotlessMs);
-  return false;
 }
 
 function isIdle({ pending, state, isFailing }: BackendConnection): boolean {

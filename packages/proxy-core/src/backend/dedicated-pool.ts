@@ -13,6 +13,7 @@ import { type ConnectionLimits, countFreeDedicated } from '../stats/connection-b
 import { DEDICATED_CONNECTIONS } from '../stats/loop-counters.ts';
 import { type Binding, DEFAULT_BINDING, getBinding } from '../protocol/binding.ts';
 import { rebind } from './rebind.ts';
+import { checkDeadline, failIfSilent } from './reply-deadline.ts';
 
 /** How long an idle connection stays open if another event loop may need its place. */
 const CROWDED_IDLE_MS = 1000;
@@ -304,7 +305,7 @@ export class DedicatedPool {
     const isCrowded = this.#countFree() < this.#idle.size && this.#options.hasOtherLoops;
     const idleMs = isCrowded ? CROWDED_IDLE_MS : this.#options.idleMs;
     for (const entry of this.#idle) {
-      entry.connection.checkDeadline();
+      checkDeadline(entry.connection);
       if (this.#loop.nowMs - entry.idleSinceMs < idleMs) continue;
       this.#idle.delete(entry);
       entry.connection.destroy();
@@ -327,8 +328,8 @@ export class DedicatedPool {
       // Another proxy handles PING itself, so the connection may be dead, and the next probe needs a new one.
       const { isAlwaysResponsive } = connection.options.kind;
       if (connections === this.#pings && isAlwaysResponsive)
-        connection.failIfSilent(this.#options.timeouts.replyMs);
-      else if (connection.checkDeadline() && isAlwaysResponsive) late.add(address);
+        failIfSilent(connection, this.#options.timeouts.replyMs);
+      else if (checkDeadline(connection) && isAlwaysResponsive) late.add(address);
       if (this.#addresses.has(address) || connection.pending > 0) continue;
       connections.delete(address);
       connection.destroy();
@@ -356,7 +357,7 @@ export class DedicatedPool {
       // When many workers start at once, their connections queue up. A server that is accepting them is not down.
       entry.connection.tick(this.#openedAtMs.has(entry.address));
       if (!entry.holder.isBlocking && this.isReplaced(entry))
-        entry.connection.failIfSilent(timeouts.replyMs);
+        failIfSilent(entry.connection, timeouts.replyMs);
       else if (isLate(entry)) late.add(entry.address);
       entry.holder.onTick?.();
       if (isWaiting(entry)) blocked.add(entry.address);
@@ -377,11 +378,11 @@ export class DedicatedPool {
     // The connections to a Redis server have their own deadlines, because it may just be busy.
     for (const connection of [...this.#getNonBlocking(address), this.#controls.get(address)]) {
       if (connection?.options.kind.isAlwaysResponsive === true)
-        connection.failIfSilent(timeouts.overdueMs, isFailedOver);
+        failIfSilent(connection, timeouts.overdueMs, isFailedOver);
     }
     for (const entry of iterateSnapshot(this.#reserved)) {
       if (entry.address === address && isWaiting(entry))
-        entry.connection.failIfSilent(timeouts.overdueMs);
+        failIfSilent(entry.connection, timeouts.overdueMs);
     }
   }
 
@@ -443,5 +444,5 @@ function isWaiting({ holder, connection }: DedicatedConnection): boolean {
 function isLate(entry: DedicatedConnection): boolean {
   const { holder, connection } = entry;
   const extraMs = isWaiting(entry) ? (holder.timeoutMs ?? null) : 0;
-  return extraMs !== null && connection.checkDeadline(extraMs);
+  return extraMs !== null && checkDeadline(connection, extraMs);
 }

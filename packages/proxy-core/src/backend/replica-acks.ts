@@ -27,6 +27,7 @@ import { SOLO_WRITES } from '../stats/loop-counters.ts';
 import type { BackendConnection, ReplySink } from './backend-connection.ts';
 import type { BackendTimeouts } from './backend-timeouts.ts';
 import type { BackendLoss } from './lost-replies.ts';
+import { checkDeadline } from './reply-deadline.ts';
 import type { AckSource, AckWaiter } from './unacked-replies.ts';
 
 /** The timeout of one WAIT. It is short, because a WAIT whose replies were released solo delays the next probe. */
@@ -166,8 +167,8 @@ export class ReplicaAcks implements AckSource, TurnFlush, ReplySink {
 
   tick(isMaster: boolean): void {
     if (this.#permit.neededCount > 0) this.#hasTimedOut = false;
-    if (isMaster || this.isWaiting) this.#connection?.checkDeadline(WAIT_MS);
-    else this.destroy();
+    if (!isMaster && !this.isWaiting) this.destroy();
+    else if (this.#connection !== null) checkDeadline(this.#connection, WAIT_MS);
   }
 
   destroy(): void {

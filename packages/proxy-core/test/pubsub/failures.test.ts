@@ -3,7 +3,7 @@ import { RawClient, listenAsProxy } from '@undermoon/testkit';
 import { stringKeySlot } from '@undermoon/slots';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { createProxyServer } from '../program-proxy.ts';
-import { ALL_SLOTS, setCluster, startFixture } from '../fixture.ts';
+import { ALL_SLOTS, setCluster, SHORT_HOLD, startFixture } from '../fixture.ts';
 import { query, next, type Proxies, startProxies } from './pubsub-fixture.ts';
 
 /** Returns a numeric INFO field of a proxy. */
@@ -37,7 +37,7 @@ describe('three proxies', () => {
   let group: Proxies;
 
   beforeAll(async () => {
-    group = await startProxies(3);
+    group = await startProxies(3, SHORT_HOLD);
   });
 
   afterAll(() => group.stop());

@@ -2,6 +2,7 @@ import { getAddressPort, parseNodeAddress } from '@undermoon/cluster-meta';
 import { Cluster } from 'ioredis';
 import { createCluster } from 'redis';
 import { expect, onTestFinished, test } from 'vitest';
+import { SHORT_HOLD } from '../fixture.ts';
 import { query } from '../use-replicated.ts';
 import { connect, POLL, ShapeFixture } from './shape-fixture.ts';
 
@@ -156,7 +157,7 @@ test('commands for all servers cover every master once, and no spare', async () 
 });
 
 test('publishes through another master while one is down', async () => {
-  const fixture = await ShapeFixture.start({ servers: [2], shards: [[0], [0]] });
+  const fixture = await ShapeFixture.start({ servers: [2], shards: [[0], [0]] }, SHORT_HOLD);
   const { address } = fixture.proxies[0]!;
   const [publisher, subscriber] = await Promise.all([connect(address), connect(address)]);
   await query(subscriber, 'SUBSCRIBE news');

@@ -406,7 +406,7 @@ describe('a migrating slot', () => {
     await call(client, 'SET', tag, 'v');
     const migration = await fixture.beginMigration(tag, fixture.node(0), fixture.node(1));
     const reply = await call(client, 'MGET', tag, `${tag}missing`);
-    expect(reply).toMatch(/^-CLUSTERDOWN no node served slot \d+ within 0 ms .*: TRYAGAIN /);
+    expect(reply).toMatch(/^-CLUSTERDOWN no node served slot \d+ within 0 ms: TRYAGAIN /);
     await migration.finish();
   });
 

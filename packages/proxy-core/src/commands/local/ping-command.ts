@@ -1,3 +1,4 @@
+import { PEER_USER } from '../../auth/principal.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
 import { startBriefWait } from '../../backend/brief-wait.ts';
 import { sendTextCommand } from '../../backend/reply-text.ts';
@@ -19,7 +20,11 @@ export function ping(client: LocalClient, args: readonly Buffer[]): void {
     return;
   }
   // Another proxy would take a connection with a paused command for dead. See `LivenessCheck`.
-  if (client.session.isPeerLink && args.length === 1 && client.context.directory.isPaused(true))
+  if (
+    client.session.principal.user === PEER_USER &&
+    !client.session.isPeerLink &&
+    client.context.directory.isPaused(true)
+  )
     return client.reply(REPLY_PAUSED);
   const suspects = client.context.servers.filter((group) => group.isUnresponsive || group.wasBusy);
   // With replies pending, this PING would only run on Redis after the script has finished.

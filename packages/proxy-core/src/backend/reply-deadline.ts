@@ -1,0 +1,38 @@
+import type { BackendConnection } from './backend-connection.ts';
+
+/**
+ * Fails a connection if its handshake or oldest request has timed out. Called on every tick.
+ * @param extraMs Additional time for which the server may block the request.
+ * @returns `true` if a reply is overdue and the server should be probed on another connection.
+ */
+export function checkDeadline(connection: BackendConnection, extraMs = 0): boolean {
+  const { timeouts, kind, isDedicated } = connection.options;
+  const idleMs = connection.measureIdleMs();
+  if (idleMs < timeouts.overdueMs) return false;
+  if (idleMs >= timeouts.getConnectionMs(kind) + extraMs) {
+    // Reads are not resent to a Redis server, because one of them may be the slow command.
+    connection.abort('timeout', kind.isAlwaysResponsive);
+    return false;
+  }
+  // A command that has not been written can follow a failover, and its reply could not overtake the others anyway.
+  if (kind.isAlwaysResponsive && !isDedicated) connection.holdUntilReply();
+  return true;
+}
+
+/** Like `checkDeadline`, for a backend that has lost its slots. */
+export function checkSlotless(connection: BackendConnection): boolean {
+  const { kind, gate, timeouts, isExternal } = connection.options;
+  // Another proxy may be waiting for a switchover, so the probes decide about it.
+  if (kind.isAlwaysResponsive || gate?.isInDemotionGrace === true) return checkDeadline(connection);
+  failIfSilent(connection, isExternal === true ? timeouts.replyMs : timeouts.slotlessMs);
+  return false;
+}
+
+/** Fails a connection if a reply has been awaited for `limitMs`. */
+export function failIfSilent(
+  connection: BackendConnection,
+  limitMs: number,
+  canRepeatReads = true,
+): void {
+  if (connection.measureIdleMs() >= limitMs) connection.abort('timeout', canRepeatReads);
+}
