@@ -35,6 +35,7 @@ const ROWS: readonly (readonly [Count, string])[] = [
   ['migrations', 'slot migrations'],
   ['decisions', 'decisions by an operator'],
   ['acknowledged', 'acknowledged writes'],
+  ['graceWrites', 'by a demoted master'],
   ['destroyed', 'lost with their last copy'],
   ['lost', 'lost otherwise'],
 ];
