@@ -423,7 +423,7 @@ describe('a proxy that is down', () => {
     story.event({ ...report, kind: 'report-done' });
     story.event(createFailureEvent(story.one('withdraw-report'), 'BROKER_TIMEOUT'));
     chunk.manual.delete('withdraw-report');
-    expect(chunk.pass(4900).reported.size).toBe(0);
+    expect(chunk.pass(1100).reported.size).toBe(0);
     expect(story.take('failover')).toEqual([]);
     expect(story.state.failures.cases.size).toBe(0);
   });
@@ -455,7 +455,7 @@ describe('a proxy that is down', () => {
     chunk.pass(10_000);
     expect(getStatus(chunk.story.state).massFailure).toMatchObject({ failing: 2, targets: 2 });
     chunk.modes.delete(B);
-    expect(chunk.pass(1100).reported.size).toBe(0);
+    expect(chunk.pass(4900).reported.size).toBe(0);
     expect([...chunk.pass(200).reported]).toEqual([A]);
   });
 });

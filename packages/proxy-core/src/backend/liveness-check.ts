@@ -5,6 +5,8 @@ import type { BackendTimeouts } from './backend-timeouts.ts';
 import type { BackendLoss } from './lost-replies.ts';
 import { sendTextCommand } from './reply-text.ts';
 
+/** Marks the PING that probes another proxy. */
+export const PROBE_MESSAGE = 'undermoon-probe';
 /** The replies to PING while a script runs for longer than `busy-reply-threshold`, and while a proxy pauses its clients. */
 const EXPLAINED_DELAY = /^(?:-BUSY |\+PAUSED)/;
 
@@ -66,7 +68,9 @@ export class LivenessCheck {
     const { control, nowMs } = this.#options;
     watched.sinceMs = nowMs();
     watched.isProbing = true;
-    sendTextCommand(control(address), ['PING'], (text, loss) => {
+    const connection = control(address);
+    const command = connection.options.kind.speaksUmctl ? ['PING', PROBE_MESSAGE] : ['PING'];
+    sendTextCommand(connection, command, (text, loss) => {
       if (EXPLAINED_DELAY.test(text ?? '')) this.#options.onBusy(address);
       this.#onProbeResult(watched, loss ?? null);
     });

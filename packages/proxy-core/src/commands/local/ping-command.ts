@@ -1,6 +1,7 @@
 import { PEER_USER } from '../../auth/principal.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
 import { startBriefWait } from '../../backend/brief-wait.ts';
+import { PROBE_MESSAGE } from '../../backend/liveness-check.ts';
 import { sendTextCommand } from '../../backend/reply-text.ts';
 import { arityReply, REPLY_PONG } from '../../protocol/replies.ts';
 import { replyWhenDone } from '../../request/reply-when-done.ts';
@@ -22,7 +23,7 @@ export function ping(client: LocalClient, args: readonly Buffer[]): void {
   // Another proxy would take a connection with a paused command for dead. See `LivenessCheck`.
   if (
     client.session.principal.user === PEER_USER &&
-    !client.session.isPeerLink &&
+    String(args[1]) === PROBE_MESSAGE &&
     client.context.directory.isPaused(true)
   )
     return client.reply(REPLY_PAUSED);
