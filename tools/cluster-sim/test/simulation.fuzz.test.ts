@@ -253,6 +253,16 @@ describe.each(['async', 'replicated', 'replicated_strict'] as const)(
       expect(results.some(({ graceWrites }) => graceWrites > 0)).toBe(true);
     });
 
+    it('waits only once if the other replica turns out to be ahead', () => {
+      const results = [0, 1].map((replica) => {
+        const target = { ...MASTER, role: 'replica', replica } as const;
+        const behind = { ...STALL, target, direction: 'in', at: 1, forMs: 150 } as const;
+        return simulate(TWO_REPLICAS, [behind, { ...HOST_LOSS, at: 150, forMs: 12_000 }]);
+      });
+      expect(results.some(({ counts }) => counts.promotions === 2)).toBe(true);
+      for (const { longestOutageMs } of results) expect(longestOutageMs).toBeLessThan(7000);
+    });
+
     it.each(SETUPS)('causes one failover within 7 s if it lasts: $shape', (setup) => {
       const stall = { kind: 'host-frozen', target: MASTER, at: 0, forMs: 30_000 } as const;
       const { counts, longestOutageMs } = simulate(setup, [stall]);

@@ -139,7 +139,7 @@ export interface ShardState {
   readonly assignment: ShardAssignment;
   /** The last master that the server was assigned to. After a promotion, it may have left the shard. */
   readonly formerMaster: ReplPeer | null;
-  /** When the proxy of that master last asked for a lease. */
+  /** When the master that the server replicates last asked for a lease. */
   readonly masterHeardAt: number;
   /** The last successful sample in the current role. */
   readonly server: ServerSample | null;

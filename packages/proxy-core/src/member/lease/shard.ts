@@ -167,8 +167,7 @@ export function grantLease(
   sample: Pick<ServerSample, 'runId' | 'following' | 'isLinked' | 'position'>,
   at: number,
 ): { readonly state: ShardState; readonly grant: LeaseGrant } {
-  const state =
-    before.formerMaster?.nodeAddress === master ? { ...before, masterHeardAt: at } : before;
+  const state = sample.following === master ? { ...before, masterHeardAt: at } : before;
   const { assignment } = state;
   const { runId, position } = sample;
   // In an earlier term, this server could still be told to follow a master that came in between.
