@@ -30,7 +30,7 @@ export class ChangedReply {
     this.forget();
     const reply =
       complete === null ? tooLargeReply(this.#context, 'the reply is') : this.#change(complete);
-    return Buffer.concat([reply, bytes.subarray(end)]);
+    return end === bytes.length ? reply : Buffer.concat([reply, bytes.subarray(end)]);
   }
 
   forget(): void {

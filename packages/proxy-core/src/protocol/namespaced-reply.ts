@@ -1,6 +1,7 @@
 import { Buffer } from 'node:buffer';
 import { COMMAND_ID, COMMAND_NAMES } from '@undermoon/commands';
 import { scanReply } from '@undermoon/resp';
+import { filterKeyList, findLineEnd, moveBulk, type KeyFilter } from './key-list.ts';
 import { getBulkPayload, isError, splitElements } from './replies.ts';
 import { isReservedKey, startsWith } from './reserved-names.ts';
 
@@ -100,15 +101,20 @@ const LINE_END = 0x0a;
  * aggregate's header.
  */
 function stripAllPrefixes(reply: Buffer, prefix: string): Buffer {
-  const parts: Buffer[] = [];
-  for (let at = 0; at < reply.length;) {
-    const isList = AGGREGATES.has(reply[at] ?? 0);
-    const end = isList ? reply.indexOf(LINE_END, at) + 1 : scanReply(reply, at, reply.length);
+  const stripped = Buffer.from(reply);
+  let length = 0;
+  for (let at = 0, end = 0; at < reply.length; at = end) {
+    const start = findLineEnd(reply, at);
+    end = AGGREGATES.has(reply[at] ?? 0) ? start : scanReply(reply, at, reply.length);
     if (end <= at) return reply;
-    parts.push(stripKeyPrefix(reply.subarray(at, end), prefix));
-    at = end;
+    if (reply[at] === BULK && startsWith(prefix, reply, start, end - 2))
+      length = moveBulk(stripped, length, start + prefix.length, end);
+    else {
+      stripped.copyWithin(length, at, end);
+      length += end - at;
+    }
   }
-  return Buffer.concat(parts);
+  return stripped.subarray(0, length);
 }
 
 function stripErrorPrefix(error: Buffer, prefix: string): Buffer {
@@ -123,12 +129,7 @@ function mapElements(reply: Buffer, change: (element: Buffer, i: number) => Buff
 }
 
 function filterKeys(reply: Buffer, prefix: string): Buffer {
-  const keys = splitElements(reply).filter((key) => {
-    const name = getBulkPayload(key);
-    return prefix === ''
-      ? !isReservedKey(name, 0, name.length)
-      : startsWith(prefix, name, 0, name.length);
-  });
-  const own = keys.map((key) => stripKeyPrefix(key, prefix));
-  return Buffer.concat([Buffer.from(`*${own.length}\r\n`), ...own]);
+  const isOwn: KeyFilter = (bytes, start, end) =>
+    prefix === '' ? !isReservedKey(bytes, start, end) : startsWith(prefix, bytes, start, end);
+  return filterKeyList(reply, isOwn, prefix.length);
 }

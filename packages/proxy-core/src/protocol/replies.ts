@@ -130,6 +130,11 @@ export function getBulkPayload(reply: Buffer): Buffer {
   return reply.subarray(reply.indexOf(LINE_END) + 1, -2);
 }
 
+/** Returns the number of elements that the header of an array reply announces. */
+export function countElements(reply: Buffer): number {
+  return Math.max(0, Number(reply.toString('latin1', 1, reply.indexOf(LINE_END))) || 0);
+}
+
 /** Returns the elements of an aggregate reply, as views of its bytes. */
 export function splitElements(reply: Buffer): Buffer[] {
   const elements: Buffer[] = [];

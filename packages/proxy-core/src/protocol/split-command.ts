@@ -7,7 +7,7 @@ import {
   KeyPositions,
   resolveCommand,
 } from '@undermoon/commands';
-import { isError, splitElements } from './replies.ts';
+import { countElements, isError } from './replies.ts';
 import { Buffer } from 'node:buffer';
 import { PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
 import { SLOT_COUNT } from '@undermoon/slots';
@@ -158,9 +158,10 @@ export function sum(_: readonly FanOutPart[], replies: readonly Buffer[]): Buffe
   );
 }
 
-/** Merges array replies by concatenating them. */
-export function concatReplies(_: readonly FanOutPart[], replies: readonly Buffer[]): Buffer {
-  const lists = replies.map(splitElements);
-  const count = lists.reduce((total, list) => total + list.length, 0);
-  return Buffer.concat([Buffer.from(`*${count}\r\n`), ...lists.flat()]);
+/** Merges array replies by concatenating them, without reading their elements. */
+export function concatReplies(parts: readonly FanOutPart[], replies: readonly Buffer[]): Buffer {
+  if (replies.length === 1) return pickFirstReply(parts, replies);
+  const count = replies.reduce((total, reply) => total + countElements(reply), 0);
+  const bodies = replies.map((reply) => reply.subarray(reply.indexOf('\n') + 1));
+  return Buffer.concat([Buffer.from(`*${count}\r\n`), ...bodies]);
 }

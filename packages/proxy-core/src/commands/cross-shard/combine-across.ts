@@ -8,7 +8,7 @@ import { createKeyInSameSlot } from './key-in-slot.ts';
 import { isError, REPLY_OK } from '../../protocol/replies.ts';
 import { areTogether } from '../../forwarding/shard-slots.ts';
 import type { Client } from '../../request/context.ts';
-import { replyAsync, sendByKey, restoreFrom } from '../fan-out/send-by-key.ts';
+import { replyAsync, restoreFrom, sendByKey, sendInBatches } from '../fan-out/send-by-key.ts';
 import { getBackendKind } from '../../routing/backend-kind.ts';
 import { isUnsent } from '../../protocol/failure-replies.ts';
 
@@ -120,13 +120,11 @@ async function copyAndRun(
   args: readonly Buffer[],
   copies: ReadonlyMap<number, Buffer>,
 ): Promise<Buffer> {
-  const copied = await Promise.all(
-    [...copies].map(([index, copy]) =>
-      restoreFrom(client, args[index] ?? copy, copy, {
-        isReplacing: true,
-        ttlMs: TEMPORARY_TTL_MS,
-      }),
-    ),
+  const copied = await sendInBatches([...copies], ([index, copy]) =>
+    restoreFrom(client, args[index] ?? copy, copy, {
+      isReplacing: true,
+      ttlMs: TEMPORARY_TTL_MS,
+    }),
   );
   const failure = copied.find((reply) => isError(reply));
   const reply =

@@ -95,3 +95,17 @@ export function hasErrorCode(reply: Buffer, code: string): boolean {
 export function isOutcomeUnknown(reply: Buffer): boolean {
   return isError(reply) && reply.includes('may have been executed');
 }
+
+/** Sending this many commands one by one takes a few milliseconds. */
+const BATCH_SIZE = 1000;
+
+/** Calls `send` for each item, and waits for the replies after each batch, so that other clients get their turn. */
+export async function sendInBatches<Item, Reply>(
+  items: readonly Item[],
+  send: (item: Item) => Promise<Reply>,
+): Promise<Reply[]> {
+  const replies: Reply[] = [];
+  for (let i = 0; i < items.length; i += BATCH_SIZE)
+    replies.push(...(await Promise.all(items.slice(i, i + BATCH_SIZE).map(send))));
+  return replies;
+}
