@@ -6,6 +6,8 @@ import { ClientReplies } from './client-replies.ts';
 import { dispatch, failProtocol } from '../dispatch/fast-path.ts';
 import { countConnection } from '../dispatch/internal-traffic.ts';
 import { endPluginCalls } from '../dispatch/plugin-path.ts';
+import { waitsForTurn } from '../dispatch/waits-for-turn.ts';
+import { STEP_COST } from '../event-loop/turn-budget.ts';
 import type { PluginCall } from '../plugins/plugin-call.ts';
 import { PipelineWindow } from './pipeline-window.ts';
 import { QueryBuffer } from './query-buffer.ts';
@@ -138,6 +140,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     const action = this.#afterPark;
     this.#afterPark = null;
     if (!this.isClosed) this.#resume(action);
+    // The parked command runs regardless of the turn budget, because what it has waited for may be valid only now.
     if (this.#queryBuffer !== null && this.isAccepting) this.#runBuffered(this.#queryBuffer);
     if (this.#endsWhenUnparked && !this.#isParked) this.endAfterReplies();
     else if (this.#endsAfterInput) this.#endInput();
@@ -244,12 +247,15 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     if (this.isClosed || this.#isEnding) return;
     if (this.#queryBuffer === null) {
       this.#chunkBytes = length;
-      const consumed = this.#isStalled ? 0 : this.#dispatch(buffer, length);
+      const waits = this.#isStalled || waitsForTurn(this, length, 'new');
+      const consumed = waits ? 0 : this.#dispatch(buffer, length);
       this.#chunkBytes = 0;
       if (consumed < length) this.#bufferInput(buffer, consumed, length);
     } else {
       this.#queryBuffer.append(buffer, 0, length);
-      if (!this.#isStalled) this.#runBuffered(this.#queryBuffer);
+      this.context.loop.budget.charge(length);
+      if (!this.#isStalled && !waitsForTurn(this, this.inputBytes, 'new'))
+        this.#runBuffered(this.#queryBuffer);
     }
     const { isInternal, isCounted } = this.session;
     if (!isInternal) this.context.counters[CLIENT_INPUT_BYTES]! += length;
@@ -318,7 +324,12 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     if (!this.#isStalled) this.pendingInput?.endBatch();
     if (this.pendingReplies === 0) this.tracking?.release();
     if (this.#isDone) this.#finish();
-    else if (this.#queryBuffer !== null && this.isAccepting) this.#runBuffered(this.#queryBuffer);
+    else if (
+      this.#queryBuffer !== null &&
+      this.isAccepting &&
+      !waitsForTurn(this, this.inputBytes, 'resumed')
+    )
+      this.#runBuffered(this.#queryBuffer);
     if (this.#endsAfterInput) this.#endInput();
     this.updateReading();
   }
@@ -362,6 +373,8 @@ export class ClientConnection extends ClientReplies implements Client, Transport
 
   #dispatch(bytes: Buffer, length: number): number {
     let consumed = length;
+    const { budget } = this.context.loop;
+    budget.expect(length);
     this.isOverlapping = this.pendingReplies > 0;
     this.meter.beginBatch(this.pendingReplies);
     try {
@@ -373,6 +386,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     }
     if (this.#isParked && this.#afterPark === null && consumed < length)
       this.#cancelOnDisconnect(bytes, consumed, length);
+    budget.charge(STEP_COST + consumed);
     this.meter.endBatch(this.pendingReplies, this.#isParked);
     const mayBeSlow = this.meter.mayBeSlow !== 0 || this.context.loop.scanner.argc > MANY_ARGUMENTS;
     if (mayBeSlow && consumed > 0 && !this.session.isInternal && !this.isClosed)

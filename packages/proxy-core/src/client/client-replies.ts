@@ -170,6 +170,8 @@ export abstract class ClientReplies
 
   reply(bytes: Buffer): void {
     if (this.isClosed) return;
+    // Rendering a reply such as that to CLIENT LIST takes far longer than reading its command.
+    this.context.loop.budget.charge(bytes.length);
     if (bytes[0] === ERROR_MARKER) {
       this.context.counters[this.session.isInternal ? INTERNAL_ERROR_REPLIES : ERROR_REPLIES]!++;
       this.meter.countError(bytes, 0, bytes.length);

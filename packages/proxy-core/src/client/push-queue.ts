@@ -1,5 +1,6 @@
 import type { OutputTarget } from '../event-loop/output-batch.ts';
 import type { DataLoop } from '../event-loop/data-loop.ts';
+import { STEP_COST } from '../event-loop/turn-budget.ts';
 import { SLAB_BYTES, type Slab } from '../sockets/slab.ts';
 import type { TurnFlush } from '../event-loop/turn-flush.ts';
 import { packToRetain } from '../protocol/retained-memory.ts';
@@ -8,6 +9,8 @@ import { packToRetain } from '../protocol/retained-memory.ts';
 const COMPACT_THRESHOLD = 1024;
 /** Frames that have to wait are packed once there are this many. */
 const PACK_THRESHOLD = 32;
+/** The cost of queueing a frame. See `TurnBudget`. */
+const FRAME_COST = 16;
 const WRITTEN = new Uint8Array(0);
 
 export interface PushTarget {
@@ -22,7 +25,7 @@ export interface PushTarget {
 
 /**
  * Queues Pub/Sub messages and other push frames for one client. They are written together at the end of the event
- * loop iteration, never in the middle of a reply. All recipients share a frame, unless it has to wait and
+ * loop iteration, or of a later one under load, and never in the middle of a reply. All recipients share a frame, unless it has to wait and
  * takes much more memory than its length.
  */
 export class PushQueue implements OutputTarget, TurnFlush {
@@ -34,6 +37,7 @@ export class PushQueue implements OutputTarget, TurnFlush {
   /** Number of frames added since the last packing, of which some may have been written. */
   #unpackedCount = 0;
   #isFlushScheduled = false;
+  readonly #flushLater = (): void => this.flushTurn();
 
   constructor(loop: DataLoop, target: PushTarget) {
     this.#loop = loop;
@@ -48,6 +52,7 @@ export class PushQueue implements OutputTarget, TurnFlush {
   add(frame: Uint8Array): void {
     this.#frames.push(frame);
     this.#unpackedCount++;
+    this.#loop.budget.charge(FRAME_COST);
     this.bufferedBytes += frame.length;
     if (this.#isFlushScheduled) return;
     this.#isFlushScheduled = true;
@@ -55,8 +60,12 @@ export class PushQueue implements OutputTarget, TurnFlush {
   }
 
   flushTurn(): void {
+    const { budget } = this.#loop;
+    if (budget.isSpent(budget.pushes)) return budget.defer(budget.pushes, this.#flushLater);
     this.#isFlushScheduled = false;
+    const { bufferedBytes } = this;
     this.flush();
+    budget.charge(STEP_COST + bufferedBytes - this.bufferedBytes);
     this.#unpackedCount = Math.min(this.#unpackedCount, this.#frames.length - this.#first);
     if (this.#unpackedCount < PACK_THRESHOLD) return;
     for (const frame of packToRetain(this.#frames.splice(-this.#unpackedCount)))

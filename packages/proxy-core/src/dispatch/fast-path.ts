@@ -38,9 +38,11 @@ import { logHttpRequest } from '../request/log-http-request.ts';
 import { delayLogin } from '../request/login-delay.ts';
 import { findReadonlyTarget } from '../forwarding/readonly-mode.ts';
 import { chooseScriptPath } from '../commands/scripts/script-calls.ts';
+import { STEP_COST } from '../event-loop/turn-budget.ts';
 import { needsOrderChecks } from '../forwarding/command-order.ts';
 import { mayStayBound } from '../forwarding/bind-client.ts';
 import { waitsForReadRoutes } from '../forwarding/syncing-replicas.ts';
+import { waitsForTurn } from './waits-for-turn.ts';
 
 /**
  * Parses the commands in `bytes[start, length)` and routes each one. Consecutive commands for the same server are
@@ -111,6 +113,8 @@ export function dispatch(client: Client, bytes: Buffer, start: number, length: n
       isBatchable = canBatch(client);
       isHooked = usesPlugins(client);
       isAccepting = client.isAccepting;
+      if (target < 0 && isAccepting && end < length)
+        isAccepting = !waitsForTurn(client, length - end, 'resumed');
     }
     if (target >= 0) meter.count(isByHead ? heads.id : session.lastCommand);
     if (--sampler.countdown === 0) sampleCommand(client, bytes, pos, end);
@@ -207,7 +211,8 @@ function dispatchOne(client: Client, scanner: RequestScanner, span: Span): boole
   const container = lookupCommand(span.bytes, scanner.argStart[0]!, scanner.argEnd[0]!);
   const isHooked = usesPlugins(client);
   if (!isHooked && forwardPrefixed(client, scanner, span, container)) return true;
-  const { counters } = client.context;
+  const { counters, loop } = client.context;
+  loop.budget.charge(STEP_COST);
   counters[COMMANDS_PROCESSED]!++;
   const id = resolveSubcommand(container, span.bytes, scanner);
   client.meter.beginCommand(container, id);

@@ -1,5 +1,6 @@
 import { unionSlots, type SlotMarks } from '../routing/blocked-slots.ts';
 import type { Waiting } from '../request/waiting.ts';
+import type { DataLoop } from '../event-loop/data-loop.ts';
 
 /**
  * The clients of an event loop whose next command is blocked, either by a paused slot or by something that is still
@@ -7,20 +8,20 @@ import type { Waiting } from '../request/waiting.ts';
  */
 export class ParkedClients {
   readonly #routeBy: (blocked: SlotMarks | null) => void;
-  readonly #flush: () => void;
+  readonly #loop: Pick<DataLoop, 'budget' | 'output'>;
   /** Slots that are blocked until the next routing table, or `null` if there are none. */
   #blocked: SlotMarks | null = null;
   /** Slots that the current routing table blocks. */
   #awaited: SlotMarks | null = null;
   readonly #parked = new Set<Waiting>();
 
-  /**
-   * @param routeBy Blocks all commands for the given slots.
-   * @param flush Writes pending replies to the clients.
-   */
-  constructor(routeBy: (blocked: SlotMarks | null) => void, flush: () => void) {
+  /** @param routeBy Blocks all commands for the given slots. */
+  constructor(
+    routeBy: (blocked: SlotMarks | null) => void,
+    loop: Pick<DataLoop, 'budget' | 'output'>,
+  ) {
     this.#routeBy = routeBy;
-    this.#flush = flush;
+    this.#loop = loop;
   }
 
   /** Blocks additional slots until the next routing table. */
@@ -50,12 +51,20 @@ export class ParkedClients {
     this.#parked.delete(client);
   }
 
-  /** Resumes parked clients in FIFO order. Those that are still blocked park again. */
+  /** Resumes parked clients in FIFO order, over several turns if necessary. Those that are still blocked park again. */
   retry(): void {
     const parked = [...this.#parked];
     this.#parked.clear();
-    for (const client of parked) client.unpark();
-    this.#flush();
+    const { budget, output } = this.#loop;
+    for (const client of parked) {
+      const resume = (): void => {
+        client.unpark();
+        output.flush();
+      };
+      if (budget.isSpent(budget.resumed)) budget.defer(budget.resumed, resume);
+      else resume();
+    }
+    output.flush();
   }
 
   #route(): void {

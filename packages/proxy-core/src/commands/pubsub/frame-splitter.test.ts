@@ -1,5 +1,5 @@
 import fc from 'fast-check';
-import { encodeCommand } from '@undermoon/resp';
+import { encodeCommand, MALFORMED } from '@undermoon/resp';
 import { expect, test } from 'vitest';
 import { FrameSplitter } from './frame-splitter.ts';
 
@@ -31,7 +31,7 @@ test('reassembles frames at any chunk size', () => {
           const size = Math.min(sizes[i % sizes.length] ?? 1, bytes.length - pos);
           // The buffer is overwritten after each call.
           const chunk = Buffer.from(bytes.subarray(pos, pos + size));
-          expect(splitter.push(chunk, size)).toBe(true);
+          expect(splitter.push(chunk, size)).toBe(size);
           chunk.fill(0);
           pos += size;
         }
@@ -55,8 +55,8 @@ test('drops an oversized frame and delivers the next one', () => {
 
 test('reports malformed RESP', () => {
   const { splitter } = collector(100);
-  expect(splitter.push(Buffer.from('hello'), 5)).toBe(false);
+  expect(splitter.push(Buffer.from('hello'), 5)).toBe(MALFORMED);
   const later = collector(100).splitter;
-  expect(later.push(Buffer.from('*1\r\n$1\r'), 7)).toBe(true);
-  expect(later.push(Buffer.from('x'), 1)).toBe(false);
+  expect(later.push(Buffer.from('*1\r\n$1\r'), 7)).toBe(7);
+  expect(later.push(Buffer.from('x'), 1)).toBe(MALFORMED);
 });

@@ -8,6 +8,8 @@ export interface FrameHandler {
   onFrame(bytes: Buffer, start: number, end: number): void;
   /** Called when a frame exceeded the size limit and was dropped. */
   onDropped(): void;
+  /** Returns `true` to stop before the next frame. */
+  shouldYield?(): boolean;
 }
 
 /** Splits a server's byte stream into RESP frames. Partial frames are buffered up to a size limit. */
@@ -23,27 +25,28 @@ export class FrameSplitter {
     this.#handler = handler;
   }
 
-  /** Consumes `buffer[0, length)`. Returns `false` on a protocol error. */
-  push(buffer: Buffer, length: number): boolean {
+  /** Consumes `buffer[0, length)`. Returns the offset at which it has stopped, or `MALFORMED`. */
+  push(buffer: Buffer, length: number): number {
     let pos = 0;
     if (this.#stream.isActive) {
       pos = this.#stream.feed(buffer, 0, length);
-      if (pos === MALFORMED) return false;
+      if (pos === MALFORMED) return MALFORMED;
       this.#append(buffer, 0, pos);
-      if (this.#stream.isActive) return true;
+      if (this.#stream.isActive) return length;
       this.#flushPartial();
     }
     while (pos < length) {
+      if (this.#handler.shouldYield?.() === true) return pos;
       const end = scanReply(buffer, pos, length);
-      if (end === MALFORMED) return false;
+      if (end === MALFORMED) return MALFORMED;
       if (end < 0) {
         this.#append(buffer, pos, length);
-        return this.#stream.feed(buffer, pos, length) !== MALFORMED;
+        return this.#stream.feed(buffer, pos, length) === MALFORMED ? MALFORMED : length;
       }
       this.#handler.onFrame(buffer, pos, end);
       pos = end;
     }
-    return true;
+    return length;
   }
 
   #flushPartial(): void {

@@ -1,6 +1,6 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { Logger } from '@undermoon/runtime';
-import { encodeCommand, getReplyItems } from '@undermoon/resp';
+import { encodeCommand, getReplyItems, MALFORMED } from '@undermoon/resp';
 import { RequestQueue } from './request-queue.ts';
 import { FrameSplitter } from './frame-splitter.ts';
 import {
@@ -95,6 +95,8 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
   #handshake: BackendHandshake | null = null;
   #splitter: FrameSplitter;
   #unsent: Buffer[] = [];
+  /** Input that waits for a later turn of the event loop. Reading is paused meanwhile. */
+  #deferred: Buffer | null = null;
   readonly #pending = new RequestQueue<SubscriptionRequest>();
   #hasFailed = false;
   #isRejected = false;
@@ -151,6 +153,7 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
     if (this.#state === 'down' && this.#loop.nowMs >= this.#retryAtMs) this.#connect();
     if (this.#state !== 'handshake' && this.#state !== 'ready') return;
     if (this.#state === 'ready') this.#renewLogin();
+    if (this.#deferred !== null) return;
     const idleMs = runningMs - this.#lastReadMs;
     const { timeouts, kind } = this.options;
     if (idleMs < timeouts.replyMs) return;
@@ -192,11 +195,30 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
 
   onBytes(buffer: Buffer, length: number): void {
     this.#lastReadMs = this.#loop.runningMs;
-    const isValid =
-      this.#handshake === null
-        ? this.#splitter.push(buffer, length)
-        : this.#onHandshakeBytes(this.#handshake, buffer.subarray(0, length));
-    if (!isValid) this.#fail();
+    if (this.#handshake !== null) {
+      if (!this.#onHandshakeBytes(this.#handshake, buffer.subarray(0, length))) this.#fail();
+      return;
+    }
+    const splitter = this.#splitter;
+    const end = this.#deferred === null ? splitter.push(buffer, length) : 0;
+    if (end === MALFORMED) this.#fail();
+    else if (end < length && splitter === this.#splitter) this.#defer(buffer.subarray(end, length));
+  }
+
+  // Cold path: only while the event loop is overloaded.
+  #defer(bytes: Buffer): void {
+    const transport = this.#transport;
+    const earlier = this.#deferred;
+    this.#deferred = Buffer.concat(earlier === null ? [bytes] : [earlier, bytes]);
+    if (earlier !== null) return;
+    transport?.pause();
+    this.#loop.budget.defer(this.#loop.budget.pushes, () => {
+      const deferred = this.#deferred;
+      if (transport !== this.#transport || deferred === null) return;
+      this.#deferred = null;
+      transport?.resume();
+      this.onBytes(deferred, deferred.length);
+    });
   }
 
   onDrain(): void {}
@@ -226,6 +248,8 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
   #newSplitter(): FrameSplitter {
     return new FrameSplitter(this.options.messageBytesMax, {
       onFrame: (bytes, start, end) => this.#onFrame(bytes, start, end),
+      // Each message can have thousands of subscribers.
+      shouldYield: () => this.#loop.budget.isSpent(this.#loop.budget.pushes),
       onDropped: () => this.#owner.onDropped(this),
     });
   }
@@ -333,6 +357,7 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
     this.#handshake = null;
     this.#splitter = this.#newSplitter();
     this.#unsent = [];
+    this.#deferred = null;
     this.#isPinged = false;
     transport?.destroy();
     this.#pending.clear();

@@ -1,0 +1,35 @@
+import type { WorkQueue } from '../event-loop/turn-budget.ts';
+import { isPeerProxy } from '../forwarding/escaped-errors.ts';
+import type { Client } from '../request/context.ts';
+
+/** Input of up to this size is light work. */
+const LIGHT_BYTES_MAX = 1024;
+
+/** Parks the client and returns `true` if its `inputBytes` of commands have to wait for a later turn of the event loop. */
+export function waitsForTurn(
+  client: Client,
+  inputBytes: number,
+  input: 'new' | 'resumed',
+): boolean {
+  const { session, context } = client;
+  const { budget } = context.loop;
+  const ifLong = input === 'new' ? budget.bulk : budget.resumed;
+  // Another proxy's connection also carries the commands of its light clients.
+  const queue = inputBytes <= LIGHT_BYTES_MAX || session.isInternal ? budget.light : ifLong;
+  return budget.isSpent(queue) && deferInput(client, queue, inputBytes);
+}
+
+// Cold path: only while the event loop is overloaded.
+function deferInput(client: Client, queue: WorkQueue, inputBytes: number): boolean {
+  const { session } = client;
+  const isControl = session.isInternal && (inputBytes <= LIGHT_BYTES_MAX || !isPeerProxy(client));
+  // Commands that are buffered behind a login would exceed the input limit for unauthenticated clients.
+  if (isControl || session.isPlugin || !session.isAuthenticated) return false;
+  const { budget, output } = client.context.loop;
+  client.park();
+  budget.defer(queue, () => {
+    client.unpark();
+    output.flush();
+  });
+  return true;
+}

@@ -1,0 +1,111 @@
+// The proxy's clock jumps whenever it is read, so its budget runs out after the same work on every machine.
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { encodeCommand } from '@undermoon/resp';
+import { systemClock } from '@undermoon/runtime/node';
+import type { RawClient } from '@undermoon/testkit';
+import { expect, onTestFinished, test } from 'vitest';
+import { ClientOutput } from '../src/event-loop/output-batch.ts';
+import { TurnBudget } from '../src/event-loop/turn-budget.ts';
+import type { Waiting } from '../src/request/waiting.ts';
+import { ParkedClients } from '../src/serving/parked-clients.ts';
+import { Arena } from '../src/sockets/slab.ts';
+import { ALL_SLOTS, startFixture } from './fixture.ts';
+import { replyToString, replyToStrings } from './standalone-fixture.ts';
+
+const CLIENTS = 40;
+const NUMBERS = Array.from({ length: 500 }, (_, i) => `${i + 1}`);
+
+function createClock() {
+  let nowMs = 0;
+  return { ...systemClock, monotonicMs: () => (nowMs += 25) };
+}
+
+async function start() {
+  const fixture = await startFixture([ALL_SLOTS], { clock: createClock(), threads: 1 });
+  onTestFinished(() => fixture.stop());
+  const clients = await Promise.all(Array.from({ length: CLIENTS }, () => fixture.connect()));
+  await Promise.all(clients.map((client) => client.command('PING')));
+  return { ...fixture, clients };
+}
+
+function sendPipeline(client: RawClient, getArgs: (number: string) => string[]): Promise<void> {
+  return client.send(Buffer.concat(NUMBERS.map((number) => encodeCommand(getArgs(number)))));
+}
+
+function readReplies(clients: readonly RawClient[]) {
+  return Promise.all(clients.map((client) => client.replies(NUMBERS.length)));
+}
+
+/** Returns the largest share of a counter's growth that falls into one turn, until `work` is done. */
+async function measureLargestShare(read: () => number, work: Promise<unknown>): Promise<number> {
+  const values = [read()];
+  const done = work.then(() => true);
+  while (!(await Promise.race([done, nextTurn(false)]))) values.push(read());
+  values.push(read());
+  const steps = values.slice(1).map((value, i) => value - values[i]!);
+  return steps.reduce((a, b) => Math.max(a, b)) / (read() - values[0]!);
+}
+
+test.for(['arrive', 'resume'])('spreads pipelines that %s at once over turns', async (mode) => {
+  const { proxy, clients, connect } = await start();
+  await using admin = await connect();
+  if (mode === 'resume') await admin.command('CLIENT', 'PAUSE', '1000000000', 'WRITE');
+  const replies = readReplies(clients);
+  const share = measureLargestShare(() => proxy.stats().commands.processedTotal, replies);
+  await Promise.all(clients.map((client, i) => sendPipeline(client, () => ['INCR', `key:${i}`])));
+  if (mode === 'resume') {
+    await expect.poll(() => proxy.stats().clients.blocked, { timeout: 20_000 }).toBe(CLIENTS);
+    await admin.command('CLIENT', 'UNPAUSE');
+  }
+  expect(await share).toBeLessThan(0.4);
+  for (const own of await replies) expect(own.map(replyToString)).toEqual(NUMBERS);
+});
+
+test('runs a short command ahead of queued pipelines', async () => {
+  const { clients, connect } = await start();
+  await using light = await connect();
+  await light.command('INCR', 'key');
+  await Promise.all(clients.map((client) => sendPipeline(client, () => ['INCR', 'key'])));
+  const position = Number(replyToString(await light.command('INCR', 'key')));
+  expect(position).toBeLessThan((CLIENTS * NUMBERS.length) / 2);
+});
+
+test('interrupts one pipeline of local commands', async () => {
+  const { proxy, connect } = await start();
+  await using client = await connect();
+  const replies = readReplies([client]);
+  const share = measureLargestShare(() => proxy.stats().commands.processedTotal, replies);
+  await sendPipeline(client, (number) => ['ECHO', number]);
+  expect(await share).toBeLessThan(0.9);
+  expect((await replies).flat().map(replyToString)).toEqual(NUMBERS);
+});
+
+test('spreads a burst of messages over turns, and keeps their order', async () => {
+  const { proxy, clients, connect } = await start();
+  await Promise.all(clients.map((client) => client.command('SUBSCRIBE', 'news')));
+  await using publisher = await connect();
+  const messages = readReplies(clients);
+  const share = measureLargestShare(() => proxy.stats().network.outputBytesTotal, messages);
+  const script = `for i = 1, ${NUMBERS.length} do redis.call('PUBLISH', 'news', i) end`;
+  expect(await publisher.command('EVAL', script, '1', 'key')).toEqual({ type: 'null' });
+  expect(await share).toBeLessThan(0.4);
+  for (const own of await messages)
+    expect(own.map((message) => replyToStrings(message)[2])).toEqual(NUMBERS);
+});
+
+test('resumes parked clients over several turns, in order', async () => {
+  const budget = new TurnBudget(createClock());
+  const parked = new ParkedClients(() => {}, { budget, output: new ClientOutput(new Arena()) });
+  const resumed: string[] = [];
+  for (const number of NUMBERS) {
+    const unpark = () => {
+      budget.charge(1000);
+      resumed.push(number);
+    };
+    parked.park({ park() {}, unpark } as Waiting);
+  }
+  parked.retry();
+  expect(resumed.length).toBeLessThan(100);
+  while (resumed.length < NUMBERS.length) await nextTurn();
+  expect(resumed).toEqual(NUMBERS);
+});
