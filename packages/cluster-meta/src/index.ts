@@ -120,6 +120,7 @@ export {
 } from './umctl/proxy-report.ts';
 export type {
   BackendTraffic,
+  CommandWait,
   DirectChange,
   ErrorClass,
   LatencyHistogram,

@@ -40,10 +40,11 @@ export function findEffect(facts: readonly Fact[]): {
   const failedCommands = sum(facts.map(({ event }) => event.problem?.count ?? 0));
   const losses = [...new Set(facts.flatMap((fact) => describeLoss(fact, facts) ?? []))];
   const trafficProblems = facts.filter(
-    ({ name }) => name === 'ERROR_RATE_HIGH' || name === 'LATENCY_HIGH',
+    ({ name }) =>
+      name === 'ERROR_RATE_HIGH' || name === 'LATENCY_HIGH' || name === 'CLIENTS_WAITING',
   );
   const symptoms = trafficProblems.map(({ name }) =>
-    name === 'LATENCY_HIGH' ? 'commands were slow' : 'many commands failed',
+    name === 'ERROR_RATE_HIGH' ? 'many commands failed' : 'commands were slow',
   );
   const parts = [
     ...describeOutages(outages),

@@ -210,6 +210,11 @@ const GROUPS = {
       check: 'persistence',
       text: 'The last AOF write or RDB save failed.',
     },
+    CLIENTS_WAITING: {
+      severities: ['warning'],
+      isSymptom: true,
+      text: 'Commands [wait for seconds](../operations/monitoring.md#waiting-clients) for a server or on a link between proxies.',
+    },
     SLOTS_UNASSIGNED: { severities: ['critical'], text: 'Some slots have no owner.' },
     ACCESS_DENIED: {
       severities: ['warning'],

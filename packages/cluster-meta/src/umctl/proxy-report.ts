@@ -185,6 +185,20 @@ export interface RecentCount {
 /** The length of `RecentCount.counts`. */
 export const RECENT_SECONDS = 8;
 
+/** How long the commands of clients have waited for one backend. Blocking commands do not count. */
+export interface CommandWait {
+  /** A Redis server or another proxy. Empty for commands that the proxy holds until their slots have an owner. */
+  readonly backend: string;
+  /** The age of the oldest unanswered command, or 0. */
+  readonly oldestMs: number;
+  /** The longest wait in the last 90 seconds. */
+  readonly longestMs: number;
+  /** How often commands have waited a second or longer in that time. */
+  readonly stallCount: number;
+  /** True if the waits are long or frequent enough to make a cluster unhealthy. */
+  readonly isProblem: boolean;
+}
+
 /** A proxy's reply to `UMCTL REPORT`. It is built from cached values, and contains no key names. */
 export interface ProxyReport {
   /** Identifies the proxy process. The counters of different processes cannot be compared. */
@@ -250,6 +264,8 @@ export interface ProxyReport {
   readonly commands?: Readonly<Record<string, number>> | undefined;
   /** Lets a single report show what clients experience. Each thread has its own rows. Redirects and NOSCRIPT are omitted. */
   readonly recent?: readonly RecentCount[] | undefined;
+  /** The backends for which a command has recently waited a second or longer, on any thread. */
+  readonly waits?: readonly CommandWait[] | undefined;
   /** From reading those commands to their replies. Excludes blocking commands. */
   readonly latency: LatencyHistogram;
   readonly servers: readonly ServerReport[];
@@ -392,6 +408,14 @@ const RECENT = objectOf<RecentCount>({
   counts: ['counts', arrayOf(AMOUNT, RECENT_SECONDS)],
 });
 
+const WAIT = objectOf<CommandWait>({
+  backend: ['backend', TEXT],
+  oldestMs: ['oldest_ms', AMOUNT],
+  longestMs: ['longest_ms', AMOUNT],
+  stallCount: ['stall_count', AMOUNT],
+  isProblem: ['is_problem', BOOLEAN],
+});
+
 const OUTAGE = objectOf<NonNullable<ProxyReport['outages']>[number]>({
   startedAt: ['started_at', AMOUNT],
   durationMs: ['duration_ms', AMOUNT],
@@ -429,6 +453,7 @@ const REPORT = objectOf<ProxyReport>({
   errors: ['errors', COUNTS],
   commands: ['commands', omissible(COUNTS)],
   recent: ['recent', omissible(arrayOf(RECENT))],
+  waits: ['waits', omissible(arrayOf(WAIT))],
   latency: ['latency', LATENCY],
   servers: ['servers', arrayOf(SERVER, SERVERS_MAX)],
   migrations: ['migrations', arrayOf(MIGRATION)],

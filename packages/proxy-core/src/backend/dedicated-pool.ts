@@ -262,10 +262,17 @@ export class DedicatedPool {
     return [...pooled, ...this.#controls.values(), ...this.#pings.values()];
   }
 
+  /** Returns the reserved connections whose replies are due at once. */
+  listNonBlocking(): readonly BackendConnection[] {
+    const connections: BackendConnection[] = [];
+    for (const { holder, connection } of this.#reserved)
+      if (!holder.isBlocking) connections.push(connection);
+    return connections;
+  }
+
   /** Returns the reserved connections to a server, except those running a blocking command. */
   connectionsTo(address: NodeAddress): readonly BackendConnection[] {
-    const reserved = [...this.#reserved].filter((entry) => entry.address === address);
-    return reserved.filter(({ holder }) => !holder.isBlocking).map(({ connection }) => connection);
+    return this.listNonBlocking().filter(({ options }) => options.address === address);
   }
 
   /** Updates the pool for a new routing table with the given servers. */

@@ -29,6 +29,10 @@ export class Redirects implements RedirectedCommands<Client> {
   #waiting: Redirected<Client>[] = [];
   #repeated: Repeated<Client>[] = [];
 
+  get hasWaiting(): boolean {
+    return this.#waiting.length + this.#repeated.length > 0;
+  }
+
   getSink(client: Client, backend: BackendConnection): FollowingSink {
     let replies = this.#replies.get(client);
     if (replies === undefined) this.#replies.set(client, (replies = new PeerReplies(client)));

@@ -40,6 +40,8 @@ export interface RetryBudget {
 
 /** Follows redirections from other proxies and Redis Cluster nodes. */
 export interface RedirectedCommands<Client> {
+  /** True while a command waits for `wake`. */
+  readonly hasWaiting: boolean;
   /** Returns the sink for a client's replies from a backend that redirects. */
   getSink(client: Client, backend: BackendConnection): FollowingSink;
   /** Creates the budget for a command's first redirection. */

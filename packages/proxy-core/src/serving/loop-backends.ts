@@ -12,6 +12,7 @@ import { renewLogin } from '../backend/log-in.ts';
 import type { ServingLoopParts } from './create-context.ts';
 import type { ConnectionCountOptions } from '../event-loop/connection-count.ts';
 import { DEFAULT_BINDING } from '../protocol/binding.ts';
+import { removeTag } from '../routing/address-tag.ts';
 
 /** The connections of one event loop to Redis servers and other proxies, and the gates that hold back their replies. */
 export class LoopBackends {
@@ -73,6 +74,21 @@ export class LoopBackends {
   /** Returns the connections to all backends. */
   listAll(): readonly BackendConnection[] {
     return [...this.pool.connections(), ...this.dedicated.connections()];
+  }
+
+  /** Returns the age of the oldest unanswered command of each backend that has one. Must be called on every tick. */
+  measureWaits(nowMs: number): Map<string, number> {
+    const ages = new Map<string, number>();
+    for (const { meter, pending, options } of [
+      ...this.pool.connections(),
+      ...this.dedicated.listNonBlocking(),
+    ]) {
+      const ageMs = meter.measureWait(pending, nowMs);
+      if (ageMs === 0) continue;
+      const name = removeTag(options.address);
+      ages.set(name, Math.max(ageMs, ages.get(name) ?? 0));
+    }
+    return ages;
   }
 
   /** Logs in again on every open connection. */

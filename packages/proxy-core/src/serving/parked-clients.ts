@@ -24,6 +24,10 @@ export class ParkedClients {
     this.#loop = loop;
   }
 
+  get isEmpty(): boolean {
+    return this.#parked.size === 0;
+  }
+
   /** Blocks additional slots until the next routing table. */
   holdSlots(slots: SlotMarks): void {
     this.#blocked = unionSlots(this.#blocked, slots);

@@ -71,6 +71,7 @@ const family = defineFor<FamilyStats>(({ requests }) => requests.families, {
 const errorClass = defineFor(({ requests }) => Object.entries(requests.errors), {
   class: ([name]) => name,
 });
+const wait = defineFor(({ waits }) => waits, { backend: (item) => item.backend || 'routes' });
 const getName = ([name]: [string, number]): string => name;
 const errorType = defineFor(({ requests }) => Object.entries(requests.errorTypes), {
   type: getName,
@@ -232,6 +233,16 @@ const BACKEND_METRICS = [
     'backend_pending_commands',
     'Commands in flight on those connections.',
     ({ pendingCount }) => pendingCount,
+  ),
+  proxy(
+    'oldest_command_age_seconds',
+    'Age of the oldest unanswered command, without blocking commands. Waits below one second may show as 0.',
+    ({ waits }) => Math.max(0, ...waits.map(({ oldestMs }) => oldestMs)) / 1000,
+  ),
+  wait(
+    'clients_waiting',
+    '1 if commands wait too long or too often for a Redis server, another proxy or "routes". Present only after a recent wait.',
+    ({ isProblem }) => isProblem,
   ),
 ];
 

@@ -1,5 +1,10 @@
 import type { PluginStats } from './plugin-counters.ts';
-import type { BackendTraffic, MigrationProgress, ServerState } from '@undermoon/cluster-meta';
+import type {
+  BackendTraffic,
+  CommandWait,
+  MigrationProgress,
+  ServerState,
+} from '@undermoon/cluster-meta';
 import * as counter from './loop-counters.ts';
 import { addCounts, type BackendStats, type StatsSource } from './proxy-stats.ts';
 import {
@@ -9,6 +14,7 @@ import {
   type RequestStats,
   type TrafficCounters,
 } from './traffic-counters.ts';
+import { mergeWaits } from './wait-tracker.ts';
 
 /** What a proxy knows as a node of an undermoon cluster. In upstream mode, only `cluster` is set. */
 export interface NodeStats {
@@ -56,6 +62,8 @@ export interface ProxyStats extends NodeStats {
   readonly requests: RequestStats;
   /** Requests, errors and latency by backend, including the commands that other proxies have forwarded. */
   readonly backendLoad: readonly BackendLoad[];
+  /** The backends for which a command has recently waited a second or longer. */
+  readonly waits: readonly CommandWait[];
   /** Whole seconds since the proxy was created. */
   readonly uptimeSeconds: number;
   /** The epoch of the routing metadata, or 0 if there is none. */
@@ -143,6 +151,7 @@ export function createSnapshot(
     uptimeSeconds: source.uptimeSeconds,
     requests: readRequests(traffic),
     backendLoad: listBackendLoad(source.backends, own.servers, traffic),
+    waits: mergeWaits(traffic.flatMap(({ waits = [] }) => waits)),
     clients: {
       connected: source.connectedClients,
       max: source.connectionsMax,

@@ -1,9 +1,10 @@
 // The layout of the arrays in which an event loop counts requests, errors and latencies. They are in shared memory, so
 // the main thread reads them without a message. They are never reset.
 import {
-  type BackendTraffic,
-  type ErrorClass,
   LATENCY_BOUNDS_MS,
+  type BackendTraffic,
+  type CommandWait,
+  type ErrorClass,
   type LatencyHistogram,
   type RecentCount,
 } from '@undermoon/cluster-meta';
@@ -39,8 +40,9 @@ export interface TrafficCounters {
   readonly clients: Float64Array;
   /** By the address of a server, or `ALL_PROXIES`. */
   readonly backends: ReadonlyMap<string, Float64Array>;
-  /** A copy, unlike the arrays. */
+  /** These two are copies, unlike the arrays. */
   readonly recent?: readonly RecentCount[];
+  readonly waits?: readonly CommandWait[];
 }
 
 /** The commands of one family that clients have sent to this proxy since it started. */

@@ -400,6 +400,12 @@ export class BackendMeter {
   #weight = 0;
   #startMs = Number.NaN;
   #dueAt = 0;
+  #replied = 0;
+  /** False while only the proxy's own commands are pending. */
+  #hasClientCommands = false;
+  /** The commands up to reply number `#markedUntil` have been pending since `#markedMs`. 0 if none are marked. */
+  #markedUntil = 0;
+  #markedMs = 0;
 
   /** @param isTimed `false` for a connection whose commands may block. */
   constructor(loop: TrafficMeter, name: string, isTimed: boolean) {
@@ -411,6 +417,7 @@ export class BackendMeter {
   /** Counts commands that are complete when the connection has had `dueAt` replies. */
   onRequest(count: number, dueAt: number): void {
     this.#row[REQUESTS]! += count;
+    this.#hasClientCommands = true;
     const weight = this.#isTimed ? this.#loop.sampleBackend() : 0;
     if (weight === 0) return;
     if (this.#weight === 0) {
@@ -440,10 +447,34 @@ export class BackendMeter {
   /** @param total The number of replies that the connection has had. */
   onReplied(total: number, newErrors: number): void {
     if (newErrors > 0) this.countErrors(newErrors);
-    if (total >= this.#dueAt) this.stop();
+    this.#replied = total;
+    if (total >= this.#markedUntil) this.#markedUntil = 0;
+    if (total >= this.#dueAt) this.#stopTimer();
   }
 
+  /**
+   * Returns a lower bound for the age of the oldest of the `pending` commands. It is called on every tick, and marks
+   * the commands that it finds, so that none needs a timestamp.
+   */
+  measureWait(pending: number, nowMs: number): number {
+    if (pending === 0) this.#hasClientCommands = false;
+    if (!this.#hasClientCommands) this.#markedUntil = 0;
+    else if (this.#markedUntil > 0) return nowMs - this.#markedMs;
+    else {
+      this.#markedUntil = this.#replied + pending;
+      this.#markedMs = nowMs;
+    }
+    return 0;
+  }
+
+  /** Called when the socket is lost. Commands that are resent keep their age until the next one has a reply. */
   stop(): void {
+    this.#replied = 0;
+    this.#markedUntil = Math.min(this.#markedUntil, 1);
+    this.#stopTimer();
+  }
+
+  #stopTimer(): void {
     if (this.#weight === 0) return;
     addLatency(this.#row, 0, this.#loop.clock.monotonicMs() - this.#startMs, this.#weight);
     this.#weight = 0;

@@ -238,7 +238,7 @@ function reportStats(serving: ServingLoop, report: (message: MessageFromWorker) 
       dedicated: serving.dedicatedStats(),
       pubsub: serving.pubsubStats(),
     };
-    const text = JSON.stringify([stats, traffic.recent, ...traffic.backends.keys()]);
+    const text = JSON.stringify([stats, traffic.recent, traffic.waits, ...traffic.backends.keys()]);
     if (text === last) return;
     last = text;
     report({ kind: 'stats', ...stats, traffic });

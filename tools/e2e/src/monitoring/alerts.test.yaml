@@ -610,6 +610,21 @@ tests:
         exp_samples:
           - { labels: '{alertname="UndermoonLatencyHigh"}', value: 1 }
 
+  - name: clients that keep waiting warn, but one stall does not
+    interval: 1m
+    input_series:
+      - *broker
+      - *leader
+      - *storage
+      - { series: 'undermoon_proxy_clients_waiting{cluster="a",backend="h:1"}', values: 1 1 0 1x5 }
+    promql_expr_test:
+      - { expr: *firing, eval_time: 1m }
+      - { expr: *firing, eval_time: 4m }
+      - expr: *firing
+        eval_time: 7m
+        exp_samples:
+          - { labels: '{alertname="UndermoonClientsWaiting"}', value: 1 }
+
   - name: a proxy near its connection limit warns
     interval: 1m
     input_series:

@@ -11,7 +11,8 @@ import { runPromtool } from './promtool.ts';
 const TIMEOUT = { timeoutMs: 120_000 };
 const WAIT = { ...TIMEOUT, intervalMs: 500 };
 // On a busy machine, commands really are slow. Scaling out takes the last spares, which reduces the margin for good.
-const JUDGED = 'alertname!~"UndermoonLatencyHigh|UndermoonFailureMarginReduced"';
+const JUDGED =
+  'alertname!~"UndermoonLatencyHigh|UndermoonClientsWaiting|UndermoonFailureMarginReduced"';
 const FIRING = `ALERTS{alertstate="firing", ${JUDGED}}`;
 const VARIABLES: Readonly<Record<string, string>> = {
   namespace: '.*',

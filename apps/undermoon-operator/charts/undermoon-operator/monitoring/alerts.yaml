@@ -318,6 +318,19 @@ groups:
             {{ $value | humanizeDuration }}.
           runbook_url: docs/operations/runbook.md#undermoonlatencyhigh
 
+      - alert: UndermoonClientsWaiting
+        expr: |
+          max by (namespace, installation, cluster, backend) (undermoon_proxy_clients_waiting) == 1
+          unless on (namespace, installation, cluster) ALERTS{alertstate="firing", alertname=~"Undermoon(ShardUnavailable|FailoverBlocked|SlotsUnavailable|RequestsFailing)"}
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: Commands wait for seconds.
+          description: >-
+            Commands in cluster {{ $labels.cluster }} keep waiting for {{ $labels.backend }}.
+            "undermoon status" names the server or link.
+          runbook_url: docs/operations/runbook.md#undermoonclientswaiting
+
       - alert: UndermoonClientsNearLimit
         expr: |
           max by (namespace, installation, cluster) (undermoon_proxy_clients / (undermoon_proxy_clients_max > 0)) > 0.9

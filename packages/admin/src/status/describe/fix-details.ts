@@ -76,6 +76,7 @@ export interface FixDetails {
   CLIENT_PORTS_UNREACHABLE: { vantage: string };
   BACKUP_STALE: Pick<BackupStatus, 'report'>;
   BACKUP_DAMAGED: Pick<BackupStatus, 'report'> & { needsReplay: boolean };
+  CLIENTS_WAITING: { waitsFor: 'server' | 'link' | 'routes' };
   ERROR_RATE_HIGH: CommonError;
   MIGRATION_DELAYED: { isHandedOver: boolean };
   MIGRATION_UNSUPPORTED: { legacyProxy: string; upgradedProxy: string };

@@ -57,6 +57,7 @@ const VARIANTS: Record<string, readonly object[]> = {
   DISK_WRITE_ERROR: [{ canSwitch: true }],
   ACCESS_DENIED: [{ variable: null }],
   CLIENT_PORTS_UNREACHABLE: [{ vantage: 'the broker' }],
+  CLIENTS_WAITING: [{ waitsFor: 'server' }, { waitsFor: 'link' }, { waitsFor: 'routes' }],
   ERROR_RATE_HIGH: [
     { type: 'NOPERM', user: 'shop', commands: ['set'] },
     { type: 'NOAUTH' },

@@ -247,6 +247,12 @@ export const FIXES: { readonly [Code in ProblemCode]: Fix<Code> } = {
       ? 'Correct or roll back the application of these users, which gets the full error message'
       : "Check the shard's Redis servers and the network between the proxies. docs/operations/troubleshooting.md explains the error that the clients get";
   },
+  CLIENTS_WAITING: ({ cluster, waitsFor }, { cli }) =>
+    ({
+      server: `Look for slow commands with "${cli} slowlog ${cluster}". If there are none, check the disk, swap and CPU of the shard's hosts, and the network to its replicas`,
+      link: 'Check the network between these hosts for a wrong MTU, packet loss, or a firewall that drops established connections, and the CPU of the receiving proxy',
+      routes: `Check that a coordinator reaches the proxy, and look for a stalled handover with "${cli} cluster migrations ${cluster}"`,
+    })[waitsFor],
   LATENCY_HIGH: ({ cluster }, { cli }) =>
     `Run "${cli} slowlog ${cluster}", and stop the client that sends the slow commands. If there are none, check the CPU and the network of the shard's hosts`,
   MEMORY_HIGH: freeMemory,

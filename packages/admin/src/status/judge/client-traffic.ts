@@ -9,6 +9,7 @@ import { listShards } from './shards.ts';
 import type { ProxyStatus } from '../snapshot.ts';
 import type { ErrorRate } from '../view.ts';
 import type { CommonError } from '../describe/fix-details.ts';
+import { findWaitingClients } from './waiting-clients.ts';
 
 /** A second is bad if this share of the commands of the cluster or of a shard failed, or was slow. */
 const BAD_SHARE = 0.05;
@@ -50,7 +51,7 @@ export function findTrafficProblems(
     totals,
     COUNTS_MIN.slow,
   );
-  const problems: Finding[] = [];
+  const problems = hasOutage ? [] : findWaitingClients(proxies, cluster);
   if (errors !== null) {
     const types = rank(errors.rows, ({ type }) => [type]);
     const commonest = errors.rows.filter(({ type }) => type === types[0]);

@@ -5,7 +5,7 @@ import { explainRejection } from './rejections.ts';
 import type { Snapshot } from '../snapshot.ts';
 
 /**
- * - `healthy`: no shard fails reads or writes, fewer than a quarter of the commands fail, and every replica is in sync.
+ * - `healthy`: no shard fails reads or writes, fewer than a quarter of the commands fail, none keep waiting, and every replica is in sync.
  * - `changing`: only planned work or a role change keeps it from being healthy, as when a new replica syncs.
  * - `unhealthy`: a problem does.
  */
@@ -27,7 +27,7 @@ export interface JudgedView {
 
 /** The problems that maintenance does not wait for. They put no copy of the data at risk, and a restart or more servers may be their fix. */
 export const MAINTENANCE_EXEMPTIONS: { readonly codes: readonly ProblemCode[] } = {
-  codes: ['MEMORY_FULL', 'ERROR_RATE_HIGH', 'MIGRATION_UNSUPPORTED'],
+  codes: ['MEMORY_FULL', 'ERROR_RATE_HIGH', 'CLIENTS_WAITING', 'MIGRATION_UNSUPPORTED'],
 };
 
 /** Checks whether a problem keeps a cluster from being healthy. */
