@@ -1,5 +1,4 @@
 // The proxy's clock jumps whenever it is read, so its budget runs out after the same work on every machine.
-import { setImmediate as nextTurn } from 'node:timers/promises';
 import { encodeCommand } from '@undermoon/resp';
 import { systemClock } from '@undermoon/runtime/node';
 import type { RawClient } from '@undermoon/testkit';
@@ -15,6 +14,8 @@ import { replyToString, replyToStrings } from './standalone-fixture.ts';
 const CLIENTS = 40;
 const NUMBERS = Array.from({ length: 500 }, (_, i) => `${i + 1}`);
 
+const nextTurn = () => new Promise<false>((resolve) => setImmediate(resolve, false));
+
 function createClock() {
   let nowMs = 0;
   return { ...systemClock, monotonicMs: () => (nowMs += 25) };
@@ -25,7 +26,7 @@ async function start() {
   onTestFinished(() => fixture.stop());
   const clients = await Promise.all(Array.from({ length: CLIENTS }, () => fixture.connect()));
   await Promise.all(clients.map((client) => client.command('PING')));
-  return { ...fixture, clients };
+  return { proxy: fixture.proxy, clients, connect: () => fixture.connect() };
 }
 
 function sendPipeline(client: RawClient, getArgs: (number: string) => string[]): Promise<void> {
@@ -40,7 +41,7 @@ function readReplies(clients: readonly RawClient[]) {
 async function measureLargestShare(read: () => number, work: Promise<unknown>): Promise<number> {
   const values = [read()];
   const done = work.then(() => true);
-  while (!(await Promise.race([done, nextTurn(false)]))) values.push(read());
+  while (!(await Promise.race([done, nextTurn()]))) values.push(read());
   values.push(read());
   const steps = values.slice(1).map((value, i) => value - values[i]!);
   return steps.reduce((a, b) => Math.max(a, b)) / (read() - values[0]!);

@@ -12,12 +12,13 @@ const [FIRST_HALF_KEY, SECOND_HALF_KEY] = ['b', 'a'];
 test.concurrent.for([1, 2])(
   'reports a frozen server, but no blocked client, with %i threads',
   async (threads, { expect, onTestFinished }) => {
-    const { proxy, redis, connect, stop } = await startFixture(HALVES, { threads });
-    onTestFinished(stop);
+    const fixture = await startFixture(HALVES, { threads });
+    const { proxy, redis } = fixture;
+    onTestFinished(() => fixture.stop());
     const [healthy, frozen] = [redis[0]!, redis[1]!];
-    await using blocked = await connect();
+    await using blocked = await fixture.connect();
     await blocked.send(encodeCommand(['BLPOP', FIRST_HALF_KEY, '0']));
-    await using client = await connect();
+    await using client = await fixture.connect();
     await client.command('GET', SECOND_HALF_KEY);
     await frozen.kill('SIGSTOP');
     const reply = client.command('GET', SECOND_HALF_KEY);
@@ -50,9 +51,10 @@ test.concurrent('reports a forwarded command on both proxies', async ({
   expect,
   onTestFinished,
 }) => {
-  const { proxies, redis, connect, stop } = await startStandalonePair();
-  onTestFinished(stop);
-  await using client = await connect(0);
+  const fixture = await startStandalonePair();
+  const { proxies, redis } = fixture;
+  onTestFinished(() => fixture.stop());
+  await using client = await fixture.connect(0);
   await client.command('GET', SECOND_HALF_KEY);
   await redis[1]!.kill('SIGSTOP');
   await client.send(encodeCommand(['GET', SECOND_HALF_KEY]));

@@ -93,7 +93,7 @@ export class TurnBudget {
     this.#startMs = Number.NaN;
     this.#check();
     for (let left = waiting.length; left > 0 && this.#elapsedMs < sliceMs; left--) {
-      waiting.shift()!();
+      waiting.shift()?.();
       this.#check();
     }
   }
