@@ -62,12 +62,14 @@ test.for(['arrive', 'resume'])('spreads pipelines that %s at once over turns', a
   for (const own of await replies) expect(own.map(replyToString)).toEqual(NUMBERS);
 });
 
-test('runs a short command ahead of queued pipelines', async () => {
+test.for([0, 4000])('runs one command of %i more bytes ahead of queued pipelines', async (size) => {
   const { clients, connect } = await start();
   await using light = await connect();
   await light.command('INCR', 'key');
   await Promise.all(clients.map((client) => sendPipeline(client, () => ['INCR', 'key'])));
-  const position = Number(replyToString(await light.command('INCR', 'key')));
+  const position = Number(
+    replyToString(await light.command('GETSET', 'key', '0'.repeat(size + 1))),
+  );
   expect(position).toBeLessThan((CLIENTS * NUMBERS.length) / 2);
 });
 

@@ -6,7 +6,7 @@ import { ClientReplies } from './client-replies.ts';
 import { dispatch, failProtocol } from '../dispatch/fast-path.ts';
 import { countConnection } from '../dispatch/internal-traffic.ts';
 import { endPluginCalls } from '../dispatch/plugin-path.ts';
-import { waitsForTurn } from '../dispatch/waits-for-turn.ts';
+import { readWaitsForTurn, waitsForTurn } from '../dispatch/waits-for-turn.ts';
 import { STEP_COST } from '../event-loop/turn-budget.ts';
 import type { PluginCall } from '../plugins/plugin-call.ts';
 import { PipelineWindow } from './pipeline-window.ts';
@@ -247,7 +247,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     if (this.isClosed || this.#isEnding) return;
     if (this.#queryBuffer === null) {
       this.#chunkBytes = length;
-      const waits = this.#isStalled || waitsForTurn(this, length, 'new');
+      const waits = this.#isStalled || readWaitsForTurn(this, buffer, length);
       const consumed = waits ? 0 : this.#dispatch(buffer, length);
       this.#chunkBytes = 0;
       if (consumed < length) this.#bufferInput(buffer, consumed, length);

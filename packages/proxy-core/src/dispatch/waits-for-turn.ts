@@ -4,6 +4,8 @@ import type { Client } from '../request/context.ts';
 
 /** Input of up to this size is light work. */
 const LIGHT_BYTES_MAX = 1024;
+/** So is a single command with up to this many arguments, if it arrives in one read. */
+const LIGHT_ARGS_MAX = 128;
 
 /** Parks the client and returns `true` if its `inputBytes` of commands have to wait for a later turn of the event loop. */
 export function waitsForTurn(
@@ -17,6 +19,15 @@ export function waitsForTurn(
   // Another proxy's connection also carries the commands of its light clients.
   const queue = inputBytes <= LIGHT_BYTES_MAX || session.isInternal ? budget.light : ifLong;
   return budget.isSpent(queue) && deferInput(client, queue, inputBytes);
+}
+
+/** Like `waitsForTurn`, for a read that starts with a command. */
+export function readWaitsForTurn(client: Client, bytes: Buffer, length: number): boolean {
+  const { budget, scanner } = client.context.loop;
+  const mayWait = length > LIGHT_BYTES_MAX && budget.isSpent(budget.bulk);
+  const isSingle =
+    mayWait && scanner.scan(bytes, 0, length) === length && scanner.argc <= LIGHT_ARGS_MAX;
+  return waitsForTurn(client, isSingle ? 0 : length, 'new');
 }
 
 // Cold path: only while the event loop is overloaded.
