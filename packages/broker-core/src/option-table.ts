@@ -1,4 +1,5 @@
 import { parseBrokerAddress } from '@undermoon/broker-api/internal';
+import { DEFAULT_FAILURE_TIMEOUT_MS } from '@undermoon/cluster-meta';
 
 /**
  * The options of a broker that are plain values. This table is the single source for their types, defaults, ranges,
@@ -87,6 +88,14 @@ export const BROKER_OPTIONS = {
     default: 5000,
     min: 1,
     doc: 'Time after which a request is denied if `authorize` has not finished.',
+  },
+  failureTimeoutMs: {
+    type: 'int',
+    group: 'Failures',
+    default: DEFAULT_FAILURE_TIMEOUT_MS as number,
+    min: 100,
+    unit: 'milliseconds',
+    doc: 'Time for which another broker or a coordinator may be unresponsive before it counts as failed. Use the same value on all brokers, coordinators and proxies.',
   },
   failureTtl: {
     type: 'int',
