@@ -142,6 +142,15 @@ const LONG_SUITES = {
     args: ['run', 'e2e', 'chaos'],
     size: ['--faults', '40'],
   },
+  stalls: [
+    { title: 'stalls, next to Valkey Cluster', args: ['run', 'bench', 'stalls', '--no-build'] },
+    {
+      title: 'three brokers next to busy processes',
+      args: ['run', 'bench', 'stalls', '--no-build'],
+      size: ['--busy', '1'],
+      campaign: ['--busy', '15'],
+    },
+  ],
   'host-failures': [
     ...['async', 'replicated', 'replicated_strict'].map((mode) =>
       repeatFault('kill-two', 1, 30, '--durability', mode),

@@ -1,4 +1,5 @@
 import { parseArgs } from 'node:util';
+import { chooseSeed } from '@undermoon/testkit';
 
 /** Options of the benchmarks with four shards on Valkey. */
 export interface MixCommand {
@@ -44,6 +45,16 @@ export type BenchCommand =
       readonly overloadMinutes: number | null;
       /** Duration of the `control-plane-down` row, or `null` to omit it. */
       readonly controlPlaneDownMinutes: number | null;
+    }
+  | {
+      readonly kind: 'stalls';
+      readonly isBuilt: boolean;
+      readonly only: readonly string[];
+      readonly seed: number;
+      /** Number of short stalls. */
+      readonly count: number;
+      /** Time next to busy processes, which replaces the stalls, or `null`. */
+      readonly busyMinutes: number | null;
     }
   | {
       readonly kind: 'durability';
@@ -109,12 +120,22 @@ pnpm bench failover [--json] [--rounds N] [--only NAME]... [--clusters N] [--no-
                     [--overload MINUTES] [--control-plane-down MINUTES]
   Measures the write outage after a fault and the impact of a planned switchover, compared with Redis Cluster.
   The default is 30 rounds per row. Exits with 1 if a goal is missed, and 77 without network namespaces.
-  --only NAME   a subject (undermoon, redis-1200, or redis-15000, which runs only on request) or a row (host-killed,
-                host-frozen, host-partitioned, redis-killed, replica-lost, planned); repeatable
+  --only NAME   a subject (undermoon, redis-5000, and only on request redis-15000 and undermoon-leader, whose failed host
+                also has the leaders of the brokers and of etcd) or a row (host-killed, host-frozen, host-partitioned,
+                redis-killed, replica-lost, planned); repeatable
   --clusters N  clusters that run rounds concurrently (default: 1 of undermoon, 6 of Redis Cluster)
   --overload MINUTES            write while 10 busy loops per core run
   --control-plane-down MINUTES  write while the broker and the coordinators are down
                 With either of these two, other rows run only if --only names them.
+
+pnpm bench stalls [--count N] [--seed N] [--only NAME]... [--busy MINUTES] [--no-build]
+  Stalls processes, hosts and links with default settings, compared with Valkey Cluster. Takes about 5 minutes.
+  Exits with 1 if a short stall costs more than latency, and 77 without network namespaces, etcd or Valkey.
+  --count N       stalls of 0.3 to 4 s (default: 100), which are followed by slow commands and one stall of 30 s
+  --only NAME     a subject (undermoon, valkey-15000, valkey-5000), a durability mode, replicas-1 or replicas-2, a kind
+                  (proxy, master, replica, broker, etcd, coordinator, host, link, network, command, long), or an
+                  operation for every short stall to interrupt (drain, scale); repeatable
+  --busy MINUTES  instead of stalls, run one cluster with three brokers on etcd next to eight busy processes
 
 pnpm bench durability [--json] [--quick] [--rounds N] [--no-build]
   Measures the cost of acknowledging writes only after they are replicated. Exits with 1 if the goal is missed.
@@ -162,6 +183,9 @@ const OPTIONS = {
   base: { type: 'string' },
   clusters: { type: 'string' },
   megabytes: { type: 'string' },
+  count: { type: 'string' },
+  seed: { type: 'string' },
+  busy: { type: 'string' },
   overload: { type: 'string' },
   'control-plane-down': { type: 'string' },
   where: { type: 'boolean', default: false },
@@ -171,6 +195,7 @@ const OPTIONS = {
 const QUICK_ROUNDS = 3;
 const ROUNDS = 5;
 const FAILOVER_ROUNDS = 30;
+const STALL_COUNT = 100;
 const BACKUP_MEGABYTES = 1000;
 /** `features` has seven subjects per row, so its samples are shorter. */
 const FEATURES_SCALE = 0.4;
@@ -222,6 +247,12 @@ export function parseCommandLine(argv: readonly string[]): BenchCommand {
       controlPlaneDownMinutes: parsePositive('control-plane-down', values['control-plane-down']),
     };
   }
+  if (kind === 'stalls') {
+    if (isJson) throw new Error('stalls does not support --json');
+    const count = parsePositive('count', values.count) ?? STALL_COUNT;
+    const busyMinutes = parsePositive('busy', values.busy);
+    return { kind, isBuilt, only, count, busyMinutes, seed: chooseSeed(values.seed) };
+  }
   if (kind === 'durability') return { kind, isJson, isBuilt, rounds };
   if (kind === 'migration') return { kind, isJson, only, rounds };
   if (kind === 'scaling') return { kind, isQuick: values.quick, isJson, isBuilt, only, rounds };
@@ -231,7 +262,7 @@ export function parseCommandLine(argv: readonly string[]): BenchCommand {
   }
   if (kind === 'allocation') return { kind, ...shared, hasSites: values.where };
   throw new Error(
-    `expected a subcommand: mix, features, total, apps, idle, proxy, compare, guard, allocation, failover, durability, migration, scaling or backup\n\n${USAGE}`,
+    `expected a subcommand: mix, features, total, apps, idle, proxy, compare, guard, allocation, failover, stalls, durability, migration, scaling or backup\n\n${USAGE}`,
   );
 }
 

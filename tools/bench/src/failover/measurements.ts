@@ -123,9 +123,9 @@ export async function measureEndurance(
   return totals;
 }
 
-/** Overloads every core. */
-export function startBusyLoops(): Heal {
-  const loops = Array.from({ length: BUSY_LOOPS_PER_CORE * availableParallelism() }, () =>
+/** Starts busy processes, by default enough to overload every core. */
+export function startBusyLoops(count: number = BUSY_LOOPS_PER_CORE * availableParallelism()): Heal {
+  const loops = Array.from({ length: count }, () =>
     spawn('sh', ['-c', 'while :; do :; done'], { stdio: 'ignore' }),
   );
   return () => {

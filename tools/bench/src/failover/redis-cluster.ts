@@ -22,16 +22,23 @@ interface Shard {
   readonly nodes: readonly [Node, Node];
 }
 
+interface RedisSubject extends FailoverSubject {
+  readonly members: readonly Node[];
+  /** Returns the master and the replica of a key. */
+  locate(key: string): Promise<readonly [Node, Node]>;
+}
+
 /** Starts a Redis Cluster with three masters and three replicas, each on its own host. */
 export async function startRedisSubject(
   network: Network,
   prefix: string,
   nodeTimeoutMs: number,
-): Promise<FailoverSubject> {
+  program?: string,
+): Promise<RedisSubject> {
   const flags = ['--cluster-enabled', 'yes', '--cluster-node-timeout', `${nodeTimeoutMs}`];
   const startNode = (name: string): Node => {
     const host = network.host(`${prefix}${name}`);
-    const server = new LabRedis(network, host, PORT, { flags });
+    const server = new LabRedis(network, host, PORT, { flags, program });
     server.start();
     return { host, server };
   };
@@ -48,6 +55,8 @@ export async function startRedisSubject(
   await untilHealthy();
   return {
     nodes: addresses,
+    members: shards.flatMap(({ nodes }) => nodes),
+    locate: (key) => locate(shards, key),
     untilHealthy,
     setDurability: () => Promise.resolve(),
     async prepareFault(kind, key) {
@@ -85,7 +94,6 @@ async function formCluster(shards: readonly Shard[]): Promise<void> {
   for (const { nodes } of shards) await send(nodes[1], 'REPLICATE', await send(nodes[0], 'MYID'));
 }
 
-/** Returns the master and the replica of a key. */
 async function locate(shards: readonly Shard[], key: string): Promise<readonly [Node, Node]> {
   const shard = shards.find(({ range }) => keySlot(key) <= range[1]);
   if (shard === undefined) throw new Error(`no shard owns ${key}`);

@@ -1,4 +1,10 @@
-import { continueInLab, findLabBlocker, initLab, isInLab } from '@undermoon/e2e/chaos/enter-lab';
+import {
+  continueInLab,
+  findLabBlocker,
+  initLab,
+  isInLab,
+  saveLogs,
+} from '@undermoon/e2e/chaos/enter-lab';
 import { Network } from '@undermoon/e2e/chaos/network';
 import { SKIPPED_EXIT_CODE } from '@undermoon/testkit';
 import type { BenchCommand } from '../command-line.ts';
@@ -31,28 +37,55 @@ interface Candidate {
   readonly title: string;
   /** Number of clusters that run rounds concurrently. Restarting one cluster's processes can slow the others. */
   readonly clusters: number;
+  /** The rows that apply, each with the upper limit for its slowest round. */
+  readonly limitsMs: Partial<Record<Row, number>>;
   readonly start: (network: Network, prefix: string) => Promise<FailoverSubject>;
 }
 
 const CANDIDATES: readonly Candidate[] = [
-  { name: 'undermoon', title: 'undermoon', clusters: 1, start: startUndermoon },
-  // The first equals the coordinators' `proxy_down_ms`, and the second is the default of Redis.
-  ...[1200, 15_000].map((timeoutMs): Candidate => ({
+  {
+    name: 'undermoon',
+    title: 'undermoon',
+    clusters: 1,
+    limitsMs: {
+      'host-killed': 1500,
+      'host-frozen': 7000,
+      'host-partitioned': 7000,
+      'redis-killed': 1500,
+      'replica-lost': 7000,
+      planned: Infinity,
+    },
+    start: startUndermoon,
+  },
+  {
+    name: 'undermoon-leader',
+    title: 'undermoon, host of the leading broker',
+    clusters: 1,
+    limitsMs: { 'host-killed': 4000, 'host-frozen': 10_000, 'host-partitioned': 10_000 },
+    start: (network, prefix) => startUndermoon(network, prefix, true),
+  },
+  // The first equals `failure_timeout_ms`, and the second is the default of Redis.
+  ...[5000, 15_000].map((timeoutMs): Candidate => ({
     name: `redis-${timeoutMs}`,
     title: `Redis Cluster, node timeout ${timeoutMs / 1000} s`,
     clusters: 6,
+    // Redis Cluster never waits for replicas.
+    limitsMs: Object.fromEntries(
+      ROWS.filter((row) => row !== 'replica-lost').map((row) => [row, Infinity]),
+    ),
     start: (network, prefix) => startRedisSubject(network, prefix, timeoutMs),
   })),
 ];
 
-/** The title of each row, and the upper limit for undermoon's slowest round. */
-const GOALS: Readonly<Record<Row, { title: string; limitMs: number }>> = {
-  'host-killed': { title: 'host killed', limitMs: 2000 },
-  'host-frozen': { title: 'host frozen', limitMs: 2500 },
-  'host-partitioned': { title: 'host partitioned', limitMs: 2500 },
-  'redis-killed': { title: 'Redis killed', limitMs: 2500 },
-  'replica-lost': { title: "replica's host lost, with `replicated`", limitMs: 1500 },
-  planned: { title: 'planned switchover, slowest write', limitMs: Infinity },
+const DEFAULT_SUBJECTS = new Set(['undermoon', 'redis-5000']);
+
+const TITLES: Readonly<Record<Row, string>> = {
+  'host-killed': 'host killed',
+  'host-frozen': 'host frozen',
+  'host-partitioned': 'host partitioned',
+  'redis-killed': 'Redis killed',
+  'replica-lost': "replica's host lost, with `replicated`",
+  planned: 'planned switchover, slowest write',
 };
 
 /** Consecutive rounds hit different shards, because Redis Cluster delays a second election in the same shard. */
@@ -75,7 +108,9 @@ export async function runFailover(command: FailoverCommand): Promise<number> {
   const subjects: SubjectResult[] = [];
   for (const candidate of candidates)
     subjects.push(await measureCandidate(network, candidate, rows, command));
-  const missedGoals = subjects.filter(({ name }) => name === 'undermoon').flatMap(findMissedGoals);
+  const missedGoals = subjects
+    .filter(({ name }) => name.startsWith('undermoon'))
+    .flatMap(findMissedGoals);
   const report = {
     date: new Date().toISOString(),
     machine: describeMachine(),
@@ -86,6 +121,7 @@ export async function runFailover(command: FailoverCommand): Promise<number> {
   const section = buildSection(subjects, rows, command);
   const text = `${renderMarkdown([section])}${missedGoals.map((goal) => `missed: ${goal}\n`).join('')}`;
   process.stdout.write(command.isJson ? `${JSON.stringify(report, null, 2)}\n` : text);
+  if (missedGoals.length > 0) note(`logs: ${saveLogs('failover')}`);
   return missedGoals.length === 0 ? 0 : 1;
 }
 
@@ -101,13 +137,16 @@ function select(command: FailoverCommand): {
   const rows = ROWS.filter((row) => only.includes(row));
   const hasRows = rows.length > 0 || overloadMinutes !== null || controlPlaneDownMinutes !== null;
   return {
-    candidates: candidates.length > 0 ? candidates : CANDIDATES.slice(0, 2),
+    candidates:
+      candidates.length > 0
+        ? candidates
+        : CANDIDATES.filter(({ name }) => DEFAULT_SUBJECTS.has(name)),
     rows: hasRows ? rows : ROWS,
   };
 }
 
 /** Builds the commands and runs the benchmark again inside a lab, whose exit code ends this process. */
-function enterLab({ isBuilt }: FailoverCommand): number {
+export function enterLab({ isBuilt }: { readonly isBuilt: boolean }): number {
   const blocker = findLabBlocker();
   if (blocker !== null) {
     note(`skipped: ${blocker}`);
@@ -132,8 +171,7 @@ async function measureCandidate(
   const { name, title } = candidate;
   const { rounds, overloadMinutes, controlPlaneDownMinutes } = command;
   const jobs = rows
-    // Redis Cluster never waits for replicas.
-    .filter((row) => name === 'undermoon' || row !== 'replica-lost')
+    .filter((row) => row in candidate.limitsMs)
     .flatMap((row) => Array.from({ length: rounds }, () => row));
   const count = Math.min(command.clusters ?? candidate.clusters, rounds, jobs.length);
   const start = (index: number): Promise<FailoverSubject> =>
@@ -167,11 +205,11 @@ async function measureCandidate(
   return { name, title, samples, overload, controlPlaneDown };
 }
 
-function findMissedGoals({ samples, overload, controlPlaneDown }: SubjectResult): string[] {
+function findMissedGoals({ name, samples, overload, controlPlaneDown }: SubjectResult): string[] {
   const missed = ROWS.flatMap((row) => {
-    const { limitMs } = GOALS[row];
+    const limitMs = CANDIDATES.find((each) => each.name === name)?.limitsMs[row] ?? Infinity;
     const ms = summarizeTimings(samples[row]?.map((sample) => sample.ms) ?? []).maxMs;
-    return ms > limitMs ? [`${row}: ${formatMs(ms)}, goal ${formatMs(limitMs)}`] : [];
+    return ms > limitMs ? [`${name}, ${row}: ${formatMs(ms)}, goal ${formatMs(limitMs)}`] : [];
   });
   if (countErrors(samples.planned ?? []) > 0) missed.push('planned: commands failed');
   if (overload !== null && overload.lost > 0) missed.push('overload: writes were lost');
@@ -188,7 +226,7 @@ function buildSection(
 ): Section {
   const { rounds, overloadMinutes, controlPlaneDownMinutes } = command;
   const lines = rows.map((row) => [
-    GOALS[row].title,
+    TITLES[row],
     ...subjects.map(({ samples }) => formatSamples(row, samples[row])),
   ]);
   if (controlPlaneDownMinutes !== null) {
@@ -231,6 +269,7 @@ function formatMs(ms: number): string {
   return ms < 1000 ? `${Math.round(ms)} ms` : `${(ms / 1000).toFixed(2)} s`;
 }
 
-function note(text: string): void {
+/** Prints progress. */
+export function note(text: string): void {
   process.stderr.write(`${text}\n`);
 }

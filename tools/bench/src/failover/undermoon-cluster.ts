@@ -8,11 +8,19 @@ import type { FailoverSubject, FaultKind, Inject } from './subject.ts';
 
 const READY_MS = 120_000;
 
-/** Starts two shards on two hosts, a spare, two coordinators and a broker, all with default settings. */
-export async function startUndermoon(network: Network, prefix: string): Promise<FailoverSubject> {
+/**
+ * Starts two shards on two hosts, a spare, two coordinators and a broker, all with default settings. With `hasEtcd`, there are three
+ * hosts that also run the control plane, and each fault hits the host with the leading broker and the leader of etcd.
+ */
+export async function startUndermoon(
+  network: Network,
+  prefix: string,
+  hasEtcd = false,
+): Promise<FailoverSubject> {
   let currentDurability = 'async';
   const cluster = new ChaosCluster(network, {
-    ...createShards(2, 1),
+    ...(hasEtcd ? createShards(3, 0) : createShards(2, 1)),
+    hasEtcd,
     durability: currentDurability,
     prefix,
   });
@@ -41,9 +49,10 @@ export async function startUndermoon(network: Network, prefix: string): Promise<
         replicas: [replica],
       } = await cluster.locate(key);
       if (replica === undefined) throw new Error(`${key} has no replica`);
+      if (hasEtcd) await cluster.moveLeaders(master).then(() => cluster.untilHealthy(READY_MS));
       const faults: Record<FaultKind, Inject> = {
-        'host-killed': () => crashAll(master.processes),
-        'host-frozen': () => freezeAll(master.processes),
+        'host-killed': () => crashAll(cluster.listProcesses(master)),
+        'host-frozen': () => freezeAll(cluster.listProcesses(master)),
         'host-partitioned': () => network.isolate([master.host]),
         'redis-killed': () => masterServer.crash(),
         'replica-lost': () => replica.powerOff(),
@@ -57,7 +66,7 @@ export async function startUndermoon(network: Network, prefix: string): Promise<
       await undrainProxy({ ...cluster.admin(), address });
       await untilHealthy();
     },
-    killControlPlane: () => crashAll([cluster.broker, ...cluster.coordinators]),
+    killControlPlane: () => crashAll([...cluster.brokers, ...cluster.coordinators]),
     stop: () => cluster.stop(),
   };
 }

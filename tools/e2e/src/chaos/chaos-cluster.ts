@@ -9,6 +9,7 @@ import {
 } from '@undermoon/admin';
 import { type BrokerClient, createBrokerClient } from '@undermoon/broker-api/client';
 import type { StoredCluster } from '@undermoon/broker-api';
+import { requireDefined } from '@undermoon/runtime';
 import { BackgroundClients, until } from '@undermoon/testkit';
 import { clusterDocument, findMaster, requestBroker, TEST_BROKER_TOKEN } from '../broker-http.ts';
 import { getKeySlot } from '../databases.ts';
@@ -18,6 +19,7 @@ import { runTool, type ToolRun } from '../run-tool.ts';
 import { CONTROL_PASSWORD, createProgram, DataHost, type LabRedis } from './data-host.ts';
 import { LAB_DIR, logEvent } from './enter-lab.ts';
 import type { HostProcess } from './host-process.ts';
+import { createEtcd, getEtcdAddress, moveEtcdLeader } from './lab-etcd.ts';
 import type { Heal, Host, Network } from './network.ts';
 import type { Shape } from './shapes.ts';
 
@@ -38,6 +40,8 @@ export interface ChaosClusterOptions extends Shape {
   readonly database?: number | undefined;
   /** Default: 2. */
   readonly coordinators?: number;
+  /** Runs a broker, a coordinator and an etcd member on each of the first three data hosts, as compose.yaml does. */
+  readonly hasEtcd?: boolean;
   /** Prefix of the host names, for several clusters in one lab. */
   readonly prefix?: string;
 }
@@ -58,20 +62,23 @@ export class ChaosCluster {
   readonly brokerAddress: string;
   readonly brokerUrl: string;
   readonly brokerDir: string;
+  /** The first of `brokers`, which has `brokerAddress`. */
   readonly broker: HostProcess;
+  readonly brokers: readonly HostProcess[];
+  readonly etcd: readonly HostProcess[];
   readonly coordinators: readonly HostProcess[];
-  /** The broker's host, followed by those of the coordinators. */
+  /** The broker's host, followed by those of the coordinators. With etcd, each has both. */
   readonly controlHosts: readonly Host[];
   readonly dataHosts: readonly DataHost[];
   readonly proxyAddresses: readonly string[];
   readonly servers: readonly LabRedis[];
   readonly processes: readonly HostProcess[];
-  readonly #client: BrokerClient;
+  readonly client: BrokerClient;
   /** Reconnects the hosts that were lost for good. */
   readonly #plugIns: Heal[] = [];
 
   constructor(network: Network, options: ChaosClusterOptions) {
-    const { hosts, coordinators = 2, prefix = '' } = options;
+    const { hosts, coordinators = 2, hasEtcd = false, prefix = '' } = options;
     this.network = network;
     this.options = options;
     this.database = options.database ?? 0;
@@ -80,35 +87,43 @@ export class ChaosCluster {
     );
     this.proxyAddresses = this.dataHosts.map(({ proxyAddress }) => proxyAddress);
     this.servers = this.dataHosts.flatMap(({ servers }) => servers);
-    const brokerHost = network.host(`${prefix}broker`);
+    const etcdHosts = hasEtcd ? this.dataHosts.slice(0, 3).map(({ host }) => host) : [];
+    const brokerHost = etcdHosts[0] ?? network.host(`${prefix}broker`);
+    const brokerHosts = hasEtcd ? etcdHosts : [brokerHost];
+    const addresses = brokerHosts.map(({ ip }) => `${ip}:${BROKER_PORT}`);
     this.brokerAddress = `${brokerHost.ip}:${BROKER_PORT}`;
     this.brokerUrl = `http://${this.brokerAddress}`;
-    this.#client = createBrokerClient({
+    this.client = createBrokerClient({
       brokers: [this.brokerAddress],
       token: TEST_BROKER_TOKEN,
     });
     this.brokerDir = path.join(LAB_DIR, brokerHost.name);
-    const storage = ['--storage-type', 'file', '--meta-filename', `${this.brokerDir}/metadata`];
-    this.broker = createProgram(network, brokerHost, 'undermoon-broker', [
-      '--address',
-      this.brokerAddress,
-      ...storage,
-    ]);
-    const coordinatorHosts = Array.from({ length: coordinators }, (_, index) =>
-      network.host(`${prefix}coordinator${index}`),
+    this.etcd = createEtcd(network, etcdHosts);
+    const storage = hasEtcd
+      ? ['--storage-type', 'etcd', '--etcd-endpoints', etcdHosts.map(getEtcdAddress).join()]
+      : ['--storage-type', 'file', '--meta-filename', `${this.brokerDir}/metadata`];
+    this.brokers = brokerHosts.map((host) =>
+      createProgram(network, host, 'undermoon-broker', [
+        `--address=${host.ip}:${BROKER_PORT}`,
+        ...storage,
+      ]),
     );
-    this.coordinators = coordinatorHosts.map((host) => {
-      const flags = [
-        '--metrics-address',
-        `${host.ip}:${COORDINATOR_PORT}`,
-        '--broker-address',
-        this.brokerAddress,
-      ];
-      return createProgram(network, host, 'undermoon-coordinator', flags);
-    });
-    this.controlHosts = [brokerHost, ...coordinatorHosts];
+    this.broker = requireDefined(this.brokers[0]);
+    const coordinatorHosts = hasEtcd
+      ? etcdHosts
+      : Array.from({ length: coordinators }, (_, index) =>
+          network.host(`${prefix}coordinator${index}`),
+        );
+    this.coordinators = coordinatorHosts.map((host, index) =>
+      createProgram(network, host, 'undermoon-coordinator', [
+        `--metrics-address=${host.ip}:${COORDINATOR_PORT}`,
+        `--broker-address=${[...addresses.slice(index), ...addresses.slice(0, index)].join()}`,
+      ]),
+    );
+    this.controlHosts = [...new Set([brokerHost, ...coordinatorHosts])];
     this.processes = [
-      this.broker,
+      ...this.etcd,
+      ...this.brokers,
       ...this.coordinators,
       ...this.dataHosts.flatMap((host) => host.processes),
     ];
@@ -157,6 +172,39 @@ export class ChaosCluster {
     if (failoverMaxLoss !== undefined)
       await this.configure({ failover_max_loss: `${failoverMaxLoss}` });
     await this.repair(START.timeoutMs);
+  }
+
+  /** Lists the processes of a data host, including those of the control plane. */
+  listProcesses({ host, processes }: DataHost): HostProcess[] {
+    const index = this.controlHosts.indexOf(host);
+    return [
+      ...processes,
+      ...[this.etcd, this.brokers, this.coordinators].flatMap((all) => all[index] ?? []),
+    ];
+  }
+
+  /** Waits until all brokers are running, and returns their leader. */
+  async findLeader(): Promise<HostProcess> {
+    if (this.etcd.length === 0) return this.broker;
+    const find = async (): Promise<HostProcess | undefined> => {
+      const running = await this.client.runningBrokers();
+      if (running?.length !== this.brokers.length) return undefined;
+      const address = running.find(({ isLeader }) => isLeader)?.address;
+      return this.brokers[
+        this.controlHosts.findIndex(({ ip }) => address === `${ip}:${BROKER_PORT}`)
+      ];
+    };
+    return until('a broker leads', find, START);
+  }
+
+  /** Makes the broker and the etcd member of a data host the leaders. */
+  async moveLeaders(target: DataHost): Promise<void> {
+    await moveEtcdLeader(this.controlHosts, target.host);
+    const others = this.brokers.filter((broker) => !this.listProcesses(target).includes(broker));
+    while (others.includes(await this.findLeader())) {
+      await Promise.all(others.map((broker) => broker.kill('SIGTERM')));
+      for (const broker of others) broker.start();
+    }
   }
 
   /** Changes settings of the cluster. */
@@ -290,7 +338,7 @@ export class ChaosCluster {
   }
 
   async #fetchCluster(): Promise<StoredCluster> {
-    const [cluster] = (await this.#client.topology()).clusters.values();
+    const [cluster] = (await this.client.topology()).clusters.values();
     if (cluster === undefined) throw new Error('the broker has no cluster');
     return cluster;
   }

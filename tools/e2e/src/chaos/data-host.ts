@@ -33,19 +33,16 @@ export class LabRedis extends HostProcess {
     network: Network,
     host: Host,
     port: number,
-    { flags = [], parentDir = LAB_DIR }: { flags?: readonly string[]; parentDir?: string },
+    {
+      flags = [],
+      parentDir = LAB_DIR,
+      program = serverFile(),
+    }: { flags?: readonly string[]; parentDir?: string; program?: string | undefined },
   ) {
     const name = `${host.name}-redis-${port}`;
     const cwd = path.join(parentDir, name);
-    const settings = `--port ${port} --bind ${host.ip} --protected-mode no --databases 17 --appendonly yes --repl-diskless-sync-delay 0`;
-    const args = [
-      ...network.on(host),
-      serverFile(),
-      ...settings.split(' '),
-      '--save',
-      '',
-      ...flags,
-    ];
+    const settings = `--port ${port} --bind ${host.ip} --protected-mode no --databases 17 --appendonly yes --repl-diskless-sync-delay 0 --enable-debug-command yes`;
+    const args = [...network.on(host), program, ...settings.split(' '), '--save', '', ...flags];
     // A replica exits when it cannot write to its disk.
     super({ name, cwd, args, isSupervised: true });
     mkdirSync(cwd, { recursive: true });
@@ -85,7 +82,7 @@ export class DataHost {
   readonly #network: Network;
   readonly #serverPorts: readonly number[];
 
-  constructor(network: Network, host: Host, servers: number) {
+  constructor(network: Network, host: Host, servers: number, proxyFlags: readonly string[] = []) {
     this.#serverPorts = Array.from({ length: servers }, (_, index) => FIRST_SERVER_PORT + index);
     this.#network = network;
     this.host = host;
@@ -97,6 +94,7 @@ export class DataHost {
       this.proxyAddress,
       '--standalone-address',
       this.standaloneAddress,
+      ...proxyFlags,
     ]);
     this.servers = this.#serverPorts.map(
       (port) => new LabRedis(network, host, port, { parentDir: this.disk.path }),
