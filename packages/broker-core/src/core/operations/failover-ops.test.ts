@@ -305,6 +305,23 @@ describe('failover of a free proxy', () => {
     expect(store.epochs).toEqual(epochs);
   });
 
+  test('lets a proxy that was slow to start join the first cluster as soon as it responds', () => {
+    const store = new CheckedStore();
+    for (const n of [1, 2]) store.must(addProxyCommand(n));
+    store.report(1, 'c1');
+    const address = proxyAt(1);
+    store.must({
+      kind: 'failover',
+      address,
+      node: null,
+      statuses: [],
+      isForced: false,
+      onlyIfDown: true,
+    });
+    store.must({ kind: 'withdraw-report', address, reporterId: 'c1' });
+    expect(store.run({ kind: 'create-cluster', name: DEMO, nodeNumber: 4 }).ok).toBe(true);
+  });
+
   test('BUG-5: ignores a proxy that has registered again in the meantime', () => {
     const store = storeWithCluster(3, 4);
     store.report(3);

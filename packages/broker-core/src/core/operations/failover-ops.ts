@@ -36,6 +36,8 @@ export function failover(
     return rejected(state, 'INVALID_REQUEST', `node: ${node} is not a server of proxy ${address}`);
   }
   if (proxy.cluster === null) {
+    // The proxies of a new installation may be slow to start. Reports keep one unused, and unlike the mark, end once it responds.
+    if (command.onlyIfDown === true && state.clusters.size === 0) return done(state, []);
     return node === null ? failFreeProxy(state, address, context) : done(state, []);
   }
   const member = findMember(state, address);
