@@ -44,7 +44,7 @@ spec:
           ports:
             - { name: health, containerPort: 8080 }
             - { name: metrics, containerPort: 7005 }
-          readinessProbe: { httpGet: { path: /readyz, port: health }, periodSeconds: 5 }
+          readinessProbe: { httpGet: { path: /readyz, port: health }, periodSeconds: 5, timeoutSeconds: 5 }
           livenessProbe: { httpGet: { path: /healthz, port: health }, periodSeconds: 20, timeoutSeconds: 5 }
           securityContext:
             allowPrivilegeEscalation: false

@@ -104,7 +104,11 @@ function buildBrokerSet(resource: Undermoon): KubernetesObject {
       UNDERMOON_CONTROL_PASSWORD_FILE: getSecretPath('control-password'),
     }),
     ports: [{ name: 'http', containerPort: PORTS.broker }, METRICS_PORT],
-    readinessProbe: { httpGet: { path: '/readyz', ...endpoint }, periodSeconds: 2 },
+    readinessProbe: {
+      httpGet: { path: '/readyz', ...endpoint },
+      periodSeconds: 2,
+      timeoutSeconds: 5,
+    },
     // A broker listens only after it has loaded the metadata and queried the proxies. Restarting it would not make
     // that faster.
     startupProbe: {

@@ -214,7 +214,8 @@ function proxyContainer(resource: Undermoon): Json {
     // The operator registers a proxy only once it listens. Otherwise the coordinators would report it as down.
     startupProbe: { tcpSocket: { port }, periodSeconds: 1, failureThreshold: 300 },
     // Use a TCP probe: an exec probe costs the node more CPU than the proxy needs to serve its clients.
-    readinessProbe: { tcpSocket: { port: PORTS.ready }, periodSeconds: 2, failureThreshold: 2 },
+    // Four failures span more than the failure timeout, so a stall does not take the pod out of its Service.
+    readinessProbe: { tcpSocket: { port: PORTS.ready }, periodSeconds: 2, failureThreshold: 4 },
     lifecycle: { preStop: { exec: { command: ['sh', '-c', drainCommand(port)] } } },
   };
 }
