@@ -16,7 +16,13 @@ import { getKeySlot } from '../databases.ts';
 import { programFile } from '../programs.ts';
 import { queryText } from '../query-node.ts';
 import { runTool, type ToolRun } from '../run-tool.ts';
-import { CONTROL_PASSWORD, createProgram, DataHost, type LabRedis } from './data-host.ts';
+import {
+  CONTROL_PASSWORD,
+  createProgram,
+  DataHost,
+  type LabRedis,
+  type Timeouts,
+} from './data-host.ts';
 import { LAB_DIR, logEvent } from './enter-lab.ts';
 import type { HostProcess } from './host-process.ts';
 import { createEtcd, getEtcdAddress, moveEtcdLeader } from './lab-etcd.ts';
@@ -38,6 +44,7 @@ export interface ChaosClusterOptions extends Shape {
   readonly failoverMaxLoss?: number | undefined;
   /** The database that clients write to. Unless it is 0, no other has data. Default: 0. */
   readonly database?: number | undefined;
+  readonly timeouts?: Timeouts | undefined;
   /** Default: 2. */
   readonly coordinators?: number;
   /** Runs a broker, a coordinator and an etcd member on each of the first three data hosts, as compose.yaml does. */
@@ -78,12 +85,13 @@ export class ChaosCluster {
   readonly #plugIns: Heal[] = [];
 
   constructor(network: Network, options: ChaosClusterOptions) {
-    const { hosts, coordinators = 2, hasEtcd = false, prefix = '' } = options;
+    const { hosts, coordinators = 2, hasEtcd = false, prefix = '', timeouts } = options;
     this.network = network;
     this.options = options;
     this.database = options.database ?? 0;
     this.dataHosts = hosts.map(
-      (servers, index) => new DataHost(network, network.host(`${prefix}data${index}`), servers),
+      (servers, index) =>
+        new DataHost(network, network.host(`${prefix}data${index}`), servers, timeouts),
     );
     this.proxyAddresses = this.dataHosts.map(({ proxyAddress }) => proxyAddress);
     this.servers = this.dataHosts.flatMap(({ servers }) => servers);
@@ -103,10 +111,13 @@ export class ChaosCluster {
       ? ['--storage-type', 'etcd', '--etcd-endpoints', etcdHosts.map(getEtcdAddress).join()]
       : ['--storage-type', 'file', '--meta-filename', `${this.brokerDir}/metadata`];
     this.brokers = brokerHosts.map((host) =>
-      createProgram(network, host, 'undermoon-broker', [
-        `--address=${host.ip}:${BROKER_PORT}`,
-        ...storage,
-      ]),
+      createProgram(
+        network,
+        host,
+        'undermoon-broker',
+        [`--address=${host.ip}:${BROKER_PORT}`, ...storage],
+        timeouts,
+      ),
     );
     this.broker = requireDefined(this.brokers[0]);
     const coordinatorHosts = hasEtcd
@@ -115,10 +126,16 @@ export class ChaosCluster {
           network.host(`${prefix}coordinator${index}`),
         );
     this.coordinators = coordinatorHosts.map((host, index) =>
-      createProgram(network, host, 'undermoon-coordinator', [
-        `--metrics-address=${host.ip}:${COORDINATOR_PORT}`,
-        `--broker-address=${[...addresses.slice(index), ...addresses.slice(0, index)].join()}`,
-      ]),
+      createProgram(
+        network,
+        host,
+        'undermoon-coordinator',
+        [
+          `--metrics-address=${host.ip}:${COORDINATOR_PORT}`,
+          `--broker-address=${[...addresses.slice(index), ...addresses.slice(0, index)].join()}`,
+        ],
+        timeouts,
+      ),
     );
     this.controlHosts = [...new Set([brokerHost, ...coordinatorHosts])];
     this.processes = [

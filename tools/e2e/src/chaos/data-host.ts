@@ -24,6 +24,12 @@ const CREDENTIALS: Partial<Record<ProgramName, Readonly<Record<string, string>>>
   'undermoon-coordinator': { UNDERMOON_BROKER_TOKEN: TEST_BROKER_TOKEN },
 };
 
+/** The two settings of failure handling. */
+export interface Timeouts {
+  readonly failureTimeoutMs: number;
+  readonly replacementDelayMs: number;
+}
+
 /** A Redis server with an append-only file and the default `appendfsync`. */
 export class LabRedis extends HostProcess {
   readonly address: string;
@@ -82,20 +88,20 @@ export class DataHost {
   readonly #network: Network;
   readonly #serverPorts: readonly number[];
 
-  constructor(network: Network, host: Host, servers: number, proxyFlags: readonly string[] = []) {
+  constructor(network: Network, host: Host, servers: number, timeouts?: Timeouts) {
     this.#serverPorts = Array.from({ length: servers }, (_, index) => FIRST_SERVER_PORT + index);
     this.#network = network;
     this.host = host;
     this.proxyAddress = `${host.ip}:${PROXY_PORT}`;
     this.standaloneAddress = `${host.ip}:${STANDALONE_PORT}`;
     this.disk = new Disk(host);
-    this.proxy = createProgram(network, host, 'undermoon-proxy', [
-      '--address',
-      this.proxyAddress,
-      '--standalone-address',
-      this.standaloneAddress,
-      ...proxyFlags,
-    ]);
+    this.proxy = createProgram(
+      network,
+      host,
+      'undermoon-proxy',
+      ['--address', this.proxyAddress, '--standalone-address', this.standaloneAddress],
+      timeouts,
+    );
     this.servers = this.#serverPorts.map(
       (port) => new LabRedis(network, host, port, { parentDir: this.disk.path }),
     );
@@ -148,12 +154,19 @@ export function createProgram(
   host: Host,
   program: ProgramName,
   flags: readonly string[],
+  timeouts?: Timeouts,
 ): HostProcess {
   // All hosts share one machine, and V8's optimizer would use a quarter of the CPU time of these short-lived processes.
   const args = [...network.on(host), process.execPath, '--no-opt', programFile(program), ...flags];
   const kind = program.replace('undermoon-', '');
   const name = host.name.includes(kind) ? host.name : `${host.name}-${kind}`;
-  const env = { UNDERMOON_CONTROL_PASSWORD: CONTROL_PASSWORD, ...CREDENTIALS[program] };
+  const env = {
+    UNDERMOON_CONTROL_PASSWORD: CONTROL_PASSWORD,
+    ...CREDENTIALS[program],
+    ...(timeouts && { UNDERMOON_FAILURE_TIMEOUT_MS: `${timeouts.failureTimeoutMs}` }),
+    ...(timeouts &&
+      kind === 'broker' && { UNDERMOON_REPLACEMENT_DELAY_MS: `${timeouts.replacementDelayMs}` }),
+  };
   return new HostProcess({ name, env, args: [...args, '--exit-with-parent'] });
 }
 

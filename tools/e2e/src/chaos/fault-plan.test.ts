@@ -1,6 +1,6 @@
 import { seededRandom } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
-import { planFaults } from './fault-plan.ts';
+import { planFaults, SHORT_TIMEOUTS } from './fault-plan.ts';
 import { drawShape } from './shapes.ts';
 
 function planRound(seed: number, count: number, durability = 'replicated') {
@@ -58,4 +58,12 @@ it('never crashes a Redis server in a round with a full disk', () => {
 it('plans at most one fault that never heals', () => {
   const counts = plans.map((plan) => plan.filter(({ type }) => type.startsWith('lose')).length);
   expect(Math.max(...counts)).toBe(1);
+});
+
+it('plans freezes that end before the failure timeout, and others that outlast every deadline', () => {
+  const { failureTimeoutMs, replacementDelayMs } = SHORT_TIMEOUTS;
+  const freezes = plans.flat().filter(({ type }) => type === 'freeze-redis');
+  const durations = freezes.map(({ durationMs }) => durationMs);
+  expect(Math.min(...durations)).toBeLessThan(failureTimeoutMs);
+  expect(Math.max(...durations)).toBeGreaterThan(4 * failureTimeoutMs + replacementDelayMs);
 });

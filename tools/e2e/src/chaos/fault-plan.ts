@@ -1,6 +1,7 @@
 // Chooses random faults. A plan refers to hosts by their role at the time of the fault, so that it keeps hitting
 // members after spares have replaced them.
 import type { SeededRandom } from '@undermoon/testkit';
+import type { Timeouts } from './data-host.ts';
 import { type Degradation, planDegradation } from './degrade.ts';
 import { type HostLoss, planHostLoss } from './host-failures.ts';
 import {
@@ -15,6 +16,11 @@ import {
 const HOSTS = Array.from({ length: DATA_HOSTS + 3 }, (_, index) => index);
 const MIN_DURATION_MS = 300;
 const MAX_DURATION_MS = 5000;
+/** Shorter than the defaults, so that faults can outlast every deadline without making a round much longer. */
+export const SHORT_TIMEOUTS: Timeouts = { failureTimeoutMs: 1500, replacementDelayMs: 4000 };
+/** Added to some faults. It exceeds the longest wait of a command, and the time until a silent server is replaced. */
+const LONG_EXTRA_MS = 7500;
+const LONG_PROBABILITY = 0.15;
 /** Faults come in bursts. Without pauses, replicas would rarely be in sync, and there would be few failovers to test. */
 const MAX_GAP_MS = 600;
 const PAUSE_MS = 3000;
@@ -136,7 +142,7 @@ export function planFaults(
     return {
       type,
       atMs,
-      durationMs: MIN_DURATION_MS + extraMs,
+      durationMs: MIN_DURATION_MS + extraMs + (random.chance(LONG_PROBABILITY) ? LONG_EXTRA_MS : 0),
       host,
       instance: random.int(12),
       target: random.pick(targets),

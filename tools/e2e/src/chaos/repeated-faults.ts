@@ -112,7 +112,9 @@ function runDegradedLosses(rounds: number, options: ChaosOptions): Promise<boole
 }
 
 function runDrains(drains: number, options: ChaosOptions): Promise<boolean> {
-  return repeat(1, options, chooseShape(options, 0), () => ({
+  // Nothing fails here, so shorter timeouts would save no time.
+  const shape = { ...chooseShape(options, 0), timeouts: undefined };
+  return repeat(1, options, shape, () => ({
     type: 'series of drains',
     async inject(cluster, clients) {
       const since = performance.now();

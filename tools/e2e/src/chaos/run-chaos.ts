@@ -4,7 +4,7 @@ import { ChaosBackup } from './chaos-backup.ts';
 import { ChaosCluster, type ChaosClusterOptions } from './chaos-cluster.ts';
 import type { Clients } from './clients.ts';
 import { clearLogs, logEvent } from './enter-lab.ts';
-import { planFaults } from './fault-plan.ts';
+import { planFaults, SHORT_TIMEOUTS } from './fault-plan.ts';
 import { DEFAULT_FAILOVER_MAX_LOSS, loseHosts } from './host-failures.ts';
 import { injectFaults } from './inject-faults.ts';
 import { Network } from './network.ts';
@@ -92,7 +92,7 @@ export async function runOnNewCluster(
   seed: number,
   round: NewRound,
 ): Promise<RoundResult> {
-  const cluster = new ChaosCluster(network, options);
+  const cluster = new ChaosCluster(network, { timeouts: SHORT_TIMEOUTS, ...options });
   const backup = round.hasBackup === true ? new ChaosBackup(cluster) : undefined;
   clearLogs();
   logEvent(`ROUND with seed ${seed}: ${formatShape(options)}, database ${cluster.database}`);
@@ -130,7 +130,10 @@ function getMaxLossMs({
 
 /** Runs a scripted scenario and prints the result. Must be called inside the lab. Returns whether it passed. */
 export async function runScenario(scenario: Scenario): Promise<boolean> {
-  const cluster = new ChaosCluster(new Network(), scenario.cluster);
+  const cluster = new ChaosCluster(new Network(), {
+    timeouts: SHORT_TIMEOUTS,
+    ...scenario.cluster,
+  });
   await scenario.beforeStart?.(cluster);
   await cluster.start();
   const preloaded = createPreloadedKeys(cluster);
