@@ -62,7 +62,7 @@ x-control: &control
     # The coordinator would warn about variables that only the broker knows.
     BROKER_FLAGS: >-
       --address 0.0.0.0:7799 --metrics-address 0.0.0.0:9799 --token-file /credentials/broker-token
-      --storage-type etcd --etcd-endpoints etcd-a:2379,etcd-b:2379,etcd-c:2379 --etcd-lease-ttl-seconds=1
+      --storage-type etcd --etcd-endpoints etcd-a:2379,etcd-b:2379,etcd-c:2379
       --etcd-tls --etcd-ca-file /etcd-credentials/etcd.crt
       --etcd-cert-file /etcd-credentials/etcd.crt --etcd-key-file /etcd-credentials/etcd.key
 
@@ -79,7 +79,7 @@ x-etcd: &etcd
     ETCD_LISTEN_PEER_URLS: https://0.0.0.0:2380
     ETCD_INITIAL_CLUSTER: a=https://etcd-a:2380,b=https://etcd-b:2380,c=https://etcd-c:2380
     ETCD_AUTO_COMPACTION_RETENTION: 1h
-    # A failover may have to wait for an election in etcd, and then for the lease of the leading broker to expire.
+    # A failover may have to wait for an election in etcd. Such an election does not change the leading broker.
     ETCD_HEARTBEAT_INTERVAL: '50'
     ETCD_ELECTION_TIMEOUT: '400'
     ETCD_CLIENT_CERT_AUTH: 'true'

@@ -350,7 +350,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
   #wire(initial: StoreState, audit: AuditLog): Components {
     const options = this.#options;
     const { storage, clock } = options;
-    const reporters = new ReporterRegistry(clock);
+    const reporters = new ReporterRegistry(clock, options.failureTimeoutMs);
     const spares: SpareSurvey = createSpareSurvey(options, () => context);
     const applyContext = (): ApplyContext => createApplyContext(options, reporters, spares);
     const hub = createWatchHub(initial, options);
@@ -528,7 +528,7 @@ function createApplyContext(
   spares: SpareSurvey,
 ): ApplyContext {
   const { failureQuorum } = options;
-  const reporters = registry.listActive();
+  const reporters = registry.listVoters();
   return {
     nowSeconds: Math.floor(options.clock.now() / 1000),
     failureTtlSeconds: options.failureTtl,

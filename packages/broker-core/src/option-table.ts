@@ -112,7 +112,7 @@ export const BROKER_OPTIONS = {
     unset: 'a majority of the active coordinators',
     min: 0,
     unit: 'reporters',
-    doc: 'Number of coordinators that must report a proxy before it is considered failed. A coordinator is active if it was seen in the last 1.5 seconds.',
+    doc: 'Number of coordinators that must report a proxy before it is considered failed. A coordinator stays active for `failure_timeout_ms`, or for 1.5 seconds if its connection has closed.',
   },
   installation: {
     type: 'string',
@@ -332,15 +332,6 @@ export const ETCD_STORAGE_OPTIONS = {
     default: '/undermoon/',
     isEmptyAllowed: false,
     doc: 'Prefix of all etcd keys, which must end in `/`. Brokers with the same prefix share their metadata.',
-  },
-  leaseTtlSeconds: {
-    setting: 'etcd_lease_ttl_seconds',
-    type: 'int',
-    group: 'etcd storage',
-    default: 2,
-    min: 1,
-    unit: 'seconds',
-    doc: 'TTL of the leader lease, after which another broker takes over. etcd raises it to 1.5 election timeouts.',
   },
   timeoutMs: {
     setting: 'etcd_timeout_ms',

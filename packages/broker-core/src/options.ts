@@ -110,6 +110,7 @@ export function resolveOptions(options: BrokerOptions): ResolvedBrokerOptions {
     tlsContext: security.tls,
     enableOrderedProxy: values.enableOrderedProxy,
     stateBytesMax: values.dumpBytesMax,
+    failureTimeoutMs: values.failureTimeoutMs,
     startTimeoutMs: values.storageStartTimeoutMs,
     clock,
     logger,

@@ -305,7 +305,6 @@ test.skipIf(findEtcd() === null)(
       kind: 'etcd',
       endpoints: etcd.endpoints,
       timeoutMs: 10_000,
-      leaseTtlSeconds: 30,
     } as const;
     const leader = await startBroker({ ...OPTIONS, storage });
     const callers = await createCallers(leader, []);

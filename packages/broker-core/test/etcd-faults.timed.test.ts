@@ -1,15 +1,19 @@
 // etcd failures other than the loss of a member. Requires a real etcd, and openssl for TLS.
 import assert from 'node:assert/strict';
+import { setTimeout as wait } from 'node:timers/promises';
 import { createBrokerClient, type BrokerClient } from '@undermoon/broker-api/client';
 import {
   createAuthority,
   findEtcd,
   findOpenssl,
+  freePort,
   startEtcd,
+  startFaultRelay,
   type EtcdCluster,
   type TestAuthority,
 } from '@undermoon/testkit';
 import { afterEach, describe, expect, test } from 'vitest';
+import { EtcdClient } from '../src/etcd.ts';
 import { createBroker, type Broker, type BrokerOptions } from '../src/index.ts';
 import { TestClock } from './http-fixture.ts';
 import { address } from './store-fixture.ts';
@@ -98,24 +102,6 @@ describe.skipIf(!HAS_ETCD)('etcd failures (skipped without etcd)', LIMITS, () =>
     expect(await second.client.epoch()).toBe(6);
   });
 
-  test('LIM-2: a dead leader is replaced within three seconds with default settings', async () => {
-    const etcd = await createEtcd(3);
-    const storage = { kind: 'etcd', endpoints: etcd.endpoints } as const;
-    const clocks = [new HaltingClock(), new HaltingClock()] as const;
-    const [first, second] = [
-      await start({ storage, clock: clocks[0] }),
-      await start({ storage, clock: clocks[1] }),
-    ];
-    await add(first.client, 1);
-    await add(second.client, 2);
-    // It stops renewing its lease, as if its machine had failed.
-    clocks[0].halt();
-    const haltedAt = performance.now();
-    await expect.poll(() => findLeader(etcd), { interval: 20 }).toContain(second.broker.address);
-    expect(performance.now() - haltedAt).toBeLessThan(3000);
-    await add(second.client, 3);
-  });
-
   test('a wall clock jump affects neither the leader nor the stored state', async () => {
     const etcd = await createEtcd();
     const storage = { kind: 'etcd', endpoints: etcd.endpoints } as const;
@@ -134,6 +120,81 @@ describe.skipIf(!HAS_ETCD)('etcd failures (skipped without etcd)', LIMITS, () =>
       expect(await second.client.proxyAddresses()).toHaveLength(n);
       expect(await findLeader(etcd)).toBe(leader);
     }
+  });
+});
+
+/** Starts a broker behind a relay, which reaches etcd through another. */
+async function startBehindRelays(etcd: EtcdCluster, failureTimeoutMs: number) {
+  const port = await freePort();
+  const inbound = await startFaultRelay({ target: { port } });
+  const outbound = await startFaultRelay({ target: { port: etcd.members[0]!.relay.port } });
+  open.push(inbound, outbound);
+  const started = await start({
+    address: `127.0.0.1:${port}`,
+    advertiseAddress: inbound.address,
+    storage: { kind: 'etcd', endpoints: [`http://${outbound.address}`] },
+    failureTimeoutMs,
+  });
+  await expect.poll(() => findLeader(etcd)).not.toBe('');
+  return { ...started, inbound, outbound };
+}
+
+async function startPair(failureTimeoutMs: number) {
+  const etcd = await createEtcd();
+  const leader = await startBehindRelays(etcd, failureTimeoutMs);
+  return { etcd, leader, follower: await startBehindRelays(etcd, failureTimeoutMs) };
+}
+
+describe.skipIf(!HAS_ETCD)('the leading broker (skipped without etcd)', LIMITS, () => {
+  test('stays during a stall, and is replaced once it has lost etcd for its lease', async () => {
+    const { etcd, leader, follower } = await startPair(2500);
+    const relays = [leader.inbound, leader.outbound];
+    for (const relay of relays) relay.freeze();
+    await wait(1500);
+    for (const relay of relays) relay.thaw();
+    await add(follower.client, 1);
+    expect(await findLeader(etcd)).toContain(leader.inbound.address);
+    expect(await leader.client.call('clock')).toMatchObject({ isLeader: true });
+    leader.outbound.refuse(true);
+    leader.outbound.cut();
+    await expect.poll(() => findLeader(etcd)).toContain(follower.inbound.address);
+    await expect.poll(() => leader.client.call('clock')).toMatchObject({ isLeader: false });
+  });
+
+  test('LIM-2: is replaced without a timeout if it refuses connections', async () => {
+    const { etcd, leader, follower } = await startPair(120_000);
+    await leader.inbound.close();
+    await expect
+      .poll(() => findLeader(etcd), { timeout: 3000 })
+      .toContain(follower.inbound.address);
+    await add(follower.client, 1);
+  });
+
+  test('is replaced only once if the brokers reach etcd but not each other', async () => {
+    const { etcd, leader, follower } = await startPair(1000);
+    leader.inbound.freeze();
+    await follower.inbound.close();
+    await expect.poll(() => findLeader(etcd)).toContain(follower.inbound.address);
+    // Five probes, of which the first could start an election.
+    await wait(500);
+    expect(await findLeader(etcd)).toContain(follower.inbound.address);
+  });
+
+  test('takes over from its own earlier process after a restart', async () => {
+    const etcd = await createEtcd();
+    const listenAddress = `127.0.0.1:${await freePort()}`;
+    const raw = new EtcdClient({ endpoints: etcd.endpoints });
+    await raw.put(
+      '/undermoon/leader',
+      JSON.stringify({ id: 'earlier', url: `http://${listenAddress}` }),
+    );
+    await raw.close();
+    const { client } = await start({
+      address: listenAddress,
+      storage: { kind: 'etcd', endpoints: etcd.endpoints },
+    });
+    await add(client, 1);
+    expect(await findLeader(etcd)).not.toContain('earlier');
   });
 });
 
@@ -201,22 +262,6 @@ async function createTestAuthority(): Promise<TestAuthority> {
   const authority = await createAuthority();
   open.push(authority);
   return authority;
-}
-
-/** A clock whose timers can be stopped permanently. */
-class HaltingClock extends TestClock {
-  #isHalted = false;
-
-  override after = (delayMs: number, callback: () => void): (() => void) => {
-    const timer = setTimeout(() => {
-      if (!this.#isHalted) callback();
-    }, delayMs);
-    return () => clearTimeout(timer);
-  };
-
-  halt(): void {
-    this.#isHalted = true;
-  }
 }
 
 async function callMemberApi(endpoint: string, what: string, body: unknown): Promise<unknown> {

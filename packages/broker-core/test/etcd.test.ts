@@ -7,6 +7,7 @@ import type { AddressInfo } from 'node:net';
 import { createBrokerClient, type BrokerClient } from '@undermoon/broker-api/client';
 import { findEtcd, startEtcd, type EtcdCluster } from '@undermoon/testkit';
 import { afterEach, describe, expect, test } from 'vitest';
+import { EtcdClient } from '../src/etcd.ts';
 import { createBroker, type Broker, type BrokerOptions } from '../src/index.ts';
 import { address, DEMO, EXPANDING_DUMP } from './store-fixture.ts';
 
@@ -20,8 +21,8 @@ afterEach(async () => {
   for (const etcd of etcds.splice(0)) await etcd[Symbol.asyncDispose]();
 });
 
-/** A busy machine must neither fail a request nor end the leader's lease. */
-const PATIENT = { timeoutMs: 20_000, leaseTtlSeconds: 120 };
+/** A busy machine must not fail a request. */
+const PATIENT = { timeoutMs: 20_000 };
 
 interface Started {
   readonly broker: Broker;
@@ -106,7 +107,7 @@ describe.skipIf(findEtcd() === null)(
 
     test('hand over leadership immediately on a clean shutdown', async () => {
       const etcd = await createEtcd();
-      const first = await start(etcd);
+      const first = await start(etcd, { failureTimeoutMs: 120_000 });
       const second = await start(etcd);
       await add(first.client, 1);
       const { cursor } = await second.client.events();
@@ -354,16 +355,12 @@ describe('etcd options', () => {
   });
 });
 
-/** Writes a leader key without a lease, so that it never expires. */
+/** Writes a leader key that never expires, and registers a follower that never votes against it. */
 async function claimToLead(etcd: EtcdCluster, url: string): Promise<void> {
-  const text = (value: string): string => Buffer.from(value).toString('base64');
-  const value = text(JSON.stringify({ id: 'somebody', url }));
-  const put = await fetch(`${etcd.endpoints[0]}/v3/kv/put`, {
-    method: 'POST',
-    body: JSON.stringify({ key: text('/undermoon/leader'), value }),
-  });
-  assert.equal(put.status, 200);
-  await put.text();
+  const client = new EtcdClient({ endpoints: etcd.endpoints });
+  await client.put('/undermoon/brokers/http://follower:7799', '');
+  await client.put('/undermoon/leader', JSON.stringify({ id: 'somebody', url }));
+  await client.close();
 }
 
 /** Builds a dump with `count` proxies in clusters of 200. */

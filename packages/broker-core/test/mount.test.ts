@@ -274,11 +274,9 @@ test.skipIf(findEtcd() === null)(
   async () => {
     const etcd = await startEtcd(1);
     onTestFinished(() => etcd[Symbol.asyncDispose]());
-    // The lease outlasts any stall, so the leader does not change.
     const storage = {
       kind: 'etcd',
       endpoints: etcd.endpoints,
-      leaseTtlSeconds: 60,
       timeoutMs: 20_000,
     } as const;
     await expect(create({ token, storage }).start()).rejects.toThrow('advertiseAddress: required');

@@ -68,7 +68,7 @@ async function createEtcd(): Promise<Subject> {
     expect(await response.json()).not.toHaveProperty('code');
   };
   return {
-    storage: { kind: 'etcd', endpoints: etcd.endpoints, timeoutMs: 10_000, leaseTtlSeconds: 30 },
+    storage: { kind: 'etcd', endpoints: etcd.endpoints, timeoutMs: 10_000 },
     codes: ['EXTERNAL', 'STORE_DAMAGED'],
     setFailing: (isFailing) =>
       post('maintenance/alarm', {

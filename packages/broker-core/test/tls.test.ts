@@ -131,7 +131,6 @@ describe.skipIf(findOpenssl() === null)(
           kind: 'etcd',
           endpoints: etcd.endpoints,
           timeoutMs: 10_000,
-          leaseTtlSeconds: 30,
         },
         tls: { ...tls.options, authClients: 'yes' },
       } as const;

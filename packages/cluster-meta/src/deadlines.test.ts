@@ -17,6 +17,7 @@ test.each([20, 500, 1200, 5000, 60_000, 86_400_000])(
         all.proxyGoneMs,
         all.serverGoneMs,
         all.silentMs,
+        all.leaderLeaseMs,
         all.linkSilentMs,
         all.serverBusyMs,
       ];

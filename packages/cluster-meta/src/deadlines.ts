@@ -18,8 +18,10 @@ export interface Deadlines {
   readonly serverGoneMs: number;
   /** A proxy or host that is silent for this long is failed over. This is the failure timeout itself. */
   readonly silentMs: number;
+  /** A leading broker that cannot reach etcd is replaced after this long. The margin lets etcd reconnect after a stall. */
+  readonly leaderLeaseMs: number;
   /**
-   * The same for an established connection, such as a replication link. TCP doubles the pause between retransmissions,
+   * The failure timeout of an established connection, such as a replication link. TCP doubles the pause between retransmissions,
    * so a connection stays silent for longer than its network was down: 6.6 s after an outage of 4 s.
    */
   readonly linkSilentMs: number;
@@ -43,6 +45,7 @@ export function deriveDeadlines(
     proxyGoneMs: Math.min(600, failureTimeoutMs / 2),
     serverGoneMs: Math.min(800, failureTimeoutMs),
     silentMs: failureTimeoutMs,
+    leaderLeaseMs: 1.2 * failureTimeoutMs,
     linkSilentMs: 1.5 * failureTimeoutMs,
     serverBusyMs: 3 * failureTimeoutMs,
     commandWaitMs: 3 * failureTimeoutMs + Math.max(failureTimeoutMs, takeoverMs),

@@ -111,7 +111,6 @@ export function renderConfigs(state: MachineState): ManagedFile[] {
       etcd_ca_file: PATHS.etcdCa,
       etcd_cert_file: PATHS.etcdCertificate,
       etcd_key_file: PATHS.etcdCertificate,
-      etcd_lease_ttl_seconds: 1,
     }),
     renderProgram('coordinator', {
       broker_address: at(PORTS.broker),
@@ -160,7 +159,7 @@ function renderEtcd({ address, etcdPeers = [], bootstrapsEtcd }: MachineState): 
     initial_advertise_peer_urls: getPeerUrl(address),
     initial_cluster: etcdPeers.map((peer) => `${peer}=${getPeerUrl(peer)}`).join(),
     initial_cluster_state: bootstrapsEtcd === true ? 'new' : 'existing',
-    // A failover may have to wait for an election and then for the leading broker's lease.
+    // A failover may have to wait for an election in etcd. Such an election does not change the leading broker.
     heartbeat_interval: 50,
     election_timeout: 400,
     pre_vote: true,

@@ -441,7 +441,7 @@ it.skipIf(findEtcd() === null)(
     await using etcd = await startEtcd(1);
     const options = {
       token: ADMIN,
-      storage: { kind: 'etcd', endpoints: etcd.endpoints, timeoutMs: 10_000, leaseTtlSeconds: 30 },
+      storage: { kind: 'etcd', endpoints: etcd.endpoints, timeoutMs: 10_000 },
     } as const;
     await using leader = await startBroker(options);
     await addProxies(leader, 2);

@@ -51,7 +51,6 @@ it.skipIf(etcd === null || !hasTools || findLabBlocker() !== null)(
       // Eighteen processes start at once, which must not cause elections or failovers.
       ETCD_ELECTION_TIMEOUT: '5000',
       UNDERMOON_ETCD_TIMEOUT_MS: '10000',
-      UNDERMOON_ETCD_LEASE_TTL_SECONDS: '30',
       // Nothing restarts a broker here.
       UNDERMOON_STORAGE_START_TIMEOUT_MS: '480000',
     };

@@ -186,7 +186,10 @@ function trackReporter({ reporters }: ServerContext, request: FastifyRequest): v
   if (typeof reporterId !== 'string' || reporterId === '') return;
   const value = headers[MASS_FAILURE_HEADER];
   const host = String(headers[FORWARDED_HEADER] ?? getPeerAddress(request));
-  reporters.markActive(reporterId, host.replace('::ffff:', ''));
+  reporters.markActive(reporterId, {
+    host: host.replace('::ffff:', ''),
+    socket: request.raw.socket,
+  });
   reporters.setMassFailure(reporterId, typeof value === 'string' ? parseMassFailure(value) : null);
 }
 

@@ -5,6 +5,7 @@ import { listProxiesToCheckForFailover } from '../core/operations/failover-ops.t
 import { checkResources } from '../core/placement/resource-check.ts';
 import { hasExpiredReports, reportedProxies } from '../core/state/failure-reports.ts';
 import { proxyView, redactUsers } from '../core/state/query.ts';
+import { isShared } from '../persistence/meta-storage.ts';
 import { collectStatuses } from '../proxies/fetch-status.ts';
 import { getVisibleState } from './access-policy.ts';
 import { EMPTY, mutate, type RouteHandler, type RouteHandlers } from './route-definition.ts';
@@ -73,8 +74,11 @@ export const FAILURE_HANDLERS: RouteHandlers<'failures'> = {
     return mutate(context, { kind: 'withdraw-report', ...params });
   },
 
-  clock: ({ options, runner, metrics }) =>
-    ok({ time: options.clock.now(), isLeader: runner.isWriter && !metrics.isStandby }),
+  clock({ options: { clock, storage }, runner, metrics }) {
+    // Callers send their link reports to the leader, so one that is cut off from etcd must not attract them.
+    const isCutOff = isShared(storage) && storage.isLeaseExpired === true;
+    return ok({ time: clock.now(), isLeader: runner.isWriter && !metrics.isStandby && !isCutOff });
+  },
 
   reportLinks({ links, clientPorts }, { body: { report, clockOffsetMs } }) {
     links.add(report, clockOffsetMs);

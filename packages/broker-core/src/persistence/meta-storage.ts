@@ -29,6 +29,8 @@ export interface SharedStorage extends MetaStorage {
   /** The state last read or written, or `null` if there is none yet. */
   readonly state: MetaStore | null;
   readonly writer: Writer;
+  /** True if this broker has been cut off for so long that another may lead, whatever `writer` says. */
+  readonly isLeaseExpired?: boolean;
   /** True if dumps pushed by other brokers can be ignored, because they come from the same storage. */
   readonly ignoresPushes: boolean;
   /**

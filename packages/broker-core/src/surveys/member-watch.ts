@@ -1,5 +1,6 @@
 import { hostname } from 'node:os';
 import type { ControlMember } from '@undermoon/broker-api';
+import { deriveDeadlines } from '@undermoon/cluster-meta';
 import { sleep, type Clock, type Logger } from '@undermoon/runtime';
 import { updateMembers, type TrackedMember } from '../core/state/members.ts';
 import { isShared, toMember, type MetaStorage } from '../persistence/meta-storage.ts';
@@ -21,7 +22,12 @@ export class MemberWatch {
 
   /** Runs until `stop`, and never rejects. `url` is this broker's own. */
   async run(
-    { storage, clock, logger }: { storage: MetaStorage; clock: Clock; logger: Logger },
+    {
+      storage,
+      clock,
+      logger,
+      failureTimeoutMs,
+    }: { storage: MetaStorage; clock: Clock; logger: Logger; failureTimeoutMs: number },
     reporters: ReporterRegistry,
     url: string | null,
   ): Promise<void> {
@@ -30,6 +36,7 @@ export class MemberWatch {
     // Without a leader, each broker sees only some of the coordinators.
     if (shared && !store) return;
     const { signal } = this.#stopping;
+    const leaseSurveys = Math.ceil(deriveDeadlines(failureTimeoutMs).leaderLeaseMs / SURVEY_MS) + 1;
     for (let count = 1; !signal.aborted; count++) {
       const pause = sleep(clock, SURVEY_MS, signal);
       try {
@@ -37,7 +44,12 @@ export class MemberWatch {
         else {
           const running = (await store?.survey()) ?? [toOwnMember(url)];
           const known: readonly ControlMember[] = this.members ?? (await store?.load()) ?? [];
-          this.members = updateMembers(known, [...running, ...reporters.listMembers()], count);
+          this.members = updateMembers(
+            known,
+            [...running, ...reporters.listMembers()],
+            count,
+            leaseSurveys,
+          );
           await store?.save(this.members);
         }
       } catch (error) {

@@ -34,6 +34,8 @@ const BROKERS = 3;
 const MEMBERS = 3;
 const WRITERS = 4;
 const CLOCK_JUMPS = new URL('clock-jumps.mjs', import.meta.url).href;
+/** Shorter than the default, because each fault of the leader lasts until it has been replaced. */
+const FAILURE_TIMEOUT_MS = 1500;
 const READY_MS_MAX = 30_000;
 const LEADER_FAULTS: ReadonlySet<string> = new Set([
   'leader killed',
@@ -146,6 +148,7 @@ class EtcdDrill {
         '--storage-type=etcd',
         `--etcd-endpoints=${broker.relays.map(({ address }) => address).join(',')}`,
         '--etcd-timeout-ms=500',
+        `--failure-timeout-ms=${FAILURE_TIMEOUT_MS}`,
         '--log-level=warn',
       ],
       { env: this.#random.chance(0.5) ? { NODE_OPTIONS: `--import=${CLOCK_JUMPS}` } : {} },
@@ -260,7 +263,7 @@ class EtcdDrill {
         };
       case 'all members stopped':
         for (const each of this.#etcd.members) each.signal('SIGSTOP');
-        await wait(1500);
+        await wait(2 * FAILURE_TIMEOUT_MS);
         for (const each of this.#etcd.members) each.signal('SIGCONT');
         return { heal: () => undefined, unaffected: follower };
     }

@@ -14,7 +14,8 @@ import { LabProject } from './lab-project.ts';
 import { startNameServer } from './name-server.ts';
 
 export const WAIT = { timeoutMs: 120_000, intervalMs: 500 };
-const OUTAGE_MS_GOAL = 4000;
+/** The address of a killed container refuses no connections, so it counts as a silent host. */
+const OUTAGE_MS_GOAL = 10_000;
 const OBSERVE_MS = 2000;
 const HOSTS = ['a', 'b', 'c'];
 const HOST_A = ['proxy-a', 'redis-a', 'control-a', 'etcd-a'];

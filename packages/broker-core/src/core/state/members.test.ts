@@ -16,7 +16,7 @@ function replay(story: string): string {
       isUp: !text.endsWith('!'),
     }));
     for (let left = Number(count); left > 0; left--)
-      members = updateMembers(members, survey, ++now);
+      members = updateMembers(members, survey, ++now, 7);
   }
   return members.map(({ name, isUp }) => (isUp ? name : `${name}!`)).join(' ');
 }
@@ -26,6 +26,7 @@ it.each([
   ['keeps members that are down', 'e1 c1 c2 *1, e1! c1 *100', 'e1! c1 c2!'],
   ['notices a return', 'c1 c2 *5, c1 *9, c1 c2 *1', 'c1 c2'],
   ['follows a quick restart under another name', 'c1 *5, c1 c2 *2, c2 *4', 'c2'],
+  ['allows for the lease of a replaced broker', 'b1 *9, b1 b2 *6, b2 *4', 'b2'],
   ['lets a newcomer replace only one', 'c1 c2 c3 *5, c1 *9, c1 c4 b4 *9', 'c1 c3! c4 b4'],
   ['does not take an earlier scale-out for a replacement', 'c1 *5, c1 c2 *5, c2 *9', 'c1! c2'],
   ['drops a machine that has left etcd', 'e1 e2 b2 c2 *5, e1 b2 *2, e1 *9', 'e1'],

@@ -14,18 +14,20 @@ export interface TrackedMember extends ControlMember {
 }
 
 const MISSES_MAX = 4;
-/** A lease or a last request keeps a stopped member listed for up to this many surveys. */
+/** Its last request keeps a stopped coordinator listed for up to this many surveys. */
 const LINGER_SURVEYS = 2;
 const LEAVE_SURVEYS = 30;
 
 /**
  * Merges survey number `now` into the known members. It lists all etcd members, but only running brokers and
  * coordinators. One that is down is forgotten if another has started since, or if its host has just left etcd.
+ * @param leaseSurveys The number of surveys for which its lease keeps a stopped broker listed.
  */
 export function updateMembers(
   known: readonly TrackedMember[],
   survey: readonly ControlMember[],
   now: number,
+  leaseSurveys: number,
 ): TrackedMember[] {
   const removed = known.filter((each) => each.kind === 'etcd' && !findSame(survey, each));
   const added = survey
@@ -41,7 +43,10 @@ export function updateMembers(
   });
   return members.filter(({ kind, isUp, misses = 0, joinedAt = 0, leavesBy = 0 }) => {
     if (isUp || kind === 'etcd') return true;
-    const since = Math.max(joinedAt, now - misses - LINGER_SURVEYS);
+    const since = Math.max(
+      joinedAt,
+      now - misses - (kind === 'broker' ? leaseSurveys : LINGER_SURVEYS),
+    );
     const successor = members.find((each) => each.kind === kind && (each.joinedAt ?? 0) > since);
     if (successor) successor.joinedAt = undefined;
     return !successor && now >= leavesBy;

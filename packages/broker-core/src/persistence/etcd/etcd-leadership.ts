@@ -1,19 +1,25 @@
 import { parsePayloadText } from '@undermoon/broker-api/internal';
-import { withDeadline, type CancelTimer, type Clock, type Logger } from '@undermoon/runtime';
+import { deriveDeadlines } from '@undermoon/cluster-meta';
+import { sleep, withDeadline, type Clock, type Logger } from '@undermoon/runtime';
 import * as z from 'zod';
 import { BrokerError } from '../../errors.ts';
 import type { EtcdClient } from './etcd-client.ts';
 import { base64, endOfPrefix, type EtcdEntry } from './etcd-wire.ts';
+import type { LeaderProbe } from './leader-probe.ts';
 import type { Writer } from '../meta-storage.ts';
 
-// Leader election is a single loop, woken by a timer and by the watch:
+// The election loop is woken by a timer and by the watch:
 //
-//     renew or grant the lease   →   read the leader key   →   campaign if there is no leader
+//     grant a lease if there is none   →   read the leader key   →   campaign if the leader is absent or lost
 //
-// The leader key is attached to the lease and expires with it. Acting on the last value read is safe, because every
-// write uses the key's create revision as a fencing token.
+// The leader key is attached to the lease and expires with it. Acting on the last value read is safe, and so is replacing
+// a leader at any time, because every write uses the key's revision as a fencing token.
 //
-// Every broker also attaches the key `brokers/<url>` to its lease, so these keys list the running brokers.
+// Every broker also attaches the key `brokers/<url>` to its lease, so these keys list the running brokers. A follower that
+// cannot reach the leader sets its key to the leader's revision, as a vote. A leader is lost once all followers have voted.
+// The lease alone would keep a leader that reaches only etcd, and etcd extends all leases when its own leader changes.
+//
+// A separate timer renews the lease and probes the leader. It waits for no response, so a slow request delays nothing.
 
 /** Options for `EtcdLeadership`. */
 export interface EtcdLeadershipOptions {
@@ -22,7 +28,8 @@ export interface EtcdLeadershipOptions {
   /** Prefix of all keys. */
   readonly prefix: string;
   readonly leaderKey: string;
-  readonly leaseTtlSeconds: number;
+  readonly failureTimeoutMs: number;
+  readonly probe: LeaderProbe;
   readonly clock: Clock;
   readonly logger: Logger;
   /** Reads the leader key and passes it to `observe`. */
@@ -32,11 +39,13 @@ export interface EtcdLeadershipOptions {
 interface Leader {
   readonly id: string;
   readonly url: string;
-  readonly createRevision: string;
   readonly modRevision: string;
+  /** Probes sent since the last response. Unlike elapsed time, it does not grow while this broker is stalled. */
+  unansweredProbes: number;
 }
 
-const TICKS_PER_TTL = 4;
+const TICKS_PER_TIMEOUT = 10;
+const TICK_MS_MAX = 500;
 const BROKERS_PREFIX = 'brokers/';
 const STOP_MS_MAX = 1000;
 const NONE: Writer = { kind: 'none' };
@@ -51,14 +60,19 @@ const leaderSchema: z.ZodType<{ readonly id: string; readonly url: string }> = z
 export class EtcdLeadership {
   readonly #options: EtcdLeadershipOptions;
   readonly #tickMs: number;
+  readonly #leaseSeconds: number;
   readonly #waiters = new Set<() => void>();
   readonly #stopping = new AbortController();
   #leader: Leader | null = null;
   #writer: Writer = NONE;
   #lease: string | null = null;
-  /** The lease to which this broker's own key is attached. */
-  #registeredLease: string | null = null;
+  /** The lease and the value of this broker's own key. */
+  #registered: { readonly lease: string; readonly vote: string } | null = null;
   #renewedAt = Number.NEGATIVE_INFINITY;
+  /** A former leader abstains until it has reached a successor. Otherwise brokers that cannot reach each other would take turns. */
+  #isAbstaining = false;
+  /** The leader that an earlier process with this broker's URL has left behind. */
+  #predecessor: Leader | null = null;
   #wake: () => void = () => undefined;
   #watched: { readonly endpoint: string; readonly controller: AbortController } | null = null;
   #running: Promise<unknown> = Promise.resolve();
@@ -66,22 +80,28 @@ export class EtcdLeadership {
 
   constructor(options: EtcdLeadershipOptions) {
     this.#options = options;
-    this.#tickMs = (options.leaseTtlSeconds * 1000) / TICKS_PER_TTL;
+    this.#tickMs = Math.min(options.failureTimeoutMs / TICKS_PER_TIMEOUT, TICK_MS_MAX);
+    this.#leaseSeconds = Math.ceil(deriveDeadlines(options.failureTimeoutMs).leaderLeaseMs / 1000);
   }
 
   get writer(): Writer {
     return this.#writer;
   }
 
+  get isLeaseExpired(): boolean {
+    return this.#options.clock.monotonicMs() - this.#renewedAt > 1000 * this.#leaseSeconds;
+  }
+
   /** The fencing token for writes, or `null` if this broker is not the leader. */
   get fence(): string | null {
-    return this.#writer.kind === 'self' ? (this.#leader?.createRevision ?? null) : null;
+    return this.#writer.kind === 'self' ? (this.#leader?.modRevision ?? null) : null;
   }
 
   /** Updates the known leader from the leader key, which is `null` if absent. */
   observe(entry: EtcdEntry | null): void {
     const leader = entry === null ? null : parseLeader(entry);
     if (leader?.modRevision === this.#leader?.modRevision) return;
+    this.#isAbstaining ||= this.#writer.kind === 'self';
     this.#leader = leader;
     this.#writer = this.#toWriter(leader);
     this.#options.logger.info({ writer: this.#writer }, 'leader changed');
@@ -103,17 +123,24 @@ export class EtcdLeadership {
 
   /** Lists the URLs of the brokers whose lease has not expired. */
   async listBrokers(): Promise<readonly string[]> {
+    return (await this.#listVotes()).map(({ url }) => url);
+  }
+
+  async #listVotes(): Promise<{ readonly url: string; readonly vote: string }[]> {
     const prefix = `${this.#options.prefix}${BROKERS_PREFIX}`;
     const { reads } = await this.#options.client.transaction({
       compare: [],
       success: [{ request_range: { key: base64(prefix), range_end: base64(endOfPrefix(prefix)) } }],
       failure: [],
     });
-    return reads.flat().map(({ key }) => key.slice(prefix.length));
+    return reads
+      .flat()
+      .map(({ key, value }) => ({ url: key.slice(prefix.length), vote: value.toString() }));
   }
 
   start(url: string): void {
-    this.#running = Promise.all([this.#work(url), this.#watch()]);
+    if (this.#leader?.url === url) this.#predecessor = this.#leader;
+    this.#running = Promise.all([this.#work(url), this.#sendHeartbeats(), this.#watch()]);
   }
 
   /**
@@ -133,13 +160,15 @@ export class EtcdLeadership {
     await withDeadline(clock, STOP_MS_MAX, revoked, () => null);
   }
 
-  /** Resolves once the election and watch loops have ended. */
+  /** Resolves once all loops have ended. */
   ended(): Promise<unknown> {
     return this.#running;
   }
 
   async #work(url: string): Promise<void> {
     while (!this.#stopping.signal.aborted) {
+      // A wake-up during the tick skips the pause after it.
+      const woken = new Promise<void>((resolve) => (this.#wake = resolve));
       try {
         await this.#tick(url);
         this.#isFailing = false;
@@ -148,50 +177,100 @@ export class EtcdLeadership {
         if (!this.#isFailing) this.#options.logger.warn({ error }, 'etcd is unavailable');
         this.#isFailing = true;
       }
-      await this.#pause(this.#tickMs);
+      await withDeadline(this.#options.clock, this.#tickMs, woken, () => undefined);
     }
   }
 
   async #tick(url: string): Promise<void> {
-    const { client } = this.#options;
-    await this.#renew();
+    const { client, clock } = this.#options;
+    if (this.#lease === null) {
+      this.#lease = await client.grantLease(this.#leaseSeconds);
+      this.#renewedAt = clock.monotonicMs();
+    }
+    const lease = this.#lease;
     // The watch may be stuck on a failed endpoint, so restart it on the current one.
     if (this.#watched !== null && this.#watched.endpoint !== client.endpoint) {
       this.#watched.controller.abort();
     }
     await this.#options.refresh();
-    if (this.#leader === null && this.#lease !== null && !this.#stopping.signal.aborted) {
-      await this.#campaign(url, this.#lease);
+    await this.#register(url, lease);
+    const leader = this.#leader;
+    if ((leader === null || (await this.#isLost(leader))) && !this.#stopping.signal.aborted) {
+      await this.#campaign(url, lease, leader);
       await this.#options.refresh();
     }
-    await this.#register(url);
   }
 
-  async #register(url: string): Promise<void> {
-    const { client, prefix } = this.#options;
-    const lease = this.#lease;
-    if (lease === null || lease === this.#registeredLease || this.#stopping.signal.aborted) return;
+  /** Returns the leader's revision if this broker cannot reach it, and otherwise an empty string. */
+  #getVote(): string {
+    const leader = this.#leader;
+    if (leader === null || this.#isAbstaining) return '';
+    const isUnreachable = leader.unansweredProbes * this.#tickMs > this.#options.failureTimeoutMs;
+    return isUnreachable ? leader.modRevision : '';
+  }
+
+  async #isLost(leader: Leader): Promise<boolean> {
+    if (leader === this.#predecessor) return true;
+    if (this.#getVote() !== leader.modRevision) return false;
+    const votes = await this.#listVotes();
+    return votes.every(({ url, vote }) => url === leader.url || vote === leader.modRevision);
+  }
+
+  async #register(url: string, lease: string): Promise<void> {
+    const { client, prefix, logger } = this.#options;
+    const vote = this.#getVote();
+    const isCurrent = this.#registered?.lease === lease && this.#registered.vote === vote;
+    if (isCurrent || this.#stopping.signal.aborted) return;
     const key = base64(`${prefix}${BROKERS_PREFIX}${url}`);
-    const success = [{ request_put: { key, value: '', lease } }];
+    const success = [{ request_put: { key, value: base64(vote), lease } }];
+    // A request that fails may still be applied.
+    this.#registered = null;
     await client.transaction({ compare: [], success, failure: [] });
-    this.#registeredLease = lease;
+    this.#registered = { lease, vote };
+    if (vote !== '')
+      logger.warn({ leader: this.#leader?.url }, 'cannot reach the leader; voted to replace it');
   }
 
-  async #renew(): Promise<void> {
-    const { client, clock, leaseTtlSeconds } = this.#options;
-    if (clock.monotonicMs() - this.#renewedAt < this.#tickMs / 2) return;
-    const requestedAt = clock.monotonicMs();
-    if (this.#lease !== null && (await client.keepAlive(this.#lease)) <= 0) this.#lease = null;
-    this.#lease ??= await client.grantLease(leaseTtlSeconds);
-    this.#renewedAt = requestedAt;
+  async #sendHeartbeats(): Promise<void> {
+    const { signal } = this.#stopping;
+    while (!signal.aborted) {
+      if (this.#lease !== null) void this.#renew(this.#lease);
+      if (this.#leader !== null && this.#writer.kind === 'other') void this.#probe(this.#leader);
+      await sleep(this.#options.clock, this.#tickMs, signal);
+    }
+    await this.#options.probe.close();
   }
 
-  async #campaign(url: string, lease: string): Promise<void> {
+  async #renew(lease: string): Promise<void> {
+    const { client, clock } = this.#options;
+    // The election loop logs an outage.
+    const ttlSeconds = await client.keepAlive(lease).catch(() => null);
+    if (ttlSeconds === null || lease !== this.#lease) return;
+    if (ttlSeconds > 0) this.#renewedAt = clock.monotonicMs();
+    else this.#lease = null;
+  }
+
+  async #probe(leader: Leader): Promise<void> {
+    leader.unansweredProbes++;
+    if (this.#getVote() !== '') this.#wake();
+    const result = await this.#options.probe.check(leader.url);
+    if (result === 'reached') {
+      leader.unansweredProbes = 0;
+      this.#isAbstaining = false;
+    } else if (result === 'refused') {
+      leader.unansweredProbes = Infinity;
+      this.#wake();
+    }
+  }
+
+  async #campaign(url: string, lease: string, replaced: Leader | null): Promise<void> {
     const { client, leaderKey, id } = this.#options;
     const key = base64(leaderKey);
     const value = base64(JSON.stringify({ id, url }));
     await client.transaction({
-      compare: [{ key, target: 'CREATE', result: 'EQUAL', create_revision: '0' }],
+      compare: [
+        { key, target: 'MOD', result: 'EQUAL', mod_revision: replaced?.modRevision ?? '0' },
+      ],
       success: [{ request_put: { key, value, lease } }],
       failure: [],
     });
@@ -207,38 +286,13 @@ export class EtcdLeadership {
       } catch {
         // The watch only speeds things up. The election loop also polls, so any error can be ignored.
       }
-      if (!this.#stopping.signal.aborted) await this.#sleep(this.#tickMs);
+      await sleep(this.#options.clock, this.#tickMs, this.#stopping.signal);
     }
   }
 
   // The leader does not need to read back its own changes.
   #onWatch(): void {
     if (this.#writer.kind !== 'self') this.#wake();
-  }
-
-  async #pause(delayMs: number): Promise<void> {
-    await new Promise<void>((resolve) => {
-      let cancel: CancelTimer = () => undefined;
-      this.#wake = () => {
-        cancel();
-        resolve();
-      };
-      cancel = this.#options.clock.after(delayMs, resolve);
-      if (this.#stopping.signal.aborted) this.#wake();
-    });
-  }
-
-  #sleep(delayMs: number): Promise<void> {
-    return new Promise((resolve) => {
-      const { signal } = this.#stopping;
-      const settle = (): void => {
-        cancel();
-        signal.removeEventListener('abort', settle);
-        resolve();
-      };
-      const cancel = this.#options.clock.after(delayMs, settle);
-      signal.addEventListener('abort', settle);
-    });
   }
 
   #toWriter(leader: Leader | null): Writer {
@@ -249,7 +303,6 @@ export class EtcdLeadership {
 
 function parseLeader(entry: EtcdEntry): Leader {
   const parsed = parsePayloadText(leaderSchema, entry.value.toString());
-  const { createRevision, modRevision } = entry;
-  if (parsed.ok) return { ...parsed.value, createRevision, modRevision };
+  if (parsed.ok) return { ...parsed.value, modRevision: entry.modRevision, unansweredProbes: 0 };
   throw new BrokerError('EXTERNAL', `invalid leader key in etcd: ${parsed.message}`);
 }

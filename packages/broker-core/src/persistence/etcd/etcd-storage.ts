@@ -26,6 +26,7 @@ import {
   type EtcdOperation,
   type EtcdTransaction,
 } from './etcd-wire.ts';
+import { LeaderProbe } from './leader-probe.ts';
 import type { MemberStore, SharedStorage, Writer } from '../meta-storage.ts';
 import { SerialQueue } from '../serial-queue.ts';
 
@@ -36,8 +37,10 @@ export interface EtcdStorageOptions {
   readonly credentials: EtcdCredentials | null;
   /** Prefix of all keys. Must end in `/`. */
   readonly prefix: string;
-  /** Time after which another broker takes over from a failed leader. */
-  readonly leaseTtlSeconds: number;
+  /** Time after which another broker takes over from an unresponsive leader. */
+  readonly failureTimeoutMs: number;
+  /** For connections to other brokers. */
+  readonly tlsContext: TlsContext;
   /** Timeout for one request to one endpoint. */
   readonly timeoutMs: number;
   readonly tls: TlsContext | undefined;
@@ -55,7 +58,7 @@ const LEADER_KEY = 'leader';
 
 /**
  * Stores the state in etcd, shared by several brokers. The leader holds the leader key through a lease. Every write
- * is one transaction that compares the create revision of that key and the revision of the head, so neither a
+ * is one transaction that compares the revisions of that key and of the head, so neither a
  * former leader nor a broker that missed a change can write. Reads are linearizable, so a paused or partitioned
  * broker never serves stale data.
  */
@@ -91,7 +94,8 @@ class EtcdStorage implements SharedStorage {
       id: this.#id,
       prefix: options.prefix,
       leaderKey: `${options.prefix}${LEADER_KEY}`,
-      leaseTtlSeconds: options.leaseTtlSeconds,
+      failureTimeoutMs: options.failureTimeoutMs,
+      probe: new LeaderProbe(options.tlsContext, options.failureTimeoutMs),
       clock,
       logger: options.logger,
       refresh: () => this.refresh(0),
@@ -110,6 +114,10 @@ class EtcdStorage implements SharedStorage {
 
   get writer(): Writer {
     return this.#leadership.writer;
+  }
+
+  get isLeaseExpired(): boolean {
+    return this.#leadership.isLeaseExpired;
   }
 
   async load(): Promise<MetaStore | null> {
@@ -314,7 +322,7 @@ class EtcdStorage implements SharedStorage {
     const leaderKey = base64(`${prefix}${LEADER_KEY}`);
     return {
       compare: [
-        { key: leaderKey, target: 'CREATE', result: 'EQUAL', create_revision: fence },
+        { key: leaderKey, target: 'MOD', result: 'EQUAL', mod_revision: fence },
         { key: headKey, target: 'MOD', result: 'EQUAL', mod_revision: this.#headRevision },
       ],
       success: puts.map(({ key, value }) => ({

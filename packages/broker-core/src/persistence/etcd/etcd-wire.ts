@@ -40,7 +40,6 @@ export interface EtcdTransaction {
 export interface EtcdEntry {
   readonly key: string;
   readonly value: Buffer;
-  readonly createRevision: string;
   readonly modRevision: string;
 }
 
@@ -103,13 +102,11 @@ const entrySchema: z.ZodType<EtcdEntry> = z
   .object({
     key: z.string(),
     value: z.string().default(''),
-    create_revision: revision,
     mod_revision: revision,
   })
   .transform((entry) => ({
     key: Buffer.from(entry.key, 'base64').toString(),
     value: Buffer.from(entry.value, 'base64'),
-    createRevision: entry.create_revision,
     modRevision: entry.mod_revision,
   }));
 
