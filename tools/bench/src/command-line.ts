@@ -129,12 +129,12 @@ pnpm bench failover [--json] [--rounds N] [--only NAME]... [--clusters N] [--no-
                 With either of these two, other rows run only if --only names them.
 
 pnpm bench stalls [--count N] [--seed N] [--only NAME]... [--busy MINUTES] [--no-build]
-  Stalls processes, hosts and links with default settings, compared with Valkey Cluster. Takes about 5 minutes.
+  Stalls processes, hosts and links with default settings, compared with Valkey Cluster.
   Exits with 1 if a short stall costs more than latency, and 77 without network namespaces, etcd or Valkey.
-  --count N       stalls of 0.3 to 4 s (default: 100), which are followed by slow commands and one stall of 30 s
-  --only NAME     a subject (undermoon, valkey-15000, valkey-5000), a durability mode, replicas-1 or replicas-2, a kind
-                  (proxy, master, replica, broker, etcd, coordinator, host, link, network, command, long), or an
-                  operation for every short stall to interrupt (drain, scale); repeatable
+  --count N       stalls of 0.3 to 4 s (default: 100), in addition to some slow commands and one stall of 30 s
+  --only NAME     a subject (undermoon, valkey-15000, valkey-5000), a cluster (three-brokers, one-replica, two-replicas),
+                  a durability mode, a kind (proxy, master, replica, broker, etcd, coordinator, host, link, network,
+                  command, long), or an operation for every short stall to interrupt (drain, scale); repeatable
   --busy MINUTES  instead of stalls, run one cluster with three brokers on etcd next to eight busy processes
 
 pnpm bench durability [--json] [--quick] [--rounds N] [--no-build]

@@ -1,3 +1,4 @@
+import { DURABILITIES } from '@undermoon/admin/internal';
 import { seededRandom } from '@undermoon/testkit';
 
 /**
@@ -37,6 +38,7 @@ const DRAIN_MS = 300;
 export interface Stall {
   readonly kind: StallKind;
   readonly durationMs: number;
+  readonly durability: string;
   /** Selects the shard. */
   readonly slot: number;
   /** Selects a replica, a coordinator or an etcd member, modulo their number. */
@@ -46,7 +48,7 @@ export interface Stall {
   readonly leadMs: number;
 }
 
-/** Plans `count` short stalls, then some slow commands, then one long stall. `only` may name kinds and operations. */
+/** Plans `count` short stalls and some slow commands, then one long stall. `only` may name kinds, operations and durability modes. */
 export function planStalls(seed: number, count: number, only: readonly string[]): Stall[] {
   const random = seededRandom(seed);
   const kinds = selectNamed(STALL_KINDS, only);
@@ -55,6 +57,7 @@ export function planStalls(seed: number, count: number, only: readonly string[])
   const plan = (kind: StallKind, durationMs: number, during: Stall['during'] = null): Stall => ({
     kind,
     durationMs,
+    durability: random.pick(selectNamed(DURABILITIES, only)),
     slot: random.pick(SLOTS),
     instance: random.int(6),
     during,
@@ -75,7 +78,11 @@ export function planStalls(seed: number, count: number, only: readonly string[])
         COMMAND_MS_MAX - (index === 0 ? 0 : random.int(COMMAND_MS_MAX - SHORT_MS_MAX)),
       ),
   );
-  return [...short, ...commands, plan('long', LONG_MS)].filter(({ kind }) => kinds.includes(kind));
+  // A cluster then changes its durability only a few times.
+  const sorted = [...short, ...commands].toSorted((a, b) =>
+    a.durability.localeCompare(b.durability),
+  );
+  return [...sorted, plan('long', LONG_MS)].filter(({ kind }) => kinds.includes(kind));
 }
 
 /** Returns the choices that `only` names, or all if it names none. */

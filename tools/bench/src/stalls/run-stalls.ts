@@ -11,20 +11,26 @@ import { renderMarkdown } from '../render.ts';
 import { buildSections, listViolations, type Outcome } from './outcome.ts';
 import { OPERATIONS, planStalls, selectNamed, type Stall, STALL_KINDS } from './plan.ts';
 import { StrictClients } from './strict-clients.ts';
-import { type StallSubject, startUndermoon, startValkey, VALKEY_KINDS } from './subjects.ts';
+import {
+  CLUSTERS,
+  startUndermoon,
+  startValkey,
+  VALKEY_KINDS,
+  type StallSubject,
+} from './subjects.ts';
 
 type StallsCommand = Extract<BenchCommand, { kind: 'stalls' }>;
 
 const SYSTEMS = ['undermoon', 'valkey-15000', 'valkey-5000'];
-const REPLICAS = ['replicas-1', 'replicas-2'];
-const VALKEY_CLUSTERS = 2;
+const CLUSTER_NAMES = Object.keys(CLUSTERS) as (keyof typeof CLUSTERS)[];
 const BUSY_LOOPS = 8;
 /** A reaction may come after the stall has ended. */
-const OBSERVE_MS = 1500;
+const OBSERVE_MS = 1000;
 
 interface Trial {
   readonly kind: Outcome['kind'];
   readonly title: string;
+  readonly durability: string;
   run(subject: StallSubject): Promise<void>;
 }
 
@@ -39,7 +45,7 @@ interface System {
 
 /** Runs `bench stalls` and returns its exit code: 1 when a goal is missed. */
 export async function runStalls(command: StallsCommand): Promise<number> {
-  const names = [...SYSTEMS, ...DURABILITIES, ...REPLICAS, ...STALL_KINDS, ...OPERATIONS];
+  const names = [...SYSTEMS, ...DURABILITIES, ...CLUSTER_NAMES, ...STALL_KINDS, ...OPERATIONS];
   if (command.only.some((name) => !names.includes(name)))
     throw new Error(`--only must be one of ${names.join(', ')}`);
   if (findEtcd() === null || findValkey() === null) {
@@ -74,59 +80,45 @@ async function startSystems(
   const undermoon = { title: 'undermoon', hasGoals: true, outcomes: [] };
   if (busyMinutes !== null) {
     const durability = DURABILITIES.find((mode) => only.includes(mode)) ?? 'replicated';
-    const subjects = [await startUndermoon(network, durability, 1)];
+    const subjects = [await startUndermoon(network, 'three-brokers')];
     const run = (): Promise<void> => wait(busyMinutes * 60_000).finally(startBusyLoops(BUSY_LOOPS));
     return [
       {
         ...undermoon,
         subjects,
-        trials: [{ kind: 'busy', title: `busy for ${busyMinutes} minutes`, run }],
+        trials: [{ kind: 'busy', durability, title: `busy for ${busyMinutes} minutes`, run }],
       },
     ];
   }
   const stalls = planStalls(seed, count, only);
   const start = async (name: string): Promise<System> => {
     if (name === 'undermoon') {
-      const subjects: StallSubject[] = [];
-      for (const mode of selectNamed(DURABILITIES, only)) {
-        const counts = selectNamed(REPLICAS, only).map(parseSuffix);
-        subjects.push(
-          ...(await Promise.all(counts.map((replicas) => startUndermoon(network, mode, replicas)))),
-        );
-      }
+      const subjects = await Promise.all(
+        selectNamed(CLUSTER_NAMES, only).map((each) => startUndermoon(network, each)),
+      );
       return { ...undermoon, subjects, trials: stalls.map(toTrial) };
     }
-    const timeoutMs = parseSuffix(name);
-    const starts = Array.from({ length: VALKEY_CLUSTERS }, (_, index) =>
-      startValkey(
-        network,
-        `${name}-${index}`,
-        timeoutMs,
-        requireDefined(findValkey() ?? undefined),
-      ),
-    );
+    const timeoutMs = Number(name.split('-')[1]);
     return {
       title: `Valkey Cluster, node timeout ${timeoutMs / 1000} s`,
       hasGoals: false,
-      subjects: await Promise.all(starts),
+      subjects: [
+        await startValkey(network, name, timeoutMs, requireDefined(findValkey() ?? undefined)),
+      ],
       trials: stalls
         .filter(({ kind }) => VALKEY_KINDS.includes(kind))
-        .map((stall) => toTrial({ ...stall, during: null })),
+        .map((stall) => toTrial({ ...stall, durability: 'async', during: null })),
       outcomes: [],
     };
   };
   return Promise.all(selectNamed(SYSTEMS, only).map(start));
 }
 
-function parseSuffix(name: string): number {
-  return Number(name.split('-')[1]);
-}
-
 function toTrial(stall: Stall): Trial {
-  const { kind, durationMs, slot, during, leadMs } = stall;
+  const { kind, durability, durationMs, slot, during, leadMs } = stall;
   const operation = during === null ? '' : `, ${leadMs} ms into a ${during}`;
-  const title = `${kind} for ${durationMs} ms (slot ${slot})${operation}`;
-  return { kind, title, run: (subject) => subject.stall(stall) };
+  const title = `${kind} for ${durationMs} ms (${durability}, slot ${slot})${operation}`;
+  return { kind, title, durability, run: (subject) => subject.stall(stall) };
 }
 
 /** Runs one cluster's share of the trials, and returns the missed goals. It ends early if the cluster does not recover. */
@@ -141,6 +133,7 @@ async function runTrials(system: System, subject: StallSubject): Promise<string[
     for (const trial of trials.filter(
       (_, index) => subjects[index % subjects.length] === subject,
     )) {
+      await subject.setDurability(trial.durability);
       context = `${new Date().toISOString()} ${subject.name}: ${trial.title}`;
       logEvent(`STALL ${subject.name}: ${trial.title}`);
       const countReactions = await subject.watch();
@@ -155,7 +148,7 @@ async function runTrials(system: System, subject: StallSubject): Promise<string[
         ...(await countReactions()),
       };
       outcomes.push(outcome);
-      const violations = hasGoals ? listViolations(outcome, subject.isAsync) : [];
+      const violations = hasGoals ? listViolations(outcome, trial.durability === 'async') : [];
       const text = [
         `${context}: slowest command ${Math.round(outcome.pauseMs)} ms`,
         ...violations,

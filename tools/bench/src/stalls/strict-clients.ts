@@ -4,7 +4,7 @@ import { getErrorMessage } from '@undermoon/runtime';
 import { ClusterClient, slotTags, until } from '@undermoon/testkit';
 import { SLOTS } from './plan.ts';
 
-const PAUSE_MS = 250;
+const PAUSE_MS = 400;
 /** Longer than any stall, so that it ends only commands that hang. */
 const TIMEOUT_MS = 45_000;
 const WAIT = { timeoutMs: 2 * TIMEOUT_MS };

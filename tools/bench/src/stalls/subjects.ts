@@ -1,11 +1,11 @@
 import { setTimeout as wait } from 'node:timers/promises';
 import { balanceMasters, drainProxy, scaleCluster, undrainProxy } from '@undermoon/admin';
-import { ChaosCluster } from '@undermoon/e2e/chaos/chaos-cluster';
+import { ChaosCluster, type Placement } from '@undermoon/e2e/chaos/chaos-cluster';
 import { freezeAll, type LabRedis } from '@undermoon/e2e/chaos/data-host';
 import type { HostProcess } from '@undermoon/e2e/chaos/host-process';
 import type { Heal, Network } from '@undermoon/e2e/chaos/network';
 import { requireDefined } from '@undermoon/runtime';
-import { RawClient, slotTags, until } from '@undermoon/testkit';
+import { RawClient, SLOT_COUNT, slotTags, until } from '@undermoon/testkit';
 import { startRedisSubject } from '../failover/redis-cluster.ts';
 import { SLOTS, type Stall, type StallKind } from './plan.ts';
 
@@ -33,8 +33,8 @@ export interface StallSubject {
   readonly name: string;
   readonly nodes: readonly string[];
   readonly standaloneNodes: readonly string[];
-  /** Whether a failover may lose acknowledged writes. */
-  readonly isAsync: boolean;
+  /** Valkey Cluster ignores it. */
+  setDurability(durability: string): Promise<void>;
   /** Resolves when the stall and its operation have ended. */
   stall(stall: Stall): Promise<void>;
   untilHealthy(): Promise<void>;
@@ -43,29 +43,40 @@ export interface StallSubject {
   stop(): Promise<void>;
 }
 
-/** Starts four hosts with free servers and default settings. With one replica, three of them also run the control plane, on etcd. */
+/** The clusters by name. With etcd, the data hosts also run the control plane. Two cores cannot run many more. */
+export const CLUSTERS = {
+  'three-brokers': { replicas: 1, hasEtcd: true },
+  'one-replica': { replicas: 1, hasEtcd: false },
+  'two-replicas': { replicas: 2, hasEtcd: false },
+} as const;
+
+/** Starts three hosts with default settings, and with free servers for a fourth shard. */
 export async function startUndermoon(
   network: Network,
-  durability: string,
-  replicas: number,
+  name: keyof typeof CLUSTERS,
 ): Promise<StallSubject> {
-  const name = `${durability}-${replicas}`;
+  const { replicas, hasEtcd } = CLUSTERS[name];
+  let durability = 'async';
   const cluster = new ChaosCluster(network, {
     layout: 'shards',
     shards: SHARDS,
     replicas,
-    hosts: Array.from({ length: SHARDS + 1 }, () => replicas + 2),
+    hosts: Array.from({ length: SHARDS }, () => replicas + 2),
     durability,
-    hasEtcd: replicas === 1,
+    hasEtcd,
     prefix: `${name}-`,
   });
   await cluster.start();
-  const placements = await Promise.all(SLOTS.map((slot) => cluster.locate(getKey(slot))));
   return {
     name,
-    nodes: placements.map(({ master }) => master.proxyAddress),
-    standaloneNodes: placements.map(({ master }) => master.standaloneAddress),
-    isAsync: durability === 'async',
+    nodes: cluster.proxyAddresses,
+    standaloneNodes: cluster.dataHosts.map(({ standaloneAddress }) => standaloneAddress),
+    async setDurability(next) {
+      if (next === durability) return;
+      durability = next;
+      await cluster.configure({ durability });
+      await cluster.untilHealthy(WAIT.timeoutMs);
+    },
     stall: (stall) => stallUndermoon(cluster, stall),
     untilHealthy: () => cluster.untilHealthy(WAIT.timeoutMs),
     watch: () => watchUndermoon(cluster),
@@ -75,7 +86,7 @@ export async function startUndermoon(
 
 async function stallUndermoon(cluster: ChaosCluster, stall: Stall): Promise<void> {
   const { network, controlHosts, dataHosts, etcd } = cluster;
-  const { master, masterServer, replicas } = await cluster.locate(getKey(stall.slot));
+  const { master, masterServer, replicas } = await locateVictim(cluster, stall);
   if (stall.kind === 'command') return sleepInServer(masterServer, stall);
   const pick = <T>(list: readonly T[]): T => requireDefined(list[stall.instance % list.length]);
   const shards = await cluster.fetchShards();
@@ -112,6 +123,18 @@ async function stallUndermoon(cluster: ChaosCluster, stall: Stall): Promise<void
   if (stall.during !== 'drain') return;
   await repeatRequest(() => undrainProxy(getProxyOptions()));
   await repeatRequest(() => balanceMasters(getOptions()));
+}
+
+/** A long stall must cause exactly one failover, so it avoids the host that has a second master after scaling. */
+async function locateVictim(cluster: ChaosCluster, { kind, slot }: Stall): Promise<Placement> {
+  if (kind !== 'long') return cluster.locate(getKey(slot));
+  const samples = Array.from({ length: 32 }, (_, index) => (index * SLOT_COUNT) / 32);
+  const all = await Promise.all(
+    [slot, ...SLOTS, ...samples].map((each) => cluster.locate(getKey(each))),
+  );
+  const isAlone = ({ master, masterServer }: Placement): boolean =>
+    all.every((other) => other.master !== master || other.masterServer === masterServer);
+  return requireDefined(all.find(isAlone));
 }
 
 /** Unlike a client's command, an operator's request may be rejected during a stall. */
@@ -152,7 +175,6 @@ export async function startValkey(
     ...cluster,
     name,
     standaloneNodes: [],
-    isAsync: true,
     async stall(stall) {
       const { kind } = stall;
       const [master, replica] = await cluster.locate(getKey(stall.slot));
