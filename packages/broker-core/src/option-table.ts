@@ -92,10 +92,11 @@ export const BROKER_OPTIONS = {
   failureTimeoutMs: {
     type: 'int',
     group: 'Failures',
-    default: DEFAULT_FAILURE_TIMEOUT_MS as number,
-    min: 100,
+    default: DEFAULT_FAILURE_TIMEOUT_MS,
+    min: 20,
+    max: 86_400_000,
     unit: 'milliseconds',
-    doc: 'Time for which another broker or a coordinator may be unresponsive before it counts as failed. Use the same value on all brokers, coordinators and proxies.',
+    doc: 'Time for which another broker or a coordinator may be unresponsive before it counts as failed. Use the same value for all brokers and coordinators.',
   },
   failureTtl: {
     type: 'int',

@@ -175,6 +175,7 @@ describe.skipIf(!HAS_ETCD)('the leading broker (skipped without etcd)', LIMITS, 
     leader.inbound.freeze();
     await follower.inbound.close();
     await expect.poll(() => findLeader(etcd)).toContain(follower.inbound.address);
+    await expect.poll(() => follower.client.runningBrokers()).toHaveLength(2);
     // Five probes, of which the first could start an election.
     await wait(500);
     expect(await findLeader(etcd)).toContain(follower.inbound.address);

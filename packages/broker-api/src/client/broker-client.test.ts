@@ -216,6 +216,14 @@ describe('broker failover', () => {
   });
 });
 
+test('skips an unresponsive leader after its follower has timed out', async () => {
+  const follower = await startScriptedBroker(http(504, '{"error":"EXTERNAL_TIMEOUT"}'));
+  const leader = await startScriptedBroker('');
+  const other = await startScriptedBroker(http(200, '7'));
+  expect(await createClient([follower.at, leader.at, other.at]).epoch()).toBe(7);
+  expect(leader.requests).not.toContain('GET /api/v3/epoch HTTP/1.1');
+});
+
 describe('a custom dispatcher', () => {
   test('sends requests under the path of the URL, and stays open', async () => {
     const broker = await startScriptedBroker(http(200, '7'));

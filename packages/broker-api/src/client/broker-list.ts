@@ -1,7 +1,13 @@
+import { withDeadline } from '@undermoon/runtime';
+import { systemClock } from '@undermoon/runtime/node';
+import { BROKER_ROUTES } from '../routes.ts';
 import { isConnectFailure } from './connector.ts';
 import { BrokerClientError } from './errors.ts';
 import type { BrokerExchange, ExchangeResponse, ExchangeRequest } from './exchange.ts';
 import { checkBrokers } from './options.ts';
+
+/** How long the next broker has to respond to a check before the one after it is preferred. */
+const CHECK_MS = 500;
 
 /**
  * Routes all requests to the current broker, and switches to the next one when it is unreachable or cannot reach
@@ -11,6 +17,8 @@ import { checkBrokers } from './options.ts';
 export class BrokerList {
   #brokers: readonly string[];
   #current = 0;
+  /** The check of a broker that has just become current. Requests wait for it. */
+  #check: Promise<void> | null = null;
   readonly #exchange: BrokerExchange;
 
   constructor(exchange: BrokerExchange, brokers: readonly string[]) {
@@ -34,12 +42,15 @@ export class BrokerList {
    * have reached a broker.
    */
   async send(request: ExchangeRequest): Promise<ExchangeResponse> {
-    const brokers = this.#brokers;
+    const tried = new Set<string>();
     let failure = new BrokerClientError('BROKER_UNREACHABLE', 'no brokers configured');
-    const first = this.#current;
-    for (let attempt = 0; attempt < brokers.length; attempt++) {
-      const broker = brokers[(first + attempt) % brokers.length];
+    for (;;) {
+      if (this.#check !== null) await this.#check;
+      const broker = [...this.#brokers.slice(this.#current), ...this.#brokers].find(
+        (each) => !tried.has(each),
+      );
       if (broker === undefined) break;
+      tried.add(broker);
       try {
         return await this.#exchange.send(broker, request);
       } catch (error) {
@@ -47,7 +58,9 @@ export class BrokerList {
         // The caller aborted, so the broker is not at fault.
         if (request.signal?.aborted === true) throw error;
         failure = error;
-        this.#advancePast(broker);
+        const isTimeout = error.code === 'BROKER_TIMEOUT' || error.code === 'EXTERNAL_TIMEOUT';
+        if (this.#advancePast(broker) && isTimeout && this.#brokers.length > 2)
+          this.#check = this.#skipUnresponsive().finally(() => (this.#check = null));
         if (request.method !== 'GET' && mayHaveArrived(error)) break;
       }
     }
@@ -55,9 +68,26 @@ export class BrokerList {
   }
 
   // Advance only if the failed broker is still current, so that concurrent failures advance once.
-  #advancePast(broker: string): void {
-    if (this.#brokers[this.#current] !== broker) return;
+  #advancePast(broker: string): boolean {
+    if (this.#brokers[this.#current] !== broker) return false;
     this.#current = (this.#current + 1) % this.#brokers.length;
+    return true;
+  }
+
+  // A follower times out while its leader is lost. That leader may be next in the list, and would cost another timeout.
+  async #skipUnresponsive(): Promise<void> {
+    const [next = '', other = ''] = [...this.#brokers.slice(this.#current), ...this.#brokers];
+    if (!(await this.#isResponsive(next)) && (await this.#isResponsive(other)))
+      this.#advancePast(next);
+  }
+
+  #isResponsive(broker: string): Promise<boolean> {
+    const { method, path } = BROKER_ROUTES.version;
+    const sent = this.#exchange.send(broker, { method, path }).then(
+      () => true,
+      () => false,
+    );
+    return withDeadline(systemClock, CHECK_MS, sent, () => false);
   }
 }
 

@@ -19,7 +19,7 @@ const MAX_DURATION_MS = 5000;
 /** Shorter than the defaults, so that faults can outlast every deadline without making a round much longer. */
 export const SHORT_TIMEOUTS: Timeouts = { failureTimeoutMs: 1500, replacementDelayMs: 4000 };
 /** Added to some faults. It exceeds the longest wait of a command, and the time until a silent server is replaced. */
-const LONG_EXTRA_MS = 7500;
+const LONG_EXTRA_MS = 9500;
 const LONG_PROBABILITY = 0.15;
 /** Faults come in bursts. Without pauses, replicas would rarely be in sync, and there would be few failovers to test. */
 const MAX_GAP_MS = 600;

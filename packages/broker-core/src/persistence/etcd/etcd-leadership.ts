@@ -66,8 +66,8 @@ export class EtcdLeadership {
   #leader: Leader | null = null;
   #writer: Writer = NONE;
   #lease: string | null = null;
-  /** The lease and the value of this broker's own key. */
-  #registered: { readonly lease: string; readonly vote: string } | null = null;
+  /** The lease, the vote and the leader with which this broker's own key was last written. */
+  #registration: string | null = null;
   #renewedAt = Number.NEGATIVE_INFINITY;
   /** A former leader abstains until it has reached a successor. Otherwise brokers that cannot reach each other would take turns. */
   #isAbstaining = false;
@@ -219,14 +219,14 @@ export class EtcdLeadership {
   async #register(url: string, lease: string): Promise<void> {
     const { client, prefix, logger } = this.#options;
     const vote = this.#getVote();
-    const isCurrent = this.#registered?.lease === lease && this.#registered.vote === vote;
-    if (isCurrent || this.#stopping.signal.aborted) return;
+    const registration = [lease, vote, this.#leader?.modRevision].join();
+    if (registration === this.#registration || this.#stopping.signal.aborted) return;
     const key = base64(`${prefix}${BROKERS_PREFIX}${url}`);
     const success = [{ request_put: { key, value: base64(vote), lease } }];
     // A request that fails may still be applied.
-    this.#registered = null;
+    this.#registration = null;
     await client.transaction({ compare: [], success, failure: [] });
-    this.#registered = { lease, vote };
+    this.#registration = registration;
     if (vote !== '')
       logger.warn({ leader: this.#leader?.url }, 'cannot reach the leader; voted to replace it');
   }
@@ -264,14 +264,19 @@ export class EtcdLeadership {
   }
 
   async #campaign(url: string, lease: string, replaced: Leader | null): Promise<void> {
-    const { client, leaderKey, id } = this.#options;
+    const { client, prefix, leaderKey, id } = this.#options;
     const key = base64(leaderKey);
     const value = base64(JSON.stringify({ id, url }));
+    // A lost leader should not count as running until its lease expires. If it is alive, it registers again.
+    const deletions =
+      replaced === null || replaced.url === url
+        ? []
+        : [{ request_delete_range: { key: base64(`${prefix}${BROKERS_PREFIX}${replaced.url}`) } }];
     await client.transaction({
       compare: [
         { key, target: 'MOD', result: 'EQUAL', mod_revision: replaced?.modRevision ?? '0' },
       ],
-      success: [{ request_put: { key, value, lease } }],
+      success: [{ request_put: { key, value, lease } }, ...deletions],
       failure: [],
     });
   }

@@ -14,6 +14,7 @@ export type EtcdCompare = {
 
 /** An operation in a transaction. */
 export type EtcdOperation =
+  | { readonly request_delete_range: { readonly key: string } }
   | {
       readonly request_put: {
         readonly key: string;
