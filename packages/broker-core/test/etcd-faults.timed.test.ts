@@ -1,6 +1,5 @@
 // etcd failures other than the loss of a member. Requires a real etcd, and openssl for TLS.
 import assert from 'node:assert/strict';
-import { setTimeout as wait } from 'node:timers/promises';
 import { createBrokerClient, type BrokerClient } from '@undermoon/broker-api/client';
 import {
   createAuthority,
@@ -150,7 +149,10 @@ describe.skipIf(!HAS_ETCD)('the leading broker (skipped without etcd)', LIMITS, 
     const { etcd, leader, follower } = await startPair(2500);
     const relays = [leader.inbound, leader.outbound];
     for (const relay of relays) relay.freeze();
-    await wait(1500);
+    // Each unanswered probe has its own connection, and ten of them make a failure.
+    await expect
+      .poll(() => leader.inbound.connectionCount, { interval: 20 })
+      .toBeGreaterThanOrEqual(6);
     for (const relay of relays) relay.thaw();
     await add(follower.client, 1);
     expect(await findLeader(etcd)).toContain(leader.inbound.address);
@@ -176,8 +178,9 @@ describe.skipIf(!HAS_ETCD)('the leading broker (skipped without etcd)', LIMITS, 
     await follower.inbound.close();
     await expect.poll(() => findLeader(etcd)).toContain(follower.inbound.address);
     await expect.poll(() => follower.client.runningBrokers()).toHaveLength(2);
-    // Five probes, of which the first could start an election.
-    await wait(500);
+    // Let the former leader's election loop run several times.
+    const { up } = leader.outbound.receivedBytes;
+    await expect.poll(() => leader.outbound.receivedBytes.up).toBeGreaterThan(up + 5000);
     expect(await findLeader(etcd)).toContain(follower.inbound.address);
   });
 
