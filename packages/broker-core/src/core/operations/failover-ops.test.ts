@@ -309,16 +309,15 @@ describe('failover of a free proxy', () => {
     const store = new CheckedStore();
     for (const n of [1, 2]) store.must(addProxyCommand(n));
     store.report(1, 'c1');
-    const address = proxyAt(1);
     store.must({
       kind: 'failover',
-      address,
+      address: proxyAt(1),
       node: null,
       statuses: [],
       isForced: false,
       onlyIfDown: true,
     });
-    store.must({ kind: 'withdraw-report', address, reporterId: 'c1' });
+    store.must({ kind: 'withdraw-report', address: proxyAt(1), reporterId: 'c1' });
     expect(store.run({ kind: 'create-cluster', name: DEMO, nodeNumber: 4 }).ok).toBe(true);
   });
 
