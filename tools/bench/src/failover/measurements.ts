@@ -125,8 +125,9 @@ export async function measureEndurance(
 
 /** Starts busy processes, by default enough to overload every core. */
 export function startBusyLoops(count: number = BUSY_LOOPS_PER_CORE * availableParallelism()): Heal {
+  // Linux can share the CPU between sessions (autogroup), and would then count all loops of one session as one.
   const loops = Array.from({ length: count }, () =>
-    spawn('sh', ['-c', 'while :; do :; done'], { stdio: 'ignore' }),
+    spawn('sh', ['-c', 'while :; do :; done'], { stdio: 'ignore', detached: true }),
   );
   return () => {
     for (const loop of loops) loop.kill('SIGKILL');
