@@ -57,7 +57,7 @@ describe('a running cluster', () => {
   let info: ReadyInfo;
 
   beforeAll(async () => {
-    program = sandbox.up('--json', '--shards', '2', '--spare', '2');
+    program = sandbox.up('--json', '--shards', '2', '--spare', '2', '--replacement-delay=0');
     info = await waitForReady(program);
   });
   afterAll(() => sandbox.dispose());

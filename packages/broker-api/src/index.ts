@@ -25,6 +25,7 @@ export type {
   SlowCommand,
 } from './contract/clusters.ts';
 export type {
+  AwaitedServer,
   BlockedFailover,
   BlockedReason,
   BlockedReasonCode,

@@ -531,6 +531,8 @@ function createApplyContext(
   const reporters = registry.listVoters();
   return {
     nowSeconds: Math.floor(options.clock.now() / 1000),
+    failureTimeoutMs: options.failureTimeoutMs,
+    replacementDelayMs: options.replacementDelayMs,
     failureTtlSeconds: options.failureTtl,
     failureQuorum: failureQuorum ?? Math.floor(reporters.length / 2) + 1,
     reporters: failureQuorum === null ? reporters : null,

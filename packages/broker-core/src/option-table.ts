@@ -1,5 +1,5 @@
 import { parseBrokerAddress } from '@undermoon/broker-api/internal';
-import { DEFAULT_FAILURE_TIMEOUT_MS } from '@undermoon/cluster-meta';
+import { DEFAULT_FAILURE_TIMEOUT_MS, DEFAULT_REPLACEMENT_DELAY_MS } from '@undermoon/cluster-meta';
 
 /**
  * The options of a broker that are plain values. This table is the single source for their types, defaults, ranges,
@@ -97,6 +97,14 @@ export const BROKER_OPTIONS = {
     max: 86_400_000,
     unit: 'milliseconds',
     doc: 'Time for which another broker or a coordinator may be unresponsive before it counts as failed. Use the same value for all brokers and coordinators.',
+  },
+  replacementDelayMs: {
+    type: 'int',
+    group: 'Failures',
+    default: DEFAULT_REPLACEMENT_DELAY_MS as number,
+    min: 0,
+    unit: 'milliseconds',
+    doc: 'Time for which a failed server keeps its place before a spare replaces it. Failovers do not wait for it. Caches, and `replicated_strict` shards without a working replica, wait for `failure_timeout_ms` at most.',
   },
   failureTtl: {
     type: 'int',

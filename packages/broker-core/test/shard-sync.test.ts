@@ -52,6 +52,7 @@ test('a mark-out-of-sync request does not wait for a failover that is querying t
     proxyGateway: {
       fetchStatus: (proxy) => {
         queried.push(proxy);
+        if (proxy !== proxyAt(2)) return Promise.resolve(null);
         return new Promise((resolve) => (reply = () => resolve(null)));
       },
     },
@@ -60,7 +61,7 @@ test('a mark-out-of-sync request does not wait for a failover that is querying t
   const { master, masterProxy } = getShard(running);
   await client.reportFailure(masterProxy, 'r1');
   const failover = client.failover(masterProxy, { node: master }).catch(String);
-  await expect.poll(() => queried).toEqual([proxyAt(2)]);
+  await expect.poll(() => queried).toEqual([proxyAt(2), masterProxy]);
   expect(
     await client.syncShards([buildSyncRequest(getShard(running), 'mark-out-of-sync')]),
   ).toEqual([DEMO]);
@@ -68,7 +69,7 @@ test('a mark-out-of-sync request does not wait for a failover that is querying t
   const command = `undermoon proxy failover ${masterProxy} --node ${master} --force`;
   expect(await failover).toContain(command);
   expect((await client.failovers()).blocked).toMatchObject([{ reason: 'PARTNER_DOWN', command }]);
-  expect(queried).toEqual([proxyAt(2)]);
+  expect(queried).toEqual([proxyAt(2), masterProxy]);
 });
 
 test.each([

@@ -28,6 +28,8 @@ import { emptyStore, withCluster, type StoreState } from '../src/core/state/mode
 
 export const CONTEXT: ApplyContext = {
   nowSeconds: 1_000_000,
+  failureTimeoutMs: 5000,
+  replacementDelayMs: 0,
   failureTtlSeconds: 60,
   failureQuorum: 1,
   reporters: null,

@@ -90,7 +90,12 @@ export { SHARD_SYNC_CODEC, SYNC_REQUEST_CODEC } from './json/shard-sync.ts';
 export { encodeHeartbeat, parseHeartbeat } from './umctl/heartbeat.ts';
 export type { Heartbeat, ServerHealth } from './umctl/heartbeat.ts';
 export type { AddressSlots, ReplEntry, SetCluster, SetRepl } from './umctl/commands.ts';
-export { findBackendInfo, parseInfoRepl, writeInfoRepl } from './umctl/info-repl.ts';
+export {
+  compareMarkers,
+  findBackendInfo,
+  parseInfoRepl,
+  writeInfoRepl,
+} from './umctl/info-repl.ts';
 export type {
   BackendInfo,
   BackendStatus,

@@ -96,7 +96,11 @@ const TEST_COORDINATOR_SETTINGS: ProgramSettings = { tick_ms: 250, balance_roles
 /** Returns the caller's settings on top of those of the preset. */
 export function resolveSettings({ preset, settings = {} }: LocalClusterOptions): ClusterSettings {
   if (preset === 'production') return settings;
-  return { ...settings, coordinator: { ...TEST_COORDINATOR_SETTINGS, ...settings.coordinator } };
+  return {
+    ...settings,
+    broker: { replacement_delay_ms: 0, ...settings.broker },
+    coordinator: { ...TEST_COORDINATOR_SETTINGS, ...settings.coordinator },
+  };
 }
 
 /** The validated options that determine which processes run, and on which ports. */

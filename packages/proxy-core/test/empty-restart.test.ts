@@ -188,7 +188,7 @@ describe(
       const pair = await promoteAndRestart();
       await using client = await connectClient(pair.proxy);
       expect(await query(client, 'GET key:0')).toMatch(/^CLUSTERDOWN/);
-      expect(await query(client, `UMCTL SERVE ${pair.master.address}`)).toBe('OK');
+      await pair.shard.acceptMaster();
       await pair.shard.waitFor('in-sync');
       // The data path reconnects on its own schedule.
       await expect.poll(() => query(client, 'SET key:0 new'), POLL).toBe('OK');
@@ -311,19 +311,13 @@ describe('a restarted master', () => {
       await using client = await connectClient(pair.proxy);
       expect(await query(client, 'GET key:0')).toMatch(/^CLUSTERDOWN/);
       expect(await size(pair.replica)).toBe(KEYS);
-      expect(await query(client, 'UMCTL SERVE 127.0.0.1:1')).toMatch(/^ERR/);
-      expect(await query(client, `UMCTL SERVE ${pair.master.address}`)).toBe('OK');
+      expect(await pair.shard.fetchStatus(pair.shard.master)).toMatchObject({
+        comparison: 'newest',
+      });
+      await pair.shard.acceptMaster();
       await expect.poll(() => query(client, 'SET key:0 new'), POLL).toBe('OK');
     },
   );
-
-  test('is not covered by an earlier UMCTL SERVE', { timeout: 60_000 }, async () => {
-    const pair = await startPair();
-    await write(pair);
-    await pair.shard.call(pair.shard.master, 'UMCTL', 'SERVE', pair.master.address);
-    await pair.master.restart();
-    await expect.poll(() => isLost(pair), POLL).toBe(true);
-  });
 
   test('is detected as empty by a newly started proxy', { timeout: 60_000 }, async () => {
     const pair = await startPair();

@@ -181,7 +181,11 @@ function chooseBetweenRivals(world: World): void {
     );
     world.trace(() => `the operator chooses ${isReplicaNewer ? 'a replica of ' : ''}${master}`);
     world.operatorDecisions++;
-    if (isReplicaNewer) world.broker.failover(masterProxy, master, () => undefined, true);
+    if (isReplicaNewer)
+      world.broker.failover(
+        { address: masterProxy, node: master, isForced: true },
+        () => undefined,
+      );
     else node.guard.accept(node.server.runId);
   }
 }

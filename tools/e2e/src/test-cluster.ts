@@ -36,7 +36,7 @@ export async function startTestCluster(options: LocalClusterOptions = {}): Promi
  *
  * With either preset, masters are not moved back after a failover unless `balance_roles` is set. Such a switchover
  * starts on a timer and leaves the replica out of sync for a moment, so a test's next fault would block the failover
- * at random.
+ * at random. Spares replace failed servers without delay, unless `replacement_delay_ms` is set.
  */
 export async function startIdleCluster(options: LocalClusterOptions = {}): Promise<LocalCluster> {
   const cluster = await startCluster({
@@ -47,6 +47,7 @@ export async function startIdleCluster(options: LocalClusterOptions = {}): Promi
     ...options,
     settings: {
       ...options.settings,
+      broker: { replacement_delay_ms: 0, ...options.settings?.broker },
       coordinator: { balance_roles: false, ...options.settings?.coordinator },
     },
   });

@@ -11,7 +11,14 @@ import { runTool, UNCACHED_ENV, type ToolRun } from '../src/run-tool.ts';
 import { UpCommand } from './up-command.ts';
 import { useCluster } from './use-cluster.ts';
 
-const up = new UpCommand(await freeClusterPort(), '--shards', '2', '--spare', '2');
+const up = new UpCommand(
+  await freeClusterPort(),
+  '--shards',
+  '2',
+  '--spare',
+  '2',
+  '--replacement-delay=0',
+);
 useCluster(async () => {
   await up.start().catch(async (error: unknown) => {
     console.error(up.formatLogTails());

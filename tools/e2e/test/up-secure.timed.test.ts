@@ -45,7 +45,7 @@ describe.skipIf(findOpenssl() === null)('undermoon up --secure', { timeout: 2 * 
       (offset) => [port + offset, port + offset + 49] as const,
     );
     if (captureBlocker === null) capture = await PacketCapture.start(ranges);
-    up = new UpCommand(port, '--secure', '--shards', '2', '--spare', '2');
+    up = new UpCommand(port, '--secure', '--shards', '2', '--spare', '2', '--replacement-delay=0');
     connect = (await up.start()).connect!;
     const directory = path.dirname(connect.envFile);
     secrets = SECRET_FILES.map((name) => readFileSync(path.join(directory, name), 'utf8'));

@@ -75,7 +75,12 @@ export class EmbeddedCluster implements AsyncDisposable {
     const address = `127.0.0.1:${brokerPort}`;
     const { controlPassword } = options;
     this.#options = options;
-    this.#broker = createBroker({ address, storage: 'memory', controlPassword });
+    this.#broker = createBroker({
+      address,
+      storage: 'memory',
+      controlPassword,
+      replacementDelayMs: 0,
+    });
     this.brokerUrl = `http://${address}`;
     this.brokerClient = createBrokerClient({ brokers: [this.brokerUrl] });
   }

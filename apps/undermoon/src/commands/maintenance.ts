@@ -59,7 +59,8 @@ export const MAINTENANCE_COMMANDS: readonly Command[] = [
     details:
       'Coordinators do this automatically if a proxy is unreachable and the replicas are in sync.\n' +
       'Otherwise failover is blocked, because the proxy or its Redis servers may return with all data.\n' +
-      '"undermoon status" shows the reason. --force fails over anyway and discards unreplicated writes.\n' +
+      '"undermoon status" shows the reason. --force serves the best reachable copy of each of the proxy\'s shards,\n' +
+      'which can be a master that has restarted, and discards the writes that it lacks.\n' +
       'Before you force it, make sure that the old master is really down: if it is only partitioned, it keeps serving.\n' +
       'A failover that can lose writes must be confirmed: a forced one, and that of a master with the durability "async".',
     flags: [NODE, FORCE, YES_FLAG, DRY_RUN, ...BROKER_FLAGS],

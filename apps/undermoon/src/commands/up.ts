@@ -14,6 +14,7 @@ import { NODES_FLAG, readRecreateFlag, readShapeFlags, RECREATE_FLAG } from './s
 const DEFAULTS = {
   shards: 3,
   spare: 1,
+  replacementDelay: 60,
   port: 7001,
   brokerPort: 7799,
   dir: './.undermoon',
@@ -21,6 +22,7 @@ const DEFAULTS = {
 /** The tour needs two hosts to scale out, and one to replace the killed host. */
 const TOUR_SPARE = 3;
 const LIMITS = { shards: 200, nodes: 400 };
+const DELAY_SECONDS_MAX = 86_400;
 const SPARE_MAX = 50;
 const PORT_MAX = 65_535;
 
@@ -36,6 +38,11 @@ export const UP_COMMAND: Command = {
       name: 'spare',
       value: 'hosts',
       doc: `Number of spare hosts, each a proxy with its Redis servers; with --nodes, pairs of hosts (default: ${DEFAULTS.spare})`,
+    },
+    {
+      name: 'replacement-delay',
+      value: 'seconds',
+      doc: `Time for which a failed server keeps its place before a spare replaces it (default: ${DEFAULTS.replacementDelay}; 0 with --tour)`,
     },
     RECREATE_FLAG,
     NODES_FLAG,
@@ -123,11 +130,17 @@ function readUpRequest(invocation: Invocation, self: string): UpRequest {
     max: SPARE_MAX,
     otherwise: isTour ? TOUR_SPARE : DEFAULTS.spare,
   });
+  const delaySeconds = readInteger(invocation, 'replacement-delay', {
+    min: 0,
+    max: DELAY_SECONDS_MAX,
+    otherwise: isTour ? 0 : DEFAULTS.replacementDelay,
+  });
   const options = {
     name: invocation.text('cluster') ?? undefined,
     ...(nodes === undefined ? { shards, replicas } : { nodes }),
     recreateLostShards: readRecreateFlag(invocation, replicas),
     spareProxies: hostsPerSpare * spares,
+    settings: { broker: { replacement_delay_ms: 1000 * delaySeconds } },
     host: invocation.text('host') ?? undefined,
     secure: invocation.has('secure'),
     port: port('port', DEFAULTS.port),

@@ -108,38 +108,84 @@ export async function planFailover(
   const { cluster, nodes } = await fetchProxy(broker, address);
   const servers = nodes.filter((server) => node === undefined || server.address === node);
   const masters = servers.filter(isShardMaster);
-  if (node !== undefined && masters.length === 0) {
+  const orphaned = force && cluster ? await listBlockedMasters(broker, cluster, servers) : [];
+  const affected = [...masters, ...orphaned];
+  if (node !== undefined && affected.length === 0) {
     rejectReplica(servers[0]);
     throw new AdminError('REFUSED', `cannot fail over ${node}: it is not a master of ${address}`);
   }
-  const dataLoss = cluster && (await describeFailoverLoss(broker, action, cluster, masters));
-  const steps = masters.map((master) => describePromotion(master, 'an empty free server'));
+  const dataLoss = cluster && (await describeFailoverLoss(broker, action, cluster, affected));
+  const steps = affected.map((master) =>
+    force && master.peers.length > 0
+      ? `Serve the best reachable copy among master ${master.address} and its replicas`
+      : describePromotion(master, 'an empty free server'),
+  );
   const consequence = force
-    ? 'One is promoted anyway.'
+    ? 'One is promoted anyway if it has the best reachable copy.'
     : 'The failover fails unless one catches up.';
   const warnings = warnOfStaleReplicas(masters, consequence);
   if (node === undefined) {
-    steps.push('Take the proxy out of service, and replace it if there is a spare');
+    steps.push(
+      `Take the proxy out of service${force ? ' unless it has a master then' : ''}, and replace it if there is a spare`,
+    );
     warnings.push(...(await warnOfLastSpare({ broker, proxies: [address] })));
   }
   return {
     cluster,
-    summary: `${force ? 'Force the failover of' : 'Fail over'} ${node ? `master ${node}` : `proxy ${address}`}.`,
+    summary: `${force ? 'Force the failover of' : 'Fail over'} ${node ? `${servers[0]?.role} ${node}` : `proxy ${address}`}.`,
     command: formatCommand(`proxy failover ${address}`, { node, force }),
     steps,
     warnings,
     risk: dataLoss === null ? undefined : { dataLoss, confirmText: node ?? address },
     run: async (admin) => {
       // Force skips the broker's safety checks, so it is used only if they block the failover.
-      const result = await failOverProxy({ ...admin, address, node }).catch((error: unknown) => {
+      const result = await failOverProxy({
+        ...admin,
+        address,
+        node,
+        force: orphaned.length > 0,
+      }).catch((error: unknown) => {
         if (!force || !(error instanceof AdminError) || error.code !== 'DATA_LOSS_RISK')
           throw error;
         return failOverProxy({ ...admin, address, node, force });
       });
       const details = { failedOver: node ?? address, ...result };
-      return { message: describeFailover(action, result), details };
+      const choice =
+        force && cluster ? await describeChoice(broker, cluster, address, affected) : null;
+      return { message: choice ?? describeFailover(action, result), details };
     },
   };
+}
+
+/** Lists the masters of these replicas whose failover is blocked. */
+async function listBlockedMasters(
+  broker: BrokerClient,
+  cluster: string,
+  servers: readonly NodeMeta[],
+): Promise<NodeMeta[]> {
+  const blocked = (await orElse(null, broker.failovers()))?.blocked ?? [];
+  return (await fetchCluster(broker, cluster)).nodes.filter(
+    ({ address, peers }) =>
+      blocked.some(({ node }) => node === address) &&
+      peers.some(({ nodeAddress }) => servers.some((each) => each.address === nodeAddress)),
+  );
+}
+
+/** Names the masters after a forced failover, unless it has simply moved all of them off the proxy. */
+async function describeChoice(
+  broker: BrokerClient,
+  cluster: string,
+  proxy: string,
+  before: readonly NodeMeta[],
+): Promise<string | null> {
+  const servers = new Set(
+    before.flatMap(({ address, peers }) => [address, ...peers.map((each) => each.nodeAddress)]),
+  );
+  const { nodes } = await fetchCluster(broker, cluster);
+  const after = nodes.filter((node) => isShardMaster(node) && servers.has(node.address));
+  const isOwn = ({ proxyAddress }: NodeMeta): boolean => proxyAddress === proxy;
+  if (before.every(isOwn) && !after.some(isOwn)) return null;
+  return after.map(({ address }) => `${address} is the master of its shard.`).join(' ');
 }
 
 function describeFailover({ proxy, node }: Action<'failover'>, result: FailoverResult): string {
@@ -186,8 +232,7 @@ async function describeForcedLoss(
 ): Promise<string> {
   const blocked = (await orElse(null, broker.failovers()))?.blocked ?? [];
   const shards = (await broker.topology()).clusters.get(cluster)?.shards ?? [];
-  const worstCase =
-    'every write that only this proxy’s servers have, which can be all of their data';
+  const worstCase = 'every write that the best reachable copy lacks, which can be all of the data';
   const losses = masters.map(({ address, peers }) => {
     const known = blocked.find(({ node }) => node === address);
     if (known !== undefined) return known.loss;
@@ -196,7 +241,7 @@ async function describeForcedLoss(
       return `up to all data of ${address} (the former replica ${former} may still have it: first run SAVE there and copy its RDB file)`;
     return peers.length === 0 ? `all data of ${address}` : worstCase;
   });
-  return `A forced failover irreversibly loses ${[...new Set(losses)].join(', and ') || worstCase}. Make sure that the old master is really down: if it is only partitioned, it keeps serving.`;
+  return `A forced failover irreversibly loses ${[...new Set(losses)].join(', and ') || worstCase}. Make sure that unreachable servers are really down: if a master is only partitioned, it keeps serving.`;
 }
 
 /** Describes who succeeds a master: one of its replicas, or `substitute` if it has none. */

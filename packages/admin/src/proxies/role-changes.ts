@@ -138,7 +138,8 @@ export function undrainProxy(options: ProxyOptions): Promise<void> {
 /**
  * Promotes the replicas of a proxy's masters. Once the new masters are serving, it takes the proxy out of service
  * and replaces it with a spare. With `node`, it only promotes the replica of that master.
- * @throws AdminError DATA_LOSS_RISK, or REFUSED if `node` is a replica
+ * With `force`, each of its shards serves the best reachable copy. The proxy stays in service if that is one of its own.
+ * @throws AdminError DATA_LOSS_RISK, or REFUSED if `node` is a replica without `force`
  */
 export function failOverProxy(options: FailoverOptions): Promise<FailoverResult> {
   return runOperation(options, ['address', 'node', 'force'], async ({ broker, signal }) => {
@@ -146,7 +147,8 @@ export function failOverProxy(options: FailoverOptions): Promise<FailoverResult>
     const isForced = options.force === true;
     if (options.node !== undefined) {
       const node = toAddress(options.node);
-      rejectReplica((await broker.proxy(address))?.nodes.find((each) => each.address === node));
+      if (!isForced)
+        rejectReplica((await broker.proxy(address))?.nodes.find((each) => each.address === node));
       await broker.failover(address, { isForced, node }).catch(rethrowRejection);
       return { isOutOfService: false, replacement: null };
     }
@@ -165,7 +167,8 @@ export function failOverProxy(options: FailoverOptions): Promise<FailoverResult>
       const { proxies, enableOrderedProxy } = await broker.topology();
       // Free proxies, and those of an ordered cluster, are never replaced.
       const isReplaceable = !enableOrderedProxy && Boolean(proxies.get(address)?.cluster);
-      if (!isReplaceable || performance.now() >= deadline) {
+      // A forced call does all that it can at once.
+      if (!isReplaceable || isForced || performance.now() >= deadline) {
         return { isOutOfService: false, replacement: null };
       }
       await sleep(TAKEOVER_POLL_MS, signal);

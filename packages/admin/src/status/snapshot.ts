@@ -1,5 +1,6 @@
 import type {
   BackupStatus,
+  AwaitedServer,
   BlockedFailover,
   ClientOutage,
   ControlPlane,
@@ -150,6 +151,8 @@ export interface Snapshot {
   readonly blocked: readonly BlockedFailover[];
   /** Coordinators that limit failover because most proxies fail at once. */
   readonly massFailures: readonly SuspendedReporter[];
+  /** The replicas that keep their place for a while if they are down. */
+  readonly awaited?: readonly AwaitedServer[] | undefined;
   /** Conflicts with newer metadata on the proxies. While there are any, the broker makes no changes. */
   readonly differences: readonly string[];
   /** Possible data loss in the last hour, oldest first. */

@@ -27,6 +27,7 @@ export type {
 export type { ControlMember, ControlPlane, RunningBroker } from '../contract/broker.ts';
 export type { ClusterInfo, SlowCommand } from '../contract/clusters.ts';
 export type {
+  AwaitedServer,
   BlockedFailover,
   FailoverOptions,
   MassFailure,

@@ -5,6 +5,7 @@ import {
   addressesSchema,
   clusterNameSchema,
   countSchema,
+  countTextSchema,
   flagSchema,
   nodeAddressSchema,
 } from '../payloads/primitives.ts';
@@ -21,6 +22,7 @@ import { defineRoutes } from './route.ts';
  * - `NO_WITNESS`: the shard of a cluster with `recreate_lost_shards` has no witness, or that is down too.
  *
  * Reasons why a proxy without masters is not replaced, which `GET /failovers` does not list:
+ * - `AWAITED`: the replacement delay has not passed. Only requests with `onlyIfDown` wait for it.
  * - `DRAINED`: the proxy was drained for maintenance.
  * - `ONLY_COPY`: the master of one of its replicas is not known to be up, so this proxy may have the only copy of that data.
  *   It is also the reason why a master without a replica is not replaced.
@@ -33,6 +35,7 @@ export const BLOCKED_REASONS = [
   'DRAINED',
   'ONLY_COPY',
   'NO_WITNESS',
+  'AWAITED',
 ] as const;
 
 /** A reason code for a blocked failover. */
@@ -90,9 +93,21 @@ export function parseMassFailure(header: string): MassFailure | null {
   return failing === undefined ? null : { failing: Number(failing), targets: Number(targets) };
 }
 
+const awaitedServerSchema = wireObject({
+  node: nodeAddressSchema,
+  /** How long it may be down before a spare replaces it. */
+  delayMs: countSchema,
+  /** When that time ends, in Unix seconds, or `null` if its proxy is not reported as down. */
+  until: countSchema.nullable(),
+});
+
+/** A replica that is not in sync or whose proxy is reported as down, and that keeps its place for now. */
+export interface AwaitedServer extends z.output<typeof awaitedServerSchema> {}
+
 // Older brokers send only the blocked failovers.
 const failoversSchema = wireObject({
   blocked: listOf<BlockedFailover>(blockedFailoverSchema),
+  awaited: listOf<AwaitedServer>(awaitedServerSchema).optional(),
   massFailures: orDefault(listOf<SuspendedReporter>(suspendedReporterSchema), []),
   /** Conflicts between the broker and proxies with newer metadata. Mutations are rejected until they are resolved. */
   differences: orDefault(z.array(z.string()), []),
@@ -133,12 +148,16 @@ export interface ResourceCheck extends z.output<typeof resourceCheckSchema> {}
 
 const failoverQuerySchema = wireObject(
   {
-    /** Skips the safety checks and accepts possible data loss. */
+    /** Serves the best reachable copy of each shard, and accepts the loss of writes that it lacks. */
     isForced: flagSchema,
     /** Fails over only the shard of this Redis master, and keeps the proxy in service. A 0.6 broker ignores it. */
     node: orNull(nodeAddressSchema),
-    /** Replaces a proxy without masters only if it is still marked as failed or reported by a quorum. Coordinators set it. */
+    /** Replaces servers only if they are still reported as down, and the replacement delay has passed. Coordinators set it. */
     onlyIfDown: flagSchema,
+    /** With `onlyIfDown`, how long the caller has seen the outage. */
+    downForMs: countTextSchema.optional(),
+    /** With `onlyIfDown`, says that `node` is healthy, and moves only so that the proxy of its chunk can be replaced. */
+    forReplacement: flagSchema,
   },
   { isForced: 'force' },
 );

@@ -97,6 +97,8 @@ export interface StoredProxy extends z.output<typeof storedProxySchema> {}
 export interface ReportedFailure {
   /** The time of each reporter's most recent report, in Unix seconds. */
   readonly reports: ReadonlyMap<string, number>;
+  /** When the reports reached the quorum, or else the latest arrived, in Unix seconds. Not in the 0.6.2 dump. */
+  readonly since?: number;
   /** The proxy's shards whose failover was blocked. Not in the 0.6.2 dump; written only if there are any. */
   readonly blocked: readonly BlockedReason[];
 }
@@ -138,6 +140,7 @@ const dumpSchema = wireObject(
     proxies: byProxy(storedProxySchema),
     failedProxies: z.array(nodeAddressSchema),
     failures: byProxy(mapOf((key) => key, 'a reporter id', z.int())),
+    reportedSince: byProxy(z.int()).optional(),
     blockedFailovers: byProxy<readonly BlockedReason[]>(
       z.array(blockedReasonSchema).max(PROXY_SERVERS_MAX),
     ).optional(),
@@ -158,21 +161,26 @@ const dumpSchema = wireObject(
 /** Parses a dump. It does not check `version`; do that first, because other versions have different fields. */
 export const metaStoreSchema: z.ZodType<MetaStore> = convert(
   dumpSchema,
-  ({ blockedFailovers, ...dump }): MetaStore => ({
+  ({ blockedFailovers, reportedSince, ...dump }): MetaStore => ({
     ...dump,
     failedProxies: new Set(dump.failedProxies),
-    failures: mapValues(dump.failures, (reports, address) => ({
-      reports,
-      blocked: blockedFailovers?.get(address) ?? [],
-    })),
+    failures: mapValues(dump.failures, (reports, address) => {
+      const since = reportedSince?.get(address);
+      const blocked = blockedFailovers?.get(address) ?? [];
+      return { reports, blocked, ...(since !== undefined && { since }) };
+    }),
     tokens: dump.tokens ?? new Map(),
   }),
   (store) => {
     const blocked = [...store.failures].filter(([, each]) => each.blocked.length > 0);
+    const starts = [...store.failures].flatMap(([address, { since }]) =>
+      since === undefined ? [] : [[address, since] as const],
+    );
     return {
       ...store,
       failedProxies: [...store.failedProxies].toSorted(),
       failures: mapValues(store.failures, ({ reports }) => reports),
+      reportedSince: starts.length === 0 ? undefined : new Map(starts),
       blockedFailovers:
         blocked.length === 0 ? undefined : mapValues(blocked, (each) => each.blocked),
       tokens: store.tokens.size === 0 ? undefined : store.tokens,

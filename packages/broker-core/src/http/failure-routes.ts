@@ -2,6 +2,7 @@ import { ok } from '@undermoon/runtime';
 import { listBlockedFailovers } from '../core/operations/blocked-failover.ts';
 import { listExpiredDrains } from '../core/operations/drain-ops.ts';
 import { listProxiesToCheckForFailover } from '../core/operations/failover-ops.ts';
+import { listAwaitedServers } from '../core/operations/replacement-delay.ts';
 import { checkResources } from '../core/placement/resource-check.ts';
 import { hasExpiredReports, reportedProxies } from '../core/state/failure-reports.ts';
 import { proxyView, redactUsers } from '../core/state/query.ts';
@@ -16,7 +17,7 @@ export const HIDDEN_CONFLICTS =
 
 const failover: RouteHandler<'failover'> = async (context, { params: { address }, query }) => {
   const { runner, options, origin, isAdmin } = context;
-  const proxies = listProxiesToCheckForFailover(runner.state, address);
+  const proxies = listProxiesToCheckForFailover(runner.state, address, query);
   const statuses = await collectStatuses(proxies, options.proxyGateway.fetchStatus);
   const command = { kind: 'failover', address, statuses, ...query } as const;
   const { state, outcome } = await runner.run(command, origin);
@@ -34,12 +35,15 @@ export const FAILURE_HANDLERS: RouteHandlers<'failures'> = {
   failedProxies: ({ caller, runner }) =>
     ok({ addresses: [...getVisibleState(caller, runner.state).failedProxies].toSorted() }),
 
-  failovers({ caller, runner, reporters, recovery }) {
-    const blocked = listBlockedFailovers(getVisibleState(caller, runner.state));
+  failovers(context) {
+    const { caller, runner, reporters, recovery } = context;
+    const state = getVisibleState(caller, runner.state);
+    const blocked = listBlockedFailovers(state);
+    const awaited = listAwaitedServers(state, context.applyContext());
     const massFailures = reporters.listSuspended();
     const isHidden = caller.clusters !== null && recovery.differences !== null;
     const differences = isHidden ? [HIDDEN_CONFLICTS] : (recovery.differences ?? []);
-    return ok({ blocked, massFailures, differences });
+    return ok({ blocked, ...(awaited.length > 0 && { awaited }), massFailures, differences });
   },
 
   async syncShards({ runner, origin }, { body: { requests } }) {

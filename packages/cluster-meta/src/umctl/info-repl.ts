@@ -50,6 +50,11 @@ export interface BackendStatus {
   readonly isUnresponsive: boolean;
   /** Present if the server reports no `run_id`, as Kvrocks. `runId` is then a substitute, and slots cannot migrate. */
   readonly lacksRunId?: true;
+  /**
+   * With `hasDataLoss`, how the master compares with the replicas that can be read. `newest`: none has newer data.
+   * `rival`: one may have. Absent if one has, or is still being compared.
+   */
+  readonly comparison?: 'newest' | 'rival' | undefined;
   /** Present if the server is running but rejects commands. */
   readonly condition?: ServerCondition | undefined;
 }
@@ -158,6 +163,7 @@ function formatStatus(status: BackendStatus): string[] {
       `marker:${marker.timeMs}-${marker.sequence}:${marker.version}@${marker.master}`,
     status.isLoading && 'loading:1',
     status.hasDataLoss && 'data_loss:1',
+    status.comparison !== undefined && `comparison:${status.comparison}`,
     status.isUnresponsive && 'unresponsive:1',
     status.lacksRunId === true && 'no_run_id:1',
     status.condition !== undefined && `condition:${status.condition}`,
@@ -193,6 +199,7 @@ function parseStatus(get: (name: string) => string | undefined): BackendStatus {
     return /^\d{1,15}$/.test(text) ? Number(text) : invalid(name, text);
   };
   const [history, marker] = [get('history'), get('marker')];
+  const comparison = get('comparison');
   const condition = SERVER_CONDITIONS.find((each) => each === get('condition'));
   return {
     observedRole: get('observed_role') ?? 'unknown',
@@ -212,6 +219,7 @@ function parseStatus(get: (name: string) => string | undefined): BackendStatus {
     hasDataLoss: get('data_loss') === '1',
     isUnresponsive: get('unresponsive') === '1',
     ...(get('no_run_id') === '1' && { lacksRunId: true }),
+    ...((comparison === 'newest' || comparison === 'rival') && { comparison }),
     ...(condition && { condition }),
   };
 }
@@ -240,4 +248,22 @@ function readArray(value: RespValue, lengthMax: number, what: string): readonly 
 
 function invalid(field: string, text: string | undefined): never {
   throw new InvalidReply(`${field} is ${text === undefined ? 'missing' : quote(text)}`);
+}
+
+/**
+ * Checks whether a marker was written after another. As in Raft, the later master wins, so the writes that a former
+ * master executed but never acknowledged do not outrank those of its successor. Two clocks are never compared.
+ */
+function isNewerMarker(marker: CommitMarker, other: CommitMarker): boolean {
+  if (marker.master !== other.master) return marker.version > other.version;
+  return (marker.timeMs - other.timeMs || marker.sequence - other.sequence) > 0;
+}
+
+/** Returns a positive number if `a` is the newer marker, and a negative one if `b` is. Any marker is newer than none. */
+export function compareMarkers(
+  a: CommitMarker | null = null,
+  b: CommitMarker | null = null,
+): number {
+  if (a === null || b === null) return Number(a !== null) - Number(b !== null);
+  return Number(isNewerMarker(a, b)) - Number(isNewerMarker(b, a));
 }

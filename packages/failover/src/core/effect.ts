@@ -79,7 +79,7 @@ interface Effects {
   'report-failure': { id: number; address: NodeAddress };
   'withdraw-report': { id: number; address: NodeAddress };
   /** Fails over the shard of the master `node`, or with `null` the entire proxy. */
-  failover: { id: number; address: NodeAddress; node: NodeAddress | null };
+  failover: { id: number; address: NodeAddress; node: NodeAddress | null; outage: Outage };
   /** Registers a proxy again, as its document describes it. */
   register: { id: number; address: NodeAddress; document: ProxyMeta };
   balance: { id: number; name: ClusterName };
@@ -94,4 +94,10 @@ interface Effects {
 /** Wraps a notice in an effect. */
 export function notify(notice: CoordinatorNotice): CoordinatorEffect {
   return { kind: 'notice', notice };
+}
+
+/** What the broker needs to know in order to delay a replacement. See `FailoverOptions` of its API. */
+export interface Outage {
+  readonly downForMs: number;
+  readonly forReplacement: boolean;
 }

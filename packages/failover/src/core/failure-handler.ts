@@ -6,7 +6,7 @@
 
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { Step } from '@undermoon/runtime';
-import { notify, type CoordinatorEffect } from './effect.ts';
+import { notify, type CoordinatorEffect, type Outage } from './effect.ts';
 import type { CoordinatorEvent } from './event.ts';
 import type { CoordinatorNotice } from './notice.ts';
 import { backoffMs, jittered, withEntries } from './schedule.ts';
@@ -45,6 +45,7 @@ export interface FailureHandlerState {
 /** Inputs from the other state slices. */
 export interface FailureConditions {
   readonly failures: ReadonlyMap<NodeAddress, readonly FailoverScope[]>;
+  readonly describeOutage: (address: NodeAddress, scope: FailoverScope) => Outage;
   readonly isKnown: (address: NodeAddress) => boolean;
   readonly isResponding: (address: NodeAddress) => boolean;
   readonly isMarkedFailed: (address: NodeAddress) => boolean;
@@ -150,9 +151,10 @@ function planCase(
   if (!isDue || scope === undefined || conditions.isBlocked(address)) {
     return { state: entry, effects: [] };
   }
+  const outage = conditions.describeOutage(address, scope);
   return {
     state: { ...entry, running: { id, scope } },
-    effects: [{ kind: 'failover', id, address, node: toNode(scope) }],
+    effects: [{ kind: 'failover', id, address, node: toNode(scope), outage }],
   };
 }
 
@@ -213,6 +215,7 @@ function describeError(
 ): CoordinatorNotice {
   const node = toNode(scope);
   if (code === 'NO_AVAILABLE_RESOURCE') return { kind: 'spare-missing', address, message };
+  if (reason === 'AWAITED') return { kind: 'replacement-delayed', address, message };
   if (code !== 'FAILOVER_BLOCKED') return { kind: 'failover-failed', address, node, code };
   return { kind: 'failover-blocked', address, node, reason: reason ?? code, message, command };
 }

@@ -13,6 +13,7 @@ import {
 import { findCluster } from './broker-view.ts';
 import { getHeartbeat, hasFailed, isAlive } from './detector.ts';
 import { countServedSlots } from './documents.ts';
+import type { Outage } from './effect.ts';
 import type { FailoverScope } from './failure-handler.ts';
 import type { CoordinatorState } from './state.ts';
 
@@ -62,6 +63,24 @@ export function trackIsolatedMasters(
     }
   }
   return { ...state, isolatedDeadlines };
+}
+
+/** Describes one of the results of `findFailures`. */
+export function describeOutage(
+  state: CoordinatorState,
+  address: NodeAddress,
+  scope: FailoverScope,
+  at: number,
+): Outage {
+  const unhealthy = listUnhealthyServers(state, address);
+  const master = unhealthy.find(({ node }) => node === scope);
+  const silentMs = at - (state.detector.targets.get(address)?.waitingSince ?? at);
+  const longestMs = Math.max(0, silentMs, ...unhealthy.map(({ downForMs }) => downForMs));
+  const isChunk = findCluster(state.broker, address)?.layout !== 'shards';
+  return {
+    downForMs: Math.ceil(master?.downForMs ?? longestMs),
+    forReplacement: isChunk && scope !== 'proxy' && master === undefined,
+  };
 }
 
 /** Returns the servers of a live proxy that have a problem, however recent. */

@@ -67,6 +67,7 @@ export interface CoordinatorNotices {
   'proxy-replaced': { clusterName: ClusterName; address: NodeAddress; replacement: NodeAddress };
   /** A failed proxy cannot be replaced, so the masters on its partner have no replicas. Emitted once. */
   'spare-missing': { address: NodeAddress; message: string | null };
+  'replacement-delayed': { address: NodeAddress; message: string | null };
   /** A failed proxy responds again but has been flapping, so it must stay healthy for longer than usual. */
   'rejoin-delayed': { address: NodeAddress; neededMs: number };
   /** A failed proxy has stayed healthy long enough and was registered again. */

@@ -10,7 +10,7 @@ import type { CoordinatorEffect, SeedTarget } from './effect.ts';
 import * as epochs from './epoch-recovery.ts';
 import type { CoordinatorEvent } from './event.ts';
 import * as failures from './failure-handler.ts';
-import { createDownSlotCounter, findFailures } from './failures.ts';
+import { createDownSlotCounter, describeOutage, findFailures } from './failures.ts';
 import * as sync from './meta-sync.ts';
 import * as migrations from './migration-sync.ts';
 import { dueJobs, jittered, newJob, retarget, drawAt, withEntries, type Job } from './schedule.ts';
@@ -155,6 +155,7 @@ export function planFailovers(state: CoordinatorState, at: number): CoordinatorS
   const { broker, settings } = state;
   const conditions: failures.FailureConditions = {
     failures: findFailures(state, at),
+    describeOutage: (address, scope) => describeOutage(state, address, scope, at),
     isKnown: (address) => state.detector.targets.has(address),
     isResponding: (address) => detector.isResponding(state.detector, address),
     isMarkedFailed: (address) => broker.failed.has(address),

@@ -543,7 +543,11 @@ describe('a running master is switched over', () => {
       chunk.setServers(A, { ...server, downForMs: server.downForMs - 1 });
       expect(chunk.pass(2000).reported.size).toBe(0);
       chunk.setServers(A, server);
-      expect(chunk.pass(300).story.one('failover')).toMatchObject({ address: A, node: A1 });
+      expect(chunk.pass(300).story.one('failover')).toMatchObject({
+        address: A,
+        node: A1,
+        outage: { downForMs: server.downForMs, forReplacement: server === DEAD_REPLICA },
+      });
       expect(chunk.downSlots.get(B)).toBe(0);
     });
 

@@ -72,7 +72,8 @@ function listBlockedProxies({ failures, returns }: CoordinatorState): readonly B
   }
   for (const [address, { failovers }] of failures.cases) {
     for (const { error } of failovers.values()) {
-      if (error?.reason) blocked.set(address, { address, what: 'failover', reason: error.reason });
+      if (error?.reason && error.reason !== 'AWAITED')
+        blocked.set(address, { address, what: 'failover', reason: error.reason });
     }
   }
   return [...blocked.values()];

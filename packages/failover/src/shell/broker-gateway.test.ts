@@ -150,9 +150,12 @@ describe('writes', () => {
 
   test("a failover succeeds or fails with the broker's code", async () => {
     const { http, broker } = await setUp();
-    await broker.failover(A, null);
+    const outage = { downForMs: 1000, forReplacement: false };
+    await broker.failover(A, null, outage);
     expect(http.model.clusterOfProxy(FREE)).toBe('demo');
-    await expect(broker.failover(B, null)).rejects.toMatchObject({ code: 'NO_AVAILABLE_RESOURCE' });
+    await expect(broker.failover(B, null, outage)).rejects.toMatchObject({
+      code: 'NO_AVAILABLE_RESOURCE',
+    });
   });
 
   test('a commit sends the task and succeeds if it was already committed', async () => {

@@ -10,6 +10,7 @@ import type {
 } from '@undermoon/cluster-meta';
 import { BrokerClientError, type BrokerClient } from '@undermoon/broker-api/client';
 import type { BrokerCursor } from '../core/broker-cursor.ts';
+import type { Outage } from '../core/effect.ts';
 import type { Fetched } from '../core/event.ts';
 
 /** The long-poll duration of one watch request. */
@@ -129,8 +130,8 @@ export class BrokerGateway {
     }
   }
 
-  async failover(address: NodeAddress, node: NodeAddress | null): Promise<void> {
-    await this.#client.failover(address, node === null ? { onlyIfDown: true } : { node });
+  async failover(address: NodeAddress, node: NodeAddress | null, outage: Outage): Promise<void> {
+    await this.#client.failover(address, { node, onlyIfDown: true, ...outage });
   }
 
   /** Registers a failed proxy again. The broker responds with ALREADY_EXISTED but still clears its failure marks. */

@@ -22,6 +22,7 @@ const LINES: Readonly<Record<CoordinatorNotice['kind'], Line>> = {
   'failover-failed': ['error', 'failover request failed; retrying'],
   'failover-blocked': ['error', 'failover blocked to avoid data loss'],
   'proxy-replaced': ['info', 'proxy replaced with a spare'],
+  'replacement-delayed': ['info', 'delaying replacement in case the server returns'],
   'spare-missing': ['warn', 'no spare can replace the failed proxy'],
   'rejoin-delayed': ['warn', 'proxy is flapping; delaying its registration'],
   'proxy-registered': ['info', 'proxy recovered; registered it again'],

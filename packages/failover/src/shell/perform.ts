@@ -98,7 +98,7 @@ async function callBroker(
       await broker.withdrawReport(effect.address);
       return { kind: 'withdrawal-done', id: effect.id, address: effect.address };
     case 'failover':
-      await broker.failover(effect.address, effect.node);
+      await broker.failover(effect.address, effect.node, effect.outage);
       return { kind: 'failover-done', id: effect.id, address: effect.address };
     case 'register':
       await broker.register(effect.document);

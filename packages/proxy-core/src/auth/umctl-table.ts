@@ -36,7 +36,6 @@ const SUBCOMMANDS = {
   PRESWITCH: { permission: 'CONTROL', runsOn: 'control' },
   REPLUSER: { permission: 'CONTROL', runsOn: 'control' },
   SENTINEL: { permission: 'CONTROL', runsOn: 'control' },
-  SERVE: { permission: 'CONTROL', runsOn: 'control' },
   SETCLUSTER: { permission: 'CONTROL', runsOn: 'control' },
   SETREPL: { permission: 'CONTROL', runsOn: 'control' },
   SHUTDOWN: { permission: 'CONTROL', runsOn: 'control' },

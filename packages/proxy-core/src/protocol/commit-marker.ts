@@ -53,12 +53,3 @@ export function parseMarker(reply: RespValue | undefined): StoredMarker | null {
   const [, timeMs = 0, sequence = 0, shardVersion = 0] = numbers.map(Number);
   return { master, version: shardVersion, timeMs, sequence, isAsync: flag === 'async' };
 }
-
-/**
- * Checks whether a marker was written after another. As in Raft, the later master wins, so the writes that a former
- * master executed but never acknowledged do not outrank those of its successor. Two clocks are never compared.
- */
-export function isNewerMarker(marker: CommitMarker, other: CommitMarker): boolean {
-  if (marker.master !== other.master) return marker.version > other.version;
-  return (marker.timeMs - other.timeMs || marker.sequence - other.sequence) > 0;
-}

@@ -110,6 +110,12 @@ export class ManagedShard {
     });
   }
 
+  /** Records the master's current process, as a forced failover does if that has the best reachable copy. */
+  async acceptMaster(): Promise<void> {
+    const masterRunId = (await this.fetchStatus(this.master))?.runId ?? null;
+    this.#record({ term: parseEpoch(this.epoch + 1)!, requestId: null, masterRunId, inSync: [] });
+  }
+
   setDurability(durability: Durability): void {
     this.#options = { ...this.#options, durability };
     this.epoch++;

@@ -335,3 +335,29 @@ describe('a replica is promoted', { timeout: 60_000 }, () => {
     expect(await query(old, 'GET count')).toBe('100');
   });
 });
+
+test(
+  'a master whose proxy has crashed resumes with a partial sync although keys expire',
+  { timeout: 60_000 },
+  async () => {
+    const proxy = await startProxy();
+    const { address } = proxy;
+    const shard = await startShard(500, address);
+    await shard.waitFor('in-sync');
+    await using old = await RawClient.connect(shard.master.server);
+    await using successor = await RawClient.connect(shard.replica.server);
+    await successor.command('CONFIG', 'RESETSTAT');
+    await old.command('EVAL', "for n = 1, 500 do redis.call('SET', n, 1, 'PX', 100 * n) end", '0');
+    proxy.destroy();
+    shard.promote();
+    await shard.waitFor('out-of-sync');
+    const count = async (): Promise<number> => Number(await query(successor, 'DBSIZE'));
+    const before = await count();
+    await expect.poll(count, POLL).toBeLessThan(before - 2);
+    // A master that is not paused deletes the expired keys that are read.
+    await old.command('MGET', ...Array.from({ length: 500 }, (_, n) => `${n + 1}`));
+    await startProxy({ address });
+    await shard.waitFor('in-sync');
+    expect(await query(successor, 'INFO stats')).toContain('sync_full:0');
+  },
+);

@@ -51,8 +51,9 @@ export function handleBrokerEffect(
       );
     }
     case 'failover': {
-      const { id, address, node } = effect;
-      return broker.failover(address, node, (outcome) =>
+      const { id, address, node, outage } = effect;
+      const request = { address, node, ...outage, isForced: false, onlyIfDown: true };
+      return broker.failover(request, (outcome) =>
         settle({ kind: 'failover-done', id, address }, outcome),
       );
     }

@@ -33,10 +33,10 @@ import { clusterView, proxyView } from '@undermoon/broker-core/core/state/query'
 import type { RoleReport } from '@undermoon/broker-core/core/state/reported-roles';
 import { listShards, type Shard as BrokerShard } from '@undermoon/broker-core/core/state/shard';
 import {
-  type ClusterMeta,
-  type ClusterName,
   DEFAULT_CLUSTER_CONFIG,
   EPOCH_ZERO,
+  type ClusterMeta,
+  type ClusterName,
   type LinkReport,
   type NodeAddress,
   type ProxyMeta,
@@ -61,6 +61,8 @@ interface Watcher {
 export const CLUSTER = 'demo' as ClusterName;
 
 const FAILURE_TTL_SECONDS = 60;
+/** Shorter than the default, so that some faults end before it and some after. */
+const REPLACEMENT_DELAY_MS = 3000;
 const WATCH_WAIT_MS = 10_000;
 const HISTORY_MAX = 64;
 const REQUEST_TIMEOUT_MS = 1000;
@@ -224,15 +226,12 @@ export class BrokerModel {
   }
 
   failover(
-    address: NodeAddress,
-    node: NodeAddress | null,
+    request: Omit<Extract<StoreCommand, { kind: 'failover' }>, 'kind' | 'statuses'>,
     respond: Respond,
-    isForced = false,
   ): void {
-    this.#fetchStatuses(listProxiesToCheckForFailover(this.state, address), (statuses) =>
-      respond(
-        this.run({ kind: 'failover', address, node, statuses, isForced, onlyIfDown: !isForced }),
-      ),
+    const proxies = listProxiesToCheckForFailover(this.state, request.address, request);
+    this.#fetchStatuses(proxies, (statuses) =>
+      respond(this.run({ kind: 'failover', statuses, ...request })),
     );
   }
 
@@ -326,6 +325,8 @@ export class BrokerModel {
     const reporters = this.#listActive();
     return {
       nowSeconds: Math.floor(this.process.now() / 1000),
+      failureTimeoutMs: this.#world.scenario.failureTimeoutMs,
+      replacementDelayMs: REPLACEMENT_DELAY_MS,
       failureTtlSeconds: FAILURE_TTL_SECONDS,
       failureQuorum: failureQuorum ?? Math.floor(reporters.length / 2) + 1,
       reporters: failureQuorum === null ? reporters : null,

@@ -108,14 +108,6 @@ export class DataHost {
     this.processes = [...this.servers, this.proxy];
   }
 
-  /** Tells the proxy to serve a restarted master as it is. */
-  async serve(master: string): Promise<void> {
-    await using client = await RawClient.connect(`${this.host.ip}:${CONTROL_PORT}`);
-    await client.command('AUTH', 'undermoon', CONTROL_PASSWORD);
-    const reply = await client.command('UMCTL', 'SERVE', master);
-    if (reply.type === 'error') throw new Error(`cannot serve ${master}: ${reply.value}`);
-  }
-
   /** Cuts the power: all processes die, and their peers get no reset. Files are kept. */
   async powerOff(): Promise<Heal> {
     const reconnect = this.#network.isolate([this.host]);

@@ -14,9 +14,7 @@ const RECOVERY_MS = 120_000;
 /** What an operator had to do in one round. */
 export interface Interventions {
   /** The commands, without their arguments. */
-  readonly commands: Set<
-    'proxy failover --force' | 'proxy add' | 'UMCTL SERVE' | 'redis-check-aof --fix'
-  >;
+  readonly commands: Set<'proxy failover --force' | 'proxy add' | 'redis-check-aof --fix'>;
   /** The lists whose shard was failed over by force, and which may therefore lack writes. */
   readonly forcedKeys: Map<string, Copies>;
 }
@@ -102,16 +100,21 @@ async function readValues(
   return new Set(lists.flat());
 }
 
-/** Accepts the data of restarted masters that wait for a replica that is lost for good, as `status` advises. */
+/** Forces the failover of restarted masters that wait for a replica that is lost for good, as `status` advises. */
 async function serveLastCopies(cluster: ChaosCluster, { commands }: Interventions): Promise<void> {
   const shards = await cluster.fetchShards();
   const incomplete = shards.filter((servers) => servers.some(({ isLost }) => isLost)).flat();
   for (const proxy of (await getStatus(cluster.admin())).snapshot.proxies) {
     for (const { address, hasDataLoss } of proxy.nodes) {
       if (!hasDataLoss || !incomplete.some((server) => server.address === address)) continue;
-      commands.add('UMCTL SERVE');
-      logEvent(`OPERATOR lets ${address} serve without its replica`);
-      await cluster.dataHosts.find((host) => host.proxyAddress === proxy.address)?.serve(address);
+      commands.add('proxy failover --force');
+      logEvent(`OPERATOR forces the failover of the restarted master ${address}`);
+      await failOverProxy({
+        ...cluster.admin(),
+        address: proxy.address,
+        node: address,
+        force: true,
+      });
     }
   }
 }

@@ -157,7 +157,11 @@ export class Site {
     const brokers = await reserveAddresses(3);
     this.brokers = brokers.map(
       (address) =>
-        new Service('undermoon-broker', address, { ...storage, token: TEST_BROKER_TOKEN }),
+        new Service('undermoon-broker', address, {
+          ...storage,
+          replacement_delay_ms: 0,
+          token: TEST_BROKER_TOKEN,
+        }),
     );
     const access = { broker_address: brokers.join(), broker_token: TEST_BROKER_TOKEN };
     this.coordinators = (await reserveAddresses(3)).map(

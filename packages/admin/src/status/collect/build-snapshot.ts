@@ -50,6 +50,7 @@ export function buildSnapshot(sources: SnapshotSources): Snapshot {
     shapes: layout.shapes,
     proxies: known.map((assignment) => buildProxy(assignment, sources)),
     blocked,
+    awaited: failures.awaited,
     massFailures,
     differences,
     backups: failures.backups,

@@ -48,6 +48,7 @@ export interface Failures extends Pick<
   Snapshot,
   | 'unreadiness'
   | 'blocked'
+  | 'awaited'
   | 'massFailures'
   | 'differences'
   | 'backups'

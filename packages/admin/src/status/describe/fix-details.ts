@@ -8,7 +8,7 @@ import type { ProblemCode } from '../problem-codes.ts';
 export interface Outage {
   /** It may be gone for good, and no spare could replace it. */
   readonly needsSpare: boolean;
-  /** Present if a spare can replace this proxy of a chunk at once. */
+  /** Present if spares can replace this proxy at once. */
   readonly replaceableProxy?: string;
 }
 

@@ -60,7 +60,7 @@ function startMember(kind: 'etcd' | 'broker' | 'coordinator'): Fix<'BROKER_DOWN'
 function suggestReplacement({ needsSpare, replaceableProxy }: Outage, how: Instructions): string {
   if (needsSpare) return `. If it is gone for good, ${how.addSpare}`;
   if (replaceableProxy === undefined) return '';
-  return `. To replace its proxy now, run "${how.cli} proxy failover ${replaceableProxy}"`;
+  return `. To replace the proxy now, run "${how.cli} proxy failover ${replaceableProxy}"`;
 }
 
 function movePod(proxy: string, how: Instructions): string {
@@ -105,9 +105,8 @@ export const FIXES: { readonly [Code in ProblemCode]: Fix<Code> } = {
   MASS_FAILURE: () => 'Restart the proxies or restore connectivity',
   FAILOVER_BLOCKED: ({ subject, reason, command, loss }, { cli }) => {
     const force = `run "${command.replace(/^undermoon/, cli)}", which loses ${loss}`;
-    // Forcing cannot restore service while the replica or its proxy is down.
     return reason === 'PARTNER_DOWN' || reason === 'REPLICA_DOWN'
-      ? `Bring back ${subject} or its replica, with its data and its proxy. As a last resort, ${force}`
+      ? `Bring back ${subject} or its replica, whichever is down, with its data and its proxy. As a last resort, ${force}`
       : `Bring ${subject} and its proxy back if they still have the data. Otherwise ${force}`;
   },
   BROKER_UNREACHABLE: (_, { start, log }) =>
@@ -162,8 +161,8 @@ export const FIXES: { readonly [Code in ProblemCode]: Fix<Code> } = {
   SERVER_NOT_RESET: () => 'Remove the cause, or delete its data files and restart it',
   MASTER_RESTARTED: ({ subject, proxy }, { cli }) =>
     'Start the replica and its proxy if they are down. ' +
-    `If the replica is up and has the data to keep, run "${cli} proxy failover ${proxy} --node ${subject} --force". ` +
-    `Only if the replica's data is lost for good, send "UMCTL SERVE ${subject}" to the proxy's control port ${getControlAddress(proxy)}, which overwrites the replica and loses the writes that only it has`,
+    `Otherwise run "${cli} proxy failover ${proxy} --node ${subject} --force", which serves the best reachable copy and loses the writes that it lacks. ` +
+    `If it is unknown which copy is newer, that gives up the master's: to keep it, name the replica and its proxy instead`,
   SERVER_BUSY: ({ subject, proxy }) =>
     `Send "SCRIPT KILL" or, for a function, "FUNCTION KILL" to proxy ${proxy}. ` +
     `If the reply is UNKILLABLE, wait, or send "SHUTDOWN NOSAVE" to ${subject} and start it again`,

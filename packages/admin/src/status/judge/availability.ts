@@ -1,4 +1,4 @@
-import type { BlockedFailover } from '@undermoon/broker-api/client';
+import type { AwaitedServer, BlockedFailover } from '@undermoon/broker-api/client';
 import { type ClusterName, getControlAddress } from '@undermoon/cluster-meta';
 import { formatTime } from '@undermoon/runtime';
 import { SLOT_COUNT } from '@undermoon/slots';
@@ -31,6 +31,7 @@ interface FailoverConditions {
 
 interface ClusterConditions extends FailoverConditions {
   readonly layout: ShapeInfo['layout'];
+  readonly awaited: readonly AwaitedServer[];
   readonly freeServers: readonly FreeServer[];
   /** The shard of each of the cluster's Redis servers. */
   readonly shards: ReadonlyMap<string, Shard>;
@@ -63,6 +64,7 @@ export function findAvailabilityProblems(
   const known = {
     ...conditions,
     layout: shape.layout,
+    awaited: snapshot.awaited ?? [],
     freeServers: listFreeServers([...proxies, ...conditions.spares]),
     shards: new Map(
       shards.flatMap((shard) => listServers(shard).map(({ address }) => [address, shard])),
@@ -241,32 +243,60 @@ function assessOutage(
   if (!canFailOver || peers.every((peer) => down.has(peer)))
     return { remediation: null, needsSpare: false };
   const needsSpare = !hasSpare && !isDrained;
+  const wait = hasSpare && !isMasterLost ? describeWait(proxy, lost, conditions) : null;
+  const shortcut = wait !== null && proxy.epoch === null && { replaceableProxy: address };
   if (!isMasterLost && layout === 'shards') {
     const isProtected = lost.every((node) => hasInSyncReplica(shards.get(node.address)));
     const state = isProtected
       ? 'with fewer replicas'
       : 'without a replica, and cannot be failed over';
-    const repair = hasSpare && !isDrained ? '. If it stays down, a free server replaces it' : '';
+    const repair =
+      hasSpare && !isDrained ? `. ${wait ?? 'If it stays down'}, a free server replaces it` : '';
     const masters =
       peers.length === 1 ? `Its master ${peers.join()} continues` : 'Its masters continue';
-    return { remediation: `${masters} ${state}${repair}`, needsSpare };
+    return { remediation: `${masters} ${state}${repair}`, needsSpare, ...shortcut };
   }
   if (!isMasterLost && nodes.some(({ role }) => role === 'master')) {
     // The proxy of a chunk is replaced only once it has no masters.
     const remediation = `Its master ${peers.join()} continues without a replica, and cannot be failed over`;
     if (!hasSpare) return { remediation, needsSpare: true };
     return {
-      remediation: `${remediation}. If it stays down, a spare replaces its proxy`,
+      remediation: `${remediation}. ${wait ?? 'If it stays down'}, a spare replaces its proxy`,
       needsSpare,
       replaceableProxy: address,
     };
   }
   if (!isMasterLost && (isDrained || !hasSpare)) return { remediation: null, needsSpare };
+  if (wait !== null)
+    return {
+      remediation: `${wait}, a spare replaces the proxy`,
+      needsSpare,
+      replaceableProxy: address,
+    };
   const action = isMasterLost ? 'fail over to the replica' : 'replace the proxy with a spare';
   const remediation = isReported
     ? `Coordinators have confirmed the failure, and ${action} unless that loses more data than the cluster allows`
     : `If coordinators confirm the failure, they ${action}`;
   return { remediation, needsSpare };
+}
+
+/** Says how long the first of these servers keeps its place, or returns `null` if the broker awaits none. */
+function describeWait(
+  { epoch }: ProxyStatus,
+  lost: readonly NodeStatus[],
+  { awaited, layout }: ClusterConditions,
+): string | null {
+  const [first] = awaited
+    .filter(({ node }) => lost.some(({ address }) => address === node))
+    .toSorted((a, b) => a.delayMs - b.delayMs);
+  if (first === undefined) return null;
+  // Outside chunks, the reports about a running proxy are about another of its servers.
+  const until = epoch === null || layout === 'chunks' ? first.until : null;
+  const deadline =
+    until === null
+      ? `within ${Math.ceil(first.delayMs / 1000)} s of its failure`
+      : `by ${formatTime(until * 1000, 'seconds')}`;
+  return `It keeps its place if it returns ${deadline}. Otherwise`;
 }
 
 function hasReplacement(

@@ -149,7 +149,7 @@ describe('findProblems', () => {
     const snapshot = withProxy(0, {}, 0, { mode: 'waiting', hasDataLoss: true });
     expect(describeAll(snapshot)).toEqual([
       expect.stringMatching(
-        /^critical MASTER_RESTARTED: Redis server h:11 .* has restarted .* --node h:11 --force".* "UMCTL SERVE h:11"/,
+        /^critical MASTER_RESTARTED: Redis server h:11 .* has restarted .* --node h:11 --force", which serves the best reachable copy/,
       ),
     ]);
   });
@@ -252,6 +252,15 @@ describe('findProblems', () => {
       { code: 'BROKER_NOT_READY' },
       { code: 'PROXY_UNREACHABLE', remediation: null },
     ]);
+  });
+
+  it.each([
+    [null, 'within 60 s of its failure'],
+    [60, 'by 1970-01-01'],
+  ])('says how long a dead replica keeps its place: %s', (until, deadline) => {
+    const awaited = [{ node: address('h:12'), delayMs: 60_000, until }];
+    const [problem] = findProblems({ ...withProxy(0, {}, 1, { replication: null }), awaited });
+    expect(problem?.remediation).toContain(`It keeps its place if it returns ${deadline}`);
   });
 
   it('says what a spare does for a dead replica', () => {

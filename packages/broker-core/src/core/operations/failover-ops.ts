@@ -4,6 +4,7 @@
 //    by its witness (`recreate-shards.ts`).
 // 2. Repair (`repair-ops.ts`). A proxy without masters is replaced, unless it may have the only copy of a shard. That is
 //    the case until the new master has reported, so only a forced call or one for untracked shards performs both steps.
+//    A coordinator's call also waits for the proxy to return (`replacement-delay.ts`).
 
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import {
@@ -14,12 +15,15 @@ import {
   type StoreStep,
 } from '../state/command.ts';
 import type { StoreState } from '../state/model.ts';
+import { findBackendStatus, isReachable } from '../state/proxy-status.ts';
 import { findMember, hostsMaster, listMasterShards, listPeerProxies } from '../state/shard.ts';
 import { clusterNotFound } from './cluster-ops.ts';
+import { forceFailover, listForcedShards } from './force-failover.ts';
 import { promoteReplicas } from './promotion-ops.ts';
 import { failDemotedMember, failFreeProxy, failMember } from './repair-ops.ts';
 import { recreateShards } from './recreate-shards.ts';
 import { replaceMasters } from './move-masters.ts';
+import { isMemberAwaited, postponeReplacement } from './replacement-delay.ts';
 
 /** Fails over the masters of a proxy, or only `command.node`, or replaces a proxy that has no masters. */
 export function failover(
@@ -42,10 +46,22 @@ export function failover(
   }
   const member = findMember(state, address);
   if (member === null) return clusterNotFound(state, proxy.cluster);
-  const lost = listMasterShards(member).filter(
-    ({ master, replicas }) => replicas.length === 0 && master === (node ?? master),
-  );
+  if (command.forReplacement) {
+    const shards = member.shards.filter(({ masterProxy }) => masterProxy !== address);
+    if (isMemberAwaited(state, { ...member, shards }, command, context))
+      return postponeReplacement(state, member);
+  }
+  const isRunning = (master: NodeAddress): boolean =>
+    isReachable(findBackendStatus(command.statuses, address, master));
+  const lost = listMasterShards(member)
+    .filter(({ master, replicas }) => replicas.length === 0 && master === (node ?? master))
+    .filter(({ master }) => member.cluster.config.recreateLostShards || !isRunning(master));
   const recreated = recreateShards(state, { ...member, shards: lost }, command, context);
+  if (
+    recreated.state !== state &&
+    isMemberAwaited(state, { ...member, shards: lost }, command, context)
+  )
+    return postponeReplacement(state, member);
   if (recreated.state !== state || (command.isForced && lost.length > 0)) {
     const step =
       recreated.state === state ? replaceMasters(state, member.cluster, lost, context) : recreated;
@@ -53,22 +69,30 @@ export function failover(
     const rest = failover(step.state, command, context);
     return { ...rest, events: [...step.events, ...rest.events] };
   }
-  if (node === null && !hostsMaster(member)) return failMember(state, member, command, context);
-  const step = promoteReplicas(state, member, command, context);
+  const shards = command.isForced ? listForcedShards(state, member, command, context) : [];
+  if (shards.length === 0 && node === null && !hostsMaster(member))
+    return failMember(state, member, command, context);
+  const step =
+    shards.length > 0
+      ? forceFailover(state, { ...member, shards }, command)
+      : promoteReplicas(state, member, command, context);
   return step.outcome.ok && node === null ? failDemotedMember(step, command, context) : step;
 }
 
 /**
  * Returns the proxies whose status must be fetched before `address` is failed over: those that share a shard with it,
- * its witnesses, and the proxy itself if one of its masters could be recreated.
+ * its witnesses, and the proxy itself if one of its masters could be recreated or may have the best copy. Otherwise
+ * that proxy is probably down, and asking it would delay the failover.
  */
 export function listProxiesToCheckForFailover(
   state: StoreState,
   address: NodeAddress,
+  { node, isForced }: Partial<Pick<StoreCommands['failover'], 'node' | 'isForced'>> = {},
 ): NodeAddress[] {
   const member = findMember(state, address);
   if (member === null) return [];
   const witnesses = member.shards.flatMap(({ sync }) => sync.witness?.proxy ?? []);
-  const own = listMasterShards(member).some(({ sync }) => sync.witness) ? [address] : [];
+  const own =
+    isForced || node || listMasterShards(member).some(({ sync }) => sync.witness) ? [address] : [];
   return [...new Set([...listPeerProxies(member), ...witnesses, ...own])];
 }

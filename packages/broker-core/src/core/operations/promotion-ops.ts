@@ -4,6 +4,7 @@
 import type { BlockedReason, StoredCluster } from '@undermoon/broker-api';
 import { nextEpoch } from '@undermoon/cluster-meta';
 import {
+  chooseForcedSuccessor,
   chooseSuccessor,
   findLaggingBlocker,
   findPromotionBlocker,
@@ -20,6 +21,7 @@ import {
 } from '../state/command.ts';
 import { isDown, markBlocked, markFailed } from '../state/failure-reports.ts';
 import type { StoreState } from '../state/model.ts';
+import { findBackendStatus } from '../state/proxy-status.ts';
 import { listMasterShards, type Member, type Shard } from '../state/shard.ts';
 import { block, formatForceCommand } from './blocked-failover.ts';
 import { storeRoleChange } from './migration-ops.ts';
@@ -34,7 +36,7 @@ export function promoteReplicas(
   command: StoreCommands['failover'],
   context: ApplyContext,
 ): StoreStep {
-  const { address, node, statuses, isForced } = command;
+  const { address, node, statuses } = command;
   const { cluster } = member;
   const shards = listMasterShards(member).filter(({ master }) => node === null || master === node);
   const promotions: Promotion[] = [];
@@ -45,7 +47,8 @@ export function promoteReplicas(
     (isDown(state, address, context) ? null : findLaggingBlocker(promotion, cluster.config));
   const explain = (shard: Shard, blocker: PromotionBlocker): Explanation => ({
     ...blocker,
-    loss: blocker.loss + describeFormerReplica(shard),
+    loss:
+      (describeRestartLoss(state, shard, command) ?? blocker.loss) + describeFormerReplica(shard),
     node: shard.master,
     command: formatForceCommand(command),
   });
@@ -55,9 +58,7 @@ export function promoteReplicas(
     const blocker =
       promotion === null
         ? findRecreationBlocker(state, { cluster, shard }, command, context)
-        : isForced
-          ? null
-          : findBlocker(promotion);
+        : findBlocker(promotion);
     if (blocker === null) {
       if (promotion === null) {
         // Report the reason without storing it as a blocked failover. Only the master's return or an administrator can
@@ -117,6 +118,19 @@ function decideOutcome(state: StoreState, blocked: readonly Explanation[]): Stor
 function describeOnlyCopy({ id, master }: Shard): PromotionBlocker {
   const message = `shard ${id} has no replica to promote`;
   return { reason: 'ONLY_COPY', message, loss: `all data of ${master}` };
+}
+
+/** States what a forced failover loses if it would serve the restarted master, and otherwise returns `null`. */
+function describeRestartLoss(
+  state: StoreState,
+  shard: Shard,
+  command: StoreCommands['failover'],
+): string | null {
+  const status = findBackendStatus(command.statuses, shard.masterProxy, shard.master);
+  if (!status?.restart || chooseForcedSuccessor(state, shard, command) !== null) return null;
+  return status.keyCount === 0
+    ? `all data of the shard, because ${shard.master} has restarted empty and would serve again`
+    : `any writes that ${shard.master} has lost in its restart, because it would serve again`;
 }
 
 function describeFormerReplica({ formerReplica }: Shard): string {

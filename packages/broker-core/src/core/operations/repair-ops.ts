@@ -1,5 +1,5 @@
 // The second step of a failover. A proxy without masters is marked as failed and replaced by a free one, unless it is
-// drained or may have the only copy of a shard.
+// drained, is still awaited (see `replacement-delay.ts`) or may have the only copy of a shard.
 //
 // If no free proxy is available, the member stays in `failedProxies` and its replacement is retried after every
 // mutation. A retry never switches roles, so a failed member has no masters. Only the proxies of chunks are replaced
@@ -25,6 +25,7 @@ import { isPromoting, replaceReplica } from '../state/shard-record.ts';
 import { findMember, hostsMaster, withShards, type Member, type Shard } from '../state/shard.ts';
 import { block, formatForceCommand } from './blocked-failover.ts';
 import { repairServers } from './repair-servers.ts';
+import { isMemberAwaited, postponeReplacement } from './replacement-delay.ts';
 
 type Failover = StoreCommands['failover'];
 
@@ -99,6 +100,7 @@ export function failMember(
     const message = `the master ${unavailable.master} is not known to be up, so ${address} may have the only copy of its data; "${force}" would discard that copy`;
     return block(state, 'ONLY_COPY', message, force);
   }
+  if (isMemberAwaited(state, member, command, context)) return postponeReplacement(state, member);
   return markFailedAndReplace(state, member, [], context);
 }
 
@@ -109,10 +111,11 @@ export function failDemotedMember(
   context: ApplyContext,
 ): StoreStep {
   const member = findMember(step.state, command.address);
-  if (member === null || step.state.enableOrderedProxy) return step;
+  if (member === null || hostsMaster(member) || step.state.enableOrderedProxy) return step;
   const isNeeded =
     member.shards.some(isPromoting) || findUnavailableMaster(member, command) !== undefined;
   if (isNeeded && !command.isForced) return step;
+  if (isMemberAwaited(step.state, member, command, context)) return step;
   return markFailedAndReplace(step.state, member, step.events, context);
 }
 

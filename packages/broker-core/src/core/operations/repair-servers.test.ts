@@ -114,7 +114,7 @@ describe('a failed replica', () => {
     expect(formatDemo(store)).toEqual(['12']);
   });
 
-  test('is replaced behind a live proxy after ten seconds, by a server that is up', () => {
+  test('is replaced behind a live proxy after the failure timeout, by a server that is up', () => {
     const store = createStore([1, 3], [[1, 2]]);
     dropReplicas(store, 2);
     const up = { engine: 'redis', version: '7.0', usedBytes: 0, maxBytes: 0, systemBytes: 0 };
@@ -128,8 +128,8 @@ describe('a failed replica', () => {
       );
       return listDemoShards(store.state)[0]?.replicas[0]?.address;
     };
-    expect(observe(9999)).toBe('10.0.0.2:7001');
-    expect(observe(10_000)).toBe('10.0.0.2:7003');
+    expect(observe(4999)).toBe('10.0.0.2:7001');
+    expect(observe(5000)).toBe('10.0.0.2:7003');
   });
 
   test('that must wait is not placed again until something changes', () => {

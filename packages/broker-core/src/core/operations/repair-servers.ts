@@ -4,7 +4,7 @@
 // A new shard whose servers all fail before it gets slots is removed, and added again on other servers.
 
 import type { PlannedShard, ShardServer, StoredCluster } from '@undermoon/broker-api';
-import { nextEpoch, type NodeAddress } from '@undermoon/cluster-meta';
+import { deriveDeadlines, nextEpoch, type NodeAddress } from '@undermoon/cluster-meta';
 import { getOrCreate, requireDefined } from '@undermoon/runtime';
 import { listUsableProxies, placeRepair, type Repair } from '../placement/place-shards.ts';
 import { isInService } from '../placement/proxy-pool.ts';
@@ -15,11 +15,7 @@ import { findBackendStatus, type ProxyStatus } from '../state/proxy-status.ts';
 import { hasServer, listUsedProxies, storeShards, withServers } from '../state/shape.ts';
 import { mayReplaceServer } from '../state/shard-record.ts';
 import { listShards, withShards, type Shard } from '../state/shard.ts';
-
-/** A server behind a live proxy gets this long to restart. */
-const SERVER_DOWN_MS = 10_000;
-/** The same limit for a shard without slots. It is shorter, because the server has no data and holds up the migrations. */
-const EMPTY_SERVER_DOWN_MS = 1000;
+import { isAwaited, type ServerOutage } from './replacement-delay.ts';
 
 /** A step, and what the repair still lacks. */
 export interface RepairStep extends StoreStep {
@@ -41,9 +37,17 @@ export function repairServers(
   const lost = new Set<number>();
   for (const { id, servers } of planned) {
     const shard = shards.get(id);
-    const graceMs = shard?.hasSlots ? SERVER_DOWN_MS : EMPTY_SERVER_DOWN_MS;
     const isFailed = (server: ShardServer): boolean =>
-      hasFailed(state, server, { statuses, context, graceMs });
+      hasFailed(
+        state,
+        {
+          cluster,
+          shard: shard && hasServer(shard, server.address) ? shard : undefined,
+          server,
+          statuses,
+        },
+        context,
+      );
     if (cluster.plannedShards && shard?.hasSlots === false && shard.servers.every(isFailed))
       lost.add(id);
     for (const server of servers.filter(isFailed)) {
@@ -122,21 +126,19 @@ function applyRepair(
   return { repaired, events };
 }
 
-function hasFailed(
-  state: StoreState,
-  { address, proxy }: ShardServer,
-  {
-    statuses,
-    context,
-    graceMs,
-  }: { statuses: readonly ProxyStatus[]; context: ApplyContext; graceMs: number },
-): boolean {
+function hasFailed(state: StoreState, outage: ServerOutage, context: ApplyContext): boolean {
+  const { server, statuses } = outage;
+  const { address, proxy } = server;
   if (state.failedProxies.has(proxy)) return true;
   if (statuses.length === 0 || state.proxies.get(proxy)?.isDrained === true) return false;
   // Count a reported, unreachable proxy too. It is not marked as failed while it has a master that cannot be replaced.
   const isUnreachable = statuses.some((each) => each.proxy === proxy && each.servers === null);
-  if (isUnreachable) return isReported(state, proxy, context);
-  return (findBackendStatus(statuses, proxy, address)?.downForMs ?? 0) >= graceMs;
+  const { downForMs = 0, isUnresponsive } = findBackendStatus(statuses, proxy, address) ?? {};
+  const { serverBusyMs, silentMs } = deriveDeadlines(context.failureTimeoutMs);
+  const isConfirmed = isUnreachable
+    ? isReported(state, proxy, context)
+    : downForMs >= (isUnresponsive ? serverBusyMs : silentMs);
+  return isConfirmed && !isAwaited(state, outage, context);
 }
 
 function canDiscard(

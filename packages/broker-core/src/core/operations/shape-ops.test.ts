@@ -331,7 +331,7 @@ describe('a change of shape', () => {
     expect(dead).not.toContain(store.cluster.shards[1]?.master);
   });
 
-  test('replaces the dead replica of a new shard after a second, by a server that is up', () => {
+  test('replaces the dead replica of a new shard after the failure timeout, by a server that is up', () => {
     const store = createStore([2, 4], 1, 1);
     store.must(change({ shards: 2 }));
     reconcile(store);
@@ -342,7 +342,7 @@ describe('a change of shape', () => {
     const requests = [buildSyncRequest(listDemoShards(store.state)[1]!, 'mark-out-of-sync')];
     store.must({ kind: 'sync-shards', requests });
     const isDead: StatusOverride = ({ node }) =>
-      node === dead.address ? { isUp: false, downForMs: 1000 } : {};
+      node === dead.address ? { isUp: false, downForMs: 5000 } : {};
     for (let round = 0; round < 2; round++) store.must(buildReconcile(store.state, isDead));
     settle(store, isDead);
     expect(store.cluster.shards[1]?.servers).toContainEqual({ ...dead, address: '10.0.0.1:7004' });

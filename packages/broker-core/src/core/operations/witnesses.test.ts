@@ -334,3 +334,17 @@ describe('a new shard that is lost during its migrations', () => {
     expect(formatDemo(store)).toEqual(flag === '--cancel' ? ['1', '2'] : ['1', '2', '4']);
   });
 });
+
+test('a cache is recreated only once its master has been down for the failure timeout', () => {
+  const store = createCache([1, 1], [1]);
+  store.context = { ...store.context, replacementDelayMs: 60_000 };
+  store.report(1);
+  const statuses = buildStatuses(store.state, withoutHosts(1));
+  const request = { address: proxyAt(1), node: null, statuses, isForced: false, onlyIfDown: true };
+  expect(store.run({ kind: 'failover', ...request, downForMs: 4999 })).toMatchObject({
+    reason: 'AWAITED',
+  });
+  expect(formatDemo(store)).toEqual(['1']);
+  store.must({ kind: 'failover', ...request, downForMs: 5000 });
+  expect(formatDemo(store)).toEqual(['2']);
+});

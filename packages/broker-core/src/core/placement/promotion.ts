@@ -9,19 +9,25 @@
 
 import type { BlockedReason, ShardRecord, ShardServer, StoredCluster } from '@undermoon/broker-api';
 import {
+  compareMarkers,
   getLaggingLossSeconds,
   getReplicaRunId,
   getReplicaState,
   getSyncState,
-  type ClusterConfig,
   UNTRACKED,
+  type ClusterConfig,
   type Epoch,
   type NodeAddress,
 } from '@undermoon/cluster-meta';
 import { formatTime } from '@undermoon/runtime';
 import { isUnusable } from '../state/client-outage.ts';
 import type { StoreState } from '../state/model.ts';
-import { findBackendStatus, type BackendStatus, type ProxyStatus } from '../state/proxy-status.ts';
+import {
+  findBackendStatus,
+  isReachable,
+  type BackendStatus,
+  type ProxyStatus,
+} from '../state/proxy-status.ts';
 import { createOutOfSync, isTracked, withRecord } from '../state/shard-record.ts';
 import { withShards, type Shard } from '../state/shard.ts';
 
@@ -50,10 +56,17 @@ export function chooseSuccessor(
 ): Promotion | null {
   const getStatus = ({ replica }: Promotion): BackendStatus | undefined =>
     findBackendStatus(statuses, replica.proxy, replica.address);
-  const preferences: readonly ((promotion: Promotion) => boolean)[] = [
-    (each) => findPromotionBlocker(each, statuses) === null,
-    (each) => getStatus(each)?.isUp === true,
+  const isAllowed = (each: Promotion): boolean => findPromotionBlocker(each, statuses) === null;
+  const preferences: readonly ((each: Promotion, index: number, all: Promotion[]) => boolean)[] = [
+    isAllowed,
+    (each) => isReachable(getStatus(each)),
+    (each) => isAllowed(each) || getStatus(each)?.keyCount !== 0,
     ({ replica }) => getReplicaState(shard.sync, replica.address) !== 'out-of-sync',
+    (each) => getStatus(each)?.isUp === true,
+    // A server that has restarted from its AOF has a commit marker, but no offset.
+    (each, _, all) =>
+      isAllowed(each) ||
+      all.every((other) => compareMarkers(getStatus(each)?.marker, getStatus(other)?.marker) >= 0),
     ({ replica }) => canHostMasters(state, replica.proxy),
   ];
   const [first = null, ...others] = preferences.reduce(
@@ -65,6 +78,25 @@ export function chooseSuccessor(
   const isAhead = (one: Promotion, other: Promotion): boolean =>
     (getStatus(one)?.finalOffset ?? -Infinity) > (getStatus(other)?.finalOffset ?? Infinity);
   return first && others.reduce((best, each) => (isAhead(each, best) ? each : best), first);
+}
+
+/** Chooses the replica that a forced failover of `address` promotes. Returns `null` if the master has the best reachable copy. */
+export function chooseForcedSuccessor(
+  state: StoreState,
+  shard: Shard,
+  {
+    address,
+    statuses,
+  }: { readonly address: NodeAddress; readonly statuses: readonly ProxyStatus[] },
+): Promotion | null {
+  const promotion = chooseSuccessor(state, shard, statuses);
+  const master = findBackendStatus(statuses, shard.masterProxy, shard.master);
+  if (promotion === null || !isReachable(master)) return promotion;
+  if (findPromotionBlocker(promotion, statuses) === null) return promotion;
+  const { proxy, address: replica } = promotion.replica;
+  const givesWay =
+    master?.restart === 'behind' || (master?.restart === 'rival' && address === shard.masterProxy);
+  return givesWay && isReachable(findBackendStatus(statuses, proxy, replica)) ? promotion : null;
 }
 
 /** Returns the reason a replica must not replace its master, or `null` if it may. */

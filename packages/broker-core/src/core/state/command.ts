@@ -110,7 +110,10 @@ export interface StoreCommands {
   failover: {
     address: NodeAddress;
     node: NodeAddress | null;
+    /** Only coordinators set these three. See `FailoverOptions`. */
     onlyIfDown?: boolean;
+    downForMs?: number | undefined;
+    forReplacement?: boolean;
   } & PromotionInput;
   /** Requests of masters to change the sync state of their replicas. */
   'sync-shards': { requests: readonly SyncRequest[] };
@@ -152,6 +155,9 @@ export interface PromotionInput {
 export interface ApplyContext {
   /** The current time in Unix seconds. */
   readonly nowSeconds: number;
+  readonly failureTimeoutMs: number;
+  /** How long a failed server keeps its place. See `replacement-delay.ts`. */
+  readonly replacementDelayMs: number;
   readonly failureTtlSeconds: number;
   /** Number of distinct reporters required for a proxy to count as down. */
   readonly failureQuorum: number;

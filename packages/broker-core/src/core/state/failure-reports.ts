@@ -28,7 +28,10 @@ export function reportFailure(
   if (before === at) return done(state, []);
   const isNew = before === undefined;
   const kept = isNew && reports.size >= REPORTERS_MAX ? withoutOldest(reports) : reports;
-  const updated = { ...failure, reports: withKey(kept, reporterId, at) };
+  // A report that is left from an earlier outage, or the clock of an earlier leader, must not date this outage.
+  const isNewOutage = isNew && !isReported(state, address, context);
+  const since = isNewOutage ? at : Math.min(failure.since ?? at, at);
+  const updated = { ...failure, since, reports: withKey(kept, reporterId, at) };
   const next = { ...state, failures: withKey(state.failures, address, updated) };
   return done(isNew ? bumpGlobal(next) : next, []);
 }
@@ -112,7 +115,8 @@ export function markBlocked(
   if (failure === undefined) return state;
   const before = failure.blocked.find((each) => each.node === node);
   // Skip the write if only the message changed, for example the key count in it.
-  if (before?.reason === entry?.reason && before?.command === entry?.command) return state;
+  const fields = ['reason', 'command', 'loss'] as const;
+  if (fields.every((field) => before?.[field] === entry?.[field])) return state;
   const others = failure.blocked.filter((each) => each !== before);
   const blocked =
     entry === null ? others : [...others, { ...entry, since: before?.since ?? entry.since }];

@@ -1,4 +1,9 @@
-import type { BackendInfo, NodeAddress, ServerProfile } from '@undermoon/cluster-meta';
+import type {
+  BackendInfo,
+  CommitMarker,
+  NodeAddress,
+  ServerProfile,
+} from '@undermoon/cluster-meta';
 
 /**
  * The status of one Redis server, as reported by its proxy. An undermoon 0.6.2 proxy does not monitor its servers, so
@@ -17,6 +22,13 @@ export interface BackendStatus {
   readonly isUp: boolean;
   /** Set if the server is unreachable or has lost its data: for how long. */
   readonly downForMs?: number;
+  /** Set if the server accepts connections but does not reply, so that it may only be busy. */
+  readonly isUnresponsive?: true;
+  /** Set if the server replies although it is not up. */
+  readonly isWaiting?: true;
+  /** Set for a master that replies but is not served since its restart: how it compares with its reachable replicas. */
+  readonly restart?: 'newest' | 'rival' | 'behind';
+  readonly marker?: CommitMarker;
   /** Set if its proxy does not use the server, because it still has other data. */
   readonly needsReset?: true;
   /** The `run_id` of the Redis process, or `null` if unknown. */
@@ -31,7 +43,7 @@ export interface BackendStatus {
   readonly isLinked: boolean;
   /** The replication offset of a replica whose link is down. While it is up, the last reading is already outdated. */
   readonly finalOffset?: number;
-  /** The last known number of keys, or `null` if unknown. Used only in messages. */
+  /** The last known number of keys, or `null` if unknown. */
   readonly keyCount: number | null;
 }
 
@@ -55,11 +67,18 @@ export function toBackendStatus({ nodeAddress, role, peers, status }: BackendInf
   const { downForMs, isLoading, isUnresponsive, hasDataLoss } = status;
   const isWaiting = role === 'master' && status.mode === 'waiting';
   const isDisconnected = role === 'replica' && status.link !== 'connected';
+  const isUp = downForMs === 0 && !isLoading && !isUnresponsive && !hasDataLoss && !isWaiting;
+  // A proxy reports no run ID for a server that it cannot reach.
+  const replies = status.runId !== null && !isUnresponsive;
   return {
     node: nodeAddress,
     master,
     isManaged: status.mode !== 'unmanaged',
-    isUp: downForMs === 0 && !isLoading && !isUnresponsive && !hasDataLoss && !isWaiting,
+    isUp,
+    ...(isUnresponsive && { isUnresponsive }),
+    ...(replies && !isUp && { isWaiting: true }),
+    ...(replies && hasDataLoss && { restart: status.comparison ?? 'behind' }),
+    ...(status.marker && { marker: status.marker }),
     ...(downForMs > 0 && { downForMs }),
     ...(status.state === 'not-reset' && { needsReset: true }),
     runId: status.runId,
@@ -89,4 +108,11 @@ export function findBackendStatus(
   node: NodeAddress,
 ): BackendStatus | undefined {
   return statuses.find((each) => each.proxy === proxy)?.servers?.find((each) => each.node === node);
+}
+
+/** Checks whether a server is known to reply, and does not hold the data of another use. */
+export function isReachable(status: BackendStatus | undefined): boolean {
+  if (status === undefined || status.needsReset || (status.isLegacy && status.master === null))
+    return false;
+  return status.isUp || status.isWaiting === true;
 }

@@ -32,7 +32,12 @@ export function listedReplicas(
       return replicas.flatMap(({ proxy, address: server }): ListedReplica[] => {
         const address = byMaster.has(proxy) ? state.proxies.get(proxy)?.replicaAddress : proxy;
         if (!address || state.failedProxies.has(proxy)) return [];
-        if (cluster.layout === 'chunks') return [{ master, address }];
+        if (cluster.layout === 'chunks') {
+          // A proxy that is down is marked as failed only after the replacement delay.
+          const isAway =
+            state.failures.has(proxy) && getReplicaState(shard.sync, server) !== 'in-sync';
+          return isAway && shard.sync.isTracked ? [] : [{ master, address }];
+        }
         return isListed(shard, server) ? [{ master, address, shard: { server, slots } }] : [];
       });
     });
@@ -64,14 +69,16 @@ export function listReplicaAddresses(
 
 /**
  * Bumps the epoch of clusters whose replica list changed although the cluster record did not. That happens when a
- * member changes its replica address, is failed over or registers again.
+ * member changes its replica address, is reported, is failed over or returns.
  */
 export function bumpChangedReplicaLists(before: StoreState, after: StoreState): StoreState {
-  if (before.proxies === after.proxies && before.failedProxies === after.failedProxies) {
-    return after;
-  }
+  const parts = ['proxies', 'failedProxies', 'failures'] as const;
+  if (parts.every((part) => before[part] === after[part])) return after;
+  const reported = [...before.failures.keys(), ...after.failures.keys()].filter(
+    (address) => before.failures.has(address) !== after.failures.has(address),
+  );
   let next = after;
-  for (const address of diffStates(before, after).proxies) {
+  for (const address of [...diffStates(before, after).proxies, ...reported]) {
     const name = after.proxies.get(address)?.cluster ?? null;
     const cluster = name === null ? undefined : next.clusters.get(name);
     if (cluster === undefined || before.clusters.get(cluster.name) !== cluster) continue;

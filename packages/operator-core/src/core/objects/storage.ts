@@ -263,6 +263,8 @@ function redisContainer(resource: Undermoon, port: number, number: number): Json
     dir: `/data/${name}`,
     // 16 for clients, and one for the proxies. `redisArgs` can raise it.
     databases: '17',
+    // Lets a replica that was away resume with a partial sync.
+    'repl-backlog-size': `${Math.min(Math.ceil(resource.spec.maxMemory / 16), 256)}mb`,
     ...buildDataFlags(resource),
   };
   const argv = Object.entries(flags).flatMap(([flag, value]) => [`--${flag}`, value]);

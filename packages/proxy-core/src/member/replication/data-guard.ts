@@ -1,4 +1,10 @@
-import { type Epoch, type NodeAddress, type SyncRequest, UNTRACKED } from '@undermoon/cluster-meta';
+import {
+  UNTRACKED,
+  type BackendStatus,
+  type Epoch,
+  type NodeAddress,
+  type SyncRequest,
+} from '@undermoon/cluster-meta';
 import type { RedisControlClient } from '@undermoon/resp/node';
 import type { ServerSample } from '../lease/shard-state.ts';
 import { CleanRestart } from './clean-restart.ts';
@@ -87,6 +93,11 @@ export class DataGuard {
     return this.#desired.role === 'master' && this.#masterGuard.blockReason !== undefined;
   }
 
+  /** See `BackendStatus.comparison`. */
+  get comparison(): BackendStatus['comparison'] {
+    return this.hasLostData ? this.#masterGuard.findRank(this.runId) : undefined;
+  }
+
   /** Why the server is not used, or `undefined` if it is not blocked. */
   get blockReason(): string | undefined {
     if (this.mustReset) return this.#resetProblem;
@@ -163,11 +174,6 @@ export class DataGuard {
   completeRequest(request: SyncRequest): SyncRequest | null {
     if (this.lacksRunId) return request;
     return this.#restart.annotate(request, this.#desired.sync?.masterRunId ?? null, this.runId);
-  }
-
-  /** Accepts the server's current data on an administrator's request. */
-  forceTrust(): void {
-    this.#masterGuard.forceTrust(this.runId);
   }
 
   /** Sets the desired role. `observed` is the last observed role. */

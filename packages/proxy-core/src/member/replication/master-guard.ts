@@ -1,10 +1,11 @@
 import {
   getAddressPort,
+  UNTRACKED,
+  type BackendStatus,
   type InSyncReplica,
   type NodeAddress,
   type ReplEntry,
   type ReplPeer,
-  UNTRACKED,
 } from '@undermoon/cluster-meta';
 import { getReplyItems, getReplyText, type RespValue } from '@undermoon/resp';
 import type { RedisControlClient } from '@undermoon/resp/node';
@@ -12,10 +13,11 @@ import type { Clock, Logger } from '@undermoon/runtime';
 import { getMarkerUser, ReplicaUsers } from './replica-users.ts';
 import {
   chooseComparison,
-  type Comparison,
   isUncontested,
   judgeMaster,
+  rankAmongReadable,
   SERVE,
+  type Comparison,
   type Verdict,
 } from './restarted-master.ts';
 import { findObservedReplica } from '../../stats/proxy-role.ts';
@@ -60,8 +62,6 @@ export class MasterGuard {
   /** The run ID of the trusted process, or `null` if none is known. */
   #trustedRunId: string | null = null;
   #hasMarkerUser = false;
-  /** The process whose data an administrator has accepted. */
-  #forcedRunId: string | null = null;
   /** True if the server has no ACL support or does not let the proxy create users. */
   #isUnsupported = false;
   #verdict = SERVE;
@@ -72,6 +72,7 @@ export class MasterGuard {
     seenAt: 0,
     isDisputed: false,
     aheadReplica: null as InSyncReplica | null,
+    rank: undefined as BackendStatus['comparison'],
   };
 
   constructor(options: MasterGuardOptions) {
@@ -87,6 +88,11 @@ export class MasterGuard {
   /** Why the master is not served after a restart, or `undefined` if it is not blocked. */
   get blockReason(): string | undefined {
     return this.#verdict.reason;
+  }
+
+  /** Returns how this process compares with the replicas that can be read. */
+  findRank(runId: string | null): BackendStatus['comparison'] {
+    return this.#comparison.runId === runId ? this.#comparison.rank : undefined;
   }
 
   /** Returns the replica that wins against this process, or `null` if none does. */
@@ -116,11 +122,6 @@ export class MasterGuard {
     this.#hasMarkerUser = false;
     this.#users = null;
     this.#verdict = SERVE;
-  }
-
-  /** Accepts the data of this process, but of no later one, on an administrator's request. */
-  forceTrust(runId: string | null): void {
-    this.#forcedRunId = runId;
   }
 
   /** Resets the state after the server's role has changed. */
@@ -209,10 +210,8 @@ export class MasterGuard {
     if (!userReply.ok) return;
     this.#isUnsupported = false;
     const mark = parseUserState(userReply.value);
-    const isTrusted = mark === 'on' || run.id === this.#forcedRunId;
-    const verdict = isTrusted
-      ? SERVE
-      : await this.#compareWithReplicas(desired, master, mark === 'off');
+    const verdict =
+      mark === 'on' ? SERVE : await this.#compareWithReplicas(desired, master, mark === 'off');
     if (verdict === null) return;
     const { nodeAddress: node } = desired;
     const { logger } = this.#options;
@@ -242,6 +241,7 @@ export class MasterGuard {
         seenAt: clock.monotonicMs(),
         isDisputed: false,
         aheadReplica: null,
+        rank: undefined,
       };
     if (contents.isLoading) return null;
     const master = {
@@ -270,6 +270,7 @@ export class MasterGuard {
     this.#comparison.isDisputed ||= comparisons.some(
       ({ verdict }) => verdict?.kind === 'lost' || verdict?.kind === 'rival',
     );
+    this.#comparison.rank = rankAmongReadable(comparisons);
     const { verdict, replica } = chooseComparison(comparisons);
     const runId = verdict?.kind === 'lost' ? replica?.status?.runId : null;
     this.#comparison.aheadReplica = replica && runId ? { node: replica.nodeAddress, runId } : null;

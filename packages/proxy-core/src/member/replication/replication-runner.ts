@@ -300,13 +300,6 @@ export class ReplicationRunner {
     return credentials;
   }
 
-  /** Accepts this master's current data on an administrator's request. Returns false if there is no such server. */
-  serveAnyway(master: NodeAddress): boolean {
-    const worker = this.#workers.get(master);
-    worker?.serveAnyway();
-    return worker !== undefined;
-  }
-
   #syncWorkers(): void {
     if (!this.#isRunning) return;
     const entries = new Map(this.#entries.map((entry) => [entry.nodeAddress, entry]));

@@ -7,14 +7,14 @@
 // `judgeMaster` compares the master with one replica, and `chooseComparison` combines the results.
 
 import {
-  type BackendInfo,
-  type BackendStatus,
+  compareMarkers,
   getReplicaRunId,
   getReplicaState,
   getSyncState,
+  type BackendInfo,
+  type BackendStatus,
   type ShardSync,
 } from '@undermoon/cluster-meta';
-import { isNewerMarker } from '../../protocol/commit-marker.ts';
 import { isAheadOf, type ServerContents } from './history.ts';
 import type { NodeAssignment } from './replication.ts';
 
@@ -138,13 +138,17 @@ export function chooseComparison(comparisons: readonly Comparison[]): Comparison
   return first ?? { verdict: SERVE, replica: null };
 }
 
+/** Ranks a master among the replicas that can be read, for a forced failover. See `BackendStatus.comparison`. */
+export function rankAmongReadable(comparisons: readonly Comparison[]): BackendStatus['comparison'] {
+  const kinds = new Set(comparisons.map(({ verdict }) => verdict?.kind));
+  if (kinds.has('lost') || kinds.has(undefined)) return undefined;
+  return kinds.has('rival') ? 'rival' : 'newest';
+}
+
 /** Positive if `a` has the newer data. Markers go first, because a server that loads an AOF forgets its offset. */
 function compareRecency(a?: BackendStatus | null, b?: BackendStatus | null): number {
   if (!a || !b) return 0;
-  const byMarker =
-    a.marker && b.marker
-      ? Number(isNewerMarker(a.marker, b.marker)) - Number(isNewerMarker(b.marker, a.marker))
-      : Number(a.marker !== null) - Number(b.marker !== null);
+  const byMarker = compareMarkers(a.marker, b.marker);
   const byOffset = (a.history?.offset ?? 0) - (b.history?.offset ?? 0);
   return byMarker || byOffset || (a.keyCount ?? 0) - (b.keyCount ?? 0);
 }
@@ -188,7 +192,7 @@ function compareData(
   const { marker, history } = replica;
   if (contents.hasAof) {
     const own = contents.marker;
-    if (marker === null || (own !== null && !isNewerMarker(marker, own))) return SERVE;
+    if (marker === null || compareMarkers(marker, own) <= 0) return SERVE;
     const isSameTerm = marker.master === own?.master && marker.version === own.version;
     return wasInSync || isSameTerm || (own !== null && marker.master === nodeAddress)
       ? AHEAD

@@ -1,0 +1,103 @@
+// A Redis master outlives a proxy that crashes. No client reaches it then, but it still expires keys, and one deletion
+// after the failover costs it a full sync. So its successor's proxy takes over the job of `WritePause`, until the server
+// has become a replica. This is not needed for safety, so the promotion proceeds if anything fails or is slow.
+
+import type { NodeAddress } from '@undermoon/cluster-meta';
+import { getReplyText } from '@undermoon/resp';
+import type { RedisControlClient } from '@undermoon/resp/node';
+import { sleep } from '@undermoon/runtime';
+import { hasReached } from '../lease/position.ts';
+import { parseReading, type ServerReading } from '../lease/server-sample.ts';
+import type { Takeover } from '../lease/takeover.ts';
+import { listPeerServers, type NodeAssignment } from './replication.ts';
+import type { NodeWorkerOptions } from './worker-options.ts';
+
+/** How long the promotion waits for the pause and the last writes. A silent host adds this to its failover. */
+const WAIT_MS_MAX = 200;
+const POLL_MS = 2;
+/** The pause is short and renewed, so that it ends by itself if this proxy dies too. */
+const PAUSE_MS = 2000;
+const RENEWAL_MS = 250;
+
+/** Pauses the writes of a master that is being replaced while its own proxy is down. */
+export class FormerMaster {
+  readonly #successor: RedisControlClient;
+  readonly #options: NodeWorkerOptions;
+  readonly #getDesired: () => NodeAssignment;
+  #client: RedisControlClient | null = null;
+  #takeover: Takeover | null = null;
+
+  /** `getDesired` returns the assignment of the successor. */
+  constructor(
+    successor: RedisControlClient,
+    options: NodeWorkerOptions,
+    getDesired: () => NodeAssignment,
+  ) {
+    this.#successor = successor;
+    this.#options = options;
+    this.#getDesired = getDesired;
+  }
+
+  /** Resolves once the successor has every write of the paused master, or has given up on that. Never rejects. */
+  async pause(takeover: Takeover | null = null): Promise<void> {
+    if (takeover?.phase !== 'done' || takeover.outcome !== 'lease-expired') return;
+    if (takeover === this.#takeover || takeover.source === null) return;
+    this.#takeover = takeover;
+    const address = takeover.source.nodeAddress;
+    if (!this.#isAwaited(address)) return;
+    this.stop();
+    const { servers, clock, connectTimeoutMs } = this.#options;
+    const commandTimeoutMs = PAUSE_MS;
+    const client = servers.createClient({ address, clock, connectTimeoutMs, commandTimeoutMs });
+    this.#client = client;
+    const cancel = clock.after(WAIT_MS_MAX, () => client.destroy());
+    const hasCaughtUp = await this.#catchUp(client, address);
+    cancel();
+    if (hasCaughtUp) void this.#keepPaused(client, address);
+    else client.destroy();
+  }
+
+  /** Lets the pause time out. */
+  stop(): void {
+    this.#client?.destroy();
+  }
+
+  async #catchUp(client: RedisControlClient, address: NodeAddress): Promise<boolean> {
+    const [own, opened] = await Promise.all([read(this.#successor), client.connect()]);
+    if (!opened.ok || own?.following !== address || !own.isLinked) return false;
+    const last = (await renewPause(client)) ? await read(client) : null;
+    if (last === null) return false;
+    while (client.isConnected) {
+      const reading = await read(this.#successor);
+      if (reading !== null && hasReached(reading.position, last.position)) return true;
+      await sleep(this.#options.clock, POLL_MS);
+    }
+    return false;
+  }
+
+  /** Never reconnects, because the next connection may lead to another process. */
+  async #keepPaused(client: RedisControlClient, address: NodeAddress): Promise<void> {
+    do await sleep(this.#options.clock, RENEWAL_MS);
+    while (this.#isAwaited(address) && (await renewPause(client)));
+    // The pause would also block the stream from the new master.
+    await client.request(['CLIENT', 'UNPAUSE']);
+    client.destroy();
+  }
+
+  #isAwaited(address: NodeAddress): boolean {
+    const desired = this.#getDesired();
+    const isManagedMaster = desired.role === 'master' && desired.leaseMs !== null;
+    return isManagedMaster && listPeerServers(desired).includes(address);
+  }
+}
+
+/** Resolves to false if the server is no longer a master, or cannot be paused. */
+async function renewPause(client: RedisControlClient): Promise<boolean> {
+  if ((await read(client))?.following !== null) return false;
+  return (await client.request(['CLIENT', 'PAUSE', `${PAUSE_MS}`, 'WRITE'])).ok;
+}
+
+async function read(client: RedisControlClient): Promise<ServerReading | null> {
+  const reply = await client.request(['INFO', 'replication']);
+  return reply.ok ? parseReading(getReplyText(reply.value) ?? '', '') : null;
+}
