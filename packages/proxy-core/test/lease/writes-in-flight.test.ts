@@ -123,6 +123,21 @@ describe('a demoted master', { timeout: 60_000 }, () => {
     expect(await query(await connect(shard.master.proxy), 'GET count')).toBe('2');
   });
 
+  test('redirects a blocking command that had not been sent', async () => {
+    const { shard, client } = await startShard({ durability: 'async' });
+    const former = shard.master;
+    await query(client, 'WATCH count');
+    const thaw = freeze(servers[0]!);
+    // The connection returns to the pool with the reply to its UNWATCH pending.
+    await query(client, 'UNWATCH');
+    await expect.poll(() => shard.fetchStatus(former), POLL).toHaveProperty('mode', 'waiting');
+    const reply = query(client, 'BLPOP jobs 0');
+    await demote(shard);
+    shard.resume();
+    thaw();
+    expect(await reply).toMatch(/^MOVED/);
+  });
+
   test('sends no new write after the lease has expired', async () => {
     const { shard, client, old } = await startShard();
     shard.withoutRouting.add(shard.master.proxy);

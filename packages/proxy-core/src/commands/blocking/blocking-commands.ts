@@ -229,18 +229,19 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
   }
 
   onReplyLoss(source: BackendConnection, count: number, loss: BackendLoss, isCut: boolean): void {
+    if (loss === 'unreachable' && (this.#redirection !== null || wasWithdrawn(source))) {
+      // Roles arrive before the routing table, so the new owner may not be known yet.
+      this.#isSuspended ||= this.#redirection === null;
+      return this.#handleError(source);
+    }
     const isPartlyForwarded = isCut && !this.#isBuffering;
     if (this.#redirection === null || isPartlyForwarded) {
       this.client.onReplyLoss(this.#replyConnection ?? source, count, loss, isPartlyForwarded);
       return;
     }
-    if (loss === 'unreachable' && this.#reservation === null) {
-      this.#handleError(source);
-      return;
-    }
     // A redirected client resends the command, which would pop a second element if the server had already popped
     // one.
-    const mayHavePopped = loss !== 'unreachable' && !isReadOnly(this.client, this.#command);
+    const mayHavePopped = !isReadOnly(this.client, this.#command);
     const reportsLoss = this.client.context.isStandalone || this.#isSuspended || mayHavePopped;
     this.reject(reportsLoss ? lossReply(source, loss) : this.#redirection);
   }
@@ -343,4 +344,13 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
       });
     }
   }
+}
+
+/** Checks whether a connection was closed because its master was demoted, and not because a wait ran out. */
+function wasWithdrawn({
+  options: { gate },
+  hasFailedToConnect,
+  rejection,
+}: BackendConnection): boolean {
+  return gate?.isOpen === false && !gate.isTimedOut && !hasFailedToConnect && rejection === '';
 }
