@@ -2,6 +2,7 @@ import { mkdirSync, rmSync } from 'node:fs';
 import path from 'node:path';
 import {
   createCluster,
+  findBlocker,
   getStatus,
   listProxies,
   registerProxy,
@@ -316,8 +317,12 @@ export class ChaosCluster {
           `shard ${id} has ${servers.length - 1} of ${replicas} replicas, ${sync.inSync.length} in sync`,
         );
     }
-    const [status] = (await getStatus(this.admin())).clusters;
-    if (status?.isHealthy !== true) throw new Error(status?.problems.join('; ') ?? 'no cluster');
+    // After a stall, waiting clients are reported for up to 30 s more.
+    const status = await getStatus(this.admin());
+    const blocker = findBlocker(status, status.clusters[0]?.name ?? '', {
+      codes: ['CLIENTS_WAITING'],
+    });
+    if (blocker !== null) throw new Error(blocker);
     return true;
   }
 
