@@ -27,6 +27,7 @@ function createStore(copies: Copies): CheckedStore {
   syncReplicas(store);
   for (const [index, copy] of copies.entries())
     if (copy === null || copy.restart) store.report(index + 1);
+  if (store.state.failures.has(proxyAt(1))) failOver(store, copies, 1, { isForced: false });
   return store;
 }
 
@@ -102,4 +103,12 @@ test('a blocked failover warns that forcing it would serve an empty master', () 
   failOver(store, [null, null], 1, { withNode: true, isForced: false });
   failOver(store, copies, 1, { withNode: true, isForced: false });
   expect(listBlockedFailovers(store.state)[0]?.loss).toContain('has restarted empty');
+});
+
+test('naming a replica does not give up a busy master whose proxy is reported for another server', () => {
+  const copies: Copies = [{ isUp: false, isUnresponsive: true, downForMs: 1000 }, RESTARTED];
+  const store = createStore(copies);
+  store.report(1);
+  failOver(store, copies, 2);
+  expect(store.cluster.shards[0]?.master).toBe(MASTER);
 });

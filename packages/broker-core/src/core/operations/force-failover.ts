@@ -1,4 +1,4 @@
-// A forced failover serves the best reachable copy of each shard, whichever of its proxies is named:
+// A forced failover serves the best reachable copy of each blocked shard, whichever of its proxies is named:
 //
 // 1. A replica that the promotion rule allows.
 // 2. A master that is running and has not restarted with less data than a reachable replica. Its proxy compares the two.
@@ -25,7 +25,7 @@ import { toPromotionEvent } from './promotion-ops.ts';
 
 type Failover = StoreCommands['failover'];
 
-/** Lists the shards that a forced failover decides: those of the member's masters, and those without a working master. */
+/** Lists the shards that a forced failover decides: those of the member's masters, and those whose failover is blocked. */
 export function listForcedShards(
   state: StoreState,
   { address, shards }: Member,
@@ -35,6 +35,9 @@ export function listForcedShards(
   return shards.filter(({ master, masterProxy, servers, replicas }) => {
     if (node !== null && servers.every((each) => each.address !== node)) return false;
     if (masterProxy === address) return true;
+    // The administrator has confirmed only the losses that were listed. Any other master may just be busy.
+    if (!state.failures.get(masterProxy)?.blocked.some((each) => each.node === master))
+      return false;
     const status = findBackendStatus(statuses, masterProxy, master);
     if (isReachable(status)) return status?.restart !== undefined;
     return (
