@@ -51,6 +51,11 @@ describe.each<[string, Copies, number]>([
   ['the master if both replicas are lost', [restartedMaster('newest'), null, null], 1],
   ['the master if the other survivor is older', [restartedMaster('newest'), null, RESTARTED], 1],
   ['a replica that is newer than the master', [restartedMaster('behind'), null, RESTARTED], 3],
+  [
+    'a replica that an empty master cannot reach',
+    [{ ...restartedMaster('newest'), keyCount: 0 }, RESTARTED],
+    2,
+  ],
   ['the replica if the master is lost', [null, RESTARTED], 2],
   [
     'a loading replica before a lost one',

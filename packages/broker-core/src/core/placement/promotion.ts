@@ -93,10 +93,13 @@ export function chooseForcedSuccessor(
   const master = findBackendStatus(statuses, shard.masterProxy, shard.master);
   if (promotion === null || !isReachable(master)) return promotion;
   if (findPromotionBlocker(promotion, statuses) === null) return promotion;
-  const { proxy, address: replica } = promotion.replica;
+  const replica = findBackendStatus(statuses, promotion.replica.proxy, promotion.replica.address);
+  if (master?.restart === undefined || !isReachable(replica)) return null;
+  // The master's proxy may not reach a replica that the broker does.
+  if (master.keyCount === 0 && !master.marker && (replica?.keyCount ?? 0) > 0) return promotion;
   const givesWay =
-    master?.restart === 'behind' || (master?.restart === 'rival' && address === shard.masterProxy);
-  return givesWay && isReachable(findBackendStatus(statuses, proxy, replica)) ? promotion : null;
+    master.restart === 'behind' || (master.restart === 'rival' && address === shard.masterProxy);
+  return givesWay ? promotion : null;
 }
 
 /** Returns the reason a replica must not replace its master, or `null` if it may. */
