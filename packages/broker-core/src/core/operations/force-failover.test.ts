@@ -10,6 +10,7 @@ type Copies = readonly (Partial<BackendStatus> | null)[];
 
 const MASTER = address('10.0.0.1:7001');
 const RESTARTED = { runId: 'restarted', keyCount: 5 };
+const LOADING = { ...RESTARTED, isUp: false, isWaiting: true } as const;
 
 function restartedMaster(restart: 'newest' | 'rival' | 'behind'): Partial<BackendStatus> {
   return { ...RESTARTED, isUp: false, isWaiting: true, restart };
@@ -57,11 +58,7 @@ describe.each<[string, Copies, number]>([
     2,
   ],
   ['the replica if the master is lost', [null, RESTARTED], 2],
-  [
-    'a loading replica before a lost one',
-    [null, null, { ...RESTARTED, isUp: false, isWaiting: true }],
-    3,
-  ],
+  ['a loading replica before a lost one', [null, null, LOADING], 3],
   ['a replica with keys before an empty one', [null, { ...RESTARTED, keyCount: 0 }, RESTARTED], 3],
   ['the replica with the newer commit marker', [null, withMarker(1), withMarker(2)], 3],
 ])('a forced failover serves %s', (_, copies, best) => {
@@ -115,5 +112,14 @@ test('naming a replica does not give up a busy master whose proxy is reported fo
   const store = createStore(copies);
   store.report(1);
   failOver(store, copies, 2);
+  expect(store.cluster.shards[0]?.master).toBe(MASTER);
+});
+
+test.each<[string, Copies]>([
+  ['the master', [restartedMaster('behind'), LOADING]],
+  ['another replica', [null, RESTARTED, LOADING]],
+])('a forced failover does not guess between a loading replica and %s', (_, copies) => {
+  const store = createStore(copies);
+  expect(failOver(store, copies, 1)).toMatchObject({ code: 'FAILOVER_BLOCKED' });
   expect(store.cluster.shards[0]?.master).toBe(MASTER);
 });

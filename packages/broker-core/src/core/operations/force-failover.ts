@@ -6,7 +6,7 @@
 // 3. The best other replica, which is an unreachable one only if no server of the shard is reachable.
 
 import { nextEpoch } from '@undermoon/cluster-meta';
-import { chooseForcedSuccessor, promote } from '../placement/promotion.ts';
+import { chooseForcedSuccessor, findPromotionBlocker, promote } from '../placement/promotion.ts';
 import {
   done,
   rejected,
@@ -20,6 +20,7 @@ import type { StoreState } from '../state/model.ts';
 import { findBackendStatus, isReachable } from '../state/proxy-status.ts';
 import { createOutOfSync, withRecord } from '../state/shard-record.ts';
 import { withShards, type Member, type Shard } from '../state/shard.ts';
+import { block, formatForceCommand } from './blocked-failover.ts';
 import { renewMigrations, storeRoleChange } from './migration-ops.ts';
 import { toPromotionEvent } from './promotion-ops.ts';
 
@@ -61,6 +62,12 @@ export function forceFailover(
     const { id, master, masterProxy: address } = shard;
     const promotion = chooseForcedSuccessor(state, shard, command);
     const status = findBackendStatus(statuses, address, master);
+    const isLossy = promotion ? findPromotionBlocker(promotion, statuses) : status?.restart;
+    const loading = isLossy ? findLoadingRival(shard, command) : undefined;
+    if (loading !== undefined) {
+      const message = `cannot fail over ${master} yet: its replica ${loading} is still loading its data, so the best copy is unknown. Try again once it has finished, or stop it to give up its data`;
+      return block(state, 'REPLICA_DOWN', message, formatForceCommand(command));
+    }
     if (promotion !== null) {
       changed = promote(changed, [promotion], statuses, version);
       next = markFailed(next, promotion.replica.proxy, false);
@@ -80,4 +87,13 @@ export function forceFailover(
   const masters = shards.map(({ master }) => master).join(' and ');
   const message = `cannot fail over ${masters}: it is running, and has the best reachable copy of its data. Run "undermoon proxy drain ${command.address}" once another server can take over, or stop it first to give up its data`;
   return rejected(state, 'NO_AVAILABLE_RESOURCE', message);
+}
+
+/** Finds a replica that cannot be compared with the other reachable copies yet. */
+function findLoadingRival({ servers, master }: Shard, { statuses }: Failover): string | undefined {
+  const reachable = servers
+    .flatMap(({ proxy, address }) => findBackendStatus(statuses, proxy, address) ?? [])
+    .filter(isReachable);
+  if (reachable.length < 2) return undefined;
+  return reachable.find(({ node, isUp }) => node !== master && !isUp)?.node;
 }
