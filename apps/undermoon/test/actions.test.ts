@@ -90,7 +90,8 @@ it('states the loss of every master, even if only one is blocked', async () => {
   await expect(broker.client.failover(proxy, { node })).rejects.toThrow('FAILOVER_BLOCKED');
   const [blocked] = (await broker.client.failovers()).blocked;
   await expectDryRun(`proxy failover ${proxy} --force`, blocked!.loss);
-  await expectDryRun(`proxy failover ${proxy} --force`, 'can be all of their data');
+  await expectDryRun(`proxy failover ${proxy} --force`, 'can be all of the data');
+  await expectDryRun(`proxy failover ${PROXY} --force`, 'all data that only 127.1.0.1:7001 has');
 });
 
 it('does not ask before a failover that keeps all acknowledged writes', async () => {

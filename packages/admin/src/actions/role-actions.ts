@@ -206,7 +206,7 @@ async function describeFailoverLoss(
   cluster: string,
   masters: readonly NodeMeta[],
 ): Promise<string | null> {
-  if (force === true) return describeForcedLoss(broker, cluster, masters);
+  if (force === true) return describeForcedLoss(broker, proxy, cluster, masters);
   const withoutReplicas = masters
     .filter(({ peers, slots }) => peers.length === 0 && slots.length > 0)
     .map(({ address }) => address)
@@ -227,6 +227,7 @@ async function describeFailoverLoss(
 /** Says what a forced failover loses. The broker knows that only for the masters that it lists as blocked. */
 async function describeForcedLoss(
   broker: BrokerClient,
+  proxy: string,
   cluster: string,
   masters: readonly NodeMeta[],
 ): Promise<string> {
@@ -235,6 +236,10 @@ async function describeForcedLoss(
   const worstCase = 'every write that the best reachable copy lacks, which can be all of the data';
   const losses = masters.map(({ address, peers }) => {
     const known = blocked.find(({ node }) => node === address);
+    // The broker's text assumes that the master's proxy is named. Naming the replica's can give up the other copy.
+    const replica = peers.find(({ proxyAddress }) => proxyAddress === proxy)?.nodeAddress;
+    if (known !== undefined && replica !== undefined)
+      return `${known.loss} (if ${address} stays the master: all data that only ${replica} has)`;
     if (known !== undefined) return known.loss;
     const former = shards.find(({ master }) => master === address)?.formerReplica;
     if (former !== undefined)
