@@ -91,6 +91,16 @@ describe.each([
     expect(stayDown(store, 55)).toBe(true);
   });
 
+  test('gets the whole delay although it has long been reported for one of its masters', () => {
+    const store = prepare(create());
+    for (let round = 0; round < 10; round++) {
+      store.report(1);
+      store.pass(10);
+    }
+    expect(stayDown(store, 55)).toBe(true);
+    expect(stayDown(store, 10)).toBe(false);
+  });
+
   test('is replaced at once on request', () => {
     const store = prepare(create());
     stayDown(store, 1);

@@ -34,7 +34,7 @@ export function isAwaited(state: StoreState, outage: ServerOutage, context: Appl
       ? downForMs
       : findBackendStatus(statuses, server.proxy, server.address)?.downForMs;
   if (measuredMs !== undefined) return measuredMs < delayMs;
-  const since = state.failures.get(server.proxy)?.since ?? context.nowSeconds;
+  const since = findOutageStart(state, server, outage.shard) ?? context.nowSeconds;
   return delayMs > 0 && context.nowSeconds < getDueTime(since, delayMs);
 }
 
@@ -69,7 +69,7 @@ export function listAwaitedServers(state: StoreState, context: ApplyContext): Aw
     listShards(cluster).flatMap((shard) =>
       shard.replicas.flatMap((server) => {
         const { address: node, proxy } = server;
-        const since = state.failures.get(proxy)?.since;
+        const since = findOutageStart(state, server, shard);
         if (state.failedProxies.has(proxy) || state.proxies.get(proxy)?.isDrained) return [];
         if (since === undefined && getReplicaState(shard.sync, node) === 'in-sync') return [];
         const delayMs = getDelayMs(state, { cluster, shard, server, statuses: [] }, context);
@@ -96,6 +96,16 @@ function getDelayMs(
     shard.replicas.length === 0 ||
     (cluster.config.durability === 'replicated_strict' && !shard.replicas.some(isOtherReplicaUp));
   return isUrgent ? Math.min(failureTimeoutMs, replacementDelayMs) : replacementDelayMs;
+}
+
+/** The reports about a proxy can be older than this outage, because they also cover each of its masters. */
+function findOutageStart(
+  state: StoreState,
+  { proxy }: ShardServer,
+  shard: Shard | undefined,
+): number | undefined {
+  const since = state.failures.get(proxy)?.since;
+  return since === undefined ? undefined : Math.max(since, shard?.leftSyncAt ?? since);
 }
 
 /** Adds a second, because `since` is rounded down. */
