@@ -14,6 +14,7 @@ import { NODES_FLAG, readRecreateFlag, readShapeFlags, RECREATE_FLAG } from './s
 const DEFAULTS = {
   shards: 3,
   spare: 1,
+  failureTimeout: 5,
   replacementDelay: 60,
   port: 7001,
   brokerPort: 7799,
@@ -38,6 +39,11 @@ export const UP_COMMAND: Command = {
       name: 'spare',
       value: 'hosts',
       doc: `Number of spare hosts, each a proxy with its Redis servers; with --nodes, pairs of hosts (default: ${DEFAULTS.spare})`,
+    },
+    {
+      name: 'failure-timeout',
+      value: 'seconds',
+      doc: `Time for which a host may be silent before it is failed over (default: ${DEFAULTS.failureTimeout})`,
     },
     {
       name: 'replacement-delay',
@@ -130,17 +136,12 @@ function readUpRequest(invocation: Invocation, self: string): UpRequest {
     max: SPARE_MAX,
     otherwise: isTour ? TOUR_SPARE : DEFAULTS.spare,
   });
-  const delaySeconds = readInteger(invocation, 'replacement-delay', {
-    min: 0,
-    max: DELAY_SECONDS_MAX,
-    otherwise: isTour ? 0 : DEFAULTS.replacementDelay,
-  });
   const options = {
     name: invocation.text('cluster') ?? undefined,
     ...(nodes === undefined ? { shards, replicas } : { nodes }),
     recreateLostShards: readRecreateFlag(invocation, replicas),
     spareProxies: hostsPerSpare * spares,
-    settings: { broker: { replacement_delay_ms: 1000 * delaySeconds } },
+    settings: readTimeouts(invocation, isTour),
     host: invocation.text('host') ?? undefined,
     secure: invocation.has('secure'),
     port: port('port', DEFAULTS.port),
@@ -160,4 +161,12 @@ function readBackupDirectory(invocation: Invocation, runDirectory: string): stri
     throw usage('--backup: expected a directory. For S3, use "undermoon backup init" and "run"');
   if (path.relative(runDirectory, directory).split(path.sep)[0] === '..') return directory;
   throw usage(`--backup: choose a directory outside ${runDirectory}, which every start empties`);
+}
+
+function readTimeouts(invocation: Invocation, isTour: boolean): UpRequest['options']['settings'] {
+  const readMs = (name: string, min: number, otherwise: number): number =>
+    1000 * readInteger(invocation, name, { min, max: DELAY_SECONDS_MAX, otherwise });
+  const coordinator = { failure_timeout_ms: readMs('failure-timeout', 1, DEFAULTS.failureTimeout) };
+  const delayMs = readMs('replacement-delay', 0, isTour ? 0 : DEFAULTS.replacementDelay);
+  return { coordinator, broker: { ...coordinator, replacement_delay_ms: delayMs } };
 }
