@@ -7,7 +7,9 @@ import { PATIENTLY, type Site } from '../site.ts';
 import { describeMachine } from './operations.ts';
 import { expectVoters } from './setup.ts';
 
-const PAUSE_TARGET_MS = 4000;
+/** A machine without power is silent, so both include the failure timeout. */
+const PAUSE_TARGET_MS = 7000;
+const LEADER_PAUSE_TARGET_MS = 10_000;
 
 /** Loses and replaces one machine after the other, until none of the original ones is left. */
 export async function loseEachMachine(site: Site): Promise<void> {
@@ -22,7 +24,7 @@ export async function loseEachMachine(site: Site): Promise<void> {
       () => waitUntilFailed(site, [machine]),
     );
     const what = `write pause after losing a machine${leads ? ' with the leading broker' : ''}`;
-    site.reportTime(what, pauseMs, PAUSE_TARGET_MS);
+    site.reportTime(what, pauseMs, leads ? LEADER_PAUSE_TARGET_MS : PAUSE_TARGET_MS);
     await machine.destroy();
     assert.match(await site.remove(machine), /next machine that joins/);
     await runWithoutErrors(site, async () => {
@@ -34,7 +36,7 @@ export async function loseEachMachine(site: Site): Promise<void> {
   }
 }
 
-/** Without a spare, the cluster stays degraded after a failover. */
+/** Takes the whole replacement delay. Without a spare, the cluster stays degraded afterwards. */
 export async function waitUntilFailed(
   site: Site,
   lost: readonly Pick<Machine, 'address'>[],
