@@ -284,6 +284,17 @@ describe('auto', () => {
     expect((await client.clusterInfo(DEMO)).nodeNumberWithSlots).toBe(4);
   });
 
+  test('does not wait for a proxy that is down but keeps its place', async () => {
+    const { ask, client } = await startWithProxies({
+      scaleSyncTimeoutMs: 0,
+      proxyGateway: { fetchEpoch: async (at) => (at === proxyAt(1) ? null : epoch(1000)) },
+    });
+    await client.reportFailure(proxyAt(1), 'c1');
+    await client.failover(proxyAt(1), { onlyIfDown: true });
+    expect(await client.failedProxies()).toEqual([]);
+    expect((await ask('POST', `${AUTO}/8`)).status).toBe(200);
+  });
+
   test('does not wait for a proxy that was failed over', async () => {
     const { ask, client, broker } = await startWithProxies({
       proxyGateway: { fetchEpoch: async (at) => (at === proxyAt(1) ? null : epoch(1000)) },

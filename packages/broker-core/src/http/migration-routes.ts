@@ -5,6 +5,7 @@ import { ok } from '@undermoon/runtime';
 import { apply } from '../core/operations/apply.ts';
 import { buildRebalancePlan } from '../core/operations/rebalance-plan.ts';
 import { planBetween } from '../core/operations/preview.ts';
+import { listAbsentProxies } from '../core/operations/replacement-delay.ts';
 import type { StoreCommand, StoreError } from '../core/state/command.ts';
 import { isMigrating } from '../core/state/model.ts';
 import { clusterMigrations } from '../core/state/query.ts';
@@ -68,7 +69,7 @@ export const MIGRATION_HANDLERS: RouteHandlers<'migrations'> = {
       const sample = await sampleCluster(cluster, {
         by,
         durationMs: 1000 * sampleSeconds,
-        failedProxies: state.failedProxies,
+        failedProxies: listAbsentProxies(state, cluster),
         fetchSlotStats: context.options.proxyGateway.fetchSlotStats,
         clock: context.options.clock,
         isCancelled: () => context.isAbandoned() || context.isStopping(),

@@ -3,6 +3,7 @@ import type { ClusterName, NodeAddress } from '@undermoon/cluster-meta';
 import { nameSome, sleep, type Clock } from '@undermoon/runtime';
 import type { StoreError } from '../core/state/command.ts';
 import { isMigrating } from '../core/state/model.ts';
+import { listAbsentProxies } from '../core/operations/replacement-delay.ts';
 import { hasIdleShard } from '../core/operations/scale-ops.ts';
 import type { ProxyGateway } from '../proxies/proxy-gateway.ts';
 import { BATCH_SIZE } from '../proxies/proxy-command.ts';
@@ -85,7 +86,7 @@ export class ScaleJobs {
     return outcome.ok ? { ok: true } : outcome;
   }
 
-  /** Waits until every proxy of the cluster, except failed ones, has reached the cluster's current epoch. */
+  /** Waits until every proxy of the cluster, except absent ones, has reached the cluster's current epoch. */
   async #waitForProxies(name: ClusterName): Promise<ScaleOutcome> {
     const { runner, clock, scaleSyncTimeoutMs, proxyGateway } = this.#options;
     const epoch = runner.state.clusters.get(name)?.epoch ?? 0;
@@ -93,13 +94,13 @@ export class ScaleJobs {
     const deadlineMs = clock.monotonicMs() + scaleSyncTimeoutMs;
     let intervalMs = ROUND_INTERVAL_MS_MIN;
     for (;;) {
-      const { clusters, failedProxies } = runner.state;
-      const cluster = clusters.get(name);
+      const cluster = runner.state.clusters.get(name);
       if (cluster === undefined) {
         return { ok: false, code: 'CLUSTER_NOT_FOUND', message: `cluster ${name} does not exist` };
       }
+      const absent = listAbsentProxies(runner.state, cluster);
       const pending = cluster.proxies.filter(
-        (address) => !upToDate.has(address) && !failedProxies.has(address),
+        (address) => !upToDate.has(address) && !absent.has(address),
       );
       if (pending.length === 0) return { ok: true };
       // Query at most one concurrent batch per round, so that a round takes no longer than one timeout.

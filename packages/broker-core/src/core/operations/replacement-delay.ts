@@ -5,7 +5,7 @@
 // The start of an outage is stored with the reports or measured by the server's proxy, so it survives a change of leader.
 
 import type { AwaitedServer, ShardServer, StoredCluster } from '@undermoon/broker-api';
-import { getReplicaState } from '@undermoon/cluster-meta';
+import { getReplicaState, type NodeAddress } from '@undermoon/cluster-meta';
 import type { ApplyContext, StoreCommands, StoreStep } from '../state/command.ts';
 import { isDown } from '../state/failure-reports.ts';
 import type { StoreState } from '../state/model.ts';
@@ -77,6 +77,13 @@ export function listAwaitedServers(state: StoreState, context: ApplyContext): Aw
       }),
     ),
   );
+}
+
+/** Lists the proxies that other operations need not wait for: failed ones, and reported ones that have no master here. */
+export function listAbsentProxies(state: StoreState, cluster: StoredCluster): Set<NodeAddress> {
+  const serving = new Set(listShards(cluster).map(({ masterProxy }) => masterProxy));
+  const awaited = [...state.failures.keys()].filter((proxy) => !serving.has(proxy));
+  return new Set([...state.failedProxies, ...awaited]);
 }
 
 /** Waits only for the failure timeout if there is no data to keep, or if the shard rejects commands meanwhile. */
