@@ -33,7 +33,7 @@ describe.skipIf(kvrocks === null)('a cluster of Kvrocks', { timeout: 120_000 }, 
     directory = mkdtempSync(path.join(tmpdir(), 'undermoon-kvrocks-'));
     const engine = path.join(directory, 'kvrocks');
     writeFileSync(engine, WRAPPER, { mode: 0o755 });
-    const settings = { coordinator: { balance_roles: false } };
+    const settings = { broker: { replacement_delay_ms: 0 }, coordinator: { balance_roles: false } };
     return startCluster({
       engine,
       settings,
