@@ -92,7 +92,7 @@ export const BROKER_OPTIONS = {
   failureTimeoutMs: {
     type: 'int',
     group: 'Failures',
-    default: DEFAULT_FAILURE_TIMEOUT_MS,
+    default: DEFAULT_FAILURE_TIMEOUT_MS as number,
     min: 20,
     max: 86_400_000,
     unit: 'milliseconds',

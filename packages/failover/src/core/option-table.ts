@@ -108,7 +108,7 @@ export const COORDINATOR_OPTIONS = {
   failureTimeoutMs: {
     type: 'int',
     group: 'Failover',
-    default: DEFAULT_FAILURE_TIMEOUT_MS,
+    default: DEFAULT_FAILURE_TIMEOUT_MS as number,
     min: 20,
     max: 86_400_000,
     unit: 'milliseconds',

@@ -363,7 +363,7 @@ export const PROXY_OPTIONS = {
   failureTimeoutMs: {
     type: 'int',
     group: 'Redis servers',
-    default: DEFAULT_FAILURE_TIMEOUT_MS,
+    default: DEFAULT_FAILURE_TIMEOUT_MS as number,
     min: 0,
     max: 86_400_000,
     unit: 'milliseconds',

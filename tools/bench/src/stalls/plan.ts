@@ -82,7 +82,12 @@ export function planStalls(seed: number, count: number, only: readonly string[])
   const sorted = [...short, ...commands].toSorted((a, b) =>
     a.durability.localeCompare(b.durability),
   );
-  return [...sorted, plan('long', LONG_MS)].filter(({ kind }) => kinds.includes(kind));
+  // With `replicated_strict`, a shard that has lost its only replica does not wait for it.
+  const long = {
+    ...plan('long', LONG_MS),
+    durability: only.includes('async') ? 'async' : 'replicated',
+  };
+  return [...sorted, long].filter(({ kind }) => kinds.includes(kind));
 }
 
 /** Returns the choices that `only` names, or all if it names none. */

@@ -69,13 +69,23 @@ export function isSameProposal(left: Proposal, right: Proposal): boolean {
   );
 }
 
-/** Returns when a replica has been unresponsive for too long. One that is attaching to a new master gets a full lease. */
+/** Returns when a replica has been unresponsive for too long. One that is attaching or known to be slow gets a full lease. */
 export function getGraceEndsAt(
   state: ShardState,
-  replica: WitnessLease & { isAttaching?: boolean },
+  replica: WitnessLease & Partial<Replica>,
 ): number {
-  const graceMs = getLeaseMs(state) * (replica.isAttaching ? 1 : GRACE_FRACTION);
-  return (replica.unansweredSince ?? Infinity) + graceMs;
+  const since = replica.unansweredSince ?? Infinity;
+  const isPatient = replica.isAttaching || since < (replica.slowUntil ?? -Infinity);
+  return since + getLeaseMs(state) * (isPatient ? 1 : GRACE_FRACTION);
+}
+
+/**
+ * Returns `slowUntil` after a reply. On busy hosts, replicas would otherwise be dropped and added all the time, and each of
+ * those changes adds to the load.
+ */
+export function getSlowUntil(state: ShardState, { call, slowUntil }: Replica, at: number): number {
+  const isLate = at - call.sentAt > (getLeaseMs(state) * GRACE_FRACTION) / 2;
+  return isLate ? at + state.assignment.deadlines.serverBusyMs : slowUntil;
 }
 
 /** The master restarted with less data, so this replica has everything that is left. */

@@ -88,6 +88,8 @@ export interface ReplicaProgress {
   readonly leasedAt: number;
   /** True if its proxy has replied to the last request, but has not granted an acceptable lease so far. */
   readonly isAttaching: boolean;
+  /** Its proxy has replied late, so it gets more time for the requests that are sent until then. */
+  readonly slowUntil: number;
   readonly backlog: Backlog;
   /** The replica process of the last accepted lease. */
   readonly runId: string | null;
@@ -121,6 +123,7 @@ export const NO_PROGRESS: ReplicaProgress = {
   leaseUntil: -Infinity,
   leasedAt: -Infinity,
   isAttaching: false,
+  slowUntil: -Infinity,
   backlog: EMPTY_BACKLOG,
   runId: null,
   intactRunId: null,

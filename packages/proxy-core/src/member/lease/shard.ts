@@ -22,7 +22,7 @@ import { getReplicaRunId, getSyncState, type ReplPeer } from '@undermoon/cluster
 import { type Step, unreachable, type Variants } from '@undermoon/runtime';
 import { getBrokerLeaseUntil, getPredecessorLeaseMs, getStrictSince } from './broker-lease.ts';
 import { hasReached, type Position } from './position.ts';
-import { chooseProposal, getGraceEndsAt, isSameProposal } from './proposal.ts';
+import { chooseProposal, getGraceEndsAt, getSlowUntil, isSameProposal } from './proposal.ts';
 import { addPosition, dropReached } from './replica-lag.ts';
 import {
   getLeaseMs,
@@ -205,7 +205,9 @@ function applyEvent(state: ShardState, event: ShardEvent, at: number): ShardStat
         return { ...state, witness: applyWitnessReply(state.witness, event.grant) };
       const replica = state.replicas.find(({ call }) => call.id === event.id);
       if (replica === undefined) return state;
-      return onLeaseReply(state, { ...replica, call: { ...replica.call, id: null } }, event.grant);
+      const slowUntil = event.grant === null ? replica.slowUntil : getSlowUntil(state, replica, at);
+      const call = { ...replica.call, id: null };
+      return onLeaseReply(state, { ...replica, slowUntil, call }, event.grant);
     }
     case 'yield-replied': {
       if (event.id !== state.calls.yield.id || state.takeover === null) return state;

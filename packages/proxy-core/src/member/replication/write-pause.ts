@@ -10,6 +10,7 @@ import type { RedisControlClient } from '@undermoon/resp/node';
 import type { CancelTimer, Clock, Logger } from '@undermoon/runtime';
 import { isRejected } from '../../sockets/is-rejected.ts';
 import type { MemberDeadlines } from '../member-deadlines.ts';
+import { mutePings } from './replica-pings.ts';
 
 export interface WritePauseOptions {
   readonly clock: Clock;
@@ -29,6 +30,7 @@ export class WritePause {
   #pause: { epoch: Epoch } | null = null;
   /** True if the server has rejected that pause. UNPAUSE could then only end one of an administrator. */
   #isRejected = false;
+  #pings = Promise.resolve();
   #cancelTimer: CancelTimer = () => undefined;
 
   /** `isNeeded` checks whether a server that has yielded at this epoch has yet to follow its successor. */
@@ -54,6 +56,7 @@ export class WritePause {
       this.#pause = { epoch };
       this.#isRejected = false;
       void this.#renew();
+      this.syncPings();
     } else if (epoch > this.#pause.epoch) this.#pause.epoch = epoch;
   }
 
@@ -62,6 +65,12 @@ export class WritePause {
     if (this.#pause === null || this.#isNeeded(this.#pause.epoch)) return;
     this.stop();
     if (!this.#isRejected) void this.#send('UNPAUSE');
+    this.syncPings();
+  }
+
+  /** Mutes the server's pings during a pause, and restores them otherwise. Call it on each new connection too. */
+  syncPings(): void {
+    this.#pings = this.#pings.then(() => mutePings(this.#client, this.isActive));
   }
 
   /** Lets the pause time out. */
