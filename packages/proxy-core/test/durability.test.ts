@@ -204,3 +204,17 @@ test('can be switched on and off while clients are writing', async () => {
     for (const reply of await Promise.all(writes)) expect(formatReply(reply)).toBe(String(++count));
   }
 });
+
+test('fails a write that was held in a stall if the grace period ends with a promotion', async () => {
+  const shard = await startShard(replicated, 'async');
+  freeze(shard.replica);
+  await query(shard.direct, 'CLIENT PAUSE 60000 WRITE');
+  const write = begin(shard.client, 'INCR a');
+  await expect.poll(() => query(shard.direct, 'INFO clients')).toContain('blocked_clients:1');
+  shard.setPermit({ ...DEMOTED, until: Date.now() - 1 });
+  await query(shard.direct, 'CLIENT UNPAUSE');
+  await awaitRetry(shard);
+  // A stalled thread cannot tell whether the server has copied another master's data in between.
+  shard.setPermit(SOLO);
+  expect(await write.done).toMatch(MAYBE_EXECUTED);
+});

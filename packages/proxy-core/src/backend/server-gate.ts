@@ -44,6 +44,8 @@ export class ServerGate implements ConnectionGate {
   #wasTimedOut = false;
   /** The permit's term at the previous poll. */
   #term = 0;
+  /** True if the previous poll has left replies waiting in the grace period. */
+  #wasInGrace = false;
   #cancelPoll: (() => void) | null = null;
 
   constructor(loop: DataLoop, options: ServerGateOptions) {
@@ -137,12 +139,13 @@ export class ServerGate implements ConnectionGate {
   readonly #poll = (): void => {
     const { isOpen } = this;
     const { term, isReplica } = this.#permit;
-    // A server that was demoted and promoted again since the last poll may have replaced its data.
-    const hasSkippedTerm = term > this.#term + 1;
+    // A server that was demoted and promoted again while replies waited may have replaced its data.
+    const hasSkippedTerm = term > this.#term + (this.#wasInGrace ? 0 : 1);
     const isDemoted = hasSkippedTerm || (!isOpen && (isReplica || this.#listing === 'none'));
     const isInGrace = isDemoted && !hasSkippedTerm && this.isInDemotionGrace;
     this.acks.poll(isDemoted && !isInGrace);
     if (this.#isAwaited) this.#pollWaiters(isOpen, isDemoted, isInGrace);
+    this.#wasInGrace = isInGrace && (this.#isAwaited || this.acks.isWaiting);
     this.#cancelPoll = null;
     if (this.#isAwaited || this.acks.isWaiting) this.startPolling();
   };
