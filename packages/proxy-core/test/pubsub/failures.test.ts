@@ -365,3 +365,33 @@ test('keeps publishing on the same server when another one is added before it', 
   await Promise.all([publisher.close(), direct.close()]);
   await fixture.stop();
 });
+
+test.concurrent.for(['script', 'pause'])(
+  'keeps old and new subscriptions during a stall by a %s',
+  async (cause, context) => {
+    const group = await startProxies(2, { backendTimeoutMs: 300, failureTimeoutMs: 1200 });
+    context.onTestFinished(() => group.stop());
+    await using subscriber = await group.connect(0);
+    await using direct = await RawClient.connect(group.servers[1]!.address);
+    await using runner = await group.connect(1);
+    const poll = (line: string) => context.expect.poll(() => query(direct, line));
+    await query(subscriber, 'SUBSCRIBE a');
+    await poll('PUBSUB NUMSUB a').toBe('a 1');
+    await query(direct, 'CONFIG SET lua-time-limit 10');
+    if (cause === 'script') {
+      const script = `local function now() local t = redis.call('TIME') return t[1] + t[2] / 1e6 end
+        local start = now() while now() < start + 1.2 do end`;
+      // The links are checked with PING meanwhile.
+      await runner.command('EVAL', script, '1', 'a');
+      await runner.send('EVAL "while true do end" 1 a\r\n');
+      await poll('PING').toMatch(/^BUSY/);
+    } else await query(direct, 'CLIENT PAUSE 2500');
+    await query(subscriber, 'SUBSCRIBE b');
+    await query(direct, 'SCRIPT KILL');
+    await poll('PUBSUB NUMSUB a b').toBe('a 1 b 1');
+    for (const index of [0, 1]) {
+      await using admin = await group.connect(index);
+      expect(await fetchInfo(admin, 'pubsub_links_lost')).toBe(0);
+    }
+  },
+);

@@ -98,6 +98,8 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
   /** Input that waits for a later turn of the event loop. Reading is paused meanwhile. */
   #deferred: Buffer | null = null;
   readonly #pending = new RequestQueue<SubscriptionRequest>();
+  /** The requests that the server has rejected because of a slow script, by topic. They are sent again. */
+  readonly #retries = new Map<string, SubscriptionRequest>();
   #hasFailed = false;
   #isRejected = false;
   #failures = 0;
@@ -154,12 +156,17 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
     if (this.#state !== 'handshake' && this.#state !== 'ready') return;
     if (this.#state === 'ready') this.#renewLogin();
     if (this.#deferred !== null) return;
+    // A request in flight may supersede a rejected one.
+    if (this.#pending.pendingCount === 0)
+      for (const request of this.#retries.values()) this.setSubscribed(request, request.isOn);
     const idleMs = runningMs - this.#lastReadMs;
     const { timeouts, kind } = this.options;
     if (idleMs < timeouts.replyMs) return;
     if (this.#state === 'handshake' || this.#isPinged || this.#pending.pendingCount > 0) {
       // A local server may just be busy. It publishes nothing in that state, so waiting longer loses no messages.
-      const limitMs = kind.isAlwaysResponsive ? timeouts.deadlines.linkSilentMs : timeouts.giveUpMs;
+      // Another proxy replies to PING itself, but confirms a subscription only after its server has.
+      const isPrompt = kind.isAlwaysResponsive && this.#pending.pendingCount === 0;
+      const limitMs = isPrompt ? timeouts.deadlines.linkSilentMs : timeouts.giveUpMs;
       if (idleMs >= limitMs) this.#fail();
     } else {
       this.#isPinged = true;
@@ -313,6 +320,7 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
       request.isOn === confirmation.isOn &&
       request.name === name
     ) {
+      this.#retries.delete(getTopicKey(request));
       this.#pending.shift();
       return true;
     }
@@ -325,10 +333,18 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
   #onError(text: string): boolean {
     // The previous login stays in effect.
     if (text.startsWith('WRONGPASS')) return true;
+    const isBusy = text.startsWith('BUSY ');
+    // PING is sent only while nothing is pending, so its reply comes first.
+    if (isBusy && this.#isPinged) {
+      this.#isPinged = false;
+      return true;
+    }
     const request = this.#pending.head;
     if (request === undefined) return false;
     const { address, logger } = this.options;
-    if (request.isOn) {
+    this.#retries.delete(getTopicKey(request));
+    if (isBusy) this.#retries.set(getTopicKey(request), request);
+    else if (request.isOn) {
       logger.warn({ address, reason: text }, 'server rejected subscription');
       this.#owner.onRejected(this, request);
     }
@@ -360,6 +376,11 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
     this.#deferred = null;
     this.#isPinged = false;
     transport?.destroy();
+    this.#retries.clear();
     this.#pending.clear();
   }
+}
+
+function getTopicKey({ kind, name }: TopicName): string {
+  return `${kind} ${name}`;
 }
