@@ -2,7 +2,13 @@
 import { createServer } from 'node:net';
 import { hashPassword } from '@undermoon/acl/internal';
 import { encodeUserSet } from '@undermoon/cluster-meta';
-import { RawClient, startRedis, listenAsProxy } from '@undermoon/testkit';
+import {
+  freePort,
+  RawClient,
+  startRedis,
+  listenAsProxy,
+  startFaultRelay,
+} from '@undermoon/testkit';
 import { Cluster, Redis } from 'ioredis';
 import { createCluster } from 'redis';
 import { expect, onTestFinished, test, vi } from 'vitest';
@@ -204,4 +210,29 @@ test('redirects to defaultRedirectionAddress until the proxy belongs to a cluste
   expect(await client.command('GET', 'a')).toMatchObject({ value: 'MOVED 15495 10.0.0.1:6000' });
   await setCluster(proxy, [], { peers: [['10.0.0.2:6000', '0-16383']] });
   expect(await client.command('GET', 'a')).toMatchObject({ value: 'MOVED 15495 10.0.0.2:6000' });
+});
+
+test('a spare keeps serving during a stall of its links', async () => {
+  const redis = await startRedis();
+  onTestFinished(() => redis.stop());
+  const port = await freePort();
+  const relay = await startFaultRelay({ target: { port }, isProxy: true });
+  onTestFinished(() => relay.close());
+  const owner = createProxyServer({ address: `127.0.0.1:${port}`, announceAddress: relay.address });
+  onTestFinished(() => owner.destroy());
+  await owner.listen();
+  const spare = await startProxy();
+  await control(owner, 'HEARTBEAT');
+  const metadata = `SETCLUSTER v2 1 NOFLAG demo ${redis.address} 1 0-16383`.split(' ');
+  await control(owner, ...metadata, ...encodeUsers(['app']));
+  await control(spare, 'SETCLUSTER', 'v2', '1', 'NOFLAG', '');
+  await control(spare, 'HEARTBEAT', 'SEED', 'demo', relay.address);
+  const [client, seeded] = [await connect(spare.standaloneAddress), await connect(spare.address)];
+  await expect.poll(() => client.query('SET a 1'), SOON).toEqual(['OK']);
+  relay.delay(2500, ['up']);
+  const info = seeded.query('CLUSTER INFO');
+  const first = await client.query('INCR a');
+  relay.delay(0, ['up']);
+  expect([...first, ...(await client.query('INCR a'))]).toEqual(['2', '3']);
+  expect(await info).toEqual([expect.stringContaining('cluster_state')]);
 });
