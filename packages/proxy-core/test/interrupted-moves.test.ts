@@ -20,6 +20,8 @@ import { HALVES } from './standalone-fixture.ts';
 
 /** Recovery takes about 6 s. The rest is for a loaded machine. */
 const PATIENT = { timeoutMs: 40_000 };
+/** A move expires after two polls. */
+const SHORT_LEASE = { failureTimeoutMs: 1333 };
 
 /** A command that moves "x" from `$from` to `$to`, with the commands that create and read such a key. */
 const MOVES = {
@@ -82,6 +84,7 @@ class Testbed {
   async startProxy(options: ProxyServerOptions): Promise<ProxyServer> {
     const proxy = createProxyServer({
       ...RELAXED_TIMEOUTS,
+      ...SHORT_LEASE,
       address: '127.0.0.1:0',
       backendConnectTimeoutMs: PATIENT.timeoutMs,
       backendTimeoutMs: PATIENT.timeoutMs,
@@ -288,6 +291,29 @@ describe.concurrent('an interrupted move', { timeout: 120_000 }, () => {
     ]);
   });
 
+  test('is not rolled back during a stall of its proxy', async (context) => {
+    const { expect } = context;
+    const bed = new Testbed(context);
+    const servers = await bed.startServers();
+    const relays = await Promise.all(servers.map((server) => bed.startRelay(server)));
+    const options = { failureTimeoutMs: 5000 };
+    await bed.startShardsProxy(servers, options);
+    const client = await bed.connect(await bed.startShardsProxy(relays, options));
+    const direct = await bed.connect(servers[0]!);
+    await client.query('RPUSH {b} x');
+    bed.judge = (request) => (request.includes('\nLPUSH') ? 'hold' : 'pass');
+    const moved = client.query('RPOPLPUSH {b} {a}');
+    await until('LPUSH is in flight', () => relays[1]!.isFrozen.up, PATIENT);
+    relays[0]!.freeze();
+    await direct.query('CONFIG RESETSTAT');
+    const isPolled = async () =>
+      /cmdstat_hgetall:calls=[4-9]/.test(String(await direct.query('INFO commandstats')));
+    await until('the journal has been polled four times', isPolled, PATIENT);
+    for (const relay of relays) relay.thaw();
+    expect(await moved).toEqual(['x']);
+    expect(await client.query('LLEN {b}', 'LLEN {a}')).toEqual(['0', '1']);
+  });
+
   test("is rolled back in a tenant's database by another proxy with threads", async (context) => {
     const { expect } = context;
     const bed = new Testbed(context);
@@ -333,7 +359,10 @@ describe.concurrent('an interrupted move', { timeout: 120_000 }, () => {
   test('is rolled back after its slot has migrated', async (context) => {
     const { expect } = context;
     const bed = new Testbed(context);
-    const fixture = await MigrationFixture.start(2, { standaloneAddress: '127.0.0.1:0' });
+    const fixture = await MigrationFixture.start(2, {
+      ...SHORT_LEASE,
+      standaloneAddress: '127.0.0.1:0',
+    });
     context.onTestFinished(() => fixture.stop());
     await fixture.sendMetadata(['0-16383', null]);
     const relay = await bed.startRelay(fixture.redis[0]!);

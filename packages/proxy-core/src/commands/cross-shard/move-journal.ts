@@ -31,8 +31,8 @@ const RENEW_MS = 1000;
 const POLL_MS = 2000;
 /** The interval for the journals of other proxies. Those poll their own, but only if they have standalone clients. */
 const SLOW_POLL_MS = 60_000;
-/** The number of polls without a renewal after which a move is rolled back. */
-const EXPIRED_POLLS = 2;
+/** The minimum number of polls without a renewal after which a move is rolled back. */
+const EXPIRED_POLLS_MIN = 2;
 /** An entry without a temporary key stays for this many polls, because step 2 may still be in a socket buffer. */
 const RETAINED_POLLS = 30;
 /** The replies to a probe after which a journal need not be read. */
@@ -195,13 +195,16 @@ export class MoveJournal implements Moves<Client> {
     if (isError(reply)) return;
     const items = splitElements(reply).map(getBulkPayload);
     journal.isInUse = items.length > 0;
+    // A renewal can wait behind a stall or a slow command. Rolling that move back would create a duplicate.
+    const { serverBusyMs } = this.#client.context.timeouts.deadlines;
+    const expiredPolls = Math.max(EXPIRED_POLLS_MIN, serverBusyMs / POLL_MS);
     const recoveries = items.map(async (entry, i) => {
       if (i % 2 === 1) return;
       const [id, counter] = [entry.toString('latin1'), String(items[i + 1])];
       const last = before.get(id);
       const polls = last?.counter === counter ? last.polls + 1 : 0;
       seen.set(id, { counter, polls });
-      const move = polls < EXPIRED_POLLS ? null : parseEntry(entry);
+      const move = polls < expiredPolls ? null : parseEntry(entry);
       if (move === null) return;
       const result = await rollBack(this.#client, move);
       if (result === 'done')
