@@ -12,6 +12,7 @@ import { ALL_SLOTS, startFixture } from './fixture.ts';
 import { replyToString, replyToStrings } from './standalone-fixture.ts';
 
 const CLIENTS = 40;
+const PASSWORDS = { password: 'secret', controlPassword: 'control-secret' };
 const NUMBERS = Array.from({ length: 500 }, (_, i) => `${i + 1}`);
 
 const nextTurn = () => new Promise<false>((resolve) => setImmediate(resolve, false));
@@ -21,8 +22,8 @@ function createClock() {
   return { ...systemClock, monotonicMs: () => (nowMs += 25) };
 }
 
-async function start() {
-  const fixture = await startFixture([ALL_SLOTS], { clock: createClock(), threads: 1 });
+async function start(options = {}) {
+  const fixture = await startFixture([ALL_SLOTS], { clock: createClock(), threads: 1, ...options });
   onTestFinished(() => fixture.stop());
   const clients = await Promise.all(Array.from({ length: CLIENTS }, () => fixture.connect()));
   await Promise.all(clients.map((client) => client.command('PING')));
@@ -81,6 +82,23 @@ test('interrupts one pipeline of local commands', async () => {
   await sendPipeline(client, (number) => ['ECHO', number]);
   expect(await share).toBeLessThan(0.9);
   expect((await replies).flat().map(replyToString)).toEqual(NUMBERS);
+});
+
+test('spreads unauthenticated pipelines over turns', async () => {
+  const { proxy, clients } = await start(PASSWORDS);
+  const replies = readReplies(clients);
+  const share = measureLargestShare(() => proxy.stats().commands.processedTotal, replies);
+  await Promise.all(clients.map((client) => sendPipeline(client, (number) => ['ECHO', number])));
+  expect(await share).toBeLessThan(0.4);
+});
+
+test('applies the limit for unauthenticated input once that has had its turn', async () => {
+  const { clients } = await start(PASSWORDS);
+  const large = encodeCommand(['SET', 'key', 'x'.repeat(40_000)]);
+  const inputs = [Buffer.concat([encodeCommand(['AUTH', 'secret']), large]), large.subarray(0, -9)];
+  await Promise.all(clients.map((client, i) => client.send(inputs[i % 2]!)));
+  for (const [i, client] of clients.entries())
+    expect(replyToString(await client.reply())).toMatch(i % 2 === 0 ? 'OK' : 'unauthenticated');
 });
 
 test('spreads a burst of messages over turns, and keeps their order', async () => {

@@ -142,6 +142,10 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     if (!this.isClosed) this.#resume(action);
     // The parked command runs regardless of the turn budget, because what it has waited for may be valid only now.
     if (this.#queryBuffer !== null && this.isAccepting) this.#runBuffered(this.#queryBuffer);
+    if (!this.session.isAuthenticated && !this.isClosed) {
+      if (this.#queryBuffer !== null) this.#limitInput(this.#queryBuffer);
+      this.#limitSlowPath();
+    }
     if (this.#endsWhenUnparked && !this.#isParked) this.endAfterReplies();
     else if (this.#endsAfterInput) this.#endInput();
     this.updateReading();
@@ -350,9 +354,10 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     const { queryBufferBytesMax, unauthenticatedBytesMax } = options;
     const bytesMax = Math.min(queryBufferBytesMax, unauthenticatedBytesMax);
     const { isAuthenticated, principal } = this.session;
-    // Commands may be pipelined behind a login. No more input is read until it has been verified.
+    // Commands may be pipelined behind a login. No more input is read while it waits or is verified.
     const isTrusted =
       isAuthenticated ||
+      (this.#isParked && !this.isReading) ||
       this.session.abortLogin !== null ||
       (hasPermissions(principal, PERMISSION.CONTROL) && queryBuffer.isControl);
     const error =

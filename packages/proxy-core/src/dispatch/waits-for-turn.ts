@@ -1,3 +1,4 @@
+import { hasPermissions, PERMISSION } from '../auth/principal.ts';
 import type { WorkQueue } from '../event-loop/turn-budget.ts';
 import { isPeerProxy } from '../forwarding/escaped-errors.ts';
 import type { Client } from '../request/context.ts';
@@ -33,9 +34,11 @@ export function readWaitsForTurn(client: Client, bytes: Buffer, length: number):
 // Cold path: only while the event loop is overloaded.
 function deferInput(client: Client, queue: WorkQueue, inputBytes: number): boolean {
   const { session } = client;
-  const isControl = session.isInternal && (inputBytes <= LIGHT_BYTES_MAX || !isPeerProxy(client));
-  // Commands that are buffered behind a login would exceed the input limit for unauthenticated clients.
-  if (isControl || session.isPlugin || !session.isAuthenticated) return false;
+  // Anyone can make a connection internal by sending UMCTL, so that alone is not enough.
+  const isControl = isPeerProxy(client)
+    ? inputBytes <= LIGHT_BYTES_MAX
+    : hasPermissions(session.principal, PERMISSION.CONTROL);
+  if ((session.isInternal && isControl) || session.isPlugin) return false;
   const { budget, output } = client.context.loop;
   client.park();
   budget.defer(queue, () => {
