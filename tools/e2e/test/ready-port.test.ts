@@ -5,7 +5,9 @@ import { startTestCluster } from '../src/test-cluster.ts';
 import { useCluster } from './use-cluster.ts';
 
 const STEP_MS = 30_000;
-const running = useCluster(() => startTestCluster({ spareProxies: 0, readyPorts: true }));
+const FAILURE_TIMEOUT_MS = 2000;
+const settings = { coordinator: { failure_timeout_ms: FAILURE_TIMEOUT_MS } };
+const running = useCluster(() => startTestCluster({ spareProxies: 0, readyPorts: true, settings }));
 
 /** Probes a port like a Kubernetes or load balancer TCP check. */
 function isOpen(address: string | null): Promise<boolean> {
@@ -27,7 +29,9 @@ it('the ready port is open while the proxy serves and its replicas are in sync',
   await see('[true,true]');
   // The first proxy's local replica.
   first!.redis[1]!.pause();
+  const pausedAtMs = performance.now();
   await see('[false,true]');
+  expect(performance.now() - pausedAtMs).toBeGreaterThan(2 * FAILURE_TIMEOUT_MS);
   first!.redis[1]!.resume();
   await see('[true,true]');
   void second!.kill('SIGTERM');

@@ -37,7 +37,7 @@ export const PROXY_OPTIONS = {
     default: null,
     unset: 'disabled',
     isListener: true,
-    doc: 'Address of a readiness port for TCP probes and load balancers. It is open only while the proxy is ready and each of its Redis servers is a master or a connected replica. Connections are closed immediately.',
+    doc: 'Address of a readiness port for TCP probes and load balancers. It is open only while the proxy is ready and each of its Redis servers is a master or a connected replica. A busy server closes it only after three times `failure_timeout_ms`. Connections are closed immediately.',
   },
   metricsAddress: {
     type: 'address',

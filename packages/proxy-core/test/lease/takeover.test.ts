@@ -115,8 +115,12 @@ describe('a master that has yielded', { timeout: 60_000 }, () => {
       Number(/client\|pause:calls=(\d+)/.exec(await query(old, 'INFO commandstats'))?.[1] ?? 0);
     const pauseCount = await countPauses();
     await expect.poll(countPauses, POLL).toBeGreaterThan(pauseCount);
+    const fetchPingPeriod = (): Promise<string> =>
+      query(old, 'CONFIG GET repl-ping-replica-period');
+    expect(await fetchPingPeriod()).toContain(' 1000000010]');
     shard.resume();
     await shard.waitFor('in-sync');
+    await expect.poll(fetchPingPeriod, POLL).toContain(' 10]');
     expect(await query(successor, 'INFO stats')).toContain('sync_full:0');
     expect(await query(old, 'INFO commandstats')).toContain('client|unpause:calls=1,');
   });

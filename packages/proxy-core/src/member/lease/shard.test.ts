@@ -54,6 +54,8 @@ class Shard {
   /** Server C, if the shard has it. */
   third: Peer = { runId: 'c1', offset: 0 };
   yieldReply: YieldReply = { kind: 'unavailable' };
+  /** The duration of the next request for a lease. */
+  roundTripMs = 0;
   /** While set, it collects the replies of the local Redis, which are then not delivered. */
   delayedSamples: ShardEvent[] | null = null;
 
@@ -110,6 +112,8 @@ class Shard {
       if (kind === 'yield') this.send({ kind: 'yield-replied', id, reply: this.yieldReply });
       if (kind !== 'lease') continue;
       const grant = toLeaseReply(effect.request.replica === B.node ? this.replica : this.third);
+      this.at += this.roundTripMs;
+      this.roundTripMs = 0;
       this.send({ kind: 'lease-replied', id, grant });
     }
   }
@@ -432,6 +436,17 @@ describe('a master with two replicas', () => {
       request: { inSync: [B], brokerLeaseMs: 0 },
     });
     expect(master.state.brokerLeaseUntil).toBe(-Infinity);
+  });
+
+  it.each([
+    [0, false],
+    [160, true],
+  ])('after a reply that took %i ms, keeps a silent replica for a full lease: %s', (ms, keeps) => {
+    const master = start();
+    master.roundTripMs = ms;
+    master.wait(1000).replica = null;
+    expect(master.wait(900).request === null).toBe(keeps);
+    expect(master.wait(600).request).toMatchObject({ inSync: [C] });
   });
 
   it('needs both until its replies are delivered when it is demoted', () => {
