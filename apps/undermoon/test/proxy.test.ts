@@ -113,7 +113,7 @@ it(
     // Without a terminal, --force cannot be confirmed.
     expect(await run(...failover, '--force')).toMatchObject({
       code: 2,
-      stderr: expect.stringContaining('can be all of their data') as unknown,
+      stderr: expect.stringContaining('can be all of the data') as unknown,
     });
     expect((await client.store()).failedProxies.size).toBe(0);
     // The spare replaces the first proxy.

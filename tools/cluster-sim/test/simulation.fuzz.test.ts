@@ -284,15 +284,19 @@ describe('a lagging replica', { timeout: 60_000 }, () => {
     'takes over from a host that degrades and then dies, with %s',
     (durability) => {
       const results = listSeeds(9).map((seed) =>
-        simulate([planDegradedHost(new SeededRandom(seed), MASTER)], { seed, durability }),
+        simulate([planDegradedHost(new SeededRandom(seed), MASTER)], {
+          seed,
+          durability,
+          failureTimeoutMs: DEFAULT_FAILURE_TIMEOUT_MS,
+        }),
       );
       const outages = results
         .map(({ longestOutageMs }) => longestOutageMs)
         .toSorted((a, b) => a - b);
       expect(results.some(({ counts }) => counts.laggingPromotions > 0)).toBe(true);
-      expect(outages[Math.floor(outages.length / 2)]).toBeLessThanOrEqual(6000);
+      expect(outages[Math.floor(outages.length / 2)]).toBeLessThanOrEqual(10_000);
       // The host stays down for 15 s.
-      expect(outages.at(-1)).toBeLessThan(12_000);
+      expect(outages.at(-1)).toBeLessThan(15_000);
     },
   );
 

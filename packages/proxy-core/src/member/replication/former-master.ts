@@ -2,7 +2,11 @@
 // after the failover costs it a full sync. So its successor's proxy takes over the job of `WritePause`, until the server
 // has become a replica. This is not needed for safety, so the promotion proceeds if anything fails or is slow.
 
-import type { NodeAddress } from '@undermoon/cluster-meta';
+import {
+  DEFAULT_REPLACEMENT_DELAY_MS,
+  getSyncState,
+  type NodeAddress,
+} from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
 import type { RedisControlClient } from '@undermoon/resp/node';
 import { sleep } from '@undermoon/runtime';
@@ -77,8 +81,16 @@ export class FormerMaster {
 
   /** Never reconnects, because the next connection may lead to another process. */
   async #keepPaused(client: RedisControlClient, address: NodeAddress): Promise<void> {
-    do await sleep(this.#options.clock, RENEWAL_MS);
-    while (this.#isAwaited(address) && (await renewPause(client)));
+    const { clock, deadlines } = this.#options;
+    const startMs = clock.monotonicMs();
+    // If this proxy is cut off from the coordinators, the server can become the master again without its knowledge.
+    const isOver = (): boolean => {
+      const isReversible = getSyncState(this.#getDesired().sync) === 'promoting';
+      const limitMs = isReversible ? deadlines.current.silentMs : DEFAULT_REPLACEMENT_DELAY_MS;
+      return clock.monotonicMs() - startMs >= limitMs;
+    };
+    do await sleep(clock, RENEWAL_MS);
+    while (this.#isAwaited(address) && !isOver() && (await renewPause(client)));
     // The pause would also block the stream from the new master.
     await client.request(['CLIENT', 'UNPAUSE']);
     client.destroy();
