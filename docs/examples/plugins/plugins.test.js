@@ -13,9 +13,6 @@ async function start(t, plugin) {
     address: '127.0.0.1:0',
     upstream: REDIS_URL,
     upstreamScriptUsers: true,
-    backendConnectTimeoutMs: 60_000,
-    backendTimeoutMs: 60_000,
-    backendWaitMs: 60_000,
     authenticate: ({ username }) => ({ keyPrefix: `example-${username}:` }),
     plugins: [plugin.use ? plugin : { ...plugin, timeoutMs: 60_000 }],
   }).listen();

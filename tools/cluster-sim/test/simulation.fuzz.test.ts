@@ -283,20 +283,21 @@ describe('a lagging replica', { timeout: 60_000 }, () => {
   it.each(['async', 'replicated_strict'] as const)(
     'takes over from a host that degrades and then dies, with %s',
     (durability) => {
+      // Replicas that are merely slow often stay in sync, so some masters lose theirs entirely.
+      const cut = { fault: { mode: 'drop' }, reachesControl: true } as const;
       const results = listSeeds(9).map((seed) =>
-        simulate([planDegradedHost(new SeededRandom(seed), MASTER)], {
+        simulate([{ ...planDegradedHost(new SeededRandom(seed), MASTER), ...(seed <= 2 && cut) }], {
           seed,
           durability,
-          failureTimeoutMs: DEFAULT_FAILURE_TIMEOUT_MS,
         }),
       );
       const outages = results
         .map(({ longestOutageMs }) => longestOutageMs)
         .toSorted((a, b) => a - b);
       expect(results.some(({ counts }) => counts.laggingPromotions > 0)).toBe(true);
-      expect(outages[Math.floor(outages.length / 2)]).toBeLessThanOrEqual(10_000);
+      expect(outages[Math.floor(outages.length / 2)]).toBeLessThanOrEqual(6000);
       // The host stays down for 15 s.
-      expect(outages.at(-1)).toBeLessThan(15_000);
+      expect(outages.at(-1)).toBeLessThan(12_000);
     },
   );
 

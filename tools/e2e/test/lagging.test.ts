@@ -78,11 +78,11 @@ it('promotes a lagging replica, and states what may be lost', { timeout: 240_000
     },
     WAIT,
   );
-  // The broker lease adds three times the preset's `lease_ms` of 2 s.
+  // The broker lease adds 3 s.
   expect(await undermoon('status')).toMatch(
-    /may have lost up to 606 s of the writes that \S+ has acknowledged since about \S+, because a lagging replica was promoted/,
+    /may have lost up to 603 s of the writes that \S+ has acknowledged since about \S+, because a lagging replica was promoted/,
   );
   expect(await undermoon('events', '--raw', '--since', '1h')).toMatch(
-    /is lagging.*while lagging, and up to 606 s of/,
+    /is lagging.*while lagging, and up to 603 s of/,
   );
 });
