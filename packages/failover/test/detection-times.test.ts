@@ -62,7 +62,7 @@ describe('the circuit breaker', () => {
   test('does not count dead spares: a zone with two members and two spares is failed over', () => {
     const { world, getZone } = createZones('ab', 'ab', 'a', 'a');
     for (const proxy of getZone('a')) world.proxy(proxy).mode = 'frozen';
-    world.run(1600);
+    world.run(5400);
     expect(world.notices('circuit-breaker-opened')).toEqual([]);
     expect(listFailedOver(world).toSorted()).toEqual(getZone('a').slice(0, 2));
   });
@@ -70,7 +70,7 @@ describe('the circuit breaker', () => {
   test('does not delay proxies whose partner responds, and holds back the others', () => {
     const { world, getZone } = createZones('ab', 'ab', 'aa', 'aa');
     for (const proxy of getZone('a')) world.proxy(proxy).mode = 'frozen';
-    world.run(1600);
+    world.run(5400);
     expect(world.notices('circuit-breaker-opened')).toMatchObject([
       { notice: { failing: expect.any(Number) as number, targets: 8 } },
     ]);
@@ -97,7 +97,7 @@ describe('in virtual time, for many seeds', () => {
 
   test.each([
     ['dead', 600, 950],
-    ['frozen', 1200, 1550],
+    ['frozen', 5000, 5350],
   ] as const)('the partner of a %s proxy is promoted after %i to %i ms', (mode, minMs, maxMs) => {
     for (const seed of SEEDS) {
       const world = settledWorld(seed, 2, SPARES, 2);
@@ -123,7 +123,7 @@ describe('in virtual time, for many seeds', () => {
     }
   });
 
-  test('a dead Redis master is failed over after 1 to 1.4 s', () => {
+  test('a dead Redis master is failed over after 0.8 to 1.2 s', () => {
     for (const seed of SEEDS) {
       const world = settledWorld(seed, 2, SPARES, 2);
       const diedAt = world.now;
@@ -131,7 +131,7 @@ describe('in virtual time, for many seeds', () => {
       world.proxy(A).servers = () => [
         { node, problem: 'down', downForMs: world.now - diedAt, hasSynced: true },
       ];
-      world.run(1000);
+      world.run(800);
       expect(world.broker.failoverCalls, `seed ${seed}`).toBe(0);
       world.run(400);
       const masters = world.proxy(B).meta!.nodes.filter(({ role }) => role === 'master');
