@@ -42,11 +42,13 @@ export const UP_COMMAND: Command = {
     },
     {
       name: 'failure-timeout',
+      isAdvanced: true,
       value: 'seconds',
       doc: `Time for which a host may be silent before it is failed over (default: ${DEFAULTS.failureTimeout})`,
     },
     {
       name: 'replacement-delay',
+      isAdvanced: true,
       value: 'seconds',
       doc: `Time for which a failed server keeps its place before a spare replaces it (default: ${DEFAULTS.replacementDelay}; 0 with --tour)`,
     },
