@@ -16,9 +16,9 @@ const IMPATIENT = { failureTimeoutMs: 500 };
 
 async function startShard({
   leaseMs = 1000,
-  durability = 'replicated' as Durability,
+  durability = 'replicated',
   failureTimeoutMs = DEFAULT_FAILURE_TIMEOUT_MS,
-} = {}) {
+}: { leaseMs?: number; durability?: Durability; failureTimeoutMs?: number } = {}) {
   const first = {
     proxy: (await startProxy({ failureTimeoutMs })).address,
     server: servers[0]!.address,
