@@ -71,7 +71,12 @@ export class ProxyChannel {
           if (index > 0) this.renew();
           const client = this.#acquire();
           cancelNext = clock.after(limitMs / ATTEMPTS_MAX, () => attempt(index + 1));
-          this.#await(client, client.call(args), limitMs).then(resolve, (error: Error) => {
+          const reply = client.call(args).then((result) => {
+            // Keep the connection that has replied, or a slow proxy would need a new handshake for every command.
+            if (client.isConnected) this.#current = client;
+            return result;
+          });
+          this.#await(client, reply, limitMs).then(resolve, (error: Error) => {
             if (!(error instanceof FailoverError) || error.code !== 'PROXY_TIMEOUT') reject(error);
           });
         };
@@ -79,7 +84,8 @@ export class ProxyChannel {
       });
     } finally {
       cancelNext?.();
-      for (const [client, count] of this.#inFlight) if (count > 0) this.#close(client);
+      for (const [client, count] of this.#inFlight)
+        if (count > 0 || client !== this.#current) this.#close(client);
     }
   }
 

@@ -83,7 +83,7 @@ describe('a probe', () => {
       await peer.until(() => peer.commands.length === 2);
       [...peer.connections][which === 'old' ? 0 : 1]?.write('-Invalid sub command\r\n');
       expect(await probe).toEqual({ ok: true, value: null });
-      expect(proxies.connectionCount).toBeLessThanOrEqual(1);
+      expect(proxies.connectionCount).toBe(1);
     },
   );
 
