@@ -5,6 +5,7 @@ import { RawClient, startRedis } from '@undermoon/testkit';
 import { expect, onTestFinished, test } from 'vitest';
 import { PushQueue } from '../src/client/push-queue.ts';
 import type { DataLoop } from '../src/event-loop/data-loop.ts';
+import { TurnBudget } from '../src/event-loop/turn-budget.ts';
 import { createProxyServer, type ProxyServerOptions } from '../src/index.ts';
 
 const MIB = 2 ** 20;
@@ -79,7 +80,8 @@ test('keeps no long client names in the slow log and the ACL log', async () => {
 });
 
 test('packs the messages of a subscriber that does not read', async () => {
-  const loop = { flushAtTurnEnd: () => undefined } as unknown as DataLoop;
+  const budget = new TurnBudget({ monotonicMs: () => 0 });
+  const loop = { budget, flushAtTurnEnd: () => undefined } as unknown as DataLoop;
   const target = { isClosed: false, isMidReply: false, isBacklogged: true, transmit: () => false };
   const queue = new PushQueue(loop, target);
   const growth = await measureGrowth(30_000, () => {
