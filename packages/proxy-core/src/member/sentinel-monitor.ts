@@ -17,7 +17,7 @@ import {
 import { ALL_EVENTS, listMasterNames, type SentinelView } from '../request/sentinel-view.ts';
 import { isRejected } from '../sockets/is-rejected.ts';
 import { ProxyCalls } from '../sockets/proxy-calls.ts';
-import type { MemberDeadlines } from './member-deadlines.ts';
+import type { MemberDeadlines } from '../control/member-deadlines.ts';
 import type { ReplicationRunner } from './replication/replication-runner.ts';
 import { decideMasters, type PeerHealth, type ProxyStatus } from './sentinel-health.ts';
 

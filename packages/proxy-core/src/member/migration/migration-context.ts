@@ -2,7 +2,7 @@ import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { SharedSource } from '@undermoon/migration';
 import type { Logger } from '@undermoon/runtime';
 import type { SlotRanges } from '@undermoon/slots';
-import type { MemberDeadlines } from '../member-deadlines.ts';
+import type { MemberDeadlines } from '../../control/member-deadlines.ts';
 import type { TaskEnd } from './task-end.ts';
 import type { RecordStore, ServerAccess } from './record-store.ts';
 

@@ -2,7 +2,7 @@ import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { DedicatedLimit } from '../../control/control-state.ts';
 import type { ServerPermits } from '../../event-loop/server-permits.ts';
 import type { ShardRunnerOptions } from '../lease/shard-runner.ts';
-import type { MemberDeadlines } from '../member-deadlines.ts';
+import type { MemberDeadlines } from '../../control/member-deadlines.ts';
 import type { ClientLimitOptions } from './client-limits.ts';
 import type { DataGuardOptions } from './data-guard.ts';
 import type { DirectChangeOptions } from './direct-changes.ts';

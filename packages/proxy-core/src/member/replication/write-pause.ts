@@ -9,7 +9,7 @@ import type { Epoch } from '@undermoon/cluster-meta';
 import type { RedisControlClient } from '@undermoon/resp/node';
 import type { CancelTimer, Clock, Logger } from '@undermoon/runtime';
 import { isRejected } from '../../sockets/is-rejected.ts';
-import type { MemberDeadlines } from '../member-deadlines.ts';
+import type { MemberDeadlines } from '../../control/member-deadlines.ts';
 import { mutePings } from './replica-pings.ts';
 
 export interface WritePauseOptions {
