@@ -359,7 +359,7 @@ describe('etcd options', () => {
 async function claimToLead(etcd: EtcdCluster, url: string): Promise<void> {
   const client = new EtcdClient({ endpoints: etcd.endpoints });
   await client.put('/undermoon/brokers/http://follower:7799', '');
-  await client.put('/undermoon/leader', JSON.stringify({ id: 'somebody', url }));
+  await client.put('/undermoon/leader', JSON.stringify({ id: 'other-broker', url }));
   await client.close();
 }
 

@@ -37,7 +37,7 @@ export interface LocalClusterOptions {
   /** Additional proxies with their Redis servers, which are registered but unused. Default: 0. */
   readonly spareProxies?: number | undefined;
   /**
-   * `test` polls the broker more often, and does not move masters back after a failover.
+   * `test` polls the broker more often, replaces failed servers at once, and does not move masters back after a failover.
    * `production` leaves the programs' own defaults in place. Default: `test`.
    */
   readonly preset?: 'test' | 'production' | undefined;

@@ -1,9 +1,9 @@
-import { type AckSource, type AckWaiter, MAX_BUFFERED_BYTES } from './unacked-replies.ts';
-
-interface HoldingConnection {
-  abort(loss: 'lost' | 'timeout'): void;
-  pauseReading(isPaused: boolean): void;
-}
+import {
+  MAX_BUFFERED_BYTES,
+  type AckSource,
+  type AckWaiter,
+  type HoldingConnection,
+} from './unacked-replies.ts';
 
 /**
  * The replies that one connection has received while its master had no permit. They are delivered when the permit returns,

@@ -20,7 +20,7 @@ export interface AckSource {
 /** Replies that wait for the replicas. Each `cover` leads to one `seal`, and then to one `release` or `abort`. */
 export type AckWaiter = Pick<UnackedReplies, 'seal' | 'release' | 'abort'>;
 
-interface HoldingConnection {
+export interface HoldingConnection {
   readonly pending: number;
   deliver(buffer: Buffer, length: number): void;
   abort(loss: 'lost' | 'timeout'): void;
