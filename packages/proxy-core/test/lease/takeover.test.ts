@@ -21,6 +21,9 @@ async function fetchCount({ proxy }: Side): Promise<string> {
   return await query(client, 'GET count');
 }
 
+const fetchPingPeriod = (server: RawClient): Promise<string> =>
+  query(server, 'CONFIG GET repl-ping-replica-period');
+
 test.each([{ threads: 1 }, { threads: 3 }])(
   'applies every write exactly once over four switchovers under load, with $threads event loops',
   { timeout: 120_000 },
@@ -115,12 +118,10 @@ describe('a master that has yielded', { timeout: 60_000 }, () => {
       Number(/client\|pause:calls=(\d+)/.exec(await query(old, 'INFO commandstats'))?.[1] ?? 0);
     const pauseCount = await countPauses();
     await expect.poll(countPauses, POLL).toBeGreaterThan(pauseCount);
-    const fetchPingPeriod = (): Promise<string> =>
-      query(old, 'CONFIG GET repl-ping-replica-period');
-    expect(await fetchPingPeriod()).toContain(' 1000000010]');
+    expect(await fetchPingPeriod(old)).toContain(' 1000000010]');
     shard.resume();
     await shard.waitFor('in-sync');
-    await expect.poll(fetchPingPeriod, POLL).toContain(' 10]');
+    await expect.poll(() => fetchPingPeriod(old), POLL).toContain(' 10]');
     expect(await query(successor, 'INFO stats')).toContain('sync_full:0');
     expect(await query(old, 'INFO commandstats')).toContain('client|unpause:calls=1,');
   });
@@ -360,8 +361,10 @@ test(
     await expect.poll(count, POLL).toBeLessThan(before - 2);
     // A master that is not paused deletes the expired keys that are read.
     await old.command('MGET', ...Array.from({ length: 500 }, (_, n) => `${n + 1}`));
+    await expect.poll(() => fetchPingPeriod(old), POLL).toContain(' 1000000010]');
     await startProxy({ address });
     await shard.waitFor('in-sync');
+    await expect.poll(() => fetchPingPeriod(old), POLL).toContain(' 10]');
     expect(await query(successor, 'INFO stats')).toContain('sync_full:0');
   },
 );

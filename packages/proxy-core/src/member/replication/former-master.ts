@@ -13,6 +13,7 @@ import { sleep } from '@undermoon/runtime';
 import { hasReached } from '../lease/position.ts';
 import { parseReading, type ServerReading } from '../lease/server-sample.ts';
 import type { Takeover } from '../lease/takeover.ts';
+import { mutePings } from './replica-pings.ts';
 import { listPeerServers, type NodeAssignment } from './replication.ts';
 import type { NodeWorkerOptions } from './worker-options.ts';
 
@@ -89,10 +90,12 @@ export class FormerMaster {
       const limitMs = isReversible ? deadlines.current.silentMs : DEFAULT_REPLACEMENT_DELAY_MS;
       return clock.monotonicMs() - startMs >= limitMs;
     };
+    await mutePings(client, true);
     do await sleep(clock, RENEWAL_MS);
     while (this.#isAwaited(address) && !isOver() && (await renewPause(client)));
     // The pause would also block the stream from the new master.
     await client.request(['CLIENT', 'UNPAUSE']);
+    await mutePings(client, false);
     client.destroy();
   }
 

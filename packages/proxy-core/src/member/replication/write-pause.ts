@@ -68,7 +68,10 @@ export class WritePause {
     this.syncPings();
   }
 
-  /** Mutes the server's pings during a pause, and restores them otherwise. Call it on each new connection too. */
+  /**
+   * Mutes the server's pings during a pause, and restores them otherwise. Call it for each new connection and term too,
+   * because another proxy may have left them muted.
+   */
   syncPings(): void {
     this.#pings = this.#pings.then(() => mutePings(this.#client, this.isActive));
   }
