@@ -39,7 +39,7 @@ const PER_ACTOR_MAX = 10;
 const PHASES = {
   syncing: 'Assigning servers and waiting for replicas to sync.',
   migrating: 'Migrating slots.',
-  cleanup: 'Deleting migrated keys from the shards that leave.',
+  cleanup: 'Deleting migrated keys from their sources.',
   complete: 'Checking the servers.',
 };
 
@@ -241,6 +241,7 @@ function checkAccess(sender: Sender, action: Action): void {
 function describeStep(event: ScalingEvent): string | null {
   if (event.type === 'progress' && event.migrations.length > 0)
     return event.migrations.some(({ state }) => state === 'paused') ? 'Paused.' : PHASES.migrating;
+  if (event.type === 'cleanup') return PHASES.cleanup;
   if (event.type !== 'shape') return null;
   const { blocker, phase } = event.status;
   return blocker === null ? PHASES[phase] : `Blocked: ${blocker}.`;

@@ -217,7 +217,7 @@ export async function findClusterProblem(machine: Machine): Promise<string | nul
 const PHASES = {
   syncing: 'replicas are syncing',
   migrating: 'slots are being migrated',
-  cleanup: 'emptied shards are being removed',
+  cleanup: 'migrated keys are being deleted from their sources',
 };
 
 /** Repeats `change` until it returns `null`, under a lock that keeps other machines from changing the cluster. */

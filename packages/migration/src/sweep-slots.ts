@@ -1,7 +1,11 @@
 import { Buffer } from 'node:buffer';
-import { type Clock, err, ok, type Outcome, rejectUnknownOptions, sleep } from '@undermoon/runtime';
+import { type Clock, err, ok, type Outcome, rejectUnknownOptions } from '@undermoon/runtime';
 import { getDatabaseSlot, listDatabasesInSlots, toServerDatabase } from '@undermoon/slots';
 import { parseInfo } from '@undermoon/resp';
+import { createLatencyProbe } from './latency-probe.ts';
+import { RateController } from './rate-controller.ts';
+import type { ScanPartition } from './scan-partitions.ts';
+import { fetchSourceInfo } from './source-info.ts';
 import { ScannedKeys } from './scanned-keys.ts';
 import type { KeyFrames } from './key-frames.ts';
 import { DEFAULT_TRANSFER_LIMITS } from './transfer-types.ts';
@@ -25,8 +29,6 @@ export interface SweepOptions {
   /** The name of the connection in CLIENT LIST. */
   readonly name: string;
   readonly clock: Clock;
-  /** Maximum fraction of the server's time to use, up to 1. Default: 1. */
-  readonly busyShare?: number;
 }
 
 /** A running deletion of the keys in some slots. */
@@ -45,13 +47,20 @@ const OPTION_NAMES = {
   includesDatabases: 0,
   name: 0,
   clock: 0,
-  busyShare: 0,
 } satisfies Record<keyof SweepOptions, 0>;
 const KEYS_MAX = 200;
-/** A page takes a few milliseconds. Any time beyond that was spent queuing and does not count toward `busyShare`. */
-const PAGE_MS_MAX = 5;
+const PAGE_KEYS = 512;
+/** The pages in flight while the server's clients are idle. Otherwise there is one, so that they wait for no more. */
+const IDLE_PAGES = 8;
+/** A smaller database is swept in less time than it takes to measure the load. */
+const PACED_KEYS_MIN = 10_000;
+/** The pace is in bytes copied. Deleting a key costs the server about as much as copying this many. */
+const BYTES_PER_KEY = 64;
 
-/** Deletes all keys in the selected slots. The slots must not receive writes in the meantime. */
+/**
+ * Deletes all keys in the selected slots, which must not receive writes in the meantime. Like a transfer, it runs at full
+ * speed on an idle server, and otherwise as fast as the server's clients tolerate.
+ */
 export function sweepSlots(options: SweepOptions): SlotSweep {
   rejectUnknownOptions(options, OPTION_NAMES);
   validateEndpoint(options.server, 'server');
@@ -62,6 +71,9 @@ class Sweep implements SlotSweep {
   readonly done: Promise<Outcome<number, SweepErrorCode>>;
   readonly #options: SweepOptions;
   readonly #link: ServerLink;
+  readonly #rate: RateController;
+  #pacing: Promise<void> | null = null;
+  #resume: () => void = () => undefined;
   #keysListed = 0;
   #keysDeleted = 0;
   #isStopped = false;
@@ -83,7 +95,13 @@ class Sweep implements SlotSweep {
       clock,
       onDown,
     });
-    this.done = Promise.race([this.#run(), lost]).finally(() => this.#link.destroy());
+    const probe = createLatencyProbe(server, { name, clock, limits: DEFAULT_TRANSFER_LIMITS });
+    const watched = { link: this.#link, transfers: this.#link, probe };
+    this.#rate = new RateController(clock, [watched], () => this.#resume());
+    this.done = Promise.race([this.#run(), lost]).finally(() => {
+      this.#rate.end();
+      this.#link.destroy();
+    });
   }
 
   get progress(): SlotSweep['progress'] {
@@ -112,36 +130,41 @@ class Sweep implements SlotSweep {
     for (const [serverDatabase, isSelected] of [[first, isSwept] as const, ...others]) {
       const lack = await selectDatabase(this.#link, serverDatabase);
       if (lack !== null) return err('REFUSED', lack);
-      const keys = new ScannedKeys(isSelected, 0);
+      const { isLikeRedis, keysTotal } = await fetchSourceInfo(this.#link);
+      if (keysTotal >= PACED_KEYS_MIN) this.#pacing ??= this.#rate.run();
+      const keys = new ScannedKeys(isSelected, isLikeRedis ? keysTotal : 0);
       await this.#sweepDatabase(keys);
-      if (!keys.partitions.isEnded) return err('STOPPED', 'the sweep was stopped');
+      if (this.#isStopped) return err('STOPPED', 'the sweep was stopped');
     }
     return ok(this.#keysDeleted);
   }
 
   async #sweepDatabase(keys: ScannedKeys): Promise<void> {
-    const { clock, busyShare = 1 } = this.#options;
     while (!keys.partitions.isEnded && !this.#isStopped) {
-      const startedAt = clock.monotonicMs();
-      await this.#sweepPage(keys);
-      const pause = Math.min(PAGE_MS_MAX, clock.monotonicMs() - startedAt) * (1 / busyShare - 1);
-      if (pause >= 1) await sleep(clock, pause);
+      if (!this.#rate.mayRead()) {
+        await new Promise<void>((resolve) => (this.#resume = resolve));
+        continue;
+      }
+      const parts = Array.from({ length: this.#rate.isGentle ? 1 : IDLE_PAGES }, () =>
+        keys.partitions.next(PAGE_KEYS),
+      ).filter((part) => part !== null);
+      await Promise.all(parts.map((part) => this.#sweepPage(keys, part)));
     }
   }
 
-  async #sweepPage(keys: ScannedKeys): Promise<void> {
-    const part = keys.partitions.next();
-    if (part === null) return;
+  async #sweepPage(keys: ScannedKeys, part: ScanPartition): Promise<void> {
     const page = await this.#link.call(['SCAN', part.cursor, 'COUNT', `${part.pageKeys}`]);
     const listed = keys.scannedCount;
     keys.onPage(part, Buffer.from(`${page}\r\n`, 'latin1'), 0, KEYS_MAX);
     this.#keysListed += keys.scannedCount - listed;
+    if (this.#isStopped) return;
     const batches: KeyFrames[] = [];
     for (let batch = keys.next(); batch !== null; batch = keys.next()) batches.push(batch);
     await Promise.all(batches.map((batch) => this.#delete(batch)));
   }
 
   async #delete({ count, bytes, end }: KeyFrames): Promise<void> {
+    this.#rate.charge(count * BYTES_PER_KEY);
     const head = Buffer.from(`*${count + 1}\r\n$6\r\n${TAGGED_COMMANDS.sweepKeys}\r\n`);
     const reply = await this.#link.request(Buffer.concat([head, bytes.subarray(0, end)]));
     this.#keysDeleted += Number(reply.slice(1));

@@ -11,7 +11,7 @@ const BAR_WIDTH = 10;
 const PHASES: Readonly<Record<ShapeStatus['phase'], string>> = {
   syncing: 'assigning servers and waiting for replicas to sync',
   migrating: 'migrating slots',
-  cleanup: 'waiting for the emptied shards to delete their migrated keys',
+  cleanup: 'deleting the migrated keys from their sources',
   complete: 'checking the servers',
 };
 
@@ -45,6 +45,8 @@ export class ScalingPrinter {
         return this.#printShape(event.status);
       case 'progress':
         return this.#printProgress(event.migrations);
+      case 'cleanup':
+        return this.#printCleanup(event);
       case 'migrated':
       case 'cancelled': {
         const { from, to, slots, slotCount } = event.migration;
@@ -67,7 +69,19 @@ export class ScalingPrinter {
   #printShape(status: ShapeStatus): void {
     const step = status.blocker === null ? PHASES[status.phase] : `blocked: ${status.blocker}`;
     if (this.#isJson) printJson({ event: 'shape', ...status });
-    else if (step !== this.#lastStep) this.#printLine(step);
+    else this.#printStep(step);
+  }
+
+  #printCleanup({ servers }: Extract<ScalingEvent, { type: 'cleanup' }>): void {
+    if (this.#isJson) return printJson({ event: 'cleanup', servers });
+    this.#printStep(PHASES.cleanup);
+    this.#screen?.draw(
+      servers.map(({ address, deletedKeys }) => `${address}: ${deletedKeys} keys deleted`),
+    );
+  }
+
+  #printStep(step: string): void {
+    if (step !== this.#lastStep) this.#printLine(step);
     this.#lastStep = step;
   }
 

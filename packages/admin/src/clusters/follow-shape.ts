@@ -6,7 +6,11 @@ import type { ClusterName } from '@undermoon/cluster-meta';
 import { sleep } from '../abort.ts';
 import { retryWhileBrokerIsDown } from '../broker-retry.ts';
 import { AdminError } from '../errors.ts';
-import { followMigrations, type ScalingContext } from '../migrations/follow-migrations.ts';
+import {
+  followCleanup,
+  followMigrations,
+  type ScalingContext,
+} from '../migrations/follow-migrations.ts';
 import { ClusterMonitor } from '../monitor/cluster-monitor.ts';
 import { findBlocker, MAINTENANCE_EXEMPTIONS } from '../status/judge/health.ts';
 import { isUnused, type Snapshot } from '../status/snapshot.ts';
@@ -55,6 +59,7 @@ export async function followShape(
       if (!isDeepStrictEqual(status, previous)) emit({ type: 'shape', status });
       previous = status;
       if (phase === 'migrating') migrationCount += await followMigrations(context);
+      if (phase === 'cleanup') await followCleanup(context);
       if (phase !== 'complete') {
         deadline = Infinity;
         continue;

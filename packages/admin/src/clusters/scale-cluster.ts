@@ -9,6 +9,7 @@ import { REBALANCE_LIMITS } from '@undermoon/broker-api/internal';
 import { runAbortable, toAddress, toClusterName, type ClusterOptions } from '../context.ts';
 import { AdminError } from '../errors.ts';
 import {
+  followCleanup,
   followMigrations,
   type ScalingContext,
   type ScalingEvent,
@@ -52,7 +53,8 @@ export interface ScalingResult {
 const SCALE_OPTIONS = ['shards', 'replicas', 'vacate', 'force', 'detach'] as const;
 
 /**
- * Changes the number of shards or replicas, and waits until all slots have migrated and every replica is in sync.
+ * Changes the number of shards or replicas, and waits until all slots have migrated, their sources have deleted the
+ * keys, and every replica is in sync.
  * Aborting does not stop the change. Calling it again, also without any count, resumes the wait.
  * @throws AdminError INSUFFICIENT_SERVERS, INSUFFICIENT_MEMORY, REFUSED if the cluster consists of chunks,
  * MIGRATION_PAUSED, MIGRATION_CANCELLED, TIMEOUT or INTERRUPTED
@@ -68,6 +70,8 @@ export function scaleCluster(options: ScaleOptions): Promise<ScalingResult> {
     const status = requireShape(await broker.clusterInfo(cluster));
     const { shards = status.desiredShards, replicas = status.desiredReplicas } = request;
     const migrationCount = await followShape(context, { shards, replicas });
+    // The broker does not wait for a cleanup that is stuck.
+    await followCleanup(context);
     await checkVacated(context, request.vacate ?? []);
     return { migrationCount };
   });
@@ -151,8 +155,8 @@ export function planRebalance(options: RebalancePlanOptions): Promise<RebalanceP
 }
 
 /**
- * Migrates slots until every master has its share of them, or as `plan` says.
- * @throws AdminError MIGRATION_PAUSED, MIGRATION_CANCELLED or INTERRUPTED
+ * Migrates slots until every master has its share of them, or as `plan` says, and waits until the sources have deleted the keys.
+ * @throws AdminError MIGRATION_PAUSED, MIGRATION_CANCELLED, TIMEOUT or INTERRUPTED
  */
 export function rebalanceCluster(options: RebalanceOptions): Promise<ScalingResult> {
   return runScaling(options, ['detach', 'plan'], async (context) => {
@@ -163,7 +167,10 @@ export function rebalanceCluster(options: RebalanceOptions): Promise<ScalingResu
     const migrationCount =
       plan?.moves.length ?? (await broker.migrations(cluster)).migrations.length;
     context.emit({ type: 'planned', migrationCount });
-    if (options.detach !== true && migrationCount > 0) await followMigrations(context);
+    if (options.detach !== true && migrationCount > 0) {
+      await followMigrations(context);
+      await followCleanup(context);
+    }
     return { migrationCount };
   });
 }

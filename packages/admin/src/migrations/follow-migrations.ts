@@ -1,9 +1,12 @@
+import { isDeepStrictEqual } from 'node:util';
+
 import type { ShapeStatus } from '@undermoon/broker-api/client';
 import {
   NO_PROGRESS,
   type ClusterName,
   type MigrationTask,
   type NodeAddress,
+  type ProxyReport,
 } from '@undermoon/cluster-meta';
 
 import { sleep, throwIfAborted } from '../abort.ts';
@@ -39,6 +42,11 @@ export type ScalingEvent =
   /** All unfinished migrations, twice a second. The last such event has none. */
   | { readonly type: 'progress'; readonly migrations: readonly MigrationStatus[] }
   | { readonly type: 'migrated' | 'cancelled'; readonly migration: MigrationStatus }
+  /** The servers that are deleting migrated keys, whenever that changes. The last such event has none. */
+  | {
+      readonly type: 'cleanup';
+      readonly servers: readonly { readonly address: string; readonly deletedKeys: number }[];
+    }
   /** The broker is retried for a minute. Migrations continue without it. */
   | { readonly type: 'broker-unreachable' };
 
@@ -50,6 +58,9 @@ export interface ScalingContext extends Context {
 }
 
 const POLL_INTERVAL_MS = 500;
+const CLEANUP_POLL_INTERVAL_MS = 250;
+/** How long a cleanup may delete no key. It leaves time for a failover. */
+const CLEANUP_STALL_MS = 60_000;
 
 /**
  * Lists the planned and running slot migrations of a cluster, with the progress that its proxies report. A proxy that
@@ -114,7 +125,43 @@ export async function followMigrations(context: ScalingContext): Promise<number>
   );
 }
 
-/** Queries the sources of running migrations, and keeps the connections open until `close`. */
+/**
+ * Reports the progress of the masters that delete migrated keys, until none has any left. A proxy that does not reply is skipped.
+ * @throws AdminError TIMEOUT or INTERRUPTED
+ */
+export async function followCleanup(context: ScalingContext): Promise<void> {
+  const { broker, cluster, signal, emit } = context;
+  const onDown = (): void => emit({ type: 'broker-unreachable' });
+  const meta = await retryWhileBrokerIsDown(() => broker.cluster(cluster), onDown, signal);
+  const proxies = [...new Set(meta?.nodes.map(({ proxyAddress }) => proxyAddress))];
+  const reader = new ProgressReader(context);
+  let previous: unknown = [];
+  let changedAt = performance.now();
+  try {
+    for (; ; await sleep(CLEANUP_POLL_INTERVAL_MS, signal)) {
+      throwIfAborted(signal);
+      const reports = await Promise.all(proxies.map((proxy) => reader.fetchReport(proxy)));
+      const servers = reports
+        .flatMap((report) => report?.servers ?? [])
+        .flatMap(({ address, cleanedKeyCount: deletedKeys }) =>
+          deletedKeys === undefined ? [] : { address, deletedKeys },
+        );
+      if (!isDeepStrictEqual(servers, previous)) {
+        emit({ type: 'cleanup', servers });
+        [previous, changedAt] = [servers, performance.now()];
+      }
+      const [first] = servers;
+      if (first === undefined) return;
+      if (performance.now() - changedAt < CLEANUP_STALL_MS) continue;
+      const message = `the slots have migrated, but ${first.address} is not deleting their keys. Its proxy keeps trying; see its log and "undermoon status"`;
+      throw new AdminError('TIMEOUT', message);
+    }
+  } finally {
+    reader.close();
+  }
+}
+
+/** Queries the sources of migrations, and keeps the connections open until `close`. */
 class ProgressReader {
   readonly #probes = new Map<NodeAddress, NodeProbe>();
   readonly #access: NodeAccess;
@@ -124,14 +171,17 @@ class ProgressReader {
   }
 
   read(tasks: readonly { task: MigrationTask; isRunning: boolean }[]): Promise<MigrationStatus[]> {
-    const fetchProgress = async (proxy: NodeAddress): Promise<readonly MigrationProgress[]> => {
-      const probe = this.#probes.get(proxy) ?? new NodeProbe(proxy, this.#access);
-      this.#probes.set(proxy, probe);
-      return (await probe.queryReport())?.migrations ?? [];
-    };
+    const fetchProgress = async (proxy: NodeAddress): Promise<readonly MigrationProgress[]> =>
+      (await this.fetchReport(proxy))?.migrations ?? [];
     return Promise.all(
       tasks.map(({ task, isRunning }) => getMigrationStatus(task, isRunning, fetchProgress)),
     );
+  }
+
+  fetchReport(proxy: NodeAddress): Promise<ProxyReport | null> {
+    const probe = this.#probes.get(proxy) ?? new NodeProbe(proxy, this.#access);
+    this.#probes.set(proxy, probe);
+    return probe.queryReport();
   }
 
   close(): void {

@@ -64,6 +64,7 @@ const dumpedClusterSchema = wireObject(
     plannedShards: z.array(plannedShardSchema).min(1).max(SLOT_COUNT).optional(),
     vacatedProxies: z.array(nodeAddressSchema).optional(),
     previousReplicas: z.int().min(0).max(REPLICAS_MAX).optional(),
+    needsCleanup: z.literal(true).optional(),
     config: fromJsonCodec(CLUSTER_CONFIG_CODEC),
     /** Not in the 0.6.2 dump; written only if true. */
     isPaused: omitDefault(z.boolean(), false),

@@ -64,7 +64,7 @@ export const shapeStatusSchema = wireObject({
    * - `complete`: no change is in progress. Unless it was cancelled, the last one ended with every replica in sync.
    * - `syncing`: servers are being added, synced, switched over or removed.
    * - `migrating`: slots are being migrated.
-   * - `cleanup`: emptied shards are deleting their keys, and are removed afterwards.
+   * - `cleanup`: the sources are deleting their migrated keys. Emptied shards are removed afterwards.
    */
   phase: z.enum(['complete', 'syncing', 'migrating', 'cleanup']),
   /** Why the change may not finish by itself, or `null`. */

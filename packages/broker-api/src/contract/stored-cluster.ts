@@ -96,6 +96,8 @@ export interface StoredCluster {
   readonly vacatedProxies?: readonly NodeAddress[];
   /** Present if the change of shape in progress has changed `replicas`: the number that a cancellation restores. */
   readonly previousReplicas?: number;
+  /** Present once the change of shape in progress migrates slots. It ends when their sources have deleted the keys. */
+  readonly needsCleanup?: true;
   readonly config: ClusterConfig;
   /** While true, queued migrations are not started. */
   readonly isPaused: boolean;
@@ -145,17 +147,21 @@ export function listIdleProxies(cluster: StoredCluster): NodeAddress[] {
   return cluster.proxies.filter((proxy) => !used.has(proxy));
 }
 
-type StoredPlan = Pick<StoredCluster, 'plannedShards' | 'vacatedProxies' | 'previousReplicas'>;
+type StoredPlan = Pick<
+  StoredCluster,
+  'plannedShards' | 'vacatedProxies' | 'previousReplicas' | 'needsCleanup'
+>;
 
 /** Returns the fields that describe the change of shape in progress, if there is one. */
 export function pickPlan(cluster: {
   readonly [K in keyof StoredPlan]?: StoredPlan[K] | undefined;
 }): StoredPlan {
-  const { plannedShards, vacatedProxies, previousReplicas } = cluster;
+  const { plannedShards, vacatedProxies, previousReplicas, needsCleanup } = cluster;
   if (plannedShards === undefined) return {};
   return {
     plannedShards,
     ...(vacatedProxies && { vacatedProxies }),
     ...(previousReplicas !== undefined && { previousReplicas }),
+    ...(needsCleanup && { needsCleanup }),
   };
 }

@@ -5,6 +5,7 @@ import { apply } from '../core/operations/apply.ts';
 import { listStrandedTasks } from '../core/operations/migration-control.ts';
 import { listProxiesToCheckForReconcile } from '../core/operations/reconcile.ts';
 import type { ApplyContext } from '../core/state/command.ts';
+import { isMigrating } from '../core/state/model.ts';
 import { findBackendStatus, type ProxyStatus } from '../core/state/proxy-status.ts';
 import { listShards } from '../core/state/shard.ts';
 import { collectStatuses } from '../proxies/fetch-status.ts';
@@ -26,16 +27,16 @@ interface ReconcileOptions {
 const INTERVAL_MS_MIN = 50;
 const INTERVAL_MS_MAX = 1000;
 /**
- * How long an emptied shard's key count may stand still before its cleanup is given up. Proxies start deleting within
- * seconds, and do not pause.
+ * How long a change waits for a cleanup that deletes no key. Proxies start deleting within seconds, and do not pause.
+ * Those of the remaining shards keep trying afterwards.
  */
 const STALL_MS_MAX = 15_000;
 
 /** Polls the proxies of the clusters that are changing or degraded, and submits what they report as `reconcile`. */
 export class ReconcileLoop {
   readonly #options: ReconcileOptions;
-  /** The number of keys in the emptied shards of each cluster, and since when it has not changed. */
-  readonly #cleanups = new Map<ClusterName, { keyCount: number; since: number }>();
+  /** The key counts that show the progress of each cluster's cleanup, and since when they have not changed. */
+  readonly #cleanups = new Map<ClusterName, { counts: string; since: number }>();
   #intervalMs = INTERVAL_MS_MIN;
   #cancel: (() => void) | null = null;
   #state: 'idle' | 'running' | 'stopped' = 'idle';
@@ -69,6 +70,8 @@ export class ReconcileLoop {
     this.#state = 'running';
     this.#intervalMs = Math.min(1.5 * this.#intervalMs, INTERVAL_MS_MAX);
     const { state } = runner;
+    for (const name of this.#cleanups.keys())
+      if (!state.clusters.get(name)?.plannedShards) this.#cleanups.delete(name);
     const clusters = [...state.clusters.values()].filter(
       (cluster) => listProxiesToCheckForReconcile(state, cluster).length > 0,
     );
@@ -113,15 +116,18 @@ export class ReconcileLoop {
 
   #isCleanupStalled(cluster: StoredCluster, statuses: readonly ProxyStatus[]): boolean {
     const planned = new Set((cluster.plannedShards ?? cluster.shards).map(({ id }) => id));
-    const keyCount = listShards(cluster)
-      .filter(({ id, hasSlots }) => !hasSlots && !planned.has(id))
-      .map(({ masterProxy, master }) => findBackendStatus(statuses, masterProxy, master))
-      .reduce((sum, status) => sum + (status?.keyCount ?? 0), 0);
+    const counts = listShards(cluster)
+      .flatMap(({ id, hasSlots, masterProxy, master }) => {
+        const status = findBackendStatus(statuses, masterProxy, master);
+        if (hasSlots || planned.has(id)) return status?.cleanedKeyCount ?? [];
+        return status?.keyCount || [];
+      })
+      .join();
     const now = this.#options.clock.monotonicMs();
     const last = this.#cleanups.get(cluster.name);
-    if (keyCount === last?.keyCount) return now - last.since > STALL_MS_MAX;
-    if (keyCount === 0) this.#cleanups.delete(cluster.name);
-    else this.#cleanups.set(cluster.name, { keyCount, since: now });
+    if (counts === '' || isMigrating(cluster)) this.#cleanups.delete(cluster.name);
+    else if (counts === last?.counts) return now - last.since > STALL_MS_MAX;
+    else this.#cleanups.set(cluster.name, { counts, since: now });
     return false;
   }
 }

@@ -38,6 +38,8 @@ export interface BackendStatus {
    */
   readonly mode: ServingMode;
   readonly keyCount: number | null;
+  /** Present while the master has keys of slots that have migrated away: how many it has deleted so far. */
+  readonly cleanedKeyCount?: number | undefined;
   /** How long ago `keyCount`, `history` and `marker` were read. */
   readonly sampledAgoMs: number | null;
   readonly history: ReplicationHistory | null;
@@ -157,6 +159,7 @@ function formatStatus(status: BackendStatus): string[] {
     status.runId !== null && `run_id:${status.runId}`,
     status.hasSynced && 'has_synced:1',
     `keys:${status.keyCount ?? -1}`,
+    status.cleanedKeyCount !== undefined && `cleaned_keys:${status.cleanedKeyCount}`,
     `sampled_ago_ms:${status.sampledAgoMs ?? -1}`,
     history !== null && `history:${history.id}:${history.offset}${older}`,
     marker !== null &&
@@ -199,6 +202,7 @@ function parseStatus(get: (name: string) => string | undefined): BackendStatus {
     return /^\d{1,15}$/.test(text) ? Number(text) : invalid(name, text);
   };
   const [history, marker] = [get('history'), get('marker')];
+  const cleanedKeyCount = getNumber('cleaned_keys');
   const comparison = get('comparison');
   const condition = SERVER_CONDITIONS.find((each) => each === get('condition'));
   return {
@@ -212,6 +216,7 @@ function parseStatus(get: (name: string) => string | undefined): BackendStatus {
     // Not `unmanaged`, which would make the broker ignore the shard's record.
     mode: SERVING_MODES.find((mode) => mode === get('mode')) ?? 'waiting',
     keyCount: getNumber('keys'),
+    ...(cleanedKeyCount !== null && { cleanedKeyCount }),
     sampledAgoMs: getNumber('sampled_ago_ms'),
     history: history === undefined ? null : parseHistory(history),
     marker: marker === undefined ? null : parseMarker(marker),

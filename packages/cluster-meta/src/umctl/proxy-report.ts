@@ -154,6 +154,8 @@ export interface ServerState {
   readonly failedSyncCount?: number | undefined;
   /** The latest ones, oldest first. Absent if there were none. */
   readonly directChanges?: readonly DirectChange[] | undefined;
+  /** Present while the master has keys of slots that have migrated away: how many it has deleted so far. */
+  readonly cleanedKeyCount?: number | undefined;
   /** About a second old. `null` while the server is unreachable. */
   readonly usage: ServerUsage | null;
 }
@@ -373,6 +375,7 @@ const SERVER = objectOf<ServerReport>({
   lagMs: ['lag_ms', nullable(AMOUNT)],
   failedSyncCount: ['failed_syncs', omissible(AMOUNT)],
   directChanges: ['direct_changes', omissible(arrayOf(DIRECT_CHANGE))],
+  cleanedKeyCount: ['cleaned_keys', omissible(AMOUNT)],
   usage: ['usage', nullable(USAGE)],
   traffic: ['traffic', TRAFFIC],
 });

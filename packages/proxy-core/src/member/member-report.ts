@@ -37,7 +37,7 @@ export function countUnavailableSlots(state: ControlState): number | null {
 }
 
 function describeServer(
-  { table, replication }: ControlState,
+  { table, replication, migrator }: ControlState,
   status: ReplicationStatus,
 ): ServerState {
   const { desired, observedRole, link, state, downForMs, runId, hasSynced, mode } = status;
@@ -49,6 +49,7 @@ function describeServer(
     peer,
     ...(otherPeers.length > 0 && { otherPeers }),
     shard: desired.shard,
+    cleanedKeyCount: migrator.getCleanedKeyCount(address),
     slotCount: countSlots(findLocalRanges(table, [address])),
     observedRole,
     link,

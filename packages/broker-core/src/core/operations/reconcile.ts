@@ -7,7 +7,8 @@
 //   or in the way. A master hands over first, once the planned replicas are in sync.
 // - Slots migrate once all planned shards exist, and the replicas of the new ones are in sync.
 // - A shard that is not planned is removed once it has deleted its keys.
-// - Once every replica is in sync, masters move to their preferred servers, and unused proxies are freed.
+// - Once every replica is in sync and the migrated keys are deleted, masters move to their preferred servers, and unused
+//   proxies are freed.
 
 import { type PlannedShard, type ShardServer, type StoredCluster } from '@undermoon/broker-api';
 import { getReplicaState, nextEpoch, type NodeAddress } from '@undermoon/cluster-meta';
@@ -187,7 +188,7 @@ class Change {
         (shard.hasSlots || shard.replicas.every((replica) => this.#isInSync(shard, replica))),
     );
     if (ready.length < this.#planned.size) return null;
-    return planSlots(this.#state, this.#cluster, this.#context);
+    return planSlots(this.#state, { ...this.#cluster, needsCleanup: true }, this.#context);
   }
 
   finish(): StoreStep | null {
@@ -195,6 +196,7 @@ class Change {
     const isSettled = (shard: Shard): boolean =>
       hasSameServers(shard, this.#planned.get(shard.id)) &&
       !isPromoting(shard) &&
+      !this.#isCleaning(shard) &&
       shard.replicas.every((replica) => this.#isInSync(shard, replica));
     if (isMigrating(cluster) || needsMigration(cluster)) return null;
     if (!this.#shards.every(isSettled)) return null;
@@ -250,6 +252,12 @@ class Change {
     const { statuses, isCleanupStalled } = this.#observation;
     const keyCount = findBackendStatus(statuses, masterProxy, master)?.keyCount ?? 0;
     return !hasSlots && (keyCount === 0 || isCleanupStalled === true);
+  }
+
+  #isCleaning({ master, masterProxy }: Shard): boolean {
+    const { statuses, isCleanupStalled } = this.#observation;
+    if (!this.#cluster.needsCleanup || isCleanupStalled === true) return false;
+    return findBackendStatus(statuses, masterProxy, master)?.cleanedKeyCount !== undefined;
   }
 
   #isServing(shard: Shard): boolean {

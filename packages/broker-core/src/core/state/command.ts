@@ -70,7 +70,7 @@ export interface StoreCommands {
     /** By proxy, with `null` for one that did not reply. Fetch them before the statuses. */
     epochs: Readonly<Record<string, number | null>>;
     statuses: readonly ProxyStatus[];
-    /** True if the emptied shards have stopped deleting their keys. */
+    /** True if the masters have stopped deleting their migrated keys. */
     isCleanupStalled?: boolean;
     /** The migrations from `listStrandedTasks` whose source has confirmed that it will keep the slots. */
     agreed?: readonly MigrationTask[];

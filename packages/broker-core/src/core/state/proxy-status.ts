@@ -45,6 +45,8 @@ export interface BackendStatus {
   readonly finalOffset?: number;
   /** The last known number of keys, or `null` if unknown. */
   readonly keyCount: number | null;
+  /** Set while the master has keys of slots that have migrated away: how many it has deleted so far. */
+  readonly cleanedKeyCount?: number;
 }
 
 /** The status of a proxy's servers, fetched for one decision. */
@@ -88,6 +90,7 @@ export function toBackendStatus({ nodeAddress, role, peers, status }: BackendInf
       status.state === 'ok' && status.link === 'connected' && status.condition === undefined,
     ...(isDisconnected && status.history && { finalOffset: status.history.offset }),
     keyCount: status.keyCount,
+    ...(status.cleanedKeyCount !== undefined && { cleanedKeyCount: status.cleanedKeyCount }),
   };
 }
 

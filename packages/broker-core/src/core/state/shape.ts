@@ -13,7 +13,7 @@ import type { StoreError } from './command.ts';
 import { joinCluster } from './epoch.ts';
 import { isMigrating, withMembership, type StoreState } from './model.ts';
 import { isTracked, listInSyncReplicas, removeServer } from './shard-record.ts';
-import { toShard, type Shard } from './shard.ts';
+import { listShards, toShard, type Shard } from './shard.ts';
 
 /** Creates a shard without slots. */
 export function createShard({ id, servers }: PlannedShard): StoredShard {
@@ -84,6 +84,7 @@ export function withoutPlan(cluster: StoredCluster): StoredCluster {
     plannedShards: _planned,
     vacatedProxies: _vacated,
     previousReplicas: _previous,
+    needsCleanup: _cleanup,
     ...rest
   } = cluster;
   return rest;
@@ -153,8 +154,15 @@ export function getShapeStatus(state: StoreState, cluster: StoredCluster): Shape
 function getPhase(cluster: StoredCluster): ShapeStatus['phase'] {
   if (cluster.plannedShards === undefined) return 'complete';
   if (isMigrating(cluster)) return 'migrating';
-  const hasSurplus = cluster.shards.length > cluster.plannedShards.length;
-  return hasSurplus && !needsMigration(cluster) ? 'cleanup' : 'syncing';
+  if (needsMigration(cluster)) return 'syncing';
+  if (cluster.shards.length > cluster.plannedShards.length) return 'cleanup';
+  const planned = new Map(cluster.plannedShards.map((shard) => [shard.id, shard]));
+  const isSynced = listShards(cluster).every(
+    (shard) =>
+      hasSameServers(shard, planned.get(shard.id)) &&
+      listInSyncReplicas(shard).length === shard.replicas.length,
+  );
+  return cluster.needsCleanup && isSynced ? 'cleanup' : 'syncing';
 }
 
 function findBlocker(

@@ -1,6 +1,13 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
+import type { SlotSweep } from '@undermoon/migration';
 import type { CancelTimer } from '@undermoon/runtime';
-import { intersectRanges, type SlotRanges, subtractRanges } from '@undermoon/slots';
+import {
+  equalRanges,
+  intersectRanges,
+  type SlotRanges,
+  subtractRanges,
+  unionRanges,
+} from '@undermoon/slots';
 import { withoutSlots } from './task-record.ts';
 import { findLocalRanges } from '../../routing/departures.ts';
 import type { RoutingTable } from '../../routing/routing-table.ts';
@@ -28,8 +35,12 @@ export class Leftovers {
   #isStale = false;
   #isStopped = false;
   #hasStrayKeys = false;
-  /** Start of the grace period for slots that now belong to other servers, keyed by their serialized ranges. */
-  #graceSince = new Map<string, number>();
+  /** The slots to clean, and the end of their grace period. `null` once the metadata gives one of them back. */
+  #target: { readonly ranges: SlotRanges; readonly dueAt: number } | null = null;
+  #sweep: SlotSweep | null = null;
+  /** The keys that earlier sweeps of the current cleanup have deleted. */
+  #deletedCount = 0;
+  #lastRejection: string | null = null;
   #cancelTimer: CancelTimer = () => undefined;
 
   constructor(server: NodeAddress, context: MigrationContext) {
@@ -42,17 +53,26 @@ export class Leftovers {
     return this.#hasStrayKeys;
   }
 
+  /** How many of those keys have been deleted so far, or `undefined` if none is left. */
+  get cleanedKeyCount(): number | undefined {
+    if (!this.#hasStrayKeys) return undefined;
+    return this.#deletedCount + (this.#sweep?.progress.keysDeleted ?? 0);
+  }
+
   /** Applies new metadata. `hasStrayKeys` is true if slots have just been handed over. */
   update(table: RoutingTable, moving: SlotRanges, hasStrayKeys: boolean): void {
     this.#hasStrayKeys ||= hasStrayKeys;
     this.#own = findLocalRanges(table, [this.#server]);
     this.#moving = moving;
-    this.#cancelTimer();
+    // Other changes leave a sweep running, because it would have to scan all keys again.
+    if (intersectRanges(this.#target?.ranges ?? [], unionRanges(this.#own, moving)).length > 0)
+      this.#abandon();
     this.recheck();
   }
 
   /** Schedules another cleanup pass, because the record may have changed. */
   recheck(): void {
+    this.#cancelTimer();
     this.#isStale = true;
     if (!this.#isBusy && !this.#isStopped) void this.#run();
   }
@@ -60,6 +80,12 @@ export class Leftovers {
   stop(): void {
     this.#isStopped = true;
     this.#cancelTimer();
+    this.#abandon();
+  }
+
+  #abandon(): void {
+    this.#target = null;
+    this.#sweep?.stop();
   }
 
   /** Never rejects: server failures are returned as results. */
@@ -72,9 +98,10 @@ export class Leftovers {
     }
     this.#isBusy = false;
     if (this.#isStopped) return;
-    if (isDone) this.#setStrayKeys(false);
-    if (isDone) return;
-    this.#cancelTimer = this.#context.clock.after(RETRY_MS, () => this.recheck());
+    if (isDone) return this.#setStrayKeys(false);
+    const { clock } = this.#context;
+    const graceMs = Math.ceil((this.#target?.dueAt ?? -Infinity) - clock.monotonicMs());
+    this.#cancelTimer = clock.after(graceMs > 0 ? graceMs : RETRY_MS, () => this.recheck());
   }
 
   async #pass(): Promise<boolean> {
@@ -82,57 +109,50 @@ export class Leftovers {
     const hasRecord = await store.mayExist();
     if (hasRecord !== true) return hasRecord === false;
     const record = await store.read();
-    if (!record.ok) return false;
-    let isDone = true;
-    const graceSince = new Map<string, number>();
+    if (!record.ok || this.#isStale || this.#isStopped) return false;
+    let kept: SlotRanges = [];
+    let left: SlotRanges = [];
     for (const { state, ranges } of record.value) {
       const settled = subtractRanges(ranges, this.#moving);
-      const kept = intersectRanges(settled, this.#own);
-      const left = subtractRanges(settled, this.#own);
-      // The record says that this server owns the slots, but the metadata names another owner. One of them is
-      // wrong, so keep the data.
-      const isConflicting = state === 'taken' && left.length > 0;
-      const swept = isConflicting ? [] : left;
-      if (kept.length === 0 && swept.length === 0) continue;
-      if (swept.length > 0) this.#setStrayKeys(true);
-      if (swept.length > 0 && this.#isInGracePeriod(swept, graceSince)) {
-        isDone = false;
-        continue;
-      }
-      if (swept.length > 0 && !(await this.#sweep(swept))) return false;
-      if (this.#isStale || this.#isStopped) return true;
-      const forgotten = [...kept, ...swept];
-      const changed = await store.change((now) =>
-        forgotten.reduce((rest, range) => withoutSlots(rest, [range]), now),
-      );
-      if (!changed.ok) return false;
+      kept = unionRanges(kept, intersectRanges(settled, this.#own));
+      // If the record says that this server owns the slots, but the metadata names another owner, one of them is
+      // wrong. So keep the data.
+      if (state !== 'taken') left = unionRanges(left, subtractRanges(settled, this.#own));
     }
-    this.#graceSince = graceSince;
-    return isDone;
-  }
-
-  #isInGracePeriod(ranges: SlotRanges, graceSince: Map<string, number>): boolean {
-    const key = JSON.stringify(ranges);
+    const forget = async (ranges: SlotRanges): Promise<boolean> =>
+      ranges.length === 0 || (await store.change((now) => withoutSlots(now, ranges))).ok;
+    if (left.length > 0) this.#setStrayKeys(true);
+    if (!(await forget(kept)) || this.#isStale || this.#isStopped) return false;
+    if (left.length === 0) return true;
     const now = this.#context.clock.monotonicMs();
-    const since = this.#graceSince.get(key) ?? now;
-    graceSince.set(key, since);
-    return now - since < GRACE_MS;
+    if (this.#target === null || !equalRanges(this.#target.ranges, left))
+      this.#target = { ranges: left, dueAt: now + GRACE_MS };
+    const target = this.#target;
+    const isNeeded = (): boolean => this.#target === target;
+    if (now < target.dueAt) return false;
+    return (await this.#deleteKeys(left, isNeeded)) && isNeeded() && forget(left);
   }
 
   #setStrayKeys(hasStrayKeys: boolean): void {
     if (this.#hasStrayKeys === hasStrayKeys) return;
     this.#hasStrayKeys = hasStrayKeys;
+    this.#deletedCount = 0;
     this.#context.onRoutes();
   }
 
-  async #sweep(ranges: SlotRanges): Promise<boolean> {
+  async #deleteKeys(ranges: SlotRanges, isNeeded: () => boolean): Promise<boolean> {
     const { logger } = this.#context;
-    const server = this.#server;
-    const isNeeded = (): boolean => !this.#isStale && !this.#isStopped;
-    const areTransfersEnded = await this.#context.endTransfers(server);
-    const sweep = { ranges, isNeeded, busyShare: 0.1, ticket: null };
-    const isDone = areTransfersEnded && (await this.#context.sweep(server, sweep));
-    if (isDone) logger.info({ node: server, ranges }, 'deleted the keys of migrated slots');
-    return isDone;
+    const node = this.#server;
+    if (!(await this.#context.endTransfers(node)) || !isNeeded()) return false;
+    this.#sweep = this.#context.sweep(node, { ranges, isNeeded, ticket: null });
+    const result = await this.#sweep.done;
+    this.#deletedCount += this.#sweep.progress.keysDeleted;
+    this.#sweep = null;
+    const reason = !result.ok && result.code === 'REFUSED' ? result.message : null;
+    if (result.ok) logger.info({ node, ranges }, 'deleted the keys of migrated slots');
+    else if (reason !== null && reason !== this.#lastRejection)
+      logger.warn({ node, reason }, 'cannot delete the keys of migrated slots');
+    this.#lastRejection = reason;
+    return result.ok;
   }
 }

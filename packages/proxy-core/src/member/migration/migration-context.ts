@@ -1,5 +1,5 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import type { SharedSource } from '@undermoon/migration';
+import type { SharedSource, SlotSweep } from '@undermoon/migration';
 import type { Logger } from '@undermoon/runtime';
 import type { SlotRanges } from '@undermoon/slots';
 import type { MemberDeadlines } from '../../control/member-deadlines.ts';
@@ -10,8 +10,6 @@ import type { RecordStore, ServerAccess } from './record-store.ts';
 export interface Sweep {
   readonly ranges: SlotRanges;
   readonly isNeeded: () => boolean;
-  /** Maximum fraction of the server's time to use, from 0 to 1. */
-  readonly busyShare: number;
   /**
    * The ticket of the transfer that this sweep prepares, or `null` if there is none. In that case any later
    * transfer ends the sweep.
@@ -49,8 +47,8 @@ export interface MigrationContext extends ServerAccess {
    * @returns False if that could not be confirmed.
    */
   endTransfers(server: NodeAddress): Promise<boolean>;
-  /** Deletes keys. Resolves to false if some may remain. */
-  sweep(server: NodeAddress, sweep: Sweep): Promise<boolean>;
+  /** Deletes keys. Some may remain if it fails, or if it is no longer needed when it ends. */
+  sweep(server: NodeAddress, sweep: Sweep): SlotSweep;
   /** Called when a migration was aborted that may just have written to this server's record. */
   onAborted(server: NodeAddress): void;
   /** Shows why a migration is stalled in its status, and logs the reason unless it is unchanged. */

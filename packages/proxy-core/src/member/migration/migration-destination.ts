@@ -305,7 +305,8 @@ export class MigrationDestination {
     if (!isStaged || this.#isStopped) return false;
     const isNeeded = (): boolean => !this.#isStopped && this.#prepared === prepared;
     const { ticket } = prepared;
-    const isSwept = await this.#context.sweep(server, { ranges, isNeeded, busyShare: 0.5, ticket });
+    const swept = await this.#context.sweep(server, { ranges, isNeeded, ticket }).done;
+    const isSwept = swept.ok && isNeeded();
     if (isSwept && isFilled) await this.#waitForFreeMemory(max, isNeeded);
     return isSwept && this.#writeWitness(isNeeded);
   }

@@ -6,7 +6,7 @@ import {
   type MigrationTask,
   type NodeAddress,
 } from '@undermoon/cluster-meta';
-import { SharedSource, sweepSlots } from '@undermoon/migration';
+import { SharedSource, type SlotSweep, sweepSlots } from '@undermoon/migration';
 import { redactKeys } from '@undermoon/migration/internal';
 import { getReplyText } from '@undermoon/resp';
 import type { OwnLookups } from '../../stats/own-lookups.ts';
@@ -179,6 +179,15 @@ export class SlotMigrator {
     return [...outgoing, ...incoming];
   }
 
+  /** Returns how many migrated keys a server has deleted so far, or `undefined` if it has none left. */
+  getCleanedKeyCount(server: NodeAddress): number | undefined {
+    // The cleanup starts only when the broker's commit has arrived.
+    const isPending = [...this.#sources.values()].some(
+      ({ end, hasStrayKeys }) => hasStrayKeys && end.meta.srcNodeAddress === server,
+    );
+    return this.#leftovers.get(server)?.cleanedKeyCount ?? (isPending ? 0 : undefined);
+  }
+
   /**
    * Cancels a migration at the broker's request.
    * @returns 'pending' if the slot owner is not known yet, or `null` if this proxy is not the source of such a
@@ -302,23 +311,18 @@ export class SlotMigrator {
     return server === null ? isPublished : ask(server);
   }
 
-  async #sweep(
-    address: NodeAddress,
-    { ranges, isNeeded: shouldContinue, busyShare, ticket }: Sweep,
-  ): Promise<boolean> {
+  #sweep(address: NodeAddress, { ranges, isNeeded, ticket }: Sweep): SlotSweep {
     const { clock, servers } = this.#options;
     const marks = new Uint8Array(SLOT_COUNT);
     for (const [start, end] of ranges) marks.fill(1, start, end + 1);
-    const { done } = sweepSlots({
+    return sweepSlots({
       server: servers.getOwnTransferEndpoint(address),
-      isSwept: (slot) => marks[slot] === 1 && shouldContinue(),
+      isSwept: (slot) => marks[slot] === 1 && isNeeded(),
       includesDatabases: true,
       // `endTransfers` finds the connection by this name.
       name: `um-copy-${ticket ?? 'leftovers'}`,
       clock,
-      busyShare,
     });
-    return (await done).ok && shouldContinue();
   }
 
   async #endTransfers(server: NodeAddress): Promise<boolean> {
