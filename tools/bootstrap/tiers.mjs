@@ -213,6 +213,10 @@ const RELEASE_SUITES = {
   frameworks: { title: 'frameworks', args: ['run', 'conformance', 'frameworks'] },
   sentinel: { title: 'stock clients with Sentinel', args: ['run', 'conformance', 'sentinel'] },
   monitoring: { title: 'alerts and dashboard in Prometheus', args: ['run', 'e2e', 'monitoring'] },
+  size: {
+    title: 'large shards, many shards and short sessions',
+    args: ['run', 'bench', 'size', '--no-build'],
+  },
   kubernetes: { title: 'Kubernetes scenarios', args: ['run', 'e2e', 'kubernetes'] },
   compose: [
     { title: 'Docker Compose', args: ['run', 'e2e', 'compose'] },

@@ -14,6 +14,7 @@ import { runTotal } from './mix/run-total.ts';
 import { runScaling } from './scaling/run-scaling.ts';
 import { runCompare } from './run-compare.ts';
 import { runProxy } from './run-proxy.ts';
+import { runSize } from './size/run-size.ts';
 import { runStalls } from './stalls/run-stalls.ts';
 
 const USAGE_ERROR = 2;
@@ -46,6 +47,8 @@ async function main(argv: readonly string[]): Promise<number> {
         return await runFailover(command);
       case 'stalls':
         return await runStalls(command);
+      case 'size':
+        return await runSize(command);
       case 'durability':
         return await runDurability(command);
       case 'migration':

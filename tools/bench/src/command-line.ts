@@ -57,6 +57,14 @@ export type BenchCommand =
       readonly busyMinutes: number | null;
     }
   | {
+      readonly kind: 'size';
+      readonly isBuilt: boolean;
+      readonly only: readonly string[];
+      readonly rounds: number;
+      readonly megabytes: number;
+      readonly minutes: number;
+    }
+  | {
       readonly kind: 'durability';
       readonly isJson: boolean;
       readonly isBuilt: boolean;
@@ -137,6 +145,13 @@ pnpm bench stalls [--count N] [--seed N] [--only NAME]... [--busy MINUTES] [--no
                   command, long), or an operation for every short stall to interrupt (drain, scale); repeatable
   --busy MINUTES  instead of stalls, run one cluster with three brokers on etcd next to eight busy processes
 
+pnpm bench size [--only NAME]... [--megabytes N] [--rounds N] [--minutes N] [--no-build]
+  Runs large clusters with default settings. Exits with 1 if a goal is missed, and 77 without Valkey or enough memory.
+  --only NAME    data (repair and scaling of large shards), shards (drains and failovers with 3 and 48 shards),
+                 sessions (leaks), or undermoon to leave out Valkey Cluster; repeatable
+  --megabytes N  data per shard (default: 2000)
+  --minutes N    duration of the sessions (default: 20)
+
 pnpm bench durability [--json] [--quick] [--rounds N] [--no-build]
   Measures the cost of acknowledging writes only after they are replicated. Exits with 1 if the goal is missed.
 
@@ -183,6 +198,7 @@ const OPTIONS = {
   base: { type: 'string' },
   clusters: { type: 'string' },
   megabytes: { type: 'string' },
+  minutes: { type: 'string' },
   count: { type: 'string' },
   seed: { type: 'string' },
   busy: { type: 'string' },
@@ -196,6 +212,8 @@ const QUICK_ROUNDS = 3;
 const ROUNDS = 5;
 const FAILOVER_ROUNDS = 30;
 const STALL_COUNT = 100;
+const SHARD_MEGABYTES = 2000;
+const SESSION_MINUTES = 20;
 const BACKUP_MEGABYTES = 1000;
 /** `features` has seven subjects per row, so its samples are shorter. */
 const FEATURES_SCALE = 0.4;
@@ -253,6 +271,11 @@ export function parseCommandLine(argv: readonly string[]): BenchCommand {
     const busyMinutes = parsePositive('busy', values.busy);
     return { kind, isBuilt, only, count, busyMinutes, seed: chooseSeed(values.seed) };
   }
+  if (kind === 'size') {
+    const megabytes = parsePositive('megabytes', values.megabytes) ?? SHARD_MEGABYTES;
+    const minutes = parsePositive('minutes', values.minutes) ?? SESSION_MINUTES;
+    return { kind, isBuilt, only, rounds, megabytes, minutes };
+  }
   if (kind === 'durability') return { kind, isJson, isBuilt, rounds };
   if (kind === 'migration') return { kind, isJson, only, rounds };
   if (kind === 'scaling') return { kind, isQuick: values.quick, isJson, isBuilt, only, rounds };
@@ -262,7 +285,7 @@ export function parseCommandLine(argv: readonly string[]): BenchCommand {
   }
   if (kind === 'allocation') return { kind, ...shared, hasSites: values.where };
   throw new Error(
-    `expected a subcommand: mix, features, total, apps, idle, proxy, compare, guard, allocation, failover, stalls, durability, migration, scaling or backup\n\n${USAGE}`,
+    `expected a subcommand: mix, features, total, apps, idle, proxy, compare, guard, allocation, failover, stalls, size, durability, migration, scaling or backup\n\n${USAGE}`,
   );
 }
 

@@ -30,3 +30,9 @@ export function appFile(checkout: string, name: string): string {
   if (!existsSync(file)) throw new Error(`${file} does not exist: run \`pnpm build\` first`);
   return file;
 }
+
+/** Builds the programs of a local cluster in this checkout. */
+export function buildCluster(): void {
+  for (const name of ['undermoon', 'undermoon-broker', 'undermoon-coordinator', 'undermoon-proxy'])
+    buildApp(REPOSITORY, name);
+}

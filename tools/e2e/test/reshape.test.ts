@@ -1,4 +1,7 @@
 import { EmbeddedCluster } from '@undermoon/embedded-cluster';
+import { getReplyText } from '@undermoon/resp';
+import { hasSlot } from '@undermoon/slots';
+import { keySlot, RawClient } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
 import { untilHealthy } from '../src/cluster-state.ts';
 import { openIoredis } from '../src/ioredis-client.ts';
@@ -8,8 +11,15 @@ import { printedSeed, startNodes, useCluster } from './use-cluster.ts';
 // Each of the two hosts has a free server for the third shard.
 const running = useCluster(() => EmbeddedCluster.start({ serversPerProxy: 3 }));
 
+async function listKeys(server: string): Promise<string[]> {
+  await using client = await RawClient.connect(server);
+  const reply = await client.command('KEYS', '*');
+  if (reply.type !== 'array') throw new Error(`KEYS failed: ${getReplyText(reply)}`);
+  return reply.items.map((key) => getReplyText(key) ?? '');
+}
+
 it(
-  'changes the number of shards and replicas without client errors',
+  'changes the number of shards and replicas without client errors or leftover keys',
   { timeout: 240_000 },
   async () => {
     const cluster = running();
@@ -27,6 +37,11 @@ it(
       const { nodes } = await untilHealthy(cluster, 60_000);
       expect(nodes.filter(({ slots }) => slots.length > 0)).toHaveLength(shards);
       expect(nodes.filter(({ repl }) => repl.role === 'replica')).toHaveLength(shards * replicas);
+      for (const { address, slots } of nodes.filter((node) => node.slots.length > 0)) {
+        const isOwn = (key: string): boolean =>
+          slots.some(({ range_list: ranges }) => hasSlot(ranges, keySlot(key)));
+        expect((await listKeys(address)).filter((key) => !isOwn(key))).toEqual([]);
+      }
       expect(workload.stats.replies).toBeGreaterThan(repliesBefore);
     }
     await workload.pause();

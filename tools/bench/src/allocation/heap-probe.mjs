@@ -17,6 +17,8 @@ const HANDLERS = new Map(Object.entries({ collect, start, stop, sample, sampled 
 
 // An unhandled rejection deliberately terminates the process.
 process.on('message', (request) => void handleRequest(request));
+// For a process without an IPC channel.
+process.on('SIGUSR2', () => process.stderr.write(`live memory: ${JSON.stringify(collect())}\n`));
 
 /** @param {unknown} request */
 async function handleRequest(request) {

@@ -17,8 +17,8 @@ const FIELDS_PER_CALL = 10_000;
 const SLOTS_PER_CALL = 256;
 
 const STRINGS = `
-local value = string.rep('v', ${VALUE_BYTES})
-for tag = 2, #ARGV do
+local value = ARGV[2]
+for tag = 3, #ARGV do
   for i = 1, tonumber(ARGV[1]) do redis.call('SET', '{' .. ARGV[tag] .. '}:' .. i, value) end
 end`;
 const FIELDS = `
@@ -34,7 +34,10 @@ export async function fillCluster(cluster: LocalCluster, size: DataSize): Promis
     await using client = await RawClient.connect(address);
     for (const [start, end] of slots.flatMap(({ range_list: ranges }) => ranges)) {
       for (let slot = start; slot <= end; slot++) owners[slot] = proxy;
-      await fillStrings(client, [start, end], size.keysPerSlot, SLOTS_PER_CALL);
+      await fillStrings(client, [start, end], {
+        keysPerSlot: size.keysPerSlot,
+        slotsPerCall: SLOTS_PER_CALL,
+      });
       // Put the hash in the last slot of the range, which migrates to a new master.
       const fields = start === 0 ? size.fields : 0;
       for (let made = 0; made < fields; made += FIELDS_PER_CALL) {
@@ -49,13 +52,13 @@ export async function fillCluster(cluster: LocalCluster, size: DataSize): Promis
 export async function fillStrings(
   client: RawClient,
   [start, end]: readonly [number, number],
-  keysPerSlot: number,
-  slotsPerCall: number,
+  options: { keysPerSlot: number; slotsPerCall: number; value?: string },
 ): Promise<void> {
+  const { keysPerSlot, slotsPerCall, value = 'v'.repeat(VALUE_BYTES) } = options;
   const tags = slotTags();
   for (let from = start; from <= end; from += slotsPerCall) {
     const part = tags.slice(from, Math.min(from + slotsPerCall, end + 1));
-    const reply = await client.command('EVAL', STRINGS, '0', `${keysPerSlot}`, ...part);
+    const reply = await client.command('EVAL', STRINGS, '0', `${keysPerSlot}`, value, ...part);
     if (reply.type === 'error') throw new Error(`cannot generate keys: ${reply.value}`);
   }
 }

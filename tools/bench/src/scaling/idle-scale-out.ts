@@ -103,7 +103,7 @@ async function measureValkey(engine: string, keysPerSlot: number): Promise<Scale
     const last = (index + 1) * HALF - 1;
     await using client = await RawClient.connect(address);
     // In cluster mode, a script may use only one slot.
-    await fillStrings(client, [index * HALF, last], keysPerSlot, 1);
+    await fillStrings(client, [index * HALF, last], { keysPerSlot, slotsPerCall: 1 });
     const to = await queryText(nodes[2 + index]?.address ?? '', 'CLUSTER', 'MYID');
     const range = ['SLOTSRANGE', `${last + 1 - HALF / 2}`, `${last}`, 'NODE', to];
     commands.push(() => queryText(address, 'CLUSTER', 'MIGRATESLOTS', ...range));

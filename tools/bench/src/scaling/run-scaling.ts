@@ -9,7 +9,7 @@ import { describeMachine, type Machine } from '../machine.ts';
 import { parsePauseDurations } from '../migration/proxy-pair.ts';
 import { CLIENT_GOALS } from '../migration/subject.ts';
 import { peakResidentBytes, residentBytes } from '../os-counters.ts';
-import { buildApp, REPOSITORY } from '../programs.ts';
+import { buildCluster } from '../programs.ts';
 import { renderMarkdown } from '../render.ts';
 import type { Section } from '../report.ts';
 import { median } from '../statistics.ts';
@@ -122,16 +122,7 @@ export async function runScaling(command: ScalingCommand): Promise<number> {
     if (only.includes(IDLE)) throw new Error(`--only ${IDLE} needs Valkey, which is not installed`);
     process.stderr.write(`skipped ${IDLE}: Valkey is not installed\n`);
   }
-  if (isBuilt) {
-    for (const name of [
-      'undermoon',
-      'undermoon-broker',
-      'undermoon-coordinator',
-      'undermoon-proxy',
-    ]) {
-      buildApp(REPOSITORY, name);
-    }
-  }
+  if (isBuilt) buildCluster();
   const idle: IdleRound[] = [];
   if (valkey !== null) {
     const keysPerSlot = IDLE_KEYS_PER_SLOT[isQuick ? 'quick' : 'full'];

@@ -11,7 +11,7 @@ import { SLOTS, type Stall, type StallKind } from './plan.ts';
 
 const WAIT = { timeoutMs: 90_000, intervalMs: 500 };
 const SHARDS = SLOTS.length;
-const FULL_SYNC = /Full resync from (master|primary)/g;
+export const FULL_SYNC: RegExp = /Full resync from (master|primary)/g;
 
 /** The stalls that have a counterpart in a Valkey Cluster. */
 export const VALKEY_KINDS: readonly StallKind[] = [

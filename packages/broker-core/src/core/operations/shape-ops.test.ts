@@ -165,6 +165,32 @@ describe('a change of shape', () => {
     expect(store.code(change({ shards: 2 }))).toBe('MIGRATION_RUNNING');
   });
 
+  test.each([{}, { isCleanupStalled: true }])(
+    'ends a scale-out only after its cleanup (%o)',
+    (end) => {
+      const store = createStore([1, 1, 1], 2, 0);
+      store.must(change({ shards: 3 }));
+      expect([...reconcile(store), ...reconcile(store)]).toEqual([
+        'shard-added',
+        'migrations-planned',
+      ]);
+      for (const { task } of clusterMigrations(store.cluster, 0).migrations) {
+        store.must({ kind: 'commit-migration', task });
+      }
+      const dump = parseDump(JSON.parse(JSON.stringify(metaStoreToJson(store.state))));
+      assert(dump.ok);
+      const restarted = new CheckedStore(dump.value);
+      const cleaning = buildReconcile(restarted.state, () => ({ cleanedKeyCount: 0 }));
+      expect(restarted.step(cleaning).events).toEqual([]);
+      expect(getShapeStatus(restarted.state, restarted.cluster).phase).toBe('cleanup');
+      restarted.must(
+        end.isCleanupStalled ? { ...cleaning, ...end } : buildReconcile(restarted.state),
+      );
+      expect(getShapeStatus(restarted.state, restarted.cluster).phase).toBe('complete');
+      expect(restarted.cluster).not.toHaveProperty('needsCleanup');
+    },
+  );
+
   test('removes a shard once it has deleted its keys, and frees its proxies', () => {
     const store = createStore([1, 1, 1], 3, 0);
     store.must(change({ shards: 2 }));
