@@ -92,7 +92,7 @@ async function startUndermoon(engine: string, shards: number): Promise<Subject> 
   const options = { ...cluster.adminOptions, address: host.address };
   return {
     seeds: cluster.seeds,
-    drain: () => drainProxy(options),
+    drain: () => drainProxy(options).then(() => cluster.waitUntilHealthy(WAIT)),
     kill: () => Promise.all([host, ...host.redis].map((each) => each.kill())),
     async restore(event) {
       if (event === 'kill') return cluster.restartHost(host, WAIT);

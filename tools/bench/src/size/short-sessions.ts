@@ -69,12 +69,11 @@ async function runSession({ proxies }: LocalCluster, id: number): Promise<void> 
     ['SET', key, 'value', 'EX', '1'],
     ['EVAL', `return redis.call('GET', KEYS[1]) or ${id}`, '1', key],
     ['PUBLISH', `channel${id}`, 'message'],
-    ['WATCH', key],
     ['CLIENT', 'TRACKING', 'ON'],
     ['GET', key],
     ['SUBSCRIBE', `channel${id}`],
     ['PSUBSCRIBE', `pattern${id}*`],
-    ['SSUBSCRIBE', `shard${id}`],
+    id % 4 < 2 ? ['SSUBSCRIBE', `shard${id}`] : ['WATCH', key],
   ];
   for (const command of commands) {
     const reply = await client.command(...command);
