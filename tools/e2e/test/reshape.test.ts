@@ -1,6 +1,5 @@
 import { EmbeddedCluster } from '@undermoon/embedded-cluster';
 import { getReplyText } from '@undermoon/resp';
-import { hasSlot } from '@undermoon/slots';
 import { keySlot, RawClient } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
 import { untilHealthy } from '../src/cluster-state.ts';
@@ -38,8 +37,9 @@ it(
       expect(nodes.filter(({ slots }) => slots.length > 0)).toHaveLength(shards);
       expect(nodes.filter(({ repl }) => repl.role === 'replica')).toHaveLength(shards * replicas);
       for (const { address, slots } of nodes.filter((node) => node.slots.length > 0)) {
+        const ranges = slots.flatMap(({ range_list: list }) => list);
         const isOwn = (key: string): boolean =>
-          slots.some(({ range_list: ranges }) => hasSlot(ranges, keySlot(key)));
+          ranges.some(([start, end]) => start <= keySlot(key) && keySlot(key) <= end);
         expect((await listKeys(address)).filter((key) => !isOwn(key))).toEqual([]);
       }
       expect(workload.stats.replies).toBeGreaterThan(repliesBefore);
