@@ -1,7 +1,9 @@
 // Multi-slot transactions must stay atomic while slots migrate and connections break.
-import { RawClient } from '@undermoon/testkit';
-import { afterEach, beforeEach, expect, test } from 'vitest';
-import { type TextClient, keysIn, type SlotAssignment, Shards } from './shards.ts';
+import { RawClient, startRedis } from '@undermoon/testkit';
+import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest';
+import { setCluster } from './fixture.ts';
+import { createProxyServer } from './program-proxy.ts';
+import { TextClient, keysIn, type SlotAssignment, Shards } from './shards.ts';
 
 const HIGH_LOW = '8192-12000';
 const HIGH_HIGH = '12001-16383';
@@ -292,4 +294,20 @@ test('rejects a queued transaction whose slots end up on different servers', asy
   const replies = await waiting;
   expect(replies[3]).toMatch(/^EXECABORT .* CROSSSLOT Keys in transaction/);
   expect(replies[4]).toBe('(nil)');
+});
+
+test('WATCH waits for a dead peer only until it is failed over', async () => {
+  await using redis = await startRedis();
+  const addresses = { address: '127.0.0.1:0', standaloneAddress: '127.0.0.1:0' };
+  const proxy = await createProxyServer({ ...addresses, failureTimeoutMs: 60_000 }).listen();
+  onTestFinished(() => proxy.destroy());
+  await setCluster(proxy, [[redis.address, '0-8191']], { peers: [['127.0.0.1:1', '8192-16383']] });
+  await using raw = await RawClient.connect(proxy.standaloneAddress!);
+  await raw.send(`ECHO read\r\nWATCH ${x}\r\n`);
+  await raw.reply();
+  await setCluster(proxy, [[redis.address, '0-16383']], { epoch: 2 });
+  expect(await raw.reply()).toMatchObject({ value: 'OK' });
+  const client = new TextClient(raw);
+  expect((await client.query('MULTI', `INCR ${x}`, 'EXEC')).at(-1)).toBe('(nil)');
+  expect((await client.query(`WATCH ${x}`, 'MULTI', `INCR ${x}`, 'EXEC')).at(-1)).toBe('[1]');
 });

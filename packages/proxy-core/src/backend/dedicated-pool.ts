@@ -72,6 +72,8 @@ export class DedicatedConnection {
   holder: DedicatedConnectionHolder;
   /** True once the connection has broken. It never reconnects. */
   isLost = false;
+  /** True if the backend had slots when the connection was opened. */
+  isToMaster = false;
   idleSinceMs = 0;
   /** The result of CLIENT ID, or `null` until it arrives. */
   #serverId: number | null = null;
@@ -363,12 +365,18 @@ export class DedicatedPool {
     for (const entry of iterateSnapshot(this.#reserved)) {
       // When many workers start at once, their connections queue up. A server that is accepting them is not down.
       entry.connection.tick(this.#openedAtMs.has(entry.address));
-      if (!entry.holder.isBlocking && this.isReplaced(entry))
+      if (this.#isFailedOver(entry)) entry.connection.failWaiting(Infinity);
+      else if (!entry.holder.isBlocking && this.isReplaced(entry))
         failIfSilent(entry.connection, timeouts.replyMs);
       else if (isLate(entry)) late.add(entry.address);
       entry.holder.onTick?.();
       if (isWaiting(entry)) blocked.add(entry.address);
     }
+  }
+
+  /** Checks whether commands wait in vain for a master that has been replaced. */
+  #isFailedOver({ connection, address, isToMaster }: DedicatedConnection): boolean {
+    return isToMaster && connection.hasFailedToConnect && !this.#options.hasSlots(address);
   }
 
   /** Returns all connections to a server on which a prompt reply is expected. */
@@ -418,6 +426,7 @@ export class DedicatedPool {
   ): DedicatedConnection {
     const connection = this.#createConnection(address, own);
     const entry = new DedicatedConnection(connection, holder);
+    entry.isToMaster = this.#options.hasSlots(address);
     this.#reserved.add(entry);
     this.#publishSize();
     connection.onLost = () => {

@@ -265,8 +265,9 @@ class Watch implements Watching, DedicatedConnectionHolder {
 
   #onPeerReply(connection: BackendConnection, text: string | null = null): void {
     const client = this.#client;
-    const reply = Buffer.from(`${text ?? ''}\r\n`, 'latin1');
-    if (text === null) client.onReplyLoss(connection, 1, 'lost', false);
+    // After a failover EXEC fails anyway, and the client then retries its transaction.
+    const reply = text === null ? REPLY_OK : Buffer.from(`${text}\r\n`, 'latin1');
+    if (text === null && !this.#isOutdated) client.onReplyLoss(connection, 1, 'lost', false);
     else client.onReplyBytes(connection, reply, 0, reply.length, 1);
   }
 }
