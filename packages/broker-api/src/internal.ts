@@ -39,3 +39,4 @@ export { errorBodySchema } from './payloads/error-body.ts';
 export { parsePayloadText } from './payloads/parse-payload.ts';
 export { epochSchema } from './payloads/primitives.ts';
 export { API_PREFIX, MASS_FAILURE_HEADER, REPORTER_HEADER } from './routes.ts';
+export { SWITCHOVERS_MS_MAX } from './contract/route.ts';

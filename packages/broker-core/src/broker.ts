@@ -395,6 +395,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
       cache: new DocumentCache(options.migrationLimit, options.cacheBytesMax),
       replicator,
       scaleJobs,
+      switchingClusters: new Set<ClusterName>(),
       measuredClusters: new Set<ClusterName>(),
       reporters,
       memberWatch: this.#memberWatch,

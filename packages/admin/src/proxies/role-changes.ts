@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 
 import { BrokerClientError, type BrokerClient } from '@undermoon/broker-api/client';
-import type { NodeAddress, NodeMeta } from '@undermoon/cluster-meta';
+import { getSyncState, type NodeAddress, type NodeMeta } from '@undermoon/cluster-meta';
 
 import { sleep, throwIfAborted } from '../abort.ts';
 import {
@@ -56,6 +56,8 @@ export interface RecoveryResult {
 export const RETRY_INTERVAL_MS = 500;
 /** The broker keeps the old masters until their successors have reported, which takes about one lease. */
 const TAKEOVER_WAIT_MS = 10_000;
+/** Outlasts a stall of the old master, with the default timeouts. */
+const SWITCHOVER_WAIT_MS = 30_000;
 const TAKEOVER_POLL_MS = 100;
 const DATA_LOSS_CODES: ReadonlySet<string> = new Set([
   'FAILOVER_BLOCKED',
@@ -66,7 +68,9 @@ const DATA_LOSS_CODES: ReadonlySet<string> = new Set([
 /**
  * Promotes the replicas of a proxy's masters, so that its host can be restarted. The proxy has only
  * replicas until `undrainProxy` is called. In a cluster without replicas, its masters move to free servers.
- * @throws AdminError DATA_LOSS_RISK if a replica is not in sync, or REFUSED if no server can take over
+ * Resolves once all new masters have taken over.
+ * @throws AdminError DATA_LOSS_RISK if a replica is not in sync, REFUSED if no server can take over, or TIMEOUT if the
+ * last one has not done so after 30 s
  */
 export function drainProxy(options: DrainOptions): Promise<void> {
   return runOperation(options, ['address', 'waitMs', 'onMove'], async ({ broker, signal }) => {
@@ -79,7 +83,7 @@ export function drainProxy(options: DrainOptions): Promise<void> {
       try {
         await broker.drainProxy(address);
         // A former master still grants a lease until it has left its shard.
-        if (!hasMoved || !(await isMovingMasters(broker, address))) return;
+        if (!hasMoved || !(await isMovingMasters(broker, address))) break;
       } catch (error) {
         if (!(error instanceof BrokerClientError)) throw error;
         const isMoving =
@@ -93,7 +97,28 @@ export function drainProxy(options: DrainOptions): Promise<void> {
         if (!isMoving && (!mayRecover || performance.now() >= deadline)) rethrowRejection(error);
       }
     }
+    await waitForTakeovers(async () => (await broker.proxy(address))?.nodes ?? [], signal);
   });
+}
+
+/** Waits until the new masters in the shards of these servers have reported that they have taken over. */
+async function waitForTakeovers(
+  fetchNodes: () => Promise<readonly NodeMeta[]>,
+  signal: AbortSignal,
+): Promise<void> {
+  const deadline = performance.now() + SWITCHOVER_WAIT_MS;
+  for (; ; await sleep(TAKEOVER_POLL_MS, signal)) {
+    throwIfAborted(signal);
+    const isLate = performance.now() >= deadline;
+    try {
+      const pending = (await fetchNodes()).find(({ sync }) => getSyncState(sync) === 'promoting');
+      if (pending === undefined) return;
+      const message = `the switchover in the shard of ${pending.address} has not finished, so its old master is still needed. Run "undermoon status" to see why`;
+      if (isLate) throw new AdminError('TIMEOUT', message);
+    } catch (error) {
+      if (isLate || !(error instanceof BrokerClientError && isRetryable(error))) throw error;
+    }
+  }
 }
 
 /** Checks whether a failed request may succeed later. A status below 409 means that the request itself is wrong. */
@@ -178,15 +203,15 @@ export function failOverProxy(options: FailoverOptions): Promise<FailoverResult>
 }
 
 /**
- * Moves masters back to their preferred servers after a failover.
- * @throws AdminError DATA_LOSS_RISK
+ * Moves masters back to their preferred servers after a failover. Resolves once they have taken over.
+ * @throws AdminError DATA_LOSS_RISK, or TIMEOUT if the last one has not done so after 30 s
  */
 export function balanceMasters(options: ClusterOptions & ForceOption): Promise<void> {
-  return runOperation(options, ['cluster', 'force'], ({ broker }) =>
-    broker
-      .balanceCluster(toClusterName(options.cluster), { isForced: options.force === true })
-      .catch(rethrowRejection),
-  );
+  return runOperation(options, ['cluster', 'force'], async ({ broker, signal }) => {
+    const name = toClusterName(options.cluster);
+    await broker.balanceCluster(name, { isForced: options.force === true }).catch(rethrowRejection);
+    await waitForTakeovers(async () => (await broker.cluster(name))?.nodes ?? [], signal);
+  });
 }
 
 /**

@@ -164,7 +164,7 @@ export interface ClusterCalls {
   /** Records the result of a verification or of the retention. It truncates and rejects like `reportBackup`. */
   reportBackupCheck(name: string, check: BackupCheck): Promise<void>;
   /**
-   * Moves masters back to their preferred servers. Unless `isForced`, it skips shards and rejects with PROXY_NOT_SYNC if a replica
+   * Moves masters back to their preferred servers, one at a time. Unless `isForced`, it skips shards and rejects with PROXY_NOT_SYNC if a replica
    * is not in sync, or with VERSIONS_DIFFER if a master could not load the data of its successor.
    */
   balanceCluster(name: string, options?: ForceOptions): Promise<void>;
@@ -258,6 +258,7 @@ export interface ProxyCalls {
   /**
    * Moves all masters of a proxy to their replicas and assigns it none until `undrainProxy`. Rejects without changes
    * with PROXY_NOT_SYNC if a replica is not in sync, or NO_AVAILABLE_RESOURCE if a master has no available replica.
+   * Masters move one at a time, for up to 30 s. If a replica fails meanwhile, those that have moved stay where they are.
    * A master of a cluster without replicas is moved to a free server: repeat the call while it rejects with PROXY_NOT_SYNC.
    */
   drainProxy(address: string): Promise<void>;

@@ -2,6 +2,7 @@ import { truncateCheck, truncateReport } from '../contract/backups.ts';
 import { metaStoreSchema, type MetaStore } from '../contract/meta-store.ts';
 import { dryRunResponseSchema } from '../contract/migrations.ts';
 import { REBALANCE_LIMITS } from '../contract/rebalance.ts';
+import { SWITCHOVERS_MS_MAX } from '../contract/route.ts';
 import { parsePayloadText } from '../payloads/parse-payload.ts';
 import { BROKER_ROUTES, PAGE_SIZE } from '../routes.ts';
 import type {
@@ -161,7 +162,8 @@ function clusterCalls(api: RouteCalls): ClusterCalls {
     },
     reportBackupCheck: (name, check) =>
       call('reportBackupCheck', { params: { name }, body: truncateCheck(check) }),
-    balanceCluster: (name, query) => call('balanceCluster', { params: { name }, query }),
+    balanceCluster: (name, query) =>
+      call('balanceCluster', { params: { name }, query, waitMs: SWITCHOVERS_MS_MAX }),
     addNodes: (name, nodeNumber) => call('addNodes', { params: { name }, body: { nodeNumber } }),
     addNodesUpTo: (name, nodeNumber) =>
       call('addNodesUpTo', { params: { name }, body: { nodeNumber } }),
@@ -215,7 +217,8 @@ function proxyCalls({ call }: RouteCalls): ProxyCalls {
     proxyStatus: async (address) => (await call('proxyStatus', { params: { address } })).replies,
     addProxy: (request) => call('addProxy', { body: request }),
     removeProxy: (address) => call('removeProxy', { params: { address } }),
-    drainProxy: (address) => call('drainProxy', { params: { address } }),
+    drainProxy: (address) =>
+      call('drainProxy', { params: { address }, waitMs: SWITCHOVERS_MS_MAX }),
     undrainProxy: (address) => call('undrainProxy', { params: { address } }),
     drainedProxies: async () => [...(await call('drainedProxies')).addresses],
     failedProxies: async () => [...(await call('failedProxies')).addresses],

@@ -240,6 +240,7 @@ export const CLUSTER_ROUTES = defineRoutes('clusters', {
     summary: 'Moves each master back to its preferred server, if that is healthy and in sync.',
     query: forceSchema,
     codes: [...CLUSTER_CODES, 'PROXY_NOT_SYNC', 'VERSIONS_DIFFER'],
+    isLongRunning: true,
   },
   addNodes: {
     method: 'PATCH',

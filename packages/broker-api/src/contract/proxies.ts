@@ -214,6 +214,7 @@ export const PROXY_ROUTES = defineRoutes('proxies', {
       graceSeconds: limitUpTo(86_400).optional(),
     }),
     codes: ['PROXY_NOT_FOUND', 'NO_AVAILABLE_RESOURCE', 'PROXY_NOT_SYNC', 'NODE_NUMBER_CHANGING'],
+    isLongRunning: true,
   },
   undrainProxy: {
     method: 'DELETE',

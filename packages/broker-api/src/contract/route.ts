@@ -104,3 +104,6 @@ export function defineRoutes<
   // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- the names are unchanged
   return Object.fromEntries(entries) as RouteGroup<Tag, Routes>;
 }
+
+/** How long a drain or a balance moves masters one by one. The rest then move together, so that the request ends. */
+export const SWITCHOVERS_MS_MAX = 30_000;

@@ -10,7 +10,6 @@ import type { StoreError } from '../core/state/command.ts';
 import { clusterInfo, clusterView, paginate } from '../core/state/query.ts';
 import { fetchClusterMemory } from '../proxies/fetch-memory.ts';
 import { fetchSlowLog } from '../proxies/fetch-slow-log.ts';
-import { collectStatuses } from '../proxies/fetch-status.ts';
 import { sanitize } from '../store/timeline-events.ts';
 import { getVisibleState } from './access-policy.ts';
 import { change, preview, type ClusterCommand, type DryRunQuery } from './migration-routes.ts';
@@ -21,6 +20,7 @@ import {
   type RouteHandlers,
   type RouteReply,
 } from './route-definition.ts';
+import { switchOver } from './switch-over.ts';
 
 /** Handlers for clusters and their nodes. */
 export const CLUSTER_HANDLERS: RouteHandlers<'clusters'> = {
@@ -121,11 +121,12 @@ export const CLUSTER_HANDLERS: RouteHandlers<'clusters'> = {
     return mutate(context, { kind: 'report-backup-check', name, check, receivedAt });
   },
 
-  async balanceCluster(context, { params: { name }, query: { isForced } }) {
-    const proxies = listProxiesToCheckForBalance(context.runner.state, name);
-    const statuses = await collectStatuses(proxies, context.options.proxyGateway.fetchStatus);
-    return mutate(context, { kind: 'balance', name, statuses, isForced });
-  },
+  balanceCluster: (context, { params: { name }, query: { isForced } }) =>
+    switchOver(context, {
+      cluster: name,
+      listProxies: () => listProxiesToCheckForBalance(context.runner.state, name),
+      createCommand: (step) => ({ kind: 'balance', name, isForced, ...step }),
+    }),
 
   addNodes: (context, { params, query, body }) =>
     addNodes(context, query, { kind: 'add-nodes', ...params, ...body }),

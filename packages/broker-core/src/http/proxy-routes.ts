@@ -4,10 +4,10 @@ import { drainedProxies, listProxiesToCheckForDrain } from '../core/operations/d
 import { findProxyCluster } from '../core/state/model.ts';
 import { paginate } from '../core/state/query.ts';
 import { listScrapeTargets } from '../core/state/scrape-targets.ts';
-import { collectStatuses } from '../proxies/fetch-status.ts';
 import { canSeeProxy, getVisibleState } from './access-policy.ts';
 import { checkNewServers, eraseServers } from './new-servers.ts';
 import { mutate, type RouteHandlers } from './route-definition.ts';
+import { switchOver } from './switch-over.ts';
 
 /** Handlers for the registration and maintenance of proxies. */
 export const PROXY_HANDLERS: RouteHandlers<'proxies'> = {
@@ -86,14 +86,12 @@ export const PROXY_HANDLERS: RouteHandlers<'proxies'> = {
   readdressProxy: (context, { params, body }) =>
     mutate(context, { kind: 'readdress-proxy', ...params, ...body }),
 
-  async drainProxy(context, { params: { address }, query }) {
-    const { runner, options } = context;
-    const statuses = await collectStatuses(
-      listProxiesToCheckForDrain(runner.state, address),
-      options.proxyGateway.fetchStatus,
-    );
-    return mutate(context, { kind: 'drain', address, statuses, ...query });
-  },
+  drainProxy: (context, { params: { address }, query }) =>
+    switchOver(context, {
+      cluster: context.runner.state.proxies.get(address)?.cluster ?? null,
+      listProxies: () => listProxiesToCheckForDrain(context.runner.state, address),
+      createCommand: (step) => ({ kind: 'drain', address, ...query, ...step }),
+    }),
 
   undrainProxy: (context, { params }) => mutate(context, { kind: 'undrain', ...params }),
 

@@ -37,6 +37,8 @@ export interface ServerContext {
   readonly scaleJobs: ScaleJobs;
   /** The clusters that are being measured for a rebalance plan. Each has one measurement at a time. */
   readonly measuredClusters: Set<ClusterName>;
+  /** The clusters whose masters a request is moving. See switch-over.ts. */
+  readonly switchingClusters: Set<ClusterName>;
   readonly reporters: ReporterRegistry;
   readonly memberWatch: MemberWatch;
   readonly links: LinkSurvey;

@@ -9,7 +9,7 @@ import { ServerRefusal, type ServerRefusalOptions } from './server-refusal.ts';
 import { FORMER_ADDRESSES_MAX } from '../protocol/retained-memory.ts';
 import type { BackendTimeouts } from './backend-timeouts.ts';
 
-/** How often the permit is read while something waits for it. Changes arrive through shared memory, without an event. */
+/** How often the permit is read while something waits for it. Changes arrive through shared memory. */
 const POLL_MS = 4;
 /** A wait that lasts longer than this may be the fault of the server, which is then asked for its state. */
 const PROBE_AFTER_MS = 100;
@@ -129,6 +129,13 @@ export class ServerGate implements ConnectionGate {
     if (this.#cancelPoll !== null) return;
     this.#term = this.#permit.term;
     this.#cancelPoll = this.#loop.clock.after(POLL_MS, this.#poll);
+  }
+
+  /** Resumes the waiting connections ahead of the next poll, because the permit has returned. */
+  wake(): void {
+    if (this.#cancelPoll === null) return;
+    this.#cancelPoll();
+    this.#poll();
   }
 
   destroy(): void {

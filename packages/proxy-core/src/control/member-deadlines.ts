@@ -21,8 +21,9 @@ export class MemberDeadlines {
     const { silentMs, commandWaitMs } = this.current;
     if (failureTimeoutMs < silentMs && nowMs - this.#confirmedAtMs < COORDINATOR_CONTACT_MS) return;
     this.#confirmedAtMs = nowMs;
-    this.current = deriveDeadlines(failureTimeoutMs, leaseMs);
-    if (failureTimeoutMs !== silentMs || this.current.commandWaitMs !== commandWaitMs)
-      this.#onChange(this.current);
+    const next = deriveDeadlines(failureTimeoutMs, leaseMs);
+    if (failureTimeoutMs === silentMs && next.commandWaitMs === commandWaitMs) return;
+    this.current = next;
+    this.#onChange(next);
   }
 }

@@ -100,6 +100,8 @@ const KINDS = {
    * metadata with this epoch arrives.
    */
   leave: sum as Query<number, { master: NodeAddress; epoch: Epoch; isNow: boolean }>,
+  /** Resumes the commands that have waited for the permit of `master`. */
+  permitted: ignore as Action<{ master: NodeAddress }>,
   /** PUBSUB CHANNELS and SHARDCHANNELS: returns the names that have subscribers. */
   topics: union as ListQuery<string, OnPort<{ of: TopicKind; pattern: string | null }>>,
   /** PUBSUB NUMSUB and SHARDNUMSUB: returns the number of subscribers for each name. */

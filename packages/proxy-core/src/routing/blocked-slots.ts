@@ -1,7 +1,7 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { SLOT_COUNT } from '@undermoon/slots';
 import { type RoutingTable, SLOT_BLOCKED, SLOT_UNCOVERED } from './routing-table.ts';
-import { withValues } from './slot-runs.ts';
+import { getSlotRuns, withValues } from './slot-runs.ts';
 
 /** A set of slots, with one byte per slot: 1 if the slot is in the set, otherwise 0. */
 export type SlotMarks = Uint8Array;
@@ -43,9 +43,7 @@ function findAwaitedMasterSlots({
 /** Returns the union of two slot sets. `null` stands for the empty set. */
 export function unionSlots(one: SlotMarks | null, other: SlotMarks | null): SlotMarks | null {
   if (one === null || other === null) return one ?? other;
-  const marks = one.slice();
-  for (let slot = 0; slot < marks.length; slot++) if (other[slot] !== 0) marks[slot] = 1;
-  return marks;
+  return fillMarked(one.slice(), other, 1);
 }
 
 /** Returns a routing table in which the slots of these masters have no owner. */
@@ -72,15 +70,21 @@ export function hasLostSlots(from: RoutingTable, to: RoutingTable): boolean {
 
 /** Returns a copy of a routing table's slots in which the marked ones are set to `SLOT_BLOCKED`. */
 export function withBlockedSlots(slots: Int16Array, marks: SlotMarks): Int16Array {
-  const blockedSlots = slots.slice();
-  // Fill ranges natively: clients are blocked meanwhile, and an unoptimized loop over all slots takes a
-  // millisecond.
+  return fillMarked(slots.slice(), marks, SLOT_BLOCKED);
+}
+
+/** Fills ranges natively: clients are blocked meanwhile, and an unoptimized loop over all slots takes a millisecond. */
+function fillMarked<T extends Int16Array | SlotMarks>(
+  target: T,
+  marks: SlotMarks,
+  value: number,
+): T {
   for (let start = marks.indexOf(1); start >= 0;) {
     const end = marks.indexOf(0, start);
-    blockedSlots.fill(SLOT_BLOCKED, start, end < 0 ? blockedSlots.length : end);
+    target.fill(value, start, end < 0 ? target.length : end);
     start = end < 0 ? -1 : marks.indexOf(1, end);
   }
-  return blockedSlots;
+  return target;
 }
 
 interface SlotDestinations {
@@ -90,11 +94,14 @@ interface SlotDestinations {
   readonly lowest: number;
 }
 
-/** Marks the slots whose destination differs. Uses typed arrays to avoid a map lookup for each of the 16,384 slots. */
+/** Marks the slots whose destination differs. */
 function markChanged(marks: SlotMarks, from: SlotDestinations, to: SlotDestinations): void {
-  for (let slot = 0; slot < SLOT_COUNT; slot++) {
-    const before = from.destinations[(from.slots[slot] ?? 0) + from.lowest];
-    if (before !== to.destinations[(to.slots[slot] ?? 0) + to.lowest]) marks[slot] = 1;
+  const runs = [...getSlotRuns(from.slots), ...getSlotRuns(to.slots)];
+  let start = 0;
+  for (const end of Int32Array.from(runs, (run) => run.end).toSorted()) {
+    const before = from.destinations[(from.slots[start] ?? 0) + from.lowest];
+    if (before !== to.destinations[(to.slots[start] ?? 0) + to.lowest]) marks.fill(1, start, end);
+    start = end;
   }
 }
 

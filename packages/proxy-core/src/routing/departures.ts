@@ -31,12 +31,17 @@ export function findNewDepartures(
 
 /** Checks whether a table redirects all slots of a departure to its proxy. */
 export function isRoutedAs(table: RoutingTable, { ranges, to }: Departure): boolean {
-  const index = table.peers.findIndex(({ address }) => address === to);
-  const isElsewhere = (value: number): boolean => toPeerIndex(value) !== index;
-  return (
-    index >= 0 &&
-    !ranges.some(([start, end]) => table.slots.subarray(start, end + 1).some(isElsewhere))
+  const owned = findPeerRanges(table, to);
+  return ranges.every(([start, end]) =>
+    owned.some(([first, last]) => first <= start && end <= last),
   );
+}
+
+/** Lists the slots that a table redirects to a proxy. */
+export function findPeerRanges({ slots, peers }: RoutingTable, proxy: NodeAddress): SlotRanges {
+  return getSlotRuns(slots)
+    .filter(({ value }) => value < SLOT_UNCOVERED && peers[toPeerIndex(value)]?.address === proxy)
+    .map(({ start, end }) => [start, end - 1]);
 }
 
 function groupByPeer(served: SlotRanges, after: RoutingTable): readonly Departure[] {
@@ -71,7 +76,8 @@ export function findLocalRanges(
     .map(({ start, end }) => [start, end - 1]);
 }
 
-function intersect(ranges: SlotRanges, [first, last]: SlotRange): SlotRange[] {
+/** Returns the parts of `ranges` that lie within one range. */
+export function intersect(ranges: SlotRanges, [first, last]: SlotRange): SlotRange[] {
   return ranges
     .filter(([start, end]) => start <= last && end >= first)
     .map(([start, end]) => [Math.max(start, first), Math.min(end, last)]);

@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util';
 import {
   clusterConfigFields,
   encodeMigrationTask,
@@ -5,17 +6,16 @@ import {
   type NodeSlotsReply,
 } from '@undermoon/cluster-meta';
 import type { RespWriter } from '@undermoon/resp';
-import { formatRanges, SLOT_COUNT, type SlotRanges } from '@undermoon/slots';
-import { findLocalRanges } from './departures.ts';
+import { getOrCreate } from '@undermoon/runtime';
+import { equalRanges, formatRanges, SLOT_COUNT, type SlotRanges } from '@undermoon/slots';
+import { findLocalRanges, findPeerRanges, intersect } from './departures.ts';
 import {
   createPeerTarget,
   listMigrations,
-  toPeerIndex,
-  SLOT_UNCOVERED,
   type ReplicaSlots,
   type RoutingTable,
 } from './routing-table.ts';
-import { getSlotRuns, withRuns, withValues } from './slot-runs.ts';
+import { fillFree, getSlotRuns, withRuns, withValues } from './slot-runs.ts';
 
 const NO_REPLICA = -1;
 
@@ -40,49 +40,26 @@ export function findReplicaSlots(
 ): ReplicaSlots | null {
   const slots = new Int16Array(SLOT_COUNT).fill(NO_REPLICA);
   const nodes: NodeAddress[] = [];
+  const ownedByProxy = new Map<NodeAddress, SlotRanges>();
   for (const { node, master, masterProxy } of replicas) {
     const listed = table.listed?.find(({ shard }) => shard?.server === node);
     const report = reports.get(masterProxy);
     const reported = report?.epoch === table.epoch ? report.nodes.get(master) : undefined;
-    const isAny = fill(slots, listed?.shard?.slots ?? reported ?? [], nodes.length, (slot) =>
-      isOwnedBy(table, slot, listed?.master ?? masterProxy),
-    );
-    if (isAny) nodes.push(node);
+    const proxy = listed?.master ?? masterProxy;
+    const owned = getOrCreate(ownedByProxy, proxy, () => findPeerRanges(table, proxy));
+    const filled = (listed?.shard?.slots ?? reported ?? [])
+      .flatMap((range) => intersect(owned, range))
+      .map(([start, last]) =>
+        fillFree(slots, { start, end: last + 1, value: nodes.length }, NO_REPLICA),
+      );
+    if (filled.includes(true)) nodes.push(node);
   }
   return nodes.length === 0 ? null : { nodes, slots };
 }
 
-/** Assigns `value` to the unassigned slots in `ranges` that pass `predicate`. Returns `true` if there were any. */
-function fill(
-  slots: Int16Array,
-  ranges: SlotRanges,
-  value: number,
-  predicate: (slot: number) => boolean,
-): boolean {
-  let isAny = false;
-  for (const [start, end] of ranges) {
-    for (let slot = start; slot <= end; slot++) {
-      if (slots[slot] !== NO_REPLICA || !predicate(slot)) continue;
-      slots[slot] = value;
-      isAny = true;
-    }
-  }
-  return isAny;
-}
-
-function isOwnedBy({ slots, peers }: RoutingTable, slot: number, proxy: NodeAddress): boolean {
-  const value = slots[slot] ?? SLOT_UNCOVERED;
-  return value < SLOT_UNCOVERED && peers[toPeerIndex(value)]?.address === proxy;
-}
-
 /** Checks whether two replica slot maps are equal. */
 export function isSameReplicas(left: ReplicaSlots | null, right: ReplicaSlots | null): boolean {
-  if (left === null || right === null) return left === right;
-  return (
-    left.nodes.length === right.nodes.length &&
-    left.nodes.every((node, i) => node === right.nodes[i]) &&
-    left.slots.every((value, slot) => value === right.slots[slot])
-  );
+  return isDeepStrictEqual(left, right);
 }
 
 /**
@@ -106,14 +83,8 @@ export function carryOverNodeSlots(
   const owners = [...report.nodes.values()].filter((ranges) => ranges.length > 0);
   const [ranges] = owners;
   if (owners.length !== 1 || ranges === undefined) return null;
-  const isServed = new Uint8Array(SLOT_COUNT);
-  for (const [start, end] of ranges) isServed.fill(1, start, end + 1);
-  for (let slot = 0; slot < SLOT_COUNT; slot++) {
-    const isReported = isServed[slot] === 1;
-    if (isOwnedBy(from, slot, proxy) !== isReported || isOwnedBy(to, slot, proxy) !== isReported)
-      return null;
-  }
-  return { ...report, epoch: to.epoch };
+  const isSame = [from, to].every((table) => equalRanges(findPeerRanges(table, proxy), ranges));
+  return isSame ? { ...report, epoch: to.epoch } : null;
 }
 
 /**

@@ -1,3 +1,5 @@
+import { Buffer } from 'node:buffer';
+
 /** The consecutive slots `[start, end)` that have the same value. */
 export interface SlotRun {
   readonly start: number;
@@ -5,14 +7,10 @@ export interface SlotRun {
   readonly value: number;
 }
 
-const CHANGES_TRACKED_MAX = 32;
-
 const runCache = new WeakMap<Int16Array, readonly SlotRun[]>();
 
 /**
- * Returns the runs of equal values in a slot array, which must not be modified afterwards. The result is cached,
- * because clients are blocked while a routing table is built, and an unoptimized loop over 16,384 slots takes
- * milliseconds.
+ * Returns the runs of equal values in a slot array, which must not be modified afterwards. The result is cached.
  */
 export function getSlotRuns(slots: Int16Array): readonly SlotRun[] {
   const found = runCache.get(slots) ?? findRuns(slots);
@@ -35,23 +33,19 @@ export function withValues(slots: Int16Array, mapValue: (value: number) => numbe
 export function withRuns(slots: Int16Array, changes: readonly SlotRun[]): Int16Array {
   const changed = slots.slice();
   for (const { start, end, value } of changes) changed.fill(value, start, end);
-  // With many changes, it is faster to rescan all slots on demand.
-  if (changes.length <= CHANGES_TRACKED_MAX) {
-    runCache.set(changed, changes.reduce(withRun, getSlotRuns(slots)));
-  }
   return changed;
 }
 
-function withRun(runs: readonly SlotRun[], change: SlotRun): readonly SlotRun[] {
-  const { start, end } = change;
-  if (start >= end) return runs;
-  const before = runs.filter((run) => run.start < start);
-  const after = runs.filter((run) => run.end > end);
-  return mergeAdjacent([
-    ...before.map((run) => ({ ...run, end: Math.min(run.end, start) })),
-    change,
-    ...after.map((run) => ({ ...run, start: Math.max(run.start, end) })),
-  ]);
+/** Assigns `value` to those slots in `[start, end)` that are still `free`. Returns `true` if there were any. */
+export function fillFree(slots: Int16Array, { start, end, value }: SlotRun, free: number): boolean {
+  const range = slots.subarray(start, end);
+  const first = range.indexOf(free);
+  for (let at = first; at >= 0;) {
+    const next = findRunEnd(range, at);
+    range.fill(value, at, next);
+    at = range.indexOf(free, next);
+  }
+  return first >= 0;
 }
 
 /** Merges adjacent runs that have the same value. */
@@ -67,14 +61,27 @@ function mergeAdjacent(runs: readonly SlotRun[]): readonly SlotRun[] {
 
 function findRuns(slots: Int16Array): SlotRun[] {
   const runs: SlotRun[] = [];
-  let start = 0;
-  let value = slots[0] ?? 0;
-  for (let slot = 1; slot <= slots.length; slot++) {
-    const next = slots[slot];
-    if (next === value) continue;
-    runs.push({ start, end: slot, value });
-    start = slot;
-    value = next ?? 0;
+  for (let start = 0, end = 0; start < slots.length; start = end) {
+    end = findRunEnd(slots, start);
+    runs.push({ start, end, value: slots[start] ?? 0 });
   }
   return runs;
+}
+
+/**
+ * Clients wait while a routing table is built, and that happens too rarely for the code to be optimized: a loop over all
+ * slots takes milliseconds. So this is a binary search with native comparisons. A run equals itself shifted by one slot.
+ */
+function findRunEnd(slots: Int16Array, start: number): number {
+  if (slots[start + 1] !== slots[start]) return start + 1;
+  const bytes = Buffer.from(slots.buffer, slots.byteOffset, slots.byteLength);
+  let last = start;
+  for (let limit = slots.length, probe = limit - 1; probe > last; probe = (last + limit) >> 1) {
+    const isSame =
+      slots[probe] === slots[start] &&
+      bytes.compare(bytes, 2 * last, 2 * probe, 2 * last + 2, 2 * probe + 2) === 0;
+    if (isSame) last = probe;
+    else limit = probe;
+  }
+  return last + 1;
 }

@@ -88,6 +88,7 @@ function createHandlers({ clients, gates, getContext, getConnections }: LoopPart
     leave: sync((request) =>
       releaseMaster(gates.get(request.master), getConnections(request.master), request),
     ),
+    permitted: sync(({ master }) => gates.get(master).wake()),
     topics: sync(({ of, pattern, port }, { pubsub }) =>
       pubsub.book.listActiveNames(of, pattern, createPortFilter(port)),
     ),

@@ -86,7 +86,7 @@ export function expireDrains(state: StoreState, context: ApplyContext): StoreSte
 
 function handOverMasters(
   state: StoreState,
-  { address, statuses }: StoreCommands['drain'],
+  { address, statuses, isStepwise }: StoreCommands['drain'],
   context: ApplyContext,
 ): StoreStep {
   if (!state.proxies.has(address)) return unknownProxy(state, address);
@@ -114,10 +114,13 @@ function handOverMasters(
     const message = `the replica ${behind.replica.address} is not in sync with ${behind.shard.master}`;
     return rejected(state, 'PROXY_NOT_SYNC', message);
   }
-  const changed = promote(cluster, promotions, statuses, nextEpoch(state.globalEpoch));
+  const due = isStepwise ? promotions.slice(0, 1) : promotions;
+  const changed = promote(cluster, due, statuses, nextEpoch(state.globalEpoch));
   const moved = storeRoleChange(state, cluster, changed);
-  const events = promotions.map((each) => toPromotionEvent(cluster, each));
-  return setDrained(moved, address, true, events);
+  const events = due.map((each) => toPromotionEvent(cluster, each));
+  return due.length < promotions.length
+    ? done(moved, events)
+    : setDrained(moved, address, true, events);
 }
 
 /** Starts to move the masters to free servers. The drain succeeds once the proxy has none left. */
@@ -140,7 +143,7 @@ function drainByMoving(state: StoreState, member: Member, context: ApplyContext)
  */
 export function balance(
   state: StoreState,
-  { name, statuses, isForced }: StoreCommands['balance'],
+  { name, statuses, isForced, isStepwise }: StoreCommands['balance'],
   { servers = {} }: ApplyContext,
 ): StoreStep {
   const cluster = state.clusters.get(name);
@@ -162,8 +165,10 @@ export function balance(
     return [];
   });
   const isSame = promotions.length === 0;
-  const balanced = promote(cluster, promotions, statuses, nextEpoch(state.globalEpoch));
+  const due = isStepwise ? promotions.slice(0, 1) : promotions;
+  const balanced = promote(cluster, due, statuses, nextEpoch(state.globalEpoch));
   const next = isSame ? state : storeRoleChange(state, cluster, balanced);
+  if (due.length < promotions.length) return done(next, []);
   const events: StoreEvent[] = isSame ? [] : [{ kind: 'cluster-balanced', name }];
   if (behind.length === 0 && misfits.length > 0) {
     const message = `masters not moved because their servers could not sync as replicas; upgrade them first: ${misfits.slice(0, 5).join(', ')}`;

@@ -50,7 +50,9 @@ export function listProxiesToCheckForReconcile(
   cluster: StoredCluster,
 ): NodeAddress[] {
   if (cluster.layout !== 'shards') return [];
+  // A new master's clients are waiting, and its shard cannot be repaired before it has reported.
   const isDegraded = (shard: Shard): boolean =>
+    !isPromoting(shard) &&
     listInSyncReplicas(shard).length < Math.max(cluster.replicas, shard.replicas.length);
   const degraded = state.enableOrderedProxy ? [] : listShards(cluster).filter(isDegraded);
   const proxies = cluster.plannedShards
@@ -155,7 +157,7 @@ class Change {
     return done(storeShards(this.#state, { ...cluster, shards, nextShardId }), events);
   }
 
-  /** Promotes a planned server where the master is not one. That would restart migrations, so it waits for them. */
+  /** Promotes a planned server in one shard whose master is not one. That would restart migrations, so it waits for them. */
   switchOver(): StoreStep | null {
     const [state, cluster] = [this.#state, this.#cluster];
     if (isMigrating(cluster)) return null;
@@ -171,10 +173,11 @@ class Change {
       );
       return replica ? [{ shard, replica }] : [];
     });
-    if (promotions.length === 0) return null;
+    const [promotion] = promotions;
+    if (promotion === undefined) return null;
     const version = nextEpoch(state.globalEpoch);
-    const promoted = promote(cluster, promotions, this.#observation.statuses, version);
-    const events = promotions.map((each) => toPromotionEvent(cluster, each));
+    const promoted = promote(cluster, [promotion], this.#observation.statuses, version);
+    const events = [toPromotionEvent(cluster, promotion)];
     return done(storeRoleChange(state, cluster, promoted), events);
   }
 
@@ -198,7 +201,8 @@ class Change {
       shard.replicas.every((replica) => this.#isInSync(shard, replica));
     if (isMigrating(cluster) || needsMigration(cluster)) return null;
     if (!this.#shards.every(isSettled)) return null;
-    const balanced = balance(state, { ...this.#observation, isForced: false }, this.#context);
+    const command = { ...this.#observation, isForced: false, isStepwise: true };
+    const balanced = balance(state, command, this.#context);
     if (balanced.state !== state) return done(balanced.state, balanced.events);
     const { name, shards, replicas } = cluster;
     const event = { kind: 'shape-reached', name, shards: shards.length, replicas } as const;

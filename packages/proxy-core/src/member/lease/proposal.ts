@@ -24,6 +24,8 @@ type Proposal = SyncProposal & Pick<SyncRequest, 'successor'>;
 
 /** With the renewal interval, this adds up to half a lease, which leaves the other half for the broker. */
 const GRACE_FRACTION = 0.3;
+/** How long a new `async` master waits for its predecessor to follow, before it asks to serve solo. */
+const ASYNC_FOLLOW_WAIT_MS = 200;
 
 /** Returns the record that the master wants, or `null` if it has nothing to ask for. */
 export function chooseProposal(state: ShardState, at: number): Proposal | null {
@@ -150,13 +152,18 @@ function isLost(state: ShardState, replica: Replica, at: number): boolean {
     : state.sampledAt > -Infinity;
 }
 
-function isLeaseExpected({ assignment, takeover }: ShardState, { peer }: Replica): boolean {
+function isLeaseExpected(
+  { assignment, takeover, sampledAt }: ShardState,
+  { peer, unansweredSince }: Replica,
+): boolean {
   const { sync, durability } = assignment;
   const recorded = getReplicaState(sync, peer.nodeAddress);
   if (recorded !== 'promoting') return recorded === 'in-sync';
   const hasOthers = sync.inSync.length > 1;
   if (takeover?.source?.nodeAddress !== peer.nodeAddress) return hasOthers;
-  // After a planned switchover the old master is about to follow, which avoids acknowledging writes on one server.
+  // After a planned switchover the old master is about to follow. Its lease comes sooner than a new record would, and
+  // the shard can be failed over throughout.
   const isSwitchover = takeover.phase === 'done' && takeover.outcome === 'caught-up';
-  return isSwitchover && (hasOthers || durability !== 'async');
+  const isLate = sampledAt >= (unansweredSince ?? Infinity) + ASYNC_FOLLOW_WAIT_MS;
+  return isSwitchover && (hasOthers || durability !== 'async' || !isLate);
 }

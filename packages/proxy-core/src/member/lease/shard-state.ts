@@ -260,6 +260,11 @@ export function mayBeReplicated(state: ShardState, term: Epoch | null): boolean 
   return leaseMs === null || (isReadyMaster(state) && (term === null || term === sync.term));
 }
 
+/** Checks whether the broker has promoted the server, and has not heard from it since. */
+export function isUnreportedSuccessor({ assignment: { role, sync } }: ShardState): boolean {
+  return role === 'master' && getSyncState(sync) === 'promoting';
+}
+
 /** Checks whether the server restarted after the broker chose it for promotion, so that it may lack writes. */
 export function isWrongRun({ assignment, server, acceptedRunId }: ShardState): boolean {
   const { role, sync } = assignment;

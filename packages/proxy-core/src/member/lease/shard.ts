@@ -29,6 +29,7 @@ import {
   getPermit,
   IDLE,
   isReadyMaster,
+  isUnreportedSuccessor,
   type LeaseGrant,
   type LeaseReply,
   type LeaseRequest,
@@ -47,6 +48,7 @@ import {
   beginTakeover,
   getDeadline,
   getTakeoverLimits,
+  hasFailedOver,
   type Takeover,
   type YieldReply,
 } from './takeover.ts';
@@ -83,8 +85,8 @@ const REJOIN_LAG_FRACTION = 0.5;
 const DRIFT_FACTOR = 1.05;
 /** Limits the interval between samples and renewals, so that a long lease does not delay adding a replica. */
 const INTERVAL_MS_MAX = 200;
-/** Intervals while clients are waiting for a takeover. The one for leases also applies while a replica joins. */
-const TAKEOVER_POLL_MS = { sample: 5, lease: 20, yield: 50 } as const;
+/** The longest intervals during a takeover. The one for leases also applies while a replica joins. */
+const TAKEOVER_POLL_MS = { sample: 50, lease: 20, yield: 50 } as const;
 
 /**
  * Creates the state for a server that has joined a shard. Follow it with a `tick`.
@@ -181,12 +183,13 @@ export function grantLease(
   return { state: { ...state, grantedUntil }, grant: { leaseMs, runId, position } };
 }
 
-/** Checks whether clients are waiting for a takeover that has only just begun or is making progress. */
+/** Checks whether clients or the broker are waiting for a takeover that has only just begun or is making progress. */
 export function isTakingOver(state: ShardState, at: number): boolean {
   const { takeover, assignment } = state;
   if (takeover === null) return false;
   const { until, isSolo } = getPermit(state, at);
-  if (assignment.leaseMs === null ? !isSolo : at < until) return false;
+  if (assignment.leaseMs === null ? !isSolo : at < until && !isUnreportedSuccessor(state))
+    return false;
   return takeover.phase !== 'done' || at < takeover.startedAt + 3 * getLeaseMs(state);
 }
 
@@ -213,7 +216,10 @@ function applyEvent(state: ShardState, event: ShardEvent, at: number): ShardStat
       if (event.id !== state.calls.yield.id || state.takeover === null) return state;
       const takeover = applyYieldReply(state.takeover, event.reply, at);
       const grantedUntil = event.reply.kind === 'yielded' ? -Infinity : state.grantedUntil;
-      return { ...endCall(state, 'yield'), takeover, grantedUntil };
+      const { calls } = endCall(state, 'yield');
+      // The replica has usually caught up already, which only a new sample can show.
+      const sample = takeover.phase === state.takeover.phase ? calls.sample : IDLE;
+      return { ...state, calls: { ...calls, sample }, takeover, grantedUntil };
     }
     case 'server-changed':
       return { ...state, sampledAt: -Infinity, calls: { ...state.calls, sample: IDLE } };
@@ -446,7 +452,12 @@ function getWitnessDueAt(state: ShardState): number {
 function getSampleDueAt(state: ShardState, at: number): number {
   const { id, sentAt } = state.calls.sample;
   if (id !== null || state.assignment.role !== 'master') return Infinity;
-  const isFencing = state.takeover !== null && state.takeover.phase !== 'done';
+  const { takeover } = state;
+  if (takeover?.phase === 'comparing')
+    return getRetryAt(sentAt, takeover.since, TAKEOVER_POLL_MS.sample);
+  if (takeover?.phase === 'catching-up')
+    return getRetryAt(sentAt, takeover.progressAt, TAKEOVER_POLL_MS.sample);
+  const isFencing = takeover?.phase === 'fencing';
   if (isTakingOver(state, at) && (isFencing || usesLeases(state)))
     return sentAt + TAKEOVER_POLL_MS.sample;
   if (!usesLeases(state) && sentAt > -Infinity) return Infinity;
@@ -464,11 +475,22 @@ function getLeaseDueAt(state: ShardState, replica: Replica, at: number): number 
   if (takeover?.phase === 'comparing')
     return takeover.rivals.includes(replica.peer.nodeAddress) ? -Infinity : Infinity;
   if (!usesLeases(state) || !isReadyMaster(state)) return Infinity;
+  // Clients wait for the first lease of a term, which the replica grants as soon as its link is up.
+  if (isTakingOver(state, at) && replica.isAttaching)
+    return getRetryAt(sentAt, replica.unansweredSince ?? sentAt, TAKEOVER_POLL_MS.lease);
   const isJoining = replica.isAttaching
     ? replica.isNeeded && at < getGraceEndsAt(state, replica)
     : at < replica.leaseUntil && replica.caughtUpRunId === null;
-  const isUrgent = isJoining || isTakingOver(state, at);
+  const isAwaited = at >= replica.leaseUntil && !hasFailedOver(takeover, replica.peer);
+  const isUrgent = isJoining || (isAwaited && isTakingOver(state, at));
   return sentAt + (isUrgent ? TAKEOVER_POLL_MS.lease : getIntervalMs(state));
+}
+
+/** Redis announces neither a replica's offset nor its link. So these are read again at once, and then ever more rarely. */
+function getRetryAt(sentAt: number, waitingSince: number, intervalMsMax: number): number {
+  return (
+    sentAt + (sentAt > waitingSince ? Math.min(1 + (sentAt - waitingSince) / 8, intervalMsMax) : 1)
+  );
 }
 
 /** An unmanaged master asks for leases only to learn which replicas can acknowledge writes. */

@@ -183,6 +183,12 @@ export function applyDeadline(takeover: Takeover, grantedUntil: number, at: numb
   return finish(takeover, takeover.phase === 'fencing' ? 'lease-expired' : 'incomplete', at);
 }
 
+/** Checks whether a peer is the old master, and was replaced without having handed over. */
+export function hasFailedOver(takeover: Takeover | null, { nodeAddress }: ReplPeer): boolean {
+  const isSource = takeover?.source?.nodeAddress === nodeAddress;
+  return isSource && takeover.phase === 'done' && takeover.outcome !== 'caught-up';
+}
+
 function finish(
   { startedAt, source, rivals, limits }: Takeover,
   outcome: TakeoverOutcome,

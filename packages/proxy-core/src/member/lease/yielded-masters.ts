@@ -1,3 +1,4 @@
+import { setImmediate } from 'node:timers/promises';
 import type { Epoch, NodeAddress } from '@undermoon/cluster-meta';
 import { sleep, withDeadline, type Clock, type Logger } from '@undermoon/runtime';
 import type { QueryLoops } from '../../event-loop/loop-request.ts';
@@ -13,12 +14,14 @@ export interface YieldedMastersOptions {
     /** Called once the master has no more commands in flight. */
     fetchFinalPosition(master: NodeAddress, epoch: Epoch): Promise<MasterPosition>;
   };
-  /** Called whenever a master has been yielded. */
+  /** Called whenever a master has been yielded ahead of the metadata. */
   readonly onChange: () => void;
 }
 
 /** Time to wait for in-flight commands whose replies are no longer expected, before abandoning them. */
 const DRAIN_MS = 1000;
+/** The last replies usually arrive within this many turns of the event loop, sooner than any timer. */
+const EAGER_TURNS = 8;
 const POLL_INTERVAL_MS = 2;
 /** After this time the reply is 'busy', and the other proxy retries. */
 const REPLY_TIMEOUT_MS = 400;
@@ -54,8 +57,11 @@ export class YieldedMasters {
     return existing !== undefined && (epoch === null || existing.epoch >= epoch);
   }
 
-  /** Stops serving a local master. Returns the replication position that its successor must reach. */
-  async yield(master: NodeAddress, epoch: Epoch): Promise<MasterPosition> {
+  /**
+   * Stops serving a local master. Returns the replication position that its successor must reach.
+   * @param routingEpoch The epoch of the current routing table.
+   */
+  async yield(master: NodeAddress, epoch: Epoch, routingEpoch: Epoch): Promise<MasterPosition> {
     const { logger, clock, onChange, servers } = this.#options;
     let existing = this.#yielded.get(master);
     if (existing === undefined || existing.epoch < epoch) {
@@ -64,7 +70,7 @@ export class YieldedMasters {
       existing = { epoch, settled };
       this.#yielded.set(master, existing);
       logger.info({ node: master, epoch }, 'yielding master to another proxy');
-      onChange();
+      if (routingEpoch < epoch) onChange();
     }
     const position = existing.settled.then(() => servers.fetchFinalPosition(master, epoch));
     return withDeadline(clock, REPLY_TIMEOUT_MS, position, () => 'busy' as const);
@@ -77,10 +83,10 @@ export class YieldedMasters {
         queryLoops({ kind: 'leave', master, epoch, isNow }, resolve);
       });
     let deadline = clock.monotonicMs() + DRAIN_MS;
-    while ((await leave(false)) > 0) {
+    for (let turn = 0; (await leave(false)) > 0; turn++) {
       if (servers.expectsReplies(master)) deadline = clock.monotonicMs() + DRAIN_MS;
       else if (clock.monotonicMs() >= deadline) break;
-      await sleep(clock, POLL_INTERVAL_MS);
+      await (turn < EAGER_TURNS ? setImmediate() : sleep(clock, POLL_INTERVAL_MS));
     }
     const lost = await leave(true);
     if (lost > 0)

@@ -16,7 +16,6 @@ import type { QueryLoops } from '../../event-loop/loop-request.ts';
 import { type TaskEnd, toTaskEnd, listTaskEnds } from './task-end.ts';
 import { type MovedSlots, withMovedSlots } from '../../routing/moved-slots.ts';
 import { EMPTY_TABLE, type RoutingTable } from '../../routing/routing-table.ts';
-import { getSlotRuns } from '../../routing/slot-runs.ts';
 import { Leftovers } from './leftovers.ts';
 import type { MigrationContext, Sweep } from './migration-context.ts';
 import { RecordStore, type ServerAccess } from './record-store.ts';
@@ -84,9 +83,6 @@ export class SlotMigrator {
   onTable(table: RoutingTable): void {
     this.#isUpdating = true;
     const ends = listTaskEnds(table);
-    // Precompute the slot runs. That takes milliseconds, and would otherwise happen during the handover, while
-    // clients wait.
-    if (ends.length > 0) getSlotRuns(table.slots);
     const previousSources = new Map(this.#sources);
     const previousDestinations = new Map(this.#destinations);
     this.#sources.clear();

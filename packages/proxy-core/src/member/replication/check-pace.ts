@@ -46,9 +46,9 @@ export class CheckPace {
   onUnhealthy({ leaseMs }: NodeAssignment, isAwaited: boolean): number {
     const { clock, checkIntervalMs } = this.#options;
     let delayMs = this.#retryMs;
-    if (leaseMs !== null && clock.monotonicMs() < this.#settlingUntil)
+    if (isAwaited) delayMs = TAKEOVER_INTERVAL_MS;
+    else if (leaseMs !== null && clock.monotonicMs() < this.#settlingUntil)
       delayMs = SETTLING.intervalMs;
-    else if (isAwaited) delayMs = TAKEOVER_INTERVAL_MS;
     else this.#retryMs = Math.min(this.#retryMs * 2, checkIntervalMs);
     return Math.min(delayMs, checkIntervalMs);
   }

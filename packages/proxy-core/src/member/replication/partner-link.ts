@@ -52,7 +52,7 @@ export class PartnerLink {
 
   /** Reads a server's entry in UMCTL INFOREPL. Resolves to `null` if there is none, or if the command fails. */
   async fetchStatus(node: NodeAddress): Promise<BackendInfo | null> {
-    const reply = await this.#client.call(['UMCTL', 'INFOREPL']);
+    const reply = await this.#client.call(['UMCTL', 'INFOREPL', node]);
     return reply.ok ? findBackendInfo(reply.value, node) : null;
   }
 

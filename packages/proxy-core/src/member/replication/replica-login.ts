@@ -107,11 +107,11 @@ export class ReplicaLogin {
     if (applied === this.#applied && current.password === password) return;
     // Older servers accept one parameter per CONFIG SET. The credentials are briefly inconsistent, but the server
     // retries.
-    for (const [name, value] of [
-      ['masterauth', password],
-      ['masteruser', username],
-    ] as const) {
-      const reply = await client.request(['CONFIG', 'SET', name, value]);
+    const replies = await Promise.all([
+      client.request(['CONFIG', 'SET', 'masterauth', password]),
+      client.request(['CONFIG', 'SET', 'masteruser', username]),
+    ]);
+    for (const reply of replies) {
       if (isRejected(reply)) this.#warnOnce(client, reply.message);
       if (!reply.ok) return;
     }
@@ -143,7 +143,9 @@ export class ReplicaLogin {
 
 /** Reads the server's current credentials for its master, or `null` if that fails. */
 async function readCredentials(client: RedisControlClient): Promise<ReplicationUser | null> {
-  const username = await readConfig(client, 'masteruser');
-  const password = await readConfig(client, 'masterauth');
+  const [username, password] = await Promise.all([
+    readConfig(client, 'masteruser'),
+    readConfig(client, 'masterauth'),
+  ]);
   return username === null || password === null ? null : { username, password };
 }

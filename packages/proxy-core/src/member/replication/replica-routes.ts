@@ -124,7 +124,9 @@ export class ReplicaRoutes {
   #pollAll(): void {
     const isMember = this.#table.clusterName !== null && this.#isRunning;
     const followed = isMember ? [...this.#following.values()] : [];
-    const proxies = new Set(followed.map(({ masterProxy }) => masterProxy));
+    const listed = new Set(this.#table.listed?.map(({ shard }) => shard?.server));
+    const unlisted = followed.filter(({ node }) => !listed.has(node));
+    const proxies = new Set(unlisted.map(({ masterProxy }) => masterProxy));
     for (const [proxy, poller] of this.#pollers) {
       if (proxies.has(proxy)) continue;
       poller.stop();

@@ -18,7 +18,9 @@ import { isTakingOver } from '../lease/shard.ts';
 import {
   expectsReplies,
   getPermit,
+  isReadyMaster,
   isRecordedMaster,
+  isUnreportedSuccessor,
   mayBeReplicated,
   type LeaseReply,
   type LeaseRequest,
@@ -73,6 +75,8 @@ export class ReplicationRunner {
   /** The last cluster whose settings were applied. */
   #settingsOwner: string | null = null;
   #isRunning = false;
+  /** The listeners to call once `apply` has updated all workers, or `null` outside it. */
+  #deferred: Set<() => void> | null = null;
 
   constructor(options: ReplicationRunnerOptions) {
     const { clock } = options;
@@ -104,7 +108,11 @@ export class ReplicationRunner {
     const used = this.#sorted.filter(({ clusterName }) => clusterName !== null);
     this.#reported = used.length > 0 ? used : this.#sorted;
     this.#leaseMs = leaseMs;
+    // Many roles can change at once, and each would otherwise install routing tables of its own.
+    const deferred = (this.#deferred = new Set<() => void>());
     this.#syncWorkers();
+    this.#deferred = null;
+    for (const notify of deferred) notify();
   }
 
   /** Applies new routing metadata. `isCurrent` means that it is at least as new as the roles. */
@@ -162,9 +170,29 @@ export class ReplicationRunner {
     this.#workers.clear();
   }
 
-  /** Lists masters before replicas, each in metadata order. */
-  statuses(): readonly ReplicationStatus[] {
-    return this.#sorted.map(
+  /** The desired roles: masters before replicas, each in metadata order. */
+  get roles(): readonly ReplEntry[] {
+    return this.#sorted;
+  }
+
+  findRole(server: NodeAddress): ReplEntry | undefined {
+    return this.#sorted.find(({ nodeAddress }) => nodeAddress === server);
+  }
+
+  /** Checks whether a server is down, unresponsive or has lost its data. */
+  hasProblem(server: NodeAddress): boolean {
+    return (this.#workers.get(server)?.summary.problem ?? null) !== null;
+  }
+
+  /** Checks whether a server is about to become the master of its shard. */
+  isPromoting(server: NodeAddress): boolean {
+    const state = this.#workers.get(server)?.shard?.state;
+    return state !== undefined && isUnreportedSuccessor(state) && !isReadyMaster(state);
+  }
+
+  /** Describes the servers with these roles. */
+  statuses(roles: readonly ReplEntry[] = this.#sorted): readonly ReplicationStatus[] {
+    return roles.map(
       (desired) => this.#workers.get(desired.nodeAddress)?.status ?? getIdleStatus(desired),
     );
   }
@@ -325,6 +353,8 @@ export class ReplicationRunner {
         const created = new NodeWorker(assignment, {
           ...this.#options,
           reportedServers: this.reportedServers,
+          onRoutes: () => this.#notify(this.#options.onRoutes),
+          onReplicas: () => this.#notify(this.#options.onReplicas),
           onCapacity: () => this.#limitDedicated(),
         });
         this.#workers.set(address, created);
@@ -333,6 +363,11 @@ export class ReplicationRunner {
       } else worker.setDesired(assignment);
     }
     this.#limitDedicated();
+  }
+
+  #notify(listener: (() => void) | undefined): void {
+    if (this.#deferred === null) listener?.();
+    else if (listener !== undefined) this.#deferred.add(listener);
   }
 
   #limitDedicated(): void {

@@ -1,15 +1,21 @@
 import { getReplyText, parseInfo } from '@undermoon/resp';
 import type { ControlResult, RedisControlClient } from '@undermoon/resp/node';
 import { isRejected } from '../../sockets/is-rejected.ts';
-import { type ObservedRole, parseRoleReply } from './replication.ts';
+import {
+  buildRoleCommand,
+  type ObservedRole,
+  parseRoleReply,
+  type ReplicationAction,
+} from './replication.ts';
 
 type Failure = Extract<ControlResult, { ok: false }>;
 
-/** Identifies the kind of a server, and reads its role in a way that it supports. */
+/** Identifies the kind of a server, and reads and changes its role in a way that it supports. */
 export class RoleReader {
   /** `null` until the server has been identified on the current connection. */
   isKvrocks: boolean | null = null;
   readonly #client: RedisControlClient;
+  #command: 'REPLICAOF' | 'SLAVEOF' = 'REPLICAOF';
 
   constructor(client: RedisControlClient) {
     this.#client = client;
@@ -36,6 +42,15 @@ export class RoleReader {
     }
     const reply = await this.#client.request(['ROLE']);
     return reply.ok ? parseRoleReply(reply.value) : describeFailure(reply);
+  }
+
+  /** Never rejects. */
+  async change(action: Exclude<ReplicationAction, { kind: 'none' }>): Promise<ControlResult> {
+    const reply = await this.#client.request(buildRoleCommand(action, this.#command));
+    const isUnknown = !reply.ok && /^ERR unknown command/i.test(reply.message);
+    if (!isUnknown || this.#command === 'SLAVEOF') return reply;
+    this.#command = 'SLAVEOF';
+    return this.change(action);
   }
 }
 

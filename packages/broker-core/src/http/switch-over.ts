@@ -1,0 +1,69 @@
+// Drains and balances move one master at a time. Simultaneous switchovers share the event loops of the same few proxies,
+// so each would pause its clients for as long as all of them take. No plan is stored: a repeated request moves the rest.
+
+import { SWITCHOVERS_MS_MAX } from '@undermoon/broker-api/internal';
+import type { ClusterName, NodeAddress } from '@undermoon/cluster-meta';
+import { sleep } from '@undermoon/runtime';
+import type { StoreCommand, StoreError } from '../core/state/command.ts';
+import type { ProxyStatus } from '../core/state/proxy-status.ts';
+import { isPromoting } from '../core/state/shard-record.ts';
+import { listShards } from '../core/state/shard.ts';
+import { collectStatuses } from '../proxies/fetch-status.ts';
+import { EMPTY, type RouteContext, type Success } from './route-definition.ts';
+
+/** A switchover that takes longer has stalled. The remaining masters then move together. */
+const STEP_MS_MAX = 2000;
+const POLL_MS = 10;
+
+interface Switchovers {
+  readonly cluster: ClusterName | null;
+  /** Lists the proxies of the possible successors. There are none once all masters have moved. */
+  readonly listProxies: () => readonly NodeAddress[];
+  readonly createCommand: (step: {
+    statuses: readonly ProxyStatus[];
+    isStepwise: boolean;
+  }) => StoreCommand;
+}
+
+/** Repeats a command until it has promoted the last replica, or fails. Requests for one cluster take turns. */
+export async function switchOver(
+  context: RouteContext,
+  switchovers: Switchovers,
+): Promise<Success<undefined> | StoreError> {
+  const {
+    switchingClusters,
+    options: { clock },
+  } = context;
+  const { cluster } = switchovers;
+  const deadline = clock.monotonicMs() + SWITCHOVERS_MS_MAX;
+  if (cluster === null) return runSteps(context, switchovers, deadline);
+  while (switchingClusters.has(cluster)) await sleep(clock, POLL_MS);
+  switchingClusters.add(cluster);
+  return runSteps(context, switchovers, deadline).finally(() => switchingClusters.delete(cluster));
+}
+
+async function runSteps(
+  context: RouteContext,
+  { cluster, listProxies, createCommand }: Switchovers,
+  deadline: number,
+): Promise<Success<undefined> | StoreError> {
+  const { runner, origin, reporters, options } = context;
+  const listOwnShards = () => {
+    const stored = cluster && runner.state.clusters.get(cluster);
+    return stored ? listShards(stored) : [];
+  };
+  // Without a coordinator, no successor would report.
+  for (let isStepwise = reporters.listActive().length > 0; ;) {
+    const statuses = await collectStatuses(listProxies(), options.proxyGateway.fetchStatus);
+    const masters = new Set(listOwnShards().map(({ master }) => master));
+    const listMoved = () => listOwnShards().filter(({ master }) => !masters.has(master));
+    const { outcome } = await runner.run(createCommand({ statuses, isStepwise }), origin);
+    if (!outcome.ok) return outcome;
+    if (!isStepwise || listMoved().length === 0 || listProxies().length === 0) return EMPTY;
+    const stepDeadline = Math.min(deadline, options.clock.monotonicMs() + STEP_MS_MAX);
+    const hasTime = (): boolean =>
+      options.clock.monotonicMs() < stepDeadline && !context.isStopping();
+    while (hasTime() && listMoved().some(isPromoting)) await sleep(options.clock, POLL_MS);
+    isStepwise = hasTime();
+  }
+}
