@@ -99,8 +99,9 @@ async function expectBlocked(shard: ManagedShard, reason: string): Promise<void>
     shard.master.server,
     shard.replica.server,
     '1000',
+    '-',
   );
-  expect(lease?.type).toBe('error');
+  expect(lease).toMatchObject({ items: [{ type: 'simple' }] });
   await shard.waitFor('out-of-sync');
   await using client = await RawClient.connect(shard.master.proxy);
   await expect.poll(() => query(client, 'SET served 1'), POLL).toBe('OK');

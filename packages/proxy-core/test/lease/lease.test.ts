@@ -70,11 +70,11 @@ test('only the assigned master gets a lease, in its term and for no longer than 
   const [master, replica, other] = [shard.master.server, shard.replica.server, servers[2]!.address];
   const request = (args: string): Promise<string> => query(client, `UMCTL LEASE ${args}`);
   expect(await request(`${master} ${replica} 5000 0`)).toMatch(
-    /^\[1000 [0-9a-f]{40} [0-9a-f]{40} \d+\]$/,
+    /^\[\[1000 [0-9a-f]{40} [0-9a-f]{40} \d+\]\]$/,
   );
-  expect(await request(`${master} ${replica} 1000 7`)).toMatch(/^\[0 /);
-  expect(await request(`${other} ${replica} 1000 0`)).toMatch(/^\[0 /);
-  expect(await request(`${master} ${other} 1000 0`)).toMatch(/^NOLEASE/);
+  expect(await request(`${master} ${replica} 1000 7`)).toMatch(/^\[\[0 /);
+  expect(await request(`${other} ${replica} 1000 0`)).toMatch(/^\[\[0 /);
+  expect(await request(`${master} ${other} 1000 0`)).toBe('[NOLEASE]');
   await using masterClient = await RawClient.connect(shard.master.proxy);
   const logIn = (term: number): Promise<string> =>
     query(masterClient, `UMCTL REPLUSER ${master} ${replica} ${term}`);

@@ -440,7 +440,7 @@ function getYieldDueAt({ takeover, assignment, calls }: ShardState): number {
 
 function getWitnessDueAt(state: ShardState): number {
   const call = state.witness?.call;
-  return call?.id === null ? call.sentAt + getIntervalMs(state) : Infinity;
+  return call?.id === null ? getRoundAfter(state, call.sentAt) : Infinity;
 }
 
 function getSampleDueAt(state: ShardState, at: number): number {
@@ -453,7 +453,7 @@ function getSampleDueAt(state: ShardState, at: number): number {
   // Sample as soon as a grace period ends, because dropping the replica waits for that.
   const grantors = state.witness === null ? state.replicas : [state.witness];
   const graceEnds = grantors.map((each) => getGraceEndsAt(state, each));
-  return Math.min(sentAt + getIntervalMs(state), ...graceEnds.filter((end) => sentAt < end));
+  return Math.min(getRoundAfter(state, sentAt), ...graceEnds.filter((end) => sentAt < end));
 }
 
 function getLeaseDueAt(state: ShardState, replica: Replica, at: number): number {
@@ -468,7 +468,7 @@ function getLeaseDueAt(state: ShardState, replica: Replica, at: number): number 
     ? replica.isNeeded && at < getGraceEndsAt(state, replica)
     : at < replica.leaseUntil && replica.caughtUpRunId === null;
   const isUrgent = isJoining || isTakingOver(state, at);
-  return sentAt + (isUrgent ? TAKEOVER_POLL_MS.lease : getIntervalMs(state));
+  return isUrgent ? sentAt + TAKEOVER_POLL_MS.lease : getRoundAfter(state, sentAt);
 }
 
 /** An unmanaged master asks for leases only to learn which replicas can acknowledge writes. */
@@ -476,8 +476,10 @@ function usesLeases({ assignment }: ShardState): boolean {
   return assignment.leaseMs !== null || assignment.durability !== 'async';
 }
 
-function getIntervalMs(state: ShardState): number {
-  return Math.min(getLeaseMs(state) * RENEWAL_FRACTION, INTERVAL_MS_MAX);
+/** Returns the start of the next round of samples and renewals. All shards share these times, and thus their messages. */
+function getRoundAfter(state: ShardState, at: number): number {
+  const intervalMs = Math.min(getLeaseMs(state) * RENEWAL_FRACTION, INTERVAL_MS_MAX);
+  return (Math.floor((at + 0.001) / intervalMs) + 1) * intervalMs;
 }
 
 function startCalls(before: ShardState, at: number): ShardStep {

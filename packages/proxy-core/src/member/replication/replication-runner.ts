@@ -13,6 +13,7 @@ import {
 import type { CancelTimer } from '@undermoon/runtime';
 import { LOCAL_NODES_MAX } from '../../event-loop/server-permits.ts';
 import { elapsedMs, passTime, startElapsed } from '../lease/elapsed-time.ts';
+import { LeaseClient } from '../lease/lease-batches.ts';
 import type { MasterPosition } from '../lease/position.ts';
 import { isTakingOver } from '../lease/shard.ts';
 import {
@@ -23,6 +24,7 @@ import {
   type LeaseReply,
   type LeaseRequest,
 } from '../lease/shard-state.ts';
+import { ShardTimer } from '../lease/shard-timer.ts';
 import { grantWitnessLease } from '../lease/witness.ts';
 import { NodeWorker } from './node-worker.ts';
 import type { NodeWorkerOptions } from './worker-options.ts';
@@ -32,6 +34,7 @@ import type { ReplicationUser, UserRequest } from './partner-link.ts';
 import {
   getHealth,
   isInShard,
+  listPartners,
   listPeerServers,
   NOT_OBSERVED,
   type ReplicationStatus,
@@ -40,7 +43,10 @@ import {
 import type { ServerSettings } from './server-settings.ts';
 
 export type { ReplicationStatus };
-export interface ReplicationRunnerOptions extends Omit<NodeWorkerOptions, 'now' | 'getJumpedMs'> {
+export interface ReplicationRunnerOptions extends Omit<
+  NodeWorkerOptions,
+  'now' | 'startedAt' | 'getJumpedMs' | 'leases' | 'timer'
+> {
   readonly onServerCount?: (count: number) => void;
 }
 
@@ -77,12 +83,15 @@ export class ReplicationRunner {
   constructor(options: ReplicationRunnerOptions) {
     const { clock } = options;
     let time = startElapsed(clock.monotonicMs(), clock.now());
-    const startedAt = elapsedMs(time);
+    // In phase with the wall clock, like the other periodic tasks. See `getAlignedDelayMs`.
+    const startedAt = time.wallMs % 1000;
+    const origin = elapsedMs(time) - startedAt;
     const now = (): number => {
       time = passTime(time, clock.monotonicMs(), clock.now());
-      return elapsedMs(time) - startedAt;
+      return elapsedMs(time) - origin;
     };
-    this.#options = { ...options, now, getJumpedMs: () => time.jumpedMs };
+    const [leases, timer] = [new LeaseClient(clock, options.peers), new ShardTimer(clock, now)];
+    this.#options = { ...options, now, startedAt, leases, timer, getJumpedMs: () => time.jumpedMs };
   }
 
   /** The lease duration, or `null` if the roles are unmanaged. */
@@ -160,6 +169,7 @@ export class ReplicationRunner {
     this.#cancelRetire();
     for (const worker of this.#workers.values()) worker.stop();
     this.#workers.clear();
+    this.#options.leases.retain([]);
   }
 
   /** Lists masters before replicas, each in metadata order. */
@@ -332,6 +342,8 @@ export class ReplicationRunner {
         created.check();
       } else worker.setDesired(assignment);
     }
+    const witnesses = this.#entries.flatMap(({ sync }) => sync?.witness?.proxy ?? []);
+    this.#options.leases.retain([...listPartners(this.#entries), ...witnesses]);
     this.#limitDedicated();
   }
 
