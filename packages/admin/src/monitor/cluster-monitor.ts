@@ -393,6 +393,8 @@ export class ClusterMonitor {
         if (isChanged) {
           if (isResync) this.#layout = null;
           this.#isLayoutStale = true;
+          // Reports would compete with a takeover that this change has started, and clients are waiting for that.
+          if (this.#vantage === BROKER_VANTAGE) await sleep(CHANGE_GAP_MS, signal);
           this.#wakeUp.abort();
         }
         await sleep(CHANGE_GAP_MS, signal);
