@@ -1,5 +1,6 @@
 // The commands whose plan or result depends on what running proxies report.
 import { createBroker } from '@undermoon/broker-core';
+import { getSyncState } from '@undermoon/cluster-meta';
 import { EmbeddedCluster } from '@undermoon/embedded-cluster';
 import { keySlot, RawClient } from '@undermoon/testkit';
 import { beforeAll, expect, it } from 'vitest';
@@ -29,7 +30,16 @@ it('moves a displaced master back, and recovers a broker that has missed that', 
     ({ role }) => role === 'master',
   )!;
   expect((await run(`proxy drain ${proxyAddress} --wait 60`)).code).toBe(0);
-  await run(`proxy undrain ${proxyAddress}`);
+  const listStates = async () =>
+    new Set((await cluster.getNodes()).map(({ sync }) => getSyncState(sync)));
+  expect(await listStates()).not.toContain('promoting');
+  await cluster.waitUntilHealthy();
+  expect((await run(`proxy undrain ${proxyAddress}`)).stdout).toContain('its masters are back');
+  expect(await listStates()).not.toContain('promoting');
+  expect(await listMasters()).toEqual(preferred);
+
+  expect((await run(`proxy drain ${proxyAddress} --wait 60`)).code).toBe(0);
+  await cluster.brokerClient.undrainProxy(proxyAddress);
   await cluster.waitUntilHealthy();
   const dump = await cluster.brokerClient.metadata();
 

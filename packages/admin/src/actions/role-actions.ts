@@ -2,13 +2,16 @@
 import { BrokerClientError, type BrokerClient } from '@undermoon/broker-api/client';
 import {
   getLaggingLossSeconds,
+  getReplicaState,
   getSyncState,
   isShardMaster,
   type NodeMeta,
 } from '@undermoon/cluster-meta';
+import { getErrorCode } from '@undermoon/runtime';
 
 import { sleep, throwIfAborted } from '../abort.ts';
 import { fetchCluster } from '../clusters/fetch-cluster.ts';
+import type { ClusterOptions } from '../context.ts';
 import { AdminError } from '../errors.ts';
 import { warnOfLastSpare } from '../proxies/list-proxies.ts';
 import {
@@ -87,17 +90,47 @@ export async function planUndrain(
   broker: BrokerClient,
   { proxy: address }: Action<'undrain'>,
 ): Promise<ActionPlan> {
+  const { cluster } = await fetchProxy(broker, address);
   return {
-    cluster: (await fetchProxy(broker, address)).cluster,
+    cluster,
     summary: `Allow proxy ${address} to have masters again.`,
     command: `undermoon proxy undrain ${address}`,
-    steps: ['Coordinators move its masters back once its replicas are in sync'],
+    steps: [
+      'Move its masters back: now if all replicas are in sync, and otherwise through the coordinators',
+    ],
     run: async (admin) => {
       await undrainProxy({ ...admin, address });
-      const message = `Proxy ${address} may have masters again.`;
+      const areBack =
+        cluster !== null && (await tryReturnMasters(broker, { ...admin, cluster }, address));
+      const message = `Proxy ${address} may have masters again${areBack ? ', and its masters are back' : ''}.`;
       return { message, details: { undrained: address } };
     },
   };
+}
+
+/** Moves a proxy's masters back, unless a replica needs a repair first. Resolves to true if all have moved. */
+async function tryReturnMasters(
+  broker: BrokerClient,
+  options: ClusterOptions,
+  address: string,
+): Promise<boolean> {
+  const fetchNodes = async () => (await fetchCluster(broker, options.cluster)).nodes;
+  const isAway = ({ isDisplaced, peers }: NodeMeta): boolean =>
+    isDisplaced === true && peers[0]?.proxyAddress === address;
+  const nodes = await fetchNodes();
+  const isInSync = nodes.every(
+    ({ role, sync, address: node }) =>
+      role === 'master' || getReplicaState(sync, node) === 'in-sync',
+  );
+  if (!isInSync || !nodes.some(isAway)) return false;
+  await balanceMasters(options).catch((error: unknown) => {
+    // The proxy is undrained either way, and coordinators try again.
+    const isSkipped = ['DATA_LOSS_RISK', 'VERSIONS_DIFFER', 'REFUSED'].includes(
+      getErrorCode(error) ?? '',
+    );
+    if (!isSkipped) throw error;
+  });
+  return !(await fetchNodes()).some(isAway);
 }
 
 export async function planFailover(

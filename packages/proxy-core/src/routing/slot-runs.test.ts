@@ -1,12 +1,29 @@
 import { SLOT_COUNT } from '@undermoon/slots';
 import { seededRandom } from '@undermoon/testkit';
 import { expect, test } from 'vitest';
-import { getSlotRuns, type SlotRun, withRuns, withValues } from './slot-runs.ts';
+import { fillFree, getSlotRuns, type SlotRun, withRuns, withValues } from './slot-runs.ts';
 
 const isSame = (left: Int16Array, right: Int16Array): boolean =>
   left.every((value, slot) => value === right[slot]);
 
-test('cached runs of a modified copy match a full scan of its slots', () => {
+function scanRuns(slots: Int16Array): SlotRun[] {
+  const runs: SlotRun[] = [];
+  for (let start = 0, end = 1; end <= slots.length; end++) {
+    if (slots[end] === slots[start]) continue;
+    runs.push({ start, end, value: slots[start]! });
+    start = end;
+  }
+  return runs;
+}
+
+test('fills only the free slots of a range', () => {
+  const slots = Int16Array.of(-1, -1, 3, -1, -1, 3, -1, -1);
+  expect(fillFree(slots, { start: 1, end: 7, value: 5 }, -1)).toBe(true);
+  expect([...slots]).toEqual([-1, 5, 3, 5, 5, 3, 5, -1]);
+  expect(fillFree(slots, { start: 1, end: 7, value: 6 }, -1)).toBe(false);
+});
+
+test('the runs of a modified copy match a full scan of its slots', () => {
   const random = seededRandom(1);
   for (let round = 0; round < 50; round++) {
     let slots: Int16Array = new Int16Array(SLOT_COUNT).fill(-1);
@@ -19,7 +36,7 @@ test('cached runs of a modified copy match a full scan of its slots', () => {
       for (const { start, end, value } of changes) expected.fill(value, start, end);
       slots = withRuns(slots, changes);
       expect(isSame(slots, expected)).toBe(true);
-      expect(getSlotRuns(slots)).toEqual(getSlotRuns(expected));
+      expect(getSlotRuns(slots)).toEqual(scanRuns(expected));
       slots = withValues(slots, (value) => value >> 1);
       expect(
         isSame(
@@ -27,7 +44,7 @@ test('cached runs of a modified copy match a full scan of its slots', () => {
           expected.map((value) => value >> 1),
         ),
       ).toBe(true);
-      expect(getSlotRuns(slots)).toEqual(getSlotRuns(slots.slice()));
+      expect(getSlotRuns(slots)).toEqual(scanRuns(slots));
     }
   }
 });

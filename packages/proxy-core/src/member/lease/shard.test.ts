@@ -137,6 +137,13 @@ class Shard {
     if (this.server !== null) this.server = { ...this.server, ...fields };
   }
 
+  /** Completes REPLICAOF NO ONE. */
+  becomeMaster(): this {
+    this.change({ following: null, isLinked: false });
+    this.send({ kind: 'server-changed' });
+    return this;
+  }
+
   advanceTo(offset: number): void {
     this.change({ position: { history: 'h', offset } });
   }
@@ -509,8 +516,7 @@ describe('a promoted replica with a sibling', () => {
   it('drops the old master at once, and gives the sibling time to attach', () => {
     const shard = promote({ runId: 'c1', offset: 0, isDetached: true });
     expect(mayPromote(shard.state)).toBe(true);
-    shard.change({ following: null, isLinked: false });
-    expect(shard.wait(5).request).toMatchObject({ inSync: [C] });
+    expect(shard.becomeMaster().request).toMatchObject({ inSync: [C] });
     expect(shard.confirm().wait(800)).toMatchObject({ mode: 'waiting', request: null });
     shard.third = { runId: 'c1', offset: 0 };
     expect(shard.wait(20)).toMatchObject({ mode: 'lease', needed: [C.node] });
@@ -519,8 +525,7 @@ describe('a promoted replica with a sibling', () => {
   it('takes over although the sibling has died too', () => {
     const shard = promote(null);
     expect(mayPromote(shard.state)).toBe(true);
-    shard.change({ following: null, isLinked: false });
-    expect(shard.wait(5).confirm().wait(300).confirm().mode).toBe('solo');
+    expect(shard.becomeMaster().confirm().wait(300).confirm().mode).toBe('solo');
   });
 
   it('asks for the promotion of a sibling that is ahead, and takes over if that does not happen', () => {
@@ -602,10 +607,32 @@ describe('a promoted replica', () => {
     expect(mayPromote(shard.wait(5).state)).toBe(true);
   });
 
+  function switchOver(): Shard {
+    return promote((replica) => {
+      replica.assign({ durability: 'async' });
+      replica.replica = { runId: 'b1', offset: 0, isDetached: true };
+      replica.yieldReply = { kind: 'yielded', position: { history: 'h', offset: 0 } };
+    });
+  }
+
+  it('serves after a switchover as soon as the old master follows, without the broker', () => {
+    const shard = switchOver();
+    expect(mayPromote(shard.state)).toBe(true);
+    expect(shard.becomeMaster()).toMatchObject({ mode: 'waiting', request: null });
+    shard.replica = { runId: 'b1', offset: 0 };
+    expect(shard.wait(1).mode).toBe('lease');
+    expect(shard.wait(20).request).toMatchObject({ inSync: [B] });
+  });
+
+  it('asks to serve alone if the old master does not follow in time', () => {
+    const shard = switchOver().becomeMaster();
+    expect(shard.wait(199).request).toBeNull();
+    expect(shard.wait(1).request).toMatchObject(SOLO);
+  });
+
   it('needs the broker to drop the old master before it serves alone', () => {
     const shard = promote().wait(1050);
-    shard.change({ following: null, isLinked: false });
-    expect(shard.wait(5)).toMatchObject({ mode: 'waiting', request: SOLO });
+    expect(shard.becomeMaster()).toMatchObject({ mode: 'waiting', request: SOLO });
     shard.confirm();
     expect(getPermit(shard.state, shard.at)).toEqual({
       until: Infinity,

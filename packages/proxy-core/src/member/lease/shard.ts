@@ -86,7 +86,7 @@ const DRIFT_FACTOR = 1.05;
 /** Limits the interval between samples and renewals, so that a long lease does not delay adding a replica. */
 const INTERVAL_MS_MAX = 200;
 /** The longest intervals during a takeover. The one for leases also applies while a replica joins. */
-const TAKEOVER_POLL_MS = { sample: 50, lease: 20, yield: 50 } as const;
+const TAKEOVER_POLL_MS = { position: 5, sample: 50, lease: 20, yield: 50 } as const;
 
 /**
  * Creates the state for a server that has joined a shard. Follow it with a `tick`.
@@ -454,9 +454,9 @@ function getSampleDueAt(state: ShardState, at: number): number {
   if (id !== null || state.assignment.role !== 'master') return Infinity;
   const { takeover } = state;
   if (takeover?.phase === 'comparing')
-    return getRetryAt(sentAt, takeover.since, TAKEOVER_POLL_MS.sample);
+    return getRetryAt(sentAt, takeover.since, TAKEOVER_POLL_MS.position);
   if (takeover?.phase === 'catching-up')
-    return getRetryAt(sentAt, takeover.progressAt, TAKEOVER_POLL_MS.sample);
+    return getRetryAt(sentAt, takeover.progressAt, TAKEOVER_POLL_MS.position);
   const isFencing = takeover?.phase === 'fencing';
   if (isTakingOver(state, at) && (isFencing || usesLeases(state)))
     return sentAt + TAKEOVER_POLL_MS.sample;

@@ -1,4 +1,4 @@
-import { type Clock, iterateSnapshot, withDeadline } from '@undermoon/runtime';
+import { type Clock, iterateSnapshot } from '@undermoon/runtime';
 
 /** Holds the requests of other proxies until they can be answered, so that those need not poll. */
 export class StateWaiters {
@@ -12,11 +12,16 @@ export class StateWaiters {
   /** Resolves once `isReady` is true at a `notify`, or after `limitMs`. */
   async wait(isReady: () => boolean, limitMs: number): Promise<void> {
     if (isReady()) return;
-    const { promise, resolve } = Promise.withResolvers<void>();
-    const check = (): void => (isReady() ? resolve() : undefined);
-    this.#checks.add(check);
-    await withDeadline(this.#clock, limitMs, promise, () => undefined);
-    this.#checks.delete(check);
+    await new Promise<void>((resolve) => {
+      const end = (): void => {
+        cancel();
+        this.#checks.delete(check);
+        resolve();
+      };
+      const check = (): void => (isReady() ? end() : undefined);
+      const cancel = this.#clock.after(limitMs, end);
+      this.#checks.add(check);
+    });
   }
 
   /** Call it after each change that a request may be waiting for. */
