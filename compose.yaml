@@ -116,8 +116,8 @@ x-redis: &redis
   user: '999'
   entrypoint: *supervisor
   command:
-    - bash /credentials/redis-wrapper.sh /data/6379 /data/6379.sock valkey-server valkey-server /credentials/redis.conf --port 6379 --databases 17 --appendonly yes --repl-backlog-size 32mb
-    - bash /credentials/redis-wrapper.sh /data/6380 /data/6380.sock valkey-server valkey-server /credentials/redis.conf --port 6380 --databases 17 --appendonly yes --repl-backlog-size 32mb
+    - bash /credentials/redis-wrapper.sh /data/6379 /data/6379.sock valkey-server valkey-server /credentials/redis.conf --port 6379 --databases 17 --appendonly yes
+    - bash /credentials/redis-wrapper.sh /data/6380 /data/6380.sock valkey-server valkey-server /credentials/redis.conf --port 6380 --databases 17 --appendonly yes
   # The wrapper records a clean shutdown, for which a replica saves a snapshot.
   stop_grace_period: 5m
   cap_drop: [ALL]
@@ -172,6 +172,7 @@ services:
           mv /proxy-credentials/$$name.new /proxy-credentials/$$name
         done
         sed 's/.*/requirepass &\nmasterauth &/;q' redis-password > /redis-credentials/redis.conf.new
+        undermoon machine settings >> /redis-credentials/redis.conf.new
         mv /redis-credentials/redis.conf.new /redis-credentials/redis.conf
         undermoon machine wrapper > /redis-credentials/redis-wrapper.sh.new
         mv /redis-credentials/redis-wrapper.sh.new /redis-credentials/redis-wrapper.sh

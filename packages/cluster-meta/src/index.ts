@@ -23,6 +23,7 @@ export {
   hasServerFailed,
   type Deadlines,
 } from './deadlines.ts';
+export { deriveSyncSettings, recommendSyncSettings } from './sync-settings.ts';
 export { EPOCH_ZERO, nextEpoch, parseEpoch } from './epoch.ts';
 export type { Epoch } from './epoch.ts';
 export { CLUSTER_CONFIG_CODEC } from './json/cluster-config.ts';
@@ -127,6 +128,7 @@ export type {
   BackendTraffic,
   CommandWait,
   DirectChange,
+  FullSync,
   ErrorClass,
   LatencyHistogram,
   ProxyReport,

@@ -1,6 +1,11 @@
 import path from 'node:path';
 
-import { getAddressPort } from '@undermoon/cluster-meta';
+import {
+  deriveSyncSettings,
+  getAddressPort,
+  OUTPUT_LIMIT_SETTING,
+  parseMemorySize,
+} from '@undermoon/cluster-meta';
 
 import type { ChildSpec, ProcessKind } from './child.ts';
 import { toRedisPortSettings, toSecuritySettings, type CredentialFiles } from './credentials.ts';
@@ -32,14 +37,12 @@ export interface SpecContext {
   readonly env: Readonly<Record<string, string | undefined>>;
 }
 
-// No persistence, and a full sync starts at once instead of waiting for more replicas.
+// No persistence.
 const REDIS_DEFAULTS: ProgramSettings = {
   save: '',
   appendonly: 'no',
   // 16 for clients, and one for the proxies.
   databases: 17,
-  'repl-diskless-sync': 'yes',
-  'repl-diskless-sync-delay': 0,
   loglevel: 'notice',
 };
 
@@ -137,22 +140,27 @@ function formatSettings(settings: ProgramSettings): {
 }
 
 function formatRedisArgs(
-  { plan, settings, credentialFiles }: SpecContext,
+  { plan, settings, credentialFiles, engine }: SpecContext,
   { address }: PlannedProcess,
   dir: string,
   overrides: ProgramSettings,
 ): string[] {
   const ports = toRedisPortSettings(getAddressPort(address), credentialFiles);
   const own = { ...ports, bind: plan.host, dir, ...REDIS_DEFAULTS };
-  const flags = formatRedisFlags({ ...own, ...settings.redis, ...overrides });
+  const given = { ...settings.redis, ...overrides };
+  const release = Number(/\d+\.\d+/.exec(engine.version)?.[0] ?? Infinity);
+  const derived = deriveSyncSettings(parseMemorySize(String(given['maxmemory'])) ?? 0, release);
+  // The last flag wins, and an output limit for another class of clients leaves that for replicas in place.
+  const flags = [...formatRedisFlags(derived), ...formatRedisFlags({ ...own, ...given })];
   return credentialFiles === null ? flags : [credentialFiles.redisConfig, ...flags];
 }
 
 function formatRedisFlags(settings: ProgramSettings): string[] {
-  return Object.entries(settings).flatMap(([name, value]) => [
-    `--${name}`,
-    typeof value === 'boolean' ? (value ? 'yes' : 'no') : String(value),
-  ]);
+  return Object.entries(settings).flatMap(([name, value]) => {
+    const text = typeof value === 'boolean' ? (value ? 'yes' : 'no') : String(value);
+    // Servers before Redis 7 do not split an argument themselves.
+    return [`--${name}`, ...(name === OUTPUT_LIMIT_SETTING ? text.split(' ') : [text])];
+  });
 }
 
 // Variables meant for the caller's own proxies and brokers must not configure this cluster.

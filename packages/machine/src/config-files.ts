@@ -1,10 +1,10 @@
 // The configuration and the credentials of a machine, as pure functions of its state.
+import { deriveSyncSettings, OUTPUT_LIMIT_SETTING } from '@undermoon/cluster-meta';
+
 import type { ManagedFile } from './host.ts';
 import { getRedisSocketPath, PATHS, PORTS } from './layout.ts';
 import { REDIS_WRAPPER } from './redis-wrapper.ts';
 import { listAccepted, type MachineState } from './state.ts';
-
-const BACKLOG_BYTES_MAX = 256 * 2 ** 20;
 
 type Settings = Readonly<Record<string, string | number | boolean>>;
 
@@ -38,11 +38,19 @@ export function listBrokers({
     .map((host) => `${host}:${PORTS.broker}`);
 }
 
+/** The settings that the cluster stores, because they change when a smaller machine joins. */
 export function getMemorySettings(maxMemoryBytes: number): Record<string, string> {
-  return {
-    maxmemory: String(maxMemoryBytes),
-    'repl-backlog-size': String(Math.min(Math.floor(maxMemoryBytes / 16), BACKLOG_BYTES_MAX)),
-  };
+  const sized = Object.entries(deriveSyncSettings(maxMemoryBytes)).filter(
+    ([name]) => name === 'repl-backlog-size' || name === OUTPUT_LIMIT_SETTING,
+  );
+  return { maxmemory: String(maxMemoryBytes), ...Object.fromEntries(sized) };
+}
+
+/** Formats `deriveSyncSettings` as lines of redis.conf. */
+export function renderSyncSettings(maxMemoryBytes: number): string {
+  return Object.entries(deriveSyncSettings(maxMemoryBytes))
+    .map((entry) => entry.join(' '))
+    .join('\n');
 }
 
 export function getPeerUrl(address: string): string {
@@ -120,9 +128,6 @@ export function renderConfigs(state: MachineState): ManagedFile[] {
 }
 
 function renderRedis({ address, size }: MachineState): string {
-  const memory = Object.entries(getMemorySettings(size.maxMemoryBytes)).map((entry) =>
-    entry.join(' '),
-  );
   return `bind ${address}
 port 0
 unixsocketperm 660
@@ -135,8 +140,8 @@ databases 17
 appendonly yes
 appendfsync everysec
 save ""
-repl-diskless-sync-delay 0
-${memory.join('\n')}
+maxmemory ${size.maxMemoryBytes}
+${renderSyncSettings(size.maxMemoryBytes)}
 include ${PATHS.redisLogin}
 # A pattern, because Redis then accepts that the file does not exist.
 include ${PATHS.config}/redis.local.con[f]

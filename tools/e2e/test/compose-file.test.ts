@@ -54,7 +54,9 @@ function relocate(text: string, service: string, root: string): string {
 async function generateCredentials(root: string): Promise<Record<string, string>> {
   const [shell = '', ...args] = services['credentials']?.command ?? [];
   const cli = `'${process.execPath}' '${programFile('undermoon')}'`;
-  const argv = args.map((arg) => relocate(arg, 'credentials', root).replace(/^undermoon/m, cli));
+  const argv = args.map((arg) =>
+    relocate(arg, 'credentials', root).replaceAll(/^undermoon/gm, cli),
+  );
   const { code, stderr } = await runTool(shell, argv, { timeoutMs: 60_000 });
   if (code !== 0) throw new Error(stderr);
   const files = CREDENTIAL_VOLUMES.flatMap((volume) =>
@@ -108,8 +110,8 @@ it.skipIf(!hasOpenssl)(
     const files = await generateCredentials(root);
     const password = files['credentials/redis-password'];
     expect(password).toMatch(/^[0-9a-f]{48}\n$/);
-    expect(files['redis-credentials/redis.conf']).toBe(
-      `requirepass ${password}masterauth ${password}`,
+    expect(files['redis-credentials/redis.conf']).toMatch(
+      new RegExp(`^requirepass ${password}masterauth ${password}repl-backlog-size 32mb\n`),
     );
     expect(new Set(Object.values(files)).size).toBe(8);
 

@@ -206,4 +206,14 @@ export const MACHINE_COMMANDS: readonly Command[] = [
     isAdvanced: true,
     run: runLazily('wrapper'),
   },
+  {
+    name: 'machine settings',
+    args: [],
+    summary: 'Print the replication settings for a Redis server.',
+    details: 'They suit a server without maxmemory. compose.yaml adds them to redis.conf.',
+    flags: [],
+    examples: ['undermoon machine settings'],
+    isAdvanced: true,
+    run: runLazily('settings'),
+  },
 ];

@@ -4,7 +4,7 @@ import { parseMemorySize } from '@undermoon/cluster-meta';
 
 import * as machine from '@undermoon/machine';
 import { MachineError, PATHS, type MachineOptions } from '@undermoon/machine';
-import { runRebootStep, REDIS_WRAPPER } from '@undermoon/machine/internal';
+import { renderSyncSettings, runRebootStep, REDIS_WRAPPER } from '@undermoon/machine/internal';
 import { formatTime } from '@undermoon/runtime';
 
 import type { Invocation } from '../command-line.ts';
@@ -203,6 +203,8 @@ export const hook: Action = async (invocation, options) => {
 };
 
 export const wrapper: Action = () => Promise.resolve(REDIS_WRAPPER.trimEnd());
+
+export const settings: Action = () => Promise.resolve(renderSyncSettings(0));
 
 function askToContinue(invocation: Invocation): (...warnings: string[]) => Promise<void> {
   return (...warnings) => requireConfirmation(invocation, [...warnings, 'Continue?'].join(' '));

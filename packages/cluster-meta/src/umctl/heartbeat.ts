@@ -56,7 +56,7 @@ export interface ServerHealth {
    * - `write-error`: it rejects writes with MISCONF, because it cannot write to its disk.
    */
   readonly problem: 'down' | 'unresponsive' | 'data-loss' | 'write-error' | null;
-  /** How long the problem has lasted, or 0 if there is none. */
+  /** How long the problem has lasted, or 0 if there is none. It stays at 1 for as long as a full sync may block a replica. */
   readonly downForMs: number;
   /** See `BackendStatus.hasSynced`. */
   readonly hasSynced: boolean;

@@ -25,7 +25,7 @@ import { SYNC_STATE } from '../json/shard-sync.ts';
 import { SLOT_RANGES } from '../json/tagged-slots.ts';
 import type { NodeAddress } from '../node-address.ts';
 import type { Role } from '../node.ts';
-import type { RedisSettingProblem } from '../redis-settings.ts';
+import type { RedisSettingProblem, RedisSettings } from '../redis-settings.ts';
 import type { SyncState } from '../shard-sync.ts';
 import { EXISTING_DATA, type ExistingData } from './existing-data.ts';
 import { SERVER_CONDITIONS, type ServerCondition, type ServingMode } from './info-repl.ts';
@@ -97,6 +97,8 @@ export interface ServerUsage {
   readonly backlog?:
     | { readonly sizeBytes: number; readonly offset: number; readonly time: number }
     | undefined;
+  /** The recommended values of the settings that put its full syncs at risk. Absent if there are none. */
+  readonly recommendedSettings?: RedisSettings | undefined;
   /** Present if it has run VADD, and is of a version that does not replicate updates of elements. */
   readonly hasVectorWrites?: boolean | undefined;
   /** Present if it rejects new connections or writes because of this setting. */
@@ -109,6 +111,18 @@ export interface DirectChange {
   readonly command: string;
   /** When the proxy noticed it, in Unix milliseconds. */
   readonly time: number;
+}
+
+/** The progress of a replica's full sync. */
+export interface FullSync {
+  /** `blocked`: the replica does not reply, as is expected for a while when it frees its old data or loads a large key. */
+  readonly phase: 'queued' | 'receiving' | 'blocked' | 'loading';
+  /** With `queued`, the proxy that has more urgent work: the master's or the replica's. */
+  readonly waitsFor?: 'source' | 'destination' | undefined;
+  /** How much of the snapshot has been received or loaded. */
+  readonly bytes?: number | undefined;
+  /** The size of the snapshot, or 0 if that is unknown, as during a diskless transfer. */
+  readonly totalBytes?: number | undefined;
 }
 
 /** A Redis server that a proxy manages, as the proxy last observed it. */
@@ -152,6 +166,8 @@ export interface ServerState {
   readonly lagMs: number | null;
   /** For a master, the full syncs that its replicas have failed since they were last in sync. Absent if fewer than two. */
   readonly failedSyncCount?: number | undefined;
+  /** Present for a replica that is in a full sync, or queued for one. */
+  readonly fullSync?: FullSync | undefined;
   /** The latest ones, oldest first. Absent if there were none. */
   readonly directChanges?: readonly DirectChange[] | undefined;
   /** About a second old. `null` while the server is unreachable. */
@@ -322,6 +338,12 @@ const BACKLOG = objectOf<NonNullable<ServerUsage['backlog']>>({
   time: ['time', AMOUNT],
 });
 
+function isSettings(value: unknown): value is RedisSettings {
+  return isJsonObject(value) && Object.values(value).every((each) => typeof each === 'string');
+}
+
+const SETTINGS = scalar((value) => (isSettings(value) ? value : null), 'an object of strings');
+
 const USAGE = objectOf<ServerUsage>({
   engine: ['engine', TEXT],
   version: ['version', TEXT],
@@ -342,6 +364,7 @@ const USAGE = objectOf<ServerUsage>({
   databases: ['databases', omissible(AMOUNT)],
   hasSaveError: ['save_error', BOOLEAN],
   backlog: ['backlog', omissible(BACKLOG)],
+  recommendedSettings: ['recommended_settings', omissible(SETTINGS)],
   hasVectorWrites: ['vector_writes', omissible(BOOLEAN)],
   limitedBy: ['limited_by', omissible(oneOf(['maxclients', 'min-replicas-to-write'] as const))],
 });
@@ -349,6 +372,13 @@ const USAGE = objectOf<ServerUsage>({
 const DIRECT_CHANGE = objectOf<DirectChange>({
   command: ['command', TEXT],
   time: ['time', AMOUNT],
+});
+
+const FULL_SYNC = objectOf<FullSync>({
+  phase: ['phase', oneOf(['queued', 'receiving', 'blocked', 'loading'])],
+  waitsFor: ['waits_for', omissible(oneOf(['source', 'destination'] as const))],
+  bytes: ['bytes', omissible(AMOUNT)],
+  totalBytes: ['total_bytes', omissible(AMOUNT)],
 });
 
 const SERVER = objectOf<ServerReport>({
@@ -372,6 +402,7 @@ const SERVER = objectOf<ServerReport>({
   sync: ['sync', SYNC_STATE],
   lagMs: ['lag_ms', nullable(AMOUNT)],
   failedSyncCount: ['failed_syncs', omissible(AMOUNT)],
+  fullSync: ['full_sync', omissible(FULL_SYNC)],
   directChanges: ['direct_changes', omissible(arrayOf(DIRECT_CHANGE))],
   usage: ['usage', nullable(USAGE)],
   traffic: ['traffic', TRAFFIC],

@@ -1,4 +1,4 @@
-import { getControlPort } from '@undermoon/cluster-meta';
+import { deriveSyncSettings, getControlPort } from '@undermoon/cluster-meta';
 import type { KubernetesObject } from '@undermoon/kubernetes-client';
 import * as z from 'zod';
 import {
@@ -263,11 +263,10 @@ function redisContainer(resource: Undermoon, port: number, number: number): Json
     dir: `/data/${name}`,
     // 16 for clients, and one for the proxies. `redisArgs` can raise it.
     databases: '17',
-    // Lets a replica that was away resume with a partial sync.
-    'repl-backlog-size': `${Math.min(Math.ceil(resource.spec.maxMemory / 16), 256)}mb`,
+    ...deriveSyncSettings(resource.spec.maxMemory * 2 ** 20),
     ...buildDataFlags(resource),
   };
-  const argv = Object.entries(flags).flatMap(([flag, value]) => [`--${flag}`, value]);
+  const argv = Object.entries(flags).flatMap(([flag, value]) => [`--${flag}`, ...value.split(' ')]);
   return {
     name,
     ...buildContainerDefaults(resource, 'redis'),

@@ -1,0 +1,90 @@
+// The Redis settings with which a full sync finishes the first time. See docs/operations/redis-settings.md.
+
+import { parseMemorySize, parseOutputLimits } from './client-limits.ts';
+import { OUTPUT_LIMIT_SETTING, type RedisSettings } from './redis-settings.ts';
+
+const MB = 2 ** 20;
+
+/** The releases of Redis that introduced the newer parameters. A server does not start with one that it lacks. */
+const FIRST_RELEASES: Readonly<Record<string, number>> = {
+  'lazyfree-lazy-user-del': 6,
+  'lazyfree-lazy-user-flush': 6.2,
+  'repl-diskless-load': 6,
+};
+
+/**
+ * Derives the replication and lazy freeing settings of a Redis or Valkey server from its memory.
+ * @param maxMemoryBytes Its `maxmemory`, or 0 if it has none.
+ * @param release Its major and minor version, such as 6.2. Default: one that has all parameters.
+ */
+export function deriveSyncSettings(
+  maxMemoryBytes: number,
+  release: number = Infinity,
+): RedisSettings {
+  const memoryMb = maxMemoryBytes / MB;
+  // The backlog always fills up, and counts towards `maxmemory`, so it stays small.
+  const backlogMb = memoryMb === 0 ? 32 : Math.min(Math.ceil(memoryMb / 16), 256);
+  // The output buffer holds the writes during a sync, whose duration grows with the data. A soft limit would cap that.
+  const outputMb = memoryMb === 0 ? 2048 : Math.max(Math.ceil(memoryMb / 4), 256);
+  const settings = {
+    'repl-backlog-size': `${backlogMb}mb`,
+    [OUTPUT_LIMIT_SETTING]: `replica ${outputMb}mb 0 0`,
+    'replica-lazy-flush': 'yes',
+    'lazyfree-lazy-server-del': 'yes',
+    'lazyfree-lazy-user-del': 'yes',
+    'lazyfree-lazy-user-flush': 'yes',
+    'repl-diskless-sync': 'yes',
+    'repl-diskless-sync-delay': '0',
+    // The replica keeps its data until the whole snapshot is on its disk. `swapdb` would need twice the memory for that.
+    'repl-diskless-load': 'disabled',
+    // This limits silence, not the duration of a sync: both servers send keepalives while they save, flush or load.
+    'repl-timeout': '60',
+  };
+  return Object.fromEntries(
+    Object.entries(settings).filter(([name]) => (FIRST_RELEASES[name] ?? 0) <= release),
+  );
+}
+
+/**
+ * Compares the settings of a server with `deriveSyncSettings`. More generous values and other safe sync modes pass.
+ * @param actual The values from `CONFIG GET`. A parameter that the server lacks is not checked.
+ * @returns The recommended values of the parameters that should change.
+ */
+export function recommendSyncSettings(
+  actual: RedisSettings,
+  maxMemoryBytes: number,
+): RedisSettings {
+  const isAdequate = (name: string, value: string, derived: string): boolean => {
+    switch (name) {
+      case 'repl-backlog-size': {
+        const bytes = parseMemorySize(value) ?? 0;
+        const derivedBytes = parseMemorySize(derived) ?? 0;
+        // One that is left from a much larger `maxmemory` crowds out the data.
+        const bytesMax = Math.max(derivedBytes, maxMemoryBytes / 2 || Infinity);
+        return bytes >= derivedBytes && bytes <= bytesMax;
+      }
+      case OUTPUT_LIMIT_SETTING:
+        return getReplicaLimitBytes(value) >= getReplicaLimitBytes(derived);
+      case 'repl-diskless-sync':
+      case 'repl-diskless-sync-delay':
+        return true;
+      case 'repl-diskless-load':
+        return ['disabled', 'on-empty-db', 'swapdb'].includes(value);
+      case 'repl-timeout':
+        return Number(value) >= Number(derived);
+      default:
+        return value === derived;
+    }
+  };
+  return Object.fromEntries(
+    Object.entries(deriveSyncSettings(maxMemoryBytes)).filter(
+      ([name, derived]) => !isAdequate(name, actual[name] ?? derived, derived),
+    ),
+  );
+}
+
+function getReplicaLimitBytes(text: string): number {
+  const limits = parseOutputLimits(text);
+  const { hardBytes = 0, softBytes = 0 } = (limits.ok ? limits.value.replica : undefined) ?? {};
+  return Math.min(hardBytes || Infinity, softBytes || Infinity);
+}
