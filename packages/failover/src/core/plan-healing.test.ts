@@ -11,6 +11,7 @@ import {
 } from '../../test/fixtures.ts';
 import type { RolePosition } from '../../test/fixtures.ts';
 import { Story } from '../../test/story.ts';
+import { findDisplacedMasters } from './role-balance.ts';
 import type { CoordinatorSettings } from './settings.ts';
 import { getStatus } from './status.ts';
 
@@ -31,6 +32,8 @@ class Pair {
   /** The error code of the broker's response, if any. */
   registerCode: string | null = null;
   isDrained = false;
+  /** Takes the replica of the shard whose master is in place out of sync. */
+  isRepairing = false;
   position: RolePosition = 'normal';
   #epoch = 5;
 
@@ -63,7 +66,12 @@ class Pair {
     const parts = [[stable(0, 9)], [stable(10, 99)]] as const;
     const chunk = { proxies: [A, B], position: this.position, parts } as const;
     const cluster = createCluster('demo', this.#epoch, [chunk]);
-    return withRecords(cluster, this.syncState);
+    const repaired = withRecords(cluster, this.isRepairing ? 'out-of-sync' : this.syncState);
+    const displaced = findDisplacedMasters(cluster).map((node) => node.address);
+    const nodes = withRecords(cluster, this.syncState).nodes.map((node, i) =>
+      node.role === 'master' && !displaced.includes(node.address) ? repaired.nodes[i]! : node,
+    );
+    return { ...cluster, nodes };
   }
 
   #servers(proxy: NodeAddress): readonly ServerHealth[] {
@@ -218,6 +226,16 @@ describe('masters that a failover has moved', () => {
     expect(pair.position).toBe('normal');
     pair.pass(60_000);
     expect(pair.balanced).toHaveLength(1);
+  });
+
+  test('are not rebalanced while another shard is being repaired', () => {
+    const pair = new Pair();
+    pair.isRepairing = true;
+    pair.move('second');
+    expect(pair.pass(30_000).balanced).toEqual([]);
+    pair.isRepairing = false;
+    pair.move('second');
+    expect(pair.pass(15_000).position).toBe('normal');
   });
 
   test('are not rebalanced without in-sync replicas, or with a legacy broker', () => {

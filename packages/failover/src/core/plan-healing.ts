@@ -1,8 +1,10 @@
 // Recovery after a failover: registers failed proxies again and rebalances masters.
 
 import {
+  type ClusterMeta,
   type ClusterName,
   getReplicaState,
+  hasServerFailed,
   type NodeAddress,
   type NodeMeta,
 } from '@undermoon/cluster-meta';
@@ -74,7 +76,27 @@ function findUnbalancedClusters(state: CoordinatorState): readonly ClusterName[]
   };
   return [...broker.clusters.values()]
     .filter((cluster) => balances.findDisplacedMasters(cluster).some(isMovable))
+    .filter((cluster) => !isRepairing(state, cluster))
     .map(({ name }) => name);
+}
+
+/** Checks for a replica that is syncing or queued. One that is down, or whose master is, may stay so for days. */
+function isRepairing(state: CoordinatorState, { nodes }: ClusterMeta): boolean {
+  const isUp = (proxy: NodeAddress, node: NodeAddress): boolean =>
+    detector.isAlive(state.detector, proxy) &&
+    !listUnhealthyServers(state, proxy).some(
+      (server) => server.node === node && hasServerFailed(server, state.settings.deadlines),
+    );
+  return nodes.some(
+    ({ role, address, proxyAddress, peers, sync }) =>
+      role === 'master' &&
+      isUp(proxyAddress, address) &&
+      peers.some(
+        (peer) =>
+          getReplicaState(sync, peer.nodeAddress) === 'out-of-sync' &&
+          isUp(peer.proxyAddress, peer.nodeAddress),
+      ),
+  );
 }
 
 function isHealthy(state: CoordinatorState, address: NodeAddress): boolean {

@@ -1,6 +1,6 @@
 // Moves masters back after a failover, once the proxies of both servers have been healthy with in-sync replicas for a
-// while. The broker decides what moves. If it changes nothing, for example because a proxy is drained, the request is
-// retried with backoff.
+// while, and no replica of the cluster is being repaired. The broker decides what moves. If it changes nothing, for
+// example because a proxy is drained, the request is retried with backoff.
 
 import type { ClusterMeta, ClusterName, NodeMeta } from '@undermoon/cluster-meta';
 import type { Step } from '@undermoon/runtime';
