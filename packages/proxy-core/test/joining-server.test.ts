@@ -273,6 +273,37 @@ test.each([false, true])(
   },
 );
 
+test('resets a replica that is moved while it loads a snapshot only afterwards', async () => {
+  await using former = await startRedis({ args: ['--rdbcompression', 'no'] });
+  await using moved = await startRedis({
+    args: ['--key-load-delay', '10000', '--loading-process-events-interval-bytes', '1024'],
+  });
+  await using source = await RawClient.connect(former.address);
+  await using server = await RawClient.connect(moved.address);
+  await source.command('EVAL', "for i = 1, 5000 do redis.call('SETRANGE', i, 1024, 'x') end", '0');
+  const [proxy, peer] = [await startProxy(), await startProxy()];
+  await using admin = await RawClient.connect(proxy.address);
+  await using other = await RawClient.connect(peer.address);
+  await query(
+    other,
+    `UMCTL SETREPL 1 NOFLAG master former ${former.address} 1 ${moved.address} ${proxy.address}`,
+  );
+  await query(
+    admin,
+    `UMCTL SETREPL 1 NOFLAG replica former ${moved.address} 1 ${former.address} ${peer.address}`,
+  );
+  await expect.poll(() => query(server, 'PING'), POLL).toMatch(/^LOADING/);
+
+  const master = await makeSpare(await startProxy(), servers[0]!);
+  const shard = assignOutOfSync(master, { proxy: proxy.address, server: moved.address });
+  shard.sync = { ...shard.sync, masterRunId: await readRunId(master.server) };
+  await expect.poll(() => query(server, 'ACL USERS'), POLL).toContain('undermoon-reset-');
+  await query(server, 'CONFIG SET key-load-delay 0');
+  await shard.waitFor('in-sync');
+  expect(countFailures(moved.address)).toBe(0);
+  expect(await query(server, 'INFO errorstats')).not.toContain('READONLY');
+});
+
 test('demotes a former master without a mark if its successor has the same history', async () => {
   await using former = await startRedis({ args: ['--repl-diskless-sync-delay', '0'] });
   await using successor = await startRedis();

@@ -103,11 +103,11 @@ function listConnectedReplicas(masters: readonly LocalServer[]): readonly Connec
  * Finds a replica among those that a master reports. Masters report IP addresses while the metadata may use host
  * names, so a sole replica is assumed to match.
  */
-export function findObservedReplica(
-  reported: readonly ObservedReplica[],
+export function findObservedReplica<Replica extends ObservedReplica>(
+  reported: readonly Replica[],
   node: NodeAddress,
   peerCount: number,
-): ObservedReplica | undefined {
+): Replica | undefined {
   const isAlone = peerCount === 1 && reported.length === 1;
   const named = reported.find(
     ({ host, port }) => host === getAddressHost(node) && port === getAddressPort(node),

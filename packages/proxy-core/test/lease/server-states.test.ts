@@ -242,3 +242,34 @@ test('full syncs that keep failing are reported and paused, and resume by themse
   await shard.waitFor('in-sync');
   await expect.poll(fetchFailedCount, POLL).toBe(0);
 });
+
+test("a full sync outlasts a blocked replica and a restart of the master's proxy", async () => {
+  const [master, replica] = await Promise.all([
+    startHost({ args: ['--rdb-key-save-delay', '10000000'] }, {}),
+    startHost({}, {}),
+  ]);
+  const [proxy, direct] = [await connect(replica.proxy), await connect(master.server)];
+  await direct.command('SET', 'key', '1');
+  const shard = new ManagedShard(master, replica);
+  const fetchPhase = async (): Promise<string | undefined> => {
+    const report = parseProxyReport(await query(proxy, 'UMCTL REPORT'));
+    return report.ok ? report.value.servers[0]?.fullSync?.phase : undefined;
+  };
+  await expect.poll(fetchPhase, POLL).toBe('receiving');
+  replica.redis.freeze();
+  master.instance.destroy();
+  const restarted = createProxyServer({ ...RELAXED_TIMEOUTS, address: master.proxy });
+  onTestFinished(() => restarted.destroy());
+  await restarted.listen();
+  await expect.poll(() => shard.fetchStatus(master), POLL).toMatchObject({ state: 'ok' });
+  await expect.poll(fetchPhase, POLL).toBe('blocked');
+  expect(await shard.fetchStatus(replica)).toMatchObject({ isUnresponsive: true, downForMs: 1 });
+  expect(await query(direct, 'INFO replication')).toContain('connected_slaves:1');
+
+  await direct.command('CLIENT', 'KILL', 'TYPE', 'replica');
+  await replica.redis.kill();
+  await expect
+    .poll(async () => (await shard.fetchStatus(replica))?.downForMs, POLL)
+    .toBeGreaterThan(1000);
+  await expect.poll(() => query(direct, 'INFO'), POLL).toContain('rdb_bgsave_in_progress:0');
+});

@@ -1,5 +1,6 @@
 import { getAlignedDelayMs } from '../../event-loop/aligned-delay.ts';
 import type { NodeAssignment } from './replication.ts';
+import { QUEUE_POLL_MS } from './sync-queue.ts';
 import type { NodeWorkerOptions } from './worker-options.ts';
 
 /** After a role change or a restart, a server is checked at this interval, because its shard is waiting for it. */
@@ -43,10 +44,11 @@ export class CheckPace {
   }
 
   /** Returns the delay after any other check. */
-  onUnhealthy({ leaseMs }: NodeAssignment, isAwaited: boolean): number {
+  onUnhealthy({ leaseMs }: NodeAssignment, isAwaited: boolean, isQueued: boolean): number {
     const { clock, checkIntervalMs } = this.#options;
     let delayMs = this.#retryMs;
-    if (leaseMs !== null && clock.monotonicMs() < this.#settlingUntil)
+    if (isQueued) delayMs = QUEUE_POLL_MS;
+    else if (leaseMs !== null && clock.monotonicMs() < this.#settlingUntil)
       delayMs = SETTLING.intervalMs;
     else if (isAwaited) delayMs = TAKEOVER_INTERVAL_MS;
     else this.#retryMs = Math.min(this.#retryMs * 2, checkIntervalMs);

@@ -25,11 +25,13 @@ import { readServerRun, type ServerRun } from './server-queries.ts';
 import {
   createResetUser,
   deleteResetUser,
+  detachServer,
   emptyServer,
   hasResetMark,
   writeResetMark,
 } from './server-reset.ts';
 import type { ServerSettings } from './server-settings.ts';
+import type { SyncPacer } from './sync-pacer.ts';
 
 export interface DataGuardOptions extends MasterGuardOptions, ReplicaLoginOptions {
   /** Returns the epoch of the newest metadata. */
@@ -232,7 +234,7 @@ export class DataGuard {
 
   /**
    * Resets a server that is joining a cluster, if it needs that. Until then it is neither served nor replicated. A
-   * replica must have its credentials, which show that it is not the only copy. Resolves to false if it must be tried
+   * replica must have its credentials or be queued for them, which shows that it is not the only copy. Resolves to false if it must be tried
    * again.
    */
   async reset(
@@ -257,8 +259,11 @@ export class DataGuard {
     const isFromOtherCluster = ![null, desired.clusterName].includes(this.#origin.cluster);
     const restoreProblem = isFromOtherCluster ? await settings.restore() : null;
     if (this.#desired !== desired) return false;
-    // Only a master can be flushed.
-    if (desired.role === 'replica') await client.request(['REPLICAOF', 'NO', 'ONE']);
+    if (!(await detachServer(client, desired.role))) {
+      await createResetUser(client, joining);
+      return false;
+    }
+    if (this.#desired !== desired) return false;
     const problem = restoreProblem ?? (await emptyServer(client));
     const { logger } = this.#options;
     const node = desired.nodeAddress;
@@ -319,7 +324,12 @@ export class DataGuard {
     {
       observed,
       partner,
-    }: { readonly observed: ObservedRole; readonly partner: PartnerLink | null },
+      pacer,
+    }: {
+      readonly observed: ObservedRole;
+      readonly partner: PartnerLink | null;
+      readonly pacer?: SyncPacer;
+    },
     { master, isNew }: { readonly master: NodeAddress | null; readonly isNew: boolean },
   ): Promise<boolean> {
     if (!isNew && observed.kind === 'replica' && observed.link === 'connected') {
@@ -332,8 +342,9 @@ export class DataGuard {
     const { nodeAddress: replica, sync } = this.#desired;
     const request = { master, replica, term: sync?.term ?? null };
     // Redis retries a rejected login only after a second, so a managed server waits for its credentials instead.
-    if (!isNew || this.#desired.leaseMs !== null)
-      return this.#login.prepare(this.#client, request, partner);
+    if (this.#desired.leaseMs !== null)
+      return this.#login.prepare(this.#client, request, partner, pacer);
+    if (!isNew) return this.#login.prepare(this.#client, request, partner);
     await this.#login.prepareOrLockOut(this.#client, request, partner);
     return true;
   }

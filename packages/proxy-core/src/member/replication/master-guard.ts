@@ -47,6 +47,8 @@ export interface GuardedMaster {
   readonly partners: PartnerLinks;
   /** The replicas whose passwords are withheld. See `SyncBackoff`. */
   readonly pausedReplicas: readonly NodeAddress[];
+  /** See `SyncPacer.receivers`. */
+  readonly receivers: readonly NodeAddress[];
 }
 
 /**
@@ -188,7 +190,9 @@ export class MasterGuard {
     await Promise.all(
       replicas.map((replica) => {
         const isPaused = master.pausedReplicas.includes(replica);
-        return users.update({ replica, isConnected: !missing.includes(replica), isPaused });
+        const isConnected = !missing.includes(replica);
+        const isReceiving = master.receivers.includes(replica);
+        return users.update({ replica, isConnected, isReceiving, isPaused });
       }),
     );
   }

@@ -9,6 +9,7 @@ import { getReplyText } from '@undermoon/resp';
 import type { RedisControlClient, RedisControlClientOptions } from '@undermoon/resp/node';
 import type { Clock } from '@undermoon/runtime';
 import type { Connector } from '../../sockets/connector.ts';
+import type { Queued, TurnRequest } from './sync-pacer.ts';
 
 export interface PartnerLinkOptions extends Pick<
   RedisControlClientOptions,
@@ -30,6 +31,8 @@ export interface UserRequest {
   readonly replica: NodeAddress;
   /** The term that the replica knows, or `null` if its roles came without a lease duration. */
   readonly term: Epoch | null;
+  /** Absent if the sync must not wait, as in a takeover. It is sent only with a term. */
+  readonly turn?: TurnRequest | undefined;
 }
 
 /** The reply of the master's proxy to UMCTL REPLUSER. */
@@ -38,7 +41,8 @@ export type UserReply =
   /** The master has no such user, or its proxy does not support them, so the replica uses its own configuration. */
   | { readonly kind: 'none' }
   /** The master must not be replicated yet, or its proxy is unresponsive. */
-  | { readonly kind: 'later' };
+  | { readonly kind: 'later' }
+  | Queued;
 
 /** The connection to a partner proxy, which has another server of the same shard. */
 export class PartnerLink {
@@ -57,10 +61,14 @@ export class PartnerLink {
   }
 
   /** Requests this replica's credentials for its master with UMCTL REPLUSER. */
-  async fetchUser({ master, replica, term }: UserRequest): Promise<UserReply> {
-    const args = term === null ? [master, replica] : [master, replica, `${term}`];
+  async fetchUser({ master, replica, term, turn }: UserRequest): Promise<UserReply> {
+    const args: string[] = term === null ? [master, replica] : [master, replica, `${term}`];
+    if (term !== null && turn !== undefined)
+      args.push(turn.position.history, `${turn.position.offset}`, turn.hasTurn ? '1' : '0');
     const reply = await this.#client.call(['UMCTL', 'REPLUSER', ...args]);
     if (!reply.ok) {
+      const rank = /^QUEUED (\d+)/.exec(reply.message)?.[1];
+      if (rank !== undefined) return { kind: 'queued', rank: Number(rank) };
       // Only a proxy of undermoon 0.6.2 does not know the command.
       return { kind: reply.message.startsWith('Invalid sub command') ? 'none' : 'later' };
     }

@@ -6,6 +6,7 @@ import type { PartnerLink, ReplicationUser, UserRequest } from './partner-link.t
 import { isRejected } from '../../sockets/is-rejected.ts';
 import { readConfig } from './server-queries.ts';
 import type { Connector } from '../../sockets/connector.ts';
+import type { SyncPacer } from './sync-pacer.ts';
 
 const OWN_PREFIX = 'undermoon-';
 /** No master has a user of this name. */
@@ -42,12 +43,15 @@ export class ReplicaLogin {
     client: RedisControlClient,
     request: UserRequest,
     partner: PartnerLink,
+    pacer?: SyncPacer,
   ): Promise<boolean> {
     if (!this.#isAnnounced) await this.#announce(client, request.replica);
-    const reply = await partner.fetchUser(request);
+    const turn = pacer?.beginRequest();
+    const reply = await partner.fetchUser({ ...request, turn });
+    if (turn !== undefined) pacer?.endRequest(turn, reply);
     if (reply.kind === 'user') await this.#setCredentials(client, reply);
     else if (reply.kind === 'none') await this.#restore(client);
-    return reply.kind !== 'later';
+    return reply.kind === 'user' || reply.kind === 'none';
   }
 
   /**

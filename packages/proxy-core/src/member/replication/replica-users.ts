@@ -12,6 +12,8 @@ const REPLICA_PERMISSIONS = ['+psync', '+replconf', '+ping'] as const;
 export interface ReplicaAccess {
   readonly replica: NodeAddress;
   readonly isConnected: boolean;
+  /** True while it gets a snapshot. It is not connected yet, and may still have to log in on a second channel. */
+  readonly isReceiving?: boolean;
   /** Withholds its password. See `SyncBackoff`. */
   readonly isPaused: boolean;
 }
@@ -67,15 +69,18 @@ export class ReplicaUsers {
     if (reply.ok || isRejected(reply)) this.#retained = replicas.join(' ');
   }
 
-  /** Gives a replica's user a password until the replica has connected, then removes it. */
-  async update({ replica, isConnected, isPaused }: ReplicaAccess): Promise<void> {
+  /**
+   * Gives a replica's user a password until the replica has connected, then removes it. A new password disconnects the
+   * replica, so one that is receiving a snapshot gets none unless it asks.
+   */
+  async update({ replica, isConnected, isReceiving, isPaused }: ReplicaAccess): Promise<void> {
     const [login, name] = [this.#getLogin(replica), this.#getName(replica)];
     if (isPaused || (isConnected && !login.isRequested)) {
       if (login.password !== null && (await this.#setPassword(name, null))) login.password = null;
     } else if (typeof login.password === 'string') {
       // Repeated while the replica is missing, because ACL LOAD deletes the user.
       await this.#setPassword(name, login.password);
-    } else {
+    } else if (login.isRequested || isReceiving !== true) {
       // The replicas rarely sync together, so a full sync does not wait for others. If CONFIG SET is denied, the
       // default delay of five seconds applies.
       await this.#client.request(['CONFIG', 'SET', 'repl-diskless-sync-delay', '0']);

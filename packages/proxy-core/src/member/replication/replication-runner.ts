@@ -38,9 +38,14 @@ import {
   type ServerLoad,
 } from './replication.ts';
 import type { ServerSettings } from './server-settings.ts';
+import type { Queued } from './sync-pacer.ts';
+import { SyncQueue } from './sync-queue.ts';
 
 export type { ReplicationStatus };
-export interface ReplicationRunnerOptions extends Omit<NodeWorkerOptions, 'now' | 'getJumpedMs'> {
+export interface ReplicationRunnerOptions extends Omit<
+  NodeWorkerOptions,
+  'now' | 'getJumpedMs' | 'syncHost'
+> {
   readonly onServerCount?: (count: number) => void;
 }
 
@@ -82,7 +87,15 @@ export class ReplicationRunner {
       time = passTime(time, clock.monotonicMs(), clock.now());
       return elapsedMs(time) - startedAt;
     };
-    this.#options = { ...options, now, getJumpedMs: () => time.jumpedMs };
+    const syncHost = {
+      outgoing: new SyncQueue(),
+      incoming: new SyncQueue(),
+      isTakingOver: () =>
+        [...this.#workers.values()].some(
+          ({ shard }) => shard !== null && isTakingOver(shard.state, now()),
+        ),
+    };
+    this.#options = { ...options, now, syncHost, getJumpedMs: () => time.jumpedMs };
   }
 
   /** The lease duration, or `null` if the roles are unmanaged. */
@@ -285,9 +298,9 @@ export class ReplicationRunner {
    * over the master and its replica is still catching up, in which case the metadata may no longer name a replica.
    */
   getReplicationUser(
-    { master, replica, term }: UserRequest,
+    { master, replica, term, turn }: UserRequest,
     isYielded: boolean,
-  ): ReplicationUser | null | undefined {
+  ): ReplicationUser | Queued | null | undefined {
     const worker = this.#workers.get(master);
     if (worker === undefined) return undefined;
     const peers = listPeerServers(worker.desired);
@@ -297,6 +310,7 @@ export class ReplicationRunner {
     if (!isReady) return undefined;
     const credentials = worker.guard.requestCredentials(replica, isYielded);
     if (credentials === undefined) worker.check();
+    else if (turn !== undefined) return worker.pacer.admit(replica, turn) ?? credentials;
     return credentials;
   }
 

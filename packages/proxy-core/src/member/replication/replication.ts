@@ -33,7 +33,7 @@ export interface NodeAssignment extends ReplEntry {
 /** The cached figures about a server that only monitoring needs. */
 export type ServerLoad = Pick<
   ServerState,
-  'lagMs' | 'usage' | 'reason' | 'existingData' | 'failedSyncCount' | 'directChanges'
+  'lagMs' | 'usage' | 'reason' | 'existingData' | 'failedSyncCount' | 'fullSync' | 'directChanges'
 >;
 
 /** A local server with its desired role and its last observed role. */

@@ -1,7 +1,7 @@
 // A reset that has failed is still due after a restart. Two marks on the server say so: a key, which is persisted with
 // the data that must go, and a disabled ACL user, which works even if the server rejects writes.
 
-import type { ClusterName } from '@undermoon/cluster-meta';
+import type { ClusterName, Role } from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
 import type { RedisControlClient } from '@undermoon/resp/node';
 import { BOOKKEEPING_DATABASE } from '@undermoon/slots';
@@ -26,6 +26,15 @@ const FLUSHES = [
   { what: 'functions', command: ['FUNCTION', 'FLUSH'], left: /^number_of_libraries:[1-9]/m },
   { what: 'scripts', command: ['SCRIPT', 'FLUSH'], left: /^number_of_cached_scripts:[1-9]/m },
 ] as const;
+
+/**
+ * Stops a replica's replication, because only a master can be flushed. Resolves to false if the server is still
+ * loading, for example the snapshot of its former shard, or does not reply. Its reset has not failed then, but must wait.
+ */
+export async function detachServer(client: RedisControlClient, role: Role): Promise<boolean> {
+  const reply = await client.request(role === 'replica' ? ['REPLICAOF', 'NO', 'ONE'] : ['DBSIZE']);
+  return reply.ok || isRejected(reply);
+}
 
 /**
  * Deletes what a server holds from an earlier use, and verifies that it is empty. A rejected command is harmless if

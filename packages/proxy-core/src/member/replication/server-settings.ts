@@ -35,6 +35,8 @@ const RETRY_REJECTED_MS = 30_000;
  * later change on the server itself is reported as drift but not reverted, so that it works while the broker is down.
  */
 export class ServerSettings {
+  /** Counts the times that stored settings were sent, so that cached values can be read again. */
+  sentCount = 0;
   readonly #client: RedisControlClient;
   readonly #options: { readonly clock: Clock; readonly logger: Logger };
   readonly #mayChange: () => Promise<boolean>;
@@ -211,6 +213,7 @@ export class ServerSettings {
     await this.#saveOriginals();
     // One atomic command, so that a new `maxmemory` never meets the old eviction policy.
     const reply = await this.#client.request(['CONFIG', 'SET', ...settings.flat()]);
+    this.sentCount++;
     const error = isRejected(reply) ? reply.message : null;
     if (!reply.ok && error === null) return false;
     if (error !== null && settings.length > 1) {

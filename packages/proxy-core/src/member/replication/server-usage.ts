@@ -1,4 +1,9 @@
-import { parseServerUsage, type ServerUsage } from '@undermoon/cluster-meta';
+import {
+  deriveSyncSettings,
+  parseServerUsage,
+  recommendSyncSettings,
+  type ServerUsage,
+} from '@undermoon/cluster-meta';
 import { parseInfo } from '@undermoon/resp';
 import type { RedisControlClient } from '@undermoon/resp/node';
 import type { Clock } from '@undermoon/runtime';
@@ -6,7 +11,8 @@ import { findInfoField } from '../../protocol/info-field.ts';
 import type { OwnLookups } from '../../stats/own-lookups.ts';
 import { readConfig } from './server-queries.ts';
 
-const SAVE_INTERVAL_MS = 60_000;
+const CONFIG_INTERVAL_MS = 60_000;
+const CONFIG_NAMES = ['save', 'databases', ...Object.keys(deriveSyncSettings(0))];
 
 export interface UsageOptions {
   readonly clock: Clock;
@@ -21,9 +27,9 @@ export class UsageCache {
   readonly #options: UsageOptions;
   #lookups: Partial<ServerUsage> = {};
   #info: string | null = null;
-  #save: string | null = null;
-  #databases: string | null = null;
-  #saveAt = -Infinity;
+  #config: Record<string, string> = {};
+  #configAt = -Infinity;
+  #sentCount = 0;
 
   constructor(client: RedisControlClient, address: string, options: UsageOptions) {
     this.#client = client;
@@ -34,30 +40,38 @@ export class UsageCache {
   /** `null` until the server has replied on the current connection. */
   get usage(): ServerUsage | null {
     if (this.#info === null) return null;
-    const usage = { ...parseServerUsage(parseInfo(this.#info), this.#save), ...this.#lookups };
-    return this.#databases === null ? usage : { ...usage, databases: Number(this.#databases) || 0 };
+    const { save = null, databases } = this.#config;
+    const usage = parseServerUsage(parseInfo(this.#info), save);
+    // Kvrocks replicates files, and has settings of its own for that.
+    const recommended =
+      usage.engine === 'kvrocks' ? {} : recommendSyncSettings(this.#config, usage.maxBytes);
+    return {
+      ...usage,
+      ...this.#lookups,
+      ...(databases !== undefined && { databases: Number(databases) || 0 }),
+      ...(Object.keys(recommended).length > 0 && { recommendedSettings: recommended }),
+    };
   }
 
   /** Called when the connection is lost, because the next one may lead to another process. */
   forget(): void {
     this.#info = null;
-    this.#save = null;
-    this.#databases = null;
-    this.#saveAt = -Infinity;
+    this.#config = {};
+    this.#configAt = -Infinity;
   }
 
-  /** Takes the text of INFO, or `null` if that failed. Never rejects. */
-  async refresh(info: string | null): Promise<void> {
+  /** Takes the text of INFO, or `null` if that failed, and `ServerSettings.sentCount`. Never rejects. */
+  async refresh(info: string | null, sentCount: number): Promise<void> {
     if (info === null) return;
     const now = this.#options.clock.monotonicMs();
-    if (now - this.#saveAt >= SAVE_INTERVAL_MS) {
-      this.#saveAt = now;
-      const [save, databases] = await Promise.all([
-        readConfig(this.#client, 'save'),
-        readConfig(this.#client, 'databases'),
-      ]);
-      this.#save = save ?? this.#save;
-      this.#databases = databases ?? this.#databases;
+    if (now - this.#configAt >= CONFIG_INTERVAL_MS || sentCount !== this.#sentCount) {
+      this.#configAt = now;
+      this.#sentCount = sentCount;
+      const read = async (name: string): Promise<void> => {
+        const value = await readConfig(this.#client, name);
+        if (value !== null) this.#config[name] = value;
+      };
+      await Promise.all(CONFIG_NAMES.map(read));
     }
     this.#info = info;
     this.#correctLookups(info);

@@ -3,6 +3,7 @@ import type { Clock, Logger } from '@undermoon/runtime';
 import { findInfoField } from '../../protocol/info-field.ts';
 import { findObservedReplica } from '../../stats/proxy-role.ts';
 import { listPeerServers } from './replication.ts';
+import { parseReplicas } from './sync-sample.ts';
 
 /** The pause after two failed syncs. It doubles with each further attempt. */
 const PAUSE_MS_MIN = 1000;
@@ -75,13 +76,10 @@ export class SyncBackoff {
         pausedUntil: now,
       };
     const attempts = this.#attempts;
-    const clients = Array.from(
-      info.matchAll(/^slave\d+:ip=(.*?),port=(\d+)/gm),
-      ([, host = '', port]) => ({ host, port: Number(port), offset: 0 }),
-    );
+    const clients = parseReplicas(info);
     // Slot transfers and archivers report no listening port, and also begin with a full sync. An archiver then stays
     // connected, so only a client that is new or still in its snapshot can account for one.
-    const streamingCount = info.match(/^slave\d+:.*,port=0,state=online/gm)?.length ?? 0;
+    const streamingCount = clients.filter(({ port, isOnline }) => port === 0 && isOnline).length;
     const listed = clients.filter(({ port }) => port > 0);
     const otherCount = clients.length - listed.length;
     const isOtherSyncing = otherCount > Math.min(streamingCount, attempts.streamingCount);

@@ -7,6 +7,7 @@ import type { ClientLimitOptions } from './client-limits.ts';
 import type { DataGuardOptions } from './data-guard.ts';
 import type { DirectChangeOptions } from './direct-changes.ts';
 import type { UsageOptions } from './server-usage.ts';
+import type { SyncHost } from './sync-pacer.ts';
 
 export interface NodeWorkerOptions
   extends
@@ -16,6 +17,7 @@ export interface NodeWorkerOptions
     ClientLimitOptions,
     DirectChangeOptions {
   readonly deadlines: MemberDeadlines;
+  readonly syncHost: SyncHost;
   /** Interval between role checks of a healthy server. */
   readonly checkIntervalMs: number;
   readonly connectTimeoutMs: number;

@@ -1,0 +1,23 @@
+import type { ControlResult, RedisControlClient } from '@undermoon/resp/node';
+import { buildRoleCommand, type ReplicationAction } from './replication.ts';
+
+/** Changes the role of a server with the command that it supports. */
+export class RoleChanger {
+  /** True while a command is in flight. */
+  isChanging = false;
+  #command: 'REPLICAOF' | 'SLAVEOF' = 'REPLICAOF';
+
+  /** Never rejects. */
+  async change(
+    client: RedisControlClient,
+    action: Exclude<ReplicationAction, { kind: 'none' }>,
+  ): Promise<ControlResult> {
+    this.isChanging = true;
+    const reply = await client.request(buildRoleCommand(action, this.#command));
+    this.isChanging = false;
+    const isUnknown = !reply.ok && /^ERR unknown command/i.test(reply.message);
+    if (!isUnknown || this.#command === 'SLAVEOF') return reply;
+    this.#command = 'SLAVEOF';
+    return this.change(client, action);
+  }
+}
