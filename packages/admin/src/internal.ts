@@ -39,3 +39,4 @@ export { findDownSlots } from './status/judge/down-slots.ts';
 export { judgeCluster, MAINTENANCE_EXEMPTIONS } from './status/judge/health.ts';
 export { selectVisibleProblems } from './status/problem.ts';
 export { getCompletedFraction, isUnresponsive, isUnused } from './status/snapshot.ts';
+export { formatFullSync } from './status/describe/full-sync.ts';

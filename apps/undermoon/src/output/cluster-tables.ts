@@ -1,5 +1,10 @@
 import type { ClusterSummary, ProxyStatus, ShardMember, ShardView } from '@undermoon/admin';
-import { getProxyHealth, isUnresponsive, isUnused } from '@undermoon/admin/internal';
+import {
+  formatFullSync,
+  getProxyHealth,
+  isUnresponsive,
+  isUnused,
+} from '@undermoon/admin/internal';
 import { formatShape } from '@undermoon/broker-api/internal';
 import { getAddressHost, getAddressPort } from '@undermoon/cluster-meta';
 import { formatBytes, formatDuration } from '@undermoon/runtime';
@@ -127,6 +132,7 @@ function formatLags({ master, replicas }: ShardView, style: TableStyle): string 
 
 function formatReplicaLag(master: ShardMember, replica: ShardMember, style: TableStyle): string {
   if (isUnresponsive(replica)) return paint(replica.condition ?? 'down', 'bad', style);
+  if (replica.fullSync) return paint(formatFullSync(replica.fullSync), 'caution', style);
   if (replica.isIncoming) return 'joining';
   if (isUnresponsive(master)) return '-';
   if (replica.lagging) return paint('lagging', 'caution', style);

@@ -1,5 +1,6 @@
 import type { NodeStatus, ProxyHealth, ProxyStatus, Snapshot } from '@undermoon/admin';
 import {
+  formatFullSync,
   formatSlotsWithMigrations,
   getProxyHealth,
   isUnresponsive,
@@ -94,7 +95,7 @@ function formatNodeCells(proxy: ProxyStatus, node: NodeStatus, style: TableStyle
     ? paint(node.condition ?? 'unreachable', 'bad', style)
     : isUnused(node)
       ? paint('free', 'faint', style)
-      : node.role;
+      : node.role + (node.fullSync ? ` (${formatFullSync(node.fullSync)})` : '');
   return [String(node.shard ?? ''), role, formatSlotsWithMigrations(node.slots, node.migrations)];
 }
 

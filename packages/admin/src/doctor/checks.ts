@@ -1,4 +1,5 @@
 import {
+  findRedisSettingName,
   formatRelease,
   getAddressHost,
   type ClusterName,
@@ -369,9 +370,38 @@ function checkConfiguration({ servers }: Evidence): Outcome {
     ...compare('maxmemory-policy', ({ evictionPolicy }) => evictionPolicy),
     ...compare('appendonly', ({ hasAof }) => (hasAof ? 'yes' : 'no')),
     ...compare('databases', ({ databases }) => databases),
+    ...findSyncRisks(servers),
   ];
   const summary = `compared ${count(servers.length, 'Redis server')}`;
   return { summary: servers.length === 0 ? null : summary, findings };
+}
+
+/** Reports the settings that a cluster can store apart from those that need a restart, because their fixes differ. */
+function findSyncRisks(servers: readonly Server[]): Finding[] {
+  return [false, true].flatMap((needsRestart) => {
+    const list = ({ recommendedSettings = {} }: Server): [string, string][] =>
+      Object.entries(recommendedSettings).filter(
+        ([name]) => (findRedisSettingName(name) === null) === needsRestart,
+      );
+    const affected = servers.filter((server) => list(server).length > 0);
+    return reportPerCluster(
+      'SYNC_SETTINGS_UNSUITABLE',
+      'warning',
+      affected,
+      (names, { cluster }) => {
+        // All servers get the same values, so those of the largest win.
+        const own = affected
+          .filter((server) => server.cluster === cluster)
+          .toSorted((a, b) => a.maxBytes - b.maxBytes);
+        const settings = Object.fromEntries(own.flatMap(list));
+        const risk = needsRestart
+          ? "a full sync can time out or lose the replica's data"
+          : 'replicas can need repeated full syncs, or servers can block while they free memory';
+        const message = `Redis server ${names} has unsuitable values of ${Object.keys(settings).join(', ')}, so ${risk}`;
+        return { message, settings, needsRestart };
+      },
+    );
+  });
 }
 
 function checkSecurity({ snapshot, proxies }: Evidence): Outcome {

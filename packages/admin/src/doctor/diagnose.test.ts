@@ -148,3 +148,13 @@ it.each([
   const { checks } = runChecks(observe(0, 0), observe(sizeBytes, elapsedMs));
   expect(checks.flatMap(({ problems }) => problems.map(({ fix }) => fix))).toEqual(fixes);
 });
+
+it('separates the sync settings that a cluster can store from the others', () => {
+  const recommendedSettings = { 'replica-lazy-flush': 'yes', 'repl-diskless-load': 'disabled' };
+  const snapshot = observeLayout(createLayout(2), { usage: { recommendedSettings } });
+  const { checks } = runChecks({ ...snapshot, backups: [BACKUP] });
+  expect(checks.flatMap(({ problems }) => problems.map(({ fix }) => fix))).toEqual([
+    'Run "undermoon cluster config set demo replica-lazy-flush yes"',
+    expect.stringContaining('Set "repl-diskless-load disabled" in redis.conf'),
+  ]);
+});

@@ -434,6 +434,11 @@ const GROUPS = {
       check: 'configuration',
       text: '`maxmemory`, `maxmemory-policy`, `appendonly` or `databases` differs between a master and its replica.',
     },
+    SYNC_SETTINGS_UNSUITABLE: {
+      severities: ['warning'],
+      check: 'configuration',
+      text: 'A server lacks the [settings for full syncs](../operations/redis-settings.md#settings-for-full-syncs) that suit its `maxmemory`.',
+    },
     NO_PASSWORD: {
       severities: ['warning'],
       check: 'security',

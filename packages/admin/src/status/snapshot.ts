@@ -12,6 +12,7 @@ import type {
   ClusterName,
   ExistingData,
   NodeAddress,
+  FullSync,
   ProxyReport,
   RedisSettingProblem,
   Role,
@@ -62,6 +63,8 @@ export interface NodeStatus {
   readonly isOutOfSync: boolean;
   /** Present for a replica that is being moved in. Its shard has all its replicas without it, so its sync is no problem. */
   readonly isIncoming?: true;
+  /** Present for a replica that is in a full sync, or queued for one. */
+  readonly fullSync?: FullSync;
   /** Present for a lagging replica: the seconds of acknowledged writes that its promotion could lose. */
   readonly lagging?: { readonly maxLossSeconds: number };
   /** It is a master that is not served, because it has restarted and may have less data than its replica. */

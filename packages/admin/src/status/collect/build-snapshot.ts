@@ -141,6 +141,7 @@ function buildNode(
     ...(isLagging &&
       config && { lagging: { maxLossSeconds: getLaggingLossSeconds(config, node.sync) } }),
     ...(isIncoming === true && role === 'replica' && { isIncoming }),
+    ...(own?.fullSync && role === 'replica' && { fullSync: own.fullSync }),
     hasDataLoss: own?.state === 'data-loss',
     ...(own?.reason === undefined ? {} : { reason: own.reason }),
     ...(isRefused && { existingData }),

@@ -89,6 +89,7 @@ export async function completeObservation(
   const anonymous = { tls: access.proxies.tls, credentials: null };
   const queries = nodes
     .filter((node) => observation.servers.get(node.address)?.downForMs !== 0)
+    .filter(({ fullSync }) => fullSync?.phase !== 'blocked')
     .map(
       async ({ address: node }) =>
         [node, await withProbe(node, access.servers, observeServer)] as const,

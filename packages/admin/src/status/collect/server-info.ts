@@ -28,10 +28,12 @@ export function parseReplication(info: Fields | null): Replication | null {
 
 /** Derives a server's replication state from its proxy's report. `peer` is the other server of its shard. */
 export function toReplication(
-  { observedRole: role, state, link }: ServerState,
+  { observedRole: role, state, link, fullSync }: ServerState,
   peer: string | null,
 ): Replication | null {
   if (role === 'master') return { role, masterAddress: null, isLinkUp: false };
+  if (fullSync?.phase === 'blocked')
+    return { role: 'replica', masterAddress: peer, isLinkUp: false };
   if (role !== 'replica') return null;
   const followsPeer = state === 'ok' || state === 'link-down';
   return {

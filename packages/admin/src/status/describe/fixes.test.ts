@@ -70,6 +70,10 @@ const VARIANTS: Record<string, readonly object[]> = {
   SPARE_UNUSABLE: [{ chunkCluster: null }, { chunkCluster: 'demo' }],
   SHARD_IN_ONE_ZONE: [{ replicaProxy: 'node2:6001' }],
   LINK_DOWN: [PATH],
+  SYNC_SETTINGS_UNSUITABLE: [
+    { settings: { 'client-output-buffer-limit': 'replica 512mb 0 0' }, needsRestart: false },
+    { settings: { 'repl-timeout': '60' }, needsRestart: true },
+  ],
   BACKLOG_SMALL: [{ size: '64mb' }],
   SHARD_SETTINGS_DIFFER: [{}, { name: 'databases' }],
   NO_PASSWORD: [{ setting: 'password' }],

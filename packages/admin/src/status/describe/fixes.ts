@@ -360,6 +360,16 @@ export const FIXES: { readonly [Code in ProblemCode]: Fix<Code> } = {
     const needsRestart = name === 'appendonly' || name === 'databases';
     return `Give all servers one value${needsRestart ? how.reconfigureRedis(cluster) : how.setRedis(cluster, name)}`;
   },
+  SYNC_SETTINGS_UNSUITABLE: ({ cluster, settings, needsRestart }, how) => {
+    const pairs = Object.entries(settings).map(
+      ([name, value]) => `${name} ${value.includes(' ') ? `'${value}'` : value}`,
+    );
+    if (needsRestart) return `Set "${pairs.join('" and "')}"${how.reconfigureRedis(cluster)}`;
+    const command = `"${how.cli} cluster config set ${cluster} ${pairs.join(' ')}"`;
+    return how.kind === 'kubernetes'
+      ? `Remove them from spec.redisArgs, or if they are not there, run ${command}`
+      : `Run ${command}`;
+  },
   NO_PASSWORD: ({ setting }) => PASSWORD_FIXES[setting],
   ETCD_UNPROTECTED: () =>
     'Start etcd with TLS and --client-cert-auth, and set etcd_tls, etcd_ca_file, etcd_cert_file and etcd_key_file on the brokers',

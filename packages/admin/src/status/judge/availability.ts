@@ -385,7 +385,8 @@ function findServerProblem(
       : createFinding('REPLICA_UNREACHABLE', 'warning', address, details);
   }
   if (node.isIncoming) return null;
-  if (replication.role !== role || replication.masterAddress !== master) {
+  // A queued replica gets its role when its sync starts.
+  if (!node.fullSync && (replication.role !== role || replication.masterAddress !== master)) {
     return createFinding('WRONG_ROLE', severity, address, {
       message,
       remediation: 'Its proxy assigns the role as soon as that is safe',
@@ -402,11 +403,15 @@ function findServerProblem(
       master,
     });
   }
+  const remediation =
+    node.fullSync?.phase === 'queued'
+      ? 'It starts in its turn; shards with the fewest replicas go first'
+      : 'It is synchronizing with its master';
   return createFinding('REPLICA_OUT_OF_SYNC', 'warning', address, {
     message: isMasterDown
       ? `Redis replica ${address} cannot replicate from its unavailable master ${master}`
       : message,
-    remediation: isMasterDown ? null : 'It is synchronizing with its master',
+    remediation: isMasterDown ? null : remediation,
     master,
     isMasterDown,
   });

@@ -1,6 +1,7 @@
 // Judges a single proxy or Redis server.
 import { SLOT_COUNT } from '@undermoon/slots';
 
+import { describeFullSync } from '../describe/full-sync.ts';
 import { isUnresponsive, isUnused, type NodeStatus, type ProxyStatus } from '../snapshot.ts';
 
 /** A short summary of the health of a proxy. */
@@ -84,9 +85,10 @@ export function isWaiting({ mode, replication, slotCount }: NodeStatus): boolean
 export function findReplicationProblem(node: NodeStatus): string | null {
   const actual = node.replication;
   if (actual === null) return 'is unreachable';
+  const [master = null] = node.peers;
+  if (node.fullSync) return describeFullSync(node.fullSync, master);
   if (actual.role !== node.role) return `is still a ${actual.role}, not a ${node.role}`;
   if (node.role === 'master') return null;
-  const [master = null] = node.peers;
   if (actual.masterAddress !== master) {
     return `replicates from ${actual.masterAddress ?? 'no master'}, expected ${master ?? 'no master'}`;
   }

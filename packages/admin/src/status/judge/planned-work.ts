@@ -99,7 +99,8 @@ function selectSteps(
     // The system does nothing about it, as when a broken link is the cause.
     if (remediation === null) return false;
     if (code === 'REPLICA_MISSING') return isChanging;
-    const isLinked = server?.link === 'sync' || server?.link === 'connected';
+    const isLinked =
+      server?.fullSync !== undefined || server?.link === 'sync' || server?.link === 'connected';
     if (isLinked && (code === 'REPLICA_OUT_OF_SYNC' || code === 'REPLICA_LAGGING')) return true;
     return isApplying && getProblemKind(code).occursInRoleChange === true;
   });
