@@ -256,7 +256,7 @@ test("a full sync outlasts a blocked replica and a restart of the master's proxy
     return report.ok ? report.value.servers[0]?.fullSync?.phase : undefined;
   };
   await expect.poll(fetchPhase, POLL).toBe('receiving');
-  replica.redis.freeze();
+  await replica.redis.kill('SIGSTOP');
   master.instance.destroy();
   const restarted = createProxyServer({ ...RELAXED_TIMEOUTS, address: master.proxy });
   onTestFinished(() => restarted.destroy());

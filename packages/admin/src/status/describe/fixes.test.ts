@@ -19,7 +19,7 @@ const COMMANDS = {
   [KUBERNETES]:
     /^kubectl -n shop (?!.* undermoon (?:machine|upgrade|forget|proxy (?:add|remove)|backup|cluster (?:scale|convert|config set demo maxmemory)))/,
 };
-const REDIS_TEXT = /^(?:[A-Z]{3}|appendonly|client-output|lease$)/;
+const REDIS_TEXT = /^(?:[A-Z]{3}|appendonly|client-output|repl-|lease$)/;
 
 /** The details that several codes share. */
 const COMMON = {
