@@ -43,11 +43,13 @@ import {
   type ServerLoad,
 } from './replication.ts';
 import type { ServerSettings } from './server-settings.ts';
+import type { Queued } from './sync-pacer.ts';
+import { SyncQueue } from './sync-queue.ts';
 
 export type { ReplicationStatus };
 export interface ReplicationRunnerOptions extends Omit<
   NodeWorkerOptions,
-  'now' | 'startedAt' | 'getJumpedMs' | 'leases' | 'timer'
+  'now' | 'startedAt' | 'getJumpedMs' | 'leases' | 'timer' | 'syncHost'
 > {
   readonly onServerCount?: (count: number) => void;
 }
@@ -94,8 +96,24 @@ export class ReplicationRunner {
       time = passTime(time, clock.monotonicMs(), clock.now());
       return elapsedMs(time) - origin;
     };
+    const syncHost = {
+      outgoing: new SyncQueue(),
+      incoming: new SyncQueue(),
+      isTakingOver: () =>
+        [...this.#workers.values()].some(
+          ({ shard }) => shard !== null && isTakingOver(shard.state, now()),
+        ),
+    };
     const [leases, timer] = [new LeaseClient(clock, options.peers), new ShardTimer(clock, now)];
-    this.#options = { ...options, now, startedAt, leases, timer, getJumpedMs: () => time.jumpedMs };
+    this.#options = {
+      ...options,
+      now,
+      startedAt,
+      leases,
+      timer,
+      syncHost,
+      getJumpedMs: () => time.jumpedMs,
+    };
   }
 
   /** The lease duration, or `null` if the roles are unmanaged. */
@@ -323,9 +341,9 @@ export class ReplicationRunner {
    * over the master and its replica is still catching up, in which case the metadata may no longer name a replica.
    */
   getReplicationUser(
-    { master, replica, term }: UserRequest,
+    { master, replica, term, turn }: UserRequest,
     isYielded: boolean,
-  ): ReplicationUser | null | undefined {
+  ): ReplicationUser | Queued | null | undefined {
     const worker = this.#workers.get(master);
     if (worker === undefined) return undefined;
     const peers = listPeerServers(worker.desired);
@@ -335,6 +353,7 @@ export class ReplicationRunner {
     if (!isReady) return undefined;
     const credentials = worker.guard.requestCredentials(replica, isYielded);
     if (credentials === undefined) worker.check();
+    else if (turn !== undefined) return worker.pacer.admit(replica, turn) ?? credentials;
     return credentials;
   }
 
