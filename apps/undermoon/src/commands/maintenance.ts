@@ -34,7 +34,8 @@ export const MAINTENANCE_COMMANDS: readonly Command[] = [
     args: ['address'],
     summary: 'Move all masters off a proxy so that its host can be restarted.',
     details:
-      'Replicas are promoted once they are in sync. Clients are paused for a few milliseconds and see no errors.\n' +
+      'Replicas that are in sync are promoted one at a time, and the command returns when the last has taken over.\n' +
+      'The clients of each shard are paused for about a tenth of a second, and see no errors.\n' +
       'In a cluster without replicas, each master is first copied to a free server, however long that takes.\n' +
       'The proxy stays in the cluster with only replicas until you run "undermoon proxy undrain".',
     flags: [WAIT, DRY_RUN, ...BROKER_FLAGS],
@@ -48,6 +49,8 @@ export const MAINTENANCE_COMMANDS: readonly Command[] = [
     name: 'proxy undrain',
     args: ['address'],
     summary: 'Allow a drained proxy to have masters again.',
+    details:
+      'If all replicas are in sync, its masters move back before the command returns. Otherwise the coordinators move them later.',
     flags: [DRY_RUN, ...BROKER_FLAGS],
     examples: ['undermoon proxy undrain 10.0.1.1:6001'],
     run: (invocation) => runWithBroker(invocation, undrain),
