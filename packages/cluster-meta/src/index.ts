@@ -87,7 +87,7 @@ export type {
   WitnessedMaster,
 } from './shard-sync.ts';
 export { SHARD_SYNC_CODEC, SYNC_REQUEST_CODEC } from './json/shard-sync.ts';
-export { encodeHeartbeat, parseHeartbeat } from './umctl/heartbeat.ts';
+export { encodeHeartbeat, HEARTBEAT_WATCH_MS, parseHeartbeat } from './umctl/heartbeat.ts';
 export type { Heartbeat, ServerHealth } from './umctl/heartbeat.ts';
 export type { AddressSlots, ReplEntry, SetCluster, SetRepl } from './umctl/commands.ts';
 export {

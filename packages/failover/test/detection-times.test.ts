@@ -97,7 +97,7 @@ describe('in virtual time, for many seeds', () => {
 
   test.each([
     ['dead', 600, 950],
-    ['frozen', 5000, 5350],
+    ['frozen', 5000, 6150],
   ] as const)('the partner of a %s proxy is promoted after %i to %i ms', (mode, minMs, maxMs) => {
     for (const seed of SEEDS) {
       const world = settledWorld(seed, 2, SPARES, 2);
@@ -241,7 +241,7 @@ describe('in virtual time, for many seeds', () => {
     const before = world.log.length;
     world.run(60_000);
     const kinds = new Set(world.log.slice(before).map(({ effect }) => effect.kind));
-    const reads = ['read-inventory', 'watch'];
+    const reads = ['read-inventory', 'watch', 'watch-proxy'];
     expect([...kinds].toSorted()).toEqual(['inspect', 'probe', ...reads]);
   });
 

@@ -1,5 +1,5 @@
 import type { NodeAddress, ProxyMeta, ServerHealth, SyncRequest } from '@undermoon/cluster-meta';
-import { EPOCH_ZERO } from '@undermoon/cluster-meta';
+import { EPOCH_ZERO, HEARTBEAT_WATCH_MS } from '@undermoon/cluster-meta';
 import { step } from '../src/core/coordinator.ts';
 import type { CoordinatorEffect } from '../src/core/effect.ts';
 import type { CoordinatorInput, PushReply } from '../src/core/event.ts';
@@ -60,6 +60,7 @@ const PROBE_TIMEOUT_MS = 900;
 const BROKER_TIMEOUT_MS = 3000;
 const WATCH_MS = 10_000;
 const WATCH_STEP_MS = 5;
+const PROXY_WATCH_STEP_MS = 50;
 
 /**
  * Simulates a broker, proxies and coordinators in virtual time, on a network that drops, delays and duplicates
@@ -175,6 +176,7 @@ export class World {
 
   /** Sends a request. It or its response may be dropped, which results in a timeout. */
   #start(by: SimulatedCoordinator, effect: Request): void {
+    if (effect.kind === 'watch-proxy') return this.#watchProxy(by, effect);
     const isToProxy =
       effect.kind === 'probe' || effect.kind === 'inspect' || effect.kind === 'push';
     const proxyLimitMs = effect.kind === 'probe' ? PROBE_TIMEOUT_MS : PROXY_TIMEOUT_MS;
@@ -245,6 +247,22 @@ export class World {
     } else {
       this.#at(this.now + WATCH_STEP_MS, () => this.#watch(by, effect, until));
     }
+  }
+
+  #watchProxy(by: SimulatedCoordinator, { id, address }: EffectOf<'watch-proxy'>): void {
+    const known = JSON.stringify(by.state.detector.targets.get(address)?.heartbeat);
+    const until = this.now + HEARTBEAT_WATCH_MS;
+    const isDropped = this.random.chance(this.faults.drop);
+    const poll = (): void => {
+      const probe = { kind: 'probe', id, address, downSlots: 0 } as const;
+      const reply = isDropped || by.isCutOff ? null : this.#handleAtProxy(probe);
+      const hasChanged =
+        reply?.kind !== 'probe-succeeded' || JSON.stringify(reply.heartbeat) !== known;
+      if ((hasChanged && reply !== null) || this.now >= until)
+        this.#deliver(by, { kind: 'proxy-watched', id, address, hasChanged });
+      else this.#at(this.now + PROXY_WATCH_STEP_MS, poll);
+    };
+    this.#at(this.now + this.#delay(), poll);
   }
 
   #delay(): number {

@@ -14,6 +14,18 @@ export interface Clock {
   after(delayMs: number, callback: () => void): CancelTimer;
 }
 
+/** A timer may fire slightly early, and must not fire again at the same multiple. */
+const EARLY_MS_MAX = 3;
+
+/**
+ * Returns the time from `nowMs` until the next multiple of the interval. Periodic tasks pass the wall clock, so that they
+ * run together with each other and with those of their peers: waking up costs an idle process more than the work does.
+ */
+export function getAlignedDelayMs(nowMs: number, intervalMs: number): number {
+  const delayMs = Math.ceil(intervalMs - (nowMs % intervalMs));
+  return delayMs > EARLY_MS_MAX ? delayMs : delayMs + intervalMs;
+}
+
 /** Resolves after `delayMs`, or as soon as `signal` is aborted. Never rejects. */
 export function sleep(clock: Clock, delayMs: number, signal?: AbortSignal): Promise<void> {
   return new Promise((resolve) => {

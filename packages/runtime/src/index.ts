@@ -1,5 +1,5 @@
 export type { CancelTimer, Clock, Millis } from './clock.ts';
-export { sleep, withDeadline } from './clock.ts';
+export { getAlignedDelayMs, sleep, withDeadline } from './clock.ts';
 export { CodedError } from './coded-error.ts';
 export { tryParseJson } from './parse-json.ts';
 export { getOrCreate } from './get-or-create.ts';

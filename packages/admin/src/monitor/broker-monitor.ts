@@ -1,5 +1,5 @@
 import type { BrokerMonitor, MonitorHost } from '@undermoon/broker-api/client';
-import type { CancelTimer } from '@undermoon/runtime';
+import { getAlignedDelayMs, type CancelTimer } from '@undermoon/runtime';
 
 import { createClusterAccess, type AccessOptions } from '../cluster-access.ts';
 import { AdminError } from '../errors.ts';
@@ -12,6 +12,9 @@ import { ProblemRecorder } from './problem-recorder.ts';
 
 const WATCHED_INTERVAL_MS = 1000;
 const IDLE_INTERVAL_MS = 2000;
+/** The interval once there has been no command, migration or change of the problems for `QUIET_AFTER_MS`. */
+const QUIET_INTERVAL_MS = 6000;
+const QUIET_AFTER_MS = 10_000;
 /** Without a reader, a large installation is polled less often. */
 const IDLE_MS_PER_PROXY = 150;
 const IDLE_MS_MAX = 15_000;
@@ -69,6 +72,7 @@ export class BrokerPoller implements Omit<BrokerMonitor, 'start' | 'stop'> {
   #view: PolledView | null = null;
   #publishedAt = -Infinity;
   #requestedAt = -Infinity;
+  #activeAt = -Infinity;
   #updateCount = 0;
   #cancelTimer: CancelTimer = () => undefined;
 
@@ -140,7 +144,8 @@ export class BrokerPoller implements Omit<BrokerMonitor, 'start' | 'stop'> {
   }
 
   #schedule(): void {
-    this.#cancelTimer = this.#host.clock.after(IDLE_INTERVAL_MS, () => {
+    const { clock } = this.#host;
+    this.#cancelTimer = clock.after(getAlignedDelayMs(clock.now(), IDLE_INTERVAL_MS), () => {
       this.#schedule();
       this.#adjust();
     });
@@ -154,7 +159,9 @@ export class BrokerPoller implements Omit<BrokerMonitor, 'start' | 'stop'> {
   }
 
   get #intervalMs(): number {
-    return this.isWatched ? WATCHED_INTERVAL_MS : this.idleIntervalMs;
+    if (this.isWatched) return WATCHED_INTERVAL_MS;
+    const isQuiet = this.#view !== null && this.#publishedAt - this.#activeAt >= QUIET_AFTER_MS;
+    return Math.max(this.idleIntervalMs, isQuiet ? QUIET_INTERVAL_MS : 0);
   }
 
   async #runMonitor(): Promise<void> {
@@ -188,8 +195,9 @@ export class BrokerPoller implements Omit<BrokerMonitor, 'start' | 'stop'> {
     const polled = { ...view, snapshot, margin };
     await this.#onView?.(polled, isLatest);
     if (!isLatest()) return;
-    this.#view = polled;
     this.#publishedAt = this.#host.clock.monotonicMs();
+    if (this.#view === null || showsActivity(this.#view, view)) this.#activeAt = this.#publishedAt;
+    this.#view = polled;
     for (const wake of this.#waiters) wake();
   }
 
@@ -208,4 +216,17 @@ export class BrokerPoller implements Omit<BrokerMonitor, 'start' | 'stop'> {
   readonly #logError = (error: unknown): void => {
     this.#host.logger.error({ error }, 'the monitor failed to collect data');
   };
+}
+
+function showsActivity(before: MonitorView, view: MonitorView): boolean {
+  const [earlier, current] = [before, view].map(({ problems }) =>
+    problems.map(({ code }) => code).join(),
+  );
+  return (
+    earlier !== current ||
+    view.problems.some(({ severity }) => severity === 'critical') ||
+    view.clusters.some(
+      ({ traffic, migrations }) => traffic?.opsPerSecond !== 0 || migrations.length > 0,
+    )
+  );
 }

@@ -8,7 +8,7 @@ import {
   type LinkError,
   type LinkSource,
 } from '@undermoon/cluster-meta';
-import { getOrCreate, sleep, type Clock } from '@undermoon/runtime';
+import { getAlignedDelayMs, getOrCreate, sleep, type Clock } from '@undermoon/runtime';
 import { CLOCK_OFFSET_MS_MIN } from '../contract/links.ts';
 import type { BrokerClient } from './broker-calls.ts';
 import { createBrokerClient } from './broker-client.ts';
@@ -73,7 +73,7 @@ export class LinkReporter {
     const { clock, listBrokers } = this.#options;
     const { signal } = this.#stopping;
     for (let tick = 0; ; tick++) {
-      await sleep(clock, TICK_MS, signal);
+      await sleep(clock, getAlignedDelayMs(clock.now(), TICK_MS), signal);
       if (signal.aborted) return;
       const brokers = listBrokers();
       this.#retain(brokers);

@@ -11,7 +11,7 @@ import {
   type LinkTarget,
   type NodeAddress,
 } from '@undermoon/cluster-meta';
-import { getOrCreate, groupBy, sleep, withDeadline } from '@undermoon/runtime';
+import { getOrCreate, groupBy, getAlignedDelayMs, sleep, withDeadline } from '@undermoon/runtime';
 import { REPORTERS_MAX } from '../core/state/failure-reports.ts';
 import {
   findImpairedServers,
@@ -114,7 +114,11 @@ export class LinkSurvey {
     void this.#watchStorage();
     while (!signal.aborted) {
       this.#tick();
-      await sleep(this.#options.clock, TICK_MS, signal);
+      await sleep(
+        this.#options.clock,
+        getAlignedDelayMs(this.#options.clock.now(), TICK_MS),
+        signal,
+      );
     }
   }
 

@@ -1,7 +1,7 @@
 import { hostname } from 'node:os';
 import type { ControlMember } from '@undermoon/broker-api';
 import { deriveDeadlines } from '@undermoon/cluster-meta';
-import { sleep, type Clock, type Logger } from '@undermoon/runtime';
+import { getAlignedDelayMs, sleep, type Clock, type Logger } from '@undermoon/runtime';
 import { updateMembers, type TrackedMember } from '../core/state/members.ts';
 import { isShared, toMember, type MetaStorage } from '../persistence/meta-storage.ts';
 import type { ReporterRegistry } from './reporter-registry.ts';
@@ -38,7 +38,7 @@ export class MemberWatch {
     const { signal } = this.#stopping;
     const leaseSurveys = Math.ceil(deriveDeadlines(failureTimeoutMs).leaderLeaseMs / SURVEY_MS) + 1;
     for (let count = 1; !signal.aborted; count++) {
-      const pause = sleep(clock, SURVEY_MS, signal);
+      const pause = sleep(clock, getAlignedDelayMs(clock.now(), SURVEY_MS), signal);
       try {
         if (shared && shared.writer.kind !== 'self') this.members = null;
         else {

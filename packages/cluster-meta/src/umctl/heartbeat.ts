@@ -20,7 +20,10 @@ import type { NodeAddress } from '../node-address.ts';
 import type { SyncRequest } from '../shard-sync.ts';
 import type { UserRequest } from '../users.ts';
 
-/** A proxy's reply to `UMCTL HEARTBEAT`, the probe that coordinators send several times per second. */
+/** How long a proxy holds `UMCTL WATCH` while its heartbeat stays the same, in milliseconds. */
+export const HEARTBEAT_WATCH_MS = 20_000;
+
+/** A proxy's reply to `UMCTL HEARTBEAT`, the probe that coordinators send one to five times per second. */
 export interface Heartbeat {
   /** Identifies the proxy process. See `SetRepl.bootId`. */
   readonly bootId: string;

@@ -128,16 +128,17 @@ export function planReads(
     readonly isWatching: boolean;
     readonly isUrgent: boolean;
     readonly isIdle: boolean;
+    /** A poll that is due within this time is started now. */
+    readonly earlyMs: number;
   },
 ): ViewStep {
   const covered = coveredEpoch(view);
   let next = view;
   const effects: CoordinatorEffect[] = [];
   const { runningId, startedAt, nextAt: pollAt } = view.inventory;
-  // The broker counts a coordinator as down soon after a missed poll, so an idle one polls early rather than late.
-  const earlyMs = moment.isIdle ? settings.probeIntervalMs / 2 : 0;
   const isDue =
-    pollAt - earlyMs <= moment.at || (moment.isUrgent && startedAt + settings.retryMs <= moment.at);
+    pollAt - moment.earlyMs <= moment.at ||
+    (moment.isUrgent && startedAt + settings.retryMs <= moment.at);
   if (runningId === null && isDue) {
     const id = next.nextId;
     effects.push({

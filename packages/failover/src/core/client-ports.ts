@@ -58,13 +58,13 @@ export function newClientPorts(): ClientPortState {
   return { checks: new Map(), nextPlanAt: -Infinity, nextId: 1 };
 }
 
-/** Starts the checks that are due, half as often for an idle spare. Proxies of undermoon 0.6.2 need none, because they have only one port. */
+/** Starts the checks that are due, half as often while the coordinator is idle. Proxies of undermoon 0.6.2 need none, because they have only one port. */
 export function planChecks(
   state: ClientPortState,
   settings: CoordinatorSettings,
   { targets }: DetectorState,
   { at, draw }: Moment,
-  isIdleSpare: (address: NodeAddress) => boolean,
+  isIdle: boolean,
 ): ClientPortStep {
   if (at < state.nextPlanAt) return { state, effects: [] };
   const checks = new Map<NodeAddress, ClientCheck>();
@@ -88,7 +88,7 @@ export function planChecks(
     at,
     RUNNING_MAX,
     (address, { nextAt }) =>
-      (!isIdleSpare(address) || nextAt + intervalMs <= at) && listPorts(address).length > 0,
+      (!isIdle || nextAt + intervalMs <= at) && listPorts(address).length > 0,
   );
   const effects = due.flatMap((address, index): CoordinatorEffect[] => {
     const check = checks.get(address);

@@ -69,6 +69,8 @@ function dispatch(state: CoordinatorState, event: CoordinatorEvent): Coordinator
       return onProbe(state, event);
     case 'probes-repeated':
       return onRepeatedProbes(state, event.replies);
+    case 'proxy-watched':
+      return onProxyWatched(state, event);
     case 'client-ports-checked':
       return onPortCheck(state, event);
     case 'shards-synced':
@@ -162,7 +164,7 @@ function onTick(state: CoordinatorState, event: EventOf<'tick'>): CoordinatorSte
   const { settings } = state;
   const gapMs = event.at - (state.pacing.lastTickAt ?? event.at);
   const lateMs = getLateMs(state, event.at);
-  const next: CoordinatorState = { ...state, pacing: startTick(state, event.at) };
+  const next: CoordinatorState = { ...state, pacing: startTick(state, event.at, event.wallMs) };
   const effects =
     lateMs > settings.stallMs ? [notify({ kind: 'stalled', lateMs: Math.round(gapMs) })] : [];
   return [
@@ -188,6 +190,11 @@ function onTick(state: CoordinatorState, event: EventOf<'tick'>): CoordinatorSte
     (from: CoordinatorState) =>
       lift(from, 'epochs', epochs.planRecovery(from.epochs, settings, event.at)),
   ].reduce<CoordinatorStep>(andThen, { state: next, effects });
+}
+
+function onProxyWatched(state: CoordinatorState, event: EventOf<'proxy-watched'>): CoordinatorStep {
+  const applied = lift(state, 'detector', detector.applyWatchResult(state.detector, event));
+  return event.hasChanged ? andThen(applied, (next) => planProbes(next, event)) : applied;
 }
 
 function onPortCheck(

@@ -32,6 +32,8 @@ export interface Target {
   readonly suspendedAt: number;
   readonly probe: { readonly id: number; readonly sentAt: number } | null;
   readonly nextProbeAt: number;
+  /** The ID of the `watch-proxy` effect in flight, if any. */
+  readonly watchId: number | null;
   /** True if the broker lists the proxy as failed. */
   readonly isMarkedFailed: boolean;
 }
@@ -56,6 +58,7 @@ const NEW_TARGET: Target = {
   suspendedAt: -Infinity,
   probe: null,
   nextProbeAt: -Infinity,
+  watchId: null,
   isMarkedFailed: false,
 };
 
@@ -103,7 +106,10 @@ export function watch(
     const isMarkedFailed = failed.has(address);
     if (isMarkedFailed === target.isMarkedFailed) continue;
     const isNew = !isMarkedFailed && isFailing(target);
-    changed.push([address, isNew ? NEW_TARGET : { ...target, isMarkedFailed }]);
+    changed.push([
+      address,
+      isNew ? { ...NEW_TARGET, watchId: target.watchId } : { ...target, isMarkedFailed },
+    ]);
   }
   return { ...state, targets: withEntries(map, changed) };
 }
@@ -117,36 +123,48 @@ export function hasten(state: DetectorState, address: NodeAddress): DetectorStat
 
 /**
  * Starts the probes that are due. A proxy that is taking over or receiving slots is probed on every tick.
- * @param isIdleSpare Set on an idle tick, which probes every member, and each spare once per `tickMs`.
+ * @param isIdle Set on an idle tick, which probes every proxy, and watches those that support it.
  */
 export function planProbes(
   state: DetectorState,
   settings: CoordinatorSettings,
   moment: Moment & { readonly kind: string },
   countDownSlots: (address: NodeAddress) => number,
-  isIdleSpare: ((address: NodeAddress) => boolean) | null,
+  isIdle: boolean,
 ): DetectorStep {
   const { at, draw } = moment;
-  // Half an interval less makes up for the jitter.
-  const spareDelayMs = settings.tickMs - 1.5 * settings.probeIntervalMs;
   let { nextId } = state;
   const effects: CoordinatorEffect[] = [];
   const changed: [NodeAddress, Target][] = [];
   for (const [address, target] of state.targets) {
     const isUrgent = isTakingOver(target) || isReceivingSlots(target);
-    const isDue =
-      isIdleSpare === null
-        ? target.nextProbeAt <= at || (moment.kind === 'tick' && isUrgent)
-        : !isIdleSpare(address) || target.nextProbeAt + spareDelayMs <= at;
+    const isDue = isIdle || target.nextProbeAt <= at || (moment.kind === 'tick' && isUrgent);
     if (target.probe !== null || !isDue) continue;
     const probe = { id: nextId, sentAt: at };
     nextId += 1;
     effects.push({ kind: 'probe', id: probe.id, address, downSlots: countDownSlots(address) });
     const nextProbeAt = at + jittered(settings.probeIntervalMs, drawAt(draw, changed.length));
     const waitingSince = target.waitingSince ?? at;
-    changed.push([address, { ...target, probe, nextProbeAt, waitingSince }]);
+    let { watchId } = target;
+    if (isIdle && watchId === null && target.heartbeat !== null) {
+      watchId = probe.id;
+      effects.push({ kind: 'watch-proxy', id: watchId, address });
+    }
+    changed.push([address, { ...target, probe, nextProbeAt, waitingSince, watchId }]);
   }
   return { state: { ...withTargets(state, changed), nextId }, effects };
+}
+
+/** Renews a watch that has seen no change. Otherwise the proxy is probed at once, and watched again on an idle tick. */
+export function applyWatchResult(
+  state: DetectorState,
+  { id, address, hasChanged }: Extract<CoordinatorEvent, { kind: 'proxy-watched' }>,
+): DetectorStep {
+  const target = state.targets.get(address);
+  if (target?.watchId !== id) return { state, effects: [] };
+  if (!hasChanged) return { state, effects: [{ kind: 'watch-proxy', id, address }] };
+  const ended = withTargets(state, [[address, { ...target, watchId: null }]]);
+  return { state: hasten(ended, address), effects: [] };
 }
 
 /** Checks whether the clients of a live proxy are waiting for its takeover. */

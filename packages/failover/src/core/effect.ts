@@ -42,6 +42,8 @@ interface Effects {
     /** Set while this coordinator blames the proxy for a broken client port. */
     isUnusable?: boolean;
   };
+  /** Waits until the proxy's heartbeat differs from the last one, for at most `HEARTBEAT_WATCH_MS`. */
+  'watch-proxy': { id: number; address: NodeAddress };
   /** Opens a new connection to each of these client ports of the proxy. */
   'check-client-ports': { id: number; address: NodeAddress; ports: readonly NodeAddress[] };
   inspect: { id: number; address: NodeAddress };

@@ -49,7 +49,8 @@ export interface ProbeReply {
 }
 
 interface Inputs {
-  tick: object;
+  /** Idle ticks are aligned with `wallMs`, the time of the wall clock, if it is given. */
+  tick: { wallMs?: number };
   'brokers-changed': object;
   'probe-succeeded': ProbeReply;
   /** Replies that pass `isRoutineReply`. Each event copies the state of all proxies, so they are handled together. */
@@ -58,6 +59,8 @@ interface Inputs {
   'probe-rejected': { id: number; address: NodeAddress; message: string };
   /** There was no reply. The code is `PROXY_UNREACHABLE` if the connection was refused. */
   'probe-failed': { id: number; address: NodeAddress; code: string };
+  /** `hasChanged` is also set if the watch has failed, as it does when the proxy exits. */
+  'proxy-watched': { id: number; address: NodeAddress; hasChanged: boolean };
   'client-ports-checked': {
     id: number;
     address: NodeAddress;

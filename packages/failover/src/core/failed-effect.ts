@@ -16,6 +16,8 @@ export function createFailureEvent(
   switch (effect.kind) {
     case 'probe':
       return { kind: 'probe-failed', id: effect.id, address: effect.address, code };
+    case 'watch-proxy':
+      return { kind: 'proxy-watched', id: effect.id, address: effect.address, hasChanged: true };
     case 'check-client-ports': {
       // The check itself has failed, which says nothing against the proxy.
       const { id, address, ports } = effect;

@@ -103,7 +103,7 @@ export const COORDINATOR_OPTIONS = {
     min: 20,
     max: 60_000,
     unit: 'milliseconds',
-    doc: 'Interval for polling the broker. Proxies are probed five times per interval, or per `lease_ms` or `failure_timeout_ms` if that is shorter.',
+    doc: 'Interval for polling the broker. Proxies are probed five times per interval, or per `lease_ms` or `failure_timeout_ms` if that is shorter. While nothing happens, they are probed less often: once per second by default.',
   },
   failureTimeoutMs: {
     type: 'int',

@@ -18,7 +18,7 @@ function createIdleWorld(seed = 1): { world: World; coordinator: SimulatedCoordi
     { proxies: [A, B], position: 'normal', parts: [[stable(0, 8191)], [stable(8192, 16_383)]] },
   ]);
   const coordinator = world.addCoordinator('c0');
-  world.run(5000 + 1000 * world.random.next());
+  world.run(5000 + 99 * seed);
   expect(coordinator.state.pacing.isIdle).toBe(true);
   world.log.length = 0;
   return { world, coordinator };
@@ -29,13 +29,14 @@ function count(world: World, fields: Partial<CoordinatorEffect>): number {
   return world.log.filter(({ effect }) => matcher.asymmetricMatch(effect)).length;
 }
 
-test('an idle coordinator probes members five times per second, and does little else', () => {
+test('an idle coordinator probes once per second, and does little else', () => {
   const { world } = createIdleWorld();
   let ticks = 0;
   world.onDeliver = (_, { kind }) => void (ticks += Number(kind === 'tick'));
   world.run(60_000);
-  expect(ticks).toBe(300);
-  expect(count(world, { kind: 'probe', address: A })).toBe(300);
+  expect(ticks).toBe(60);
+  expect(count(world, { kind: 'probe', address: A })).toBe(60);
+  expect(count(world, { kind: 'watch-proxy', address: A })).toBe(3);
   expect(count(world, { kind: 'probe', address: SPARE })).toBe(60);
   expect(count(world, { kind: 'inspect' })).toBeLessThanOrEqual(3 * 6);
   expect(count(world, { kind: 'read-inventory', isBrief: false })).toBeLessThanOrEqual(6);
@@ -45,23 +46,32 @@ test('an idle coordinator probes members five times per second, and does little 
 });
 
 test.each([
-  ['dead', 600],
-  ['frozen', 5000],
+  ['dead', 600, 50],
+  ['frozen', 5000, 1000],
 ] as const)(
-  'an idle coordinator reports a %s member %i ms after the next probe',
-  (mode, downMs) => {
+  'an idle coordinator reports a %s member %i ms after a probe that follows within %i ms',
+  (mode, downMs, probeMs) => {
     for (let seed = 1; seed <= 10; seed++) {
       const { world } = createIdleWorld(seed);
       const failedAt = world.now;
       world.proxy(A).mode = mode;
-      world.run(downMs + 1000);
+      world.run(downMs + 2000);
       const report = world.log.find(({ effect }) => effect.kind === 'report-failure')!;
       expect(report.at - failedAt).toBeGreaterThanOrEqual(downMs - world.faults.delayMs);
       // The last 50 ms are one tick.
-      expect(report.at - failedAt).toBeLessThanOrEqual(200 + downMs + 50);
+      expect(report.at - failedAt).toBeLessThanOrEqual(probeMs + downMs + 50);
     }
   },
 );
+
+test('a proxy of undermoon 0.6.2 cannot be watched, and is still probed five times per second', () => {
+  const { world } = createIdleWorld();
+  world.proxy(A).bootId = null;
+  world.run(10_000);
+  world.log.length = 0;
+  world.run(10_000);
+  expect(count(world, { kind: 'probe', address: A })).toBe(50);
+});
 
 test('a proxy whose heartbeat changes is inspected without the long pause', () => {
   const { world } = createIdleWorld();

@@ -1,7 +1,8 @@
 // Decides when the next tick is due. The coordinator is idle while every proxy replies in time and no event has brought
-// news for a while. It then ticks once per probe interval and probes all members together, so they are probed as often
-// as ever. News brings the next tick forward, and an unanswered probe is noticed long before it is overdue.
+// news for a while. It then ticks rarely, probes all proxies together, and keeps a watch open on each. A proxy that exits
+// or has something to say ends its watch, and such news brings the next tick forward. Silence counts only from a probe.
 
+import { getAlignedDelayMs } from '@undermoon/runtime';
 import { isTakingOver, isUnchanged } from './detector.ts';
 import type { CoordinatorEvent, CoordinatorInput, ProbeReply } from './event.ts';
 import type { CoordinatorSettings } from './settings.ts';
@@ -11,8 +12,8 @@ const TICKS_PER_PROBE = 4;
 /** The quiet time after which the coordinator is idle, as a multiple of `tickMs`. It allows one complete inventory. */
 const IDLE_AFTER_FACTOR = 2;
 
-/** Plans the next tick: by default in 50 ms, in 25 ms while a proxy is taking over, and in 200 ms while idle. */
-export function startTick(state: CoordinatorState, at: number): Pacing {
+/** Plans the next tick: by default in 50 ms, in 25 ms while a proxy is taking over, and in 1 s while idle. */
+export function startTick(state: CoordinatorState, at: number, wallMs: number = at): Pacing {
   const { pacing, settings } = state;
   const targets = [...state.detector.targets.values()];
   const isIdle =
@@ -21,11 +22,15 @@ export function startTick(state: CoordinatorState, at: number): Pacing {
     targets.every(({ health, probe }) => health === 'alive' && probe === null) &&
     [...state.clientPorts.checks.values()].every(({ outage }) => outage === null);
   const busyMs = getBusyDelayMs(settings) / (targets.some(isTakingOver) ? 2 : 1);
+  // Proxies of undermoon 0.6.2 cannot be watched, and one that returns after a failure must not flap unnoticed.
+  const maySleep =
+    state.returns.returning.size === 0 && targets.every(({ heartbeat }) => heartbeat !== null);
+  const idleMs = maySleep ? getAlignedDelayMs(wallMs, settings.idleProbeIntervalMs) : 0;
   return {
     isIdle,
     newsAt: pacing.isIdle && !isIdle ? at : pacing.newsAt,
     lastTickAt: at,
-    nextTickAt: at + (isIdle ? settings.probeIntervalMs : busyMs),
+    nextTickAt: at + (isIdle ? Math.max(idleMs, settings.probeIntervalMs) : busyMs),
   };
 }
 
@@ -72,8 +77,10 @@ function isRoutine(state: CoordinatorState, event: CoordinatorEvent): boolean {
     case 'probes-repeated':
       return true;
     case 'client-ports-checked':
-      // Even a failed check can wait, because the next tick sees the outage before the check is due again.
-      return true;
+      // Another port may be one that coordinators can never reach. If it has an outage, the next tick sees that.
+      return event.failures.every(({ address }) => address !== event.address);
+    case 'proxy-watched':
+      return !event.hasChanged;
     case 'probe-succeeded':
       return isRepetition(state, event);
     case 'inspected':

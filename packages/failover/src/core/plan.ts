@@ -38,6 +38,8 @@ export function planBrokerReads(state: CoordinatorState, event: CoordinatorEvent
     isWatching,
     isUrgent,
     isIdle: state.pacing.isIdle,
+    // The broker counts a coordinator as down soon after a missed poll, so an idle one polls early rather than late.
+    earlyMs: state.pacing.isIdle && event.kind === 'tick' ? state.pacing.nextTickAt - event.at : 0,
   };
   return lift(state, 'broker', view.planReads(state.broker, state.settings, moment));
 }
@@ -94,18 +96,12 @@ function isSettled(state: CoordinatorState, address: NodeAddress, since: number)
 
 /** Starts the checks of client ports that are due. */
 export function planPortChecks(state: CoordinatorState, event: CoordinatorEvent): CoordinatorStep {
-  const isIdleSpare = (address: NodeAddress): boolean =>
-    state.pacing.isIdle && isSpare(state, address);
   const { clientPorts, settings } = state;
   return lift(
     state,
     'clientPorts',
-    planChecks(clientPorts, settings, state.detector, event, isIdleSpare),
+    planChecks(clientPorts, settings, state.detector, event, state.pacing.isIdle),
   );
-}
-
-function isSpare({ broker }: CoordinatorState, address: NodeAddress): boolean {
-  return !broker.clusterByProxy.has(address);
 }
 
 /** Starts the probes that are due. */
@@ -113,15 +109,12 @@ export function planProbes(state: CoordinatorState, event: CoordinatorEvent): Co
   let count: ((address: NodeAddress) => number) | undefined;
   const countDownSlots = (address: NodeAddress): number =>
     (count ??= createDownSlotCounter(state))(address);
-  const isIdleSpare = state.pacing.isIdle
-    ? (address: NodeAddress) => isSpare(state, address)
-    : null;
   const planned = detector.planProbes(
     state.detector,
     state.settings,
     event,
     countDownSlots,
-    isIdleSpare,
+    state.pacing.isIdle,
   );
   const effects = planned.effects.map((effect) => {
     if (effect.kind !== 'probe') return effect;

@@ -17,6 +17,8 @@ export interface CoordinatorSettings extends Omit<
   readonly deadlines: Deadlines;
   /** Interval between probes of a proxy. */
   readonly probeIntervalMs: number;
+  /** The same while the coordinator is idle. It only has to find silent proxies, because a watch reports all else. */
+  readonly idleProbeIntervalMs: number;
   /** Interval between repeated reports of a dead proxy, since reports expire at the broker. */
   readonly reportIntervalMs: number;
   /** A stall of this process that is longer than this is logged, and restarts failure detection. */
@@ -36,6 +38,9 @@ export interface CoordinatorSettings extends Omit<
   readonly migrationsMax: number;
 }
 
+/** Proxies and `status` conclude from two seconds without a probe that no coordinator is running. */
+const IDLE_PROBE_INTERVAL_MS_MAX = 1000;
+
 export function deriveSettings(options: CoordinatorValues): CoordinatorSettings {
   const { brokerToken: _token, controlPassword: _password, ...values } = options;
   const { tickMs, failureTimeoutMs, leaseMs } = values;
@@ -45,6 +50,7 @@ export function deriveSettings(options: CoordinatorValues): CoordinatorSettings 
     ...values,
     deadlines: deriveDeadlines(failureTimeoutMs, leaseMs),
     probeIntervalMs,
+    idleProbeIntervalMs: Math.min(tickMs, failureTimeoutMs / 5, IDLE_PROBE_INTERVAL_MS_MAX),
     reportIntervalMs: 5 * tickMs,
     stallMs: Math.max(tickMs, 1000),
     pushOrderWaitMs: tickMs / 5,
@@ -58,7 +64,7 @@ export function deriveSettings(options: CoordinatorValues): CoordinatorSettings 
   };
 }
 
-/** With these, a proxy is reported 0.6 to 0.9 s after it starts refusing connections, or 5 to 5.3 s after it hangs. */
+/** With these, a proxy is reported 0.6 to 0.9 s after it starts refusing connections, or 5 to 6.1 s after it hangs. */
 export const DEFAULT_SETTINGS: CoordinatorSettings = deriveSettings(
   new OptionValidator(Error, parseNodeAddress).resolve(COORDINATOR_OPTIONS, {}, {}),
 );

@@ -14,12 +14,13 @@ export interface Gateways {
 
 type ProxyEffect = Extract<
   RequestEffect,
-  { kind: 'probe' | 'check-client-ports' | 'inspect' | 'push' }
+  { kind: 'probe' | 'watch-proxy' | 'check-client-ports' | 'inspect' | 'push' }
 >;
 
 /** Runs an effect and returns its result event. If it rejects, use `createFailureEvent` to build the event. */
 export function perform(effect: RequestEffect, gateways: Gateways): Promise<CoordinatorInput> {
   return effect.kind === 'probe' ||
+    effect.kind === 'watch-proxy' ||
     effect.kind === 'check-client-ports' ||
     effect.kind === 'inspect' ||
     effect.kind === 'push'
@@ -35,6 +36,10 @@ async function callProxy(effect: ProxyEffect, proxies: ProxyGateway): Promise<Co
       return reply.ok
         ? { kind: 'probe-succeeded', id, address, heartbeat: reply.value }
         : { kind: 'probe-rejected', id, address, message: reply.message };
+    }
+    case 'watch-proxy': {
+      const { id, address } = effect;
+      return { kind: 'proxy-watched', id, address, hasChanged: await proxies.watch(address) };
     }
     case 'check-client-ports': {
       const { id, address, ports } = effect;

@@ -45,12 +45,12 @@ export class ProxyChannel {
     return this.#inFlight.size;
   }
 
-  /** Allows `timeoutMs` for connecting, and again for the reply. */
-  async call(args: readonly string[]): Promise<ControlResult> {
+  /** Allows `timeoutMs` for connecting, and again for the reply, which the proxy may hold for `holdMs` more. */
+  async call(args: readonly string[], holdMs = 0): Promise<ControlResult> {
     const { timeoutMs } = this.#options;
     const client = this.#acquire();
     await this.#await(client, client.connect(), timeoutMs);
-    return this.#await(client, client.request(args), timeoutMs);
+    return this.#await(client, client.request(args), holdMs + timeoutMs);
   }
 
   /**

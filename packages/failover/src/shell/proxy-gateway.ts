@@ -7,6 +7,7 @@ import {
   buildSetCluster,
   buildSetRepl,
   explainForeignReply,
+  HEARTBEAT_WATCH_MS,
   toLinkError,
   toLinkTarget,
 } from '@undermoon/cluster-meta';
@@ -30,6 +31,7 @@ import { ProxyChannel } from './proxy-channel.ts';
 
 interface Channels {
   readonly probe: ProxyChannel;
+  readonly watch: ProxyChannel;
   readonly work: ProxyChannel;
   /** The last heartbeat. Most are the same as the one before, and need not be parsed again. */
   last?: { readonly text: string; readonly outcome: Outcome<Heartbeat | null, string> };
@@ -59,8 +61,8 @@ export interface ProxyGatewayOptions {
 }
 
 /**
- * Sends commands to proxies over two lazily opened connections each: one for probes, so that they never queue
- * behind a large document, and one for everything else. A connection that failed or timed out gets no new commands
+ * Sends commands to proxies over three lazily opened connections each: one for probes, so that they never queue
+ * behind a large document, one for watches, and one for everything else. A connection that failed or timed out gets no new commands
  * and closes once those in flight have ended.
  */
 export class ProxyGateway {
@@ -77,7 +79,7 @@ export class ProxyGateway {
   get connectionCount(): number {
     let count = 0;
     for (const channels of this.#channels.values())
-      count += channels.probe.size + channels.work.size;
+      count += channels.probe.size + channels.watch.size + channels.work.size;
     return count;
   }
 
@@ -113,6 +115,18 @@ export class ProxyGateway {
       if (!(error instanceof FailoverError) || error.code !== 'PROXY_AUTH_FAILED') throw error;
       return err(error.code, error.message);
     }
+  }
+
+  /** Resolves to false if the proxy's heartbeat has stayed that of the last probe for `HEARTBEAT_WATCH_MS`. */
+  async watch(address: NodeAddress): Promise<boolean> {
+    const { watch, last } = this.#getChannels(address);
+    const reply = await watch.call(['UMCTL', 'WATCH', last?.text ?? ''], HEARTBEAT_WATCH_MS);
+    return !reply.ok || getReplyText(reply.value) !== '0';
+  }
+
+  /** Aborts the watches permanently. */
+  stopWatching(): void {
+    for (const { watch } of this.#channels.values()) watch.destroy();
   }
 
   /** Opens a new connection to each of these client ports, and returns those that fail. */
@@ -180,6 +194,7 @@ export class ProxyGateway {
     this.#channels.delete(address);
     this.#options.links?.retain(({ name }) => name !== address);
     channels?.probe.destroy();
+    channels?.watch.destroy();
     channels?.work.destroy();
   }
 
@@ -205,9 +220,10 @@ export class ProxyGateway {
     const outcome = parsePushError(reply.message);
     if (outcome.ok) return outcome.value;
     if (outcome.code === 'PROXY_NOT_MY_META' || outcome.code === 'PROXY_RESTARTED') {
-      // Either connection may lead to a process that no longer has this address.
-      const { probe, work } = this.#getChannels(address);
+      // Each connection may lead to a process that no longer has this address.
+      const { probe, watch, work } = this.#getChannels(address);
       probe.renew();
+      watch.renew();
       work.renew();
     }
     throw new FailoverError(outcome.code, `${address}: ${outcome.message}`);
@@ -231,6 +247,7 @@ export class ProxyGateway {
     const common = { address, clock, controlPassword, tls };
     return getOrCreate(this.#channels, address, () => ({
       probe: new ProxyChannel({ ...common, timeoutMs: failureTimeoutMs }),
+      watch: new ProxyChannel({ ...common, timeoutMs }),
       work: new ProxyChannel({ ...common, timeoutMs }),
     }));
   }

@@ -1,3 +1,4 @@
+import { HEARTBEAT_WATCH_MS } from '@undermoon/cluster-meta';
 import { Histogram, withDeadline, type Clock, type Logger, type Random } from '@undermoon/runtime';
 import { step } from '../core/coordinator.ts';
 import type { CoordinatorEffect } from '../core/effect.ts';
@@ -87,8 +88,9 @@ export class Runner {
     this.#isStopped = true;
     this.#cancelTick();
     this.#queue.length = 0;
-    // Otherwise the long poll would delay `idle`.
+    // Otherwise the long polls would delay `idle`.
     this.#options.broker.stopWatching();
+    this.#options.proxies.stopWatching();
   }
 
   /** Resolves when all effects in flight have ended. */
@@ -121,7 +123,7 @@ export class Runner {
     this.#timerAt = this.#state.pacing.nextTickAt;
     const { clock, settings } = this.#options;
     this.#cancelTick = clock.after(settings.probeIntervalMs, () => this.#tick());
-    this.dispatch({ kind: 'tick' });
+    this.dispatch({ kind: 'tick', wallMs: clock.now() });
   }
 
   #setTimer(): void {
@@ -194,6 +196,8 @@ export class Runner {
       case 'push':
         // This is enough for connecting and two commands.
         return 4 * proxyTimeoutMs;
+      case 'watch-proxy':
+        return HEARTBEAT_WATCH_MS + 4 * proxyTimeoutMs;
       case 'watch':
         return WATCH_WAIT_MS + BROKER_CALLS_PER_READ * brokerTimeoutMs;
       case 'read-documents':

@@ -40,6 +40,7 @@ const SUBCOMMANDS = {
   SETREPL: { permission: 'CONTROL', runsOn: 'control' },
   SHUTDOWN: { permission: 'CONTROL', runsOn: 'control' },
   SLOTSTATS: { permission: 'CONTROL', runsOn: 'control' },
+  WATCH: { permission: 'CONTROL', runsOn: 'control' },
   YIELD: { permission: 'CONTROL', runsOn: 'control' },
 
   PROBE: { permission: 'NONE', runsOn: 'loop' },

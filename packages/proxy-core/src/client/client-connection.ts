@@ -245,6 +245,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
   }
 
   #read(buffer: Buffer, length: number): void {
+    this.context.loop.wake?.();
     countRead(this.context, length, this.activeMs);
     this.activeMs = this.context.loop.runningMs;
     this.hasNewInput = true;

@@ -1,25 +1,50 @@
-import { expect, test } from 'vitest';
+import { systemClock } from '@undermoon/runtime/node';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { DataLoop } from './data-loop.ts';
 import { IdleTicks } from './idle-ticks.ts';
 
-const countDue = (ticks: IdleTicks, activity: number, length: number): number =>
-  Array.from({ length }, () => ticks.isDue(activity)).filter(Boolean).length;
+function start(isWaiting = false) {
+  vi.useFakeTimers({ now: 0 });
+  onTestFinished(() => void vi.useRealTimers());
+  const loop = new DataLoop({
+    limits: {},
+    clock: { ...systemClock, monotonicMs: () => Date.now() },
+  });
+  const counts = { activity: 0, ticks: 0, sweeps: 0 };
+  const timer: IdleTicks = new IdleTicks(loop, {
+    readActivity: () => counts.activity,
+    isWaiting: () => isWaiting,
+    onTick: () => {
+      counts.ticks++;
+      if (timer.isSweepDue(5000)) counts.sweeps++;
+    },
+  });
+  const run = async (durationMs: number): Promise<typeof counts> => {
+    counts.ticks = counts.sweeps = 0;
+    await vi.advanceTimersByTimeAsync(durationMs);
+    return counts;
+  };
+  return { loop, counts, run };
+}
 
-test('skips nine of ten ticks after two seconds without activity, and none once there is some', () => {
-  const ticks = new IdleTicks(() => false);
-  expect(countDue(ticks, 1, 21)).toBe(21);
-  expect(countDue(ticks, 1, 105)).toBe(10);
-  expect(countDue(ticks, 2, 21)).toBe(21);
+test('ticks once per second after two seconds without activity, and resumes as soon as there is some', async () => {
+  const { loop, counts, run } = start();
+  expect(await run(2000)).toMatchObject({ ticks: 20 });
+  loop.wake?.();
+  expect(await run(10_350)).toMatchObject({ ticks: 10 });
+  loop.wake?.();
+  counts.activity++;
+  expect([loop.nowMs, loop.runningMs, loop.meter.ticks]).toEqual([12_350, 12_350, 123]);
+  expect(await run(500)).toMatchObject({ ticks: 5 });
 });
 
-test('skips no tick while something is waiting', () => {
-  expect(countDue(new IdleTicks(() => true), 1, 100)).toBe(100);
+test('skips no tick while something is waiting', async () => {
+  expect(await start(true).run(10_000)).toMatchObject({ ticks: 100 });
 });
 
-test('visits thousands of clients every second even if they all stay silent', () => {
-  const ticks = new IdleTicks(() => false);
-  const countSweeps = (length: number): number =>
-    Array.from({ length }, () => ticks.isDue(0) && ticks.isSweepDue(5000)).filter(Boolean).length;
-  expect(countSweeps(15)).toBe(3);
-  countSweeps(5);
-  expect(countSweeps(100)).toBe(10);
+test('visits thousands of clients every second even if they all stay silent', async () => {
+  const { run } = start();
+  expect(await run(1500)).toMatchObject({ sweeps: 3 });
+  await run(500);
+  expect(await run(10_000)).toMatchObject({ sweeps: 10 });
 });

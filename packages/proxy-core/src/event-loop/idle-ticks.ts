@@ -1,34 +1,69 @@
-import { isSweepDue } from './data-loop.ts';
+import { getAlignedDelayMs } from '@undermoon/runtime';
+import { type DataLoop, IDLE_TICK_MS, isSweepDue, TICK_MS } from './data-loop.ts';
 
 /** An event loop counts as idle after this many ticks without activity. */
 const ACTIVE_TICKS = 20;
-/** While it is idle, it maintains its connections on one of this many ticks. */
-const IDLE_STRIDE = 10;
 
-/** Decides on which ticks an event loop maintains its connections: on all of them, unless it is idle. */
+interface TickOwner {
+  readonly onTick: () => void;
+  /** Returns a counter that changes whenever the event loop gets work. */
+  readonly readActivity: () => number;
+  /** Checks whether anything depends on a timeout or a retry. It is called only without activity. */
+  readonly isWaiting: () => boolean;
+}
+
+/** The timer of an event loop. It ticks every `TICK_MS`, or every `IDLE_TICK_MS` until there is work again. */
 export class IdleTicks {
-  readonly #isWaiting: () => boolean;
+  readonly #loop: DataLoop;
+  readonly #owner: TickOwner;
+  #timer: NodeJS.Timeout | undefined;
   #activity = 0;
   #quietTicks = 0;
-  #dueCount = 0;
+  #sweepCount = 0;
 
-  /** @param isWaiting Checks whether anything depends on a timeout or a retry. It is called only without activity. */
-  constructor(isWaiting: () => boolean) {
-    this.#isWaiting = isWaiting;
+  constructor(loop: DataLoop, owner: TickOwner) {
+    this.#loop = loop;
+    this.#owner = owner;
+    this.#resume();
   }
 
-  /** @param activity A counter that changes whenever the event loop gets work. */
-  isDue(activity: number): boolean {
+  /** Checks whether this tick also visits all of `count` clients. The rare ticks of an idle event loop always do. */
+  isSweepDue(count: number): boolean {
+    return isSweepDue(this.#sweepCount++, count) || this.#loop.wake !== null;
+  }
+
+  stop(): void {
+    clearTimeout(this.#timer);
+    this.#loop.wake = null;
+  }
+
+  #resume(): void {
+    this.stop();
+    this.#timer = setInterval(this.#tick, TICK_MS);
+  }
+
+  readonly #tick = (): void => {
+    const loop = this.#loop;
+    loop.tick();
+    const activity = this.#owner.readActivity();
     this.#quietTicks = activity === this.#activity ? this.#quietTicks + 1 : 0;
     this.#activity = activity;
-    if (this.#quietTicks < ACTIVE_TICKS) return true;
-    if (this.#quietTicks % IDLE_STRIDE !== 0) return false;
-    if (this.#isWaiting()) this.#quietTicks = 0;
-    return true;
-  }
+    if (this.#quietTicks >= ACTIVE_TICKS && this.#owner.isWaiting()) this.#quietTicks = 0;
+    if (this.#quietTicks >= ACTIVE_TICKS) {
+      clearTimeout(this.#timer);
+      this.#timer = setTimeout(this.#tick, getAlignedDelayMs(loop.clock.now(), IDLE_TICK_MS));
+      loop.wake = this.#wake;
+    } else if (loop.wake !== null) this.#resume();
+    this.#owner.onTick();
+  };
 
-  /** Checks whether a due tick also visits all of `count` clients. The rare ticks of an idle event loop always do. */
-  isSweepDue(count: number): boolean {
-    return isSweepDue(this.#dueCount++, count) || this.#quietTicks >= ACTIVE_TICKS;
-  }
+  readonly #wake = (): void => {
+    this.#loop.tick();
+    // Only once the input has been handled is it known whether it came from the control plane.
+    void Promise.resolve().then(this.#resumeIfActive);
+  };
+
+  readonly #resumeIfActive = (): void => {
+    if (this.#loop.wake !== null && this.#owner.readActivity() !== this.#activity) this.#resume();
+  };
 }

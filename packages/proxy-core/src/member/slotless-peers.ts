@@ -2,12 +2,11 @@
 // replicas, still has standalone clients, so it registers with the others to be included in PUBSUB and CLIENT LIST.
 import { type NodeAddress, parseNodeAddress } from '@undermoon/cluster-meta';
 import { getReplyText, type RespWriter } from '@undermoon/resp';
-import type { CancelTimer, Clock } from '@undermoon/runtime';
+import { getAlignedDelayMs, type CancelTimer, type Clock } from '@undermoon/runtime';
 import { ProxyCalls } from '../sockets/proxy-calls.ts';
 import { getPeerAddresses, type RoutingTable } from '../routing/routing-table.ts';
 import { decodeArg, writeError } from '../control/command-args.ts';
 import type { Connector } from '../sockets/connector.ts';
-import { getAlignedDelayMs } from '../event-loop/aligned-delay.ts';
 
 const RENEW_INTERVAL_MS = 2000;
 const LIFETIME_MS = 5000;
@@ -88,7 +87,7 @@ export class SlotlessPeers {
   #schedule(): void {
     if (this.#isStopped || this.#owners.length + this.#expiresAt.size === 0) return;
     const { clock } = this.#options;
-    this.#cancelTimer ??= clock.after(getAlignedDelayMs(clock, RENEW_INTERVAL_MS), () =>
+    this.#cancelTimer ??= clock.after(getAlignedDelayMs(clock.now(), RENEW_INTERVAL_MS), () =>
       this.#tick(),
     );
   }

@@ -69,6 +69,11 @@ export class TlsAcceptor {
       : new NegotiatedTransport(this.#shared, connection, handler, onSecure);
   }
 
+  /** True while handshakes wait for their turn. */
+  get hasWaiting(): boolean {
+    return this.#shared.queue.hasWaiting;
+  }
+
   tick(): void {
     this.#shared.queue.tick();
   }

@@ -12,6 +12,10 @@ const toSide = (proxy: ProxyServer, index: number): Side => ({
   server: servers[index]!.address,
 });
 
+async function watchHeartbeat(client: RawClient): Promise<{ reply: Promise<string> }> {
+  return { reply: query(client, `UMCTL WATCH ${await query(client, 'UMCTL HEARTBEAT')}`) };
+}
+
 test('a master that loses its replica stops, and serves solo only once the broker knows', async () => {
   const logger = new RecordingLogger();
   const [proxy, partner] = [await startProxy({ logger }), await startProxy()];
@@ -21,7 +25,11 @@ test('a master that loses its replica stops, and serves solo only once the broke
   const from = logger.lines.length;
 
   shard.pause();
+  await using watcher = await RawClient.connect(proxy.address);
+  const { reply } = await watchHeartbeat(watcher);
   partner.destroy();
+  expect(await reply).toBe('1');
+  expect((await shard.fetchHeartbeat(shard.master))?.requests).toHaveLength(1);
   await expect.poll(() => query(client, 'GET key'), POLL).toMatch(/^CLUSTERDOWN/);
   expect(await query(client, 'CLUSTER INFO')).toContain('cluster_state:fail');
   expect((await shard.fetchHeartbeat(shard.master))?.requests).toMatchObject([{ inSync: [] }]);
@@ -50,7 +58,10 @@ test.each([
   const shard = await ManagedShard.start(master, toSide(await startProxy(), 1));
   const runId = (await shard.fetchStatus(master))?.runId;
   shard.pause();
+  await using watcher = await RawClient.connect(master.proxy);
+  const { reply } = await watchHeartbeat(watcher);
   await server.kill();
+  expect(await reply).toBe('1');
   await servers[1]!.restart();
   const user = `undermoon-clean-${isCleanRestart ? runId : 'f'.repeat(40)}`;
   await using _restarted = await startRedis({ port: server.port, args: ['--user', user, 'off'] });

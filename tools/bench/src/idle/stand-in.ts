@@ -10,6 +10,7 @@ import {
   getAddressPort,
   getControlPort,
   getSyncState,
+  HEARTBEAT_WATCH_MS,
   LATENCY_BOUNDS_MS,
   parseLinkTargets,
   parseSetCluster,
@@ -88,7 +89,8 @@ export class StandIn {
       decoder.push(chunk);
       for (let value = decoder.next(); value?.type === 'array'; value = decoder.next()) {
         const [, name = '', ...args] = value.items.map((item) => getReplyText(item) ?? '');
-        socket.write(this.#reply(name, args, new RespWriter(2)).take());
+        if (name === 'WATCH') setTimeout(() => socket.write(':0\r\n'), HEARTBEAT_WATCH_MS).unref();
+        else socket.write(this.#reply(name, args, new RespWriter(2)).take());
       }
     });
   }

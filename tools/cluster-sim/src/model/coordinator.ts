@@ -1,5 +1,6 @@
 // The coordinator model: the real reducer, with its effects run over the simulated network.
 
+import { HEARTBEAT_WATCH_MS } from '@undermoon/cluster-meta';
 import { listBrokenClientLinks } from '@undermoon/failover/core/client-ports';
 import { step } from '@undermoon/failover/core/coordinator';
 import type { CoordinatorEffect } from '@undermoon/failover/core/effect';
@@ -97,6 +98,8 @@ export class CoordinatorModel {
           heartbeat: proxy.getHeartbeat(),
         }));
       }
+      case 'watch-proxy':
+        return this.#watchProxy(effect);
       case 'check-client-ports':
         return this.#checkClientPorts(effect);
       case 'inspect': {
@@ -115,6 +118,21 @@ export class CoordinatorModel {
       default:
         return this.#callBroker(effect);
     }
+  }
+
+  #watchProxy({ id, address }: EffectOf<'watch-proxy'>): void {
+    const proxy = this.#world.getProxy(address);
+    const known = JSON.stringify(this.state.detector.targets.get(address)?.heartbeat);
+    const settle = (hasChanged: boolean): void =>
+      this.#dispatch({ kind: 'proxy-watched', id, address, hasChanged });
+    this.#world.network.call<boolean>({
+      from: this.process,
+      to: proxy.process,
+      timeoutMs: HEARTBEAT_WATCH_MS + PROXY_TIMEOUT_MS,
+      handle: (reply) => proxy.watch(known, reply),
+      onReply: settle,
+      onFailure: () => settle(true),
+    });
   }
 
   #checkClientPorts({ id, address, ports }: EffectOf<'check-client-ports'>): void {

@@ -9,8 +9,8 @@ export interface DownSlotReports {
 
 export const NO_SLOTS_DOWN: DownSlotReports = { since: -Infinity, lowest: 0, before: 0 };
 
-/** Every coordinator reports at least once in this interval. */
-const ROUND_MS = 1000;
+/** Every coordinator reports at least once in this interval, even an idle one that is a little late. */
+const ROUND_MS = 1100;
 
 /**
  * Records a report. The lowest count in a round wins, because one coordinator may be partitioned from an owner that

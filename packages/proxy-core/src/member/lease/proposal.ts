@@ -22,8 +22,8 @@ import {
 
 type Proposal = SyncProposal & Pick<SyncRequest, 'successor'>;
 
-/** With the renewal interval, this adds up to half a lease, which leaves the other half for the broker. */
-const GRACE_FRACTION = 0.3;
+/** With the renewal interval, this adds up to two thirds of a lease, which leaves the rest for the broker. */
+const GRACE_FRACTION = 1 / 3;
 
 /** Returns the record that the master wants, or `null` if it has nothing to ask for. */
 export function chooseProposal(state: ShardState, at: number): Proposal | null {

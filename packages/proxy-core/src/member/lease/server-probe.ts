@@ -32,6 +32,8 @@ export function classifyConnectFailure(code: ControlFailure): ConnectFailure {
 export class ServerProbe {
   /** True if the last attempt to connect was refused, as it is once the process has ended. */
   isRefused = false;
+  /** The text of the last sample, or `null` if that failed. */
+  #text: string | null = null;
   readonly #client: RedisControlClient;
   readonly #onUnreachable: (reason: string) => void;
   /** Stands in for the run ID of a server that reports none, since any new connection may lead to a new process. */
@@ -55,6 +57,11 @@ export class ServerProbe {
     return this.#runId;
   }
 
+  /** The last sample without its timers. It changes with every write, and with the state of replication and persistence. */
+  get fingerprint(): string | null {
+    return this.#text?.replaceAll(/(?:lag=|seconds_ago:)\d+/g, '') ?? null;
+  }
+
   /** Resolves to `null` if the server is unreachable, busy or a master that is loading. Never rejects. */
   async read(): Promise<ServerReading | null> {
     const client = this.#client;
@@ -69,8 +76,9 @@ export class ServerProbe {
     const { bytes, count } = runId === null ? FIRST_SAMPLE : LATER_SAMPLE;
     const replies = await client.requestAll(bytes, count);
     const texts = replies.map((reply) => (reply.ok ? getReplyText(reply.value) : null));
-    if (texts.includes(null) || !client.isConnected) return null;
-    const reading = parseReading(texts.join('\n'), runId ?? this.#connectionId);
+    this.#text = texts.includes(null) || !client.isConnected ? null : texts.join('\n');
+    if (this.#text === null) return null;
+    const reading = parseReading(this.#text, runId ?? this.#connectionId);
     this.#runId = reading?.runId ?? this.#runId;
     return reading;
   }

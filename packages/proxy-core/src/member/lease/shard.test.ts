@@ -183,14 +183,13 @@ const SOLO: Partial<SyncProposal> = { inSync: [], brokerLeaseMs: 0 };
 
 /** Returns a master that has just renewed its lease. */
 function startMaster(master = new Shard('master')): Shard {
-  master.wait(2000);
-  return master.wait(master.state.replicas[0]!.call.sentAt + LEASE_MS / 5 - master.at);
+  return master.wait(2000);
 }
 
 function startSoloMaster(): Shard {
   const master = startMaster();
   master.replica = null;
-  master.wait(500).confirm();
+  master.wait(667).confirm();
   return master;
 }
 
@@ -199,12 +198,12 @@ describe('a master', () => {
     expect(startMaster().wait(60_000)).toMatchObject({ mode: 'lease', request: null });
   });
 
-  it('proposes to drop its replica after half a lease, and stops when the lease expires', () => {
+  it('proposes to drop its replica after two thirds of a lease, and stops when the lease expires', () => {
     const master = startMaster();
     master.replica = null;
-    expect(master.wait(499).request).toBeNull();
+    expect(master.wait(666).request).toBeNull();
     expect(master.wait(1)).toMatchObject({ mode: 'lease', request: SOLO });
-    expect(master.wait(500).mode).toBe('waiting');
+    expect(master.wait(333).mode).toBe('waiting');
     expect(master.wait(60_000).mode).toBe('waiting');
   });
 
@@ -312,7 +311,7 @@ describe('a master whose replica is lagging', () => {
       assignment: { ...master.state.assignment, durability: 'async' },
     });
     master.replica = null;
-    expect(master.wait(500).request).toMatchObject({ inSync: [B], brokerLeaseMs: 3000 });
+    expect(master.wait(667).request).toMatchObject({ inSync: [B], brokerLeaseMs: 3000 });
     return master;
   }
 
@@ -375,7 +374,7 @@ describe('a master with two replicas', () => {
   it('stops if either grants no lease, and continues with the other once the broker has dropped it', () => {
     const master = start();
     master.third = null;
-    expect(master.wait(500).request).toMatchObject({ inSync: [B], brokerLeaseMs: 0 });
+    expect(master.wait(667).request).toMatchObject({ inSync: [B], brokerLeaseMs: 0 });
     expect(master.wait(500)).toMatchObject({ mode: 'waiting', needed: [B.node, C.node] });
     expect(master.confirm()).toMatchObject({ mode: 'lease', needed: [B.node], request: null });
   });
@@ -393,7 +392,7 @@ describe('a master with two replicas', () => {
   it('waits for the acknowledgements of a returning replica before it proposes it', () => {
     const master = start();
     master.third = null;
-    master.wait(500).confirm().wait(250).advanceTo(10);
+    master.wait(667).confirm().wait(250).advanceTo(10);
     master.replica = { runId: 'b1', offset: 10 };
     master.third = { runId: 'c1', offset: 0 };
     expect(master.wait(250)).toMatchObject({ needed: [B.node, C.node], request: null });
@@ -406,7 +405,7 @@ describe('a master with two replicas', () => {
     (durability) => {
       const master = start(durability);
       master.replica = master.third = null;
-      expect(master.wait(500).request).toMatchObject({ inSync: [B, C], brokerLeaseMs: 3000 });
+      expect(master.wait(667).request).toMatchObject({ inSync: [B, C], brokerLeaseMs: 3000 });
       expect(master.confirm().wait(1000)).toMatchObject({
         mode: 'lease',
         needed: [B.node, C.node],
@@ -426,7 +425,7 @@ describe('a master with two replicas', () => {
   it('ends the lagging state without a pause when one of them returns', () => {
     const master = start('async');
     master.replica = master.third = null;
-    master.wait(500).confirm().wait(600).replica = { runId: 'b1', offset: 0 };
+    master.wait(667).confirm().wait(600).replica = { runId: 'b1', offset: 0 };
     expect(master.wait(250)).toMatchObject({
       mode: 'lease',
       request: { inSync: [B], brokerLeaseMs: 3000 },
@@ -483,7 +482,7 @@ describe('a master without replicas', () => {
       request: null,
     });
     master.replica = { runId: 'b1', offset: 0 };
-    expect(master.wait(500).confirm()).toMatchObject({ mode: 'lease', needed: [B.node] });
+    expect(master.wait(667).confirm()).toMatchObject({ mode: 'lease', needed: [B.node] });
     master.assign({ peers: [], sync: createRecord(3, SOLO) });
     expect(master).toMatchObject({ mode: 'solo', request: null });
   });

@@ -75,14 +75,14 @@ export type ShardEvent = Variants<{
 
 export type ShardStep = Step<ShardState, ShardEffect>;
 
-/** The part of a lease after which it is renewed. */
-const RENEWAL_FRACTION = 0.2;
+/** Renewals per lease while all of them succeed, and otherwise. */
+const ROUNDS_PER_LEASE = { steady: 3, unsteady: 6 } as const;
 /** A replica rejoins only well below the lag limit, so that a slow one does not flap. */
 const REJOIN_LAG_FRACTION = 0.5;
 /** The grantor waits this much longer than the lease, which covers clocks that run at different rates. */
 const DRIFT_FACTOR = 1.05;
-/** Limits the interval between samples and renewals, so that a long lease does not delay adding a replica. */
-const INTERVAL_MS_MAX = 200;
+/** A longer lease is renewed as often as this one, so that it does not delay adding a replica. */
+const PACED_LEASE_MS_MAX = 1000;
 /** Intervals while clients are waiting for a takeover. The one for leases also applies while a replica joins. */
 const TAKEOVER_POLL_MS = { sample: 5, lease: 20, yield: 50 } as const;
 
@@ -478,8 +478,16 @@ function usesLeases({ assignment }: ShardState): boolean {
 
 /** Returns the start of the next round of samples and renewals. All shards share these times, and thus their messages. */
 function getRoundAfter(state: ShardState, at: number): number {
-  const intervalMs = Math.min(getLeaseMs(state) * RENEWAL_FRACTION, INTERVAL_MS_MAX);
+  const rounds = ROUNDS_PER_LEASE[state.replicas.every(isSteady) ? 'steady' : 'unsteady'];
+  const intervalMs = Math.min(getLeaseMs(state), PACED_LEASE_MS_MAX) / rounds;
+  // The microsecond keeps a rounding error from repeating the round that starts at `at`.
   return (Math.floor((at + 0.001) / intervalMs) + 1) * intervalMs;
+}
+
+/** Checks whether a replica has caught up, and has granted every request but the one in flight. */
+function isSteady({ caughtUpRunId, unansweredSince, call }: Replica): boolean {
+  if (caughtUpRunId === null) return false;
+  return unansweredSince === null || (call.id !== null && unansweredSince === call.sentAt);
 }
 
 function startCalls(before: ShardState, at: number): ShardStep {

@@ -132,7 +132,7 @@ it('serves without the broker while the witness grants leases', () => {
 it('asks to drop a lost witness in time, and stops unless the broker agrees', () => {
   const master = createWitnessed();
   master.witnessed = [];
-  expect(master.wait(LEASE_MS / 2).state.request).toMatchObject({ inSync: [] });
+  expect(master.wait(0.67 * LEASE_MS).state.request).toMatchObject({ inSync: [] });
   expect(master.state.request?.isWitnessed).toBeUndefined();
   expect(master.wait(60_000).mode).toBe('waiting');
   expect(master.record({ isWitnessed: undefined }).mode).toBe('solo');

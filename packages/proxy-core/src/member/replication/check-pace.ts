@@ -1,4 +1,4 @@
-import { getAlignedDelayMs } from '../../event-loop/aligned-delay.ts';
+import { getAlignedDelayMs } from '@undermoon/runtime';
 import type { NodeAssignment } from './replication.ts';
 import type { NodeWorkerOptions } from './worker-options.ts';
 
@@ -8,6 +8,10 @@ const SETTLING = { intervalMs: 25, durationMs: 3000 } as const;
 const TAKEOVER_INTERVAL_MS = 100;
 /** A healthy free server is checked this many times less often. A lost connection is still noticed at once. */
 const FREE_FACTOR = 3;
+/** An idle server in a shard is checked this many times less often, starting with the first check without a change. */
+const IDLE_FACTOR = 5;
+/** No check is left out for this long after a server has settled. */
+const IDLE_AFTER_MS = 10_000;
 
 type PaceOptions = Pick<NodeWorkerOptions, 'clock' | 'checkIntervalMs' | 'retryMinMs'>;
 
@@ -16,6 +20,9 @@ export class CheckPace {
   readonly #options: PaceOptions;
   #retryMs: number;
   #settlingUntil = 0;
+  #fingerprint: string | null = null;
+  #lookupCount = 0;
+  #quietCount = 0;
 
   constructor(options: PaceOptions) {
     this.#options = options;
@@ -39,7 +46,27 @@ export class CheckPace {
     const { clock, checkIntervalMs } = this.#options;
     this.resetBackoff();
     if (isExpectingSync) return Math.min(TAKEOVER_INTERVAL_MS, checkIntervalMs);
-    return getAlignedDelayMs(clock, checkIntervalMs * (clusterName === null ? FREE_FACTOR : 1));
+    return getAlignedDelayMs(
+      clock.now(),
+      checkIntervalMs * (clusterName === null ? FREE_FACTOR : 1),
+    );
+  }
+
+  /**
+   * Decides whether a healthy server is so idle that the check that is due can be left out.
+   * @param fingerprint What the samples for its leases show, or `null` if there is no recent one.
+   * @param lookupCount Its hits and misses at the last check, which keep it from being idle under reads.
+   */
+  maySkip(fingerprint: string | null, lookupCount: number): boolean {
+    const isSame =
+      fingerprint !== null &&
+      fingerprint === this.#fingerprint &&
+      lookupCount === this.#lookupCount;
+    this.#fingerprint = fingerprint;
+    this.#lookupCount = lookupCount;
+    this.#quietCount = isSame ? this.#quietCount + 1 : 0;
+    const isSettled = this.#options.clock.monotonicMs() >= this.#settlingUntil + IDLE_AFTER_MS;
+    return isSettled && isSame && this.#quietCount % IDLE_FACTOR !== 1;
   }
 
   /** Returns the delay after any other check. */

@@ -38,6 +38,11 @@ export class UsageCache {
     return this.#databases === null ? usage : { ...usage, databases: Number(this.#databases) || 0 };
   }
 
+  /** The sum of the clients' hits and misses. */
+  get lookupCount(): number {
+    return (this.#lookups.hitsTotal ?? 0) + (this.#lookups.missesTotal ?? 0);
+  }
+
   /** Called when the connection is lost, because the next one may lead to another process. */
   forget(): void {
     this.#info = null;
