@@ -22,8 +22,8 @@ import {
 
 type Proposal = SyncProposal & Pick<SyncRequest, 'successor'>;
 
-/** With the renewal interval, this adds up to half a lease, which leaves the other half for the broker. */
-const GRACE_FRACTION = 0.3;
+/** With the renewal interval, this adds up to two thirds of a lease, which leaves the rest for the broker. */
+const GRACE_FRACTION = 1 / 3;
 /** How long a new `async` master waits for its predecessor to follow, before it asks to serve solo. */
 const ASYNC_FOLLOW_WAIT_MS = 200;
 

@@ -1,4 +1,5 @@
 import {
+  getSyncState,
   hasServerFailed,
   type ClusterConfig,
   type Durability,
@@ -216,6 +217,16 @@ export class ReplicationRunner {
   isPromoting(server: NodeAddress): boolean {
     const state = this.#workers.get(server)?.shard?.state;
     return state !== undefined && isUnreportedSuccessor(state) && !isReadyMaster(state);
+  }
+
+  /** True while a healthy server has yet to be checked for its new role in a switchover. */
+  get isPreparing(): boolean {
+    return [...this.#workers.values()].some(
+      ({ isPreparing, desired }) =>
+        isPreparing &&
+        getSyncState(desired.sync) === 'promoting' &&
+        !this.hasProblem(desired.nodeAddress),
+    );
   }
 
   /** Describes the servers with these roles. */
