@@ -1,4 +1,5 @@
 import { changeSettings, diagnose, getStatus } from '@undermoon/admin';
+import type { LocalProxy } from '@undermoon/local-cluster';
 import { getReplyText } from '@undermoon/resp';
 import { RawClient, until } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
@@ -25,12 +26,19 @@ async function readInfo({ address }: { readonly address: string }): Promise<stri
   return getReplyText(await client.command('INFO')) ?? '';
 }
 
-it(
-  'replaces a host with one full sync per shard, two at a time',
+it.each([
+  ['is replaced', crashHost],
+  [
+    'returns empty',
+    (proxy: LocalProxy) => Promise.all(proxy.redis.map((server) => server.restart())),
+  ],
+])(
+  'a host that %s takes one full sync per shard, two at a time',
   { timeout: 2 * WAIT_MS },
-  async () => {
+  async (_, fail) => {
     const cluster = running();
-    const [survivor, lost] = await cluster.getMembers();
+    const [survivor] = cluster.proxies;
+    const lost = (await cluster.getMembers()).find((member) => member !== survivor);
     await using client = await RawClient.connect(survivor!.standaloneAddress!);
     for (let i = 0; i < 200 * SHARDS; i++)
       await client.command('SETRANGE', `key:${i}`, '100000', 'x');
@@ -44,7 +52,7 @@ it(
     };
     const syncsBefore = await sumField('sync_full');
 
-    await crashHost(lost!);
+    await fail(lost!);
     const messages = new Set<string>();
     let forksMax = 0;
     const isRepaired = async (): Promise<boolean> => {
@@ -54,7 +62,6 @@ it(
       return clusters[0]?.isHealthy === true;
     };
     await until('the cluster is repaired', isRepaired, { timeoutMs: WAIT_MS });
-    console.info([...messages].join('\n'));
     expect(forksMax).toBe(2);
     expect((await sumField('sync_full')) - syncsBefore).toBe(SHARDS);
     for (const text of [/is queued for a full sync/, /\(receiving \d/, /\(loading \d+%\)/])

@@ -2,6 +2,7 @@
 import { mkdirSync, rmSync } from 'node:fs';
 import path from 'node:path';
 import {
+  freePort,
   RawClient,
   type RedisServer,
   type RedisServerOptions,
@@ -245,7 +246,10 @@ test('full syncs that keep failing are reported and paused, and resume by themse
 
 test("a full sync outlasts a blocked replica and a restart of the master's proxy", async () => {
   const [master, replica] = await Promise.all([
-    startHost({ args: ['--rdb-key-save-delay', '10000000'] }, {}),
+    startHost(
+      { args: ['--rdb-key-save-delay', '10000000'] },
+      { address: `127.0.0.1:${await freePort()}` },
+    ),
     startHost({}, {}),
   ]);
   const [proxy, direct] = [await connect(replica.proxy), await connect(master.server)];
