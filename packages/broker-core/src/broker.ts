@@ -120,6 +120,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
   #isStarted = false;
   #running: Components | null = null;
   #stopping: Promise<void> | null = null;
+  readonly #switchingClusters = new Set<ClusterName>();
   readonly #memberWatch = new MemberWatch();
   readonly #destroyed = new AbortController();
   #port: number;
@@ -395,7 +396,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
       cache: new DocumentCache(options.migrationLimit, options.cacheBytesMax),
       replicator,
       scaleJobs,
-      switchingClusters: new Set<ClusterName>(),
+      switchingClusters: this.#switchingClusters,
       measuredClusters: new Set<ClusterName>(),
       reporters,
       memberWatch: this.#memberWatch,
@@ -423,6 +424,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
     return new LinkSurvey({
       ...this.#options,
       isLeader,
+      isSwitching: () => this.#switchingClusters.size > 0,
       getState: () => runner.state,
       getMembers: () => this.#memberWatch.members ?? [],
       getName: () => toOwnMember(this.#advertisedUrl).name,

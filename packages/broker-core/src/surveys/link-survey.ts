@@ -68,6 +68,8 @@ interface CheckingProxy {
 interface LinkSurveyOptions extends ResolvedBrokerOptions {
   readonly getState: () => StoreState;
   readonly isLeader: () => boolean;
+  /** True while masters are being moved. The routine checks then wait, because they would prolong the pauses. */
+  readonly isSwitching?: () => boolean;
   readonly getMembers: () => readonly ControlMember[];
   /** Returns the name of this broker as a member. */
   readonly getName: () => string;
@@ -275,7 +277,8 @@ export class LinkSurvey {
       source.tracker.retain((link) => this.#isNeeded(proxy.proxyAddress, link));
       const isChanged = source.epoch !== globalEpoch && isLeader();
       const isDue = now - source.checkedAt >= (isChanged ? SHORT_INTERVAL_MS : intervalMs);
-      if (isDue && source.isReachable) void this.#checkAll(proxy, source, SAMPLE_SIZE);
+      if (isDue && source.isReachable && this.#options.isSwitching?.() !== true)
+        void this.#checkAll(proxy, source, SAMPLE_SIZE);
       else if (!source.isReachable || source.tracker.list().length > 0)
         void this.#retry(proxy, source);
       else continue;

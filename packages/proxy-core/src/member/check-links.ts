@@ -87,7 +87,7 @@ async function contact(state: ControlState, { port, name, address }: LinkTarget)
     return result;
   };
   if (port === 'redis') {
-    if (state.replication.statuses().some(({ desired }) => desired.nodeAddress === address))
+    if (state.replication.roles.some(({ nodeAddress }) => nodeAddress === address))
       return connect(servers, {}, (client) => inspectServer(state, client, address));
     // Replicas log in with credentials that only their master's proxy has. QUIT needs none, and logs nothing.
     return connect(servers, ANONYMOUS, send('QUIT'));
