@@ -58,13 +58,13 @@ export function newClientPorts(): ClientPortState {
   return { checks: new Map(), nextPlanAt: -Infinity, nextId: 1 };
 }
 
-/** Starts the checks that are due, half as often while the coordinator is idle. Proxies of undermoon 0.6.2 need none, because they have only one port. */
+/** Starts the checks that are due, half as often for an idle spare. Proxies of undermoon 0.6.2 need none, because they have only one port. */
 export function planChecks(
   state: ClientPortState,
   settings: CoordinatorSettings,
   { targets }: DetectorState,
   { at, draw }: Moment,
-  isIdle: boolean,
+  isIdleSpare: (address: NodeAddress) => boolean,
 ): ClientPortStep {
   if (at < state.nextPlanAt) return { state, effects: [] };
   const checks = new Map<NodeAddress, ClientCheck>();
@@ -88,13 +88,14 @@ export function planChecks(
     at,
     RUNNING_MAX,
     (address, { nextAt }) =>
-      (!isIdle || nextAt + intervalMs <= at) && listPorts(address).length > 0,
+      (!isIdleSpare(address) || nextAt + intervalMs <= at) && listPorts(address).length > 0,
   );
   const effects = due.flatMap((address, index): CoordinatorEffect[] => {
     const check = checks.get(address);
     if (check === undefined) return [];
     const id = state.nextId + index;
-    const nextAt = at + jittered(intervalMs, drawAt(draw, index));
+    // Early rather than late, because an idle coordinator would leave it for its next tick.
+    const nextAt = at + jittered(intervalMs, drawAt(draw, index) / 3);
     checks.set(address, { ...check, runningId: id, startedAt: at, nextAt });
     return [{ kind: 'check-client-ports', id, address, ports: listPorts(address) }];
   });

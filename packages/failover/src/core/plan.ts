@@ -96,11 +96,13 @@ function isSettled(state: CoordinatorState, address: NodeAddress, since: number)
 
 /** Starts the checks of client ports that are due. */
 export function planPortChecks(state: CoordinatorState, event: CoordinatorEvent): CoordinatorStep {
+  const isIdleSpare = (address: NodeAddress): boolean =>
+    state.pacing.isIdle && !state.broker.clusterByProxy.has(address);
   const { clientPorts, settings } = state;
   return lift(
     state,
     'clientPorts',
-    planChecks(clientPorts, settings, state.detector, event, state.pacing.isIdle),
+    planChecks(clientPorts, settings, state.detector, event, isIdleSpare),
   );
 }
 

@@ -122,7 +122,7 @@ export class Runner {
     // This timer is replaced at once, unless the tick throws.
     this.#timerAt = this.#state.pacing.nextTickAt;
     const { clock, settings } = this.#options;
-    this.#cancelTick = clock.after(settings.probeIntervalMs, () => this.#tick());
+    this.#cancelTick = clock.after(settings.idleProbeIntervalMs, () => this.#tick());
     this.dispatch({ kind: 'tick', wallMs: clock.now() });
   }
 

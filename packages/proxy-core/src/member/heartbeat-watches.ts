@@ -46,9 +46,14 @@ export class HeartbeatWatches {
     });
   }
 
+  /** Ends the watches although nothing has changed here, so that the coordinators probe all proxies now. */
+  release(): void {
+    for (const { end } of this.#watches) end(true);
+  }
+
   /** Holds no more requests, which would delay a shutdown. */
   stop(): void {
     this.#isStopped = true;
-    for (const { end } of this.#watches) end(true);
+    this.release();
   }
 }

@@ -111,10 +111,13 @@ test('a master that has been replaced serves nothing, although its routing table
   shard.pause();
   const { proxy, server } = shard.master;
   await using client = await RawClient.connect(proxy);
+  await using watcher = await RawClient.connect(shard.replica.proxy);
+  const { reply } = await watchHeartbeat(watcher);
   await shard.call({ proxy }, 'UMCTL', 'SETREPL', '99', 'NOFLAG', 'master', '', server, '0');
   expect(await query(client, 'SET key 1')).toMatch(/^CLUSTERDOWN/);
   expect(await query(client, `UMCTL SETCLUSTER v2 99 NOFLAG other ${server} 1 0-16383`)).toBe('OK');
   await expect.poll(() => query(client, 'GET key'), POLL).toBe('null');
+  expect(await reply, 'the replica notices that its master is silent').toBe('1');
 });
 
 test('reports the slots that coordinators see as down', async () => {

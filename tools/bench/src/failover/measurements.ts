@@ -20,6 +20,8 @@ export const OUTAGE_MS_MAX = 60_000;
 const WRITE_PAUSE_MS = 20;
 /** A master may notice the loss of its replica only when its lease expires. */
 const REPLICA_LOST_OBSERVE_MS = 2000;
+/** A real fault meets idle coordinators, which probe less often. */
+const REST_MS = 3000;
 const BUSY_LOOPS_PER_CORE = 10;
 
 /** The result of one round. */
@@ -59,7 +61,7 @@ export async function measureFault(
   const inject = await subject.prepareFault(kind, key);
   await clients.untilWritable(OUTAGE_MS_MAX);
   // Rounds must not run in phase with the timers of the failure detector.
-  await wait(Math.random() * 500);
+  await wait(REST_MS + Math.random() * 1000);
   const since = performance.now();
   const heal = await inject();
   if (kind === 'replica-lost') await wait(REPLICA_LOST_OBSERVE_MS);

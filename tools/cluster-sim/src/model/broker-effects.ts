@@ -9,7 +9,7 @@ import { type BrokerModel, CLUSTER } from './broker.ts';
 /** An effect that goes to the broker. */
 export type BrokerEffect = Exclude<
   RequestEffect,
-  { kind: 'probe' | 'check-client-ports' | 'inspect' | 'push' }
+  { kind: 'probe' | 'watch-proxy' | 'check-client-ports' | 'inspect' | 'push' }
 >;
 
 type ReadEffect = Extract<BrokerEffect, { kind: `read-${string}` }>;

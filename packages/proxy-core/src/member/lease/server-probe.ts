@@ -14,6 +14,9 @@ const FIRST_SAMPLE = encodeSections(['server', 'replication', 'persistence']);
 /** A connection leads to one process, so its run ID is read only once. */
 const LATER_SAMPLE = encodeSections(['replication', 'persistence']);
 
+/** The numbers that change by themselves, or with the pings of a master. */
+const DRIFTING_FIELDS = /(?:lag|seconds_ago|offset|histlen)[:=]\d+/g;
+
 /** Servers before Redis 7 accept only one section per command. */
 function encodeSections(names: readonly string[]): { bytes: Buffer; count: number } {
   const commands = names.map((name) => encodeCommand(['INFO', name]));
@@ -57,9 +60,10 @@ export class ServerProbe {
     return this.#runId;
   }
 
-  /** The last sample without its timers. It changes with every write, and with the state of replication and persistence. */
+  /** Changes with every write, and with the state of replication and persistence. `null` if the sample cannot show that. */
   get fingerprint(): string | null {
-    return this.#text?.replaceAll(/(?:lag=|seconds_ago:)\d+/g, '') ?? null;
+    if (!this.#text?.includes('rdb_changes_since_last_save:')) return null;
+    return this.#text.replaceAll(DRIFTING_FIELDS, '');
   }
 
   /** Resolves to `null` if the server is unreachable, busy or a master that is loading. Never rejects. */

@@ -164,6 +164,8 @@ export interface ShardState {
   /** The request that coordinators are to relay to the broker. */
   readonly request: SyncRequest | null;
   readonly requestedAt: number;
+  /** True while clients neither read nor write. Its leases are then renewed later, because a lapse would delay no command. */
+  readonly isIdle: boolean;
   readonly calls: Readonly<Record<'sample' | 'yield', Call>>;
 }
 

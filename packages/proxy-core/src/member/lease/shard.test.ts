@@ -207,6 +207,14 @@ describe('a master', () => {
     expect(master.wait(60_000).mode).toBe('waiting');
   });
 
+  it('renews later while it is idle, but still proposes to drop its replica before the lease expires', () => {
+    const master = startMaster();
+    master.send({ kind: 'idleness-changed', isIdle: true });
+    master.replica = null;
+    expect(master.wait(833).request).toBeNull();
+    expect(master.wait(1)).toMatchObject({ mode: 'lease', request: SOLO });
+  });
+
   it('needs its replica after a restart of its proxy, until a newer record rules out earlier requests', () => {
     const master = new Shard('master', [PEER], createRecord(1, SOLO));
     master.replica = null;
@@ -384,8 +392,8 @@ describe('a master with two replicas', () => {
     master.third = null;
     master.advanceTo(10);
     master.replica = { runId: 'b1', offset: 20 };
-    master.wait(250).advanceTo(20);
-    expect(getShardLagMs(master.wait(250).state, master.at)).toBeGreaterThan(0);
+    master.wait(350).advanceTo(20);
+    expect(getShardLagMs(master.wait(350).state, master.at)).toBeGreaterThan(0);
     expect(getShardLagMs(master.confirm().wait(5000).state, master.at)).toBe(0);
   });
 
@@ -439,7 +447,7 @@ describe('a master with two replicas', () => {
 
   it.each([
     [0, false],
-    [160, true],
+    [180, true],
   ])('after a reply that took %i ms, keeps a silent replica for a full lease: %s', (ms, keeps) => {
     const master = start();
     master.roundTripMs = ms;
@@ -519,7 +527,7 @@ describe('a promoted replica with a sibling', () => {
     const shard = promote(null);
     expect(mayPromote(shard.state)).toBe(true);
     shard.change({ following: null, isLinked: false });
-    expect(shard.wait(5).confirm().wait(300).confirm().mode).toBe('solo');
+    expect(shard.wait(5).confirm().wait(334).confirm().mode).toBe('solo');
   });
 
   it('asks for the promotion of a sibling that is ahead, and takes over if that does not happen', () => {

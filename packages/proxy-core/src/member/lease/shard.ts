@@ -69,14 +69,15 @@ export type ShardEvent = Variants<{
   'server-changed': object;
   /** This process may serve although it restarted: no replica has more data, or an administrator said so. */
   'run-accepted': { runId: string };
+  'idleness-changed': { isIdle: boolean };
   /** Due at `getNextTickAt`. */
   tick: object;
 }>;
 
 export type ShardStep = Step<ShardState, ShardEffect>;
 
-/** Renewals per lease while all of them succeed, and otherwise. */
-const ROUNDS_PER_LEASE = { steady: 3, unsteady: 6 } as const;
+/** Renewals per lease. A shard is unsteady unless all of them succeed. */
+const ROUNDS_PER_LEASE = { idle: 2, steady: 3, unsteady: 6 } as const;
 /** A replica rejoins only well below the lag limit, so that a slow one does not flap. */
 const REJOIN_LAG_FRACTION = 0.5;
 /** The grantor waits this much longer than the lease, which covers clocks that run at different rates. */
@@ -116,6 +117,7 @@ export function createShard(
     takeover: null,
     request: null,
     requestedAt: -Infinity,
+    isIdle: false,
     calls: { sample: IDLE, yield: IDLE },
   };
 }
@@ -219,6 +221,8 @@ function applyEvent(state: ShardState, event: ShardEvent, at: number): ShardStat
       return { ...state, sampledAt: -Infinity, calls: { ...state.calls, sample: IDLE } };
     case 'run-accepted':
       return { ...state, acceptedRunId: event.runId };
+    case 'idleness-changed':
+      return { ...state, isIdle: event.isIdle };
     case 'tick':
       return state;
     default:
@@ -478,15 +482,18 @@ function usesLeases({ assignment }: ShardState): boolean {
 
 /** Returns the start of the next round of samples and renewals. All shards share these times, and thus their messages. */
 function getRoundAfter(state: ShardState, at: number): number {
-  const rounds = ROUNDS_PER_LEASE[state.replicas.every(isSteady) ? 'steady' : 'unsteady'];
+  const pace = state.isIdle ? 'idle' : 'steady';
+  const rounds =
+    ROUNDS_PER_LEASE[state.replicas.every((each) => isSteady(state, each)) ? pace : 'unsteady'];
   const intervalMs = Math.min(getLeaseMs(state), PACED_LEASE_MS_MAX) / rounds;
   // The microsecond keeps a rounding error from repeating the round that starts at `at`.
   return (Math.floor((at + 0.001) / intervalMs) + 1) * intervalMs;
 }
 
-/** Checks whether a replica has caught up, and has granted every request but the one in flight. */
-function isSteady({ caughtUpRunId, unansweredSince, call }: Replica): boolean {
-  if (caughtUpRunId === null) return false;
+/** Checks whether a replica has caught up, and has granted every request but one in flight that is not overdue. */
+function isSteady(state: ShardState, replica: Replica): boolean {
+  const { caughtUpRunId, unansweredSince, call } = replica;
+  if (caughtUpRunId === null || state.sampledAt >= getGraceEndsAt(state, replica)) return false;
   return unansweredSince === null || (call.id !== null && unansweredSince === call.sentAt);
 }
 

@@ -65,8 +65,13 @@ export class CheckPace {
     this.#fingerprint = fingerprint;
     this.#lookupCount = lookupCount;
     this.#quietCount = isSame ? this.#quietCount + 1 : 0;
+    return this.isIdle && this.#quietCount % IDLE_FACTOR !== 1;
+  }
+
+  /** True if a settled server has shown no change in the last two calls of `maySkip`. */
+  get isIdle(): boolean {
     const isSettled = this.#options.clock.monotonicMs() >= this.#settlingUntil + IDLE_AFTER_MS;
-    return isSettled && isSame && this.#quietCount % IDLE_FACTOR !== 1;
+    return isSettled && this.#quietCount > 1;
   }
 
   /** Returns the delay after any other check. */
