@@ -13,6 +13,8 @@ import { EMPTY, type RouteContext, type Success } from './route-definition.ts';
 
 /** A switchover that takes longer has stalled. The remaining masters then move together. */
 const STEP_MS_MAX = 2000;
+/** Time for the proxies to get the new master's report, so that this push does not prolong the next pause. */
+const PUSH_MS = 150;
 const POLL_MS = 10;
 
 interface Switchovers {
@@ -65,5 +67,6 @@ async function runSteps(
       options.clock.monotonicMs() < stepDeadline && !context.isStopping();
     while (hasTime() && listMoved().some(isPromoting)) await sleep(options.clock, POLL_MS);
     isStepwise = hasTime();
+    if (isStepwise) await sleep(options.clock, PUSH_MS);
   }
 }

@@ -164,6 +164,8 @@ export interface ShardState {
   /** The request that coordinators are to relay to the broker. */
   readonly request: SyncRequest | null;
   readonly requestedAt: number;
+  /** True while clients neither read nor write. Its leases are then renewed later, because a lapse would delay no command. */
+  readonly isIdle: boolean;
   readonly calls: Readonly<Record<'sample' | 'yield', Call>>;
 }
 
@@ -258,11 +260,6 @@ export function isReadyMaster(state: ShardState): boolean {
 export function mayBeReplicated(state: ShardState, term: Epoch | null): boolean {
   const { leaseMs, sync } = state.assignment;
   return leaseMs === null || (isReadyMaster(state) && (term === null || term === sync.term));
-}
-
-/** Checks whether the broker has promoted the server, and has not heard from it since. */
-export function isUnreportedSuccessor({ assignment: { role, sync } }: ShardState): boolean {
-  return role === 'master' && getSyncState(sync) === 'promoting';
 }
 
 /** Checks whether the server restarted after the broker chose it for promotion, so that it may lack writes. */

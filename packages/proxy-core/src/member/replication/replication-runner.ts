@@ -22,7 +22,6 @@ import {
   getPermit,
   isReadyMaster,
   isRecordedMaster,
-  isUnreportedSuccessor,
   mayBeReplicated,
   type LeaseReply,
   type LeaseRequest,
@@ -216,7 +215,8 @@ export class ReplicationRunner {
   /** Checks whether a server is about to become the master of its shard. */
   isPromoting(server: NodeAddress): boolean {
     const state = this.#workers.get(server)?.shard?.state;
-    return state !== undefined && isUnreportedSuccessor(state) && !isReadyMaster(state);
+    if (state?.assignment.role !== 'master') return false;
+    return getSyncState(state.assignment.sync) === 'promoting' && !isReadyMaster(state);
   }
 
   /** True while a healthy server has yet to be checked for its new role in a switchover. */
