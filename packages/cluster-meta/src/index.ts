@@ -23,6 +23,7 @@ export {
   hasServerFailed,
   type Deadlines,
 } from './deadlines.ts';
+export { deriveSyncSettings, recommendSyncSettings } from './sync-settings.ts';
 export { EPOCH_ZERO, nextEpoch, parseEpoch } from './epoch.ts';
 export type { Epoch } from './epoch.ts';
 export { CLUSTER_CONFIG_CODEC } from './json/cluster-config.ts';
@@ -87,7 +88,7 @@ export type {
   WitnessedMaster,
 } from './shard-sync.ts';
 export { SHARD_SYNC_CODEC, SYNC_REQUEST_CODEC } from './json/shard-sync.ts';
-export { encodeHeartbeat, parseHeartbeat } from './umctl/heartbeat.ts';
+export { encodeHeartbeat, HEARTBEAT_WATCH_MS, parseHeartbeat } from './umctl/heartbeat.ts';
 export type { Heartbeat, ServerHealth } from './umctl/heartbeat.ts';
 export type { AddressSlots, ReplEntry, SetCluster, SetRepl } from './umctl/commands.ts';
 export {
@@ -127,6 +128,7 @@ export type {
   BackendTraffic,
   CommandWait,
   DirectChange,
+  FullSync,
   ErrorClass,
   LatencyHistogram,
   ProxyReport,

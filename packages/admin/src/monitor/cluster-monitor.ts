@@ -53,6 +53,8 @@ export interface MonitorOptions {
 const REPLY_WAIT_MS = 250;
 /** The minimum time between two updates that are caused by metadata changes. */
 const CHANGE_GAP_MS = 250;
+/** The same in a broker, whose monitor always runs. A drain changes the metadata twice for each master. */
+const BROKER_CHANGE_GAP_MS = 1000;
 /** The minimum time between views, for each extra round that polling all proxies takes. Building a large view is expensive. */
 const VIEW_GAP_MS_PER_ROUND = 1000;
 /** A broker that takes longer to return its epoch is reported, although the request continues. */
@@ -393,9 +395,12 @@ export class ClusterMonitor {
         if (isChanged) {
           if (isResync) this.#layout = null;
           this.#isLayoutStale = true;
+          // Reports would compete with a takeover that this change has started, and clients are waiting for that.
+          if (this.#vantage === BROKER_VANTAGE) await sleep(CHANGE_GAP_MS, signal);
           this.#wakeUp.abort();
         }
-        await sleep(CHANGE_GAP_MS, signal);
+        const isPaced = isChanged && this.#vantage === BROKER_VANTAGE;
+        await sleep(isPaced ? BROKER_CHANGE_GAP_MS : CHANGE_GAP_MS, signal);
       } catch (error) {
         // Meanwhile, the next update notices a new epoch.
         if (!(error instanceof BrokerClientError)) throw error;

@@ -20,7 +20,10 @@ import type { NodeAddress } from '../node-address.ts';
 import type { SyncRequest } from '../shard-sync.ts';
 import type { UserRequest } from '../users.ts';
 
-/** A proxy's reply to `UMCTL HEARTBEAT`, the probe that coordinators send several times per second. */
+/** How long a proxy holds `UMCTL WATCH` while its heartbeat stays the same, in milliseconds. */
+export const HEARTBEAT_WATCH_MS = 20_000;
+
+/** A proxy's reply to `UMCTL HEARTBEAT`, the probe that coordinators send one to five times per second. */
 export interface Heartbeat {
   /** Identifies the proxy process. See `SetRepl.bootId`. */
   readonly bootId: string;
@@ -56,7 +59,7 @@ export interface ServerHealth {
    * - `write-error`: it rejects writes with MISCONF, because it cannot write to its disk.
    */
   readonly problem: 'down' | 'unresponsive' | 'data-loss' | 'write-error' | null;
-  /** How long the problem has lasted, or 0 if there is none. */
+  /** How long the problem has lasted, or 0 if there is none. It stays at 1 for as long as a full sync may block a replica. */
   readonly downForMs: number;
   /** See `BackendStatus.hasSynced`. */
   readonly hasSynced: boolean;

@@ -94,7 +94,8 @@ export function planChecks(
     const check = checks.get(address);
     if (check === undefined) return [];
     const id = state.nextId + index;
-    const nextAt = at + jittered(intervalMs, drawAt(draw, index));
+    // Early rather than late, because an idle coordinator would leave it for its next tick.
+    const nextAt = at + jittered(intervalMs, drawAt(draw, index) / 3);
     checks.set(address, { ...check, runningId: id, startedAt: at, nextAt });
     return [{ kind: 'check-client-ports', id, address, ports: listPorts(address) }];
   });

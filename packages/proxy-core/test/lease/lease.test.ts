@@ -12,6 +12,10 @@ const toSide = (proxy: ProxyServer, index: number): Side => ({
   server: servers[index]!.address,
 });
 
+async function watchHeartbeat(client: RawClient): Promise<{ reply: Promise<string> }> {
+  return { reply: query(client, `UMCTL WATCH ${await query(client, 'UMCTL HEARTBEAT')}`) };
+}
+
 test('a master that loses its replica stops, and serves solo only once the broker knows', async () => {
   const logger = new RecordingLogger();
   const [proxy, partner] = [await startProxy({ logger }), await startProxy()];
@@ -21,7 +25,11 @@ test('a master that loses its replica stops, and serves solo only once the broke
   const from = logger.lines.length;
 
   shard.pause();
+  await using watcher = await RawClient.connect(proxy.address);
+  const { reply } = await watchHeartbeat(watcher);
   partner.destroy();
+  expect(await reply).toBe('1');
+  expect((await shard.fetchHeartbeat(shard.master))?.requests).toHaveLength(1);
   await expect.poll(() => query(client, 'GET key'), POLL).toMatch(/^CLUSTERDOWN/);
   expect(await query(client, 'CLUSTER INFO')).toContain('cluster_state:fail');
   expect((await shard.fetchHeartbeat(shard.master))?.requests).toMatchObject([{ inSync: [] }]);
@@ -50,7 +58,10 @@ test.each([
   const shard = await ManagedShard.start(master, toSide(await startProxy(), 1));
   const runId = (await shard.fetchStatus(master))?.runId;
   shard.pause();
+  await using watcher = await RawClient.connect(master.proxy);
+  const { reply } = await watchHeartbeat(watcher);
   await server.kill();
+  expect(await reply).toBe('1');
   await servers[1]!.restart();
   const user = `undermoon-clean-${isCleanRestart ? runId : 'f'.repeat(40)}`;
   await using _restarted = await startRedis({ port: server.port, args: ['--user', user, 'off'] });
@@ -70,11 +81,11 @@ test('only the assigned master gets a lease, in its term and for no longer than 
   const [master, replica, other] = [shard.master.server, shard.replica.server, servers[2]!.address];
   const request = (args: string): Promise<string> => query(client, `UMCTL LEASE ${args}`);
   expect(await request(`${master} ${replica} 5000 0`)).toMatch(
-    /^\[1000 [0-9a-f]{40} [0-9a-f]{40} \d+\]$/,
+    /^\[\[1000 [0-9a-f]{40} [0-9a-f]{40} \d+\]\]$/,
   );
-  expect(await request(`${master} ${replica} 1000 7`)).toMatch(/^\[0 /);
-  expect(await request(`${other} ${replica} 1000 0`)).toMatch(/^\[0 /);
-  expect(await request(`${master} ${other} 1000 0`)).toMatch(/^NOLEASE/);
+  expect(await request(`${master} ${replica} 1000 7`)).toMatch(/^\[\[0 /);
+  expect(await request(`${other} ${replica} 1000 0`)).toMatch(/^\[\[0 /);
+  expect(await request(`${master} ${other} 1000 0`)).toBe('[NOLEASE]');
   await using masterClient = await RawClient.connect(shard.master.proxy);
   const logIn = (term: number): Promise<string> =>
     query(masterClient, `UMCTL REPLUSER ${master} ${replica} ${term}`);
@@ -100,10 +111,13 @@ test('a master that has been replaced serves nothing, although its routing table
   shard.pause();
   const { proxy, server } = shard.master;
   await using client = await RawClient.connect(proxy);
+  await using watcher = await RawClient.connect(shard.replica.proxy);
+  const { reply } = await watchHeartbeat(watcher);
   await shard.call({ proxy }, 'UMCTL', 'SETREPL', '99', 'NOFLAG', 'master', '', server, '0');
   expect(await query(client, 'SET key 1')).toMatch(/^CLUSTERDOWN/);
   expect(await query(client, `UMCTL SETCLUSTER v2 99 NOFLAG other ${server} 1 0-16383`)).toBe('OK');
   await expect.poll(() => query(client, 'GET key'), POLL).toBe('null');
+  expect(await reply, 'the replica notices that its master is silent').toBe('1');
 });
 
 test('reports the slots that coordinators see as down', async () => {

@@ -14,6 +14,9 @@ const FIRST_SAMPLE = encodeSections(['server', 'replication', 'persistence']);
 /** A connection leads to one process, so its run ID is read only once. */
 const LATER_SAMPLE = encodeSections(['replication', 'persistence']);
 
+/** The numbers that change by themselves, or with the pings of a master. */
+const DRIFTING_FIELDS = /(?:lag|seconds_ago|offset|histlen)[:=]\d+/g;
+
 /** Servers before Redis 7 accept only one section per command. */
 function encodeSections(names: readonly string[]): { bytes: Buffer; count: number } {
   const commands = names.map((name) => encodeCommand(['INFO', name]));
@@ -32,6 +35,8 @@ export function classifyConnectFailure(code: ControlFailure): ConnectFailure {
 export class ServerProbe {
   /** True if the last attempt to connect was refused, as it is once the process has ended. */
   isRefused = false;
+  /** The text of the last sample, or `null` if that failed. */
+  #text: string | null = null;
   readonly #client: RedisControlClient;
   readonly #onUnreachable: (reason: string) => void;
   /** Stands in for the run ID of a server that reports none, since any new connection may lead to a new process. */
@@ -55,6 +60,12 @@ export class ServerProbe {
     return this.#runId;
   }
 
+  /** Changes with every write, and with the state of replication and persistence. `null` if the sample cannot show that. */
+  get fingerprint(): string | null {
+    if (!this.#text?.includes('rdb_changes_since_last_save:')) return null;
+    return this.#text.replaceAll(DRIFTING_FIELDS, '');
+  }
+
   /** Resolves to `null` if the server is unreachable, busy or a master that is loading. Never rejects. */
   async read(): Promise<ServerReading | null> {
     const client = this.#client;
@@ -69,8 +80,9 @@ export class ServerProbe {
     const { bytes, count } = runId === null ? FIRST_SAMPLE : LATER_SAMPLE;
     const replies = await client.requestAll(bytes, count);
     const texts = replies.map((reply) => (reply.ok ? getReplyText(reply.value) : null));
-    if (texts.includes(null) || !client.isConnected) return null;
-    const reading = parseReading(texts.join('\n'), runId ?? this.#connectionId);
+    this.#text = texts.includes(null) || !client.isConnected ? null : texts.join('\n');
+    if (this.#text === null) return null;
+    const reading = parseReading(this.#text, runId ?? this.#connectionId);
     this.#runId = reading?.runId ?? this.#runId;
     return reading;
   }

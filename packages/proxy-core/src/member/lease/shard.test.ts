@@ -137,6 +137,13 @@ class Shard {
     if (this.server !== null) this.server = { ...this.server, ...fields };
   }
 
+  /** Completes REPLICAOF NO ONE. */
+  becomeMaster(): this {
+    this.change({ following: null, isLinked: false });
+    this.send({ kind: 'server-changed' });
+    return this;
+  }
+
   advanceTo(offset: number): void {
     this.change({ position: { history: 'h', offset } });
   }
@@ -183,14 +190,13 @@ const SOLO: Partial<SyncProposal> = { inSync: [], brokerLeaseMs: 0 };
 
 /** Returns a master that has just renewed its lease. */
 function startMaster(master = new Shard('master')): Shard {
-  master.wait(2000);
-  return master.wait(master.state.replicas[0]!.call.sentAt + LEASE_MS / 5 - master.at);
+  return master.wait(2000);
 }
 
 function startSoloMaster(): Shard {
   const master = startMaster();
   master.replica = null;
-  master.wait(500).confirm();
+  master.wait(667).confirm();
   return master;
 }
 
@@ -199,13 +205,21 @@ describe('a master', () => {
     expect(startMaster().wait(60_000)).toMatchObject({ mode: 'lease', request: null });
   });
 
-  it('proposes to drop its replica after half a lease, and stops when the lease expires', () => {
+  it('proposes to drop its replica after two thirds of a lease, and stops when the lease expires', () => {
     const master = startMaster();
     master.replica = null;
-    expect(master.wait(499).request).toBeNull();
+    expect(master.wait(666).request).toBeNull();
     expect(master.wait(1)).toMatchObject({ mode: 'lease', request: SOLO });
-    expect(master.wait(500).mode).toBe('waiting');
+    expect(master.wait(333).mode).toBe('waiting');
     expect(master.wait(60_000).mode).toBe('waiting');
+  });
+
+  it('renews later while it is idle, but still proposes to drop its replica before the lease expires', () => {
+    const master = startMaster();
+    master.send({ kind: 'idleness-changed', isIdle: true });
+    master.replica = null;
+    expect(master.wait(833).request).toBeNull();
+    expect(master.wait(1)).toMatchObject({ mode: 'lease', request: SOLO });
   });
 
   it('needs its replica after a restart of its proxy, until a newer record rules out earlier requests', () => {
@@ -312,7 +326,7 @@ describe('a master whose replica is lagging', () => {
       assignment: { ...master.state.assignment, durability: 'async' },
     });
     master.replica = null;
-    expect(master.wait(500).request).toMatchObject({ inSync: [B], brokerLeaseMs: 3000 });
+    expect(master.wait(667).request).toMatchObject({ inSync: [B], brokerLeaseMs: 3000 });
     return master;
   }
 
@@ -375,7 +389,7 @@ describe('a master with two replicas', () => {
   it('stops if either grants no lease, and continues with the other once the broker has dropped it', () => {
     const master = start();
     master.third = null;
-    expect(master.wait(500).request).toMatchObject({ inSync: [B], brokerLeaseMs: 0 });
+    expect(master.wait(667).request).toMatchObject({ inSync: [B], brokerLeaseMs: 0 });
     expect(master.wait(500)).toMatchObject({ mode: 'waiting', needed: [B.node, C.node] });
     expect(master.confirm()).toMatchObject({ mode: 'lease', needed: [B.node], request: null });
   });
@@ -385,15 +399,15 @@ describe('a master with two replicas', () => {
     master.third = null;
     master.advanceTo(10);
     master.replica = { runId: 'b1', offset: 20 };
-    master.wait(250).advanceTo(20);
-    expect(getShardLagMs(master.wait(250).state, master.at)).toBeGreaterThan(0);
+    master.wait(350).advanceTo(20);
+    expect(getShardLagMs(master.wait(350).state, master.at)).toBeGreaterThan(0);
     expect(getShardLagMs(master.confirm().wait(5000).state, master.at)).toBe(0);
   });
 
   it('waits for the acknowledgements of a returning replica before it proposes it', () => {
     const master = start();
     master.third = null;
-    master.wait(500).confirm().wait(250).advanceTo(10);
+    master.wait(667).confirm().wait(250).advanceTo(10);
     master.replica = { runId: 'b1', offset: 10 };
     master.third = { runId: 'c1', offset: 0 };
     expect(master.wait(250)).toMatchObject({ needed: [B.node, C.node], request: null });
@@ -406,7 +420,7 @@ describe('a master with two replicas', () => {
     (durability) => {
       const master = start(durability);
       master.replica = master.third = null;
-      expect(master.wait(500).request).toMatchObject({ inSync: [B, C], brokerLeaseMs: 3000 });
+      expect(master.wait(667).request).toMatchObject({ inSync: [B, C], brokerLeaseMs: 3000 });
       expect(master.confirm().wait(1000)).toMatchObject({
         mode: 'lease',
         needed: [B.node, C.node],
@@ -426,7 +440,7 @@ describe('a master with two replicas', () => {
   it('ends the lagging state without a pause when one of them returns', () => {
     const master = start('async');
     master.replica = master.third = null;
-    master.wait(500).confirm().wait(600).replica = { runId: 'b1', offset: 0 };
+    master.wait(667).confirm().wait(600).replica = { runId: 'b1', offset: 0 };
     expect(master.wait(250)).toMatchObject({
       mode: 'lease',
       request: { inSync: [B], brokerLeaseMs: 3000 },
@@ -440,7 +454,7 @@ describe('a master with two replicas', () => {
 
   it.each([
     [0, false],
-    [160, true],
+    [180, true],
   ])('after a reply that took %i ms, keeps a silent replica for a full lease: %s', (ms, keeps) => {
     const master = start();
     master.roundTripMs = ms;
@@ -483,7 +497,7 @@ describe('a master without replicas', () => {
       request: null,
     });
     master.replica = { runId: 'b1', offset: 0 };
-    expect(master.wait(500).confirm()).toMatchObject({ mode: 'lease', needed: [B.node] });
+    expect(master.wait(667).confirm()).toMatchObject({ mode: 'lease', needed: [B.node] });
     master.assign({ peers: [], sync: createRecord(3, SOLO) });
     expect(master).toMatchObject({ mode: 'solo', request: null });
   });
@@ -509,8 +523,7 @@ describe('a promoted replica with a sibling', () => {
   it('drops the old master at once, and gives the sibling time to attach', () => {
     const shard = promote({ runId: 'c1', offset: 0, isDetached: true });
     expect(mayPromote(shard.state)).toBe(true);
-    shard.change({ following: null, isLinked: false });
-    expect(shard.wait(5).request).toMatchObject({ inSync: [C] });
+    expect(shard.becomeMaster().request).toMatchObject({ inSync: [C] });
     expect(shard.confirm().wait(800)).toMatchObject({ mode: 'waiting', request: null });
     shard.third = { runId: 'c1', offset: 0 };
     expect(shard.wait(20)).toMatchObject({ mode: 'lease', needed: [C.node] });
@@ -519,8 +532,7 @@ describe('a promoted replica with a sibling', () => {
   it('takes over although the sibling has died too', () => {
     const shard = promote(null);
     expect(mayPromote(shard.state)).toBe(true);
-    shard.change({ following: null, isLinked: false });
-    expect(shard.wait(5).confirm().wait(300).confirm().mode).toBe('solo');
+    expect(shard.becomeMaster().confirm().wait(334).confirm().mode).toBe('solo');
   });
 
   it('asks for the promotion of a sibling that is ahead, and takes over if that does not happen', () => {
@@ -602,10 +614,32 @@ describe('a promoted replica', () => {
     expect(mayPromote(shard.wait(5).state)).toBe(true);
   });
 
+  function switchOver(): Shard {
+    return promote((replica) => {
+      replica.assign({ durability: 'async' });
+      replica.replica = { runId: 'b1', offset: 0, isDetached: true };
+      replica.yieldReply = { kind: 'yielded', position: { history: 'h', offset: 0 } };
+    });
+  }
+
+  it('serves after a switchover as soon as the old master follows, without the broker', () => {
+    const shard = switchOver();
+    expect(mayPromote(shard.state)).toBe(true);
+    expect(shard.becomeMaster()).toMatchObject({ mode: 'waiting', request: null });
+    shard.replica = { runId: 'b1', offset: 0 };
+    expect(shard.wait(1).mode).toBe('lease');
+    expect(shard.wait(20).request).toMatchObject({ inSync: [B] });
+  });
+
+  it('asks to serve alone if the old master does not follow in time', () => {
+    const shard = switchOver().becomeMaster();
+    expect(shard.wait(199).request).toBeNull();
+    expect(shard.wait(1).request).toMatchObject(SOLO);
+  });
+
   it('needs the broker to drop the old master before it serves alone', () => {
     const shard = promote().wait(1050);
-    shard.change({ following: null, isLinked: false });
-    expect(shard.wait(5)).toMatchObject({ mode: 'waiting', request: SOLO });
+    expect(shard.becomeMaster()).toMatchObject({ mode: 'waiting', request: SOLO });
     shard.confirm();
     expect(getPermit(shard.state, shard.at)).toEqual({
       until: Infinity,

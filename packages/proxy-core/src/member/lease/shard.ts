@@ -47,6 +47,7 @@ import {
   beginTakeover,
   getDeadline,
   getTakeoverLimits,
+  hasFailedOver,
   type Takeover,
   type YieldReply,
 } from './takeover.ts';
@@ -69,22 +70,23 @@ export type ShardEvent = Variants<{
   'server-changed': object;
   /** This process may serve although it restarted: no replica has more data, or an administrator said so. */
   'run-accepted': { runId: string };
+  'idleness-changed': { isIdle: boolean };
   /** Due at `getNextTickAt`. */
   tick: object;
 }>;
 
 export type ShardStep = Step<ShardState, ShardEffect>;
 
-/** The part of a lease after which it is renewed. */
-const RENEWAL_FRACTION = 0.2;
+/** Renewals per lease. A shard is unsteady unless all of them succeed. */
+const ROUNDS_PER_LEASE = { idle: 2, steady: 3, unsteady: 6 } as const;
 /** A replica rejoins only well below the lag limit, so that a slow one does not flap. */
 const REJOIN_LAG_FRACTION = 0.5;
 /** The grantor waits this much longer than the lease, which covers clocks that run at different rates. */
 const DRIFT_FACTOR = 1.05;
-/** Limits the interval between samples and renewals, so that a long lease does not delay adding a replica. */
-const INTERVAL_MS_MAX = 200;
-/** Intervals while clients are waiting for a takeover. The one for leases also applies while a replica joins. */
-const TAKEOVER_POLL_MS = { sample: 5, lease: 20, yield: 50 } as const;
+/** A longer lease is renewed as often as this one, so that it does not delay adding a replica. */
+const PACED_LEASE_MS_MAX = 1000;
+/** The longest intervals during a takeover. The one for leases also applies while a replica joins. */
+const TAKEOVER_POLL_MS = { position: 5, sample: 50, lease: 20, yield: 50 } as const;
 
 /**
  * Creates the state for a server that has joined a shard. Follow it with a `tick`.
@@ -116,6 +118,7 @@ export function createShard(
     takeover: null,
     request: null,
     requestedAt: -Infinity,
+    isIdle: false,
     calls: { sample: IDLE, yield: IDLE },
   };
 }
@@ -213,12 +216,17 @@ function applyEvent(state: ShardState, event: ShardEvent, at: number): ShardStat
       if (event.id !== state.calls.yield.id || state.takeover === null) return state;
       const takeover = applyYieldReply(state.takeover, event.reply, at);
       const grantedUntil = event.reply.kind === 'yielded' ? -Infinity : state.grantedUntil;
-      return { ...endCall(state, 'yield'), takeover, grantedUntil };
+      const { calls } = endCall(state, 'yield');
+      // The replica has usually caught up already, which only a new sample can show.
+      const sample = takeover.phase === state.takeover.phase ? calls.sample : IDLE;
+      return { ...state, calls: { ...calls, sample }, takeover, grantedUntil };
     }
     case 'server-changed':
       return { ...state, sampledAt: -Infinity, calls: { ...state.calls, sample: IDLE } };
     case 'run-accepted':
       return { ...state, acceptedRunId: event.runId };
+    case 'idleness-changed':
+      return { ...state, isIdle: event.isIdle };
     case 'tick':
       return state;
     default:
@@ -440,20 +448,25 @@ function getYieldDueAt({ takeover, assignment, calls }: ShardState): number {
 
 function getWitnessDueAt(state: ShardState): number {
   const call = state.witness?.call;
-  return call?.id === null ? call.sentAt + getIntervalMs(state) : Infinity;
+  return call?.id === null ? getRoundAfter(state, call.sentAt) : Infinity;
 }
 
 function getSampleDueAt(state: ShardState, at: number): number {
   const { id, sentAt } = state.calls.sample;
   if (id !== null || state.assignment.role !== 'master') return Infinity;
-  const isFencing = state.takeover !== null && state.takeover.phase !== 'done';
-  if (isTakingOver(state, at) && (isFencing || usesLeases(state)))
-    return sentAt + TAKEOVER_POLL_MS.sample;
-  if (!usesLeases(state) && sentAt > -Infinity) return Infinity;
+  const { takeover } = state;
+  if (takeover?.phase === 'comparing')
+    return getRetryAt(sentAt, takeover.since, TAKEOVER_POLL_MS.position);
+  if (takeover?.phase === 'catching-up')
+    return getRetryAt(sentAt, takeover.progressAt, TAKEOVER_POLL_MS.position);
+  const isFencing = takeover?.phase === 'fencing';
+  const isUrgent = isTakingOver(state, at) && (isFencing || usesLeases(state));
+  if (!isUrgent && !usesLeases(state) && sentAt > -Infinity) return Infinity;
   // Sample as soon as a grace period ends, because dropping the replica waits for that.
   const grantors = state.witness === null ? state.replicas : [state.witness];
   const graceEnds = grantors.map((each) => getGraceEndsAt(state, each));
-  return Math.min(sentAt + getIntervalMs(state), ...graceEnds.filter((end) => sentAt < end));
+  const dueAt = isUrgent ? sentAt + TAKEOVER_POLL_MS.sample : getRoundAfter(state, sentAt);
+  return Math.min(dueAt, ...graceEnds.filter((end) => sentAt < end));
 }
 
 function getLeaseDueAt(state: ShardState, replica: Replica, at: number): number {
@@ -464,11 +477,22 @@ function getLeaseDueAt(state: ShardState, replica: Replica, at: number): number 
   if (takeover?.phase === 'comparing')
     return takeover.rivals.includes(replica.peer.nodeAddress) ? -Infinity : Infinity;
   if (!usesLeases(state) || !isReadyMaster(state)) return Infinity;
+  // Clients wait for the first lease of a term, which the replica grants as soon as its link is up.
+  if (isTakingOver(state, at) && replica.isAttaching)
+    return getRetryAt(sentAt, replica.unansweredSince ?? sentAt, TAKEOVER_POLL_MS.lease);
   const isJoining = replica.isAttaching
     ? replica.isNeeded && at < getGraceEndsAt(state, replica)
     : at < replica.leaseUntil && replica.caughtUpRunId === null;
-  const isUrgent = isJoining || isTakingOver(state, at);
-  return sentAt + (isUrgent ? TAKEOVER_POLL_MS.lease : getIntervalMs(state));
+  const isAwaited = at >= replica.leaseUntil && !hasFailedOver(takeover, replica.peer);
+  const isUrgent = isJoining || (isAwaited && isTakingOver(state, at));
+  return isUrgent ? sentAt + TAKEOVER_POLL_MS.lease : getRoundAfter(state, sentAt);
+}
+
+/** Redis announces neither a replica's offset nor its link. So these are read again at once, and then ever more rarely. */
+function getRetryAt(sentAt: number, waitingSince: number, intervalMsMax: number): number {
+  return (
+    sentAt + (sentAt > waitingSince ? Math.min(1 + (sentAt - waitingSince) / 8, intervalMsMax) : 1)
+  );
 }
 
 /** An unmanaged master asks for leases only to learn which replicas can acknowledge writes. */
@@ -476,8 +500,21 @@ function usesLeases({ assignment }: ShardState): boolean {
   return assignment.leaseMs !== null || assignment.durability !== 'async';
 }
 
-function getIntervalMs(state: ShardState): number {
-  return Math.min(getLeaseMs(state) * RENEWAL_FRACTION, INTERVAL_MS_MAX);
+/** Returns the start of the next round of samples and renewals. All shards share these times, and thus their messages. */
+function getRoundAfter(state: ShardState, at: number): number {
+  const pace = state.isIdle ? 'idle' : 'steady';
+  const rounds =
+    ROUNDS_PER_LEASE[state.replicas.every((each) => isSteady(state, each)) ? pace : 'unsteady'];
+  const intervalMs = Math.min(getLeaseMs(state), PACED_LEASE_MS_MAX) / rounds;
+  // The microsecond keeps a rounding error from repeating the round that starts at `at`.
+  return (Math.floor((at + 0.001) / intervalMs) + 1) * intervalMs;
+}
+
+/** Checks whether a replica has caught up, and has granted every request but one in flight that is not overdue. */
+function isSteady(state: ShardState, replica: Replica): boolean {
+  const { caughtUpRunId, unansweredSince, call } = replica;
+  if (caughtUpRunId === null || state.sampledAt >= getGraceEndsAt(state, replica)) return false;
+  return unansweredSince === null || (call.id !== null && unansweredSince === call.sentAt);
 }
 
 function startCalls(before: ShardState, at: number): ShardStep {

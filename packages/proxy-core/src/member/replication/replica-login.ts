@@ -6,6 +6,7 @@ import type { PartnerLink, ReplicationUser, UserRequest } from './partner-link.t
 import { isRejected } from '../../sockets/is-rejected.ts';
 import { readConfig } from './server-queries.ts';
 import type { Connector } from '../../sockets/connector.ts';
+import type { SyncPacer } from './sync-pacer.ts';
 
 const OWN_PREFIX = 'undermoon-';
 /** No master has a user of this name. */
@@ -42,12 +43,15 @@ export class ReplicaLogin {
     client: RedisControlClient,
     request: UserRequest,
     partner: PartnerLink,
+    pacer?: SyncPacer,
   ): Promise<boolean> {
     if (!this.#isAnnounced) await this.#announce(client, request.replica);
-    const reply = await partner.fetchUser(request);
+    const turn = pacer?.beginRequest();
+    const reply = await partner.fetchUser({ ...request, turn });
+    if (turn !== undefined) pacer?.endRequest(turn, reply);
     if (reply.kind === 'user') await this.#setCredentials(client, reply);
     else if (reply.kind === 'none') await this.#restore(client);
-    return reply.kind !== 'later';
+    return reply.kind === 'user' || reply.kind === 'none';
   }
 
   /**
@@ -107,11 +111,11 @@ export class ReplicaLogin {
     if (applied === this.#applied && current.password === password) return;
     // Older servers accept one parameter per CONFIG SET. The credentials are briefly inconsistent, but the server
     // retries.
-    for (const [name, value] of [
-      ['masterauth', password],
-      ['masteruser', username],
-    ] as const) {
-      const reply = await client.request(['CONFIG', 'SET', name, value]);
+    const replies = await Promise.all([
+      client.request(['CONFIG', 'SET', 'masterauth', password]),
+      client.request(['CONFIG', 'SET', 'masteruser', username]),
+    ]);
+    for (const reply of replies) {
       if (isRejected(reply)) this.#warnOnce(client, reply.message);
       if (!reply.ok) return;
     }
@@ -143,7 +147,9 @@ export class ReplicaLogin {
 
 /** Reads the server's current credentials for its master, or `null` if that fails. */
 async function readCredentials(client: RedisControlClient): Promise<ReplicationUser | null> {
-  const username = await readConfig(client, 'masteruser');
-  const password = await readConfig(client, 'masterauth');
+  const [username, password] = await Promise.all([
+    readConfig(client, 'masteruser'),
+    readConfig(client, 'masterauth'),
+  ]);
   return username === null || password === null ? null : { username, password };
 }

@@ -1,4 +1,5 @@
 import {
+  getSyncState,
   hasServerFailed,
   type ClusterConfig,
   type Durability,
@@ -13,16 +14,19 @@ import {
 import type { CancelTimer } from '@undermoon/runtime';
 import { LOCAL_NODES_MAX } from '../../event-loop/server-permits.ts';
 import { elapsedMs, passTime, startElapsed } from '../lease/elapsed-time.ts';
+import { LeaseClient } from '../lease/lease-batches.ts';
 import type { MasterPosition } from '../lease/position.ts';
 import { isTakingOver } from '../lease/shard.ts';
 import {
   expectsReplies,
   getPermit,
+  isReadyMaster,
   isRecordedMaster,
   mayBeReplicated,
   type LeaseReply,
   type LeaseRequest,
 } from '../lease/shard-state.ts';
+import { ShardTimer } from '../lease/shard-timer.ts';
 import { grantWitnessLease } from '../lease/witness.ts';
 import { NodeWorker } from './node-worker.ts';
 import type { NodeWorkerOptions } from './worker-options.ts';
@@ -32,15 +36,21 @@ import type { ReplicationUser, UserRequest } from './partner-link.ts';
 import {
   getHealth,
   isInShard,
+  listPartners,
   listPeerServers,
   NOT_OBSERVED,
   type ReplicationStatus,
   type ServerLoad,
 } from './replication.ts';
 import type { ServerSettings } from './server-settings.ts';
+import type { Queued } from './sync-pacer.ts';
+import { SyncQueue } from './sync-queue.ts';
 
 export type { ReplicationStatus };
-export interface ReplicationRunnerOptions extends Omit<NodeWorkerOptions, 'now' | 'getJumpedMs'> {
+export interface ReplicationRunnerOptions extends Omit<
+  NodeWorkerOptions,
+  'now' | 'startedAt' | 'getJumpedMs' | 'leases' | 'timer' | 'syncHost'
+> {
   readonly onServerCount?: (count: number) => void;
 }
 
@@ -73,16 +83,37 @@ export class ReplicationRunner {
   /** The last cluster whose settings were applied. */
   #settingsOwner: string | null = null;
   #isRunning = false;
+  /** The listeners to call once `apply` has updated all workers, or `null` outside it. */
+  #deferred: Set<() => void> | null = null;
 
   constructor(options: ReplicationRunnerOptions) {
     const { clock } = options;
     let time = startElapsed(clock.monotonicMs(), clock.now());
-    const startedAt = elapsedMs(time);
+    // In phase with the wall clock, like the other periodic tasks. See `getAlignedDelayMs`.
+    const startedAt = time.wallMs % 1000;
+    const origin = elapsedMs(time) - startedAt;
     const now = (): number => {
       time = passTime(time, clock.monotonicMs(), clock.now());
-      return elapsedMs(time) - startedAt;
+      return elapsedMs(time) - origin;
     };
-    this.#options = { ...options, now, getJumpedMs: () => time.jumpedMs };
+    const syncHost = {
+      outgoing: new SyncQueue(),
+      incoming: new SyncQueue(),
+      isTakingOver: () =>
+        [...this.#workers.values()].some(
+          ({ shard }) => shard !== null && isTakingOver(shard.state, now()),
+        ),
+    };
+    const [leases, timer] = [new LeaseClient(clock, options.peers), new ShardTimer(clock, now)];
+    this.#options = {
+      ...options,
+      now,
+      startedAt,
+      leases,
+      timer,
+      syncHost,
+      getJumpedMs: () => time.jumpedMs,
+    };
   }
 
   /** The lease duration, or `null` if the roles are unmanaged. */
@@ -104,7 +135,11 @@ export class ReplicationRunner {
     const used = this.#sorted.filter(({ clusterName }) => clusterName !== null);
     this.#reported = used.length > 0 ? used : this.#sorted;
     this.#leaseMs = leaseMs;
+    // Many roles can change at once, and each would otherwise install routing tables of its own.
+    const deferred = (this.#deferred = new Set<() => void>());
     this.#syncWorkers();
+    this.#deferred = null;
+    for (const notify of deferred) notify();
   }
 
   /** Applies new routing metadata. `isCurrent` means that it is at least as new as the roles. */
@@ -160,11 +195,43 @@ export class ReplicationRunner {
     this.#cancelRetire();
     for (const worker of this.#workers.values()) worker.stop();
     this.#workers.clear();
+    this.#options.leases.retain([]);
   }
 
-  /** Lists masters before replicas, each in metadata order. */
-  statuses(): readonly ReplicationStatus[] {
-    return this.#sorted.map(
+  /** The desired roles: masters before replicas, each in metadata order. */
+  get roles(): readonly ReplEntry[] {
+    return this.#sorted;
+  }
+
+  findRole(server: NodeAddress): ReplEntry | undefined {
+    return this.#sorted.find(({ nodeAddress }) => nodeAddress === server);
+  }
+
+  /** Checks whether a server is down, unresponsive or has lost its data. */
+  hasProblem(server: NodeAddress): boolean {
+    return (this.#workers.get(server)?.summary.problem ?? null) !== null;
+  }
+
+  /** Checks whether a server is about to become the master of its shard. */
+  isPromoting(server: NodeAddress): boolean {
+    const state = this.#workers.get(server)?.shard?.state;
+    if (state?.assignment.role !== 'master') return false;
+    return getSyncState(state.assignment.sync) === 'promoting' && !isReadyMaster(state);
+  }
+
+  /** True while a healthy server has yet to be checked for its new role in a switchover. */
+  get isPreparing(): boolean {
+    return [...this.#workers.values()].some(
+      ({ isPreparing, desired }) =>
+        isPreparing &&
+        getSyncState(desired.sync) === 'promoting' &&
+        !this.hasProblem(desired.nodeAddress),
+    );
+  }
+
+  /** Describes the servers with these roles. */
+  statuses(roles: readonly ReplEntry[] = this.#sorted): readonly ReplicationStatus[] {
+    return roles.map(
       (desired) => this.#workers.get(desired.nodeAddress)?.status ?? getIdleStatus(desired),
     );
   }
@@ -285,9 +352,9 @@ export class ReplicationRunner {
    * over the master and its replica is still catching up, in which case the metadata may no longer name a replica.
    */
   getReplicationUser(
-    { master, replica, term }: UserRequest,
+    { master, replica, term, turn }: UserRequest,
     isYielded: boolean,
-  ): ReplicationUser | null | undefined {
+  ): ReplicationUser | Queued | null | undefined {
     const worker = this.#workers.get(master);
     if (worker === undefined) return undefined;
     const peers = listPeerServers(worker.desired);
@@ -297,6 +364,7 @@ export class ReplicationRunner {
     if (!isReady) return undefined;
     const credentials = worker.guard.requestCredentials(replica, isYielded);
     if (credentials === undefined) worker.check();
+    else if (turn !== undefined) return worker.pacer.admit(replica, turn) ?? credentials;
     return credentials;
   }
 
@@ -325,6 +393,8 @@ export class ReplicationRunner {
         const created = new NodeWorker(assignment, {
           ...this.#options,
           reportedServers: this.reportedServers,
+          onRoutes: () => this.#notify(this.#options.onRoutes),
+          onReplicas: () => this.#notify(this.#options.onReplicas),
           onCapacity: () => this.#limitDedicated(),
         });
         this.#workers.set(address, created);
@@ -332,7 +402,14 @@ export class ReplicationRunner {
         created.check();
       } else worker.setDesired(assignment);
     }
+    const witnesses = this.#entries.flatMap(({ sync }) => sync?.witness?.proxy ?? []);
+    this.#options.leases.retain([...listPartners(this.#entries), ...witnesses]);
     this.#limitDedicated();
+  }
+
+  #notify(listener: (() => void) | undefined): void {
+    if (this.#deferred === null) listener?.();
+    else if (listener !== undefined) this.#deferred.add(listener);
   }
 
   #limitDedicated(): void {
