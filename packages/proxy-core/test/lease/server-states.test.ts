@@ -270,7 +270,8 @@ test("a full sync outlasts a blocked replica and a restart of the master's proxy
   expect(await shard.fetchStatus(replica)).toMatchObject({ isUnresponsive: true, downForMs: 1 });
   expect(await query(direct, 'INFO replication')).toContain('connected_slaves:1');
 
-  await direct.command('CLIENT', 'KILL', 'TYPE', 'replica');
+  // This ends the child process, which would outlive the test.
+  await direct.command('FLUSHALL');
   await replica.redis.kill();
   await expect
     .poll(async () => (await shard.fetchStatus(replica))?.downForMs, POLL)
