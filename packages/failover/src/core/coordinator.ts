@@ -98,10 +98,7 @@ function dispatch(state: CoordinatorState, event: CoordinatorEvent): Coordinator
     case 'cluster-document':
       return onCluster(state, event);
     case 'proxy-document':
-      return planPushes(
-        { ...state, sync: sync.applyDocument(state.sync, state.settings, event) },
-        event.at,
-      );
+      return onProxyDocument(state, event);
     case 'watched':
     case 'watch-failed':
       return onWatch(state, event);
@@ -288,6 +285,14 @@ function onDocuments(
       return planPushes({ ...next, sync: desired }, event.at);
     },
   );
+}
+
+function onProxyDocument(
+  state: CoordinatorState,
+  event: EventOf<'proxy-document'>,
+): CoordinatorStep {
+  const applied = sync.applyDocument(state.sync, state.settings, event);
+  return planPushes({ ...state, sync: applied }, event.at);
 }
 
 function onCluster(state: CoordinatorState, event: EventOf<'cluster-document'>): CoordinatorStep {

@@ -1,4 +1,3 @@
-import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { getReplyItems, getReplyText, ValueDecoder } from '@undermoon/resp';
 import { RedisControlClient } from '@undermoon/resp/node';
@@ -17,7 +16,7 @@ function connect(replies: readonly (LeaseReply | Promise<LeaseReply>)[]) {
   const handle = (chunk: Buffer): Promise<Buffer> => {
     const decoder = new ValueDecoder();
     decoder.push(chunk);
-    const args = getReplyItems(decoder.next()!).map((item) => getReplyText(item)!);
+    const args = getReplyItems(decoder.next()).map((item) => getReplyText(item)!);
     const ports = parseLeaseRequests(args.slice(2))!.map(({ replica }) => Number(replica.slice(2)));
     messages.push(ports);
     return collectLeaseReplies(
@@ -62,7 +61,7 @@ test('a slow server holds up neither its batch nor later requests', async () => 
   const { messages, request } = connect([new Promise((resolve) => (resume = resolve)), GRANT]);
   const slow = request(1);
   expect(await request(2)).toEqual(GRANT);
-  await nextTurn();
+  await expect.poll(() => messages).toHaveLength(2);
   expect(await request(2)).toEqual(GRANT);
   resume('resync');
   expect(await slow).toBe('resync');
