@@ -388,13 +388,12 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
     const reconciler = new ReconcileLoop(loop);
     const links = this.#createLinkSurvey(runner, isActive);
     const clientPorts = new ClientPortLoop({ ...loop, reporters, links });
-    const replicator = createReplicator(options, runner);
     const scaleJobs = new ScaleJobs({ ...options, runner });
     const context = {
       options,
       runner,
       cache: new DocumentCache(options.migrationLimit, options.cacheBytesMax),
-      replicator,
+      replicator: createReplicator(options, runner),
       scaleJobs,
       switchingClusters: this.#switchingClusters,
       measuredClusters: new Set<ClusterName>(),

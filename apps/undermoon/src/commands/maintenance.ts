@@ -35,7 +35,7 @@ export const MAINTENANCE_COMMANDS: readonly Command[] = [
     summary: 'Move all masters off a proxy so that its host can be restarted.',
     details:
       'Replicas that are in sync are promoted one at a time, and the command returns when the last has taken over.\n' +
-      'The clients of each shard are paused for about a tenth of a second, and see no errors.\n' +
+      'The clients of each shard are paused for about 50 ms, or longer on busy hosts, and see no errors.\n' +
       'In a cluster without replicas, each master is first copied to a free server, however long that takes.\n' +
       'The proxy stays in the cluster with only replicas until you run "undermoon proxy undrain".',
     flags: [WAIT, DRY_RUN, ...BROKER_FLAGS],

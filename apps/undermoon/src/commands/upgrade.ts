@@ -30,7 +30,7 @@ export const UPGRADE_COMMAND: Command = {
   summary: 'Perform a rolling restart of the proxies and Redis servers of a cluster.',
   details:
     'One at a time, each proxy is drained, restarted (by you or by --run), and undrained once its replicas are ' +
-    'in sync. Clients are paused for about 0.1 s and see no errors. The upgrade stops at the first failure.\n' +
+    'in sync. Clients are paused for about 50 ms and see no errors. The upgrade stops at the first failure.\n' +
     'To resume it, run it again and list the finished proxies in --done. Spares are restarted last.\n' +
     'In a cluster without replicas, each master is first copied to a free server.\n' +
     'Brokers and coordinators are not covered. After "init" or "join", use "undermoon machine upgrade" instead.',

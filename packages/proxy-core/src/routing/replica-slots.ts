@@ -1,4 +1,4 @@
-import { isDeepStrictEqual } from 'node:util';
+import { Buffer } from 'node:buffer';
 import {
   clusterConfigFields,
   encodeMigrationTask,
@@ -59,7 +59,11 @@ export function findReplicaSlots(
 
 /** Checks whether two replica slot maps are equal. */
 export function isSameReplicas(left: ReplicaSlots | null, right: ReplicaSlots | null): boolean {
-  return isDeepStrictEqual(left, right);
+  if (left === null || right === null) return left === right;
+  return (
+    left.nodes.join() === right.nodes.join() &&
+    Buffer.from(left.slots.buffer).equals(Buffer.from(right.slots.buffer))
+  );
 }
 
 /**
