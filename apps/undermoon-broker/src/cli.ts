@@ -1,5 +1,4 @@
 #!/usr/bin/env node
-import { setFlagsFromString } from 'node:v8';
 import { createBrokerMonitor } from '@undermoon/admin';
 import { BROKER_OPTIONS, createBroker } from '@undermoon/broker-core';
 import { createConsole } from '@undermoon/console';
@@ -8,10 +7,6 @@ import { runProgram } from '@undermoon/settings/node';
 
 import { BROKER_PROGRAM } from './settings.ts';
 import { selectStorage } from './storage-choice.ts';
-
-// Optimizing undici's HTTP parser costs more CPU time than it saves with so few requests.
-setFlagsFromString('--no-wasm-dynamic-tiering');
-setFlagsFromString('--no-wasm-tier-up');
 
 await runProgram({
   program: BROKER_PROGRAM,

@@ -1,14 +1,9 @@
 #!/usr/bin/env node
-import { setFlagsFromString } from 'node:v8';
 import { COORDINATOR_OPTIONS, createCoordinator, FailoverError } from '@undermoon/failover';
 import { toOptions, toTlsOptions } from '@undermoon/settings';
 import { runProgram } from '@undermoon/settings/node';
 
 import { COORDINATOR_PROGRAM } from './settings.ts';
-
-// Optimizing undici's HTTP parser costs more CPU time than it saves with so few requests.
-setFlagsFromString('--no-wasm-dynamic-tiering');
-setFlagsFromString('--no-wasm-tier-up');
 
 await runProgram({
   program: COORDINATOR_PROGRAM,
