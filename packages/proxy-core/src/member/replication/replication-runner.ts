@@ -212,6 +212,11 @@ export class ReplicationRunner {
     return (this.#workers.get(server)?.summary.problem ?? null) !== null;
   }
 
+  /** Checks whether a replica is waiting for its turn for a full sync. */
+  isQueued(server: NodeAddress): boolean {
+    return this.#workers.get(server)?.pacer.isQueued ?? false;
+  }
+
   /** Checks whether a server is about to become the master of its shard. */
   isPromoting(server: NodeAddress): boolean {
     const state = this.#workers.get(server)?.shard?.state;
