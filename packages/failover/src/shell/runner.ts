@@ -1,3 +1,4 @@
+import { SWITCHOVERS_MS_MAX } from '@undermoon/broker-api/internal';
 import { HEARTBEAT_WATCH_MS } from '@undermoon/cluster-meta';
 import { Histogram, withDeadline, type Clock, type Logger, type Random } from '@undermoon/runtime';
 import { step } from '../core/coordinator.ts';
@@ -200,6 +201,8 @@ export class Runner {
         return HEARTBEAT_WATCH_MS + 4 * proxyTimeoutMs;
       case 'watch':
         return WATCH_WAIT_MS + BROKER_CALLS_PER_READ * brokerTimeoutMs;
+      case 'balance':
+        return SWITCHOVERS_MS_MAX + 4 * brokerTimeoutMs;
       case 'read-documents':
       case 'read-free-documents':
         return BROKER_CALLS_PER_READ * brokerTimeoutMs;
