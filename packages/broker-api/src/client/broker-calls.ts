@@ -262,7 +262,7 @@ export interface ProxyCalls {
    * A master of a cluster without replicas is moved to a free server: repeat the call while it rejects with PROXY_NOT_SYNC.
    */
   drainProxy(address: string): Promise<void>;
-  /** Lets a drained proxy host masters again. */
+  /** Lets a drained proxy host masters again. It first waits for any drain or balance that is running in its cluster. */
   undrainProxy(address: string): Promise<void>;
   /** Lists drained proxies. A 0.6 broker responds with METHOD_NOT_ALLOWED or ROUTE_NOT_FOUND. */
   drainedProxies(): Promise<NodeAddress[]>;

@@ -219,7 +219,8 @@ function proxyCalls({ call }: RouteCalls): ProxyCalls {
     removeProxy: (address) => call('removeProxy', { params: { address } }),
     drainProxy: (address) =>
       call('drainProxy', { params: { address }, waitMs: SWITCHOVERS_MS_MAX }),
-    undrainProxy: (address) => call('undrainProxy', { params: { address } }),
+    undrainProxy: (address) =>
+      call('undrainProxy', { params: { address }, waitMs: SWITCHOVERS_MS_MAX }),
     drainedProxies: async () => [...(await call('drainedProxies')).addresses],
     failedProxies: async () => [...(await call('failedProxies')).addresses],
     failures: async () => [...(await call('failures')).addresses],

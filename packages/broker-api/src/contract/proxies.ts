@@ -223,6 +223,7 @@ export const PROXY_ROUTES = defineRoutes('proxies', {
     scope: 'proxy',
     summary: 'Allows a drained proxy to host masters again.',
     codes: ['PROXY_NOT_FOUND'],
+    isLongRunning: true,
   },
   drainedProxies: {
     method: 'GET',

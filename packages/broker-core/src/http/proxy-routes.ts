@@ -7,7 +7,7 @@ import { listScrapeTargets } from '../core/state/scrape-targets.ts';
 import { canSeeProxy, getVisibleState } from './access-policy.ts';
 import { checkNewServers, eraseServers } from './new-servers.ts';
 import { mutate, type RouteHandlers } from './route-definition.ts';
-import { switchOver } from './switch-over.ts';
+import { switchOver, takeTurn } from './switch-over.ts';
 
 /** Handlers for the registration and maintenance of proxies. */
 export const PROXY_HANDLERS: RouteHandlers<'proxies'> = {
@@ -93,7 +93,11 @@ export const PROXY_HANDLERS: RouteHandlers<'proxies'> = {
       createCommand: (step) => ({ kind: 'drain', address, ...query, ...step }),
     }),
 
-  undrainProxy: (context, { params }) => mutate(context, { kind: 'undrain', ...params }),
+  // A drain continues after its caller has given up, and would otherwise take effect after this request.
+  undrainProxy: (context, { params: { address } }) =>
+    takeTurn(context, context.runner.state.proxies.get(address)?.cluster ?? null, () =>
+      mutate(context, { kind: 'undrain', address }),
+    ),
 
   drainedProxies: ({ caller, runner }) =>
     ok({ addresses: drainedProxies(getVisibleState(caller, runner.state)) }),

@@ -58,3 +58,16 @@ it('moves the remaining masters together if a switchover stalls', async () => {
   await drained;
   expect(getProgress()).toEqual({ away: 3, promoting: 3, isDrained: true });
 });
+
+it('undoes a drain that is still moving masters', async () => {
+  const { client, report, getProgress } = await start();
+  const drained = client.drainProxy(proxyAt(1));
+  await expect.poll(getProgress, POLL).toMatchObject({ away: 1 });
+  const undrained = client.undrainProxy(proxyAt(1));
+  for (const away of [2, 3]) {
+    await report();
+    await expect.poll(getProgress, POLL).toMatchObject({ away });
+  }
+  await Promise.all([drained, undrained]);
+  expect(getProgress().isDrained).toBe(false);
+});

@@ -28,20 +28,24 @@ interface Switchovers {
 }
 
 /** Repeats a command until it has promoted the last replica, or fails. Requests for one cluster take turns. */
-export async function switchOver(
+export function switchOver(
   context: RouteContext,
   switchovers: Switchovers,
 ): Promise<Success<undefined> | StoreError> {
-  const {
-    switchingClusters,
-    options: { clock },
-  } = context;
-  const { cluster } = switchovers;
-  const deadline = clock.monotonicMs() + SWITCHOVERS_MS_MAX;
-  if (cluster === null) return runSteps(context, switchovers, deadline);
-  while (switchingClusters.has(cluster)) await sleep(clock, POLL_MS);
+  const deadline = context.options.clock.monotonicMs() + SWITCHOVERS_MS_MAX;
+  return takeTurn(context, switchovers.cluster, () => runSteps(context, switchovers, deadline));
+}
+
+/** Runs a request once no other is moving the masters of this cluster. */
+export async function takeTurn<T>(
+  { switchingClusters, options }: RouteContext,
+  cluster: ClusterName | null,
+  run: () => Promise<T>,
+): Promise<T> {
+  if (cluster === null) return run();
+  while (switchingClusters.has(cluster)) await sleep(options.clock, POLL_MS);
   switchingClusters.add(cluster);
-  return runSteps(context, switchovers, deadline).finally(() => switchingClusters.delete(cluster));
+  return run().finally(() => switchingClusters.delete(cluster));
 }
 
 async function runSteps(
