@@ -385,7 +385,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
     const recovery: RoleRecovery = new RoleRecovery({ ...options, runner });
     const isActive = (): boolean => runner.isWriter && !metrics.isStandby;
     const loop = { ...options, runner, context: applyContext, isActive };
-    const reconciler = new ReconcileLoop(loop);
+    const reconciler = new ReconcileLoop({ ...loop, switchingClusters: this.#switchingClusters });
     const links = this.#createLinkSurvey(runner, isActive);
     const clientPorts = new ClientPortLoop({ ...loop, reporters, links });
     const replicator = createReplicator(options, runner);

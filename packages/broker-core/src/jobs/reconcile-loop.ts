@@ -21,6 +21,7 @@ interface ReconcileOptions {
   readonly context: () => ApplyContext;
   /** False for a follower and for a standby broker. */
   readonly isActive: () => boolean;
+  readonly switchingClusters: ReadonlySet<ClusterName>;
 }
 
 /** The interval right after a change. It is short, because coordinators push new metadata within milliseconds. */
@@ -104,6 +105,7 @@ export class ReconcileLoop {
       epochs: Object.fromEntries(entries),
       statuses,
       isCleanupStalled: this.#isCleanupStalled(cluster, statuses),
+      isSwitching: this.#options.switchingClusters.has(cluster.name),
       agreed: stranded.filter((_, index) => results[index] === 'cancelled'),
     } as const;
     const { state } = runner;

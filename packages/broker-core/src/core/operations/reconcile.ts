@@ -82,6 +82,8 @@ export function reconcile(
   if (repair.state !== state) return done(repair.state, repair.events);
   const witnessed = appointWitnesses(state, cluster, statuses, context);
   if (witnessed !== state || cluster.plannedShards === undefined) return done(witnessed, []);
+  // A proxy counts as drained only once its last master has left. Until then the plan would move them back.
+  if (observation.isSwitching === true) return done(state, []);
   const hasMetadata = (proxy: NodeAddress): boolean => {
     const epoch = epochs[proxy] ?? null;
     return epoch === null ? isDown(state, proxy, context) : epoch >= cluster.epoch;

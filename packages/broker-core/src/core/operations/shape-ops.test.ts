@@ -191,6 +191,22 @@ describe('a change of shape', () => {
     },
   );
 
+  test('does not move a master back between the steps of a drain', () => {
+    const store = createStore([6, 6, 6], 6, 1);
+    settle(store);
+    store.must(change({ replicas: 2 }));
+    playRound(store);
+    syncReplicas(store);
+    const { statuses } = buildReconcile(store.state);
+    store.must({ kind: 'drain', address: proxyAt(1), statuses, isStepwise: true });
+    syncReplicas(store);
+    const halfway = formatDemo(store);
+    store.must({ ...buildReconcile(store.state), isSwitching: true });
+    expect(formatDemo(store)).toEqual(halfway);
+    expect(settle(store)).toContain('shape-reached');
+    expect(formatDemo(store)).not.toEqual(halfway);
+  });
+
   test('removes a shard once it has deleted its keys, and frees its proxies', () => {
     const store = createStore([1, 1, 1], 3, 0);
     store.must(change({ shards: 2 }));

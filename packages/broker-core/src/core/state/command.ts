@@ -72,6 +72,8 @@ export interface StoreCommands {
     statuses: readonly ProxyStatus[];
     /** True if the masters have stopped deleting their migrated keys. */
     isCleanupStalled?: boolean;
+    /** True while a drain or a balance is moving the cluster's masters. */
+    isSwitching?: boolean;
     /** The migrations from `listStrandedTasks` whose source has confirmed that it will keep the slots. */
     agreed?: readonly MigrationTask[];
   };
