@@ -54,8 +54,8 @@ const PAGE_KEYS = 512;
 const IDLE_PAGES = 8;
 /** A smaller database is swept in less time than it takes to measure the load. */
 const PACED_KEYS_MIN = 10_000;
-/** The pace is in bytes copied. Deleting a key costs the server about as much as copying this many. */
-const BYTES_PER_KEY = 64;
+/** The pace is in bytes copied. A page counts as this many per key, for its deleted or its scanned keys, whichever is more. */
+const BYTES_PER_KEY = { deleted: 64, scanned: 16 } as const;
 
 /**
  * Deletes all keys in the selected slots, which must not receive writes in the meantime. Like a transfer, it runs at full
@@ -156,15 +156,17 @@ class Sweep implements SlotSweep {
     const page = await this.#link.call(['SCAN', part.cursor, 'COUNT', `${part.pageKeys}`]);
     const listed = keys.scannedCount;
     keys.onPage(part, Buffer.from(`${page}\r\n`, 'latin1'), 0, KEYS_MAX);
-    this.#keysListed += keys.scannedCount - listed;
+    const scanned = keys.scannedCount - listed;
+    this.#keysListed += scanned;
     if (this.#isStopped) return;
     const batches: KeyFrames[] = [];
     for (let batch = keys.next(); batch !== null; batch = keys.next()) batches.push(batch);
+    const deleted = batches.reduce((sum, { count }) => sum + count, 0);
+    this.#rate.charge(Math.max(deleted * BYTES_PER_KEY.deleted, scanned * BYTES_PER_KEY.scanned));
     await Promise.all(batches.map((batch) => this.#delete(batch)));
   }
 
   async #delete({ count, bytes, end }: KeyFrames): Promise<void> {
-    this.#rate.charge(count * BYTES_PER_KEY);
     const head = Buffer.from(`*${count + 1}\r\n$6\r\n${TAGGED_COMMANDS.sweepKeys}\r\n`);
     const reply = await this.#link.request(Buffer.concat([head, bytes.subarray(0, end)]));
     this.#keysDeleted += Number(reply.slice(1));
