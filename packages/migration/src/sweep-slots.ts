@@ -72,7 +72,7 @@ class Sweep implements SlotSweep {
   readonly #options: SweepOptions;
   readonly #link: ServerLink;
   readonly #rate: RateController;
-  #pacing: Promise<void> | null = null;
+  #isPaced = false;
   #resume: () => void = () => undefined;
   #keysListed = 0;
   #keysDeleted = 0;
@@ -131,7 +131,10 @@ class Sweep implements SlotSweep {
       const lack = await selectDatabase(this.#link, serverDatabase);
       if (lack !== null) return err('REFUSED', lack);
       const { isLikeRedis, keysTotal } = await fetchSourceInfo(this.#link);
-      if (keysTotal >= PACED_KEYS_MIN) this.#pacing ??= this.#rate.run();
+      if (keysTotal >= PACED_KEYS_MIN && !this.#isPaced) {
+        this.#isPaced = true;
+        void this.#rate.run();
+      }
       const keys = new ScannedKeys(isSelected, isLikeRedis ? keysTotal : 0);
       await this.#sweepDatabase(keys);
       if (this.#isStopped) return err('STOPPED', 'the sweep was stopped');

@@ -56,7 +56,9 @@ export class Counters {
     const key = `{${slotTags()[Math.floor(((index + 0.5) * SLOT_COUNT) / COUNTER_COUNT)]}}counter`;
     let last = 0;
     let startedAt: number | null = null;
-    for (await wait(Math.random() * PAUSE_MS); this.#isRunning; await wait(PAUSE_MS)) {
+    await wait(Math.random() * PAUSE_MS);
+    while (this.#isRunning) {
+      await wait(PAUSE_MS);
       startedAt ??= performance.now();
       const value = await this.#client.incr(key).catch(getErrorMessage);
       if (typeof value === 'string') {

@@ -84,7 +84,8 @@ export interface StoreCommands {
   'delete-user': { name: ClusterName; userName: string };
   /** A change that was made at the proxy with this address. */
   'relay-user-request': { address: NodeAddress; request: UserRequest };
-  balance: { name: ClusterName } & PromotionInput & Stepwise;
+  /** With `isStepwise`, only the first master moves. The command takes full effect once it has been repeated for the last. */
+  balance: { name: ClusterName; isStepwise?: boolean } & PromotionInput;
   /** Adds `nodeNumber` nodes without slots. */
   'add-nodes': { name: ClusterName; nodeNumber: number };
   /** Adds nodes without slots until there are `nodeNumber` in total. */
@@ -123,7 +124,7 @@ export interface StoreCommands {
     PromotionInput,
     'statuses'
   > &
-    Stepwise;
+    Pick<StoreCommands['balance'], 'isStepwise'>;
   /** `reports` are the broken links of each active coordinator. */
   'review-client-ports': { reports: readonly LinkReport[] } & Pick<PromotionInput, 'statuses'>;
   undrain: { address: NodeAddress };
@@ -306,10 +307,4 @@ export function rejected(
 
 export function failed(state: StoreState, outcome: StoreError): StoreStep {
   return { state, events: [], outcome };
-}
-
-/** The option of commands that can move several masters. */
-interface Stepwise {
-  /** Moves only the first one. The command takes full effect once it has been repeated for the last. */
-  isStepwise?: boolean;
 }
