@@ -41,8 +41,8 @@ export class ClosingPeers {
   /** Asks the other proxies to keep serving this one for at most `durationMs`. */
   begin(table: RoutingTable, durationMs: number): void {
     this.#owners = getPeerAddresses(table.formerRoutes ?? table);
-    // Another proxy may be just about to stop.
-    if (this.#owners.length > 0)
+    // Another proxy may be just about to stop. One without slots need not be in the table.
+    if (this.#owners.length > 0 || table.localNodes.length > 0)
       this.#neededUntil.set(this.#self, this.#clock.monotonicMs() + SKEW_MS);
     void this.#announce(durationMs);
   }

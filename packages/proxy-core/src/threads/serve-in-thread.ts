@@ -171,6 +171,8 @@ class ThreadLoop {
   handleMessage(
     message: Exclude<MessageToWorker, { kind: 'admin-reply' } | { kind: 'broadcast-result' }>,
   ): void {
+    // The two ports are not ordered, and a message must see the table that was sent before it.
+    this.#drainSignals();
     switch (message.kind) {
       case 'listening':
         this.serving.setListenAddresses(message);
@@ -189,7 +191,6 @@ class ThreadLoop {
         void this.#closePlugins();
         break;
       case 'broadcast':
-        this.#drainSignals();
         this.serving.requestHandler.query(message.request, (response) => {
           this.#report({ kind: 'response', number: message.number, response });
         });

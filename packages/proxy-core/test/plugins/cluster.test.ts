@@ -91,8 +91,11 @@ test('close reaches a proxy that stops at the same time and finishes first', asy
 
 test('close reaches the other proxy from every thread', async () => {
   const plugins = [new URL('./thread-plugin.mjs', import.meta.url)];
-  const { first, second, assign } = await start({ plugins, threads: 2 }, false);
+  const { first, second, assign, client } = await start({ plugins, threads: 2 }, false);
   await assign(1, 1);
+  // Threads install a table after it has been acknowledged. Commands wait for that.
+  expect(await run(client, 'get a')).toEqual([like(/^MOVED/)]);
+  expect(await run(await open(second.address), 'get a')).toEqual(['null']);
   await Promise.all([first, second].map((each) => each.close({ drainTimeoutMs: 60_000 })));
   expect(await run(await open(servers[1]!.address), 'sort threads')).toEqual(['[0 0 1 1]']);
 });
