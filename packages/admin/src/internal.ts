@@ -1,4 +1,5 @@
 // For undermoon's own packages. These exports can change in any release.
+export { areReplicasInSync } from './actions/role-actions.ts';
 export { throwIfAborted, unlessAborted } from './abort.ts';
 export { DURABILITIES } from './clusters/create-cluster.ts';
 export { fetchCluster } from './clusters/fetch-cluster.ts';

@@ -1,6 +1,8 @@
 // A reboot is a drain with a grace period. systemd runs these steps, in the order that unit-files.ts gives them.
 // Safety depends on none of them: a machine that stops without a handover is failed over like any other.
+import { areReplicasInSync } from '@undermoon/admin/internal';
 import type { StoredProxy, StoredShard } from '@undermoon/broker-api/client';
+import { SWITCHOVERS_MS_MAX } from '@undermoon/broker-api/internal';
 import { getReplicaState, getSyncState } from '@undermoon/cluster-meta';
 import { getErrorMessage } from '@undermoon/runtime';
 
@@ -59,6 +61,7 @@ async function handOver(machine: Machine, graceMs: number): Promise<void> {
   const request = {
     params: { address: machine.proxyAddress },
     query: { graceSeconds: Math.ceil(graceMs / 1000) },
+    waitMs: SWITCHOVERS_MS_MAX,
   };
   await waitAtShutdown(machine, 'hand over the masters', HANDOVER_MS, async ({ shards }) => {
     // Without replicas, a drain would copy all data to other machines.
@@ -114,9 +117,11 @@ async function resume(machine: Machine): Promise<void> {
         // Stay drained while the proxy is reported as down, because it would be replaced as soon as the drain ends.
         if ((await broker.failures()).includes(proxyAddress))
           return 'the coordinators still report the proxy as down';
+        const meta = cluster === null ? null : await broker.cluster(cluster);
         await broker.undrainProxy(proxyAddress);
-        // Move the masters back now. If that fails, the coordinators do it later.
-        if (cluster !== null) await succeeds(broker.balanceCluster(cluster));
+        // During a repair, or if this fails, the coordinators move the masters back later.
+        if (meta !== null && areReplicasInSync(meta.nodes))
+          await succeeds(broker.balanceCluster(meta.name));
         return null;
       })
     );

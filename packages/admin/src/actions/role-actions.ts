@@ -108,6 +108,13 @@ export async function planUndrain(
   };
 }
 
+/** Checks that no replica needs a repair, with which moving masters back would compete. */
+export function areReplicasInSync(nodes: readonly NodeMeta[]): boolean {
+  return nodes.every(
+    ({ role, sync, address }) => role === 'master' || getReplicaState(sync, address) === 'in-sync',
+  );
+}
+
 /** Moves a proxy's masters back, unless a replica needs a repair first. Resolves to true if all have moved. */
 async function tryReturnMasters(
   broker: BrokerClient,
@@ -118,11 +125,7 @@ async function tryReturnMasters(
   const isAway = ({ isDisplaced, peers }: NodeMeta): boolean =>
     isDisplaced === true && peers[0]?.proxyAddress === address;
   const nodes = await fetchNodes();
-  const isInSync = nodes.every(
-    ({ role, sync, address: node }) =>
-      role === 'master' || getReplicaState(sync, node) === 'in-sync',
-  );
-  if (!isInSync || !nodes.some(isAway)) return false;
+  if (!areReplicasInSync(nodes) || !nodes.some(isAway)) return false;
   await balanceMasters(options).catch((error: unknown) => {
     // The proxy is undrained either way, and coordinators try again.
     const isSkipped = ['DATA_LOSS_RISK', 'VERSIONS_DIFFER', 'REFUSED'].includes(

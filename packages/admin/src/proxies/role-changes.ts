@@ -210,7 +210,12 @@ export function balanceMasters(options: ClusterOptions & ForceOption): Promise<v
   return runOperation(options, ['cluster', 'force'], async ({ broker, signal }) => {
     const name = toClusterName(options.cluster);
     await broker.balanceCluster(name, { isForced: options.force === true }).catch(rethrowRejection);
-    await waitForTakeovers(async () => (await broker.cluster(name))?.nodes ?? [], signal);
+    // A shard whose master is still displaced is failing over, which this call did not cause.
+    const fetchReturned = async (): Promise<NodeMeta[]> =>
+      (await broker.cluster(name))?.nodes.filter(
+        ({ role, isDisplaced }) => role === 'master' && isDisplaced !== true,
+      ) ?? [];
+    await waitForTakeovers(fetchReturned, signal);
   });
 }
 

@@ -69,7 +69,8 @@ async function measure(started: Subject, rounds: number): Promise<Record<Event, 
     for (let round = 0; round < rounds; round++) {
       const result = await counters.observe(subject[event]);
       results[event].push(result);
-      note([`${event}: ${formatSeconds(result.slowestMs)}`, ...listDisruptions(result)].join(', '));
+      const examples = listDisruptions(result).slice(-3);
+      note([`${event}: ${formatSeconds(result.slowestMs)}`, ...examples].join(', '));
       await subject.restore(event);
     }
   }
