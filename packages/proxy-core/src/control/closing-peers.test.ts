@@ -1,5 +1,5 @@
 import { parseNodeAddress } from '@undermoon/cluster-meta';
-import { requireDefined, silentLogger } from '@undermoon/runtime';
+import { silentLogger } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
 import { expect, test } from 'vitest';
 import { EMPTY_TABLE } from '../routing/routing-table.ts';
@@ -11,9 +11,9 @@ test('the only owner of slots waits briefly for other proxies that are about to 
   const peers = new ClosingPeers({
     clock: { ...systemClock, monotonicMs: () => nowMs },
     peers: new Connector({ tls: null, logger: silentLogger }),
-    announceAddress: requireDefined(parseNodeAddress('127.0.0.1:6001')),
+    announceAddress: parseNodeAddress('127.0.0.1:6001')!,
   });
-  const localNodes = [requireDefined(parseNodeAddress('127.0.0.1:7001'))];
+  const localNodes = [parseNodeAddress('127.0.0.1:7001')!];
   peers.begin({ ...EMPTY_TABLE, localNodes, peerStart: 1 }, 60_000);
   expect(peers.isNeeded).toBe(true);
   nowMs = 250;
