@@ -64,6 +64,8 @@ export interface ClusterResources extends Pick<
 export const DEFAULT_TIMEOUT_MS = 60_000;
 /** Most checks query every process, and take CPU time from those that they wait for. */
 const POLL_INTERVAL_MS = 100;
+/** A poll queries every proxy and server. In a large cluster, it must leave CPU time for the change that it waits for. */
+const POLL_MS_PER_SERVER = 15;
 
 /** The implementation of `LocalCluster`. */
 export class RunningCluster implements LocalCluster {
@@ -352,7 +354,10 @@ export class RunningCluster implements LocalCluster {
   #poll(deadline: Deadline, check: () => Promise<readonly string[]>): Promise<void> {
     return waitUntilReady({
       deadline,
-      intervalMs: POLL_INTERVAL_MS,
+      intervalMs: Math.max(
+        POLL_INTERVAL_MS,
+        POLL_MS_PER_SERVER * this.proxies.flatMap(({ redis }) => redis).length,
+      ),
       check: async () => {
         try {
           const problems = await check();

@@ -90,6 +90,7 @@ export const PROXY_HANDLERS: RouteHandlers<'proxies'> = {
     switchOver(context, {
       cluster: context.runner.state.proxies.get(address)?.cluster ?? null,
       listProxies: () => listProxiesToCheckForDrain(context.runner.state, address),
+      waitsForReplicas: true,
       createCommand: (step) => ({ kind: 'drain', address, ...query, ...step }),
     }),
 

@@ -20,8 +20,10 @@ async function start() {
   await ask('PUT', '/api/v3/metadata', metaStoreToJson(store.state));
   await ask('GET', '/api/v3/failures', undefined, { [REPORTER_HEADER]: 'coordinator' });
   const listShards = () => listDemoShards(broker.state());
-  const report = () => {
-    const requests = listShards().map((shard) => buildSyncRequest(shard, 'mark-in-sync'));
+  const report = (behind = -1) => {
+    const requests = listShards().map((shard, i) =>
+      buildSyncRequest(shard, i === behind ? 'mark-out-of-sync' : 'mark-in-sync'),
+    );
     return client.call('syncShards', { body: { requests } });
   };
   await report();
@@ -54,9 +56,24 @@ it('moves the remaining masters together if a switchover stalls', async () => {
   const { client, time, getProgress } = await start();
   const drained = client.drainProxy(proxyAt(1));
   await expect.poll(getProgress, POLL).toMatchObject({ away: 1 });
-  time.ms += 2000;
+  time.ms += 5000;
   await drained;
   expect(getProgress()).toEqual({ away: 3, promoting: 3, isDrained: true });
+});
+
+it('continues a drain after a replica has briefly fallen behind', async () => {
+  const { client, report, getProgress } = await start();
+  const drained = client.drainProxy(proxyAt(1));
+  await expect.poll(getProgress, POLL).toMatchObject({ away: 1 });
+  await report(2);
+  const readAudit = async () =>
+    JSON.stringify(await client.call('audit', { query: { limit: 10 } }));
+  await expect.poll(readAudit, POLL).toContain('PROXY_NOT_SYNC');
+  for (const away of [2, 3]) {
+    await report();
+    await expect.poll(getProgress, POLL).toMatchObject({ away });
+  }
+  await drained;
 });
 
 it('undoes a drain that is still moving masters', async () => {

@@ -7,6 +7,7 @@ import {
   createHeartbeat,
   epoch,
   stable,
+  tagged,
   withRecords,
 } from '../../test/fixtures.ts';
 import type { RolePosition } from '../../test/fixtures.ts';
@@ -17,6 +18,13 @@ import { getStatus } from './status.ts';
 
 const A = address('10.0.0.1:6001');
 const B = address('10.0.0.2:6001');
+const MIGRATION = {
+  epoch: epoch(5),
+  srcProxyAddress: B,
+  srcNodeAddress: address('10.0.0.2:7001'),
+  dstProxyAddress: A,
+  dstNodeAddress: address('10.0.0.1:7001'),
+};
 
 /** Two proxies and no spare, so a failover leaves all masters on one of them. */
 class Pair {
@@ -34,6 +42,7 @@ class Pair {
   isDrained = false;
   /** Takes the replica of the shard whose master is in place out of sync. */
   isRepairing = false;
+  isMigrating = false;
   position: RolePosition = 'normal';
   #epoch = 5;
 
@@ -63,7 +72,8 @@ class Pair {
   }
 
   #cluster() {
-    const parts = [[stable(0, 9)], [stable(10, 99)]] as const;
+    const last = this.isMigrating ? tagged('migrating', [10, 99], MIGRATION) : stable(10, 99);
+    const parts = [[stable(0, 9)], [last]] as const;
     const chunk = { proxies: [A, B], position: this.position, parts } as const;
     const cluster = createCluster('demo', this.#epoch, [chunk]);
     const repaired = withRecords(cluster, this.isRepairing ? 'out-of-sync' : this.syncState);
@@ -228,15 +238,18 @@ describe('masters that a failover has moved', () => {
     expect(pair.balanced).toHaveLength(1);
   });
 
-  test('are not rebalanced while another shard is being repaired', () => {
-    const pair = new Pair();
-    pair.isRepairing = true;
-    pair.move('second');
-    expect(pair.pass(30_000).balanced).toEqual([]);
-    pair.isRepairing = false;
-    pair.move('second');
-    expect(pair.pass(15_000).position).toBe('normal');
-  });
+  test.each(['isRepairing', 'isMigrating'] as const)(
+    'are not rebalanced while another shard %s',
+    (activity) => {
+      const pair = new Pair();
+      pair[activity] = true;
+      pair.move('second');
+      expect(pair.pass(30_000).balanced).toEqual([]);
+      pair[activity] = false;
+      pair.move('second');
+      expect(pair.pass(15_000).position).toBe('normal');
+    },
+  );
 
   test('are not rebalanced without in-sync replicas, or with a legacy broker', () => {
     const pair = createUnbalanced();

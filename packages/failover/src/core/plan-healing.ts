@@ -76,8 +76,13 @@ function findUnbalancedClusters(state: CoordinatorState): readonly ClusterName[]
   };
   return [...broker.clusters.values()]
     .filter((cluster) => balances.findDisplacedMasters(cluster).some(isMovable))
-    .filter((cluster) => !isRepairing(state, cluster))
+    .filter((cluster) => !isRepairing(state, cluster) && !isMigrating(cluster))
     .map(({ name }) => name);
+}
+
+/** A switchover makes the migrations of its shard start over. */
+function isMigrating({ nodes }: ClusterMeta): boolean {
+  return nodes.some(({ slots }) => slots.some(({ tag }) => tag.kind !== 'none'));
 }
 
 /** Checks for a replica that is syncing or queued. One that is down, or whose master is, may stay so for days. */
