@@ -26,6 +26,7 @@ export function toProxyOptions(values: SettingValues<typeof PROXY_SETTINGS>): Pr
 /** Returns the flags with which redis-cli logs in to a proxy in upstream mode. */
 export function formatLoginFlags(values: SettingValues<typeof PROXY_SETTINGS>): string {
   if ((values.password ?? values.password_file) !== null) return ' --askpass';
+  if (values.acl_file !== null) return ' --user NAME --askpass   # A user of the ACL file';
   const url = values.upstream_sentinel_name === null ? addSchemes(values.upstream ?? '') : '';
   const inUrl = /^\w+:\/\/([^:@/]*):[^/]*@/.exec(url)?.[1];
   const user = inUrl === undefined ? values.backend_username : decodeURIComponent(inUrl);

@@ -1,4 +1,5 @@
 // For undermoon's own packages. These exports can change in any release.
+export { parseAclFile } from './acl-file.ts';
 export { isCategory, isDiscoverableCommand } from './command-names.ts';
 export { describeFlags, describeSelector } from './definition.ts';
 export { formatDenial } from './denial.ts';

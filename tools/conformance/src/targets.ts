@@ -79,10 +79,10 @@ export async function startStandalonePort(options: ProxyServerOptions = {}): Pro
 }
 
 /** Starts a proxy in upstream mode in front of one server. */
-export async function startUpstreamProxy(): Promise<Target> {
-  const redis = await startRedis({ args: DEBUG_ARGS });
+export async function startUpstreamProxy(options: ProxyServerOptions): Promise<Target> {
+  const redis = await startRedis({ args: REFERENCE_ARGS });
   const upstream = `redis://${redis.address}`;
-  const proxy = createProxyServer({ ...PROXY_OPTIONS, upstream, upstreamScriptUsers: true });
+  const proxy = createProxyServer({ ...PROXY_OPTIONS, upstream, ...options });
   await proxy.listen();
   return {
     address: proxy.address,

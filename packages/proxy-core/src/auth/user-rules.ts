@@ -57,7 +57,8 @@ export function checkDiscoveredRules(
   frame: CommandFrame,
 ): AclDenial | null {
   const count = findDiscoveredKeys(command, bytes, frame, discoveredKeys);
-  const keys = count === KEYS_UNKNOWN ? null : discoveredKeys;
+  const mayWriteAnyKey = count === 0 && command.flags.has('write') && command.isCustom !== true;
+  const keys = count === KEYS_UNKNOWN || mayWriteAnyKey ? null : discoveredKeys;
   const denial = acl.checkDiscovered(command, keys, bytes, frame);
   // A custom command reaches data only through the gate.
   if (command.isCustom === true) return denial;

@@ -33,8 +33,9 @@ export class UserTable {
   #realm: string | null = null;
 
   /** @param login It applies unless a user with its name is installed. With `null`, `default` needs no password. */
-  constructor(login: ConfiguredLogin | null) {
+  constructor(login: ConfiguredLogin | null, users: readonly ClusterUser[] = []) {
     this.#login = login;
+    this.install(users);
   }
 
   /**

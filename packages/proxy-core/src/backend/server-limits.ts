@@ -35,6 +35,13 @@ const OVER_QUERY_LIMIT = encodeCommand([
   '(request exceeds client-query-buffer-limit of the server)',
 ]);
 
+/** Returns the values in the reply to `READ_LIMITS` by name. */
+export function parseLimitsReply(reply: RespValue): ReadonlyMap<string, string> {
+  const values = reply.type === 'map' ? reply.entries.flat() : getReplyItems(reply);
+  const items = values.map((value) => getReplyText(value) ?? '');
+  return new Map(items.flatMap((name, i) => (i % 2 === 0 ? [[name, items[i + 1] ?? '']] : [])));
+}
+
 /** What one event loop knows about the limits of one server. */
 export class ServerLimits {
   /** False if the server has rejected CLIENT NO-EVICT. */
@@ -88,10 +95,8 @@ export class ServerLimits {
       this.#onChange();
       return;
     }
-    const values = reply.type === 'map' ? reply.entries.flat() : getReplyItems(reply);
-    const items = values.map((value) => getReplyText(value));
-    const get = (name: string): string =>
-      items.find((_, i) => i % 2 === 1 && items[i - 1] === name) ?? '';
+    const limits = parseLimitsReply(reply);
+    const get = (name: string): string => limits.get(name) ?? '';
     const output = parseOutputLimits(get(OUTPUT_LIMIT_SETTING));
     const { hardBytes = 0, softBytes = 0 } = (output.ok && output.value.normal) || {};
     // Some managed services reply with an empty list.

@@ -34,7 +34,8 @@ import { waitsToLeaveMirror } from '../forwarding/bind-client.ts';
 export function handleSlowPath(client: Client, scanner: RequestScanner, span: Span): Progress {
   // Outside a transaction, internal keys are removed where the replies of the servers are merged.
   const { transaction, database, tenant } = client.session;
-  const mayListKeys = transaction !== null && database === 0 && !seesInternalKeys(client);
+  const mayListKeys =
+    transaction !== null && (transaction.database ?? database) === 0 && !seesInternalKeys(client);
   const change = tenant !== null || mayListKeys ? getReplyTransform(client, scanner, span) : null;
   const isSkipped = (client.session.slowPath & SLOW_PATH.SKIP) !== 0;
   if (change === null || isSkipped) return runWithCaching(client, scanner, span);

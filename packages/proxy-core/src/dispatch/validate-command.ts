@@ -27,6 +27,7 @@ import { isSentinelPort } from '../request/fetch-sentinel-view.ts';
 import { isInCluster } from '../request/routes.ts';
 import { isForDatabaseSlot } from '../commands/fan-out/server-commands.ts';
 import { abandon, maySplit } from '../commands/transactions/transaction-commands.ts';
+import { isPassedThrough } from '../request/single-server.ts';
 
 /** Commands that Redis rejects when cluster mode is disabled. */
 const IN_CLUSTERS_ONLY: ReadonlySet<number> = new Set([
@@ -47,7 +48,7 @@ const DEBUG_DENIED = errorReply(
   'ERR DEBUG command not allowed. The proxy needs enable_debug_command, the Redis servers enable-debug-command: set both and restart them.',
 );
 
-/** Checks for COPY with DB. A server would not look for the database where the client means it. */
+/** Checks for COPY with DB. In a cluster, a server would not look for the database where the client means it. */
 export function namesDatabase(id: number, scanner: RequestScanner, bytes: Buffer): boolean {
   if (id !== COMMAND_ID.COPY) return false;
   for (let i = 3; i < scanner.argc; i++) if (argumentIs('DB', bytes, scanner, i)) return true;
@@ -89,6 +90,7 @@ export function validateCommand(
     );
   }
   const reason = getUnsupportedError(id);
+  if (reason !== '' && isPassedThrough(client, id)) return null;
   // A snapshot would contain all databases of the server. The usual reasons refer to a broker, which does not exist here.
   if (context.options.upstream !== null && (reason !== '' || id === COMMAND_ID.SYNC)) {
     return errorReply(

@@ -4,6 +4,7 @@ import { type AclUser, parseDefinition, type Selector } from '@undermoon/acl';
 import { describeSelector } from '@undermoon/acl/internal';
 import {
   COMMAND_FLAG,
+  COMMAND_ID,
   COMMAND_NAMES,
   commandName,
   getUnsupportedError,
@@ -115,7 +116,8 @@ export function isInMirror(user: ScriptUser, id: number): boolean {
 /** Checks whether even a sandbox mirror lacks a forwarded command. `id` is negative if that is not in the command table. */
 export function isBeyondMirrors(id: number, tenant: Tenant | null): boolean {
   if (id < 0 || isScript(id)) return false;
-  if (hasFlag(id, COMMAND_FLAG.ADMIN)) return true;
+  if (hasFlag(id, COMMAND_FLAG.ADMIN) || id === COMMAND_ID.SELECT) return true;
+  if (getUnsupportedError(id) !== '') return true;
   return tenant !== null && usesDatabase(id) && !TENANT_SCRIPT_COMMANDS.includes(id);
 }
 

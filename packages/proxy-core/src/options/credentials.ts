@@ -1,4 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
+import { compileUser } from '@undermoon/acl';
 import { getAddressHost, type NodeAddress } from '@undermoon/cluster-meta';
 import type { Logger } from '@undermoon/runtime';
 import {
@@ -14,6 +15,8 @@ import { findServerCredentials, type Upstream } from './upstream-option.ts';
 
 const SET_PASSWORD =
   'Set password (UNDERMOON_PASSWORD) for clients, or set protected_mode to false to serve anyone.';
+const PROTECT_DEFAULT_USER =
+  'In acl_file, give the default user a password or turn it off, or set protected_mode to false to serve anyone.';
 
 type SecretName = 'password' | 'controlPassword' | 'backendPassword';
 type SecretOptions = Readonly<Record<SecretName | `${SecretName}File`, string | null>>;
@@ -28,6 +31,7 @@ export interface ProxySecrets {
 /** The options that decide which login clients need. */
 interface ClientLoginOptions {
   readonly upstream: Upstream | null;
+  readonly aclFile: string | null;
   readonly backendUsername: string | null;
   readonly backendTls: boolean;
   readonly tls: TlsOptions;
@@ -37,7 +41,7 @@ interface ClientLoginOptions {
   readonly hasAuthenticate: boolean;
 }
 
-interface ProtectedModeOptions extends ClientLoginOptions {
+export interface ProtectedModeOptions extends ClientLoginOptions {
   readonly hasMainPort: boolean;
   readonly address: NodeAddress | null;
   readonly standaloneAddress: NodeAddress | null;
@@ -76,6 +80,16 @@ export function findClientLogin(
   { client, backend }: ProxySecrets,
 ): ConfiguredLogin | null {
   if (client !== null) return { username: DEFAULT_USER, passwords: client };
+  const login = findUpstreamLogin(options, backend);
+  // An ACL file has all named users, with their rules.
+  const isNamed = login !== null && login.username !== DEFAULT_USER;
+  return isNamed && options.aclFile !== null ? NO_PASSWORDS : login;
+}
+
+function findUpstreamLogin(
+  options: ClientLoginOptions,
+  backend: Secret | null,
+): ConfiguredLogin | null {
   const { upstream, tls } = options;
   if (upstream === null || !options.protectedMode) return null;
   if (options.hasAuthenticate || requiresCertificate(tls)) return null;
@@ -134,9 +148,14 @@ export function checkControlPassword(
 
 /**
  * Like Redis' protected mode, but it fails at startup, when an administrator is watching.
+ * @param defaultRules The definition of the default user in the ACL file.
  * @throws ProxyError INVALID_OPTION if other machines could use the proxy without credentials.
  */
-export function checkProtectedMode(options: ProtectedModeOptions, secrets: ProxySecrets): void {
+export function checkProtectedMode(
+  options: ProtectedModeOptions,
+  secrets: ProxySecrets,
+  defaultRules?: string,
+): void {
   const { client, control } = secrets;
   if (options.allowUnauthenticatedControl && control !== null) {
     const text = 'allowUnauthenticatedControl: cannot be combined with a control password';
@@ -147,7 +166,7 @@ export function checkProtectedMode(options: ProtectedModeOptions, secrets: Proxy
     throw new ProxyError('INVALID_OPTION', text);
   }
   const login = findClientLogin(options, secrets);
-  if (login === NO_PASSWORDS && options.hasMainPort) {
+  if (login === NO_PASSWORDS && options.hasMainPort && options.aclFile === null) {
     const problem =
       'Refusing to serve a protected upstream without credentials (protected mode). Clients cannot share its login, which expires, is a certificate or differs between servers.';
     throw new ProxyError('INVALID_OPTION', `${problem} ${SET_PASSWORD}`);
@@ -162,7 +181,14 @@ export function checkProtectedMode(options: ProtectedModeOptions, secrets: Proxy
       'Set control_password (UNDERMOON_CONTROL_PASSWORD), the same as on the coordinators and brokers.',
     );
   }
-  if (options.protectedMode && (login?.passwords.all.includes('') ?? !options.hasAuthenticate))
+  if (options.protectedMode && defaultRules !== undefined) {
+    const user = compileUser(defaultRules);
+    const isOpen = user.hasNoPassword ? !options.hasAuthenticate : user.checkPassword('');
+    if (user.isEnabled && isOpen) fixes.push(PROTECT_DEFAULT_USER);
+  } else if (
+    options.protectedMode &&
+    (login?.passwords.all.includes('') ?? !options.hasAuthenticate)
+  )
     fixes.push(SET_PASSWORD);
   if (fixes.length === 0) return;
   const problem = `Refusing to listen on ${exposed} without credentials (protected mode).`;

@@ -415,6 +415,14 @@ export const PROXY_OPTIONS = {
     values: ['master', 'prefer-replica', 'nearest'],
     doc: 'Policy for reads from a Sentinel group or a Redis Cluster. `prefer-replica` spreads clients over the connected replicas. `nearest` uses the master or replica with the shortest round trip. Replicas can return stale data.',
   },
+  aclFile: {
+    type: 'string',
+    group: 'Upstream',
+    default: null,
+    unset: 'none',
+    isEmptyAllowed: false,
+    doc: 'Path of a Redis ACL file with the users that clients log in as. It is read at startup and by `ACL LOAD`, and never written. Requires `upstream`.',
+  },
   upstreamScriptUsers: {
     type: 'bool',
     group: 'Upstream',

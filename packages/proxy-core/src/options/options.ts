@@ -1,4 +1,4 @@
-import { type NodeAddress, parseNodeAddress } from '@undermoon/cluster-meta';
+import { type ClusterUser, type NodeAddress, parseNodeAddress } from '@undermoon/cluster-meta';
 import { DEFAULT_RESP_LIMITS, PASS_THROUGH_LIMITS, type RespLimits } from '@undermoon/resp';
 import {
   listSettings,
@@ -24,7 +24,6 @@ import {
 import { type PluginSource, resolvePluginOption } from '../plugins/load-plugins.ts';
 import {
   checkControlPassword,
-  checkProtectedMode,
   checkUpstreamCredentials,
   findClientLogin,
   loadSecrets,
@@ -45,6 +44,7 @@ import {
 } from './upstream-option.ts';
 import type { SocketKind } from '../sockets/transport.ts';
 import { DEFAULT_DATABASES } from '../protocol/served-databases.ts';
+import { loadUsers } from './acl-file.ts';
 
 const SOCKET_KINDS: readonly SocketKind[] = ['raw-handle', 'shared-buffer', 'data-events'];
 
@@ -172,6 +172,8 @@ export type ProxyOptions = Omit<TableOptions, 'backendConnNumLarge' | 'databases
     readonly hasMainPort: boolean;
     readonly forcesSlowPath: boolean;
     readonly backendConnNumLarge: number;
+    /** The users that `aclFile` had at startup. */
+    readonly fileUsers: readonly ClusterUser[];
     /** The ACL users of this thread. */
     readonly users: UserTable;
     /** Use these instead of the password options, which do not reflect the files. */
@@ -226,7 +228,7 @@ export function resolveOptions<Data>(input: ProxyServerOptions<Data>): ProxyOpti
     tls: input.tls ?? {},
     upstreamLogin: upstreamCredentials ? { username: null, password: '' } : null,
   };
-  checkProtectedMode(access, secrets);
+  const fileUsers = loadUsers(access, secrets, logger);
   if (input.sockets !== undefined && !SOCKET_KINDS.includes(input.sockets)) {
     throw invalid('sockets', `expected '${SOCKET_KINDS.join("' or '")}'`);
   }
@@ -241,7 +243,8 @@ export function resolveOptions<Data>(input: ProxyServerOptions<Data>): ProxyOpti
     ...resolveTimings(input, table.upstream),
     pausesWhenBusy: input.pausesWhenBusy ?? false,
     ...resolvePlugins(input, { ...table, databases: resolveDatabases(table) }),
-    users: new UserTable(findClientLogin(access, secrets)),
+    users: new UserTable(findClientLogin(access, secrets), fileUsers),
+    fileUsers,
     secrets,
     upstreamCredentials,
     slowLog: resolveSlowLog(input.slowLog ?? {}),

@@ -55,12 +55,16 @@ export function getBinding(database: number): Binding {
   return binding;
 }
 
-const KEYLESS_DATABASE_COMMANDS: ReadonlySet<number> = new Set([
+const OTHER_DATA_COMMANDS: ReadonlySet<number> = new Set([
   COMMAND_ID.DBSIZE,
   COMMAND_ID.FLUSHDB,
   COMMAND_ID.KEYS,
+  COMMAND_ID.MIGRATE,
+  COMMAND_ID.MOVE,
   COMMAND_ID.RANDOMKEY,
+  COMMAND_ID.RESTORE_ASKING,
   COMMAND_ID.SCAN,
+  COMMAND_ID.SWAPDB,
 ]);
 
 /**
@@ -68,7 +72,7 @@ const KEYLESS_DATABASE_COMMANDS: ReadonlySet<number> = new Set([
  * @param id Negative for a command that is not in the command table.
  */
 export function usesDatabase(id: number): boolean {
-  if (id < 0 || KEYLESS_DATABASE_COMMANDS.has(id)) return true;
+  if (id < 0 || OTHER_DATA_COMMANDS.has(id)) return true;
   return COMMAND_FAMILY[id] === FAMILY.KEYS && id !== COMMAND_ID.WAIT && id !== COMMAND_ID.WAITAOF;
 }
 

@@ -14,7 +14,7 @@ export function getClientInfo(client: Client): ClientInfo {
 
 /** Returns the client's current state, which later commands do not change. Commands share it while it is up to date. */
 export function captureClientInfo(client: Client): ClientInfo {
-  const { principal, tenant, name, database, data, id } = client.session;
+  const { principal, tenant, name, commandDatabase: database, data, id } = client.session;
   const { user } = principal;
   const keyPrefix = tenant?.keyPrefix ?? null;
   const last = snapshots.get(client);

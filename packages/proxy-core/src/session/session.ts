@@ -185,6 +185,11 @@ export class Session {
     return this.#principal;
   }
 
+  /** The database in which the next command will run. It differs from `database` after a SELECT in MULTI. */
+  get commandDatabase(): number {
+    return this.transaction?.database ?? this.database;
+  }
+
   get isAuthenticated(): boolean {
     return this.#principal.user !== null;
   }

@@ -72,6 +72,10 @@ export class Transaction {
   /** Set if the keys may span several servers, each of which executes its part. */
   canBeSplit = false;
   isForAll = false;
+  /** The database of the last SELECT that was queued for the server, or `null` if there is none. */
+  database: number | null = null;
+  /** Set if FLUSHALL empties the other databases only after the transaction. */
+  isFlushingLater = false;
   /** Set if the client watches keys in another slot, which a peer may have on another of its servers. */
   watchesOtherSlot = false;
   isWriting = false;
@@ -188,6 +192,12 @@ export class Transaction {
     this.forwardedCount++;
     if (slot !== SLOT_NONE) this.noteSlot(slot);
     return true;
+  }
+
+  /** Adds a last command of the proxy's own. Its reply is dropped where those of `locals`, which must exist, are added. */
+  appendHidden(command: Buffer): void {
+    this.#append(command, 0, command.length);
+    this.forwardedCount++;
   }
 
   /** Keeps the command that is queued next as the client sent it. It is replaced if it does not get queued. */

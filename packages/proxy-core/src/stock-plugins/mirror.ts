@@ -21,8 +21,8 @@ import { mayHaveRun } from './unknown-outcome.ts';
 import { getFirstDatabase } from '../protocol/served-databases.ts';
 import { WRITING_SCRIPTS } from './writing-scripts.ts';
 
-/** These concern more than the mapped databases. */
-const NOT_MIRRORED = /^(?:function\||migrate$|move$|swapdb$)/;
+/** Only a single upstream server runs these. */
+const MOVES_KEYS = /^(?:migrate|move|swapdb)$/;
 const ALL_RULES = '~* &* +@all';
 /** A link needs these commands. Denying one makes the user restricted, so that its scripts are confined. */
 const LINK_RULES = '+multi +exec +select +script|load -debug';
@@ -91,7 +91,8 @@ export class Mirror implements InternalPlugin {
 
   observe(call: ObservedCall, client: Client): CommandObserver | null {
     const { command, type } = call;
-    if (type.info?.isCustom === true || NOT_MIRRORED.test(command.name)) return null;
+    if (type.info?.isCustom === true || command.name.startsWith('function|')) return null;
+    if (command.name === 'migrate' && keepsKeys(command)) return null;
     const { transaction, tenant, acl } = client.session;
     const isBlocking = command.categories.includes('@blocking');
     const isScript = WRITING_SCRIPTS.has(command.name);
@@ -99,7 +100,10 @@ export class Mirror implements InternalPlugin {
       const write = this.#findWrite(call, client, { transaction, tenant }, isBlocking);
       if (write === null) return;
       if (acl !== null && isScript) write.rules = formatScriptRules(acl);
-      this.#append(write, command);
+      this.#append(
+        write,
+        command.name === 'migrate' ? { name: 'del', args: command.keys } : command,
+      );
     };
     return {
       needsBytes: isBlocking,
@@ -111,7 +115,9 @@ export class Mirror implements InternalPlugin {
           this.#drop(1, 'a script failed, and may have written before that');
       },
       end: (error) => {
-        if (error === undefined && transaction === null && !isBlocking) mirror();
+        // Without a reply, the proxy itself may have rejected it.
+        if (error === undefined && MOVES_KEYS.test(command.name)) this.#drop(1, UNKNOWN);
+        else if (error === undefined && transaction === null && !isBlocking) mirror();
         else if (!isBlocking && mayHaveRun(error)) this.#drop(1, UNKNOWN);
       },
     };
@@ -128,7 +134,7 @@ export class Mirror implements InternalPlugin {
     const database = this.#settings.database ?? info.database;
     const source = getFirstDatabase(this.#options);
     const isInSource =
-      name === 'flushall' || (info.database === source && !copiesToOtherDatabase(command));
+      name === 'flushall' || (info.database === source && !usesOtherDatabase(command));
     if (this.#state === 'refused')
       return this.#drop(1, 'the target has the same data as this proxy');
     if (this.#settings.database !== null && !isInSource)
@@ -158,7 +164,7 @@ export class Mirror implements InternalPlugin {
     return write;
   }
 
-  #append(write: Write, { name, args }: Command): void {
+  #append(write: Write, { name, args }: Pick<Command, 'name' | 'args'>): void {
     if (write.isDropped) return;
     const rulesBytes = WRITING_SCRIPTS.has(name) ? (write.rules?.length ?? 0) : 0;
     const size = args.reduce(
@@ -166,7 +172,7 @@ export class Mirror implements InternalPlugin {
       WRITE_OVERHEAD_BYTES + rulesBytes,
     );
     if (this.#bytes + size > this.#settings.bytesMax) {
-      // A transaction is never mirrored in part.
+      // What a transaction writes between two SELECTs is never mirrored in part.
       write.isDropped = true;
       this.#bytes -= write.size;
       this.#queue.splice(this.#queue.lastIndexOf(write), 1);
@@ -177,7 +183,7 @@ export class Mirror implements InternalPlugin {
     write.size += size;
     write.commands.push(encodeText([name.replace(/\|.*/s, ''), ...args]));
     if (name === 'evalsha') write.digests.push(String(args[0]).toLowerCase());
-    write.reachesOtherDatabases ||= name === 'flushall' || name === 'copy';
+    write.reachesOtherDatabases ||= name === 'flushall' || name === 'copy' || MOVES_KEYS.test(name);
   }
 
   #drop(count: number, reason: string): null {
@@ -319,8 +325,20 @@ async function listScriptLoads(
   return bodies.flatMap((body) => (body === null ? [] : [[encodeText(['SCRIPT', 'LOAD', body])]]));
 }
 
-function copiesToOtherDatabase({ name, args }: Command): boolean {
+function usesOtherDatabase({ name, args }: Command): boolean {
+  if (name === 'move' || name === 'swapdb') return true;
   return name === 'copy' && args.slice(2).some((arg) => Number(arg.toString()) > 0);
+}
+
+/** Checks for the COPY option of MIGRATE. */
+function keepsKeys({ args }: Command): boolean {
+  for (let i = 5; i < args.length; i++) {
+    const option = String(args[i]).toUpperCase();
+    if (option === 'COPY' || option === 'KEYS') return option === 'COPY';
+    if (option === 'AUTH') i++;
+    else if (option === 'AUTH2') i += 2;
+  }
+  return false;
 }
 
 function describeConnectError(error: unknown): string {

@@ -86,7 +86,14 @@ describe('after a SELECT that only the proxy refuses', () => {
     "a rule of the client's user": {
       commands: ['ACL SETUSER default -select +select|0', 'SELECT 1'],
     },
-    'a transaction': { commands: ['MULTI', 'SELECT 1', 'FLUSHDB', 'EXEC'] },
+    'a transaction with a confined script': {
+      options: { upstreamScriptUsers: true },
+      commands: ['ACL SETUSER default -debug', 'MULTI', 'SELECT 1', 'EVAL return 0', 'EXEC'],
+    },
+    'a transaction with a partial FLUSHALL': {
+      options: { databases: 2 },
+      commands: ['MULTI', 'FLUSHALL', 'SELECT 1', 'EXEC'],
+    },
     'a transaction and a limit': {
       options: { databases: 1 },
       commands: ['MULTI', 'SELECT 1', 'FLUSHDB', 'EXEC'],

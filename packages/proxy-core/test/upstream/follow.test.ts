@@ -36,8 +36,10 @@ test('follows a virtual IP from a demoted master, with blocked and subscribed cl
 
   await expect.poll(() => send('RPUSH', 'jobs', 'job')).toBe(1);
   expect(await popped).toEqual(['jobs', 'job']);
+  await expect(subscriber.next()).rejects.toThrow(/closed/);
+  await send('SUBSCRIBE', 'news');
   await expect.poll(() => onNext('PUBLISH', 'news', 'hello')).toBe(1);
-  expect(await subscriber.next()).toEqual(['message', 'news', 'hello']);
+  expect(await send.next()).toEqual(['message', 'news', 'hello']);
   expect(logger.logged).toContain('upstream topology changed');
   await expect.poll(() => proxy.stats().backends).toMatchObject([{ address }]);
 });

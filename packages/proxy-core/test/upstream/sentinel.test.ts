@@ -88,8 +88,10 @@ test('a manual failover fails no command and loses no write', async () => {
   const onReplica = await useAdmin(replica, 'server');
   await onReplica('RPUSH', 'jobs', 'job');
   expect(await popped).toEqual(['jobs', 'job']);
+  await expect(subscriber.next()).rejects.toThrow(/closed/);
+  await send('SUBSCRIBE', 'news');
   await expect.poll(() => onReplica('PUBLISH', 'news', 'hello')).toBe(1);
-  expect(await subscriber.next()).toEqual(['message', 'news', 'hello']);
+  expect(await send.next()).toEqual(['message', 'news', 'hello']);
 });
 
 test('follows the failover of a killed master and repeats no write', async () => {

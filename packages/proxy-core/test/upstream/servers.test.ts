@@ -290,9 +290,11 @@ test('serves a replica as it is, and reconnects after a restart', async () => {
   expect(await send('ROLE')).toContain('slave');
   expect(await send('INFO', 'replication')).toContain('role:slave');
   const onReplica = await useClient(replica);
+  await expect(subscriber.next()).rejects.toThrow(/closed/);
+  await send('SUBSCRIBE', 'news');
   await expect.poll(() => onReplica('PUBSUB', 'CHANNELS')).toEqual(['news']);
   await direct('PUBLISH', 'news', 'hello');
-  expect(await subscriber.next()).toEqual(['message', 'news', 'hello']);
+  expect(await send.next()).toEqual(['message', 'news', 'hello']);
 });
 
 test('two proxies with the same shards agree on keys and channels', async () => {

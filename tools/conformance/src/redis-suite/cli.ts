@@ -37,7 +37,7 @@ interface Pair {
   /** Tests to skip on both. */
   readonly skipped: readonly string[];
   readonly startRedis: () => Promise<Target>;
-  readonly startPort: () => Promise<Target>;
+  readonly startPort: (unit: string) => Promise<Target>;
 }
 
 const FLAGS = [
@@ -70,10 +70,10 @@ const PAIRS: Readonly<Record<string, Pair>> = {
     startPort: () => (shape ? startShapedCluster(shape, 'standalone') : startStandalonePort()),
   },
   upstream: {
-    flags: ['--singledb', ...FLAGS],
+    flags: FLAGS,
     skipped: Object.keys(SKIPPED_TESTS),
     startRedis: startPlainRedis,
-    startPort: startUpstreamProxy,
+    startPort: (unit) => startUpstreamProxy({ upstreamScriptUsers: unit.startsWith('unit/acl') }),
   },
 };
 
@@ -199,14 +199,14 @@ async function countUnit(
 
 /** Runs a test file against a new server. If a test stalls, reruns the file without it so that the rest still count. */
 async function runAgainst(
-  start: () => Promise<Target>,
+  start: (unit: string) => Promise<Target>,
   { directory, unit, worker }: Job,
   { flags, skipped }: Pair,
   stallSeconds: number,
 ): Promise<UnitReport> {
   const stalled: string[] = [];
   for (;;) {
-    const target = await start();
+    const target = await start(unit);
     try {
       const report = await runUnit({
         suite: directory,

@@ -6,9 +6,9 @@ import {
   OUTPUT_LIMIT_SETTING,
 } from '@undermoon/cluster-meta';
 import { COMMAND_ID } from '@undermoon/commands';
-import { encodeCommand, type RequestScanner } from '@undermoon/resp';
+import { encodeCommand, type RequestScanner, type RespValue } from '@undermoon/resp';
 import { pickFirstReply, type Merge, unlessError } from '../../protocol/split-command.ts';
-import { errorReply, REPLY_SLOT_DOWN } from '../../protocol/replies.ts';
+import { errorReply, isError, REPLY_SLOT_DOWN } from '../../protocol/replies.ts';
 import {
   findReadableName,
   findWritableName,
@@ -25,8 +25,12 @@ import { fetchFromAny, isUnavailable } from './available-servers.ts';
 import { fetchReplies, getPartConnections, sendParts } from './fan-out-call.ts';
 import type { Span } from '../../request/client.ts';
 import type { Client } from '../../request/context.ts';
+import { parseLimitsReply, READ_LIMITS } from '../../backend/server-limits.ts';
+import { findUpstreamValue } from '../../control/upstream-limits.ts';
+import { decodeValue } from '../../protocol/decode-value.ts';
 
 type ConfigArgs = readonly (string | Buffer)[];
+type Pair = readonly [name: string, value: string];
 
 const IS_SPARE = errorReply(
   'ERR this proxy is a spare: send CONFIG SET to a member of the cluster',
@@ -63,6 +67,7 @@ export function handleServerConfig(
     else setOnServers(client, encodeConfigSet(args));
     return true;
   }
+  if (client.context.table.isSingleServer && setWithUpstream(client, scanner, span)) return true;
   // The proxy has its own slow log and latency monitor, whose thresholds must match those of the servers.
   const shared = readServerArgs(scanner, span, findSharedName);
   const groups = getConfigTargets(client);
@@ -160,6 +165,62 @@ function setOnServers(client: Client, command: Buffer): void {
     return unlessError(pickFirstReply)(sent, replies);
   };
   sendParts(client, parts, merge, getPartConnections(client, groups, parts));
+}
+
+/**
+ * Sets parameters of the proxy after the single upstream server has accepted its part of the command. Returns `false` if
+ * there is neither a client limit nor a parameter of the server among them.
+ */
+function setWithUpstream(client: Client, scanner: RequestScanner, span: Span): boolean {
+  const args =
+    readServerArgs(scanner, span, (name) => findWritableName(name) ?? findRedisSettingName(name)) ??
+    [];
+  const pairs = args.flatMap((name, i): Pair[] =>
+    typeof name === 'string' ? [[name, String(args[i + 1])]] : [],
+  );
+  const own = pairs.filter(([name]) => findWritableName(name) === null);
+  const hasLimit = own.some(([name]) => READ_LIMITS.includes(name.toLowerCase()));
+  if (!hasLimit && own.length === pairs.length) return false;
+  if (rejectIfInvalid(client, args)) return true;
+  client.deferReply();
+  const onUpdated = (error: Buffer | null): void => {
+    if (error === null)
+      client.context.admin.handleDeferred(client, encodeConfigSet(own.flat()), []);
+    else client.replyDeferred(error);
+  };
+  void updateUpstream(client, pairs)
+    .then(onUpdated)
+    .catch((error: unknown) => failClient(client, error));
+  return true;
+}
+
+/** Resolves to the server's error, or `null` if it has all that the parameters need. */
+async function updateUpstream(client: Client, pairs: readonly Pair[]): Promise<Buffer | null> {
+  const reply = await refreshLimits(client);
+  if (Buffer.isBuffer(reply)) return reply;
+  const limits = parseLimitsReply(reply);
+  const args = pairs.flatMap(([name, value]) => {
+    const needed = findUpstreamValue(name, value, limits);
+    return needed === null ? [] : [name, needed];
+  });
+  if (args.length === 0) return null;
+  const { servers } = client.context;
+  const error = (await fetchFromAll(client, servers, encodeConfigSet(args))).find((each) =>
+    isError(each),
+  );
+  for (const group of servers) group.acceptedWritesAtMs = -1;
+  await refreshLimits(client);
+  return error ?? null;
+}
+
+/** Reads the client limits of the single upstream server. Resolves to an error reply if that is unavailable. */
+async function refreshLimits(client: Client): Promise<RespValue | Buffer> {
+  const { servers } = client.context;
+  const [reply = REPLY_SLOT_DOWN] = await fetchFromAll(client, servers, encodeCommand(READ_LIMITS));
+  const value = isUnavailable(reply) ? null : decodeValue(reply);
+  if (value === null) return reply;
+  for (const group of servers) client.getBackend(group).options.serverLimits?.accept(value);
+  return value;
 }
 
 /** Replies to CONFIG GET with the values of the proxy and of its first available server. */

@@ -87,7 +87,7 @@ export class CommandMonitor implements Monitoring, TurnFlush {
   formatLine(client: Client, scanner: RequestScanner, bytes: Buffer): Buffer | null {
     if (!isMonitored(bytes, scanner, client.session.isAuthenticated)) return null;
     const atMs = client.context.clock.now();
-    const { database } = client.session;
+    const database = client.session.commandDatabase;
     return formatMonitorLine(bytes, scanner, { atMs, peer: client.peer, database });
   }
 

@@ -253,10 +253,34 @@ export class PubsubHub implements Pubsub, LinkListener {
 
   onDropped(): void {
     this.#count(PUBSUB_MESSAGES_DROPPED);
+    this.#reportGap();
   }
 
   onLost(): void {
     this.#count(PUBSUB_LINKS_LOST);
+    this.#reportGap();
+  }
+
+  onReady(): void {
+    this.#reportGap();
+  }
+
+  /**
+   * Disconnects the subscribers of a single upstream server, because they may have missed messages. A client of Redis
+   * relies on getting every message for as long as it stays connected.
+   */
+  #reportGap(): void {
+    if (!this.#table.isSingleServer) return;
+    for (const client of this.#listSubscribers(['channel', 'pattern', 'shard'])) {
+      client.flushPushes();
+      this.forget(client);
+      client.endAfterReplies();
+    }
+  }
+
+  #listSubscribers(kinds: readonly TopicKind[]): ReadonlySet<Client> {
+    const topics = kinds.flatMap((kind) => [...this.book.all(kind)]);
+    return new Set(topics.flatMap(({ members }) => [...members]));
   }
 
   /**
@@ -264,8 +288,7 @@ export class PubsubHub implements Pubsub, LinkListener {
    * connection closes.
    */
   #closeSubscribers(): void {
-    const topics = [...this.book.all('channel'), ...this.book.all('pattern')];
-    for (const client of new Set(topics.flatMap(({ members }) => [...members]))) client.destroy();
+    for (const client of this.#listSubscribers(['channel', 'pattern'])) client.destroy();
   }
 
   /**

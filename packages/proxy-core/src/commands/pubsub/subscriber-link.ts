@@ -150,6 +150,12 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
     return true;
   }
 
+  /** Skips the backoff, so that `awaitConfirmations` waits for a new attempt to connect. */
+  retryNow(): void {
+    this.#hasFailed = false;
+    if (this.#state === 'down') this.#connect();
+  }
+
   tick(): void {
     const { runningMs } = this.#loop;
     if (this.#state === 'down' && this.#loop.nowMs >= this.#retryAtMs) this.#connect();
@@ -364,7 +370,7 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
     this.#drop();
     if (wasReady) this.#owner.onLost(this);
     // Reconnect immediately, because messages published in the meantime are lost.
-    if (wasStable) this.#connect();
+    if (wasStable && this.#transport === null) this.#connect();
   }
 
   #drop(): void {

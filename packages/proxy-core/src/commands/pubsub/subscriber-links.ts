@@ -29,6 +29,8 @@ export interface LinkListener {
   onMessage(link: SubscriberLink, bytes: Buffer, span: MessageSpan): void;
   onDropped(): void;
   onLost(): void;
+  /** Called when a link has connected, before the subscriptions that wait for it are confirmed. */
+  onReady(): void;
 }
 
 /**
@@ -130,6 +132,7 @@ export class SubscriberLinks<S> implements LinkOwner {
       const isInvolved =
         owners.has(address) ||
         (link.options.kind.speaksUmctl ? isSubscribedOnPeers : isSubscribedLocally);
+      if (isInvolved && this.#table?.isSingleServer === true) link.retryNow();
       let end = onConfirmed;
       if (!isInvolved || !link.awaitConfirmations(() => end())) continue;
       remaining++;
@@ -169,6 +172,7 @@ export class SubscriberLinks<S> implements LinkOwner {
     for (const topic of this.#registry.all('shard')) {
       if (topic.owner === address) link.setSubscribed(topic, true);
     }
+    this.#listener.onReady();
   }
 
   onMessage(link: SubscriberLink, bytes: Buffer, span: MessageSpan): void {

@@ -20,6 +20,7 @@ import { recordDenial } from '../local/acl-log.ts';
 import { handleLocalCommand } from '../local/local-commands.ts';
 import type { BackendKind } from '../../routing/backend-kind.ts';
 import { reportDenial } from '../local/report-denial.ts';
+import { recordRefusedSelect } from '../../request/refused-select.ts';
 
 const ARRAY_MARKER = 0x2a;
 const ERROR_MARKER = 0x2d;
@@ -126,6 +127,8 @@ export class ExecCall implements ReplySink {
     const queued = Math.min(this.#queuedLeft, count);
     this.#queuedLeft -= queued;
     if (queued === count) return;
+    const { database } = this.#transaction;
+    if (database !== null) recordRefusedSelect(this.#client, database);
     const isPartlyForwarded = isCut && this.#isStarted && !this.#isBuffering;
     this.#owner.onReplyLoss(source, 1, loss, isPartlyForwarded);
     this.#timed?.end();

@@ -27,6 +27,9 @@ import { SUBSCRIPTIONS } from '../pubsub/pubsub-commands.ts';
 import { mayWrite } from '../../forwarding/paused-commands.ts';
 import { getServerKind } from '../../routing/backend-kind.ts';
 import { validateCaching } from '../../session/tracking-options.ts';
+import { parseDatabase } from '../../request/parse-database.ts';
+import { recordRefusedSelect } from '../../request/refused-select.ts';
+import { hasAllDatabases, mayNameDatabases } from '../../request/single-server.ts';
 
 const NO_MONITOR = errorReply("ERR MONITOR isn't allowed for DENY BLOCKING client");
 const OTHER_CONNECTIONS =
@@ -34,6 +37,12 @@ const OTHER_CONNECTIONS =
 const OTHER_REPLIES = 'the reply mode cannot change in the middle of the EXEC reply';
 const SCRIPT_PERMISSIONS =
   "the whole transaction runs with the script's permissions; send it outside MULTI";
+const SELECT_AFTER_FLUSH = errorReply(
+  formatUnsupportedError(
+    'SELECT after FLUSHALL in MULTI',
+    'it serves only some databases, and empties the others after EXEC; use FLUSHDB',
+  ),
+);
 const NO_SSUBSCRIBE = errorReply("ERR SSUBSCRIBE isn't allowed for a DENY BLOCKING client");
 
 /** Queues a Pub/Sub command that has passed all checks. */
@@ -59,6 +68,35 @@ export function queueForwarded(client: Client, id: number, span: Span, slot: num
   if (transaction !== null) noteCommandGroups(client, transaction, id);
   if (transaction !== null && id === COMMAND_ID.SCRIPT_FLUSH) transaction.isFlushingScripts = true;
   replyQueued(client, isQueued, transaction && checkMirror(transaction));
+}
+
+/**
+ * Queues a SELECT of another database for a single upstream server. The client follows once the transaction has run.
+ * @returns `false` if the proxy has to handle the command itself.
+ */
+export function queueSelect(
+  client: Client,
+  transaction: Transaction,
+  scanner: RequestScanner,
+  span: Span,
+): boolean {
+  if (!mayNameDatabases(client)) return false;
+  const { session } = client;
+  const database = parseDatabase(
+    client,
+    span.bytes.subarray(scanner.argStart[1], scanner.argEnd[1]),
+  );
+  if (typeof database !== 'number') return false;
+  if (transaction.database === null && database === session.database) return false;
+  transaction.database = database;
+  if (transaction.isFlushingLater) replyQueued(client, true, SELECT_AFTER_FLUSH);
+  else queueForwarded(client, COMMAND_ID.SELECT, span, 0);
+  if (transaction.isAborted) return true;
+  transaction.completeLocally([], () => {
+    session.select(database);
+    return Promise.resolve(REPLY_OK);
+  });
+  return true;
 }
 
 /** A transaction with a script runs as one mirror, which must have all of its commands. */
@@ -118,7 +156,11 @@ export function queueLocal(client: Client, args: readonly Buffer[], reply: Queue
 function replyQueued(client: Client, isQueued: boolean, rejection: Buffer | null = null): void {
   const { transaction } = client.session;
   const error = isQueued ? rejection : createTooLargeError(client);
-  if (error !== null) transaction?.abort(error);
+  if (error !== null) {
+    transaction?.abort(error);
+    // Redis would have run the transaction, with any SELECT in it.
+    recordRefusedSelect(client, client.session.commandDatabase);
+  }
   if (transaction?.isPacked !== true) client.reply(error ?? REPLY_QUEUED);
 }
 
@@ -153,12 +195,13 @@ export function queueKeyless(
 function queueFlushAll(client: Client, args: readonly Buffer[]): void {
   if (!hasValidFlushMode(args)) return queueLocal(client, args, REPLY_SYNTAX);
   const { transaction, databaseSlot } = client.session;
-  const isForwarded = forwardsFlushAll(client);
+  const isForwarded = forwardsFlushAll(client) || hasAllDatabases(client);
   const bytes = encodeCommand(isForwarded ? args : toFlushPart(args));
   const id = isForwarded ? COMMAND_ID.FLUSHALL : COMMAND_ID.FLUSHDB;
   queueForwarded(client, id, { bytes, start: 0, end: bytes.length }, databaseSlot);
   const reachesAllServers = databaseSlot === SLOT_NONE || client.context.servers.length === 1;
   if (transaction === null || transaction.isAborted || (isForwarded && reachesAllServers)) return;
+  transaction.isFlushingLater = true;
   const kept = args.map((arg) => transaction.retain(arg));
   transaction.completeLocally(kept, () => flushOtherDatabases(client, kept));
 }

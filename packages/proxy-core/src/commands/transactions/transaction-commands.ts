@@ -1,4 +1,5 @@
 import { COMMAND_ID, SLOT_NONE } from '@undermoon/commands';
+import { encodeCommand } from '@undermoon/resp';
 import {
   errorReply,
   execAbortReply,
@@ -33,6 +34,7 @@ import { getBackendKind } from '../../routing/backend-kind.ts';
 import { bindToUser, getScriptUser, isBoundFor } from '../../forwarding/bind-client.ts';
 import type { ScriptUser } from '../../protocol/binding.ts';
 import { SLOW_PATH } from '../../session/session.ts';
+import { recordRefusedSelect } from '../../request/refused-select.ts';
 
 const EXEC_BEFORE_MULTI = errorReply('ERR EXEC without MULTI');
 const DISCARD_BEFORE_MULTI = errorReply('ERR DISCARD without MULTI');
@@ -100,6 +102,9 @@ export function exec(client: Client): void {
     return;
   }
   session.endTransaction();
+  // The backend connection is shared. It returns to its database inside the transaction, so all SELECTs run or none does.
+  if (transaction.database !== null)
+    transaction.appendHidden(encodeCommand(['SELECT', `${session.database}`]));
   const error = checkExec(client, transaction);
   if (error !== null) rejectExec(client, error);
   else if (transaction.forwardedCount > 0 || client.watching !== null) {
@@ -159,6 +164,8 @@ function spansServers({ context }: Client, { slots }: Transaction): boolean {
  * server, which cannot interpret that port's SCAN cursors.
  */
 function isCrossShard(client: Client, transaction: Transaction): boolean {
+  // It has one server, and must reach that as it is.
+  if (transaction.database !== null) return false;
   const { servers, isStandalone } = client.context;
   const isForAll =
     transaction.isForAll && (servers.length > 1 || (isStandalone && maySplit(client.context)));
@@ -230,6 +237,7 @@ function execWatched(client: Client, transaction: Transaction, watching: Watchin
   // The routing table does not show the importing node, so only a transaction for the watched slot can run there.
   const isBroken =
     watching.isBroken ||
+    (isElsewhere && transaction.database !== null) ||
     (watching.isAsking &&
       (isSplit || [...transaction.slots].some((slot) => !watching.slots.has(slot))));
   if (isSplit && !isBroken) {
@@ -291,7 +299,10 @@ function sendOrReject(
   cacheTransactionScripts(client, transaction);
   if (transaction.isFlushingScripts) flushEverywhere(client.context);
   const isSent = group !== undefined && sendTransaction(client, transaction, group, backend);
-  if (!isSent) client.reply(lossReply(backend, 'unreachable'));
+  if (!isSent) {
+    if (transaction.database !== null) recordRefusedSelect(client, transaction.database);
+    client.reply(lossReply(backend, 'unreachable'));
+  }
   // Invalidations that the server sends after the reply must not overtake it.
   else if (mayReplyLate(transaction, backend)) client.tracking?.hold();
   return isSent;
