@@ -598,7 +598,7 @@ export const COMMAND_TEXTS: readonly (readonly [
   ['acl|getuser', 'Flags, password hashes and permissions of a user', '6.0.0'],
   ['acl|help', 'Lists the subcommands', '6.0.0'],
   ['acl|list', 'All users and their rules', '6.0.0'],
-  ['acl|load', 'Always fails, because the broker stores the users and there is no ACL file', '6.0.0'],
+  ['acl|load', 'Reload `acl_file` in upstream mode; fails in a cluster, whose broker stores the users', '6.0.0'],
   ['acl|log', 'Failed logins and denied commands at this proxy', '6.0.0'],
   ['acl|save', 'Confirm that the broker stores the users; it saves every change by itself', '6.0.0'],
   ['acl|setuser', 'Create or change a user on every proxy of the cluster', '6.0.0'],

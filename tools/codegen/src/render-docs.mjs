@@ -68,7 +68,7 @@ The proxy handles each Redis 7.2 command in one of five ways:
 - **local** (${local}): handled by the proxy itself.
 - **rejected** (${rejected}): fails with an error that gives the reason below.
 
-\`COMMAND\` lists all commands that are not rejected. See also [Proxy behavior](proxy-behavior.md).
+\`COMMAND\` lists all commands that are not rejected. In front of [one upstream server](../guides/upstream.md#one-server), fewer are rejected. See also [Proxy behavior](proxy-behavior.md).
 
 ## Module commands and newer commands
 

@@ -52,8 +52,20 @@ async function expectFailover(
 ): Promise<void> {
   const proxy = await useProxy({ ...DEFAULTS, ...options });
   const jobs = await useLoop(proxy, (send) => send('BLPOP', '{b}jobs', '0'));
-  const listen = (command: string) =>
-    useLoop(proxy, (send, count) => (count === 0 ? send(command, '{b}news') : send.next()));
+  let isServed = false;
+  const isCluster = (await callNode(old, 'INFO', 'cluster')).includes('cluster_enabled:1');
+  const listen = (command: string) => {
+    let current: Send;
+    const subscribe = (send: Send) => (current = send)(command, '{b}news');
+    // The subscribers of one server are disconnected.
+    const reconnect = async (error: unknown) => {
+      if (isCluster || isServed) throw error;
+      return subscribe(await useClient(proxy));
+    };
+    return useLoop(proxy, (send, count) =>
+      count === 0 ? subscribe(send) : current.next().catch(reconnect),
+    );
+  };
   const [messages, shardMessages] = [await listen('SUBSCRIBE'), await listen('SSUBSCRIBE')];
   const reads = await useLoop(proxy, (send) => send('GET', '{b}mark'));
   const transactions = await useLoop(proxy, async (send, count) => {
@@ -78,6 +90,7 @@ async function expectFailover(
       .map(([name]) => name);
   };
   await expect.poll(listWaiting, { timeout: 20_000 }).toEqual([]);
+  isServed = true;
   const elapsedMs = Math.round(performance.now() - knownAtMs);
   process.stdout.write(`${expect.getState().currentTestName}: served after ${elapsedMs} ms\n`);
   expect(elapsedMs).toBeLessThan(SERVED_WITHIN_MS);

@@ -50,7 +50,7 @@ test('replies to commands across databases as the server does', async () => {
     'WATCH k, MULTI, SELECT 1, INCR k, EXEC, WATCH k, INCR k, MULTI, SELECT 2, EXEC',
     'WATCH k, SELECT 2, MULTI, INCR c, SELECT 1, INCR k, EXEC, SELECT 2, WATCH k',
     'CLIENT TRACKING ON, MULTI, SELECT 1, INCR k, EXEC, GET k, SELECT 0',
-    'LATENCY GRAPH none, SPUBLISH a b',
+    'LATENCY GRAPH none, SPUBLISH a b, COMMAND INFO move swapdb',
   ])
     expect(await play(send, other, lines), lines).toEqual(await play(direct, otherDirect, lines));
   expect(await send('MEMORY', 'STATS')).toContain('peak.allocated');

@@ -18,6 +18,7 @@ import {
   SKIPPED_IN_DATABASE_1,
   SKIPPED_TAGS,
   SKIPPED_TESTS,
+  SKIPPED_WITH_UPSTREAM,
 } from './skipped-tests.ts';
 import { countShared, findMissing, type UnitReport } from './unit-report.ts';
 
@@ -71,7 +72,7 @@ const PAIRS: Readonly<Record<string, Pair>> = {
   },
   upstream: {
     flags: FLAGS,
-    skipped: Object.keys(SKIPPED_TESTS),
+    skipped: Object.keys({ ...SKIPPED_TESTS, ...SKIPPED_WITH_UPSTREAM }),
     startRedis: startPlainRedis,
     startPort: (unit) => startUpstreamProxy({ upstreamScriptUsers: unit.startsWith('unit/acl') }),
   },
@@ -192,21 +193,21 @@ async function countUnit(
   const redis = sum(reference.passed.values());
   if (redis === 0) return { redis, passed: 0, missing: [], seconds: secondsSince() };
   const stallSeconds = Math.max(PORT_STALL_SECONDS, PORT_STALL_FACTOR * secondsSince());
-  const report = await runAgainst(pair.startPort, job, pair, stallSeconds);
+  const report = await runAgainst(() => pair.startPort(job.unit), job, pair, stallSeconds);
   const [passed, missing] = [countShared(reference, report), findMissing(reference, report)];
   return { redis, passed, missing, seconds: secondsSince() };
 }
 
 /** Runs a test file against a new server. If a test stalls, reruns the file without it so that the rest still count. */
 async function runAgainst(
-  start: (unit: string) => Promise<Target>,
+  start: () => Promise<Target>,
   { directory, unit, worker }: Job,
   { flags, skipped }: Pair,
   stallSeconds: number,
 ): Promise<UnitReport> {
   const stalled: string[] = [];
   for (;;) {
-    const target = await start(unit);
+    const target = await start();
     try {
       const report = await runUnit({
         suite: directory,

@@ -48,3 +48,10 @@ export const SKIPPED_IN_DATABASE_1: Readonly<Record<string, string>> = {
   'SWAPDB awakes blocked client':
     'SWAPDB is not available, so its client stays blocked for 5 s and fails whichever test counts blocked clients then',
 };
+
+/** Further tests that are skipped in upstream mode, because they would fail the tests that follow. */
+export const SKIPPED_WITH_UPSTREAM: Readonly<Record<string, string>> = {
+  'ACLs can block SELECT of all but a specific DB':
+    'after a denied SELECT, the proxy rejects data commands until the next one',
+  'Script ACL check': 'it needs upstream_script_users, and stays logged in as a restricted user',
+};
