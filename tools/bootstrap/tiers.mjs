@@ -202,13 +202,30 @@ const RELEASE_SUITES = {
   docs: { title: 'documentation site', args: ['run', 'docs:build'] },
   redis8: listServerSteps('redis8'),
   valkey: listServerSteps('valkey'),
-  'redis-suite': {
-    title: "Redis' test suite in database 1",
-    args: ['run', 'conformance', 'redis-suite', '--port', 'database1', '--jobs', '4'],
-    // The limits are the known differences, which docs/reference/compatibility.md lists.
-    size: [...DATABASE_UNITS.flatMap((unit) => ['--unit', unit]), '--failures-max', '29'],
-    campaign: ['--failures-max', '47'],
-  },
+  'redis-suite': [
+    {
+      title: "Redis' test suite in database 1",
+      args: ['run', 'conformance', 'redis-suite', '--port', 'database1', '--jobs', '4'],
+      // The limits are the known differences, which docs/reference/compatibility.md lists.
+      size: [...DATABASE_UNITS.flatMap((unit) => ['--unit', unit]), '--failures-max', '29'],
+      campaign: ['--failures-max', '47'],
+    },
+    {
+      title: "Redis' test suite in front of one server",
+      args: [
+        'run',
+        'conformance',
+        'redis-suite',
+        '--port',
+        'upstream',
+        '--jobs',
+        '4',
+        ...DATABASE_UNITS.flatMap((unit) => ['--unit', unit]),
+        '--failures-max',
+        '4',
+      ],
+    },
+  ],
   console: { title: 'web console in Chromium', args: ['run', 'e2e', 'console'] },
   frameworks: { title: 'frameworks', args: ['run', 'conformance', 'frameworks'] },
   sentinel: { title: 'stock clients with Sentinel', args: ['run', 'conformance', 'sentinel'] },
