@@ -46,6 +46,48 @@ describe.each([0, 1])('through proxy %i', (index) => {
     return results;
   }
 
+  test('pipelines commands across SELECT', async () => {
+    await using client = await pair.connect(index);
+    await using other = await pair.connect(index);
+    await run(other, 'FLUSHALL, SELECT 5, SELECT 1');
+    const countReads = async (): Promise<number> => {
+      let sum = 0;
+      for (const { address } of pair.redis) {
+        await using server = await RawClient.connect(address);
+        sum += Number(
+          /total_reads_processed:(\d+)/.exec(String(await run(server, 'INFO stats')))?.[1],
+        );
+      }
+      return sum;
+    };
+    const before = await countReads();
+    await client.send('SELECT 1\r\nINCR a\r\nSELECT 5\r\nDECR a\r\n'.repeat(500));
+    const expected = Array.from({ length: 500 }, (_, i) => ['OK', `${i + 1}`, 'OK', `${-i - 1}`]);
+    expect((await client.replies(2000)).map(format)).toEqual(expected.flat());
+    expect((await countReads()) - before).toBeLessThan(250);
+  });
+
+  test.each(['FLUSHALL', 'COPY a a DB 1 REPLACE'])(
+    'keeps the place of %s among the commands for two databases',
+    async (command) => {
+      const [actual, expected] = await runOnBoth(async (client) => {
+        const lines = [
+          'SELECT 5',
+          'INCR a',
+          'SELECT 1',
+          'DECR a',
+          'SELECT 5',
+          command,
+          'SELECT 1',
+          'GET a',
+        ];
+        await client.send(`${lines.join('\r\n')}\r\n`.repeat(10));
+        return (await client.replies(80)).map(format);
+      });
+      expect(actual).toEqual(expected);
+    },
+  );
+
   test.each([
     'SUBSCRIBE __keyevent@1__:set',
     'SUBSCRIBE __keyevent@0__:set',

@@ -145,7 +145,7 @@ export class DedicatedPool {
         this.#onSilent(address, loop.runningMs - heardAtMs);
       },
       onBusy: (address) => {
-        for (const connection of this.#getNonBlocking(address)) connection.noteBusy();
+        for (const connection of this.#getNonBlocking(address)) connection.restartTimeout();
       },
     });
   }

@@ -19,6 +19,7 @@ import {
 import { usesStringValues } from '../protocol/compressed-arguments.ts';
 import { Block } from '../protocol/block-pool.ts';
 import { errorReply } from '../protocol/replies.ts';
+import { hasCursor } from '../protocol/server-cursor.ts';
 import { SLOT_BLOCKED } from '../routing/routing-table.ts';
 import { forwardRun } from '../forwarding/forward-run.ts';
 import { findRoutingSlot, getKeySlot } from '../forwarding/shard-slots.ts';
@@ -173,7 +174,7 @@ function findLocalTarget(
   }
   const id = lookupCommand(bytes, scanner.argStart[0]!, scanner.argEnd[0]!);
   client.session.lastCommand = id;
-  if (id < 0 || !isArityOk(id, scanner.argc)) return -1;
+  if (id < 0 || !isArityOk(id, scanner.argc) || hasCursor(id)) return -1;
   const keyIndex = singleKeyIndex(id);
   const { slots, compression, loop } = client.context;
   if (compression !== null && usesStringValues(id)) return -1;

@@ -19,6 +19,7 @@ import { forwardSplit } from '../forwarding/forward-split.ts';
 import { findRoutingSlot, getKeySlot, maySplitCommands } from '../forwarding/shard-slots.ts';
 import { forwardScript } from '../peers/script-envelope.ts';
 import { locateKeysInReply } from '../protocol/namespaced-reply.ts';
+import { hasCursor } from '../protocol/server-cursor.ts';
 import { getSplitRule } from '../protocol/split-command.ts';
 import type { Span } from '../request/client.ts';
 import type { Client } from '../request/context.ts';
@@ -45,7 +46,7 @@ export function forwardPrefixed(
   if (session.slowPath !== SLOW_PATH.NAMESPACE || context.compression !== null) return false;
   if (id < 0 || singleKeyIndex(id) !== 1 || !isArityOk(id, scanner.argc)) return false;
   if (!hasOnlyPlainKeys(id) || locateKeysInReply(id, session.keyPrefix) !== null) return false;
-  if (!mayStayBound(session, id)) return false;
+  if (!mayStayBound(session, id) || hasCursor(id)) return false;
   const start = scanner.argStart[1]!;
   const end = scanner.argEnd[1]!;
   const { keys, loop, options, slots } = context;
@@ -83,7 +84,7 @@ export function forwardKeyCommand(
   session.lastCommand = id;
   const slot = findRoutingSlot(client, id, scanner, bytes);
   if (session.transaction !== null) return queueInSlot(client, session.transaction, span, id, slot);
-  if (!mayStayBound(session, id)) return false;
+  if (!mayStayBound(session, id) || hasCursor(id)) return false;
   if (slot === SLOTS_DIFFER) {
     const rule = maySplitCommands(client) ? getSplitRule(id) : null;
     if (rule === null || (scanner.argc - 1) % rule.argumentsPerKey !== 0) return false;

@@ -28,6 +28,7 @@ import { waitsForTable } from '../forwarding/waits-for-table.ts';
 import { queueLocal } from '../commands/transactions/queue-commands.ts';
 import { NO_CLUSTER, validateCommand, rejectCommand } from './validate-command.ts';
 import { waitsForReplicaReads } from '../forwarding/replica-reads.ts';
+import { waitsForOtherDatabases } from '../forwarding/database-order.ts';
 import { waitsToLeaveMirror } from '../forwarding/bind-client.ts';
 
 /** Runs any command that the fast path did not handle, applying checks in the same order as Redis. */
@@ -111,6 +112,7 @@ function run(client: Client, scanner: RequestScanner, span: Span): Progress {
   const container = lookupCommand(bytes, scanner.argStart[0]!, scanner.argEnd[0]!);
   const id = resolveSubcommand(container, bytes, scanner);
   client.session.lastCommand = id;
+  if (waitsForOtherDatabases(client, id)) return 'parked';
   if (id === COMMAND_ID.FLUSHDB || id === COMMAND_ID.FLUSHALL)
     client.context.counters[FLUSH_REQUESTS]!++;
   if (waitsForReplicaReads(client, id) || waitsToLeaveMirror(client, id)) return 'parked';

@@ -1,6 +1,6 @@
 // A binding is the state that a backend connection gives to its commands: a database, and the proxy's user or a mirror.
 //
-// Invariant: a client's binding changes only while it has no replies pending. So its commands stay in order, and one that
+// Invariant: a client's commands in flight have one binding per database. So those in a database stay in order, and one that
 // is resent or redirected has the binding of the connection that it was first sent on.
 import { COMMAND_FAMILY, COMMAND_ID, FAMILY } from '@undermoon/commands';
 import { getDatabaseSlot } from '@undermoon/slots';

@@ -53,6 +53,8 @@ export const SLOW_PATH = {
   REBIND: 8192,
   /** The client is not in the database that it asked for. See `refused-select.ts`. */
   NO_DATABASE: 16_384,
+  /** Commands may be in flight in databases that were selected earlier. See `database-order.ts`. */
+  DATABASE_ORDER: 32_768,
   /** Multi-key commands may be in flight to a Redis Cluster node. See `command-order.ts`. */
   KEY_ORDER: 65_536,
   /** Reads may go to the replicas of an upstream. See `replica-reads.ts`. */
@@ -106,6 +108,8 @@ export class Session {
   databaseSlot: number = SLOT_NONE;
   /** The binding of the client's backend connections, in the selected database. Set by `bind`. */
   binding: Binding = DEFAULT_BINDING;
+  /** True if a command that may be in flight is not confined to the selected database. See `database-order.ts`. */
+  mayCrossDatabases = false;
   /** Set if the client is another proxy whose scripts on this link run as that user. See UMCTL BIND. */
   boundUser: ScriptUser | null = null;
   /** The key prefix of the tenant, or the empty string. */
@@ -339,7 +343,7 @@ export class Session {
     else this.slowPath |= SLOW_PATH.NAMESPACE;
   }
 
-  /** No replies may be pending. */
+  /** See `binding.ts` for when that is allowed. */
   bind(binding: Binding): void {
     this.binding = binding;
     this.slowPath &= ~SLOW_PATH.REBIND;

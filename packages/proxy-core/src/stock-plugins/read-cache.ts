@@ -3,6 +3,8 @@
 // in flight. An entry has the sum of its buckets' versions from before its read, and versions only grow.
 import { Buffer } from 'node:buffer';
 import type { Clock } from '@undermoon/runtime';
+import { hashScript } from '../forwarding/script-loading.ts';
+import { Script } from '../lua/script.ts';
 import type { CacheSettings } from '../options/stock-plugin-options.ts';
 import type { CommandObserver, InternalPlugin, ObservedCall } from '../plugins/command-observer.ts';
 import { isError } from '../protocol/replies.ts';
@@ -69,10 +71,12 @@ export class ReadCache implements InternalPlugin {
       return this.#isCacheable(call, client) ? this.#read(call, client) : null;
     const { info } = call.type;
     const isWrite = categories.includes('@write');
-    // Scripts and the commands of plugins can write to keys that they do not name.
+    const isScript = WRITING_SCRIPTS.has(name);
+    if (isScript && findScript(call, client)?.facts.usesDeclaredKeysOnly === true)
+      return this.#write(this.#findBuckets(call), client.session);
+    // Other scripts and the commands of plugins can write to keys that they do not name.
     const isOpaque =
-      WRITING_SCRIPTS.has(name) ||
-      (info?.isCustom === true && (isWrite || !categories.includes('@read')));
+      isScript || (info?.isCustom === true && (isWrite || !categories.includes('@read')));
     if (!isOpaque && !isWrite) return null;
     const buckets = isOpaque ? [] : this.#findBuckets(call);
     return this.#write(buckets.length === 0 ? [ALL_KEYS] : buckets, client.session);
@@ -175,6 +179,17 @@ export class ReadCache implements InternalPlugin {
     const count = this.#versions.length - 1;
     return command.keys.map((key) => 1 + ((key.reduce(mix, start) >>> 0) % count));
   }
+}
+
+/** Returns `null` if the source is unknown. A function's can change before the call runs. */
+function findScript({ command }: ObservedCall, { context: { scripts } }: Client): Script | null {
+  const [source] = command.args;
+  if (source === undefined || command.name === 'fcall') return null;
+  if (command.name === 'evalsha') return scripts.peek(source.toString('latin1').toLowerCase());
+  const recent = scripts.findRun(source, 0, source.length);
+  if (recent !== null) return recent;
+  const digest = hashScript(source);
+  return scripts.peek(digest) ?? new Script(digest, source);
 }
 
 function mix(hash: number, byte: number): number {

@@ -100,6 +100,15 @@ describe('cache', () => {
     );
   });
 
+  test('keeps the other keys if a script uses only those that it declares', async () => {
+    const { proxy, client } = await start(cache);
+    const script = "return(redis.call('incr',KEYS[1]))";
+    await step(client, 'get k', `eval ${script} 1 rate`, 'get k');
+    const [digest] = await run(client, `script load ${script}`);
+    await step(client, `evalsha ${digest} 1 rate`, 'eval return(1) 0', 'get k');
+    expect(proxy.stats().plugins).toMatchObject({ cacheHitsTotal: 2, cacheMissesTotal: 1 });
+  });
+
   test('stops using a reply after ttlMs', async () => {
     const { client, source } = await start({ ...cache, ttlMs: 20 });
     await run(client, 'get k');
@@ -112,6 +121,8 @@ describe('cache', () => {
     [['multi', 'set k new', 'exec'], 'new'],
     [["eval return(redis.call('set','k','new')) 0"], 'new'],
     [['set other new', 'select 1', 'set x new', 'copy x k db 0 replace', 'select 0'], 'new'],
+    [["eval return(redis.call('set',KEYS[1],'new')) 1 k"], 'new'],
+    [["eval return(redis.call('set',ARGV[1],'new')) 1 other k"], 'new'],
     [['flushdb'], 'null'],
     [['sort none store k'], 'null'],
   ])('sees a pipelined %j', async (lines, value) => {

@@ -1,5 +1,5 @@
 import { COMMAND_FLAG, hasFlag, resolveCommand, SLOT_NONE } from '@undermoon/commands';
-import { parseBlockingTimeoutMs } from './blocking-timeout.ts';
+import { parseBlockingTimeoutMs, shortenTimeout } from './blocking-timeout.ts';
 import { parseRedirection } from '../../routing/read-redirection.ts';
 import { errorReply, REPLY_SLOT_DOWN } from '../../protocol/replies.ts';
 import type { BackendConnection, ReplySink } from '../../backend/backend-connection.ts';
@@ -88,6 +88,7 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
   readonly slots: readonly [number];
   readonly #command: Buffer;
   readonly #needsMaster: boolean;
+  readonly #startedAtMs: number;
   #reservation: DedicatedConnection | null = null;
   /** Replaces the server's error reply once the slot is no longer served by that server. */
   #redirection: Buffer | null = null;
@@ -117,6 +118,7 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
     this.#command = command;
     this.timeoutMs = getTimeoutMs(client, command);
     this.#needsMaster = needsMaster;
+    this.#startedAtMs = client.context.clock.monotonicMs();
   }
 
   /** A suspended command gets its reply promptly, so it does not count as blocking. */
@@ -177,7 +179,8 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
     const isYielding = context.table.awaitedMasters.has(address);
     if (isYielding || (context.table.handoverSlots?.[this.slot] ?? 0) !== 0) {
       this.#isSuspended = true;
-      // Restart the retry deadline: time spent blocked before this handover does not count against it.
+      // Time spent blocked before this handover counts against neither deadline.
+      connection.restartTimeout();
       this.#retryBudget = null;
     }
     const owner = context.table.slots[this.slot] ?? -1;
@@ -257,7 +260,13 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
       refreshTopology(context);
       return context.redirects.defer(this);
     }
-    const command = this.#command;
+    const { secondScanner, clock } = context;
+    secondScanner.scan(this.#command, 0, this.#command.length);
+    const command = shortenTimeout(
+      this.#command,
+      secondScanner,
+      clock.monotonicMs() - this.#startedAtMs,
+    );
     this.#reservation = reserveConnection(this.client, group, this);
     if (this.#reservation === null) return this.reject(REPLY_NO_CONNECTION);
     this.#retriedAtMs = this.client.context.loop.runningMs;

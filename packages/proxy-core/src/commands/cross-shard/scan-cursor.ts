@@ -1,53 +1,93 @@
-import { SLOT_UNCOVERED } from '../../routing/routing-table.ts';
+import { stringKeySlot } from '@undermoon/slots';
+import { getSlotRuns } from '../../routing/slot-runs.ts';
 
 /**
- * A SCAN cursor that spans servers: one server's own cursor, plus a slot that identifies that server.
- * Servers are scanned in the order of their lowest slots, so cursors survive the addition or removal of other servers.
+ * A SCAN cursor that spans nodes: one node's own cursor, plus the position of that node; see `findScanStep`.
  *
  * ```text
- *   bit 63 … 14: cursor of the server       bit 13 … 0: its lowest slot when its scan began
+ *   bit 63 … 14: cursor of the node       bit 13 … 0: its position
  * ```
  *
  * Cursors of Redis always fit. Kvrocks uses all 64 bits itself, so its combined cursor extends to bit 77 and is marked
  * by bit 78. That can in turn be the cursor of another proxy with several masters, and then bit 92 is the mark.
  */
-export interface ScanCursor {
+interface ScanCursor {
   readonly inner: bigint;
-  readonly slot: number;
+  readonly position: number;
 }
 
-const SLOT_BITS = 14n;
-const SLOT_MASK = (1n << SLOT_BITS) - 1n;
+const POSITION_BITS = 14n;
+const POSITION_MASK = (1n << POSITION_BITS) - 1n;
+/** Position 0 is that of the cursor 0. */
+const POSITION_COUNT = Number(POSITION_MASK);
 const CURSOR_MAX = (1n << 64n) - 1n;
-const WIDE_MARK = 1n << (64n + SLOT_BITS);
+const WIDE_MARK = 1n << (64n + POSITION_BITS);
 
 /** Parses a cursor sent by a client. Returns `null` if it is invalid. */
 export function parseCursor(text: string): ScanCursor | null {
   if (!/^\d{1,28}$/.test(text)) return null;
   const given = BigInt(text);
-  const isNested = (given >> SLOT_BITS) / WIDE_MARK === 1n;
+  const isNested = (given >> POSITION_BITS) / WIDE_MARK === 1n;
   const value = isNested ? given : given % WIDE_MARK;
   if (given !== markIfWide(value)) return null;
-  return { inner: value >> SLOT_BITS, slot: Number(value & SLOT_MASK) };
+  return { inner: value >> POSITION_BITS, position: Number(value & POSITION_MASK) };
 }
 
 /** Formats a cursor for the client. */
-export function formatCursor({ inner, slot }: ScanCursor): string {
-  return String(markIfWide((inner << SLOT_BITS) | BigInt(slot)));
+export function formatCursor({ inner, position }: ScanCursor): string {
+  return String(markIfWide((inner << POSITION_BITS) | BigInt(position)));
 }
 
 function markIfWide(value: bigint): bigint {
   return value > CURSOR_MAX && value < WIDE_MARK ? value | WIDE_MARK : value;
 }
 
-/** Returns the first slot at or after `slot` that is the lowest slot of a server, or `null` if there is none. */
-export function nextScanSlot(slots: Int16Array, slot: number): number | null {
-  const seen = new Set<number>();
-  for (let i = 0; i < slots.length; i++) {
-    const target = slots[i] ?? SLOT_UNCOVERED;
-    if (target < 0 || seen.has(target)) continue;
-    if (i >= slot) return i;
-    seen.add(target);
+/** Where one step of a scan runs. */
+export interface ScanStep {
+  /** Negative if no node has slots. */
+  readonly target: number;
+  readonly cursor: string;
+  /** Converts the cursor that the node has returned to the client's. */
+  readonly advance: (next: string) => string;
+}
+
+/**
+ * Decodes a cursor over the owners of `slots`, which are scanned in the order of their lowest slots. Positions are offset
+ * by a hash of the layout. After a change, a position is almost certainly out of range, and the scan starts over.
+ * @param getNode Names the node that has a target. Targets with the same name count as one, and unnamed ones are skipped.
+ * @param tracksSlots `false` ignores slots that move between the same nodes.
+ * @returns `null` if the cursor is invalid.
+ */
+export function findScanStep(
+  cursor: string,
+  slots: Int16Array,
+  getNode: (target: number) => string | undefined,
+  tracksSlots = true,
+): ScanStep | null {
+  const given = parseCursor(cursor);
+  if (given === null) return null;
+  const targets = new Map<string, number>();
+  let layout = '';
+  let previous: string | undefined;
+  for (const { start, value } of getSlotRuns(slots)) {
+    const node = value < 0 ? undefined : getNode(value);
+    if (node !== previous) layout += `${start} ${node} `;
+    if (node !== undefined) targets.set(node, value);
+    previous = node;
   }
-  return null;
+  const offset = stringKeySlot(tracksSlots ? layout : [...targets.keys()].join());
+  const nodes = Array.from(targets.values(), (target, i) => ({
+    target,
+    position: 1 + ((offset + i) % POSITION_COUNT),
+  }));
+  const found = nodes.findIndex(({ position }) => position === given.position);
+  const index = Math.max(0, found);
+  return {
+    target: nodes[index]?.target ?? -1,
+    cursor: found < 0 ? '0' : String(given.inner),
+    advance(next) {
+      const position = nodes[next === '0' ? index + 1 : index]?.position ?? 0;
+      return formatCursor({ inner: BigInt(next), position });
+    },
+  };
 }

@@ -1,12 +1,14 @@
 import { Buffer } from 'node:buffer';
 import { parseRedisInteger } from '@undermoon/commands';
 import { getOrCreate } from '@undermoon/runtime';
+import { maySelectAtOnce } from '../../forwarding/database-order.ts';
 import { NOT_BOUND } from '../../protocol/failure-replies.ts';
 import { keepsDatabaseWhenMoved } from '../../protocol/maintenance-pushes.ts';
 import { errorReply, isError, REPLY_OK } from '../../protocol/replies.ts';
 import type { LocalClient, ProxyContext } from '../../request/context.ts';
 import { parseDatabase } from '../../request/parse-database.ts';
 import { recordRefusedSelect } from '../../request/refused-select.ts';
+import { SLOW_PATH } from '../../session/session.ts';
 import { replyAsync, sendByKey } from '../fan-out/send-by-key.ts';
 
 const REPLY_MOVING = errorReply(
@@ -26,14 +28,24 @@ export function select(client: LocalClient, args: readonly Buffer[]): void {
   } else if (database === client.session.database) {
     client.session.select(database);
     client.reply(REPLY_OK);
-  }
-  // Commands in flight are resent and redirected in the session's database.
-  else client.underlying.afterReplies(() => confirmAndSwitch(client, database));
+  } else if (isUsable(client, database) && maySelectAtOnce(client.underlying)) {
+    if (client.underlying.pendingReplies > 0) client.session.slowPath |= SLOW_PATH.DATABASE_ORDER;
+    client.session.select(database);
+    client.reply(REPLY_OK);
+  } else client.underlying.afterReplies(() => confirmAndSwitch(client, database));
+}
+
+function getConfirmed({ context }: LocalClient): Set<number> {
+  return getOrCreate(CONFIRMED, context.loop, () => new Set([0]));
+}
+
+function isUsable(client: LocalClient, database: number): boolean {
+  return getConfirmed(client).has(database) && !mayLoseDatabase(client);
 }
 
 function confirmAndSwitch(client: LocalClient, database: number): void {
-  const confirmed = getOrCreate(CONFIRMED, client.context.loop, () => new Set([0]));
-  if (confirmed.has(database) && !mayLoseDatabase(client)) {
+  client.session.mayCrossDatabases = false;
+  if (isUsable(client, database)) {
     client.session.select(database);
     return client.reply(REPLY_OK);
   }
@@ -44,7 +56,7 @@ function confirmAndSwitch(client: LocalClient, database: number): void {
       return reply;
     }
     // Any other failure may pass, and a client would continue in its former database.
-    if (!isError(reply)) confirmed.add(database);
+    if (!isError(reply)) getConfirmed(client).add(database);
     return switchDatabase(client, database);
   };
   replyAsync(client, probe.then(onReply));

@@ -50,6 +50,7 @@ export function chooseScriptPath(
   if (!isScript(id)) return 'unchanged';
   const { context, session } = client;
   const { scripts, functions, groups } = context;
+  session.mayCrossDatabases = true;
   const group = groups[target]!;
   let facts: ScriptFacts | null;
   if (isScriptText(id)) {

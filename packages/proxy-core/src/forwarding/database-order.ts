@@ -1,0 +1,34 @@
+// Each database has its own backend connections, so commands in two databases can overtake each other, like those for two
+// shards. SELECT need not wait for replies as long as the client itself could not tell.
+//
+// Invariant: while a client has commands in flight in several databases, each of them uses only keys of its own database.
+import { COMMAND_ID, isForwarded, isScript } from '@undermoon/commands';
+import { usesDatabase } from '../protocol/binding.ts';
+import type { Client } from '../request/context.ts';
+import { SLOW_PATH } from '../session/session.ts';
+import { waitsForReplies } from './command-order.ts';
+
+/** Checks whether the client can change its database before its pending replies have arrived. */
+export function maySelectAtOnce({ session, watching, tracking }: Client): boolean {
+  // Dedicated connections change their binding in place, and a mirror is a second binding for its database.
+  const usesSharedConnections = watching === null && tracking === null;
+  return usesSharedConnections && session.binding.mirror === null && !session.mayCrossDatabases;
+}
+
+/** Parks the client and returns `true` if a command in the slow path must wait for those in other databases. */
+export function waitsForOtherDatabases(client: Client, id: number): boolean {
+  const { session } = client;
+  if (client.pendingReplies === 0) {
+    session.slowPath &= ~SLOW_PATH.DATABASE_ORDER;
+    session.mayCrossDatabases = false;
+  }
+  if (id === COMMAND_ID.SELECT || staysInDatabase(id)) return false;
+  if ((session.slowPath & SLOW_PATH.DATABASE_ORDER) !== 0) return waitsForReplies(client);
+  session.mayCrossDatabases = true;
+  return false;
+}
+
+function staysInDatabase(id: number): boolean {
+  if (id < 0 || id === COMMAND_ID.COPY || id === COMMAND_ID.MOVE) return false;
+  return isForwarded(id) && usesDatabase(id) && !isScript(id);
+}

@@ -1,0 +1,71 @@
+import { COMMAND_ID, readLowerCaseArg } from '@undermoon/commands';
+import type { RequestScanner } from '@undermoon/resp';
+import type { BackendConnection } from '../backend/backend-connection.ts';
+import type { BackendGroup } from '../backend/backend-pool.ts';
+import { lossReply } from '../backend/loss-reply.ts';
+import type { BackendLoss } from '../backend/lost-replies.ts';
+import { isError } from '../protocol/replies.ts';
+import { hasCursor, markPage, RESTART_PAGE } from '../protocol/server-cursor.ts';
+import { BufferingSink, tooLargeReply } from '../request/buffering-sink.ts';
+import type { Span } from '../request/client.ts';
+import type { Client } from '../request/context.ts';
+import { parseRedirection } from '../routing/read-redirection.ts';
+import { isPeerProxy } from './escaped-errors.ts';
+import { connectionFor } from './server-connection.ts';
+import { startCommandTimer, type TimedCall } from './timed-call.ts';
+
+/** Checks whether a command has a cursor, and its client would not notice that the keys have moved. */
+export function needsMarkedCursor(client: Client, id: number): boolean {
+  if (!hasCursor(id) || client.context.options.upstream !== null) return false;
+  return client.context.isStandalone || isPeerProxy(client);
+}
+
+/** Forwards one step of a scan. The proxy next to the server marks the cursor; see `server-cursor.ts`. */
+export function forwardScan(
+  client: Client,
+  { scanner, span, id }: { scanner: RequestScanner; span: Span; id: number },
+  group: BackendGroup,
+): void {
+  const { bytes, start, end } = span;
+  const backend = connectionFor(client, group);
+  const cursor = readLowerCaseArg(bytes, scanner, id === COMMAND_ID.SCAN ? 1 : 2);
+  const sink = new ScanSink(client, cursor, startCommandTimer(client, span, id));
+  client.tap?.noteServer(group.name);
+  if (backend.request(sink, 1, false, bytes, start, end, false)) client.expectReplies(backend);
+  else client.reply(lossReply(backend, 'unreachable'));
+}
+
+class ScanSink extends BufferingSink {
+  readonly unitSize = 1;
+  readonly #cursor: string;
+  readonly #timed: TimedCall | null;
+
+  constructor(client: Client, cursor: string, timed: TimedCall | null) {
+    super(client);
+    this.#cursor = cursor;
+    this.#timed = timed;
+  }
+
+  protected onComplete(source: BackendConnection): void {
+    const { context } = this.client;
+    const { kind, address } = source.options;
+    const reply = this.buffered.toBuffer() ?? tooLargeReply(context, 'the reply is');
+    this.buffered.discard();
+    const replies = context.redirects.getSink(this.client, source);
+    if (kind.speaksUmctl) {
+      const redirection = isError(reply) ? parseRedirection(reply, kind) : null;
+      const request = redirection && { command: source.copyRepliedCommand(), redirection };
+      // A redirect to a local server means that the keys have just moved here.
+      replies.take(source, reply, request, (last, isFromPeer) =>
+        isFromPeer || isError(last) ? last : RESTART_PAGE,
+      );
+    } else replies.take(source, markPage(this.#cursor, reply, address), null);
+    this.#timed?.end();
+  }
+
+  protected onLoss(source: BackendConnection, count: number, loss: BackendLoss): void {
+    const { client } = this;
+    client.context.redirects.getSink(client, source).onReplyLoss(source, count, loss, false);
+    this.#timed?.end();
+  }
+}

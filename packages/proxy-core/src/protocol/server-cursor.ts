@@ -1,0 +1,37 @@
+// A cursor is valid only on the server that returned it, because each has its own hash seed. So the proxy marks it with
+// that server, and starts the iteration over if another one gets it: a scan may repeat elements, but must not miss any.
+//
+//   bit 52: set      bit 51 … 36: hash of the server's address, or 0 for any server      bit 35 … 0: the server's cursor
+//
+// Redis ignores the bits above the size of its hash table, so a marked cursor is forwarded unchanged, and also works in
+// scripts. It fits a JavaScript number. The cursors of Kvrocks are larger, and stay as they are.
+import { Buffer } from 'node:buffer';
+import { COMMAND_ID } from '@undermoon/commands';
+import { stringKeySlot } from '@undermoon/slots';
+
+const MARK = 2 ** 52;
+const CURSOR_LIMIT = 2 ** 36;
+const PAGE_HEAD = /^\*2\r\n\$\d+\r\n(\d{1,11})\r\n/;
+const { SCAN, HSCAN, SSCAN, ZSCAN } = COMMAND_ID;
+
+/** An empty page whose cursor starts the iteration again. */
+export const RESTART_PAGE: Buffer = Buffer.from(`${formatHead(MARK)}*0\r\n`);
+
+export function hasCursor(id: number): boolean {
+  return id === SCAN || id === HSCAN || id === SSCAN || id === ZSCAN;
+}
+
+/** Returns the client's reply, given the cursor that it has sent and the reply of the server at `address`. */
+export function markPage(cursor: string, reply: Buffer, address: string): Buffer {
+  const [head, next] = PAGE_HEAD.exec(reply.toString('latin1', 0, 24)) ?? [];
+  if (head === undefined || Number(next) >= CURSOR_LIMIT) return reply;
+  const own = MARK + (1 + stringKeySlot(address)) * CURSOR_LIMIT;
+  const given = Number(cursor) - (Number(cursor) % CURSOR_LIMIT);
+  if (given > MARK && given < 2 * MARK && given !== own) return RESTART_PAGE;
+  if (next === '0') return reply;
+  return Buffer.concat([Buffer.from(formatHead(own + Number(next))), reply.subarray(head.length)]);
+}
+
+function formatHead(cursor: number): string {
+  return `*2\r\n$${String(cursor).length}\r\n${cursor}\r\n`;
+}
