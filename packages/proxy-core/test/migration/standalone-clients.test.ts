@@ -12,10 +12,14 @@ const NAMES = Array.from({ length: 600 }, (_, i) => `name${i}`).toSorted();
 async function start(options: ProxyServerOptions = {}) {
   const fixture = await MigrationFixture.start(2, { standaloneAddress: '127.0.0.1:0', ...options });
   onTestFinished(() => fixture.stop());
-  // The proxy checks its deadlines several times while it ends a blocking command.
+  // The proxy checks its deadlines several times while it first ends a blocking command.
+  let unblockCount = 0;
   const relay = await startFaultRelay({
     target: fixture.redis[0]!,
-    intercept: () => (bytes) => ({ bytes, delayMs: bytes.includes('\nUNBLOCK\r') ? 250 : 0 }),
+    intercept: () => (bytes) => ({
+      bytes,
+      delayMs: bytes.includes('\nUNBLOCK\r') && unblockCount++ === 0 ? 250 : 0,
+    }),
   });
   onTestFinished(() => relay.close());
   fixture.addresses[0] = relay.address;
