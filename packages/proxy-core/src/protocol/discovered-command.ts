@@ -41,6 +41,8 @@ interface DiscoveredKeySpec {
 export interface DiscoveredCommand {
   /** Lowercase. A subcommand is written as `container|subcommand`. */
   readonly name: string;
+  /** The name that the server reports, which `rename-command` does not change. */
+  readonly originalName?: string;
   readonly arity: number;
   readonly flags: ReadonlySet<string>;
   readonly firstKey: number;
@@ -148,7 +150,7 @@ export function withCommandName(command: DiscoveredCommand, name: string): Disco
   const subcommands = [...command.subcommands].map(
     ([own, subcommand]) => [own, { ...subcommand, name: `${name}|${own}` }] as const,
   );
-  return { ...command, name, subcommands: new Map(subcommands) };
+  return { ...command, name, originalName: command.name, subcommands: new Map(subcommands) };
 }
 
 /** Checks whether the command accepts `argc` arguments, including its name. */

@@ -94,6 +94,11 @@ test.each<[string, ProxyServerOptions, string, string]>([
   expect(await direct('INFO', 'keyspace')).toMatch(/^# Keyspace\r\ndb0:keys=1,.*\r\n$/);
 });
 
+test('keeps a renamed SELECT off the shared connections', async () => {
+  const { send } = await start({}, ['--rename-command', 'SELECT', 'use']);
+  expect(await send('use', '1')).toMatch(/changes connection state/);
+});
+
 test('mirrors writes across databases', async () => {
   const [target, third] = await Promise.all([useRedis(), useRedis()]);
   const { send, direct } = await start({

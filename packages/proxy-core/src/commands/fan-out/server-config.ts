@@ -217,8 +217,8 @@ async function updateUpstream(client: Client, pairs: readonly Pair[]): Promise<B
 async function refreshLimits(client: Client): Promise<RespValue | Buffer> {
   const { servers } = client.context;
   const [reply = REPLY_SLOT_DOWN] = await fetchFromAll(client, servers, encodeCommand(READ_LIMITS));
-  const value = isUnavailable(reply) ? null : decodeValue(reply);
-  if (value === null) return reply;
+  const value = isUnavailable(reply) ? undefined : decodeValue(reply);
+  if (value === undefined) return reply;
   for (const group of servers) client.getBackend(group).options.serverLimits?.accept(value);
   return value;
 }
