@@ -69,6 +69,10 @@ export interface ProxyServer<Data = unknown>
   readonly standaloneAddress: string | null;
   /** The address of the replica port, or `null` if it is disabled. */
   readonly replicaAddress: string | null;
+  /** The address of the Sentinel port, or `null` if it is disabled. */
+  readonly sentinelAddress: string | null;
+  /** The address of the reader port, or `null` if it is disabled. */
+  readonly readerAddress: string | null;
   /** The address of the metrics port after `listen`, or `null` if it is disabled. */
   readonly metricsAddress: string | null;
   /** The number of connected clients, without the connections to the control port. */

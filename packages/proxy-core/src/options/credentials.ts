@@ -42,6 +42,7 @@ interface ProtectedModeOptions extends ClientLoginOptions {
   readonly address: NodeAddress | null;
   readonly standaloneAddress: NodeAddress | null;
   readonly replicaAddress: NodeAddress | null;
+  readonly readerAddress: NodeAddress | null;
   readonly allowUnauthenticatedControl: boolean;
 }
 
@@ -152,9 +153,12 @@ export function checkProtectedMode(options: ProtectedModeOptions, secrets: Proxy
       'Refusing to serve a protected upstream without credentials (protected mode). Clients cannot share its login, which expires, is a certificate or differs between servers.';
     throw new ProxyError('INVALID_OPTION', `${problem} ${SET_PASSWORD}`);
   }
-  const exposed = [options.address, options.standaloneAddress, options.replicaAddress].find(
-    (address) => address !== null && !isLoopbackHost(getAddressHost(address)),
-  );
+  const exposed = [
+    options.address,
+    options.standaloneAddress,
+    options.replicaAddress,
+    options.readerAddress,
+  ].find((address) => address !== null && !isLoopbackHost(getAddressHost(address)));
   if (exposed === undefined) return;
   const fixes: string[] = [];
   if (control === null && !options.allowUnauthenticatedControl && options.upstream === null) {

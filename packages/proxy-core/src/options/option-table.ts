@@ -23,6 +23,22 @@ export const PROXY_OPTIONS = {
     isListener: true,
     doc: 'Address of the standalone port, where clients without cluster support see a single Redis server.',
   },
+  sentinelAddress: {
+    type: 'address',
+    group: 'Addresses',
+    default: null,
+    unset: 'disabled',
+    isListener: true,
+    doc: 'Address of the Sentinel port, where Sentinel clients find a standalone port as their master and reader ports as its replicas. Requires `standalone_address`.',
+  },
+  readerAddress: {
+    type: 'address',
+    group: 'Addresses',
+    default: null,
+    unset: 'disabled',
+    isListener: true,
+    doc: 'Address of the read-only port, where clients without cluster support read any key from an in-sync replica, or from the master if there is none.',
+  },
   replicaAddress: {
     type: 'address',
     group: 'Addresses',
@@ -67,6 +83,20 @@ export const PROXY_OPTIONS = {
     default: null,
     unset: '`standalone_address`, if it has a specific host and no TLS',
     doc: 'Address at which clients reach the standalone port, for Sentinel clients and `MOVING` notifications. Behind a load balancer, set it to the address of the load balancer.',
+  },
+  announceSentinelAddress: {
+    type: 'address',
+    group: 'Addresses',
+    default: null,
+    unset: 'the host at which clients reach this proxy',
+    doc: 'Address at which clients reach the Sentinel port, for `SENTINEL SENTINELS`.',
+  },
+  announceReaderAddress: {
+    type: 'address',
+    group: 'Addresses',
+    default: null,
+    unset: 'the host at which clients reach this proxy',
+    doc: 'Address at which clients reach the reader port, for `SENTINEL REPLICAS`.',
   },
   clientHost: {
     type: 'string',

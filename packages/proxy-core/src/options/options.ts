@@ -202,6 +202,15 @@ export function resolveOptions<Data>(input: ProxyServerOptions<Data>): ProxyOpti
   if (table.announceReplicaAddress !== null && table.replicaAddress === null) {
     throw invalid('announceReplicaAddress', 'requires replicaAddress');
   }
+  if (table.announceSentinelAddress !== null && table.sentinelAddress === null) {
+    throw invalid('announceSentinelAddress', 'requires sentinelAddress');
+  }
+  if (table.sentinelAddress !== null && table.standaloneAddress === null) {
+    throw invalid('sentinelAddress', 'requires standaloneAddress');
+  }
+  if (table.announceReaderAddress !== null && table.readerAddress === null) {
+    throw invalid('announceReaderAddress', 'requires readerAddress');
+  }
   const hasStandaloneClients = table.standaloneAddress !== null || table.upstream !== null;
   if (table.announceStandaloneAddress !== null && !hasStandaloneClients) {
     throw invalid('announceStandaloneAddress', 'requires standaloneAddress or upstream');

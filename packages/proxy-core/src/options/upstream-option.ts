@@ -91,6 +91,7 @@ const BROKER_OPTIONS: ReadonlySet<string> = new Set([
   'controlPasswordFile',
   'defaultRedirectionAddress',
   'replicaAddress',
+  'sentinelAddress',
   'standaloneAddress',
 ]);
 

@@ -1,5 +1,5 @@
 /** The ports of a proxy. Each serves a different kind of client. */
-export type PortKind = 'cluster' | 'standalone' | 'replica' | 'control';
+export type PortKind = 'cluster' | 'standalone' | 'replica' | 'control' | 'sentinel' | 'reader';
 
 /** The information that accompanies a connection from the accepting event loop to a worker thread. */
 export interface ConnectionLabel {
@@ -10,7 +10,15 @@ export interface ConnectionLabel {
 }
 
 /** The index of the kind is encoded in the label. */
-const KINDS = ['trial', 'cluster', 'standalone', 'replica', 'control'] as const;
+const KINDS = [
+  'trial',
+  'cluster',
+  'standalone',
+  'replica',
+  'control',
+  'sentinel',
+  'reader',
+] as const;
 /** Greater than any client id. */
 const KIND_STEP = 1e15;
 

@@ -10,7 +10,19 @@ export interface PortAddresses {
   readonly standaloneAddress: NodeAddress | null;
   /** The port for cluster clients that read from replicas, or `null` if it is disabled. */
   readonly replicaAddress: NodeAddress | null;
+  /** The Sentinel port, or `null` if it is disabled. */
+  readonly sentinelAddress: NodeAddress | null;
+  /** The read-only port for clients without cluster support, or `null` if it is disabled. */
+  readonly readerAddress: NodeAddress | null;
 }
+
+/** The optional ports of a proxy that is not listening on any of them. */
+export const NO_OPTIONAL_PORTS: Omit<PortAddresses, 'address'> = {
+  standaloneAddress: null,
+  replicaAddress: null,
+  sentinelAddress: null,
+  readerAddress: null,
+};
 
 /** Returns the URL at which a client on this machine reaches a listening address. */
 export function formatUrl(address: string, tlsMode: TlsMode, database = 0): string {
@@ -28,6 +40,10 @@ export function getPortAddress(addresses: PortAddresses, port: PortKind): NodeAd
       return standaloneAddress ?? address;
     case 'replica':
       return replicaAddress ?? address;
+    case 'sentinel':
+      return addresses.sentinelAddress ?? address;
+    case 'reader':
+      return addresses.readerAddress ?? address;
     case 'control':
       return getControlAddress(address);
   }

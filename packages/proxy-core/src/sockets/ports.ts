@@ -2,7 +2,7 @@ import { getAddressPort, getControlAddress, type NodeAddress } from '@undermoon/
 import { ProxyError } from '../errors.ts';
 import type { PortKind } from '../routing/connection-label.ts';
 import { Listener } from './listener.ts';
-import type { PortAddresses } from '../routing/port-addresses.ts';
+import { NO_OPTIONAL_PORTS, type PortAddresses } from '../routing/port-addresses.ts';
 import { type AcceptedConnection, IGNORING_HANDLER, type TransportFactory } from './transport.ts';
 
 /** A connection that was accepted while the proxy was still starting. */
@@ -14,7 +14,7 @@ interface EarlyConnection {
 /** How many ports that the system selects are tried in order to find one whose control port is free too. */
 const PORT_ATTEMPTS_MAX = 20;
 
-/** The listeners of a proxy: the cluster port and its control port, and the optional standalone and replica ports. */
+/** The listeners of a proxy: the cluster port and its control port, and the optional ports. */
 export class Ports {
   readonly #configured: PortAddresses;
   readonly #hasMainPort: boolean;
@@ -33,13 +33,12 @@ export class Ports {
     onAccepted: (connection: AcceptedConnection, port: PortKind) => void,
     onError: (error: Error) => void,
   ) {
-    const { address, standaloneAddress, replicaAddress } = options;
     this.#hasMainPort = options.hasMainPort;
     this.#hasControlPort = options.hasMainPort && options.upstream === null;
     this.#onAccepted = onAccepted;
     this.#onError = onError;
-    this.#configured = { address, standaloneAddress, replicaAddress };
-    this.#addresses = { address, standaloneAddress: null, replicaAddress: null };
+    this.#configured = options;
+    this.#addresses = { address: options.address, ...NO_OPTIONAL_PORTS };
   }
 
   /** The bound addresses. Before `listen`, only the cluster port's configured address is set. */
@@ -52,10 +51,18 @@ export class Ports {
     return this.#listeners.has('control') ? getControlAddress(this.#addresses.address) : null;
   }
 
+  /** The addresses of the open ports by name, for the log. */
+  get logFields(): Record<string, string | null> {
+    const address = this.#hasMainPort ? this.#addresses.address : null;
+    const all = { ...this.#addresses, address, controlAddress: this.controlAddress };
+    return Object.fromEntries(Object.entries(all).filter(([, bound]) => bound !== null));
+  }
+
   /** Listens on all configured ports, or on none if one fails. Throws the errors of `Listener.listen`. */
   async listen(transports: TransportFactory): Promise<void> {
     this.#transports = transports;
-    const { address, standaloneAddress, replicaAddress } = this.#configured;
+    const { address, standaloneAddress, replicaAddress, sentinelAddress, readerAddress } =
+      this.#configured;
     const listenIf = async (
       port: PortKind,
       configured: NodeAddress | null,
@@ -66,6 +73,8 @@ export class Ports {
         address: this.#hasMainPort ? await this.#openMainPort(transports) : address,
         standaloneAddress: await listenIf('standalone', standaloneAddress),
         replicaAddress: await listenIf('replica', replicaAddress),
+        sentinelAddress: await listenIf('sentinel', sentinelAddress),
+        readerAddress: await listenIf('reader', readerAddress),
       };
     } catch (error) {
       this.close();

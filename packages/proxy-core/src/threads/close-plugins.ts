@@ -45,7 +45,8 @@ export function announceClosing(
   const { control, loops } = running;
   peers.begin(control.table, drain.deadline - drain.clock.monotonicMs() + plugins.closeMs);
   return async (ports) => {
-    for (const port of ['cluster', 'standalone', 'replica'] as const) ports.closeListener(port);
+    for (const port of ['cluster', 'standalone', 'replica', 'sentinel', 'reader'] as const)
+      ports.closeListener(port);
     loops.endClients('clients', getClientGraceMs(drain));
     await drainUntil(drain, () => loops.clientCount === 0);
     await Promise.all([loops.stopServing(), plugins.close()]);

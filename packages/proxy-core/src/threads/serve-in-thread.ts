@@ -3,6 +3,7 @@ import type { LogFields, Logger } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
 import { UserTable } from '../auth/user-table.ts';
 import { type DrainScope, isDrained, type PortKind } from '../routing/connection-label.ts';
+import { NO_OPTIONAL_PORTS } from '../routing/port-addresses.ts';
 import type { ProxyOptions } from '../options/options.ts';
 import { chooseTransports } from '../sockets/choose-transports.ts';
 import { DataLoop } from '../event-loop/data-loop.ts';
@@ -131,7 +132,7 @@ class ThreadLoop {
     this.#signal = new ControlSignal(boot.signalWord, () => this.#drainSignals());
     this.serving = new ServingLoop({
       options,
-      addresses: { ...options, standaloneAddress: null, replicaAddress: null },
+      addresses: { ...options, ...NO_OPTIONAL_PORTS },
       loop,
       network: this.#network,
       admin,

@@ -7,6 +7,7 @@ import { silentLogger } from '@undermoon/runtime';
 import { LocalAdmin } from '../../src/control/local-admin.ts';
 import { buildRoutingTable, type RoutingTable } from '../../src/routing/routing-table.ts';
 import type { PortKind } from '../../src/routing/connection-label.ts';
+import { NO_OPTIONAL_PORTS } from '../../src/routing/port-addresses.ts';
 import { ControlSignal } from '../../src/event-loop/control-signal.ts';
 import { DataLoop } from '../../src/event-loop/data-loop.ts';
 import { LoopCounters } from '../../src/stats/loop-counters.ts';
@@ -155,7 +156,7 @@ export class ScriptedLoop implements TransportFactory {
     this.#serving = new ServingLoop({
       options,
       network: createNetwork(options),
-      addresses: { address: options.address, standaloneAddress: null, replicaAddress: null },
+      addresses: { address: options.address, ...NO_OPTIONAL_PORTS },
       loop: this.#loop,
       admin: new LocalAdmin(createControl('127.0.0.1:6000')),
       loops: null,
