@@ -3,7 +3,8 @@
 #   export REDISCLI_AUTH=$(docker compose exec -T control-c cat /credentials/password)
 #                                                  read the client password, which the first start generates
 #   redis-cli -c -p 7001 set a 1                   connect any cluster client to port 7001, 7002 or 7003
-#   redis-cli -p 7004 get a                        other clients use 7004, 7005 or 7006, or all as Sentinels of the master "demo"
+#   redis-cli -p 7004 get a                        other clients use 7004, 7005 or 7006, and 7007 to 7009 to read from replicas;
+#                                                  26379 to 26381 are Sentinels of the master "demo", without a password
 #   docker compose exec control-c undermoon status
 #                                                  show the topology and any problems
 #   docker compose exec -T control-c cat /credentials/broker-token
@@ -194,8 +195,8 @@ services:
 
   proxy-a:
     <<: *proxy
-    command: undermoon-proxy --address 0.0.0.0:7001 --announce-address proxy-a:7001 --standalone-address 0.0.0.0:7004
-    ports: [127.0.0.1:7001:7001, 127.0.0.1:7004:7004]
+    command: undermoon-proxy --address 0.0.0.0:7001 --announce-address proxy-a:7001 --standalone-address 0.0.0.0:7004 --reader-address 0.0.0.0:7007 --sentinel-address 0.0.0.0:26379
+    ports: [127.0.0.1:7001:7001, 127.0.0.1:7004:7004, 127.0.0.1:7007:7007, 127.0.0.1:26379:26379]
   redis-a:
     <<: *redis
     volumes: [redis-a:/data, redis-credentials:/credentials:ro]
@@ -211,8 +212,8 @@ services:
 
   proxy-b:
     <<: *proxy
-    command: undermoon-proxy --address 0.0.0.0:7002 --announce-address proxy-b:7002 --standalone-address 0.0.0.0:7005
-    ports: [127.0.0.1:7002:7002, 127.0.0.1:7005:7005]
+    command: undermoon-proxy --address 0.0.0.0:7002 --announce-address proxy-b:7002 --standalone-address 0.0.0.0:7005 --reader-address 0.0.0.0:7008 --sentinel-address 0.0.0.0:26380
+    ports: [127.0.0.1:7002:7002, 127.0.0.1:7005:7005, 127.0.0.1:7008:7008, 127.0.0.1:26380:26380]
   redis-b:
     <<: *redis
     volumes: [redis-b:/data, redis-credentials:/credentials:ro]
@@ -228,8 +229,8 @@ services:
 
   proxy-c:
     <<: *proxy
-    command: undermoon-proxy --address 0.0.0.0:7003 --announce-address proxy-c:7003 --standalone-address 0.0.0.0:7006
-    ports: [127.0.0.1:7003:7003, 127.0.0.1:7006:7006]
+    command: undermoon-proxy --address 0.0.0.0:7003 --announce-address proxy-c:7003 --standalone-address 0.0.0.0:7006 --reader-address 0.0.0.0:7009 --sentinel-address 0.0.0.0:26381
+    ports: [127.0.0.1:7003:7003, 127.0.0.1:7006:7006, 127.0.0.1:7009:7009, 127.0.0.1:26381:26381]
   redis-c:
     <<: *redis
     volumes: [redis-c:/data, redis-credentials:/credentials:ro]

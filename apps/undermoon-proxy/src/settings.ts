@@ -269,6 +269,11 @@ const REQUIREMENTS: readonly SettingRequirement<typeof PROXY_SETTINGS>[] = [
     otherwise: 'with upstream',
   },
   {
+    names: ['sentinel_password', 'sentinel_password_file'],
+    isMet: (values) => values.sentinel_address !== null,
+    otherwise: 'without sentinel_address',
+  },
+  {
     names: ['split_transactions'],
     isMet: (values) =>
       (values.standalone_address ?? values.upstream) !== null || values.active_redirection,

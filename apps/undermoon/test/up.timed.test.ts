@@ -85,6 +85,8 @@ describe('a running cluster', () => {
         metricsAddress: ANY_ADDRESS,
         replicaAddress: at(1800 + index),
         standaloneAddress: at(2600 + index),
+        sentinelAddress: at(3000 + index),
+        readerAddress: at(3400 + index),
         host: `host-${index + 1}`,
         redis: [0, 1].map((which) => ({
           address: at(1000 + 2 * index + which),

@@ -2,7 +2,7 @@ import { ACL_CATEGORY_NAMES, COMMAND_ARITY, COMMAND_NAMES, takesKeys } from '@un
 import { chooseSeed, type SeededRandom, seededRandom } from '@undermoon/testkit';
 
 /** The commands of the proxy itself, and the two whose categories changed after Redis 7.2. */
-const EXCLUDED = /^(um.*|sentinel.*|client\|(capa|maint_notifications)|script\|show|wait|waitaof)$/;
+const EXCLUDED = /^(um.*|client\|(capa|maint_notifications)|script\|show|wait|waitaof)$/;
 const COMMANDS = COMMAND_NAMES.filter((name) => !EXCLUDED.test(name));
 const KEY_COMMANDS = COMMANDS.filter((name) => takesKeys(COMMAND_NAMES.indexOf(name)));
 const SPECIAL_COMMANDS = split(

@@ -62,6 +62,10 @@ export interface LocalProxy extends LocalProcess {
   readonly replicaAddress: string;
   /** The address for clients without cluster support, or `null` with `standalonePorts: false`. */
   readonly standaloneAddress: string | null;
+  /** The Sentinel port, which does not take the data's password, or `null` with `standalonePorts: false`. */
+  readonly sentinelAddress: string | null;
+  /** The read-only address that reads from replicas, or `null` with `standalonePorts: false`. */
+  readonly readerAddress: string | null;
   /** `null` without the `readyPorts` option. */
   readonly readyAddress: string | null;
   readonly redis: readonly [LocalProcess, ...LocalProcess[]];

@@ -136,6 +136,8 @@ export class ManagedProxy extends ManagedProcess implements LocalProxy {
   readonly host: string;
   readonly replicaAddress: string;
   readonly standaloneAddress: string | null;
+  readonly sentinelAddress: string | null;
+  readonly readerAddress: string | null;
   readonly readyAddress: string | null;
   readonly redis: readonly [ManagedProcess, ...ManagedProcess[]];
 
@@ -149,6 +151,8 @@ export class ManagedProxy extends ManagedProcess implements LocalProxy {
     this.host = planned.host;
     this.replicaAddress = planned.replicaAddress;
     this.standaloneAddress = planned.standaloneAddress;
+    this.sentinelAddress = planned.sentinelAddress;
+    this.readerAddress = planned.readerAddress;
     this.readyAddress = planned.readyAddress;
     this.redis = redis;
   }

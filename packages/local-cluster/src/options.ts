@@ -52,13 +52,13 @@ export interface LocalClusterOptions {
   readonly secure?: boolean | undefined;
   /**
    * Port of the first proxy. The other proxies follow it; Redis servers start 1000 ports higher,
-   * replica addresses 1800, standalone ports 2600 and control ports 10,000.
+   * replica addresses 1800, standalone ports 2600, Sentinel ports 3000, reader ports 3400 and control ports 10,000.
    * Hosts that `scale()` starts use free ports. Default: free ports.
    */
   readonly port?: number | undefined;
   /** Port of the broker. The coordinators use the next ports. Default: free ports. */
   readonly brokerPort?: number | undefined;
-  /** Opens a standalone port on every proxy, for clients without cluster support. Default: true. */
+  /** Opens a standalone port, a Sentinel port and a reader port on every proxy, for clients without cluster support. Default: true. */
   readonly standalonePorts?: boolean | undefined;
   /** Opens a readiness port on every proxy. Default: false. */
   readonly readyPorts?: boolean | undefined;

@@ -41,6 +41,8 @@ describe('planCluster', () => {
       address: '127.0.0.1:7002',
       replicaAddress: '127.0.0.1:8802',
       standaloneAddress: '127.0.0.1:9602',
+      sentinelAddress: '127.0.0.1:10002',
+      readerAddress: '127.0.0.1:10402',
       readyAddress: null,
       host: 'host-2',
       redis: [
@@ -58,8 +60,10 @@ describe('planCluster', () => {
       address: '127.0.0.1:1',
       replicaAddress: '127.0.0.1:2',
       standaloneAddress: '127.0.0.1:3',
-      readyAddress: '127.0.0.1:4',
-      redis: [{ name: 'redis-5' }, { name: 'redis-6' }],
+      sentinelAddress: '127.0.0.1:4',
+      readerAddress: '127.0.0.1:5',
+      readyAddress: '127.0.0.1:6',
+      redis: [{ name: 'redis-7' }, { name: 'redis-8' }],
     });
   });
 
@@ -73,8 +77,8 @@ describe('planCluster', () => {
           const proxyCount = 2 * chunks + spareProxies;
           expect(proxies).toHaveLength(proxyCount);
           expect(new Set(proxies.map(({ host }) => host)).size).toBe(proxyCount);
-          expect(new Set(fixedPorts.map(({ port }) => port)).size).toBe(6 * proxyCount + 3);
-          expect(new Set(fixedPorts.map(({ owner }) => owner)).size).toBe(6 * proxyCount + 3);
+          expect(new Set(fixedPorts.map(({ port }) => port)).size).toBe(8 * proxyCount + 3);
+          expect(new Set(fixedPorts.map(({ owner }) => owner)).size).toBe(8 * proxyCount + 3);
         },
       ),
     );
@@ -138,6 +142,6 @@ describe('planCluster', () => {
     expect(await getError({ port: 64_000 })).toBe(
       'proxy-64000 as a replica would listen on port 65800: the highest valid port is 65535',
     );
-    expect((await plan({ port: 62_932 })).fixedPorts.at(-2)?.port).toBe(65_535);
+    expect((await plan({ port: 62_132 })).fixedPorts.at(-2)?.port).toBe(65_535);
   });
 });

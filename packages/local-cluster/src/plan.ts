@@ -20,6 +20,8 @@ export interface PlannedProcess {
 export interface PlannedProxy extends PlannedProcess {
   readonly replicaAddress: NodeAddress;
   readonly standaloneAddress: NodeAddress | null;
+  readonly sentinelAddress: NodeAddress | null;
+  readonly readerAddress: NodeAddress | null;
   readonly readyAddress: NodeAddress | null;
   /** The failure domain that is registered with the broker. Every proxy has its own. */
   readonly host: string;
@@ -53,7 +55,8 @@ export type ReservePort = (excluded: ReadonlySet<number>) => Promise<number>;
 const REDIS_PORT_OFFSET = 1000;
 /** Leaves room for 800 Redis servers. */
 const REPLICA_PORT_OFFSET = 1800;
-const STANDALONE_PORT_OFFSET = 2600;
+/** The ports for clients without cluster support. Leaves room for 400 proxies. */
+const STANDALONE_PORT_OFFSETS = { standalone: 2600, Sentinel: 3000, reader: 3400 };
 const PORT_MAX = 65_535;
 
 /**
@@ -101,7 +104,7 @@ export async function planProxy(
   fixedPorts: readonly FixedPort[] = [],
 ): Promise<PlannedProxy> {
   const [proxy, ...servers] = fixedPorts;
-  const [replica, standalone] = servers.splice(topology.serversPerProxy);
+  const [replica, standalone, sentinel, reader] = servers.splice(topology.serversPerProxy);
   const assign = (fixed?: FixedPort): Promise<NodeAddress> =>
     assignAddress(topology, reserve, fixed);
   const assignNamed = async (kind: string, fixed?: FixedPort): Promise<PlannedProcess> => {
@@ -120,6 +123,8 @@ export async function planProxy(
     ...(await assignNamed('proxy', proxy)),
     replicaAddress: await assign(replica),
     standaloneAddress: topology.standalonePorts ? await assign(standalone) : null,
+    sentinelAddress: topology.standalonePorts ? await assign(sentinel) : null,
+    readerAddress: topology.standalonePorts ? await assign(reader) : null,
     readyAddress: topology.readyPorts ? await assign() : null,
     ...(await planMetrics(topology, assign)),
     host: `host-${index + 1}`,
@@ -134,7 +139,7 @@ async function planMetrics(
   return metricsPorts ? { metricsAddress: await assign() } : {};
 }
 
-/** Lists the ports of a proxy, its Redis servers, its replica address, its standalone port and its control port, in that order. */
+/** Lists the ports of a proxy, its Redis servers, its replica address, its standalone, Sentinel and reader ports and its control port, in that order. */
 function listProxyPorts(
   { port: firstPort, standalonePorts, serversPerProxy }: Topology,
   index: number,
@@ -146,16 +151,16 @@ function listProxyPorts(
     const redisPort = firstPort + REDIS_PORT_OFFSET + serversPerProxy * index + number;
     return { port: redisPort, owner: `redis-${redisPort}`, option };
   });
-  const standalone: FixedPort = {
-    port: port + STANDALONE_PORT_OFFSET,
-    owner: `the standalone port of proxy-${port}`,
+  const standalone = Object.entries(STANDALONE_PORT_OFFSETS).map(([name, offset]): FixedPort => ({
+    port: port + offset,
+    owner: `the ${name} port of proxy-${port}`,
     option,
-  };
+  }));
   return [
     { port, owner: `proxy-${port}`, option },
     ...servers,
     { port: port + REPLICA_PORT_OFFSET, owner: `proxy-${port} as a replica`, option },
-    ...(standalonePorts ? [standalone] : []),
+    ...(standalonePorts ? standalone : []),
     { port: getControlPort(port), owner: `the control port of proxy-${port}`, option },
   ];
 }

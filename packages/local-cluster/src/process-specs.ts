@@ -100,6 +100,8 @@ export function createSpecFactory(context: SpecContext): SpecFactory {
         ...(planned.standaloneAddress === null
           ? {}
           : { standalone_address: planned.standaloneAddress }),
+        ...(planned.sentinelAddress === null ? {} : { sentinel_address: planned.sentinelAddress }),
+        ...(planned.readerAddress === null ? {} : { reader_address: planned.readerAddress }),
         ...(planned.readyAddress === null ? {} : { ready_address: planned.readyAddress }),
       }),
     redis: (planned) => (overrides) => {

@@ -97,6 +97,8 @@ export function renderConfigs(state: MachineState): ManagedFile[] {
     toConfigFile('redis', renderRedis(state)),
     renderProgram('proxy', {
       standalone_address: at(PORTS.standalone),
+      sentinel_address: at(PORTS.sentinel),
+      reader_address: at(PORTS.reader),
       thread_number: state.size.threads,
       password_file: PATHS.password,
       backend_password_file: PATHS.redisPassword,

@@ -2,6 +2,8 @@
 export const PORTS = {
   proxy: 6001,
   standalone: 6002,
+  sentinel: 6003,
+  reader: 6004,
   proxyControl: 16_001,
   firstRedis: 7001,
   broker: 7799,

@@ -21,3 +21,9 @@ export type ProxyErrorCode =
 export class ProxyError extends CodedError<ProxyErrorCode> {
   override readonly name = 'ProxyError';
 }
+
+/** Creates the error for a member of a proxy that is used before `listen`. */
+export function notStarted(member: string): ProxyError {
+  const text = `${member} is not available before the proxy has started: await listen() first`;
+  return new ProxyError('NOT_LISTENING', text);
+}

@@ -152,8 +152,10 @@ it('each proxy publishes the ports it announces and is registered with its serve
   expect(proxies).toHaveLength(3);
   for (const [name, { command, ports }] of proxies) {
     const port = new RegExp(`--announce-address ${name}:(\\d+) `).exec(String(command))?.[1];
-    const standalone = /--standalone-address \S+:(\d+)/.exec(String(command))?.[1];
-    expect(ports).toEqual([port, standalone].map((one) => `127.0.0.1:${one}:${one}`));
+    const others = ['standalone', 'reader', 'sentinel'].map(
+      (kind) => new RegExp(`--${kind}-address \\S+:(\\d+)`).exec(String(command))?.[1],
+    );
+    expect(ports).toEqual([port, ...others].map((one) => `127.0.0.1:${one}:${one}`));
     const service = name.replace('proxy', 'redis');
     const serverPorts = String(services[service]?.command).match(/(?<=--port )\d+/g) ?? [];
     expect(new Set(serverPorts).size).toBe(2);

@@ -67,7 +67,7 @@ export const UP_COMMAND: Command = {
     {
       name: 'port',
       value: 'port',
-      doc: `Port of the first proxy. Other proxies use the next ports; Redis servers start at +1000, replica ports at +1800, standalone ports at +2600, control ports at +10000 (default: ${DEFAULTS.port})`,
+      doc: `Port of the first proxy. The others follow; Redis servers start at +1000, replica ports at +1800, standalone +2600, Sentinel +3000, reader +3400, control +10000 (default: ${DEFAULTS.port})`,
     },
     {
       name: 'broker-port',

@@ -27,7 +27,7 @@ it('says after init that there is no replica yet, and after a later join how to 
   const first = formatJoinResult({ ...LIST, machines: [machine], cluster });
   expect(first).toContain('16 shards with no replica yet');
   expect(first).toContain('7001-7016');
-  expect(first).toMatch(/Sentinels +10\.0\.0\.1:6002 \(master "demo"/);
+  expect(first).toMatch(/Sentinels +10\.0\.0\.1:6003 \(master "demo"/);
   const scaleCommand = 'undermoon cluster scale demo --shards 32';
   const machines = [{ ...machine, cluster: null }];
   expect(formatJoinResult({ ...LIST, machines, cluster: { ...cluster, scaleCommand } })).toMatch(

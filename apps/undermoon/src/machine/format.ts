@@ -41,21 +41,22 @@ export function formatJoinResult(result: MachineList): string {
   const internal = [PORTS.etcd, PORTS.etcdPeer, redis, PORTS.broker, PORTS.coordinatorMetrics];
   const name = result.cluster?.name;
   const members = machines.filter(({ cluster }) => cluster === name).slice(0, SENTINELS_SHOWN);
-  const sentinels = members.map(({ address }) => `${address}:${PORTS.standalone}`).join(' ');
+  const sentinels = members.map(({ address }) => `${address}:${PORTS.sentinel}`).join(' ');
   const sentinel =
     members.length === 0
       ? ''
-      : `\n  Sentinels        ${sentinels} (master "${name}", same CA and password)`;
+      : `\n  Sentinels        ${sentinels} (master "${name}", same CA, no Sentinel password)`;
   return `
 Machine ${self} is ready. ${role}.
 ${formatSummary(result)}
 
   cluster clients  rediss://${self}:${PORTS.proxy}
   other clients    rediss://${self}:${PORTS.standalone} (or Sentinel, to survive the loss of this machine)${sentinel}
+  replica reads    rediss://${self}:${PORTS.reader}
   CA               ${PATHS.ca}
   password         ${PATHS.password}
   console          https://${machines.find(({ isControl }) => isControl)?.address}:${PORTS.broker}/ (log in with "undermoon token create <you> --role operate")
-  firewall         ${PORTS.proxy} and ${PORTS.standalone} for clients; between machines also ${internal.join(', ')} and ${PORTS.proxyControl}`;
+  firewall         ${PORTS.proxy}-${PORTS.reader} for clients; between machines ${PORTS.proxy}, ${PORTS.standalone}, ${internal.join(', ')} and ${PORTS.proxyControl}`;
 }
 
 /** Says how large the cluster is, what may fail, and what to do next. */

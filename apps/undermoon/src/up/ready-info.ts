@@ -37,6 +37,10 @@ export interface ReadyInfo {
     readonly replicaAddress: string;
     /** The address for clients without cluster support. */
     readonly standaloneAddress: string | null;
+    /** The Sentinel port, which does not take the data's password. */
+    readonly sentinelAddress: string | null;
+    /** The read-only address that reads from replicas. */
+    readonly readerAddress: string | null;
     readonly host: string;
     readonly redis: readonly ReadyProcess[];
   })[];
@@ -71,6 +75,8 @@ export function createReadyInfo(
       ...describeProcess(proxy),
       replicaAddress: proxy.replicaAddress,
       standaloneAddress: proxy.standaloneAddress,
+      sentinelAddress: proxy.sentinelAddress,
+      readerAddress: proxy.readerAddress,
       host: proxy.host,
       redis: proxy.redis.map(describeProcess),
     })),
@@ -105,11 +111,9 @@ export function formatReadyMessage(
     .filter((address) => !members.includes(address));
   const scheme = (info.connect?.caFile ?? null) === null ? 'redis' : 'rediss';
   // Not the victim's, so that its clients stay connected during the suggested failover.
-  const standalone = info.proxies.find(
-    ({ address }) => address === (members[1] ?? seed),
-  )?.standaloneAddress;
-  const sentinels = info.proxies.flatMap(({ address, standaloneAddress }) =>
-    members.includes(address) ? (standaloneAddress ?? []) : [],
+  const survivor = info.proxies.find(({ address }) => address === (members[1] ?? seed));
+  const sentinels = info.proxies.flatMap(({ address, sentinelAddress }) =>
+    members.includes(address) ? (sentinelAddress ?? []) : [],
   );
   const tokenFile = info.connect?.brokerTokenFile;
   const login =
@@ -118,8 +122,9 @@ export function formatReadyMessage(
     `Cluster ${info.cluster} is ready (started in ${(info.startedInMs / 1000).toFixed(1)} s).`,
     '',
     `  cluster       ${scheme}://${seed} (for cluster clients)`,
-    `  standalone    ${scheme}://${standalone} (for all other clients)`,
-    `  sentinels     ${sentinels.slice(0, 3).join(' ')} (master name: ${info.cluster})`,
+    `  standalone    ${scheme}://${survivor?.standaloneAddress} (for all other clients)`,
+    `  reader        ${scheme}://${survivor?.readerAddress} (read-only, from replicas)`,
+    `  sentinels     ${sentinels.slice(0, 3).join(' ')} (master name: ${info.cluster}, no password)`,
     `  shape         ${formatShape(info)}`,
     `  proxies       ${members.join(' ')}`,
     ...(spares.length === 0 ? [] : [`  spare         ${spares.join(' ')}`]),

@@ -17,6 +17,8 @@ export const PORTS = {
   ready: 7003,
   standalone: 7004,
   metrics: 7005,
+  sentinel: 7006,
+  reader: 7007,
 } as const;
 
 /** Value of the `app.kubernetes.io/managed-by` label of every object that the operator creates. */

@@ -1,7 +1,7 @@
 import { type NodeAddress, parseNodeAddress } from '@undermoon/cluster-meta';
 import { expect, it } from 'vitest';
 import { resolveOptions } from '../options/options.ts';
-import { findSentinelAddress } from './move-targets.ts';
+import { findClientAddresses } from './move-targets.ts';
 
 const at = (text: string): NodeAddress => parseNodeAddress(text)!;
 
@@ -20,7 +20,9 @@ it.each([
       address: at('10.0.0.1:1'),
       standaloneAddress: at(port),
       replicaAddress: null,
+      sentinelAddress: null,
+      readerAddress: null,
     };
-    expect(findSentinelAddress(options, listening, tls)).toBe(expected);
+    expect(findClientAddresses(options, listening, tls).standalone).toBe(expected);
   },
 );

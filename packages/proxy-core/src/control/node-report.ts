@@ -36,7 +36,7 @@ export function writeProxyReport(
     ...getMachineIdentity(),
     cluster: table.clusterName,
     epoch: table.epoch,
-    standaloneAddress: options.sentinelAddress ?? undefined,
+    standaloneAddress: options.clientAddresses?.standalone ?? undefined,
     threadCount: stats.threads.length,
     residentBytes: readResidentBytes(),
     cpuSeconds: (user + system) / 1e6,

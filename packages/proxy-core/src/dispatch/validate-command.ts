@@ -23,7 +23,6 @@ import {
 } from '../protocol/replies.ts';
 import { needsLookup } from '../forwarding/discovered-lookup.ts';
 import type { Client } from '../request/context.ts';
-import { isSentinelPort } from '../request/fetch-sentinel-view.ts';
 import { isInCluster } from '../request/routes.ts';
 import { isForDatabaseSlot } from '../commands/fan-out/server-commands.ts';
 import { abandon, maySplit } from '../commands/transactions/transaction-commands.ts';
@@ -36,11 +35,6 @@ const IN_CLUSTERS_ONLY: ReadonlySet<number> = new Set([
   COMMAND_ID.ASKING,
 ]);
 export const NO_CLUSTER: Buffer = errorReply('ERR This instance has cluster support disabled');
-
-/** Starts like the reply of a Redis server, by which clients detect that it is no Sentinel. */
-const NO_SENTINEL = errorReply(
-  "ERR unknown command 'SENTINEL': only the standalone port of a cluster's proxy acts as a Sentinel",
-);
 
 /** Starts like the corresponding Redis error. */
 const DEBUG_DENIED = errorReply(
@@ -62,12 +56,6 @@ export function validateCommand(
   container: number,
   id: number,
 ): Buffer | null {
-  if (container === COMMAND_ID.SENTINEL) {
-    if (!isSentinelPort(client)) return NO_SENTINEL;
-    // StackExchange.Redis probes every server with it, and would send no data to a Sentinel.
-    if (client.session.libraryName.startsWith('SE.Redis'))
-      return unknownCommandReply(copyArgs(scanner, bytes));
-  }
   if (id < 0) {
     // No server has said whether it has the command. A client would take "unknown command" as final.
     const { table, servers } = client.context;

@@ -42,7 +42,8 @@ export function handleCheckLinks(
 ): Promise<Buffer> | void {
   const targets = parseLinkTargets(decodeArg(args, 2) ?? '');
   if (!targets.ok) return writeError(writer, `ERR invalid targets: ${targets.message}`);
-  const { clock, announceAddress, sentinelAddress: standalone } = state.options;
+  const { clock, announceAddress, clientAddresses } = state.options;
+  const standalone = clientAddresses?.standalone;
   // A port on another interface, such as the loopback one, is not meant for the other hosts.
   const isShared = standalone && getAddressHost(standalone) === getAddressHost(announceAddress);
   const standaloneAddress = isShared ? standalone : null;

@@ -14,14 +14,27 @@ const STATES = {
 };
 
 /** Decides on proxy a. The letters in `owners` have slots, and b has the only database. */
-function decide(states: Record<string, keyof typeof STATES>, owners = 'abc', isServing = true) {
+function decide(
+  states: Record<string, keyof typeof STATES>,
+  owners = 'abc',
+  isServing = true,
+  probed = 'abc',
+) {
   const proxies = Object.entries(states).map(([host, state]): [NodeAddress, PeerHealth] => {
-    const status = { address: at(host), epoch: 2, isUnmanaged: false, ...STATES[state] };
+    const status = {
+      address: at(host),
+      sentinelAddress: at(`s${host}`),
+      readerAddress: at(`r${host}`),
+      epoch: 2,
+      isUnmanaged: false,
+      ...STATES[state],
+    };
     return [at(host), { status: state === 'down' ? null : status, isSuspect: state === 'slow' }];
   });
   return decideMasters({
     self: at('a'),
     proxies: new Map(proxies),
+    lastAddresses: new Map(probed.split('').map((host) => [at(host), at(host)])),
     owners: new Set(owners.split('').map(at)),
     databases: [at('b')],
     isServing,
@@ -40,6 +53,9 @@ it.each([
     candidates: named.split('').map(at),
     suspects: b === 'slow' || b === 'unusable' ? ['b:1'] : [],
     databases: [database],
+    readers: ['down', 'stale', 'unusable'].includes(b)
+      ? ['ra:1', 'rc:1']
+      : ['ra:1', 'rb:1', 'rc:1'],
   });
 });
 
@@ -50,11 +66,12 @@ it('names unusable proxies if there is no other', () => {
 it('lists a proxy without slots as a Sentinel, but never names it', () => {
   expect(decide({ a: 'up', b: 'up', c: 'up' }, 'b', false)).toMatchObject({
     candidates: ['b:1'],
-    sentinels: ['b:1', 'c:1'],
+    sentinels: ['sb:1', 'sc:1'],
+    readers: ['ra:1', 'rb:1', 'rc:1'],
   });
 });
 
-it('names nothing while it is outdated or in a minority, even before the probes time out', () => {
+it('has no candidates while it is outdated or in a minority, even before the probes time out', () => {
   expect(decide({ a: 'stale', b: 'up', c: 'up' }).candidates).toEqual([]);
   expect(decide({ a: 'up', b: 'down', c: 'down' }).candidates).toEqual([]);
   expect(decide({ a: 'up', b: 'slow', c: 'slow' }).candidates).toEqual([]);
@@ -65,5 +82,18 @@ it.each(['a', 'ab'])(
   (owners) => {
     expect(decide({ a: 'up', b: 'down' }, owners, true).candidates).toEqual(['a:1']);
     expect(decide({ a: 'up', b: 'down' }, owners, false).candidates).toEqual([]);
+  },
+);
+
+it.each([
+  ['b', 'abc', 'b'],
+  ['b', 'a', 'a'],
+  ['abc', 'abc', 'bc'],
+  ['abc', 'a', ''],
+])(
+  'alone with the owners %s and the addresses of %s, falls back to "%s"',
+  (owners, probed, named) => {
+    const { fallbacks } = decide({ a: 'up', b: 'down', c: 'down' }, owners, false, probed);
+    expect(fallbacks).toEqual(named.split('').map(at));
   },
 );

@@ -1,11 +1,13 @@
 // Decides which proxies a Sentinel may name. See docs/decisions/0044-sentinel.md.
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import type { SentinelView } from '../request/sentinel-view.ts';
+import type { SentinelView } from '../control/sentinel-view.ts';
 
 /** What a proxy says about itself in reply to UMCTL SENTINEL. */
 export interface ProxyStatus {
   /** Its standalone address, or `null` if it has none. */
   readonly address: NodeAddress | null;
+  readonly sentinelAddress?: NodeAddress | null;
+  readonly readerAddress?: NodeAddress | null;
   readonly epoch: number;
   /** True if the coordinators have stopped probing it, so that it gets no more metadata. */
   readonly isUnmanaged: boolean;
@@ -25,6 +27,8 @@ interface Observations {
   readonly self: NodeAddress;
   /** Includes this proxy. */
   readonly proxies: ReadonlyMap<NodeAddress, PeerHealth>;
+  /** The last standalone address that each proxy has reported, including this one. */
+  readonly lastAddresses: ReadonlyMap<NodeAddress, NodeAddress>;
   /** The proxies that have slots. */
   readonly owners: ReadonlySet<NodeAddress>;
   /** The proxy of each database, `any` for one that is sharded, or `null` if its slot is unassigned. */
@@ -35,7 +39,7 @@ interface Observations {
 
 type Decision = Pick<
   SentinelView,
-  'problem' | 'candidates' | 'suspects' | 'sentinels' | 'databases'
+  'problem' | 'candidates' | 'suspects' | 'fallbacks' | 'readers' | 'sentinels' | 'databases'
 >;
 
 export function decideMasters(observations: Observations): Decision {
@@ -48,12 +52,12 @@ export function decideMasters(observations: Observations): Decision {
     return isStale(status) ? null : status;
   };
   const isSuspect = (proxy: NodeAddress): boolean => proxies.get(proxy)?.isSuspect === true;
-  const listAddresses = (list: readonly NodeAddress[]): NodeAddress[] => [
-    ...new Set(list.flatMap((proxy) => getStatus(proxy)?.address ?? [])),
-  ];
-  const problem = isStale(proxies.get(self)?.status)
-    ? 'its metadata is outdated'
-    : findPartition(observations);
+  const listAddresses = (
+    list: readonly NodeAddress[],
+    port: 'address' | 'sentinelAddress' | 'readerAddress' = 'address',
+  ): NodeAddress[] => [...new Set(list.flatMap((proxy) => getStatus(proxy)?.[port] ?? []))];
+  const isOutdated = isStale(proxies.get(self)?.status);
+  const problem = isOutdated ? 'its metadata is outdated' : findPartition(observations);
   const usable = problem === null ? [...owners] : [];
   const isUnusable = (proxy: NodeAddress): boolean => getStatus(proxy)?.isUnusable === true;
   // One coordinator may be wrong, so that must not leave clients without any proxy.
@@ -61,12 +65,18 @@ export function decideMasters(observations: Observations): Decision {
     listAddresses(usable.filter((each) => !isSuspect(each) && !isUnusable(each))).length > 0;
   const isAvoided = (proxy: NodeAddress): boolean =>
     isSuspect(proxy) || (hasBetter && isUnusable(proxy));
-  const own = proxies.get(self)?.status?.address;
+  const own = proxies.get(self)?.status?.sentinelAddress;
+  const all = [...proxies.keys()];
   return {
     problem,
     candidates: listAddresses(usable.filter((proxy) => !isAvoided(proxy))),
     suspects: listAddresses(usable.filter(isAvoided)),
-    sentinels: listAddresses([...proxies.keys()]).filter((address) => address !== own),
+    fallbacks: isOutdated ? listAddresses([...owners]) : listFallbacks(observations),
+    readers: listAddresses(
+      all.filter((proxy) => !hasBetter || !isUnusable(proxy)),
+      'readerAddress',
+    ),
+    sentinels: listAddresses(all, 'sentinelAddress').filter((address) => address !== own),
     databases: observations.databases.map((owner) => {
       if (owner === 'any' || owner === null) return owner;
       const status = problem !== null || isSuspect(owner) ? null : getStatus(owner);
@@ -74,6 +84,20 @@ export function decideMasters(observations: Observations): Decision {
       return isAvoided(owner) ? 'any' : (status.address ?? 'any');
     }),
   };
+}
+
+/**
+ * Like Redis Sentinel, a proxy keeps naming masters that it cannot reach: either they are about to be replaced, or this
+ * proxy is cut off and they work. It names itself only if the loss of one host explains what it sees.
+ */
+function listFallbacks({ self, proxies, owners, lastAddresses }: Observations): NodeAddress[] {
+  const unreachable = [...owners].filter((owner) => {
+    const health = proxies.get(owner);
+    return owner !== self && (!health?.status || health.isSuspect);
+  });
+  const addresses = unreachable.flatMap((owner) => lastAddresses.get(owner) ?? []);
+  const own = lastAddresses.get(self);
+  return addresses.length === 0 && unreachable.length <= 1 && own !== undefined ? [own] : addresses;
 }
 
 /** A proxy that reaches no other one cannot tell who has failed, except by the leases of its masters. */

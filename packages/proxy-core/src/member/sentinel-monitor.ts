@@ -1,6 +1,6 @@
 // Probes the other proxies, but only while Sentinel clients use this one. The coordinators' observations are not
 // enough, because a coordinator or the broker may have failed with the same host.
-import { Buffer } from 'node:buffer';
+import { isDeepStrictEqual } from 'node:util';
 import { type NodeAddress, parseNodeAddress } from '@undermoon/cluster-meta';
 import { getReplyText, type RespWriter } from '@undermoon/resp';
 import type { ControlResult } from '@undermoon/resp/node';
@@ -14,7 +14,11 @@ import {
   type RoutingTable,
   toPeerIndex,
 } from '../routing/routing-table.ts';
-import { ALL_EVENTS, listMasterNames, type SentinelView } from '../request/sentinel-view.ts';
+import {
+  listMasterNames,
+  type SentinelSource,
+  type SentinelView,
+} from '../control/sentinel-view.ts';
 import { isRejected } from '../sockets/is-rejected.ts';
 import { ProxyCalls } from '../sockets/proxy-calls.ts';
 import type { MemberDeadlines } from '../control/member-deadlines.ts';
@@ -51,14 +55,17 @@ interface Peer {
   cancel: CancelTimer;
 }
 
-export class SentinelMonitor {
+export class SentinelMonitor implements SentinelSource {
   readonly #options: ProxyControlOptions;
   readonly #getState: () => LocalState;
   readonly #calls: ProxyCalls;
   readonly #peers = new Map<NodeAddress, Peer>();
   readonly #requested = new Set<string>();
-  /** Lookups that wait for first probes. */
-  #waiting: ((json: Buffer) => void)[] = [];
+  readonly #lastAddresses = new Map<NodeAddress, NodeAddress>();
+  /** Lookups that wait for the first metadata or for first probes. */
+  readonly #waiting = new Set<(view: SentinelView) => void>();
+  #metadataDeadlineMs: number;
+  #view: SentinelView | null = null;
   #cancelWait: CancelTimer = () => undefined;
   #table = EMPTY_TABLE;
   #isMember = false;
@@ -71,6 +78,9 @@ export class SentinelMonitor {
   constructor(options: ProxyControlOptions, getState: () => LocalState) {
     this.#options = options;
     this.#getState = getState;
+    this.#metadataDeadlineMs = options.clock.monotonicMs() + (options.metadataWaitMs ?? 0);
+    const own = options.clientAddresses?.standalone;
+    if (own) this.#lastAddresses.set(options.announceAddress, own);
     this.#calls = new ProxyCalls(options.clock, PROBE_TIMEOUT_MS_MIN, options.peers);
   }
 
@@ -81,18 +91,22 @@ export class SentinelMonitor {
       this.#probeOnly([]);
     }
     this.#table = served;
+    this.#metadataDeadlineMs = -Infinity;
+    const members = new Set([this.#options.announceAddress, ...getAllPeers(served)]);
+    for (const proxy of this.#lastAddresses.keys())
+      if (!members.has(proxy)) this.#lastAddresses.delete(proxy);
     this.#isMember = table.clusterName !== null && !table.isSpare;
     this.#reconcile();
     this.#flush();
   }
 
-  /** Calls back asynchronously with a `SentinelView` as JSON, and records that clients use these names. */
-  fetchView(names: readonly string[], callback: (json: Buffer) => void): void {
+  fetchView(names: readonly string[], callback: (view: SentinelView) => void): () => void {
     const wasInUse = this.#isInUse();
     this.#usedAtMs = this.#options.clock.monotonicMs();
     this.#addRequested(names);
     if (!wasInUse) this.#reconcile();
-    if (this.#waiting.push(callback) === 1) setImmediate(() => this.#flush());
+    if (this.#waiting.add(callback).size === 1) setImmediate(() => this.#flush());
+    return () => void this.#waiting.delete(callback);
   }
 
   /** Handles UMCTL SENTINEL. */
@@ -101,9 +115,10 @@ export class SentinelMonitor {
     if (status === null) return void writer.null();
     this.#probedAtMs = this.#options.clock.monotonicMs();
     this.#addRequested(names);
-    const { address, epoch, isUnmanaged, isUnusable } = status;
+    const { address, sentinelAddress, readerAddress, epoch, isUnmanaged, isUnusable } = status;
     const flags = (isUnmanaged ? UNMANAGED : 0) | (isUnusable ? UNUSABLE : 0);
-    const fields = [address ?? '', `${epoch}`, `${flags}`, ...this.#requested];
+    const addresses = [address, sentinelAddress, readerAddress].map((each) => each ?? '');
+    const fields = [...addresses, `${epoch}`, `${flags}`, ...this.#requested];
     writer.array(fields.length);
     for (const field of fields) writer.bulk(field);
   }
@@ -169,6 +184,7 @@ export class SentinelMonitor {
     if (!reply.ok && !isTimeout && !isRetry && peer.status !== null)
       return this.#probe(proxy, peer, true);
     Object.assign(peer, { status: this.#readStatus(reply), isSuspect: false, newSinceMs: null });
+    if (peer.status?.address) this.#lastAddresses.set(proxy, peer.status.address);
     peer.cancel = clock.after(PROBE_INTERVAL_MS, () => void this.#probe(proxy, peer));
     this.#flush();
   }
@@ -179,10 +195,12 @@ export class SentinelMonitor {
       return { address: null, epoch: 0, isUnmanaged: false };
     if (!reply.ok || reply.value.type !== 'array') return null;
     const fields = reply.value.items.map((item) => getReplyText(item) ?? '');
-    const [address = '', epoch, flags, ...names] = fields;
+    const [address = '', sentinel = '', reader = '', epoch, flags, ...names] = fields;
     this.#addRequested(names);
     return {
       address: parseNodeAddress(address),
+      sentinelAddress: parseNodeAddress(sentinel),
+      readerAddress: parseNodeAddress(reader),
       epoch: Number(epoch),
       isUnmanaged: (Number(flags) & UNMANAGED) !== 0,
       isUnusable: (Number(flags) & UNUSABLE) !== 0,
@@ -191,11 +209,18 @@ export class SentinelMonitor {
 
   #getOwnStatus(): ProxyStatus | null {
     if (!this.#isMember || this.#isLeaving) return null;
-    const { clock, sentinelAddress = null } = this.#options;
+    const { clock, clientAddresses } = this.#options;
     const { heartbeatAt } = this.#getState();
     const isUnmanaged = heartbeatAt !== null && clock.monotonicMs() - heartbeatAt > UNMANAGED_MS;
     const isUnusable = clock.monotonicMs() - this.#unusableAtMs < UNUSABLE_MS;
-    return { address: sentinelAddress, epoch: this.#table.epoch, isUnmanaged, isUnusable };
+    return {
+      address: clientAddresses?.standalone ?? null,
+      sentinelAddress: clientAddresses?.sentinel ?? null,
+      readerAddress: clientAddresses?.reader ?? null,
+      epoch: this.#table.epoch,
+      isUnmanaged,
+      isUnusable,
+    };
   }
 
   get #databaseCount(): number {
@@ -206,14 +231,18 @@ export class SentinelMonitor {
     const added = names.filter((name) => !this.#requested.has(name));
     if (added.length === 0) return;
     const valid = listMasterNames(this.#table.clusterName, this.#databaseCount).slice(1);
-    for (const name of added)
-      if (name === ALL_EVENTS || valid.includes(name)) this.#requested.add(name);
+    for (const name of added) if (valid.includes(name)) this.#requested.add(name);
   }
 
   #flush(): void {
     const { clock } = this.#options;
     this.#cancelWait();
-    if (this.#waiting.length === 0) return;
+    if (this.#waiting.size === 0) return;
+    const startupMs = this.#metadataDeadlineMs - clock.monotonicMs();
+    if (startupMs > 0) {
+      this.#cancelWait = clock.after(startupMs, () => this.#flush());
+      return;
+    }
     const view = this.#buildView();
     const pending = [...this.#peers.values()].flatMap(({ newSinceMs }) => newSinceMs ?? []);
     if (pending.length > 0) {
@@ -221,14 +250,14 @@ export class SentinelMonitor {
       if (waitMs > 0) this.#cancelWait = clock.after(waitMs, () => this.#flush());
       if (waitMs > 0 || view.candidates.length === 0) return;
     }
-    const json = Buffer.from(JSON.stringify(view));
-    const waiting = this.#waiting;
-    this.#waiting = [];
-    for (const callback of waiting) callback(json);
+    if (this.#view === null || !isDeepStrictEqual(view, this.#view)) this.#view = view;
+    const waiting = [...this.#waiting];
+    this.#waiting.clear();
+    for (const callback of waiting) callback(this.#view);
   }
 
   #buildView(): SentinelView {
-    const { announceAddress: self, sentinelAddress = null } = this.#options;
+    const { announceAddress: self, clientAddresses } = this.#options;
     const { clusterName, epoch, slots, peers, localNodes } = this.#table;
     const findOwner = (database: number): NodeAddress | 'any' | null => {
       if (database === 0) return 'any';
@@ -244,11 +273,18 @@ export class SentinelMonitor {
         ...this.#peers,
         [self, { status: this.#getOwnStatus(), isSuspect: false }],
       ]),
+      lastAddresses: this.#lastAddresses,
       owners: findSlotOwners(this.#table, self).addresses,
       databases: Array.from({ length: this.#databaseCount }, (_, i) => findOwner(i)),
       isServing: !localNodes.every(isWaiting),
     });
     const requested = [...this.#requested];
-    return { ...decision, cluster: clusterName, epoch, self: sentinelAddress, requested };
+    return {
+      ...decision,
+      cluster: clusterName,
+      epoch,
+      self: clientAddresses?.sentinel ?? null,
+      requested,
+    };
   }
 }

@@ -15,7 +15,7 @@ import { findServerCredentials, type Upstream } from './upstream-option.ts';
 const SET_PASSWORD =
   'Set password (UNDERMOON_PASSWORD) for clients, or set protected_mode to false to serve anyone.';
 
-type SecretName = 'password' | 'controlPassword' | 'backendPassword';
+type SecretName = 'password' | 'controlPassword' | 'backendPassword' | 'sentinelPassword';
 type SecretOptions = Readonly<Record<SecretName | `${SecretName}File`, string | null>>;
 
 /** The configured passwords. Each event loop has its own instances, which follow the files independently. */
@@ -23,6 +23,7 @@ export interface ProxySecrets {
   readonly client: Secret | null;
   readonly control: Secret | null;
   readonly backend: Secret | null;
+  readonly sentinel: Secret | null;
 }
 
 /** The options that decide which login clients need. */
@@ -62,6 +63,7 @@ export function loadSecrets(options: SecretOptions, logger: Logger): ProxySecret
     client: load('password'),
     control: load('controlPassword', (source) => loadControlPassword(source, logger)),
     backend: load('backendPassword'),
+    sentinel: load('sentinelPassword'),
   };
 }
 

@@ -128,6 +128,22 @@ export const PROXY_OPTIONS = {
     isEmptyAllowed: false,
     doc: 'Path of a file that contains `password`, reloaded when it changes. Each line is an accepted password.',
   },
+  sentinelPassword: {
+    type: 'string',
+    group: 'Clients',
+    default: null,
+    unset: 'no password',
+    secret: true,
+    doc: 'Password of the Sentinel port, which reveals addresses but no data. `password` does not apply there.',
+  },
+  sentinelPasswordFile: {
+    type: 'string',
+    group: 'Clients',
+    default: null,
+    unset: 'none',
+    isEmptyAllowed: false,
+    doc: 'Path of a file that contains `sentinel_password`, reloaded when it changes. Each line is an accepted password.',
+  },
   controlPassword: {
     type: 'string',
     group: 'Clients',

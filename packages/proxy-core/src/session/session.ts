@@ -136,8 +136,6 @@ export class Session {
   isCounted = false;
   /** Set if the session runs the `call` of a plugin, and has no socket. */
   isPlugin = false;
-  /** Set once the client has sent SENTINEL with a master name. */
-  usesSentinel = false;
   /** Set after MONITOR. */
   isMonitor = false;
   /** The id of the last command. Negative if there was none or if it is not in the command table. */
@@ -365,7 +363,6 @@ export class Session {
     this.wantsMigrationNotifications = false;
     this.moving = 'off';
     this.isMonitor = false;
-    this.usesSentinel = false;
     this.name = '';
     this.isPeerLink = false;
   }

@@ -10,6 +10,7 @@ import {
   DEDICATED_SHORTFALL,
   INCOMING_CONNECTIONS,
   PEER_CONNECTIONS,
+  SENTINEL_CONNECTIONS,
   SERVER_FILES,
   sumOverLoops,
 } from './loop-counters.ts';
@@ -38,6 +39,7 @@ export function countFreeFiles(limits: ConnectionLimits, counters: Float64Array)
     sumOverLoops(counters, PEER_CONNECTIONS) +
     sumOverLoops(counters, BOUND_CONNECTIONS) +
     sumOverLoops(counters, DEDICATED_CONNECTIONS) +
+    sumOverLoops(counters, SENTINEL_CONNECTIONS) +
     sumOverLoops(counters, SERVER_FILES);
   return Math.ceil((1 - CONTROL_SHARE) * limits.connectionFilesMax) - used;
 }

@@ -54,7 +54,7 @@ export const CHANNELS_DENIED = 20;
 export const CONTROL_CONNECTIONS = 21;
 /** Those of them on which other proxies forward commands. */
 export const PEER_CONNECTIONS = 22;
-/** Open connections to all ports. */
+/** Open connections to all ports but the Sentinel port. */
 export const INCOMING_CONNECTIONS = 23;
 export const DEDICATED_CONNECTIONS = 24;
 /** By how much `maxclients` of the local servers lowers the limit on dedicated connections. Set by the first loop. */
@@ -63,6 +63,8 @@ export const DEDICATED_SHORTFALL = 25;
 export const BOUND_CONNECTIONS = 26;
 /** The file descriptors that are set aside for additional local servers. Set by the first loop. */
 export const SERVER_FILES = 27;
+/** Open connections to the Sentinel port. Set by the first loop. */
+export const SENTINEL_CONNECTIONS = 29;
 
 /** Open connections that are known not to be internal. */
 export const CLIENTS_CONNECTED = 28;

@@ -75,7 +75,9 @@ test("adds pod settings to the operator's own", () => {
 
 test('opens the standalone port, and exposes it only with external access', () => {
   const objects = build({});
-  expect(objects['Service um']).toMatchObject({ ports: [{ port: 5299 }, { port: 7004 }] });
+  expect(objects['Service um']).toMatchObject({
+    ports: [{ port: 5299 }, { port: 7004 }, { port: 7006 }, { port: 7007 }],
+  });
   expect(objects['Service um-external']).toBeUndefined();
   expect(build({ externalAccess: { type: 'NodePort' } })['Service um-external']).toMatchObject({
     type: 'NodePort',
@@ -84,7 +86,10 @@ test('opens the standalone port, and exposes it only with external access', () =
   expect(JSON.stringify(objects['StatefulSet um-a'])).toMatch(
     /0\.0\.0\.0:7004.*"standalone","containerPort":7004/,
   );
-  expect(JSON.stringify(objects['NetworkPolicy um-storage'])).toContain('7004');
+  expect(JSON.stringify(objects['StatefulSet um-a'])).toMatch(
+    /SENTINEL_ADDRESS[^}]*:7006.*READER_ADDRESS[^}]*:7007.*"sentinel","containerPort":7006.*"reader","containerPort":7007/,
+  );
+  expect(JSON.stringify(objects['NetworkPolicy um-storage'])).toMatch(/7004.*7006.*7007/);
 });
 
 test('opens the metrics port of every pod, and only that port, to Prometheus', () => {

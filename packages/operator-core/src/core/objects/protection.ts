@@ -26,7 +26,7 @@ export function buildProtectionObjects(resource: Undermoon, sizes: SetSizes): Ku
   ];
   return [
     buildNetworkPolicy(resource, 'storage', [
-      { ports: [port, PORTS.standalone].map(tcp) },
+      { ports: [port, PORTS.standalone, PORTS.sentinel, PORTS.reader].map(tcp) },
       { from: controlPlane, ports: [tcp(getControlPort(port))] },
       { from: REDIS_CLIENTS.map((one) => selectPods(resource, one)), ports: redisPorts.map(tcp) },
     ]),

@@ -59,6 +59,8 @@ function buildProxyService(resource: Undermoon, name: string, fields: Json): Kub
     { name: 'redis', port: resource.spec.port, targetPort: resource.spec.port },
     // With a named target port, pods of 0.6.2 get no traffic.
     { name: 'standalone', port: PORTS.standalone, targetPort: 'standalone' },
+    { name: 'sentinel', port: PORTS.sentinel, targetPort: 'sentinel' },
+    { name: 'reader', port: PORTS.reader, targetPort: 'reader' },
   ];
   return buildObject('v1', 'Service', ownedMeta(resource, name, 'storage'), {
     spec: { ...fields, selector: getSelector(resource, 'storage'), ports },
@@ -186,6 +188,8 @@ function proxyContainer(resource: Undermoon): Json {
       UNDERMOON_ADDRESS: wildcardAddress(port),
       UNDERMOON_READY_ADDRESS: wildcardAddress(PORTS.ready),
       UNDERMOON_STANDALONE_ADDRESS: wildcardAddress(PORTS.standalone),
+      UNDERMOON_SENTINEL_ADDRESS: wildcardAddress(PORTS.sentinel),
+      UNDERMOON_READER_ADDRESS: wildcardAddress(PORTS.reader),
       UNDERMOON_ANNOUNCE_ADDRESS: address,
       UNDERMOON_DEFAULT_REDIRECTION_ADDRESS: `${first}:${port}`,
       UNDERMOON_PASSWORD_FILE: getSecretPath('password'),
@@ -210,6 +214,8 @@ function proxyContainer(resource: Undermoon): Json {
       { name: 'control', containerPort: getControlPort(port) },
       METRICS_PORT,
       { name: 'standalone', containerPort: PORTS.standalone },
+      { name: 'sentinel', containerPort: PORTS.sentinel },
+      { name: 'reader', containerPort: PORTS.reader },
     ],
     // The operator registers a proxy only once it listens. Otherwise the coordinators would report it as down.
     startupProbe: { tcpSocket: { port }, periodSeconds: 1, failureThreshold: 300 },

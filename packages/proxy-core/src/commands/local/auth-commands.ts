@@ -25,14 +25,14 @@ import { completeLogin, takeLoginTurn } from '../../request/login-delay.ts';
 import { isInCluster } from '../../request/routes.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
 
-const NO_PASSWORD =
+export const NO_PASSWORD: string =
   'ERR AUTH <password> called without any password configured for the default user. ' +
   'Are you sure your configuration is correct?';
 const ALREADY_LOGGED_IN = 'ERR the application has already authenticated this connection';
 const LOGIN_IN_MULTI = errorReply(
   formatUnsupportedError('AUTH in MULTI', 'the queued commands would run as the previous user'),
 );
-const HELLO_NOAUTH =
+export const HELLO_NOAUTH: string =
   'NOAUTH HELLO must be called with the client already authenticated, otherwise the ' +
   'HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and ' +
   'select the RESP protocol version at the same time';
@@ -211,7 +211,8 @@ function completeHello(client: LocalClient, request: HelloRequest): Buffer {
   });
 }
 
-function parseHello(
+/** Parses the arguments of HELLO. `protocol` is the connection's current one. */
+export function parseHello(
   protocol: 2 | 3,
   args: readonly Buffer[],
 ): Outcome<HelloRequest, 'ERR' | 'NOPROTO'> {

@@ -23,7 +23,6 @@ import type { Client, PublishRoute, Pubsub } from '../../request/context.ts';
 import { isReplicatedHere } from '../../request/routes.ts';
 import { checkSlotServed } from '../../forwarding/moved-reply.ts';
 import { KeyEvents, translatesEvents } from './key-events.ts';
-import { isSentinelSubscription, SentinelSubscribers } from './sentinel-subscribers.ts';
 import { toTenantMessage } from './tenant-message.ts';
 import type { MessageSpan, SubscriberLink } from './subscriber-link.ts';
 import {
@@ -78,7 +77,6 @@ export class PubsubHub implements Pubsub, LinkListener {
   readonly book: TopicRegistry<Client> = new TopicRegistry<Client>();
   readonly #links: SubscriberLinks<Client>;
   readonly #keyEvents: KeyEvents;
-  readonly #sentinel = new SentinelSubscribers();
   /** The total number of subscriptions, and the number of clients that have any. */
   #subscriptionCount = 0;
   #clientCount = 0;
@@ -155,9 +153,8 @@ export class PubsubHub implements Pubsub, LinkListener {
       client.reply(error);
       return;
     }
-    const published = added.filter((name) => !isSentinelSubscription(client, kind, name));
-    this.#subscriptionCount += published.length;
-    const topics = published.map((name) => {
+    this.#subscriptionCount += added.length;
+    const topics = added.map((name) => {
       const topic = this.book.retain(kind, name, needsClusterScope(client, kind, name));
       this.#links.reconcile(topic);
       this.#keyEvents.add(client, topic);
@@ -205,7 +202,6 @@ export class PubsubHub implements Pubsub, LinkListener {
 
   tick(): void {
     this.#links.tick();
-    this.#sentinel.poll();
     // Any local master can carry messages, so one that is down must not stop them all.
     const isDown = this.#groups[this.#publishIndex]
       ?.connections()
@@ -311,7 +307,6 @@ export class PubsubHub implements Pubsub, LinkListener {
     for (const topic of topics) this.book.addSubscriber(topic, client, session.isPeerLink);
     const writer = new RespWriter(session.protocol);
     for (const name of names) {
-      if (!subscriptions[kind].has(name)) this.#sentinel.add(client, kind, name);
       subscriptions.add(kind, name);
       const count = subscriptions.shownCount(kind);
       writeConfirmation(
@@ -324,13 +319,10 @@ export class PubsubHub implements Pubsub, LinkListener {
     session.onSubscriptionsChanged();
     client.push(writer.take());
     client.flushPushes();
-    // Records where a new subscriber is connected before that can change.
-    this.#sentinel.pollIfNew();
   }
 
   #end(client: Client, subscriptions: Subscriptions, kind: TopicKind, name: string): void {
     subscriptions.delete(kind, name);
-    this.#sentinel.delete(client, kind, name);
     const topic = this.book.find(kind, name);
     if (topic === undefined || !(topic.members.has(client) || topic.links.has(client))) return;
     this.book.removeSubscriber(topic, client);

@@ -12,7 +12,7 @@ const EXEMPT: ReadonlySet<string> = new Set(['multi', 'exec', 'discard', 'unwatc
 const LOCAL = /^(?:ping|select|asking|readonly|readwrite|client\|set(?:name|info))$/;
 /** Other commands that clients send to connect or to check health. They cost more, so each connection has an allowance. */
 const HANDSHAKE =
-  /^(?:info|role|echo|command(?:\|\w+)?|sentinel(?:\|[\w-]+)?|cluster\|(?:info|nodes|shards|slots)|client\|(?:id|info|getname|capa|tracking|no-evict|no-touch|maint_notifications))$/;
+  /^(?:info|role|echo|command(?:\|\w+)?|cluster\|(?:info|nodes|shards|slots)|client\|(?:id|info|getname|capa|tracking|no-evict|no-touch|maint_notifications))$/;
 const HANDSHAKE_LIMIT = { perSecond: 2, burst: 16, maxDelayMs: 0 };
 /** A command with longer arguments is no health check. */
 const SPARED_BYTES_MAX = 256;

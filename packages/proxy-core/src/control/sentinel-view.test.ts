@@ -6,9 +6,16 @@ const CLIENTS = Array.from({ length: 240 }, (_, i) => `10.0.0.${i}:5000`);
 
 function resolve(hosts: string, peer: string): string | null | undefined {
   const candidates = hosts.split('').flatMap((host) => parseNodeAddress(`${host}:1`) ?? []);
-  const lists = { suspects: [], sentinels: [], databases: [], requested: [] };
+  const lists = {
+    suspects: [],
+    fallbacks: [],
+    readers: [],
+    sentinels: [],
+    databases: [],
+    requested: [],
+  };
   const view = { cluster: 'demo', epoch: 1, self: null, problem: null, candidates, ...lists };
-  return resolveMasters(view, peer).get('demo');
+  return resolveMasters(view, peer)[0]?.address;
 }
 
 it('spreads clients, and moves only those of a lost proxy', () => {
