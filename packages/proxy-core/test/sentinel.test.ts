@@ -159,12 +159,12 @@ function normalize(reply: RespValue, previous?: RespValue): unknown {
 const run = (client: RawClient, line: string) => client.command(...line.split(' '));
 
 test('replies like Redis Sentinel, field by field, in both protocols', async () => {
-  const { nodes, proxies, assign } = await startCluster({
+  const { nodes, proxies } = await startCluster({
     password: 'data',
     announceReaderAddress: '127.0.0.1:1',
   });
   const { proxy, redis } = nodes[0]!;
-  await assign(proxies.with(2, proxy));
+  proxies[2]!.destroy();
   const data = await useRedis();
   const replica = await useRedis({ replicaOf: data });
   const onReplica = await connect(replica.address);
