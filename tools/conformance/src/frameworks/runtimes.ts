@@ -1,5 +1,6 @@
 import { execFileSync, spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
+import { readFileSync } from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { installOnce } from '@undermoon/testkit';
@@ -41,7 +42,7 @@ function createVirtualEnv(directory: string): void {
 /** Returns Node.js with `NODE_PACKAGES`, installing them into .tools on first use. */
 export function findNode(): Runtime {
   try {
-    const digest = createHash('sha256').update(NODE_PACKAGES.join()).digest('hex').slice(0, 8);
+    const digest = getDigest(NODE_PACKAGES.join());
     const directory = installOnce(`frameworks-node-${digest}`, (prefix) => {
       const args = ['install', '--ignore-scripts', '--no-audit', '--prefix', prefix];
       execFileSync('npm', [...args, ...NODE_PACKAGES], { stdio: 'inherit' });
@@ -56,7 +57,8 @@ export function findNode(): Runtime {
 export function findJava(): Runtime {
   if (!succeeds('mvn', ['--version'])) return { missing: 'Maven not found' };
   try {
-    const directory = installOnce('frameworks-java', (output) => {
+    const digest = getDigest(readFileSync(path.join(CHECKS, 'pom.xml'), 'utf8'));
+    const directory = installOnce(`frameworks-java-${digest}`, (output) => {
       const args = ['-q', '-B', 'dependency:copy-dependencies', `-DoutputDirectory=${output}`];
       execFileSync('mvn', args, { cwd: CHECKS, stdio: 'inherit' });
     });
@@ -64,6 +66,11 @@ export function findJava(): Runtime {
   } catch {
     return { missing: 'Maven could not download the libraries' };
   }
+}
+
+/** Names an installation after its list of libraries, so that a change installs them again. */
+function getDigest(libraries: string): string {
+  return createHash('sha256').update(libraries).digest('hex').slice(0, 8);
 }
 
 /** Returns Go, which downloads the modules of the go.mod next to the file. */

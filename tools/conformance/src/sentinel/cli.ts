@@ -11,7 +11,14 @@ import {
 import { findGo, findJava, findNode, findPython, findRuby } from '../frameworks/runtimes.ts';
 import { ClientProcess, type ClientProgram } from './client-process.ts';
 import { type Scenario, SCENARIOS, type Step } from './scenarios.ts';
-import { findLost, findMaster, startHosts, WAIT, waitForClients } from './testbed.ts';
+import {
+  findLost,
+  findMaster,
+  SENTINEL_PASSWORD,
+  startHosts,
+  WAIT,
+  waitForClients,
+} from './testbed.ts';
 
 const CLIENTS = [
   { name: 'ioredis', file: 'ioredis-load.cjs', findRuntime: findNode },
@@ -19,6 +26,9 @@ const CLIENTS = [
   { name: 'redis-py', file: 'redis_py_load.py', findRuntime: findPython },
   { name: 'go-redis', file: 'go_redis_load.go', findRuntime: findGo },
   { name: 'lettuce', file: 'lettuce_load.java', findRuntime: findJava },
+  { name: 'ioredis-ro', file: 'ioredis-load.cjs', findRuntime: findNode, readsReplicas: true },
+  { name: 'lettuce-ro', file: 'lettuce_load.java', findRuntime: findJava, readsReplicas: true },
+  { name: 'redisson', file: 'redisson_load.java', findRuntime: findJava },
   {
     name: 'sidekiq',
     file: 'sidekiq_load.rb',
@@ -116,10 +126,11 @@ async function runScenario(scenario: Scenario): Promise<boolean> {
   try {
     for (const program of programs) {
       const client = new ClientProcess(program, {
-        sentinels: hosts.flatMap(({ standaloneAddress }) => standaloneAddress ?? []),
+        sentinels: hosts.flatMap(({ sentinelAddress }) => sentinelAddress ?? []),
         masterName,
         database: namesDatabase || program.isQueue === true ? DATABASE : 0,
         password: cluster.clientOptions.password,
+        sentinelPassword: values.plain ? undefined : SENTINEL_PASSWORD,
         caFile: cluster.credentialFiles?.tls?.caFile,
         hasTimeouts: values.timeouts || steps.some(({ kind }) => kind === 'pause'),
       });

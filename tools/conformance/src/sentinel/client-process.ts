@@ -14,6 +14,8 @@ export interface ClientProgram {
   readonly runtime: Interpreter;
   /** Whether it enqueues and runs jobs, instead of appending to lists. */
   readonly isQueue?: boolean;
+  /** Whether it reads each write back from a replica before it reports it. */
+  readonly readsReplicas?: boolean;
   /** How long the queue takes to run a job again whose worker never received it. Default: it does not. */
   readonly redeliveryMs?: number;
   /** The jobs that it may lose when its server fails, with any Redis. Default: 0. */
@@ -28,6 +30,7 @@ export interface ClientSettings {
   readonly masterName: string;
   readonly database: number;
   readonly password: string | undefined;
+  readonly sentinelPassword: string | undefined;
   readonly caFile: string | undefined;
   /** Adds the options with which the client notices a host that does not answer. */
   readonly hasTimeouts: boolean;
@@ -65,6 +68,8 @@ export class ClientProcess implements Disposable {
       MASTER_NAME: settings.masterName,
       DATABASE: String(settings.database),
       PASSWORD: settings.password,
+      SENTINEL_PASSWORD: settings.sentinelPassword,
+      READ_REPLICAS: program.readsReplicas === true ? '1' : undefined,
       CA_FILE: settings.caFile,
       TIMEOUTS: settings.hasTimeouts ? '1' : undefined,
       KEY_PREFIX: name,

@@ -8,6 +8,8 @@ import { findResumeMs } from './resume-time.ts';
 
 /** The time limit for each operation on the cluster. */
 export const WAIT = { timeoutMs: 120_000 };
+/** The password of the Sentinel ports of a secure cluster. */
+export const SENTINEL_PASSWORD = 'only-for-sentinel';
 /** Time for a worker that works steadily to run the jobs that are waiting. */
 const BACKLOG_MS = 5000;
 
@@ -19,7 +21,9 @@ export async function startHosts(secure: boolean, threads: number): Promise<Loca
     coordinators: 1,
     secure,
     engine: findEngine().path,
-    settings: { proxy: { thread_number: threads } },
+    settings: {
+      proxy: { thread_number: threads, ...(secure && { sentinel_password: SENTINEL_PASSWORD }) },
+    },
     ...WAIT,
   });
   try {
@@ -34,7 +38,7 @@ export async function startHosts(secure: boolean, threads: number): Promise<Loca
 
 /** Returns the proxy that the Sentinel names for `masterName`. */
 export async function findMaster(cluster: LocalCluster, masterName: string): Promise<LocalProxy> {
-  await using client = await connect(cluster);
+  await using client = await connect(cluster, 'sentinelAddress');
   const address = (await readList(client, 'SENTINEL', 'get-master-addr-by-name', masterName)).join(
     ':',
   );
@@ -74,18 +78,22 @@ export async function findLost(
     while (findMissing(client.done).length > 0 && performance.now() < deadline) await sleep(100);
     return findMissing(client.done);
   }
-  await using reader = await connect(cluster, failedHost);
+  await using reader = await connect(cluster, 'standaloneAddress', failedHost);
   await reader.command('SELECT', String(client.settings.database));
   const lists = client.keys.map((key) => readList(reader, 'LRANGE', key, '0', '-1'));
   return findMissing((await Promise.all(lists)).flat());
 }
 
-async function connect(cluster: LocalCluster, excluded?: LocalProxy): Promise<RawClient> {
+async function connect(
+  cluster: LocalCluster,
+  port: 'sentinelAddress' | 'standaloneAddress',
+  excluded?: LocalProxy,
+): Promise<RawClient> {
   const { password, tls } = cluster.clientOptions;
-  const host =
-    (await cluster.getMembers()).find((one) => one !== excluded)?.standaloneAddress ?? '';
+  const host = (await cluster.getMembers()).find((one) => one !== excluded)?.[port] ?? '';
   const client = await (tls ? RawClient.connectTls(host, tls) : RawClient.connect(host));
-  if (password !== undefined) await client.command('AUTH', password);
+  if (password !== undefined)
+    await client.command('AUTH', port === 'sentinelAddress' ? SENTINEL_PASSWORD : password);
   return client;
 }
 

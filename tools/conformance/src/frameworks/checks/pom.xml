@@ -1,4 +1,4 @@
-<!-- The libraries of spring_session.java and of the Lettuce client in ../../sentinel. -->
+<!-- The libraries of spring_session.java and of the Java clients in ../../sentinel. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>undermoon</groupId>
@@ -24,6 +24,11 @@
       <groupId>jakarta.servlet</groupId>
       <artifactId>jakarta.servlet-api</artifactId>
       <version>6.0.0</version>
+    </dependency>
+    <dependency>
+      <groupId>org.redisson</groupId>
+      <artifactId>redisson</artifactId>
+      <version>3.50.0</version>
     </dependency>
   </dependencies>
 </project>

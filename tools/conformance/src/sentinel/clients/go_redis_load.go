@@ -21,7 +21,7 @@ func main() {
 		MasterName:       os.Getenv("MASTER_NAME"),
 		DB:               database,
 		Password:         os.Getenv("PASSWORD"),
-		SentinelPassword: os.Getenv("PASSWORD"),
+		SentinelPassword: os.Getenv("SENTINEL_PASSWORD"),
 	}
 	if ca, err := os.ReadFile(os.Getenv("CA_FILE")); err == nil {
 		options.TLSConfig = &tls.Config{RootCAs: x509.NewCertPool()}

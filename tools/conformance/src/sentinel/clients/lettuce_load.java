@@ -1,14 +1,27 @@
 // client-process.ts describes the environment and the output.
 import io.lettuce.core.ClientOptions;
+import io.lettuce.core.ReadFrom;
 import io.lettuce.core.RedisClient;
 import io.lettuce.core.RedisCommandTimeoutException;
 import io.lettuce.core.RedisURI;
 import io.lettuce.core.SocketOptions;
 import io.lettuce.core.SslOptions;
+import io.lettuce.core.api.StatefulRedisConnection;
+import io.lettuce.core.codec.StringCodec;
+import io.lettuce.core.masterreplica.MasterReplica;
 import java.io.File;
 import java.time.Duration;
 
 class LettuceLoad {
+  static final boolean READS_REPLICAS = System.getenv().containsKey("READ_REPLICAS");
+
+  static StatefulRedisConnection<String, String> connect(RedisClient client, RedisURI uri) {
+    if (!READS_REPLICAS) return client.connect(uri);
+    var connection = MasterReplica.connect(client, StringCodec.UTF8, uri);
+    connection.setReadFrom(ReadFrom.REPLICA);
+    return connection;
+  }
+
   public static void main(String[] args) throws Exception {
     var env = System.getenv();
     var hasTimeouts = env.containsKey("TIMEOUTS");
@@ -18,7 +31,7 @@ class LettuceLoad {
         .withDatabase(Integer.parseInt(env.get("DATABASE")));
     for (var address : env.get("SENTINELS").split(",")) {
       var parts = address.split(":");
-      uri.withSentinel(parts[0], Integer.parseInt(parts[1]), password);
+      uri.withSentinel(parts[0], Integer.parseInt(parts[1]), env.get("SENTINEL_PASSWORD"));
     }
     if (password != null) uri.withPassword(password.toCharArray());
     var options = ClientOptions.builder();
@@ -30,16 +43,17 @@ class LettuceLoad {
       uri.withTimeout(Duration.ofSeconds(3));
       options.socketOptions(SocketOptions.builder().connectTimeout(Duration.ofSeconds(1)).build());
     }
-    var client = RedisClient.create(uri.build());
+    var client = RedisClient.create();
     client.setOptions(options.build());
-    var connection = client.connect();
+    var connection = connect(client, uri.build());
 
     System.out.println("version " + RedisClient.class.getPackage().getImplementationVersion().split(".RELEASE")[0]);
     for (int number = 0; ; number++) {
       try {
-        if (connection == null) connection = client.connect();
+        if (connection == null) connection = connect(client, uri.build());
         var key = env.get("KEY_PREFIX") + "{" + "abc".charAt(number % 3) + "}";
         connection.sync().rpush(key, Integer.toString(number));
+        while (READS_REPLICAS && !Integer.toString(number).equals(connection.sync().lindex(key, -1))) Thread.sleep(10);
         System.out.println("acknowledged " + number);
       } catch (RuntimeException error) {
         System.out.println("failed " + error);

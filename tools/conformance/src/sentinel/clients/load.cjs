@@ -16,7 +16,7 @@ const ioredisOptions = {
   name,
   db,
   password,
-  sentinelPassword: password,
+  sentinelPassword: process.env.SENTINEL_PASSWORD,
   ...(tls && { tls, sentinelTLS: tls, enableTLSForSentinelMode: true }),
   ...(hasTimeouts && {
     failoverDetector: true,

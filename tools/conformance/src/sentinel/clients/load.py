@@ -12,7 +12,7 @@ CA_FILE = os.environ.get("CA_FILE")
 TLS = {"ssl": True, "ssl_ca_certs": CA_FILE} if CA_FILE else {}
 TIMEOUTS = {"socket_connect_timeout": 1, "socket_timeout": 3} if "TIMEOUTS" in os.environ else {}
 # Celery asks a silent Sentinel again for each of its many connection pools.
-SENTINEL_OPTIONS = {"password": PASSWORD, **TLS, **dict.fromkeys(TIMEOUTS, 0.5)}
+SENTINEL_OPTIONS = {"password": os.environ.get("SENTINEL_PASSWORD"), **TLS, **dict.fromkeys(TIMEOUTS, 0.5)}
 
 
 def report(line):

@@ -21,7 +21,7 @@ const options = {
 const redis = createSentinel({
   name,
   sentinelRootNodes: sentinels,
-  sentinelClientOptions: options,
+  sentinelClientOptions: { ...options, password: process.env.SENTINEL_PASSWORD },
   nodeClientOptions: { ...options, database: db },
 }).on('error', logError);
 void redis.connect().then(() => runLoad('redis', (key, number) => redis.rPush(key, number)));

@@ -11,7 +11,7 @@ options = {
   password: password,
   sentinels: ENV['SENTINELS'].split(',').map do |address|
     host, port = address.split(':')
-    { host: host, port: port.to_i, password: password }
+    { host: host, port: port.to_i, password: ENV['SENTINEL_PASSWORD'] }
   end
 }
 options[:ssl_params] = { ca_file: ENV['CA_FILE'] } if ENV['CA_FILE']
