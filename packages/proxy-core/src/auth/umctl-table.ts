@@ -12,6 +12,7 @@ const SUBCOMMANDS = {
   INFOMGR: { permission: 'STATUS', runsOn: 'control' },
   INFOREPL: { permission: 'STATUS', runsOn: 'control' },
   INFOUSERS: { permission: 'STATUS', runsOn: 'control' },
+  INSYNC: { permission: 'STATUS', runsOn: 'control' },
   LISTCLUSTER: { permission: 'STATUS', runsOn: 'control' },
   NODESLOTS: { permission: 'STATUS', runsOn: 'control' },
   READY: { permission: 'STATUS', runsOn: 'control' },
@@ -54,6 +55,7 @@ const SUBCOMMANDS = {
   REDIRECT: { permission: 'PEER', runsOn: 'loop' },
   SCRIPT: { permission: 'PEER', runsOn: 'loop' },
   TRANSACTION: { permission: 'PEER', runsOn: 'loop' },
+  WAIT: { permission: 'PEER', runsOn: 'loop' },
 } as const;
 
 type Table = typeof SUBCOMMANDS;

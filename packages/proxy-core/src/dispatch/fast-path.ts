@@ -43,6 +43,8 @@ import { needsOrderChecks } from '../forwarding/command-order.ts';
 import { mayStayBound } from '../forwarding/bind-client.ts';
 import { waitsForReadRoutes } from '../forwarding/syncing-replicas.ts';
 import { waitsForTurn } from './waits-for-turn.ts';
+import { recordWrite } from '../forwarding/record-writes.ts';
+import { toReadOnlyCall } from './reader-port.ts';
 
 /**
  * Parses the commands in `bytes[start, length)` and routes each one. Consecutive commands for the same server are
@@ -153,7 +155,10 @@ function routeKey(
 ): number {
   if (!isKeyAllowed(client, id, bytes, keyStart, keyEnd)) return -1;
   if (!mayStayBound(client.session, id)) return -1;
-  return client.context.slots[getKeySlot(client.session, bytes, keyStart, keyEnd)]!;
+  const slot = getKeySlot(client.session, bytes, keyStart, keyEnd);
+  const target = client.context.slots[slot]!;
+  if (target >= 0) recordWrite(client, id, slot);
+  return target;
 }
 
 /**
@@ -191,6 +196,7 @@ function findLocalTarget(
   const target = slot < 0 ? -1 : slots[slot]!;
   if (target < 0) return target;
   if (!mayStayBound(client.session, id) || !isAllowed(client, scanner, bytes)) return -1;
+  recordWrite(client, id, slot);
   return chooseScriptPath(client, id, scanner, bytes, target) === 'unchanged' ? target : -1;
 }
 
@@ -234,6 +240,12 @@ function execute(
   span: Span,
   id = resolveCommand(span.bytes, scanner),
 ): boolean {
+  const readOnly = client.session.isReader ? toReadOnlyCall(id, scanner, span) : null;
+  if (readOnly !== null) {
+    if (readOnly.end >= 0) return execute(client, scanner, readOnly);
+    failProtocol(client, scanner.errorText);
+    return true;
+  }
   const sent =
     client.session.tenant === null ? span : rewriteForNamespace(client, scanner, span, id);
   const isDone =

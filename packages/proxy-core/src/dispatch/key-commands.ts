@@ -31,6 +31,7 @@ import { hasOnlyPlainKeys, prefixKeys } from './prefix-command.ts';
 import { needsWriteProbe } from './write-probe.ts';
 import { namesDatabase } from './validate-command.ts';
 import { mayStayBound } from '../forwarding/bind-client.ts';
+import { recordWrite, recordWrites } from '../forwarding/record-writes.ts';
 
 const HANDLED_MODES = SLOW_PATH.NAMESPACE | SLOW_PATH.TRANSACTION;
 
@@ -56,8 +57,10 @@ export function forwardPrefixed(
   keys.add(1);
   const block = prefixKeys(span, scanner, keys, session.keyPrefixBytes, loop.arena.blocks);
   const keyEnd = block.end - (span.end - end);
-  const target = slots[getKeySlot(session, block.bytes, keyEnd - keyBytes, keyEnd)]!;
+  const slot = getKeySlot(session, block.bytes, keyEnd - keyBytes, keyEnd);
+  const target = slots[slot]!;
   if (target >= 0) {
+    recordWrite(client, id, slot);
     session.lastCommand = id;
     client.meter.count(id);
     forwardRun(client, block.bytes, block.start, block.end, target, 1, false);
@@ -82,6 +85,7 @@ export function forwardKeyCommand(
   if (namesDatabase(id, scanner, bytes) || findKeys(id, bytes, scanner, keys) <= 0) return false;
   session.lastCommand = id;
   const slot = findRoutingSlot(client, id, scanner, bytes);
+  recordWrites(client, id, slot, scanner, bytes);
   if (session.transaction !== null) return queueInSlot(client, session.transaction, span, id, slot);
   if (!mayStayBound(session, id)) return false;
   if (slot === SLOTS_DIFFER) {

@@ -29,13 +29,15 @@ import { queueLocal } from '../commands/transactions/queue-commands.ts';
 import { NO_CLUSTER, validateCommand, rejectCommand } from './validate-command.ts';
 import { waitsForReplicaReads } from '../forwarding/replica-reads.ts';
 import { waitsToLeaveMirror } from '../forwarding/bind-client.ts';
+import { addReadonlyErrors } from './reader-port.ts';
 
 /** Runs any command that the fast path did not handle, applying checks in the same order as Redis. */
 export function handleSlowPath(client: Client, scanner: RequestScanner, span: Span): Progress {
   // Outside a transaction, internal keys are removed where the replies of the servers are merged.
   const { transaction, database, tenant } = client.session;
   const mayListKeys = transaction !== null && database === 0 && !seesInternalKeys(client);
-  const change = tenant !== null || mayListKeys ? getReplyTransform(client, scanner, span) : null;
+  let change = tenant !== null || mayListKeys ? getReplyTransform(client, scanner, span) : null;
+  if (client.session.isReader) change = addReadonlyErrors(client, scanner, span, change);
   const isSkipped = (client.session.slowPath & SLOW_PATH.SKIP) !== 0;
   if (change === null || isSkipped) return runWithCaching(client, scanner, span);
   return runWithTransform(client, scanner, span, change);
@@ -64,7 +66,7 @@ export function deny(
   if (session.principal.loginError !== undefined) client.endAfterReplies();
 }
 
-// Cold path: only for replies that contain key names.
+// Cold path: only for replies that contain key names, and for scripts on the reader port.
 function runWithTransform(
   client: Client,
   scanner: RequestScanner,

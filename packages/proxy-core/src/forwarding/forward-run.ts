@@ -33,12 +33,19 @@ export function forwardRun(
 /**
  * Sends one command. If the client watches keys on that server, the command uses the WATCH connection to stay in
  * order.
+ * @param slot See `findReadReplica`.
  */
-export function forwardOne(client: Client, span: Span, target: number, mayRunLua = true): void {
+export function forwardOne(
+  client: Client,
+  span: Span,
+  target: number,
+  mayRunLua = true,
+  slot = -1,
+): void {
   const { bytes, start, end } = span;
   const { context } = client;
   const master = context.groups[target]!;
-  const replica = findReadReplica(client, master);
+  const replica = findReadReplica(client, master, slot);
   client.tap?.noteServer((replica ?? master).name);
   if (replica !== null) return forwardSampled(client, replica, span, 1);
   const watched = findWatchConnection(client, master);

@@ -42,6 +42,7 @@ class ClientRoutes implements SplitRoutes {
   }
 
   isSingleSlot(target: number): boolean {
+    if (readsBySlot(this.#client)) return true;
     const { table, groups, loop } = this.#by;
     const kind = getBackendKind(table, target);
     if (!kind.speaksUmctl || !this.#isAlone) return kind.isSingleSlot;
@@ -64,7 +65,7 @@ export function forwardSplit(
   const { blocks } = context.loop.arena;
   const by = context.splitBy ?? context;
   // CLIENT CACHING has to precede each part.
-  const isBatched = sendPart === null && client.tracking === null;
+  const isBatched = sendPart === null && client.tracking === null && !readsBySlot(client);
   const routes = new ClientRoutes(client, by, isBatched && id >= 0);
   const merger = new ReplyMerger(rule, context.keys.count);
   const block = splitter.split(span.bytes, frame, context.keys, routes, merger, blocks);
@@ -81,7 +82,7 @@ export function forwardSplit(
     if (target < 0) client.reply(REPLY_SLOT_DOWN);
     else {
       const master = by.groups[target]!;
-      const group = findReadReplica(client, master) ?? master;
+      const group = findReadReplica(client, master, part.slot) ?? master;
       const backend = connectionFor(client, group);
       const isSent =
         sendPart?.(backend, { bytes: block.bytes, start, end }) === true ||
@@ -94,4 +95,9 @@ export function forwardSplit(
   blocks.release(block);
   client.endSplit();
   if (mayBeOvertaken) client.holdInput();
+}
+
+/** The masters of one proxy can have their replicas on different proxies. */
+function readsBySlot({ session, context }: Client): boolean {
+  return session.isReader && context.readerGroups.length > 0;
 }

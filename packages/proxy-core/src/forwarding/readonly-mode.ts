@@ -17,6 +17,7 @@ import { SLOW_PATH } from '../session/session.ts';
 import type { Span } from '../request/client.ts';
 import type { Client, LocalClient } from '../request/context.ts';
 import { mayStayBound } from './bind-client.ts';
+import { recordWrite } from './record-writes.ts';
 
 // Cold path: only for READONLY and READWRITE.
 /** Sets the mode for READONLY, READWRITE and RESET. Takes effect with the next command. */
@@ -52,10 +53,13 @@ export function findReadonlyTarget(client: Client, scanner: RequestScanner, byte
   const { keys, slots, owners, compression } = client.context;
   if (compression !== null && usesStringValues(id)) return -1;
   if (findKeys(id, bytes, scanner, keys) <= 0) return -1;
-  const slot = findCommonSlot(bytes, scanner, keys);
+  const { database, databaseSlot } = client.session;
+  const slot = database !== 0 ? databaseSlot : findCommonSlot(bytes, scanner, keys);
   if (slot < 0) return -1;
   const target = slots[slot]!;
-  return target >= owners.localNodes.length && hasFlag(id, COMMAND_FLAG.WRITE) ? -1 : target;
+  if (target >= owners.localNodes.length && hasFlag(id, COMMAND_FLAG.WRITE)) return -1;
+  if (target >= 0) recordWrite(client, id, slot);
+  return target;
 }
 
 /**

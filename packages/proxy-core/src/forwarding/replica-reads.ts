@@ -1,4 +1,4 @@
-// Reads from the replicas of an upstream.
+// Reads from replicas, for the reader port and for `upstreamReadFrom`.
 //
 // Invariant: while a client has a read in flight on a replica, it has only reads in flight. So in a pipeline, a read
 // neither misses an earlier write nor sees a later one, and it can always be repeated on the master.
@@ -23,7 +23,7 @@ export function waitsForReplicaReads(client: Client, id: number): boolean {
   const { session } = client;
   if ((session.slowPath & SLOW_PATH.READ_POLICY) === 0) return false;
   if (isReplicaRead(client, id)) {
-    if (client.pendingReplies === 0) session.slowPath |= SLOW_PATH.ONLY_READS;
+    if (client.pendingReplies === 0 || session.isReader) session.slowPath |= SLOW_PATH.ONLY_READS;
     return false;
   }
   if ((session.slowPath & SLOW_PATH.ONLY_READS) !== 0 && waitsForReplies(client)) return true;
@@ -31,11 +31,22 @@ export function waitsForReplicaReads(client: Client, id: number): boolean {
   return false;
 }
 
-/** Returns the replica that runs the current command in place of `master`, or `null`. */
-export function findReadReplica(client: Client, master: BackendGroup): BackendGroup | null {
+/**
+ * Returns the replica that runs the current command in place of `master`, or `null`.
+ * @param slot The command's slot. Without it, only the replicas of an upstream are found.
+ */
+export function findReadReplica(
+  client: Client,
+  master: BackendGroup,
+  slot = -1,
+): BackendGroup | null {
   const { slowPath, id } = client.session;
-  const { replicas } = master;
-  if ((slowPath & SLOW_PATH.ONLY_READS) === 0 || replicas.length === 0) return null;
+  if ((slowPath & SLOW_PATH.ONLY_READS) === 0) return null;
+  const { readerGroups, compression } = client.context;
+  // A command for a local master has been prepared for compressed values, which another proxy does not return.
+  const mayUseProxy = slot >= 0 && (compression === null || master.isProxy);
+  const replicas = (mayUseProxy ? readerGroups[slot] : null) ?? master.replicas;
+  if (replicas.length === 0) return null;
   // A client stays with one replica, because another may be further behind.
   const replica = replicas[id % replicas.length] ?? master;
   const { isFailing, state } = client.getBackend(replica);

@@ -12,6 +12,7 @@ import type { RequestScanner } from '@undermoon/resp';
 import { hasSlot } from '@undermoon/slots';
 import type { Client } from '../request/context.ts';
 import { waitsForReplies } from './command-order.ts';
+import { isPeerProxy } from './escaped-errors.ts';
 
 /**
  * Chooses the routes for the next command of a READONLY client. Commands in flight still need the previous routes, so
@@ -37,6 +38,8 @@ export function waitsForReadRoutes(
 function findReadSlot(client: Client, scanner: RequestScanner, bytes: Buffer): number {
   const { session, context, watching, tracking } = client;
   if (session.transaction !== null || watching !== null || tracking !== null) return -1;
+  // Another proxy falls back to the master by itself.
+  if (isPeerProxy(client)) return -1;
   const id = resolveCommand(bytes, scanner);
   if (id < 0 || !hasFlag(id, COMMAND_FLAG.READONLY) || !isArityOk(id, scanner.argc)) return -1;
   const hasKeys = findKeys(id, bytes, scanner, context.keys) > 0;

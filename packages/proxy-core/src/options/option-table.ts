@@ -37,7 +37,7 @@ export const PROXY_OPTIONS = {
     default: null,
     unset: 'disabled',
     isListener: true,
-    doc: 'Address of the read-only port, where clients without cluster support read any key from an in-sync replica, or from the master if there is none.',
+    doc: 'Address of the read-only port, where clients without cluster support read any key from an in-sync replica, or from the master if there is none. Requires `standalone_address` or `upstream`.',
   },
   replicaAddress: {
     type: 'address',

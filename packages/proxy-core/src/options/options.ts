@@ -215,6 +215,9 @@ export function resolveOptions<Data>(input: ProxyServerOptions<Data>): ProxyOpti
   if (table.announceStandaloneAddress !== null && !hasStandaloneClients) {
     throw invalid('announceStandaloneAddress', 'requires standaloneAddress or upstream');
   }
+  if (table.readerAddress !== null && !hasStandaloneClients) {
+    throw invalid('readerAddress', 'requires standaloneAddress or upstream');
+  }
   if (table.upstreamReadFrom !== 'master' && table.upstream === null) {
     throw invalid('upstreamReadFrom', 'requires upstream');
   }

@@ -24,7 +24,7 @@ const CALL_IN_MULTI = errorReply('ERR this command is not available in a transac
 
 /** The connection that a command came from. */
 interface Connection {
-  readonly session: Caller;
+  readonly session: Required<Caller>;
   readonly pluginCall: PluginCall | null;
   afterReplies(action: () => void): void;
 }
@@ -238,8 +238,8 @@ export class PluginCall implements ReplyObserver {
   }
 
   #connect(): SendRequest {
-    const { principal, database, protocol, lane } = this.#connection.session;
-    const caller = { principal, database, protocol, lane };
+    const { principal, database, protocol, lane, isReader, writes } = this.#connection.session;
+    const caller = { principal, database, protocol, lane, isReader, writes };
     // Calls use another connection, but must see the client's earlier writes.
     const prepare = (): Promise<void> | null => {
       if (this.#connection.pluginCall !== this) return null;

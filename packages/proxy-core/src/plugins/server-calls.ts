@@ -6,7 +6,8 @@ import { encodeArguments, encodeValue, isRecord, markHandled, ReplyError } from 
 import { restoreTypes } from './reply-types.ts';
 
 /** The state of a client that a plugin's commands inherit. */
-export type Caller = Pick<Session, 'principal' | 'database' | 'protocol' | 'lane'>;
+export type Caller = Pick<Session, 'principal' | 'database' | 'protocol' | 'lane'> &
+  Partial<Pick<Session, 'isReader' | 'writes'>>;
 
 /** Limits the calls in flight on one thread. Backpressure does not limit those that a plugin does not await. */
 export const PENDING_CALLS_MAX = 65_536;

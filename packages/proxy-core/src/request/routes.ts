@@ -21,6 +21,8 @@ export interface Routes {
   owners: RoutingTable;
   /** The servers for keyless commands: the masters, or the replicas if there are no masters. */
   servers: readonly BackendGroup[];
+  /** For each slot, the proxies that serve the reader port from a replica. Empty without such routes. */
+  readerGroups: readonly (readonly BackendGroup[] | undefined)[];
   /** The port whose clients see only part of this proxy as their node, or `null` if the node is the entire proxy. */
   ownPort: PortKind | null;
 }

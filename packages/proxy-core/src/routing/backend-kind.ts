@@ -38,11 +38,22 @@ const SERVER: BackendKind = {
   fallsBackToMaster: false,
 };
 
+const PROXY: BackendKind = {
+  ...SERVER,
+  redirects: true,
+  isSingleSlot: true,
+  speaksUmctl: true,
+  decompressesValues: true,
+  confinesScripts: true,
+  isAlwaysResponsive: true,
+  needsPermit: false,
+};
+
 /** The kinds of Redis server: without cluster mode, or a master of a Redis Cluster. */
 export type ServerKindName = 'server' | 'clusterNode';
 
 export const BACKEND_KINDS: Readonly<
-  Record<ServerKindName | 'readReplica' | 'proxy', BackendKind>
+  Record<ServerKindName | 'readReplica' | 'proxy' | 'readProxy', BackendKind>
 > = {
   server: SERVER,
   clusterNode: {
@@ -54,16 +65,9 @@ export const BACKEND_KINDS: Readonly<
     sharesMessages: true,
   },
   readReplica: { ...SERVER, redirects: true, needsPermit: false, fallsBackToMaster: true },
-  proxy: {
-    ...SERVER,
-    redirects: true,
-    isSingleSlot: true,
-    speaksUmctl: true,
-    decompressesValues: true,
-    confinesScripts: true,
-    isAlwaysResponsive: true,
-    needsPermit: false,
-  },
+  proxy: PROXY,
+  // A read does not wait for a replica's failover, because the master can run it.
+  readProxy: { ...PROXY, isAlwaysResponsive: false, fallsBackToMaster: true },
 };
 
 /** The part of a routing table that determines the kinds of its backends. */

@@ -45,7 +45,9 @@ const REPLICA_REJECTION = /^-(?:MOVED|ASK|TRYAGAIN|CLUSTERDOWN|LOADING|MASTERDOW
 export function parseRedirection(reply: Buffer, kind?: BackendKind): Redirection | null {
   if (kind?.redirects === false) return null;
   if (kind?.fallsBackToMaster === true) {
-    return isError(reply) && REPLICA_REJECTION.test(reply.toString('latin1')) ? NO_OWNER : null;
+    if (!isError(reply)) return null;
+    // A proxy reports the failure of its replica in many ways.
+    return kind.speaksUmctl || REPLICA_REJECTION.test(reply.toString('latin1')) ? NO_OWNER : null;
   }
   if (kind?.redirectsPerCommand === true) return parseNodeRedirection(reply);
   if (NOT_SERVED.some((error) => error.equals(reply))) return NO_OWNER;

@@ -25,6 +25,7 @@ import { ClientLimiter } from '../request/client-limiter.ts';
 import { TrackingClients } from '../request/client-tracking.ts';
 import type { LoopObserver } from './loop-observer.ts';
 import type { Network } from './network.ts';
+import { MasterChanges } from '../routing/master-changes.ts';
 
 export interface ServingLoopParts {
   readonly options: ProxyOptions;
@@ -93,6 +94,8 @@ export function createInitialContext(
     tracking: new TrackingClients(),
     discovered: new DiscoveredCommands(options, parts.logger, customCommands),
     plugins,
+    masterChanges: new MasterChanges(),
+    readerGroups: [],
     slotScans: { count: 0 },
     table: EMPTY_TABLE,
     slots: EMPTY_TABLE.slots,

@@ -48,3 +48,12 @@ export function createPeerEndpoint({ options, network }: EndpointParts): Backend
     getExpectedRunId: null,
   };
 }
+
+/** Returns the endpoint of a proxy whose replicas serve the reader port, or `null` for any other address. */
+export function findReadProxyEndpoint(
+  parts: EndpointParts,
+  address: NodeAddress,
+): BackendEndpoint | null {
+  if (parts.options.upstream !== null || getTag(address) !== 'replica') return null;
+  return { ...createPeerEndpoint(parts), kind: BACKEND_KINDS.readProxy, request: ['READONLY'] };
+}

@@ -4,7 +4,7 @@ import { BackendPool } from '../backend/backend-pool.ts';
 import { sendTextCommand } from '../backend/reply-text.ts';
 import { ServerGates } from '../backend/server-gate.ts';
 import { DedicatedPool } from '../backend/dedicated-pool.ts';
-import { createPeerEndpoint, createServerEndpoint } from './endpoints.ts';
+import { createPeerEndpoint, createServerEndpoint, findReadProxyEndpoint } from './endpoints.ts';
 import type { PortContexts } from './port-contexts.ts';
 import type { BackendCredentials } from '../backend/backend-handshake.ts';
 import { BackendTimeouts } from '../backend/backend-timeouts.ts';
@@ -119,10 +119,10 @@ function createConnectionOptions(parts: ServingLoopParts, getContexts: () => Por
     getEndpoint: (address: NodeAddress) =>
       getContexts().peers.has(address)
         ? createPeerEndpoint(parts)
-        : {
+        : (findReadProxyEndpoint(parts, address) ?? {
             ...createServerEndpoint(parts, address, getContexts().serverKind),
             getExpectedRunId,
-          },
+          }),
     connectTimeoutMs: options.backendConnectTimeoutMs,
     timeouts: new BackendTimeouts(options),
     retryDelayMs: options.backendRetryDelayMs,

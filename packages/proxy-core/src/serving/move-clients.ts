@@ -38,7 +38,7 @@ export function countMovableClients(clients: Iterable<Client>): number {
  */
 function canMove({ session, tracking }: Client): boolean {
   const { moving, port, protocol, subscriptions, transaction, isMonitor } = session;
-  if (port !== 'standalone' || protocol === 2) return false;
+  if (port !== 'standalone' || session.isReader || protocol === 2) return false;
   if (moving !== 'address' && moving !== 'reconnect') return false;
   // After a reconnect, its handshake also has a database that was chosen with `select()`, which `MOVING` would lose.
   if (session.database !== 0 && !keepsDatabaseWhenMoved(session.libraryName)) return false;

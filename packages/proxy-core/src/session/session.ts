@@ -20,6 +20,7 @@ import type { Subscriptions } from './subscriptions.ts';
 import type { Transaction } from './transaction.ts';
 import { type Binding, DEFAULT_BINDING, getBinding, type ScriptUser } from '../protocol/binding.ts';
 import { getFirstDatabase } from '../protocol/served-databases.ts';
+import { WrittenSlots } from './written-slots.ts';
 
 /** Bits of `Session.slowPath`. Each is a reason why the session's commands cannot use the fast path. */
 export const SLOW_PATH = {
@@ -55,7 +56,7 @@ export const SLOW_PATH = {
   NO_DATABASE: 16_384,
   /** Multi-key commands may be in flight to a Redis Cluster node. See `command-order.ts`. */
   KEY_ORDER: 65_536,
-  /** Reads may go to the replicas of an upstream. See `replica-reads.ts`. */
+  /** Reads may go to replicas, on the reader port or by `upstreamReadFrom`. See `replica-reads.ts`. */
   READ_POLICY: 131_072,
   /** The current command and all commands in flight are reads that such a replica may serve. */
   ONLY_READS: 262_144,
@@ -83,6 +84,10 @@ export class Session {
   readonly createdMs: number;
   /** The port that the client connected to. */
   readonly port: PortKind;
+  /** Set on the reader port, whose clients are standalone clients in every other respect, including `port`. */
+  readonly isReader: boolean;
+  /** Shared with the sessions that run the calls of plugins for this client. */
+  readonly writes: WrittenSlots;
   protocol: 2 | 3 = 2;
   /** A bit mask of `SLOW_PATH`. Commands can use the fast path only if it is 0. */
   slowPath = 0;
@@ -168,6 +173,8 @@ export class Session {
     readonly lane: number;
     readonly createdMs: number;
     readonly port: PortKind;
+    readonly isReader?: boolean | undefined;
+    readonly writes?: WrittenSlots | undefined;
     readonly auth: AuthOptions;
     readonly principal: Principal;
   }) {
@@ -175,6 +182,9 @@ export class Session {
     this.lane = options.lane;
     this.createdMs = options.createdMs;
     this.port = options.port;
+    this.isReader = options.isReader ?? false;
+    if (this.isReader) this.slowPath |= SLOW_PATH.READ_POLICY;
+    this.writes = options.writes ?? new WrittenSlots();
     this.#auth = options.auth;
     this.#principal = options.principal;
     this.#logInImplicitly(options.principal);

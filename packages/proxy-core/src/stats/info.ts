@@ -41,6 +41,9 @@ export const REDIS_VERSION = '7.2.0';
 /** The section of INFO that is added to any others while the current data of some server is unavailable. */
 export const FRESHNESS = 'Freshness';
 
+/** Starts the names of the fields in which proxies tell each other about the replicas of their masters. */
+export const SHARD_FIELD = 'shard_';
+
 export interface ProcessInfo {
   readonly processId: number;
   /** 40 hex digits that change when the process restarts. */
@@ -78,8 +81,8 @@ export interface InfoSnapshot {
   /** The local servers in `collected` whose lookups are corrected. */
   readonly probedServers?: readonly string[];
   readonly role: ProxyRole;
-  /** Set if the upstream is one server, whose replication state is reported instead of `role`. */
-  readonly isSingleServer?: boolean;
+  /** Set if the client is another proxy or the control plane. */
+  readonly isInternal?: boolean;
   /** Fields that describe the cluster or the upstream. */
   readonly topology: Fields;
   readonly stats: StatsSource;
@@ -263,9 +266,20 @@ function statsFields({ stats, collected, probedServers = [] }: InfoSnapshot): Fi
 }
 
 /** Reports the same role as ROLE. The roles of the local servers are in the "Undermoon" section. */
-function replicationFields({ nodeId, role, isSingleServer, collected }: InfoSnapshot): Fields {
-  const fromServer = isSingleServer === true ? getSectionFields(collected, 'Replication') : [];
-  if (fromServer.length > 0) return fromServer;
+function replicationFields({
+  nodeId,
+  role,
+  isStandalone,
+  isInternal,
+  collected,
+}: InfoSnapshot): Fields {
+  const fromServers = getSectionFields(collected, 'Replication');
+  if (isStandalone && fromServers.length > 0) {
+    const hasId = fromServers.some(([name]) => name === 'master_replid');
+    return hasId
+      ? fromServers
+      : [...fromServers, ['master_replid', nodeId], ['repl_backlog_active', 0]];
+  }
   const isMaster = role.kind === 'master';
   return [
     ['role', isMaster ? 'master' : 'slave'],
@@ -275,6 +289,7 @@ function replicationFields({ nodeId, role, isSingleServer, collected }: InfoSnap
     ['master_replid', nodeId],
     ['master_repl_offset', Math.max(0, role.offset)],
     ['repl_backlog_active', 0],
+    ...fromServers.filter(([name]) => isInternal === true && name.startsWith(SHARD_FIELD)),
   ];
 }
 

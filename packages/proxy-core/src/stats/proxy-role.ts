@@ -115,8 +115,9 @@ export function findObservedReplica<Replica extends ObservedReplica>(
   return named ?? (isAlone ? reported[0] : undefined);
 }
 
+/** Slot transfers and archivers report port 0, and never count for WAIT. */
 function getObservedReplicas(observed: ObservedRole): readonly ObservedReplica[] {
-  return observed.kind === 'master' ? observed.replicas : [];
+  return observed.kind === 'master' ? observed.replicas.filter(({ port }) => port !== 0) : [];
 }
 
 /** Returns the replication offset, or -1 if it is unknown. */

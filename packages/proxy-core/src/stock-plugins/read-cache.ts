@@ -85,6 +85,7 @@ export class ReadCache implements InternalPlugin {
       (session.slowPath & SLOW_PATH.WATCH) !== 0 ||
       tracking !== null ||
       session.isReadonly ||
+      session.isReader ||
       session.port === 'replica' ||
       session.isSubscriberOnly;
     if (isSpecial || this.#untracked.has(session)) return false;

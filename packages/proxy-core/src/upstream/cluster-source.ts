@@ -3,7 +3,12 @@ import { getReplyText } from '@undermoon/resp';
 import { applyView, type Claims, hasSlots, listContested } from './cluster-owners.ts';
 import { type ClusterNode, type ClusterView, parseClusterView } from './cluster-view.ts';
 import { createUnavailableError, describeFailure, UpstreamClients } from './server-identity.ts';
-import type { SourceContext, Topology, TopologySource } from './topology-source.ts';
+import {
+  readsFromReplicas,
+  type SourceContext,
+  type Topology,
+  type TopologySource,
+} from './topology-source.ts';
 import { Poller } from './poller.ts';
 
 const POLL = { intervalMs: 1000, debounceMs: 50 };
@@ -139,7 +144,7 @@ export class ClusterSource implements TopologySource {
     this.#masters = masters;
     if (this.#turn % RETRY_AFTER_CHECKS === 0) this.#unreachable.clear();
     this.#clients.retain([...view, ...masters].map(({ address }) => address));
-    const usesReplicas = this.#context.options.upstreamReadFrom !== 'master';
+    const usesReplicas = readsFromReplicas(this.#context.options);
     const working = usesReplicas ? view.filter(({ isFailing }) => !isFailing) : [];
     this.#onTopology({
       kind: 'cluster',

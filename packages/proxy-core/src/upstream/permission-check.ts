@@ -6,7 +6,7 @@ import { removeTag } from '../routing/address-tag.ts';
 import { isRejected } from '../sockets/is-rejected.ts';
 import { Poller } from './poller.ts';
 import { describeFailure, UpstreamClients } from './server-identity.ts';
-import type { SourceContext, Topology } from './topology-source.ts';
+import { readsFromReplicas, type SourceContext, type Topology } from './topology-source.ts';
 
 // What the proxy sends although no client has, with enough arguments to pass the arity check. K stands for a key.
 const ALWAYS = `ping, info, client|id, client|unblock 0, command|info, script|exists 0, script|load 0,
@@ -84,7 +84,7 @@ function listProbes(options: SourceContext['options'], topology: Topology): read
   const lists = [ALWAYS];
   if (isSplit(topology)) lists.push(ACROSS_SLOTS);
   if (topology.kind === 'cluster') lists.push(IN_CLUSTER);
-  if (topology.kind === 'cluster' && options.upstreamReadFrom !== 'master') lists.push('readonly');
+  if (topology.kind === 'cluster' && readsFromReplicas(options)) lists.push('readonly');
   if (options.upstreamScriptUsers) lists.push(FOR_SCRIPT_USERS);
   return lists.join().split(/,\s*/);
 }

@@ -10,7 +10,7 @@ import {
   listTexts,
   parseFields,
 } from './server-identity.ts';
-import type { SourceContext } from './topology-source.ts';
+import { readsFromReplicas, type SourceContext } from './topology-source.ts';
 
 const POLL_INTERVAL_MS = 1000;
 /** Used while commands are held, since every millisecond adds to their latency. */
@@ -154,7 +154,7 @@ export class SentinelLink {
       query('GET-MASTER-ADDR-BY-NAME', name),
       query('SENTINELS', name),
       query('MYID'),
-      this.#context.options.upstreamReadFrom === 'master' ? null : query('REPLICAS', name),
+      readsFromReplicas(this.#context.options) ? query('REPLICAS', name) : null,
     ]);
     if (!master.ok) return master;
     if (!named.ok) return named;

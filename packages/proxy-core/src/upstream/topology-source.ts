@@ -11,7 +11,7 @@ export interface Topology {
   readonly masters: readonly {
     readonly address: NodeAddress;
     readonly slots: SlotRanges;
-    /** The replicas to read from. None with the policy `master`. */
+    /** The replicas to read from. None unless `readsFromReplicas`. */
     readonly replicas?: readonly NodeAddress[];
   }[];
   /** Slots whose commands wait for the next topology. The source must limit how long they are held. */
@@ -48,7 +48,13 @@ export interface SourceContext {
     | 'upstreamHoldMs'
     | 'upstreamScriptUsers'
     | 'upstreamReadFrom'
+    | 'readerAddress'
   >;
   /** Applies TLS and the servers' login. */
   readonly servers: Connector;
+}
+
+/** Checks whether any client reads from replicas, so that a source has to list them. */
+export function readsFromReplicas(options: SourceContext['options']): boolean {
+  return options.upstreamReadFrom !== 'master' || options.readerAddress !== null;
 }

@@ -14,7 +14,12 @@ import {
 } from './server-identity.ts';
 import { SentinelSource } from './sentinel-source.ts';
 import { createShardSource } from './shard-source.ts';
-import type { SourceContext, Topology, TopologySource } from './topology-source.ts';
+import {
+  readsFromReplicas,
+  type SourceContext,
+  type Topology,
+  type TopologySource,
+} from './topology-source.ts';
 import { ReplicaSelector } from './replica-selector.ts';
 
 const HEALTH_INTERVAL_MS = 500;
@@ -69,7 +74,8 @@ export class UpstreamWatcher {
   async start(): Promise<void> {
     try {
       let source = await this.#chooseSource();
-      if (this.#context.options.upstreamReadFrom !== 'master')
+      const listsReplicas = source instanceof ClusterSource || source instanceof SentinelSource;
+      if (listsReplicas && readsFromReplicas(this.#context.options))
         source = new ReplicaSelector(this.#context, source);
       this.#source = source;
       if (!this.#isStopped) await source.start((topology) => this.#onTopology(topology));

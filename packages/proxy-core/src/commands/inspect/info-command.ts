@@ -1,12 +1,15 @@
-import { argumentIs } from '@undermoon/commands';
-import type { RequestScanner } from '@undermoon/resp';
+import { encodeCommand, type RespWriter } from '@undermoon/resp';
 import { LONGER_WAIT_FACTOR } from '../../backend/brief-wait.ts';
 import { FRESHNESS } from '../../stats/info.ts';
 import type { Fields } from '../../stats/proxy-stats.ts';
 import { fetchServerFields, KEYS_UNKNOWN } from './info-snapshots.ts';
 import { failClient } from '../../request/fail-client.ts';
-import type { Span } from '../../request/client.ts';
-import type { Client } from '../../request/context.ts';
+import type { LocalClient } from '../../request/context.ts';
+import { encodeClientReply } from '../../request/encode-reply.ts';
+import { isInCluster } from '../../request/routes.ts';
+import { isPeerProxy } from '../../forwarding/escaped-errors.ts';
+import { mergeShards, withClientReplication, writeRole } from './replication-info.ts';
+import { formatTenantInfo } from './tenant-info.ts';
 
 /** Sections that need data from the servers. */
 const SERVER_SECTIONS: readonly string[] = [
@@ -43,22 +46,25 @@ const NAMES: readonly string[] = [...SERVER_SECTIONS, 'REPLICATION', ...ALL_SECT
  * Handles INFO, merging in the servers' data where the requested sections need it. No replies may be pending, because the
  * servers are queried on other connections than the client's.
  */
-export function handleInfo(client: Client, scanner: RequestScanner, span: Span): void {
-  const { context } = client;
-  const { admin, servers, options } = context;
-  const requested = parseSections(scanner, span.bytes);
-  const section = servers.length === 0 ? null : chooseServerSection(client, requested);
+export function handleInfo(client: LocalClient, args: readonly Buffer[]): void {
+  const { context, session } = client;
+  const { admin, options } = context;
+  if (session.tenant !== null) return handleTenantInfo(client, args);
+  const requested = parseSections(args);
+  const isStandalone = !isInCluster(client);
+  const section =
+    context.servers.length > 0 || isStandalone ? chooseServerSection(client, requested) : null;
   const isCounting =
     options.threads > 1 && (isDefault(requested) || isRequested(requested, 'STATS'));
-  if (section === null && !isCounting) {
-    admin.handle(client, scanner, span);
-    return;
-  }
-  const frame = Buffer.from(span.bytes.subarray(span.start, span.end));
+  if (section === null && !isCounting) return admin.handleArgs(client, args);
+  const frame = encodeCommand(args);
   const waitMs = options.briefWaitMs * (HEALTH_CHECKS.has(section ?? '') ? 1 : LONGER_WAIT_FACTOR);
   const onFields = ([fields, counts]: [Fields, Fields]): void => {
     if (section === 'KEYSPACE' && lacksServer(fields)) client.replyDeferred(KEYS_UNKNOWN);
-    else if (!client.isClosed) admin.handleDeferred(client, frame, [...fields, ...counts]);
+    else if (!client.underlying.isClosed) {
+      const own = isStandalone ? withClientReplication(client, fields) : fields;
+      admin.handleDeferred(client, frame, [...own, ...counts]);
+    }
   };
   client.deferReply();
   void Promise.all([
@@ -66,7 +72,36 @@ export function handleInfo(client: Client, scanner: RequestScanner, span: Span):
     isCounting ? new Promise<Fields>((resolve) => countDistinctTopics(client, resolve)) : [],
   ])
     .then(onFields)
-    .catch((error: unknown) => failClient(client, error));
+    .catch((error: unknown) => failClient(client.underlying, error));
+}
+
+/** Handles ROLE. */
+export function handleRole(client: LocalClient, args: readonly Buffer[]): void {
+  if (isInCluster(client)) client.context.admin.handleArgs(client, args);
+  else replyWithReplication(client, (writer, fields) => writeRole(writer, client, fields));
+}
+
+function handleTenantInfo(client: LocalClient, args: readonly Buffer[]): void {
+  const { isReader, databaseSlot } = client.session;
+  replyWithReplication(client, (writer, fields) => {
+    const replication = isReader
+      ? ['role:slave', 'master_link_status:up', 'connected_slaves:0']
+      : ['role:master', `connected_slaves:${mergeShards(fields, databaseSlot).replicas.length}`];
+    writer.verbatim('txt', formatTenantInfo(args, replication));
+  });
+}
+
+function replyWithReplication(
+  client: LocalClient,
+  write: (writer: RespWriter, fields: Fields) => void,
+): void {
+  const { context } = client;
+  client.deferReply();
+  void fetchServerFields(context, 'REPLICATION', context.options.briefWaitMs)
+    .then((fields) =>
+      client.replyDeferred(encodeClientReply(client, (writer) => write(writer, fields))),
+    )
+    .catch((error: unknown) => failClient(client.underlying, error));
 }
 
 function lacksServer(fields: Fields): boolean {
@@ -74,7 +109,7 @@ function lacksServer(fields: Fields): boolean {
 }
 
 /** Counts the distinct channels and patterns across all event loops. */
-function countDistinctTopics({ context }: Client, callback: (counts: Fields) => void): void {
+function countDistinctTopics({ context }: LocalClient, callback: (counts: Fields) => void): void {
   const counts: (readonly [string, number])[] = [];
   for (const { name, of } of DISTINCT_COUNTS) {
     context.loops.query({ kind: 'topics', of, pattern: null, port: context.ownPort }, (topics) => {
@@ -85,13 +120,9 @@ function countDistinctTopics({ context }: Client, callback: (counts: Fields) => 
 }
 
 /** Returns the requested sections. The set is empty for a bare INFO. */
-function parseSections(scanner: RequestScanner, bytes: Buffer): ReadonlySet<string> {
-  const requested = new Set<string>();
-  for (let i = 1; i < scanner.argc; i++) {
-    const name = NAMES.find((section) => argumentIs(section, bytes, scanner, i));
-    requested.add(name ?? '');
-  }
-  return requested;
+function parseSections(args: readonly Buffer[]): ReadonlySet<string> {
+  const names = args.slice(1).map((arg) => arg.toString('latin1', 0, 32).toUpperCase());
+  return new Set(names.map((name) => (NAMES.includes(name) ? name : '')));
 }
 
 function isDefault(requested: ReadonlySet<string>): boolean {
@@ -103,11 +134,11 @@ function isRequested(requested: ReadonlySet<string>, name: string): boolean {
 }
 
 /** Returns the argument of the INFO that each server gets, or `null` if none is needed. */
-function chooseServerSection({ context }: Client, requested: ReadonlySet<string>): string | null {
+function chooseServerSection(client: LocalClient, requested: ReadonlySet<string>): string | null {
   if (isDefault(requested) && requested.size <= 1) return DEFAULT;
   const names = SERVER_SECTIONS.filter((name) => isRequested(requested, name));
-  if (context.table.isSingleServer && isRequested(requested, 'REPLICATION'))
-    names.push('REPLICATION');
+  const needsShards = !isInCluster(client) || isPeerProxy(client.underlying);
+  if (needsShards && isRequested(requested, 'REPLICATION')) names.push('REPLICATION');
   // Redis before 7.0 accepts only one section.
   return names.length > 1 || isDefault(requested) ? 'ALL' : (names[0] ?? null);
 }

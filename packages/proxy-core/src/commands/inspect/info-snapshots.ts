@@ -12,6 +12,7 @@ import { FRESHNESS } from '../../stats/info.ts';
 import type { Fields } from '../../stats/proxy-stats.ts';
 import { toClientInfo } from './keyspace-info.ts';
 import { mergeInfo } from './server-info.ts';
+import { addShardField } from './replication-info.ts';
 
 /** The reply to INFO KEYSPACE if nothing is known about the keys of some server. */
 export const KEYS_UNKNOWN: Buffer = errorReply(
@@ -124,7 +125,8 @@ function createSender(
       // A server that does not allow INFO has no fields.
       if (text.startsWith('-'))
         return callback(isRejected(err('ERROR_REPLY', text.slice(1))) ? Buffer.alloc(0) : null);
-      const info = toClientInfo({ options, table }, target, Buffer.from(text, 'latin1'));
+      const full = group.isProxy ? text : addShardField(context.owners, group.address, text);
+      const info = toClientInfo({ options, table }, target, Buffer.from(full, 'latin1'));
       snapshot.store(info, clock.monotonicMs());
       callback(info);
     });

@@ -52,6 +52,8 @@ function mergeValues(name: string, values: Values): string {
   if (values.length === 1) return first;
   // Clients such as ioredis send nothing while this is 1, although the other shards could serve them.
   if (name === 'loading') return values.includes('0') ? '0' : first;
+  // Redisson sends WAITAOF if this is 1, which fails on a server without an AOF.
+  if (name === 'aof_enabled' && values.includes('0')) return '0';
   if (name === 'maxmemory' && values.includes('0')) return '0';
   if (name === 'maxmemory_policy') return values.find((value) => value !== NO_EVICTION) ?? first;
   if (values.every((value) => NUMBER.test(value))) return mergeNumbers(name, values);

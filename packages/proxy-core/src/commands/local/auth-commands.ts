@@ -22,7 +22,7 @@ import { reportDenial, reportFailedLogin } from './report-denial.ts';
 import type { LocalClient } from '../../request/context.ts';
 import { replyWhenDone } from '../../request/reply-when-done.ts';
 import { completeLogin, takeLoginTurn } from '../../request/login-delay.ts';
-import { isInCluster } from '../../request/routes.ts';
+import { isInCluster, isReplicaNode } from '../../request/routes.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
 
 const NO_PASSWORD =
@@ -205,7 +205,7 @@ function completeHello(client: LocalClient, request: HelloRequest): Buffer {
       .bulk('mode')
       .bulk(isInCluster(client) ? 'cluster' : 'standalone')
       .bulk('role')
-      .bulk('master')
+      .bulk(session.isReader || isReplicaNode(client.context) ? 'replica' : 'master')
       .bulk('modules')
       .array(0);
   });

@@ -1,0 +1,91 @@
+// Keeps the clients of the reader port from writing. Any of their commands may run on a master, so this cannot be left to
+// the replicas.
+import {
+  COMMAND_FLAG,
+  COMMAND_ID,
+  commandName,
+  getArgViews,
+  hasFlag,
+  isArityOk,
+  isScript,
+  lookupCommand,
+  resolveCommand,
+} from '@undermoon/commands';
+import { encodeCommand, type RequestScanner } from '@undermoon/resp';
+import { isServiceProbe } from '../auth/authorize.ts';
+import { findDiscoveredCommand, getDiscoveryName } from '../forwarding/discovered-lookup.ts';
+import { isDiscoveredArityOk } from '../protocol/discovered-command.ts';
+import { errorReply, isError, REPLY_READONLY, splitElements } from '../protocol/replies.ts';
+import type { Span } from '../request/client.ts';
+import type { Client } from '../request/context.ts';
+
+/** Commands without the write flag that can change data or wrap other commands, and those that replicas reject. */
+const REJECTED: ReadonlyMap<number, Buffer> = new Map([
+  [COMMAND_ID.DEBUG, REPLY_READONLY],
+  [COMMAND_ID.UMCTL, REPLY_READONLY],
+  [COMMAND_ID.UMFORWARD, REPLY_READONLY],
+  [COMMAND_ID.WAIT, errorReply('ERR WAIT cannot be used with replica instances.')],
+  [COMMAND_ID.WAITAOF, errorReply('ERR WAITAOF cannot be used with replica instances.')],
+]);
+
+const SCRIPT_WRITE =
+  /^-ERR (?:Write commands are not allowed from read-only scripts|Can not execute a script with write flag using \*_ro command)\.?/;
+const ARRAY_MARKER = 0x2a;
+
+/** Returns the error for a command that the reader port does not run, or else `null`. */
+export function checkReaderCommand(
+  { context }: Client,
+  id: number,
+  scanner: RequestScanner,
+  bytes: Buffer,
+): Buffer | null {
+  if (id >= 0) {
+    if (!isArityOk(id, scanner.argc) || isServiceProbe(id, bytes, scanner)) return null;
+    return hasFlag(id, COMMAND_FLAG.WRITE) ? REPLY_READONLY : (REJECTED.get(id) ?? null);
+  }
+  // A new command passes the gate again once it has been looked up.
+  const container = lookupCommand(bytes, scanner.argStart[0] ?? 0, scanner.argEnd[0] ?? 0);
+  const name = getDiscoveryName(scanner, bytes, container);
+  const command = name === null ? null : findDiscoveredCommand(context, name, scanner, bytes);
+  const isWrite =
+    command?.flags.has('write') === true && isDiscoveredArityOk(command, scanner.argc);
+  return isWrite ? REPLY_READONLY : null;
+}
+
+/** Returns EVAL, EVALSHA or FCALL in its `_RO` form, with `scanner` positioned on it, or `null` for any other command. */
+export function toReadOnlyCall(id: number, scanner: RequestScanner, span: Span): Span | null {
+  const mayWrite = id === COMMAND_ID.EVAL || id === COMMAND_ID.EVALSHA || id === COMMAND_ID.FCALL;
+  if (!mayWrite || !isArityOk(id, scanner.argc)) return null;
+  const [, ...args] = getArgViews(scanner, span.bytes);
+  const bytes = encodeCommand([`${commandName(id)}_ro`, ...args]);
+  return { bytes, start: 0, end: scanner.scan(bytes, 0, bytes.length) };
+}
+
+type Transform = (reply: Buffer) => Buffer;
+
+/** Extends the transform of a reply, so that a script which tries to write fails with READONLY, as on a replica. */
+export function addReadonlyErrors(
+  { session: { transaction } }: Client,
+  scanner: RequestScanner,
+  { bytes }: Span,
+  inner: Transform | null,
+): Transform | null {
+  const id = resolveCommand(bytes, scanner);
+  const runsScripts =
+    transaction === null
+      ? id >= 0 && isScript(id)
+      : id === COMMAND_ID.EXEC && transaction.hasScripts;
+  return runsScripts ? (reply) => translateErrors(inner?.(reply) ?? reply) : inner;
+}
+
+function translateErrors(reply: Buffer): Buffer {
+  if (reply[0] !== ARRAY_MARKER || !reply.includes('-ERR ')) return translateError(reply);
+  const header = reply.subarray(0, reply.indexOf('\n') + 1);
+  return Buffer.concat([header, ...splitElements(reply).map(translateError)]);
+}
+
+function translateError(reply: Buffer): Buffer {
+  if (!isError(reply)) return reply;
+  const text = reply.toString('latin1').replace(SCRIPT_WRITE, String(REPLY_READONLY).trimEnd());
+  return Buffer.from(text, 'latin1');
+}

@@ -1,0 +1,107 @@
+// Finds the proxies that host the in-sync replicas of each shard, for the reader port. Only a master's proxy has that in
+// its metadata. An outdated route is harmless: a proxy rejects a read for which it has no readable server.
+import { isDeepStrictEqual } from 'node:util';
+import {
+  getReplicaState,
+  type NodeAddress,
+  parseNodeAddress,
+  type ReplEntry,
+} from '@undermoon/cluster-meta';
+import { getReplyText, type RespValue, type RespWriter } from '@undermoon/resp';
+import type { CancelTimer, Clock } from '@undermoon/runtime';
+import { formatRanges, parseRanges } from '@undermoon/slots';
+import { findLocalRanges } from '../routing/departures.ts';
+import { getPeerAddresses, type ReaderRoute, type RoutingTable } from '../routing/routing-table.ts';
+import type { Connector } from '../sockets/connector.ts';
+import { ProxyCalls } from '../sockets/proxy-calls.ts';
+
+/** Other proxies may get new metadata later than this one, so the interval starts short after a change, and then grows. */
+const POLL = { minMs: 50, maxMs: 60_000, factor: 3, timeoutMs: 2000 } as const;
+
+/** Writes the reply to UMCTL INSYNC: for each local master, its slots and the proxies of its in-sync replicas. */
+export function writeInSync(
+  writer: RespWriter,
+  table: RoutingTable,
+  roles: readonly ReplEntry[],
+): void {
+  const masters = roles.filter(({ role }) => role === 'master');
+  writer.array(masters.length);
+  for (const { nodeAddress, peers, sync } of masters) {
+    const inSync = peers.filter((peer) =>
+      ['in-sync', 'untracked'].includes(getReplicaState(sync, peer.nodeAddress)),
+    );
+    writer.array(1 + inSync.length).bulk(formatRanges(findLocalRanges(table, [nodeAddress])));
+    for (const { proxyAddress } of inSync) writer.bulk(proxyAddress);
+  }
+}
+
+interface ReaderRoutesOptions {
+  readonly clock: Clock;
+  readonly peers: Connector;
+  readonly announceAddress: NodeAddress;
+}
+
+/** Polls the proxies that have masters. The last reply of one that is down stays in use until it loses its slots. */
+export class ReaderRoutes {
+  readonly #options: ReaderRoutesOptions;
+  readonly #onChange: () => void;
+  readonly #calls: ProxyCalls;
+  #routes = new Map<NodeAddress, readonly ReaderRoute[]>();
+  #version: unknown = null;
+  #isStopped = false;
+  #cancelTimer: CancelTimer = () => undefined;
+
+  constructor(options: ReaderRoutesOptions, onChange: () => void) {
+    this.#options = options;
+    this.#onChange = onChange;
+    this.#calls = new ProxyCalls(options.clock, POLL.timeoutMs, options.peers);
+  }
+
+  /** Returns the routes for a table that is about to be published. */
+  useTable(table: RoutingTable): readonly ReaderRoute[] {
+    // A spare has no metadata of the cluster, but gets a new slot array with each epoch.
+    const version = table.isSpare ? table.slots : table.meta;
+    if (version !== this.#version && !this.#isStopped) {
+      this.#version = version;
+      const own = table.localNodes.length > 0 ? [this.#options.announceAddress] : [];
+      const proxies = [...own, ...getPeerAddresses(table)];
+      this.#routes = new Map(proxies.map((proxy) => [proxy, this.#routes.get(proxy) ?? []]));
+      this.#calls.retain(proxies);
+      this.#schedule(POLL.minMs);
+    }
+    return [...this.#routes.values()].flat();
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#routes.clear();
+    this.#cancelTimer();
+    this.#calls.retain([]);
+  }
+
+  #schedule(delayMs: number): void {
+    this.#cancelTimer();
+    this.#cancelTimer = this.#options.clock.after(delayMs, () => {
+      for (const proxy of this.#routes.keys()) void this.#poll(proxy);
+      this.#schedule(Math.min(delayMs * POLL.factor, POLL.maxMs));
+    });
+  }
+
+  async #poll(proxy: NodeAddress): Promise<void> {
+    const reply = await this.#calls.call(proxy, ['UMCTL', 'INSYNC']);
+    if (!reply.ok || reply.value.type !== 'array' || !this.#routes.has(proxy)) return;
+    const routes = reply.value.items.flatMap((item) => this.#parseRoute(item) ?? []);
+    if (isDeepStrictEqual(routes, this.#routes.get(proxy))) return;
+    this.#routes.set(proxy, routes);
+    this.#onChange();
+  }
+
+  /** Prefers a replica on this proxy's host. */
+  #parseRoute(item: RespValue): ReaderRoute | null {
+    const { announceAddress: self } = this.#options;
+    const [ranges, ...rest] = item.type === 'array' ? item.items.map(getReplyText) : [];
+    const slots = parseRanges(ranges ?? '');
+    const proxies = rest.flatMap((text) => parseNodeAddress(text) ?? []);
+    return slots && { slots, proxies: proxies.includes(self) ? [self] : proxies };
+  }
+}

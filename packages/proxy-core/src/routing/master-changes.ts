@@ -1,0 +1,98 @@
+import type { NodeAddress } from '@undermoon/cluster-meta';
+import { hasSlot, SLOT_COUNT, type SlotRanges } from '@undermoon/slots';
+import { getServerKind } from './backend-kind.ts';
+import { intersect } from './departures.ts';
+import { EMPTY_TABLE, type RoutingTable, toPeerIndex } from './routing-table.ts';
+import { getSlotRuns } from './slot-runs.ts';
+
+/** The slots `[start, end)` and their last known master. */
+interface Segment {
+  readonly start: number;
+  readonly end: number;
+  /** A local server or another proxy. */
+  readonly owner: NodeAddress | null;
+  readonly isLocal: boolean;
+  readonly runId: string | null;
+  readonly changedMs: number;
+  /** The last change from or to a local server. */
+  readonly changedHereMs: number;
+}
+
+const NO_MASTER = { owner: null, isLocal: false, runId: null, changedMs: -1, changedHereMs: -1 };
+
+/**
+ * Remembers when each slot last got a master that may lack earlier writes, through a failover or a restart. A slot
+ * migration does not count, because it takes all writes along.
+ */
+export class MasterChanges {
+  #table = EMPTY_TABLE;
+  #segments: readonly Segment[] = [{ start: 0, end: SLOT_COUNT, ...NO_MASTER }];
+
+  useTable(table: RoutingTable, nowMs: number): void {
+    const segments: Segment[] = [];
+    let next = 0;
+    for (const run of getSlotRuns(table.slots)) {
+      for (let { start } = run; start < run.end;) {
+        const before = this.#segments[next];
+        if (before === undefined) throw new RangeError('the segments do not cover all slots');
+        const end = Math.min(run.end, before.end);
+        const segment = this.#advance({ ...before, start, end }, table, run.value, nowMs);
+        const last = segments.at(-1);
+        if (last === undefined || !isAlike(last, segment)) segments.push(segment);
+        else segments[segments.length - 1] = { ...last, end };
+        if (end === before.end) next++;
+        start = end;
+      }
+    }
+    this.#segments = segments;
+    this.#table = table;
+  }
+
+  /** Checks for a change after `sinceMs`. With `isLocalOnly`, changes between other proxies are ignored. */
+  hasChanged(slots: SlotRanges, sinceMs: number, isLocalOnly: boolean): boolean {
+    return this.#segments.some(
+      ({ start, end, changedMs, changedHereMs }) =>
+        (isLocalOnly ? changedHereMs : changedMs) > sinceMs &&
+        intersect(slots, [start, end - 1]).length > 0,
+    );
+  }
+
+  #advance(before: Segment, table: RoutingTable, value: number, nowMs: number): Segment {
+    const isLocal = value >= 0;
+    const owner = isLocal ? table.localNodes[value] : table.peers[toPeerIndex(value)]?.address;
+    if (owner === undefined) return before;
+    const isSame = owner === before.owner;
+    const runId = table.runs.get(owner) ?? (isSame ? before.runId : null);
+    const after = { ...before, owner, isLocal, runId };
+    const keepsWrites = isSame
+      ? before.runId === null || before.runId === runId
+      : isStillMaster(table, before) ||
+        [this.#table, table].some((each) => hasMigration(each, before, owner));
+    if (keepsWrites) return after;
+    const changedHereMs = isLocal || before.isLocal ? nowMs : before.changedHereMs;
+    return { ...after, changedMs: nowMs, changedHereMs };
+  }
+}
+
+function isAlike(one: Segment, other: Segment): boolean {
+  const fields = ['owner', 'runId', 'changedMs', 'changedHereMs'] as const;
+  return fields.every((field) => one[field] === other[field]);
+}
+
+/** A failover in a Redis Cluster takes all slots from a node, so one that has slots left has migrated the others. */
+function isStillMaster(table: RoutingTable, { owner }: Segment): boolean {
+  if (!getServerKind(table).redirects) return false;
+  return getSlotRuns(table.slots).some(({ value }) => table.localNodes[value] === owner);
+}
+
+function hasMigration({ meta }: RoutingTable, { owner, start }: Segment, to: NodeAddress): boolean {
+  return [...(meta?.local ?? []), ...(meta?.peers ?? [])].some(({ slots }) =>
+    slots.some(
+      ({ ranges, tag }) =>
+        tag.kind !== 'none' &&
+        hasSlot(ranges, start) &&
+        (owner === tag.meta.srcNodeAddress || owner === tag.meta.srcProxyAddress) &&
+        (to === tag.meta.dstNodeAddress || to === tag.meta.dstProxyAddress),
+    ),
+  );
+}

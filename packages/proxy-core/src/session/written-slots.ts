@@ -1,0 +1,93 @@
+import type { Clock } from '@undermoon/runtime';
+import { SLOT_COUNT, type SlotRanges, unionRanges } from '@undermoon/slots';
+
+/** Beyond this many slots or ranges, only the range that contains them all is kept. */
+const LISTED_MAX = 32;
+
+/** The slots that a connection has written to, for WAIT and WAITAOF. It may include other slots, but never lacks one. */
+export class WrittenSlots {
+  /** The monotonic time of the first write that no WAIT has covered, or `Infinity` if there is none. */
+  sinceMs: number = Infinity;
+  /** True once a write was split, so that even a client of the cluster port may have written through other proxies. */
+  hasSplit = false;
+  /** The slots in `[low, high]` are recorded already. */
+  #low = 0;
+  #high = -1;
+  /** `null` once there are too many. `[low, high]` then contains them all. */
+  #listed: number[] | null = [];
+  /** The slots of the writes before `sinceMs`, and the condition that the last WAIT has confirmed for them. */
+  #earlier: SlotRanges = [];
+  #confirmed = '';
+  #wasLost = false;
+
+  /** True if every slot is recorded. */
+  get isFull(): boolean {
+    return this.#high - this.#low === SLOT_COUNT - 1;
+  }
+
+  /** True from `markLost` until the next write, so that repeating a WAIT does not make it succeed. */
+  get isLost(): boolean {
+    return this.#wasLost && this.sinceMs === Infinity;
+  }
+
+  add(slot: number, clock: Pick<Clock, 'monotonicMs'>): void {
+    if (slot < this.#low || slot > this.#high) this.#insert(slot, clock);
+  }
+
+  addAll(clock: Pick<Clock, 'monotonicMs'>): void {
+    this.add(0, clock);
+    this.#widen(0, SLOT_COUNT - 1);
+  }
+
+  /** Lists the slots written since `sinceMs`. */
+  listRecent(): SlotRanges {
+    const ranges = this.#listed?.map((slot) => [slot, slot] as const);
+    return ranges === undefined ? [[this.#low, this.#high]] : unionRanges([], ranges);
+  }
+
+  /** Lists the slots that a WAIT must cover. `condition` is the command without its timeout. */
+  listFor(condition: string): SlotRanges {
+    const recent = this.listRecent();
+    const isEnough = recent.length > 0 && condition === this.#confirmed;
+    return isEnough ? recent : unionRanges(this.#earlier, recent);
+  }
+
+  /** Records that the condition holds for all writes so far. */
+  confirm(condition: string): void {
+    const all = unionRanges(this.#earlier, this.listRecent());
+    this.#earlier = all.length > LISTED_MAX ? [[all[0]?.[0] ?? 0, all.at(-1)?.[1] ?? 0]] : all;
+    this.#confirmed = condition;
+    this.#restart(false);
+  }
+
+  /** Forgets the recent writes, after the client has been told that they cannot be confirmed. */
+  markLost(): void {
+    this.#restart(true);
+  }
+
+  #restart(wasLost: boolean): void {
+    this.#wasLost = wasLost;
+    this.sinceMs = Infinity;
+    this.#listed = [];
+    this.#low = 0;
+    this.#high = -1;
+  }
+
+  #insert(slot: number, clock: Pick<Clock, 'monotonicMs'>): void {
+    const listed = this.#listed;
+    if (listed === null) return this.#widen(Math.min(slot, this.#low), Math.max(slot, this.#high));
+    if (listed.length === 0) this.sinceMs = clock.monotonicMs();
+    this.#low = slot;
+    this.#high = slot;
+    if (!listed.includes(slot) && listed.push(slot) > LISTED_MAX)
+      this.#widen(Math.min(...listed), Math.max(...listed));
+  }
+
+  /** A wide range is rounded up, so that the keys of split commands need not be hashed any more. */
+  #widen(low: number, high: number): void {
+    const isWide = high - low > SLOT_COUNT * 0.75;
+    this.#listed = null;
+    this.#low = isWide ? 0 : low;
+    this.#high = isWide ? SLOT_COUNT - 1 : high;
+  }
+}
