@@ -64,7 +64,7 @@ export interface LocalProxy extends LocalProcess {
   readonly standaloneAddress: string | null;
   /** The Sentinel port, which does not take the data's password, or `null` with `standalonePorts: false`. */
   readonly sentinelAddress: string | null;
-  /** The read-only address that reads from replicas, or `null` with `standalonePorts: false`. */
+  /** The read-only address that reads from replicas, or `null` without the `readerPorts` option. */
   readonly readerAddress: string | null;
   /** `null` without the `readyPorts` option. */
   readonly readyAddress: string | null;

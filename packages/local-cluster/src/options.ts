@@ -58,8 +58,10 @@ export interface LocalClusterOptions {
   readonly port?: number | undefined;
   /** Port of the broker. The coordinators use the next ports. Default: free ports. */
   readonly brokerPort?: number | undefined;
-  /** Opens a standalone port, a Sentinel port and a reader port on every proxy, for clients without cluster support. Default: true. */
+  /** Opens a standalone port and a Sentinel port on every proxy, for clients without cluster support. Default: true. */
   readonly standalonePorts?: boolean | undefined;
+  /** Opens a reader port on every proxy, for replica reads without a cluster client. Needs `standalonePorts`. Default: false. */
+  readonly readerPorts?: boolean | undefined;
   /** Opens a readiness port on every proxy. Default: false. */
   readonly readyPorts?: boolean | undefined;
   /** Serves Prometheus metrics on a free port of every proxy and the broker, as coordinators always do. Default: false. */
@@ -117,6 +119,7 @@ export interface Topology {
   readonly port: number | null;
   readonly brokerPort: number | null;
   readonly standalonePorts: boolean;
+  readonly readerPorts: boolean;
   readonly readyPorts: boolean;
   readonly metricsPorts: boolean;
 }
@@ -136,6 +139,7 @@ const OPTION_NAMES: Readonly<Record<keyof LocalClusterOptions, true>> = {
   port: true,
   brokerPort: true,
   standalonePorts: true,
+  readerPorts: true,
   readyPorts: true,
   metricsPorts: true,
   settings: true,
@@ -208,6 +212,7 @@ export function parseTopology(options: LocalClusterOptions): Topology {
     port: port ?? null,
     brokerPort: brokerPort ?? null,
     standalonePorts: options.standalonePorts ?? true,
+    readerPorts: options.readerPorts === true && options.standalonePorts !== false,
     readyPorts: options.readyPorts ?? false,
     metricsPorts: options.metricsPorts ?? false,
   };

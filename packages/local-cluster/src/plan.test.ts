@@ -8,6 +8,7 @@ import { planCluster, type ClusterPlan } from './plan.ts';
 const FIXED: LocalClusterOptions = {
   preset: 'production',
   spareProxies: 2,
+  readerPorts: true,
   port: 7001,
   brokerPort: 7799,
 };

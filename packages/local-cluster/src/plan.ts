@@ -124,7 +124,7 @@ export async function planProxy(
     replicaAddress: await assign(replica),
     standaloneAddress: topology.standalonePorts ? await assign(standalone) : null,
     sentinelAddress: topology.standalonePorts ? await assign(sentinel) : null,
-    readerAddress: topology.standalonePorts ? await assign(reader) : null,
+    readerAddress: topology.readerPorts ? await assign(reader) : null,
     readyAddress: topology.readyPorts ? await assign() : null,
     ...(await planMetrics(topology, assign)),
     host: `host-${index + 1}`,
@@ -141,7 +141,7 @@ async function planMetrics(
 
 /** Lists the ports of a proxy, its Redis servers, its replica address, its standalone, Sentinel and reader ports and its control port, in that order. */
 function listProxyPorts(
-  { port: firstPort, standalonePorts, serversPerProxy }: Topology,
+  { port: firstPort, standalonePorts, readerPorts, serversPerProxy }: Topology,
   index: number,
 ): FixedPort[] {
   if (firstPort === null) return [];
@@ -151,16 +151,18 @@ function listProxyPorts(
     const redisPort = firstPort + REDIS_PORT_OFFSET + serversPerProxy * index + number;
     return { port: redisPort, owner: `redis-${redisPort}`, option };
   });
-  const standalone = Object.entries(STANDALONE_PORT_OFFSETS).map(([name, offset]): FixedPort => ({
-    port: port + offset,
-    owner: `the ${name} port of proxy-${port}`,
-    option,
-  }));
+  const standalone = Object.entries(STANDALONE_PORT_OFFSETS)
+    .filter(([name]) => (name === 'reader' ? readerPorts : standalonePorts))
+    .map(([name, offset]): FixedPort => ({
+      port: port + offset,
+      owner: `the ${name} port of proxy-${port}`,
+      option,
+    }));
   return [
     { port, owner: `proxy-${port}`, option },
     ...servers,
     { port: port + REPLICA_PORT_OFFSET, owner: `proxy-${port} as a replica`, option },
-    ...(standalonePorts ? standalone : []),
+    ...standalone,
     { port: getControlPort(port), owner: `the control port of proxy-${port}`, option },
   ];
 }

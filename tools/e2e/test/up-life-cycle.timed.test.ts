@@ -23,8 +23,8 @@ afterEach(() => cluster.stop());
 
 /** Lists the processes whose command line contains this test's directory or ports, regardless of their parent. */
 async function ownProcesses(): Promise<readonly ListedProcess[]> {
-  const marks = [cluster.cwd, ...Array.from({ length: 30 }, (_, i) => `127.0.0.1:${PORT + i}`)];
-  marks.push(...Array.from({ length: 30 }, (_, i) => `127.0.0.1:${PORT + 1000 + i}`));
+  const marks = [cluster.cwd, ...Array.from({ length: 25 }, (_, i) => `127.0.0.1:${PORT + i}`)];
+  marks.push(...Array.from({ length: 25 }, (_, i) => `127.0.0.1:${PORT + 1000 + i}`));
   return (await listProcesses()).filter(({ command }) =>
     marks.some((mark) => command.includes(mark)),
   );

@@ -41,8 +41,8 @@ describe.skipIf(findOpenssl() === null)('undermoon up --secure', { timeout: 2 * 
   beforeAll(async () => {
     port = await freeClusterPort();
     // The proxies, the control plane and the import source; the Redis servers; the replica ports; the standalone ports; the control ports.
-    const ranges = [0, 1000, 1800, 2600, 10_000].map(
-      (offset) => [port + offset, port + offset + 49] as const,
+    const ranges = [0, 1000, 1800, 2600, 3000, 3400, 10_000].map(
+      (offset) => [port + offset, port + offset + 24] as const,
     );
     if (captureBlocker === null) capture = await PacketCapture.start(ranges);
     up = new UpCommand(port, '--secure', '--shards', '2', '--spare', '2', '--replacement-delay=0');
@@ -109,7 +109,7 @@ describe.skipIf(findOpenssl() === null)('undermoon up --secure', { timeout: 2 * 
 
   it('imports from a TLS source', async () => {
     await using authority = await createTestTls();
-    const sourcePort = port + 30;
+    const sourcePort = port + 24;
     const args = await authority.redisArguments(sourcePort);
     await using source = await startRedis({ requirepass: SOURCE_PASSWORD, args });
     // The plaintext port of the source is not captured.

@@ -14,11 +14,11 @@ const ATTEMPTS_MAX = 2000;
 
 /** Offsets from `--port` at which `undermoon up` places its proxy, Redis, replica, standalone, Sentinel, reader and control ports. */
 const CLUSTER_OFFSETS = [0, 1000, 1800, 2600, 3000, 3400, 10_000] as const;
-const CLUSTER_PORTS = 50;
+const CLUSTER_PORTS = 25;
 // Between the ports above and those that a local cluster picks itself. With more clusters, one cluster's standalone ports
 // would overlap another's Sentinel ports.
 const FIRST_CLUSTER_PORT = 14_000;
-const CLUSTER_COUNT = 8;
+const CLUSTER_COUNT = 16;
 
 /** Returns an unused TCP port on 127.0.0.1. It and its control port stay reserved against other tests until this process exits. */
 export async function freePort(): Promise<number> {
@@ -36,8 +36,8 @@ export function freePorts(count: number): Promise<number[]> {
 }
 
 /**
- * Reserves the ports of a local cluster until this process exits: a block of 50 at each of `CLUSTER_OFFSETS`.
- * At most 8 clusters can be reserved per machine.
+ * Reserves the ports of a local cluster until this process exits: a block of 25 at each of `CLUSTER_OFFSETS`.
+ * At most 16 clusters can be reserved per machine.
  * @returns The first port.
  */
 export async function freeClusterPort(): Promise<number> {

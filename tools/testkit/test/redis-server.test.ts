@@ -205,8 +205,8 @@ describe('freeClusterPort', () => {
   it('returns ranges that overlap neither each other, `freePort` nor its control ports', async () => {
     const firsts = await Promise.all(Array.from({ length: 4 }, freeClusterPort));
     const ports = firsts
-      .flatMap((first) => [first, first + 1000, first + 1800, first + 10_000])
-      .flatMap((first) => Array.from({ length: 50 }, (_, index) => first + index));
+      .flatMap((first) => [0, 1000, 1800, 2600, 3000, 3400, 10_000].map((offset) => first + offset))
+      .flatMap((first) => Array.from({ length: 25 }, (_, index) => first + index));
     expect(new Set(ports).size).toBe(800);
     expect(ports.filter((port) => port < 14_000 || (port >= 20_000 && port < 24_000))).toEqual([]);
     expect(Math.max(...ports)).toBeLessThan(32_768);

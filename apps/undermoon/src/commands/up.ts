@@ -146,6 +146,7 @@ function readUpRequest(invocation: Invocation, self: string): UpRequest {
     settings: readTimeouts(invocation, isTour),
     host: invocation.text('host') ?? undefined,
     secure: invocation.has('secure'),
+    readerPorts: true,
     port: port('port', DEFAULTS.port),
     brokerPort: port('broker-port', DEFAULTS.brokerPort),
     directory: invocation.text('dir') ?? DEFAULTS.dir,
