@@ -40,7 +40,7 @@ describe.skipIf(findOpenssl() === null)('undermoon up --secure', { timeout: 2 * 
 
   beforeAll(async () => {
     port = await freeClusterPort();
-    // The proxies, the control plane and the import source; the Redis servers; the replica ports; the standalone ports; the control ports.
+    // The proxies, the control plane and the import source; the Redis servers; the replica ports; the standalone, Sentinel and reader ports; the control ports.
     const ranges = [0, 1000, 1800, 2600, 3000, 3400, 10_000].map(
       (offset) => [port + offset, port + offset + 24] as const,
     );

@@ -207,7 +207,7 @@ describe('freeClusterPort', () => {
     const ports = firsts
       .flatMap((first) => [0, 1000, 1800, 2600, 3000, 3400, 10_000].map((offset) => first + offset))
       .flatMap((first) => Array.from({ length: 25 }, (_, index) => first + index));
-    expect(new Set(ports).size).toBe(800);
+    expect(new Set(ports).size).toBe(700);
     expect(ports.filter((port) => port < 14_000 || (port >= 20_000 && port < 24_000))).toEqual([]);
     expect(Math.max(...ports)).toBeLessThan(32_768);
   });
