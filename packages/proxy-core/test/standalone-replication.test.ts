@@ -129,7 +129,7 @@ describe('the reader port', () => {
 
   test('acts as a replica, and rejects writes on every route', async () => {
     const [low] = await startPairs({
-      controlPassword: 'control',
+      controlPassword: 'control-password',
       plugins: [
         {
           name: 'rewrite',
