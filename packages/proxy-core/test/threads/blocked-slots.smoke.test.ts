@@ -54,7 +54,13 @@ class LoopFixture {
     const serving: ServingLoop = new ServingLoop({
       options,
       network: createNetwork(options),
-      addresses: { address: options.address, standaloneAddress: null, replicaAddress: null },
+      addresses: {
+        address: options.address,
+        standaloneAddress: null,
+        replicaAddress: null,
+        sentinelAddress: null,
+        readerAddress: null,
+      },
       loop,
       admin: new LocalAdmin(createControl('127.0.0.1:6000')),
       loops: null,

@@ -285,7 +285,14 @@ test('falls back to one event loop when a worker fails to start, and reports a l
     parentPort.once('message', () => { throw new Error('dies on purpose'); });`;
   const { threads } = await start(`data:text/javascript,${encodeURIComponent(dyingWorker)}`);
   const { address } = options;
-  threads[0]?.send({ kind: 'listening', address, standaloneAddress: null, replicaAddress: null });
+  threads[0]?.send({
+    kind: 'listening',
+    address,
+    standaloneAddress: null,
+    replicaAddress: null,
+    sentinelAddress: null,
+    readerAddress: null,
+  });
   const [thread, error] = await death;
   expect(threads).toEqual([thread]);
   expect(error.message).toBe('dies on purpose');

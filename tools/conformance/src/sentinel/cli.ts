@@ -28,7 +28,8 @@ const CLIENTS = [
   { name: 'lettuce', file: 'lettuce_load.java', findRuntime: findJava },
   { name: 'ioredis-ro', file: 'ioredis-load.cjs', findRuntime: findNode, readsReplicas: true },
   { name: 'lettuce-ro', file: 'lettuce_load.java', findRuntime: findJava, readsReplicas: true },
-  { name: 'redisson', file: 'redisson_load.java', findRuntime: findJava },
+  // It closes its connections when the master changes, and does not resend the command in flight.
+  { name: 'redisson', file: 'redisson_load.java', findRuntime: findJava, plannedErrorsMax: 1 },
   {
     name: 'sidekiq',
     file: 'sidekiq_load.rb',
@@ -189,11 +190,11 @@ async function checkStep(
     }),
   );
   for (const { client, ms, errors } of results) {
-    const { resumeMsMax = Infinity } = client.program;
+    const { resumeMsMax = Infinity, plannedErrorsMax = 0 } = client.program;
     if (ms === null) fail(client, `did not work within ${timeoutMs} ms`, errors);
     else if (kind === 'kill' && ms > resumeMsMax)
       fail(client, `took more than ${resumeMsMax} ms`, errors);
-    else if (!isFailure && errors.length > 0)
+    else if (!isFailure && errors.length > plannedErrorsMax)
       fail(client, 'got errors from a planned operation', errors);
   }
 }

@@ -149,8 +149,8 @@
                         "message": "port cannot be changed: create a new cluster and import the data"
                       },
                       {
-                        "rule": "!(self in [7001, 7002, 7003, 7004, 7005])",
-                        "message": "ports 7001 to 7005 are reserved for internal use"
+                        "rule": "!(self in [7001, 7002, 7003, 7004, 7005, 7006, 7007])",
+                        "message": "ports 7001 to 7007 are reserved for internal use"
                       }
                     ]
                   },

@@ -164,7 +164,7 @@ function writeInfo({ session, args, writer }: SentinelCall, view: SentinelView):
   const texts = Object.entries(sections)
     .filter(([title]) => isAll || requested.includes(title.toLowerCase()))
     .map(([title, lines]) => `# ${title}\r\n${lines.join('\r\n')}\r\n`);
-  writer.verbatim('txt', texts.join('\r\n'));
+  writer.bulk(texts.join('\r\n'));
 }
 
 /** The fields of Redis Sentinel, in its order. Those that mean nothing here are constant. */
