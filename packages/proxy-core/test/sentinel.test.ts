@@ -208,7 +208,7 @@ test('replies like Redis Sentinel, field by field, in both protocols', async () 
       '',
     );
     return {
-      role: [role, getReplyItems(names!)?.[0]],
+      role: [role, getReplyItems(names)?.[0]],
       info: info.replace('server_mode', 'redis_mode').split('\r\n'),
     };
   };
