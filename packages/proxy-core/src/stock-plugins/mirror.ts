@@ -92,6 +92,8 @@ export class Mirror implements InternalPlugin {
   observe(call: ObservedCall, client: Client): CommandObserver | null {
     const { command, type } = call;
     if (type.info?.isCustom === true || NOT_MIRRORED.test(command.name)) return null;
+    // A script from the reader port cannot write here, but it could on the target.
+    if (client.session.isReader) return null;
     const { transaction, tenant, acl } = client.session;
     const isBlocking = command.categories.includes('@blocking');
     const isScript = WRITING_SCRIPTS.has(command.name);

@@ -127,3 +127,14 @@ test('rejects a read policy for an upstream that lists no replicas', async () =>
     code: 'INVALID_OPTION',
   });
 });
+
+test('uses replicas only for the reader port, if there is no read policy', async () => {
+  const { onReplica, upstream } = await useSentinelGroup();
+  await onReplica('CONFIG', 'SET', 'replica-read-only', 'no');
+  await onReplica('SET', 'at', 'replica');
+  const proxy = await useProxy({ upstream, readerAddress: '127.0.0.1:0' });
+  const [send, read] = [await useClient(proxy), await useClient({ address: proxy.readerAddress! })];
+  expect([await send('GET', 'at'), await read('GET', 'at')]).toEqual([null, 'replica']);
+  expect(await read('SET', 'at', 'reader')).toMatch(/^-READONLY/);
+  expect(await read('ROLE')).toContain('slave');
+});

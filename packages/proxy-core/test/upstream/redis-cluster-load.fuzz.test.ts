@@ -144,6 +144,7 @@ test('WAIT does not count a replica that lacks the write', async () => {
   const client = await fixture.connect();
   const [key, replica] = [fixture.createTag(2), fixture.node(5)];
   expect(await pipeline(client, [`INCR ${key}`, 'WAIT 1 0'])).toEqual([1, 1]);
+  expect(String(await pipeline(client, ['INFO replication']))).toContain('connected_slaves:1');
   await replica.kill('SIGSTOP');
   // A new proxy has new connections, on which no command has advanced the replication offset.
   const replies = await pipeline(await fixture.connect(), [`INCR ${key}`, 'WAIT 1 50']);

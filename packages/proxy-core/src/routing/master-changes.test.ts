@@ -1,0 +1,31 @@
+import { parseNodeAddress, parseSetCluster } from '@undermoon/cluster-meta';
+import { expect, test } from 'vitest';
+import { MasterChanges } from './master-changes.ts';
+import { buildRoutingTable, EMPTY_TABLE, type RoutingTable } from './routing-table.ts';
+
+function build(text: string, runId?: string | null): RoutingTable {
+  const meta = parseSetCluster(`v2 1 NOFLAG test ${text}`.split(' '));
+  if (!meta.ok) throw new Error(meta.message);
+  const runs = new Map(runId === undefined ? [] : [[parseNodeAddress('a:2')!, runId]]);
+  return { ...buildRoutingTable(meta.value), runs };
+}
+
+const LOCAL = 'a:2 1 0-9';
+const MIGRATING = build('a:2 MIGRATING 1 0-9 1 a:1 a:2 b:1 b:2');
+const [AT_B, AT_C] = [build('PEER b:1 1 0-9'), build('PEER c:1 1 0-9')];
+
+test.each([
+  ['a failover', true, [build(LOCAL), AT_B]],
+  ['a failover and its reversal', true, [AT_B, AT_C, AT_B]],
+  ['a failover during a migration', true, [MIGRATING, AT_C]],
+  ['a restart', true, [build(LOCAL, 'x'), build(LOCAL, null), build(LOCAL, 'y')]],
+  ['a migration', false, [MIGRATING, AT_B]],
+  ['the first check of a server', false, [build(LOCAL), build(LOCAL, 'x')]],
+  ['a time without an owner', false, [AT_B, EMPTY_TABLE, AT_B]],
+])('%s can lose writes: %s', (_, expected, tables) => {
+  const changes = new MasterChanges();
+  for (const [nowMs, table] of tables.entries()) changes.useTable(table, nowMs);
+  expect(changes.hasChanged([[9, 9]], 0.5, false)).toBe(expected);
+  expect(changes.hasChanged([[10, 10]], 0.5, false)).toBe(false);
+  expect(changes.hasChanged([[9, 9]], tables.length, false)).toBe(false);
+});
