@@ -18,7 +18,7 @@ const SET_PASSWORD =
 const PROTECT_DEFAULT_USER =
   'In acl_file, give the default user a password or turn it off, or set protected_mode to false to serve anyone.';
 
-type SecretName = 'password' | 'controlPassword' | 'backendPassword';
+type SecretName = 'password' | 'controlPassword' | 'backendPassword' | 'sentinelPassword';
 type SecretOptions = Readonly<Record<SecretName | `${SecretName}File`, string | null>>;
 
 /** The configured passwords. Each event loop has its own instances, which follow the files independently. */
@@ -26,6 +26,7 @@ export interface ProxySecrets {
   readonly client: Secret | null;
   readonly control: Secret | null;
   readonly backend: Secret | null;
+  readonly sentinel: Secret | null;
 }
 
 /** The options that decide which login clients need. */
@@ -46,6 +47,7 @@ export interface ProtectedModeOptions extends ClientLoginOptions {
   readonly address: NodeAddress | null;
   readonly standaloneAddress: NodeAddress | null;
   readonly replicaAddress: NodeAddress | null;
+  readonly readerAddress: NodeAddress | null;
   readonly allowUnauthenticatedControl: boolean;
 }
 
@@ -65,6 +67,7 @@ export function loadSecrets(options: SecretOptions, logger: Logger): ProxySecret
     client: load('password'),
     control: load('controlPassword', (source) => loadControlPassword(source, logger)),
     backend: load('backendPassword'),
+    sentinel: load('sentinelPassword'),
   };
 }
 
@@ -171,9 +174,12 @@ export function checkProtectedMode(
       'Refusing to serve a protected upstream without credentials (protected mode). Clients cannot share its login, which expires, is a certificate or differs between servers.';
     throw new ProxyError('INVALID_OPTION', `${problem} ${SET_PASSWORD}`);
   }
-  const exposed = [options.address, options.standaloneAddress, options.replicaAddress].find(
-    (address) => address !== null && !isLoopbackHost(getAddressHost(address)),
-  );
+  const exposed = [
+    options.address,
+    options.standaloneAddress,
+    options.replicaAddress,
+    options.readerAddress,
+  ].find((address) => address !== null && !isLoopbackHost(getAddressHost(address)));
   if (exposed === undefined) return;
   const fixes: string[] = [];
   if (control === null && !options.allowUnauthenticatedControl && options.upstream === null) {

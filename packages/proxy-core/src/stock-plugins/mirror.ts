@@ -93,6 +93,8 @@ export class Mirror implements InternalPlugin {
     const { command, type } = call;
     if (type.info?.isCustom === true || command.name.startsWith('function|')) return null;
     if (command.name === 'migrate' && keepsKeys(command)) return null;
+    // A script from the reader port cannot write here, but it could on the target.
+    if (client.session.isReader) return null;
     const { transaction, tenant, acl } = client.session;
     const isBlocking = command.categories.includes('@blocking');
     const isScript = WRITING_SCRIPTS.has(command.name);
