@@ -19,6 +19,12 @@ test.each([
   ['a failover and its reversal', true, [AT_B, AT_C, AT_B]],
   ['a failover during a migration', true, [MIGRATING, AT_C]],
   ['a restart', true, [build(LOCAL, 'x'), build(LOCAL, null), build(LOCAL, 'y')]],
+  ['a start of the proxy', true, [EMPTY_TABLE, build(LOCAL)]],
+  [
+    'a migration to a new proxy',
+    false,
+    [EMPTY_TABLE, build('a:2 IMPORTING 1 0-9 1 b:1 b:2 a:1 a:2'), build(LOCAL)],
+  ],
   ['a migration', false, [MIGRATING, AT_B]],
   ['the first check of a server', false, [build(LOCAL), build(LOCAL, 'x')]],
   ['a time without an owner', false, [AT_B, EMPTY_TABLE, AT_B]],

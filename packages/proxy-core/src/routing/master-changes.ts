@@ -64,6 +64,8 @@ export class MasterChanges {
     const isSame = owner === before.owner;
     const runId = table.runs.get(owner) ?? (isSame ? before.runId : null);
     const after = { ...before, owner, isLocal, runId };
+    // A proxy that has just started cannot vouch for its own servers. Other proxies know the history of theirs.
+    if (before.owner === null && !isLocal) return after;
     const keepsWrites = isSame
       ? before.runId === null || before.runId === runId
       : isStillMaster(table, before) ||
