@@ -158,14 +158,16 @@ function normalize(reply: RespValue, previous?: RespValue): unknown {
 
 const run = (client: RawClient, line: string) => client.command(...line.split(' '));
 
-test('replies like Redis Sentinel, field by field, in both protocols', async () => {
+test('replies like Redis Sentinel, field by field, in both protocols', async ({ skip }) => {
+  const data = await useRedis();
+  const engine = replyToString(await run(await connect(data.address), 'INFO server'));
+  skip(/valkey_version|redis_version:6/.test(engine), 'the reference is Redis 7 or later');
   const { nodes, proxies } = await startCluster({
     password: 'data',
     announceReaderAddress: '127.0.0.1:1',
   });
   const { proxy, redis } = nodes[0]!;
   proxies[2]!.destroy();
-  const data = await useRedis();
   const replica = await useRedis({ replicaOf: data });
   const onReplica = await connect(replica.address);
   await expect
@@ -209,7 +211,7 @@ test('replies like Redis Sentinel, field by field, in both protocols', async () 
     );
     return {
       role: [role, getReplyItems(names)?.[0]],
-      info: info.replace('server_mode', 'redis_mode').split('\r\n'),
+      info: info.split('\r\n'),
     };
   };
   const [actual, expected] = [await read(ours), await read(real)];
