@@ -2,12 +2,13 @@ import { parseNodeAddress, parseSetCluster } from '@undermoon/cluster-meta';
 import { expect, test } from 'vitest';
 import { MasterChanges } from './master-changes.ts';
 import { buildRoutingTable, EMPTY_TABLE, type RoutingTable } from './routing-table.ts';
+import { fromSharedTable, shareTable } from './shared-table.ts';
 
 function build(text: string, runId?: string | null): RoutingTable {
   const meta = parseSetCluster(`v2 1 NOFLAG test ${text}`.split(' '));
   if (!meta.ok) throw new Error(meta.message);
   const runs = new Map(runId === undefined ? [] : [[parseNodeAddress('a:2')!, runId]]);
-  return { ...buildRoutingTable(meta.value), runs };
+  return fromSharedTable(shareTable({ ...buildRoutingTable(meta.value), runs }));
 }
 
 const LOCAL = 'a:2 1 0-9';

@@ -87,14 +87,16 @@ function isStillMaster(table: RoutingTable, { owner }: Segment): boolean {
   return getSlotRuns(table.slots).some(({ value }) => table.localNodes[value] === owner);
 }
 
-function hasMigration({ meta }: RoutingTable, { owner, start }: Segment, to: NodeAddress): boolean {
-  return [...(meta?.local ?? []), ...(meta?.peers ?? [])].some(({ slots }) =>
-    slots.some(
-      ({ ranges, tag }) =>
-        tag.kind !== 'none' &&
-        hasSlot(ranges, start) &&
-        (owner === tag.meta.srcNodeAddress || owner === tag.meta.srcProxyAddress) &&
-        (to === tag.meta.dstNodeAddress || to === tag.meta.dstProxyAddress),
-    ),
+function hasMigration(
+  { migrations }: RoutingTable,
+  { owner, start }: Segment,
+  to: NodeAddress,
+): boolean {
+  return migrations.some(
+    ({ ranges, tag }) =>
+      tag.kind !== 'none' &&
+      hasSlot(ranges, start) &&
+      (owner === tag.meta.srcNodeAddress || owner === tag.meta.srcProxyAddress) &&
+      (to === tag.meta.dstNodeAddress || to === tag.meta.dstProxyAddress),
   );
 }
