@@ -201,25 +201,7 @@ export function resolveOptions<Data>(input: ProxyServerOptions<Data>): ProxyOpti
   checkNestedOptionNames(input);
   const table = { ...values, upstream: resolveUpstream(input) };
   const { backendConnNum, backendConnNumLarge } = table;
-  if (table.announceReplicaAddress !== null && table.replicaAddress === null) {
-    throw invalid('announceReplicaAddress', 'requires replicaAddress');
-  }
-  if (table.announceSentinelAddress !== null && table.sentinelAddress === null) {
-    throw invalid('announceSentinelAddress', 'requires sentinelAddress');
-  }
-  if (table.sentinelAddress !== null && table.standaloneAddress === null) {
-    throw invalid('sentinelAddress', 'requires standaloneAddress');
-  }
-  if (table.announceReaderAddress !== null && table.readerAddress === null) {
-    throw invalid('announceReaderAddress', 'requires readerAddress');
-  }
-  const hasStandaloneClients = table.standaloneAddress !== null || table.upstream !== null;
-  if (table.announceStandaloneAddress !== null && !hasStandaloneClients) {
-    throw invalid('announceStandaloneAddress', 'requires standaloneAddress or upstream');
-  }
-  if (table.readerAddress !== null && !hasStandaloneClients) {
-    throw invalid('readerAddress', 'requires standaloneAddress or upstream');
-  }
+  checkPorts(table);
   if (table.upstreamReadFrom !== 'master' && table.upstream === null) {
     throw invalid('upstreamReadFrom', 'requires upstream');
   }
@@ -342,4 +324,27 @@ export function listLimits(options: ProxyOptions): readonly (readonly [string, n
 
 function invalid(name: string, reason: string): ProxyError {
   return new ProxyError('INVALID_OPTION', `${name}: ${reason}`);
+}
+
+/** Checks that each optional address has the port that it depends on. */
+function checkPorts(table: TableOptions & { readonly upstream: Upstream | null }): void {
+  if (table.announceReplicaAddress !== null && table.replicaAddress === null) {
+    throw invalid('announceReplicaAddress', 'requires replicaAddress');
+  }
+  if (table.announceSentinelAddress !== null && table.sentinelAddress === null) {
+    throw invalid('announceSentinelAddress', 'requires sentinelAddress');
+  }
+  if (table.sentinelAddress !== null && table.standaloneAddress === null) {
+    throw invalid('sentinelAddress', 'requires standaloneAddress');
+  }
+  if (table.announceReaderAddress !== null && table.readerAddress === null) {
+    throw invalid('announceReaderAddress', 'requires readerAddress');
+  }
+  const hasStandaloneClients = table.standaloneAddress !== null || table.upstream !== null;
+  if (table.announceStandaloneAddress !== null && !hasStandaloneClients) {
+    throw invalid('announceStandaloneAddress', 'requires standaloneAddress or upstream');
+  }
+  if (table.readerAddress !== null && !hasStandaloneClients) {
+    throw invalid('readerAddress', 'requires standaloneAddress or upstream');
+  }
 }
