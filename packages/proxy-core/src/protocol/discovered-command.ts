@@ -148,7 +148,8 @@ function parseFindKeys({ type, spec }: Typed): DiscoveredKeySpec['find'] | null 
 /** Returns the command under another name. COMMAND INFO reports the original name of a renamed command. */
 export function withCommandName(command: DiscoveredCommand, name: string): DiscoveredCommand {
   const subcommands = [...command.subcommands].map(
-    ([own, subcommand]) => [own, { ...subcommand, name: `${name}|${own}` }] as const,
+    ([own, subcommand]) =>
+      [own, { ...subcommand, name: `${name}|${own}`, originalName: subcommand.name }] as const,
   );
   return { ...command, name, originalName: command.name, subcommands: new Map(subcommands) };
 }

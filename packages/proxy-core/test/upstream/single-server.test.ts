@@ -99,6 +99,13 @@ test('keeps a renamed SELECT off the shared connections', async () => {
   expect(await send('use', '1')).toMatch(/changes connection state/);
 });
 
+test('keeps a renamed CLIENT or WATCH off the shared connections', async () => {
+  const renames = ['CLIENT', 'WATCH'].flatMap((name) => ['--rename-command', name, `my${name}`]);
+  const { send } = await start({}, renames);
+  for (const reply of await run(send, 'myclient REPLY ON, myclient TRACKING ON, mywatch k'))
+    expect(reply).toMatch(/changes connection state/);
+});
+
 test('mirrors writes across databases', async () => {
   const [target, third] = await Promise.all([useRedis(), useRedis()]);
   const { send, direct } = await start({
