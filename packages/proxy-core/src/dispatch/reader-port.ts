@@ -28,6 +28,9 @@ const REJECTED: ReadonlyMap<number, Buffer> = new Map([
   [COMMAND_ID.WAITAOF, errorReply('ERR WAITAOF cannot be used with replica instances.')],
 ]);
 
+/** These have no write flag, and under another name they do not get their `_RO` form. */
+const WRITING_SCRIPT = /^(?:eval|evalsha|fcall)$/;
+
 const SCRIPT_WRITE =
   /^-ERR (?:Write commands are not allowed from read-only scripts|Can not execute a script with write flag using \*_ro command)\.?/;
 const ARRAY_MARKER = 0x2a;
@@ -47,8 +50,8 @@ export function checkReaderCommand(
   const container = lookupCommand(bytes, scanner.argStart[0] ?? 0, scanner.argEnd[0] ?? 0);
   const name = getDiscoveryName(scanner, bytes, container);
   const command = name === null ? null : findDiscoveredCommand(context, name, scanner, bytes);
-  const isWrite =
-    command?.flags.has('write') === true && isDiscoveredArityOk(command, scanner.argc);
+  if (!command || !isDiscoveredArityOk(command, scanner.argc)) return null;
+  const isWrite = command.flags.has('write') || WRITING_SCRIPT.test(command.originalName ?? '');
   return isWrite ? REPLY_READONLY : null;
 }
 
