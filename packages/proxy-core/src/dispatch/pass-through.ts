@@ -5,6 +5,7 @@ import { checkSubscriberMode } from '../commands/pubsub/pubsub-commands.ts';
 import { queueForwarded } from '../commands/transactions/queue-commands.ts';
 import { forwardOne } from '../forwarding/forward-run.ts';
 import { deferIfPaused, type Rerun } from '../forwarding/paused-commands.ts';
+import { recordWrite } from '../forwarding/record-writes.ts';
 import { waitsForTable } from '../forwarding/waits-for-table.ts';
 import type { Progress, Span } from '../request/client.ts';
 import type { Client } from '../request/context.ts';
@@ -25,8 +26,11 @@ export function passThrough(
   if (error !== null) rejectCommand(client, id, error);
   else if (waitsForTable(client)) return 'parked';
   else if (deferIfPaused(client, id, span, rerun)) return 'paused';
-  else if (client.session.transaction === null) forwardOne(client, span, 0);
-  else queueForwarded(client, id, span, 0);
+  else {
+    recordWrite(client, id, 0);
+    if (client.session.transaction === null) forwardOne(client, span, 0);
+    else queueForwarded(client, id, span, 0);
+  }
   return 'done';
 }
 

@@ -27,6 +27,9 @@ test('follows a virtual IP from a demoted master, with blocked and subscribed cl
     useClient(old),
     useClient(next),
   ]);
+  const mover = await useClient(proxy);
+  await onOld('SET', 'moved', '1');
+  expect(await mover('MOVE', 'moved', '1')).toBe(1);
   await subscriber('SUBSCRIBE', 'news');
   const popped = worker('BLPOP', 'jobs', '0');
   await expect.poll(() => onOld('INFO', 'clients')).toContain('blocked_clients:1');
@@ -36,6 +39,7 @@ test('follows a virtual IP from a demoted master, with blocked and subscribed cl
 
   await expect.poll(() => send('RPUSH', 'jobs', 'job')).toBe(1);
   expect(await popped).toEqual(['jobs', 'job']);
+  expect(await mover('WAITAOF', '1', '0', '0')).toMatch(/^-UNBLOCKED the master has changed/);
   await expect(subscriber.next()).rejects.toThrow(/closed/);
   await send('SUBSCRIBE', 'news');
   await expect.poll(() => onNext('PUBLISH', 'news', 'hello')).toBe(1);
