@@ -21,3 +21,13 @@ test('leaves out earlier writes only for the condition that was confirmed', () =
   expect(writes.listFor('wait 1')).toEqual([[2, 2]]);
   expect(writes.listFor('wait 2')).toEqual([[1, 2]]);
 });
+
+test('still covers the unconfirmed writes after one of their masters has changed', () => {
+  const writes = new WrittenSlots();
+  writes.confirm('wait 1');
+  writes.add(1, clock);
+  writes.add(2, clock);
+  writes.markLost();
+  writes.add(2, clock);
+  expect([writes.listFor('wait 1'), writes.listRecent()]).toEqual([[[1, 2]], [[2, 2]]]);
+});

@@ -54,18 +54,19 @@ export class WrittenSlots {
 
   /** Records that the condition holds for all writes so far. */
   confirm(condition: string): void {
-    const all = unionRanges(this.#earlier, this.listRecent());
-    this.#earlier = all.length > LISTED_MAX ? [[all[0]?.[0] ?? 0, all.at(-1)?.[1] ?? 0]] : all;
     this.#confirmed = condition;
     this.#restart(false);
   }
 
-  /** Forgets the recent writes, after the client has been told that they cannot be confirmed. */
+  /** Records that the client was told of a possible loss. A later WAIT still covers the writes that have survived. */
   markLost(): void {
+    this.#confirmed = '';
     this.#restart(true);
   }
 
   #restart(wasLost: boolean): void {
+    const all = unionRanges(this.#earlier, this.listRecent());
+    this.#earlier = all.length > LISTED_MAX ? [[all[0]?.[0] ?? 0, all.at(-1)?.[1] ?? 0]] : all;
     this.#wasLost = wasLost;
     this.sinceMs = Infinity;
     this.#listed = [];
