@@ -28,7 +28,8 @@ test.each([
   ],
   ['a migration', false, [MIGRATING, AT_B]],
   ['the first check of a server', false, [build(LOCAL), build(LOCAL, 'x')]],
-  ['a time without an owner', false, [AT_B, EMPTY_TABLE, AT_B]],
+  ['a time without an owner', false, [AT_B, build('PEER b:1 1 20-29'), AT_B]],
+  ['joining a cluster', false, [build(LOCAL), EMPTY_TABLE, AT_B]],
 ])('%s can lose writes: %s', (_, expected, tables) => {
   const changes = new MasterChanges();
   for (const [nowMs, table] of tables.entries()) changes.useTable(table, nowMs);

@@ -19,6 +19,7 @@ interface Segment {
 }
 
 const NO_MASTER = { owner: null, isLocal: false, runId: null, changedMs: -1, changedHereMs: -1 };
+const NO_HISTORY: readonly Segment[] = [{ start: 0, end: SLOT_COUNT, ...NO_MASTER }];
 
 /**
  * Remembers when each slot last got a master that may lack earlier writes, through a failover or a restart. A slot
@@ -26,9 +27,11 @@ const NO_MASTER = { owner: null, isLocal: false, runId: null, changedMs: -1, cha
  */
 export class MasterChanges {
   #table = EMPTY_TABLE;
-  #segments: readonly Segment[] = [{ start: 0, end: SLOT_COUNT, ...NO_MASTER }];
+  #segments: readonly Segment[] = NO_HISTORY;
 
   useTable(table: RoutingTable, nowMs: number): void {
+    // The masters of another cluster, including that of the warm-up, say nothing about this one.
+    if (table.clusterName !== this.#table.clusterName) this.#segments = NO_HISTORY;
     const segments: Segment[] = [];
     let next = 0;
     for (const run of getSlotRuns(table.slots)) {
