@@ -34,6 +34,6 @@ test.each([
   const changes = new MasterChanges();
   for (const [nowMs, table] of tables.entries()) changes.useTable(table, nowMs);
   expect(changes.hasChanged([[9, 9]], 0.5, false)).toBe(expected);
-  expect(changes.hasChanged([[10, 10]], 0.5, false)).toBe(false);
+  expect(changes.hasChanged([[10, 10]], -1000, false)).toBe(false);
   expect(changes.hasChanged([[9, 9]], tables.length, false)).toBe(false);
 });

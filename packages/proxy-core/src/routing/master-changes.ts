@@ -18,7 +18,13 @@ interface Segment {
   readonly changedHereMs: number;
 }
 
-const NO_MASTER = { owner: null, isLocal: false, runId: null, changedMs: -1, changedHereMs: -1 };
+const NO_MASTER = {
+  owner: null,
+  isLocal: false,
+  runId: null,
+  changedMs: -Infinity,
+  changedHereMs: -Infinity,
+};
 const NO_HISTORY: readonly Segment[] = [{ start: 0, end: SLOT_COUNT, ...NO_MASTER }];
 
 /**
