@@ -118,6 +118,8 @@ export class DedicatedPool {
   /** Ordered from least to most recently released. */
   readonly #idle = new Set<DedicatedConnection>();
   readonly #controls = new Map<NodeAddress, BackendConnection>();
+  /** The control connections that have skipped a backoff. A server at `maxclients` gets only one such attempt. */
+  readonly #earlyRetries = new WeakSet<BackendConnection>();
   /**
    * One connection per server for PING and `urgent` commands. Nothing slow runs on it, so a timeout means that the
    * server is unresponsive.
@@ -217,7 +219,25 @@ export class DedicatedPool {
    * the limit.
    */
   control(address: NodeAddress): BackendConnection {
-    return this.#getAuxiliary(this.#controls, address);
+    const connection = this.#getAuxiliary(this.#controls, address);
+    if (connection.state === 'ready') this.#earlyRetries.delete(connection);
+    if (!this.#isBackingOffNeedlessly(connection)) return connection;
+    // It has neither a socket nor commands.
+    this.#controls.delete(address);
+    const retry = this.#getAuxiliary(this.#controls, address);
+    this.#earlyRetries.add(retry);
+    return retry;
+  }
+
+  /** Checks whether a control connection would reject commands although its server is serving clients again. */
+  #isBackingOffNeedlessly(connection: BackendConnection): boolean {
+    const { state, hasFailedToConnect, pending, options } = connection;
+    if (state !== 'idle' || !hasFailedToConnect || pending > 0) return false;
+    // A link to another proxy can be down while its established connections look intact.
+    if (options.kind.speaksUmctl || this.#earlyRetries.has(connection)) return false;
+    return this.#options.shared
+      .connectionsTo(options.address)
+      .some((each) => each.state === 'ready');
   }
 
   /** Checks whether a connection is to an upstream server that has left the routing table. */
