@@ -11,7 +11,8 @@ const CLUSTER_PACKAGES = ['apps/undermoon', 'tools/e2e', 'tools/conformance'];
 const workspace = defineTests(import.meta.dirname, {
   name: 'workspace',
   include: listTestPatterns().map((pattern) => `{packages,apps,tools}/*/${pattern}`),
-  exclude: CLUSTER_PACKAGES.map((folder) => `${folder}/test/**`),
+  // Running tests keep temporary fixtures in hidden folders, with files that are named like tests.
+  exclude: [...CLUSTER_PACKAGES.map((folder) => `${folder}/test/**`), 'tools/*/test/.*/**'],
 });
 
 const clusterProjects = CLUSTER_PACKAGES.map((folder) => ({
