@@ -3,7 +3,7 @@ import { encodeCommand } from '@undermoon/resp';
 import { RawClient, startRedis, toRedis7Wording } from '@undermoon/testkit';
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { createProxyServer, PRODUCTION_DEFAULTS } from './program-proxy.ts';
-import { ALL_SLOTS, setCluster, startFixture } from './fixture.ts';
+import { ALL_SLOTS, setCluster, startFixture, SHORTEST_HOLD } from './fixture.ts';
 import {
   HALVES,
   type StandalonePair,
@@ -188,7 +188,7 @@ test('waits for a busy server on a new connection too', async () => {
   const proxy = createProxyServer({
     address: '127.0.0.1:0',
     backendPassword: 'hidden',
-    failureTimeoutMs: 25,
+    ...SHORTEST_HOLD,
     backendTimeoutMs: 60_000,
   });
   await proxy.listen();

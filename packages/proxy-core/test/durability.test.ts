@@ -5,6 +5,7 @@ import { ManagedShard } from './lease/managed-shard.ts';
 import { begin, DEMOTED, LEASE, type Shard, SOLO, startShard } from './permits.ts';
 import { awaitRetry, formatReply, freeze, query, useReplicated } from './use-replicated.ts';
 import { PRODUCTION_DEFAULTS } from './program-proxy.ts';
+import { SHORTEST_HOLD } from './fixture.ts';
 
 const replicated = useReplicated({ ...PRODUCTION_DEFAULTS });
 
@@ -77,9 +78,7 @@ test.each([
 ] as const)(
   'fails a write that the replica does not acknowledge in time (%s)',
   async (durability, permit) => {
-    const { client, replica, setPermit } = await startShard(replicated, durability, {
-      failureTimeoutMs: 50,
-    });
+    const { client, replica, setPermit } = await startShard(replicated, durability, SHORTEST_HOLD);
     setPermit(permit);
     const thaw = freeze(replica);
     expect(await query(client, 'SET a 1')).toMatch(MAYBE_EXECUTED);

@@ -13,6 +13,9 @@ export const RELAXED_TIMEOUTS = { loopHoldTimeoutMs: 60_000 } as const;
 /** Commands wait 1.5 s for a server that is down, instead of 20 s. */
 export const SHORT_HOLD = { failureTimeoutMs: 375 } as const;
 
+/** Commands wait 600 ms. A deadline can expire two ticks early, so a much shorter wait fails even a healthy server. */
+export const SHORTEST_HOLD = { failureTimeoutMs: 150 } as const;
+
 /** A proxy with real Redis servers. `stop` shuts all of them down. */
 export interface Fixture {
   readonly redis: readonly RedisServer[];

@@ -12,7 +12,7 @@ import { systemClock } from '@undermoon/runtime/node';
 import { expect, test } from 'vitest';
 import type { ProxyServerOptions } from '../src/index.ts';
 import { createProxyServer } from './program-proxy.ts';
-import { ALL_SLOTS, setCluster, startFixture } from './fixture.ts';
+import { ALL_SLOTS, setCluster, startFixture, SHORTEST_HOLD } from './fixture.ts';
 
 const LOST = /^ERR connection to .* was lost, the command may have been executed$/;
 
@@ -163,7 +163,7 @@ test('retries a read repeatedly until the wait time expires', async () => {
   await using peer = await startScriptedPeer({
     connections: Array.from({ length: 50 }, () => drop),
   });
-  const proxy = createProxyServer({ address: '127.0.0.1:0', failureTimeoutMs: 75 });
+  const proxy = createProxyServer({ address: '127.0.0.1:0', ...SHORTEST_HOLD });
   await proxy.listen();
   await setCluster(proxy, [[peer.address, ALL_SLOTS]], { roles: false });
   await using client = await RawClient.connect(proxy.address);

@@ -20,6 +20,7 @@ import type { ProxyServerOptions } from '../src/index.ts';
 import { POLL } from './lease/managed-shard.ts';
 import { begin, overridePermits } from './permits.ts';
 import { awaitRetry, freeze, query, useReplicated } from './use-replicated.ts';
+import { SHORTEST_HOLD } from './fixture.ts';
 
 const { servers, startProxy, keep } = useReplicated();
 const ALL_SLOTS = [{ ranges: [[0, 16_383] as const], tag: { kind: 'none' } as const }];
@@ -179,7 +180,7 @@ test('acknowledges a write once every needed replica has it, whatever the others
 });
 
 test('serves a master without replicas at once, and after a restart', async () => {
-  const a = await startHost(0, { failureTimeoutMs: 25 });
+  const a = await startHost(0, SHORTEST_HOLD);
   await push([a], { members: [a], durability: 'replicated' });
   expect(await query(a.client, 'SET key 1')).toBe('OK');
   await a.server.kill();

@@ -2,7 +2,7 @@ import { stringKeySlot } from '@undermoon/slots';
 import { RawClient } from '@undermoon/testkit';
 import { beforeEach, expect, onTestFinished, test } from 'vitest';
 import type { ProxyServerOptions } from '../src/index.ts';
-import { ALL_SLOTS, setCluster } from './fixture.ts';
+import { ALL_SLOTS, setCluster, SHORTEST_HOLD } from './fixture.ts';
 import { high, low, type MovingSlots, startMovingSlots } from './moving-slots.ts';
 import { replyToString, replyToStrings, startStandalonePair } from './standalone-fixture.ts';
 import { useServers } from './use-servers.ts';
@@ -230,7 +230,7 @@ test.each([
 
 test('replies with an error rather than MOVED when the proxies never agree', async () => {
   await closeAll();
-  await open({ failureTimeoutMs: 75 });
+  await open(SHORTEST_HOLD);
   await moving.makeThirdStale();
   const replies = await Promise.all([
     client.command('SET', key, 'a'),
@@ -240,7 +240,7 @@ test('replies with an error rather than MOVED when the proxies never agree', asy
   ]);
   const slot = stringKeySlot(key);
   for (const reply of replies.slice(0, 3)) {
-    expect(replyToString(reply)).toMatch(/^CLUSTERDOWN no proxy served slot \d+ within 300 ms/);
+    expect(replyToString(reply)).toMatch(/^CLUSTERDOWN no proxy served slot \d+ within 600 ms/);
   }
   expect(replyToString(replies[0])).toContain(`slot ${slot}`);
   expect(replyToString(replies[3])).toBe('PONG');

@@ -4,8 +4,9 @@ import type { ProxyServer } from '../../src/index.ts';
 import { RecordingLogger } from '../control/control-fixture.ts';
 import { query, useReplicated } from '../use-replicated.ts';
 import { ManagedShard, POLL, type Side } from './managed-shard.ts';
+import { SHORTEST_HOLD } from '../fixture.ts';
 
-const { servers, startProxy } = useReplicated({ failureTimeoutMs: 50 });
+const { servers, startProxy } = useReplicated(SHORTEST_HOLD);
 
 const toSide = (proxy: ProxyServer, index: number): Side => ({
   proxy: proxy.address,

@@ -5,7 +5,7 @@ const threads = Number(process.argv[2]);
 const proxy = createProxyServer({
   address: '127.0.0.1:0',
   threads,
-  failureTimeoutMs: 50,
+  failureTimeoutMs: 150,
 });
 await proxy.listen();
 process.stdout.write(`${proxy.address}\n`);

@@ -11,7 +11,7 @@ import {
 import { parseProxyReport } from '@undermoon/cluster-meta';
 import { expect, onTestFinished, test } from 'vitest';
 import type { ProxyServer, ProxyServerOptions } from '../../src/index.ts';
-import { RELAXED_TIMEOUTS } from '../fixture.ts';
+import { RELAXED_TIMEOUTS, SHORTEST_HOLD } from '../fixture.ts';
 import { createProxyServer, PRODUCTION_DEFAULTS } from '../program-proxy.ts';
 import { formatReply, query } from '../use-replicated.ts';
 import { ManagedShard, type ManagedShardOptions, POLL, type Side } from './managed-shard.ts';
@@ -175,7 +175,7 @@ test('a master that is loading its data replies LOADING', async () => {
   const args = ['--key-load-delay', '100000', '--loading-process-events-interval-bytes', '1024'];
   const { master, shard } = await startShard(
     { args: [...args, '--rdbcompression', 'no'] },
-    { failureTimeoutMs: 50 },
+    SHORTEST_HOLD,
   );
   const [client, direct] = [await connect(master.proxy), await connect(master.server)];
   await direct.command('EVAL', "for i = 1, 600 do redis.call('SETRANGE', i, 2000, 'x') end", '0');

@@ -4,6 +4,7 @@ import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import type { ProxyServerOptions } from '../../src/index.ts';
 import { high, low, type MovingSlots, startMovingSlots } from '../moving-slots.ts';
 import { replyToString, replyToStrings } from '../standalone-fixture.ts';
+import { SHORTEST_HOLD } from '../fixture.ts';
 
 const CLIENTS = 6;
 
@@ -90,13 +91,13 @@ test('retries on both event loops while two proxies redirect to each other', asy
 });
 
 test('replies with an error rather than MOVED on both event loops when the proxies never agree', async () => {
-  await open({ failureTimeoutMs: 75 });
+  await open(SHORTEST_HOLD);
   await moving.makeThirdStale();
   const replies = await Promise.all(
     clients.map((client, i) => client.command('SET', high[i] ?? '', 'a')),
   );
   for (const reply of replies) {
-    expect(replyToString(reply)).toMatch(/^CLUSTERDOWN no proxy served slot \d+ within 300 ms/);
+    expect(replyToString(reply)).toMatch(/^CLUSTERDOWN no proxy served slot \d+ within 600 ms/);
   }
 });
 

@@ -4,6 +4,7 @@ import { systemClock } from '@undermoon/runtime/node';
 import { createTestTls, findOpenssl, freePort, RawClient } from '@undermoon/testkit';
 import { expect, test } from 'vitest';
 import { type Send, useClient, useProxy, useRedis } from './helpers.ts';
+import { SHORTEST_HOLD } from '../fixture.ts';
 
 const matching = (pattern: RegExp): unknown => expect.stringMatching(pattern);
 
@@ -215,7 +216,7 @@ test.each(['', 'default:any@'])(
     const shards = await Promise.all([useRedis(), useRedis()]);
     const [full, healthy] = await Promise.all([useClient(shards[0]), useClient(shards[1])]);
     const upstream = shards.map(({ address }) => `redis://${login}${address}`).join(',');
-    const proxy = await useProxy({ upstream, failureTimeoutMs: 75, protectedMode: false });
+    const proxy = await useProxy({ upstream, ...SHORTEST_HOLD, protectedMode: false });
     const [send, other] = await Promise.all([useClient(proxy), useClient(proxy)]);
     const atMaxClients = matching(/^-ERR maxclients reached /);
     const queueIncrements = async (): Promise<void> => {
