@@ -67,7 +67,8 @@ export class ReaderRoutes {
       const proxies = [...own, ...getPeerAddresses(table)];
       this.#routes = new Map(proxies.map((proxy) => [proxy, this.#routes.get(proxy) ?? []]));
       this.#calls.retain(proxies);
-      this.#schedule(POLL.minMs);
+      // Every proxy asks every other. This keeps a large cluster, which is still applying the change, to 1,000 calls per second.
+      this.#schedule(Math.max(POLL.minMs, proxies.length ** 2));
     }
     return [...this.#routes.values()].flat();
   }
