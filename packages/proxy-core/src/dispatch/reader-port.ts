@@ -14,6 +14,7 @@ import {
 import { encodeCommand, type RequestScanner } from '@undermoon/resp';
 import { isServiceProbe } from '../auth/authorize.ts';
 import { findDiscoveredCommand, getDiscoveryName } from '../forwarding/discovered-lookup.ts';
+import { WRITING_SCRIPT } from '../forwarding/record-writes.ts';
 import { isDiscoveredArityOk } from '../protocol/discovered-command.ts';
 import { errorReply, isError, REPLY_READONLY, splitElements } from '../protocol/replies.ts';
 import type { Span } from '../request/client.ts';
@@ -27,9 +28,6 @@ const REJECTED: ReadonlyMap<number, Buffer> = new Map([
   [COMMAND_ID.WAIT, errorReply('ERR WAIT cannot be used with replica instances.')],
   [COMMAND_ID.WAITAOF, errorReply('ERR WAITAOF cannot be used with replica instances.')],
 ]);
-
-/** These have no write flag, and under another name they do not get their `_RO` form. */
-const WRITING_SCRIPT = /^(?:eval|evalsha|fcall)$/;
 
 const SCRIPT_WRITE =
   /^-ERR (?:Write commands are not allowed from read-only scripts|Can not execute a script with write flag using \*_ro command)\.?/;
@@ -51,6 +49,7 @@ export function checkReaderCommand(
   const name = getDiscoveryName(scanner, bytes, container);
   const command = name === null ? null : findDiscoveredCommand(context, name, scanner, bytes);
   if (!command || !isDiscoveredArityOk(command, scanner.argc)) return null;
+  // Under another name, a script does not get its `_RO` form.
   const isWrite = command.flags.has('write') || WRITING_SCRIPT.test(command.originalName ?? '');
   return isWrite ? REPLY_READONLY : null;
 }

@@ -4,8 +4,11 @@ import type { RequestScanner } from '@undermoon/resp';
 import { keySlot } from '@undermoon/slots';
 import type { Client } from '../request/context.ts';
 
+/** The commands that may write although they have no write flag. */
+export const WRITING_SCRIPT: RegExp = /^(?:eval|evalsha|fcall)$/;
+
 const WRITES = Uint8Array.from(COMMAND_NAMES, (name, id) =>
-  hasFlag(id, COMMAND_FLAG.WRITE) || /^(?:eval|evalsha|fcall)$/.test(name) ? 1 : 0,
+  hasFlag(id, COMMAND_FLAG.WRITE) || WRITING_SCRIPT.test(name) ? 1 : 0,
 );
 
 /** Records a command of the command table if it may write. `slot` must not be negative. */

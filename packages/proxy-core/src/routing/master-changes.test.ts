@@ -16,24 +16,24 @@ const MIGRATING = build('a:2 MIGRATING 1 0-9 1 a:1 a:2 b:1 b:2');
 const [AT_B, AT_C] = [build('PEER b:1 1 0-9'), build('PEER c:1 1 0-9')];
 
 test.each([
-  ['a failover', true, [build(LOCAL), AT_B]],
-  ['a failover and its reversal', true, [AT_B, AT_C, AT_B]],
-  ['a failover during a migration', true, [MIGRATING, AT_C]],
-  ['a restart', true, [build(LOCAL, 'x'), build(LOCAL, null), build(LOCAL, 'y')]],
-  ['a start of the proxy', true, [EMPTY_TABLE, build(LOCAL)]],
+  ['a failover', ['a:2'], [build(LOCAL), AT_B]],
+  ['a failover and its reversal', [null], [AT_B, AT_C, AT_B]],
+  ['a failover during a migration', ['a:2'], [MIGRATING, AT_C]],
+  ['a restart', [null], [build(LOCAL, 'x'), build(LOCAL, null), build(LOCAL, 'y')]],
+  ['a start of the proxy', [null], [EMPTY_TABLE, build(LOCAL)]],
   [
     'a migration to a new proxy',
-    false,
+    [],
     [EMPTY_TABLE, build('a:2 IMPORTING 1 0-9 1 b:1 b:2 a:1 a:2'), build(LOCAL)],
   ],
-  ['a migration', false, [MIGRATING, AT_B]],
-  ['the first check of a server', false, [build(LOCAL), build(LOCAL, 'x')]],
-  ['a time without an owner', false, [AT_B, build('PEER b:1 1 20-29'), AT_B]],
-  ['joining a cluster', false, [build(LOCAL), EMPTY_TABLE, AT_B]],
-])('%s can lose writes: %s', (_, expected, tables) => {
+  ['a migration', [], [MIGRATING, AT_B]],
+  ['the first check of a server', [], [build(LOCAL), build(LOCAL, 'x')]],
+  ['a time without an owner', [], [AT_B, build('PEER b:1 1 20-29'), AT_B]],
+  ['joining a cluster', [], [build(LOCAL), EMPTY_TABLE, AT_B]],
+])('lists the former masters after %s', (_, expected, tables) => {
   const changes = new MasterChanges();
   for (const [nowMs, table] of tables.entries()) changes.useTable(table, nowMs);
-  expect(changes.hasChanged([[9, 9]], 0.5, false)).toBe(expected);
-  expect(changes.hasChanged([[10, 10]], -1000, false)).toBe(false);
-  expect(changes.hasChanged([[9, 9]], tables.length, false)).toBe(false);
+  expect(changes.list([[9, 9]], 0.5, false).map(({ from }) => from)).toEqual(expected);
+  expect(changes.list([[10, 10]], -1000, false)).toEqual([]);
+  expect(changes.list([[9, 9]], tables.length, false)).toEqual([]);
 });

@@ -16,6 +16,17 @@ interface Segment {
   readonly changedMs: number;
   /** The last change from or to a local server. */
   readonly changedHereMs: number;
+  /** The owner before the last change, or `null` if that was a restart. */
+  readonly formerOwner: NodeAddress | null;
+  /** The change before the last. */
+  readonly formerChangedMs: number;
+}
+
+/** Slots whose master has changed. Only the new master's proxy knows whether it has all writes of the old one. */
+export interface MasterChange {
+  readonly slots: SlotRanges;
+  /** The old master or its proxy, or `null` after a restart or several changes. */
+  readonly from: NodeAddress | null;
 }
 
 const NO_MASTER = {
@@ -24,6 +35,8 @@ const NO_MASTER = {
   runId: null,
   changedMs: -Infinity,
   changedHereMs: -Infinity,
+  formerOwner: null,
+  formerChangedMs: -Infinity,
 };
 const NO_HISTORY: readonly Segment[] = [{ start: 0, end: SLOT_COUNT, ...NO_MASTER }];
 
@@ -57,13 +70,14 @@ export class MasterChanges {
     this.#table = table;
   }
 
-  /** Checks for a change after `sinceMs`. With `isLocalOnly`, changes between other proxies are ignored. */
-  hasChanged(slots: SlotRanges, sinceMs: number, isLocalOnly: boolean): boolean {
-    return this.#segments.some(
-      ({ start, end, changedMs, changedHereMs }) =>
-        (isLocalOnly ? changedHereMs : changedMs) > sinceMs &&
-        intersect(slots, [start, end - 1]).length > 0,
-    );
+  /** Lists the changes after `sinceMs`. With `isLocalOnly`, changes between other proxies are ignored. */
+  list(written: SlotRanges, sinceMs: number, isLocalOnly: boolean): MasterChange[] {
+    return this.#segments.flatMap((segment) => {
+      if ((isLocalOnly ? segment.changedHereMs : segment.changedMs) <= sinceMs) return [];
+      const slots = intersect(written, [segment.start, segment.end - 1]);
+      const from = segment.formerChangedMs > sinceMs ? null : segment.formerOwner;
+      return slots.length > 0 ? [{ slots, from }] : [];
+    });
   }
 
   #advance(before: Segment, table: RoutingTable, value: number, nowMs: number): Segment {
@@ -81,13 +95,15 @@ export class MasterChanges {
         [this.#table, table].some((each) => hasMigration(each, before, owner));
     if (keepsWrites) return after;
     const changedHereMs = isLocal || before.isLocal ? nowMs : before.changedHereMs;
-    return { ...after, changedMs: nowMs, changedHereMs };
+    const former = { formerOwner: isSame ? null : before.owner, formerChangedMs: before.changedMs };
+    return { ...after, ...former, changedMs: nowMs, changedHereMs };
   }
 }
 
 function isAlike(one: Segment, other: Segment): boolean {
-  const fields = ['owner', 'runId', 'changedMs', 'changedHereMs'] as const;
-  return fields.every((field) => one[field] === other[field]);
+  const owners = ['owner', 'runId', 'formerOwner'] as const;
+  const times = ['changedMs', 'changedHereMs', 'formerChangedMs'] as const;
+  return [...owners, ...times].every((field) => one[field] === other[field]);
 }
 
 /** A failover in a Redis Cluster takes all slots from a node, so one that has slots left has migrated the others. */

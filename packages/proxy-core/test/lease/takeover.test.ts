@@ -49,6 +49,43 @@ test.each([{ threads: 1 }, { threads: 3 }])(
   },
 );
 
+test('confirms writes with WAIT across switchovers', async () => {
+  const options = { standaloneAddress: '127.0.0.1:0' };
+  const proxies = [await startProxy(options), await startProxy(options)] as const;
+  const shard = await ManagedShard.start(
+    { proxy: proxies[0].address, server: serverAt(0).address },
+    { proxy: proxies[1].address, server: serverAt(1).address },
+  );
+  const connect = (): Promise<RawClient[]> =>
+    Promise.all(
+      proxies.map(async (each) => keep(await RawClient.connect(each.standaloneAddress!))),
+    );
+  const [idle, busy] = [await connect(), await connect()];
+  const replies = new Set<string>();
+  for (let round = 0; round < 3; round++) {
+    for (const client of idle) await query(client, 'INCR count');
+    const state = { isDone: false };
+    const loops = busy.map(async (client) => {
+      while (!state.isDone) {
+        await query(client, 'INCR count');
+        replies.add(await query(client, 'WAIT 1 0'));
+      }
+    });
+    shard.promote();
+    await shard.waitFor('in-sync');
+    state.isDone = true;
+    await Promise.all(loops);
+    for (const client of idle) replies.add(await query(client, 'WAIT 1 0'));
+  }
+  expect([...replies]).toEqual(['1']);
+
+  for (const client of idle) await query(client, 'INCR count');
+  await serverAt(1).kill();
+  shard.promote();
+  await expect.poll(() => query(busy[0]!, 'SET key 1'), POLL).toBe('OK');
+  for (const client of idle) expect(await query(client, 'WAIT 1 0')).toMatch(/master has changed/);
+});
+
 /** Returns a shard whose replica has 100 increments. */
 async function startShard(leaseMs: number, proxy?: string): Promise<ManagedShard> {
   const first = { proxy: proxy ?? (await startProxy()).address, server: serverAt(0).address };

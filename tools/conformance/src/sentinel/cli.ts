@@ -196,6 +196,8 @@ async function checkStep(
       fail(client, `took more than ${resumeMsMax} ms`, errors);
     else if (!isFailure && errors.length > plannedErrorsMax)
       fail(client, 'got errors from a planned operation', errors);
+    else if (!isFailure)
+      for (const line of errors) console.info(`    known: ${client.program.name}: ${line}`);
   }
 }
 

@@ -1,8 +1,12 @@
 // WAIT and WAITAOF go to the masters of the slots that the client has written to, and return the minimum.
 //
 // Invariant: a write is confirmed only by a master that has it. In Redis, a failover ends the connection. Here the
-// connection survives, so each proxy on the way checks that the slots have kept their master since the write.
+// connection survives, so each proxy on the way checks that the slots have kept their master since the write. If one
+// has changed, the new master's proxy must know that it took over from that master without loss.
+import { isDeepStrictEqual } from 'node:util';
+import { parseNodeAddress } from '@undermoon/cluster-meta';
 import { encodeCommand } from '@undermoon/resp';
+import type { CancelTimer } from '@undermoon/runtime';
 import {
   formatRanges,
   intersectRanges,
@@ -32,6 +36,7 @@ import type { BackendConnection } from '../../backend/backend-connection.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
 import { getServerKind } from '../../routing/backend-kind.ts';
 import { findLocalRanges } from '../../routing/departures.ts';
+import type { MasterChange } from '../../routing/master-changes.ts';
 import { waitsForTable } from '../../forwarding/waits-for-table.ts';
 
 const LINE_END = '\r\n';
@@ -49,8 +54,11 @@ const MARK_NODE_OFFSET = ['FUNCTION', 'RESTORE', Buffer.from('0a005d9b5c400f7fa2
 const MASTER_CHANGED =
   '-UNBLOCKED the master has changed since the write, which may have been lost';
 
-/** The second hop is for slots that the other proxy has just handed over in a migration. */
-const HOPS_MAX = 2;
+/** Proxies disagree about the owner of a slot for a moment after a migration or a switchover. */
+const HOPS_MAX = 4;
+
+/** How often an interrupted WAIT checks whether the switchover has ended. */
+const RETRY_MS = 10;
 
 interface WaitRequest {
   /** The client's command. */
@@ -61,7 +69,16 @@ interface WaitRequest {
   /** The slots that must have kept their master since the monotonic time `sinceMs`. */
   readonly recent: SlotRanges;
   readonly sinceMs: number;
+  /** The changes since then that the proxies before this one have seen. */
+  readonly changes: readonly MasterChange[];
   readonly hopsLeft: number;
+  /** Another proxy has sent it, so all of its slots must be reachable from here. */
+  readonly isForwarded: boolean;
+}
+
+interface WaitPart {
+  readonly group: BackendGroup;
+  readonly command: Buffer;
 }
 
 /**
@@ -90,33 +107,31 @@ export function waitForReplicas(client: Client, command: Buffer, timeoutMs: numb
   const written = writes.listFor(condition);
   const slots: SlotRanges =
     written.length > 0 || databaseSlot < 0 ? written : [[databaseSlot, databaseSlot]];
-  const recent = writes.listRecent();
-  const request = { args, timeoutMs, slots, recent, sinceMs: writes.sinceMs, hopsLeft: HOPS_MAX };
-  run(client, (writes.hasSplit ? context.splitBy : null) ?? context, request, finish);
+  const scope = { slots, recent: writes.listRecent(), sinceMs: writes.sinceMs, changes: [] };
+  const request = { ...scope, args, timeoutMs, hopsLeft: HOPS_MAX, isForwarded: false };
+  const routes = (writes.hasSplit ? context.splitBy : null) ?? context;
+  new WaitCall(client, routes, request, finish).begin();
 }
 
-/** Handles `UMCTL WAIT slots recent ageMs hopsLeft command…` from another proxy. See `WaitRequest`. */
+/** Handles `UMCTL WAIT slots recent ageMs changes hopsLeft command…` from another proxy. See `WaitRequest`. */
 export function handlePeerWait(client: Client, all: readonly Buffer[]): void {
-  const [, , written = '', recent = '', ageMs, hops, name = ''] = all.map(String);
+  const [, , written = '', recent = '', ageMs, changes = '', hops, name = ''] = all.map(String);
   const slots = parseRanges(written);
   if (slots === null || !/^wait(?:aof)?$/i.test(name))
     return client.reply(REPLY_INVALID_SUBCOMMAND);
   const request = {
-    args: all.slice(6),
+    args: all.slice(7),
     timeoutMs: Math.max(0, Number(String(all.at(-1)))) || null,
     slots,
     recent: parseRanges(recent) ?? [],
     sinceMs: client.context.clock.monotonicMs() - Number(ageMs),
+    changes: parseChanges(changes),
     hopsLeft: Number(hops),
+    isForwarded: true,
   };
   const begin = (): void => {
     if (waitsForTable(client)) return client.whenUnparked(begin, encodeCommand(all));
-    const routes = client.context.getContext(STANDALONE);
-    const { localNodes, peerStart } = routes.table;
-    const usable = request.hopsLeft > 0 ? localNodes : localNodes.slice(0, peerStart);
-    const isServed = subtractRanges(slots, findLocalRanges(routes.table, usable)).length === 0;
-    if (isServed) run(client, routes, request, (reply) => reply);
-    else client.reply(toReply(MASTER_CHANGED));
+    new WaitCall(client, client.context.getContext(STANDALONE), request, (reply) => reply).begin();
   };
   client.afterReplies(begin);
 }
@@ -128,34 +143,36 @@ const STANDALONE = {
   wantsMigrationNotifications: false,
 } as const;
 
-/** @param finish Turns the merged reply into the client's. Neither has a line end. */
-function run(
-  client: Client,
-  routes: ProxyContext,
-  request: WaitRequest,
-  finish: (reply: string) => string,
-): void {
-  const hasChanged = (): boolean =>
-    routes.masterChanges.hasChanged(request.recent, request.sinceMs, !routes.isStandalone);
-  if (hasChanged()) return client.reply(toReply(finish(MASTER_CHANGED)));
-  const parts = planParts(routes, request);
-  if (parts.length === 0) return client.reply(REPLY_SLOT_DOWN);
-  const call = new WaitCall(client, request.timeoutMs, (reply) =>
-    finish(!reply.startsWith('-') && hasChanged() ? MASTER_CHANGED : reply),
-  );
-  for (const { group } of parts) {
-    const reservation = routes.dedicated.acquire(group.address, client.session.protocol, 0, call);
-    if (reservation !== null) call.reservations.push(reservation);
-  }
-  if (call.reservations.length === parts.length) call.begin(parts.map(({ command }) => command));
-  else {
-    call.releaseConnections();
-    client.reply(REPLY_NO_CONNECTION);
-  }
+function formatChanges(changes: readonly MasterChange[]): string {
+  return changes.map(({ slots, from }) => `${formatRanges(slots)}@${from}`).join(';');
+}
+
+function parseChanges(text: string): MasterChange[] {
+  return Array.from(text.matchAll(/([^;@]*)@([^;]*)/g), ([, slots = '', from = '']) => ({
+    slots: parseRanges(slots) ?? [],
+    from: parseNodeAddress(from),
+  }));
+}
+
+/** Checks whether each slot has a master that kept its writes, or another proxy that can be asked about that. */
+function canConfirm({ owners }: ProxyContext, request: WaitRequest): boolean {
+  const { localNodes, peerStart, predecessors } = owners;
+  const servers = localNodes.slice(0, peerStart);
+  const proxies = request.hopsLeft > 0 ? localNodes.slice(peerStart) : [];
+  const isServedBy = (masters: typeof servers, slots: SlotRanges): boolean =>
+    subtractRanges(slots, findLocalRanges(owners, [...masters, ...proxies])).length === 0;
+  if (request.isForwarded && !isServedBy(servers, request.slots)) return false;
+  return request.changes.every(({ slots, from }) => {
+    const successors = servers.filter((server) => {
+      const predecessor = predecessors.get(server);
+      return predecessor?.nodeAddress === from || predecessor?.proxyAddress === from;
+    });
+    return from !== null && isServedBy(successors, slots);
+  });
 }
 
 /** Returns the command for each server or proxy, or nothing if some written slot has no owner. */
-function planParts(routes: ProxyContext, request: WaitRequest) {
+function planParts(routes: ProxyContext, request: WaitRequest): WaitPart[] {
   const { owners, groups, clock, isStandalone } = routes;
   const { args, recent, sinceMs, hopsLeft } = request;
   if (isStandalone && subtractRanges(recent, findLocalRanges(owners)).length > 0) return [];
@@ -168,7 +185,11 @@ function planParts(routes: ProxyContext, request: WaitRequest) {
     if (!group.isProxy) return [{ group, command }];
     const ageMs = Math.max(0, clock.monotonicMs() - sinceMs);
     const scope = [formatRanges(slots), formatRanges(intersectRanges(slots, recent))];
-    const head = ['UMCTL', 'WAIT', ...scope, `${ageMs}`, `${hopsLeft - 1}`];
+    // The old master's proxy knows its own history.
+    const changes = request.changes
+      .map((change) => ({ ...change, slots: intersectRanges(change.slots, slots) }))
+      .filter((change) => change.slots.length > 0 && change.from !== group.address);
+    const head = ['UMCTL', 'WAIT', ...scope, `${ageMs}`, formatChanges(changes), `${hopsLeft - 1}`];
     return [{ group, command: encodeCommand([...head, ...args]) }];
   });
   return parts.length > 0 ? parts : listServers(routes).map((group) => ({ group, command }));
@@ -199,26 +220,85 @@ function markOffset(connection: BackendConnection, onError: (reply: string) => v
   }
 }
 
+/** Sends a WAIT to its servers, and again if their masters change in the meantime. */
 class WaitCall implements Blocking, DedicatedConnectionHolder {
   readonly isBlocking = true;
   readonly timeoutMs: number | null;
   reservations: DedicatedConnection[] = [];
   readonly #client: Client;
+  readonly #routes: ProxyContext;
+  readonly #request: WaitRequest;
   readonly #finish: (reply: string) => string;
-  readonly #replies: string[] = [];
+  readonly #endAtMs: number;
+  #replies: string[] = [];
+  /** The routing table and the changes by which the current attempt was planned. */
+  #table: ProxyContext['table'];
+  #changes: readonly MasterChange[] = [];
+  #isLastAttempt = false;
+  #cancelRetry: CancelTimer | null = null;
 
-  constructor(client: Client, timeoutMs: number | null, finish: (reply: string) => string) {
-    this.#finish = finish;
+  /** @param finish Turns the merged reply into the client's. Neither has a line end. */
+  constructor(
+    client: Client,
+    routes: ProxyContext,
+    request: WaitRequest,
+    finish: (reply: string) => string,
+  ) {
     this.#client = client;
-    this.timeoutMs = timeoutMs;
+    this.#routes = routes;
+    this.#table = routes.table;
+    this.#request = request;
+    this.#finish = finish;
+    this.timeoutMs = request.timeoutMs;
+    this.#endAtMs = routes.clock.monotonicMs() + (request.timeoutMs ?? Infinity);
   }
 
-  /** @param commands One for each reservation. */
-  begin(commands: readonly Buffer[]): void {
+  begin(): void {
     this.#client.blocked = this;
     this.#client.deferReply();
+    this.#attempt(this.#request.args);
+  }
+
+  #attempt(args: readonly Buffer[]): void {
+    const routes = this.#routes;
+    this.#replies = [];
+    this.#table = routes.table;
+    this.#changes = this.#listChanges();
+    const changes = [...this.#request.changes, ...this.#changes];
+    const request = { ...this.#request, args, changes };
+    if (!canConfirm(routes, request)) return this.#end(toReply(this.#finish(MASTER_CHANGED)));
+    const parts = planParts(routes, request);
+    if (parts.length === 0) return this.#end(REPLY_SLOT_DOWN);
+    const { protocol } = this.#client.session;
+    this.reservations = parts.flatMap(
+      ({ group }) => routes.dedicated.acquire(group.address, protocol, 0, this) ?? [],
+    );
+    if (this.reservations.length === parts.length) this.#send(parts);
+    else this.#end(REPLY_NO_CONNECTION);
+  }
+
+  #listChanges(): MasterChange[] {
+    const { masterChanges, isStandalone } = this.#routes;
+    return masterChanges.list(this.#request.recent, this.#request.sinceMs, !isStandalone);
+  }
+
+  get #hasBlockedSlots(): boolean {
+    return this.#routes.slots !== this.#routes.table.slots;
+  }
+
+  #retry(): void {
+    const { clock } = this.#routes;
+    this.#cancelRetry = clock.after(RETRY_MS, () => {
+      if (this.#hasBlockedSlots) return this.#retry();
+      const leftMs = Math.max(1, Math.ceil(this.#endAtMs - clock.monotonicMs()));
+      const { args } = this.#request;
+      this.#attempt(leftMs === Infinity ? args : args.with(-1, Buffer.from(`${leftMs}`)));
+    });
+  }
+
+  #send(parts: readonly WaitPart[]): void {
     // The callback runs synchronously for a server that is known to be unreachable.
-    for (const [i, command] of commands.entries()) {
+    for (const [i, { command }] of parts.entries()) {
       const reservation = this.reservations[i];
       if (reservation === undefined) return;
       const { connection, address } = reservation;
@@ -237,7 +317,7 @@ class WaitCall implements Blocking, DedicatedConnectionHolder {
     }
   }
 
-  releaseConnections(): void {
+  #releaseConnections(): void {
     const { dedicated } = this.#client.context;
     for (const reservation of this.reservations) dedicated.release(reservation);
     this.reservations = [];
@@ -248,6 +328,7 @@ class WaitCall implements Blocking, DedicatedConnectionHolder {
     const { reservations } = this;
     let remaining = reservations.length;
     let isSettled = remaining === 0;
+    this.#isLastAttempt = !isSettled;
     // Report success as soon as one server is unblocked, without waiting for the others.
     const onUnblockReply = (text: string | null): void => {
       remaining--;
@@ -261,18 +342,31 @@ class WaitCall implements Blocking, DedicatedConnectionHolder {
   }
 
   cancel(): void {
+    this.#isLastAttempt = true;
+    this.#cancelRetry?.();
     const { dedicated } = this.#client.context;
     const { reservations } = this;
     this.reservations = [];
     for (const reservation of reservations) dedicated.drop(reservation, this.#client.isClosed);
   }
 
-  #onReply(reply: string): void {
-    const client = this.#client;
-    this.#replies.push(reply);
-    if (client.isClosed || this.#replies.length < this.reservations.length) return;
-    client.blocked = null;
-    this.releaseConnections();
-    client.replyDeferred(toReply(this.#finish(mergeByMinimum(this.#replies))));
+  #onReply(part: string): void {
+    this.#replies.push(part);
+    if (this.#client.isClosed || this.#replies.length < this.reservations.length) return;
+    const reply = mergeByMinimum(this.#replies);
+    const isError = reply.startsWith('-');
+    const isOutdated = isError
+      ? reply !== MASTER_CHANGED && (this.#hasBlockedSlots || this.#table !== this.#routes.table)
+      : !isDeepStrictEqual(this.#changes, this.#listChanges());
+    if (!isOutdated || this.#isLastAttempt)
+      return this.#end(toReply(this.#finish(isOutdated && !isError ? MASTER_CHANGED : reply)));
+    this.#releaseConnections();
+    this.#retry();
+  }
+
+  #end(reply: Buffer): void {
+    this.#client.blocked = null;
+    this.#releaseConnections();
+    this.#client.replyDeferred(reply);
   }
 }

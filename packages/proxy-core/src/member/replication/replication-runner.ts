@@ -13,6 +13,7 @@ import {
 } from '@undermoon/cluster-meta';
 import type { CancelTimer } from '@undermoon/runtime';
 import { LOCAL_NODES_MAX } from '../../event-loop/server-permits.ts';
+import type { RoutingTable } from '../../routing/routing-table.ts';
 import { elapsedMs, passTime, startElapsed } from '../lease/elapsed-time.ts';
 import { LeaseClient } from '../lease/lease-batches.ts';
 import type { MasterPosition } from '../lease/position.ts';
@@ -316,6 +317,14 @@ export class ReplicationRunner {
       if (guard.servableRunId !== undefined) runs.set(address, guard.servableRunId);
     }
     return runs;
+  }
+
+  /** What the routing table needs to know about the data of the local masters. */
+  get tableFields(): Pick<RoutingTable, 'runs' | 'predecessors'> {
+    const predecessors = [...this.#workers].flatMap(([address, { shard }]) =>
+      shard?.predecessor ? [[address, shard.predecessor] as const] : [],
+    );
+    return { runs: this.runs(), predecessors: new Map(predecessors) };
   }
 
   /** Lists the replicas that are waiting for promotion while the old master may still serve clients. */
