@@ -26,6 +26,7 @@ test.each([
     [],
     [EMPTY_TABLE, build('a:2 IMPORTING 1 0-9 1 b:1 b:2 a:1 a:2'), build(LOCAL)],
   ],
+  ['a failover and a migration', [null], [AT_C, MIGRATING, AT_B]],
   ['a migration', [], [MIGRATING, AT_B]],
   ['the first check of a server', [], [build(LOCAL), build(LOCAL, 'x')]],
   ['a time without an owner', [], [AT_B, build('PEER b:1 1 20-29'), AT_B]],

@@ -16,7 +16,7 @@ interface Segment {
   readonly changedMs: number;
   /** The last change from or to a local server. */
   readonly changedHereMs: number;
-  /** The owner before the last change, or `null` if that was a restart. */
+  /** The owner before the last change, or `null` if that was a restart or the slots have migrated since. */
   readonly formerOwner: NodeAddress | null;
   /** The change before the last. */
   readonly formerChangedMs: number;
@@ -93,7 +93,7 @@ export class MasterChanges {
       ? before.runId === null || before.runId === runId
       : isStillMaster(table, before) ||
         [this.#table, table].some((each) => hasMigration(each, before, owner));
-    if (keepsWrites) return after;
+    if (keepsWrites) return isSame ? after : { ...after, formerOwner: null };
     const changedHereMs = isLocal || before.isLocal ? nowMs : before.changedHereMs;
     const former = { formerOwner: isSame ? null : before.owner, formerChangedMs: before.changedMs };
     return { ...after, ...former, changedMs: nowMs, changedHereMs };

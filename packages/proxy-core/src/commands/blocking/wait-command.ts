@@ -11,6 +11,7 @@ import {
   formatRanges,
   intersectRanges,
   parseRanges,
+  SLOT_COUNT,
   type SlotRanges,
   subtractRanges,
 } from '@undermoon/slots';
@@ -37,6 +38,7 @@ import type { BackendGroup } from '../../backend/backend-pool.ts';
 import { getServerKind } from '../../routing/backend-kind.ts';
 import { findLocalRanges } from '../../routing/departures.ts';
 import type { MasterChange } from '../../routing/master-changes.ts';
+import { SLOT_BLOCKED } from '../../routing/routing-table.ts';
 import { waitsForTable } from '../../forwarding/waits-for-table.ts';
 
 const LINE_END = '\r\n';
@@ -126,7 +128,7 @@ export function handlePeerWait(client: Client, all: readonly Buffer[]): void {
     recent: parseRanges(recent) ?? [],
     sinceMs: client.context.clock.monotonicMs() - Number(ageMs),
     changes: parseChanges(changes),
-    hopsLeft: Number(hops),
+    hopsLeft: Math.min(Number(hops), HOPS_MAX),
     isForwarded: true,
   };
   const begin = (): void => {
@@ -147,25 +149,29 @@ function formatChanges(changes: readonly MasterChange[]): string {
   return changes.map(({ slots, from }) => `${formatRanges(slots)}@${from}`).join(';');
 }
 
+/** A malformed entry becomes a change that no master can vouch for. */
 function parseChanges(text: string): MasterChange[] {
-  return Array.from(text.matchAll(/([^;@]*)@([^;]*)/g), ([, slots = '', from = '']) => ({
-    slots: parseRanges(slots) ?? [],
-    from: parseNodeAddress(from),
-  }));
+  return (text === '' ? [] : text.split(';', SLOT_COUNT)).map((entry) => {
+    const [ranges = '', from = ''] = entry.split('@');
+    const slots = parseRanges(ranges);
+    return { slots: slots ?? [], from: slots && parseNodeAddress(from) };
+  });
 }
 
 /** Checks whether each slot has a master that kept its writes, or another proxy that can be asked about that. */
-function canConfirm({ owners }: ProxyContext, request: WaitRequest): boolean {
+function canConfirm({ owners, clock }: ProxyContext, request: WaitRequest): boolean {
   const { localNodes, peerStart, predecessors } = owners;
   const servers = localNodes.slice(0, peerStart);
   const proxies = request.hopsLeft > 0 ? localNodes.slice(peerStart) : [];
   const isServedBy = (masters: typeof servers, slots: SlotRanges): boolean =>
     subtractRanges(slots, findLocalRanges(owners, [...masters, ...proxies])).length === 0;
   if (request.isForwarded && !isServedBy(servers, request.slots)) return false;
+  const writtenAt = clock.now() - (clock.monotonicMs() - request.sinceMs);
   return request.changes.every(({ slots, from }) => {
     const successors = servers.filter((server) => {
       const predecessor = predecessors.get(server);
-      return predecessor?.nodeAddress === from || predecessor?.proxyAddress === from;
+      if (predecessor === undefined || predecessor.since > writtenAt) return false;
+      return predecessor.nodeAddress === from || predecessor.proxyAddress === from;
     });
     return from !== null && isServedBy(successors, slots);
   });
@@ -231,8 +237,7 @@ class WaitCall implements Blocking, DedicatedConnectionHolder {
   readonly #finish: (reply: string) => string;
   readonly #endAtMs: number;
   #replies: string[] = [];
-  /** The routing table and the changes by which the current attempt was planned. */
-  #table: ProxyContext['table'];
+  /** The changes by which the current attempt was planned. */
   #changes: readonly MasterChange[] = [];
   #isLastAttempt = false;
   #cancelRetry: CancelTimer | null = null;
@@ -246,7 +251,6 @@ class WaitCall implements Blocking, DedicatedConnectionHolder {
   ) {
     this.#client = client;
     this.#routes = routes;
-    this.#table = routes.table;
     this.#request = request;
     this.#finish = finish;
     this.timeoutMs = request.timeoutMs;
@@ -262,7 +266,6 @@ class WaitCall implements Blocking, DedicatedConnectionHolder {
   #attempt(args: readonly Buffer[]): void {
     const routes = this.#routes;
     this.#replies = [];
-    this.#table = routes.table;
     this.#changes = this.#listChanges();
     const changes = [...this.#request.changes, ...this.#changes];
     const request = { ...this.#request, args, changes };
@@ -283,7 +286,9 @@ class WaitCall implements Blocking, DedicatedConnectionHolder {
   }
 
   get #hasBlockedSlots(): boolean {
-    return this.#routes.slots !== this.#routes.table.slots;
+    return this.#request.slots.some(([first, last]) =>
+      this.#routes.slots.subarray(first, last + 1).includes(SLOT_BLOCKED),
+    );
   }
 
   #retry(): void {
@@ -355,10 +360,10 @@ class WaitCall implements Blocking, DedicatedConnectionHolder {
     if (this.#client.isClosed || this.#replies.length < this.reservations.length) return;
     const reply = mergeByMinimum(this.#replies);
     const isError = reply.startsWith('-');
-    const isOutdated = isError
-      ? reply !== MASTER_CHANGED && (this.#hasBlockedSlots || this.#table !== this.#routes.table)
-      : !isDeepStrictEqual(this.#changes, this.#listChanges());
-    if (!isOutdated || this.#isLastAttempt)
+    // A server that fails and keeps its slots may have restarted, so it is not asked again.
+    const isOutdated =
+      (isError && this.#hasBlockedSlots) || !isDeepStrictEqual(this.#changes, this.#listChanges());
+    if (!isOutdated || reply === MASTER_CHANGED || this.#isLastAttempt)
       return this.#end(toReply(this.#finish(isOutdated && !isError ? MASTER_CHANGED : reply)));
     this.#releaseConnections();
     this.#retry();
