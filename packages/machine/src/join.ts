@@ -1,12 +1,13 @@
 import { createHash } from 'node:crypto';
 import { writeFile } from 'node:fs/promises';
-import { getStatus, listProxies, registerProxy, undrainProxy } from '@undermoon/admin';
+import { getStatus, listProxies, registerProxy } from '@undermoon/admin';
 import { DURABILITIES, getProxyHealth, toClusterName } from '@undermoon/admin/internal';
 import { REPLICAS_MAX } from '@undermoon/broker-api/internal';
 import { getErrorMessage } from '@undermoon/runtime';
 
 import { listBrokers } from './config-files.ts';
 import { countSeats, REMOVED, requireAdmission, startControlPlane } from './control-plane.ts';
+import { discardDrain } from './drain.ts';
 import { MachineError, refuse } from './errors.ts';
 import { checkServing, createFirstCluster, growCluster, lowerMaxMemory } from './growth.ts';
 import { LONG_WAIT_MS, succeeds, type Host, type MachineOptions } from './host.ts';
@@ -176,8 +177,10 @@ export function joinMachine(options: JoinOptions = {}): Promise<void> {
       joining: { lowersMaxMemory },
     };
     await requireAdmission(host, state);
+    const proxies = await listProxies(admin);
+    const inheritsDrain = proxies.some((each) => each.host === address && each.isDrained);
     await installRelease(host, release);
-    await setUp(host, state);
+    await setUp(host, { ...state, joining: { ...state.joining, inheritsDrain } });
   });
 }
 
@@ -329,9 +332,11 @@ export async function register(machine: Machine, checksLinks: boolean): Promise<
   if (problem !== null) return problem;
   await deleteProgress(machine);
   await cancelRemoval(machine, state.address);
-  const { proxy } = await registerProxy({ ...admin, address, redis, skipCheck: !checksLinks });
-  // An earlier machine with this address may have been drained.
-  if (proxy.isDrained) await undrainProxy({ ...admin, address });
+  await registerProxy({ ...admin, address, redis, skipCheck: !checksLinks });
+  if (state.joining?.inheritsDrain === true) {
+    await discardDrain(machine, address);
+    await machine.save({ joining: { ...state.joining, inheritsDrain: false } });
+  }
   return null;
 }
 

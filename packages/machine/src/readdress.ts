@@ -6,6 +6,7 @@ import { toAddress } from '@undermoon/admin/internal';
 
 import { getPeerUrl } from './config-files.ts';
 import { startControlPlane } from './control-plane.ts';
+import { endOwnDrain } from './drain.ts';
 import { refuse } from './errors.ts';
 import { findClusterProblem } from './growth.ts';
 import { LONG_WAIT_MS, succeeds, type MachineOptions } from './host.ts';
@@ -27,7 +28,7 @@ export interface ReaddressOptions extends MachineOptions {
 
 /**
  * Brings this machine back after its address has changed, with its data and its roles, and waits until it is healthy.
- * It does nothing if the address is unchanged.
+ * It does nothing if the address is unchanged. An operator's drain stays.
  * @throws MachineError REQUIREMENTS, or REFUSED if either address is in use, or etcd would have no quorum
  */
 export function readdressMachine(options: ReaddressOptions = {}): Promise<void> {
@@ -115,7 +116,9 @@ async function finishChange(machine: Machine): Promise<void> {
   await host.systemctl('start', ...listDataUnits(size.servers));
   await host.retry('change the address in the broker', () => updateProxy(machine), LONG_WAIT_MS);
   if (isControl) await startControlPlane(machine);
-  await host.retry('put the proxy back in service', () => register(machine, false));
+  await host.retry('register the proxy', () => register(machine, false));
+  // The boot hook does not run without the machine's address.
+  await endOwnDrain(machine);
   if (backup !== undefined) await host.systemctl('try-restart', 'undermoon-backup');
   const findProblem = async (): Promise<string | null> =>
     (await findOwnProblem(machine)) ?? findClusterProblem(machine);

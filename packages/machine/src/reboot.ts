@@ -1,13 +1,12 @@
 // A reboot is a drain with a grace period. systemd runs these steps, in the order that unit-files.ts gives them.
 // Safety depends on none of them: a machine that stops without a handover is failed over like any other.
-import { areReplicasInSync } from '@undermoon/admin/internal';
-import type { StoredProxy, StoredShard } from '@undermoon/broker-api/client';
 import { SWITCHOVERS_MS_MAX } from '@undermoon/broker-api/internal';
 import { getReplicaState, getSyncState } from '@undermoon/cluster-meta';
 import { getErrorMessage } from '@undermoon/runtime';
 
+import { endOwnDrain, fetchMembership, REBOOT_OWNER, type Membership } from './drain.ts';
 import { MachineError, refuse } from './errors.ts';
-import { LONG_WAIT_MS, succeeds, type MachineOptions } from './host.ts';
+import type { MachineOptions } from './host.ts';
 import { REBOOT_GRACE_MINUTES } from './layout.ts';
 import { openMachine, runOnHost, type Machine } from './machine.ts';
 
@@ -23,19 +22,11 @@ export interface RebootOptions extends MachineOptions {
   /**
    * - `handover`, before any service stops: drains the proxy.
    * - `detach`, between the proxy and the broker: waits until the masters no longer need this machine's replicas.
-   * - `resume`, at boot: ends that drain once the replicas are in sync, and takes the masters back.
+   * - `resume`, at boot: ends that drain, or that of an interrupted restart, once the replicas are in sync, and takes the masters back.
    */
   readonly step: string;
   /** How long after `handover` the machine keeps its place, at most a day. Default: 600,000. */
   readonly graceMs?: number | undefined;
-}
-
-/** What the broker knows about this machine. */
-interface Membership {
-  readonly proxy: StoredProxy | undefined;
-  readonly isAsync: boolean;
-  /** The shards in which it has a server, unless the cluster has no replicas. */
-  readonly shards: readonly (StoredShard & { readonly own: StoredShard['master'] })[];
 }
 
 /**
@@ -52,7 +43,7 @@ export function runRebootStep(options: RebootOptions): Promise<void> {
     // This does not take the machine's lock, because a command that the shutdown is about to kill may hold it.
     const machine = await openMachine(host);
     if (step === 'handover') await handOver(machine, graceMs);
-    else await (step === 'detach' ? detach(machine) : resume(machine));
+    else await (step === 'detach' ? detach(machine) : endOwnDrain(machine));
   });
 }
 
@@ -60,7 +51,7 @@ async function handOver(machine: Machine, graceMs: number): Promise<void> {
   const handedOver = new Set<number>();
   const request = {
     params: { address: machine.proxyAddress },
-    query: { graceSeconds: Math.ceil(graceMs / 1000) },
+    query: { graceSeconds: Math.ceil(graceMs / 1000), owner: REBOOT_OWNER },
     waitMs: SWITCHOVERS_MS_MAX,
   };
   await waitAtShutdown(machine, 'hand over the masters', HANDOVER_MS, async ({ shards }) => {
@@ -100,35 +91,6 @@ async function detach(machine: Machine): Promise<void> {
   });
 }
 
-async function resume(machine: Machine): Promise<void> {
-  const checkAofs = machine.createAofCheck();
-  const takeBack = async (): Promise<string | null> => {
-    const { proxy, shards } = await fetchMembership(machine);
-    if (proxy?.drainedUntil === undefined) return null;
-    const behind = shards.find(
-      ({ master, sync, own }) => master !== own && getReplicaState(sync, own) !== 'in-sync',
-    );
-    if (behind !== undefined) return `${behind.own} is not in sync`;
-    const { proxyAddress, cluster } = proxy;
-    return (
-      (await machine.checkDataServices()) ??
-      (await checkAofs()) ??
-      machine.withBroker(async (broker) => {
-        // Stay drained while the proxy is reported as down, because it would be replaced as soon as the drain ends.
-        if ((await broker.failures()).includes(proxyAddress))
-          return 'the coordinators still report the proxy as down';
-        const meta = cluster === null ? null : await broker.cluster(cluster);
-        await broker.undrainProxy(proxyAddress);
-        // During a repair, or if this fails, the coordinators move the masters back later.
-        if (meta !== null && areReplicasInSync(meta.nodes))
-          await succeeds(broker.balanceCluster(meta.name));
-        return null;
-      })
-    );
-  };
-  await machine.host.retry('take the masters back', takeBack, LONG_WAIT_MS);
-}
-
 /**
  * Polls until `findProblem` returns `null`. It fails early if the brokers or the machines that share a shard are gone,
  * as when all of them shut down.
@@ -159,17 +121,4 @@ function waitAtShutdown(
     return problem;
   };
   return machine.host.retry(text, check, timeoutMs);
-}
-
-async function fetchMembership(machine: Machine): Promise<Membership> {
-  const { proxies, clusters } = await machine.withBroker((broker) => broker.topology());
-  const proxy = [...proxies.values()].find((each) => each.proxyAddress === machine.proxyAddress);
-  const shards = [...clusters.values()]
-    .flatMap((cluster) => (cluster.replicas === 0 ? [] : cluster.shards))
-    .flatMap((shard) => {
-      const own = shard.servers.find((each) => each.proxy === machine.proxyAddress);
-      return own === undefined ? [] : { ...shard, own: own.address };
-    });
-  const cluster = proxy?.cluster ? clusters.get(proxy.cluster) : undefined;
-  return { proxy, isAsync: cluster?.config.durability === 'async', shards };
 }

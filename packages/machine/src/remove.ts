@@ -5,7 +5,6 @@ import {
   getStatus,
   listProxies,
   removeProxy,
-  undrainProxy,
   warnOfLastSpare,
   type ProxyStatus,
 } from '@undermoon/admin';
@@ -14,6 +13,7 @@ import { getErrorMessage } from '@undermoon/runtime';
 
 import { renderConfigs, renderCredentials } from './config-files.ts';
 import type { ConfirmOptions } from './control-plane.ts';
+import { discardDrain } from './drain.ts';
 import { refuse } from './errors.ts';
 import { isLost } from './growth.ts';
 import { LONG_WAIT_MS, succeeds } from './host.ts';
@@ -55,8 +55,7 @@ export function removeMachine(options: RemoveOptions): Promise<boolean> {
     if (proxy !== undefined && !needsSuccessor) await releaseProxy(machine, proxy);
     else if (proxy !== undefined) {
       await host.step('leave its servers to the next machine that joins', async () => {
-        // The servers of a drained proxy are never replaced.
-        if (proxy.isDrained) await undrainProxy({ ...machine.admin, address: proxy.address });
+        if (proxy.isDrained) await discardDrain(machine, proxy.address);
         await machine.withEtcd((etcd) => etcd.put(REMOVAL_PREFIX + address, address));
       });
     }
@@ -106,8 +105,7 @@ async function releaseProxy(
     const vacate = async (): Promise<string | null> => {
       const current = (await listProxies(admin)).find((each) => each.address === address);
       if (!current?.cluster) return null;
-      // The broker expects a drained proxy to return, and keeps it in its cluster.
-      if (current.state === 'drained') await undrainProxy(options);
+      if (current.state === 'drained') await discardDrain(machine, address);
       if (epoch === null && current.state !== 'failed') await failOverProxy(options);
       await machine.withBroker((broker) => broker.changeShape(cluster, { vacate: [address] }));
       return 'they are being moved. See "undermoon status"';

@@ -44,15 +44,16 @@ ProtectHome=read-only
 ProtectProc=invisible
 SystemCallFilter=~@privileged`;
 
-/** For `undermoon machine hook`. It can call systemd as root, so this limits only mistakes. */
+/** For `undermoon machine hook`, which may take the machine's lock in /run. It can call systemd as root, so this limits only mistakes. */
 export const HOOK_SANDBOX: string = `${COMMON}
 CapabilityBoundingSet=CAP_DAC_OVERRIDE
 PrivateTmp=yes
 ProtectHome=yes
 RestrictAddressFamilies=AF_UNIX
-SystemCallFilter=~@resources`;
+SystemCallFilter=~@resources
+ReadWritePaths=/run`;
 
 /** For the `undermoon machine` commands that also write credentials and units. */
 export const COMMAND_SANDBOX: string = `${HOOK_SANDBOX}
 CapabilityBoundingSet=CAP_CHOWN
-ReadWritePaths=${PATHS.config} ${PATHS.units} -/etc/sysctl.d /run`;
+ReadWritePaths=${PATHS.config} ${PATHS.units} -/etc/sysctl.d`;

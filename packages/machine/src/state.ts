@@ -67,7 +67,12 @@ export interface MachineState extends Programs {
   readonly bootstrapsEtcd?: boolean | undefined;
   /** Present until `init` or `join` has finished. */
   readonly joining?:
-    | { readonly createsCluster?: boolean; readonly lowersMaxMemory?: boolean }
+    | {
+        readonly createsCluster?: boolean;
+        readonly lowersMaxMemory?: boolean;
+        /** An earlier machine with this address was drained, and the join has not ended that drain yet. */
+        readonly inheritsDrain?: boolean;
+      }
     | undefined;
   /** Present until a change of address has finished: the addresses that etcd or the broker may still have. */
   readonly formerAddresses?: readonly string[] | undefined;

@@ -1,14 +1,9 @@
-import {
-  findBlocker,
-  getStatus,
-  listProxies,
-  upgradeCluster,
-  type UpgradeEvent,
-} from '@undermoon/admin';
+import { findBlocker, getStatus, listProxies, upgradeCluster } from '@undermoon/admin';
 import { MAINTENANCE_EXEMPTIONS } from '@undermoon/admin/internal';
 
 import { ClusterLock } from './cluster-lock.ts';
 import type { ConfirmOptions } from './control-plane.ts';
+import { endOwnDrain, RESTART_OWNER } from './drain.ts';
 import { refuse } from './errors.ts';
 import { fetchCluster, findShortage, readCluster } from './growth.ts';
 import { LONG_WAIT_MS } from './host.ts';
@@ -21,16 +16,11 @@ import type { MachineState, Programs } from './state.ts';
 /** Options of `upgradeMachine`. It asks for confirmation only if the restart interrupts shards that have no replica. */
 export interface UpgradeOptions extends ProgramOptions, ConfirmOptions {}
 
-const PROXY_STEPS: Partial<Record<UpgradeEvent['step'], string>> = {
-  sync: 'wait until the cluster is in sync',
-  undrain: 'undrain the proxy',
-};
-
 /**
  * Restarts every service of this machine with a release of undermoon and the installed Redis and etcd, while the
  * cluster keeps serving. It can be started on all machines at once: they take turns, and wait if one fails. To roll
- * back, run it with the previous release.
- * @throws MachineError REQUIREMENTS, or FAILED, which may leave the proxy drained
+ * back, run it with the previous release. An operator's drain stays.
+ * @throws MachineError REQUIREMENTS, or FAILED, which may leave the proxy drained until the next attempt or boot
  */
 export function upgradeMachine(options: UpgradeOptions = {}): Promise<void> {
   return runOnHost(options, ['release', 'engine', 'etcd', 'confirm'], async (host) => {
@@ -96,6 +86,8 @@ export async function restartMachine(
       await host.step('drain and restart the proxy and its Redis servers', () =>
         restartProxy(machine),
       );
+      // A restart in place does not undrain, but an earlier attempt may have drained.
+      await endOwnDrain(machine);
       if (backup !== undefined) await host.systemctl('try-restart', 'undermoon-backup');
     }
     await machine.save({ isRestarting: undefined });
@@ -113,6 +105,7 @@ async function restartProxy(machine: Machine): Promise<void> {
     only: [proxyAddress],
     // The operator has confirmed it, and the servers load their data from their append-only files.
     allowDowntime: true,
+    drainOwner: RESTART_OWNER,
     restart: async () => {
       await host.systemctl('restart', ...listDataUnits(state.size.servers));
       await host.retry('wait for the proxy and its Redis servers', () =>
@@ -121,8 +114,7 @@ async function restartProxy(machine: Machine): Promise<void> {
       await host.retry('wait for their AOFs', machine.createAofCheck(), LONG_WAIT_MS);
     },
     onProgress: ({ step }) => {
-      const text = PROXY_STEPS[step];
-      if (text !== undefined) host.report({ type: 'step', text });
+      if (step === 'sync') host.report({ type: 'step', text: 'wait until the cluster is in sync' });
     },
   });
 }

@@ -50,6 +50,11 @@ export interface UpgradeOptions extends ClusterOptions {
    * without persistence their data is lost. Default: false.
    */
   readonly allowDowntime?: boolean | undefined;
+  /**
+   * Drains under this name of up to 64 characters, and ends only such drains, so that an operator's drain stays.
+   * Default: also ends a drain that it did not start.
+   */
+  readonly drainOwner?: string | undefined;
   /** Time limit for each wait. Default: 600,000. */
   readonly timeoutMs?: number | undefined;
   /** Called for each step of the upgrade. */
@@ -59,6 +64,7 @@ export interface UpgradeOptions extends ClusterOptions {
 interface Upgrade extends Context {
   readonly monitor: ClusterMonitor;
   readonly timeoutMs: number;
+  readonly drainOwner: string | undefined;
 }
 
 /** The `run_id` of each process that has replied, by address. It is `undefined` for one that has none, such as a proxy of 0.6. */
@@ -93,6 +99,7 @@ export function upgradeCluster(options: UpgradeOptions): Promise<readonly string
     'skip',
     'only',
     'allowDowntime',
+    'drainOwner',
     'timeoutMs',
     'onProgress',
   ] as const;
@@ -102,7 +109,7 @@ export function upgradeCluster(options: UpgradeOptions): Promise<readonly string
     checkPositiveInteger('timeoutMs', timeoutMs);
     if (typeof restart !== 'function') throw invalidArgument('restart', 'a function', restart);
     return withMonitor(context, async (monitor) => {
-      const upgrade = { ...context, monitor, timeoutMs };
+      const upgrade = { ...context, monitor, timeoutMs, drainOwner: options.drainOwner };
       const first = { ...upgrade, timeoutMs: Math.min(timeoutMs, FIRST_CONTACT_MS) };
       const { snapshot } = await poll(first, null, () => monitor.next({ skipProbes: true }));
       const proxies = selectProxies(snapshot, cluster, options);
@@ -207,12 +214,12 @@ async function upgradeProxy(
   restart: UpgradeOptions['restart'],
   report: (step: UpgradeEvent['step']) => void,
 ): Promise<void> {
-  const { broker } = upgrade;
+  const { broker, drainOwner: owner } = upgrade;
   const { address } = proxy;
   // Fetched first, so that nothing slow comes between the last check and the restart.
   const before = await fetchRunIds(upgrade, proxy);
   report('drain');
-  await poll(upgrade, address, () => broker.drainProxy(address));
+  await poll(upgrade, address, () => broker.drainProxy(address, { owner }));
   report('drained');
   await poll(upgrade, address, async () =>
     (await isMovingMasters(broker, address))
@@ -226,7 +233,7 @@ async function upgradeProxy(
   }
   const { cluster } = await restartProxy(upgrade, proxy, before, restart, report);
   report('undrain');
-  await poll(upgrade, address, () => broker.undrainProxy(address));
+  await poll(upgrade, address, () => broker.undrainProxy(address, { owner }));
   if (cluster === null) return;
   await poll(upgrade, address, () => broker.balanceCluster(cluster).catch(ignoreMixedVersions));
   await waitUntilAvailable(upgrade, address);

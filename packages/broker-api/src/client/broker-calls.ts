@@ -260,10 +260,14 @@ export interface ProxyCalls {
    * with PROXY_NOT_SYNC if a replica is not in sync, or NO_AVAILABLE_RESOURCE if a master has no available replica.
    * Masters move one at a time, for up to 30 s. If a replica fails meanwhile, those that have moved stay where they are.
    * A master of a cluster without replicas is moved to a free server: repeat the call while it rejects with PROXY_NOT_SYNC.
+   * `owner` names the procedure that will end the drain, in up to 64 characters. An operator's drain has none, and takes precedence.
    */
-  drainProxy(address: string): Promise<void>;
-  /** Lets a drained proxy host masters again. It first waits for any drain or balance that is running in its cluster. */
-  undrainProxy(address: string): Promise<void>;
+  drainProxy(address: string, options?: { readonly owner?: string | undefined }): Promise<void>;
+  /**
+   * Lets a drained proxy host masters again. It first waits for any drain or balance that is running in its cluster.
+   * With `owner`, it does nothing unless the drain has that owner.
+   */
+  undrainProxy(address: string, options?: { readonly owner?: string | undefined }): Promise<void>;
   /** Lists drained proxies. A 0.6 broker responds with METHOD_NOT_ALLOWED or ROUTE_NOT_FOUND. */
   drainedProxies(): Promise<NodeAddress[]>;
   /** Lists the proxies that have been taken out of service. */

@@ -217,10 +217,10 @@ function proxyCalls({ call }: RouteCalls): ProxyCalls {
     proxyStatus: async (address) => (await call('proxyStatus', { params: { address } })).replies,
     addProxy: (request) => call('addProxy', { body: request }),
     removeProxy: (address) => call('removeProxy', { params: { address } }),
-    drainProxy: (address) =>
-      call('drainProxy', { params: { address }, waitMs: SWITCHOVERS_MS_MAX }),
-    undrainProxy: (address) =>
-      call('undrainProxy', { params: { address }, waitMs: SWITCHOVERS_MS_MAX }),
+    drainProxy: (address, { owner } = {}) =>
+      call('drainProxy', { params: { address }, query: { owner }, waitMs: SWITCHOVERS_MS_MAX }),
+    undrainProxy: (address, { owner } = {}) =>
+      call('undrainProxy', { params: { address }, query: { owner }, waitMs: SWITCHOVERS_MS_MAX }),
     drainedProxies: async () => [...(await call('drainedProxies')).addresses],
     failedProxies: async () => [...(await call('failedProxies')).addresses],
     failures: async () => [...(await call('failures')).addresses],

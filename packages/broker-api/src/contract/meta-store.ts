@@ -79,6 +79,8 @@ const storedProxySchema = wireObject(
     isDrained: omitDefault(z.boolean().nullable(), false),
     /** When a drain with a grace period ends by itself, in Unix seconds. Not in the 0.6.2 dump; written only if set. */
     drainedUntil: countSchema.optional(),
+    /** The procedure that will end the drain. An operator's drain has none. Not in the 0.6.2 dump; written only if set. */
+    drainOwner: z.string().optional(),
     /** Not in the 0.6.2 dump; written only if there has been one lately. */
     clientOutage: typed<ClientOutage>(clientOutageSchema).optional(),
     /**

@@ -17,6 +17,8 @@ import { PROXY_SERVERS_MAX } from './stored-cluster.ts';
 /** A proxy's metadata. `proxy` is `null` if it is not registered or a failover replaced nothing. */
 export const proxySchema = wireObject({ proxy: orNull(fromJsonCodec(PROXY_CODEC).nullable()) });
 
+const drainOwnerSchema = z.string().min(1).max(64);
+
 const addProxySchema = wireObject({
   /** Not validated here, so that the broker can respond with INVALID_PROXY_ADDRESS. */
   proxyAddress: z.string(),
@@ -212,6 +214,8 @@ export const PROXY_ROUTES = defineRoutes('proxies', {
     query: wireObject({
       /** Ends the drain after this time, at most a day, so that a proxy that does not return is replaced. */
       graceSeconds: limitUpTo(86_400).optional(),
+      /** Names the procedure that will end the drain. It takes over an existing drain only if that has an owner and a deadline. */
+      owner: drainOwnerSchema.optional(),
     }),
     codes: ['PROXY_NOT_FOUND', 'NO_AVAILABLE_RESOURCE', 'PROXY_NOT_SYNC', 'NODE_NUMBER_CHANGING'],
     isLongRunning: true,
@@ -222,6 +226,10 @@ export const PROXY_ROUTES = defineRoutes('proxies', {
     role: 'operate',
     scope: 'proxy',
     summary: 'Allows a drained proxy to host masters again.',
+    query: wireObject({
+      /** Does nothing unless the drain has this owner. Default: ends any drain. */
+      owner: drainOwnerSchema.optional(),
+    }),
     codes: ['PROXY_NOT_FOUND'],
     isLongRunning: true,
   },

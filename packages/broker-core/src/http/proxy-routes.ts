@@ -95,9 +95,9 @@ export const PROXY_HANDLERS: RouteHandlers<'proxies'> = {
     }),
 
   // A drain continues after its caller has given up, and would otherwise take effect after this request.
-  undrainProxy: (context, { params: { address } }) =>
+  undrainProxy: (context, { params: { address }, query }) =>
     takeTurn(context, context.runner.state.proxies.get(address)?.cluster ?? null, () =>
-      mutate(context, { kind: 'undrain', address }),
+      mutate(context, { kind: 'undrain', address, ...query }),
     ),
 
   drainedProxies: ({ caller, runner }) =>

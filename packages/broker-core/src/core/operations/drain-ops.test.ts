@@ -98,6 +98,27 @@ test.each([
   expect(store.state.proxies.get(proxyAt(3))?.cluster).toBe(code === null ? DEMO : null);
 });
 
+test.each([
+  [{ owner: 'a' }, { owner: 'a' }, 'a'],
+  [{ owner: 'a' }, {}, undefined],
+  [{}, { owner: 'a' }, undefined],
+  [{ graceSeconds: 30 }, { owner: 'a' }, undefined],
+  [{ owner: 'a', graceSeconds: 30 }, {}, undefined],
+  [{ owner: 'a', graceSeconds: 30 }, { owner: 'b' }, 'b'],
+  [{ owner: 'b' }, { owner: 'a', graceSeconds: 30 }, 'b'],
+])('after the drains %j and %j, the owner is %s', (first, second, owner) => {
+  const store = storeWithCluster(3, 4);
+  const address = proxyAt(1);
+  for (const terms of [first, second])
+    store.must({ kind: 'drain', address, ...terms, statuses: buildStatuses(store.state) });
+  const endedBy = ['a', 'b'].find((each) => {
+    store.must({ kind: 'undrain', address, owner: each });
+    return store.state.proxies.get(address)?.isDrained === false;
+  });
+  expect(endedBy).toBe(owner);
+  expect(store.state.proxies.get(address)).not.toHaveProperty('drainOwner');
+});
+
 test('does not allocate a drained proxy to a chunk', () => {
   const store = new CheckedStore();
   for (let n = 1; n <= 2; n++) store.must(addProxyCommand(n));

@@ -45,25 +45,43 @@ import { findProfile } from '../placement/proxy-pool.ts';
 /**
  * Drains a proxy so that it can be stopped: promotes a replica of each of its masters, and excludes it from placement.
  * Changes nothing unless each master has a replica that is in sync, or the cluster has no replicas.
- * A grace period never limits an earlier drain that has none.
  */
 export function drain(
   state: StoreState,
   command: StoreCommands['drain'],
   context: ApplyContext,
 ): StoreStep {
-  const { address, graceSeconds } = command;
+  const { address, graceSeconds, owner } = command;
   const step = handOverMasters(state, command, context);
   const [before, after] = [state, step.state].map(({ proxies }) => proxies.get(address));
-  if (after?.isDrained !== true || (before?.isDrained && before.drainedUntil === undefined))
+  if (after?.isDrained !== true || (before?.isDrained && !replacesDrain(before, command)))
     return step;
-  const { drainedUntil: _, ...unlimited } = after;
-  const proxy =
-    graceSeconds === undefined
-      ? unlimited
-      : { ...unlimited, drainedUntil: Math.ceil(context.nowSeconds) + graceSeconds };
+  const proxy = {
+    ...omitDrainTerms(after),
+    ...(graceSeconds !== undefined && {
+      drainedUntil: Math.ceil(context.nowSeconds) + graceSeconds,
+    }),
+    ...(owner !== undefined && { drainOwner: owner }),
+  };
   const next = { ...step.state, proxies: withKey(step.state.proxies, address, proxy) };
   return { ...step, state: before?.isDrained ? bumpGlobal(next) : next };
+}
+
+/**
+ * Checks whether a request replaces the owner and the deadline of an existing drain. A procedure never takes over an
+ * operator's drain, which has no owner, and a grace period never limits a drain that has none.
+ */
+function replacesDrain(
+  { drainOwner, drainedUntil }: StoredProxy,
+  { owner, graceSeconds }: StoreCommands['drain'],
+): boolean {
+  if (drainedUntil !== undefined) return owner === undefined || drainOwner !== undefined;
+  return drainOwner !== undefined && owner === undefined && graceSeconds === undefined;
+}
+
+function omitDrainTerms(proxy: StoredProxy): StoredProxy {
+  const { drainedUntil: _until, drainOwner: _owner, ...rest } = proxy;
+  return rest;
 }
 
 // Coordinators ask every second.
@@ -223,9 +241,13 @@ export function listProxiesToCheckForDrain(
 }
 
 /** Allows a proxy to host masters again. It gets them back when its cluster is balanced. */
-export function undrain(state: StoreState, address: NodeAddress): StoreStep {
+export function undrain(
+  state: StoreState,
+  { address, owner }: StoreCommands['undrain'],
+): StoreStep {
   const proxy = state.proxies.get(address);
   if (proxy === undefined) return unknownProxy(state, address);
+  if (owner !== undefined && owner !== proxy.drainOwner) return done(state, []);
   const { clientOutage: outage, ...recovered } = proxy;
   if (outage?.phase !== 'recovering') return setDrained(state, address, false);
   const next = bumpGlobal({ ...state, proxies: withKey(state.proxies, address, recovered) });
@@ -247,8 +269,7 @@ function setDrained(
 ): StoreStep {
   const proxy = state.proxies.get(address);
   if (proxy === undefined || proxy.isDrained === isDrained) return done(state, events);
-  const { drainedUntil: _, ...unlimited } = proxy;
-  const proxies = withKey(state.proxies, address, { ...unlimited, isDrained });
+  const proxies = withKey(state.proxies, address, { ...omitDrainTerms(proxy), isDrained });
   const kind = isDrained ? 'proxy-drained' : 'proxy-undrained';
   return done(bumpGlobal({ ...state, proxies }), [...events, { kind, address }]);
 }

@@ -120,14 +120,15 @@ export interface StoreCommands {
   } & PromotionInput;
   /** Requests of masters to change the sync state of their replicas. */
   'sync-shards': { requests: readonly SyncRequest[] };
-  drain: { address: NodeAddress; graceSeconds?: number | undefined } & Pick<
-    PromotionInput,
-    'statuses'
-  > &
+  drain: {
+    address: NodeAddress;
+    graceSeconds?: number | undefined;
+    owner?: string | undefined;
+  } & Pick<PromotionInput, 'statuses'> &
     Pick<StoreCommands['balance'], 'isStepwise'>;
   /** `reports` are the broken links of each active coordinator. */
   'review-client-ports': { reports: readonly LinkReport[] } & Pick<PromotionInput, 'statuses'>;
-  undrain: { address: NodeAddress };
+  undrain: { address: NodeAddress; owner?: string | undefined };
   'set-epoch': { epoch: Epoch };
   'recover-epoch': { proxyEpochMax: Epoch };
   /** Replaces the broker's stale roles with those that the proxies report. */
