@@ -59,6 +59,15 @@ export async function endOwnDrain(machine: Machine): Promise<void> {
   await host.retry('put the proxy back in service', takeBack, LONG_WAIT_MS);
 }
 
+/** Checks whether a proxy is drained. The state in `listProxies` does not show that for one that is down. */
+export async function isDrained(
+  machine: Machine,
+  proxyAddress: string = machine.proxyAddress,
+): Promise<boolean> {
+  const drained = await machine.withBroker((broker) => broker.drainedProxies());
+  return drained.some((address) => address === proxyAddress);
+}
+
 /**
  * Ends any drain, even an operator's. It is only for a machine that is being removed or has been replaced, because the
  * broker expects a drained proxy to return, and never replaces its servers.

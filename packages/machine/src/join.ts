@@ -7,7 +7,7 @@ import { getErrorMessage } from '@undermoon/runtime';
 
 import { listBrokers } from './config-files.ts';
 import { countSeats, REMOVED, requireAdmission, startControlPlane } from './control-plane.ts';
-import { discardDrain } from './drain.ts';
+import { discardDrain, isDrained } from './drain.ts';
 import { MachineError, refuse } from './errors.ts';
 import { checkServing, createFirstCluster, growCluster, lowerMaxMemory } from './growth.ts';
 import { LONG_WAIT_MS, succeeds, type Host, type MachineOptions } from './host.ts';
@@ -177,8 +177,7 @@ export function joinMachine(options: JoinOptions = {}): Promise<void> {
       joining: { lowersMaxMemory },
     };
     await requireAdmission(host, state);
-    const proxies = await listProxies(admin);
-    const inheritsDrain = proxies.some((each) => each.host === address && each.isDrained);
+    const inheritsDrain = await isDrained(new Machine(host, state));
     await installRelease(host, release);
     await setUp(host, { ...state, joining: { ...state.joining, inheritsDrain } });
   });

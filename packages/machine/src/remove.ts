@@ -13,7 +13,7 @@ import { getErrorMessage } from '@undermoon/runtime';
 
 import { renderConfigs, renderCredentials } from './config-files.ts';
 import type { ConfirmOptions } from './control-plane.ts';
-import { discardDrain } from './drain.ts';
+import { discardDrain, isDrained } from './drain.ts';
 import { refuse } from './errors.ts';
 import { isLost } from './growth.ts';
 import { LONG_WAIT_MS, succeeds } from './host.ts';
@@ -105,7 +105,7 @@ async function releaseProxy(
     const vacate = async (): Promise<string | null> => {
       const current = (await listProxies(admin)).find((each) => each.address === address);
       if (!current?.cluster) return null;
-      if (current.state === 'drained') await discardDrain(machine, address);
+      if (await isDrained(machine, address)) await discardDrain(machine, address);
       if (epoch === null && current.state !== 'failed') await failOverProxy(options);
       await machine.withBroker((broker) => broker.changeShape(cluster, { vacate: [address] }));
       return 'they are being moved. See "undermoon status"';

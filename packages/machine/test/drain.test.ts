@@ -4,7 +4,7 @@ import { joinMachine, readdressMachine, upgradeMachine } from '../src/index.ts';
 import { runRebootStep } from '../src/reboot.ts';
 import type { FakeMachine } from './fake/machine.ts';
 import { createFirstMachine, type Operation, type Site } from './fake/site.ts';
-import { CPU_BOUND } from './scenarios.ts';
+import { CPU_BOUND, remove } from './scenarios.ts';
 
 const PROXY = '10.0.0.1:6001';
 const handOver: Operation<void> = (options) => runRebootStep({ ...options, step: 'handover' });
@@ -101,4 +101,17 @@ it("keeps an operator's drain when a join is repeated", CPU_BOUND, async () => {
   await site.cluster.broker.client.drainProxy('10.0.0.2:6001');
   await site.run(second, joinMachine);
   expect(await listDrained(site)).toEqual(['10.0.0.2:6001']);
+});
+
+it('removes a drained machine that is reported as down', CPU_BOUND, async () => {
+  const [site, first, token] = await createFirstMachine();
+  const lost = await site.join(token);
+  while (site.machines.size < 4) await site.join(token);
+  const { client } = site.cluster.broker;
+  await client.drainProxy('10.0.0.2:6001');
+  await site.cluster.advance();
+  lost.powerOff();
+  await client.reportFailure('10.0.0.2:6001', 'coordinator');
+  expect(await site.run(first, remove(lost))).toBe(true);
+  expect(site.cluster.registered).not.toContain(lost.address);
 });
