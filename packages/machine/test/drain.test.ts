@@ -1,3 +1,4 @@
+import { createBrokerClient } from '@undermoon/broker-api/client';
 import { expect, it } from 'vitest';
 
 import { joinMachine, readdressMachine, upgradeMachine } from '../src/index.ts';
@@ -107,8 +108,13 @@ it('removes a drained machine that is reported as down', CPU_BOUND, async () => 
   const [site, first, token] = await createFirstMachine();
   const lost = await site.join(token);
   while (site.machines.size < 4) await site.join(token);
-  const { client } = site.cluster.broker;
-  await client.drainProxy('10.0.0.2:6001');
+  const client = createBrokerClient({
+    brokers: ['http://10.0.0.1:7799'],
+    token: first.state!.bundle.credentials.brokerToken,
+    dispatcher: site.cluster.dispatcher,
+    reporterId: () => 'coordinator',
+  });
+  await site.cluster.broker.client.drainProxy('10.0.0.2:6001');
   await site.cluster.advance();
   lost.powerOff();
   await client.reportFailure('10.0.0.2:6001', 'coordinator');
