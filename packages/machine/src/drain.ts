@@ -22,12 +22,12 @@ export interface Membership {
 
 /** Ends a drain that a reboot or a restart of this machine has left, once the machine is healthy. Any other drain stays. */
 export async function endOwnDrain(machine: Machine): Promise<void> {
-  const { host, proxyAddress } = machine;
+  const { host } = machine;
   const checkAofs = machine.createAofCheck();
   const takeBack = async (): Promise<string | null> => {
     const { proxy, shards } = await fetchMembership(machine);
     if (proxy?.isDrained !== true) return null;
-    const { cluster, drainOwner: owner } = proxy;
+    const { proxyAddress, cluster, drainOwner: owner } = proxy;
     if (owner !== REBOOT_OWNER && owner !== RESTART_OWNER) {
       const text = `the proxy stays drained, because an operator drained it. To end that, run "undermoon proxy undrain ${proxyAddress}"`;
       host.report({ type: 'warning', text });

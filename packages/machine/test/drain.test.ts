@@ -118,6 +118,9 @@ it('removes a drained machine that is reported as down', CPU_BOUND, async () => 
   await site.cluster.advance();
   lost.powerOff();
   await client.reportFailure('10.0.0.2:6001', 'coordinator');
-  expect(await site.run(first, remove(lost))).toBe(true);
+  const removal = site.start(first, remove(lost));
+  await site.scheduler.runUntil(() => site.changes.some((each) => each.includes('failover')));
+  expect(await listDrained(site)).toEqual([]);
+  expect(await site.finish(removal)).toBe(true);
   expect(site.cluster.registered).not.toContain(lost.address);
 });
