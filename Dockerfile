@@ -1,19 +1,6 @@
 # One image for all commands: undermoon, undermoon-proxy, undermoon-broker, undermoon-coordinator and undermoon-operator.
-# `npm run image` packs them into .release/image/ and builds this image.
+# `npm run image` packs them, with the dependencies of the lockfile, into .release/image/ and builds this image.
 ARG NODE_IMAGE=docker.io/library/node:24-bookworm-slim
-
-FROM ${NODE_IMAGE} AS install
-WORKDIR /opt/undermoon
-COPY .release/image /tmp/tarballs
-# The AWS package lets backups use an IAM role.
-RUN echo '{ "private": true }' > package.json \
-  && npm install --omit=dev --no-audit --no-fund --loglevel=error /tmp/tarballs/*.tgz @aws-sdk/credential-provider-node@3 \
-  && find node_modules -type f \( -name '*.map' -o -name '*.d.ts' -o -name '*.d.mts' -o -name '*.d.cts' \) -delete
-# Aliases for the binary names in undermoon 0.6.2 images.
-RUN cd node_modules/.bin \
-  && ln -s undermoon-proxy server_proxy \
-  && ln -s undermoon-broker mem_broker \
-  && ln -s undermoon-coordinator coordinator
 
 FROM ${NODE_IMAGE}
 # compose.yaml generates etcd's certificate with OpenSSL.
@@ -25,7 +12,7 @@ LABEL org.opencontainers.image.title="undermoon" \
   org.opencontainers.image.licenses="Apache-2.0" \
   org.opencontainers.image.version="${VERSION}" \
   org.opencontainers.image.revision="${REVISION}"
-COPY --from=install /opt/undermoon /opt/undermoon
+ADD .release/image/undermoon.tar /opt/
 COPY tools/release/src/image/health.mjs /opt/undermoon/health.mjs
 ENV NODE_ENV=production PATH=/opt/undermoon/node_modules/.bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 # Directory for the broker's metadata. Nothing else is written, so the root file system can be read-only.

@@ -43,6 +43,7 @@ jobs:
             .release/npm/
             .release/charts/
             .release/archives/
+            .release/image/
           include-hidden-files: true
           if-no-files-found: error
 
@@ -77,12 +78,6 @@ jobs:
             .release/archives/*.tar.gz
             .release/charts/*.tgz
 
-      - name: Copy the commands into the image's context
-        run: |
-          mkdir .release/image
-          for app in apps/*; do
-            cp ".release/npm/${app#apps/}-${GITHUB_REF_NAME#v}.tgz" .release/image/
-          done
       - uses: docker/setup-qemu-action@v3
       - uses: docker/setup-buildx-action@v3
       - uses: docker/login-action@v3

@@ -2,25 +2,17 @@
 // packages/machine/src/find-release.ts describes the layout.
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { parseArgs } from 'node:util';
 import { exitWithUsage, parseToolArguments } from '@undermoon/testkit';
 import { ARCHITECTURES, fetchNode } from './node-runtime.ts';
-import { planPackageTree, readManifest } from './package-tree.ts';
+import { addLicenses, APPS, collectPackages, type Files, writeFiles } from './package-files.ts';
+import { readManifest } from './package-tree.ts';
 
 const ROOT = path.resolve(import.meta.dirname, '../../../..');
-const APPS = path.join(ROOT, 'apps');
 const OUTPUT = path.join(ROOT, '.release/archives');
 const USAGE = `usage: npm run archives [-- --arch ${ARCHITECTURES.join('|')}]`;
-const LICENSE = /^(?:licen[cs]e|notice|copying)/i;
-/** What a dependency does not need at run time. */
-const UNUSED = /^(?:tests?|docs|examples?|benchmarks?|\.github)\/|\.(?:[cm]?ts|map)$/;
-/** The comment that esbuild puts before each bundled module. */
-const BUNDLED_PACKAGE = /(?<=^\/\/ )\.\.\S*\/node_modules\/(?:@[^/]+\/)?[^/]+/gm;
-
-/** Contents by relative path. */
-type Files = Map<string, Buffer | string>;
 
 const { values } = parseToolArguments(USAGE, (args) =>
   parseArgs({ args, options: { arch: { type: 'string' } } }),
@@ -41,21 +33,18 @@ function packArchive(arch: string): string {
   const main = path.join(APPS, 'undermoon');
   const { version } = readManifest(main);
   const node = fetchNode(arch, path.join(ROOT, '.tools'));
-  const files: Files = new Map();
+  const files = collectPackages(main);
   files.set('release.json', `${JSON.stringify({ version, arch })}\n`);
-  files.set('LICENSE', readFileSync(path.join(ROOT, 'LICENSE')));
   files.set('node', readFileSync(path.join(node, 'bin/node')));
   addLicenses(files, 'node', node);
-  for (const [target, source] of planPackageTree(main))
-    (path.dirname(source) === APPS ? addCommand : addDependency)(files, target, source);
+  for (const command of readdirSync(APPS)) {
+    const entry = `node_modules/${command}/dist/cli.js`;
+    if (files.has(entry)) files.set(`bin/${command}`, buildLauncher(entry));
+  }
   files.set('SHA256SUMS', formatChecksums(files));
 
   const name = `undermoon-${version}-linux-${arch}`;
-  for (const [file, content] of files) {
-    const target = path.join(OUTPUT, name, file);
-    mkdirSync(path.dirname(target), { recursive: true });
-    writeFileSync(target, content, { mode: /^(?:node$|bin\/)/.test(file) ? 0o755 : 0o644 });
-  }
+  writeFiles(files, path.join(OUTPUT, name), /^(?:node$|bin\/)/);
   // With these flags of GNU tar, the same files always give the same archive.
   const owner = ['--owner=0', '--group=0', '--numeric-owner', '--mode=u=rwX,go=rX'];
   const flags = ['--sort=name', '--mtime=2000-01-01 00:00Z', ...owner];
@@ -64,42 +53,11 @@ function packArchive(arch: string): string {
   return path.join(OUTPUT, `${name}.tar.gz`);
 }
 
-function addCommand(files: Files, target: string, source: string): void {
-  const launcher = `#!/bin/sh
+function buildLauncher(entry: string): string {
+  return `#!/bin/sh
 self=$(readlink -f "$0") || exit
-exec "\${self%/bin/*}/node" "\${self%/bin/*}/${target}/dist/cli.js" "$@"
+exec "\${self%/bin/*}/node" "\${self%/bin/*}/${entry}" "$@"
 `;
-  files.set(`bin/${path.basename(target)}`, launcher);
-  for (const file of ['package.json', ...listFiles(source, 'dist')]) {
-    const content = readFileSync(path.join(source, file));
-    files.set(`${target}/${file}`, content);
-    for (const bundled of new Set(content.toString().match(BUNDLED_PACKAGE))) {
-      const directory = path.join(source, bundled);
-      addLicenses(files, readManifest(directory).name, directory);
-    }
-  }
-}
-
-function addDependency(files: Files, target: string, source: string): void {
-  for (const file of listFiles(source, '')) {
-    if (file.endsWith('.node')) throw new Error(`${source}/${file} fits only one architecture`);
-    if (!UNUSED.test(file)) files.set(`${target}/${file}`, readFileSync(path.join(source, file)));
-  }
-}
-
-function addLicenses(files: Files, name: string, source: string): void {
-  const found = readdirSync(source).filter((file) => LICENSE.test(file));
-  if (found.length === 0) throw new Error(`${source} has no license file`);
-  for (const file of found)
-    files.set(`licenses/${name}/${file}`, readFileSync(path.join(source, file)));
-}
-
-function listFiles(root: string, directory: string): string[] {
-  return readdirSync(path.join(root, directory), { withFileTypes: true }).flatMap((entry) => {
-    if (entry.name === 'node_modules') return [];
-    const file = path.join(directory, entry.name);
-    return entry.isDirectory() ? listFiles(root, file) : [file];
-  });
 }
 
 /** The format of `sha256sum`. */

@@ -14,12 +14,12 @@ export function readManifest(directory: string): Manifest {
 }
 
 /**
- * Lays out a package and its required dependencies, in the installed versions, as npm would: without links, and nested
+ * Lays out packages and their required dependencies, in the installed versions, as npm would: without links, and nested
  * only where versions conflict.
  * @returns The source directory for each target, such as `node_modules/a/node_modules/b`.
  */
-export function planPackageTree(root: string): Map<string, string> {
-  const tree = new Map([[`node_modules/${readManifest(root).name}`, root]]);
+export function planPackageTree(...roots: readonly string[]): Map<string, string> {
+  const tree = new Map(roots.map((root) => [`node_modules/${readManifest(root).name}`, root]));
   // A breadth-first search: the loop also visits the entries that it adds.
   for (const [target, source] of tree) {
     const { dependencies, peerDependencies = {}, peerDependenciesMeta } = readManifest(source);

@@ -1,30 +1,43 @@
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, readFileSync, rmSync } from 'node:fs';
+import { mkdirSync, readdirSync, realpathSync, rmSync, symlinkSync } from 'node:fs';
 import path from 'node:path';
+import { APPS, collectPackages, writeFiles } from '../archives/package-files.ts';
+import { readManifest } from '../archives/package-tree.ts';
 import { type ContainerEngine, run } from './engine.ts';
 
 const ROOT = path.join(import.meta.dirname, '../../../..');
+const CONTEXT = path.join(ROOT, '.release/image');
+/** Lets backups use an IAM role. */
+const AWS_PACKAGE = path.join(ROOT, 'tools/release/node_modules/@aws-sdk/credential-provider-node');
+/** The binary names in the images of undermoon 0.6.2. */
+const ALIASES = {
+  server_proxy: 'undermoon-proxy',
+  mem_broker: 'undermoon-broker',
+  coordinator: 'undermoon-coordinator',
+};
 
-const COMMANDS = [
-  'undermoon',
-  'undermoon-proxy',
-  'undermoon-broker',
-  'undermoon-coordinator',
-  'undermoon-operator',
-];
+/** Packs the built commands and their dependencies into the archive that the Dockerfile adds. */
+export function packImageContext(): void {
+  const commands = readdirSync(APPS);
+  const tree = path.join(CONTEXT, 'undermoon');
+  const roots = [...commands.map((name) => path.join(APPS, name)), realpathSync(AWS_PACKAGE)];
+  rmSync(CONTEXT, { recursive: true, force: true });
+  writeFiles(collectPackages(...roots), tree, /\/dist\/cli\.js$/);
+  const bin = path.join(tree, 'node_modules/.bin');
+  mkdirSync(bin);
+  for (const name of commands) symlinkSync(`../${name}/dist/cli.js`, path.join(bin, name));
+  for (const [alias, name] of Object.entries(ALIASES)) symlinkSync(name, path.join(bin, alias));
+  // The files must not depend on the builder's umask, or belong to the image's user by chance.
+  run(['chmod', '-R', 'u=rwX,go=rX', tree], { cwd: CONTEXT });
+  run(['tar', '--owner=0', '--group=0', '-cf', 'undermoon.tar', 'undermoon'], { cwd: CONTEXT });
+  rmSync(tree, { recursive: true });
+}
 
-/** Packs the commands as for publishing and builds the image from the tarballs. Returns the image name. */
+/** Builds the commands and their image. Returns the image name. */
 export function buildImage(engine: ContainerEngine): string {
-  const tarballs = path.join(ROOT, '.release/image');
-  rmSync(tarballs, { recursive: true, force: true });
-  mkdirSync(tarballs, { recursive: true });
-  const manifests = COMMANDS.map((name) => path.join(ROOT, 'apps', name, 'package.json'));
-  for (const manifest of manifests) {
-    const cwd = path.dirname(manifest);
-    run(['pnpm', '--silent', 'build'], { cwd });
-    run(['pnpm', '--silent', 'pack', '--pack-destination', tarballs], { cwd });
-  }
-  const version = readVersion(manifests[0] ?? '');
+  run(['pnpm', 'exec', 'nx', 'run-many', '-t', 'build', '-p', 'tag:type:app'], { cwd: ROOT });
+  packImageContext();
+  const { version } = readManifest(path.join(APPS, 'undermoon'));
   const revision = execFileSync('git', ['rev-parse', 'HEAD'], {
     cwd: ROOT,
     encoding: 'utf8',
@@ -38,11 +51,4 @@ export function buildImage(engine: ContainerEngine): string {
   const format = engine === 'podman' ? ['--format', 'docker'] : [];
   run([engine, 'build', ...format, ...flags, ...tags, '.'], { cwd: ROOT });
   return image;
-}
-
-function readVersion(manifestFile: string): string {
-  const manifest: unknown = JSON.parse(readFileSync(manifestFile, 'utf8'));
-  const isVersioned = typeof manifest === 'object' && manifest !== null && 'version' in manifest;
-  if (isVersioned && typeof manifest.version === 'string') return manifest.version;
-  throw new Error(`${manifestFile} has no version`);
 }

@@ -3,13 +3,14 @@ import { readFileSync } from 'node:fs';
 import path from 'node:path';
 import { parseArgs } from 'node:util';
 import { exitWithUsage, findHelm, parseToolArguments } from '@undermoon/testkit';
+import { packImageContext } from '../image/build-image.ts';
 import { listPublicPackages, OUTPUT, reportFailure, ROOT } from '../workspace.ts';
 import { findReleaseBlockers } from './blockers.ts';
 import { packCharts, packTarballs } from './pack.ts';
 
 const USAGE = `usage: pnpm release pack [--tag vVERSION --image NAME --repository URL]
 
-Builds and checks the packages, and writes them and the Helm charts to .release/.
+Builds and checks the packages, and writes them, the Helm charts and the image's files to .release/.
 With the options, it first checks that the sources can be released under those names.`;
 
 const text = { type: 'string' } as const;
@@ -27,6 +28,7 @@ await reportFailure('packing', () => {
   const packages = listPublicPackages();
   packTarballs(packages);
   packCharts(packages, helm);
+  packImageContext();
   console.info(`Wrote ${packages.length} packages and the charts to ${OUTPUT}.`);
 });
 
