@@ -4,7 +4,7 @@ import path from 'node:path';
 import { isExecutable, isInPath } from './apt.mjs';
 
 /**
- * Programs that some tests need, keyed by their folder in .tools. The environment variable `variable` overrides the
+ * Programs that some tests need, keyed by their folder in .tools. The environment variable `variable`, if any, overrides the
  * path. A `program` found in PATH is used instead; it is `null` where the name does not identify the version.
  * @type {Readonly<Record<string, { program: string | null, package: string, variable: string }>>}
  */
@@ -17,6 +17,12 @@ export const TOOLS = {
   actionlint: { program: 'actionlint', package: 'actionlint', variable: 'UNDERMOON_ACTIONLINT' },
   selene: { program: 'selene', package: 'selene=0.29', variable: 'UNDERMOON_SELENE' },
   helm: { program: 'helm', package: 'kubernetes-helm=4', variable: 'UNDERMOON_HELM' },
+  compose: { program: null, package: 'docker-compose=2', variable: '' },
+  kubernetes: {
+    program: null,
+    package: 'kubernetes-server>=1.34 kubernetes-node>=1.34 kubernetes-client>=1.34 coredns etcd',
+    variable: '',
+  },
 };
 
 /**
@@ -47,7 +53,8 @@ export function fetchFromConda(name, { root, env, note }) {
   const isInstalled = tool.program !== null && isInPath(tool.program, env);
   if (env[tool.variable] || isInstalled || existsSync(directory)) return;
   if (!isInPath('micromamba', env)) {
-    note(`${tool.package} not found: its tests are skipped (set ${tool.variable} to its path)`);
+    const fix = tool.variable === '' ? 'install micromamba' : `set ${tool.variable} to its path`;
+    note(`${tool.package} not found: its tests are skipped (${fix})`);
     return;
   }
   note(`fetching ${tool.package} from conda-forge`);
@@ -56,7 +63,7 @@ export function fetchFromConda(name, { root, env, note }) {
   try {
     const prefix = path.join(partial, 'whole');
     const args = ['create', '--yes', '--quiet', '--prefix', prefix, '--override-channels'];
-    const channel = ['--channel', 'conda-forge', tool.package];
+    const channel = ['--channel', 'conda-forge', ...tool.package.split(' ')];
     const { status } = spawnSync('micromamba', [...args, ...channel], { env, encoding: 'utf8' });
     if (status !== 0) {
       note(`micromamba could not fetch ${tool.package}: its tests are skipped`);

@@ -4,6 +4,7 @@ import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { installNetworkTools } from './apt.mjs';
 import { fetchFromConda } from './conda.mjs';
+import { hasUsableDocker, installContainerLab } from './containers.mjs';
 import { installMissingPackages } from './debian-packages.mjs';
 import { fetchDebianRoot } from './debian-root.mjs';
 import { fetchDebianServer } from './debian-servers.mjs';
@@ -44,16 +45,27 @@ const SUITES = {
       summary: 'alerts and dashboard in Prometheus',
       install: (setting) => fetchDebianServer('prometheus', setting),
     },
-    compose: { summary: 'compose.yaml with Docker or podman' },
+    compose: {
+      summary: 'compose.yaml in real containers',
+      install: (setting) =>
+        setting.env.UNDERMOON_IMAGE || hasUsableDocker() || installContainerLab(setting),
+    },
     machines: {
       summary: 'init, join and the machine commands on systemd',
       install: (setting) => {
         installNetworkTools(setting);
-        fetchDebianRoot(setting);
+        fetchDebianRoot(setting, 'debian');
         fetchFromConda('redis8', setting);
       },
     },
-    kubernetes: { summary: 'the Kubernetes operator' },
+    kubernetes: {
+      summary: 'the Kubernetes operator, with real pods',
+      install: (setting) => {
+        if (args.includes('--stub')) return;
+        fetchFromConda('helm', setting);
+        if (!setting.env.KUBECONFIG_TEST) installContainerLab(setting);
+      },
+    },
   },
   conformance: {
     diff: { summary: 'random commands, compared with Redis' },

@@ -234,11 +234,15 @@ const RELEASE_SUITES = {
     title: 'large shards, many shards and short sessions',
     args: ['run', 'bench', 'size', '--no-build'],
   },
-  kubernetes: { title: 'Kubernetes scenarios', args: ['run', 'e2e', 'kubernetes'] },
-  compose: [
-    { title: 'Docker Compose', args: ['run', 'e2e', 'compose'] },
-    { title: 'restarts of compose.yaml', args: ['run', 'e2e', 'chaos', '--compose-restarts'] },
+  kubernetes: [
+    { title: 'Kubernetes stub', args: ['run', 'e2e', 'kubernetes', '--stub'] },
+    {
+      title: 'Kubernetes with real pods',
+      args: ['run', 'e2e', 'kubernetes'],
+      size: ['the guide'],
+    },
   ],
+  compose: { title: 'Docker Compose', args: ['run', 'e2e', 'compose'] },
   machines: {
     title: 'machines with systemd',
     args: ['run', 'e2e', 'machines'],

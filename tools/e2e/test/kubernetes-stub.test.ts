@@ -19,6 +19,6 @@ test('the operator creates and repairs a cluster on a Kubernetes stub', async ()
     SHORT.some((start) => name.startsWith(start)),
   );
   expect(scenarios).toHaveLength(SHORT.length);
-  expect(await runScenarios(target, 'shards', scenarios)).toBe(0);
+  expect(await runScenarios(target, 'shards', scenarios)).toEqual(SHORT.map(() => 'passed'));
   await target.close();
 }, 120_000);

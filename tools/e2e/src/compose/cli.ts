@@ -1,23 +1,34 @@
-// `pnpm e2e compose` builds the image, starts compose.yaml and checks the steps in docs/guides/docker.md. Set
-// UNDERMOON_IMAGE to use an existing image.
+// `pnpm e2e compose` builds the image, starts compose.yaml and checks the steps in docs/guides/docker.md. It uses the
+// machine's engine, or else starts one in a lab.
+import { spawnSync } from 'node:child_process';
 import { parseArgs } from 'node:util';
 import { parseToolArguments, SKIPPED_EXIT_CODE } from '@undermoon/testkit';
 import { buildImage } from '@undermoon/release/image/build-image';
+import { VALKEY_IMAGE } from '../containers/images.ts';
+import { findContainerBlocker, LAB_DIRECTORY, rerunInLab, startDocker } from '../containers/lab.ts';
 import { findComposeTool } from './compose-project.ts';
 import { testCompose } from './compose-test.ts';
 
 parseToolArguments(
-  'usage: pnpm e2e compose (set UNDERMOON_IMAGE to use an existing image)',
+  "usage: pnpm e2e compose (set UNDERMOON_IMAGE to use an image that the machine's engine has)",
   (args) => parseArgs({ args }),
 );
 
+if (LAB_DIRECTORY !== undefined) await startDocker(LAB_DIRECTORY);
 const tool = findComposeTool();
-if (tool === null) {
+const image = process.env['UNDERMOON_IMAGE'];
+const blocker = findContainerBlocker();
+const canPull = (engine: string): boolean => spawnSync(engine, ['pull', VALKEY_IMAGE]).status === 0;
+
+if (tool !== null && (image !== undefined || canPull(tool.engine))) {
+  await testCompose(tool, image ?? buildImage(tool.engine));
+} else if (LAB_DIRECTORY !== undefined) {
+  throw new Error('`docker compose` does not work in the lab');
+} else if (blocker === null) {
+  process.exitCode = await rerunInLab();
+} else {
   console.info(
-    'skipped: neither `docker compose` nor podman with a recent `podman-compose` is available',
+    `skipped: no engine with Compose can pull images, and none can be started: ${blocker}`,
   );
   process.exitCode = SKIPPED_EXIT_CODE;
-} else {
-  const image = process.env['UNDERMOON_IMAGE'] ?? buildImage(tool.engine);
-  await testCompose(tool, image);
 }

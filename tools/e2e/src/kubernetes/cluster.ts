@@ -189,9 +189,14 @@ export class TestedCluster {
     );
   }
 
+  /** Host name of the client service. */
+  get host(): string {
+    return `${this.name}.${this.namespace}.svc.cluster.local`;
+  }
+
   /** Address of the client service. */
   get service(): string {
-    return `${this.name}.${this.namespace}.svc.cluster.local:${this.port}`;
+    return `${this.host}:${this.port}`;
   }
 
   /** Returns the DNS address of the proxy in a pod. */

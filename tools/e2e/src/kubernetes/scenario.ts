@@ -15,12 +15,11 @@ export type Layout = (typeof LAYOUTS)[number];
 export type Need =
   | 'shards'
   | 'running pods'
-  | 'containers'
-  | 'simulated volumes'
   | 'two nodes'
   | 'three nodes'
   | 'node power control'
   | 'another image'
+  | 'the lab'
   | 'helm'
   | 'the Kubernetes stub';
 

@@ -1,34 +1,42 @@
 import { findHelm } from '@undermoon/testkit';
 import { getErrorMessage } from '@undermoon/runtime';
-import { isInLab } from '../chaos/enter-lab.ts';
+import { LAB_DIRECTORY } from '../containers/lab.ts';
 import { findPodsByName } from './pod-names.ts';
 import { type Layout, type Need, type Scenario, Scene } from './scenario.ts';
 import type { Target } from './target.ts';
 
-/** Runs scenarios against one target and prints each result. Returns the number of failures. */
+export type Outcome = 'passed' | 'failed' | 'skipped';
+
+/** Runs the scenarios that are meant for this kind of target and this layout, and prints each result. */
 export async function runScenarios(
   target: Target,
   layout: Layout,
   scenarios: readonly Scenario[],
-): Promise<number> {
+): Promise<Outcome[]> {
   console.info(`Kubernetes: ${target.name}; layout: ${layout}`);
-  // The lab has a name server.
-  const forget = isInLab() ? null : findPodsByName(target.kubernetes);
+  const forget = findPodsByName(target.kubernetes);
   const scene = new Scene(target, layout);
-  let failed = 0;
+  const outcomes: Outcome[] = [];
   try {
     await scene.open();
-    for (const scenario of scenarios) {
+    for (const scenario of scenarios.filter((each) => isMeantFor(scene, each))) {
       const missing = scenario.needs.find((need) => !has(scene, need));
       if (missing !== undefined) {
         console.info(`skipped: ${scenario.name}: requires ${missing}`);
-      } else if (!(await passes(scenario, scene))) failed += 1;
+        outcomes.push('skipped');
+      } else outcomes.push((await passes(scenario, scene)) ? 'passed' : 'failed');
     }
   } finally {
     await scene.close();
-    forget?.();
+    forget();
   }
-  return failed;
+  return outcomes;
+}
+
+function isMeantFor(scene: Scene, { needs }: Scenario): boolean {
+  const isChoice = (need: Need): boolean =>
+    scene.target.stub !== null || need === 'shards' || need === 'the Kubernetes stub';
+  return needs.every((need) => !isChoice(need) || has(scene, need));
 }
 
 async function passes(scenario: Scenario, scene: Scene): Promise<boolean> {
@@ -54,10 +62,6 @@ function has({ target, layout }: Scene, need: Need): boolean {
   switch (need) {
     case 'shards':
       return layout === 'shards';
-    case 'containers':
-      return nodes.length > 0 && !isInLab();
-    case 'simulated volumes':
-      return isInLab();
     case 'running pods':
       return nodes.length > 0;
     case 'the Kubernetes stub':
@@ -70,6 +74,8 @@ function has({ target, layout }: Scene, need: Need): boolean {
       return nodeSwitch !== null;
     case 'another image':
       return otherImage !== null;
+    case 'the lab':
+      return LAB_DIRECTORY !== undefined;
     case 'helm':
       return kubeconfig !== null && findHelm() !== null;
   }

@@ -1,19 +1,18 @@
 #!/bin/bash
 # Runs Kubernetes nodes on this machine. Each node has containerd, kubelet, kube-proxy and CoreDNS in separate Linux
-# namespaces, so the machine's firewall, settings and mounts are unaffected. Requires root and Debian's containerd,
-# runc, containernetworking-plugins, nftables, iproute2 and podman.
+# namespaces. Run it inside containers/lab.sh, whose end also ends the nodes.
 #
 #   nodes.sh up N           start node N; returns when it is ready
 #   nodes.sh crash N        kill node N, as in a power failure; "up" restarts it with its disk intact
-#   nodes.sh load IMAGE...  load podman images into all nodes
 #   nodes.sh exec N CMD...  run a command inside node N
-#   nodes.sh down           stop all nodes and delete their data
 #
 # KUBECONFIG must point to an API server on loopback whose advertised address is 10.245.0.1. KUBEBUILDER_ASSETS has the
-# binaries, and NODES_DIR stores the node disks. Pods have addresses in 10.244.N.0/24, services in 10.96.0.0/16.
+# binaries, and NODES_DIR stores the node disks. A new node imports the images in NODE_IMAGES, or else only podman's
+# localhost/pause. Pods have addresses in 10.244.N.0/24, services in 10.96.0.0/16.
 set -euo pipefail
 : "${KUBECONFIG:?}" "${KUBEBUILDER_ASSETS:?}" "${NODES_DIR:?}"
 BIN=$KUBEBUILDER_ASSETS SELF=$(realpath "$0")
+. "$(dirname "$SELF")/../../containers/cgroups.sh"
 PORT=$(grep -om 1 '127.0.0.1:[0-9]*' "$KUBECONFIG" | cut -d : -f 2)
 API_IP=10.245.0.1 # advertised by the API server; connect() forwards it to the machine's loopback
 
@@ -29,7 +28,7 @@ up() {
   configure
 
   (
-    own_cgroups
+    enter_cgroups "$LINK"
     exec setsid unshare --net --mount --pid --cgroup --uts --ipc --fork --kill-child --mount-proc \
       "$SELF" inside "${1:-1}"
   ) >"$RUN/node.log" 2>&1 </dev/null &
@@ -38,8 +37,12 @@ up() {
   connect "$(first_process)"
 
   wait_for nsenter -a -t "$(first_process)" test -S /run/containerd/containerd.sock
-  podman save localhost/pause | nsenter -a -t "$(first_process)" ctr -n k8s.io images import - >/dev/null
-  volumes | kubectl apply -f - >/dev/null
+  if [ ! -e "$RUN/imported" ]; then
+    if [ "${NODE_IMAGES:-}" ]; then cat "$NODE_IMAGES"; else podman save localhost/pause; fi |
+      nsenter -a -t "$(first_process)" ctr -n k8s.io images import - >/dev/null
+    touch "$RUN/imported"
+  fi
+  volumes | kubectl apply --server-side -f - >/dev/null
   kubectl wait --for=create --timeout=60s "node/$NODE" >/dev/null
   kubectl wait --for=condition=Ready --timeout=60s "node/$NODE"
 }
@@ -89,25 +92,6 @@ EOF
 EOF
 }
 
-own_cgroups() { # move this shell into per-node child cgroups
-  local cgroups controllers path folder
-  cgroups=$(cat /proc/self/cgroup) # read once, because every move changes the file
-  while IFS=: read -r _ controllers path; do
-    folder=/sys/fs/cgroup/${controllers#name=}
-    [ "$controllers" ] || folder+=unified
-    folder+=$path/$LINK
-    mkdir -p "$folder"
-    if [ "$controllers" = cpuset ]; then
-      cat "$folder/../cpuset.cpus" >"$folder/cpuset.cpus"
-      cat "$folder/../cpuset.mems" >"$folder/cpuset.mems"
-    fi
-    # On a busy machine a whole node would otherwise get the CPU share of a single process.
-    [ ! -e "$folder/cpu.shares" ] || echo 8192 >"$folder/cpu.shares"
-    [ ! -e "$folder/cpu.weight" ] || echo 800 >"$folder/cpu.weight"
-    echo "$BASHPID" >"$folder/cgroup.procs"
-  done <<<"$cgroups"
-}
-
 connect() { # link the machine to the node whose first process is $1
   ip link add "$LINK" type veth peer name eth0 netns "$1"
   ip addr add "$HOST_IP/30" dev "$LINK"
@@ -133,15 +117,7 @@ inside() { # runs as the node's init process
   # All state of the daemons lands in $RUN.
   mount --bind "$RUN/var" /var
   mount -t tmpfs run /run
-  # Expose only the node's own cgroups.
-  mount -t tmpfs cgroup /sys/fs/cgroup
-  local controllers folder
-  while IFS=: read -r _ controllers _; do
-    folder=/sys/fs/cgroup/${controllers#name=}
-    [ "$controllers" ] || folder+=unified
-    mkdir "$folder"
-    if [ "$controllers" ]; then mount -t cgroup -o "$controllers" cgroup "$folder"; else mount -t cgroup2 cgroup "$folder"; fi
-  done </proc/self/cgroup
+  mount_cgroups
   # The kubelet sets these for the whole machine, unless they already have the expected values.
   local setting file
   for setting in vm/overcommit_memory=1 vm/panic_on_oom=0 kernel/panic=10 kernel/panic_on_oops=1 \
@@ -170,7 +146,7 @@ inside() { # runs as the node's init process
   wait
 }
 
-volumes() { # ten volumes on the node's disk for claims of the default class; each can be claimed once
+volumes() { # thirty volumes on the node's disk for claims of the default class; each can be claimed once
   cat <<EOF
 apiVersion: storage.k8s.io/v1
 kind: StorageClass
@@ -179,7 +155,7 @@ provisioner: kubernetes.io/no-provisioner
 volumeBindingMode: WaitForFirstConsumer
 EOF
   local i
-  for i in {0..9}; do
+  for i in {0..29}; do
     mkdir -p "$RUN/var/lib/volumes/$i"
     cat <<EOF
 ---
@@ -197,17 +173,6 @@ EOF
   done
 }
 
-load() {
-  local archive run
-  archive=$(mktemp)
-  podman save --multi-image-archive "$@" >"$archive"
-  for run in "$NODES_DIR"/node*; do
-    node "${run##*node}"
-    nsenter -a -t "$(first_process)" ctr -n k8s.io images import - <"$archive" >/dev/null
-  done
-  rm "$archive"
-}
-
 crash() {
   local pid
   node "$1"
@@ -217,20 +182,10 @@ crash() {
   fi
   nft delete table ip "$LINK" 2>/dev/null || true
   ip link del "$LINK" 2>/dev/null || true
-  find /sys/fs/cgroup -depth -path "*/$LINK*" -type d -exec rmdir {} + 2>/dev/null || true
+  remove_cgroups "$LINK"
 }
 
-down() {
-  local run
-  for run in "$NODES_DIR"/node*; do
-    [ -e "$run" ] || continue
-    crash "${run##*node}"
-    ip route del blackhole "$PODS" 2>/dev/null || true
-    rm -rf "$run"
-  done
-}
-
-first_process() { pgrep -P "$(cat "$RUN/pid")"; }
+first_process() { pgrep -P "$(cat "$RUN/pid")" -f " inside "; }
 
 kubectl() { "$BIN/kubectl" --kubeconfig "$KUBECONFIG" "$@"; }
 
@@ -246,10 +201,10 @@ wait_for() { # wait_for COMMAND...: retry until it succeeds
 }
 
 case ${1:-} in
-  up | crash | down | inside | load) "$@" ;;
+  up | crash | inside) "$@" ;;
   exec)
     node "$2"
     exec nsenter -a -t "$(first_process)" "${@:3}"
     ;;
-  *) sed -n '2,14s/^# \{0,1\}//p' "$0" >&2; exit 2 ;;
+  *) sed -n '2,11s/^# \{0,1\}//p' "$0" >&2; exit 2 ;;
 esac

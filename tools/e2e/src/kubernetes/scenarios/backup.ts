@@ -11,7 +11,11 @@ import { removeAll } from './objects.ts';
 
 const STEP_MS = 300_000;
 const WAIT = { timeoutMs: STEP_MS, intervalMs: 250 };
-const FIRST = { location: 'first', claimName: 'archives', keySecret: 'archive-key' };
+export const FIRST = {
+  location: 'first',
+  claimName: 'archives',
+  keySecret: 'archive-key',
+} as const;
 const SECOND = { ...FIRST, location: 'second' };
 
 /** Scenarios for `spec.backup` and `spec.restore`. */
@@ -63,13 +67,20 @@ async function restoreOnce(scene: Scene): Promise<void> {
   await removeAll(scene, cluster);
 }
 
-async function backUpAndRestore(scene: Scene): Promise<void> {
-  await scene.target.kubernetes.create(KINDS.persistentVolumeClaim, {
+export async function createArchiveClaim(
+  target: Scene['target'],
+  namespace: string,
+): Promise<void> {
+  await target.kubernetes.create(KINDS.persistentVolumeClaim, {
     apiVersion: 'v1',
     kind: 'PersistentVolumeClaim',
-    metadata: { name: FIRST.claimName, namespace: scene.namespace },
+    metadata: { name: FIRST.claimName, namespace },
     spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } },
   });
+}
+
+async function backUpAndRestore(scene: Scene): Promise<void> {
+  await createArchiveClaim(scene.target, scene.namespace);
   const persistence = { enabled: false };
   const source = scene.cluster('source', { persistence, backup: FIRST });
   await createKey(source, FIRST.keySecret);
@@ -113,11 +124,11 @@ async function backUpAndRestore(scene: Scene): Promise<void> {
   await removeAll(scene, copy);
 }
 
-const createKey = (cluster: TestedCluster, name: string): Promise<void> =>
+export const createKey = (cluster: TestedCluster, name: string): Promise<void> =>
   cluster.applySecret(name, { key: randomBytes(32).toString('hex') });
 
 /** Waits until a location has all writes so far. */
-async function untilArchived(broker: BrokerClient, location: string): Promise<void> {
+export async function untilArchived(broker: BrokerClient, location: string): Promise<void> {
   const now = Date.now();
   const isArchived = async (): Promise<boolean> =>
     (await broker.backups()).some(

@@ -1,11 +1,15 @@
+// Follows docs/guides/kubernetes.md with Helm, kubectl and the charts' defaults.
+import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { findHelm } from '@undermoon/testkit';
+import { Applications } from '../applications.ts';
 import { TestedCluster } from '../cluster.ts';
-import type { Scenario } from '../scenario.ts';
+import type { Scenario, Scene } from '../scenario.ts';
+import { createArchiveClaim, createKey, FIRST, untilArchived } from './backup.ts';
 
-const STEP_MS = 300_000;
+const STEP_MS = 420_000;
 const CHARTS = fileURLToPath(
   new URL('../../../../../apps/undermoon-operator/charts/', import.meta.url),
 );
@@ -13,38 +17,179 @@ const CHARTS = fileURLToPath(
 /** Installation with Helm. */
 export const INSTALLED: readonly Scenario[] = [
   {
-    name: 'the charts install an operator and a TLS cluster that passes helm test',
-    needs: ['containers', 'two nodes', 'helm'],
+    name: 'the guide works to its end, with TLS and under load',
+    needs: ['shards', 'three nodes', 'node power control', 'another image', 'helm'],
     run: async (scene) => {
-      const { target } = scene;
-      const namespace = `${scene.namespace}-charts`;
-      const helm = async (...args: readonly string[]): Promise<void> => {
-        const flags = ['--kubeconfig', target.kubeconfig ?? '', '--namespace', namespace];
-        await promisify(execFile)(findHelm() ?? 'helm', [...args, ...flags]);
-      };
-      const cluster = new TestedCluster(target, namespace, 'demo', {});
-      await scene.makeNamespace(namespace);
+      const guide = new Guide(scene);
+      await scene.makeNamespace(guide.namespace);
       try {
-        const scope = ['--set', `watchNamespaces={${namespace}}`];
-        await helm('install', 'operator', `${CHARTS}undermoon-operator`, ...scope);
-        await cluster.issueCertificate('demo-tls');
-        const size = [
-          '--set',
-          `cluster.${scene.sizeField}=2,cluster.maxMemory=64,cluster.deletionPolicy=Delete`,
-        ];
-        const tls = ['--set', 'cluster.tls.secretName=demo-tls'];
-        await helm('install', 'demo', `${CHARTS}undermoon-cluster`, ...size, ...tls);
-        const startedAt = performance.now();
-        await cluster.untilReady(STEP_MS);
-        const seconds = Math.round((performance.now() - startedAt) / 1000);
-        await helm('test', 'demo');
-        await helm('uninstall', 'demo');
-        await cluster.untilGone(STEP_MS);
-        await helm('uninstall', 'operator');
-        return `ready after ${seconds} s`;
+        return await guide.follow();
+      } catch (error) {
+        console.error(await guide.kubectl('get undermoon,pods --output wide'));
+        throw error;
       } finally {
-        await scene.removeNamespace(namespace);
+        await scene.removeNamespace(guide.namespace);
       }
     },
   },
 ];
+
+class Guide {
+  readonly namespace: string;
+  readonly #target: Scene['target'];
+  readonly #cluster: TestedCluster;
+  /** Findings after which the remaining steps can still run. */
+  readonly #problems: string[] = [];
+  #load: Applications | null = null;
+
+  constructor({ target, namespace }: Scene) {
+    this.namespace = `${namespace}-charts`;
+    this.#target = target;
+    this.#cluster = new TestedCluster(target, this.namespace, 'demo', {});
+  }
+
+  async follow(): Promise<string> {
+    const cluster = this.#cluster;
+    const ca = await cluster.issueCertificate('demo-tls');
+    await this.#step('install', async () => {
+      await this.#install('operator', `watchNamespaces={${this.namespace}}`);
+      await this.#install('demo', 'cluster.tls.secretName=demo-tls,cluster.deletionPolicy=Delete');
+      await cluster.untilReady(STEP_MS);
+    });
+    await using load = new Applications(cluster, await cluster.readCredential('password'), ca);
+    this.#load = load;
+    await this.#step('helm test', () => this.#helm('test demo'));
+    await this.#upgrade();
+    await this.#scale();
+    await this.#drainNode();
+    await this.#loseNode();
+    await this.#backUp(ca);
+    await load.verify(cluster, ca);
+    await this.#helm('uninstall demo --wait');
+
+    const copy = new TestedCluster(this.#target, this.namespace, 'copy', {});
+    await this.#step('restore into two chunks', async () => {
+      await this.#install('copy', `cluster.chunkNumber=2,${formatArchive('restore')}`);
+      await copy.untilReady(STEP_MS);
+    });
+    const count = await load.verify(copy);
+    await this.#helm('uninstall copy --wait');
+    await this.#helm('uninstall operator');
+    assert.deepEqual(this.#problems, []);
+    return `${count} writes acknowledged, none lost`;
+  }
+
+  async #upgrade(): Promise<void> {
+    const cluster = this.#cluster;
+    await this.#restartStep('helm upgrade to another image', async () => {
+      const pods = await cluster.pods('storage');
+      await this.#install('operator', `image.tag=${this.#target.otherImage?.split(':').at(-1)}`);
+      for (const pod of pods) await cluster.untilReplaced(pod, STEP_MS);
+    });
+  }
+
+  async #scale(): Promise<void> {
+    for (const count of [4, 3]) {
+      await this.#step(`scale to ${count} shards`, async () => {
+        await this.kubectl(`scale undermoon/demo --replicas=${count}`);
+        await this.#cluster.untilStatus(
+          'the cluster has its new size',
+          STEP_MS,
+          ({ phase, shards }) => phase === 'Ready' && shards === count,
+        );
+      });
+    }
+  }
+
+  async #drainNode(): Promise<void> {
+    await this.#restartStep('drain a node', async () => {
+      const pod = await this.#cluster.pod('demo-a-0');
+      await this.kubectl(`drain ${pod.node} --delete-emptydir-data --timeout=5m`);
+      await this.kubectl(`uncordon ${pod.node}`);
+      await this.#cluster.untilReplaced(pod, STEP_MS);
+    });
+  }
+
+  async #loseNode(): Promise<void> {
+    const { nodeSwitch } = this.#target;
+    const { node } = await this.#cluster.pod('demo-a-1');
+    assert(node !== null && nodeSwitch !== null);
+    await this.#step('lose a node', () => nodeSwitch.off(node), { isPlanned: false });
+    await this.#step('the node returns', async () => {
+      await nodeSwitch.on(node);
+      // The status can still be the one from before the failure.
+      await this.kubectl(
+        'wait pod/demo-a-1 --for=jsonpath={.status.containerStatuses[0].restartCount}=1 --timeout=5m',
+      );
+      await this.kubectl('wait pod/demo-a-1 --for=condition=Ready --timeout=5m');
+      await this.#cluster.untilReady(STEP_MS);
+    });
+  }
+
+  async #backUp(ca: string): Promise<void> {
+    await using broker = await this.#cluster.connectToBroker(ca);
+    await this.#step('start a backup', async () => {
+      await createArchiveClaim(this.#target, this.namespace);
+      await createKey(this.#cluster, FIRST.keySecret);
+      await this.#install('demo', formatArchive('backup'));
+      await untilArchived(broker, FIRST.location);
+    });
+    await this.#load?.[Symbol.asyncDispose]();
+    this.#load = null;
+    await untilArchived(broker, FIRST.location);
+  }
+
+  /** A step whose replaced pods must resume with a partial sync. */
+  async #restartStep(title: string, work: () => Promise<void>): Promise<void> {
+    const since = new Date().toISOString();
+    await this.#step(title, async () => {
+      await work();
+      await this.#cluster.untilReady(STEP_MS);
+    });
+    const log = await this.kubectl(
+      `logs -l app.kubernetes.io/component=storage -c redis-1 --prefix --tail=-1 --since-time=${since}`,
+    );
+    if (!log.includes('Successful partial')) this.#report([`${title}: no partial sync`]);
+    this.#report(log.split('\n').filter((line) => line.includes('Full resync from')));
+  }
+
+  async #step(title: string, work: () => Promise<unknown>, { isPlanned = true } = {}) {
+    const startedAt = performance.now();
+    await work();
+    const { errors = [], summary = 'no clients' } = (await this.#load?.settle()) ?? {};
+    console.info(
+      `  ${title} (${Math.round((performance.now() - startedAt) / 1000)} s): ${summary}`,
+    );
+    if (isPlanned) this.#report(errors.slice(0, 5));
+  }
+
+  #report(problems: readonly string[]): void {
+    for (const problem of problems) console.info(`    ${problem}`);
+    this.#problems.push(...problems);
+  }
+
+  #install(release: string, values: string): Promise<string> {
+    const chart = `undermoon-${release === 'operator' ? 'operator' : 'cluster'}`;
+    return this.#helm(`upgrade --install --reuse-values ${release} ./${chart} --set ${values}`);
+  }
+
+  #helm(line: string): Promise<string> {
+    return this.#run(findHelm() ?? 'helm', line);
+  }
+
+  kubectl(line: string): Promise<string> {
+    return this.#run('kubectl', line);
+  }
+
+  async #run(program: string, line: string): Promise<string> {
+    const flags = ['--kubeconfig', this.#target.kubeconfig ?? '', '--namespace', this.namespace];
+    const args = [...line.split(' '), ...flags];
+    return (await promisify(execFile)(program, args, { cwd: CHARTS })).stdout;
+  }
+}
+
+function formatArchive(field: 'backup' | 'restore'): string {
+  return Object.entries(FIRST)
+    .map(([key, value]) => `cluster.${field}.${key}=${value}`)
+    .join(',');
+}

@@ -11,6 +11,8 @@ const CLASS: Kind = {
   kind: 'StorageClass',
   plural: 'storageclasses',
 };
+/** The class that nodes.sh creates. */
+const CLASS_NAME = 'local';
 const DRIVER = { fieldManager: 'storage-driver' };
 const specSchema = z.object({
   resources: z.object({ requests: z.object({ storage: z.string() }) }),
@@ -20,13 +22,13 @@ const specSchema = z.object({
 export const VOLUMES: readonly Scenario[] = [
   {
     name: 'volumes expand once their storage class allows it',
-    needs: ['simulated volumes'],
+    needs: ['the lab'],
     run: expandVolumes,
   },
 ];
 
 async function expandVolumes(scene: Scene): Promise<string> {
-  const storageClassName = scene.namespace;
+  const storageClassName = CLASS_NAME;
   await applyClass(scene, false);
   const cluster = scene.cluster('growing', {
     persistence: { size: '1Gi', storageClassName },
@@ -37,6 +39,7 @@ async function expandVolumes(scene: Scene): Promise<string> {
   await cluster.apply();
   try {
     await cluster.untilReady(STEP_MS);
+    await reportCapacity(scene);
     await untilReason('CapacityReached');
     const pods = await cluster.pods('storage');
     await assert.rejects(resize('2 GB'), /persistence\.size/);
@@ -55,13 +58,14 @@ async function expandVolumes(scene: Scene): Promise<string> {
     await cluster.apply({ [scene.sizeField]: 2 });
     await cluster.untilReady(STEP_MS);
     assert.deepEqual(await listRequests(scene), ['1Gi', '1536Mi', '1Gi', '1536Mi']);
+    await reportCapacity(scene);
 
     return await underLoad(cluster, 'no errors', async () => {
       await applyClass(scene, true);
       assert.match(await untilReason('Expanding'), /^2 of 4 volumes/);
       await resize('2Gi');
       assert.match(await untilReason('Expanding'), /^4 of 4 volumes/);
-      await reportCapacity(scene, '2Gi');
+      await reportCapacity(scene);
       await untilReason('CapacityReached');
 
       await resize('512Mi');
@@ -78,10 +82,10 @@ async function expandVolumes(scene: Scene): Promise<string> {
   }
 }
 
-async function applyClass({ target, namespace: name }: Scene, allowVolumeExpansion: boolean) {
+async function applyClass({ target }: Scene, allowVolumeExpansion: boolean) {
   const { apiVersion, kind } = CLASS;
-  const fields = { provisioner: 'undermoon.io/test', allowVolumeExpansion };
-  await target.kubernetes.apply(CLASS, { apiVersion, kind, metadata: { name }, ...fields }, DRIVER);
+  const fields = { metadata: { name: CLASS_NAME }, allowVolumeExpansion };
+  await target.kubernetes.apply(CLASS, { apiVersion, kind, ...fields }, DRIVER);
 }
 
 async function listClaims({ target, namespace }: Scene) {
@@ -94,13 +98,14 @@ async function listRequests(scene: Scene): Promise<string[]> {
   return claims.map((claim) => specSchema.parse(claim['spec']).resources.requests.storage);
 }
 
-async function reportCapacity(scene: Scene, storage: string): Promise<void> {
-  for (const { apiVersion, kind, metadata } of await listClaims(scene)) {
+/** Reports that every claim has exactly the size that it requests. */
+async function reportCapacity(scene: Scene): Promise<void> {
+  for (const { apiVersion, kind, metadata, spec } of await listClaims(scene)) {
     const claim = {
       apiVersion,
       kind,
       metadata: { name: metadata.name, namespace: scene.namespace },
-      status: { capacity: { storage } },
+      status: { capacity: specSchema.parse(spec).resources.requests },
     };
     await scene.target.kubernetes.apply(CLAIM, claim, { ...DRIVER, subresource: 'status' });
   }

@@ -1,0 +1,32 @@
+import { spawnSync } from 'node:child_process';
+import { isInPath } from './apt.mjs';
+import { fetchFromConda } from './conda.mjs';
+import { installMissingPackages } from './debian-packages.mjs';
+import { fetchDebianRoot } from './debian-root.mjs';
+
+/** Docker's own packages conflict with Debian's, so these are installed only if their program is missing. */
+const ENGINE_PACKAGES = { dockerd: 'docker.io', containerd: 'containerd', runc: 'runc' };
+const PACKAGES = ['podman', 'containernetworking-plugins', 'iptables', 'nftables', 'iproute2'];
+
+/**
+ * Installs the engines and Kubernetes that tools/e2e/src/containers runs in private namespaces, and a Debian root for base
+ * images that cannot be pulled. Does nothing without root.
+ * @param {import('./apt.mjs').Setting} setting
+ */
+export function installContainerLab(setting) {
+  if (!setting.isRoot || process.platform !== 'linux') return;
+  const engines = Object.entries(ENGINE_PACKAGES).flatMap(([program, name]) =>
+    isInPath(program, setting.env) ? [] : [name],
+  );
+  installMissingPackages(setting, [...engines, ...PACKAGES]);
+  fetchFromConda('kubernetes', setting);
+  fetchFromConda('compose', setting);
+  fetchDebianRoot(setting, 'stand-in');
+}
+
+/** Checks whether the machine's own Docker has Compose and can pull images. */
+export function hasUsableDocker() {
+  return [['compose', 'version'], ['info'], ['pull', '--quiet', 'valkey/valkey:8']].every(
+    (args) => spawnSync('docker', args).status === 0,
+  );
+}
