@@ -137,22 +137,13 @@ export const ADDED_FIELDS: readonly ConfigField[] = [
   }),
   {
     name: 'redis_locked',
-    doc: 'Redis parameters that cannot be set through the cluster, separated by spaces.',
+    doc: 'Redis parameters that cannot be set through the cluster, separated by spaces. name=value also stores a value.',
     expected: 'at most 4096 characters of parameter names separated by spaces',
     jsonSchema: { type: 'string' },
     managedBy: 'the Kubernetes operator',
     canChangeDuringMigration: true,
     getValue: ({ redisLocked }) => redisLocked ?? '',
-    // Locking a parameter also removes its stored value.
-    withValue: ({ redisLocked: _previous, ...config }, value) => {
-      if (typeof value !== 'string' || !/^[\w .-]{0,4096}$/.test(value)) return null;
-      const redisLocked = formatLockedSettings(value.split(' ').filter((name) => name !== ''));
-      if (redisLocked === '') return config;
-      const kept = Object.entries(config.redis ?? {}).filter(
-        ([name]) => findLockReason(redisLocked, name) === null,
-      );
-      return withRedisSettings({ ...config, redisLocked }, kept);
-    },
+    withValue: lockRedisSettings,
   },
   {
     name: 'backup_archive_id',
@@ -228,7 +219,11 @@ export function applyRedisSetting(
   value: unknown,
 ): Outcome<ClusterConfig, 'FIELD_NOT_FOUND' | 'INVALID_VALUE' | 'LOCKED'> {
   const lockReason = findLockReason(config.redisLocked, name);
-  if (lockReason !== null) return err('LOCKED', lockReason);
+  if (lockReason !== null) {
+    // An encoded configuration repeats the values that its lock has stored.
+    const isRepeated = typeof value === 'string' && config.redis?.[name] === value;
+    return isRepeated ? ok(config) : err('LOCKED', lockReason);
+  }
   const canonical = findRedisSettingName(name);
   if (canonical === null) {
     return err('FIELD_NOT_FOUND', `${quote(name)}: not a Redis setting that a cluster can store`);
@@ -239,14 +234,37 @@ export function applyRedisSetting(
   return ok(withRedisSettings(config, Object.entries({ ...config.redis, [canonical]: merged })));
 }
 
+/** Locking a parameter removes its stored value, or replaces it by the one in `name=value`. */
+function lockRedisSettings(
+  { redisLocked: _previous, ...config }: ClusterConfig,
+  text: unknown,
+): ClusterConfig | null {
+  if (typeof text !== 'string' || !/^[\w .=-]{0,4096}$/.test(text)) return null;
+  const redisLocked = formatLockedSettings(text.split(' ').filter((entry) => entry !== ''));
+  if (redisLocked === '') return config;
+  const kept = Object.entries(config.redis ?? {}).filter(
+    ([name]) => findLockReason(redisLocked, name) === null,
+  );
+  let result = withRedisSettings(config, kept);
+  for (const entry of redisLocked.split(' ').filter((each) => each.includes('='))) {
+    const at = entry.indexOf('=');
+    const changed = applyRedisSetting(result, entry.slice(0, at), entry.slice(at + 1));
+    if (!changed.ok) return null;
+    result = changed.value;
+  }
+  return { ...result, redisLocked };
+}
+
 function unsetRedisSettings(
   config: ClusterConfig,
   names: readonly string[],
-): Outcome<ClusterConfig, 'INVALID_VALUE'> {
+): Outcome<ClusterConfig, 'INVALID_VALUE' | 'LOCKED'> {
   const removed = new Set(names.map(findRedisSettingName));
   if (removed.has(null)) {
     return err('INVALID_VALUE', `${REDIS_UNSET_FIELD}: not a list of Redis settings`);
   }
+  const [lockReason] = names.flatMap((name) => findLockReason(config.redisLocked, name) ?? []);
+  if (lockReason !== undefined) return err('LOCKED', lockReason);
   const kept = Object.entries(config.redis ?? {}).filter(([name]) => !removed.has(name));
   return ok(withRedisSettings(config, kept));
 }

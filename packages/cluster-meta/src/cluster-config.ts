@@ -40,8 +40,8 @@ export interface ClusterConfig {
   /** Parameters that proxies apply to every Redis server of the cluster. Absent if there are none. */
   readonly redis?: RedisSettings;
   /**
-   * Parameters that the servers get from their deployment, and that neither `redis` nor CONFIG SET may override. The
-   * names are canonical, sorted and separated by spaces. Absent if there are none.
+   * Parameters that the deployment owns, and that clients cannot change. An entry `name=value` fixes the value in `redis`,
+   * and a bare name keeps it out of there. Entries are canonical, sorted and separated by spaces. Absent if there are none.
    */
   readonly redisLocked?: string;
   /** The ID of the cluster's backup archive. Absent if it has none. It is not sent to proxies. */

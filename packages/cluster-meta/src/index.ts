@@ -23,6 +23,7 @@ export {
   hasServerFailed,
   type Deadlines,
 } from './deadlines.ts';
+export { REDIS_WRAPPER } from './redis-wrapper.ts';
 export { deriveSyncSettings, recommendSyncSettings } from './sync-settings.ts';
 export { EPOCH_ZERO, nextEpoch, parseEpoch } from './epoch.ts';
 export type { Epoch } from './epoch.ts';

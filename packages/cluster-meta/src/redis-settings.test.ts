@@ -49,6 +49,19 @@ it('drops and rejects the settings that are locked, under any of their names', (
   ).toBeUndefined();
 });
 
+it('stores the value of a lock, which only another lock can change', () => {
+  const config = applyAll([
+    ['redis_locked', 'maxmemory=1gb hz=20'],
+    ['redis_locked', 'MAXMEMORY=2gb hz'],
+  ]);
+  expect(config.redis).toEqual({ maxmemory: '2gb' });
+  expect(applyConfigField(config, 'redis.maxmemory', '1gb')).toMatchObject({ code: 'LOCKED' });
+  expect(applyConfigField(config, 'redis_unset', 'maxmemory')).toMatchObject({ code: 'LOCKED' });
+  expect(applyConfigField(config, 'redis_locked', 'dir=tmp').ok).toBe(false);
+  expect(applyAll(clusterConfigFields(config))).toEqual(config);
+  expect(CLUSTER_CONFIG_CODEC.read(CLUSTER_CONFIG_CODEC.write(config))).toEqual(config);
+});
+
 it.each([
   ...['dir', 'requirepass', 'replicaof', 'appendonly', 'min-replicas-to-write', '__proto__'].map(
     (name) => [name, '1'],

@@ -111,15 +111,16 @@ export function mergeRedisSetting(name: string, stored: string | undefined, valu
   return [...splitOutputLimits(`${stored} ${value}`).values()].join(' ');
 }
 
-/** Formats parameter names as a value of `ClusterConfig.redisLocked`. */
+/** Formats parameters, each `name` or `name=value`, as a value of `ClusterConfig.redisLocked`. */
 export function formatLockedSettings(names: readonly string[]): string {
-  return [...new Set(names.map(toCanonicalName))].toSorted().join(' ');
+  const entries = names.map((entry) => entry.replace(/^[^=]+/, toCanonicalName));
+  return [...new Set(entries)].toSorted().join(' ');
 }
 
 /** Explains why a parameter cannot be set, or returns `null` unless it is in `locked`, a `ClusterConfig.redisLocked`. */
 export function findLockReason(locked: string | undefined, name: string): string | null {
   const canonical = toCanonicalName(name);
-  if (locked?.split(' ').includes(canonical) !== true) return null;
+  if (locked?.split(' ').some((entry) => entry.split('=')[0] === canonical) !== true) return null;
   return `${canonical} is locked because the deployment sets it; on Kubernetes, change the spec of the Undermoon resource`;
 }
 

@@ -1,9 +1,8 @@
 // The configuration and the credentials of a machine, as pure functions of its state.
-import { deriveSyncSettings, OUTPUT_LIMIT_SETTING } from '@undermoon/cluster-meta';
+import { deriveSyncSettings, OUTPUT_LIMIT_SETTING, REDIS_WRAPPER } from '@undermoon/cluster-meta';
 
 import type { ManagedFile } from './host.ts';
 import { getRedisSocketPath, PATHS, PORTS } from './layout.ts';
-import { REDIS_WRAPPER } from './redis-wrapper.ts';
 import { listAccepted, type MachineState } from './state.ts';
 
 type Settings = Readonly<Record<string, string | number | boolean>>;

@@ -1,4 +1,3 @@
 // For undermoon's own packages. These exports can change in any release.
 export { runRebootStep } from './reboot.ts';
-export { REDIS_WRAPPER } from './redis-wrapper.ts';
 export { renderSyncSettings } from './config-files.ts';

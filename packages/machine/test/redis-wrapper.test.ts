@@ -9,11 +9,11 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
+import { REDIS_WRAPPER } from '@undermoon/cluster-meta';
 import { getReplyItems, getReplyText, parseInfo } from '@undermoon/resp';
 import { findEngine, freePort, killProcessGroup, RawClient } from '@undermoon/testkit';
 import { startRedis, until } from '@undermoon/testkit';
 import { expect, it, onTestFinished } from 'vitest';
-import { REDIS_WRAPPER } from '../src/redis-wrapper.ts';
 
 const WAIT = { timeoutMs: 30_000 };
 const SLOW = { timeout: 120_000 };

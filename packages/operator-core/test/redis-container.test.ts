@@ -1,14 +1,6 @@
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import {
-  copyFileSync,
-  mkdirSync,
-  mkdtempSync,
-  rmSync,
-  statSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs';
+import { copyFileSync, mkdtempSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { connect } from 'node:tls';
@@ -18,6 +10,7 @@ import {
   findOpenssl,
   findProgram,
   freePort,
+  killProcessGroup,
   onProcessExit,
   RawClient,
   startRedis,
@@ -64,8 +57,8 @@ interface StatefulSetSpec {
   };
 }
 
-function getPodSpec(): StatefulSetSpec['template']['spec'] {
-  const set = buildStorageObjects(RESOURCE, [1, 1]).find(({ kind }) => kind === 'StatefulSet')!;
+function getPodSpec(resource = RESOURCE): StatefulSetSpec['template']['spec'] {
+  const set = buildStorageObjects(resource, [1, 1]).find(({ kind }) => kind === 'StatefulSet')!;
   return (set['spec'] as StatefulSetSpec).template.spec;
 }
 
@@ -77,21 +70,27 @@ function getProxySocketPath(root: string): string {
   return value.replace(mountPath, root).replace('{port}', '7001');
 }
 
-/** Runs the command of the first Redis container, with its volumes in `root`. */
-function startContainer(root: string, port: number): void {
-  const { command, args } = getPodSpec().initContainers[0]!;
+/** Runs the command of the first Redis container, with its volumes in `root`. Returns a function that stops it. */
+function startContainer(
+  root: string,
+  port: number,
+  resource = RESOURCE,
+  hasBash = true,
+): () => Promise<void> {
+  const { command, args } = getPodSpec(resource).initContainers[0]!;
   const [shell = '', ...argv] = [...command, ...args].map((arg) =>
     arg
       .replaceAll(/\/data\b|\/run\/undermoon|\/etc\/undermoon\/secrets/g, root)
-      .replace(/sleep \d+/, 'sleep 0.1')
+      .replaceAll('$$', '$')
+      .replace('-v bash', hasBash ? '$&' : '-v no-bash')
+      .replace(/while sleep \d+/, 'while sleep 0.1')
       .replace(/^7001$/, `${port}`),
   );
-  const bin = path.join(root, 'bin');
-  mkdirSync(bin);
+  const bin = mkdtempSync(path.join(root, 'bin'));
   symlinkSync(findEngine().path, path.join(bin, 'valkey-server'));
   const env = { PATH: `${bin}:${process.env['PATH']}` };
   const child = spawn(shell, argv, { env, detached: true, stdio: 'ignore' });
-  const kill = (): void => void process.kill(-child.pid!, 'SIGKILL');
+  const kill = (): void => killProcessGroup(child.pid);
   const forget = onProcessExit(kill);
   const exited = once(child, 'exit');
   onTestFinished(async () => {
@@ -99,6 +98,10 @@ function startContainer(root: string, port: number): void {
     kill();
     await exited;
   });
+  return async () => {
+    child.kill();
+    expect(await exited).toEqual([0, null]);
+  };
 }
 
 /** Logs in over TLS, and returns the replies to `AUTH` and `CONFIG GET masterauth`. */
@@ -140,6 +143,52 @@ test.skipIf(findOpenssl() === null || findProgram('redis-cli') === null)(
   },
   90_000,
 );
+
+test.skipIf(findProgram('redis-cli') === null).each([
+  { sync: 'a partial sync', enabled: true, hasBash: true, fullSyncs: 1 },
+  { sync: 'a full sync without bash', enabled: true, hasBash: false, fullSyncs: 2 },
+  { sync: 'a full sync without persistence', enabled: false, hasBash: true, fullSyncs: 2 },
+])(
+  'a replaced pod resumes with $sync',
+  async ({ enabled, hasBash, fullSyncs }) => {
+    const root = mkdtempSync(path.join(tmpdir(), 'undermoon-pod-'));
+    onTestFinished(() => rmSync(root, { recursive: true, maxRetries: 3 }));
+    writeFileSync(path.join(root, 'redis-password'), 'secret');
+    await using server = await startRedis({ args: ['--repl-diskless-sync', 'no'] });
+    await using master = await RawClient.connect(server.address);
+    await master.command('CONFIG', 'SET', 'requirepass', 'secret');
+    const spec = { ...RESOURCE.spec, tls: undefined, persistence: { enabled, size: '1Gi' } };
+    for (const key of ['first', 'second']) {
+      await master.command('SET', key, '1');
+      const port = await freePort();
+      const stop = startContainer(root, port, { ...RESOURCE, spec }, hasBash);
+      await using client = await until(
+        'Redis listens',
+        () => RawClient.connect(`127.0.0.1:${port}`),
+        TIMEOUT,
+      );
+      await client.command('AUTH', 'secret');
+      const isInSync = async (): Promise<boolean> => {
+        await client.command('REPLICAOF', server.host, `${server.port}`);
+        const hasKey = (await client.command('GET', key)).type === 'bulk';
+        return (
+          hasKey &&
+          /aof_rewrite_in_progress:0\s+aof_rewrite_scheduled:0/.test(await readInfo(client))
+        );
+      };
+      await until('the replica is in sync', isInSync, TIMEOUT);
+      await stop();
+      if (!enabled) rmSync(path.join(root, 'redis-1'), { recursive: true });
+    }
+    expect(await readInfo(master)).toContain(`sync_full:${fullSyncs}`);
+  },
+  90_000,
+);
+
+async function readInfo(client: RawClient): Promise<string> {
+  const reply = await client.command('INFO');
+  return reply.type === 'bulk' ? reply.value.toString() : '';
+}
 
 test('empties only the servers of its cluster before a restore', async () => {
   await using server = await startRedis();

@@ -72,7 +72,8 @@ export function createStore({
     name: 'demo',
     config: {
       durability: 'replicated',
-      redis_locked: 'appendonly maxmemory maxmemory-policy save',
+      redis_locked:
+        'appendonly maxmemory-policy=noeviction maxmemory=256mb repl-backlog-size=16mb save',
       compression_strategy: 'disabled',
       migration_config: {
         max_migration_time: 10_800,

@@ -16,7 +16,7 @@ watchNamespaces: []
 logLevel: info
 
 resources:
-  requests: { cpu: 20m, memory: 80Mi }
+  requests: { cpu: 100m, memory: 96Mi }
   limits: { memory: 200Mi }
 priorityClassName: ''
 podAnnotations: {}

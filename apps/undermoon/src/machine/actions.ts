@@ -1,10 +1,10 @@
 import path from 'node:path';
 import { text as readAll } from 'node:stream/consumers';
-import { parseMemorySize } from '@undermoon/cluster-meta';
+import { parseMemorySize, REDIS_WRAPPER } from '@undermoon/cluster-meta';
 
 import * as machine from '@undermoon/machine';
 import { MachineError, PATHS, type MachineOptions } from '@undermoon/machine';
-import { renderSyncSettings, runRebootStep, REDIS_WRAPPER } from '@undermoon/machine/internal';
+import { renderSyncSettings, runRebootStep } from '@undermoon/machine/internal';
 import { formatTime } from '@undermoon/runtime';
 
 import type { Invocation } from '../command-line.ts';

@@ -363,7 +363,7 @@ async function executeBrokerStep(
     case 'set-durability':
       return broker.changeClusterConfig(name, [['durability', step.durability]]);
     case 'lock-redis-settings':
-      return broker.changeClusterConfig(name, [['redis_locked', step.names]]);
+      return broker.changeClusterConfig(name, step.fields);
     case 'change-shape':
       await broker.changeShape(name, step.shape);
       return;

@@ -100,7 +100,7 @@ const clusterSchemas = (): Schema => ({
     pattern: '^[A-Za-z0-9]([-_A-Za-z0-9]*[A-Za-z0-9])?$',
     'x-kubernetes-validations': [immutableRule('clusterName')],
   }),
-  maxMemory: integerField('maxmemory of each Redis server, in MB.', {
+  maxMemory: integerField('maxmemory of each Redis server, in MB. A change restarts no pod.', {
     minimum: 1,
     default: 256,
   }),
@@ -304,10 +304,13 @@ const imageSchemas = (): Schema => ({
   image: nameField(
     "Container image for proxies, brokers and coordinators. If unset, the cluster uses the operator's image and is upgraded with the operator.",
   ),
-  redisImage: stringField('Container image for Redis (6.2 or later) or Valkey.', {
-    minLength: 1,
-    default: 'docker.io/valkey/valkey:8',
-  }),
+  redisImage: stringField(
+    'Container image for Redis (6.2 or later) or Valkey. Before Redis 7 or without bash, every restart needs a full sync.',
+    {
+      minLength: 1,
+      default: 'docker.io/valkey/valkey:8',
+    },
+  ),
   imagePullPolicy: stringField('Pull policy for all images.', {
     enum: ['Always', 'IfNotPresent', 'Never'],
     default: 'IfNotPresent',
@@ -340,7 +343,7 @@ const placementSchemas = (): Schema => ({
     { enum: ['Required', 'Preferred'], default: 'Required' },
   ),
   resources: objectField(
-    'Resource requests and limits for each container type. The default is a CPU request of 50m and no memory request.',
+    'Resource requests and limits for each container type. The default requests suit a light load, and do not include the data in Redis.',
     {
       proxy: opaqueField('Resources of each proxy.'),
       redis: opaqueField('Resources of each Redis server.'),

@@ -44,8 +44,9 @@ spec:
           ports:
             - { name: health, containerPort: 8080 }
             - { name: metrics, containerPort: 7005 }
+          startupProbe: { httpGet: { path: /healthz, port: health }, periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 150 }
           readinessProbe: { httpGet: { path: /readyz, port: health }, periodSeconds: 5, timeoutSeconds: 5 }
-          livenessProbe: { httpGet: { path: /healthz, port: health }, periodSeconds: 20, timeoutSeconds: 5 }
+          livenessProbe: { httpGet: { path: /healthz, port: health }, periodSeconds: 20, timeoutSeconds: 10 }
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

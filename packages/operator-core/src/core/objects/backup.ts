@@ -69,6 +69,12 @@ export const REVISION_ANNOTATION = 'undermoon.io/revision';
 /** Identifies one version of the spec of one resource. */
 export const getRevision = ({ uid, generation }: Undermoon): string => `${uid}/${generation}`;
 
+/** What the exit codes of `undermoon backup restore` mean with which it has run to its end. They are not retried. */
+export const FINAL_EXIT_CODES: ReadonlyMap<number, string> = new Map([
+  [3, 'the restore left out some data'],
+  [4, 'the result of the restore differs from its plan'],
+]);
+
 /** Builds the Job that empties the cluster and restores a backup into it. `planBackup` decides when that is safe. */
 export function buildRestoreJob(resource: Undermoon, restore: RestoreSpec): KubernetesObject {
   const { clusterName, redisArgs } = resource.spec;
@@ -94,11 +100,21 @@ export function buildRestoreJob(resource: Undermoon, restore: RestoreSpec): Kube
     annotations: { [REVISION_ANNOTATION]: getRevision(resource) },
   };
   const onPodConditions = [{ type: 'DisruptionTarget', status: 'True' }];
+  const onExitCodes = {
+    containerName: 'restore',
+    operator: 'In',
+    values: [...FINAL_EXIT_CODES.keys()],
+  };
   return buildObject('batch/v1', 'Job', metadata, {
     spec: {
       // Attempts must not overlap, because each one empties the cluster.
       podReplacementPolicy: 'Failed',
-      podFailurePolicy: { rules: [{ action: 'Ignore', onPodConditions }] },
+      podFailurePolicy: {
+        rules: [
+          { action: 'Ignore', onPodConditions },
+          { action: 'FailJob', onExitCodes },
+        ],
+      },
       template: buildTemplate(resource, restore, 'restore', {
         restartPolicy: 'Never',
         initContainers: [buildFlushContainer(resource), scratch],

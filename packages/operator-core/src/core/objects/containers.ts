@@ -8,10 +8,16 @@ type Json = Readonly<Record<string, unknown>>;
 type Variables = Readonly<Record<string, string | Json>>;
 
 /**
- * Without a CPU request, containers starve on a busy node: proxies miss lease renewals and replicas lag. The
- * request is small because it is also reserved on idle nodes.
+ * On a busy node, a container gets CPU time in proportion to its request. With too little, proxies miss lease renewals
+ * and replicas lag. docs/guides/kubernetes.md has the measurements. The memory of Redis does not cover its data.
  */
-const DEFAULT_RESOURCES: Json = { requests: { cpu: '50m' } };
+const DEFAULT_REQUESTS: Readonly<Record<ContainerType, Json>> = {
+  proxy: { cpu: '150m', memory: '128Mi' },
+  redis: { cpu: '100m', memory: '64Mi' },
+  broker: { cpu: '100m', memory: '128Mi' },
+  coordinator: { cpu: '100m', memory: '96Mi' },
+  backup: { cpu: '100m', memory: '128Mi' },
+};
 
 /** All containers run as the user of the undermoon image. The Redis images work with any user. */
 const USER = 1000;
@@ -76,7 +82,7 @@ export function buildContainerDefaults({ spec }: Undermoon, part: ContainerType)
       readOnlyRootFilesystem: true,
       capabilities: { drop: ['ALL'] },
     },
-    resources: spec.resources[part] ?? DEFAULT_RESOURCES,
+    resources: spec.resources[part] ?? { requests: DEFAULT_REQUESTS[part] },
   };
 }
 

@@ -159,6 +159,10 @@ test('does not replace other pods when a backup is added', () => {
   expect(build({ backup: ARCHIVE })).toMatchObject(build({}));
 });
 
+test('replaces no pod when the memory settings change', () => {
+  expect(build({ maxMemory: 4096, maxMemoryPolicy: 'allkeys-lru' })).toEqual(build({}));
+});
+
 test('restores with the modules of the cluster, and without client Services', () => {
   const redisArgs = ['--io-threads', '2', '--loadmodule', 'json.so', 'x', '--hz', '5'];
   const plan = {
@@ -174,6 +178,10 @@ test('restores with the modules of the cluster, and without client Services', ()
   expect(JSON.stringify(objects['Job um-restore'])).toContain(
     '"scratch","--loadmodule","json.so","x"]',
   );
+  expect(objects['Job um-restore']).toHaveProperty('podFailurePolicy.rules.1', {
+    action: 'FailJob',
+    onExitCodes: { containerName: 'restore', operator: 'In', values: [3, 4] },
+  });
   const services = Object.keys(objects).filter((name) => name.startsWith('Service '));
   expect(services).toEqual(['Service um-broker', 'Service um-storage']);
 });

@@ -1,6 +1,7 @@
+import { REDIS_WRAPPER } from '@undermoon/cluster-meta';
 import { getSecretPath } from './secrets.ts';
 
-/** Directory of the Redis servers' Unix sockets. Only the user of the pod's own containers may connect to them. */
+/** Directory of the Redis servers' Unix sockets and configuration, in memory. Only the pod's own user may open them. */
 export const SOCKET_DIRECTORY = '/run/undermoon';
 
 /** Returns the path of a Redis server's Unix socket. `port` can be a placeholder. */
@@ -9,21 +10,30 @@ export const getSocketPath = (port: number | string): string =>
 
 const RELOAD_SECONDS = 5;
 
+/** Builds the command of a container that runs a Redis server through `REDIS_WRAPPER`, with the container's arguments. */
+export function buildRedisCommand(name: string, port: number, hasTls: boolean): readonly string[] {
+  const command = ['sh', '-c', buildSecretsScript(name, port, hasTls), 'redis', REDIS_WRAPPER];
+  // Kubernetes expands $(NAME), and turns $$ into $.
+  return command.map((arg) => arg.replaceAll('$', () => '$$'));
+}
+
 /**
- * Builds the shell script that runs a Redis server with the script's arguments.
- *
- * Redis cannot read a password from a file and does not notice renewed certificates. So the script passes the
- * passwords on standard input, and leaves a loop behind that applies changed files to the running server. The loop
+ * Redis cannot read a password from a file and does not notice renewed certificates. So this script writes the
+ * passwords into its configuration, and leaves a loop behind that applies changed files to the running server. The loop
  * has its own user and a Unix socket, so that it works even if the old password is gone or the certificate has expired.
  */
-export function buildRedisScript(name: string, port: number, hasTls: boolean): string {
+function buildSecretsScript(name: string, port: number, hasTls: boolean): string {
   const socket = getSocketPath(port);
+  const config = `${SOCKET_DIRECTORY}/${name}.conf`;
+  const wrapper = `${SOCKET_DIRECTORY}/${name}.sh`;
   const certificate = getSecretPath('tls.crt');
   const files = (['redis-password', 'tls.crt', 'tls.key', 'ca.crt'] as const).map(getSecretPath);
   // Setting any of the TLS files reloads all of them.
   const reloadTls = hasTls ? `\nCONFIG SET tls-cert-file ${certificate}` : '';
   return String.raw`set -eu
-mkdir -p /data/${name}
+trap 'exit 0' TERM
+printf %s "$1" >${wrapper}
+shift
 server=$(command -v valkey-server || command -v redis-server)
 cli=$(command -v valkey-cli || command -v redis-cli)
 export REDISCLI_AUTH="$(od -An -N24 -tx1 /dev/urandom | tr -d ' \n')"
@@ -51,12 +61,17 @@ END
     echo 'reloaded secrets'
   fi
 done &
-exec "$server" - "$@" <<END
+(umask 077 && cat >${config}) <<END
 user default on $rules ~* &* +@all
 masterauth "$first"
 user reloader on >$REDISCLI_AUTH +acl|setuser +config
-unixsocket ${socket}
 unixsocketperm 600
 END
+if command -v bash >/dev/null; then
+  exec bash ${wrapper} /data/${name} ${socket} "$server" "$server" ${config} "$@"
+fi
+echo 'bash not found, so every restart counts as a crash and needs a full sync; use a redisImage with bash' >&2
+mkdir -p /data/${name}
+exec "$server" ${config} "$@" --dir /data/${name} --unixsocket ${socket}
 `;
 }

@@ -1,6 +1,5 @@
 import { deriveSyncSettings, getControlPort } from '@undermoon/cluster-meta';
 import type { KubernetesObject } from '@undermoon/kubernetes-client';
-import * as z from 'zod';
 import {
   getObjectNames,
   buildObject,
@@ -26,14 +25,18 @@ import {
   mergeAffinity,
   METRICS_PORT,
 } from './containers.ts';
-import { buildRedisScript, getSocketPath, SOCKET_DIRECTORY } from './redis-script.ts';
+import { buildRedisCommand, getSocketPath, SOCKET_DIRECTORY } from './redis-script.ts';
 import { buildSecretVolume, getSecretPath, mountSecrets } from './secrets.ts';
 
 type Json = Readonly<Record<string, unknown>>;
 
 /** Maximum time that a terminating pod waits for the replicas of its masters to be in sync. */
 const DRAIN_SECONDS = 100;
+/** What the drain leaves of this is for the servers' snapshots. A longer period would delay the replacement of a lost node's pods. */
 const GRACE_SECONDS = DRAIN_SECONDS + 20;
+/** The oldest release of Redis that `redisImage` may have. */
+const OLDEST_RELEASE = 6.2;
+const MAX_MEMORY_ANNOTATION = 'undermoon.io/max-memory';
 const EXTERNAL_PORT = 6379;
 const REDIS_SECRETS_VOLUME = 'redis-secrets';
 const SOCKET_VOLUME = 'sockets';
@@ -88,7 +91,10 @@ function buildExternalService(resource: Undermoon): KubernetesObject[] {
 function storageSet(resource: Undermoon, side: Side, replicas: number): KubernetesObject {
   const { persistence } = resource.spec;
   const selector = { ...getSelector(resource, 'storage'), 'undermoon.io/side': side };
-  const metadata = ownedMeta(resource, storageSetName(resource, side), 'storage');
+  const metadata = {
+    ...ownedMeta(resource, storageSetName(resource, side), 'storage'),
+    annotations: { [MAX_MEMORY_ANNOTATION]: `${resource.spec.maxMemory}` },
+  };
   return buildObject('apps/v1', 'StatefulSet', metadata, {
     spec: {
       replicas,
@@ -218,10 +224,20 @@ function proxyContainer(resource: Undermoon): Json {
       { name: 'reader', containerPort: PORTS.reader },
     ],
     // The operator registers a proxy only once it listens. Otherwise the coordinators would report it as down.
-    startupProbe: { tcpSocket: { port }, periodSeconds: 1, failureThreshold: 300 },
+    startupProbe: {
+      tcpSocket: { port },
+      periodSeconds: 1,
+      timeoutSeconds: 5,
+      failureThreshold: 300,
+    },
     // Use a TCP probe: an exec probe costs the node more CPU than the proxy needs to serve its clients.
     // Four failures span more than the failure timeout, so a stall does not take the pod out of its Service.
-    readinessProbe: { tcpSocket: { port: PORTS.ready }, periodSeconds: 2, failureThreshold: 4 },
+    readinessProbe: {
+      tcpSocket: { port: PORTS.ready },
+      periodSeconds: 2,
+      timeoutSeconds: 5,
+      failureThreshold: 4,
+    },
     lifecycle: { preStop: { exec: { command: ['sh', '-c', drainCommand(port)] } } },
   };
 }
@@ -230,32 +246,18 @@ function proxyContainer(resource: Undermoon): Json {
 const drainCommand = (port: number): string =>
   `exec undermoon proxy drain "\${UNDERMOON_ANNOUNCE_ADDRESS%:*}:${port}" --wait ${DRAIN_SECONDS}`;
 
-const argumentsSchema = z.object({
-  spec: z.object({
-    template: z.object({
-      spec: z.object({
-        initContainers: z.array(z.object({ args: z.array(z.string()).default([]) })),
-      }),
-    }),
-  }),
-});
-
-/** Returns the `maxmemory` (in MB) of a StatefulSet's Redis servers, or `null` if it runs none. */
-export function readMaxMemory(set: KubernetesObject): number | null {
-  const parsed = argumentsSchema.safeParse(set);
-  const argv = parsed.data?.spec.template.spec.initContainers.flatMap(({ args }) => args) ?? [];
-  const size = Number.parseInt(argv[argv.indexOf('--maxmemory') + 1] ?? '', 10);
-  return argv.includes('--maxmemory') && Number.isInteger(size) ? size : null;
+/** Returns the `maxMemory` (in MB) of the spec that a StatefulSet was built from, or `null` if it runs no Redis. */
+export function readMaxMemory({ metadata }: KubernetesObject): number | null {
+  const text = metadata.annotations?.[MAX_MEMORY_ANNOTATION];
+  return text === undefined ? null : Number(text);
 }
 
 const buildDataFlags = ({ spec }: Undermoon): Readonly<Record<string, string>> => ({
-  maxmemory: `${spec.maxMemory}mb`,
-  'maxmemory-policy': spec.maxMemoryPolicy,
   appendonly: spec.persistence.enabled ? 'yes' : 'no',
   save: '',
 });
 
-/** Lists the Redis parameters that the resource owns, and that clients therefore must not change. */
+/** Lists the Redis parameters that the resource puts on the command line, and that clients therefore must not change. */
 export const listRedisParameters = (resource: Undermoon): readonly string[] => [
   ...Object.keys(buildDataFlags(resource)),
   ...resource.spec.redisArgs.flatMap((arg) => /^--([\w.-]+)/.exec(arg)?.[1] ?? []),
@@ -266,10 +268,10 @@ function redisContainer(resource: Undermoon, port: number, number: number): Json
   const name = `redis-${number}`;
   const flags = {
     ...(tls === undefined ? { port: String(port) } : buildRedisTlsFlags(port)),
-    dir: `/data/${name}`,
     // 16 for clients, and one for the proxies. `redisArgs` can raise it.
     databases: '17',
-    ...deriveSyncSettings(resource.spec.maxMemory * 2 ** 20),
+    // The cluster stores what depends on `maxMemory`, so that a change replaces no pod.
+    ...deriveSyncSettings(0, OLDEST_RELEASE),
     ...buildDataFlags(resource),
   };
   const argv = Object.entries(flags).flatMap(([flag, value]) => [`--${flag}`, ...value.split(' ')]);
@@ -277,7 +279,7 @@ function redisContainer(resource: Undermoon, port: number, number: number): Json
     name,
     ...buildContainerDefaults(resource, 'redis'),
     restartPolicy: 'Always',
-    command: ['sh', '-c', buildRedisScript(name, port, tls !== undefined), 'redis'],
+    command: buildRedisCommand(name, port, tls !== undefined),
     args: [...argv, ...redisArgs],
     ports: [{ name, containerPort: port }],
     volumeMounts: [

@@ -9,7 +9,7 @@
 import type { KubernetesObject } from '@undermoon/kubernetes-client';
 import * as z from 'zod';
 import { ARCHIVER_TOKEN, findMetadataMap, getComponent, RESTORE_ANNOTATION } from '../names.ts';
-import { getRevision, REVISION_ANNOTATION } from '../objects/backup.ts';
+import { FINAL_EXIT_CODES, getRevision, REVISION_ANNOTATION } from '../objects/backup.ts';
 import type { BackupPlan, RestoreStage } from '../objects/desired.ts';
 import { findKeyProblem, type SecretValues } from '../objects/secrets.ts';
 import type { ArchiveSpec } from '../resource.ts';
@@ -17,6 +17,7 @@ import { countPods, getShape } from '../shape.ts';
 import { findCreationFailure } from './creation-failure.ts';
 import { isShapeReached, listMembers } from './members.ts';
 import { findLastError, hasFinished, type ObservedState, parsePod } from './observed-state.ts';
+import { hasRedisSettings } from './redis-settings.ts';
 import type { BackupProgress } from './status.ts';
 import { type ReconcileStep, wasCreated } from './steps.ts';
 
@@ -28,7 +29,11 @@ interface BackupDecision extends BackupPlan, BackupProgress {
 
 const stageSchema = z.enum(['None', 'Pending', 'Completed']).catch('None');
 const jobStatusSchema = z
-  .object({ conditions: z.array(z.object({ type: z.string(), status: z.string() })) })
+  .object({
+    conditions: z.array(
+      z.object({ type: z.string(), status: z.string(), message: z.string().default('') }),
+    ),
+  })
   .catch({ conditions: [] });
 
 const hasCondition = (job: KubernetesObject | undefined, name: string): boolean =>
@@ -104,10 +109,12 @@ function readStage(state: ObservedState, objects: Objects): RestoreStage | null 
   return hasVolumes || wasCreated(state) || listMembers(state).length > 0 ? copy : null;
 }
 
-/** An import fails if slots or masters move. */
+/** An import fails if slots or masters move, and its plan needs `maxmemory`. */
 function isSettled(state: ObservedState): boolean {
   const ready = listMembers(state).filter(({ pod }) => pod.isReady).length;
-  return isShapeReached(state) && ready >= countPods(getShape(state.resource));
+  return (
+    isShapeReached(state) && hasRedisSettings(state) && ready >= countPods(getShape(state.resource))
+  );
 }
 
 function describeRestore(
@@ -120,12 +127,27 @@ function describeRestore(
     const message = 'spec.restore applies only to a new cluster without retained data';
     return { is: false, phase: 'Skipped', message };
   }
+  const outcome = job === undefined ? null : describeFinalExit(job);
+  if (outcome !== null)
+    return { is: false, phase: 'Failed', message: problem ? `${outcome}; ${problem}` : outcome };
   if (hasCondition(job, 'Failed')) {
     const message = `the restore failed; to retry, change the spec or delete the Job ${job?.metadata.name}`;
     return { is: false, phase: 'Failed', message: problem ? `${message}; ${problem}` : message };
   }
   if (problem !== null) return { is: false, phase: 'Retrying', message: problem };
   return { is: false, phase: 'InProgress', message: 'restoring the backup' };
+}
+
+/** Reads the exit code from the Job's conditions, because its pod may have been deleted. */
+function describeFinalExit({ metadata, status }: KubernetesObject): string | null {
+  const messages = jobStatusSchema.parse(status).conditions.map(({ message }) => message);
+  const code = Number(/exit code (\d+)/.exec(messages.join(' '))?.[1]);
+  const outcome = FINAL_EXIT_CODES.get(code);
+  if (outcome === undefined) return null;
+  return (
+    `${outcome} (exit code ${code}) and is not retried; read "kubectl logs -n ${metadata.namespace} job/${metadata.name}", ` +
+    'then remove spec.restore to serve the data as it is, or change the spec to restore again'
+  );
 }
 
 /** Explains why the newest pod with a problem does not start, or why it exited. */

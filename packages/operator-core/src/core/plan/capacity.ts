@@ -1,7 +1,7 @@
 import { fitsInMemory } from '@undermoon/broker-api/internal';
+import { parseMemorySize } from '@undermoon/cluster-meta';
 import { formatBytes } from '@undermoon/runtime';
 import type { Undermoon } from '../resource.ts';
-import { storageSetName } from '../names.ts';
 import { getLayout, getShape } from '../shape.ts';
 import { findCluster, getCurrentShape, hasIdleShards, isMigrating } from './members.ts';
 import type { ObservedState } from './observed-state.ts';
@@ -29,13 +29,13 @@ function isScalingIn(state: ObservedState): boolean {
 
 function isReducingMemory(state: ObservedState): boolean {
   const current = getCurrentMaxMemory(state);
-  const wasCreated = findCluster(state) !== null || state.resource.status['created'] === true;
-  return wasCreated && current !== null && current > state.resource.spec.maxMemory;
+  return current !== null && current > state.resource.spec.maxMemory;
 }
 
-/** Returns the `maxmemory` currently configured for each Redis server, in MB. */
-function getCurrentMaxMemory({ resource, sets }: ObservedState): number | null {
-  return sets.find(({ name }) => name === storageSetName(resource, 'a'))?.maxMemory ?? null;
+/** Returns the `maxmemory` that the cluster stores for each Redis server, in MB, or `null` if it is unknown. */
+export function getCurrentMaxMemory(state: ObservedState): number | null {
+  const bytes = parseMemorySize(findCluster(state)?.config.redis?.['maxmemory'] ?? '') ?? 0;
+  return bytes === 0 ? null : Math.ceil(bytes / MIB);
 }
 
 /**

@@ -102,3 +102,9 @@ function hasMasters(store: MetaStore, address: NodeAddress): boolean {
     shards.some((shard) => getMaster(shard).proxy === address),
   );
 }
+
+/** Checks whether a pod was created from an older template than its StatefulSet's current one. */
+export function isOutdated({ sets }: ObservedState, { pod, set }: Member): boolean {
+  const revision = sets.find(({ name }) => name === set)?.revision ?? null;
+  return revision !== null && pod.revision !== undefined && pod.revision !== revision;
+}

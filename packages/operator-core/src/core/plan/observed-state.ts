@@ -42,7 +42,7 @@ export interface ObservedWorkload {
   readonly isSettled: boolean;
   /** Revision of the current template, or `null` until the controller has observed it. */
   readonly revision: string | null;
-  /** `maxmemory` of each Redis server in MB, or `null` if the pods run no Redis. */
+  /** `maxMemory` of the spec that the template was built from, in MB, or `null` if the pods run no Redis. */
   readonly maxMemory: number | null;
 }
 

@@ -9,13 +9,15 @@ import {
   findCluster,
   getCurrentShape,
   isMigrating,
+  isOutdated,
   isShapeReached,
   listMembers,
   type Member,
 } from './members.ts';
 import type { ObservedPod, ObservedState } from './observed-state.ts';
+import { hasRedisSettings } from './redis-settings.ts';
 import { findRedundancyProblem } from './separation.ts';
-import { isOnlyServer, isOutdated, mayHoldOnlyCopy, wasCreated } from './steps.ts';
+import { isOnlyServer, mayHoldOnlyCopy, wasCreated } from './steps.ts';
 
 /** A standard Kubernetes status condition. */
 export interface Condition {
@@ -293,6 +295,8 @@ function summarize(state: ObservedState, actions: ReconcileActions): Summary {
   if (unready !== undefined || members.length < countPods(getShape(resource))) {
     return { phase: 'Degraded', message: `${describeUnready(unready?.pod)}${errorSuffix}` };
   }
+  if (!hasRedisSettings(state))
+    return { phase: 'Upgrading', message: `updating Redis settings${errorSuffix}` };
   if (tooSmall !== null) return { phase: 'TooSmall', message: tooSmall };
   return { phase: 'Ready', message: stepError ?? '' };
 }

@@ -41,9 +41,10 @@ describe('cluster creation', () => {
   test('locks the Redis parameters that the resource sets', () => {
     const resource = createResource(1);
     const spec = { ...resource.spec, redisArgs: ['--lua-time-limit', '2'] };
-    const names = 'appendonly busy-reply-threshold maxmemory maxmemory-policy save';
+    const names =
+      'appendonly busy-reply-threshold maxmemory-policy=noeviction maxmemory=256mb repl-backlog-size=16mb save';
     expect(planSteps(createState({ resource: { ...resource, spec } }))).toEqual([
-      { kind: 'lock-redis-settings', names },
+      { kind: 'lock-redis-settings', fields: [['redis_locked', names]] },
     ]);
   });
 
@@ -135,7 +136,7 @@ describe('shrinking below the size of the data', () => {
     expect(findShrinkBlocker(smaller({ maxMemory: 128, chunkNumber: 4 }))).toBeNull();
   });
 
-  test('reads the current maxMemory from the StatefulSet', () => {
+  test('reads the maxMemory that a StatefulSet was built for', () => {
     const sets = buildStorageObjects(createResource(1), [1, 1]).filter(
       ({ kind }) => kind === 'StatefulSet',
     );
@@ -156,6 +157,8 @@ describe('shrinking below the size of the data', () => {
     const memory = memoryOf(700, 1024);
     const old = FOUR.map((name) => createPod(name, { revision: 'old' }));
     expect(planStepKinds(two({ resource: more, pods: old, memory }))).toEqual(['drain']);
+    const sets = two().sets.map((set) => ({ ...set, maxMemory: 512 }));
+    expect(planStepKinds(two({ resource: more, sets, memory }))).toEqual(['lock-redis-settings']);
     expect(planStepKinds(two({ resource: more, memory: memoryOf(700, 2048) }))).toEqual(['scale']);
   });
 });
@@ -461,6 +464,17 @@ describe('restore', () => {
   test('is cancelled only once its pod has stopped', () => {
     expect(planArchives([pending, running], {}, {}).stage).toBe('Pending');
     expect(planArchives([pending], {}, {}).stage).toBe('None');
+  });
+
+  test.each([
+    [3, 'left out some data'],
+    [4, 'differs from its plan'],
+  ])('explains exit code %i, and stays closed without another attempt', (code, outcome) => {
+    const message = `Container restore for pod ns/um-restore-x failed with exit code ${code} matching FailJob rule at index 1`;
+    const status = { conditions: [{ type: 'Failed', status: 'True', message }] };
+    const plan = planArchives([pending, { ...createJob('Failed'), status }]);
+    expect(plan).toMatchObject({ isRestoring: true, createsJob: false, steps: [] });
+    expect(plan.conditions[0]?.message).toMatch(new RegExp(`${outcome}.*remove spec.restore`));
   });
 
   test('reports the error of the command', () => {

@@ -1,8 +1,7 @@
 import type { ClusterShape, StoredCluster } from '@undermoon/broker-api';
 import { listIdleProxies } from '@undermoon/broker-api/internal';
-import { type Durability, formatLockedSettings, type NodeAddress } from '@undermoon/cluster-meta';
+import type { Durability, NodeAddress } from '@undermoon/cluster-meta';
 import { SIDES, storageSetName } from '../names.ts';
-import { listRedisParameters } from '../objects/storage.ts';
 import {
   countPods,
   getLayout,
@@ -17,6 +16,7 @@ import {
   getCurrentShape,
   isChanging,
   isMigrating,
+  isOutdated,
   isShapeReached,
   type Member,
   listMembers,
@@ -24,6 +24,7 @@ import {
 } from './members.ts';
 import { needsMemoryFirst } from './capacity.ts';
 import type { ObservedState } from './observed-state.ts';
+import { planRedisSettings } from './redis-settings.ts';
 import { planRelocation } from './separation.ts';
 
 /** An action that cannot be expressed as a desired object: a broker request or a deletion. */
@@ -35,7 +36,10 @@ export type ReconcileStep =
   | { readonly kind: 'scale'; readonly nodes: number }
   | { readonly kind: 'set-durability'; readonly durability: Durability }
   | { readonly kind: 'set-failover-max-loss'; readonly seconds: number }
-  | { readonly kind: 'lock-redis-settings'; readonly names: string }
+  | {
+      readonly kind: 'lock-redis-settings';
+      readonly fields: readonly (readonly [string, string])[];
+    }
   | { readonly kind: 'remove-free' | 'end-backup' }
   | { readonly kind: 'delete-job'; readonly uid: string | undefined }
   | {
@@ -196,8 +200,8 @@ function planScaling(state: ObservedState, members: readonly Member[]): readonly
     if (!isComplete || wasCreated(state)) return [];
     return [{ kind: 'create-cluster', size: isChunked ? nodes : shape }];
   }
-  const names = formatLockedSettings(listRedisParameters(resource));
-  if (cluster.config.redisLocked !== names) return [{ kind: 'lock-redis-settings', names }];
+  const fields = planRedisSettings(state);
+  if (fields.length > 0) return [{ kind: 'lock-redis-settings', fields }];
   if (seconds !== undefined && seconds !== cluster.config.failoverMaxLoss)
     return [{ kind: 'set-failover-max-loss', seconds }];
   if (isMigrating(cluster)) return [];
@@ -305,12 +309,6 @@ function replacePod(
   kind: 'delete-pod' | 'restart-pod' = 'delete-pod',
 ): ReconcileStep {
   return { kind, name: pod.name, uid: pod.uid, reason: 'pod template changed' };
-}
-
-/** Checks whether a pod was created from an older template than its StatefulSet's current one. */
-export function isOutdated({ sets }: ObservedState, { pod, set }: Member): boolean {
-  const revision = sets.find(({ name }) => name === set)?.revision ?? null;
-  return revision !== null && pod.revision !== undefined && pod.revision !== revision;
 }
 
 /** Brokers and coordinators are upgraded first, so that a broken image never reaches the storage pods. */

@@ -47,7 +47,10 @@ export const PLANNED: readonly Scenario[] = [
     run: async (scene) => {
       const cluster = await scene.shared();
       return underLoad(cluster, 'no errors', async () => {
-        await cluster.apply({ maxMemory: 80 });
+        await cluster.apply({
+          maxMemory: 80,
+          resources: { redis: { requests: { cpu: '100m', memory: '80Mi' } } },
+        });
         await cluster.untilReady(STEP_MS);
         // Coordinators rebalance the masters once the replicas have been in sync for a while.
         for (const pod of scene.layout === 'chunks'
@@ -100,7 +103,11 @@ export const PLANNED: readonly Scenario[] = [
           STEP_MS,
           ({ phase }) => phase === 'Scaling',
         );
-        await cluster.apply({ maxMemory: 72, [scene.sizeField]: 1 });
+        await cluster.apply({
+          maxMemory: 72,
+          resources: { redis: { requests: { cpu: '100m', memory: '72Mi' } } },
+          [scene.sizeField]: 1,
+        });
         await cluster.untilReady(STEP_MS);
         const pods = await cluster.pods('storage');
         if (pods.length !== 2) throw new Error(`${pods.length} pods are left`);

@@ -56,14 +56,19 @@ export const REPLICAS: readonly Scenario[] = [
         [1, 2],
         [2, 0],
       ]);
-      await rollOut(cluster, { maxMemory: 80 });
+      await rollOut(cluster, {
+        maxMemory: 80,
+        resources: { redis: { requests: { cpu: '100m', memory: '80Mi' } } },
+      });
       await rollOut(cluster, {
         maxMemory: 96,
+        resources: { redis: { requests: { cpu: '100m', memory: '96Mi' } } },
         replicasPerShard: 1,
         durability: 'replicated_strict',
       });
       await rollOut(cluster, {
         maxMemory: 99,
+        resources: { redis: { requests: { cpu: '100m', memory: '99Mi' } } },
         replicasPerShard: 0,
         durability: 'async',
         shards: 3,
@@ -93,7 +98,10 @@ export const REPLICAS: readonly Scenario[] = [
       const cluster = await scene.shared({ replicasPerShard: 2 });
       assert.equal(new Set((await cluster.pods('storage')).map(({ node }) => node)).size, 3);
       return underLoad(cluster, 'no errors', async () => {
-        await rollOut(cluster, { maxMemory: 88 });
+        await rollOut(cluster, {
+          maxMemory: 88,
+          resources: { redis: { requests: { cpu: '100m', memory: '88Mi' } } },
+        });
         await evictOneOfTwo(scene, cluster, 'shared-a-0', 'shared-c-0');
       });
     },
@@ -120,7 +128,10 @@ export const REPLICAS: readonly Scenario[] = [
     run: async (scene) => {
       const cluster = await scene.shared({ shards: 2, replicasPerShard: 0 });
       return underLoad(cluster, 'an outage', async () => {
-        await rollOut(cluster, { maxMemory: 96 });
+        await rollOut(cluster, {
+          maxMemory: 96,
+          resources: { redis: { requests: { cpu: '100m', memory: '96Mi' } } },
+        });
         const pod = await cluster.pod('shared-a-0');
         await evict(scene, cluster, pod.name);
         // The preStop hook must not wait for a replica.

@@ -7,6 +7,8 @@ export const REDIS_WRAPPER: string = String.raw`#!/bin/bash
 # Send SIGTERM to this script only. Any other end of the server counts as a crash.
 directory=$1 socket=$2 server=$3 argv0=$4 config=$5
 shift 5
+# The first process of a container gets only the signals that it handles.
+trap 'exit 0' TERM INT
 mkdir -p "$directory" && cd "$directory" || exit
 options=$*
 cli=$(PATH=$(dirname "$server"):$PATH type -P valkey-cli redis-cli | head -n 1)

@@ -1,0 +1,57 @@
+// The resource's memory settings are stored in the cluster, from where proxies apply them to running servers.
+
+import {
+  deriveSyncSettings,
+  findLockReason,
+  formatLockedSettings,
+  OUTPUT_LIMIT_SETTING,
+  REDIS_FIELD_PREFIX,
+} from '@undermoon/cluster-meta';
+import { listRedisParameters } from '../objects/storage.ts';
+import { getCurrentMaxMemory } from './capacity.ts';
+import { findCluster, isOutdated, isShapeReached, listMembers } from './members.ts';
+import type { ObservedState } from './observed-state.ts';
+
+const BACKLOG_SETTING = 'repl-backlog-size';
+
+/** Returns the configuration fields that store and lock the resource's Redis settings, or none if no change is due. */
+export function planRedisSettings(state: ObservedState): readonly (readonly [string, string])[] {
+  const maxMemory = chooseMaxMemory(state);
+  const derived = deriveSyncSettings(maxMemory * 2 ** 20);
+  const flags = listRedisParameters(state.resource);
+  const isFlag = (name: string): boolean =>
+    findLockReason(formatLockedSettings(flags), name) !== null;
+  const locked = formatLockedSettings([
+    ...flags,
+    `maxmemory=${maxMemory}mb`,
+    `maxmemory-policy=${state.resource.spec.maxMemoryPolicy}`,
+    ...(isFlag(BACKLOG_SETTING) ? [] : [`${BACKLOG_SETTING}=${derived[BACKLOG_SETTING]}`]),
+  ]);
+  if (findCluster(state)?.config.redisLocked === locked) return [];
+  const lock = ['redis_locked', locked] as const;
+  if (isFlag(OUTPUT_LIMIT_SETTING) || maxMemory === getCurrentMaxMemory(state)) return [lock];
+  // This one is not locked, because it also has the limits for clients.
+  return [
+    lock,
+    [`${REDIS_FIELD_PREFIX}${OUTPUT_LIMIT_SETTING}`, derived[OUTPUT_LIMIT_SETTING] ?? ''],
+  ];
+}
+
+/** Checks whether the cluster has stored the Redis settings of the spec. */
+export const hasRedisSettings = (state: ObservedState): boolean =>
+  getCurrentMaxMemory(state) === state.resource.spec.maxMemory &&
+  planRedisSettings(state).length === 0;
+
+function chooseMaxMemory(state: ObservedState): number {
+  const desired = state.resource.spec.maxMemory;
+  const current = getCurrentMaxMemory(state) ?? desired;
+  // The data may fit only once it is spread over the added shards.
+  if (desired <= current) return isShapeReached(state) ? desired : current;
+  // An outdated pod may have a memory limit that is too low.
+  const isRolledOut =
+    state.sets.every(
+      ({ maxMemory, revision }) =>
+        maxMemory === null || (maxMemory === desired && revision !== null),
+    ) && !listMembers(state).some((member) => isOutdated(state, member));
+  return isRolledOut ? desired : current;
+}
