@@ -259,6 +259,14 @@ export class TestedCluster {
     return reply.value.toString();
   }
 
+  /** Returns `INFO` of the first Redis server in a storage pod without TLS. */
+  async readRedisInfo({ ip }: Pod): Promise<string> {
+    await using client = await RawClient.connect(`${ip}:7001`, QUERY_MS);
+    await client.command('AUTH', await this.readCredential('redis-password'));
+    const reply = await within('INFO', client.command('INFO'), QUERY_MS);
+    return reply.type === 'bulk' ? reply.value.toString() : '';
+  }
+
   /** Shuts down a Redis server in a storage pod without notifying its proxy. */
   async killRedis(pod: string, port: number): Promise<void> {
     const password = await this.readCredential('redis-password');

@@ -42,7 +42,7 @@ export const PLANNED: readonly Scenario[] = [
     },
   },
   {
-    name: 'rolling upgrade of Redis',
+    name: 'a rolling upgrade of Redis needs no full sync, and maxMemory alone replaces no pod',
     needs: NEEDS,
     run: async (scene) => {
       const cluster = await scene.shared();
@@ -52,6 +52,16 @@ export const PLANNED: readonly Scenario[] = [
           resources: { redis: { requests: { cpu: '100m', memory: '80Mi' } } },
         });
         await cluster.untilReady(STEP_MS);
+        const pods = await cluster.pods('storage');
+        await cluster.apply({ maxMemory: 96 });
+        await cluster.untilReady(STEP_MS);
+        assert.deepEqual(await cluster.pods('storage'), pods);
+        for (const pod of pods) {
+          const isRaised = async (): Promise<boolean> =>
+            (await cluster.readRedisInfo(pod)).includes('maxmemory_human:96.00M');
+          await until(`${pod.name} has the new maxmemory`, isRaised, { timeoutMs: READY_MS });
+          assert.match(await cluster.readRedisInfo(pod), /^sync_full:0/m);
+        }
         // Coordinators rebalance the masters once the replicas have been in sync for a while.
         for (const pod of scene.layout === 'chunks'
           ? ['shared-a-0', 'shared-b-0']
