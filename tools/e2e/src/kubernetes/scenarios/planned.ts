@@ -42,13 +42,26 @@ export const PLANNED: readonly Scenario[] = [
     },
   },
   {
-    name: 'rolling upgrade of Redis',
+    name: 'a rolling upgrade of Redis needs no full sync, and maxMemory alone replaces no pod',
     needs: NEEDS,
     run: async (scene) => {
       const cluster = await scene.shared();
       return underLoad(cluster, 'no errors', async () => {
-        await cluster.apply({ maxMemory: 80 });
+        await cluster.apply({
+          maxMemory: 80,
+          resources: { redis: { requests: { cpu: '100m', memory: '80Mi' } } },
+        });
         await cluster.untilReady(STEP_MS);
+        const pods = await cluster.pods('storage');
+        await cluster.apply({ maxMemory: 96 });
+        await cluster.untilReady(STEP_MS);
+        assert.deepEqual(await cluster.pods('storage'), pods);
+        for (const pod of pods) {
+          const isRaised = async (): Promise<boolean> =>
+            (await cluster.readRedisInfo(pod)).includes('maxmemory_human:96.00M');
+          await until(`${pod.name} has the new maxmemory`, isRaised, { timeoutMs: READY_MS });
+          assert.match(await cluster.readRedisInfo(pod), /^sync_full:0/m);
+        }
         // Coordinators rebalance the masters once the replicas have been in sync for a while.
         for (const pod of scene.layout === 'chunks'
           ? ['shared-a-0', 'shared-b-0']
@@ -100,7 +113,11 @@ export const PLANNED: readonly Scenario[] = [
           STEP_MS,
           ({ phase }) => phase === 'Scaling',
         );
-        await cluster.apply({ maxMemory: 72, [scene.sizeField]: 1 });
+        await cluster.apply({
+          maxMemory: 72,
+          resources: { redis: { requests: { cpu: '100m', memory: '72Mi' } } },
+          [scene.sizeField]: 1,
+        });
         await cluster.untilReady(STEP_MS);
         const pods = await cluster.pods('storage');
         if (pods.length !== 2) throw new Error(`${pods.length} pods are left`);
