@@ -189,9 +189,14 @@ export class TestedCluster {
     );
   }
 
+  /** Host name of the client service. */
+  get host(): string {
+    return `${this.name}.${this.namespace}.svc.cluster.local`;
+  }
+
   /** Address of the client service. */
   get service(): string {
-    return `${this.name}.${this.namespace}.svc.cluster.local:${this.port}`;
+    return `${this.host}:${this.port}`;
   }
 
   /** Returns the DNS address of the proxy in a pod. */
@@ -257,6 +262,14 @@ export class TestedCluster {
     const reply = await within('CLIENT LIST', client.command('CLIENT', 'LIST'), QUERY_MS);
     if (reply.type !== 'bulk') throw new Error(`${name} did not reply to CLIENT LIST`);
     return reply.value.toString();
+  }
+
+  /** Returns `INFO` of the first Redis server in a storage pod without TLS. */
+  async readRedisInfo({ ip }: Pod): Promise<string> {
+    await using client = await RawClient.connect(`${ip}:7001`, QUERY_MS);
+    await client.command('AUTH', await this.readCredential('redis-password'));
+    const reply = await within('INFO', client.command('INFO'), QUERY_MS);
+    return reply.type === 'bulk' ? reply.value.toString() : '';
   }
 
   /** Shuts down a Redis server in a storage pod without notifying its proxy. */
