@@ -100,7 +100,7 @@
                   "maxMemory": {
                     "type": "integer",
                     "format": "int32",
-                    "description": "maxmemory of each Redis server, in MB.",
+                    "description": "maxmemory of each Redis server, in MB. A change restarts no pod.",
                     "minimum": 1,
                     "default": 256
                   },
@@ -393,7 +393,7 @@
                   },
                   "redisImage": {
                     "type": "string",
-                    "description": "Container image for Redis (6.2 or later) or Valkey.",
+                    "description": "Container image for Redis (6.2 or later) or Valkey. Before Redis 7 or without bash, every restart needs a full sync.",
                     "minLength": 1,
                     "default": "docker.io/valkey/valkey:8"
                   },
@@ -448,7 +448,7 @@
                   },
                   "resources": {
                     "type": "object",
-                    "description": "Resource requests and limits for each container type. The default is a CPU request of 50m and no memory request.",
+                    "description": "Resource requests and limits for each container type. The default requests suit a light load, and do not include the data in Redis.",
                     "properties": {
                       "proxy": {
                         "type": "object",
