@@ -34,7 +34,7 @@ apiVersion: undermoon.io/v1alpha1
 kind: Undermoon
 metadata:
   name: {{ $name }}
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ .Release.Namespace | quote }}
   annotations:
     undermoon.io/chart-size: {{ $requested | quote }}
 spec:
