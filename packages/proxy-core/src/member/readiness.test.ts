@@ -14,3 +14,19 @@ it.each([
   };
   expect(isHealthy(state as unknown as ControlState, true)).toBe(expected);
 });
+
+it.each([
+  [false, false, true],
+  [false, true, false],
+  [true, true, true],
+])(
+  'judges a replica that was healthy: %s, and writes its AOF: %s',
+  (wasHealthy, isRewriting, expected) => {
+    const status = { desired: { role: 'replica' }, observedRole: 'replica', link: 'connected' };
+    const state = {
+      deadlines: { current: deriveDeadlines() },
+      replication: { statuses: () => [status], isRewritingAof: () => isRewriting },
+    };
+    expect(isHealthy(state as unknown as ControlState, wasHealthy)).toBe(expected);
+  },
+);

@@ -218,6 +218,10 @@ export class ReplicationRunner {
     return this.#workers.get(server)?.pacer.isQueued ?? false;
   }
 
+  isRewritingAof(server: NodeAddress): boolean {
+    return this.#workers.get(server)?.pacer.isRewritingAof ?? false;
+  }
+
   /** Checks whether a server is about to become the master of its shard. */
   isPromoting(server: NodeAddress): boolean {
     const state = this.#workers.get(server)?.shard?.state;

@@ -50,6 +50,7 @@ class Site {
         ...sample,
         replicas: [{ ...other, host: to, isOnline }],
         savedKeyCount: bytes,
+        isRewritingAof: false,
       });
       const role = {
         kind: 'replica',

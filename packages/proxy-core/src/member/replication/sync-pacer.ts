@@ -59,6 +59,10 @@ export class SyncPacer {
     return this.#waitsFor !== undefined;
   }
 
+  get isRewritingAof(): boolean {
+    return this.#sample?.isRewritingAof ?? false;
+  }
+
   /** How long the server may be unresponsive before that counts as downtime. It is 0 outside a sync. */
   get graceMs(): number {
     const isSyncing = this.#isConnecting || Boolean(this.#sample?.incoming);

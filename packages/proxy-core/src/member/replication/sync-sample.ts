@@ -19,6 +19,8 @@ export interface SyncSample {
   readonly replicas: readonly ListedReplica[];
   /** The keys that its child process has saved so far, or `null` if it has none. */
   readonly savedKeyCount: number | null;
+  /** It is writing a new AOF, or is about to. */
+  readonly isRewritingAof: boolean;
   /** The snapshot that it is receiving or loading as a replica. */
   readonly incoming: FullSync | null;
 }
@@ -34,6 +36,7 @@ export function parseSyncSample(info: string): SyncSample {
       read('repl_backlog_active') === 1 ? read('repl_backlog_first_byte_offset') - 1 : Infinity,
     replicas: parseReplicas(info).filter(({ port }) => port > 0),
     savedKeyCount: hasChild ? read('current_save_keys_processed') : null,
+    isRewritingAof: read('aof_rewrite_in_progress') + read('aof_rewrite_scheduled') > 0,
     incoming: read('master_sync_in_progress') === 1 ? parseIncoming(read) : null,
   };
 }
