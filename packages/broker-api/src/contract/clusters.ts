@@ -38,6 +38,8 @@ export interface ClusterInfo extends z.output<typeof clusterInfoSchema> {}
 const clusterMemorySchema = wireObject({
   /** Memory used by the data, including per-key overhead. */
   usedBytes: countSchema,
+  /** The part of `usedBytes` that is on the fullest master. */
+  largestBytes: countSchema.optional(),
   /** Sum of the `maxmemory` limits, or `null` if any master has no limit. */
   maxBytes: countSchema.nullable(),
   /** True if any master has an `allkeys-*` eviction policy. */

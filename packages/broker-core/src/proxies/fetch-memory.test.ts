@@ -41,6 +41,7 @@ test('cluster memory is known only if every master reports it', async () => {
   expect(await fetchClusterMemory(cluster, async () => one)).toEqual({
     ...one,
     usedBytes: 4,
+    largestBytes: 1,
     maxBytes: 20,
   });
   let asked = 0;

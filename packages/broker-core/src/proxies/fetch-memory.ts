@@ -39,6 +39,7 @@ function sumMemory(parts: readonly (ClusterMemory | null)[]): ClusterMemory | nu
     const isLimited = sum.maxBytes !== null && one.maxBytes !== null;
     return {
       usedBytes: sum.usedBytes + one.usedBytes,
+      largestBytes: Math.max(sum.largestBytes ?? 0, one.largestBytes ?? one.usedBytes),
       maxBytes: isLimited ? (sum.maxBytes ?? 0) + (one.maxBytes ?? 0) : null,
       isEvicting: sum.isEvicting || one.isEvicting,
     };

@@ -43,27 +43,46 @@ export function getCurrentMaxMemory(state: ObservedState): number | null {
  * @returns The reason shrinking is blocked, or `null` if the data fits or an eviction policy is set.
  */
 export function findShrinkBlocker(state: ObservedState): ShrinkBlocker | null {
-  const { resource, memory } = state;
+  const { resource } = state;
   const { spec } = resource;
   if (!isShrinking(state) || spec.maxMemoryPolicy !== 'noeviction') return null;
-  const { field, redisPorts } = getLayout(resource);
+  const { field } = getLayout(resource);
   const { size } = getShape(resource);
-  const capacity = size * redisPorts.length * spec.maxMemory;
-  // Use the eviction policy from the spec; the running servers may still have the previous one.
-  if (memory !== null && fitsInMemory({ ...memory, isEvicting: false }, capacity * MIB))
-    return null;
-  const used = memory === null ? null : Math.ceil(memory.usedBytes / MIB);
+  const message = describeShortage(state);
+  if (message === null) return null;
   const kept = {
     [field]: isScalingIn(state) ? getCurrentShape(state).size : size,
     maxMemory: isReducingMemory(state)
       ? (getCurrentMaxMemory(state) ?? spec.maxMemory)
       : spec.maxMemory,
   };
-  const message =
-    used === null
-      ? 'cannot shrink until all masters report their memory usage'
-      : `cannot shrink: the data uses about ${formatBytes(Number(used.toPrecision(2)) * MIB)}, but ${field} ${size} provides only ${formatBytes(capacity * MIB)}; increase ${field} or maxMemory`;
   return { message, resource: { ...resource, spec: { ...spec, ...kept } } };
+}
+
+function describeShortage(state: ObservedState): string | null {
+  const { resource, memory } = state;
+  if (memory === null) return 'cannot shrink until all masters report their memory usage';
+  const { field, redisPorts } = getLayout(resource);
+  const { size } = getShape(resource);
+  const { usedBytes, largestBytes = 0 } = memory;
+  const maxBytes = resource.spec.maxMemory * MIB;
+  const capacity = size * redisPorts.length * maxBytes;
+  if (!fitsWithoutEviction(usedBytes, capacity))
+    return `cannot shrink: the data uses about ${formatRoughly(usedBytes)}, but ${field} ${size} provides only ${formatBytes(capacity)}; increase ${field} or maxMemory`;
+  // Added shards first take over some of the data.
+  const isFinal = isReducingMemory(state) && getCurrentShape(state).size >= size;
+  if (!isFinal || fitsWithoutEviction(largestBytes, maxBytes)) return null;
+  return `cannot shrink: the largest shard uses about ${formatRoughly(largestBytes)}, but maxMemory provides only ${formatBytes(maxBytes)}; increase maxMemory`;
+}
+
+/** Ignores the policy of the running servers, which may not be that of the spec. */
+function fitsWithoutEviction(usedBytes: number, maxBytes: number): boolean {
+  return fitsInMemory({ usedBytes, maxBytes, isEvicting: false }, maxBytes);
+}
+
+/** Keeps the status from changing with every write. */
+function formatRoughly(bytes: number): string {
+  return formatBytes(Number(Math.ceil(bytes / MIB).toPrecision(2)) * MIB);
 }
 
 /** Checks whether the remaining shards need their new `maxmemory` before a scale-in can fit the data. */
@@ -71,5 +90,5 @@ export function needsMemoryFirst(state: ObservedState): boolean {
   const { resource, memory } = state;
   if (memory === null || memory.maxBytes === null || !isScalingIn(state)) return false;
   const capacity = (memory.maxBytes / getCurrentShape(state).size) * getShape(resource).size;
-  return !fitsInMemory(memory, capacity);
+  return !fitsWithoutEviction(memory.usedBytes, capacity);
 }

@@ -32,8 +32,8 @@ test('leaves the buffers to redisArgs', () => {
   ]);
 });
 
-test('raises maxMemory only once every pod has the resources of the same spec', () => {
-  const state = change({ maxMemory: 512 });
+test('raises maxMemory and starts eviction only once every pod has the resources of the same spec', () => {
+  const state = change({ maxMemory: 512, maxMemoryPolicy: 'allkeys-lru' });
   const unobserved = state.sets.map((set) => ({ ...set, revision: null }));
   for (const more of [{ sets: change({}).sets }, { sets: unobserved }, { pods: OLD_PODS }]) {
     expect(planRedisSettings({ ...state, ...more })).toEqual([]);

@@ -24,7 +24,7 @@ export function planRedisSettings(state: ObservedState): readonly (readonly [str
   const locked = formatLockedSettings([
     ...flags,
     `maxmemory=${maxMemory}mb`,
-    `maxmemory-policy=${state.resource.spec.maxMemoryPolicy}`,
+    `maxmemory-policy=${choosePolicy(state, maxMemory)}`,
     ...(isFlag(BACKLOG_SETTING) ? [] : [`${BACKLOG_SETTING}=${derived[BACKLOG_SETTING]}`]),
   ]);
   if (findCluster(state)?.config.redisLocked === locked) return [];
@@ -54,4 +54,11 @@ function chooseMaxMemory(state: ObservedState): number {
         maxMemory === null || (maxMemory === desired && revision !== null),
     ) && !listMembers(state).some((member) => isOutdated(state, member));
   return isRolledOut ? desired : current;
+}
+
+/** Eviction must not start at a limit that is about to be raised. */
+function choosePolicy(state: ObservedState, maxMemory: number): string {
+  const { maxMemory: desired, maxMemoryPolicy } = state.resource.spec;
+  if (maxMemory >= desired || maxMemoryPolicy === 'noeviction') return maxMemoryPolicy;
+  return findCluster(state)?.config.redis?.['maxmemory-policy'] ?? maxMemoryPolicy;
 }

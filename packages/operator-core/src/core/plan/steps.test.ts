@@ -130,6 +130,10 @@ describe('shrinking below the size of the data', () => {
     };
     expect(findShrinkBlocker(smaller({ maxMemory: 200 }))?.resource.spec.maxMemory).toBe(256);
     expect(findShrinkBlocker(smaller({ maxMemory: 240 }))).toBeNull();
+    const memory = { ...memoryOf(400, 512)!, largestBytes: 250 * 2 ** 20 };
+    expect(findShrinkBlocker({ ...smaller({ maxMemory: 240 }), memory })?.message).toContain(
+      'the largest shard uses about 250 MiB',
+    );
     expect(
       findShrinkBlocker(smaller({ maxMemory: 200, maxMemoryPolicy: 'allkeys-lru' })),
     ).toBeNull();
