@@ -1,4 +1,5 @@
 import { spawnSync } from 'node:child_process';
+import { existsSync } from 'node:fs';
 import { isInPath } from './apt.mjs';
 import { fetchFromConda } from './conda.mjs';
 import { installMissingPackages } from './debian-packages.mjs';
@@ -10,11 +11,11 @@ const PACKAGES = ['podman', 'containernetworking-plugins', 'iptables', 'nftables
 
 /**
  * Installs the engines and Kubernetes that tools/e2e/src/containers runs in private namespaces, and a Debian root for base
- * images that cannot be pulled. Does nothing without root.
+ * images that cannot be pulled. Does nothing without root or cgroup v1, which the lab requires.
  * @param {import('./apt.mjs').Setting} setting
  */
 export function installContainerLab(setting) {
-  if (!setting.isRoot || process.platform !== 'linux') return;
+  if (!setting.isRoot || !existsSync('/sys/fs/cgroup/memory')) return;
   const engines = Object.entries(ENGINE_PACKAGES).flatMap(([program, name]) =>
     isInPath(program, setting.env) ? [] : [name],
   );

@@ -27,6 +27,8 @@ mount_cgroups
 ip link set lo up
 # Nothing listens there, so lookups of unknown names fail at once.
 echo 'nameserver 127.0.0.1' >"$CONTAINER_LAB/resolv.conf"
+# With systemd-resolved, the file is a link into /run.
+[ -e /etc/resolv.conf ] || install -D /dev/null "$(readlink -m /etc/resolv.conf)"
 mount --bind "$CONTAINER_LAB/resolv.conf" /etc/resolv.conf
 # This shell stays process 1, which must reap the engines' orphans.
 "$@"

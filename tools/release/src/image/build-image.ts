@@ -29,7 +29,11 @@ export function packImageContext(): void {
   for (const [alias, name] of Object.entries(ALIASES)) symlinkSync(name, path.join(bin, alias));
   // The files must not depend on the builder's umask, or belong to the image's user by chance.
   run(['chmod', '-R', 'u=rwX,go=rX', tree], { cwd: CONTEXT });
-  run(['tar', '--owner=0', '--group=0', '-cf', 'undermoon.tar', 'undermoon'], { cwd: CONTEXT });
+  const owner =
+    process.platform === 'darwin'
+      ? ['--uid=0', '--gid=0', '--no-xattrs']
+      : ['--owner=0', '--group=0'];
+  run(['tar', ...owner, '-cf', 'undermoon.tar', 'undermoon'], { cwd: CONTEXT });
   rmSync(tree, { recursive: true });
 }
 
