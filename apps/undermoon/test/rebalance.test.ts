@@ -30,6 +30,10 @@ it('moves a displaced master back, and recovers a broker that has missed that', 
     ({ role }) => role === 'master',
   )!;
   expect((await run(`proxy drain ${proxyAddress} --wait 60`)).code).toBe(0);
+  await using former = await RawClient.connect(address);
+  expect(await former.command('DEL', 'none')).toMatchObject({
+    value: expect.stringContaining('READONLY') as unknown,
+  });
   const listStates = async () =>
     new Set((await cluster.getNodes()).map(({ sync }) => getSyncState(sync)));
   expect(await listStates()).not.toContain('promoting');

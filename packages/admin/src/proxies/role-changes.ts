@@ -14,6 +14,7 @@ import {
   type ProxyOptions,
 } from '../context.ts';
 import { AdminError } from '../errors.ts';
+import { fetchBackends } from '../status/collect/broker-relay.ts';
 
 /** The option of operations that the broker rejects if they could lose data. */
 export interface ForceOption {
@@ -58,6 +59,7 @@ export const RETRY_INTERVAL_MS = 500;
 const TAKEOVER_WAIT_MS = 10_000;
 /** Outlasts a stall of the old master, with the default timeouts. */
 const SWITCHOVER_WAIT_MS = 30_000;
+const DEMOTION_WAIT_MS = 10_000;
 const TAKEOVER_POLL_MS = 100;
 const DATA_LOSS_CODES: ReadonlySet<string> = new Set([
   'FAILOVER_BLOCKED',
@@ -68,7 +70,7 @@ const DATA_LOSS_CODES: ReadonlySet<string> = new Set([
 /**
  * Promotes the replicas of a proxy's masters, so that its host can be restarted. The proxy has only
  * replicas until `undrainProxy` is called. In a cluster without replicas, its masters move to free servers.
- * Resolves once all new masters have taken over.
+ * Resolves once all new masters have taken over, and the old ones follow them or have had 10 s to do so.
  * @throws AdminError DATA_LOSS_RISK if a replica is not in sync, REFUSED if no server can take over, or TIMEOUT if the
  * last one has not done so after 30 s
  */
@@ -98,7 +100,29 @@ export function drainProxy(options: DrainOptions): Promise<void> {
       }
     }
     await waitForTakeovers(async () => (await broker.proxy(address))?.nodes ?? [], signal);
+    await waitForDemotions(broker, address, signal);
   });
+}
+
+/**
+ * A server that stops as a master needs a full sync, and its shard's record lists it as in sync before it follows its
+ * successor. No data depends on this wait, so it ends without an error.
+ */
+async function waitForDemotions(
+  broker: BrokerClient,
+  address: NodeAddress,
+  signal: AbortSignal,
+): Promise<void> {
+  const deadline = performance.now() + DEMOTION_WAIT_MS;
+  while (performance.now() < deadline) {
+    const backends = await fetchBackends(broker, address);
+    if (
+      !backends.some(({ peers, status }) => peers.length > 0 && status?.observedRole === 'master')
+    )
+      return;
+    await sleep(TAKEOVER_POLL_MS, signal);
+    throwIfAborted(signal);
+  }
 }
 
 /** Waits until the new masters in the shards of these servers have reported that they have taken over. */

@@ -12,10 +12,10 @@ type Variables = Readonly<Record<string, string | Json>>;
  * and replicas lag. docs/guides/kubernetes.md has the measurements. The memory of Redis does not cover its data.
  */
 const DEFAULT_REQUESTS: Readonly<Record<ContainerType, Json>> = {
-  proxy: { cpu: '150m', memory: '128Mi' },
+  proxy: { cpu: '150m', memory: '160Mi' },
   redis: { cpu: '100m', memory: '64Mi' },
   broker: { cpu: '100m', memory: '128Mi' },
-  coordinator: { cpu: '100m', memory: '96Mi' },
+  coordinator: { cpu: '100m', memory: '128Mi' },
   backup: { cpu: '100m', memory: '128Mi' },
 };
 
