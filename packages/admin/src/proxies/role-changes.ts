@@ -85,7 +85,14 @@ export function drainProxy(options: DrainOptions): Promise<void> {
       try {
         await broker.drainProxy(address);
         // A former master still grants a lease until it has left its shard.
-        if (!hasMoved || !(await isMovingMasters(broker, address))) break;
+        if (hasMoved && (await isMovingMasters(broker, address))) continue;
+        const fetchNodes = async () => (await broker.proxy(address))?.nodes ?? [];
+        const nodes = await waitForTakeovers(fetchNodes, signal);
+        // A switchover is reversed if the successor seems to fail.
+        const master = nodes.find(({ role, slots }) => role === 'master' && slots.length > 0);
+        if (master === undefined) break;
+        const message = `${master.address} is a master again, because its switchover was reversed. Run "undermoon status", and try again`;
+        if (performance.now() >= deadline) throw new AdminError('REFUSED', message);
       } catch (error) {
         if (!(error instanceof BrokerClientError)) throw error;
         const isMoving =
@@ -99,7 +106,6 @@ export function drainProxy(options: DrainOptions): Promise<void> {
         if (!isMoving && (!mayRecover || performance.now() >= deadline)) rethrowRejection(error);
       }
     }
-    await waitForTakeovers(async () => (await broker.proxy(address))?.nodes ?? [], signal);
     await waitForDemotions(broker, address, signal);
   });
 }
@@ -125,18 +131,19 @@ async function waitForDemotions(
   }
 }
 
-/** Waits until the new masters in the shards of these servers have reported that they have taken over. */
+/** Waits until the new masters in the shards of these servers have reported that they have taken over. Returns the servers. */
 async function waitForTakeovers(
   fetchNodes: () => Promise<readonly NodeMeta[]>,
   signal: AbortSignal,
-): Promise<void> {
+): Promise<readonly NodeMeta[]> {
   const deadline = performance.now() + SWITCHOVER_WAIT_MS;
   for (; ; await sleep(TAKEOVER_POLL_MS, signal)) {
     throwIfAborted(signal);
     const isLate = performance.now() >= deadline;
     try {
-      const pending = (await fetchNodes()).find(({ sync }) => getSyncState(sync) === 'promoting');
-      if (pending === undefined) return;
+      const nodes = await fetchNodes();
+      const pending = nodes.find(({ sync }) => getSyncState(sync) === 'promoting');
+      if (pending === undefined) return nodes;
       const message = `the switchover in the shard of ${pending.address} has not finished, so its old master is still needed. Run "undermoon status" to see why`;
       if (isLate) throw new AdminError('TIMEOUT', message);
     } catch (error) {

@@ -59,6 +59,7 @@ class Guide {
     await using load = new Applications(cluster, await cluster.readCredential('password'), ca);
     this.#load = load;
     await this.#step('helm test', () => this.#helm('test demo'));
+    await this.#deletePods();
     await this.#upgrade();
     await this.#scale();
     await this.#drainNode();
@@ -77,6 +78,17 @@ class Guide {
     await this.#helm('uninstall operator');
     assert.deepEqual(this.#problems, []);
     return `${count} writes acknowledged, none lost`;
+  }
+
+  /** Each round hands masters to pods that have only just returned. */
+  async #deletePods(): Promise<void> {
+    for (const names of ['demo-a-0 demo-b-1', 'demo-b-0 demo-a-1', 'demo-a-0 demo-b-1']) {
+      await this.#restartStep(`delete ${names}`, async () => {
+        const pods = await Promise.all(names.split(' ').map((name) => this.#cluster.pod(name)));
+        await this.kubectl(`delete pod ${names}`);
+        for (const pod of pods) await this.#cluster.untilReplaced(pod, STEP_MS);
+      });
+    }
   }
 
   async #upgrade(): Promise<void> {
