@@ -26,11 +26,9 @@ LABEL org.opencontainers.image.title="undermoon" \
   org.opencontainers.image.version="${VERSION}" \
   org.opencontainers.image.revision="${REVISION}"
 COPY --from=install /opt/undermoon /opt/undermoon
-COPY tools/release/src/image/health.mjs /opt/undermoon/health.mjs
 ENV NODE_ENV=production PATH=/opt/undermoon/node_modules/.bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 # Directory for the broker's metadata. Nothing else is written, so the root file system can be read-only.
 RUN install -d -o node -g node /var/lib/undermoon
 WORKDIR /var/lib/undermoon
 USER node
-HEALTHCHECK --interval=10s --timeout=15s --start-period=30s CMD ["node", "/opt/undermoon/health.mjs"]
 CMD ["undermoon", "--help"]

@@ -1,4 +1,4 @@
-# A three-host Redis cluster on one machine. Build the image with `npm run image`, then run: docker compose up --detach
+# A three-host Redis cluster on one machine. Build the image with `npm run image`, then run: docker compose up --wait
 #
 #   export REDISCLI_AUTH=$(docker compose exec -T control-c cat /credentials/password)
 #                                                  read the client password, which the first start generates
@@ -10,13 +10,14 @@
 #   docker compose exec -T control-c cat /credentials/broker-token
 #                                                  read the token for the web console at http://127.0.0.1:7799/
 #   docker compose kill {proxy,redis,control,etcd}-a
-#                                                  simulate a host failure; `docker compose start` with the same names brings it back
+#                                                  simulate a host failure; `docker compose up --wait` brings it back
 #   docker compose restart                         data survives this, and also `docker compose down` without --volumes
-#   docker volume create undermoon-backup && docker compose --profile backup up --detach
+#   docker volume create undermoon-backup && docker compose --profile backup up --wait
 #                                                  back up continuously; see docs/guides/docker.md for restoring
 #
 # The cluster has three shards. Each "host" has the master of one and the replica of another, so any one host can fail.
 # A host is four containers, because they differ in their images or in the credentials that they may read.
+# `undermoon status` groups them by their names, so keep the suffixes. compose.scale-out.yaml adds a fourth host.
 
 # Runs each item of `command` as a process. When one exits, it stops the others, so that the container is restarted.
 x-supervisor: &supervisor
@@ -57,6 +58,20 @@ x-control: &control
   <<: *undermoon
   entrypoint: *supervisor
   networks: [default, metadata]
+  # Health checks use only Bash's builtins, because starting Node.js costs more than seconds of idle work.
+  healthcheck: &healthcheck
+    test:
+      - CMD
+      - bash
+      - -c
+      - |
+        get() {
+          exec 3<> /dev/tcp/127.0.0.1/$$1 && printf 'GET %s HTTP/1.0\r\nHost: localhost\r\n\r\n' $$2 >&3 &&
+            read -rt 10 _ status _ <&3 && echo $$2 $$status && [[ $$status == 200 ]]
+        }
+        get 7799 /readyz && get 9699 /health
+    interval: 10s
+    start_period: 5m
   volumes: [credentials:/credentials:ro, etcd-credentials:/etcd-credentials:ro]
   environment:
     <<: *environment
@@ -101,11 +116,26 @@ x-etcd: &etcd
 x-proxy: &proxy
   <<: *undermoon
   volumes: [proxy-credentials:/credentials:ro]
+  healthcheck:
+    <<: *healthcheck
+    # The ready port also covers the host's Redis servers. It stays closed on a spare, which has metadata but no server in use.
+    test:
+      - CMD
+      - bash
+      - -c
+      - |
+        : < /dev/tcp/127.0.0.1/7000 && exit
+        exec 3<> /dev/tcp/127.0.0.1/9299 && printf 'GET /metrics HTTP/1.0\r\n\r\n' >&3 && read -rt 10 -d '' metrics <&3
+        epoch='proxy_epoch[^ ]* [1-9]' in_use='role="replica"|server_slots[^ ]* [1-9]'
+        [[ $$metrics =~ $$epoch && ! $$metrics =~ $$in_use ]]
+    interval: 5s
+    retries: 6
   environment:
     <<: *environment
     UNDERMOON_BROKER_TOKEN_FILE: ''
     UNDERMOON_PASSWORD_FILE: /credentials/password
     UNDERMOON_METRICS_ADDRESS: 0.0.0.0:9299
+    UNDERMOON_READY_ADDRESS: 127.0.0.1:7000
     # Clients on this machine reach all proxies through published ports. For clients inside the Compose network, set
     # UNDERMOON_CLIENT_HOST to an empty value, so that proxies announce service names such as proxy-a:7001.
     UNDERMOON_CLIENT_HOST: ${UNDERMOON_CLIENT_HOST-127.0.0.1}
@@ -178,20 +208,43 @@ services:
         undermoon machine wrapper > /redis-credentials/redis-wrapper.sh.new
         mv /redis-credentials/redis-wrapper.sh.new /redis-credentials/redis-wrapper.sh
 
-  # Registers the proxies and creates the cluster if it does not exist. Writes are acknowledged once two hosts have them.
+  # Runs at every `up`: registers new hosts, creates the cluster if it does not exist, and waits until it is healthy.
+  # Writes are acknowledged once two hosts have them.
   setup:
     <<: *undermoon
-    restart: on-failure
+    restart: 'no'
+    environment:
+      <<: *environment
+      PROXIES: proxy-a:7001 proxy-b:7002 proxy-c:7003
     command:
-      - sh
-      - -euc
+      - bash
+      - -c
       - |
-        until undermoon proxy list > /dev/null; do sleep 1; done
-        if undermoon cluster info demo > /dev/null 2>&1; then exit 0; fi
-        undermoon proxy add proxy-a:7001 --redis redis-a:6379,redis-a:6380
-        undermoon proxy add proxy-b:7002 --redis redis-b:6379,redis-b:6380
-        undermoon proxy add proxy-c:7003 --redis redis-c:6379,redis-c:6380
-        undermoon cluster create demo --shards 3 --replicas 1 --durability replicated
+        trap 'exit 143' TERM
+        create() {
+          registered=$$(undermoon proxy list --json) || return
+          for proxy in $$PROXIES; do
+            name=$${proxy#proxy-} name=$${name%:*}
+            [[ $$registered == *\"$$proxy\"* ]] ||
+              undermoon proxy add $$proxy --host host-$$name --redis redis-$$name:6379,redis-$$name:6380 || return
+          done
+          [[ $$registered == *'"cluster":"demo"'* ]] ||
+            undermoon cluster create demo --shards 3 --replicas 1 --durability replicated
+        }
+        is_healthy() { [[ $$(undermoon status --json) == *'"isHealthy":true'* ]]; }
+        retry() { ((SECONDS < 180)) && sleep 1; }
+        until create; do retry || exit; done
+        # The pause lets the health checks catch up: `up --wait` fails at once if one still says "unhealthy".
+        until is_healthy && sleep 5 && is_healthy; do retry || exec undermoon status; done
+  # Does nothing. `up --wait` waits for the exit code of `setup` only if a service depends on it.
+  ready:
+    <<: *undermoon
+    depends_on: &setup
+      setup: { condition: service_completed_successfully }
+    volumes: []
+    network_mode: none
+    command: sleep infinity
+    stop_signal: SIGKILL
 
   proxy-a:
     <<: *proxy
@@ -250,8 +303,7 @@ services:
     <<: *undermoon
     profiles: [backup]
     restart: 'no'
-    depends_on:
-      setup: { condition: service_completed_successfully }
+    depends_on: *setup
     environment: *backup-environment
     volumes: [credentials:/credentials:ro, backup-credentials:/home/node, backup:/var/lib/undermoon]
     command:

@@ -235,10 +235,7 @@ const RELEASE_SUITES = {
     args: ['run', 'bench', 'size', '--no-build'],
   },
   kubernetes: { title: 'Kubernetes scenarios', args: ['run', 'e2e', 'kubernetes'] },
-  compose: [
-    { title: 'Docker Compose', args: ['run', 'e2e', 'compose'] },
-    { title: 'restarts of compose.yaml', args: ['run', 'e2e', 'chaos', '--compose-restarts'] },
-  ],
+  compose: [{ title: 'Docker Compose', args: ['run', 'e2e', 'compose'] }],
   machines: {
     title: 'machines with systemd',
     args: ['run', 'e2e', 'machines'],

@@ -158,11 +158,8 @@ it('each proxy publishes the ports it announces and is registered with its serve
     expect(ports).toEqual([port, ...others].map((one) => `127.0.0.1:${one}:${one}`));
     const service = name.replace('proxy', 'redis');
     const serverPorts = String(services[service]?.command).match(/(?<=--port )\d+/g) ?? [];
-    expect(new Set(serverPorts).size).toBe(2);
-    const redis = serverPorts.map((one) => `${service}:${one}`).join(',');
-    expect(String(services['setup']?.command)).toContain(
-      `undermoon proxy add ${name}:${port} --redis ${redis}\n`,
-    );
+    expect(serverPorts).toEqual(['6379', '6380']);
+    expect(services['setup']?.environment?.['PROXIES']?.split(' ')).toContain(`${name}:${port}`);
   }
 });
 

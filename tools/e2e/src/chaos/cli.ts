@@ -2,14 +2,11 @@ import { parseArgs } from 'node:util';
 import { DURABILITIES } from '@undermoon/admin/internal';
 import {
   chooseSeed,
-  findEtcd,
   numberArgument,
   parseToolArguments,
   exitWithUsage,
   SKIPPED_EXIT_CODE,
 } from '@undermoon/testkit';
-import { measureHostLoss } from '../compose/host-loss.ts';
-import { checkRestarts } from '../compose/restarts.ts';
 import { continueInLab, isInLab, findLabBlocker, initLab } from './enter-lab.ts';
 import { REPEATED_FAULTS } from './repeated-faults.ts';
 import { runChaos, runScenario } from './run-chaos.ts';
@@ -21,7 +18,6 @@ usage: pnpm e2e chaos [--faults N | --kill-one ROUNDS | --kill-two ROUNDS | --de
                       [--shards N] [--replicas 0|1|2] [--servers N] [--chunks 1|2|3]
                       [--durability ${DURABILITIES.join('|')}] [--failover-max-loss SECONDS]
                       [--database N] [--seed N] [--bail]
-       pnpm e2e chaos --compose ROUNDS [--dns-offline] | --compose-restarts
        pnpm e2e chaos --scenario NAME
        pnpm e2e chaos --list`;
 
@@ -39,9 +35,6 @@ const { values } = parseToolArguments(USAGE, (args) =>
       servers: { type: 'string' },
       chunks: { type: 'string' },
       database: { type: 'string' },
-      compose: { type: 'string' },
-      'compose-restarts': { type: 'boolean', default: false },
-      'dns-offline': { type: 'boolean', default: false },
       durability: { type: 'string', default: 'replicated' },
       seed: { type: 'string', default: String(chooseSeed(process.env['E2E_SEED'])) },
       'failover-max-loss': { type: 'string' },
@@ -62,7 +55,6 @@ function readInteger(name: keyof typeof values, min: number, max = Infinity): nu
 const { durability, bail } = values;
 const faults = numberArgument(USAGE, 'faults', values.faults, { isInteger: true, min: 1 });
 const seed = numberArgument(USAGE, 'seed', values.seed, { isInteger: true, min: 0 });
-const composeRounds = readInteger('compose', 1);
 const failoverMaxLoss = readInteger('failover-max-loss', 0);
 const database = readInteger('database', 0, 15);
 const repeated = (Object.keys(REPEATED_FAULTS) as (keyof typeof REPEATED_FAULTS)[]).find(
@@ -86,8 +78,6 @@ if (values.scenario !== undefined && scenario === undefined) {
 
 function run(): Promise<boolean> {
   if (scenario !== undefined) return runScenario(scenario);
-  if (composeRounds !== undefined) return measureHostLoss(composeRounds, values['dns-offline']);
-  if (values['compose-restarts']) return checkRestarts();
   const options = { durability, seed, failoverMaxLoss, database, bail, flags };
   return repeated && rounds
     ? REPEATED_FAULTS[repeated](rounds, options)
@@ -100,9 +90,7 @@ if (values.list) {
   initLab();
   process.exit((await run()) ? 0 : 1);
 } else {
-  const lacksEtcd =
-    (composeRounds !== undefined || values['compose-restarts']) && findEtcd() === null;
-  const skipReason = lacksEtcd ? 'etcd not found; set UNDERMOON_ETCD' : findLabBlocker();
+  const skipReason = findLabBlocker();
   if (skipReason === null) continueInLab();
   else {
     console.info(`skipped: ${skipReason}`);

@@ -1,120 +1,78 @@
-import { execFileSync, spawnSync } from 'node:child_process';
-import type { ContainerEngine } from '@undermoon/release/image/engine';
+import assert from 'node:assert/strict';
+import { spawnSync } from 'node:child_process';
+import { copyFileSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import path from 'node:path';
+import { runTool } from '../run-tool.ts';
 
-const ALL_PROFILES = ['--profile', 'backup', '--profile', 'restore'];
+const REPOSITORY = path.resolve(import.meta.dirname, '../../../..');
+const NAME = 'undermoon-test';
+const BACKUP_VOLUME = `${NAME}-backup`;
+const ALL_PROFILES = 'docker compose --profile backup --profile restore';
+const COMMAND_MS = 300_000;
 
-/** A Compose implementation and its container engine. */
-export interface ComposeTool {
-  readonly engine: ContainerEngine;
-  readonly args: readonly string[];
+/** Checks whether Docker Compose is installed and its engine responds. */
+export function hasCompose(): boolean {
+  return spawnSync('docker', ['compose', 'ls']).status === 0;
 }
 
-/** Finds a working Docker Compose or podman-compose that supports profiles. Returns `null` if there is none. */
-export function findComposeTool(): ComposeTool | null {
-  const tools: readonly ComposeTool[] = [
-    { engine: 'docker', args: ['docker', 'compose'] },
-    { engine: 'podman', args: ['podman-compose'] },
-  ];
-  const succeeds = (args: readonly string[]): boolean =>
-    spawnSync(args[0] ?? '', args.slice(1)).status === 0;
-  return (
-    tools.find(
-      ({ engine, args }) =>
-        succeeds([engine, 'info']) && succeeds([...args, ...ALL_PROFILES, 'version']),
-    ) ?? null
-  );
-}
-
-/** The containers, volumes and the network of one Compose file. */
+/** A copy of the Compose files, with its own project name and backup volume. */
 export class ComposeProject {
-  readonly #tool: ComposeTool;
-  readonly #name: string;
-  readonly #file: string;
-  readonly #backupVolume: string;
+  readonly #folder = mkdtempSync(path.join(tmpdir(), 'undermoon-compose-'));
+  readonly #guide: string;
   readonly #env: NodeJS.ProcessEnv;
 
-  constructor(options: {
-    readonly tool: ComposeTool;
-    readonly name: string;
-    readonly file: string;
-    /** Environment variables for interpolation in the Compose file. */
-    readonly variables: Readonly<Record<string, string>>;
-  }) {
-    this.#tool = options.tool;
-    this.#name = options.name;
-    this.#file = options.file;
-    this.#backupVolume = `${options.name}-backup`;
-    // The caller's own backup must stay untouched.
-    const backup = { UNDERMOON_BACKUP_VOLUME: this.#backupVolume, UNDERMOON_BACKUP_LOCATION: '' };
-    this.#env = { ...process.env, ...backup, ...options.variables };
+  constructor(image: string) {
+    for (const file of ['compose.yaml', 'compose.scale-out.yaml'])
+      copyFileSync(path.join(REPOSITORY, file), path.join(this.#folder, file));
+    this.#guide = readFileSync(path.join(REPOSITORY, 'docs/guides/docker.md'), 'utf8')
+      .replaceAll('undermoon-backup', BACKUP_VOLUME)
+      .replaceAll(/localhost\/undermoon:\S+/g, image);
+    this.#env = {
+      ...process.env,
+      COMPOSE_PROJECT_NAME: NAME,
+      UNDERMOON_IMAGE: image,
+      // The caller's own backup must stay untouched.
+      UNDERMOON_BACKUP_VOLUME: BACKUP_VOLUME,
+      UNDERMOON_BACKUP_LOCATION: '',
+    };
   }
 
-  up(): void {
-    this.#compose('up', '--detach');
+  /** Returns the lines of a shell block under a heading of docs/guides/docker.md. */
+  readGuide(heading: string, index = 0): string[] {
+    const section = this.#guide.split(/^#+ /m).find((text) => text.startsWith(`${heading}\n`));
+    const block = section?.match(/(?<=```sh\n)[^]*?(?=\n```)/g)?.[index];
+    return block?.split('\n') ?? assert.fail(`the guide has no commands under "${heading}"`);
   }
 
-  /** Creates the external volume and starts the profile `backup`. */
-  startBackup(): void {
-    this.#call([this.#tool.engine, 'volume', 'create', this.#backupVolume]);
-    this.#compose('--profile', 'backup', 'up', '--detach', '--no-recreate');
+  /** Runs lines of Bash in the project's directory and returns their output. Rejects if one fails. */
+  async run(...lines: readonly string[]): Promise<string> {
+    const script = ['exec < /dev/null', ...lines].join('\n');
+    const options = { timeoutMs: COMMAND_MS, cwd: this.#folder, env: this.#env };
+    const { code, stdout, stderr } = await runTool('bash', ['-ec', script], options);
+    if (code !== 0) throw new Error(`exit code ${code}: ${lines.join('\n')}\n${stdout}${stderr}`);
+    return stdout.trim();
   }
 
-  /** Restores the newest point of the backup. Throws if that fails. */
-  restore(): void {
-    this.#compose('--profile', 'restore', 'run', '--rm', '-T', 'restore', '--yes');
+  /** Like `run`, for one command in a service's container. */
+  exec(service: string, command: string): Promise<string> {
+    return this.run(`docker compose exec -T ${service} ${command}`);
   }
 
-  removeBackup(): void {
-    this.#call([this.#tool.engine, 'volume', 'rm', '--force', this.#backupVolume]);
+  readLogs(): Promise<string> {
+    return this.run(`${ALL_PROFILES} logs --tail 20`, `${ALL_PROFILES} ps --all`);
   }
 
-  restart(): void {
-    this.#compose('restart');
+  /** Removes the containers, networks and volumes, including those that an interrupted run has left. */
+  async remove(): Promise<void> {
+    await this.run(
+      `${ALL_PROFILES} -f compose.yaml -f compose.scale-out.yaml down --volumes --timeout 0`,
+      `docker volume rm --force ${BACKUP_VOLUME}`,
+    );
   }
 
-  /** Removes the containers, the network and all volumes but the backup. */
-  remove(): void {
-    this.#compose(...ALL_PROFILES, 'down', '--volumes');
-  }
-
-  /** Runs a command in a service's container and returns its output. Throws if it fails. */
-  run(service: string, ...command: readonly string[]): string {
-    // podman-compose 1.0 mixes its own messages into the output, and exits with 0 if the command fails.
-    return this.#call([this.#tool.engine, 'exec', this.#findContainer(service), ...command]);
-  }
-
-  logs(): string {
-    return this.#compose(...ALL_PROFILES, 'logs', '--tail', '20');
-  }
-
-  /** Kills services simultaneously, as the loss of their host would. */
-  kill(services: readonly string[]): void {
-    this.#onContainers('kill', services);
-  }
-
-  start(services: readonly string[]): void {
-    this.#onContainers('start', services);
-  }
-
-  // Use the engine directly: some podman-compose versions lack `kill`, and it handles services one at a time.
-  #onContainers(what: string, services: readonly string[]): void {
-    const ids = services.map((service) => this.#findContainer(service));
-    this.#call([this.#tool.engine, what, ...ids]);
-  }
-
-  #findContainer(service: string): string {
-    const labels = [`project=${this.#name}`, `service=${service}`];
-    const filters = labels.flatMap((label) => ['--filter', `label=com.docker.compose.${label}`]);
-    const id = this.#call([this.#tool.engine, 'ps', '--all', '--quiet', ...filters]).trim();
-    if (!/^\w+$/.test(id)) throw new Error(`${service} has no container: ${id}`);
-    return id;
-  }
-
-  #compose(...args: readonly string[]): string {
-    return this.#call([...this.#tool.args, '-f', this.#file, '-p', this.#name, ...args]);
-  }
-
-  #call([command = '', ...rest]: readonly string[]): string {
-    return execFileSync(command, rest, { env: this.#env, encoding: 'utf8', stdio: 'pipe' });
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.remove();
+    rmSync(this.#folder, { recursive: true });
   }
 }

@@ -1,211 +1,224 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import path from 'node:path';
+import type { Status } from '@undermoon/admin';
+import { getReplyText } from '@undermoon/resp';
 import { RawClient, until } from '@undermoon/testkit';
 import { PreloadedKeys } from '../chaos/preloaded-keys.ts';
 import { openIoredis } from '../ioredis-client.ts';
-import { startHostFaultWriter } from '../writers.ts';
-import { ComposeProject, type ComposeTool } from './compose-project.ts';
+import { ComposeProject } from './compose-project.ts';
+import { Load } from './load.ts';
 
-/** The directory that contains compose.yaml. */
-const REPOSITORY = path.resolve(import.meta.dirname, '../../../..');
+const WAIT = { timeoutMs: 60_000, intervalMs: 1000 };
+/** The address of a killed container refuses no connections, so the failure timeout applies. */
+const OUTAGE_MS_MAX = 10_000;
+const PROXIES = [7001, 7002, 7003].map((port) => `127.0.0.1:${port}`);
+const UP = 'docker compose up --wait';
 
-const START_MS = 180_000;
-const OUTAGE_MS = 60_000;
-const READ_MS = 60_000;
-// Replaces the port prefix in compose.yaml, whose ports may be in use.
-const PORTS = '2700';
-const PROXIES = [1, 2, 3].map((host) => `127.0.0.1:${PORTS}${host}`);
-
-/** The fields of `undermoon status --json` that this test reads. */
-interface Status {
-  readonly broker: { readonly running: readonly unknown[] };
-  readonly clusters: readonly {
-    readonly isHealthy: boolean;
-    readonly problems: readonly string[];
-  }[];
-  readonly proxies: readonly { readonly isFailed: boolean }[];
-}
-
-/** Starts the Compose file and injects faults while clients write. Throws on the first failed check. */
-export async function testCompose(tool: ComposeTool, image: string): Promise<void> {
-  const folder = mkdtempSync(path.join(tmpdir(), 'undermoon-compose-'));
-  const file = path.join(folder, 'compose.yaml');
-  const text = readFileSync(path.join(REPOSITORY, 'compose.yaml'), 'utf8');
-  writeFileSync(file, text.replaceAll(/\b700(?=[1-6]\b)/g, PORTS).replace(':7799:', `:${PORTS}9:`));
-  const variables = { UNDERMOON_IMAGE: image };
-  const project = new ComposeProject({ tool, name: 'undermoon-test', file, variables });
-  project.remove();
-  project.removeBackup();
+/** Runs the commands of docs/guides/docker.md while clients write. Rejects on the first failed check. */
+export async function testCompose(image: string): Promise<void> {
+  await using project = new ComposeProject(image);
+  await project.remove();
   try {
-    await runSteps(project);
-    await runBackupSteps(project);
+    await followGuide(project);
   } catch (error) {
-    console.error(project.logs());
+    console.error(await project.readLogs());
     throw error;
-  } finally {
-    project.remove();
-    project.removeBackup();
-    rmSync(folder, { recursive: true });
   }
 }
 
-async function runSteps(project: ComposeProject): Promise<void> {
-  const healthy = (): Promise<void> => untilHealthy(project);
-  await runStep('a cluster of three hosts starts', () => (project.up(), healthy()));
+async function followGuide(project: ComposeProject): Promise<void> {
+  await runStep('the first start ends with a healthy cluster', async () => {
+    const output = await project.run(...project.readGuide('Run a cluster with Docker Compose'));
+    assert.match(output, /demo: healthy\n[^]*\nOK$/);
+  });
+  await runAccessSteps(project);
+  const password = await readPassword(project);
+  await using keys = new PreloadedKeys(PROXIES, 0, { password });
+  await keys.fill(WAIT.timeoutMs);
+  {
+    await using load = new Load(
+      await openIoredis({ nodes: PROXIES, protocol: 2, password }),
+      password,
+    );
+    await load.waitForWrites();
+    await runStep('a lost host fails over, and is one host in status and incidents', () =>
+      loseHost(project, load, password),
+    );
+    await runRestartSteps(project, load, password);
+    await runStep('a scale-out causes no client error', async () => {
+      await load.runWithoutErrors(() => project.run(...project.readGuide('Scale out')));
+      assert.equal((await fetchStatus(project)).clusters[0]?.shards.length, 4);
+    });
+    await runStep('the backup starts without a client error or an admin token', async () => {
+      await load.runWithoutErrors(async () => {
+        await project.run(...project.readGuide('Backup'));
+        await untilArchived(project);
+      });
+      await assert.rejects(project.exec('backup', 'undermoon token list'), /admin/);
+    });
+    await runStep('no write is lost', async () => {
+      console.info(`        ${await load.verify()} writes acknowledged`);
+      await keys.verify(WAIT.timeoutMs);
+    });
+  }
   await runStep(
-    'the image runs as non-root, passes its health check and has the 0.6.2 command names',
-    () => {
-      if (project.run('control-c', 'id', '-u').trim() === '0')
-        throw new Error('the container runs as root');
-      for (const service of ['control-a', 'proxy-a']) {
-        project.run(service, 'node', '/opt/undermoon/health.mjs');
-      }
-      for (const name of ['server_proxy', 'mem_broker', 'coordinator']) {
-        project.run('control-c', name, '--version');
-      }
+    'the backup has new writes, survives "down --volumes" and fills a new cluster',
+    async () => {
+      await keys.fill(WAIT.timeoutMs);
+      await untilArchived(project);
+      await project.run(
+        ...project.readGuide('Backup', 1),
+        ...project.readGuide('Restore', 1),
+        ...project.readGuide('Restore'),
+      );
+      await keys.verifyCopy(PROXIES, await readPassword(project), WAIT.timeoutMs);
     },
   );
-  await runAccessSteps(project);
-  const password = project.run('control-c', 'cat', '/credentials/password').trim();
-  await runStep('every proxy knows the cluster', async () => {
-    for (const address of PROXIES) await untilSeed(address, password);
-  });
-  await runStep('ioredis writes and reads with any one proxy as its seed', async () => {
-    for (const seed of PROXIES) await useIoredis(seed, password);
-  });
-  await using preloaded = new PreloadedKeys(PROXIES, 0, { password });
-  await preloaded.fill(READ_MS);
-  await using writers = startHostFaultWriter(PROXIES, 0, password);
-  const waitForWrites = (): Promise<void> => writers.waitForWrites(performance.now(), OUTAGE_MS);
-  await waitForWrites();
-  await runStep('everything is restarted', () => (project.restart(), healthy()));
-  await waitForWrites();
-  await untilHealthy(project);
-  const host = ['proxy-a', 'redis-a', 'control-a', 'etcd-a'];
-  const lostAt = performance.now();
-  await runStep(
-    'all slots accept writes after a host is lost',
-    () => (project.kill(host), waitForWrites()),
+  await runStep('a restore refuses a cluster that has data', () =>
+    assert.rejects(project.run('docker compose run --rm restore --yes'), /on-conflict/),
   );
-  console.info(`        writes paused for ${Math.round(writers.getLongestPauseMs(lostAt))} ms`);
-  await runStep('the lost host rejoins', async () => {
-    project.start(host);
-    const isBack = (): boolean => {
-      const { broker, proxies } = fetchStatus(project);
-      return broker.running.length === 3 && proxies.every(({ isFailed }) => !isFailed);
-    };
-    await until('all brokers are running and no proxy is failed', isBack, {
-      timeoutMs: START_MS,
-      intervalMs: 1000,
-    });
-    await healthy();
-  });
-  await waitForWrites();
-  await runStep('no data is lost', async () => {
-    await writers.verify(READ_MS);
-    await preloaded.verify(READ_MS);
-    console.info(`        ${writers.acknowledged} writes acknowledged`);
+  await runStep('killing all servers raises the alarm about lost writes', async () => {
+    await project.run('docker compose kill redis-{a,b,c,d}', UP);
+    assert.equal(await hasDataLossAlarm(project), true);
   });
 }
 
 async function runAccessSteps(project: ComposeProject): Promise<void> {
-  await runStep("proxies and Redis servers have neither the admin token nor etcd's key", () => {
-    for (const file of ['/credentials/broker-token', '/etcd-credentials/etcd.key']) {
-      project.run('control-a', 'cat', file);
-      for (const service of ['proxy-a', 'redis-a'])
-        assert.throws(() => project.run(service, 'cat', file), /No such file/);
-    }
+  await runStep('the image runs as non-root and has the 0.6.2 command names', async () => {
+    assert.notEqual(await project.exec('control-c', 'id -u'), '0');
+    for (const name of ['server_proxy', 'mem_broker', 'coordinator'])
+      await project.exec('control-c', `${name} --version`);
   });
+  await runStep(
+    "proxies and Redis servers have neither the admin token nor etcd's key",
+    async () => {
+      for (const file of ['/credentials/broker-token', '/etcd-credentials/etcd.key']) {
+        await project.exec('control-a', `cat ${file}`);
+        for (const service of ['proxy-a', 'redis-a'])
+          await assert.rejects(project.exec(service, `cat ${file}`), /No such file/);
+      }
+    },
+  );
   // A broker shares etcd's network, so the refusals do not depend on how the engine isolates networks.
-  await runStep('both ports of etcd refuse a client without the certificate', () => {
-    const node = ['env', 'NODE_EXTRA_CA_CERTS=/etcd-credentials/etcd.crt', 'node', '-e'];
+  await runStep('both ports of etcd refuse a client without the certificate', async () => {
+    const node = 'env NODE_EXTRA_CA_CERTS=/etcd-credentials/etcd.crt node';
     for (const port of [2379, 2380]) {
       const script = `https.get('https://etcd-a:${port}/version', () => process.exit())`;
-      assert.throws(
-        () => project.run('control-a', ...node, script),
+      await assert.rejects(
+        project.exec('control-a', `${node} -e "${script}"`),
         /alert (bad certificate|certificate required)/,
       );
     }
   });
 }
 
-async function runBackupSteps(project: ComposeProject): Promise<void> {
-  const readPassword = (): string =>
-    project.run('control-c', 'cat', '/credentials/password').trim();
-  await using keys = new PreloadedKeys(PROXIES, 1, { password: readPassword() });
-  await runStep('the profile "backup" archives new writes without an admin token', async () => {
-    project.startBackup();
-    await untilArchived(project);
-    await keys.fill(READ_MS);
-    await untilArchived(project);
-    assert.throws(() => project.run('backup', 'undermoon', 'token', 'list'), /admin/);
+async function loseHost(project: ComposeProject, load: Load, password: string): Promise<void> {
+  const [kill = '', ...recover] = project.readGuide('Lose a host');
+  const pauseMs = await load.runWithOutage(() => project.run(kill));
+  console.info(`        writes paused for ${pauseMs} ms`);
+  assert.ok(pauseMs <= OUTAGE_MS_MAX, `writes paused for more than ${OUTAGE_MS_MAX} ms`);
+  const isReported = async (): Promise<boolean> => {
+    const { problems, margin } = await fetchStatus(project);
+    for (const code of ['ETCD_MEMBER_DOWN', 'BROKER_DOWN', 'COORDINATOR_DOWN'])
+      assert.match(problems.find((each) => each.code === code)?.message ?? code, / on host-a /);
+    const critical = new Set(
+      margin?.components.flatMap(({ kind, criticalHosts }) =>
+        kind === 'spare' ? [] : criticalHosts,
+      ),
+    );
+    assert.deepEqual(critical, new Set(['host-b', 'host-c']));
+    return true;
+  };
+  await until('status reports the host', isReported, WAIT);
+  await load.runWithoutErrors(async () => {
+    const events = await project.run(...recover);
+    await checkWritable(password);
+    assert.deepEqual(
+      events.match(/(?<=\bHost |on host )[\w.-]+( and [\w.-]+)*/g),
+      ['host-a'],
+      events,
+    );
   });
-  await runStep('a restore refuses a cluster that has data', () => {
-    assert.throws(() => project.restore(), /on-conflict/);
+}
+
+async function runRestartSteps(
+  project: ComposeProject,
+  load: Load,
+  password: string,
+): Promise<void> {
+  await runStep('restarting a drained host causes no client error and no full sync', async () => {
+    const before = await countFullSyncs(project);
+    await load.runWithoutErrors(() => project.run(...project.readGuide('Restart a host')));
+    const isHealthy = async (): Promise<boolean> =>
+      (await fetchStatus(project)).clusters[0]?.isHealthy === true;
+    await until('the cluster is healthy', isHealthy, WAIT);
+    const after = [...(await countFullSyncs(project))];
+    assert.equal(after.filter(([runId]) => !before.has(runId)).length, 2);
+    assert.deepEqual(
+      after.filter(([runId, count]) => count > (before.get(runId) ?? 0)),
+      [],
+    );
   });
-  await runStep('the backup survives "down --volumes" and fills a new cluster', async () => {
-    project.remove();
-    project.up();
-    await untilHealthy(project);
-    project.restore();
-    await keys.verifyCopy(PROXIES, readPassword(), READ_MS);
-  });
+  for (const lines of [project.readGuide('Stop the cluster'), ['docker compose restart', UP]]) {
+    await runStep(`"${lines[0]}" raises no alarm about lost writes`, async () => {
+      await load.runWithOutage(() => project.run(...lines).then(() => checkWritable(password)));
+      assert.equal(await hasDataLossAlarm(project), false);
+      console.info(
+        `        full syncs: ${[...(await countFullSyncs(project)).values()].join(', ')}`,
+      );
+    });
+  }
+}
+
+/** Writes to every shard through every proxy, without a retry. */
+async function checkWritable(password: string): Promise<void> {
+  for (const port of [7004, 7005, 7006]) {
+    await using client = await RawClient.connect(`127.0.0.1:${port}`);
+    await client.command('AUTH', password);
+    for (const key of ['a', 'b', 'c'])
+      assert.equal(getReplyText(await client.command('SET', key, '1')), 'OK');
+  }
+}
+
+/** Returns `sync_full` of the first three hosts' servers by run ID. */
+async function countFullSyncs(project: ComposeProject): Promise<Map<string, number>> {
+  const password = await project.exec('control-c', 'cat /credentials/redis-password');
+  const script = `for h in a b c; do for p in 6379 6380; do valkey-cli -h redis-$h -p $p -a ${password} INFO; done; done`;
+  const info = await project.exec('redis-a', `sh -c '${script}'`);
+  const servers = [...info.matchAll(/^run_id:(\w+)[^]*?^sync_full:(\d+)/gm)];
+  assert.equal(servers.length, 6);
+  return new Map(servers.map(([, runId = '', count]) => [runId, Number(count)]));
 }
 
 /** Waits until the backup has all writes so far. */
 async function untilArchived(project: ComposeProject): Promise<void> {
-  const now = Number(project.run('backup', 'node', '-p', 'Date.now()'));
-  const isArchived = (): boolean => {
-    const text = project.run('backup', 'undermoon', 'backup', 'list', 'demo', '--json');
+  const now = Number(await project.exec('backup', 'date +%s%3N'));
+  const isArchived = async (): Promise<boolean> => {
+    const text = await project.exec('backup', 'undermoon backup list demo --json');
     const { periods } = JSON.parse(text) as { periods: readonly { to: number }[] };
     return periods.some(({ to }) => to > now);
   };
-  await until('the backup is up to date', isArchived, { timeoutMs: START_MS, intervalMs: 2000 });
+  await until('the backup is up to date', isArchived, WAIT);
 }
 
-async function runStep(what: string, attempt: () => Promise<void> | void): Promise<void> {
+async function hasDataLossAlarm(project: ComposeProject): Promise<boolean> {
+  return (await fetchStatus(project)).problems.some(({ code }) => code === 'RECENT_DATA_LOSS');
+}
+
+async function fetchStatus(
+  project: ComposeProject,
+): Promise<Pick<Status, 'problems' | 'margin' | 'clusters'>> {
+  // The command exits with code 3 if a problem is critical.
+  return JSON.parse(
+    await project.exec('control-c', 'undermoon status --json || [ $? = 3 ]'),
+  ) as Status;
+}
+
+function readPassword(project: ComposeProject): Promise<string> {
+  return project.exec('control-c', 'cat /credentials/password');
+}
+
+async function runStep(what: string, attempt: () => Promise<void>): Promise<void> {
   const startedAt = performance.now();
   await attempt();
   console.info(`passed: ${what} (${((performance.now() - startedAt) / 1000).toFixed(1)} s)`);
-}
-
-/** Waits until the cluster is healthy and its replicas are in sync, so that it can survive losing a host. */
-async function untilHealthy(project: ComposeProject): Promise<void> {
-  const isHealthy = async (): Promise<boolean> => {
-    const { clusters } = fetchStatus(project);
-    const problems = clusters.flatMap((cluster) => cluster.problems);
-    if (problems.length > 0) throw new Error(problems.join('; '));
-    return clusters.some((cluster) => cluster.isHealthy);
-  };
-  await until('the cluster is healthy', isHealthy, { timeoutMs: START_MS, intervalMs: 500 });
-}
-
-function fetchStatus(project: ComposeProject): Status {
-  // The command exits with a non-zero code while the cluster is unhealthy.
-  const text = project.run('control-c', 'sh', '-c', 'undermoon status --json || true');
-  return JSON.parse(text) as Status;
-}
-
-async function untilSeed(address: string, password: string): Promise<void> {
-  const isSeed = async (): Promise<boolean> => {
-    await using client = await RawClient.connect(address);
-    await client.command('AUTH', password);
-    return (await client.command('CLUSTER', 'SLOTS')).type === 'array';
-  };
-  await until(`${address} lists the slots`, isSeed, { timeoutMs: OUTAGE_MS });
-}
-
-async function useIoredis(seed: string, password: string): Promise<void> {
-  const client = await openIoredis({ nodes: [seed], protocol: 2, password });
-  try {
-    for (let n = 0; n < 100; n++) {
-      await client.send(`key:${n}`, ['SET', `key:${n}`, `${n}`]);
-      const value = await client.send(`key:${n}`, ['GET', `key:${n}`]);
-      if (value !== `${n}`) throw new Error(`key:${n} is ${String(value)}`);
-    }
-  } finally {
-    await client.close();
-  }
 }

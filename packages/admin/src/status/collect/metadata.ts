@@ -1,6 +1,7 @@
 import {
   BrokerClientError,
   type BrokerClient,
+  type ControlPlane,
   type StoredCluster,
 } from '@undermoon/broker-api/client';
 import { isIdle, TIMELINE_EVENTS_MAX } from '@undermoon/broker-api/internal';
@@ -139,10 +140,25 @@ export async function fetchFailures(broker: BrokerClient): Promise<Failures> {
     reported: new Set(reported),
     unreadiness,
     backups,
-    controlPlane: members?.controlPlane ?? undefined,
+    controlPlane: members?.controlPlane
+      ? nameHosts(members.controlPlane, members.installation)
+      : undefined,
     installation: members?.installation,
     ...failovers,
   };
+}
+
+/**
+ * Moves the members of a Compose installation to the hosts that compose.yaml registers the proxies with. The broker goes
+ * by addresses, of which each container has its own. The members of `host-a` are named `a` or `control-a:7799`.
+ */
+export function nameHosts(plane: ControlPlane, installation: string | undefined): ControlPlane {
+  if (installation !== 'compose') return plane;
+  const members = plane.members.map((member) => {
+    const suffix = /(?:^|\bcontrol-)([a-z])(?::\d+)?$/.exec(member.name)?.[1];
+    return suffix === undefined ? member : { ...member, host: `host-${suffix}` };
+  });
+  return { ...plane, members };
 }
 
 /** Fetches the `Deployment`. For this, the broker connects to every proxy of every cluster. */

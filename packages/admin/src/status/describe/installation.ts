@@ -162,8 +162,8 @@ function describeCompose(state: InstallationState): Instructions {
     (component, address) =>
       ` with "docker compose ${command} ${listServices(component, address).join(' ')}"`;
   const broker = state.controlPlane?.members.find(({ kind, isUp }) => kind === 'broker' && isUp);
-  const cli = `docker compose exec ${broker?.host ?? 'control-c'} undermoon`;
-  const file = ' in compose.yaml, applied with "docker compose up --detach"';
+  const cli = `docker compose exec ${getHost(broker?.name ?? 'control-c')} undermoon`;
+  const file = ' in compose.yaml, applied with "docker compose up --wait"';
   return {
     ...describeManualSetup(state, cli),
     kind: 'compose',
@@ -172,12 +172,13 @@ function describeCompose(state: InstallationState): Instructions {
     restart: run('up --detach --no-deps --force-recreate'),
     log: run('logs --tail 100'),
     configure: () => file,
-    addSpare: `add a proxy and its Redis servers to compose.yaml, run "docker compose up --detach", and register them with "${cli} ${PROXY_ADD}"`,
+    addSpare:
+      'add a host to compose.override.yaml as compose.scale-out.yaml shows, and run "docker compose up --wait"',
     fileLimit: 'ulimits.nofile in compose.yaml',
     reconfigureRedis: () => file,
     upgrade: () => `Use one image for all hosts${file}`,
     startBackup: () =>
-      'Run "docker volume create undermoon-backup" and "docker compose --profile backup up --detach"',
+      'Run "docker volume create undermoon-backup" and "docker compose --profile backup up --wait"',
   };
 }
 
