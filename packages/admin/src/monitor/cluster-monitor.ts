@@ -11,6 +11,7 @@ import { withBrokerRelay } from '../status/collect/broker-relay.ts';
 import {
   fetchDeployment,
   fetchFailures,
+  fetchMembers,
   fetchLayout,
   orElse,
   type Failures,
@@ -204,8 +205,8 @@ export class ClusterMonitor {
         ]);
         state.deployment = deployment;
         // Read the members last. Observing takes seconds while a host is cut off, and they may be marked as down meanwhile.
-        const members = await orElse(null, broker.call('members'));
-        if (members?.controlPlane) state.setControlPlane(members.controlPlane);
+        const { controlPlane } = await fetchMembers(broker);
+        if (controlPlane) state.setControlPlane(controlPlane);
         const view = this.#createView(true);
         const mayPass = performance.now() - startedAt < CONFIRM_MS && isChangingRoles(view);
         if (round === RETRIES.roundsMax || !(state.service.isPending || mayPass))

@@ -7,8 +7,6 @@ import { isAcknowledgedWrite, type Operation } from './history.ts';
 export interface ClientsOptions {
   /** `host:port` of every node, including spares. */
   readonly nodes: readonly string[];
-  /** Default: none. */
-  readonly password?: string;
   /** Only proxies in the lab support another than 0, which is the default. */
   readonly database?: number;
   /** The slot of each list in database 0. Default: eight slots, spread evenly. */
@@ -44,7 +42,6 @@ export class Clients {
   /** The completed operations on each list. */
   readonly histories: Map<string, Operation[]> = new Map();
   readonly #nodes: readonly string[];
-  readonly #password: string | undefined;
   readonly #connect: Connect;
   /** Set if the clients connect as another proxy does. */
   readonly #isPeer: boolean;
@@ -64,7 +61,6 @@ export class Clients {
       timeoutMs = 2000,
     } = options;
     this.#nodes = nodes;
-    this.#password = options.password;
     this.#connect = connectToProxy(options.database ?? 0, timeoutMs);
     this.#isPeer = (options.database ?? 0) !== 0;
     this.#timeoutMs = timeoutMs;
@@ -114,7 +110,6 @@ export class Clients {
   async readList(key: string, timeoutMs: number): Promise<readonly string[]> {
     const client = new ClusterClient({
       seeds: this.#nodes,
-      password: this.#password,
       connect: this.#connect,
       timeoutMs: this.#timeoutMs,
     });
@@ -133,11 +128,7 @@ export class Clients {
       const startedAt = performance.now();
       let outcome: Pick<Operation, 'length' | 'error'>;
       try {
-        if (connection === null) {
-          connection = await this.#connect(node);
-          if (this.#password !== undefined)
-            await within('AUTH', connection.command('AUTH', this.#password), this.#timeoutMs);
-        }
+        connection ??= await this.#connect(node);
         connection.forgetReceived();
         const request = connection.command(command, key, ...(value === null ? [] : [value]));
         const reply = await within('a reply', request, this.#timeoutMs);

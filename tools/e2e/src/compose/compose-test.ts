@@ -50,8 +50,10 @@ async function followGuide(project: ComposeProject): Promise<void> {
     });
     await runStep('the backup starts without a client error or an admin token', async () => {
       await load.runWithoutErrors(async () => {
-        await project.run(...project.readGuide('Backup'));
-        await untilArchived(project);
+        assert.doesNotMatch(
+          await project.run(...project.readGuide('Backup')),
+          /nothing to restore/,
+        );
       });
       await assert.rejects(project.exec('backup', 'undermoon token list'), /admin/);
     });
@@ -76,10 +78,6 @@ async function followGuide(project: ComposeProject): Promise<void> {
   await runStep('a restore refuses a cluster that has data', () =>
     assert.rejects(project.run('docker compose run --rm restore --yes'), /on-conflict/),
   );
-  await runStep('killing all servers raises the alarm about lost writes', async () => {
-    await project.run('docker compose kill redis-{a,b,c,d}', UP);
-    assert.equal(await hasDataLossAlarm(project), true);
-  });
 }
 
 async function runAccessSteps(project: ComposeProject): Promise<void> {

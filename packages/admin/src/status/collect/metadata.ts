@@ -133,18 +133,26 @@ export async function fetchFailures(broker: BrokerClient): Promise<Failures> {
     orElse({ blocked: [], massFailures: [], differences: [] }, broker.failovers()),
     orElse(null, broker.unreadiness()),
     orElse([], broker.backups()),
-    orElse(null, broker.call('members')),
+    fetchMembers(broker),
   ]);
   return {
     failed: new Set(failed),
     reported: new Set(reported),
     unreadiness,
     backups,
-    controlPlane: members?.controlPlane
-      ? nameHosts(members.controlPlane, members.installation)
-      : undefined,
-    installation: members?.installation,
+    ...members,
     ...failovers,
+  };
+}
+
+/** Fetches the control plane and the kind of installation. A broker of undermoon 0.6 reports neither. */
+export async function fetchMembers(
+  broker: BrokerClient,
+): Promise<Pick<Failures, 'controlPlane' | 'installation'>> {
+  const { controlPlane, installation } = (await orElse(null, broker.call('members'))) ?? {};
+  return {
+    controlPlane: controlPlane ? nameHosts(controlPlane, installation) : undefined,
+    installation,
   };
 }
 
