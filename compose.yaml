@@ -257,7 +257,7 @@ services:
     <<: *control
     command:
       - undermoon-broker $$BROKER_FLAGS --advertise-address control-a:7799
-      - undermoon-coordinator --metrics-address 0.0.0.0:9699 --reporter-id a --broker-address control-a:7799,control-b:7799,control-c:7799
+      - undermoon-coordinator --metrics-address 0.0.0.0:9699 --reporter-id control-a --broker-address control-a:7799,control-b:7799,control-c:7799
   etcd-a:
     <<: *etcd
     command: etcd --name a --advertise-client-urls https://etcd-a:2379 --initial-advertise-peer-urls https://etcd-a:2380
@@ -274,7 +274,7 @@ services:
     <<: *control
     command:
       - undermoon-broker $$BROKER_FLAGS --advertise-address control-b:7799
-      - undermoon-coordinator --metrics-address 0.0.0.0:9699 --reporter-id b --broker-address control-b:7799,control-c:7799,control-a:7799
+      - undermoon-coordinator --metrics-address 0.0.0.0:9699 --reporter-id control-b --broker-address control-b:7799,control-c:7799,control-a:7799
   etcd-b:
     <<: *etcd
     command: etcd --name b --advertise-client-urls https://etcd-b:2379 --initial-advertise-peer-urls https://etcd-b:2380
@@ -291,7 +291,7 @@ services:
     <<: *control
     command:
       - undermoon-broker $$BROKER_FLAGS --advertise-address control-c:7799
-      - undermoon-coordinator --metrics-address 0.0.0.0:9699 --reporter-id c --broker-address control-c:7799,control-a:7799,control-b:7799
+      - undermoon-coordinator --metrics-address 0.0.0.0:9699 --reporter-id control-c --broker-address control-c:7799,control-a:7799,control-b:7799
     ports: [127.0.0.1:7799:7799]
   etcd-c:
     <<: *etcd

@@ -8,7 +8,7 @@ it('groups the containers of a Compose host, and still names the service in fixe
   const plane = install({
     etcd1: { name: 'a', host: 'etcd-a' },
     broker1: { name: 'control-a:7799', host: 'control-a' },
-    coordinator1: { name: 'a', host: '172.18.0.5' },
+    coordinator1: { name: 'control-a', host: '172.18.0.5' },
   }).controlPlane!;
   const controlPlane = nameHosts(plane, 'compose');
   const hosts = ['host-a', '10.0.0.2', '10.0.0.3'];

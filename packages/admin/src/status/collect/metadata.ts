@@ -158,7 +158,7 @@ export async function fetchMembers(
 
 /**
  * Moves the members of a Compose installation to the hosts that compose.yaml registers the proxies with. The broker goes
- * by addresses, of which each container has its own. The members of `host-a` are named `a` or `control-a:7799`.
+ * by addresses, of which each container has its own. The members of `host-a` are named `a`, `control-a` and `control-a:7799`.
  */
 export function nameHosts(plane: ControlPlane, installation: string | undefined): ControlPlane {
   if (installation !== 'compose') return plane;

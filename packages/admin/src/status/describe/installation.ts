@@ -152,7 +152,7 @@ function describeCompose(state: InstallationState): Instructions {
     if (component === 'backup') return ['backup'];
     const prefix = isControl ? 'control' : component;
     if (address === undefined) return ['a', 'b', 'c'].map((host) => `${prefix}-${host}`);
-    // An etcd member and a coordinator are named after their host.
+    // An etcd member has the letter of its host as its name.
     if (/^[a-z]$/.test(address)) return [`${prefix}-${address}`];
     const servers = component === 'host' ? listServers(state, address) : [];
     return [...new Set([...servers, address].map(getHost))];
