@@ -58,7 +58,7 @@ x-control: &control
   <<: *undermoon
   entrypoint: *supervisor
   networks: [default, metadata]
-  # Health checks use only Bash's builtins, because starting Node.js costs more than seconds of idle work.
+  # Health checks use only Bash's builtins: starting Node.js for each would be much of an idle cluster's CPU time.
   healthcheck: &healthcheck
     test:
       - CMD
@@ -70,7 +70,7 @@ x-control: &control
             read -rt 10 _ status _ <&3 && echo $$2 $$status && [[ $$status == 200 ]]
         }
         get 7799 /readyz && get 9699 /health
-    interval: 10s
+    interval: 15s
     start_period: 5m
   volumes: [credentials:/credentials:ro, etcd-credentials:/etcd-credentials:ro]
   environment:
@@ -128,8 +128,7 @@ x-proxy: &proxy
         exec 3<> /dev/tcp/127.0.0.1/9299 && printf 'GET /metrics HTTP/1.0\r\n\r\n' >&3 && read -rt 10 -d '' metrics <&3
         epoch='proxy_epoch[^ ]* [1-9]' in_use='role="replica"|server_slots[^ ]* [1-9]'
         [[ $$metrics =~ $$epoch && ! $$metrics =~ $$in_use ]]
-    interval: 5s
-    retries: 6
+    interval: 10s
   environment:
     <<: *environment
     UNDERMOON_BROKER_TOKEN_FILE: ''
@@ -235,7 +234,7 @@ services:
         retry() { ((SECONDS < 180)) && sleep 1; }
         until create; do retry || exit; done
         # The pause lets the health checks catch up: `up --wait` fails at once if one still says "unhealthy".
-        until is_healthy && sleep 5 && is_healthy; do retry || exec undermoon status; done
+        until is_healthy && { sleep 10 & wait; } && is_healthy; do retry || exec undermoon status; done
   # Does nothing. `up --wait` waits for the exit code of `setup` only if a service depends on it.
   ready:
     <<: *undermoon
