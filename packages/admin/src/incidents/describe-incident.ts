@@ -26,7 +26,7 @@ export function describeIncident(group: readonly [Fact, ...Fact[]]): Incident {
   const causeEnd = isSuspected ? Infinity : Math.max(...causes.map(({ end }) => end));
   const end = effectEnd > -Infinity ? effectEnd : Math.min(replacedAt, causeEnd);
   const startedAt = Math.min(effectStart, ...faults.map(({ start }) => start));
-  const hosts = [...new Set(causes.flatMap((fact) => fact.hosts))];
+  const hosts = listFaultyHosts(causes);
   const { title, wentDown = false } = describeCause(causes, hosts, facts);
   const resolution = [
     ...describeSteps(facts),
@@ -111,6 +111,13 @@ function describeCause(
     return { title: `Proxy ${first.subject}${place} was reported as down`, wentDown: true };
   const what = names.length > 0 ? listNames(names) : `master ${master}`;
   return { title: `${capitalize(what)}${place} failed`, wentDown: true };
+}
+
+/** A broken link names the hosts at both ends. If its target has turned out to be down, the other end is not at fault. */
+function listFaultyHosts(causes: readonly Fact[]): string[] {
+  const down = new Set(causes.flatMap(({ name, subject }) => (isDownCode(name) ? subject : [])));
+  const faults = causes.filter(({ name, subject }) => name !== 'LINK_DOWN' || !down.has(subject));
+  return [...new Set(faults.flatMap(({ hosts }) => hosts))];
 }
 
 /** Every proxy involved was drained, as for a reboot, and the broker did not have to act. */

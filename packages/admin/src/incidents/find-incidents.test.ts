@@ -102,6 +102,13 @@ it('folds everything that follows from a dead host into one incident, which ends
   ]);
 });
 
+it('blames both ends of a broken link only until its target is found to be down', () => {
+  const link = during(4, 12, 'LINK_DOWN', 'a:7799', { cluster: null, hosts: ['a', 'b'] });
+  const down = during(12, null, 'BROKER_DOWN', 'a:7799', { cluster: null });
+  expect(findIncidents(toTimeline([link]))).toMatchObject([{ hosts: ['a', 'b'] }]);
+  expect(findIncidents(toTimeline([link, down]))).toMatchObject([{ hosts: ['a'] }]);
+});
+
 it('says that a host came back only if it did', () => {
   const end = (isRemoved: boolean) =>
     during(12, HOUR, 'PROXY_FAILED', 'a:1', { cluster: null, isRemoved }).slice(1);
