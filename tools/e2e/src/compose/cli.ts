@@ -6,7 +6,7 @@ import { parseToolArguments, SKIPPED_EXIT_CODE } from '@undermoon/testkit';
 import { buildImage } from '@undermoon/release/image/build-image';
 import { VALKEY_IMAGE } from '../containers/images.ts';
 import { findContainerBlocker, LAB_DIRECTORY, rerunInLab, startDocker } from '../containers/lab.ts';
-import { findComposeTool } from './compose-project.ts';
+import { hasCompose } from './compose-project.ts';
 import { testCompose } from './compose-test.ts';
 
 parseToolArguments(
@@ -15,13 +15,12 @@ parseToolArguments(
 );
 
 if (LAB_DIRECTORY !== undefined) await startDocker(LAB_DIRECTORY);
-const tool = findComposeTool();
 const image = process.env['UNDERMOON_IMAGE'];
 const blocker = findContainerBlocker();
-const canPull = (engine: string): boolean => spawnSync(engine, ['pull', VALKEY_IMAGE]).status === 0;
+const canPull = (): boolean => spawnSync('docker', ['pull', VALKEY_IMAGE]).status === 0;
 
-if (tool !== null && (image !== undefined || canPull(tool.engine))) {
-  await testCompose(tool, image ?? buildImage(tool.engine));
+if (hasCompose() && (image !== undefined || canPull())) {
+  await testCompose(image ?? buildImage('docker'));
 } else if (LAB_DIRECTORY !== undefined) {
   throw new Error('`docker compose` does not work in the lab');
 } else if (blocker === null) {

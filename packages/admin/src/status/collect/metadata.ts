@@ -1,6 +1,7 @@
 import {
   BrokerClientError,
   type BrokerClient,
+  type ControlPlane,
   type StoredCluster,
 } from '@undermoon/broker-api/client';
 import { isIdle, TIMELINE_EVENTS_MAX } from '@undermoon/broker-api/internal';
@@ -132,17 +133,40 @@ export async function fetchFailures(broker: BrokerClient): Promise<Failures> {
     orElse({ blocked: [], massFailures: [], differences: [] }, broker.failovers()),
     orElse(null, broker.unreadiness()),
     orElse([], broker.backups()),
-    orElse(null, broker.call('members')),
+    fetchMembers(broker),
   ]);
   return {
     failed: new Set(failed),
     reported: new Set(reported),
     unreadiness,
     backups,
-    controlPlane: members?.controlPlane ?? undefined,
-    installation: members?.installation,
+    ...members,
     ...failovers,
   };
+}
+
+/** Fetches the control plane and the kind of installation. A broker of undermoon 0.6 reports neither. */
+export async function fetchMembers(
+  broker: BrokerClient,
+): Promise<Pick<Failures, 'controlPlane' | 'installation'>> {
+  const { controlPlane, installation } = (await orElse(null, broker.call('members'))) ?? {};
+  return {
+    controlPlane: controlPlane ? nameHosts(controlPlane, installation) : undefined,
+    installation,
+  };
+}
+
+/**
+ * Moves the members of a Compose installation to the hosts that compose.yaml registers the proxies with. The broker goes
+ * by addresses, of which each container has its own. The members of `host-a` are named `a`, `control-a` and `control-a:7799`.
+ */
+export function nameHosts(plane: ControlPlane, installation: string | undefined): ControlPlane {
+  if (installation !== 'compose') return plane;
+  const members = plane.members.map((member) => {
+    const suffix = /(?:^|\bcontrol-)([a-z])(?::\d+)?$/.exec(member.name)?.[1];
+    return suffix === undefined ? member : { ...member, host: `host-${suffix}` };
+  });
+  return { ...plane, members };
 }
 
 /** Fetches the `Deployment`. For this, the broker connects to every proxy of every cluster. */
