@@ -6,6 +6,9 @@ settings:
 
 catalogs:
   default:
+    '@aws-sdk/credential-provider-node':
+      specifier: 3.973.5
+      version: 3.973.5
     '@bokuweb/zstd-wasm':
       specifier: 0.0.27
       version: 0.0.27
@@ -1120,7 +1123,7 @@ importers:
   tools/release:
     dependencies:
       '@aws-sdk/credential-provider-node':
-        specifier: 3.973.5
+        specifier: 'catalog:'
         version: 3.973.5
       '@undermoon/testkit':
         specifier: workspace:*

@@ -5,6 +5,7 @@ packages:
 
 # One version of each shared dependency; packages refer to it as "catalog:".
 catalog:
+  '@aws-sdk/credential-provider-node': 3.973.5
   '@bokuweb/zstd-wasm': 0.0.27
   '@fastify/swagger-ui': 5.2.6
   '@jridgewell/trace-mapping': 0.3.31
