@@ -297,7 +297,7 @@ class WaitCall implements Blocking, DedicatedConnectionHolder {
       if (this.#hasBlockedSlots) return this.#retry();
       const leftMs = Math.max(1, Math.ceil(this.#endAtMs - clock.monotonicMs()));
       const { args } = this.#request;
-      this.#attempt(leftMs === Infinity ? args : args.with(-1, Buffer.from(`${leftMs}`)));
+      this.#attempt(leftMs === Infinity ? args : [...args.slice(0, -1), Buffer.from(`${leftMs}`)]);
     });
   }
 
