@@ -13,7 +13,7 @@ import {
 } from '@undermoon/cluster-meta';
 import type { CancelTimer } from '@undermoon/runtime';
 import { LOCAL_NODES_MAX } from '../../event-loop/server-permits.ts';
-import type { RoutingTable } from '../../routing/routing-table.ts';
+import type { Predecessor, RoutingTable } from '../../routing/routing-table.ts';
 import { elapsedMs, passTime, startElapsed } from '../lease/elapsed-time.ts';
 import { LeaseClient } from '../lease/lease-batches.ts';
 import type { MasterPosition } from '../lease/position.ts';
@@ -311,24 +311,15 @@ export class ReplicationRunner {
     return [...this.#workers].filter(([, worker]) => worker.isSynced).map(([address]) => address);
   }
 
-  /**
-   * Maps each master to the run ID that clients may use, or to `null` if there is none right now. Masters that are
-   * not listed are unrestricted.
-   */
-  runs(): ReadonlyMap<NodeAddress, string | null> {
-    const runs = new Map<NodeAddress, string | null>();
-    for (const [address, { guard }] of this.#workers) {
-      if (guard.servableRunId !== undefined) runs.set(address, guard.servableRunId);
-    }
-    return runs;
-  }
-
   /** What the routing table needs to know about the data of the local masters. */
   get tableFields(): Pick<RoutingTable, 'runs' | 'predecessors'> {
-    const predecessors = [...this.#workers].flatMap(([address, { shard }]) =>
-      shard?.predecessor ? [[address, shard.predecessor] as const] : [],
-    );
-    return { runs: this.runs(), predecessors: new Map(predecessors) };
+    const runs = new Map<NodeAddress, string | null>();
+    const predecessors = new Map<NodeAddress, Predecessor>();
+    for (const [address, { guard, shard }] of this.#workers) {
+      if (guard.servableRunId !== undefined) runs.set(address, guard.servableRunId);
+      if (shard?.predecessor) predecessors.set(address, shard.predecessor);
+    }
+    return { runs, predecessors };
   }
 
   /** Lists the replicas that are waiting for promotion while the old master may still serve clients. */
