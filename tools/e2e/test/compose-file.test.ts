@@ -160,6 +160,9 @@ it('each proxy publishes the ports it announces and is registered with its serve
     const serverPorts = String(services[service]?.command).match(/(?<=--port )\d+/g) ?? [];
     expect(serverPorts).toEqual(['6379', '6380']);
     expect(services['setup']?.environment?.['PROXIES']?.split(' ')).toContain(`${name}:${port}`);
+    const redis = serverPorts.map((one) => `${service}:${one}`).join(',');
+    const setup = String(services['setup']?.command).replaceAll(/\$+name/g, name.slice(-1));
+    expect(setup).toContain(` --redis ${redis} `);
   }
 });
 
