@@ -20,7 +20,7 @@ import { SLOT_COUNT } from '@undermoon/slots';
 import * as z from 'zod';
 
 import type { ActionKind, ConsoleRoutes, Session, Timeline } from './api-types.ts';
-import { Collector, type ClusterFrame, type Frame } from './collector.ts';
+import { Collector } from './collector.ts';
 import { Document, ViewCache } from './document.ts';
 import { ConsoleError, describeError } from './errors.ts';
 import { ACTION_ROUTES, Operations } from './operations.ts';
@@ -123,7 +123,7 @@ export const API_ROUTES: Readonly<Record<keyof ConsoleRoutes, ApiRoute>> = {
   'GET api/clusters/:name': {
     ...ONE_CLUSTER,
     handle: async ({ collector, views }, request) => {
-      const [frame, current] = await readCluster(collector, request);
+      const [frame, current] = await collector.readCluster(request.params['name']);
       return views.get(current, ['cluster'], () => buildClusterView(frame, current));
     },
   },
@@ -131,14 +131,14 @@ export const API_ROUTES: Readonly<Record<keyof ConsoleRoutes, ApiRoute>> = {
     ...ONE_CLUSTER,
     handle: async ({ collector, views }, request) => {
       const { range, shard } = parse(historySchema, request.query);
-      const [, current] = await readCluster(collector, request);
+      const [, current] = await collector.readCluster(request.params['name']);
       return views.get(current, [range, shard], () => current.history.read(range, shard));
     },
   },
   'GET api/clusters/:name/heat': {
     ...ONE_CLUSTER,
     handle: async ({ collector, views }, request) => {
-      const [{ snapshot }, current] = await readCluster(collector, request);
+      const [{ snapshot }, current] = await collector.readCluster(request.params['name']);
       return views.get(current.sampler.heat, [snapshot.epoch], () => buildSlotHeat(current));
     },
   },
@@ -157,7 +157,7 @@ export const API_ROUTES: Readonly<Record<keyof ConsoleRoutes, ApiRoute>> = {
     ...KEY_NAMES,
     reveals: 'key-stats',
     handle: async ({ collector, views }, request) => {
-      const [, current] = await readCluster(collector, request);
+      const [, current] = await collector.readCluster(request.params['name']);
       const sample = await current.sampler.getKeys();
       return views.get(sample, [], () => buildKeysView(current, sample));
     },
@@ -166,7 +166,7 @@ export const API_ROUTES: Readonly<Record<keyof ConsoleRoutes, ApiRoute>> = {
     ...KEY_NAMES,
     reveals: 'slow-log',
     handle: async ({ collector, views }, request) => {
-      const [, current] = await readCluster(collector, request);
+      const [, current] = await collector.readCluster(request.params['name']);
       const log = await current.sampler.getSlowLog(request);
       return views.get(log, [], () => log);
     },
@@ -242,16 +242,6 @@ async function fetchTimeline(request: ConsoleRequest, limit: number): Promise<Ti
   } finally {
     await client.close();
   }
-}
-
-async function readCluster(
-  collector: Collector,
-  { params: { name = '' } }: ConsoleRequest,
-): Promise<readonly [Frame, ClusterFrame]> {
-  const frame = await collector.read();
-  const current = frame.clusters.get(name);
-  if (current !== undefined) return [frame, current];
-  throw new ConsoleError('CLUSTER_NOT_FOUND', 'cluster not found');
 }
 
 function parse<T>(schema: z.ZodType<T>, input: unknown): T {

@@ -68,6 +68,19 @@ export class Collector {
     throw new ConsoleError('LOADING', 'the console is still collecting its first data');
   }
 
+  /**
+   * Returns the latest data with that of one cluster.
+   * @throws ConsoleError CLUSTER_NOT_FOUND, or LOADING if the cluster was created after the last poll
+   */
+  async readCluster(name = ''): Promise<readonly [Frame, ClusterFrame]> {
+    const frame = await this.read();
+    const current = frame.clusters.get(name);
+    if (current !== undefined) return [frame, current];
+    const stored: ReadonlyMap<string, unknown> = this.#host.state().clusters;
+    if (!stored.has(name)) throw new ConsoleError('CLUSTER_NOT_FOUND', 'cluster not found');
+    throw new ConsoleError('LOADING', 'the console is still collecting the data of this cluster');
+  }
+
   async #update(view: PolledView, isLatest: () => boolean): Promise<void> {
     const planned = view.brokerError === null ? view.clusters : [];
     const plans = await Promise.all(planned.map(({ name }) => this.#fetchPlan(name)));

@@ -409,7 +409,10 @@ it("shows the values of slow commands only to an admin, and audits each caller's
   const proxyGateway = { relayKeys: async () => ({ reply, failure: null }) };
   await using broker = await startBroker({ token: ADMIN, proxyGateway });
   await addProxies(broker, 2);
+  // The console's latest poll then predates the cluster.
+  expect((await call(broker, ADMIN, 'api/clusters/red')).status).toBe(404);
   await broker.client.createCluster('red', { shards: 2, replicas: 1 });
+  expect((await call(broker, ADMIN, 'api/clusters/red')).status).toBe(200);
   const operate = await broker.client.createToken('on-call', { role: 'operate' });
   const read = async (token: string, view = 'slowlog') =>
     (await call(broker, token, `api/clusters/red/${view}`)).text;

@@ -110,14 +110,18 @@ export class BrokerPoller implements Omit<BrokerMonitor, 'start' | 'stop'> {
     return Math.min(IDLE_MS_MAX, Math.max(IDLE_INTERVAL_MS, scaledMs));
   }
 
-  /** Returns the latest view, after waiting up to three seconds for a fresh one. It is `null` before the first and after the end. */
+  /** Returns the latest view, after waiting a few seconds at most for a fresh one. It is `null` before the first and after the end. */
   async read(): Promise<PolledView | null> {
     if (this.#signal.aborted) return null;
     const wasWatched = this.isWatched;
+    const { globalEpoch } = this.#host.state();
     this.#requestedAt = this.#host.clock.monotonicMs();
     this.#adjust();
     const isStale = !wasWatched && this.#requestedAt - this.#publishedAt > FRESH_MS;
     if (this.#view === null || isStale) await this.#waitForView();
+    // An idle poll may have begun before the reader's own change.
+    if (!wasWatched && this.#view !== null && this.#view.snapshot.epoch < globalEpoch)
+      await this.#waitForView();
     return this.#view;
   }
 
