@@ -163,7 +163,7 @@ describe.skipIf(!HAS_ETCD)('the leading broker (skipped without etcd)', LIMITS, 
     await expect.poll(() => leader.client.call('clock')).toMatchObject({ isLeader: false });
   });
 
-  test('LIM-2: is replaced without a timeout if it refuses connections', async () => {
+  test('is replaced without a timeout if it refuses connections', async () => {
     const { etcd, leader, follower } = await startPair(120_000);
     await leader.inbound.close();
     await expect

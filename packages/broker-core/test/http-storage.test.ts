@@ -86,7 +86,7 @@ describe('starting', () => {
 });
 
 describe('several brokers', () => {
-  test("LIM-7: see each other's writes immediately", async () => {
+  test("see each other's writes immediately", async () => {
     const brokers = [await start(), await start(), await start()];
     for (const [index, { client }] of brokers.entries()) {
       const n = index + 1;

@@ -107,7 +107,7 @@ describe('responses', () => {
   });
 
   test.each(['/api/v3', '/api/v2'])(
-    'BUG-8: POST %s/proxies/failover returns the replacement',
+    'POST %s/proxies/failover returns the replacement',
     async (base) => {
       const { ask } = await startWithCluster();
       const answer = await ask('POST', `${base}/proxies/failover/10.0.0.1:6001`);
@@ -162,7 +162,7 @@ describe('responses', () => {
 });
 
 describe('balancing', () => {
-  test('LIM-10: checks that the replicas are in sync unless forced', async () => {
+  test('checks that the replicas are in sync unless forced', async () => {
     const asked: unknown[] = [];
     let isLinked = false;
     const { ask, client, broker } = await startBroker({
@@ -347,7 +347,7 @@ describe('paging', () => {
     }
   });
 
-  test('LIM-4: names are sorted across pages', async () => {
+  test('names are sorted across pages', async () => {
     const { client } = await startBroker();
     await addProxies(client, 120);
     const addresses = await client.proxyAddresses();

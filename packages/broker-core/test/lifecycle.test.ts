@@ -185,7 +185,7 @@ describe('a broker', () => {
     expect(closed).toBe(1);
   });
 
-  test('BUG-7: listens on a host name', async () => {
+  test('listens on a host name', async () => {
     const { client, broker } = await startBroker({ address: 'localhost:0' });
     expect(broker.address).toMatch(/^localhost:\d+$/);
     expect(await client.health()).toBe(true);
@@ -366,7 +366,7 @@ describe('standby brokers', () => {
     assert.deepEqual(await standby.client.metadata(), await master.client.metadata());
   });
 
-  test('LIM-9: one that hangs times out without blocking the others', async () => {
+  test('one that hangs times out without blocking the others', async () => {
     const silent = createServer();
     const accepted = new Set<Socket>();
     silent.on('connection', (socket) => accepted.add(socket));

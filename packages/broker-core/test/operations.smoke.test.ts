@@ -36,7 +36,7 @@ describe('metrics', () => {
     );
   }
 
-  test("LIM-13: report the store's contents and the requests served", async () => {
+  test("report the store's contents and the requests served", async () => {
     const running = await startBroker();
     const { ask, client } = running;
     await ask('PUT', '/api/v3/metadata', EXPANDING_DUMP);

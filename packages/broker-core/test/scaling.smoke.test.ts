@@ -196,7 +196,7 @@ async function startWithProxies(
 const AUTO = '/api/v3/clusters/migrations/auto/demo';
 
 describe('auto', () => {
-  test('LIM-14: adds nodes, waits for their proxies and plans, without blocking other clusters', async () => {
+  test('adds nodes, waits for their proxies and plans, without blocking other clusters', async () => {
     const running = await startWithProxies();
     const { ask, client, proxies } = running;
     const asked = proxies.asked();
@@ -235,24 +235,21 @@ describe('auto', () => {
   test.each([
     { what: 'do not answer', answer: null },
     { what: 'lag behind', answer: 1 },
-  ])(
-    'LIM-6, BUG-10: times out on proxies that $what, and continues on retry',
-    async ({ answer }) => {
-      const { ask, client, proxies } = await startWithProxies({ scaleSyncTimeoutMs: 0 });
-      proxies.answer = answer;
-      const refused = await ask('POST', `${AUTO}/8`);
-      expect([refused.status, refused.json]).toMatchObject([500, { error: 'PROXY_NOT_SYNC' }]);
-      // The error says that the nodes remain in the cluster.
-      expect(refused.text).toContain('the nodes were added');
-      const joined = (await client.cluster(DEMO))?.nodes.map((node) => node.address);
-      expect(joined?.length).toBe(8);
-      proxies.answer = await client.epoch();
-      expect((await ask('POST', `${AUTO}/8`)).status).toBe(200);
-      const cluster = await client.cluster(DEMO);
-      expect(cluster?.nodes.map((node) => node.address)).toEqual(joined);
-      expect((await client.clusterInfo(DEMO)).isMigrating).toBe(true);
-    },
-  );
+  ])('times out on proxies that $what, and continues on retry', async ({ answer }) => {
+    const { ask, client, proxies } = await startWithProxies({ scaleSyncTimeoutMs: 0 });
+    proxies.answer = answer;
+    const refused = await ask('POST', `${AUTO}/8`);
+    expect([refused.status, refused.json]).toMatchObject([500, { error: 'PROXY_NOT_SYNC' }]);
+    // The error says that the nodes remain in the cluster.
+    expect(refused.text).toContain('the nodes were added');
+    const joined = (await client.cluster(DEMO))?.nodes.map((node) => node.address);
+    expect(joined?.length).toBe(8);
+    proxies.answer = await client.epoch();
+    expect((await ask('POST', `${AUTO}/8`)).status).toBe(200);
+    const cluster = await client.cluster(DEMO);
+    expect(cluster?.nodes.map((node) => node.address)).toEqual(joined);
+    expect((await client.clusterInfo(DEMO)).isMigrating).toBe(true);
+  });
 
   test('resumes a plan that was cancelled halfway', async () => {
     const running = await startWithProxies({
@@ -347,7 +344,7 @@ describe('auto', () => {
   });
 });
 
-test('LIM-15: proxies and their servers may have IPv6 addresses', async () => {
+test('proxies and their servers may have IPv6 addresses', async () => {
   const { ask, client } = await startBroker();
   const body = { proxy_address: '[::1]:6001', nodes: ['[::1]:7001', '[::1]:7002'], host: null };
   expect((await ask('POST', '/api/v3/proxies/meta', body)).status).toBe(200);
@@ -408,7 +405,7 @@ test('migrations are listed, paused, resumed and cancelled', async () => {
   }
 });
 
-test('LIM-12: running migrations are cancelled only after asking their sources', async () => {
+test('running migrations are cancelled only after asking their sources', async () => {
   const answers = new Map<string, CancelResult>();
   const asked: string[] = [];
   const { client, ask } = await startBroker({

@@ -6,7 +6,13 @@ import { SCHEDULES } from '../src/migration/all-schedules.ts';
  * Covers a crash on either side, a lost reply, a failover and late deletions. `pnpm e2e migration` runs all
  * schedules.
  */
-const SHORT = new Set(['T3', 'T8', 'T14', 'T15', 'T21']);
+const SHORT = new Set([
+  'source-proxy-restart',
+  'lost-handover-reply',
+  'source-server-kill',
+  'destination-server-kill',
+  'delete-in-transit',
+]);
 
 it.each(SCHEDULES.filter(({ name }) => SHORT.has(name)))(
   'migrates slots when $title ($name)',
@@ -17,8 +23,7 @@ it.each(SCHEDULES.filter(({ name }) => SHORT.has(name)))(
   },
 );
 
-it('numbers the schedules consecutively', () => {
-  expect(SCHEDULES.map(({ name }) => name)).toEqual(
-    Array.from({ length: 47 }, (_, index) => `T${index + 1}`),
-  );
+it('has one schedule for each name', () => {
+  const names = SCHEDULES.map(({ name }) => name);
+  expect([...new Set([...names, ...SHORT])]).toEqual(names);
 });

@@ -57,5 +57,5 @@ export function checkHotFileList(hotFiles: readonly string[], files: readonly st
   const existing = new Set(files);
   return hotFiles
     .filter((file) => !existing.has(file))
-    .map((file) => problem('tools/repo-checks/src/hot-files.json', `${file} does not exist`));
+    .map((file) => problem('.oxlintrc.hot-files.json', `${file} does not exist`));
 }

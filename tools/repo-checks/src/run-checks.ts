@@ -16,13 +16,16 @@ import { checkTestRejections } from './test-rejections.ts';
 import { checkTestSleeps } from './test-sleeps.ts';
 import { isSource, type Repository } from './repository.ts';
 
-const HOT_FILES = 'tools/repo-checks/src/hot-files.json';
+const HOT_FILES = '.oxlintrc.hot-files.json';
 const IMPORT_TABLE = 'tools/repo-checks/src/import-table.json';
 const LOCKFILE = 'pnpm-lock.yaml';
 
 /** Runs every check on a repository. */
 export function checkRepository(repository: Repository): Problem[] {
-  const { hotFiles } = JSON.parse(repository.read(HOT_FILES)) as { hotFiles: string[] };
+  const { overrides } = JSON.parse(repository.read(HOT_FILES)) as {
+    overrides: { files: string[] }[];
+  };
+  const hotFiles = overrides.flatMap(({ files }) => files);
   const table = JSON.parse(repository.read(IMPORT_TABLE)) as ImportTable;
   const members = readMembers(repository);
   return [

@@ -133,7 +133,7 @@ describe('StoreRunner', () => {
     expect(storage.saves.length).toBe(0);
   });
 
-  test('BUG-10: keeps the state after a failed save and retries with the next mutation', async () => {
+  test('keeps the state after a failed save and retries with the next mutation', async () => {
     const storage = new ManualStorage();
     const runner = createRunner(storage);
     const before = runner.state;

@@ -7,9 +7,7 @@ import { LINKS } from './schedules/links.ts';
 import { ORDINARY } from './schedules/ordinary.ts';
 import { SPLIT_COMMANDS } from './schedules/split-commands.ts';
 
-const getNumber = ({ name }: Schedule): number => Number(name.slice(1));
-
-/** All migration schedules, sorted by number. */
+/** All migration schedules. */
 export const SCHEDULES: readonly Schedule[] = [
   ...ORDINARY,
   ...CRASHES,
@@ -18,4 +16,4 @@ export const SCHEDULES: readonly Schedule[] = [
   ...LATENCIES,
   ...LARGE_VALUES,
   ...SPLIT_COMMANDS,
-].toSorted((a, b) => getNumber(a) - getNumber(b));
+];

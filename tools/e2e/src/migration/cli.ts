@@ -4,7 +4,7 @@ import { runSchedule, runAndReport, type ScheduleResult } from './schedule.ts';
 import { SCHEDULES } from './all-schedules.ts';
 import { MANY_LISTS, runManyLists } from './many-lists.ts';
 
-const USAGE = 'usage: pnpm e2e migration [T1 T2 … lists] [--scale N] [--json]';
+const USAGE = 'usage: pnpm e2e migration [schedule…] [--scale N] [--json]';
 
 const { values, positionals } = parseToolArguments(USAGE, (args) =>
   parseArgs({
@@ -20,7 +20,8 @@ const scale = numberArgument(USAGE, 'scale', values.scale, { isInteger: true, mi
 const runners = new Map(SCHEDULES.map((one) => [one.name, () => runSchedule(one, scale)]));
 runners.set(MANY_LISTS.name, () => runAndReport(MANY_LISTS, runManyLists));
 const unknown = positionals.find((name) => !runners.has(name));
-if (unknown !== undefined) exitWithUsage(USAGE, `unknown schedule ${unknown}`);
+if (unknown !== undefined)
+  exitWithUsage(USAGE, `unknown schedule ${unknown}. Use any of: ${[...runners.keys()].join(' ')}`);
 
 const results: ScheduleResult[] = [];
 for (const [name, run] of runners) {
@@ -29,7 +30,7 @@ for (const [name, run] of runners) {
   results.push(result);
   const { title, outcome, seconds, reason } = result;
   const detail = reason === '' ? '' : `\n      ${reason}`;
-  if (!values.json) console.info(`${name.padEnd(4)} ${outcome} (${seconds} s): ${title}${detail}`);
+  if (!values.json) console.info(`${name.padEnd(25)} ${outcome} (${seconds} s): ${title}${detail}`);
 }
 const countOutcome = (outcome: ScheduleResult['outcome']): number =>
   results.filter((result) => result.outcome === outcome).length;

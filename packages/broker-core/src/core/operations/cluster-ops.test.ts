@@ -72,7 +72,7 @@ describe('changeConfig', () => {
     changes,
   });
 
-  test('LIM-8: setting the same values changes nothing, not even the epoch', () => {
+  test('setting the same values changes nothing, not even the epoch', () => {
     const store = storeWithCluster(2, 4);
     store.must(change(['migration_scan_count', '32']));
     const { state } = store;

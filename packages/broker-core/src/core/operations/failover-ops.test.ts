@@ -114,7 +114,7 @@ describe('failover of a member', () => {
     expect([...store.state.failedProxies]).toEqual([proxyAt(n)]);
   });
 
-  test('BUG-4: does not bump the epoch when repeated', () => {
+  test('does not bump the epoch when repeated', () => {
     const store = storeWithCluster(2, 4);
     store.report(1);
     store.run(forcedFailover(1));
@@ -123,7 +123,7 @@ describe('failover of a member', () => {
     expect(store.state).toBe(state);
   });
 
-  test('BUG-2: never puts the replacement on the host of the survivor', () => {
+  test('never puts the replacement on the host of the survivor', () => {
     const store = new CheckedStore();
     for (const [i, host] of ['a', 'b', 'b', 'b'].entries())
       store.must(addProxyCommand(i + 1, host));
@@ -161,7 +161,7 @@ describe('failover of a member', () => {
   });
 });
 
-describe('BUG-9: both halves down', () => {
+describe('both halves down', () => {
   test('keeps the roles, whichever half is failed over', () => {
     const store = storeWithCluster(4, 4);
     store.report(1);
@@ -225,7 +225,7 @@ describe('BUG-9: both halves down', () => {
   });
 });
 
-describe('LIM-3: pending replacements', () => {
+describe('pending replacements', () => {
   test.each<{ what: string; happens: (store: CheckedStore) => void }>([
     { what: 'a new proxy', happens: (store) => store.must(addProxyCommand(9)) },
     {
@@ -321,7 +321,7 @@ describe('failover of a free proxy', () => {
     expect(store.run({ kind: 'create-cluster', name: DEMO, nodeNumber: 4 }).ok).toBe(true);
   });
 
-  test('BUG-5: ignores a proxy that has registered again in the meantime', () => {
+  test('ignores a proxy that has registered again in the meantime', () => {
     const store = storeWithCluster(3, 4);
     store.report(3);
     expect(store.code(addProxyCommand(3))).toBe('ALREADY_EXISTED');
@@ -387,7 +387,7 @@ describe('running migrations', () => {
     expect(taskEpochs(store)).toEqual([7, 8]);
   });
 
-  test('BUG-3: get a new epoch in both parts when the masters change sides', () => {
+  test('get a new epoch in both parts when the masters change sides', () => {
     const store = expandingStore();
     store.run(forceFailover(first));
     expect(store.code({ ...addProxyCommand(1), address: first } as StoreCommand)).toBe(
@@ -405,7 +405,7 @@ describe('running migrations', () => {
     expect(taskEpochs(store)).toEqual([8, 7]);
   });
 
-  test('BUG-3: get a new epoch when masters are balanced', () => {
+  test('get a new epoch when masters are balanced', () => {
     const store = expandingStore();
     store.state = withRoles(store.state, 0, 'SecondChunkMaster');
     store.must(forceBalance(DEMO));
@@ -448,7 +448,7 @@ describe('balance', () => {
     expect(store.chunk().rolePosition).toBe('Normal');
   });
 
-  test('LIM-8: changes nothing, not even the epoch, if there is nothing to do', () => {
+  test('changes nothing, not even the epoch, if there is nothing to do', () => {
     const store = storeWithCluster(2, 4);
     const { state } = store;
     store.must(balance);
@@ -466,7 +466,7 @@ describe('balance', () => {
     expect(store.chunk().rolePosition).toBe('SecondChunkMaster');
   });
 
-  test('LIM-10: skips and reports replicas that are not in sync', () => {
+  test('skips and reports replicas that are not in sync', () => {
     const store = storeWithCluster(6, 8);
     store.must(forcedFailover(1));
     const [first, second] = [store.chunk(0), store.chunk(1)];

@@ -54,7 +54,7 @@ function slotCounts(store: CheckedStore): number[] {
   return store.cluster.shards.map(({ slots }) => countSlots(slots));
 }
 
-describe('LIM-12: a paused cluster', () => {
+describe('a paused cluster', () => {
   test('sends the pause flag to its proxies until it is resumed', () => {
     const store = expanding();
     const isPausedAt = (): readonly [boolean, number] => {
@@ -120,7 +120,7 @@ describe('LIM-12: a paused cluster', () => {
   });
 });
 
-describe('LIM-12: a cancelled plan', () => {
+describe('a cancelled plan', () => {
   test('leaves the slots of queued migrations at their source', () => {
     const store = expanding();
     store.must(CANCEL);
@@ -151,7 +151,7 @@ describe('LIM-12: a cancelled plan', () => {
   });
 });
 
-describe('LIM-12: a running migration', () => {
+describe('a running migration', () => {
   const shown = (store: CheckedStore): MigrationTask[] => {
     const { migrations } = clusterMigrations(getCluster(store), store.context.migrationLimit);
     return migrations.filter(({ isRunning }) => isRunning).map(({ task }) => task);

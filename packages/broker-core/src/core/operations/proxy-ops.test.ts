@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import { addProxyCommand, CheckedStore, proxyAt } from '../../../test/store-fixture.ts';
 import { parseDump } from '../state/restore.ts';
 
-test('LIM-15: dumps zone and weight if set, and updates them on registration', () => {
+test('dumps zone and weight if set, and updates them on registration', () => {
   const store = new CheckedStore();
   store.must(addProxyCommand(1));
   expect(JSON.stringify(metaStoreToJson(store.state))).not.toMatch(/zone|weight|replica_address/);

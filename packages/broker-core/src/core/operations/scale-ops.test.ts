@@ -162,7 +162,7 @@ describe('expand', () => {
     expect(demo(store).migrations).toEqual(expected?.migrations);
   });
 
-  test('BUG-4: does not bump the epoch when rejected', () => {
+  test('does not bump the epoch when rejected', () => {
     const store = storeWithCluster(2, 4);
     const { state } = store;
     expect(store.code(EXPAND)).toBe('SLOTS_ALREADY_EVEN');
@@ -193,7 +193,7 @@ describe('shrink', () => {
     expect(store.code(shrink(4))).toBe('MIGRATION_RUNNING');
   });
 
-  test('BUG-1: keeps one owner per slot when going from 92 chunks to 91', () => {
+  test('keeps one owner per slot when going from 92 chunks to 91', () => {
     const store = storeWithCluster(184, 368);
     store.must(shrink(364));
     commitAll(store);

@@ -217,7 +217,7 @@ describe('uneven pools', () => {
     }
   });
 
-  test('LIM-11: pair proxies of similar weight and assign slots by weight', () => {
+  test('pair proxies of similar weight and assign slots by weight', () => {
     const store = new CheckedStore();
     for (const [index, weight] of [300, 100, 300, 100].entries()) {
       store.must(addProxyCommand(index + 1, `h${index}`, null, { weight }));

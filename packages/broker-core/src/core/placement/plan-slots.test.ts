@@ -129,7 +129,7 @@ describe('a resize moves no slot twice and no more than necessary', () => {
     }
   });
 
-  test('BUG-1: when a remaining master already has its new share', () => {
+  test('when a remaining master already has its new share', () => {
     // The smallest sizes at which undermoon 0.6.2 assigns a slot to two masters.
     for (const [from, to] of [
       [92, 91],

@@ -169,7 +169,7 @@ describe('forced epochs', () => {
     );
   });
 
-  test('LIM-16: leave headroom for further increments', () => {
+  test('leave headroom for further increments', () => {
     const store = startingStore();
     expect(store.code({ kind: 'set-epoch', epoch: epoch(FORCED_EPOCH_MAX + 1) })).toBe(
       'INVALID_REQUEST',

@@ -36,7 +36,7 @@ describe('failure reports', () => {
     expect(listed(store)).toEqual(expected);
   });
 
-  test('LIM-10: are renewed when repeated', () => {
+  test('are renewed when repeated', () => {
     const store = createStore(1);
     store.report(1);
     store.pass(40);
@@ -76,7 +76,7 @@ describe('failure reports', () => {
     expect(listed(store)).toEqual([proxyAt(1)]);
   });
 
-  test('BUG-6: about unknown addresses are rejected and change nothing', () => {
+  test('about unknown addresses are rejected and change nothing', () => {
     const store = createStore(1);
     const { state } = store;
     const report = { kind: 'report-failure', address: proxyAt(2), reporterId: 'r' } as const;

@@ -18,7 +18,7 @@ const CUTS = 5;
 /** Schedules in which a process is killed or wrongly considered dead. */
 export const CRASHES: readonly Schedule[] = [
   {
-    name: 'T3',
+    name: 'source-proxy-restart',
     title: 'the source proxy restarts during the transfer while clients write',
     run: async (testbed) => {
       await underLoad(testbed, async () => {
@@ -32,7 +32,7 @@ export const CRASHES: readonly Schedule[] = [
     },
   },
   {
-    name: 'T4',
+    name: 'delete-after-restart',
     title: 'the source proxy restarts, and clients delete keys before it has its metadata',
     run: async (testbed) => {
       const { resume, digests } = await startPausedMigration(testbed);
@@ -52,7 +52,7 @@ export const CRASHES: readonly Schedule[] = [
     },
   },
   {
-    name: 'T5',
+    name: 'destination-proxy-restart',
     title: 'the destination proxy restarts during the transfer',
     run: async (testbed) => {
       const writers = await underLoad(testbed, async () => {
@@ -68,7 +68,7 @@ export const CRASHES: readonly Schedule[] = [
     },
   },
   {
-    name: 'T6',
+    name: 'kill-before-commit',
     title: 'the destination proxy is killed between the handover and the commit',
     run: async (testbed) => {
       await underLoad(testbed, async () => {
@@ -84,7 +84,7 @@ export const CRASHES: readonly Schedule[] = [
     },
   },
   {
-    name: 'T13',
+    name: 'source-proxy-freeze',
     title: 'the source proxy freezes, and resumes after its partner has finished the migration',
     testbed: { proxies: 3, replicaOf: { 2: 0 } },
     run: async (testbed) => {
@@ -106,7 +106,7 @@ export const CRASHES: readonly Schedule[] = [
     },
   },
   {
-    name: 'T14',
+    name: 'source-server-kill',
     title: 'the source server is killed after deletions have been replicated',
     testbed: { proxies: 3, replicaOf: { 2: 0 } },
     run: async (testbed) => {
@@ -125,7 +125,7 @@ export const CRASHES: readonly Schedule[] = [
     },
   },
   {
-    name: 'T15',
+    name: 'destination-server-kill',
     title: 'the destination server is killed after the handover, before its replica has the data',
     testbed: { proxies: 3, replicaOf: { 2: 1 } },
     run: async (testbed) => {
@@ -154,7 +154,7 @@ export const CRASHES: readonly Schedule[] = [
     },
   },
   {
-    name: 'T16',
+    name: 'source-restart-from-rdb',
     title: 'the source server is killed during the transfer and restarts from an RDB file',
     run: async (testbed) => {
       const { resume, digests } = await startPausedMigration(testbed);
@@ -173,7 +173,7 @@ export const CRASHES: readonly Schedule[] = [
     },
   },
   {
-    name: 'T28',
+    name: 'source-connections-cut',
     title: 'connections to the source server are repeatedly cut while clients write',
     run: async (testbed) => {
       await underLoad(testbed, async () => {
@@ -188,7 +188,7 @@ export const CRASHES: readonly Schedule[] = [
     },
   },
   {
-    name: 'T38',
+    name: 'restart-with-redirection',
     title: 'the destination proxy restarts with active redirection enabled',
     testbed: { isForwarding: true },
     run: async (testbed) => {
@@ -205,7 +205,7 @@ export const CRASHES: readonly Schedule[] = [
     },
   },
   {
-    name: 'T41',
+    name: 'role-flap',
     title: 'a server changes from replica to master and back within a second',
     run: async (testbed) => {
       for (const replicaOf of [{ 1: 0 }, {}, { 1: 0 }]) {

@@ -71,7 +71,7 @@ const POPPERS = 50;
 /** Keys and elements removed during the transfer must not reappear or be returned twice. */
 export const DELETION_SCHEDULES: readonly Schedule[] = [
   {
-    name: 'T21',
+    name: 'delete-in-transit',
     title: 'each command that can delete a key does so while the key is in transit',
     run: async (testbed) => {
       const client = new RetryingClient(testbed.addresses);
@@ -89,7 +89,7 @@ export const DELETION_SCHEDULES: readonly Schedule[] = [
     },
   },
   {
-    name: 'T22',
+    name: 'delete-many-keys',
     title: 'one command deletes keys that are transferred, in transit and not yet scanned',
     run: async (testbed) => {
       const client = new RetryingClient(testbed.addresses);
@@ -114,7 +114,7 @@ export const DELETION_SCHEDULES: readonly Schedule[] = [
     },
   },
   {
-    name: 'T23',
+    name: 'multi-key-commands',
     title: 'multi-key commands have the same effect as on a standalone server',
     run: async (testbed) => {
       const client = new RetryingClient(testbed.addresses);
@@ -143,7 +143,7 @@ export const DELETION_SCHEDULES: readonly Schedule[] = [
     },
   },
   {
-    name: 'T24',
+    name: 'script-delete',
     title: 'a script deletes its third key while it is in transit',
     run: async (testbed) => {
       const client = new RetryingClient(testbed.addresses);
@@ -167,7 +167,7 @@ export const DELETION_SCHEDULES: readonly Schedule[] = [
     },
   },
   {
-    name: 'T26',
+    name: 'list-pops',
     title: '50 clients pop from one list while it migrates',
     run: async (testbed, scale) => {
       const [key = ''] = movingKeys(1);

@@ -13,7 +13,7 @@ const WRITE_INTERVAL_MS = 10;
 /** A large value must migrate even if a copy in parts cannot follow its writes. */
 export const LARGE_VALUES: readonly Schedule[] = [
   {
-    name: 'T45',
+    name: 'large-sorted-set',
     title: 'a very large sorted set migrates under ZPOPMIN with at most one DUMP',
     testbed: { isDirect: true },
     run: async (testbed, scale) => {
@@ -25,7 +25,7 @@ export const LARGE_VALUES: readonly Schedule[] = [
     },
   },
   {
-    name: 'T46',
+    name: 'large-set',
     title: 'a very large set migrates under writes that cannot be replayed',
     testbed: { isDirect: true },
     run: async (testbed, scale) => {

@@ -21,7 +21,7 @@ const PIPELINE_LENGTH = 8;
 /** A migration must not slow down other slots, and its pause must be bounded. */
 export const LATENCIES: readonly Schedule[] = [
   {
-    name: 'T25',
+    name: 'large-hash',
     title: 'a very large hash is migrated',
     testbed: { isDirect: true },
     run: async (testbed, scale) => {
@@ -41,7 +41,7 @@ export const LATENCIES: readonly Schedule[] = [
     },
   },
   {
-    name: 'T35',
+    name: 'busy-handover',
     title: 'a slow command, a blocked client and pipelined commands overlap the handover',
     run: async (testbed) => {
       const key = nameIn(isInLastQuarter);
@@ -67,7 +67,7 @@ export const LATENCIES: readonly Schedule[] = [
     },
   },
   {
-    name: 'T43',
+    name: 'other-slots-latency',
     title: 'other slots keep their latency while many keys are transferred',
     testbed: { isDirect: true },
     run: async (testbed, scale) => {

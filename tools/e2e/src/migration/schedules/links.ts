@@ -26,7 +26,7 @@ const redis8 = findRedis8();
 /** Schedules with slow, unresponsive or broken links, and with a destination that rejects writes. */
 export const LINKS: readonly Schedule[] = [
   {
-    name: 'T7',
+    name: 'unreachable-at-handover',
     title: 'the destination proxy is unreachable at the handover',
     run: async (testbed) => {
       await underLoad(testbed, async () => {
@@ -46,7 +46,7 @@ export const LINKS: readonly Schedule[] = [
     },
   },
   {
-    name: 'T8',
+    name: 'lost-handover-reply',
     title: 'the destination takes the slots, but its reply is lost',
     run: async (testbed) => {
       await underLoad(testbed, async () => {
@@ -65,7 +65,7 @@ export const LINKS: readonly Schedule[] = [
     },
   },
   {
-    name: 'T9',
+    name: 'stalled-transfer',
     title: 'the transfer stalls, and the migration does not finish early',
     run: async (testbed) => {
       await underLoad(testbed, async (writers) => {
@@ -78,7 +78,7 @@ export const LINKS: readonly Schedule[] = [
     },
   },
   {
-    name: 'T10',
+    name: 'destination-outage',
     title: 'the destination is unreachable for a while, then recovers',
     run: async (testbed) => {
       await underLoad(testbed, async (writers) => {
@@ -95,7 +95,7 @@ export const LINKS: readonly Schedule[] = [
     },
   },
   {
-    name: 'T17',
+    name: 'destination-full',
     title: "the destination's memory is full",
     run: async (testbed) => {
       await underLoad(testbed, async (writers) => {
@@ -108,7 +108,7 @@ export const LINKS: readonly Schedule[] = [
     },
   },
   {
-    name: 'T18',
+    name: 'unsupported-value',
     title: 'the destination is another product, and cannot represent one value',
     ...(valkey && redis8 ? { testbed: { engines: { 0: redis8, 1: valkey } } } : {}),
     run:
@@ -126,7 +126,7 @@ export const LINKS: readonly Schedule[] = [
           },
   },
   {
-    name: 'T20',
+    name: 'expiry-in-transit',
     title: 'keys expire while they are in transit',
     run: async (testbed) => {
       const client = new RetryingClient(testbed.addresses);
@@ -143,7 +143,7 @@ export const LINKS: readonly Schedule[] = [
     },
   },
   {
-    name: 'T29',
+    name: 'late-deleted-key',
     title: 'a key is deleted in transit and arrives after the source proxy has restarted',
     run: async (testbed) => {
       const { resume, digests } = await startPausedMigration(testbed);
@@ -162,7 +162,7 @@ export const LINKS: readonly Schedule[] = [
     },
   },
   {
-    name: 'T34',
+    name: 'stray-requests',
     title: 'migration requests are duplicated, late or for an unknown migration',
     run: async (testbed) => {
       await underLoad(testbed, async () => {
@@ -188,7 +188,7 @@ export const LINKS: readonly Schedule[] = [
     },
   },
   {
-    name: 'T36',
+    name: 'disconnect-at-handover',
     title: 'many commands are blocked by the handover, and half of the clients disconnect',
     run: async (testbed) => {
       const { resume } = await startPausedMigration(testbed);

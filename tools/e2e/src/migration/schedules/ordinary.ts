@@ -25,7 +25,7 @@ const FRAGMENTS: readonly (readonly string[])[] = [
 /** Schedules without failures: migrations are run, reversed, cancelled and restarted. */
 export const ORDINARY: readonly Schedule[] = [
   {
-    name: 'T1',
+    name: 'all-types',
     title: 'keys of all types migrate while clients write',
     run: async (testbed, scale) => {
       await underLoad(testbed, async () => {
@@ -41,7 +41,7 @@ export const ORDINARY: readonly Schedule[] = [
     },
   },
   {
-    name: 'T2',
+    name: 'back-and-forth',
     title: 'the same slots migrate back and forth',
     run: async (testbed, scale) => {
       await underLoad(testbed, async () => {
@@ -54,7 +54,7 @@ export const ORDINARY: readonly Schedule[] = [
     },
   },
   {
-    name: 'T11',
+    name: 'stale-keys',
     title: 'the destination has stale keys in the migrating slots',
     run: async (testbed) => {
       const name = newName();
@@ -70,7 +70,7 @@ export const ORDINARY: readonly Schedule[] = [
     },
   },
   {
-    name: 'T12',
+    name: 'leftover-keys',
     title:
       'a migration is cancelled; the slots migrate elsewhere, then to the node with the leftover keys',
     testbed: { proxies: 3 },
@@ -95,7 +95,7 @@ export const ORDINARY: readonly Schedule[] = [
     },
   },
   {
-    name: 'T19',
+    name: 'short-ttls',
     title: 'keys with millisecond TTLs are written continuously',
     run: async (testbed) => {
       const name = newName();
@@ -123,7 +123,7 @@ export const ORDINARY: readonly Schedule[] = [
     },
   },
   {
-    name: 'T27',
+    name: 'pipelined-writes',
     title: 'a client pipelines writes to one key',
     run: async (testbed) => {
       const client = await RawClient.connect(testbed.node(0).relay.address);
@@ -158,7 +158,7 @@ export const ORDINARY: readonly Schedule[] = [
     },
   },
   {
-    name: 'T30',
+    name: 'two-migrations',
     title: 'of two migrations from one server, one finishes and the other restarts',
     testbed: { proxies: 3 },
     run: async (testbed) => {
@@ -178,7 +178,7 @@ export const ORDINARY: readonly Schedule[] = [
     },
   },
   {
-    name: 'T31',
+    name: 'both-directions',
     title: 'further migrations start in both directions during a migration',
     run: async (testbed) => {
       await testbed.plan(0, 1);
@@ -193,7 +193,7 @@ export const ORDINARY: readonly Schedule[] = [
     },
   },
   {
-    name: 'T32',
+    name: 'repeated-metadata',
     title: 'metadata with the same migration arrives every 100 ms',
     run: async (testbed) => {
       await underLoad(testbed, async () => {
@@ -211,7 +211,7 @@ export const ORDINARY: readonly Schedule[] = [
     },
   },
   {
-    name: 'T33',
+    name: 'uneven-commit',
     title: 'source and destination learn of the commit at different times',
     run: async (testbed) => {
       await underLoad(testbed, async () => {
@@ -231,7 +231,7 @@ export const ORDINARY: readonly Schedule[] = [
     },
   },
   {
-    name: 'T37',
+    name: 'stale-third-proxy',
     title: 'clients use a third proxy that has stale metadata',
     testbed: { proxies: 3 },
     run: async (testbed) => {
@@ -248,7 +248,7 @@ export const ORDINARY: readonly Schedule[] = [
     },
   },
   {
-    name: 'T39',
+    name: 'unusual-keys',
     title: 'keys are empty, binary, a megabyte long, or share a tag',
     run: async (testbed) => {
       const client = new RetryingClient(testbed.addresses);
@@ -273,7 +273,7 @@ export const ORDINARY: readonly Schedule[] = [
     },
   },
   {
-    name: 'T40',
+    name: 'special-types',
     title: 'streams with consumer groups, HyperLogLogs, geospatial indexes and bitmaps',
     run: async (testbed) => {
       const client = new RetryingClient(testbed.addresses);
@@ -300,7 +300,7 @@ export const ORDINARY: readonly Schedule[] = [
     },
   },
   {
-    name: 'T42',
+    name: 'many-ranges',
     title: '500 single-slot ranges, one slot and all remaining slots migrate',
     testbed: { parts: FRAGMENTS },
     run: async (testbed) => {
@@ -313,7 +313,7 @@ export const ORDINARY: readonly Schedule[] = [
     },
   },
   {
-    name: 'T44',
+    name: 'zero-scan-count',
     title: 'migration_scan_count is 0',
     run: async (testbed) => {
       testbed.config = ['migration_scan_count', '0'];

@@ -8,7 +8,7 @@ type Step = readonly [command: readonly string[], reply: string];
 /** Schedules whose clients send commands with keys in several slots. */
 export const SPLIT_COMMANDS: readonly Schedule[] = [
   {
-    name: 'T47',
+    name: 'split-commands',
     title: 'clients of the standalone ports pipeline split commands and transactions',
     testbed: { proxies: 3, hasStandalonePorts: true },
     run: async (testbed, scale) => {
