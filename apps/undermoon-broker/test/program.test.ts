@@ -47,7 +47,7 @@ describe('undermoon-broker', () => {
     const { code, stdout } = await program.ended;
     expect(code).toBe(0);
     expect(stdout).toContain(
-      `undermoon cluster create demo --shards 3 --broker ${new URL(urlOf(line)).origin}\n`,
+      ` cluster create demo --shards 2 --broker ${new URL(urlOf(line)).host}\n`,
     );
     expect(stdout).toContain(`stores its metadata in ${path.join(directory, 'metadata')};`);
   });

@@ -1,5 +1,6 @@
 import path from 'node:path';
 
+import { quoteForShell } from '@undermoon/runtime';
 import {
   COMMON_FLAGS,
   formatUsage,
@@ -231,7 +232,7 @@ export function getOwnCommand({ env }: Invocation): string {
   const isRelease = file.startsWith(path.join(path.dirname(process.execPath), 'node_modules'));
   return isRelease || path.basename(file) === 'undermoon'
     ? 'undermoon'
-    : `node ${path.relative('.', file)}`;
+    : `node ${quoteForShell(file)}`;
 }
 
 /** Creates a usage error (exit code 2). */

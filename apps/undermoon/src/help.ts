@@ -2,10 +2,7 @@ import { COMMON_FLAGS, formatUsage, type HelpPage } from '@undermoon/settings/cl
 
 import { listSubcommands, type Command, type Topic } from './command-line.ts';
 
-const FIRST_STEPS = [
-  'undermoon up              # Start a cluster on this machine, and see what to try next.',
-  'undermoon help <command>  # See the options and examples of a command.',
-];
+const FIRST_STEPS = ['undermoon up', 'undermoon help cluster scale'];
 
 /** Builds the help page of one command, of a group of commands, or of the whole program. */
 export function buildHelp(all: readonly Command[], topic: Topic, isFull: boolean): HelpPage {

@@ -73,6 +73,7 @@ describe('a running cluster', () => {
       brokerPid: ANY_NUMBER,
       brokerMetricsAddress: ANY_ADDRESS,
       cluster: 'demo',
+      layout: 'shards',
       shards: 2,
       replicas: 1,
       coordinators: [
@@ -272,6 +273,28 @@ describe('a running cluster', () => {
     });
   });
 
+  it('brings the killed processes back, as status advises', async () => {
+    expect((await cli('status', '--json')).stdout).toContain(`local start --dir ${info.dir}`);
+    const start = () => runCommand(['local', 'start', '--dir', info.dir]);
+    expect(await start()).toMatchObject({
+      code: 0,
+      stdout: `Started coordinator-1, proxy-${PORT}, redis-${PORT + 1000}, redis-${PORT + 1001}. Cluster demo is healthy.\n`,
+    });
+    expect((await start()).stdout).toBe('All processes are running.\n');
+  });
+
+  it('starts the hosts that scaling needs, but not for a dry run or a huge shape', async () => {
+    const scale = (...flags: string[]) => cli('cluster', 'scale', '--replicas', '2', ...flags);
+    const { size } = sandbox.recorded();
+    expect((await scale('--shards', '3', '--dry-run')).stdout).toContain('start the missing hosts');
+    expect((await scale('--shards', '300')).stderr).toContain('adds hosts only for up to 48');
+    expect(sandbox.recorded().size).toBe(size);
+    expect(await scale('--shards', '3')).toMatchObject({
+      code: 0,
+      stdout: expect.stringContaining('Cluster demo has 3 shards with 2 replicas each.') as string,
+    });
+  });
+
   it('exits with code 0 on SIGTERM and leaves no processes, even with a paused proxy', async () => {
     process.kill(info.proxies[1]!.pid, 'SIGSTOP');
     program.kill('SIGTERM');
@@ -280,6 +303,8 @@ describe('a running cluster', () => {
     expect(parseEvents(end).at(-1)).toMatchObject({ event: 'stopping', reason: 'SIGTERM' });
     expect(filterRunning(listPids(info))).toEqual([]);
     expect(sandbox.recorded()).toEqual(new Map());
+    const add = await runCommand(['local', 'add', '--dir', info.dir]);
+    expect(add.stderr).toContain(`cannot reach "undermoon up" in ${info.dir} (ENOENT)`);
     const status = await sandbox.run(['status', '--broker', sandbox.broker]);
     expect(status).toMatchObject({ code: 1, stdout: '' });
     expect(status.stderr).toContain(`cannot reach the broker at ${sandbox.broker} (from --broker)`);

@@ -15,6 +15,7 @@ export {
 export type { Context } from './context.ts';
 export { collectBundle } from './doctor/bundle.ts';
 export { countEvictedKeys, countKeys } from './key-counts.ts';
+export { askLauncher, getLauncherSocket, type LauncherRequest } from './launcher.ts';
 export { describeMigrationProblem } from './migrations/migration-progress.ts';
 export { hasMigrations } from './migrations/slot-ownership.ts';
 export { BrokerPoller } from './monitor/broker-monitor.ts';

@@ -128,7 +128,7 @@ export const BROKER_OPTIONS = {
     group: 'Clusters',
     default: null,
     unset: 'set up by hand',
-    doc: 'What manages the processes, so that fixes name its commands: `machines`, `compose`, `up` or `kubernetes/<namespace>/<name>`. Each of them sets it.',
+    doc: 'What manages the processes, so that fixes name its commands: `machines`, `compose`, `up:<directory>` or `kubernetes/<namespace>/<name>`. Each of them sets it.',
   },
   enableOrderedProxy: {
     type: 'bool',

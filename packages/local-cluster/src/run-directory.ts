@@ -28,7 +28,8 @@ export interface ClaimOptions {
 const MARKER_FILE = '.gitignore';
 const MARKER_TEXT = '# made by "undermoon up", which empties this folder at each start\n*\n';
 
-const OWN_ENTRY = /^(?:redis-\d+|broker|credentials|logs|run\.json(?:\.\d+)?|\.gitignore)$/;
+const OWN_ENTRY =
+  /^(?:redis-\d+|broker|credentials|logs|up\.sock|run\.json(?:\.\d+)?|\.gitignore)$/;
 /** Redis writes its data to files that every user can read. */
 const DIRECTORY_MODE = 0o700;
 const GONE_DEADLINE_MS = 5000;

@@ -17,6 +17,7 @@ import {
   type BrokerClient,
 } from '@undermoon/broker-api/client';
 import type { ClusterName, NodeAddress, NodeMeta } from '@undermoon/cluster-meta';
+import { requireDefined } from '@undermoon/runtime';
 
 import { readLogTail } from './child.ts';
 import type { CredentialFiles } from './credentials.ts';
@@ -181,6 +182,10 @@ export class RunningCluster implements LocalCluster {
     await this.#waitUntilHealthy(deadline);
   }
 
+  async addHost(): Promise<LocalProxy> {
+    return requireDefined((await this.#addHosts(1))[0]);
+  }
+
   async scale(target: ScaleTarget, options?: WaitOptions): Promise<void> {
     const deadline = this.#createDeadline(options);
     rejectUnknownOptions(target, { shards: true, replicas: true });
@@ -307,8 +312,10 @@ export class RunningCluster implements LocalCluster {
     return offset === undefined ? null : Number(offset);
   }
 
-  async #addHosts(count: number): Promise<void> {
-    if (count > 0) await this.register(await this.#resources.startHosts(count));
+  async #addHosts(count: number): Promise<readonly LocalProxy[]> {
+    const hosts = await this.#resources.startHosts(count);
+    await this.register(hosts);
+    return hosts;
   }
 
   /** Checks whether the broker needs more servers for a shape. Any other rejection is reported by the change itself. */

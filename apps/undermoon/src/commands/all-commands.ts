@@ -4,7 +4,7 @@ type Loader = () => Promise<Command | readonly Command[]>;
 
 /** Each module with the first words of its commands, in the order of the help text. */
 const MODULES: readonly (readonly [words: readonly string[], load: Loader])[] = [
-  [['up'], async () => (await import('./up.ts')).UP_COMMAND],
+  [['up', 'local'], async () => (await import('./up.ts')).UP_COMMANDS],
   [['init', 'join', 'machine'], async () => (await import('./machine.ts')).MACHINE_COMMANDS],
   [['status'], async () => (await import('./status.ts')).STATUS_COMMAND],
   [['events'], async () => (await import('./events.ts')).EVENTS_COMMAND],

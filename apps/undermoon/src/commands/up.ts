@@ -1,5 +1,7 @@
 import path from 'node:path';
 
+import { askLauncher, type LauncherRequest } from '@undermoon/admin/internal';
+
 import {
   getOwnCommand,
   readInteger,
@@ -7,7 +9,7 @@ import {
   type Command,
   type Invocation,
 } from '../command-line.ts';
-import { hasColor } from '../output/print.ts';
+import { hasColor, printText } from '../output/print.ts';
 import type { UpRequest } from '../up/run-up.ts';
 import { NODES_FLAG, readRecreateFlag, readShapeFlags, RECREATE_FLAG } from './shape-flags.ts';
 
@@ -27,8 +29,7 @@ const DELAY_SECONDS_MAX = 86_400;
 const SPARE_MAX = 50;
 const PORT_MAX = 65_535;
 
-/** `undermoon up`. */
-export const UP_COMMAND: Command = {
+const UP_COMMAND: Command = {
   name: 'up',
   args: [],
   summary: 'Run a local cluster with real Redis servers until you press Ctrl-C.',
@@ -121,6 +122,42 @@ export const UP_COMMAND: Command = {
   },
 };
 
+/** `undermoon up`, and the commands that control it while it runs. */
+export const UP_COMMANDS: readonly Command[] = [
+  UP_COMMAND,
+  createLocalCommand('start', {
+    summary: 'Bring back the processes of "undermoon up" that have exited.',
+    details:
+      'Redis servers start empty, and sync from the other hosts. The command waits until the cluster is healthy.',
+  }),
+  createLocalCommand('add', {
+    summary: 'Add a spare host to the running "undermoon up".',
+    details: '"undermoon cluster scale" and "create" add the hosts that they need themselves.',
+  }),
+];
+
+function createLocalCommand(
+  request: LauncherRequest,
+  help: Pick<Command, 'summary' | 'details'>,
+): Command {
+  const doc = `Directory of "undermoon up" (default: ${DEFAULTS.dir})`;
+  return {
+    name: `local ${request}`,
+    args: [],
+    ...help,
+    flags: [{ name: 'dir', value: 'path', doc }],
+    examples: [`undermoon local ${request}`],
+    run: async (invocation) => {
+      printText(await askLauncher(readDirectory(invocation), request));
+      return 0;
+    },
+  };
+}
+
+function readDirectory(invocation: Invocation): string {
+  return path.resolve(invocation.text('dir') ?? DEFAULTS.dir);
+}
+
 function readUpRequest(invocation: Invocation, self: string): UpRequest {
   const isTour = invocation.has('tour');
   const port = (flag: string, otherwise: number): number =>
@@ -143,7 +180,7 @@ function readUpRequest(invocation: Invocation, self: string): UpRequest {
     ...(nodes === undefined ? { shards, replicas } : { nodes }),
     recreateLostShards: readRecreateFlag(invocation, replicas),
     spareProxies: hostsPerSpare * spares,
-    settings: readTimeouts(invocation, isTour),
+    settings: readSettings(invocation, isTour),
     host: invocation.text('host') ?? undefined,
     secure: invocation.has('secure'),
     readerPorts: true,
@@ -166,10 +203,11 @@ function readBackupDirectory(invocation: Invocation, runDirectory: string): stri
   throw usage(`--backup: choose a directory outside ${runDirectory}, which every start empties`);
 }
 
-function readTimeouts(invocation: Invocation, isTour: boolean): UpRequest['options']['settings'] {
+function readSettings(invocation: Invocation, isTour: boolean): UpRequest['options']['settings'] {
   const readMs = (name: string, min: number, otherwise: number): number =>
     1000 * readInteger(invocation, name, { min, max: DELAY_SECONDS_MAX, otherwise });
   const coordinator = { failure_timeout_ms: readMs('failure-timeout', 1, DEFAULTS.failureTimeout) };
   const delayMs = readMs('replacement-delay', 0, isTour ? 0 : DEFAULTS.replacementDelay);
-  return { coordinator, broker: { ...coordinator, replacement_delay_ms: delayMs } };
+  const installation = `up:${readDirectory(invocation)}`;
+  return { coordinator, broker: { ...coordinator, replacement_delay_ms: delayMs, installation } };
 }

@@ -4,6 +4,8 @@ import { quoteForShell } from '@undermoon/runtime';
 
 import { formatConnectInfo, type ConnectInfo } from './connect-info.ts';
 
+const ALIAS_HINT = 'To paste the commands that other messages and the docs suggest, first run:';
+
 /** A listening process. */
 export interface ReadyProcess {
   readonly address: string;
@@ -28,6 +30,8 @@ export interface ReadyInfo {
   readonly brokerPid: number;
   readonly brokerMetricsAddress: string | null;
   readonly cluster: string;
+  /** `chunks` with `--nodes`. */
+  readonly layout: 'shards' | 'chunks';
   readonly shards: number;
   /** Replicas per shard. */
   readonly replicas: number;
@@ -57,7 +61,7 @@ export interface ReadyInfo {
 /** Describes a cluster that has started. */
 export function createReadyInfo(
   cluster: LocalCluster,
-  { shards, replicas }: Pick<ReadyInfo, 'shards' | 'replicas'>,
+  shape: Pick<ReadyInfo, 'layout' | 'shards' | 'replicas'>,
   connect: ConnectInfo | null,
   backup: BackupInfo | null,
   startedInMs: number,
@@ -68,8 +72,7 @@ export function createReadyInfo(
     brokerPid: cluster.broker.pid,
     brokerMetricsAddress: cluster.broker.metricsAddress,
     cluster: cluster.name,
-    shards,
-    replicas,
+    ...shape,
     coordinators: cluster.coordinators.map(describeProcess),
     proxies: cluster.proxies.map((proxy) => ({
       ...describeProcess(proxy),
@@ -103,14 +106,11 @@ export function formatReadyMessage(
   const seed = members[0] ?? '';
   const [host, port] = seed.split(':');
   const target = host === '127.0.0.1' ? `-p ${port}` : `-h ${host} -p ${port}`;
-  const victim = info.proxies.find(({ address }) => address === seed);
-  const kill =
-    victim === undefined ? '' : [victim, ...victim.redis].map(({ pid }) => pid).join(' ');
   const spares = info.proxies
     .map(({ address }) => address)
     .filter((address) => !members.includes(address));
   const scheme = (info.connect?.caFile ?? null) === null ? 'redis' : 'rediss';
-  // Not the victim's, so that its clients stay connected during the suggested failover.
+  // Not the seed's, so that its clients stay connected during the suggested failover.
   const survivor = info.proxies.find(({ address }) => address === (members[1] ?? seed));
   const sentinels = info.proxies.flatMap(({ address, sentinelAddress }) =>
     members.includes(address) ? (sentinelAddress ?? []) : [],
@@ -143,14 +143,28 @@ export function formatReadyMessage(
           `  ${self} status --broker ${info.broker}`,
         ]
       : [...formatConnectInfo(info.connect), 'Try:']),
-    info.replicas === 0
-      ? `  ${self} cluster scale ${info.cluster} --replicas 1 --dry-run --broker ${info.broker}`
-      : `  kill -9 ${kill}     # kill a proxy and its Redis servers, and watch the failover`,
-    '',
+    ...formatExperiments(info, seed, self),
     ...formatBackupHints(info, self),
+    ...(self === 'undermoon' ? [] : [ALIAS_HINT, `  alias undermoon=${quoteForShell(self)}`, '']),
     'Press Ctrl-C to stop.',
   ];
   return lines.join('\n');
+}
+
+// No command has a trailing comment, which zsh would take for arguments.
+function formatExperiments(info: ReadyInfo, seed: string, self: string): string[] {
+  const change = info.replicas === 0 ? '--replicas 1' : `--shards ${info.shards + 1}`;
+  const scale = `  ${self} cluster scale ${info.cluster} ${change} --broker ${info.broker}`;
+  const victim = info.proxies.find(({ address }) => address === seed);
+  if (info.replicas === 0 || victim === undefined) return [scale, ''];
+  return [
+    ...(info.layout === 'shards' ? [scale] : [`  ${self} top --broker ${info.broker}`]),
+    '',
+    'Kill a proxy and its Redis servers, watch the failover, and then bring them back:',
+    `  kill -9 ${[victim, ...victim.redis].map(({ pid }) => pid).join(' ')}`,
+    `  ${self} local start --dir ${quoteForShell(info.dir)}`,
+    '',
+  ];
 }
 
 function formatBackupHints(info: ReadyInfo, self: string): string[] {
@@ -159,17 +173,18 @@ function formatBackupHints(info: ReadyInfo, self: string): string[] {
   const format = (command: string, archive: string): string =>
     `  ${self} backup ${command} ${quoteForShell(archive)}`;
   return [
-    'The cluster is being backed up. Set "greeting", delete it a few seconds later, and get it back:',
+    'The cluster is being backed up. Set "greeting", delete it a few seconds later, and find the command that restores it:',
     info.connect === null
       ? `  export UNDERMOON_BROKER=${info.broker}`
       : `  . ${quoteForShell(info.connect.envFile)}`,
     `  export UNDERMOON_BACKUP_KEY_FILE=${quoteForShell(keyFile)} UNDERMOON_ENGINE=${quoteForShell(info.engineFile)}`,
     format('list', location),
-    `${format('log', location)} --command del --key greeting     # prints the restore command`,
+    `${format('log', location)} --command del --key greeting`,
     ...(previous === null
       ? []
       : [
-          `${format('restore', previous)} ${info.cluster} --on-conflict skip     # the previous start's data`,
+          'To restore the data of the previous start:',
+          `${format('restore', previous)} ${info.cluster} --on-conflict skip`,
         ]),
     '',
   ];

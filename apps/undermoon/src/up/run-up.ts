@@ -1,3 +1,5 @@
+import type { Server } from 'node:net';
+
 import { watchCluster } from '@undermoon/admin';
 import {
   LocalClusterError,
@@ -14,6 +16,7 @@ import { CommandError } from '../errors.ts';
 import { withStopSignals } from '../stop-signals.ts';
 import { prepareConnectInfo } from './connect-info.ts';
 import type { UpEvent } from './events.ts';
+import { serveLauncher } from './launcher-server.ts';
 import { createReadyInfo } from './ready-info.ts';
 import type { Reporter } from './reporter.ts';
 
@@ -52,6 +55,7 @@ export async function runUp(request: UpRequest, reporter: Reporter): Promise<num
       : new (await import('./local-backup.ts')).LocalBackup(backupDirectory);
   return withStopSignals(async ({ signal, forceSignal }) => {
     let cluster: LocalCluster | undefined;
+    let launcher: Server | undefined;
     try {
       cluster = await startCluster({
         ...options,
@@ -64,6 +68,7 @@ export async function runUp(request: UpRequest, reporter: Reporter): Promise<num
         onWarning: reporter.note,
         onExit: (process, exit) => cluster && reporter.event(toExitEvent(cluster, process, exit)),
       });
+      launcher = await serveLauncher(cluster, reporter.note);
       await backup?.start(cluster, reporter, signal);
       if (signal.aborted) return 0;
       const members = (await cluster.getMembers()).map(({ address }) => address);
@@ -71,7 +76,7 @@ export async function runUp(request: UpRequest, reporter: Reporter): Promise<num
       const connect = files === null ? null : prepareConnectInfo(cluster, files, self);
       const { nodes = 0, shards = nodes / 2, replicas = 1 } = options;
       const elapsedMs = Date.now() - startedAt;
-      const shape = { shards, replicas };
+      const shape = { layout: nodes === 0 ? 'shards' : 'chunks', shards, replicas } as const;
       const info = createReadyInfo(cluster, shape, connect, backup?.info ?? null, elapsedMs);
       reporter.ready(info, members);
       const report = await watch(cluster, isTour, reporter, signal);
@@ -88,6 +93,7 @@ export async function runUp(request: UpRequest, reporter: Reporter): Promise<num
       const code = error.code === 'INVALID_OPTION' ? 'USAGE' : 'FAILED';
       throw new CommandError(code, message, { cause: error });
     } finally {
+      launcher?.close();
       await backup?.stop();
       await cluster?.stop();
       reporter.close();

@@ -8,10 +8,12 @@ import { fetchCluster } from '../clusters/fetch-cluster.ts';
 import { requireShape } from '../clusters/follow-shape.ts';
 import { previewScaling, scaleCluster } from '../clusters/scale-cluster.ts';
 import { changeSettings, planSettings } from '../clusters/settings.ts';
+import { checkShapeOptions } from '../clusters/shape-request.ts';
 import { runOperation } from '../context.ts';
 import { orElse } from '../status/collect/metadata.ts';
 import type { Action, ActionPlan } from './action.ts';
 import { describeChange, formatCommand } from './describe-change.ts';
+import { previewShape, START_HOSTS_STEP } from './missing-hosts.ts';
 
 export async function planCreate(
   broker: BrokerClient,
@@ -20,8 +22,11 @@ export async function planCreate(
   const { kind: _, ...options } = action;
   const { cluster, ...flags } = options;
   const { nodes, shards, replicas = 1 } = flags;
+  const serverCount = nodes ?? (shards ?? 0) * (replicas + 1);
   // A broker of undermoon 0.6 can create chunks, but cannot preview that.
-  const plan = await orElse(null, previewCreation({ broker, ...options }));
+  const { plan, startHosts } = await previewShape(broker, serverCount, (admin) =>
+    orElse(null, previewCreation({ ...admin, ...options })),
+  );
   const size = shards === undefined ? { nodeNumber: nodes } : { shards, replicas };
   const shape = size.shards === undefined ? `${nodes} Redis servers` : formatShape(size);
   const count = plan?.addedProxies.length ?? 'free';
@@ -30,7 +35,9 @@ export async function planCreate(
     summary: `Create cluster ${cluster} with ${shape} on ${count} ${count === 1 ? 'proxy' : 'proxies'}.`,
     command: formatCommand(`cluster create ${cluster}`, flags),
     ...(plan && (await describeChange(broker, plan))),
+    ...(startHosts && { steps: [START_HOSTS_STEP] }),
     run: async (admin) => {
+      await startHosts?.(admin);
       const { proxies, existingKeys: keys } = await createCluster({ ...admin, ...options });
       const warning = `Existing keys on its Redis servers: ${keys}. To delete them, run FLUSHALL on each of its proxies.`;
       return {
@@ -49,21 +56,26 @@ export async function planScale(
   const { kind: _, ...options } = action;
   const { cluster, force, detach } = options;
   const isRequest = (options.shards ?? options.replicas) !== undefined;
-  const plan = isRequest ? await previewScaling({ broker, ...options }) : null;
+  checkShapeOptions(options);
   const { phase, desiredShards, desiredReplicas } = requireShape(await broker.clusterInfo(cluster));
   const { shards = desiredShards, replicas = desiredReplicas } = options;
+  const { plan, startHosts } = await previewShape(broker, shards * (replicas + 1), async (admin) =>
+    isRequest ? previewScaling({ ...admin, ...options }) : null,
+  );
   const shape = formatShape({ shards, replicas });
   const command = formatCommand(`cluster scale ${cluster}`, { shards, replicas, force });
   const run: ActionPlan['run'] = async (admin, progress) => {
+    await startHosts?.(admin);
     await scaleCluster({ ...admin, ...progress, ...options });
     const message = detach
       ? `Cluster ${cluster} is changing to ${shape}. To follow it, run "undermoon cluster scale ${cluster}".`
       : `Cluster ${cluster} has ${shape}.`;
     return { message, details: { scaled: cluster, shards, replicas } };
   };
-  if (plan === null)
+  if (!isRequest)
     return { cluster, command, run, summary: `Wait until cluster ${cluster} has ${shape}.` };
-  const common = { cluster, command, run, ...(await describeChange(broker, plan)) };
+  const change = plan === null ? { steps: [START_HOSTS_STEP] } : await describeChange(broker, plan);
+  const common = { cluster, command, run, ...change };
   // Having no steps is not enough: such a request can still end a change in progress, or accept a missing replica.
   if (common.steps.length === 0 && phase === 'complete' && replicas === desiredReplicas)
     return { ...common, summary: `Cluster ${cluster} already has ${shape}.`, isEmpty: true };
@@ -73,7 +85,7 @@ export async function planScale(
       : 'Each shard keeps only two copies, so two hosts that fail together can lose its keys.';
   return {
     ...common,
-    summary: `Scale cluster ${cluster} to ${shape}${plan.slotCount === 0 ? '' : `, and migrate ${plan.slotCount} slots`}.`,
+    summary: `Scale cluster ${cluster} to ${shape}${plan?.slotCount ? `, and migrate ${plan.slotCount} slots` : ''}.`,
     risk: replicas < desiredReplicas ? { dataLoss, confirmText: cluster } : undefined,
   };
 }

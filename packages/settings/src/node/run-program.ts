@@ -1,4 +1,5 @@
 import { hostname } from 'node:os';
+import { fileURLToPath } from 'node:url';
 
 import { type Logger, unreachable } from '@undermoon/runtime';
 import { cac } from 'cac';
@@ -15,6 +16,7 @@ import { SettingsError } from '../errors.ts';
 import { buildFullHelp, buildShortHelp } from '../help.ts';
 import { printConfig } from '../print-config.ts';
 import { readSettings, type Settings } from '../read-settings.ts';
+import { locatePrograms } from './locate-programs.ts';
 import { readTextFile } from './read-text-file.ts';
 import { type RunnableServer, runServer } from './run-server.ts';
 
@@ -104,12 +106,13 @@ function isUnconfigured(program: Program, sources: ReadonlyMap<string, SettingSo
 }
 
 async function run<D extends SettingDefinitions>(
-  { program, createServer }: ProgramParts<D>,
+  { program, moduleUrl, createServer }: ProgramParts<D>,
   settings: Settings<D>,
   version: string,
   printError: (text: string) => void,
 ): Promise<number> {
-  const { name } = program;
+  const { name, describeNextStep } = program;
+  const { env } = process;
   const logger = pino(
     {
       // Not pino's `name`, because many events have a field of that name.
@@ -137,9 +140,10 @@ async function run<D extends SettingDefinitions>(
     logger,
     shutdownTimeoutMs: settings.values.shutdown_timeout_ms,
     switches: settings.switches,
-    describeNextStep: isUnconfigured(program, settings.sources)
-      ? program.describeNextStep
-      : undefined,
+    describeNextStep:
+      describeNextStep && isUnconfigured(program, settings.sources)
+        ? (address) => locatePrograms(describeNextStep(address), fileURLToPath(moduleUrl), env)
+        : undefined,
     ...started,
   });
 }

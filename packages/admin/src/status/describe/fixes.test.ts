@@ -13,7 +13,7 @@ const POD = 'cache-b-1.cache-storage.shop.svc.cluster.local';
 /** The commands that work in each installation, apart from those for Redis. */
 const COMMANDS = {
   manual: /^(?:undermoon (?!machine)|etcdctl)/,
-  up: /^(?:undermoon (?!machine)|etcdctl)/,
+  'up:/demo': /^(?:undermoon (?!machine)|etcdctl)/,
   machines: /^(?:systemctl|journalctl|timedatectl|undermoon (?!upgrade|proxy remove|backup run))/,
   compose: /^docker (?!.* undermoon (?:machine|upgrade|backup (?:run|init)))/,
   [KUBERNETES]:

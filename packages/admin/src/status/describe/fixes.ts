@@ -53,7 +53,7 @@ function startMember(kind: 'etcd' | 'broker' | 'coordinator'): Fix<'BROKER_DOWN'
       kind === 'etcd'
         ? `Start etcd on ${host}. If it is gone for good, remove it with "etcdctl member remove <id>", and add another`
         : `Start undermoon-${kind} on ${host}, or a replacement elsewhere. If it was removed on purpose, run "undermoon forget ${quoteForShell(subject)}"`;
-    return select(how, byHand, { machines, compose: start, kubernetes: start });
+    return select(how, byHand, { machines, up: start, compose: start, kubernetes: start });
   };
 }
 

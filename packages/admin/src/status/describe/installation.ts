@@ -1,6 +1,7 @@
 // How an administrator starts, inspects and configures a component, in each kind of installation.
 
 import { getAddressHost, parseNodeAddress } from '@undermoon/cluster-meta';
+import { quoteForShell } from '@undermoon/runtime';
 
 import type { Snapshot } from '../snapshot.ts';
 
@@ -18,6 +19,8 @@ export type InstallationState = Partial<
 /** The parts of a fix that depend on the installation. */
 export interface Instructions {
   readonly kind: 'manual' | 'up' | 'machines' | 'compose' | 'kubernetes';
+  /** The directory of the `undermoon up` that runs the processes, if any. */
+  readonly launcherDirectory?: string;
   readonly start: Suffix;
   readonly restart: Suffix;
   readonly log: Suffix;
@@ -94,12 +97,20 @@ export function getInstructions(state: InstallationState): Instructions {
   if (namespace && name) return describeKubernetes(state, namespace, name);
   if (installation === 'machines') return describeMachines(state);
   if (installation === 'compose') return describeCompose(state);
-  if (installation !== 'up') return describeManualSetup(state);
+  if (installation.startsWith('up:')) return describeUp(state, installation.slice('up:'.length));
+  // A plain `up` is a cluster from `startCluster()`, whose program manages the processes.
+  return { ...describeManualSetup(state), kind: installation === 'up' ? 'up' : 'manual' };
+}
+
+function describeUp(state: InstallationState, directory: string): Instructions {
+  const flag = `--dir ${quoteForShell(directory)}`;
   return {
     ...describeManualSetup(state),
     kind: 'up',
-    log: () => ' under the directory of "undermoon up"',
-    addSpare: 'start over with "undermoon up --spare <hosts>", which deletes the data',
+    launcherDirectory: directory,
+    start: () => ` with "undermoon local start ${flag}"`,
+    log: () => ` in ${directory}/logs`,
+    addSpare: `add a spare with "undermoon local add ${flag}"`,
   };
 }
 
