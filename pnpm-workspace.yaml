@@ -50,6 +50,11 @@ pmOnFail: ignore
 # pnpm still applies its release-age policy when a version is added.
 trustLockfile: true
 
+# An installation changes nothing outside the clone.
+storeDir: .tools/cache/pnpm-store
+cacheDir: .tools/cache/pnpm
+updateNotifier: false
+
 # No dependency may run an install script. These work without theirs.
 allowBuilds:
   esbuild: false

@@ -9,6 +9,11 @@ import { listTestPatterns } from './vitest.tiers.ts';
 // Tests import the workspace's packages from src, so they need no build.
 const conditions = ['@undermoon/source', 'module', 'node', 'development|production'];
 
+// The server that `npm test` fetches on a machine that has none.
+const FETCHED_PROGRAMS = path.join(import.meta.dirname, '.tools/bin');
+if (!process.env['PATH']?.includes(FETCHED_PROGRAMS))
+  process.env['PATH'] += path.delimiter + FETCHED_PROGRAMS;
+
 const SEED_PROPERTIES = path.join(import.meta.dirname, 'tools/testkit/src/seed-properties.ts');
 
 /** Returns the environment that preloads these modules of the testkit into the processes that tests start. */

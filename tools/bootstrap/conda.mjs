@@ -1,5 +1,6 @@
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
+import { homedir } from 'node:os';
 import path from 'node:path';
 import { isExecutable, isInPath } from './apt.mjs';
 
@@ -40,38 +41,65 @@ export function findFetchedServer(name, root, env) {
 /**
  * Installs a missing program from conda-forge into .tools. Its tests are skipped if that fails.
  *
- * @param {keyof typeof TOOLS} name
- * @param {object} setting
- * @param {string} setting.root
- * @param {NodeJS.ProcessEnv} setting.env
- * @param {(text: string) => void} setting.note
+ * @param {keyof typeof TOOLS} name @param {Omit<import('./apt.mjs').Setting, 'isRoot'>} setting
  */
-export function fetchFromConda(name, { root, env, note }) {
-  const tool = TOOLS[name];
-  if (tool === undefined) throw new Error(`unknown tool: ${name}`);
-  const directory = path.join(root, '.tools', name);
+export function fetchFromConda(name, setting) {
+  const { env, note } = setting;
+  const tool = getTool(name);
   const isInstalled = tool.program !== null && isInPath(tool.program, env);
-  if (env[tool.variable] || isInstalled || existsSync(directory)) return;
-  if (!isInPath('micromamba', env)) {
-    const fix = tool.variable === '' ? 'install micromamba' : `set ${tool.variable} to its path`;
-    note(`${tool.package} not found: its tests are skipped (${fix})`);
-    return;
-  }
-  note(`fetching ${tool.package} from conda-forge`);
-  mkdirSync(path.join(root, '.tools'), { recursive: true });
-  const partial = mkdtempSync(path.join(root, '.tools', `${name}.partial-`));
+  if (env[tool.variable] || isInstalled || installFromConda(name, setting)) return;
+  const fix = tool.variable === '' ? 'install micromamba' : `set ${tool.variable} to its path`;
+  note(`${tool.package} not found: its tests are skipped (${fix})`);
+}
+
+/**
+ * Installs a program into .tools/<name>, unless that exists, and returns whether it exists now.
+ *
+ * @param {keyof typeof TOOLS} name @param {Omit<import('./apt.mjs').Setting, 'isRoot'>} setting
+ */
+export function installFromConda(name, { root, env, note }) {
+  const directory = path.join(root, '.tools', name);
+  if (existsSync(directory)) return true;
+  const client = ['micromamba', 'mamba', 'conda'].find((each) => isInPath(each, env));
+  if (client === undefined) return false;
+  const packages = getTool(name).package;
+  note(`fetching ${packages} into .tools/ with ${client}`);
+  mkdirSync(path.dirname(directory), { recursive: true });
+  const partial = mkdtempSync(`${directory}.partial-`);
   try {
     const prefix = path.join(partial, 'whole');
     const args = ['create', '--yes', '--quiet', '--prefix', prefix, '--override-channels'];
-    const channel = ['--channel', 'conda-forge', ...tool.package.split(' ')];
-    const { status } = spawnSync('micromamba', [...args, ...channel], { env, encoding: 'utf8' });
-    if (status !== 0) {
-      note(`micromamba could not fetch ${tool.package}: its tests are skipped`);
-      return;
-    }
+    const channel = ['--channel', 'conda-forge', ...packages.split(' ')];
+    const options = { env: keepStateIn(path.join(root, '.tools/cache/conda'), env) };
+    const { status, stderr } = spawnSync(client, [...args, ...channel], options);
     // Rename last, so that an interrupted download is never mistaken for a complete one.
-    renameSync(prefix, directory);
+    if (status === 0) renameSync(prefix, directory);
+    else note(`${client} failed: ${String(stderr).trim().slice(-500)}`);
+    return status === 0;
   } finally {
     rmSync(partial, { recursive: true, force: true });
   }
+}
+
+/**
+ * The clients write caches and a list of environments to the home directory. This gives them another, but keeps the
+ * user's mirrors and proxies. @param {string} home @param {NodeJS.ProcessEnv} env @returns {NodeJS.ProcessEnv}
+ */
+function keepStateIn(home, env) {
+  return {
+    CONDARC: path.join(homedir(), '.condarc'),
+    MAMBARC: path.join(homedir(), '.mambarc'),
+    ...env,
+    HOME: home,
+    XDG_CACHE_HOME: home,
+    MAMBA_ROOT_PREFIX: path.join(home, 'root'),
+    CONDA_PKGS_DIRS: path.join(home, 'packages'),
+  };
+}
+
+/** @param {string} name */
+function getTool(name) {
+  const tool = TOOLS[name];
+  if (tool === undefined) throw new Error(`unknown tool: ${name}`);
+  return tool;
 }

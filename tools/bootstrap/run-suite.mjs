@@ -108,7 +108,9 @@ if (suite === undefined) {
   process.exitCode = isHelp ? 0 : 2;
 } else {
   const isRoot = process.getuid?.() === 0;
-  if (!isHelp) suite.install?.({ root, env: process.env, note: console.error, isRoot });
+  const setting = { root, env: process.env, note: console.error, isRoot };
+  if (!isHelp && tool !== 'release') ensureRedisServer(setting);
+  if (!isHelp) suite.install?.(setting);
   const file = path.join(root, 'tools', tool, 'src', suite.file ?? `${name}/cli.ts`);
   // The suite parses `argv`, and may run it again in a namespace.
   process.argv = [process.execPath, file, ...args];

@@ -1,11 +1,11 @@
 #!/usr/bin/env node
-// Runs `npm start`, `proxy`, the test tiers, `coverage`, `image`, `archives` and `tarballs` on a machine with only Node.js and npm. Fetches pnpm (and, for
-// UNDERMOON_NODE=24.21.0, that Node.js) from the npm registry into .tools/, installs from the lockfile, makes
-// sure that there is a Redis server, and then builds and runs. Later runs reuse these downloads.
+// Runs the scripts of package.json on a machine with only Node.js and npm. It fetches a Redis server if there is none,
+// pnpm and, for UNDERMOON_NODE=24.21.0, that Node.js into .tools/. Then it installs from the lockfile, builds and runs.
+// Later runs reuse these downloads.
 //
 // Uses only Node.js built-ins, because it runs before anything is installed.
 import { spawnSync } from 'node:child_process';
-import { appendFileSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
+import { appendFileSync, existsSync, mkdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { installNetworkTools } from './apt.mjs';
@@ -19,6 +19,9 @@ import { listCoverageSteps, TIERS } from './tiers.mjs';
 import { fetchTool } from './tools.mjs';
 
 const root = path.dirname(path.dirname(path.dirname(fileURLToPath(import.meta.url))));
+const manifest = JSON.parse(readFileSync(path.join(root, 'package.json'), 'utf8'));
+const PNPM_VERSION = String(manifest.packageManager).replace(/^pnpm@/, '');
+const SOURCE_FLAGS = ['--conditions=@undermoon/source', '--import', 'tsx'];
 const startedAt = Date.now();
 
 /** @param {string} text */
@@ -90,10 +93,9 @@ function installTestTools(env) {
  * @param {NodeJS.ProcessEnv} [variables] Added to the environment. @returns {NodeJS.ProcessEnv}
  */
 function prepareAllTests(variables) {
-  const env = { ...prepareWithRedis(), ...variables };
+  const env = { ...prepare({ needsServer: true }), ...variables };
   installTestTools(env);
-  note('building');
-  runQuietly('pnpm', ['run', 'build'], hideExtraCertificates(env), 'the build failed');
+  buildAll(env);
   return env;
 }
 
@@ -101,7 +103,7 @@ function prepareAllTests(variables) {
 function prepareTier(tier) {
   if (tier === 'full') return hideExtraCertificates(prepareAllTests());
   if (tier === 'quick') {
-    const env = hideExtraCertificates(prepareWithRedis());
+    const env = hideExtraCertificates(prepare({ needsServer: true }));
     buildCommands(env);
     return env;
   }
@@ -166,23 +168,24 @@ function startProxy(env, args) {
 
 /** @param {NodeJS.ProcessEnv} env */
 function image(env) {
-  const flags = ['--conditions=@undermoon/source', '--import', 'tsx'];
   note('building the container image');
-  process.exitCode = run('node', [...flags, 'tools/release/src/image/cli.ts'], env);
+  process.exitCode = run('node', [...SOURCE_FLAGS, 'tools/release/src/image/cli.ts'], env);
 }
 
 /** @param {NodeJS.ProcessEnv} env @param {string[]} args */
 function packArchives(env, args) {
   buildCommands(hideExtraCertificates(env));
-  const flags = ['--conditions=@undermoon/source', '--import', 'tsx'];
   note('packing the archives');
-  process.exitCode = run('node', [...flags, 'tools/release/src/archives/cli.ts', ...args], env);
+  process.exitCode = run(
+    'node',
+    [...SOURCE_FLAGS, 'tools/release/src/archives/cli.ts', ...args],
+    env,
+  );
 }
 
 /** Packs the published packages, so that another project can install them. @param {NodeJS.ProcessEnv} env */
 function packTarballs(env) {
-  note('building');
-  runQuietly('pnpm', ['run', 'build'], env, 'the build failed');
+  buildAll(env);
   const output = path.join(root, '.release/npm');
   rmSync(output, { recursive: true, force: true });
   const filters = listPublicFilters();
@@ -191,15 +194,15 @@ function packTarballs(env) {
 }
 
 /** @returns {NodeJS.ProcessEnv} */
-function prepare() {
+function prepare({ needsServer = false } = {}) {
   const [major = 0, minor = 0] = process.versions.node.split('.').map(Number);
   if (major < 20 || (major === 20 && minor < 19)) {
     fail(`undermoon needs Node.js 20.19 or later; this is ${process.versions.node}`);
   }
   const env = { ...process.env };
-  const manifest = JSON.parse(readFileSync(path.join(root, 'package.json'), 'utf8'));
-  const pnpmVersion = String(manifest.packageManager).replace(/^pnpm@/, '');
   try {
+    // First, so that a machine that cannot get one downloads nothing else.
+    if (needsServer) ensureRedisServer({ root, env, note });
     if (env.UNDERMOON_NODE) {
       fetchTool({
         root,
@@ -209,7 +212,7 @@ function prepare() {
         note,
       });
     }
-    fetchTool({ root, name: 'pnpm', version: pnpmVersion, env, note });
+    fetchTool({ root, name: 'pnpm', version: PNPM_VERSION, env, note });
     installDependencies(env);
   } catch (error) {
     fail(error instanceof Error ? error.message : String(error));
@@ -217,15 +220,25 @@ function prepare() {
   return env;
 }
 
-/** @returns {NodeJS.ProcessEnv} */
-function prepareWithRedis() {
+/**
+ * Prepares the clone for the rest of a script that npm runs. pnpm installs the dependencies itself.
+ * @param {boolean} needsBuild
+ */
+function prepareScript(needsBuild) {
+  if (process.env.npm_config_user_agent?.startsWith('pnpm/')) return;
   const env = prepare();
-  try {
-    ensureRedisServer({ root, env, note, isRoot: process.getuid?.() === 0 });
-  } catch (error) {
-    fail(error instanceof Error ? error.message : String(error));
-  }
-  return env;
+  // The script inherits nothing from this process, but has this folder in its PATH.
+  const link = path.join(root, 'node_modules/.bin/pnpm');
+  const fetched = path.join(root, `.tools/pnpm-${PNPM_VERSION}/node_modules/.bin/pnpm`);
+  rmSync(link, { force: true });
+  if (existsSync(fetched)) symlinkSync(fetched, link);
+  if (needsBuild) buildAll(env);
+}
+
+/** @param {NodeJS.ProcessEnv} env */
+function buildAll(env) {
+  note('building');
+  runQuietly('pnpm', ['run', 'build'], hideExtraCertificates(env), 'the build failed');
 }
 
 /**
@@ -238,8 +251,15 @@ function hideExtraCertificates({ NODE_EXTRA_CA_CERTS, ...env }) {
 }
 
 const [script, ...rest] = process.argv.slice(2);
-if (script === 'start') start(prepareWithRedis(), rest);
+if (script === 'start') start(prepare({ needsServer: true }), rest);
 else if (script === 'proxy') startProxy(prepare(), rest);
+else if (script === 'install' || script === 'build') prepareScript(script === 'build');
+else if (script === 'bench')
+  runInPlace(
+    'node',
+    [...SOURCE_FLAGS, 'tools/bench/src/cli.ts', ...rest],
+    prepare({ needsServer: true }),
+  );
 else if (script === 'image') image(prepare());
 else if (script === 'archives') packArchives(prepare(), rest);
 else if (script === 'tarballs') packTarballs(prepare());
@@ -250,5 +270,5 @@ else if (script === 'test:release') await runTier('release', rest);
 else if (script === 'coverage') await measureCoverage(rest);
 else
   fail(
-    'usage: node tools/bootstrap/run.mjs start|proxy|test|test:full|test:long|test:release|coverage|image|archives|tarballs',
+    'usage: node tools/bootstrap/run.mjs start|proxy|install|build|bench|test|test:full|test:long|test:release|coverage|image|archives|tarballs',
   );

@@ -4,7 +4,7 @@ import path from 'node:path';
 
 /**
  * Prepends an npm package's executables to env.PATH, installing it into .tools/<name>-<version> first if necessary.
- * Does nothing if that version is already in PATH.
+ * Installs nothing if that version is already in PATH.
  *
  * @param {object} options
  * @param {string} options.root
@@ -14,9 +14,10 @@ import path from 'node:path';
  * @param {(text: string) => void} options.note
  */
 export function fetchTool({ root, name, version, env, note }) {
-  if (spawnSync(name, ['--version'], { env, encoding: 'utf8' }).stdout?.trim() === version) return;
   const directory = path.join(root, '.tools', `${name}-${version}`);
   if (!existsSync(directory)) {
+    if (spawnSync(name, ['--version'], { env, encoding: 'utf8' }).stdout?.trim() === version)
+      return;
     note(`fetching ${name} ${version}`);
     install(directory, `${name}@${version}`, env);
   }
@@ -30,7 +31,7 @@ function install(directory, spec, env) {
   mkdirSync(partial, { recursive: true });
   const flags = ['--no-save', '--no-package-lock', '--no-audit', '--no-fund', '--loglevel=error'];
   const result = spawnSync('npm', ['install', '--prefix', partial, ...flags, spec], {
-    env,
+    env: { ...env, npm_config_cache: path.join(directory, '../cache/npm') },
     encoding: 'utf8',
   });
   if (result.error || result.status !== 0) {

@@ -1,4 +1,4 @@
-import { spawn } from 'node:child_process';
+import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import {
   chmodSync,
@@ -91,8 +91,10 @@ describe('fetchDebianServer', () => {
     const log = path.join(root, 'apt.log');
     for (let run = 0; run < 2; run += 1) fetch(environment({ LOG: log }));
     expect(existsSync(tool())).toBe(true);
-    expect(readFileSync(log, 'utf8')).toBe('-o Acquire::Retries=3 download etcd-server\n');
-    expect(notes).toEqual(['fetching etcd (apt-get download etcd-server)']);
+    expect(readFileSync(log, 'utf8')).toMatch(
+      /^.*apt.conf update\n.*apt.conf download etcd-server\n$/,
+    );
+    expect(notes).toEqual(['fetching etcd into .tools/ with apt-get']);
     expect(readdirSync(path.join(root, '.tools'))).toEqual(['etcd']);
   });
 
@@ -149,8 +151,7 @@ describe('fetchFromConda', () => {
 });
 
 describe('ensureRedisServer', () => {
-  const ensure = (env: NodeJS.ProcessEnv, isRoot = false): void =>
-    ensureRedisServer({ root, env, note, isRoot });
+  const ensure = (env: NodeJS.ProcessEnv): void => ensureRedisServer({ root, env, note });
 
   it.each(['redis-server', 'valkey-server', 'redis-check-rdb', 'valkey-check-rdb'])(
     'accepts %s',
@@ -169,43 +170,41 @@ describe('ensureRedisServer', () => {
     );
   });
 
-  it('gives installation instructions if it cannot install', () => {
-    addCommand('apt-get', 'exit 1');
-    expect(() => ensure(environment())).toThrow(
-      /apt-get install redis-tools[^]*dnf install valkey[^]*brew install redis/,
+  it('names one command for this machine if it cannot fetch a server', () => {
+    addCommand('dnf', '');
+    expect(() => ensure(environment())).toThrow(/again:\n\n {2}sudo dnf install valkey\n\n/);
+    expect(existsSync(path.join(root, '.tools'))).toBe(false);
+  });
+
+  it.each([
+    { apt: '7.0.15', conda: '8.8.0', expected: '7.0.15' },
+    { apt: '6.0.16', conda: '8.8.0', expected: '8.8.0' },
+    { apt: '6.0.16', conda: null, expected: '6.0.16' },
+    { apt: null, conda: '8.8.0', expected: '8.8.0' },
+  ])('fetches $expected once if apt has $apt and conda has $conda', ({ apt, conda, expected }) => {
+    addCommand('from-apt', `echo Redis server v=${apt}`);
+    addCommand('from-conda', `echo Redis server v=${conda}`);
+    addCommand('apt-get', apt === null ? 'exit 100' : ': > redis-tools.deb');
+    addCommand(
+      'dpkg-deb',
+      `/bin/mkdir -p $3/usr/bin; /bin/cp ${bin}/from-apt $3/usr/bin/redis-check-rdb`,
     );
+    if (conda !== null)
+      addCommand('conda', `/bin/mkdir -p $5/bin; /bin/cp ${bin}/from-conda $5/bin/redis-server`);
+    ensure(environment());
+    notes = [];
+    const env = environment();
+    ensure(env);
+    expect(notes).toEqual([]);
+    expect(execFileSync('redis-server', { env, encoding: 'utf8' })).toContain(expected);
   });
+});
 
-  describe('with apt-get, as root', () => {
-    it('installs redis-tools after a failed attempt', () => {
-      addCommand(
-        'apt-get',
-        `/bin/echo "$*" >> "$LOG"
-        if [ ! -e "$LOG.seen" ]; then : > "$LOG.seen"; exit 100; fi
-        case "$*" in *install*) : > ${bin}/redis-check-rdb; /bin/chmod 755 ${bin}/redis-check-rdb;; esac`,
-      );
-      const log = path.join(root, 'apt.log');
-      ensure(environment({ LOG: log }), true);
-      const calls = readFileSync(log, 'utf8').trim().split('\n');
-      expect(calls.map((call) => /update|install/.exec(call)?.[0])).toEqual([
-        'update',
-        'update',
-        'install',
-      ]);
-      expect(calls.at(-1)).toContain('--no-install-recommends redis-tools');
-      expect(notes).toHaveLength(2);
-    });
-
-    it('fails with the log and installation instructions', () => {
-      addCommand('apt-get', 'echo unable to fetch; exit 100');
-      expect(() => ensure(environment(), true)).toThrow(
-        /unable to fetch[^]*could not install[^]*brew install redis/,
-      );
-      expect(
-        readFileSync(path.join(root, '.tools/apt.log'), 'utf8').match(/unable to fetch/g),
-      ).toHaveLength(3);
-    });
-  });
+it('starts every script of package.json with the bootstrap, so that "npm run" works in a fresh clone', () => {
+  const manifest = readFileSync(new URL('../../../package.json', import.meta.url), 'utf8');
+  const { scripts } = JSON.parse(manifest) as { scripts: Record<string, string> };
+  for (const script of Object.values(scripts))
+    expect(script).toMatch(/^(?:exec )?node tools\/bootstrap\/run\.mjs /);
 });
 
 describe.runIf(process.platform === 'linux')('installNetworkTools', () => {
