@@ -1,4 +1,4 @@
-// Addresses that move, and reads from replicas. The slow cases are in failovers.long.test.ts.
+// Addresses that move, and reads from replicas. The slow cases are in failovers.drill.test.ts.
 import { RawClient } from '@undermoon/testkit';
 import { expect, test } from 'vitest';
 import { useEndpoint } from './endpoint.ts';

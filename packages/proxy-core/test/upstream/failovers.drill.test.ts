@@ -1,4 +1,4 @@
-// Failovers of each kind of upstream, with the default timeouts.
+// Failovers of each kind of upstream, with the default timeouts. They are timed, so this file runs alone.
 /* oxlint-disable vitest/expect-expect -- expectFailover has the assertions */
 import {
   createTestTls,
