@@ -21,7 +21,7 @@ const WRAPPER = `#!/usr/bin/env bash
 flags=(--use-rsid-psync yes)
 while [ $# -gt 1 ]; do
   case $1 in --port | --bind | --dir) flags+=("$1" "$2") ;; esac
-  shift 2
+  shift
 done
 exec '${kvrocks}' "\${flags[@]}"
 `;
