@@ -120,7 +120,7 @@ export const ADDED_FIELDS: readonly ConfigField[] = [
     canChangeDuringMigration: true,
     findRisk: (_before, after) =>
       after.recreateLostShards
-        ? 'A shard loses all its data if its master is down for about a second, even if the data is on disk.'
+        ? 'A shard loses all its data if its master is down for a few seconds, even if the data is on disk.'
         : null,
   }),
   field('migration_bytes_per_second', 'migrationBytesPerSecond', integerFrom(0), {

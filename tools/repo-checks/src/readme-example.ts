@@ -28,12 +28,8 @@ export async function runReadmeExample(packageDir: string, index = 0): Promise<v
   }
 }
 
-/** Returns the contents of the first TypeScript code block, or `null` if there is none. */
-export function firstTypeScriptBlock(markdown: string): string | null {
-  return typeScriptBlock(markdown, 0);
-}
-
-function typeScriptBlock(markdown: string, index: number): string | null {
+/** Returns the contents of a TypeScript code block, or `null` if there is none at `index`. */
+export function typeScriptBlock(markdown: string, index = 0): string | null {
   const blocks = markdown
     .replaceAll('\r\n', '\n')
     .matchAll(/^```(?:ts|typescript)[^\S\n]*\n(.*?)^```[^\S\n]*$/gms);

@@ -1,7 +1,7 @@
 import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { firstTypeScriptBlock, runReadmeExample } from '../src/readme-example.ts';
+import { typeScriptBlock, runReadmeExample } from '../src/readme-example.ts';
 
 let packageDir: string;
 
@@ -48,12 +48,12 @@ describe('runReadmeExample', () => {
   });
 });
 
-describe('firstTypeScriptBlock', () => {
+describe('typeScriptBlock', () => {
   it('returns the first block, with either line ending', () => {
-    expect(firstTypeScriptBlock('```ts\r\na;\r\nb;\r\n```\r\n```ts\nc;\n```\n')).toBe('a;\nb;\n');
+    expect(typeScriptBlock('```ts\r\na;\r\nb;\r\n```\r\n```ts\nc;\n```\n')).toBe('a;\nb;\n');
   });
 
   it('ignores blocks of other languages', () => {
-    expect(firstTypeScriptBlock('```tsx\na\n```\n')).toBeNull();
+    expect(typeScriptBlock('```tsx\na\n```\n')).toBeNull();
   });
 });

@@ -87,7 +87,7 @@ export function explainBrokerError(target: BrokerTarget, error: BrokerClientErro
     case 'DEFAULT_PASSWORD_UNKNOWN':
       return error.explanation ?? error.message;
     default: {
-      const explanation = EXPLANATIONS[error.code] ?? error.message;
+      const explanation = EXPLANATIONS[error.code] ?? error.explanation ?? error.message;
       return `the broker rejected the request: ${error.code}: ${explanation}`;
     }
   }
