@@ -14,6 +14,9 @@ concurrency:
   cancel-in-progress: true
 
 jobs:
+  advisories:
+    uses: ./.github/workflows/audit.yml
+
   quick:
     name: npm test (Node.js ${{ matrix.node }}, ${{ matrix.os }})
     runs-on: ${{ matrix.os }}
@@ -27,8 +30,8 @@ jobs:
         include:
           - { os: macos-latest, node: '24' }
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-node@v4
+      - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
+      - uses: actions/setup-node@49933ea5288caeca8642d1e84afbd3f7d6820020 # v4.4.0
         with:
           node-version: ${{ matrix.node }}
       - if: runner.os == 'Linux'
@@ -46,11 +49,11 @@ jobs:
       matrix:
         target: [checks, proxy, libraries, clusters]
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-node@v4
+      - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
+      - uses: actions/setup-node@49933ea5288caeca8642d1e84afbd3f7d6820020 # v4.4.0
         with:
           node-version: 24
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
       - run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends redis-tools
       # Root lets the tests create network namespaces and small disks.
       - run: sudo --preserve-env env "PATH=$PATH" npm run test:full -- ${{ matrix.target }}

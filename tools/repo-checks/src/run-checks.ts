@@ -1,3 +1,4 @@
+import { checkActionPins } from './action-pins.ts';
 import { checkAddresses } from './addresses.ts';
 import { checkHotFile, checkHotFileList } from './hot-files.ts';
 import { checkLockfile } from './lockfile.ts';
@@ -44,6 +45,9 @@ export function checkRepository(repository: Repository): Problem[] {
       .filter((file) => file.endsWith('.md'))
       .flatMap((file) => checkMarkdownLinks(file, repository.read(file), repository)),
     ...repository.files.flatMap((file) => checkAddresses(file, repository.read(file))),
+    ...repository.files
+      .filter((file) => /^\.github\/.*\.ya?ml$/.test(file))
+      .flatMap((file) => checkActionPins(file, repository.read(file))),
     ...checkLockfile(LOCKFILE, repository.read(LOCKFILE)),
     ...checkManifests(members),
     ...checkImportTable(IMPORT_TABLE, table),

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { checkActionPins } from './action-pins.ts';
 import { checkHotFile, checkHotFileList } from './hot-files.ts';
 import { checkLockfile } from './lockfile.ts';
 import { checkMarkdownLinks } from './markdown-links.ts';
@@ -49,6 +50,18 @@ describe('checkHotFileList', () => {
     expect(checkHotFileList(['a.ts', 'b.ts'], ['a.ts']).map(({ message }) => message)).toEqual([
       'b.ts does not exist',
     ]);
+  });
+});
+
+describe('checkActionPins', () => {
+  it.each([
+    [`a/b@${'0'.repeat(40)} # v1.2.3`, 0],
+    ['./.github/workflows/ci.yml', 0],
+    ['a/b@v1', 1],
+    ['a/b@0123abc # v1.2.3', 1],
+    ['docker://alpine:3', 1],
+  ])('checks %s', (action, count) => {
+    expect(checkActionPins('ci.yml', `  - uses: ${action}\n`)).toHaveLength(count);
   });
 });
 
