@@ -80,6 +80,7 @@ const SUITES = {
     },
   },
   release: {
+    pin: { summary: 'pin the sources of the Valkey packages', file: 'valkey/pin-cli.ts' },
     pack: {
       summary: 'build the npm tarballs and Helm charts',
       install: (setting) => fetchFromConda('helm', setting),

@@ -190,6 +190,13 @@ function packTarballs(env) {
   rmSync(output, { recursive: true, force: true });
   const filters = listPublicFilters();
   runQuietly('pnpm', [...filters, 'pack', '--pack-destination', output], env, 'packing failed');
+  const valkey = path.join(
+    root,
+    `node_modules/@undermoon/valkey-${process.platform}-${process.arch}`,
+  );
+  if (existsSync(path.join(valkey, 'package.json')))
+    runQuietly('npm', ['pack', valkey, '--pack-destination', output], env, 'packing failed');
+  else note('the packages include no server: see docs/installation.md#the-bundled-server');
   note(`in your project, run: npm install ${output}/*.tgz`);
 }
 

@@ -33,7 +33,9 @@ describe('undermoon up', () => {
     expect(end.stdout).toContain(`  standalone    redis://127.0.0.1:${PORT + 2601} `);
     expect(end.stdout).toContain('  shape         1 shard with 1 replica\n');
     expect(end.stdout).toContain(`  proxies       ${PROXIES}\n`);
-    expect(end.stdout).toContain(`  redis-cli -c -p ${PORT} set greeting hello\n`);
+    expect(end.stdout).toMatch(
+      new RegExp(`[ /](redis|valkey)-cli'? -c -p ${PORT} set greeting hello\n`),
+    );
     expect(end.stdout).not.toContain('spare');
     expect(end.stdout).toMatch(/\n\d\d:\d\d:\d\d {2}stopping \(SIGINT\)\n$/);
   });

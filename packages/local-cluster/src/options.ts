@@ -73,7 +73,7 @@ export interface LocalClusterOptions {
    * Default: a temporary directory, which `stop()` removes.
    */
   readonly directory?: string | undefined;
-  /** Path of the Redis or Valkey server. Default: `UNDERMOON_ENGINE`, or the first one in `PATH`. */
+  /** Path of the Redis or Valkey server. Default: `UNDERMOON_ENGINE`, the first one in `PATH`, or the bundled Valkey. */
   readonly engine?: string | undefined;
   /** Environment of the processes, from which `UNDERMOON_*` variables are removed. Default: `process.env`. */
   readonly env?: Readonly<Record<string, string | undefined>> | undefined;

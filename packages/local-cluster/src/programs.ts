@@ -14,6 +14,7 @@ export type ProgramName = 'undermoon-broker' | 'undermoon-coordinator' | 'underm
  */
 export function resolveProgram(name: ProgramName): string {
   const manifest = resolveManifest(name);
+  if (manifest === null) throw missing(name, 'it is not installed');
   const bin = readBinPath(manifest, name);
   if (bin === null) throw missing(name, `${manifest} has no matching "bin" entry`);
   const file = path.resolve(path.dirname(manifest), bin);
@@ -21,12 +22,13 @@ export function resolveProgram(name: ProgramName): string {
   return file;
 }
 
-function resolveManifest(name: ProgramName): string {
+/** Returns the path of a dependency's `package.json`, or `null` if it is not installed. */
+export function resolveManifest(name: string): string | null {
   try {
     return createRequire(import.meta.url).resolve(`${name}/package.json`);
   } catch (error) {
     if (getErrorCode(error) !== 'MODULE_NOT_FOUND') throw error;
-    throw missing(name, 'it is not installed');
+    return null;
   }
 }
 

@@ -1,4 +1,4 @@
-import { chmod, mkdtemp, rm, symlink, writeFile } from 'node:fs/promises';
+import { chmod, mkdir, mkdtemp, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 
@@ -20,6 +20,7 @@ async function folder(name: string, programs: Readonly<Record<string, string>>):
   const at = await mkdtemp(path.join(directory, name));
   for (const [program, text] of Object.entries(programs)) {
     const file = path.join(at, program);
+    await mkdir(path.dirname(file), { recursive: true });
     await writeFile(file, text);
     await chmod(file, 0o755);
   }
@@ -70,9 +71,24 @@ it('rejects a given file that is not a server, and names the option', async () =
   }
 });
 
+it('uses the bundled server only if there is none in PATH', async () => {
+  const modules = await folder('f', {
+    '@undermoon/valkey-linux-x64/bin/valkey-server': prints('Valkey server v=9.1.0'),
+    '@undermoon/valkey-linux-arm64/bin/valkey-server': '#!/no/such/loader\n',
+    'redis-check-rdb': prints('Redis server v=7.0.0'),
+  });
+  const find = (platform: string, PATH = ''): Promise<unknown> =>
+    findEngine(undefined, { PATH }, platform, (name) => path.join(modules, name, 'package.json'));
+  expect(await find('linux-x64')).toMatchObject({ version: 'Valkey 9.1.0' });
+  expect(await find('linux-x64', modules)).toMatchObject({ version: 'Redis 7.0.0' });
+  await expect(find('linux-arm64')).rejects.toThrow(/does not run on this system.*glibc/s);
+  await expect(find('win32-x64')).rejects.toThrow('WSL');
+});
+
 it('prints installation instructions if no server is found', async () => {
   const empty = await folder('e', {});
-  const failure = findEngine(undefined, { PATH: empty });
+  const failure = findEngine(undefined, { PATH: empty }, 'linux-s390x');
+  await expect(failure).rejects.toThrow('@undermoon/valkey-linux-s390x is not installed');
   await expect(failure).rejects.toMatchObject({ code: 'NO_ENGINE' });
   await expect(failure).rejects.toThrow('apt-get install redis-tools');
 });

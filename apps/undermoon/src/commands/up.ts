@@ -83,7 +83,7 @@ const UP_COMMAND: Command = {
     {
       name: 'engine',
       value: 'path',
-      doc: 'Redis or Valkey server binary (default: $UNDERMOON_ENGINE, then PATH)',
+      doc: 'Server binary (default: $UNDERMOON_ENGINE, PATH, the bundled Valkey)',
     },
     {
       name: 'backup',

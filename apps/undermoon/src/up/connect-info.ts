@@ -4,6 +4,8 @@ import path from 'node:path';
 import type { CredentialFiles, LocalCluster } from '@undermoon/local-cluster';
 import { quoteForShell } from '@undermoon/runtime';
 
+import { findClientProgram } from './client-programs.ts';
+
 /** The clients for which `undermoon up` prints how to connect. */
 type ClientName = 'undermoon' | 'redis-cli' | 'ioredis' | 'node-redis' | 'redis-py';
 
@@ -43,6 +45,7 @@ export function prepareConnectInfo(
   const { host } = cluster;
   const port = cluster.proxies[0]?.port ?? 0;
   const source = `. ${quoteForShell(envFile)}`;
+  const cli = findClientProgram('cli', cluster.engine.file) ?? 'redis-cli';
   const tlsFlags = caFile === null ? '' : ` --tls --cacert ${quoteForShell(caFile)}`;
   return {
     envFile,
@@ -51,7 +54,7 @@ export function prepareConnectInfo(
     caFile,
     examples: {
       undermoon: [`${source}; ${self} status`],
-      'redis-cli': [`${source}; redis-cli -c -h ${host} -p ${port}${tlsFlags} set greeting hello`],
+      'redis-cli': [`${source}; ${cli} -c -h ${host} -p ${port}${tlsFlags} set greeting hello`],
       ...formatPrograms(host, port, files.password, caFile),
     },
   };

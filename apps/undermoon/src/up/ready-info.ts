@@ -2,6 +2,7 @@ import { formatShape } from '@undermoon/broker-api/internal';
 import type { LocalCluster, LocalProcess } from '@undermoon/local-cluster';
 import { quoteForShell } from '@undermoon/runtime';
 
+import { findClientProgram } from './client-programs.ts';
 import { formatConnectInfo, type ConnectInfo } from './connect-info.ts';
 
 const ALIAS_HINT = 'To paste the commands that other messages and the docs suggest, first run:';
@@ -115,6 +116,10 @@ export function formatReadyMessage(
   const sentinels = info.proxies.flatMap(({ address, sentinelAddress }) =>
     members.includes(address) ? (sentinelAddress ?? []) : [],
   );
+  const suggest = (tool: 'cli' | 'benchmark', args: string): string[] => {
+    const program = findClientProgram(tool, info.engineFile);
+    return program === null ? [] : [`  ${program} ${args}`];
+  };
   const tokenFile = info.connect?.brokerTokenFile;
   const login =
     tokenFile === undefined ? 'open it in a browser' : `log in with the token in ${tokenFile}`;
@@ -138,8 +143,8 @@ export function formatReadyMessage(
     ...(info.connect === null
       ? [
           'Try:',
-          `  redis-cli -c ${target} set greeting hello`,
-          `  redis-benchmark --cluster ${target} -t get,set -n 200000 -c 50 -P 16 -q`,
+          ...suggest('cli', `-c ${target} set greeting hello`),
+          ...suggest('benchmark', `--cluster ${target} -t get,set -n 200000 -c 50 -P 16 -q`),
           `  ${self} status --broker ${info.broker}`,
         ]
       : [...formatConnectInfo(info.connect), 'Try:']),

@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs';
 import path from 'node:path';
 import { expect, it } from 'vitest';
+import { PINS_FILE, PLATFORMS } from '../valkey/pins.ts';
 import { ROOT } from '../workspace.ts';
 import { findReleaseBlockers } from './blockers.ts';
 
@@ -12,7 +13,7 @@ const target = {
 
 function findBlockersOfVersion(version: string): string[] {
   const image = `\${UNDERMOON_IMAGE:-${target.image}:0.1}`;
-  const source = JSON.stringify({ ...target, version, image });
+  const source = JSON.stringify({ ...target, ...PLATFORMS, version, image });
   return findReleaseBlockers({ ...target, tag: `v${version}` }, () => source);
 }
 
@@ -24,12 +25,21 @@ it('reports a compose.yaml that still runs the previous minor version', () => {
   expect(findBlockersOfVersion('0.2.0')).toEqual([expect.stringContaining(`${target.image}:0.2`)]);
 });
 
-it('reports another version, repository and image at once', () => {
+it('reports another version, repository and image, and unpinned platforms, at once', () => {
   expect(
-    findReleaseBlockers(target, (file) => readFileSync(path.join(ROOT, file), 'utf8')),
-  ).toEqual(
-    ['tag v0.0.1', 'Set "repository"', 'values.yaml', 'cli.ts', 'compose.yaml'].map(
-      (text): unknown => expect.stringContaining(text),
+    findReleaseBlockers(target, (file) =>
+      file === PINS_FILE
+        ? '{ "linux-x64": [], "darwin-x64": [] }'
+        : readFileSync(path.join(ROOT, file), 'utf8'),
     ),
+  ).toEqual(
+    [
+      'tag v0.0.1',
+      'Set "repository"',
+      'values.yaml',
+      'cli.ts',
+      'compose.yaml',
+      'for linux-arm64, darwin-arm64.',
+    ].map((text): unknown => expect.stringContaining(text)),
   );
 });

@@ -1,4 +1,5 @@
 import { parseRepositoryUrl } from '../repository-links.ts';
+import { PINS_FILE, PLATFORMS } from '../valkey/pins.ts';
 
 /** What a release is published as. */
 export interface ReleaseTarget {
@@ -38,5 +39,9 @@ export function findReleaseBlockers(
   const defaults = readSource('compose.yaml').match(/(?<=UNDERMOON_IMAGE:-)[^}]+/g);
   if (defaults?.every((each) => each === tagged) !== true)
     blockers.push(`compose.yaml names another image. Change it to ${tagged}.`);
+  const pins = JSON.parse(readSource(PINS_FILE)) as object;
+  const unpinned = Object.keys(PLATFORMS).filter((platform) => !(platform in pins));
+  if (unpinned.length > 0)
+    blockers.push(`Valkey is not pinned for ${unpinned.join(', ')}. Run: pnpm release pin`);
   return blockers;
 }

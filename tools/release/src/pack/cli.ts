@@ -29,7 +29,7 @@ await reportFailure('packing', () => {
   packTarballs(packages);
   packCharts(packages, helm);
   packImageContext();
-  console.info(`Wrote ${packages.length} packages and the charts to ${OUTPUT}.`);
+  console.info(`Wrote the packages and the charts to ${OUTPUT}.`);
 });
 
 function checkTarget(): void {

@@ -15,11 +15,16 @@ import {
   linkReadme,
   parseRepositoryUrl,
 } from '../repository-links.ts';
+import {
+  buildValkeyPackage,
+  listValkeyPackages,
+  VALKEY_DEPENDENTS,
+} from '../valkey/valkey-package.ts';
 
 /** Holds the copies of files that are changed for publishing. */
 const STAGING = path.join(OUTPUT, 'staging');
 
-/** Replaces .release/npm/ with the tarballs of built packages. */
+/** Replaces .release/npm/ with the tarballs of built packages, and of the Valkey packages that they need. */
 export function packTarballs(packages: readonly WorkspacePackage[]): void {
   const url = readRepositoryUrl();
   const unbuilt = packages.find((pkg) => !existsSync(path.join(pkg.path, 'dist')));
@@ -31,7 +36,18 @@ export function packTarballs(packages: readonly WorkspacePackage[]): void {
     '--pack-destination',
     emptyFolder(path.join(OUTPUT, 'npm')),
   ]);
-  if (url !== null) for (const pkg of packages) linkTarball(pkg, url);
+  const servers = listValkeyPackages(packages);
+  for (const server of servers) {
+    buildValkeyPackage(server, emptyFolder(STAGING));
+    packStaged(server, url);
+  }
+  for (const pkg of packages) {
+    const needsServer = VALKEY_DEPENDENTS.has(pkg.name);
+    if (url === null && !needsServer) continue;
+    capture('tar', ['-xzf', getTarballPath(pkg), '--strip-components=1'], emptyFolder(STAGING));
+    if (needsServer) addOptionalDependencies(servers);
+    packStaged(pkg, url);
+  }
 }
 
 /**
@@ -62,15 +78,24 @@ function emptyFolder(folder: string): string {
   return folder;
 }
 
-/** Repacks a tarball with the repository's URL in its manifest and its README. */
-function linkTarball(pkg: WorkspacePackage, url: string): void {
-  const tarball = getTarballPath(pkg);
-  const directory = path.relative(ROOT, pkg.path);
-  emptyFolder(STAGING);
-  capture('tar', ['-xzf', tarball, '--strip-components=1'], STAGING);
-  editStagedFile('package.json', (text) => linkManifest(text, directory, url));
-  editStagedFile('README.md', (text) => linkReadme(text, directory, url));
-  const destination = ['--pack-destination', path.dirname(tarball)];
+/** The sources cannot list these, because the lockfile would need them in a registry before they are published. */
+function addOptionalDependencies(packages: readonly WorkspacePackage[]): void {
+  editStagedFile('package.json', (text) => {
+    const manifest = JSON.parse(text) as { optionalDependencies?: Record<string, string> };
+    for (const { name, version } of packages)
+      (manifest.optionalDependencies ??= {})[name] = version;
+    return `${JSON.stringify(manifest, null, 2)}\n`;
+  });
+}
+
+/** Packs the staged files, with the repository's URL in the manifest and the README. */
+function packStaged(pkg: WorkspacePackage, url: string | null): void {
+  if (url !== null) {
+    const directory = path.relative(ROOT, pkg.path);
+    editStagedFile('package.json', (text) => linkManifest(text, directory, url));
+    editStagedFile('README.md', (text) => linkReadme(text, directory, url));
+  }
+  const destination = ['--pack-destination', path.dirname(getTarballPath(pkg))];
   capture('npm', ['pack', '--ignore-scripts', '--loglevel=warn', ...destination], STAGING);
   rmSync(STAGING, { recursive: true });
 }

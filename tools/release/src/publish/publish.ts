@@ -1,4 +1,5 @@
 import { existsSync } from 'node:fs';
+import { listValkeyPackages } from '../valkey/valkey-package.ts';
 import { getTarballPath, type WorkspacePackage } from '../workspace.ts';
 
 /** Runs npm for a particular registry and returns its stdout. Rejects with its stderr in the message. */
@@ -9,9 +10,11 @@ export async function publishTarballs(
   packages: readonly WorkspacePackage[],
   npm: RunNpm,
 ): Promise<void> {
-  const missing = packages.map(getTarballPath).find((file) => !existsSync(file));
+  // Valkey comes first: npm silently skips an optional dependency that is not published yet.
+  const all = [...listValkeyPackages(packages), ...packages];
+  const missing = all.map(getTarballPath).find((file) => !existsSync(file));
   if (missing !== undefined) throw new Error(`${missing} does not exist. Run: pnpm release pack`);
-  for (const pkg of packages) {
+  for (const pkg of all) {
     const spec = `${pkg.name}@${pkg.version}`;
     if (await isPublished(spec, npm)) {
       console.info(`${spec} is already published`);

@@ -1,4 +1,4 @@
-import { mkdtempSync, rmSync } from 'node:fs';
+import { chmodSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { parseArgs } from 'node:util';
@@ -6,6 +6,7 @@ import { exitWithUsage, onProcessExit, parseToolArguments } from '@undermoon/tes
 import { packTarballs } from '../pack/pack.ts';
 import { publishTarballs, type RunNpm } from '../publish/publish.ts';
 import { listPublicPackages, reportFailure, type WorkspacePackage } from '../workspace.ts';
+import { BUNDLED_SERVER_CHECKS } from './bundled-server.ts';
 import { COMMAND_CHECKS } from './commands.ts';
 import { checkInstallSize, type InstallSize, measureInstall } from './install-size.ts';
 import { checkLibrary, listExamplePackages } from './libraries.ts';
@@ -44,6 +45,8 @@ async function rehearse(selected: readonly WorkspacePackage[]): Promise<void> {
   if (!values.packed) packTarballs(packages);
 
   const directory = mkdtempSync(path.join(tmpdir(), 'undermoon-release-'));
+  // Lets another user reach a sandbox.
+  chmodSync(directory, 0o711);
   onProcessExit(() => rmSync(directory, { recursive: true, force: true, maxRetries: 3 }));
   await using registry = await startRegistry(directory);
   const publisher = new Sandbox(directory, registry.url);
@@ -61,6 +64,14 @@ async function rehearse(selected: readonly WorkspacePackage[]): Promise<void> {
       const seconds = (performance.now() - startedAt) / 1000;
       printRow(pkg.name, `${size.packages}`, size.megabytes.toFixed(1), seconds.toFixed(0));
       checkInstallSize(pkg.name, size);
+    });
+    const checkBundledServer = BUNDLED_SERVER_CHECKS[pkg.name];
+    if (checkBundledServer === undefined) continue;
+    await reportFailure(`${pkg.name} with the bundled server`, async () => {
+      const sandbox = new Sandbox(directory, registry.url);
+      sandbox.keepOnlyNode();
+      await checkBundledServer(sandbox);
+      console.info('  also works with nothing but Node.js');
     });
   }
   await registry.checkUplinkRequests();

@@ -22,6 +22,7 @@ export async function startRegistry(directory: string): Promise<Registry> {
   const config = {
     listen: url,
     storage: path.join(directory, 'storage'),
+    max_body_size: '50mb',
     web: { enable: false },
     uplinks: {
       uplink: { url: capture('npm', ['config', 'get', 'registry']).trim(), maxage: '1d' },

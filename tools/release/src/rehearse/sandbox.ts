@@ -1,13 +1,20 @@
-import { execFile, spawn } from 'node:child_process';
+import { execFile, execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, mkdtempSync, readdirSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { createInterface } from 'node:readline';
 import { text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
-import { findEngine, killProcessGroup, onProcessExit, within } from '@undermoon/testkit';
+import {
+  findEngine,
+  findProgram,
+  killProcessGroup,
+  onProcessExit,
+  within,
+} from '@undermoon/testkit';
 
 const TIMEOUT_MS = 300_000;
+const NOBODY = { uid: 65_534, gid: 65_534 };
 
 /** A command that npx has started. Disposing of it is like pressing Ctrl-C. */
 export interface RunningCommand extends AsyncDisposable {
@@ -19,6 +26,7 @@ export class Sandbox {
   readonly cwd: string;
   readonly #home: string;
   readonly #env: NodeJS.ProcessEnv;
+  #user: Partial<typeof NOBODY> = {};
 
   constructor(parent: string, registryUrl: string) {
     this.cwd = mkdtempSync(path.join(parent, 'project-'));
@@ -45,15 +53,38 @@ export class Sandbox {
     mkdirSync(path.join(this.#home, 'lib'));
   }
 
+  /** Hides all programs but Node.js, npm and the shell's basics. Under root, also switches to the user `nobody`. */
+  keepOnlyNode(): void {
+    const bin = mkdtempSync(path.join(this.#home, 'bin-'));
+    for (const name of ['node', 'npm', 'npx', 'sh', 'cat', 'ps', 'rm', 'sleep']) {
+      const file = findProgram(name);
+      if (file !== null) symlinkSync(file, path.join(bin, name));
+    }
+    this.#env['PATH'] = bin;
+    delete this.#env['UNDERMOON_ENGINE'];
+    if (process.getuid?.() !== 0) return;
+    if (spawnSync(process.execPath, ['--version'], NOBODY).status !== 0) {
+      console.warn(`  running as root, because other users cannot run ${process.execPath}`);
+      return;
+    }
+    execFileSync('chown', ['-hR', `${NOBODY.uid}:${NOBODY.gid}`, this.cwd, this.#home]);
+    this.#user = NOBODY;
+  }
+
   /** Runs a program and returns its stdout. Rejects with its stderr in the message. */
   async run(command: string, args: readonly string[]): Promise<string> {
-    const options = { cwd: this.cwd, env: this.#env, timeout: TIMEOUT_MS };
+    const options = { cwd: this.cwd, env: this.#env, ...this.#user, timeout: TIMEOUT_MS };
     return (await promisify(execFile)(command, args, options)).stdout;
   }
 
   /** Starts a command with npx, and waits for its first line on stdout. */
   async start(name: string, args: readonly string[]): Promise<RunningCommand> {
-    const child = spawn('npx', [name, ...args], { cwd: this.cwd, env: this.#env, detached: true });
+    const child = spawn('npx', [name, ...args], {
+      cwd: this.cwd,
+      env: this.#env,
+      ...this.#user,
+      detached: true,
+    });
     const forget = onProcessExit(() => killProcessGroup(child.pid));
     const stderr = text(child.stderr);
     const closed = once(child, 'close').then(forget);
