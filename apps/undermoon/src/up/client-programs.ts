@@ -13,7 +13,6 @@ const TEMPORARY_DIRECTORY = /\/(?:\.bin|\.tools\/bin)$/;
 export function findClientProgram(
   tool: 'cli' | 'benchmark',
   engineFile: string,
-  // oxlint-disable-next-line node/no-process-env -- finding a program depends on the environment
   searchPath: string = process.env['PATH'] ?? '',
 ): string | null {
   const findIn = (directories: readonly string[]): string | undefined =>

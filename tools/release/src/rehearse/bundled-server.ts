@@ -9,7 +9,7 @@ const cluster = await startCluster({ secure: true, smokeTest: true });
 console.log(cluster.engine.file);
 await cluster.stop();`;
 
-/** For each package that comes with a server, checks it in a sandbox that has nothing but Node.js. */
+/** For each package that comes with a server, checks it in a sandbox whose PATH has Node.js but no server. */
 export const BUNDLED_SERVER_CHECKS: Readonly<Record<string, (sandbox: Sandbox) => Promise<void>>> =
   {
     undermoon: async (sandbox) => {
