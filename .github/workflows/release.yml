@@ -68,7 +68,7 @@ jobs:
           name: release
       - run: |
           npm install --prefix . --ignore-scripts --omit=optional ./npm/undermoon{,-proxy,-broker,-coordinator,"-valkey-$PLATFORM"}-"${GITHUB_REF_NAME#v}".tgz
-          node_modules/.bin/undermoon up --tour --engine "node_modules/@undermoon/valkey-$PLATFORM/bin/valkey-server"
+          node node_modules/undermoon/dist/cli.js up --tour --engine "node_modules/@undermoon/valkey-$PLATFORM/bin/valkey-server"
         env:
           PLATFORM: ${{ matrix.platform }}
 
