@@ -1,13 +1,17 @@
+import { invalidArgument } from './arguments.ts';
 import { lengthLineBytes } from './length-line.ts';
 
 const ASTERISK = 42;
 const DOLLAR = 36;
 
 /**
- * Encodes a command as a multibulk request in a new buffer. Strings are encoded as UTF-8.
+ * Encodes a command as a multibulk request in a new buffer. Strings are encoded as UTF-8, and numbers as text.
+ * @throws TypeError INVALID_ARGUMENT if `args` is not an array, or contains anything else, such as `undefined` or NaN.
  * @throws RangeError if `args` is empty, because Redis never replies to an empty request.
  */
-export function encodeCommand(args: readonly (string | Uint8Array)[]): Buffer {
+export function encodeCommand(args: readonly (string | Uint8Array | number | bigint)[]): Buffer {
+  if (typeof args?.map !== 'function' || ArrayBuffer.isView(args))
+    throw invalidArgument('args', "an array, such as ['GET', 'key']", args);
   if (args.length === 0) throw new RangeError('args must contain at least the command name');
   let size = headerBytes(args.length);
   for (const arg of args) {
@@ -20,7 +24,8 @@ export function encodeCommand(args: readonly (string | Uint8Array)[]): Buffer {
     const length = getByteLength(arg);
     at = writeHeader(out, at, DOLLAR, length);
     if (typeof arg === 'string') out.write(arg, at);
-    else out.set(arg, at);
+    else if (typeof arg === 'object') out.set(arg, at);
+    else out.write(String(arg), at);
     at += length;
     out[at++] = 13;
     out[at++] = 10;
@@ -28,8 +33,12 @@ export function encodeCommand(args: readonly (string | Uint8Array)[]): Buffer {
   return out;
 }
 
-function getByteLength(arg: string | Uint8Array): number {
-  return typeof arg === 'string' ? Buffer.byteLength(arg) : arg.length;
+function getByteLength(arg: string | Uint8Array | number | bigint): number {
+  if (typeof arg === 'string') return Buffer.byteLength(arg);
+  if (ArrayBuffer.isView(arg)) return arg.length;
+  if (typeof arg === 'bigint' || (typeof arg === 'number' && !Number.isNaN(arg)))
+    return String(arg).length;
+  throw invalidArgument('args', 'strings, Buffers or numbers', arg);
 }
 
 function headerBytes(length: number): number {

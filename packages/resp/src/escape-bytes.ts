@@ -1,3 +1,5 @@
+import { invalidArgument, toBytes } from './arguments.ts';
+
 const ESCAPES: ReadonlyMap<number, string> = new Map([
   [0x5c, '\\\\'],
   [0x22, '\\"'],
@@ -16,6 +18,7 @@ const ESCAPED: readonly string[] = Array.from({ length: 256 }, (_, byte) => {
 
 /** Returns the text that `escapeBytes` uses for one byte. */
 export function escapeByte(byte: number): string {
+  if (typeof byte !== 'number') throw invalidArgument('byte', 'a number', byte);
   return ESCAPED[byte] ?? '';
 }
 
@@ -23,8 +26,8 @@ export function escapeByte(byte: number): string {
  * Turns a key or an argument into printable ASCII, as redis-cli does, but without the quotes. The result is safe for a
  * terminal, and redis-cli reads it back between double quotes. HTML needs its own escaping.
  */
-export function escapeBytes(bytes: Uint8Array): string {
+export function escapeBytes(bytes: string | Uint8Array): string {
   let text = '';
-  for (const byte of bytes) text += escapeByte(byte);
+  for (const byte of toBytes('bytes', bytes)) text += escapeByte(byte);
   return text;
 }

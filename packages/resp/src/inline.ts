@@ -1,3 +1,4 @@
+import { checkSpan, toBytes } from './arguments.ts';
 import { byteAt } from './byte-at.ts';
 
 const DOUBLE_QUOTE = 34;
@@ -15,6 +16,7 @@ const ESCAPES: Readonly<Record<number, number>> = { 97: 7, 98: 8, 110: 10, 114: 
  * @returns Copies of the arguments, or `null` if the quotes are unbalanced.
  */
 export function splitInline(buf: Uint8Array, pos: number, end: number): Buffer[] | null {
+  checkSpan(buf, pos, end);
   const args: Buffer[] = [];
   // Unescaping never makes an argument longer, so one scratch buffer of the line's length is enough.
   const arg = Buffer.allocUnsafe(Math.max(end - pos, 0));
@@ -112,6 +114,7 @@ function hexDigit(c: number): number {
  * Checks whether a command name comes from an HTTP request. A web page can make a browser send one to any address, and
  * its body would run as commands. A server has to close such a connection, as Redis does.
  */
-export function isHttpCommand(name: Buffer): boolean {
-  return name.length <= 5 && /^(?:post|host:)$/i.test(name.toString('latin1'));
+export function isHttpCommand(name: string | Uint8Array): boolean {
+  const bytes = toBytes('name', name);
+  return bytes.length <= 5 && /^(?:post|host:)$/i.test(String.fromCharCode(...bytes));
 }

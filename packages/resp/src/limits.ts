@@ -1,3 +1,5 @@
+import { invalidOption, rejectUnknownOptions } from './unknown-options.ts';
+
 /** Limits on input from a peer. All are inclusive; input that exceeds one is rejected, never truncated. */
 export interface RespLimits {
   /** Longest bulk string (also verbatim string, bulk error, simple line) in bytes. */
@@ -42,7 +44,8 @@ export function resolveLimits(
   limits: Partial<RespLimits> | undefined,
   defaults: Readonly<RespLimits>,
 ): RespLimits {
-  const from = limits ?? {};
+  const from = limits ?? defaults;
+  if (from !== defaults && from !== PASS_THROUGH_LIMITS) rejectUnknownOptions(from, defaults);
   return {
     bulkBytesMax: validateLimit('bulkBytesMax', from.bulkBytesMax ?? defaults.bulkBytesMax),
     arrayLengthMax: validateLimit('arrayLengthMax', from.arrayLengthMax ?? defaults.arrayLengthMax),
@@ -56,5 +59,6 @@ export function resolveLimits(
 
 export function validateLimit(field: string, value: number): number {
   if (Number.isInteger(value) && value >= 1 && value <= LENGTH_CEILING) return value;
-  throw new RangeError(`${field} must be an integer from 1 to ${LENGTH_CEILING}, not ${value}`);
+  const given = typeof value === 'number' ? value : `a value of type ${typeof value}`;
+  throw invalidOption(`${field} must be an integer from 1 to ${LENGTH_CEILING}, not ${given}`);
 }

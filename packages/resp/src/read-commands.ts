@@ -1,3 +1,4 @@
+import { invalidArgument } from './arguments.ts';
 import { RespProtocolError } from './errors.ts';
 import { isHttpCommand, splitInline } from './inline.ts';
 import { InputBuffer } from './input-buffer.ts';
@@ -37,6 +38,14 @@ export function readCommands(
   stream: AsyncIterable<Uint8Array>,
   limits: CommandLimits = {},
 ): AsyncGenerator<Command, void, undefined> {
+  const source = new Object(stream);
+  if (
+    typeof stream !== 'object' ||
+    ArrayBuffer.isView(source) ||
+    !(Symbol.asyncIterator in source || Symbol.iterator in source)
+  ) {
+    throw invalidArgument('stream', 'a socket or another iterable of Buffers', stream);
+  }
   rejectUnknownOptions(limits, DEFAULT_LIMITS);
   const { commandBytesMax = DEFAULT_LIMITS.commandBytesMax, ...scannerLimits } = limits;
   validateLimit('commandBytesMax', commandBytesMax);

@@ -1,3 +1,4 @@
+import { checkSpan } from './arguments.ts';
 import { LENGTH_GROWS_MAX } from './length-line.ts';
 import { LENGTH_CEILING } from './limits.ts';
 import {
@@ -28,15 +29,17 @@ const ELEMENT_BYTES_MIN = 3;
  * nothing, keeps no state and never reads at or after `end`. Nesting is tracked by counting the remaining elements,
  * so there is no depth limit.
  * @returns The end offset, INCOMPLETE or MALFORMED. More input never makes a MALFORMED reply valid.
+ * @throws TypeError INVALID_ARGUMENT if `buf` is a string or an offset is missing.
  */
 export function scanReply(buf: Uint8Array, pos: number, end: number): number {
   let at = pos;
   let remaining = 1;
   do {
-    if (at + ELEMENT_BYTES_MIN > end) return scanShortPrefix(buf, at, end);
+    // The comparisons are negated so that arguments of the wrong type reach `checkSpan`, at no cost to valid ones.
+    if (!(at + ELEMENT_BYTES_MIN <= end)) return scanShortPrefix(buf, at, end);
     const kind = KINDS[buf[at]!]!;
     let length = buf[at + 1]! - 48;
-    if (kind <= NUMBER_LINE || length < 0 || length > 9) {
+    if (!(kind > NUMBER_LINE && length >= 0 && length <= 9)) {
       at = scanLine(buf, at, end);
       if (at < 0) return at;
       remaining--;
@@ -120,7 +123,10 @@ function lineEnd(buf: Uint8Array, q: number, end: number): number {
 }
 
 function scanNull(buf: Uint8Array, at: number, end: number): number {
-  if (!hasNullForm(buf[at]!) || buf[at + 1] !== 45 || buf[at + 2] !== 49) return MALFORMED;
+  if (!hasNullForm(buf[at]!) || buf[at + 1] !== 45 || buf[at + 2] !== 49) {
+    checkSpan(buf, at, end);
+    return MALFORMED;
+  }
   if (at + 3 >= end) return INCOMPLETE;
   return buf[at + 3] === CR ? lineEnd(buf, at + 3, end) : MALFORMED;
 }
@@ -133,6 +139,7 @@ function isVerbatim(buf: Uint8Array, start: number, end: number, length: number)
 
 /** Checks whether input shorter than the shortest element is a valid prefix of one. */
 function scanShortPrefix(buf: Uint8Array, at: number, end: number): number {
+  checkSpan(buf, at, end);
   if (at >= end) return INCOMPLETE;
   const type = buf[at]!;
   const kind = KINDS[type]!;

@@ -1,3 +1,4 @@
+import { checkSpan } from './arguments.ts';
 import { LENGTH_GROWS_MAX } from './length-line.ts';
 import { LENGTH_CEILING, PASS_THROUGH_LIMITS, resolveLimits } from './limits.ts';
 import type { RespLimits } from './limits.ts';
@@ -95,6 +96,7 @@ export class ReplyStream {
    * MALFORMED. After MALFORMED, all later calls fail too.
    */
   feed(buf: Uint8Array, pos: number, end: number): number {
+    checkSpan(buf, pos, end);
     let q = pos;
     while (q < end) {
       if (this.#phase === TYPE) {

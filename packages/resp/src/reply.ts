@@ -1,3 +1,4 @@
+import { toBytes } from './arguments.ts';
 import { RespProtocolError } from './errors.ts';
 import { PASS_THROUGH_LIMITS } from './limits.ts';
 import { scanReply } from './reply-scanner.ts';
@@ -59,7 +60,8 @@ export function encodeReply(reply: Reply, protocol: 2 | 3 = 2): Buffer {
  * are dropped; {@link ValueDecoder} keeps the exact types and accepts partial input.
  * @throws {@link RespProtocolError} if the bytes are malformed, incomplete or more than one reply.
  */
-export function decodeReply(bytes: Uint8Array): Reply {
+export function decodeReply(input: string | Uint8Array): Reply {
+  const bytes = toBytes('input', input);
   const decoder = new ValueDecoder(PASS_THROUGH_LIMITS);
   decoder.push(bytes);
   const value = decoder.next();

@@ -1,3 +1,4 @@
+import { checkSpan } from './arguments.ts';
 import { isBlank } from './inline.ts';
 import { LENGTH_GROWS_MAX, lengthLineBytes, readLength } from './length-line.ts';
 import { DEFAULT_RESP_LIMITS, resolveLimits } from './limits.ts';
@@ -77,6 +78,7 @@ export class RequestScanner {
    * Scans the frame that starts at `pos`, never reading at or after `end`. Ignore a frame with `argc` 0 that is not
    * inline (`*0`, a negative count, a blank line), as Redis does. The buffer may be up to 2 GiB long.
    * @returns The end offset, INCOMPLETE or MALFORMED.
+   * @throws TypeError INVALID_ARGUMENT if `buf` is a string or an offset is missing.
    */
   scan(buf: Uint8Array, pos: number, end: number): number {
     if (end > BUFFER_BYTES_MAX) throw new RangeError('end must be below 2 GiB');
@@ -172,6 +174,7 @@ export class RequestScanner {
     const isNegative = pos + 1 < end && buf[pos + 1] === MINUS;
     const digits = isNegative ? pos + 2 : pos + 1;
     const count = readLength(buf, digits, end);
+    if (count < 0) checkSpan(buf, pos, end);
     if (count === INCOMPLETE) {
       // Wait for just one more byte: a malformed header can be shorter than any valid one and must be rejected at
       // once.
@@ -185,6 +188,7 @@ export class RequestScanner {
   }
 
   #scanInline(buf: Uint8Array, pos: number, end: number, searched: number): number {
+    checkSpan(buf, pos, end);
     const lineEndMax = pos + this.#lineBytesMax;
     const searchEnd = Math.min(end, lineEndMax + 1);
     let q = pos + searched;
@@ -207,6 +211,7 @@ export class RequestScanner {
     end: number,
     argsLeft: number,
   ): number {
+    checkSpan(buf, at, end);
     const offset = at - frameStart;
     if (at >= end) return this.#wait(argsLeft, offset, end - frameStart + 1);
     if (buf[at] !== DOLLAR) {

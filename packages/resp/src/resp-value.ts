@@ -1,3 +1,5 @@
+import { checkString, invalidArgument } from './arguments.ts';
+
 /** Key and value pairs, in the order they were sent; keys may be of any type and may repeat. */
 export type RespPairs = readonly (readonly [RespValue, RespValue])[];
 
@@ -90,7 +92,9 @@ export type RespValue =
 
 /** Returns the items of an array, or none for a missing value or any other type. Check for an error reply first. */
 export function getReplyItems(value: RespValue | undefined): readonly RespValue[] {
-  return value?.type === 'array' ? value.items : [];
+  if (value?.type === 'array') return value.items;
+  checkValue(value);
+  return [];
 }
 
 /** Returns a simple, bulk, verbatim or integer value as a UTF-8 string, or `null` for any other type. */
@@ -104,8 +108,15 @@ export function getReplyText(value: RespValue | undefined): string | null {
     case 'integer':
       return String(value.value);
     default:
+      checkValue(value);
       return null;
   }
+}
+
+/** The result of a `call` or of `decodeReply` must not pass for an empty reply. */
+function checkValue(value: RespValue | undefined): void {
+  if (!value || typeof value.type === 'string') return;
+  throw invalidArgument('value', 'a RespValue, such as the value of a successful call', value);
 }
 
 /**
@@ -113,5 +124,6 @@ export function getReplyText(value: RespValue | undefined): string | null {
  * of a command with a secret: a server on which AUTH is renamed or disabled replies with the password.
  */
 export function omitEchoedArguments(error: string): string {
+  checkString('error', error);
   return error.replace(/, with args beginning with.*/s, '');
 }

@@ -1,3 +1,4 @@
+import { toBytes } from './arguments.ts';
 import { byteAt } from './byte-at.ts';
 import { RespProtocolError, type RespErrorCode } from './errors.ts';
 import { InputBuffer } from './input-buffer.ts';
@@ -59,16 +60,16 @@ export class ValueDecoder {
   }
 
   /**
-   * Appends a copy of the bytes. Call `next` until it returns `undefined` before pushing more; if the unread input
+   * Appends a copy of the bytes, or a string as UTF-8. Call `next` until it returns `undefined` before pushing more; if the unread input
    * exceeds the maximum bulk size, this throws INPUT_NOT_DRAINED.
    */
-  push(bytes: Uint8Array): void {
+  push(bytes: string | Uint8Array): void {
     if (this.#failure !== null) throw this.#failure;
     const unread = this.#input.end - this.#input.start;
     if (unread > this.#limits.bulkBytesMax + LINE_SLACK_BYTES) {
       this.#fail('INPUT_NOT_DRAINED', 'call next() until it returns undefined before push()');
     }
-    this.#input.append(bytes);
+    this.#input.append(toBytes('bytes', bytes));
   }
 
   /**

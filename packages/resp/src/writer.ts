@@ -1,3 +1,5 @@
+import { checkString, invalidArgument, toBytes } from './arguments.ts';
+
 const INITIAL_BYTES = 1024;
 const ZERO = 0x30;
 const SMALL_NUMBERS = 1_000_000;
@@ -11,6 +13,7 @@ const ZERO_COPY_BYTES_MIN = 16 * 1024;
  * maps to flat arrays, sets and pushes to arrays, doubles, big numbers and verbatim strings to bulk strings, and
  * booleans to 1 and 0.
  * `array`, `map`, `set` and `push` write only the header; the caller must write the elements next.
+ * An argument of the wrong type throws a TypeError, and writes nothing.
  */
 export class RespWriter {
   /** May be changed between replies, as `HELLO` does. */
@@ -19,6 +22,8 @@ export class RespWriter {
   #end: number;
 
   constructor(protocol: 2 | 3 = 2) {
+    if (protocol !== 2 && protocol !== 3)
+      throw invalidArgument('protocol', 'the number 2 or 3', protocol);
     this.protocol = protocol;
     this.#bytes = Buffer.allocUnsafeSlow(INITIAL_BYTES);
     this.#end = 0;
@@ -44,7 +49,9 @@ export class RespWriter {
     if (typeof value === 'number' && !Number.isSafeInteger(value)) {
       throw new RangeError(`value must be a safe integer or a bigint, not ${value}`);
     }
-    return typeof value === 'number' ? this.#number(':', value) : this.#line(':', String(value));
+    return typeof value === 'number'
+      ? this.#number(':', value)
+      : this.#line(':', formatBigInt(value));
   }
 
   /** Writes a bulk string. Text is encoded as UTF-8. */
@@ -90,6 +97,7 @@ export class RespWriter {
 
   /** Writes a boolean. */
   boolean(value: boolean): this {
+    if (typeof value !== 'boolean') throw invalidArgument('value', 'a boolean', value);
     if (this.protocol === 3) return this.#line('#', value ? 't' : 'f');
     return this.#line(':', value ? '1' : '0');
   }
@@ -104,11 +112,13 @@ export class RespWriter {
 
   /** Writes an integer of any size. */
   bignumber(value: bigint): this {
-    return this.protocol === 3 ? this.#line('(', String(value)) : this.bulk(String(value));
+    const text = formatBigInt(value);
+    return this.protocol === 3 ? this.#line('(', text) : this.bulk(text);
   }
 
   /** Appends bytes that are already RESP-encoded. */
-  raw(bytes: Uint8Array): this {
+  raw(encoded: string | Uint8Array): this {
+    const bytes = toBytes('encoded', encoded);
     this.#reserve(bytes.length);
     this.#bytes.set(bytes, this.#end);
     this.#end += bytes.length;
@@ -133,7 +143,7 @@ export class RespWriter {
 
   #payload(type: string, prefix: string, value: string | Uint8Array): this {
     const isText = typeof value === 'string';
-    const length = isText ? Buffer.byteLength(value) : value.length;
+    const length = isText ? Buffer.byteLength(value) : toBytes('value', value).length;
     this.#number(type, prefix.length + length);
     this.#reserve(prefix.length + length + 2);
     if (prefix !== '') this.#end += this.#bytes.write(prefix, this.#end, 'latin1');
@@ -188,12 +198,19 @@ export class RespWriter {
 }
 
 function replaceNewlines(text: string): string {
+  checkString('text', text);
   return text.replace(/[\r\n]/g, ' ');
 }
 
 function formatDouble(value: number): string {
+  if (typeof value !== 'number') throw invalidArgument('value', 'a number', value);
   if (Number.isNaN(value)) return 'nan';
   if (value === Infinity) return 'inf';
   if (value === -Infinity) return '-inf';
   return Object.is(value, -0) ? '-0' : String(value);
+}
+
+function formatBigInt(value: bigint): string {
+  if (typeof value === 'bigint' || Number.isSafeInteger(value)) return String(value);
+  throw invalidArgument('value', 'an integer or a bigint', value);
 }

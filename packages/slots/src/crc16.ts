@@ -1,3 +1,5 @@
+import { checkInteger, toBytes } from './arguments.ts';
+
 // CRC16/XMODEM (polynomial 0x1021, initial value 0), as required by the Redis Cluster specification.
 const TABLE: Uint16Array = buildTable();
 
@@ -14,8 +16,19 @@ function buildTable(): Uint16Array {
 /** Second table for slicing-by-2, which processes two bytes per step and saves a third of the time. */
 const FIRST_OF_TWO: Uint16Array = TABLE.map((crc) => ((crc & 0xff) << 8) ^ TABLE[crc >>> 8]!);
 
+/**
+ * Computes the CRC16/XMODEM of `data`, or of its bytes from `start` up to `end`. A string is encoded as UTF-8.
+ * @throws TypeError INVALID_ARGUMENT if an argument has another type.
+ */
+export function crc16(data: string | Uint8Array, start = 0, end?: number): number {
+  const bytes = toBytes('data', data);
+  checkInteger('start', start);
+  checkInteger('end', end ?? 0);
+  return crc16Unchecked(bytes, start, end ?? bytes.length);
+}
+
 /** Computes the CRC16/XMODEM of `bytes[start, end)`. */
-export function crc16(bytes: Uint8Array, start: number, end: number): number {
+export function crc16Unchecked(bytes: Uint8Array, start: number, end: number): number {
   let crc = 0;
   let i = start;
   for (; i + 1 < end; i += 2) {

@@ -1,5 +1,6 @@
 // Where a cluster stores its databases. Database 0 is sharded by key. Every other database is stored whole, in a real
 // database of the master of one slot, so it fails over and migrates with that slot.
+import { checkInteger, invalidArgument } from './arguments.ts';
 import { keySlot, stringKeySlot } from './key-slot.ts';
 import type { SlotId } from './slot-id.ts';
 
@@ -10,26 +11,36 @@ const slots: SlotId[] = [];
 
 /** Returns the slot of all keys of a client database other than 0: that of its number. */
 export function getDatabaseSlot(database: number): SlotId {
-  return (slots[database] ??= stringKeySlot(`${database}`));
+  return (slots[database] ??= hashDatabase(database));
 }
 
-/** Returns the slot that decides where a key of a client database is stored: the key is `bytes[start, end)`. */
+function hashDatabase(database: number): SlotId {
+  checkInteger('database', database);
+  return stringKeySlot(`${database}`);
+}
+
+/** Returns the slot that decides where a key of a client database is stored. The key is given as for `keySlot`. */
 export function databaseKeySlot(
   database: number,
-  bytes: Uint8Array,
-  start = 0,
-  end: number = bytes.length,
+  key: string | Uint8Array,
+  start?: number,
+  end?: number,
 ): SlotId {
-  return database === 0 ? keySlot(bytes, start, end) : getDatabaseSlot(database);
+  if (database === 0) return keySlot(key, start, end);
+  checkInteger('database', database);
+  return getDatabaseSlot(database);
 }
 
 /** Returns the server database that stores a client database. Those from `BOOKKEEPING_DATABASE` up are one higher. */
 export function toServerDatabase(database: number): number {
+  if (typeof database !== 'number') throw invalidArgument('database', 'a number', database);
   return database < BOOKKEEPING_DATABASE ? database : database + 1;
 }
 
 /** Reverses `toServerDatabase`. Returns `null` for `BOOKKEEPING_DATABASE`. */
 export function toClientDatabase(serverDatabase: number): number | null {
+  if (typeof serverDatabase !== 'number')
+    throw invalidArgument('database', 'a number', serverDatabase);
   if (serverDatabase === BOOKKEEPING_DATABASE) return null;
   return serverDatabase < BOOKKEEPING_DATABASE ? serverDatabase : serverDatabase - 1;
 }
@@ -39,6 +50,7 @@ export function parseKeyCounts(
   info: ReadonlyMap<string, string>,
   toClient: (serverDatabase: number) => number | null = toClientDatabase,
 ): Map<number, number> {
+  if (typeof info?.get !== 'function') throw invalidArgument('info', 'a Map of INFO fields', info);
   const counts = new Map<number, number>();
   for (const [field, value] of info) {
     const database = /^db\d+$/.test(field) ? toClient(Number(field.slice(2))) : null;

@@ -1,22 +1,43 @@
-import { crc16, crc16Without } from './crc16.ts';
+import { checkInteger, toBytes } from './arguments.ts';
+import { crc16Unchecked, crc16Without } from './crc16.ts';
 import { hashToSlot, type SlotId } from './slot-id.ts';
 
 const OPEN_BRACE = 123;
 const CLOSE_BRACE = 125;
 
 /**
- * Computes the hash slot of the key `bytes[start, end)`. If the key has a hash tag (a non-empty substring between
- * the first `{` and the next `}`), only the tag is hashed, as in the Redis Cluster specification.
+ * Computes the hash slot of a key. If the key has a hash tag (a non-empty substring between the first `{` and the
+ * next `}`), only the tag is hashed, as in the Redis Cluster specification.
+ * @param key A string, which is encoded as UTF-8, or bytes, which are hashed without allocating.
+ * @param start The offset of the key's first byte. Default: 0.
+ * @param end The offset after its last byte, which must be within `key`. Default: the end of `key`.
+ * @throws TypeError INVALID_ARGUMENT if an argument has another type.
  */
-export function keySlot(bytes: Uint8Array, start: number, end: number): SlotId {
-  const hash = crc16Without(bytes, start, end, OPEN_BRACE);
-  return hash >= 0 ? hashToSlot(hash) : hashTaggedKey(bytes, start, end);
+export function keySlot(key: string | Uint8Array, start?: number, end?: number): SlotId {
+  if (
+    typeof key !== 'object' ||
+    typeof start !== 'number' ||
+    typeof end !== 'number' ||
+    !(start < end)
+  ) {
+    return checkAndHash(key, start, end);
+  }
+  const hash = crc16Without(key, start, end, OPEN_BRACE);
+  return hash >= 0 ? hashToSlot(hash) : hashTaggedKey(key, start, end);
 }
 
-/** Computes the hash slot of a string key, encoded as UTF-8. It allocates, so use `keySlot` on hot paths. */
+/** Computes the hash slot of a string key, as `keySlot` does. It takes no offsets, so you can pass it to `map`. */
 export function stringKeySlot(key: string): SlotId {
-  const bytes = new TextEncoder().encode(key);
-  return keySlot(bytes, 0, bytes.length);
+  return checkAndHash(key);
+}
+
+/** Cold path: a string, an empty key, or offsets that are missing or invalid. */
+function checkAndHash(key: string | Uint8Array, start = 0, end?: number): SlotId {
+  const bytes = toBytes('key', key);
+  const stop = end ?? bytes.length;
+  checkInteger('start', start);
+  checkInteger('end', stop);
+  return start < stop ? keySlot(bytes, start, stop) : hashToSlot(0);
 }
 
 /** Slow path for a key that contains `{`. */
@@ -26,5 +47,7 @@ function hashTaggedKey(bytes: Uint8Array, start: number, end: number): SlotId {
   let close = open + 1;
   while (close < end && bytes[close] !== CLOSE_BRACE) close++;
   const hasTag = close < end && close > open + 1;
-  return hashToSlot(hasTag ? crc16(bytes, open + 1, close) : crc16(bytes, start, end));
+  return hashToSlot(
+    hasTag ? crc16Unchecked(bytes, open + 1, close) : crc16Unchecked(bytes, start, end),
+  );
 }

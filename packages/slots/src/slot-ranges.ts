@@ -1,3 +1,4 @@
+import { checkString, invalidArgument } from './arguments.ts';
 import { parseSlotId, SLOT_COUNT } from './slot-id.ts';
 
 /** An inclusive range of slots. */
@@ -6,7 +7,7 @@ export type SlotRange = readonly [start: number, end: number];
 /**
  * A set of slots in normal form: ranges are sorted, have `start <= end`, and neither overlap nor touch. Equal sets
  * therefore have equal ranges. The set functions require and return this form, so pass untrusted ranges through
- * `normalizeRanges` first.
+ * `normalizeRanges` first. They throw a TypeError if they get anything other than pairs of integers.
  */
 export type SlotRanges = readonly SlotRange[];
 
@@ -18,6 +19,7 @@ const COUNTED_LENGTH_MIN = 1024;
  * argument itself if it is already normalized.
  */
 export function normalizeRanges(ranges: readonly SlotRange[]): SlotRanges | null {
+  if (!isArray(ranges) || !ranges.every(isArray)) return null;
   if (isNormal(ranges)) return ranges;
   const ordered: SlotRange[] = [];
   for (const [a, b] of ranges) {
@@ -29,6 +31,7 @@ export function normalizeRanges(ranges: readonly SlotRange[]): SlotRanges | null
 
 /** Counts the slots in a set. */
 export function countSlots(ranges: SlotRanges): number {
+  checkRanges(ranges);
   let count = 0;
   for (const [start, end] of ranges) count += end - start + 1;
   return count;
@@ -36,11 +39,15 @@ export function countSlots(ranges: SlotRanges): number {
 
 /** Returns the slots that are in either set. */
 export function unionRanges(left: SlotRanges, right: SlotRanges): SlotRanges {
+  checkRanges(left);
+  checkRanges(right);
   return mergeRanges([...left, ...right]);
 }
 
 /** Returns the slots of `left` that are not in `right`. Linear in the number of ranges. */
 export function subtractRanges(left: SlotRanges, right: SlotRanges): SlotRanges {
+  checkRanges(left);
+  checkRanges(right);
   const rest: SlotRange[] = [];
   let next = 0;
   for (const [start, end] of left) {
@@ -63,6 +70,8 @@ export function intersectRanges(left: SlotRanges, right: SlotRanges): SlotRanges
 
 /** Checks whether two sets contain the same slots. */
 export function equalRanges(left: SlotRanges, right: SlotRanges): boolean {
+  checkRanges(left);
+  checkRanges(right);
   return (
     left.length === right.length &&
     left.every(([start, end], i) => start === right[i]?.[0] && end === right[i]?.[1])
@@ -71,6 +80,9 @@ export function equalRanges(left: SlotRanges, right: SlotRanges): boolean {
 
 /** Checks whether the set contains the slot, using binary search. */
 export function hasSlot(ranges: SlotRanges, slot: number): boolean {
+  // Checking every range would take longer than the search.
+  if (!isArray(ranges) || (ranges.length > 0 && !isRange(ranges[0]))) checkRanges(ranges);
+  if (typeof slot !== 'number') throw invalidArgument('slot', 'a number', slot);
   let low = 0;
   let high = ranges.length;
   while (low < high) {
@@ -85,6 +97,7 @@ export function hasSlot(ranges: SlotRanges, slot: number): boolean {
 
 /** Lists every slot of a set, in ascending order. */
 export function listSlots(ranges: SlotRanges): number[] {
+  checkRanges(ranges);
   return ranges.flatMap(([start, end]) =>
     Array.from({ length: end - start + 1 }, (_, i) => start + i),
   );
@@ -92,11 +105,13 @@ export function listSlots(ranges: SlotRanges): number[] {
 
 /** Formats a set as CLUSTER NODES does: `0-8191 9000`. */
 export function formatRanges(ranges: SlotRanges, separator = ' '): string {
+  checkRanges(ranges);
   return ranges.map(([start, end]) => (start === end ? start : `${start}-${end}`)).join(separator);
 }
 
 /** Parses text such as `0-8191 9000` into normal form. Returns `null` if it is empty or has an invalid range. */
 export function parseRanges(text: string): SlotRanges | null {
+  checkString('text', text);
   const ranges: SlotRange[] = [];
   for (const token of text.split(' ')) {
     const [, start, end = start] = /^(\d{1,5})(?:-(\d{1,5}))?$/.exec(token) ?? [];
@@ -104,6 +119,20 @@ export function parseRanges(text: string): SlotRanges | null {
     ranges.push([Number(start), Number(end)]);
   }
   return normalizeRanges(ranges);
+}
+
+function checkRanges(ranges: SlotRanges): void {
+  if (isArray(ranges) && ranges.every(isRange)) return;
+  throw invalidArgument('ranges', 'pairs of integers, such as [[0, 8191]]', ranges);
+}
+
+function isRange(range: SlotRange | undefined): boolean {
+  return Number.isInteger(range?.[0]) && Number.isInteger(range?.[1]);
+}
+
+/** Unlike `Array.isArray`, does not narrow a readonly array to `any[]`. */
+function isArray(value: unknown): boolean {
+  return Array.isArray(value);
 }
 
 function isNormal(ranges: readonly SlotRange[]): boolean {

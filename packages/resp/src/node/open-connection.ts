@@ -1,5 +1,7 @@
 import net from 'node:net';
 import tls from 'node:tls';
+import { invalidArgument } from '../arguments.ts';
+import { invalidOption } from '../unknown-options.ts';
 
 /** `host:port` (an IPv6 host in brackets), a host and a port, or the path of a Unix socket. */
 export type ConnectAddress =
@@ -17,20 +19,29 @@ export interface Timers {
 
 /** Options of `openConnection`. */
 export interface ConnectOptions {
-  /** Time limit for connecting, including the TLS handshake. */
-  readonly timeoutMs: number;
+  /** Time limit for connecting, including the TLS handshake. Default: 5000. */
+  readonly timeoutMs?: number | undefined;
   /** Options of `tls.connect`; `{}` trusts the public certificate authorities. Default: no TLS. */
   readonly tls?: tls.ConnectionOptions | null | undefined;
   /** Reads into the caller's buffer instead of emitting `data` events; see `net.connect`. */
   readonly onread?: net.OnReadOpts | undefined;
   readonly clock?: Timers | undefined;
   /** Called once the connection is established and the TLS handshake is complete. */
-  readonly onConnect: () => void;
+  readonly onConnect?: (() => void) | undefined;
 }
 
 /** Idle time before the first TCP keepalive probe. Node.js then sends up to ten, one per second. */
 const KEEPALIVE_IDLE_MS = 5000;
 const PORT_MAX = 65_535;
+export const DEFAULT_TIMEOUT_MS = 5000;
+
+/** Throws INVALID_OPTION unless `typeof value` is `type`. NaN does not count as a number. */
+export function checkOptionType(name: string, value: unknown, type: string): void {
+  const actual: string = typeof value;
+  if (actual === type && !Number.isNaN(value)) return;
+  const expected = type === 'object' ? 'an object' : `a ${type}`;
+  throw invalidOption(invalidArgument(name, expected, value).message);
+}
 
 export const SYSTEM_TIMERS: Timers = {
   after(delayMs, callback) {
@@ -61,8 +72,12 @@ export function startTimeout(clock: Timers, timeoutMs: number, onTimeout: () => 
  * The caller must listen for `error`, which also reports an invalid address, and a timeout with the code `ETIMEDOUT`.
  * TCP keepalive closes the connection within 15 s if the peer has lost it, even while only a reply is awaited.
  */
-export function openConnection(address: ConnectAddress, options: ConnectOptions): net.Socket {
-  const { timeoutMs, onread, clock = SYSTEM_TIMERS } = options;
+export function openConnection(address: ConnectAddress, options: ConnectOptions = {}): net.Socket {
+  if (typeof options !== 'object' || options === null)
+    throw invalidArgument('options', 'an object', options);
+  const { timeoutMs = DEFAULT_TIMEOUT_MS, onread, clock = SYSTEM_TIMERS } = options;
+  checkOptionType('timeoutMs', timeoutMs, 'number');
+  if (options.onConnect) checkOptionType('onConnect', options.onConnect, 'function');
   const target = { ...parseAddress(address), ...(onread && { onread }) };
   const socket = connect(target, options.tls);
   socket.setNoDelay(true);
@@ -74,7 +89,7 @@ export function openConnection(address: ConnectAddress, options: ConnectOptions)
   socket.once('close', cancelTimeout);
   socket.once(options.tls ? 'secureConnect' : 'connect', () => {
     cancelTimeout();
-    options.onConnect();
+    options.onConnect?.();
   });
   return socket;
 }
@@ -94,7 +109,13 @@ function connect(
 }
 
 function isValid({ host, port }: { readonly host: string; readonly port: number }): boolean {
-  return Number.isInteger(port) && port >= 0 && port <= PORT_MAX && !host.includes('\0');
+  return (
+    Number.isInteger(port) &&
+    port >= 0 &&
+    port <= PORT_MAX &&
+    !host.includes('\0') &&
+    !host.includes('://')
+  );
 }
 
 /** Unlike HTTPS clients, `tls.connect` sends no SNI by default. Hosted Redis services route by it. */
@@ -103,7 +124,10 @@ function getServerName(target: Exclude<ConnectAddress, string>): { servername?: 
 }
 
 function parseAddress(address: ConnectAddress): Exclude<ConnectAddress, string> {
-  if (typeof address !== 'string') return address;
+  if (typeof address === 'object' && address !== null && ('host' in address || 'path' in address))
+    return address;
+  if (typeof address !== 'string')
+    throw invalidArgument('address', 'host:port, { host, port } or { path }', address);
   const colon = address.lastIndexOf(':');
   const host = address.slice(0, colon).replace(/^\[(.*)\]$/, '$1');
   return { host, port: Number(address.slice(colon + 1)) };

@@ -188,3 +188,11 @@ test('reads a reply that arrived while this process was stalled, instead of timi
   const { client } = await setUp([replyAndStall], { commandTimeoutMs: 300 });
   expect(await client.call(['PING'])).toMatchObject({ ok: true });
 });
+
+test('waits five seconds by default to connect, and for each reply', async () => {
+  const after = vi.fn<Timers['after']>(() => () => undefined);
+  const options = { clock: { after }, connectTimeoutMs: undefined, commandTimeoutMs: undefined };
+  const { client } = await setUp(['+PONG\r\n'], options);
+  expect(getCode(await client.call(['PING']))).toBe('ok');
+  expect(after.mock.calls.map(([delayMs]) => delayMs)).toEqual([5000, 5000]);
+});

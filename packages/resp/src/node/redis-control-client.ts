@@ -1,5 +1,6 @@
 import { Duplex } from 'node:stream';
 import type { ConnectionOptions } from 'node:tls';
+import { checkInteger } from '../arguments.ts';
 import { encodeCommand } from '../encode-command.ts';
 import { RespProtocolError } from '../errors.ts';
 import { PASS_THROUGH_LIMITS } from '../limits.ts';
@@ -7,6 +8,8 @@ import { omitEchoedArguments, type RespValue } from '../resp-value.ts';
 import { rejectUnknownOptions } from '../unknown-options.ts';
 import { ValueDecoder } from '../value-decoder.ts';
 import {
+  checkOptionType,
+  DEFAULT_TIMEOUT_MS,
   openConnection,
   startTimeout,
   SYSTEM_TIMERS,
@@ -35,7 +38,7 @@ export type ControlFailure =
 /** A successful reply. An error reply is always a failure, so that it cannot be taken for success or an empty result. */
 export type ControlReply = Exclude<RespValue, { readonly type: 'error' }>;
 
-/** The result of a command. The client's promises never reject. */
+/** The result of a command. The client's promises reject only if an argument is invalid. */
 export type ControlResult<T = ControlReply> =
   | { readonly ok: true; readonly value: T }
   | { readonly ok: false; readonly code: ControlFailure; readonly message: string };
@@ -71,9 +74,10 @@ export interface RedisControlClientOptions {
    * closes the connection with `AUTH_REFUSED`, so that the next call logs in again.
    */
   readonly logins?: ControlCredentials | null | undefined;
-  readonly connectTimeoutMs: number;
-  /** Time limit for each reply. `Infinity` leaves it to the caller. */
-  readonly commandTimeoutMs: number;
+  /** Time limit for connecting, including the TLS handshake. Default: 5000. */
+  readonly connectTimeoutMs?: number | undefined;
+  /** Time limit for each reply. `Infinity` leaves it to the caller. Default: 5000. */
+  readonly commandTimeoutMs?: number | undefined;
   /** Reports a late reply before it times out, since the server may only be busy. */
   readonly slow?:
     | {
@@ -95,26 +99,44 @@ export interface RedisControlClientOptions {
   readonly onError?: (error: Error) => void;
 }
 
-const OPTION_NAMES = {
-  address: 0,
-  socketPath: 0,
-  mayUseSocket: 0,
-  fallbackAddress: 0,
-  serve: 0,
-  tls: 0,
-  credentials: 0,
-  isAuthOptional: 0,
-  logins: 0,
-  connectTimeoutMs: 0,
-  commandTimeoutMs: 0,
-  slow: 0,
-  replyBytesMax: 0,
-  pendingMax: 0,
-  clock: 0,
-  onDown: 0,
-  onMessage: 0,
-  onError: 0,
-} satisfies Record<keyof RedisControlClientOptions, 0>;
+const OPTION_TYPES = {
+  address: 'string',
+  socketPath: 'string',
+  mayUseSocket: 'function',
+  fallbackAddress: 'string',
+  serve: 'function',
+  tls: 'object',
+  credentials: 'object',
+  isAuthOptional: 'boolean',
+  logins: 'function',
+  connectTimeoutMs: 'number',
+  commandTimeoutMs: 'number',
+  slow: 'object',
+  replyBytesMax: 'number',
+  pendingMax: 'number',
+  clock: 'object',
+  onDown: 'function',
+  onMessage: 'function',
+  onError: 'function',
+} satisfies Record<keyof RedisControlClientOptions, string>;
+
+const NULLABLE_OPTIONS: ReadonlySet<string> = new Set([
+  'fallbackAddress',
+  'tls',
+  'credentials',
+  'logins',
+]);
+
+function checkOptions(options: RedisControlClientOptions): void {
+  rejectUnknownOptions(options, OPTION_TYPES);
+  for (const [name, type] of Object.entries(OPTION_TYPES)) {
+    const value: unknown = Reflect.get(options, name);
+    const isUnset = value === undefined || (value === null && NULLABLE_OPTIONS.has(name));
+    if (!isUnset || name === 'address') checkOptionType(name, value, type);
+  }
+  if (options.credentials)
+    checkOptionType('credentials.password', options.credentials.password, 'string');
+}
 
 const CONNECTED: ControlResult<null> = { ok: true, value: null };
 
@@ -131,9 +153,9 @@ export class RedisControlClient {
   #opening: Promise<ControlResult<null>> | null = null;
   readonly #pending: ((result: ControlResult) => void)[] = [];
 
-  /** Throws a RangeError for an unknown option. It connects on first use. */
+  /** Throws a RangeError for an unknown option, or one of the wrong type. It connects on first use. */
   constructor(options: RedisControlClientOptions) {
-    rejectUnknownOptions(options, OPTION_NAMES);
+    checkOptions(options);
     this.#options = options;
   }
 
@@ -154,13 +176,13 @@ export class RedisControlClient {
   }
 
   /** Connects if necessary and sends a command. An error reply fails with `ERROR_REPLY`. */
-  async call(args: readonly (string | Uint8Array)[]): Promise<ControlResult> {
+  async call(args: readonly (string | Uint8Array | number | bigint)[]): Promise<ControlResult> {
     const opened = await this.connect();
     return opened.ok ? this.request(args) : opened;
   }
 
   /** Like `call`, but never connects, for sequences of commands that must reach the same server process. */
-  request(args: readonly (string | Uint8Array)[]): Promise<ControlResult> {
+  request(args: readonly (string | Uint8Array | number | bigint)[]): Promise<ControlResult> {
     return new Promise((resolve) => this.#send(encodeCommand(args), 1, resolve));
   }
 
@@ -169,6 +191,7 @@ export class RedisControlClient {
     const results: ControlResult[] = [];
     if (count === 0) return Promise.resolve(results);
     return new Promise((resolve) => {
+      checkInteger('count', count);
       this.#send(bytes, count, (result) => {
         if (results.push(result) === count) resolve(results);
       });
@@ -176,7 +199,8 @@ export class RedisControlClient {
   }
 
   #send(bytes: Uint8Array, count: number, onResult: (result: ControlResult) => void): void {
-    const { clock = SYSTEM_TIMERS, commandTimeoutMs, slow, pendingMax = 64 } = this.#options;
+    const { clock = SYSTEM_TIMERS, slow, pendingMax = 64 } = this.#options;
+    const { commandTimeoutMs = DEFAULT_TIMEOUT_MS } = this.#options;
     if (!this.#isConnected || this.#pending.length + count > pendingMax) {
       const failure = this.#isConnected
         ? fail('TOO_MANY_PENDING', `${pendingMax} commands are already in flight`)
@@ -223,7 +247,9 @@ export class RedisControlClient {
     if (!opened.ok) return opened;
     const requests = (logins?.() ?? (credentials ? [credentials] : [])).map(
       ({ username, password }) =>
-        this.request(username === null ? ['AUTH', password] : ['AUTH', username, password]),
+        this.request(
+          typeof username === 'string' ? ['AUTH', username, password] : ['AUTH', password],
+        ),
     );
     for (const reply of await Promise.all(requests)) {
       if (reply.ok) continue;
