@@ -115,11 +115,15 @@ module.exports = {
     },
     {
       name: 'control-planes',
-      comment: 'only proxy-server.ts chooses between the two control planes, member/ and upstream/',
+      comment:
+        'only the proxy server chooses between the two control planes, member/ and upstream/',
       severity: 'error',
       from: {
         path: '^packages/proxy-core/src/([^/]+)',
-        pathNot: ['^packages/proxy-core/src/proxy-server\\.ts$', ...TEST],
+        pathNot: [
+          '^packages/proxy-core/src/(proxy-server|load-control-plane|member-entry)\\.ts$',
+          ...TEST,
+        ],
       },
       to: {
         path: '^packages/proxy-core/src/(member|upstream)/',

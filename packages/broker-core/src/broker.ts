@@ -1,39 +1,39 @@
 import { EventEmitter } from 'node:events';
-import type { IncomingMessage, ServerResponse } from 'node:http';
 import {
   openApiDocument,
   type BrokerMonitor,
   type MetaSnapshot,
   type TimelineEvent,
-  type TimelineEventKind,
 } from '@undermoon/broker-api';
 import { joinHostPort, type ClusterName } from '@undermoon/cluster-meta';
 import type { BrokerClient } from '@undermoon/broker-api/client';
 import { toBrokerUrl } from '@undermoon/broker-api/internal';
 import type { FastifyInstance } from 'fastify';
 import { getErrorCode, sleep } from '@undermoon/runtime';
+import type { Broker, BrokerEvents } from './api.ts';
 import type { ApplyContext } from './core/state/command.ts';
 import { emptyStore, type StoreState } from './core/state/model.ts';
 import { storeViolations } from './core/state/invariants.ts';
-import { BrokerError } from './errors.ts';
-import { resolveOptions, type BrokerOptions, type ResolvedBrokerOptions } from './options.ts';
+import { BrokerError, validator } from './errors.ts';
+import {
+  resolveOptions,
+  type BrokerOptions,
+  type CheckedBrokerOptions,
+  type ResolvedBrokerOptions,
+} from './options.ts';
+import type * as Server from './server-entry.ts';
+import { waitUntilReady, type ReadyOptions } from './jobs/wait-until-ready.ts';
 import { AuditLog } from './store/audit-log.ts';
 import { DocumentCache } from './store/document-cache.ts';
 import { JsonDocument } from './store/document.ts';
 import { isAuthenticating } from './http/access-policy.ts';
-import { createHttpServer } from './http/http-server.ts';
-import { Forwarding } from './http/forward-to-leader.ts';
-import { MONITOR, createInProcessClient } from './http/in-process-client.ts';
 import { Mount } from './http/mount.ts';
 import type { BrokerStats } from './metrics/metric-definitions.ts';
-import { BrokerMetrics } from './metrics/metrics.ts';
 import type { Mutation } from './store/mutation.ts';
 import { isShared } from './persistence/meta-storage.ts';
 import { ClientPortLoop } from './jobs/client-port-loop.ts';
-import { LinkSurvey } from './surveys/link-survey.ts';
 import { MemberWatch, toOwnMember } from './surveys/member-watch.ts';
 import { ReporterRegistry } from './surveys/reporter-registry.ts';
-import { Replicator } from './jobs/standby-push.ts';
 import { createRevisionCounter } from './http/revision-counter.ts';
 import { RoleRecovery } from './jobs/role-recovery.ts';
 import { checkMigrationSupport } from './surveys/migration-support.ts';
@@ -42,51 +42,6 @@ import { ScaleJobs } from './jobs/scale-jobs.ts';
 import { SpareSurvey } from './surveys/spare-survey.ts';
 import { StoreRunner } from './store/store-runner.ts';
 import { WatchHub } from './store/watch-hub.ts';
-
-/**
- * A broker emits each event that it adds to the timeline under its `kind`, after it is stored. A listener that throws or
- * rejects is logged, and affects neither the broker nor other listeners.
- */
-export type BrokerEvents = Record<TimelineEventKind, [event: TimelineEvent]>;
-
-/** A metadata broker. It serves its HTTP API on its own port after `listen()`, or through `handler` after `start()`. */
-export interface Broker extends EventEmitter<BrokerEvents>, AsyncDisposable {
-  /** The address for `listen()`, as `host:port`. After `listen()` it has the bound port. */
-  readonly address: string;
-  /** `address` as a URL for clients, including `basePath`. It does not apply to a broker that is only mounted. */
-  readonly url: string;
-  /** The `host:port` of the metrics port with the bound port, or `null` before startup or without that option. */
-  readonly metricsAddress: string | null;
-  /**
-   * A request listener for node:http, Express and other frameworks, to be mounted under `basePath`. It responds to
-   * every request that it gets: with 503 NOT_RUNNING before startup and after `close()`, and with 403 FORBIDDEN if the
-   * broker has neither `token` nor `authorize`.
-   */
-  readonly handler: (request: IncomingMessage, response: ServerResponse) => void;
-  /**
-   * Calls the API in this process, with the role `admin`. It needs no port and no closing. With etcd
-   * storage, the broker needs a `token` to forward its changes to the leader, unless the leader admits any caller.
-   */
-  readonly client: BrokerClient;
-  /**
-   * Loads the stored state and starts serving through `handler` and `client`, without opening a port. Call either
-   * this or `listen()`, once. Rejects with STORE_DAMAGED, STORE_LOCKED, STORE_UNREADABLE or INVALID_OPTION, and leaves
-   * nothing open in that case.
-   */
-  start(): Promise<this>;
-  /** Like `start()`, but also listens on `address`. It can also reject with LISTEN_FAILED. */
-  listen(): Promise<this>;
-  /**
-   * Shuts down gracefully. `/readyz` fails immediately, and new requests are rejected after `shutdownDelayMs`.
-   * Requests in flight may finish before the storage is closed. Their connections are destroyed after a total of
-   * `drainTimeoutMs` (default 10,000). The server that `handler` is mounted in stays open. Idempotent.
-   */
-  close(options?: { readonly drainTimeoutMs?: number }): Promise<void>;
-  /** Destroys all connections and rejects queued mutations. Resolves once the storage is closed. Idempotent. */
-  destroy(reason?: Error): Promise<void>;
-  /** Returns an immutable snapshot of the current state. Throws NOT_RUNNING before startup. */
-  state(): MetaSnapshot;
-}
 
 /** Creates a broker. Nothing is opened until `start()` or `listen()`. Throws INVALID_OPTION naming the invalid option. */
 export function createBroker(options: BrokerOptions = {}): Broker {
@@ -97,14 +52,15 @@ interface Components {
   readonly reporters: ReporterRegistry;
   readonly app: FastifyInstance;
   readonly runner: StoreRunner;
-  readonly replicator: Replicator;
-  readonly metrics: BrokerMetrics;
+  readonly replicator: Server.Replicator;
+  readonly metrics: Server.BrokerMetrics;
   readonly audit: AuditLog;
-  readonly forwarding: Forwarding | null;
+  readonly forwarding: Server.Forwarding | null;
   readonly recovery: RoleRecovery;
   readonly reconciler: ReconcileLoop;
-  readonly links: LinkSurvey;
+  readonly links: Server.LinkSurvey;
   readonly clientPorts: ClientPortLoop;
+  readonly applyContext: () => ApplyContext;
 }
 
 const DRAIN_TIMEOUT_MS = 10_000;
@@ -112,7 +68,10 @@ const DRAIN_TIMEOUT_MS = 10_000;
 class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
   readonly handler: Broker['handler'] = (request, response) =>
     this.#mount.handle(request, response);
-  readonly #options: ResolvedBrokerOptions;
+  readonly #checked: CheckedBrokerOptions;
+  /** Set early in the startup. */
+  #loaded: { readonly server: typeof Server; readonly options: ResolvedBrokerOptions } | null =
+    null;
   readonly #mount: Mount;
   #client: BrokerClient | null = null;
   #monitor: BrokerMonitor | null = null;
@@ -125,19 +84,19 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
   readonly #destroyed = new AbortController();
   #port: number;
 
-  constructor(options: ResolvedBrokerOptions) {
+  constructor(options: CheckedBrokerOptions) {
     super();
-    this.#options = options;
+    this.#checked = options;
     this.#mount = new Mount(options.basePath);
     this.#port = options.port;
   }
 
   get address(): string {
-    return joinHostPort(this.#options.host, this.#port);
+    return joinHostPort(this.#checked.host, this.#port);
   }
 
   get url(): string {
-    return toBrokerUrl(`${this.address}${this.#options.basePath}`, this.#options.tls);
+    return toBrokerUrl(`${this.address}${this.#checked.basePath}`, this.#checked.tls);
   }
 
   get metricsAddress(): string | null {
@@ -145,8 +104,16 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
   }
 
   get client(): BrokerClient {
-    this.#client ??= createInProcessClient(this.handler, this.#options);
+    this.#client ??= this.#server.createInProcessClient(this.handler, this.#options);
     return this.#client;
+  }
+
+  get #server(): typeof Server {
+    return (this.#loaded ?? throwNotRunning()).server;
+  }
+
+  get #options(): ResolvedBrokerOptions {
+    return (this.#loaded ?? throwNotRunning()).options;
   }
 
   get #advertisedUrl(): string | null {
@@ -155,8 +122,13 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
   }
 
   state(): MetaSnapshot {
-    if (this.#running === null) throw new BrokerError('NOT_RUNNING', 'the broker is not running');
-    return this.#running.runner.state;
+    return (this.#running ?? throwNotRunning()).runner.state;
+  }
+
+  waitUntilReady(cluster: string, options: ReadyOptions = {}): Promise<void> {
+    const getRunning = (): Components =>
+      (this.#stopping === null ? this.#running : null) ?? throwNotRunning();
+    return waitUntilReady(cluster, options, { ...this.#checked, getRunning });
   }
 
   start(): Promise<this> {
@@ -176,7 +148,15 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
     if (this.#isStarted) throw new BrokerError('NOT_RUNNING', 'a broker can only be started once');
     this.#isStarted = true;
     this.#hasPort = hasPort;
-    const { storage, logger } = this.#options;
+    const { createStorage, logger } = this.#checked;
+    const server = await import('./server-entry.ts');
+    const storage = await createStorage();
+    this.#loaded = { server, options: { ...this.#checked, storage } };
+    // A shared storage can take long to load, and `close` could not abort it yet.
+    if (this.#stopping !== null && isShared(storage)) {
+      await storage.close();
+      throwNotRunning();
+    }
     this.#checkReachable();
     const running = await this.#build();
     try {
@@ -209,7 +189,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
     const { runner, metrics } = running;
     const { controlPassword, tlsOptions: tls, logger, clock } = this.#options;
     this.#options.monitor?.start({
-      client: createInProcessClient(this.handler, this.#options, MONITOR),
+      client: this.#server.createInProcessClient(this.handler, this.#options, this.#server.MONITOR),
       isAuthenticating: isAuthenticating(this.#options),
       controlPassword,
       tls,
@@ -265,7 +245,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
   }
 
   close(options: { readonly drainTimeoutMs?: number } = {}): Promise<void> {
-    this.#stopping ??= this.#close(options.drainTimeoutMs ?? DRAIN_TIMEOUT_MS);
+    this.#stopping ??= this.#close(validator.resolveDrainTimeout(options, DRAIN_TIMEOUT_MS));
     return this.#stopping;
   }
 
@@ -281,9 +261,10 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
     const running = this.#running;
     this.#isStarted = true;
     if (running === null) {
+      const storage = this.#loaded?.options.storage;
       await this.#mount.close();
       // Abort a startup that is still waiting for the storage.
-      if (isShared(this.#options.storage)) await this.#options.storage.close();
+      if (storage && isShared(storage)) await storage.close();
       return;
     }
     const cancelForceClose = this.#options.clock.after(drainTimeoutMs, () =>
@@ -355,7 +336,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
     const spares: SpareSurvey = createSpareSurvey(options, () => context);
     const applyContext = (): ApplyContext => createApplyContext(options, reporters, spares);
     const hub = createWatchHub(initial, options);
-    const metrics = new BrokerMetrics({
+    const metrics = new this.#server.BrokerMetrics({
       storage,
       stats: () =>
         getStats(options, { runner, hub, reporters, recovery, links }, this.#memberWatch),
@@ -393,7 +374,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
       options,
       runner,
       cache: new DocumentCache(options.migrationLimit, options.cacheBytesMax),
-      replicator: createReplicator(options, runner),
+      replicator: createReplicator(this.#server, options, runner),
       scaleJobs,
       switchingClusters: this.#switchingClusters,
       measuredClusters: new Set<ClusterName>(),
@@ -411,7 +392,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
       getAdvertisedUrl: () => this.#advertisedUrl,
       isStopping: () => this.#stopping !== null,
     };
-    const app: FastifyInstance = createHttpServer(context, hub);
+    const app: FastifyInstance = this.#server.createHttpServer(context, hub);
     app.addHook('preClose', async () => scaleJobs.stop());
     app.addHook('preClose', async () => spares.stop());
     this.#closeConnectionsWhenClosing(app);
@@ -419,8 +400,8 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
     return { ...context, app, forwarding, reconciler };
   }
 
-  #createLinkSurvey(runner: StoreRunner, isLeader: () => boolean): LinkSurvey {
-    return new LinkSurvey({
+  #createLinkSurvey(runner: StoreRunner, isLeader: () => boolean): Server.LinkSurvey {
+    return new this.#server.LinkSurvey({
       ...this.#options,
       isLeader,
       isSwitching: () => this.#switchingClusters.size > 0,
@@ -441,10 +422,14 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
     }
   }
 
-  #installForwarding(app: FastifyInstance): Forwarding | null {
+  #installForwarding(app: FastifyInstance): Server.Forwarding | null {
     const { storage, dumpBytesMax, ...options } = this.#options;
     if (!isShared(storage)) return null;
-    const forwarding = new Forwarding({ ...options, storage, responseBytesMax: dumpBytesMax });
+    const forwarding = new this.#server.Forwarding({
+      ...options,
+      storage,
+      responseBytesMax: dumpBytesMax,
+    });
     forwarding.install(app);
     return forwarding;
   }
@@ -457,6 +442,13 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
   }
 }
 
+function throwNotRunning(): never {
+  throw new BrokerError(
+    'NOT_RUNNING',
+    'the broker is not running: use it between start() or listen() and close()',
+  );
+}
+
 function getStats(
   { tls, clock, monitor }: ResolvedBrokerOptions,
   parts: {
@@ -464,7 +456,7 @@ function getStats(
     hub: WatchHub;
     reporters: ReporterRegistry;
     recovery: RoleRecovery;
-    links: LinkSurvey;
+    links: Server.LinkSurvey;
   },
   { members }: MemberWatch,
 ): BrokerStats {
@@ -488,8 +480,12 @@ function getStats(
   };
 }
 
-function createReplicator(options: ResolvedBrokerOptions, runner: StoreRunner): Replicator {
-  return new Replicator(options.replicaAddresses, {
+function createReplicator(
+  server: typeof Server,
+  options: ResolvedBrokerOptions,
+  runner: StoreRunner,
+): Server.Replicator {
+  return new server.Replicator(options.replicaAddresses, {
     ...options,
     // Brokers that share a storage do not need to replicate to each other.
     intervalSeconds: isShared(options.storage) ? 0 : options.syncMetaInterval,

@@ -74,6 +74,16 @@ export function checkCustomRoutes(
       `routes[${index}]`,
     );
     const { method, path } = route;
+    if (
+      typeof method !== 'string' ||
+      typeof path !== 'string' ||
+      typeof route.handle !== 'function'
+    ) {
+      throw new BrokerError(
+        'INVALID_OPTION',
+        `routes[${index}]: expected a method, a path and a handle function`,
+      );
+    }
     const problem = validatePath(path) ?? (taken.has(key(method, path)) ? 'is taken' : null);
     if (problem !== null) {
       throw new BrokerError('INVALID_OPTION', `routes[${index}]: ${method} ${path} ${problem}`);

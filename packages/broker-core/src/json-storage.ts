@@ -25,6 +25,9 @@ export function createJsonStorage(store: JsonStore): MetaStorage {
   if (typeof store.load !== 'function' || typeof store.save !== 'function') {
     throw new BrokerError('INVALID_OPTION', 'storage: load and save must be functions');
   }
+  if (typeof (store.close ?? store.load) !== 'function') {
+    throw new BrokerError('INVALID_OPTION', 'storage: close must be a function');
+  }
   const close = async (): Promise<void> => void (await store.close?.());
   return {
     load: async () => {

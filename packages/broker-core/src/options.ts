@@ -21,7 +21,7 @@ import { checkCustomRoutes, type CustomRoute } from './custom-route.ts';
 import { BrokerError, validator } from './errors.ts';
 import { BROKER_OPTIONS, INTERNAL_LIMITS } from './option-table.ts';
 import { AuditFile } from './persistence/audit-file.ts';
-import { isShared, type MetaStorage } from './persistence/meta-storage.ts';
+import type { MetaStorage } from './persistence/meta-storage.ts';
 import { createRejectionLog } from './proxies/proxy-command.ts';
 import { createProxyGateway, type ProxyGateway } from './proxies/proxy-gateway.ts';
 import {
@@ -29,7 +29,12 @@ import {
   type ResolvedSecurityOptions,
   type SecurityOptions,
 } from './security-options.ts';
-import { createStorage, type StorageChoice } from './storage-options.ts';
+import {
+  electsLeader,
+  resolveStorage,
+  type StorageChoice,
+  type StorageFactory,
+} from './storage-options.ts';
 
 /** Options for `createBroker`. Where undermoon 0.6.2 has the same setting, its name and default are kept. */
 export interface BrokerOptions extends OptionInput<typeof BROKER_OPTIONS>, SecurityOptions {
@@ -81,21 +86,26 @@ export interface ResolvedBrokerOptions
   readonly proxyGateway: ProxyGateway;
 }
 
+/** The options of a broker that has not started, and so has no storage yet. */
+export type CheckedBrokerOptions = Omit<ResolvedBrokerOptions, 'storage'> & {
+  readonly createStorage: StorageFactory;
+};
+
 // Buffers tens of thousands of audit entries while the disk is slow.
 const AUDIT_BUFFER_BYTES = 8 * 1024 * 1024;
 
 /** Applies defaults. Throws INVALID_OPTION naming the invalid option. */
-export function resolveOptions(options: BrokerOptions): ResolvedBrokerOptions {
+export function resolveOptions(options: BrokerOptions): CheckedBrokerOptions {
   const values = validator.resolve(BROKER_OPTIONS, options, {
     authorize: 0,
     tls: 0,
-    registry: 0,
+    registry: ['registerMetric'],
     storage: 0,
-    routes: 0,
-    monitor: 0,
-    console: 0,
+    routes: 'array',
+    monitor: ['start', 'stop'],
+    console: ['start', 'stop'],
     logger: 0,
-    clock: 0,
+    clock: ['now', 'monotonicMs', 'after'],
     proxyGateway: 0,
     internalLimits: 0,
   });
@@ -103,10 +113,11 @@ export function resolveOptions(options: BrokerOptions): ResolvedBrokerOptions {
     const message = 'monitor: cannot be combined with console, which includes one';
     throw new BrokerError('INVALID_OPTION', message);
   }
-  const { logger = silentLogger, clock = systemClock } = options;
+  const logger = options.logger ?? silentLogger;
+  const clock = options.clock ?? systemClock;
   const security = resolveSecurityOptions(options, values, logger);
   const access = { ...security, onFailure: createRejectionLog(logger, clock) };
-  const storage = createStorage(options.storage ?? 'memory', {
+  const createStorage = resolveStorage(options.storage ?? 'memory', {
     tlsContext: security.tls,
     enableOrderedProxy: values.enableOrderedProxy,
     stateBytesMax: values.dumpBytesMax,
@@ -115,7 +126,7 @@ export function resolveOptions(options: BrokerOptions): ResolvedBrokerOptions {
     clock,
     logger,
   });
-  if (isShared(storage) && !storage.ignoresPushes) checkLeaderElection(values);
+  if (electsLeader(options.storage ?? 'memory')) checkLeaderElection(values);
   return {
     ...values,
     ...validator.resolveIntegers('internalLimits', INTERNAL_LIMITS, options.internalLimits, 1),
@@ -124,7 +135,7 @@ export function resolveOptions(options: BrokerOptions): ResolvedBrokerOptions {
     port: getAddressPort(values.address),
     basePath: toBasePath(values.basePath),
     advertiseUrl: toAdvertiseUrl(values),
-    storage,
+    createStorage,
     clusterConfig: toClusterConfig(values),
     auditFile: toAuditFile(options, values),
     proxyGateway: { ...createProxyGateway(access), ...options.proxyGateway },
@@ -165,7 +176,8 @@ function checkLeaderElection({ address, advertiseAddress, replicaAddresses }: Ta
 
 function toAuditFile(options: BrokerOptions, values: TableOptions): AuditFile | null {
   const { auditFileBytesMax: bytesMax, auditFilesMax: filesMax } = values;
-  const { storage, logger = silentLogger } = options;
+  const storage = options.storage ?? 'memory';
+  const logger = options.logger ?? silentLogger;
   const isFile = typeof storage === 'object' && 'kind' in storage && storage.kind === 'file';
   const { auditFile: path = isFile ? `${storage.path}.audit` : null } = options;
   if (path === null) return null;

@@ -29,6 +29,49 @@ function record(broker: Broker, ...names: (keyof BrokerEvents)[]): unknown[] {
   return events;
 }
 
+test('treats null options as not set', async () => {
+  const options: object = { storage: null, logger: null, clock: null };
+  expect(await (await start(options)).client.clusterNames()).toEqual([]);
+});
+
+test('waitUntilReady names what is missing until the cluster is served and in sync', async () => {
+  const observed = { hasMetadata: false, isUp: false, hasSynced: false };
+  const broker: Broker = await start({
+    proxyGateway: {
+      fetchEpoch: async () => (observed.hasMetadata ? broker.state().globalEpoch : null),
+      fetchStatus: async () =>
+        (broker.state().clusters.get('demo')?.shards ?? []).flatMap(({ servers, master }) =>
+          servers.map(({ address: node }) => ({
+            ...observed,
+            node,
+            master: node === master ? null : master,
+            isManaged: false,
+            isLinked: true,
+            runId: null,
+            keyCount: 0,
+          })),
+        ),
+    },
+  });
+  const check = () => broker.waitUntilReady('demo', { timeoutMs: 0 });
+  await expect(check()).rejects.toMatchObject({ code: 'CLUSTER_NOT_FOUND' });
+  await addProxies(broker.client, 2);
+  await broker.client.createCluster('demo', 4);
+  await expect(check()).rejects.toThrow('is unreachable');
+  observed.hasMetadata = true;
+  await expect(check()).rejects.toThrow('is not serving');
+  observed.isUp = true;
+  const ready = broker.waitUntilReady('demo');
+  await expect(check()).rejects.toThrow('is not in sync');
+  observed.hasSynced = true;
+  await ready;
+
+  observed.isUp = false;
+  await expect(check()).rejects.toMatchObject({ code: 'NOT_READY' });
+  const [wait] = await Promise.allSettled([broker.waitUntilReady('demo'), broker.close()]);
+  expect(wait).toMatchObject({ reason: { code: 'NOT_RUNNING' } });
+});
+
 describe('events', () => {
   test('describe a failover of each shard, and the replacement of the proxy', async () => {
     const { broker, client } = await startBroker();
@@ -161,6 +204,9 @@ test.each<[string, () => unknown, string]>([
 });
 
 test.each<[object, string]>([
+  [{ routes: {} }, 'routes: expected an array'],
+  [{ routes: [{ method: 'GET', path: '/a' }] }, 'a handle function'],
+  [{ console: true }, 'console: expected an object with the method start()'],
   [{ tokn: 'x' }, 'unknown option "tokn", did you mean "token"?'],
   [{ token: { fille: 'x' } }, 'did you mean "file"?'],
   [{ tls: { certfile: 'x' } }, 'did you mean "tls.certFile"?'],

@@ -8,7 +8,7 @@ import type { CancelTimer, Millis } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
 import { afterAll, beforeAll, onTestFinished } from 'vitest';
 import type { BrokerOptions } from '../src/options.ts';
-import { createBroker, type Broker } from '../src/broker.ts';
+import { createBroker, type Broker } from '../src/index.ts';
 import { address, buildStatuses } from './store-fixture.ts';
 
 /** A clock with manually advanced wall time and real timers. */

@@ -1,6 +1,6 @@
 import { hostname } from 'node:os';
 import type { BrokerTransportOptions } from '@undermoon/broker-api/client';
-import { parseNodeAddress } from '@undermoon/cluster-meta';
+import { parseNodeAddress, type NodeAddress } from '@undermoon/cluster-meta';
 import type { Clock, Logger, OptionInput, Random, TlsOptions } from '@undermoon/runtime';
 import { OptionValidator, silentLogger } from '@undermoon/runtime';
 import {
@@ -52,7 +52,7 @@ export function getDefaultReporterId(metricsAddress: string | null): string {
   return metricsAddress === null ? host : `${host}@${metricsAddress}`;
 }
 
-const validator = new OptionValidator(
+export const validator: OptionValidator<NodeAddress> = new OptionValidator(
   (message) => new FailoverError('INVALID_OPTION', message),
   parseNodeAddress,
 );
@@ -62,9 +62,9 @@ export function resolveOptions(options: CoordinatorOptions): ResolvedOptions {
   const values = validator.resolve(COORDINATOR_OPTIONS, options, {
     tls: 0,
     logger: 0,
-    clock: 0,
-    random: 0,
-    onEvent: 0,
+    clock: ['now', 'monotonicMs', 'after'],
+    random: ['next'],
+    onEvent: 'function',
     headers: 0,
     dispatcher: 0,
   });

@@ -105,6 +105,10 @@ test.each<[object, string]>([
   [{ limits: { bulkBytesMax: 0 } }, 'limits.bulkBytesMax'],
   [{ tls: true }, 'tls: expected an object'],
   [{ logger: true }, 'logger: expected an object'],
+  [{ upstream: undefined }, 'upstream: got undefined'],
+  [{ pausesWhenBusy: 'false' }, 'pausesWhenBusy: expected a boolean'],
+  [{ onShutdown: true }, 'onShutdown: expected a function'],
+  [{ tls: { serverName: null } }, 'tls.serverName: expected a string'],
   [{ sockets: 'raw' }, 'sockets: expected'],
 ])('rejects the options %j', (options, message) => {
   const error = { code: 'INVALID_OPTION', message: expect.stringContaining(message) as unknown };
@@ -117,6 +121,13 @@ test('rejects a port as the argument of listen', async () => {
   });
   await expect(server.listen(80)).rejects.toMatchObject({ code: 'INVALID_OPTION' });
 });
+
+test.each<object>([{ drainTimeoutMs: '5' }, { drainTimeoutMs: NaN }])(
+  'close rejects %o',
+  async (options) => {
+    await expect(createProxyServer().close(options)).rejects.toThrow('drainTimeoutMs: expected');
+  },
+);
 
 test('treats undefined options as not set', () => {
   const options: object = { password: undefined, slowLog: { sampleRate: undefined } };

@@ -10,6 +10,7 @@ export { silentLogger } from './logger.ts';
 export type { LogFields, Logger, ReservedLogKey } from './logger.ts';
 export { listSettings, OptionValidator } from './options.ts';
 export type {
+  OptionCheck,
   OptionDefinition,
   OptionInput,
   OptionTable,

@@ -63,6 +63,9 @@ export function listSettings<T extends OptionTable>(
   });
 }
 
+/** What an option outside a table must be: a type, an object with these methods, or 0 if the caller checks it. */
+export type OptionCheck = 0 | 'function' | 'boolean' | 'array' | readonly string[];
+
 /** Validates the options of a library. Every method throws the library's own error, which names the option. */
 export class OptionValidator<Address> {
   readonly #createError: (message: string) => Error;
@@ -84,13 +87,15 @@ export class OptionValidator<Address> {
   resolve<T extends OptionTable, Input extends object>(
     table: T,
     input: Input,
-    others: Record<Exclude<keyof Input, keyof T>, 0>,
+    others: Record<Exclude<keyof Input, keyof T>, OptionCheck>,
     path?: string,
   ): OptionValues<T, Address> {
     const error =
       findUnknownOption(input, Object.keys({ ...table, ...others }), path) ??
       findLoggerError(Reflect.get(input, 'logger'));
     if (error !== null) throw this.#createError(error);
+    for (const [name, check] of Object.entries<OptionCheck>(others))
+      this.#checkOther(name, check, Reflect.get(input, name));
     const values = Object.entries(table).map(([key, entry]) => {
       const value: unknown = Reflect.get(input, key) ?? entry.default;
       const name = path === undefined ? key : `${path}.${key}`;
@@ -120,6 +125,23 @@ export class OptionValidator<Address> {
     const range = max === Infinity ? `of at least ${min}` : `from ${min} to ${max}`;
     const given = typeof value === 'number' ? value : typeof value;
     this.#reject(name, `an integer ${range}, got ${given}`);
+  }
+
+  /** Validates the options of a server's `close`, and returns `drainTimeoutMs`. */
+  resolveDrainTimeout(options: { readonly drainTimeoutMs?: number }, defaultMs: number): number {
+    const table = { drainTimeoutMs: { type: 'int', default: defaultMs, doc: '' } } as const;
+    return this.resolve(table, options, {}).drainTimeoutMs;
+  }
+
+  #checkOther(name: string, check: OptionCheck, value: unknown): void {
+    if (check === 0 || value === undefined || value === null) return;
+    if (typeof check === 'string') {
+      const type = Array.isArray(value) ? 'array' : typeof value;
+      if (type !== check) this.#reject(name, check === 'array' ? 'an array' : `a ${check}`);
+      return;
+    }
+    const missing = check.find((key) => typeof Reflect.get(new Object(value), key) !== 'function');
+    if (missing !== undefined) this.#reject(name, `an object with the method ${missing}()`);
   }
 
   // Strings are not echoed, because they may contain credentials.

@@ -62,6 +62,47 @@ it('examples of all READMEs compile and run with the packed libraries', async ()
   await expect(runExamples(directory, standalone)).resolves.toBeUndefined();
 }, 240_000);
 
+/** Runs statements in a new process, and lists the installed files that each has loaded. */
+async function listLoadedFiles(...statements: string[]): Promise<string[]> {
+  const program = `
+    import { Session } from 'node:inspector';
+    const session = new Session();
+    const urls = [];
+    session.connect();
+    session.on('Debugger.scriptParsed', ({ params }) => urls.push(params.url));
+    session.post('Debugger.enable');
+    const report = () => console.log(urls.splice(0).flatMap((url) => url.split('node_modules').slice(1).slice(-1)).join());
+    ${statements.map((statement) => `${statement}; report();`).join('\n')}`;
+  const args = ['--input-type=module', '--eval', program];
+  return (await run(process.execPath, args, { cwd: installed.directory })).stdout.split('\n');
+}
+
+it('the proxy loads the code of a cluster node only when one starts', async () => {
+  const [onImport, onListen] = await listLoadedFiles(
+    "const { createProxyServer } = await import('@undermoon/proxy-core')",
+    '(await createProxyServer({ address: null }).listen()).destroy()',
+  );
+  for (const part of ['/member-entry', '/migration/dist/index', '/replication-stream/']) {
+    expect(onImport).not.toContain(part);
+    expect(onListen).toContain(part);
+  }
+});
+
+it('the broker loads its HTTP libraries when it starts', async () => {
+  const [onImport, onStart, afterwards] = await listLoadedFiles(
+    "const { createBroker } = await import('@undermoon/broker-core')",
+    'const broker = await createBroker().start()',
+    'await broker.client.clusterNames(); await broker.close()',
+  );
+  for (const part of ['/fastify/', '/undici/', '/prom-client/']) {
+    expect(onImport).not.toContain(part);
+    expect(onStart).toContain(part);
+  }
+  expect(`${onImport}${onStart}`).not.toMatch(/kubernetes-client|etcd-storage|http-store/);
+  // undici itself loads its HTTP parser with the first connection.
+  expect(afterwards).toMatch(/^(\/undici\/lib\/llhttp\/[^,]*,?)*$/);
+});
+
 it.each(projects)(
   'the example project %s installs and passes its test',
   async (name) => {

@@ -17,7 +17,7 @@ for (const folder of readdirSync(path.join(root, 'packages'))) {
   packageNames.push(name);
   for (const [subpath, target] of Object.entries(exports)) {
     // Subpaths without declarations exist only for the tools of this repository.
-    if (target.types === undefined || subpath === './internal') continue;
+    if (target.types === undefined || subpath.startsWith('./internal')) continue;
     entryPoints.set(path.join(directory, target['@undermoon/source']), name + subpath.slice(1));
   }
 }

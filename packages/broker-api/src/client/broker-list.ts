@@ -1,7 +1,7 @@
 import { withDeadline } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
 import { BROKER_ROUTES } from '../routes.ts';
-import { isConnectFailure } from './connector.ts';
+import { isConnectFailure } from './connection.ts';
 import { BrokerClientError } from './errors.ts';
 import type { BrokerExchange, ExchangeResponse, ExchangeRequest } from './exchange.ts';
 import { checkBrokers } from './options.ts';

@@ -8,7 +8,8 @@ import type { BrokerMethod } from '../contract/route.ts';
 import { errorBodySchema } from '../payloads/error-body.ts';
 import { parsePayloadText } from '../payloads/parse-payload.ts';
 import { MASS_FAILURE_HEADER, REPORTER_HEADER } from '../routes.ts';
-import { createConnector, toBrokerUrl } from './connector.ts';
+import { toBrokerUrl } from './connection.ts';
+import { createConnector } from './connector.ts';
 import { BrokerClientError, type BrokerClientErrorCode } from './errors.ts';
 import type { BrokerHeaders, ResolvedClientOptions } from './options.ts';
 

@@ -104,7 +104,8 @@ export function resolveClientOptions(options: BrokerClientOptions): ResolvedClie
 
 /** Returns the addresses in their normal form. Throws INVALID_OPTION naming a malformed one. */
 export function checkBrokers(brokers: readonly string[]): readonly string[] {
-  if (typeof brokers !== 'object') throw invalidOption('brokers: expected an array of addresses');
+  if (typeof brokers?.map !== 'function')
+    throw invalidOption('brokers: expected an array of addresses');
   return brokers.map((broker) => {
     const address = parseBrokerAddress(broker);
     if (address !== null) return address;
@@ -130,7 +131,8 @@ function loadCredentials({
 
 // A `Headers` or `Map` object has no properties, so its entries would be dropped silently.
 function checkHeaders(headers: BrokerHeaders): void {
-  if (Symbol.iterator in headers) throw invalidOption('headers: expected a plain object');
+  if (typeof headers !== 'object' || headers === null || Symbol.iterator in headers)
+    throw invalidOption('headers: expected a plain object');
   for (const [name, value] of Object.entries(headers)) {
     if (typeof value !== 'string') throw invalidOption(`headers.${name}: expected a string`);
   }

@@ -80,6 +80,9 @@ export class RouteCalls {
 
   #send(name: BrokerRouteName, input: AnyInput = {}): Promise<ExchangeResponse> {
     const route: RouteContract = BROKER_ROUTES[name];
+    if (route === undefined) throw new BrokerClientError('INVALID_OPTION', `unknown route ${name}`);
+    if (route.body && (input.body ?? null) === null)
+      throw new BrokerClientError('INVALID_OPTION', `${name}: expected a request body`);
     const { params, waitMs, signal } = input;
     const fields = route.query && encodePayload(route.query, input.query ?? {});
     const query: Record<string, string> = {};

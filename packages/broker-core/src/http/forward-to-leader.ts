@@ -1,7 +1,6 @@
 import { BROKER_ROUTES, type BrokerErrorCode, type BrokerMethod } from '@undermoon/broker-api';
 import {
   CONSOLE_TIME_HEADER,
-  createConnector,
   errorBodySchema,
   isConnectFailure,
   MASS_FAILURE_HEADER,
@@ -9,6 +8,7 @@ import {
   REPORTER_HEADER,
   toBrokerUrl,
 } from '@undermoon/broker-api/internal';
+import { createConnector } from '@undermoon/broker-api/internal/http';
 import { explainTlsError, type Clock, type Logger } from '@undermoon/runtime';
 import type { Secret, TlsContext } from '@undermoon/runtime/node';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';

@@ -1,5 +1,6 @@
 import type { ClockOffset, ControlMember, LinkFindings, StoredProxy } from '@undermoon/broker-api';
-import { LINK_SOURCES_MAX, LinkReporter } from '@undermoon/broker-api/internal';
+import { LINK_SOURCES_MAX } from '@undermoon/broker-api/internal';
+import { LinkReporter } from '@undermoon/broker-api/internal/http';
 import {
   LINKS_MAX,
   LinkTracker,

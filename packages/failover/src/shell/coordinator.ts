@@ -1,7 +1,7 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { BrokerClientError, createBrokerClient } from '@undermoon/broker-api/client';
 import type { BrokerClient } from '@undermoon/broker-api/client';
-import { LinkReporter } from '@undermoon/broker-api/internal';
+import { LinkReporter } from '@undermoon/broker-api/internal/http';
 import { formatMetrics, withDeadline } from '@undermoon/runtime';
 import { serveMetrics, type HealthReport, type MetricsServer } from '@undermoon/runtime/node';
 import { listBrokenClientLinks } from '../core/client-ports.ts';
@@ -10,6 +10,7 @@ import { FailoverError } from '../errors.ts';
 import {
   getDefaultReporterId,
   resolveOptions,
+  validator,
   type CoordinatorOptions,
   type ResolvedOptions,
 } from '../options.ts';
@@ -172,10 +173,11 @@ class CoordinatorServer implements Coordinator {
   }
 
   async close(options: { readonly drainTimeoutMs?: number } = {}): Promise<void> {
+    const drainTimeoutMs = validator.resolveDrainTimeout(options, 1000);
     if (this.#ended === null) {
       this.#phase = 'closed';
       this.#runner.stop();
-      await this.#drain(options.drainTimeoutMs ?? 1000);
+      await this.#drain(drainTimeoutMs);
     }
     await this.#end();
   }

@@ -48,7 +48,7 @@ import { loadUsers } from './acl-file.ts';
 
 const SOCKET_KINDS: readonly SocketKind[] = ['raw-handle', 'shared-buffer', 'data-events'];
 
-const validator = new OptionValidator(
+export const validator: OptionValidator<NodeAddress> = new OptionValidator(
   (message) => new ProxyError('INVALID_OPTION', message),
   parseNodeAddress,
 );
@@ -95,7 +95,8 @@ export interface ProxyRuntimeOptions {
 }
 
 /**
- * Options for `createProxyServer`. All are optional, and `undefined` means "not set". An unknown name is an error.
+ * Options for `createProxyServer`. All are optional, and `undefined` means "not set", except for `upstream`.
+ * An unknown name is an error.
  * @typeParam Data The type of the application data that a grant attaches to a client.
  */
 export interface ProxyServerOptions<Data = unknown>
@@ -109,8 +110,9 @@ export interface ProxyServerOptions<Data = unknown>
   /**
    * Existing servers to serve: one server, shards, a Redis Cluster or a Sentinel group. `address` then serves clients
    * without cluster support, and no broker or coordinator is involved. See docs/guides/upstream.md. Default: none.
+   * An explicit `undefined` throws, because it usually comes from an environment variable that is not set.
    */
-  upstream?: UpstreamOption | null | undefined;
+  upstream?: UpstreamOption | null;
   /**
    * Supplies a password that expires, such as an IAM token. It runs on the main thread, and open connections log in
    * again with each new password. If the first call fails, so does `listen`; later ones are retried. Default: none.
@@ -136,15 +138,15 @@ const OTHER_OPTIONS = {
   authenticateConcurrency: 0,
   authenticateTimeoutMs: 0,
   backendRetryDelayMs: 0,
-  clock: 0,
+  clock: ['now', 'monotonicMs', 'after'],
   forcesSlowPath: 0,
   internalLimits: 0,
   limits: 0,
   logger: 0,
   loopHoldTimeoutMs: 0,
   metadataWaitMs: 0,
-  onShutdown: 0,
-  pausesWhenBusy: 0,
+  onShutdown: 'function',
+  pausesWhenBusy: 'boolean',
   plugins: 0,
   prefixSegments: 0,
   replicationCheckIntervalMs: 0,

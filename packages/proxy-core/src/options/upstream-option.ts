@@ -100,6 +100,11 @@ const BROKER_OPTIONS: ReadonlySet<string> = new Set([
  * @throws ProxyError INVALID_OPTION. The message never contains a password.
  */
 export function resolveUpstream(input: { readonly upstream?: unknown }): Upstream | null {
+  if (input.upstream === undefined && 'upstream' in input) {
+    throw invalid(
+      'got undefined. Pass a URL such as redis://127.0.0.1:6379. For a node of an undermoon cluster, omit it or pass null',
+    );
+  }
   if (input.upstream === undefined || input.upstream === null) return null;
   for (const [name, value] of Object.entries(input)) {
     if (!BROKER_OPTIONS.has(name) || !value) continue;

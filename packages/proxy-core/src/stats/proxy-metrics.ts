@@ -364,5 +364,7 @@ export const PROXY_METRICS: readonly MetricDefinition<ProxyStats>[] = [
  * the text can be appended to that of another registry.
  */
 export function formatProxyMetrics(stats: ProxyStats): string {
+  if (stats?.requests === undefined)
+    throw new TypeError('stats: expected the result of proxy.stats()');
   return formatMetrics(PROXY_METRICS, stats);
 }

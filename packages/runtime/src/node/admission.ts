@@ -1,12 +1,9 @@
 // The admission policy of the control plane's listeners. Failed logins are handled by `LoginThrottle`.
-import {
-  createServer,
-  type IncomingMessage,
-  type RequestListener,
-  type Server as HttpServer,
-  ServerResponse,
-} from 'node:http';
+import type * as Http from 'node:http';
 import type { Server, Socket } from 'node:net';
+
+// An import would evaluate every export, including `WebSocket`, for which Node.js loads its own copy of undici.
+const http: typeof Http = process.getBuiltinModule('node:http');
 
 /** How many connections a listener keeps open that have not logged in. */
 export const UNAUTHENTICATED_CONNECTIONS_MAX = 1000;
@@ -93,7 +90,7 @@ function getKey({ localAddress, remoteAddress, remotePort }: Socket): string {
 const pipelinedCounts = new WeakMap<Socket, number>();
 
 /** Counts a response until it is its turn, and closes a connection on which too many wait. */
-function limitPipelining(socket: Socket, response: ServerResponse): void {
+function limitPipelining(socket: Socket, response: Http.ServerResponse): void {
   const count = (change: number): number => {
     const total = (pipelinedCounts.get(socket) ?? 0) + change;
     pipelinedCounts.set(socket, total);
@@ -108,8 +105,8 @@ function limitPipelining(socket: Socket, response: ServerResponse): void {
  * framework rejects before any handler runs.
  */
 export class LimitedResponse<
-  Request extends IncomingMessage = IncomingMessage,
-> extends ServerResponse<Request> {
+  Request extends Http.IncomingMessage = Http.IncomingMessage,
+> extends http.ServerResponse<Request> {
   // Node.js passes more arguments than its types declare.
   constructor(...args: [request: Request]) {
     super(...args);
@@ -122,8 +119,8 @@ export class LimitedResponse<
  * at most one response in memory. Closes a connection on which more than 16 requests wait.
  */
 export function admitRequest(
-  { socket }: IncomingMessage,
-  response: ServerResponse,
+  { socket }: Http.IncomingMessage,
+  response: Http.ServerResponse,
   handle: () => void,
 ): void {
   // Node.js gives a response the socket when it is its turn.
@@ -134,8 +131,8 @@ export function admitRequest(
 }
 
 /** Creates an HTTP server for a port without authentication, such as for metrics or health checks. */
-export function createPublicServer(handle: RequestListener): HttpServer {
-  const server = createServer({ ServerResponse: LimitedResponse }, (request, response) =>
+export function createPublicServer(handle: Http.RequestListener): Http.Server {
+  const server = http.createServer({ ServerResponse: LimitedResponse }, (request, response) =>
     admitRequest(request, response, () => handle(request, response)),
   );
   new ConnectionLimit(PUBLIC_CONNECTIONS_MAX).watch(server);

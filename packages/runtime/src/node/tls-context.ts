@@ -199,6 +199,10 @@ export class TlsContext {
 }
 
 function validateOptions(options: TlsOptions): void {
+  for (const [name, value] of Object.entries(options)) {
+    if (value !== undefined && typeof value !== 'string')
+      throw invalidOption(`tls.${name}: expected a string`);
+  }
   const { mode, certFile, keyFile, caFile, authClients = 'no' } = options;
   if (mode !== undefined && !MODES.includes(mode)) {
     throw invalidOption(`tls_mode must be one of ${MODES.join(', ')}`);

@@ -13,7 +13,7 @@
 import { type PlannedShard, type ShardServer, type StoredCluster } from '@undermoon/broker-api';
 import { getReplicaState, nextEpoch, type NodeAddress } from '@undermoon/cluster-meta';
 import { requireDefined } from '@undermoon/runtime';
-import { canHostMasters, canSwitchOver, promote } from '../placement/promotion.ts';
+import { canHostMasters, promote } from '../placement/promotion.ts';
 import {
   done,
   type ApplyContext,
@@ -39,6 +39,7 @@ import { balance } from './drain-ops.ts';
 import { cancelStrandedMigrations } from './migration-control.ts';
 import { storeRoleChange } from './migration-ops.ts';
 import { toPromotionEvent } from './promotion-ops.ts';
+import { findOutdatedProxy, isInSync, isServing } from './readiness.ts';
 import { listServerEvents, repairServers } from './repair-servers.ts';
 import { planSlots } from './scale-ops.ts';
 import { appointWitnesses, listWitnessProxies } from './witnesses.ts';
@@ -84,11 +85,7 @@ export function reconcile(
   if (witnessed !== state || cluster.plannedShards === undefined) return done(witnessed, []);
   // A proxy counts as drained only once its last master has left. Until then the plan would move them back.
   if (observation.isSwitching === true) return done(state, []);
-  const hasMetadata = (proxy: NodeAddress): boolean => {
-    const epoch = epochs[proxy] ?? null;
-    return epoch === null ? isDown(state, proxy, context) : epoch >= cluster.epoch;
-  };
-  if (!cluster.proxies.every(hasMetadata)) return done(state, []);
+  if (findOutdatedProxy(state, cluster, epochs, context) !== undefined) return done(state, []);
   const change = new Change(state, cluster, observation, context);
   return (
     change.changeServers() ??
@@ -267,8 +264,7 @@ class Change {
   }
 
   #isServing(shard: Shard): boolean {
-    const status = findBackendStatus(this.#observation.statuses, shard.masterProxy, shard.master);
-    return status?.isUp === true && !isPromoting(shard);
+    return isServing(shard, this.#observation.statuses);
   }
 
   /** Checks whether these replicas are in sync, except for those whose proxy is down. */
@@ -277,13 +273,7 @@ class Change {
   }
 
   #isInSync(shard: Shard, replica: ShardServer): boolean {
-    const { statuses } = this.#observation;
-    if (!hasServer(shard, replica.address)) return false;
-    const isManaged = findBackendStatus(statuses, replica.proxy, replica.address)?.isManaged;
-    return (
-      (isManaged === false || getReplicaState(shard.sync, replica.address) === 'in-sync') &&
-      canSwitchOver({ shard: { ...shard, hasSlots: true }, replica }, statuses)
-    );
+    return isInSync(shard, replica, this.#observation.statuses);
   }
 
   /** Checks whether a proxy is both reported and unreachable. A report alone may be about one of its servers. */

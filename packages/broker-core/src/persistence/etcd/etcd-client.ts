@@ -1,5 +1,5 @@
 import { parsePayload } from '@undermoon/broker-api';
-import { createConnector } from '@undermoon/broker-api/internal';
+import { createConnector } from '@undermoon/broker-api/internal/http';
 import { type Clock, getErrorCode, sleep, type TlsOptions } from '@undermoon/runtime';
 import { systemClock, TlsContext } from '@undermoon/runtime/node';
 import { Agent, request } from 'undici';

@@ -1,5 +1,6 @@
 import { BROKER_ROUTES } from '@undermoon/broker-api';
-import { createConnector, toBrokerUrl } from '@undermoon/broker-api/internal';
+import { toBrokerUrl } from '@undermoon/broker-api/internal';
+import { createConnector } from '@undermoon/broker-api/internal/http';
 import { getErrorCode } from '@undermoon/runtime';
 import type { TlsContext } from '@undermoon/runtime/node';
 import { Agent, request } from 'undici';

@@ -1,4 +1,4 @@
-import { createConnector } from '@undermoon/broker-api/internal';
+import { createConnector } from '@undermoon/broker-api/internal/http';
 import { explainTlsError, getErrorMessage } from '@undermoon/runtime';
 import type { TlsContext } from '@undermoon/runtime/node';
 import { Agent, errors, request } from 'undici';

@@ -292,7 +292,7 @@ export class KeyWatcher implements KeyWatching {
     this.#schedule(key);
   }
 
-  /** Wakes 1, 1, 2, 4 … waiters at a time until one finds nothing. Busy ones are not waited for, but poll again. */
+  /** Wakes 1, 1, 2, 4, ... waiters at a time until one finds nothing. Busy ones are not waited for, but poll again. */
   async #wakeInOrder(key: WatchedKey, queue: readonly KeyWaiter[]): Promise<void> {
     let polls: Promise<boolean>[] = [];
     let wokenCount = 0;
