@@ -69,7 +69,9 @@ function listStockPlugins(values: SettingValues<typeof PROXY_SETTINGS>): readonl
   return plugins;
 }
 
-function toUpstream(values: SettingValues<typeof PROXY_SETTINGS>): ProxyServerOptions['upstream'] {
+function toUpstream(
+  values: SettingValues<typeof PROXY_SETTINGS>,
+): Required<ProxyServerOptions>['upstream'] {
   const name = values.upstream_sentinel_name;
   const upstream = values.upstream && addSchemes(values.upstream);
   return name === null || upstream === null ? upstream : { sentinel: [upstream], name };

@@ -41,6 +41,8 @@ export function applyRules(
   definition: string | null,
   rules: readonly (string | Uint8Array)[],
 ): Outcome<string, 'ERR'> {
+  if (typeof rules !== 'object')
+    throw new TypeError("rules: expected an array, such as ['on', '~*']");
   const parsed = parseDefinition(definition ?? '');
   if (!parsed.ok) return parsed;
   const error = applyAll(parsed.value, rules);

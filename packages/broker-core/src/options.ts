@@ -96,6 +96,10 @@ const AUDIT_BUFFER_BYTES = 8 * 1024 * 1024;
 
 /** Applies defaults. Throws INVALID_OPTION naming the invalid option. */
 export function resolveOptions(options: BrokerOptions): CheckedBrokerOptions {
+  if (options?.monitor && options.console) {
+    const message = 'monitor: cannot be combined with console, which includes one';
+    throw new BrokerError('INVALID_OPTION', message);
+  }
   const values = validator.resolve(BROKER_OPTIONS, options, {
     authorize: 0,
     tls: 0,
@@ -109,10 +113,6 @@ export function resolveOptions(options: BrokerOptions): CheckedBrokerOptions {
     proxyGateway: 0,
     internalLimits: 0,
   });
-  if (options.monitor && options.console) {
-    const message = 'monitor: cannot be combined with console, which includes one';
-    throw new BrokerError('INVALID_OPTION', message);
-  }
   const logger = options.logger ?? silentLogger;
   const clock = options.clock ?? systemClock;
   const security = resolveSecurityOptions(options, values, logger);

@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import { findWrongClocks, planLinks } from '../src/core/state/link-plan.ts';
 import { emptyStore } from '../src/core/state/model.ts';
 import { resolveOptions } from '../src/options.ts';
+import { memoryStorage } from '../src/persistence/meta-storage.ts';
 import { LinkSurvey } from '../src/surveys/link-survey.ts';
 import type { StoredProxy } from '@undermoon/broker-api';
 import { address } from './store-fixture.ts';
@@ -35,7 +36,7 @@ test('readers cannot make the proxies open more than 20 connections per second',
   let now = 0;
   let linkCount = 0;
   const small = { ...state, proxies: new Map([...state.proxies].slice(0, 10)) };
-  const options = resolveOptions({});
+  const options = { ...resolveOptions({}), storage: memoryStorage() };
   const survey = new LinkSurvey({
     ...options,
     // No timer fires, so only the first of the periodic checks runs.

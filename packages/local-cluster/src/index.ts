@@ -1,5 +1,6 @@
 export type { ProcessExit, ProcessKind } from './child.ts';
 export type { CredentialFiles } from './credentials.ts';
+export { findDefaultEngine } from './default-engine.ts';
 export type { Engine } from './engine.ts';
 export { LocalClusterError } from './errors.ts';
 export type { LocalClusterErrorCode } from './errors.ts';

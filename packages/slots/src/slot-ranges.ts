@@ -7,7 +7,7 @@ export type SlotRange = readonly [start: number, end: number];
 /**
  * A set of slots in normal form: ranges are sorted, have `start <= end`, and neither overlap nor touch. Equal sets
  * therefore have equal ranges. The set functions require and return this form, so pass untrusted ranges through
- * `normalizeRanges` first. They throw a TypeError if they get anything other than pairs of integers.
+ * `normalizeRanges` first. They throw a TypeError for another kind of argument, such as a string.
  */
 export type SlotRanges = readonly SlotRange[];
 
@@ -80,8 +80,7 @@ export function equalRanges(left: SlotRanges, right: SlotRanges): boolean {
 
 /** Checks whether the set contains the slot, using binary search. */
 export function hasSlot(ranges: SlotRanges, slot: number): boolean {
-  // Checking every range would take longer than the search.
-  if (!isArray(ranges) || (ranges.length > 0 && !isRange(ranges[0]))) checkRanges(ranges);
+  checkRanges(ranges);
   if (typeof slot !== 'number') throw invalidArgument('slot', 'a number', slot);
   let low = 0;
   let high = ranges.length;
@@ -121,8 +120,9 @@ export function parseRanges(text: string): SlotRanges | null {
   return normalizeRanges(ranges);
 }
 
+/** Checks only the first range, which catches a wrong kind of argument in constant time. */
 function checkRanges(ranges: SlotRanges): void {
-  if (isArray(ranges) && ranges.every(isRange)) return;
+  if (isArray(ranges) && (ranges.length === 0 || isRange(ranges[0]))) return;
   throw invalidArgument('ranges', 'pairs of integers, such as [[0, 8191]]', ranges);
 }
 

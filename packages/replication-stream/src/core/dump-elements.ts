@@ -36,6 +36,7 @@ const READERS = new Map<number, [DumpElements['kind'], (reader: ValueReader) => 
  * @returns `null` for any other payload, including a malformed one.
  */
 export function readDumpElements(payload: Buffer): DumpElements | null {
+  if (!ArrayBuffer.isView(payload)) throw new TypeError('payload: expected a Buffer');
   const found = READERS.get(payload[0] ?? -1);
   if (found === undefined) return null;
   try {

@@ -44,6 +44,8 @@ export async function* readRdbBatches(
   const reader = new RdbReader(input, LIMITS);
   let isComplete = false;
   function* parse(chunk: Uint8Array): Generator<RdbItem> {
+    if (!ArrayBuffer.isView(chunk))
+      throw new TypeError('expected a stream of Buffers, such as createReadStream(path)');
     for (let at = 0; at < chunk.length;) {
       at += input.append(chunk, at);
       while (!isComplete) {
