@@ -155,7 +155,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
     // A shared storage can take long to load, and `close` could not abort it yet.
     if (this.#stopping !== null && isShared(storage)) {
       await storage.close();
-      throwNotRunning();
+      throw new BrokerError('STORE_UNREADABLE', 'the broker was closed before it read the storage');
     }
     this.#checkReachable();
     const running = await this.#build();

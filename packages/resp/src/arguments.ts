@@ -22,7 +22,8 @@ export function checkInteger(name: string, value: unknown): void {
 
 /** Throws a TypeError unless the arguments are bytes and two offsets. Scanners call it outside their fast paths. */
 export function checkSpan(buf: unknown, pos: unknown, end: unknown): void {
-  if (!ArrayBuffer.isView(buf)) throw invalidArgument('buf', 'a Buffer', buf);
+  if (!(ArrayBuffer.isView(buf) || buf instanceof Uint8Array))
+    throw invalidArgument('buf', 'a Buffer', buf);
   checkInteger('pos', pos);
   checkInteger('end', end);
 }

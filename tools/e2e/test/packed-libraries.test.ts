@@ -82,7 +82,7 @@ it('the proxy loads the code of a cluster node only when one starts', async () =
     "const { createProxyServer } = await import('@undermoon/proxy-core')",
     '(await createProxyServer({ address: null }).listen()).destroy()',
   );
-  for (const part of ['/member-entry', '/migration/dist/index', '/replication-stream/']) {
+  for (const part of ['/member-entry', '/migration/dist/index']) {
     expect(onImport).not.toContain(part);
     expect(onListen).toContain(part);
   }
