@@ -1,4 +1,4 @@
-import { keySlot } from '@undermoon/slots';
+import { uncheckedKeySlot } from '@undermoon/slots';
 import { argumentIs, integerArgument } from './command-argument.ts';
 import {
   checkCondition,
@@ -219,7 +219,7 @@ export function findCommonSlot(bytes: Uint8Array, frame: CommandFrame, keys: Key
   let slot = SLOT_NONE;
   for (let i = 0; i < count; i++) {
     const argument = indexes[i]!;
-    const next = keySlot(bytes, frame.argStart[argument]!, frame.argEnd[argument]!);
+    const next = uncheckedKeySlot(bytes, frame.argStart[argument]!, frame.argEnd[argument]!);
     if (slot >= 0 && next !== slot) return SLOTS_DIFFER;
     slot = next;
   }

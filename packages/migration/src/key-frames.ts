@@ -1,5 +1,5 @@
 import { Buffer } from 'node:buffer';
-import { keySlot } from '@undermoon/slots';
+import { uncheckedKeySlot } from '@undermoon/slots';
 import type { Batch } from './write-sequencer.ts';
 
 const BYTES = 4 * 1024;
@@ -51,7 +51,7 @@ export class KeyFrames implements Batch {
     const batches = new Map<number, KeyFrames>();
     for (const [index, end] of this.ends.entries()) {
       const start = this.getStart(index);
-      const slot = keySlot(this.bytes, this.bytes.indexOf(LF, start) + 1, end - 2);
+      const slot = uncheckedKeySlot(this.bytes, this.bytes.indexOf(LF, start) + 1, end - 2);
       let batch = batches.get(slot);
       if (batch === undefined) batches.set(slot, (batch = new KeyFrames(this.kind)));
       batch.add(this.#view, start, end);

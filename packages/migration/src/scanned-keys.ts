@@ -1,5 +1,5 @@
 import type { Buffer } from 'node:buffer';
-import { keySlot } from '@undermoon/slots';
+import { uncheckedKeySlot } from '@undermoon/slots';
 import { KeyFrames, createView } from './key-frames.ts';
 import { ScanPartitions, type ScanPartition } from './scan-partitions.ts';
 import { ReplyReader } from './reply-reader.ts';
@@ -37,7 +37,7 @@ export class ScannedKeys {
       const keyStart = reply.at;
       const end = keyStart + length;
       reply.at = end + 2;
-      if (!this.#isMoving(keySlot(bytes, keyStart, end))) continue;
+      if (!this.#isMoving(uncheckedKeySlot(bytes, keyStart, end))) continue;
       if (batch === undefined || batch.count >= keysMax) {
         // Size the buffer after the previous batch.
         batch = new KeyFrames('scanned', batch && batch.end + (batch.end >> 4));

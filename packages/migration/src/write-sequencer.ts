@@ -6,7 +6,7 @@ import {
   locateKeys,
   resolveCommand,
 } from '@undermoon/commands';
-import { keySlot, latin1KeySlot } from '@undermoon/slots';
+import { uncheckedKeySlot, latin1KeySlot } from '@undermoon/slots';
 import { NOT_STARTED, RecopyQueue } from './recopy-queue.ts';
 import {
   findKeyWrittenToDatabase,
@@ -363,7 +363,7 @@ export class WriteSequencer<Values> {
     for (let i = 0; i < positions.count; i++) {
       const index = positions.indexes[i] ?? 0;
       const [start = 0, end = 0] = [argStart[index], argEnd[index]];
-      if (!this.#options.isMoving(keySlot(bytes, start, end))) continue;
+      if (!this.#options.isMoving(uncheckedKeySlot(bytes, start, end))) continue;
       keys.push(bytes.toString('latin1', start, end));
     }
     return keys;

@@ -9,7 +9,7 @@ export {
   toClientDatabase,
   toServerDatabase,
 } from './databases.ts';
-export { keySlot, stringKeySlot } from './key-slot.ts';
+export { keySlot, stringKeySlot, uncheckedKeySlot } from './key-slot.ts';
 export { latin1KeySlot } from './name-slot.ts';
 export { parseSlotId, SLOT_COUNT } from './slot-id.ts';
 export type { SlotId } from './slot-id.ts';

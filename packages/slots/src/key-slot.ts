@@ -13,31 +13,22 @@ const CLOSE_BRACE = 125;
  * @param end The offset after its last byte, which must be within `key`. Default: the end of `key`.
  * @throws TypeError INVALID_ARGUMENT if an argument has another type.
  */
-export function keySlot(key: string | Uint8Array, start?: number, end?: number): SlotId {
-  if (
-    typeof key !== 'object' ||
-    typeof start !== 'number' ||
-    typeof end !== 'number' ||
-    !(start < end)
-  ) {
-    return checkAndHash(key, start, end);
-  }
-  const hash = crc16Without(key, start, end, OPEN_BRACE);
-  return hash >= 0 ? hashToSlot(hash) : hashTaggedKey(key, start, end);
+export function keySlot(key: string | Uint8Array, start = 0, end?: number): SlotId {
+  const bytes = toBytes('key', key);
+  checkInteger('start', start);
+  checkInteger('end', end ?? 0);
+  return uncheckedKeySlot(bytes, start, end ?? bytes.length);
+}
+
+/** Like `keySlot`, for loops that run per command. It checks nothing, so that V8 has less code to inline. */
+export function uncheckedKeySlot(bytes: Uint8Array, start: number, end: number): SlotId {
+  const hash = crc16Without(bytes, start, end, OPEN_BRACE);
+  return hash >= 0 ? hashToSlot(hash) : hashTaggedKey(bytes, start, end);
 }
 
 /** Computes the hash slot of a string key, as `keySlot` does. It takes no offsets, so you can pass it to `map`. */
 export function stringKeySlot(key: string): SlotId {
-  return checkAndHash(key);
-}
-
-/** Cold path: a string, an empty key, or offsets that are missing or invalid. */
-function checkAndHash(key: string | Uint8Array, start = 0, end?: number): SlotId {
-  const bytes = toBytes('key', key);
-  const stop = end ?? bytes.length;
-  checkInteger('start', start);
-  checkInteger('end', stop);
-  return start < stop ? keySlot(bytes, start, stop) : hashToSlot(0);
+  return keySlot(key);
 }
 
 /** Slow path for a key that contains `{`. */

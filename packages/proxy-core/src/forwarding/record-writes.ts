@@ -1,7 +1,7 @@
 // Records where a client writes, for WAIT. See `wait-command.ts`.
 import { COMMAND_FLAG, COMMAND_NAMES, hasFlag, SLOTS_DIFFER } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
-import { keySlot } from '@undermoon/slots';
+import { uncheckedKeySlot } from '@undermoon/slots';
 import type { Client } from '../request/context.ts';
 
 /** The commands that may write although they have no write flag. */
@@ -33,6 +33,6 @@ export function recordWrites(
   writes.hasSplit = true;
   for (let i = 0; i < keys.count && !writes.isFull; i++) {
     const index = keys.indexes[i] ?? 0;
-    writes.add(keySlot(bytes, argStart[index] ?? 0, argEnd[index] ?? 0), clock);
+    writes.add(uncheckedKeySlot(bytes, argStart[index] ?? 0, argEnd[index] ?? 0), clock);
   }
 }

@@ -1,6 +1,6 @@
 import { COMMAND_ID, findCommonSlot, SLOT_NONE, SLOTS_DIFFER } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
-import { keySlot } from '@undermoon/slots';
+import { uncheckedKeySlot } from '@undermoon/slots';
 import { usesDatabase } from '../protocol/binding.ts';
 import { getSplitRule } from '../protocol/split-command.ts';
 import { REPLY_CROSS_SHARD_TRANSACTION } from '../protocol/replies.ts';
@@ -27,7 +27,7 @@ export function getKeySlot(
   start: number,
   end: number,
 ): number {
-  return databaseSlot === SLOT_NONE ? keySlot(bytes, start, end) : databaseSlot;
+  return databaseSlot === SLOT_NONE ? uncheckedKeySlot(bytes, start, end) : databaseSlot;
 }
 
 /** Returns the slot that routes a command with keys in `slot`. A single upstream server takes keys of any slots. */
@@ -53,7 +53,7 @@ export function findRoutingSlot(
   if (session.transaction !== null || getSplitRule(id) === null) return slot;
   for (let i = 0; i < keys.count; i++) {
     const index = keys.indexes[i] ?? 0;
-    const next = keySlot(bytes, scanner.argStart[index] ?? 0, scanner.argEnd[index] ?? 0);
+    const next = uncheckedKeySlot(bytes, scanner.argStart[index] ?? 0, scanner.argEnd[index] ?? 0);
     if (i > 0 && slots[next] !== slots[slot]) return SLOTS_DIFFER;
     slot = next;
   }
@@ -75,7 +75,7 @@ export function getKeySlots(
   const slots = new Set<number>();
   for (let i = 0; i < keys.count; i++) {
     const argument = keys.indexes[i] ?? 0;
-    slots.add(keySlot(bytes, argStart[argument] ?? 0, argEnd[argument] ?? 0));
+    slots.add(uncheckedKeySlot(bytes, argStart[argument] ?? 0, argEnd[argument] ?? 0));
   }
   return slots;
 }

@@ -2,7 +2,7 @@
 import { Buffer } from 'node:buffer';
 import type { CommandFrame, KeyPositions } from '@undermoon/commands';
 import { scanReply } from '@undermoon/resp';
-import { keySlot, SLOT_COUNT } from '@undermoon/slots';
+import { uncheckedKeySlot, SLOT_COUNT } from '@undermoon/slots';
 import { type Block, type BlockPool, LINE_BYTES_MAX } from './block-pool.ts';
 import { errorReply } from './replies.ts';
 
@@ -121,7 +121,7 @@ export class CommandSplitter {
     this.#partCount = 0;
     for (let key = 0; key < count; key++) {
       const index = indexes[key]!;
-      const part = this.#getPart(keySlot(bytes, argStart[index]!, argEnd[index]!), routes);
+      const part = this.#getPart(uncheckedKeySlot(bytes, argStart[index]!, argEnd[index]!), routes);
       if (part.keyCount++ === 0) part.firstKey = key;
       else nextKeys[part.lastKey] = key;
       part.lastKey = key;
