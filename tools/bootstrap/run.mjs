@@ -155,7 +155,9 @@ function run(command, args, env) {
 
 /** @param {NodeJS.ProcessEnv} env @param {string[]} args */
 function start(env, args) {
-  buildCommands(env);
+  // The fetched server is not in the user's PATH. With the bundled one, `undermoon up` also works without `npm start`.
+  const isFetched = existsSync(path.join(root, '.tools/bin'));
+  buildCommands(env, isFetched ? 'tag:type:app,@undermoon/release' : undefined);
   note(`undermoon up ${args.join(' ')}`.trimEnd());
   runInPlace('node', [path.join(root, 'apps/undermoon/dist/cli.js'), 'up', ...args], env);
 }

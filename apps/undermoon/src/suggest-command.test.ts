@@ -12,7 +12,7 @@ it.each([
   [[], 'cluster-list', ['cluster list']],
   [[], 'proxies', ['proxy list']],
   [[], 'Stauts', ['status']],
-  [[], 'start', ['up']],
+  [[], 'start', ['up', 'local start']],
   [[], 'stop', []],
   [[], 'foo', []],
   [['cluster'], 'failover', ['proxy failover']],

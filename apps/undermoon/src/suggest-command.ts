@@ -100,5 +100,8 @@ function listMeanings(word: string, vocabulary: readonly string[]): string[] {
   const known = [word, toSingular(word), ...synonyms].filter((each) => vocabulary.includes(each));
   if (known.length > 0 || findAdvice(word) !== undefined) return known;
   const longer = vocabulary.filter((each) => word.length > 2 && each.startsWith(word));
-  return longer.length > 0 ? longer : [findTypo(word, vocabulary) ?? []].flat();
+  if (longer.length > 0) return longer;
+  // The first of equally close words wins, and swapped letters keep the length.
+  const sameLength = vocabulary.filter((each) => each.length === word.length);
+  return [findTypo(word, [...sameLength, ...vocabulary]) ?? []].flat();
 }

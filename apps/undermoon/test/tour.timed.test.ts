@@ -1,3 +1,5 @@
+import { readFileSync } from 'node:fs';
+
 import { freeClusterPort } from '@undermoon/testkit';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 
@@ -10,24 +12,21 @@ beforeEach(() => {
 });
 afterEach(() => sandbox.dispose());
 
+/** Lists the tour's own lines, without their numbers. The other events depend on timing. */
+const listSteps = (text: string) => text.replaceAll(/\d+/g, 'N').match(/ tour: .*/g);
+
 it(
   'scales out, kills a host and scales in without client errors',
   { timeout: 300_000 },
   async ({ onTestFailed }) => {
-    const tour = sandbox.up('--tour', '--json');
+    const tour = sandbox.up('--tour');
     onTestFailed(() => console.error(`stdout:\n${tour.stdout}\nstderr:\n${tour.stderr}`));
     const { code, stdout } = await tour.ended;
-    const events = stdout
-      .split('\n')
-      .slice(0, -1)
-      .map((line) => JSON.parse(line) as { readonly event: string; readonly step?: string });
-    expect(events.flatMap(({ step }) => step ?? [])).toEqual(['grow', 'lose-host', 'shrink']);
-    expect(events.find(({ event }) => event === 'tour-ended')).toMatchObject({
-      errors: 0,
-      lost: 0,
-      firstError: null,
-    });
-    expect(events.some(({ event }) => event === 'failover')).toBe(true);
+    const readme = readFileSync(new URL('../../../README.md', import.meta.url), 'utf8');
+    expect(listSteps(stdout)).toEqual(listSteps(readme));
+    expect(stdout).toContain(' saw 0 errors and 0 lost writes; ');
+    expect(stdout).toContain('Failover in cluster demo');
+    expect(stdout).not.toContain('Try:');
     expect(code).toBe(0);
   },
 );

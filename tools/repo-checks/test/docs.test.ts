@@ -2,16 +2,15 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import path from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { firstTypeScriptBlock } from '../src/readme-example.ts';
 
 const root = path.join(import.meta.dirname, '../../..');
 const read = (file: string): string => readFileSync(path.join(root, file), 'utf8');
 
 describe('README.md', () => {
-  it('shows the example that the tests of local-cluster run', () => {
-    expect(firstTypeScriptBlock(read('README.md'))).toBe(
-      firstTypeScriptBlock(read('packages/local-cluster/README.md')),
-    );
+  it('shows the example that the tests of the packed libraries run', () => {
+    const [, example = 'no example'] = /```js
+(.*?)```/s.exec(read('README.md')) ?? [];
+    expect(read('docs/examples/embedded-cluster/main.js')).toContain(example);
   });
 });
 

@@ -115,7 +115,8 @@ const UP_COMMAND: Command = {
       quiet: invocation.has('quiet'),
       stdout,
       stderr,
-      self,
+      // The tour ends before anyone could try the suggested commands.
+      self: invocation.has('tour') ? null : self,
       hasColor: hasColor(invocation.env),
     });
     return runUp(readUpRequest(invocation, self), reporter);

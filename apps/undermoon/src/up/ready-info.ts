@@ -98,15 +98,13 @@ function describeProcess({ address, pid, metricsAddress }: LocalProcess): ReadyP
   return { address, pid, ...(metricsAddress !== null && { metricsAddress }) };
 }
 
-/** Formats the message shown when the cluster is ready. `self` is the command that runs this CLI. */
+/** Formats the message shown when the cluster is ready. `self` is the command that runs this CLI, or `null` to suggest nothing. */
 export function formatReadyMessage(
   info: ReadyInfo,
   members: readonly string[],
-  self: string,
+  self: string | null,
 ): string {
   const seed = members[0] ?? '';
-  const [host, port] = seed.split(':');
-  const target = host === '127.0.0.1' ? `-p ${port}` : `-h ${host} -p ${port}`;
   const spares = info.proxies
     .map(({ address }) => address)
     .filter((address) => !members.includes(address));
@@ -116,10 +114,6 @@ export function formatReadyMessage(
   const sentinels = info.proxies.flatMap(({ address, sentinelAddress }) =>
     members.includes(address) ? (sentinelAddress ?? []) : [],
   );
-  const suggest = (tool: 'cli' | 'benchmark', args: string): string[] => {
-    const program = findClientProgram(tool, info.engineFile);
-    return program === null ? [] : [`  ${program} ${args}`];
-  };
   const tokenFile = info.connect?.brokerTokenFile;
   const login =
     tokenFile === undefined ? 'open it in a browser' : `log in with the token in ${tokenFile}`;
@@ -139,6 +133,19 @@ export function formatReadyMessage(
     `  metrics       ${info.broker}/api/v3/prometheus/targets (service discovery for Prometheus)`,
     `  servers       ${info.engine}`,
     `  directory     ${info.dir} (logs in logs/, emptied on the next start)`,
+    ...(self === null ? [] : formatNextSteps(info, seed, self)),
+  ];
+  return lines.join('\n');
+}
+
+function formatNextSteps(info: ReadyInfo, seed: string, self: string): string[] {
+  const [host, port] = seed.split(':');
+  const target = host === '127.0.0.1' ? `-p ${port}` : `-h ${host} -p ${port}`;
+  const suggest = (tool: 'cli' | 'benchmark', args: string): string[] => {
+    const program = findClientProgram(tool, info.engineFile);
+    return program === null ? [] : [`  ${program} ${args}`];
+  };
+  return [
     '',
     ...(info.connect === null
       ? [
@@ -153,7 +160,6 @@ export function formatReadyMessage(
     ...(self === 'undermoon' ? [] : [ALIAS_HINT, `  alias undermoon=${quoteForShell(self)}`, '']),
     'Press Ctrl-C to stop.',
   ];
-  return lines.join('\n');
 }
 
 // No command has a trailing comment, which zsh would take for arguments.

@@ -24,8 +24,8 @@ export interface ReporterOptions {
   readonly stdout: NodeJS.WriteStream;
   readonly stderr: NodeJS.WriteStream;
   readonly hasColor: boolean;
-  /** The command that runs this CLI, for use in suggested commands. */
-  readonly self: string;
+  /** The command that runs this CLI, for use in suggested commands. `null` suggests none. */
+  readonly self: string | null;
 }
 
 /** Creates a reporter that prints JSON lines, plain text, or a live status if stdout is a terminal. */
