@@ -8,8 +8,7 @@ const read = (file: string): string => readFileSync(path.join(root, file), 'utf8
 
 describe('README.md', () => {
   it('shows the example that the tests of the packed libraries run', () => {
-    const [, example = 'no example'] = /```js
-(.*?)```/s.exec(read('README.md')) ?? [];
+    const [, example = 'no example'] = /```js\n(.*?)```/s.exec(read('README.md')) ?? [];
     expect(read('docs/examples/embedded-cluster/main.js')).toContain(example);
   });
 });
