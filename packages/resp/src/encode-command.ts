@@ -35,7 +35,7 @@ export function encodeCommand(args: readonly (string | Uint8Array | number | big
 
 function getByteLength(arg: string | Uint8Array | number | bigint): number {
   if (typeof arg === 'string') return Buffer.byteLength(arg);
-  if (ArrayBuffer.isView(arg)) return arg.length;
+  if (ArrayBuffer.isView(arg) && arg.BYTES_PER_ELEMENT === 1) return arg.length;
   if (typeof arg === 'bigint' || (typeof arg === 'number' && !Number.isNaN(arg)))
     return String(arg).length;
   throw invalidArgument('args', 'strings, Buffers or numbers', arg);

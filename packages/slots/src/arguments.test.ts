@@ -15,6 +15,7 @@ test.each<[(...args: never[]) => unknown, unknown[]]>([
   [slots.keySlot, [42]],
   [slots.keySlot, [Buffer.from('foo'), '0', '3']],
   [slots.keySlot, [Buffer.from('foo'), 0, NaN]],
+  [slots.keySlot, [new DataView(new ArrayBuffer(1))]],
   [slots.stringKeySlot, [null]],
   [slots.crc16, [{}]],
   [slots.databaseKeySlot, ['0', 'foo']],

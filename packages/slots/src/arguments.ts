@@ -8,7 +8,7 @@ export function invalidArgument(name: string, expected: string, value: unknown):
 /** Returns bytes as they are, and encodes a string as UTF-8. Throws a TypeError for anything else. */
 export function toBytes(name: string, value: string | Uint8Array): Uint8Array {
   if (typeof value === 'string') return new TextEncoder().encode(value);
-  if (ArrayBuffer.isView(value)) return value;
+  if (ArrayBuffer.isView(value) && value.BYTES_PER_ELEMENT === 1) return value;
   throw invalidArgument(name, 'a string or a Buffer', value);
 }
 
