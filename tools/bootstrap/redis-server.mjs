@@ -14,7 +14,7 @@ export const SERVER_NAMES = [
   'valkey-check-rdb',
 ];
 
-const PROGRAMS = ['redis-server', 'redis-cli', 'redis-benchmark'];
+const PROGRAMS = ['redis-server', 'redis-cli', 'redis-benchmark', 'redis-check-aof'];
 /** The tests need this version of Redis. `undermoon up` also runs on older ones. */
 const TESTED_MAJOR = 7;
 /** The command that installs a server, by package manager. */
@@ -43,8 +43,9 @@ export function ensureRedisServer(setting) {
   }
   if (SERVER_NAMES.some((name) => isInPath(name, env))) return;
   const bin = path.join(root, '.tools/bin');
+  const isComplete = PROGRAMS.every((name) => existsSync(path.join(bin, name)));
   // Running it also finds launchers that broke when the clone was moved.
-  if (readMajorVersion(bin) === 0) fetchServer(bin, setting);
+  if (!isComplete || readMajorVersion(bin) === 0) fetchServer(bin, setting);
   env.PATH = `${env.PATH ?? ''}${path.delimiter}${bin}`;
 }
 

@@ -64,7 +64,10 @@ export class LabRedis extends HostProcess {
   /** Truncates the AOF before its first invalid command, as Redis advises. */
   repairAof(): void {
     const manifest = path.join(this.#dir, 'appendonlydir/appendonly.aof.manifest');
-    spawnSync(serverFile(), ['--fix', manifest], { argv0: 'redis-check-aof', input: 'y\n' });
+    // A server that is started by a script, like the one in .tools/bin, never sees `argv0`.
+    const sibling = path.join(findEngine().path, '../redis-check-aof');
+    const checker = existsSync(sibling) ? sibling : serverFile();
+    spawnSync(checker, ['--fix', manifest], { argv0: 'redis-check-aof', input: 'y\n' });
   }
 
   /** Deletes the server's files. It must not be running. */
