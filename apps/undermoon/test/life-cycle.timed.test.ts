@@ -36,6 +36,7 @@ describe('undermoon up', () => {
     expect(end.stdout).toMatch(
       new RegExp(`[ /](redis|valkey)-cli'? -c -p ${PORT} set greeting hello\n`),
     );
+    expect(end.stdout).not.toContain(' --cluster ');
     expect(end.stdout).not.toContain('spare');
     expect(end.stdout).toMatch(/\n\d\d:\d\d:\d\d {2}stopping \(SIGINT\)\n$/);
   });

@@ -176,6 +176,8 @@ export class RunningCluster implements LocalCluster {
       await this.register([proxy]);
       return [`proxy ${proxy.address} is marked as failed`];
     });
+    // The cluster was deleted, or never created.
+    if (this.#members.length === 0) return;
     await this.#waitUntilHealthy(deadline);
     // The broker rejects this until it has seen that the replicas have caught up.
     await this.#poll(deadline, () => this.brokerClient.balanceCluster(this.name).then(() => []));

@@ -54,6 +54,7 @@ async function startExited(cluster: LocalCluster): Promise<string> {
   try {
     const wait = { timeoutMs: RECOVERY_TIMEOUT_MS };
     await Promise.all(hosts.map((host) => cluster.restartHost(host, wait)));
+    if ((await cluster.getMembers()).length === 0) return started;
     await cluster.waitUntilHealthy(wait);
   } catch (error) {
     const message = `${started} Cluster ${cluster.name} is ${getErrorMessage(error)}\nRun "undermoon status" to see what to do.`;

@@ -141,6 +141,8 @@ export function formatReadyMessage(
 function formatNextSteps(info: ReadyInfo, seed: string, self: string): string[] {
   const [host, port] = seed.split(':');
   const target = host === '127.0.0.1' ? `-p ${port}` : `-h ${host} -p ${port}`;
+  // redis-benchmark rejects a cluster with one master, which is on the seed.
+  const benchmarkTarget = info.shards === 1 ? target : `--cluster ${target}`;
   const suggest = (tool: 'cli' | 'benchmark', args: string): string[] => {
     const program = findClientProgram(tool, info.engineFile);
     return program === null ? [] : [`  ${program} ${args}`];
@@ -151,10 +153,10 @@ function formatNextSteps(info: ReadyInfo, seed: string, self: string): string[] 
       ? [
           'Try:',
           ...suggest('cli', `-c ${target} set greeting hello`),
-          ...suggest('benchmark', `--cluster ${target} -t get,set -n 200000 -c 50 -P 16 -q`),
+          ...suggest('benchmark', `${benchmarkTarget} -t get,set -n 200000 -c 50 -P 16 -q`),
           `  ${self} status --broker ${info.broker}`,
         ]
-      : [...formatConnectInfo(info.connect), 'Try:']),
+      : [...formatConnectInfo(info.connect), 'Try:', `  . ${quoteForShell(info.connect.envFile)}`]),
     ...formatExperiments(info, seed, self),
     ...formatBackupHints(info, self),
     ...(self === 'undermoon' ? [] : [ALIAS_HINT, `  alias undermoon=${quoteForShell(self)}`, '']),

@@ -25,3 +25,18 @@ it('names each program so that another terminal can run it', () => {
     '  until npx --yes undermoon',
   ]);
 });
+
+it('names the best Redis server that there is', () => {
+  const root = mkdtempSync(path.join(tmpdir(), 'undermoon-locate-'));
+  onTestFinished(() => rmSync(root, { recursive: true }));
+  const locateWith = (file: string): string => {
+    mkdirSync(path.dirname(path.join(root, file)), { recursive: true });
+    writeFileSync(path.join(root, file), '');
+    return locatePrograms(' redis-server', `${root}/apps/a/dist/cli.js`, { PATH: root }).trim();
+  };
+  const bundled = `apps/@undermoon/valkey-${process.platform}-${process.arch}/bin/valkey-server`;
+  expect(locateWith('other')).toBe('redis-server');
+  for (const file of ['.tools/bin/redis-server', bundled])
+    expect(locateWith(file)).toContain(`${root}/${file}`);
+  for (const name of ['valkey-server', 'redis-server']) expect(locateWith(name)).toBe(name);
+});
