@@ -205,8 +205,8 @@ function packTarballs(env) {
 /** @returns {NodeJS.ProcessEnv} */
 function prepare({ needsServer = false } = {}) {
   const [major = 0, minor = 0] = process.versions.node.split('.').map(Number);
-  if (major < 20 || (major === 20 && minor < 19)) {
-    fail(`undermoon needs Node.js 20.19 or later; this is ${process.versions.node}`);
+  if (!(major > 22 || (major === 22 && minor >= 12) || (major === 20 && minor >= 19))) {
+    fail(`undermoon needs Node.js 24, 22.12+ or 20.19+; this is ${process.versions.node}`);
   }
   const env = { ...process.env };
   try {

@@ -14,9 +14,9 @@ function findUnsupportedRuntime() {
   if (bun !== undefined && NAME !== 'undermoon-proxy')
     return 'Bun is not supported. Run the command with Node.js 24';
   const [major = 0, minor = 0] = node.split('.').map(Number);
-  // 21, 22.0 and 22.1 lack `zlib.crc32`.
-  if (major > 22 || (major === 22 && minor >= 2) || (major === 20 && minor >= 19)) return null;
-  return `Node.js ${node} (${process.execPath}) is not supported. Install Node.js 24; 20.19+ and 22.2+ also work`;
+  // 21 to 22.2 lack `process.getBuiltinModule`, and the tests cannot run before 22.12.
+  if (major > 22 || (major === 22 && minor >= 12) || (major === 20 && minor >= 19)) return null;
+  return `Node.js ${node} (${process.execPath}) is not supported. Install Node.js 24; 20.19+ and 22.12+ also work`;
 }
 
 /** Does what Node.js does about a top-level await that never settles. */
