@@ -68,9 +68,12 @@ export function installFromConda(name, { root, env, note }) {
   const partial = mkdtempSync(`${directory}.partial-`);
   try {
     const prefix = path.join(partial, 'whole');
-    const args = ['create', '--yes', '--quiet', '--prefix', prefix, '--override-channels'];
+    const args = ['create', '--yes', '--prefix', prefix, '--override-channels'];
     const channel = ['--channel', 'conda-forge', ...packages.split(' ')];
-    const options = { env: keepStateIn(path.join(root, '.tools/cache/conda'), env) };
+    const options = {
+      maxBuffer: Infinity,
+      env: keepStateIn(path.join(root, '.tools/cache/conda'), env),
+    };
     const { status, stderr } = spawnSync(client, [...args, ...channel], options);
     // Rename last, so that an interrupted download is never mistaken for a complete one.
     if (status === 0) renameSync(prefix, directory);
@@ -86,9 +89,13 @@ export function installFromConda(name, { root, env, note }) {
  * user's mirrors and proxies. @param {string} home @param {NodeJS.ProcessEnv} env @returns {NodeJS.ProcessEnv}
  */
 function keepStateIn(home, env) {
-  return {
+  // micromamba fails if a file that is named does not exist.
+  const files = Object.entries({
     CONDARC: path.join(homedir(), '.condarc'),
     MAMBARC: path.join(homedir(), '.mambarc'),
+  }).filter(([, file]) => existsSync(file));
+  return {
+    ...Object.fromEntries(files),
     ...env,
     HOME: home,
     XDG_CACHE_HOME: home,

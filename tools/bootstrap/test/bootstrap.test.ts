@@ -120,11 +120,11 @@ describe('fetchFromConda', () => {
   const fetch = (env: NodeJS.ProcessEnv): void => fetchFromConda('valkey', { root, env, note });
 
   it('gets the server from conda-forge once', () => {
-    // The prefix is the fifth argument.
+    // The prefix is the fourth argument.
     addCommand(
       'micromamba',
       `/bin/echo "$*" >> "$LOG"
-      /bin/mkdir -p "$5/bin"; /bin/echo server > "$5/bin/valkey-server"`,
+      /bin/mkdir -p "$4/bin"; /bin/echo server > "$4/bin/valkey-server"`,
     );
     const log = path.join(root, 'micromamba.log');
     for (let run = 0; run < 2; run += 1) fetch(environment({ LOG: log }));
@@ -190,7 +190,7 @@ describe('ensureRedisServer', () => {
       `/bin/mkdir -p $3/usr/bin; /bin/cp ${bin}/from-apt $3/usr/bin/redis-check-rdb`,
     );
     if (conda !== null)
-      addCommand('conda', `/bin/mkdir -p $5/bin; /bin/cp ${bin}/from-conda $5/bin/redis-server`);
+      addCommand('conda', `/bin/mkdir -p $4/bin; /bin/cp ${bin}/from-conda $4/bin/redis-server`);
     ensure(environment());
     notes = [];
     const env = environment();
