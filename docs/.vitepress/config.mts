@@ -1,21 +1,41 @@
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import path from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { defineConfig, type DefaultTheme, type MarkdownRenderer } from 'vitepress';
 import { parseRepositoryUrl } from '../../tools/release/src/repository-links.ts';
+import { copyReadmes, DOCS_DIR, ROOT_DIR, writeCommandsPage } from './generated-pages.mts';
 
-const DOCS_DIR = fileURLToPath(new URL('..', import.meta.url));
-const ROOT_DIR = path.resolve(DOCS_DIR, '..');
 const REPOSITORY_URL = parseRepositoryUrl(
   readFileSync(path.join(ROOT_DIR, 'package.json'), 'utf8'),
 );
 
+const apps = copyReadmes('apps', 'cli');
+const packages = copyReadmes('packages', 'packages');
+const readmes = [...apps, ...packages];
+writeCommandsPage('cli/commands.md');
+
+const GENERATED_SIDEBAR: DefaultTheme.SidebarItem[] = [
+  {
+    text: 'CLI reference',
+    collapsed: true,
+    items: [
+      { text: 'All commands', link: '/cli/commands' },
+      ...apps.map(({ name, page }) => ({ text: name, link: `/${page}` })),
+    ],
+  },
+  {
+    text: 'Packages',
+    collapsed: true,
+    items: packages.map(({ name, page }) => ({ text: name, link: `/${page}` })),
+  },
+];
+
 /** Builds the sidebar from the headings and link lists of README.md, the table of contents on GitHub. */
 function readSidebar(): DefaultTheme.SidebarItem[] {
   const sections = readFileSync(path.join(DOCS_DIR, 'README.md'), 'utf8').split(/^## /m).slice(1);
-  return sections.map((section) => ({
+  return sections.map((section, index) => ({
     text: section.slice(0, section.indexOf('\n')),
-    collapsed: false,
+    // VitePress also expands the section of the current page.
+    collapsed: index > 0,
     items: [...section.matchAll(/^- \[(.+?)\]\((.+?)\.md\)/gm)].map(([, text, page]) => ({
       text,
       link: `/${page}`,
@@ -23,7 +43,7 @@ function readSidebar(): DefaultTheme.SidebarItem[] {
   }));
 }
 
-/** Lists the pages that `pnpm docs:api` has generated. */
+/** Lists the pages that `npm run docs:api` has generated. */
 function readApiSidebar(): DefaultTheme.SidebarItem {
   const pages = readdirSync(path.join(DOCS_DIR, 'api'))
     .filter((file) => file !== 'index.md')
@@ -33,21 +53,32 @@ function readApiSidebar(): DefaultTheme.SidebarItem {
   return { text: 'API reference', link: '/api/', collapsed: true, items };
 }
 
+/** Returns the page that shows a file or a project's folder, relative to docs/, if the site has one. */
+function findPage(file: string): string | undefined {
+  if (file.startsWith(DOCS_DIR) && file.endsWith('.md')) return path.relative(DOCS_DIR, file);
+  return readmes.find(({ source }) => source === file || path.dirname(source) === file)?.page;
+}
+
 /**
  * Pages link to source files by relative path, which works on GitHub. The site does not contain
  * those files, so their links are pointed at the repository, or become plain text while it has no
- * URL. A missing file fails the build.
+ * URL. A missing file fails the build. The links of a README are relative to its original.
  */
 function linkSourceFiles(md: MarkdownRenderer): void {
   md.core.ruler.push('link-source-files', ({ tokens, env }) => {
+    const source = readmes.find(({ page }) => page === env.relativePath)?.source ?? env.path;
     const inline = tokens.flatMap((block) => block.children ?? []);
     for (const [index, token] of inline.entries()) {
       const href = token.type === 'link_open' ? token.attrGet('href') : null;
       if (href === null || /^([a-z]+:|#|\/)/.test(href)) continue;
-      const [file = '', anchor] = href.split('#');
-      const target = path.resolve(path.dirname(env.path), file);
-      if (target.startsWith(DOCS_DIR) && target.endsWith('.md')) continue;
-      if (!existsSync(target)) throw new Error(`Dead link ${href} in ${env.path}`);
+      const [file = '', hash = ''] = href.split(/(?=#)/);
+      const target = path.resolve(path.dirname(source), file);
+      const page = findPage(target);
+      if (page !== undefined) {
+        token.attrSet('href', `/${page}${hash}`);
+        continue;
+      }
+      if (!existsSync(target)) throw new Error(`Dead link ${href} in ${source}`);
       if (REPOSITORY_URL === null) {
         const close = inline.slice(index).find(({ type }) => type === 'link_close');
         if (close !== undefined) close.tag = 'span';
@@ -57,7 +88,7 @@ function linkSourceFiles(md: MarkdownRenderer): void {
       }
       const view = statSync(target).isDirectory() ? 'tree' : 'blob';
       const url = `${REPOSITORY_URL}/${view}/main/${path.relative(ROOT_DIR, target)}`;
-      token.attrSet('href', anchor === undefined ? url : `${url}#${anchor}`);
+      token.attrSet('href', url + hash);
     }
   });
 }
@@ -88,20 +119,26 @@ export default defineConfig({
     config: (md) => md.use(linkSourceFiles).use(escapePlaceholders),
   },
   transformPageData({ relativePath, frontmatter }) {
-    if (relativePath.startsWith('api/')) frontmatter['editLink'] = false;
+    if (/^(api|cli|packages)\//.test(relativePath)) frontmatter['editLink'] = false;
   },
   themeConfig: {
     nav: [
-      { text: 'Getting started', link: '/getting-started' },
       { text: 'Guides', link: '/guides/docker', activeMatch: '/guides/' },
       { text: 'Libraries', link: '/libraries/overview', activeMatch: '/libraries/' },
       { text: 'Operations', link: '/operations/deployment', activeMatch: '/operations/' },
-      { text: 'Security', link: '/security/overview', activeMatch: '/security/' },
-      { text: 'Reference', link: '/reference/configuration', activeMatch: '/reference/' },
-      { text: 'API', link: '/api/', activeMatch: '/api/' },
-      { text: 'Internals', link: '/architecture' },
+      {
+        text: 'Reference',
+        activeMatch: '^/(reference|cli|packages|api)/',
+        items: [
+          { text: 'Configuration', link: '/reference/configuration' },
+          { text: 'CLI', link: '/cli/commands' },
+          { text: 'Packages', link: '/packages/proxy-core' },
+          { text: 'API', link: '/api/' },
+          { text: 'Architecture', link: '/architecture' },
+        ],
+      },
     ],
-    sidebar: [...readSidebar(), readApiSidebar()],
+    sidebar: [...readSidebar(), ...GENERATED_SIDEBAR, readApiSidebar()],
     outline: [2, 3],
     search: { provider: 'local' },
     ...(REPOSITORY_URL !== null && {

@@ -25,7 +25,7 @@ export function openRepository(root: string): Repository {
     for (const entry of readdirSync(path.join(root, directory), { withFileTypes: true })) {
       if (SKIPPED.has(entry.name)) continue;
       const relative = directory === '' ? entry.name : `${directory}/${entry.name}`;
-      if (relative === 'docs/api') continue;
+      if (/^docs\/(?:api|cli|packages)$/.test(relative)) continue;
       if (entry.isDirectory()) visit(relative);
       else if (entry.isFile()) files.push(relative);
     }
