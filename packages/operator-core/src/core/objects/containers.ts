@@ -9,7 +9,7 @@ type Variables = Readonly<Record<string, string | Json>>;
 
 /**
  * On a busy node, a container gets CPU time in proportion to its request. With too little, proxies miss lease renewals
- * and replicas lag. docs/guides/kubernetes.md has the measurements. The memory of Redis does not cover its data.
+ * and replicas lag. docs/reference/kubernetes.md has the measurements. The memory of Redis does not cover its data.
  */
 const DEFAULT_REQUESTS: Readonly<Record<ContainerType, Json>> = {
   proxy: { cpu: '150m', memory: '160Mi' },
