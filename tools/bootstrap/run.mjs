@@ -155,7 +155,9 @@ function run(command, args, env) {
 
 /** @param {NodeJS.ProcessEnv} env @param {string[]} args */
 function start(env, args) {
-  buildCommands(env);
+  // The fetched server is not in the user's PATH. With the bundled one, `undermoon up` also works without `npm start`.
+  const isFetched = existsSync(path.join(root, '.tools/bin'));
+  buildCommands(env, isFetched ? 'tag:type:app,@undermoon/release' : undefined);
   note(`undermoon up ${args.join(' ')}`.trimEnd());
   runInPlace('node', [path.join(root, 'apps/undermoon/dist/cli.js'), 'up', ...args], env);
 }
@@ -190,6 +192,13 @@ function packTarballs(env) {
   rmSync(output, { recursive: true, force: true });
   const filters = listPublicFilters();
   runQuietly('pnpm', [...filters, 'pack', '--pack-destination', output], env, 'packing failed');
+  const valkey = path.join(
+    root,
+    `node_modules/@undermoon/valkey-${process.platform}-${process.arch}`,
+  );
+  if (existsSync(path.join(valkey, 'package.json')))
+    runQuietly('npm', ['pack', valkey, '--pack-destination', output], env, 'packing failed');
+  else note('the packages include no server: see docs/installation.md#the-bundled-server');
   note(`in your project, run: npm install ${output}/*.tgz`);
 }
 

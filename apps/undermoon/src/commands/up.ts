@@ -83,7 +83,7 @@ const UP_COMMAND: Command = {
     {
       name: 'engine',
       value: 'path',
-      doc: 'Redis or Valkey server binary (default: $UNDERMOON_ENGINE, then PATH)',
+      doc: 'Server binary (default: $UNDERMOON_ENGINE, PATH, the bundled Valkey)',
     },
     {
       name: 'backup',
@@ -115,7 +115,8 @@ const UP_COMMAND: Command = {
       quiet: invocation.has('quiet'),
       stdout,
       stderr,
-      self,
+      // The tour ends before anyone could try the suggested commands.
+      self: invocation.has('tour') ? null : self,
       hasColor: hasColor(invocation.env),
     });
     return runUp(readUpRequest(invocation, self), reporter);

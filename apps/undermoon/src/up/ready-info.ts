@@ -2,6 +2,7 @@ import { formatShape } from '@undermoon/broker-api/internal';
 import type { LocalCluster, LocalProcess } from '@undermoon/local-cluster';
 import { quoteForShell } from '@undermoon/runtime';
 
+import { findClientProgram } from './client-programs.ts';
 import { formatConnectInfo, type ConnectInfo } from './connect-info.ts';
 
 const ALIAS_HINT = 'To paste the commands that other messages and the docs suggest, first run:';
@@ -97,15 +98,13 @@ function describeProcess({ address, pid, metricsAddress }: LocalProcess): ReadyP
   return { address, pid, ...(metricsAddress !== null && { metricsAddress }) };
 }
 
-/** Formats the message shown when the cluster is ready. `self` is the command that runs this CLI. */
+/** Formats the message shown when the cluster is ready. `self` is the command that runs this CLI, or `null` to suggest nothing. */
 export function formatReadyMessage(
   info: ReadyInfo,
   members: readonly string[],
-  self: string,
+  self: string | null,
 ): string {
   const seed = members[0] ?? '';
-  const [host, port] = seed.split(':');
-  const target = host === '127.0.0.1' ? `-p ${port}` : `-h ${host} -p ${port}`;
   const spares = info.proxies
     .map(({ address }) => address)
     .filter((address) => !members.includes(address));
@@ -134,12 +133,25 @@ export function formatReadyMessage(
     `  metrics       ${info.broker}/api/v3/prometheus/targets (service discovery for Prometheus)`,
     `  servers       ${info.engine}`,
     `  directory     ${info.dir} (logs in logs/, emptied on the next start)`,
+    ...(self === null ? [] : formatNextSteps(info, seed, self)),
+  ];
+  return lines.join('\n');
+}
+
+function formatNextSteps(info: ReadyInfo, seed: string, self: string): string[] {
+  const [host, port] = seed.split(':');
+  const target = host === '127.0.0.1' ? `-p ${port}` : `-h ${host} -p ${port}`;
+  const suggest = (tool: 'cli' | 'benchmark', args: string): string[] => {
+    const program = findClientProgram(tool, info.engineFile);
+    return program === null ? [] : [`  ${program} ${args}`];
+  };
+  return [
     '',
     ...(info.connect === null
       ? [
           'Try:',
-          `  redis-cli -c ${target} set greeting hello`,
-          `  redis-benchmark --cluster ${target} -t get,set -n 200000 -c 50 -P 16 -q`,
+          ...suggest('cli', `-c ${target} set greeting hello`),
+          ...suggest('benchmark', `--cluster ${target} -t get,set -n 200000 -c 50 -P 16 -q`),
           `  ${self} status --broker ${info.broker}`,
         ]
       : [...formatConnectInfo(info.connect), 'Try:']),
@@ -148,7 +160,6 @@ export function formatReadyMessage(
     ...(self === 'undermoon' ? [] : [ALIAS_HINT, `  alias undermoon=${quoteForShell(self)}`, '']),
     'Press Ctrl-C to stop.',
   ];
-  return lines.join('\n');
 }
 
 // No command has a trailing comment, which zsh would take for arguments.
