@@ -8,6 +8,14 @@ const REPOSITORY_URL = parseRepositoryUrl(
   readFileSync(path.join(ROOT_DIR, 'package.json'), 'utf8'),
 );
 
+/** Pages with wide tables or 100-column help. Their outline is a menu above the text instead of a column. */
+const WIDE_PAGE = /^(api\/|cli\/|reference\/(configuration|metrics|problems|commands)\.md)/;
+const STYLE = `
+  html:root { --vp-code-block-color: var(--vp-c-text-1); }
+  .Layout.wide { --vp-code-font-size: 13px; }
+  .Layout.wide .VPLocalNav { display: block; }
+`;
+
 const apps = copyReadmes('apps', 'cli');
 const packages = copyReadmes('packages', 'packages');
 const readmes = [...apps, ...packages];
@@ -105,6 +113,7 @@ export default defineConfig({
   title: 'undermoon',
   description: 'Redis Cluster on standalone Redis or Valkey servers',
   srcExclude: ['README.md', 'decisions/0000-template.md'],
+  head: [['style', {}, STYLE]],
   markdown: {
     // GitHub's anchors, so that a link to a heading works in both places.
     anchor: {
@@ -120,6 +129,8 @@ export default defineConfig({
   },
   transformPageData({ relativePath, frontmatter }) {
     if (/^(api|cli|packages)\//.test(relativePath)) frontmatter['editLink'] = false;
+    if (WIDE_PAGE.test(relativePath))
+      Object.assign(frontmatter, { aside: false, pageClass: 'wide' });
   },
   themeConfig: {
     nav: [
