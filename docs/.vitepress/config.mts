@@ -14,6 +14,7 @@ const STYLE = `
   html:root { --vp-code-block-color: var(--vp-c-text-1); }
   .Layout.wide { --vp-code-font-size: 13px; }
   .Layout.wide .VPLocalNav { display: block; }
+  @media (min-width: 1440px) { .Layout.wide .VPLocalNav .items { left: auto; } }
 `;
 
 const apps = copyReadmes('apps', 'cli');
