@@ -62,7 +62,12 @@ function fetchServer(bin, setting) {
   }
   if (readMajorVersion(bin) < TESTED_MAJOR && installFromConda('redis8', setting))
     writeLaunchers(bin, path.join(root, '.tools/redis8'), []);
-  if (readMajorVersion(bin) > 0) return;
+  const major = readMajorVersion(bin);
+  if (major > 0 && major < TESTED_MAJOR)
+    setting.note(
+      `this is Redis ${major}; for the tests, install Redis ${TESTED_MAJOR} or later, or Valkey`,
+    );
+  if (major > 0) return;
   rmSync(bin, { recursive: true, force: true });
   const [, command = INSTALL_COMMANDS[process.platform === 'darwin' ? 'brew' : 'apt-get']] =
     Object.entries(INSTALL_COMMANDS).find(([manager]) => isInPath(manager, env)) ?? [];

@@ -13,6 +13,8 @@ test('hashes strings and whole buffers', () => {
 test.each<[(...args: never[]) => unknown, unknown[]]>([
   [slots.keySlot, []],
   [slots.keySlot, [42]],
+  [slots.keySlot, ['foo', 0, 99]],
+  [slots.crc16, ['foo', -1]],
   [slots.keySlot, [Buffer.from('foo'), '0', '3']],
   [slots.keySlot, [Buffer.from('foo'), 0, NaN]],
   [slots.keySlot, [new DataView(new ArrayBuffer(1))]],

@@ -19,3 +19,10 @@ export function checkString(name: string, value: unknown): void {
 export function checkInteger(name: string, value: unknown): void {
   if (!Number.isInteger(value)) throw invalidArgument(name, 'an integer', value);
 }
+
+export function checkOffsets({ length }: Uint8Array, start: number, end: number): void {
+  if (!(Number.isInteger(end) && end >= 0 && end <= length))
+    throw invalidArgument('end', `an integer from 0 to ${length}`, end);
+  if (!(Number.isInteger(start) && start >= 0 && start <= end))
+    throw invalidArgument('start', `an integer from 0 to ${end}`, start);
+}

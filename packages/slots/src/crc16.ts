@@ -1,4 +1,4 @@
-import { checkInteger, toBytes } from './arguments.ts';
+import { checkOffsets, toBytes } from './arguments.ts';
 
 // CRC16/XMODEM (polynomial 0x1021, initial value 0), as required by the Redis Cluster specification.
 const TABLE: Uint16Array = buildTable();
@@ -18,12 +18,11 @@ const FIRST_OF_TWO: Uint16Array = TABLE.map((crc) => ((crc & 0xff) << 8) ^ TABLE
 
 /**
  * Computes the CRC16/XMODEM of `data`, or of its bytes from `start` up to `end`. A string is encoded as UTF-8.
- * @throws TypeError INVALID_ARGUMENT if an argument has another type.
+ * @throws TypeError INVALID_ARGUMENT if an argument has another type, or an offset is out of range.
  */
 export function crc16(data: string | Uint8Array, start = 0, end?: number): number {
   const bytes = toBytes('data', data);
-  checkInteger('start', start);
-  checkInteger('end', end ?? 0);
+  checkOffsets(bytes, start, end ?? bytes.length);
   return crc16Unchecked(bytes, start, end ?? bytes.length);
 }
 

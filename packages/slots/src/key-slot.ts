@@ -1,4 +1,4 @@
-import { checkInteger, toBytes } from './arguments.ts';
+import { checkOffsets, toBytes } from './arguments.ts';
 import { crc16Unchecked, crc16Without } from './crc16.ts';
 import { hashToSlot, type SlotId } from './slot-id.ts';
 
@@ -11,12 +11,11 @@ const CLOSE_BRACE = 125;
  * @param key A string, which is encoded as UTF-8, or bytes, which are hashed without allocating.
  * @param start The offset of the key's first byte. Default: 0.
  * @param end The offset after its last byte, which must be within `key`. Default: the end of `key`.
- * @throws TypeError INVALID_ARGUMENT if an argument has another type.
+ * @throws TypeError INVALID_ARGUMENT if an argument has another type, or an offset is out of range.
  */
 export function keySlot(key: string | Uint8Array, start = 0, end?: number): SlotId {
   const bytes = toBytes('key', key);
-  checkInteger('start', start);
-  checkInteger('end', end ?? 0);
+  checkOffsets(bytes, start, end ?? bytes.length);
   return uncheckedKeySlot(bytes, start, end ?? bytes.length);
 }
 

@@ -63,6 +63,14 @@ function chooseUrls(invocation: Invocation): readonly [urls: string, chosenBy: s
   return [DEFAULT_ADDRESS, 'the default'];
 }
 
+/** Returns the `installation` setting of a broker that cannot be asked, if it is known. */
+export function findInstallation({ env }: Invocation, { url }: BrokerTarget): string | undefined {
+  const directory = path.resolve(RUN_FOLDER);
+  const record = readRunFile(directory);
+  const isLocal = typeof record !== 'string' && record.broker === url;
+  return isLocal ? `up:${directory}` : env['UNDERMOON_INSTALLATION'];
+}
+
 /** Runs a callback with a broker client, and closes the client afterwards. */
 export async function withBroker<T>(
   target: BrokerTarget,

@@ -18,7 +18,7 @@ import { hasColor, printJson, printText } from '../output/print.ts';
 import { formatProblems, getTextStyle } from '../output/problem-list.ts';
 import { formatTable } from '../output/status-table.ts';
 import { explainBrokerError } from './broker-errors.ts';
-import { resolveBrokerTarget } from './broker-target.ts';
+import { findInstallation, resolveBrokerTarget } from './broker-target.ts';
 
 /** `--proxy` of `undermoon status`. */
 export const PROXY_FLAG: Flag = {
@@ -77,7 +77,7 @@ export async function printStatusWithoutBroker(
     credentials,
     tls,
     seeds: await readSeeds(invocation),
-    installation: invocation.env['UNDERMOON_INSTALLATION'],
+    installation: findInstallation(invocation, target),
     hasFailed: failure !== undefined,
     timeoutMs: Math.round(BROKER_WAIT_MS * getSlowdown()),
   });

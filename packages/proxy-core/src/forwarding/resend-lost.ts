@@ -1,6 +1,6 @@
 import { COMMAND_FLAG, findKeys, hasFlag, KeyPositions, resolveCommand } from '@undermoon/commands';
 import { encodeCommand, RequestScanner } from '@undermoon/resp';
-import { keySlot } from '@undermoon/slots';
+import { uncheckedKeySlot } from '@undermoon/slots';
 import type { LostUnit } from '../backend/resend-rules.ts';
 import {
   execAbortReply,
@@ -181,7 +181,7 @@ class Router {
     const { argStart, argEnd } = scanner;
     for (let i = 0; i < this.#keys.count; i++) {
       const index = this.#keys.indexes[i] ?? 0;
-      slots.add(keySlot(bytes, argStart[index] ?? 0, argEnd[index] ?? 0));
+      slots.add(uncheckedKeySlot(bytes, argStart[index] ?? 0, argEnd[index] ?? 0));
     }
     return true;
   }

@@ -1,6 +1,6 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
-import { keySlot } from '@undermoon/slots';
+import { uncheckedKeySlot } from '@undermoon/slots';
 import { groupBy } from '@undermoon/runtime';
 import { collectReplies, parseMsetex, splitBySlot } from '../../protocol/split-command.ts';
 import { areTogether } from '../../forwarding/shard-slots.ts';
@@ -22,7 +22,7 @@ export interface ShardCommand {
 export function findFirstSlot(scanner: RequestScanner, command: Buffer): number {
   scanner.scan(command, 0, command.length);
   const key = parseMsetex(command, scanner) === null ? 1 : 2;
-  return keySlot(command, scanner.argStart[key] ?? 0, scanner.argEnd[key] ?? 0);
+  return uncheckedKeySlot(command, scanner.argStart[key] ?? 0, scanner.argEnd[key] ?? 0);
 }
 
 /** Replaces commands such as MSET by one command for each of their slots. Other commands stay as they are. */
