@@ -7,7 +7,8 @@ import type { ConsolePage } from './console-page.ts';
 import { BIG_KEY, HOSTILE_KEY, HOT_KEY, type ShopTraffic } from './shop-traffic.ts';
 
 const LOAD_BYTES_MAX = 200_000;
-const FAILOVER_DELAY_MS_MAX = 2000;
+/** The broker and the page each poll once a second, and Playwright can take another 0.5 s for each of two checks. */
+const FAILOVER_DELAY_MS_MAX = 3000;
 const FROZEN_BROKER_DELAY_MS_MAX = 5000;
 const TIMEOUT = { timeoutMs: 60_000 };
 const VIEWS = [
