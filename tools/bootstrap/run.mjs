@@ -5,7 +5,7 @@
 //
 // Uses only Node.js built-ins, because it runs before anything is installed.
 import { spawnSync } from 'node:child_process';
-import { appendFileSync, existsSync, mkdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
+import { appendFileSync, existsSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { installNetworkTools } from './apt.mjs';
@@ -229,19 +229,17 @@ function prepare({ needsServer = false } = {}) {
   return env;
 }
 
-/**
- * Prepares the clone for the rest of a script that npm runs. pnpm installs the dependencies itself.
- * @param {boolean} needsBuild
- */
-function prepareScript(needsBuild) {
-  if (process.env.npm_config_user_agent?.startsWith('pnpm/')) return;
+/** Prepares the clone, unless pnpm runs the script: it installs the dependencies itself. @returns {NodeJS.ProcessEnv} */
+function prepareScript({ needsBuild = false } = {}) {
+  if (process.env.npm_config_user_agent?.startsWith('pnpm/')) return process.env;
   const env = prepare();
-  // The script inherits nothing from this process, but has this folder in its PATH.
-  const link = path.join(root, 'node_modules/.bin/pnpm');
-  const fetched = path.join(root, `.tools/pnpm-${PNPM_VERSION}/node_modules/.bin/pnpm`);
-  rmSync(link, { force: true });
-  if (existsSync(fetched)) symlinkSync(fetched, link);
   if (needsBuild) buildAll(env);
+  return env;
+}
+
+/** Runs a command that needs the fetched tools in its PATH. @param {NodeJS.ProcessEnv} env @param {string[]} argv */
+function exec(env, [command = '', ...args]) {
+  process.exitCode = run(command, args, env);
 }
 
 /** @param {NodeJS.ProcessEnv} env */
@@ -262,13 +260,16 @@ function hideExtraCertificates({ NODE_EXTRA_CA_CERTS, ...env }) {
 const [script, ...rest] = process.argv.slice(2);
 if (script === 'start') start(prepare({ needsServer: true }), rest);
 else if (script === 'proxy') startProxy(prepare(), rest);
-else if (script === 'install' || script === 'build') prepareScript(script === 'build');
+else if (script === 'install') prepareScript();
+else if (script === 'exec') exec(prepareScript(), rest);
+else if (script === 'exec-built') exec(prepareScript({ needsBuild: true }), rest);
 else if (script === 'bench')
-  runInPlace(
+  exec(prepare({ needsServer: true }), [
     'node',
-    [...SOURCE_FLAGS, 'tools/bench/src/cli.ts', ...rest],
-    prepare({ needsServer: true }),
-  );
+    ...SOURCE_FLAGS,
+    'tools/bench/src/cli.ts',
+    ...rest,
+  ]);
 else if (script === 'image') image(prepare());
 else if (script === 'archives') packArchives(prepare(), rest);
 else if (script === 'tarballs') packTarballs(prepare());
@@ -279,5 +280,5 @@ else if (script === 'test:release') await runTier('release', rest);
 else if (script === 'coverage') await measureCoverage(rest);
 else
   fail(
-    'usage: node tools/bootstrap/run.mjs start|proxy|install|build|bench|test|test:full|test:long|test:release|coverage|image|archives|tarballs',
+    'usage: node tools/bootstrap/run.mjs start|proxy|install|exec|exec-built|bench|test|test:full|test:long|test:release|coverage|image|archives|tarballs',
   );
