@@ -3,14 +3,13 @@ import { createServer } from 'node:net';
 import { createBroker } from '@undermoon/broker-core';
 import { parseClusterName, parseNodeAddress, type NodeAddress } from '@undermoon/cluster-meta';
 import { freePort, listenAsProxy } from '@undermoon/testkit';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { afterAll, expect, it } from 'vitest';
 
 import { runCommand, type CommandEnd } from './in-process.ts';
 
-const broker = createBroker({ address: '127.0.0.1:0' });
+const broker = await createBroker({ address: '127.0.0.1:0' }).listen();
 const { client } = broker;
 
-beforeAll(() => broker.listen());
 afterAll(() => broker.close());
 
 const UNREACHABLE_WARNING =
