@@ -429,6 +429,14 @@ it("shows the values of slow commands only to an admin, and audits each caller's
   ]);
 });
 
+it('runs an action without the connection of its preview, which is closed', async () => {
+  await using broker = await startBroker();
+  await addProxies(broker, 2);
+  await broker.client.createCluster('red', { shards: 2, replicas: 1 });
+  const operation = await run(broker, {}, { kind: 'undrain', proxy: '127.0.0.1:1' });
+  expect(operation).toMatchObject({ state: 'succeeded' });
+});
+
 it('says that a standby is one', async () => {
   await using broker = await startBroker();
   await broker.client.restoreMetadata(await broker.client.metadata(), { isStandby: true });

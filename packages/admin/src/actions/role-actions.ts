@@ -11,7 +11,7 @@ import { getErrorCode } from '@undermoon/runtime';
 
 import { sleep, throwIfAborted } from '../abort.ts';
 import { fetchCluster } from '../clusters/fetch-cluster.ts';
-import type { ClusterOptions } from '../context.ts';
+import { runOperation, type ClusterOptions } from '../context.ts';
 import { AdminError } from '../errors.ts';
 import { warnOfLastSpare } from '../proxies/list-proxies.ts';
 import {
@@ -101,7 +101,10 @@ export async function planUndrain(
     run: async (admin) => {
       await undrainProxy({ ...admin, address });
       const areBack =
-        cluster !== null && (await tryReturnMasters(broker, { ...admin, cluster }, address));
+        cluster !== null &&
+        (await runOperation(admin, [], (context) =>
+          tryReturnMasters(context.broker, { ...admin, cluster }, address),
+        ));
       const message = `Proxy ${address} may have masters again${areBack ? ', and its masters are back' : ''}.`;
       return { message, details: { undrained: address } };
     },
@@ -187,7 +190,11 @@ export async function planFailover(
       });
       const details = { failedOver: node ?? address, ...result };
       const choice =
-        force && cluster ? await describeChoice(broker, cluster, address, affected) : null;
+        force && cluster
+          ? await runOperation(admin, [], (context) =>
+              describeChoice(context.broker, cluster, address, affected),
+            )
+          : null;
       return { message: choice ?? describeFailover(action, result), details };
     },
   };
