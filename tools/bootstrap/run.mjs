@@ -21,7 +21,6 @@ import { fetchTool } from './tools.mjs';
 const root = path.dirname(path.dirname(path.dirname(fileURLToPath(import.meta.url))));
 const manifest = JSON.parse(readFileSync(path.join(root, 'package.json'), 'utf8'));
 const PNPM_VERSION = String(manifest.packageManager).replace(/^pnpm@/, '');
-const SOURCE_FLAGS = ['--conditions=@undermoon/source', '--import', 'tsx'];
 const startedAt = Date.now();
 
 /** @param {string} text */
@@ -146,11 +145,16 @@ async function measureCoverage(filters) {
   report(await runSteps(listCoverageSteps(filters), { root, env, note }));
 }
 
-/** @param {string} command @param {string[]} args @param {NodeJS.ProcessEnv} env @returns {number} exit code */
-function run(command, args, env) {
+/** Runs a command, and takes over its exit code. @param {NodeJS.ProcessEnv} env @param {string[]} argv */
+function exec(env, [command = '', ...args]) {
   const result = spawnSync(command, args, { cwd: root, env, stdio: 'inherit' });
   if (result.error) fail(`${command} could not be run: ${result.error.message}`);
-  return result.status ?? 1;
+  process.exitCode = result.status ?? 1;
+}
+
+/** Runs a TypeScript file with the packages' sources. @param {NodeJS.ProcessEnv} env @param {string[]} argv */
+function execSource(env, argv) {
+  exec(env, ['node', '--conditions=@undermoon/source', '--import', 'tsx', ...argv]);
 }
 
 /** @param {NodeJS.ProcessEnv} env @param {string[]} args */
@@ -171,18 +175,14 @@ function startProxy(env, args) {
 /** @param {NodeJS.ProcessEnv} env */
 function image(env) {
   note('building the container image');
-  process.exitCode = run('node', [...SOURCE_FLAGS, 'tools/release/src/image/cli.ts'], env);
+  execSource(env, ['tools/release/src/image/cli.ts']);
 }
 
 /** @param {NodeJS.ProcessEnv} env @param {string[]} args */
 function packArchives(env, args) {
   buildCommands(hideExtraCertificates(env));
   note('packing the archives');
-  process.exitCode = run(
-    'node',
-    [...SOURCE_FLAGS, 'tools/release/src/archives/cli.ts', ...args],
-    env,
-  );
+  execSource(env, ['tools/release/src/archives/cli.ts', ...args]);
 }
 
 /** Packs the published packages, so that another project can install them. @param {NodeJS.ProcessEnv} env */
@@ -237,11 +237,6 @@ function prepareScript({ needsBuild = false } = {}) {
   return env;
 }
 
-/** Runs a command that needs the fetched tools in its PATH. @param {NodeJS.ProcessEnv} env @param {string[]} argv */
-function exec(env, [command = '', ...args]) {
-  process.exitCode = run(command, args, env);
-}
-
 /** @param {NodeJS.ProcessEnv} env */
 function buildAll(env) {
   note('building');
@@ -264,12 +259,7 @@ else if (script === 'install') prepareScript();
 else if (script === 'exec') exec(prepareScript(), rest);
 else if (script === 'exec-built') exec(prepareScript({ needsBuild: true }), rest);
 else if (script === 'bench')
-  exec(prepare({ needsServer: true }), [
-    'node',
-    ...SOURCE_FLAGS,
-    'tools/bench/src/cli.ts',
-    ...rest,
-  ]);
+  execSource(prepare({ needsServer: true }), ['tools/bench/src/cli.ts', ...rest]);
 else if (script === 'image') image(prepare());
 else if (script === 'archives') packArchives(prepare(), rest);
 else if (script === 'tarballs') packTarballs(prepare());
