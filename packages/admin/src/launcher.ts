@@ -1,6 +1,7 @@
 // Requests to the process of `undermoon up`, which alone can start the hosts of its cluster. It listens on a Unix socket
 // that only its user can open. A request is one word, and the reply is one JSON object.
 import { createHash } from 'node:crypto';
+import { lstat } from 'node:fs/promises';
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
@@ -35,8 +36,18 @@ export async function askLauncher(
   request: LauncherRequest,
   signal?: AbortSignal,
 ): Promise<string> {
-  const socket = connect({ path: getLauncherSocket(directory), ...(signal && { signal }) });
-  const reply = await json(socket.end(request)).catch((error: unknown) => {
+  const file = getLauncherSocket(directory);
+  const send = async (): Promise<unknown> => {
+    // In the temporary directory, another user could have taken the name.
+    if ((await lstat(file)).uid !== process.getuid?.())
+      throw new AdminError(
+        'REFUSED',
+        `${file} belongs to another user. Run this command as the user of "undermoon up"`,
+      );
+    return json(connect({ path: file, ...(signal && { signal }) }).end(request));
+  };
+  const reply = await send().catch((error: unknown) => {
+    if (error instanceof AdminError) throw error;
     if (signal) throwIfAborted(signal);
     const reason = getErrorCode(error) || 'it has stopped';
     const message = `cannot reach "undermoon up" in ${directory} (${reason}). It must be running on this machine, as this user`;
