@@ -2,9 +2,7 @@ import { existsSync } from 'node:fs';
 import path from 'node:path';
 
 import { quoteForShell } from '@undermoon/runtime';
-
-/** npm and a clone's scripts add these to `PATH` for this process only. */
-const TEMPORARY_DIRECTORY = /\/(?:\.bin|\.tools\/bin)$/;
+import { listShellPath } from '@undermoon/runtime/node';
 
 /**
  * Returns the command that runs `redis-<tool>` or `valkey-<tool>` in the user's shell: its name if it is in `PATH`,
@@ -19,9 +17,7 @@ export function findClientProgram(
     [`redis-${tool}`, `valkey-${tool}`]
       .flatMap((name) => directories.map((directory) => path.join(directory, name)))
       .find((file) => existsSync(file));
-  const installed = findIn(
-    searchPath.split(path.delimiter).filter((each) => !TEMPORARY_DIRECTORY.test(each)),
-  );
+  const installed = findIn(listShellPath(searchPath));
   if (installed !== undefined) return path.basename(installed);
   const sibling = findIn([path.dirname(engineFile)]);
   return sibling === undefined ? null : quoteForShell(sibling);

@@ -28,3 +28,4 @@ export type { HealthReport, MetricsServer, MetricsServerOptions } from './serve-
 export { listEngines, probeEngine } from './engines.ts';
 export type { Engine } from './engines.ts';
 export { Watchdog } from './watchdog.ts';
+export { listShellPath } from './shell-path.ts';

@@ -16,13 +16,13 @@ it('names each program so that another terminal can run it', () => {
     mkdirSync(path.dirname(path.join(root, file)), { recursive: true });
     writeFileSync(path.join(root, file), '');
   }
-  const text = 'Run undermoon-proxy:\n  undermoon-broker\n  undermoon-proxy &\n  until undermoon';
+  const text = 'Run undermoon-proxy:\n  undermoon-broker\n  undermoon-proxy &\n  undermoon';
   const env = { PATH: `${root}/.bin:${root}/bin`, npm_command: 'exec' };
   expect(locatePrograms(text, `${root}/undermoon-proxy/dist/cli.js`, env).split('\n')).toEqual([
     'Run undermoon-proxy:',
     '  undermoon-broker',
     `  node ${root}/undermoon-proxy/dist/cli.js &`,
-    '  until npx --yes undermoon',
+    '  npx --yes undermoon',
   ]);
 });
 

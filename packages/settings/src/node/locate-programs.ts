@@ -2,9 +2,10 @@ import { existsSync } from 'node:fs';
 import path from 'node:path';
 
 import { quoteForShell } from '@undermoon/runtime';
+import { listShellPath } from '@undermoon/runtime/node';
 
 /** A program of undermoon, or the Redis server, at the start of an indented command line. */
-const PROGRAM = /(?<=^ +(?:until )?)(?:undermoon[\w-]*|redis-server)/gm;
+const PROGRAM = /(?<=^ +)(?:undermoon[\w-]*|redis-server)/gm;
 
 /**
  * Rewrites the suggested commands in `text` so that they can be pasted. With `npx`, in a project's `node_modules` and
@@ -12,10 +13,7 @@ const PROGRAM = /(?<=^ +(?:until )?)(?:undermoon[\w-]*|redis-server)/gm;
  * @param entryFile The `dist/cli.js` of this program.
  */
 export function locatePrograms(text: string, entryFile: string, env: NodeJS.ProcessEnv): string {
-  // npm adds such folders for this process only.
-  const folders = (env['PATH'] ?? '')
-    .split(path.delimiter)
-    .filter((each) => !each.endsWith('.bin'));
+  const folders = listShellPath(env['PATH']);
   const isInPath = (name: string): boolean =>
     folders.some((folder) => existsSync(path.join(folder, name)));
   const packages = path.join(entryFile, '../../..');
