@@ -205,8 +205,11 @@ export class CommandMaker {
       return isRejected ? args.slice(0, nameCount) : [...args];
     }
     switch (random.int(5)) {
-      case 0:
-        return args.slice(0, nameCount + random.int(args.length - nameCount));
+      case 0: {
+        const length = nameCount + random.int(args.length - nameCount);
+        // Redis 7.0 finds no key in PFMERGE without sources, so it writes to a key that the user may only read.
+        return form.command === 'pfmerge' && length === 2 ? [...args] : args.slice(0, length);
+      }
       case 1:
         return [...args, makeArbitraryArg(context)];
       case 2:
