@@ -39,12 +39,9 @@ export function fetchDebianRoot(setting, name) {
     // Each machine generates its own ID when it boots.
     writeFileSync(path.join(partial, 'etc/machine-id'), '');
     rmSync(path.join(partial, 'var/lib/dbus/machine-id'), { force: true });
-    for (const unused of [
-      'var/cache/apt',
-      'var/lib/apt/lists',
-      'usr/share/doc',
-      'usr/share/locale',
-    ])
+    // The machines have no mirror, so they follow the guide's `apt install` from the cache.
+    const caches = name === 'debian' ? [] : ['var/cache/apt', 'var/lib/apt/lists'];
+    for (const unused of [...caches, 'usr/share/doc', 'usr/share/locale'])
       rmSync(path.join(partial, unused), { recursive: true, force: true });
     // Rename last, so that an interrupted installation is never mistaken for a complete one.
     renameSync(partial, directory);
