@@ -1,5 +1,12 @@
+import assert from 'node:assert';
 import { parseArgs } from 'node:util';
-import { balanceMasters, drainProxy, undrainProxy, upgradeCluster } from '@undermoon/admin';
+import {
+  balanceMasters,
+  drainProxy,
+  previewScaling,
+  undrainProxy,
+  upgradeCluster,
+} from '@undermoon/admin';
 import { exitWithUsage, parseToolArguments, SKIPPED_EXIT_CODE } from '@undermoon/testkit';
 import { LoadProcess, type LoadProgram } from './load-process.ts';
 import { LOAD_PROGRAMS } from './load-programs.ts';
@@ -74,10 +81,17 @@ async function run(): Promise<number> {
       await balanceMasters(all);
     });
     await step('upgrade', () => upgradeCluster({ ...all, restart: (at) => testbed.restart(at) }));
-    testbed.routeTo(founders);
+    const { removedProxies } = await previewScaling({ ...all, shards: 2 });
+    // Any proxy can become a spare. The one that clients are configured with keeps running.
+    const removed = cluster.proxies.filter(
+      (proxy) =>
+        proxy !== founders[0] && removedProxies.some((address) => address === proxy.address),
+    );
+    assert(removed.length > 0, 'scaling in removes no proxy');
+    testbed.routeTo(cluster.proxies.filter((proxy) => !removed.includes(proxy)));
     await step('scale in', () => cluster.scale({ shards: 2 }, WAIT));
     await step('stop the removed proxies', () =>
-      Promise.all(added.map((one) => one.kill('SIGTERM'))),
+      Promise.all(removed.map((one) => one.kill('SIGTERM'))),
     );
   } finally {
     for (const load of loads) load.stop();
