@@ -49,6 +49,8 @@ async function startProxy(options: ProxyServerOptions = {}): Promise<ProxyServer
     standaloneAddress: '127.0.0.1:0',
     backendConnNum: 1,
     backendConnNumLarge: 1,
+    // A peer that has been silent for a third of this time gets no further commands.
+    backendTimeoutMs: 180_000,
     ...options,
   });
   onTestFinished(() => proxy.destroy());
