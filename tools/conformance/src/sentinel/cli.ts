@@ -27,9 +27,21 @@ const CLIENTS = [
   { name: 'go-redis', file: 'go_redis_load.go', findRuntime: findGo },
   { name: 'lettuce', file: 'lettuce_load.java', findRuntime: findJava },
   { name: 'ioredis-ro', file: 'ioredis-load.cjs', findRuntime: findNode, readsReplicas: true },
-  { name: 'lettuce-ro', file: 'lettuce_load.java', findRuntime: findJava, readsReplicas: true },
+  // It closes the connection to an address that the Sentinels no longer list, which cancels the command in flight.
+  {
+    name: 'lettuce-ro',
+    file: 'lettuce_load.java',
+    findRuntime: findJava,
+    readsReplicas: true,
+    plannedError: 'RedisException: Connection closed',
+  },
   // It closes its connections when the master changes, and does not resend the command in flight.
-  { name: 'redisson', file: 'redisson_load.java', findRuntime: findJava, plannedErrorsMax: 1 },
+  {
+    name: 'redisson',
+    file: 'redisson_load.java',
+    findRuntime: findJava,
+    plannedError: 'RedisResponseTimeoutException',
+  },
   {
     name: 'sidekiq',
     file: 'sidekiq_load.rb',
@@ -190,11 +202,12 @@ async function checkStep(
     }),
   );
   for (const { client, ms, errors } of results) {
-    const { resumeMsMax = Infinity, plannedErrorsMax = 0 } = client.program;
+    const { resumeMsMax = Infinity, plannedError } = client.program;
+    const knownCount = plannedError !== undefined && errors[0]?.includes(plannedError) ? 1 : 0;
     if (ms === null) fail(client, `did not work within ${timeoutMs} ms`, errors);
     else if (kind === 'kill' && ms > resumeMsMax)
       fail(client, `took more than ${resumeMsMax} ms`, errors);
-    else if (!isFailure && errors.length > plannedErrorsMax)
+    else if (!isFailure && errors.length > knownCount)
       fail(client, 'got errors from a planned operation', errors);
     else if (!isFailure)
       for (const line of errors) console.info(`    known: ${client.program.name}: ${line}`);
