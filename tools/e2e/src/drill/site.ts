@@ -124,9 +124,11 @@ export class DrillSite {
   }
 
   async refreshLayout(): Promise<void> {
-    const [topology, failed] = await Promise.all([
+    const [topology, failed, reported] = await Promise.all([
       this.#client.topology(),
       this.#client.failedProxies(),
+      // A proxy that is down is marked as failed only after the replacement delay.
+      this.#client.failures(),
     ]);
     const [cluster] = topology.clusters.values();
     if (cluster === undefined) throw new Error('the broker has no cluster');
@@ -145,7 +147,7 @@ export class DrillSite {
         .flatMap(({ data }) => data.servers)
         .flatMap(({ address }) => (used.has(address) ? [] : toServer(address))),
       members: cluster.proxies.flatMap((proxy) =>
-        failed.includes(proxy) ? [] : toServer(proxy).host,
+        failed.includes(proxy) || reported.includes(proxy) ? [] : toServer(proxy).host,
       ),
     };
   }
