@@ -71,6 +71,8 @@ const DEPLOYMENT_CYCLES = 30;
 const LINKS_WAIT_MS = 3000;
 /** How often `next` observes the installation if the metadata keeps changing meanwhile. */
 const ATTEMPTS_MAX = 3;
+/** An attempt that takes this long has waited for a timeout, and is repeated only if roles have changed. */
+const SLOW_ATTEMPT_MS = 2000;
 
 /**
  * Observes the broker and the proxies of all clusters, continuously with `run` or on demand with `next`, and derives
@@ -233,11 +235,15 @@ export class ClusterMonitor {
     const [broker, state, { signal }] = [this.#broker, this.#state, this.#end];
     // The late reply to an earlier request must not replace a newer one.
     await Promise.all(this.#tasks);
+    let wasSlow = false;
     for (let attempt = 1; attempt <= ATTEMPTS_MAX; attempt++) {
       throwIfAborted(signal);
+      const startedAt = performance.now();
       const [layout, failures] = await Promise.all([fetchLayout(broker), fetchFailures(broker)]);
       this.#layout = layout;
-      state.setMetadata(layout, failures, 0);
+      state.setMetadata(layout, failures, wasSlow ? state.observedEpoch : 0);
+      // While a host is silent, broker leases change the epoch every second, so no attempt would end on the same one.
+      if (wasSlow && !state.needsPolls) return;
       state.expireAll();
       await this.#pollOutdated();
       if (this.#errors.length > 0) throw this.#errors[0];
@@ -255,6 +261,7 @@ export class ClusterMonitor {
       // A proxy is ahead of the broker only if no change has happened since the layout was read.
       if ((await broker.epoch()) === layout.epoch)
         return state.setMetadata(layout, failures, state.observedEpoch);
+      wasSlow = performance.now() - startedAt >= SLOW_ATTEMPT_MS;
     }
   }
 

@@ -98,6 +98,11 @@ export class MonitorState {
     return all.length > 0 && !all.some(({ observation }) => isRunning(observation));
   }
 
+  /** A proxy is new or has other roles since its last poll. */
+  get needsPolls(): boolean {
+    return [...this.#proxies.values()].some(({ isOutdated }) => isOutdated);
+  }
+
   /** Requires a new poll of every proxy. */
   expireAll(): void {
     for (const proxy of this.#proxies.values()) proxy.isOutdated = true;
