@@ -70,3 +70,20 @@ test('next() never returns what a request before the call has read', async () =>
   await broker.close();
   await expect(monitor.next()).rejects.toMatchObject({ code: 'BROKER_UNREACHABLE' });
 });
+
+test('next() does not repeat a slow observation if only the epoch has changed', async () => {
+  await using broker = await createBroker({ address: '127.0.0.1:0' }).listen();
+  await using client = createBrokerClient({ brokers: [broker.address] });
+  vi.useFakeTimers({ toFake: ['performance'] });
+  onTestFinished(() => void vi.useRealTimers());
+  // Each observation ends with this request.
+  const epoch = vi.fn<typeof client.epoch>(async () => {
+    vi.advanceTimersByTime(3000);
+    await fetch(`${broker.url}/api/v3/epoch/${(await client.epoch()) + 50}`, { method: 'PUT' });
+    return client.epoch();
+  });
+  const monitor = new ClusterMonitor({ ...client, epoch }, createClusterAccess({}));
+  onTestFinished(() => monitor.close());
+  expect((await monitor.next()).snapshot.epoch).toBe(await client.epoch());
+  expect(epoch).toHaveBeenCalledTimes(1);
+});
