@@ -84,6 +84,8 @@ test('next() does not repeat a slow observation if only the epoch has changed', 
   });
   const monitor = new ClusterMonitor({ ...client, epoch }, createClusterAccess({}));
   onTestFinished(() => monitor.close());
-  expect((await monitor.next()).snapshot.epoch).toBe(await client.epoch());
+  // The view keeps the metadata that the proxies were checked against.
+  const before = await client.epoch();
+  expect((await monitor.next()).snapshot.epoch).toBe(before);
   expect(epoch).toHaveBeenCalledTimes(1);
 });

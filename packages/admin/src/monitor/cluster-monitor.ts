@@ -240,10 +240,10 @@ export class ClusterMonitor {
       throwIfAborted(signal);
       const startedAt = performance.now();
       const [layout, failures] = await Promise.all([fetchLayout(broker), fetchFailures(broker)]);
-      this.#layout = layout;
-      state.setMetadata(layout, failures, wasSlow ? state.observedEpoch : 0);
       // While a host is silent, broker leases change the epoch every second, so no attempt would end on the same one.
-      if (wasSlow && !state.needsPolls) return;
+      if (wasSlow && state.agreesWith(layout)) return;
+      this.#layout = layout;
+      state.setMetadata(layout, failures, 0);
       state.expireAll();
       await this.#pollOutdated();
       if (this.#errors.length > 0) throw this.#errors[0];

@@ -98,9 +98,13 @@ export class MonitorState {
     return all.length > 0 && !all.some(({ observation }) => isRunning(observation));
   }
 
-  /** A proxy is new or has other roles since its last poll. */
-  get needsPolls(): boolean {
-    return [...this.#proxies.values()].some(({ isOutdated }) => isOutdated);
+  /** Checks whether a newer layout has the same proxies in the same roles, and no proxy is ahead of it. */
+  agreesWith({ epoch, proxies }: Layout): boolean {
+    if (this.observedEpoch > epoch || proxies.length !== this.#proxies.size) return false;
+    return proxies.every((next) => {
+      const known = this.#proxies.get(next.address)?.assignment;
+      return known !== undefined && describeRoles(known) === describeRoles(next);
+    });
   }
 
   /** Requires a new poll of every proxy. */
