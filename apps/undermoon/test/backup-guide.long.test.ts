@@ -99,7 +99,7 @@ async function createSandbox(): Promise<Sandbox> {
 async function readHints(up: RunningProgram): Promise<string> {
   await until('the cluster is ready', () => up.stdout.includes('Press Ctrl-C') || up.stderr !== '');
   expect(up.stderr).toBe('');
-  return /get it back:\n(.*?)\n\n/s.exec(up.stdout)![1]!.replaceAll(/node \S+/g, 'undermoon');
+  return /that restores it:\n(.*?)\n\n/s.exec(up.stdout)![1]!.replaceAll(/node \S+/g, 'undermoon');
 }
 
 it.skipIf(findProgram('redis-cli') === null)(
