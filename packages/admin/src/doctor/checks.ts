@@ -397,7 +397,7 @@ function findSyncRisks(servers: readonly Server[]): Finding[] {
         const risk = needsRestart
           ? "a full sync can time out or lose the replica's data"
           : 'replicas can need repeated full syncs, or servers can block while they free memory';
-        const message = `Redis server ${names} has unsuitable values of ${Object.keys(settings).join(', ')}, so ${risk}`;
+        const message = `the values of ${Object.keys(settings).join(', ')} are unsuitable on Redis server ${names}, so ${risk}`;
         return { message, settings, needsRestart };
       },
     );
