@@ -19,14 +19,20 @@ export function findServiceProblems(
   { service, proxies = [] }: { service?: Service | undefined; proxies?: readonly ProxyStatus[] },
   others: readonly Finding[],
 ): Finding[] {
+  const candidates = others.filter(
+    ({ severity, code }) =>
+      severity !== 'info' && CAUSE_CHECKS.includes(getProblemKind(code).check),
+  );
   const problems = (service?.clusters ?? []).flatMap(({ cluster, failures }) => {
+    const members = proxies.filter((proxy) => proxy.cluster === cluster);
+    const masters = members.flatMap(({ nodes }) => nodes).filter(({ role }) => role === 'master');
     const groups = groupBy(
       failures,
       ({ access, address, error }) => `${access} ${address} ${error}`,
     );
     return [...groups.values()].map((group) => {
-      const rejection = findRejection(cluster, group, proxies);
-      const causes = findCauses(cluster, group, proxies, others).filter(
+      const rejection = findRejection(group, masters);
+      const causes = findCauses(cluster, group, members, candidates).filter(
         ({ code }) => code === (rejection?.code ?? code),
       );
       return describeFailure(cluster, group, causes, rejection);
@@ -36,32 +42,27 @@ export function findServiceProblems(
 }
 
 function findRejection(
-  cluster: ClusterName,
   failures: readonly [ServiceFailure, ...ServiceFailure[]],
-  proxies: readonly ProxyStatus[],
+  masters: ProxyStatus['nodes'],
 ): Rejection | null {
   const [{ error, isPortDown }] = failures;
   if (isPortDown) return null;
-  const masters = proxies
-    .flatMap((proxy) => (proxy.cluster === cluster ? proxy.nodes : []))
-    .filter(
-      ({ role, shard }) => role === 'master' && failures.some((each) => each.shard === shard),
-    );
-  const name = masters.length === 0 ? "the shard's master" : `Redis master ${nameFirst(masters)}`;
+  const failing = masters.filter(({ shard }) => failures.some((each) => each.shard === shard));
+  const name = failing.length === 0 ? "the shard's master" : `Redis master ${nameFirst(failing)}`;
   return explainRejection(error, name);
 }
 
 function findCauses(
   cluster: ClusterName,
   failures: readonly [ServiceFailure, ...ServiceFailure[]],
-  proxies: readonly ProxyStatus[],
-  others: readonly Finding[],
+  members: readonly ProxyStatus[],
+  candidates: readonly Finding[],
 ): Finding[] {
   const [{ port, address, error, isPortDown }] = failures;
   // The state of a shard's servers does not explain why a port cannot be used.
   const ids = new Set(isPortDown ? [] : failures.map(({ shard }) => shard));
   const subjects = new Set<string>([address]);
-  for (const proxy of proxies.filter((each) => each.cluster === cluster)) {
+  for (const proxy of members) {
     const servers = proxy.nodes.filter(({ shard }) => ids.has(shard ?? -1));
     // Without a report, a proxy's standalone address is unknown, so any standalone port on its host counts as its own.
     const hasPort =
@@ -73,15 +74,11 @@ function findCauses(
     for (const server of servers) subjects.add(server.address);
   }
   // A cause concerns the failing servers or shards. If a master has no lease ("cannot confirm"), a problem of the control plane counts too.
-  const related = others.filter(
+  const related = candidates.filter(
     (each) =>
-      each.severity !== 'info' &&
-      CAUSE_CHECKS.includes(getProblemKind(each.code).check) &&
-      (subjects.has(each.subject) ||
-        (each.cluster === null &&
-          each.severity === 'critical' &&
-          error.includes('cannot confirm')) ||
-        (each.cluster === cluster && each.shards?.some((id) => ids.has(id)) === true)),
+      subjects.has(each.subject) ||
+      (each.cluster === null && each.severity === 'critical' && error.includes('cannot confirm')) ||
+      (each.cluster === cluster && each.shards?.some((id) => ids.has(id)) === true),
   );
   // Next to a critical problem, a warning is a consequence or a coincidence.
   const [worst] = sortBySeverity(related);
