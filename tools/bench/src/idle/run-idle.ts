@@ -28,6 +28,8 @@ const WARM_UP_MS = 15_000;
 /** The slowest recurring work of a small installation has this period, except for that of once a minute. */
 const SAMPLE_MS = 30_000;
 const START_TIMEOUT_MS = 120_000;
+/** Until they have their metadata, all stand-ins are inspected continuously, which saturates two cores. */
+const SETTLE_TIMEOUT_MS = 300_000;
 const STAND_IN_CLUSTER_SIZE = 100;
 /** The number of concurrent registrations. */
 const BATCH_SIZE = 10;
@@ -132,7 +134,9 @@ async function startStandIns(count: number): Promise<Installation> {
   };
   const waitUntilSettled = async (): Promise<void> => {
     const isSettled = (): boolean => standIns.every((standIn) => standIn.isSettled);
-    await until('all stand-ins are in sync', isSettled, { timeoutMs: START_TIMEOUT_MS });
+    const startedAt = performance.now();
+    await until('all stand-ins are in sync', isSettled, { timeoutMs: SETTLE_TIMEOUT_MS });
+    process.stderr.write(`in sync after ${Math.round((performance.now() - startedAt) / 1000)} s\n`);
   };
   const check = async (): Promise<void> => {
     const { problems } = await brokerClient.call('problems', {});
