@@ -173,7 +173,7 @@ export class RunningCluster implements LocalCluster {
         ({ address }) => address === proxy.address,
       );
       if (status?.isFailed === false && !status.isReported) return [];
-      await this.register([proxy]);
+      await this.#tryRegister(proxy);
       return [`proxy ${proxy.address} is marked as failed`];
     });
     // The cluster was deleted, or never created.
@@ -210,20 +210,10 @@ export class RunningCluster implements LocalCluster {
   }
 
   /** Registers proxies with the broker, in order. This also clears their failure marks. */
-  async register(proxies: readonly LocalProxy[]): Promise<void> {
-    for (const { address, replicaAddress, metricsAddress, host, redis } of proxies) {
-      const servers = redis.map((server) => server.address);
-      await registerProxy({
-        ...this.adminOptions,
-        address,
-        replicaAddress,
-        metricsAddress: metricsAddress ?? undefined,
-        host,
-        redis: servers,
-        // All of them run on this machine, and are checked once they serve.
-        skipCheck: true,
-      });
-    }
+  async register(proxies: readonly LocalProxy[], options?: WaitOptions): Promise<void> {
+    const deadline = this.#createDeadline(options);
+    for (const proxy of proxies)
+      await waitUntilReady({ deadline, check: () => this.#tryRegister(proxy) });
   }
 
   formatLogTails(): string {
@@ -312,6 +302,27 @@ export class RunningCluster implements LocalCluster {
     );
     const offset = info?.get('master_repl_offset');
     return offset === undefined ? null : Number(offset);
+  }
+
+  /** Returns a timeout as a problem to wait out: the broker shares its CPU and disk with all the servers that are starting. */
+  async #tryRegister(proxy: LocalProxy): Promise<string[]> {
+    const { address, replicaAddress, metricsAddress, host, redis } = proxy;
+    try {
+      await registerProxy({
+        ...this.adminOptions,
+        address,
+        replicaAddress,
+        metricsAddress: metricsAddress ?? undefined,
+        host,
+        redis: redis.map((server) => server.address),
+        // All of them run on this machine, and are checked once they serve.
+        skipCheck: true,
+      });
+      return [];
+    } catch (error) {
+      if (!(error instanceof BrokerClientError && error.code === 'BROKER_TIMEOUT')) throw error;
+      return [`proxy ${address} is not registered: ${error.message}`];
+    }
   }
 
   async #addHosts(count: number): Promise<readonly LocalProxy[]> {

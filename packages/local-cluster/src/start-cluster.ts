@@ -9,7 +9,7 @@ import { isLoopbackHost, TlsContext } from '@undermoon/runtime/node';
 import { generateCredentials, type CredentialFiles } from './credentials.ts';
 import { findEngine, type Engine } from './engine.ts';
 import { LocalClusterError } from './errors.ts';
-import type { LocalCluster } from './local-cluster.ts';
+import type { LocalCluster, WaitOptions } from './local-cluster.ts';
 import { readLogins } from './logins.ts';
 import { ManagedProcess, ManagedProxy, type ProcessContext } from './managed-process.ts';
 import { parseTopology, resolveSettings, type LocalClusterOptions } from './options.ts';
@@ -207,25 +207,33 @@ async function formCluster(
   deadline: number,
 ): Promise<void> {
   onProgress?.('registering the proxies and creating the cluster');
-  await register(cluster, plan);
+  await register(cluster, plan, deadline);
   await Promise.all(coordinators.map((each) => each.waitUntilListening()));
   if (plan.memberCount === 0) return;
   onProgress?.('waiting until every slot is served and every replica is in sync');
-  await cluster.waitUntilHealthy({ timeoutMs: Math.max(0, deadline - Date.now()) });
+  await cluster.waitUntilHealthy(toWaitOptions(deadline));
   if (!smokeTest) return;
   onProgress?.(`writing and reading ${SMOKE_TEST_KEY_COUNT} keys`);
   await runSmokeTest(cluster);
 }
 
-async function register(cluster: RunningCluster, plan: ClusterPlan): Promise<void> {
+function toWaitOptions(deadline: number): WaitOptions {
+  return { timeoutMs: Math.max(0, deadline - Date.now()) };
+}
+
+async function register(
+  cluster: RunningCluster,
+  plan: ClusterPlan,
+  deadline: number,
+): Promise<void> {
   try {
     // The spares come afterwards, so that the broker builds the cluster from the first proxies.
-    await cluster.register(cluster.proxies.slice(0, plan.memberCount));
+    await cluster.register(cluster.proxies.slice(0, plan.memberCount), toWaitOptions(deadline));
     const size = 'nodes' in plan.shape ? plan.shape.nodes : plan.shape;
     const { recreateLostShards } = plan;
     if (plan.memberCount > 0)
       await cluster.brokerClient.createCluster(plan.cluster, size, { recreateLostShards });
-    await cluster.register(cluster.proxies.slice(plan.memberCount));
+    await cluster.register(cluster.proxies.slice(plan.memberCount), toWaitOptions(deadline));
   } catch (error) {
     if (!(error instanceof BrokerClientError || error instanceof AdminError)) throw error;
     const message = `the broker did not create the cluster: ${error.message}`;
