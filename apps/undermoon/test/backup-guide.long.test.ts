@@ -99,7 +99,8 @@ async function createSandbox(): Promise<Sandbox> {
 async function readHints(up: RunningProgram): Promise<string> {
   await until('the cluster is ready', () => up.stdout.includes('Press Ctrl-C') || up.stderr !== '');
   expect(up.stderr).toBe('');
-  return /that restores it:\n(.*?)\n\n/s.exec(up.stdout)![1]!.replaceAll(/node \S+/g, 'undermoon');
+  const [, hints = ''] = /that restores it:\n(.*?)\n\n/s.exec(up.stdout)!;
+  return hints.replaceAll(/^\S.*/gm, '').replaceAll(/node \S+/g, 'undermoon');
 }
 
 it.skipIf(findProgram('redis-cli') === null)(
