@@ -91,6 +91,16 @@ const COMMON_DIFFERENCES: readonly KnownDifference[] = [
     example: [['XREAD', 'COUNT', '1', 'STREAMS', 'a']],
   },
   {
+    name: 'the IDs that XREAD suggests for an odd list of streams',
+    reason: LIKE_REDIS_7,
+    servers: ['redis8'],
+    request: /xread/i,
+    ours: /-ERR Unbalanced 'xread' list/,
+    theirs: /an ID, '\+', or/,
+    ignored: /(?<=an ID), '\+',/g,
+    example: [['XREAD', 'COUNT', '1', 'STREAMS', 'a']],
+  },
+  {
     name: 'ACL LOAD and ACL SAVE without an ACL file',
     reason: 'Redis advises CONFIG REWRITE, but the broker stores the users of a proxy.',
     request: /acl"? "?(?:load|save)/i,
