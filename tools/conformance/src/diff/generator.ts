@@ -20,7 +20,8 @@ const RARE_NAMES: ReadonlySet<string> = new Set([
 /** Unlike Redis, the proxy closes a connection after five failed logins in a row. */
 const LOGINS_MAX = 4;
 
-const BLOCKING_COMMAND = /^(?:b[lrz]|xread|wait)/;
+/** Redis 8 blocks a client during a synchronous flush, too. */
+const BLOCKING_COMMAND = /^(?:flush(?:all|db)|b[lrz]|xread|wait)/;
 const DIGEST_COMMANDS: ReadonlySet<string> = new Set(['evalsha', 'evalsha_ro', 'script|exists']);
 
 /** Generates an endless random program, determined by the seed and the command list. */
