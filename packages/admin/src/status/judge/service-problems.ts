@@ -24,6 +24,7 @@ export function findServiceProblems(
       severity !== 'info' && CAUSE_CHECKS.includes(getProblemKind(code).check),
   );
   const problems = (service?.clusters ?? []).flatMap(({ cluster, failures }) => {
+    if (failures.length === 0) return [];
     const members = proxies.filter((proxy) => proxy.cluster === cluster);
     const masters = members.flatMap(({ nodes }) => nodes).filter(({ role }) => role === 'master');
     const groups = groupBy(
