@@ -1017,6 +1017,9 @@ importers:
       '@undermoon/broker-core':
         specifier: workspace:*
         version: link:../../packages/broker-core
+      '@undermoon/cluster-meta':
+        specifier: workspace:*
+        version: link:../../packages/cluster-meta
       '@undermoon/console':
         specifier: workspace:*
         version: link:../../packages/console

@@ -23,6 +23,19 @@ export {
   hasServerFailed,
   type Deadlines,
 } from './deadlines.ts';
+export {
+  CLIENT_PORTS,
+  CLUSTER_DEFAULTS,
+  deriveRedisSettings,
+  formatRedisConfig,
+  formatRedisFlags,
+  HOST_PORTS,
+  KUBERNETES_PROXY_PORT,
+  VALKEY_IMAGE,
+  VALKEY_VERSION,
+  type ClientPort,
+  type RedisProfile,
+} from './deployed-host.ts';
 export { REDIS_WRAPPER } from './redis-wrapper.ts';
 export { deriveSyncSettings, recommendSyncSettings } from './sync-settings.ts';
 export { EPOCH_ZERO, nextEpoch, parseEpoch } from './epoch.ts';
