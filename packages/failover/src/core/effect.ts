@@ -82,8 +82,8 @@ interface Effects {
   'withdraw-report': { id: number; address: NodeAddress };
   /** Fails over the shard of the master `node`, or with `null` the entire proxy. */
   failover: { id: number; address: NodeAddress; node: NodeAddress | null; outage: Outage };
-  /** Registers a proxy again, as its document describes it. */
-  register: { id: number; address: NodeAddress; document: ProxyMeta };
+  /** Registers a failed proxy again. */
+  register: { id: number; address: NodeAddress };
   balance: { id: number; name: ClusterName };
   commit: { id: number; key: string; task: MigrationTask };
   'recover-epochs': object;

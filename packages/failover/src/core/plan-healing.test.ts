@@ -135,7 +135,7 @@ class Pair {
 }
 
 describe('a failed proxy that recovers', () => {
-  test('is registered again from its document after ten healthy seconds', () => {
+  test('is registered again after ten healthy seconds', () => {
     const pair = new Pair().failOver().pass(20_000);
     expect(pair.registered).toEqual([]);
     pair.unresponsive.delete(A);

@@ -27,7 +27,6 @@ export function planHealing(state: CoordinatorState, event: CoordinatorEvent): C
   const conditions: returns.ReturnConditions = {
     failed: broker.failed,
     isHealthy: (address) => isHealthy(state, address),
-    getDocument: (address) => state.sync.entries.get(address)?.desired ?? null,
   };
   const planned = returns.planReturns(state.returns, settings, conditions, event.at);
   const begun = { ...state, nextHealingAt: event.at + settings.tickMs / 2 };

@@ -29,7 +29,6 @@ export interface ReturnConditions {
   readonly failed: ReadonlySet<NodeAddress>;
   /** Checks whether the proxy responds and reports no unreachable Redis server. */
   readonly isHealthy: (address: NodeAddress) => boolean;
-  readonly getDocument: (address: NodeAddress) => ProxyMeta | null;
 }
 
 type ReturnStep = Step<ReturnState, CoordinatorEffect>;
@@ -75,20 +74,29 @@ export function planReturns(
   for (const address of conditions.failed) {
     if (!conditions.isHealthy(address)) continue;
     const entry = state.returning.get(address) ?? beginReturn(state, settings, address, at);
-    const document = conditions.getDocument(address);
     if (entry.healthySince === at && entry.neededMs > settings.returnAfterMs) {
       const { neededMs } = entry;
       effects.push(notify({ kind: 'rejoin-delayed', address, neededMs }));
     }
-    if (entry.runningId !== null || entry.nextAt > at || document === null) {
+    if (entry.runningId !== null || entry.nextAt > at) {
       returning.set(address, entry);
       continue;
     }
-    effects.push({ kind: 'register', id: nextId, address, document });
+    effects.push({ kind: 'register', id: nextId, address });
     returning.set(address, { ...entry, runningId: nextId, attempts: entry.attempts + 1 });
     nextId += 1;
   }
   return { state: { ...state, returning, nextId }, effects };
+}
+
+/** Builds the request that registers a proxy again. The broker drops any server or replica address that it omits. */
+export function buildRegistration({ address, nodes, replicaAddress }: ProxyMeta): {
+  readonly proxyAddress: NodeAddress;
+  readonly nodes: readonly NodeAddress[];
+  readonly replicaAddress: NodeAddress | undefined;
+} {
+  const servers = nodes.map((node) => node.address);
+  return { proxyAddress: address, nodes: servers, replicaAddress: replicaAddress ?? undefined };
 }
 
 /** Handles a successful registration. */

@@ -1,5 +1,6 @@
 import { createBrokerClient } from '@undermoon/broker-api/client';
-import { afterEach, describe, expect, test } from 'vitest';
+import type { ProxyMeta } from '@undermoon/cluster-meta';
+import { afterEach, describe, expect, test, vi } from 'vitest';
 import { ContractBroker } from '../../test/contract-broker.ts';
 import { address, clusterName, epoch, migrationTask, stable } from '../../test/fixtures.ts';
 import { BrokerGateway } from './broker-gateway.ts';
@@ -40,6 +41,44 @@ async function setUp(
 }
 
 const ASK_ALL = { knownEpoch: null, isBrief: false, withFailures: true, withVersion: true };
+
+/** Returns the requests with which a proxy is registered again, if the broker has this document for it. */
+async function listRegistrations(document: ProxyMeta | null): Promise<unknown[]> {
+  const client = createBrokerClient({ brokers: ['127.0.0.1:1'] });
+  cleanups.push(() => client.close());
+  vi.spyOn(client, 'proxy').mockResolvedValue(document);
+  const addProxy = vi.spyOn(client, 'addProxy').mockResolvedValue();
+  await new BrokerGateway(client, () => 'tester').register(A);
+  return addProxy.mock.calls.flat();
+}
+
+describe('register', () => {
+  test.each([1, 2, 4])('keeps all %i servers and the replica address', async (length) => {
+    const nodes = Array.from({ length }, (_, index) => address(`10.0.0.1:${7001 + index}`));
+    const replicaAddress = address('10.0.0.1:6005');
+    const document: ProxyMeta = {
+      address: A,
+      replicaAddress,
+      clusterName: null,
+      epoch: epoch(1),
+      peers: [],
+      replicas: null,
+      clusterConfig: null,
+      nodes: nodes.map((node) => ({
+        address: node,
+        proxyAddress: A,
+        role: 'master',
+        slots: [],
+        peers: [],
+      })),
+    };
+    expect(await listRegistrations(document)).toEqual([{ proxyAddress: A, nodes, replicaAddress }]);
+  });
+
+  test('does not bring back a proxy that has been removed', async () => {
+    expect(await listRegistrations(null)).toEqual([]);
+  });
+});
 
 describe('inventory', () => {
   test('returns the epoch, all address pages, and the failed and reported proxies', async () => {

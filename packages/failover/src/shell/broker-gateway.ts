@@ -12,6 +12,7 @@ import { BrokerClientError, type BrokerClient } from '@undermoon/broker-api/clie
 import type { BrokerCursor } from '../core/broker-cursor.ts';
 import type { Outage } from '../core/effect.ts';
 import type { Fetched } from '../core/event.ts';
+import { buildRegistration } from '../core/proxy-return.ts';
 
 /** The long-poll duration of one watch request. */
 export const WATCH_WAIT_MS = 10_000;
@@ -135,12 +136,12 @@ export class BrokerGateway {
   }
 
   /** Registers a failed proxy again. The broker responds with ALREADY_EXISTED but still clears its failure marks. */
-  async register({ address, nodes, replicaAddress }: ProxyMeta): Promise<void> {
-    const [first, second] = nodes;
-    if (first === undefined || second === undefined) return;
-    const request = { proxyAddress: address, nodes: [first.address, second.address] as const };
+  async register(address: NodeAddress): Promise<void> {
+    // A cached document could undo an operator's change of the servers, or bring back a proxy that was removed.
+    const document = await this.#client.proxy(address);
+    if (document === null) return;
     try {
-      await this.#client.addProxy({ ...request, replicaAddress: replicaAddress ?? undefined });
+      await this.#client.addProxy(buildRegistration(document));
     } catch (error) {
       if (!(error instanceof BrokerClientError) || error.code !== 'ALREADY_EXISTED') throw error;
     }

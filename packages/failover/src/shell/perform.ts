@@ -106,7 +106,7 @@ async function callBroker(
       await broker.failover(effect.address, effect.node, effect.outage);
       return { kind: 'failover-done', id: effect.id, address: effect.address };
     case 'register':
-      await broker.register(effect.document);
+      await broker.register(effect.address);
       return { kind: 'registered', id: effect.id, address: effect.address };
     case 'balance':
       await broker.balance(effect.name);
