@@ -16,6 +16,7 @@ import {
   toClusterName,
 } from '@undermoon/admin/internal';
 import { BrokerClientError, type ShapeStatus } from '@undermoon/broker-api/client';
+import type { ClusterName } from '@undermoon/cluster-meta';
 import { formatBytes } from '@undermoon/runtime';
 
 import { ClusterLock } from './cluster-lock.ts';
@@ -41,15 +42,15 @@ export interface ClusterState extends ClusterUsage {
 }
 
 /**
- * Reads the cluster's shape, machines and memory use. Returns `null` if the machines' cluster does not exist, or an
- * operator has replaced it with one of chunks.
+ * Reads a cluster's shape, machines and memory use. Returns `null` if it does not exist, or consists of chunks.
+ * @param name Default: the cluster that `init` created. An operator may have put a machine into another.
  */
 export async function readCluster(
   admin: AdminOptions,
   bundle: Bundle,
   { clusters, proxies }: Snapshot,
+  name: ClusterName = toClusterName(bundle.cluster),
 ): Promise<ClusterState | null> {
-  const name = toClusterName(bundle.cluster);
   if (!clusters.includes(name)) return null;
   const { shape: status } = await runOperation(admin, [], ({ broker }) => broker.clusterInfo(name));
   if (status === undefined) return null;

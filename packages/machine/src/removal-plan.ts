@@ -1,6 +1,7 @@
 // Everything that could stop a removal is checked here, before its first change.
 import { getStatus, type ProxyStatus, type Snapshot } from '@undermoon/admin';
 import { isUnresponsive } from '@undermoon/admin/internal';
+import { requireDefined } from '@undermoon/runtime';
 
 import { refuse } from './errors.ts';
 import { EARLY_MACHINES, findShortage, formatScaleCommand, isLost, readCluster } from './growth.ts';
@@ -93,14 +94,14 @@ async function adviseOnCapacity(
   proxy: ProxyStatus,
 ): Promise<string> {
   const { bundle } = machine.state;
-  const name = bundle.cluster;
+  const name = requireDefined(proxy.cluster);
   const proxies = snapshot.proxies.filter((each) => each !== proxy);
-  const rest = await readCluster(machine.admin, bundle, { ...snapshot, proxies });
+  const rest = await readCluster(machine.admin, bundle, { ...snapshot, proxies }, name);
   let add = 'Add a machine of the same size with "undermoon machine invite"';
-  if (rest !== null && snapshot.proxies.length < EARLY_MACHINES)
+  if (rest !== null && name === bundle.cluster && snapshot.proxies.length < EARLY_MACHINES)
     add += `. If its join grows the cluster, undo that with "undermoon cluster scale ${name} --shards ${rest.shards} --replicas ${rest.replicas}"`;
   const ways = [add];
-  const cluster = await readCluster(machine.admin, bundle, snapshot);
+  const cluster = await readCluster(machine.admin, bundle, snapshot, name);
   if (cluster !== null && rest !== null && rest.machines.length > 0) {
     const { replicas, shards: largest } = findLargestShape(rest.machines, rest.replicas);
     const shards = Math.min(largest, rest.shards);

@@ -5,7 +5,7 @@ import { ClusterLock } from './cluster-lock.ts';
 import type { ConfirmOptions } from './control-plane.ts';
 import { endOwnDrain, RESTART_OWNER } from './drain.ts';
 import { refuse } from './errors.ts';
-import { fetchCluster, findShortage, readCluster } from './growth.ts';
+import { findShortage, readCluster } from './growth.ts';
 import { LONG_WAIT_MS } from './host.ts';
 import { CONTROL_SERVICES, listDataUnits } from './layout.ts';
 import { openMachine, runOnHost, type Machine } from './machine.ts';
@@ -49,9 +49,11 @@ export async function confirmOutage(machine: Machine, { confirm }: ConfirmOption
   if (machine.host.isDryRun || confirm === undefined) return;
   // An interrupted command was confirmed before, and must be repeatable while the only broker is down.
   if (machine.state.isRestarting === true) return;
-  const cluster = await fetchCluster(machine);
-  const own = cluster?.members.find(({ address }) => address === machine.proxyAddress);
-  if (own === undefined || cluster?.replicas !== 0) return;
+  const { snapshot } = await getStatus(machine.admin);
+  const own = snapshot.proxies.find(({ address }) => address === machine.proxyAddress);
+  if (!own?.cluster) return;
+  const cluster = await readCluster(machine.admin, machine.state.bundle, snapshot, own.cluster);
+  if (cluster?.replicas !== 0) return;
   if ((await findShortage(machine, own)) === null) return;
   await confirm(
     'The shards have no replica and no free servers to move to, so they are unavailable while their machine restarts.',
@@ -138,9 +140,11 @@ async function findRestartBlocker(machine: Machine): Promise<string | null> {
       (name) => findBlocker(status, name, MAINTENANCE_EXEMPTIONS) ?? [],
     );
     if (problem !== undefined) return problem;
-    const cluster = await readCluster(machine.admin, bundle, snapshot);
-    if (cluster !== null && cluster.status.phase !== 'complete')
-      return 'the cluster is being scaled';
+    for (const name of snapshot.clusters) {
+      const cluster = await readCluster(machine.admin, bundle, snapshot, name);
+      if (cluster !== null && cluster.status.phase !== 'complete')
+        return `cluster ${name} is being scaled`;
+    }
   }
   return machine.checkControl(controlMachines.filter((each) => each !== address));
 }

@@ -26,6 +26,17 @@ it('upgrades and rotates a single machine, and asks first because its shards go 
   await expectRotated(site, [first], old);
 });
 
+it('asks first if the machine serves another cluster than the one that init created', async () => {
+  const [site, first] = await createFirstMachine();
+  const { client } = site.cluster.broker;
+  await client.deleteCluster('demo');
+  await client.createCluster('other', { shards: 1, replicas: 0 });
+  const declined = site.run(first, (options) =>
+    upgradeMachine({ ...options, confirm: (warning) => Promise.reject(Error(warning)) }),
+  );
+  await expect(declined).rejects.toThrow('they are unavailable while their machine restarts');
+});
+
 it('upgrades two machines without asking', async () => {
   const [site, first, token] = await createFirstMachine();
   for (const machine of [first, await site.join(token)]) {

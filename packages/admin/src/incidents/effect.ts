@@ -114,9 +114,9 @@ function listPeriods(facts: readonly Fact[]): Period[] {
 }
 
 /** Returns when a probed outage began. Probes come seconds apart, so failed commands or the master's state can show it earlier. */
-function findStart({ start, shards }: Fact, facts: readonly Fact[]): number {
+function findStart({ event, start, shards }: Fact, facts: readonly Fact[]): number {
   const earlier = facts.filter((other) => {
-    if (other.end < start) return false;
+    if (other.end < start || other.event.cluster !== event.cluster) return false;
     if (other.name === 'commands-failed') return other.start >= start - PROBE_DELAY_MS;
     return (
       BLOCKING_CODES.test(other.name) &&

@@ -228,6 +228,15 @@ it('dates an outage from the first failed command, which precedes the probes', (
   ]);
 });
 
+it('does not date an outage from the shard with the same ID in another cluster', () => {
+  const details = { severity: 'critical', shards: [1] } as const;
+  const other = during(0, 35, 'MEMORY_FULL', 'a:3', { ...details, cluster: 'other' });
+  const own = during(8, 35, 'MEMORY_FULL', 'a:2', details);
+  expect(tell(other, own, unavailable(31, 35, 1, 'writes'))).toEqual([
+    expect.stringContaining('could not be written for 27 s'),
+  ]);
+});
+
 it('dates an outage from the state of the master, although the broker restarted', () => {
   const full = during(0, 35, 'MEMORY_FULL', 'a:2', { severity: 'critical', shards: [1] });
   expect(tell(full, unavailable(31, 35, 1, 'writes'))).toEqual([
