@@ -3,8 +3,8 @@
 
 import type { StoreState } from '@undermoon/broker-core/core/state/model';
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import { FailoverWatch, findHealthProblem } from './checks/health.ts';
-import type { Violation } from './checks/rule.ts';
+import { FailoverWatch, findHealthProblem, findUnusableServer } from './checks/health.ts';
+import type { Rule, Violation } from './checks/rule.ts';
 import { watchTolerance } from './checks/tolerance.ts';
 import { inject } from './faults/inject.ts';
 import { containsKey, KEYS } from './model/dataset.ts';
@@ -75,7 +75,7 @@ export function run(scenario: Scenario, onLine?: (line: string) => void): RunRes
     heal(world, watch);
     if (world.violation === null) incidents++;
   }
-  heal(world, watch, () => findHealthProblem(world) ?? findFailedProxy(world));
+  heal(world, watch, () => findHealthProblem(world) ?? findUnusableServer(world), 'convergence');
   const counts = {
     incidents,
     faults: world.faults,
@@ -154,26 +154,34 @@ function heal(
   world: World,
   watch: FailoverWatch,
   findProblem = (): string | null => findHealthProblem(world),
+  rule: Rule = 'self-healing',
 ): void {
   for (let passedMs = 0; world.violation === null; passedMs += POLL_INTERVAL_MS) {
     const problem = findProblem();
     if (problem === null) return;
     if (passedMs > 0 && passedMs % OPERATOR_MS === 0) chooseBetweenRivals(world);
-    if (passedMs >= HEAL_MS) world.fail('self-healing', problem);
+    if (passedMs >= HEAL_MS) world.fail(rule, problem);
     else advance(world, watch, POLL_INTERVAL_MS);
   }
 }
 
 /** The only decision left to an operator. See `GuardModel.needsOperator`. */
 function chooseBetweenRivals(world: World): void {
-  for (const { master, masterProxy, replicas, id, slots } of world.broker.listShards()) {
+  for (const {
+    master,
+    masterProxy,
+    replicas,
+    id,
+    slots,
+    clusterName,
+  } of world.broker.listShards()) {
     const node = world.getProxy(masterProxy).nodes.get(master);
     if (node?.guard.needsOperator !== true) continue;
-    const moving = (world.broker.stored?.migrations ?? []).filter(
+    const moving = (world.broker.state.clusters.get(clusterName)?.migrations ?? []).filter(
       ({ from, to }) => from === id || to === id,
     );
     const ranges = [...slots, ...moving.flatMap((migration) => migration.ranges)];
-    const keys = KEYS.filter((key) => containsKey(ranges, key));
+    const keys = KEYS.filter((key) => containsKey(clusterName, ranges, key));
     const countMissing = (address: NodeAddress): number =>
       world.ledger.countMissing(world.getServer(address), keys);
     const isReplicaNewer = replicas.some(
@@ -193,9 +201,4 @@ function chooseBetweenRivals(world: World): void {
 function advance(world: World, watch: FailoverWatch, durationMs: number): void {
   world.queue.runFor(durationMs, () => world.violation !== null);
   watch.check();
-}
-
-function findFailedProxy({ broker }: World): string | null {
-  const [address] = broker.state.failedProxies;
-  return address === undefined ? null : `${address} is still marked as failed`;
 }

@@ -4,7 +4,7 @@ import type { Persistence } from './model/redis-server.ts';
 
 /** Selects a server, and with it a host, by its role when the fault starts. */
 export type Target =
-  /** `shard` is an index into the cluster's current shards, and `replica` one into its replicas. Both wrap around. */
+  /** `shard` is an index into the current shards of all clusters, and `replica` one into its replicas. Both wrap around. */
   | { readonly shard: number; readonly role: 'master' | 'replica'; readonly replica?: number }
   /** An index into the servers that are in no shard. */
   | { readonly spare: number };
@@ -126,6 +126,14 @@ export interface Scenario {
   readonly isCache?: boolean;
   /** The number of servers on each host, all behind one proxy. The hosts take turns among the zones. */
   readonly hosts: readonly number[];
+  /** A second cluster. Its `hosts` are registered after the first was created, and the `spares` after both. */
+  readonly second?:
+    | {
+        readonly shape: ShardShape;
+        readonly hosts: readonly number[];
+        readonly spares: readonly number[];
+      }
+    | undefined;
   readonly zones: number;
   readonly coordinators: number;
   /** `null` means a majority of the live coordinators. */

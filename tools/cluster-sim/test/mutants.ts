@@ -86,6 +86,21 @@ export const SLOW_DEATH: Fault = {
   forMs: 20_000,
 };
 
+/** Two clusters of one shard, and one spare. Every host has this many servers. */
+export function createPool(servers: number): Partial<Scenario> {
+  const cluster = { shape: { shards: 1, replicas: 1 }, hosts: [servers, servers] };
+  return { ...cluster, second: { ...cluster, spares: [servers] }, zones: 1, persistence: 'always' };
+}
+
+/** A host of the second cluster is replaced, and returns with its files. */
+export const REPLACEMENT: Fault = {
+  ...HOST_LOSS,
+  target: { ...MASTER, shard: 1 },
+  keepsDisk: true,
+  at: 1000,
+  forMs: 9000,
+};
+
 export const MUTANTS: readonly Mutant[] = [
   {
     name: 'a refused connection means that the old master is dead',
@@ -476,5 +491,19 @@ export const MUTANTS: readonly Mutant[] = [
     violates: 'durability',
     setup: { ...CACHE, hosts: [1, 1] },
     faults: [ISOLATE, { ...DEATH, at: 30_000 }],
+  },
+  {
+    name: 'a host returns with only two of its servers',
+    patches: [{ file: 'core/proxy-return.ts', from: 'nodes.map(', to: 'nodes.slice(0, 2).map(' }],
+    violates: 'convergence',
+    setup: createPool(3),
+    faults: [REPLACEMENT],
+  },
+  {
+    name: 'a server keeps its keys when it joins another cluster',
+    patches: [{ file: 'model/reset.ts', from: 'server.flush();', to: '' }],
+    violates: 'isolation',
+    setup: createPool(2),
+    faults: [REPLACEMENT, { kind: 'reshape', shape: { shards: 3 }, at: 25_000, forMs: 0 }],
   },
 ];

@@ -13,6 +13,7 @@ import type { run, RunResult } from '../src/run.ts';
 import type { Fault, Scenario } from '../src/scenario.ts';
 import {
   CACHE,
+  createPool,
   DEATH,
   HOST_LOSS,
   ISOLATE,
@@ -20,6 +21,7 @@ import {
   MASTER,
   MUTANTS,
   type Patch,
+  REPLACEMENT,
   SLOW_DEATH,
   STALL,
   STRICT_AFTER_STALL,
@@ -121,6 +123,18 @@ describe('the simulated cluster', () => {
     expect(violation).toBeNull();
     expect(counts.shapeChanges).toBe(1);
   });
+
+  it.each([1, 2, 3, 4])(
+    'repairs a cluster with a host of %i servers that the other has replaced',
+    (servers) => {
+      const incidents = [
+        { idleMs: 0, faults: [REPLACEMENT, { ...REPLACEMENT, target: MASTER, at: 22_000 }] },
+      ];
+      const { violation, counts } = runOriginal({ ...SETUP, ...createPool(servers), incidents });
+      expect(violation).toBeNull();
+      expect(counts.addedServers).toBe(2);
+    },
+  );
 
   it('is deterministic for a seed', () => {
     const trace = (): readonly string[] => {

@@ -1,7 +1,7 @@
 // The liveness rules.
 
-import type { NodeAddress } from '@undermoon/cluster-meta';
-import { KEYS } from '../model/dataset.ts';
+import { isAllocatable, isInService } from '@undermoon/broker-core/core/placement/proxy-pool';
+import type { ClusterMeta, NodeAddress } from '@undermoon/cluster-meta';
 import type { Shard } from '../model/broker.ts';
 import { getBrokerLeaseMs } from '../model/shard-driver.ts';
 import type { World } from '../world.ts';
@@ -12,9 +12,21 @@ const FAILOVER_MS = 6800;
 /** Returns the first reason why a shard is not served, in sync, done migrating and in the desired shape, or `null` if there is none. */
 export function findHealthProblem(world: World): string | null {
   const { broker } = world;
-  const { cluster } = broker;
-  if (cluster === null || !broker.isListening || broker.isBehind) return 'the broker is not ready';
-  for (const shard of broker.listShards()) {
+  if (!broker.isListening || broker.isBehind) return 'the broker is not ready';
+  for (const cluster of broker.clusters.values()) {
+    const problem = findClusterProblem(world, cluster);
+    if (problem !== null) return `${cluster.name}: ${problem}`;
+  }
+  const unserved = world.keys.find((key) =>
+    world.proxies.every((proxy) => proxy.findMaster(key) === null),
+  );
+  return unserved === undefined ? null : `key ${unserved} is not served`;
+}
+
+function findClusterProblem(world: World, cluster: ClusterMeta): string | null {
+  const { broker } = world;
+  const shards = broker.listShards(cluster.name);
+  for (const shard of shards) {
     const { master, masterProxy, servers, replicas } = shard;
     const stale = servers.find(({ proxy }) => world.getProxy(proxy).epoch !== cluster.epoch);
     if (stale !== undefined) return `${stale.proxy} has stale metadata`;
@@ -29,16 +41,29 @@ export function findHealthProblem(world: World): string | null {
   }
   if (cluster.nodes.some(({ slots }) => slots.some(({ tag }) => tag.kind !== 'none')))
     return 'a migration is running';
-  const [shards, desired] = [broker.listShards(), broker.desiredShape];
-  if (broker.stored?.plannedShards !== undefined) return 'the shape is still changing';
-  if (desired !== null && shards.length !== desired.shards)
+  const desired = broker.desiredShapes.get(cluster.name);
+  if (broker.state.clusters.get(cluster.name)?.plannedShards !== undefined)
+    return 'the shape is still changing';
+  if (desired !== undefined && shards.length !== desired.shards)
     return `there are ${shards.length} shards instead of ${desired.shards}`;
   const misfit = shards.find(({ replicas }) => replicas.length !== (desired?.replicas ?? 1));
   if (misfit !== undefined) return `shard ${misfit.id} has ${misfit.replicas.length} replicas`;
-  const unserved = KEYS.find((key) =>
-    world.proxies.every((proxy) => proxy.findMaster(key) === null),
-  );
-  return unserved === undefined ? null : `key ${unserved} is not served`;
+  return null;
+}
+
+/** Returns the first reason why a server is neither a member nor a usable spare, or `null` if there is none. */
+export function findUnusableServer({ broker: { state }, proxies }: World): string | null {
+  for (const { address, servers, meta } of proxies) {
+    const stored = state.proxies.get(address);
+    if (stored === undefined) return `${address} is not registered`;
+    const missing = servers.find((server) => !stored.nodeAddresses.includes(server.address));
+    if (missing !== undefined) return `${missing.address} is no longer registered`;
+    if (!isInService(state, stored)) return `${address} is not in service`;
+    if (stored.cluster === null && !isAllocatable(state, stored))
+      return `${address} is still reserved`;
+    if (meta?.clusterName !== stored.cluster) return `${address} has stale metadata`;
+  }
+  return null;
 }
 
 /** Checks that no shard stays down while it could be failed over. */
@@ -46,10 +71,10 @@ export class FailoverWatch {
   longestOutageMs = 0;
   readonly #world: World;
   /** When each shard was last seen to be served. */
-  readonly #servedAt = new Map<number, number>();
+  readonly #servedAt = new Map<string, number>();
   /** For each shard that could be failed over, the time by which it must be served. */
   readonly #outages = new Map<
-    number,
+    string,
     { readonly since: number; extraMs: number; fenceMs: number }
   >();
 
@@ -66,17 +91,20 @@ export class FailoverWatch {
     const world = this.#world;
     const { now } = world.queue;
     for (const shard of world.broker.listShards()) {
-      const { id, master, masterProxy } = shard;
+      const { label, master, masterProxy } = shard;
       const isServed = isShardServed(world, shard);
-      if (isServed) this.#servedAt.set(id, now);
-      this.longestOutageMs = Math.max(this.longestOutageMs, now - (this.#servedAt.get(id) ?? now));
+      if (isServed) this.#servedAt.set(label, now);
+      this.longestOutageMs = Math.max(
+        this.longestOutageMs,
+        now - (this.#servedAt.get(label) ?? now),
+      );
       const replica = isServed ? undefined : findSuccessor(world, shard);
       if (replica === undefined) {
-        this.#outages.delete(id);
+        this.#outages.delete(label);
         continue;
       }
-      const outage = this.#outages.get(id) ?? { since: now, extraMs: 0, fenceMs: 0 };
-      this.#outages.set(id, outage);
+      const outage = this.#outages.get(label) ?? { since: now, extraMs: 0, fenceMs: 0 };
+      this.#outages.set(label, outage);
       const { silentMs, serverBusyMs } = world.deadlines;
       const driver = world.getProxy(masterProxy).nodes.get(master)?.shard;
       const isBusy = [master, driver?.takeoverSource?.nodeAddress ?? master].some(

@@ -15,6 +15,10 @@ export type Rule =
   | 'tolerance'
   /** Once all faults have ended, the cluster becomes healthy and reaches its desired shape without an operator. */
   | 'self-healing'
+  /** At the end, every server of every host is registered, and is a member of a cluster or a usable spare. */
+  | 'convergence'
+  /** A server that serves one cluster has no key of another. */
+  | 'isolation'
   /** Epochs and record versions only increase, and epochs increase whenever a document changes. */
   | 'epochs';
 

@@ -69,18 +69,18 @@ function check(world: World, before: readonly Shard[], failures: number, degrade
   };
   const since = queue.now;
   for (const shard of broker.listShards()) {
-    const earlier = before.find(({ id }) => id === shard.id);
+    const earlier = before.find(({ label }) => label === shard.label);
     if (earlier === undefined || !shard.hasSlots || !isTolerated(earlier)) continue;
     world.toleratedFailures += earlier.servers.every(isUp) ? 0 : 1;
-    if (!isShardServed(world, shard)) world.fail('tolerance', `shard ${shard.id} is not served`);
-    const key = KEYS.find((each) => containsKey(shard.slots, each));
+    if (!isShardServed(world, shard)) world.fail('tolerance', `shard ${shard.label} is not served`);
+    const key = KEYS.find((each) => containsKey(shard.clusterName, shard.slots, each));
     const isReadOnly =
       scenario.durability === 'replicated_strict' && earlier.servers.filter(isUp).length === 1;
     if (key === undefined || isReadOnly) continue;
     for (const proxy of world.proxies) proxy.write(key);
     queue.after(WRITE_MS, () => {
       if ((ledger.acknowledgedAt[key] ?? 0) < since)
-        world.fail('tolerance', `shard ${shard.id} acknowledges no writes`);
+        world.fail('tolerance', `shard ${shard.label} acknowledges no writes`);
     });
   }
 }

@@ -3,6 +3,7 @@
 import { nextEpoch } from '@undermoon/cluster-meta';
 import { unreachable } from '@undermoon/runtime';
 import { type LinkFault, type Machine, type Process, SeededRandom } from '../engine/index.ts';
+import { CLUSTER } from '../model/dataset.ts';
 import type { ProxyModel } from '../model/proxy.ts';
 import type { RedisServer } from '../model/redis-server.ts';
 import type { Direction, FaultDetails, Target } from '../scenario.ts';
@@ -63,7 +64,7 @@ export function inject(world: World, fault: FaultDetails): Revert {
       machine.wallOffsetMs += fault.byMs;
       return () => void (machine.wallOffsetMs -= fault.byMs);
     case 'balance':
-      if (broker.isListening) broker.balance(NOTHING);
+      if (broker.isListening) broker.balance(CLUSTER, NOTHING);
       return NOTHING;
     case 'scale':
       if (broker.isListening) broker.scale();
@@ -72,8 +73,8 @@ export function inject(world: World, fault: FaultDetails): Revert {
       if (broker.isListening) broker.changeShape(fault.shape);
       return NOTHING;
     case 'add-host': {
-      const { address } = world.addHost(fault.servers);
-      retry(world, () => broker.register(address));
+      const proxy = world.addHost(fault.servers);
+      retry(world, () => broker.register(proxy));
       return NOTHING;
     }
     case 'configure': {

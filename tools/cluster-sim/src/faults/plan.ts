@@ -62,7 +62,20 @@ export function planScenario(seed: number, length: number): Scenario {
     failureTimeoutMs: random.pick([1200, DEFAULT_FAILURE_TIMEOUT_MS]),
   };
   const incidents = Array.from({ length }, () => planIncident(random, setup, isScaling));
-  return { ...setup, incidents };
+  return {
+    ...setup,
+    incidents,
+    ...(random.chance(0.4) && { second: planSecondCluster(random, setup) }),
+  };
+}
+
+/** Few spares make it likely that a host that one cluster has given up repairs the other. */
+function planSecondCluster(random: SeededRandom, { zones }: Setup): NonNullable<Setup['second']> {
+  const shape = { shards: 1 + random.below(3), replicas: 1 };
+  const drawHost = (): number => 1 + random.below(4);
+  const hosts = [drawHost()];
+  while (!hasCapacity(hosts, zones, shape.shards, shape.replicas)) hosts.push(drawHost());
+  return { shape, hosts, spares: [drawHost()] };
 }
 
 /** Generates a scenario for a cache whose shape stays the same. Each host has at most two masters. */
@@ -72,6 +85,7 @@ export function planCacheScenario(seed: number, length: number): Scenario {
     ...planScenario(seed, 0),
     durability: random.pick(['async', 'replicated'] as const),
     shape: { shards: 1 + random.below(4), replicas: 0 },
+    second: undefined,
     isCache: true,
     hosts: [3, 3, 3],
     persistence: 'none',

@@ -3,8 +3,9 @@
 import type { StoreOutcome } from '@undermoon/broker-core/core/state/command';
 import type { CoordinatorInput } from '@undermoon/failover/core/event';
 import { createFailureEvent, type RequestEffect } from '@undermoon/failover/core/failed-effect';
+import { buildRegistration } from '@undermoon/failover/core/proxy-return';
 import { unreachable } from '@undermoon/runtime';
-import { type BrokerModel, CLUSTER } from './broker.ts';
+import type { BrokerModel } from './broker.ts';
 
 /** An effect that goes to the broker. */
 export type BrokerEffect = Exclude<
@@ -36,9 +37,11 @@ export function handleBrokerEffect(
     case 'relay-user-request':
       throw new Error('simulated proxies do not change users');
     case 'sync-shards': {
-      const before = broker.state.globalEpoch;
+      const before = broker.state.clusters;
       const outcome = broker.run({ kind: 'sync-shards', requests: effect.requests });
-      const clusters = broker.state.globalEpoch > before ? [CLUSTER] : [];
+      const clusters = [...broker.state.clusters.values()].flatMap(({ name, epoch }) =>
+        epoch === before.get(name)?.epoch ? [] : name,
+      );
       return settle({ kind: 'shards-synced', id: effect.id, clusters }, outcome);
     }
     case 'report-failure':
@@ -65,11 +68,9 @@ export function handleBrokerEffect(
         : settle(done, outcome);
     }
     case 'register':
-      // Registering an existing proxy fails, but still clears its failure marks.
-      broker.register(effect.address);
-      return respond({ kind: 'registered', id: effect.id, address: effect.address });
+      return respond(register(broker, effect));
     case 'balance':
-      return broker.balance((outcome) =>
+      return broker.balance(effect.name, (outcome) =>
         settle({ kind: 'balanced', id: effect.id, name: effect.name, code: null }, outcome),
       );
     case 'recover-epochs':
@@ -79,8 +80,22 @@ export function handleBrokerEffect(
   }
 }
 
+/** Models `BrokerGateway.register`. */
+function register(
+  broker: BrokerModel,
+  effect: Extract<BrokerEffect, { kind: 'register' }>,
+): CoordinatorInput {
+  const { id, address } = effect;
+  const document = broker.findProxy(address);
+  const outcome = document && broker.addProxy(address, buildRegistration(document).nodes);
+  // Registering an existing proxy fails, but still clears its failure marks.
+  if (outcome?.ok === false && outcome.code !== 'ALREADY_EXISTED')
+    return createFailureEvent(effect, outcome.code);
+  return { kind: 'registered', id, address };
+}
+
 function read(broker: BrokerModel, effect: ReadEffect): CoordinatorInput {
-  const { state, cluster } = broker;
+  const { state, clusters } = broker;
   switch (effect.kind) {
     case 'read-inventory': {
       const isBrief = effect.isBrief && state.globalEpoch === effect.knownEpoch;
@@ -100,8 +115,8 @@ function read(broker: BrokerModel, effect: ReadEffect): CoordinatorInput {
       return {
         kind: 'documents',
         id: effect.id,
-        names: [CLUSTER],
-        clusters: cluster === null ? [] : [cluster],
+        names: [...clusters.keys()],
+        clusters: [...clusters.values()],
         unread: [],
       };
     case 'read-free-documents': {
@@ -109,7 +124,11 @@ function read(broker: BrokerModel, effect: ReadEffect): CoordinatorInput {
       return { kind: 'free-documents', id: effect.id, documents, unread: [] };
     }
     case 'read-cluster':
-      return { kind: 'cluster-document', cluster, first: effect.first };
+      return {
+        kind: 'cluster-document',
+        cluster: clusters.get(effect.name) ?? null,
+        first: effect.first,
+      };
     case 'read-proxy':
       return {
         kind: 'proxy-document',

@@ -37,6 +37,7 @@ import {
   EPOCH_ZERO,
   type ClusterMeta,
   type ClusterName,
+  type Durability,
   type LinkReport,
   type NodeAddress,
   type ProxyMeta,
@@ -46,6 +47,7 @@ import type { CoordinatorInput } from '@undermoon/failover/core/event';
 import { type Machine, Process } from '../engine/index.ts';
 import type { Shape, ShardShape } from '../scenario.ts';
 import type { World } from '../world.ts';
+import { CLUSTER } from './dataset.ts';
 import type { ProxyModel } from './proxy.ts';
 import { readRecord, type RecordView } from './shard-driver.ts';
 
@@ -56,9 +58,6 @@ interface Watcher {
   readonly since: BrokerCursor;
   readonly respond: (response: WatchResponse) => void;
 }
-
-/** The only cluster. */
-export const CLUSTER = 'demo' as ClusterName;
 
 const FAILURE_TTL_SECONDS = 60;
 /** Shorter than the default, so that some faults end before it and some after. */
@@ -80,11 +79,11 @@ export class BrokerModel {
   state: StoreState = emptyStore(false);
   /** The state at the start of the last incident. */
   backup: StoreState = this.state;
-  cluster: ClusterMeta | null = null;
+  clusters: ReadonlyMap<ClusterName, ClusterMeta> = new Map();
   /** True while proxies have newer metadata that could not be adopted. */
   isBehind = false;
-  /** The last shape that the broker has accepted, or `null` while the cluster consists of chunks. */
-  desiredShape: ShardShape | null = null;
+  /** The last shape that the broker has accepted for each cluster that does not consist of chunks. */
+  readonly desiredShapes: Map<ClusterName, ShardShape> = new Map();
   readonly #world: World;
   /** Time of each coordinator's last request. */
   readonly #lastSeenAt = new Map<string, number>();
@@ -106,8 +105,11 @@ export class BrokerModel {
     return this.#isStarted && this.process.isActive;
   }
 
-  get stored(): ReturnType<StoreState['clusters']['get']> {
-    return this.state.clusters.get(CLUSTER);
+  /** Returns the durability of the cluster that a server is in. */
+  getDurability(server: NodeAddress): Durability | undefined {
+    for (const { nodes, config } of this.clusters.values())
+      if (nodes.some(({ address }) => address === server)) return config.durability;
+    return undefined;
   }
 
   /** Starts with the persisted state, or with a backup. */
@@ -120,7 +122,7 @@ export class BrokerModel {
     this.#isStarted = this.isBehind = false;
     const listen = (): void => {
       this.#isStarted = true;
-      this.#scheduleReconcile();
+      for (const name of this.#world.clusterNames) this.#scheduleReconcile(name);
       this.#scheduleReview();
     };
     this.#fetchRoles((reports) =>
@@ -128,9 +130,9 @@ export class BrokerModel {
     );
   }
 
-  /** Lists the shards in the order of their IDs. */
-  listShards(): readonly Shard[] {
-    return this.#shards;
+  /** Lists the shards of one cluster, or of one after the other, in the order of their IDs. */
+  listShards(name?: ClusterName): readonly Shard[] {
+    return name ? this.#shards.filter(({ clusterName }) => clusterName === name) : this.#shards;
   }
 
   markActive(reporterId: string): void {
@@ -152,8 +154,8 @@ export class BrokerModel {
     for (const event of events) this.#world.recordBrokerEvent(event);
     if (state === before) return outcome;
     const violations = transitionViolations(before, state, 1);
-    const hasOlderRecord = this.#shards.some(({ id, sync }) =>
-      shards.some((earlier) => earlier.id === id && sync.version < earlier.sync.version),
+    const hasOlderRecord = this.#shards.some(({ label, sync }) =>
+      shards.some((earlier) => earlier.label === label && sync.version < earlier.sync.version),
     );
     if (hasOlderRecord) violations.push('the version of a shard decreased');
     for (const violation of violations) this.#world.fail('epochs', `${command.kind}: ${violation}`);
@@ -173,12 +175,19 @@ export class BrokerModel {
     return reportedProxies(this.state, context);
   }
 
-  /** Registers a proxy, or clears its failure mark. Returns false if it is still unknown. */
-  register(address: NodeAddress): boolean {
-    const { servers, process } = this.#world.getProxy(address);
-    const { name: host, zone } = process.machine;
-    const nodeAddresses = servers.map((server) => server.address);
-    this.run({
+  /** Registers a proxy with all of its servers, as an operator does. Returns false if it is still unknown. */
+  register({ address, servers }: ProxyModel): boolean {
+    this.addProxy(
+      address,
+      servers.map((server) => server.address),
+    );
+    return this.state.proxies.has(address);
+  }
+
+  /** POST /proxies/meta. */
+  addProxy(address: NodeAddress, nodeAddresses: readonly NodeAddress[]): StoreOutcome {
+    const { name: host, zone } = this.#world.getProxy(address).process.machine;
+    return this.run({
       kind: 'add-proxy',
       address,
       nodeAddresses,
@@ -188,34 +197,36 @@ export class BrokerModel {
       weight: null,
       replicaAddress: null,
     });
-    return this.state.proxies.has(address);
   }
 
-  create(shape: Shape): void {
+  create(name: ClusterName, shape: Shape): void {
     const size = 'chunks' in shape ? { nodeNumber: 4 * shape.chunks } : shape;
-    const outcome = this.run({ kind: 'create-cluster', name: CLUSTER, ...size });
+    const outcome = this.run({ kind: 'create-cluster', name, ...size });
     if (!outcome.ok) throw new Error(`cannot create ${JSON.stringify(shape)}: ${outcome.message}`);
-    this.desiredShape = 'chunks' in shape ? null : shape;
+    if (!('chunks' in shape)) this.desiredShapes.set(name, shape);
   }
 
   /** Requests a shape, and converts a cluster of chunks. `vacate` lists the proxies to move all servers away from. */
   changeShape(change: Partial<ShardShape>, vacate: readonly NodeAddress[] = []): void {
-    const current = this.desiredShape ?? { shards: this.#shards.length, replicas: 1 };
+    const current = this.desiredShapes.get(CLUSTER) ?? {
+      shards: this.listShards(CLUSTER).length,
+      replicas: 1,
+    };
     const shape = { ...current, ...change };
     const request = { ...shape, layout: 'shards', vacate } as const;
     const outcome = this.run({ kind: 'change-shape', name: CLUSTER, ...request });
-    if (outcome.ok) this.desiredShape = shape;
+    if (outcome.ok) this.desiredShapes.set(CLUSTER, shape);
     else this.#world.trace(() => `broker: ${outcome.message}`);
   }
 
   /** Changes a cluster setting. Returns false if that is rejected. */
-  configure(field: string, value: string): boolean {
-    return this.run({ kind: 'change-config', name: CLUSTER, changes: [[field, value]] }).ok;
+  configure(field: string, value: string, name: ClusterName = CLUSTER): boolean {
+    return this.run({ kind: 'change-config', name, changes: [[field, value]] }).ok;
   }
 
-  balance(respond: Respond): void {
-    this.#fetchStatuses(listProxiesToCheckForBalance(this.state, CLUSTER), (statuses) =>
-      respond(this.run({ kind: 'balance', name: CLUSTER, statuses, isForced: false })),
+  balance(name: ClusterName, respond: Respond): void {
+    this.#fetchStatuses(listProxiesToCheckForBalance(this.state, name), (statuses) =>
+      respond(this.run({ kind: 'balance', name, statuses, isForced: false })),
     );
   }
 
@@ -237,9 +248,16 @@ export class BrokerModel {
 
   /** Migrates slots to the last chunk if it has none, and otherwise away from it. A single chunk first gets a second. */
   scale(): void {
-    if (this.#shards.length === 2) this.run({ kind: 'add-nodes', name: CLUSTER, nodeNumber: 4 });
-    if (this.#shards.at(-1)?.hasSlots === false) this.run({ kind: 'expand', name: CLUSTER });
-    else this.run({ kind: 'shrink', name: CLUSTER, nodeNumber: 2 * this.#shards.length - 4 });
+    if (this.listShards(CLUSTER).length === 2)
+      this.run({ kind: 'add-nodes', name: CLUSTER, nodeNumber: 4 });
+    if (this.listShards(CLUSTER).at(-1)?.hasSlots === false)
+      this.run({ kind: 'expand', name: CLUSTER });
+    else
+      this.run({
+        kind: 'shrink',
+        name: CLUSTER,
+        nodeNumber: 2 * this.listShards(CLUSTER).length - 4,
+      });
   }
 
   /** Adopts newer roles from the proxies and advances past their epochs. */
@@ -271,11 +289,11 @@ export class BrokerModel {
   }
 
   /** Models `ReconcileLoop`. */
-  #scheduleReconcile(): void {
+  #scheduleReconcile(name: ClusterName): void {
     this.process.after(this.#world.random.between(RECONCILE_MS.low, RECONCILE_MS.high), () => {
-      const { stored } = this;
+      const stored = this.state.clusters.get(name);
       const proxies = stored ? listProxiesToCheckForReconcile(this.state, stored) : [];
-      if (proxies.length === 0) return this.#scheduleReconcile();
+      if (proxies.length === 0) return this.#scheduleReconcile(name);
       this.#queryAll(
         stored?.plannedShards ? proxies : [],
         ({ epoch }) => epoch,
@@ -283,11 +301,11 @@ export class BrokerModel {
           this.#fetchStatuses(proxies, (statuses) => {
             this.run({
               kind: 'reconcile',
-              name: CLUSTER,
+              name,
               epochs: Object.fromEntries(epochs),
               statuses,
             });
-            this.#scheduleReconcile();
+            this.#scheduleReconcile(name);
           }),
       );
     });
@@ -365,7 +383,7 @@ export class BrokerModel {
       cursor: { epoch: this.state.globalEpoch, stream: this.#streamName },
       isResync: since === null,
       isComplete: true,
-      clusters: names.has(CLUSTER) && this.cluster !== null ? [this.cluster] : [],
+      clusters: [...names].flatMap((name) => this.clusters.get(name) ?? []),
       removedClusters: later.flatMap(({ removedClusters }) => removedClusters),
       freeProxies: [...addresses].flatMap((address) => {
         const document = this.findProxy(address);
@@ -376,10 +394,12 @@ export class BrokerModel {
   }
 
   #setState(state: StoreState): void {
-    const stored = state.clusters.get(CLUSTER);
-    if (stored !== this.state.clusters.get(CLUSTER)) {
-      this.cluster = stored === undefined ? null : clusterView(state, stored, 1);
-      this.#shards = stored === undefined ? [] : listShards(stored).map(withRecord);
+    if (state.clusters !== this.state.clusters) {
+      const stored = [...state.clusters.values()];
+      this.clusters = new Map(stored.map((each) => [each.name, clusterView(state, each, 1)]));
+      this.#shards = stored.flatMap((each) =>
+        listShards(each).map((shard) => toShard(each.name, shard)),
+      );
     }
     this.state = state;
   }
@@ -443,9 +463,17 @@ export class BrokerModel {
 }
 
 export interface Shard extends BrokerShard {
+  readonly clusterName: ClusterName;
+  /** Unlike the ID, it is unique across clusters. */
+  readonly label: string;
   readonly record: RecordView;
 }
 
-function withRecord(shard: BrokerShard): Shard {
-  return { ...shard, record: readRecord(shard.sync) };
+function toShard(clusterName: ClusterName, shard: BrokerShard): Shard {
+  return {
+    ...shard,
+    clusterName,
+    label: `${clusterName}/${shard.id}`,
+    record: readRecord(shard.sync),
+  };
 }
