@@ -142,6 +142,12 @@ const LONG_SUITES = {
     args: ['run', 'e2e', 'chaos'],
     size: ['--faults', '40'],
   },
+  // A unit test of the plan checks that these seeds cover every kind of host and event.
+  'life-cycle': [4, 5, 6, 7, 8].map((seed) => ({
+    title: `life cycle of two clusters --seed ${seed}`,
+    args: ['run', 'e2e', 'chaos', '--life-cycle', '--seed', `${seed}`],
+    campaign: ['--cycles', '5'],
+  })),
   stalls: [
     { title: 'stalls, next to Valkey Cluster', args: ['run', 'bench', 'stalls', '--no-build'] },
     {

@@ -14,10 +14,16 @@ export function getServerDatabase(database: number): number {
 /** Opens a connection to a node. */
 export type Connect = (address: string) => Promise<RawClient>;
 
+/** Opens a connection within a time limit, with TLS and a login where those are required. */
+export type Dial = (address: string, timeoutMs: number) => Promise<RawClient>;
+
+/** Connects without TLS or a login. */
+export const dialPlain: Dial = (address, timeoutMs) => RawClient.connect(address, timeoutMs);
+
 /** Returns a function that connects to a standalone port or a server, and selects a database. */
-export function connectToDatabase(database: number, timeoutMs: number): Connect {
+export function connectToDatabase(database: number, timeoutMs: number, dial?: Dial): Connect {
   const handshake = database === 0 ? [] : [['SELECT', `${database}`]];
-  return (address) => connectWith(address, handshake, timeoutMs);
+  return (address) => connectWith(address, handshake, timeoutMs, dial);
 }
 
 /** Connects and sends commands. Throws if one of them fails. */
@@ -25,8 +31,9 @@ export async function connectWith(
   address: string,
   handshake: readonly (readonly string[])[],
   timeoutMs: number,
+  dial: Dial = dialPlain,
 ): Promise<RawClient> {
-  const client = await RawClient.connect(address, timeoutMs);
+  const client = await dial(address, timeoutMs);
   try {
     for (const args of handshake) {
       const reply = await within(`${args[0]}`, client.command(...args), timeoutMs);

@@ -1,21 +1,11 @@
-import { createRequire } from 'node:module';
-import { fileURLToPath, pathToFileURL } from 'node:url';
 import { describe, expect, it } from 'vitest';
 import { findLabBlocker } from '../src/chaos/enter-lab.ts';
 import { SCENARIOS } from '../src/chaos/scenarios.ts';
-import { runTool, type ToolRun } from '../src/run-tool.ts';
+import { runChaos } from './chaos-command.ts';
 import { printedSeed } from './use-cluster.ts';
-
-const CLI = fileURLToPath(new URL('../src/chaos/cli.ts', import.meta.url));
-const TSX = pathToFileURL(createRequire(import.meta.url).resolve('tsx')).href;
 
 const skipReason = findLabBlocker();
 if (skipReason !== null) console.info(`chaos: skipped: ${skipReason}`);
-
-function runChaos(...args: readonly string[]): Promise<ToolRun> {
-  const flags = ['--conditions=@undermoon/source', '--import', TSX];
-  return runTool(process.execPath, [...flags, CLI, ...args], { timeoutMs: 280_000 });
-}
 
 describe.skipIf(skipReason !== null)('failover on simulated hosts', { timeout: 300_000 }, () => {
   it.for(SCENARIOS.map(({ title, name }) => [title, name] as const))('%s', async ([, name]) => {

@@ -1,4 +1,5 @@
 import { connect, type Socket } from 'node:net';
+import tls from 'node:tls';
 import { encodeCommand } from '@undermoon/resp';
 import { getProcessState } from './process-state.ts';
 
@@ -43,6 +44,8 @@ export interface BackgroundClientsOptions {
   readonly silenceMsMax?: number;
   /** Multiplies the intervals between new clients and between checks. Default: 1. */
   readonly slowdown?: number;
+  /** For proxies that require TLS and a password. `ca` is in PEM format. */
+  readonly login?: { readonly ca: string; readonly password: string } | undefined;
 }
 
 /**
@@ -53,6 +56,7 @@ export class BackgroundClients {
   readonly #listProxies: () => readonly WatchedProxy[];
   readonly #silenceMsMax: number;
   readonly #slowdown: number;
+  readonly #login: BackgroundClientsOptions['login'];
   readonly #sockets = new Set<Socket>();
   /** The checks in progress, by process ID. */
   readonly #checks = new Map<number, Promise<void>>();
@@ -69,6 +73,7 @@ export class BackgroundClients {
     this.#listProxies = listProxies;
     this.#silenceMsMax = options.silenceMsMax ?? SILENCE_MS_MAX;
     this.#slowdown = options.slowdown ?? 1;
+    this.#login = options.login;
     this.#pingTimer = setInterval(
       () => this.#checkAll(),
       this.#slowdown * PING_INTERVAL_MS,
@@ -170,10 +175,13 @@ export class BackgroundClients {
 
   #send(address: string, commands: readonly (readonly string[])[]): Socket {
     const colon = address.lastIndexOf(':');
-    const socket = connect(Number(address.slice(colon + 1)), address.slice(0, colon));
+    const target = { host: address.slice(0, colon), port: Number(address.slice(colon + 1)) };
+    const login = this.#login;
+    const socket = login ? tls.connect({ ...target, ca: login.ca }) : connect(target);
+    const all = login ? [['AUTH', login.password], ...commands] : commands;
     this.#sockets.add(socket);
     socket.on('error', () => undefined).on('close', () => this.#sockets.delete(socket));
-    socket.write(Buffer.concat(commands.map((args) => encodeCommand(args))));
+    socket.write(Buffer.concat(all.map((args) => encodeCommand(args))));
     return socket.unref();
   }
 }

@@ -42,11 +42,17 @@ export class RawClient {
     return new RawClient(socket);
   }
 
-  /** Connects with TLS, or rejects if the handshake fails. */
+  /** Connects with TLS, or rejects if the handshake fails or is silent for `options.timeout` milliseconds. */
   static async connectTls(target: RawTarget, options: tls.ConnectionOptions): Promise<RawClient> {
     const socket = tls.connect({ ...options, ...socketTarget(target) });
     socket.setNoDelay(true);
+    socket.once('timeout', () =>
+      socket.destroy(
+        new Error(`no TLS connection to ${JSON.stringify(target)} within ${options.timeout} ms`),
+      ),
+    );
     await once(socket, 'secureConnect');
+    socket.setTimeout(0);
     return new RawClient(socket);
   }
 

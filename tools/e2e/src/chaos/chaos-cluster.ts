@@ -10,10 +10,11 @@ import {
 } from '@undermoon/admin';
 import { type BrokerClient, createBrokerClient } from '@undermoon/broker-api/client';
 import type { StoredCluster } from '@undermoon/broker-api';
+import { HOST_PORTS } from '@undermoon/cluster-meta';
 import { requireDefined } from '@undermoon/runtime';
-import { BackgroundClients, until } from '@undermoon/testkit';
+import { BackgroundClients, until, within } from '@undermoon/testkit';
 import { clusterDocument, findMaster, requestBroker, TEST_BROKER_TOKEN } from '../broker-http.ts';
-import { getKeySlot } from '../databases.ts';
+import { type Dial, dialPlain, getKeySlot } from '../databases.ts';
 import { programFile } from '../programs.ts';
 import { queryText } from '../query-node.ts';
 import { runTool, type ToolRun } from '../run-tool.ts';
@@ -21,8 +22,8 @@ import {
   CONTROL_PASSWORD,
   createProgram,
   DataHost,
+  type HostOptions,
   type LabRedis,
-  type Timeouts,
 } from './data-host.ts';
 import { LAB_DIR, logEvent } from './enter-lab.ts';
 import type { HostProcess } from './host-process.ts';
@@ -35,17 +36,14 @@ const START = { timeoutMs: 120_000, intervalMs: 250 };
 /** Each status connects to every proxy. */
 const STATUS_INTERVAL_MS = 750;
 const REQUEST_MS = 15_000;
-const BROKER_PORT = 7799;
-const COORDINATOR_PORT = 9699;
 
 /** Cluster setup. Everything else uses the product's defaults. */
-export interface ChaosClusterOptions extends Shape {
+export interface ChaosClusterOptions extends Shape, HostOptions {
   readonly durability: string;
   /** In seconds. */
   readonly failoverMaxLoss?: number | undefined;
   /** The database that clients write to. Unless it is 0, no other has data. Default: 0. */
   readonly database?: number | undefined;
-  readonly timeouts?: Timeouts | undefined;
   /** Default: 2. */
   readonly coordinators?: number;
   /** Runs a broker, a coordinator and an etcd member on each of the first three data hosts, as compose.yaml does. */
@@ -82,28 +80,32 @@ export class ChaosCluster {
   readonly servers: readonly LabRedis[];
   readonly processes: readonly HostProcess[];
   readonly client: BrokerClient;
+  /** Connects to a Redis server or a client port, as the default user. */
+  readonly dial: Dial;
   /** Reconnects the hosts that were lost for good. */
   readonly #plugIns: Heal[] = [];
 
   constructor(network: Network, options: ChaosClusterOptions) {
-    const { hosts, coordinators = 2, hasEtcd = false, prefix = '', timeouts } = options;
+    const { hosts, coordinators = 2, hasEtcd = false, prefix = '', security } = options;
     this.network = network;
     this.options = options;
     this.database = options.database ?? 0;
     this.dataHosts = hosts.map(
       (servers, index) =>
-        new DataHost(network, network.host(`${prefix}data${index}`), servers, timeouts),
+        new DataHost(network, network.host(`${prefix}data${index}`), servers, options),
     );
     this.proxyAddresses = this.dataHosts.map(({ proxyAddress }) => proxyAddress);
     this.servers = this.dataHosts.flatMap(({ servers }) => servers);
     const etcdHosts = hasEtcd ? this.dataHosts.slice(0, 3).map(({ host }) => host) : [];
     const brokerHost = etcdHosts[0] ?? network.host(`${prefix}broker`);
     const brokerHosts = hasEtcd ? etcdHosts : [brokerHost];
-    const addresses = brokerHosts.map(({ ip }) => `${ip}:${BROKER_PORT}`);
-    this.brokerAddress = `${brokerHost.ip}:${BROKER_PORT}`;
-    this.brokerUrl = `http://${this.brokerAddress}`;
+    const addresses = brokerHosts.map(({ ip }) => `${ip}:${HOST_PORTS.broker}`);
+    this.brokerAddress = `${brokerHost.ip}:${HOST_PORTS.broker}`;
+    this.brokerUrl = `${security ? 'https' : 'http'}://${this.brokerAddress}`;
+    this.dial = security?.dial ?? dialPlain;
     this.client = createBrokerClient({
-      brokers: [this.brokerAddress],
+      brokers: [this.brokerUrl],
+      tls: security?.tls,
       token: TEST_BROKER_TOKEN,
     });
     this.brokerDir = path.join(LAB_DIR, brokerHost.name);
@@ -116,8 +118,8 @@ export class ChaosCluster {
         network,
         host,
         'undermoon-broker',
-        [`--address=${host.ip}:${BROKER_PORT}`, ...storage],
-        timeouts,
+        [`--address=${host.ip}:${HOST_PORTS.broker}`, ...storage],
+        options,
       ),
     );
     this.broker = requireDefined(this.brokers[0]);
@@ -132,10 +134,10 @@ export class ChaosCluster {
         host,
         'undermoon-coordinator',
         [
-          `--metrics-address=${host.ip}:${COORDINATOR_PORT}`,
+          `--metrics-address=${host.ip}:${HOST_PORTS.coordinatorMetrics}`,
           `--broker-address=${[...addresses.slice(index), ...addresses.slice(0, index)].join()}`,
         ],
-        timeouts,
+        options,
       ),
     );
     this.controlHosts = [...new Set([brokerHost, ...coordinatorHosts])];
@@ -149,37 +151,53 @@ export class ChaosCluster {
 
   /** Returns the options for one call of `@undermoon/admin`, which is aborted after `timeoutMs`. */
   admin(timeoutMs: number = REQUEST_MS): AdminOptions & { readonly broker: string } {
+    const { security } = this.options;
     const credentials = {
       proxies: { username: 'undermoon', password: CONTROL_PASSWORD },
-      servers: null,
+      servers: security ? { username: null, password: security.password } : null,
     };
     return {
       broker: this.brokerUrl,
       token: TEST_BROKER_TOKEN,
       credentials,
+      ...(security && { tls: security.tls, backendTls: true }),
       signal: AbortSignal.timeout(timeoutMs),
     };
   }
 
-  /** Starts an empty cluster, and waits until it is healthy. */
-  async start(): Promise<void> {
+  /** Starts all processes without data, and waits for the control plane. */
+  async startProcesses(): Promise<void> {
     this.wipeBroker();
     for (const server of this.servers) server.wipe();
     for (const process_ of this.processes) process_.start();
     await until('the broker responds', () => listProxies(this.admin()), START);
     for (const { name, ip } of this.controlHosts.slice(1)) {
-      const url = `http://${ip}:${COORDINATOR_PORT}/health`;
+      const url = `http://${ip}:${HOST_PORTS.coordinatorMetrics}/health`;
       const isHealthy = async (): Promise<boolean> =>
         (await fetch(url, { method: 'HEAD', signal: AbortSignal.timeout(REQUEST_MS) })).ok;
       await until(`${name} is healthy`, isHealthy, START);
     }
-    for (const { proxyAddress: address, servers } of this.dataHosts) {
+  }
+
+  /** Registers hosts as soon as they respond. */
+  async register(hosts: readonly DataHost[]): Promise<void> {
+    for (const { proxyAddress: address, replicaAddress, servers } of hosts) {
       const redis = servers.map((server) => server.address);
       for (const node of [address, ...redis]) {
-        await until(`${node} responds`, () => queryText(node, 'PING'), START);
+        const responds = async (): Promise<boolean> => {
+          await using client = await this.dial(node, REQUEST_MS);
+          return (await within('PING', client.command('PING'), REQUEST_MS)).type !== 'error';
+        };
+        await until(`${node} responds`, responds, START);
       }
-      await registerProxy({ ...this.admin(START.timeoutMs), address, redis });
+      await registerProxy({ ...this.admin(START.timeoutMs), address, redis, replicaAddress });
     }
+  }
+
+  /** Starts an empty cluster, and waits until it is healthy. */
+  async start(): Promise<void> {
+    await this.startProcesses();
+    await this.register(this.dataHosts);
     const { layout, shards, replicas, durability, failoverMaxLoss } = this.options;
     await createCluster({
       ...this.admin(START.timeoutMs),
@@ -209,7 +227,7 @@ export class ChaosCluster {
       if (running?.length !== this.brokers.length) return undefined;
       const address = running.find(({ isLeader }) => isLeader)?.address;
       return this.brokers[
-        this.controlHosts.findIndex(({ ip }) => address === `${ip}:${BROKER_PORT}`)
+        this.controlHosts.findIndex(({ ip }) => address === `${ip}:${HOST_PORTS.broker}`)
       ];
     };
     return until('a broker leads', find, START);
@@ -270,7 +288,7 @@ export class ChaosCluster {
             pid === null ? [] : [{ pid, exited, address, standaloneAddress }],
         ),
       // Routing changes all the time here, so the default pace would take the CPU from the checked clients.
-      { slowdown: 4 },
+      { slowdown: 4, login: this.options.security },
     );
   }
 
@@ -329,7 +347,11 @@ export class ChaosCluster {
   /** Runs `undermoon status`. */
   runStatus(): Promise<ToolRun> {
     const args = [programFile('undermoon'), 'status', '--broker', this.brokerUrl];
-    const env = { ...process.env, UNDERMOON_BROKER_TOKEN: TEST_BROKER_TOKEN };
+    const env = {
+      ...process.env,
+      UNDERMOON_BROKER_TOKEN: TEST_BROKER_TOKEN,
+      ...this.options.security?.getVariables('undermoon'),
+    };
     return runTool(process.execPath, args, { env, timeoutMs: 30_000 });
   }
 

@@ -8,6 +8,8 @@ import {
   SKIPPED_EXIT_CODE,
 } from '@undermoon/testkit';
 import { continueInLab, isInLab, findLabBlocker, initLab } from './enter-lab.ts';
+import { planLifeCycle, SHORT_PLAN } from './life-cycle/plan.ts';
+import { runLifeCycle } from './life-cycle/run-life-cycle.ts';
 import { REPEATED_FAULTS } from './repeated-faults.ts';
 import { runChaos, runScenario } from './run-chaos.ts';
 import { SCENARIOS } from './scenarios.ts';
@@ -18,6 +20,7 @@ usage: pnpm e2e chaos [--faults N | --kill-one ROUNDS | --kill-two ROUNDS | --de
                       [--shards N] [--replicas 0|1|2] [--servers N] [--chunks 1|2|3]
                       [--durability ${DURABILITIES.join('|')}] [--failover-max-loss SECONDS]
                       [--database N] [--seed N] [--bail]
+       pnpm e2e chaos --life-cycle [--seed N] [--cycles N] [--short]
        pnpm e2e chaos --scenario NAME
        pnpm e2e chaos --list`;
 
@@ -39,6 +42,9 @@ const { values } = parseToolArguments(USAGE, (args) =>
       seed: { type: 'string', default: String(chooseSeed(process.env['E2E_SEED'])) },
       'failover-max-loss': { type: 'string' },
       bail: { type: 'boolean', default: false },
+      'life-cycle': { type: 'boolean', default: false },
+      cycles: { type: 'string' },
+      short: { type: 'boolean', default: false },
       scenario: { type: 'string' },
       list: { type: 'boolean', default: false },
     },
@@ -75,8 +81,13 @@ const scenario = SCENARIOS.find(({ name }) => name === values.scenario);
 if (values.scenario !== undefined && scenario === undefined) {
   exitWithUsage(USAGE, `--scenario: unknown scenario ${values.scenario}; see --list`);
 }
+const cycles = readInteger('cycles', 1);
+if (!values['life-cycle'] && (values.short || cycles !== undefined))
+  exitWithUsage(USAGE, '--cycles and --short need --life-cycle');
 
 function run(): Promise<boolean> {
+  if (values['life-cycle'])
+    return runLifeCycle(values.short ? SHORT_PLAN : planLifeCycle(seed, cycles));
   if (scenario !== undefined) return runScenario(scenario);
   const options = { durability, seed, failoverMaxLoss, database, bail, flags };
   return repeated && rounds

@@ -1,6 +1,6 @@
 import { setTimeout as wait } from 'node:timers/promises';
 import { ClusterClient, type RawClient, slotTags, until, within } from '@undermoon/testkit';
-import type { Connect } from '../databases.ts';
+import type { Connect, Dial } from '../databases.ts';
 import { connectToProxy } from './data-host.ts';
 import { isAcknowledgedWrite, type Operation } from './history.ts';
 
@@ -9,6 +9,7 @@ export interface ClientsOptions {
   readonly nodes: readonly string[];
   /** Only proxies in the lab support another than 0, which is the default. */
   readonly database?: number;
+  readonly dial?: Dial | undefined;
   /** The slot of each list in database 0. Default: eight slots, spread evenly. */
   readonly slots?: readonly [number, ...number[]];
   /** Pause between the writes of one client. Default: 100. */
@@ -61,7 +62,7 @@ export class Clients {
       timeoutMs = 2000,
     } = options;
     this.#nodes = nodes;
-    this.#connect = connectToProxy(options.database ?? 0, timeoutMs);
+    this.#connect = connectToProxy(options.database ?? 0, timeoutMs, options.dial);
     this.#isPeer = (options.database ?? 0) !== 0;
     this.#timeoutMs = timeoutMs;
     this.#retryPauseMs = options.retryPauseMs ?? 200;

@@ -1,19 +1,24 @@
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, readdirSync, rmSync, symlinkSync } from 'node:fs';
 import path from 'node:path';
-import { findEngine, RawClient } from '@undermoon/testkit';
+import {
+  CLIENT_PORTS,
+  type ClientPort,
+  deriveRedisSettings,
+  formatRedisFlags,
+  HOST_PORTS,
+} from '@undermoon/cluster-meta';
+import { findEngine } from '@undermoon/testkit';
 import { TEST_BROKER_TOKEN } from '../broker-http.ts';
-import { type Connect, connectWith } from '../databases.ts';
+import { type Connect, connectWith, type Dial, dialPlain } from '../databases.ts';
 import { programFile, type ProgramName } from '../programs.ts';
 import { Disk } from './disk.ts';
 import { LAB_DIR, logEvent } from './enter-lab.ts';
 import { HostProcess } from './host-process.ts';
 import type { Heal, Host, Network } from './network.ts';
+import type { LabSecurity } from './security.ts';
 
-const PROXY_PORT = 6001;
-const CONTROL_PORT = PROXY_PORT + 10_000;
-const STANDALONE_PORT = 6379;
-const FIRST_SERVER_PORT = 7001;
+const CONTROL_PORT = HOST_PORTS.proxy + 10_000;
 
 export const CONTROL_PASSWORD = 'test-control-password';
 
@@ -24,13 +29,23 @@ const CREDENTIALS: Partial<Record<ProgramName, Readonly<Record<string, string>>>
   'undermoon-coordinator': { UNDERMOON_BROKER_TOKEN: TEST_BROKER_TOKEN },
 };
 
-/** The two settings of failure handling. */
+/** The settings of failure handling. */
 export interface Timeouts {
   readonly failureTimeoutMs: number;
   readonly replacementDelayMs: number;
+  readonly returnAfterMs?: number;
 }
 
-/** A Redis server with an append-only file and the default `appendfsync`. */
+/** The settings that all hosts of a lab share. */
+export interface HostOptions {
+  readonly timeouts?: Timeouts | undefined;
+  /** Per proxy. Default: 1. */
+  readonly threads?: number | undefined;
+  /** Requires TLS and passwords on every connection. */
+  readonly security?: LabSecurity | undefined;
+}
+
+/** A Redis server with the settings of a deployed host. It also allows DEBUG, with which tests stall it. */
 export class LabRedis extends HostProcess {
   readonly address: string;
   readonly #dir: string;
@@ -47,8 +62,14 @@ export class LabRedis extends HostProcess {
   ) {
     const name = `${host.name}-redis-${port}`;
     const cwd = path.join(parentDir, name);
-    const settings = `--port ${port} --bind ${host.ip} --protected-mode no --databases 17 --appendonly yes --repl-diskless-sync-delay 0 --enable-debug-command yes`;
-    const args = [...network.on(host), program, ...settings.split(' '), '--save', '', ...flags];
+    const settings = {
+      ...deriveRedisSettings(),
+      port,
+      bind: host.ip,
+      'protected-mode': false,
+      'enable-debug-command': true,
+    };
+    const args = [...network.on(host), program, ...formatRedisFlags(settings), ...flags];
     // A replica exits when it cannot write to its disk.
     super({ name, cwd, args, isSupervised: true });
     mkdirSync(cwd, { recursive: true });
@@ -84,6 +105,7 @@ export class DataHost {
   readonly host: Host;
   readonly proxyAddress: string;
   readonly standaloneAddress: string;
+  readonly replicaAddress: string;
   readonly disk: Disk;
   readonly proxy: HostProcess;
   readonly servers: readonly LabRedis[];
@@ -91,24 +113,44 @@ export class DataHost {
   readonly #network: Network;
   readonly #serverPorts: readonly number[];
 
-  constructor(network: Network, host: Host, servers: number, timeouts?: Timeouts) {
-    this.#serverPorts = Array.from({ length: servers }, (_, index) => FIRST_SERVER_PORT + index);
+  constructor(network: Network, host: Host, servers: number, options: HostOptions = {}) {
+    const { threads = 1, security } = options;
+    this.#serverPorts = Array.from(
+      { length: servers },
+      (_, index) => HOST_PORTS.firstRedis + index,
+    );
     this.#network = network;
     this.host = host;
-    this.proxyAddress = `${host.ip}:${PROXY_PORT}`;
-    this.standaloneAddress = `${host.ip}:${STANDALONE_PORT}`;
+    this.proxyAddress = this.getAddress('proxy');
+    this.standaloneAddress = this.getAddress('standalone');
+    this.replicaAddress = this.getAddress('replica');
     this.disk = new Disk(host);
     this.proxy = createProgram(
       network,
       host,
       'undermoon-proxy',
-      ['--address', this.proxyAddress, '--standalone-address', this.standaloneAddress],
-      timeouts,
+      [
+        `--address=${this.proxyAddress}`,
+        ...[...CLIENT_PORTS, 'ready' as const].map(
+          (port) => `--${port}-address=${this.getAddress(port)}`,
+        ),
+        `--thread-number=${threads}`,
+        ...(security?.listProxyFlags(path.join(this.disk.path, `${host.name}-redis-{port}`)) ?? []),
+      ],
+      options,
     );
     this.servers = this.#serverPorts.map(
-      (port) => new LabRedis(network, host, port, { parentDir: this.disk.path }),
+      (port) =>
+        new LabRedis(network, host, port, {
+          parentDir: this.disk.path,
+          flags: security?.listRedisFlags(port) ?? [],
+        }),
     );
     this.processes = [...this.servers, this.proxy];
+  }
+
+  getAddress(port: ClientPort | 'proxy' | 'ready'): string {
+    return `${this.host.ip}:${HOST_PORTS[port]}`;
   }
 
   /** Cuts the power: all processes die, and their peers get no reset. Files are kept. */
@@ -134,13 +176,18 @@ export class DataHost {
  * Returns a function that connects to the proxy with a cluster address, to use a database. The proxy redirects instead of
  * forwarding. Outside database 0, it does that only for other proxies, so the connection is opened as one of their links.
  */
-export function connectToProxy(database: number, timeoutMs: number): Connect {
-  if (database === 0) return (address) => RawClient.connect(address, timeoutMs);
+export function connectToProxy(
+  database: number,
+  timeoutMs: number,
+  dial: Dial = dialPlain,
+): Connect {
+  if (database === 0) return (address) => dial(address, timeoutMs);
   const handshake = [
     ['AUTH', 'undermoon-peer', CONTROL_PASSWORD],
     ['UMCTL', 'BIND', `${database}`],
   ];
-  return (address) => connectWith(address.replace(/\d+$/, `${CONTROL_PORT}`), handshake, timeoutMs);
+  return (address) =>
+    connectWith(address.replace(/\d+$/, `${CONTROL_PORT}`), handshake, timeoutMs, dial);
 }
 
 /** Creates the process for one of undermoon's commands, without starting it. */
@@ -149,7 +196,7 @@ export function createProgram(
   host: Host,
   program: ProgramName,
   flags: readonly string[],
-  timeouts?: Timeouts,
+  { timeouts, security }: HostOptions = {},
 ): HostProcess {
   // All hosts share one machine, and V8's optimizer would use a quarter of the CPU time of these short-lived processes.
   const args = [...network.on(host), process.execPath, '--no-opt', programFile(program), ...flags];
@@ -158,9 +205,12 @@ export function createProgram(
   const env = {
     UNDERMOON_CONTROL_PASSWORD: CONTROL_PASSWORD,
     ...CREDENTIALS[program],
+    ...security?.getVariables(program),
     ...(timeouts && { UNDERMOON_FAILURE_TIMEOUT_MS: `${timeouts.failureTimeoutMs}` }),
     ...(timeouts &&
       kind === 'broker' && { UNDERMOON_REPLACEMENT_DELAY_MS: `${timeouts.replacementDelayMs}` }),
+    ...(timeouts?.returnAfterMs !== undefined &&
+      kind === 'coordinator' && { UNDERMOON_RETURN_AFTER_MS: `${timeouts.returnAfterMs}` }),
   };
   return new HostProcess({ name, env, args: [...args, '--exit-with-parent'] });
 }

@@ -1,6 +1,6 @@
 import { setTimeout as wait } from 'node:timers/promises';
 import { ClusterClient, slotTags, until } from '@undermoon/testkit';
-import { type Connect, connectToDatabase } from '../databases.ts';
+import { type Connect, connectToDatabase, type Dial } from '../databases.ts';
 
 const JOBS = 200;
 /** Spread so that two of the lists are on different hosts in any cluster. */
@@ -24,10 +24,10 @@ export class JobQueue {
   readonly #stopping = new AbortController();
 
   /** @param addresses The standalone ports. Each gets one worker. */
-  constructor(addresses: readonly string[], database: number) {
+  constructor(addresses: readonly string[], database: number, dial?: Dial) {
     instances += 1;
     this.#addresses = addresses;
-    this.#connect = connectToDatabase(database, TIMEOUT_MS);
+    this.#connect = connectToDatabase(database, TIMEOUT_MS, dial);
     this.#keys = SLOTS.map((slot) => `{${slotTags()[slot]}}jobs:${instances}`);
   }
 

@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { logEvent } from './enter-lab.ts';
 
 const SWITCH = 'umc-switch';
-const SUBNET = '10.66.0';
+export const SUBNET = '10.66.0';
 const CLIENT_NUMBER = 200;
 
 // Each set holds pairs of "client . server" addresses. Ports from 32768 are ephemeral, so the port tells which end

@@ -1,6 +1,6 @@
 import { setTimeout as wait } from 'node:timers/promises';
 import { type RawClient, slotTags, within } from '@undermoon/testkit';
-import { type Connect, connectToDatabase } from '../databases.ts';
+import { type Connect, connectToDatabase, type Dial } from '../databases.ts';
 import type { Clients } from './clients.ts';
 
 /** Spread so that every proxy has to forward some of them. */
@@ -39,9 +39,9 @@ export class PipeliningClients {
   #isRunning = true;
 
   /** Starts one client for each address. */
-  constructor(addresses: readonly string[], database: number) {
+  constructor(addresses: readonly string[], database: number, dial?: Dial) {
     instances += 1;
-    this.#connect = connectToDatabase(database, TIMEOUT_MS);
+    this.#connect = connectToDatabase(database, TIMEOUT_MS, dial);
     this.#loops = addresses.map((address, index) => {
       const keys = SLOTS.map((slot) => `{${slotTags()[slot]}}pipeline:${instances}:${index}`);
       for (const key of keys) this.#acknowledged.set(key, new Set());

@@ -1,6 +1,7 @@
 import { setTimeout as wait } from 'node:timers/promises';
 import { getReplyText, type RespValue } from '@undermoon/resp';
 import { ClusterClient } from '@undermoon/testkit';
+import type { Dial } from '../databases.ts';
 import { connectToProxy } from './data-host.ts';
 
 const KEYS = 10_000;
@@ -22,6 +23,7 @@ export interface PreloadedKeysOptions {
   readonly password?: string;
   /** Only proxies in the lab support another than 0, which is the default. */
   readonly database?: number;
+  readonly dial?: Dial;
 }
 
 /** Keys that are loaded before a fault and not modified during it. */
@@ -35,11 +37,11 @@ export class PreloadedKeys {
   constructor(
     proxies: readonly string[],
     round: number,
-    { count = KEYS, password, database = 0 }: PreloadedKeysOptions = {},
+    { count = KEYS, password, database = 0, dial }: PreloadedKeysOptions = {},
   ) {
     this.#round = round;
     this.#keys = Array.from({ length: count }, (_, index) => `stock:${round}:${index}`);
-    const connect = connectToProxy(database, TIMEOUT_MS);
+    const connect = connectToProxy(database, TIMEOUT_MS, dial);
     this.#client = new ClusterClient({ seeds: proxies, password, connect, timeoutMs: TIMEOUT_MS });
   }
 

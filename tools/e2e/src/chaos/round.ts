@@ -2,7 +2,7 @@ import { copyFileSync, cpSync, existsSync, mkdtempSync, readdirSync, writeFileSy
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { getErrorMessage } from '@undermoon/runtime';
-import { requestBroker } from '../broker-http.ts';
+import type { Dial } from '../databases.ts';
 import { BACKUP_DIR, type ChaosBackup } from './chaos-backup.ts';
 import type { ChaosCluster } from './chaos-cluster.ts';
 import { Clients, type ClientsOptions } from './clients.ts';
@@ -28,6 +28,16 @@ export interface Failure {
   readonly message: string;
   readonly key?: string;
   readonly evidence?: readonly Operation[];
+}
+
+/** Fails a round with a failure of this kind. */
+export class CheckError extends Error {
+  readonly kind: string;
+
+  constructor(kind: string, message: string) {
+    super(message);
+    this.kind = kind;
+  }
 }
 
 export interface RoundResult {
@@ -69,19 +79,23 @@ export interface RoundOptions {
   readonly clients?: Omit<ClientsOptions, 'nodes'> | undefined;
   /** Whether the cluster promises to recover from the faults without an operator. Default: `false`. */
   readonly isTolerated?: boolean;
+  /** How the clients connect. Default: `cluster.dial`. */
+  readonly dial?: Dial;
+  /** Waits for the recovery. Default: `recover`, whose operator helps if necessary. */
+  readonly recover?: typeof recover;
   /** Injects faults while clients run. It need not heal them. An exception fails the round. */
   readonly inject: (clients: Clients) => Promise<void>;
 }
 
 /** Injects faults under load, heals them, waits for the cluster to recover, and checks what the clients observed. */
 export async function runRound(options: RoundOptions): Promise<RoundResult> {
-  const { cluster, preloaded, backup, inject } = options;
+  const { cluster, preloaded, backup, inject, dial = cluster.dial } = options;
   const maxLossMs = cluster.options.durability === 'async' ? options.maxLossMs : null;
   const failures: Failure[] = [];
   const attempt = attemptStep.bind(null, failures);
   const { database, proxyAddresses: nodes } = cluster;
-  const clients = new Clients({ ...options.clients, nodes, database });
-  const { queue, pipelining, background } = options.clients ? {} : startOtherClients(cluster);
+  const clients = new Clients({ ...options.clients, nodes, database, dial });
+  const { queue, pipelining, background } = options.clients ? {} : startOtherClients(cluster, dial);
   await attempt('expectation', async () => {
     await queue?.start(SETTLE_MS);
     await clients.untilWritable(SETTLE_MS);
@@ -91,7 +105,9 @@ export async function runRound(options: RoundOptions): Promise<RoundResult> {
   cluster.healAll();
   logEvent('all temporary faults are healed');
   const interventions: Interventions = { commands: new Set(), forcedKeys: new Map() };
-  const isRecovered = await attempt('no-recovery', () => recover(cluster, clients, interventions));
+  const isRecovered = await attempt('no-recovery', () =>
+    (options.recover ?? recover)(cluster, clients, interventions),
+  );
   if (options.isTolerated === true) failures.push(...listAsFailures(interventions));
   const recoveryMs = isRecovered ? performance.now() - healedAt : null;
   await Promise.all([
@@ -161,11 +177,11 @@ async function checkDatabases(cluster: ChaosCluster): Promise<void> {
   await assertOnlyDatabase(master.standaloneAddress, cluster.database);
 }
 
-function startOtherClients(cluster: ChaosCluster) {
+function startOtherClients(cluster: ChaosCluster, dial: Dial) {
   const standalonePorts = cluster.dataHosts.map(({ standaloneAddress }) => standaloneAddress);
   return {
-    queue: new JobQueue(standalonePorts, cluster.database),
-    pipelining: new PipeliningClients(standalonePorts, cluster.database),
+    queue: new JobQueue(standalonePorts, cluster.database, dial),
+    pipelining: new PipeliningClients(standalonePorts, cluster.database, dial),
     background: cluster.startBackgroundClients(),
   };
 }
@@ -184,7 +200,10 @@ async function attemptStep(
     await step();
     return true;
   } catch (error) {
-    failures.push({ kind, message: getErrorMessage(error) });
+    failures.push({
+      kind: error instanceof CheckError ? error.kind : kind,
+      message: getErrorMessage(error),
+    });
     return false;
   }
 }
@@ -248,10 +267,7 @@ async function saveEvidence(
     writeFileSync(path.join(dir, file), `${lines.join('\n')}\n`);
   const status = await cluster.runStatus().then(({ stdout, stderr }) => stdout + stderr, String);
   save('status.txt', [status]);
-  const metadata = await requestBroker(cluster.brokerUrl, 'GET', '/metadata').then(
-    ({ text }) => text,
-    String,
-  );
+  const metadata = await cluster.client.metadata().then(JSON.stringify, String);
   save('metadata.json', [metadata]);
   save(
     'failures.txt',

@@ -11,7 +11,7 @@ import { Network } from './network.ts';
 import { PreloadedKeys } from './preloaded-keys.ts';
 import { describeRound, type RoundOptions, type RoundResult, runRound } from './round.ts';
 import type { Scenario } from './scenarios.ts';
-import { drawShape, formatShape, type ShapeFlags } from './shapes.ts';
+import { drawShape, formatShape, type ShapeFlags, THREAD_COUNTS } from './shapes.ts';
 
 const FAULTS_PER_ROUND = 40;
 const PRELOADED_KEYS = 2000;
@@ -48,6 +48,7 @@ export async function runChaos(faults: number, options: ChaosOptions): Promise<b
     const random = seededRandom(seed);
     const shape = drawShape(random, flags, durability);
     const database = options.database ?? random.fork('database').pick(DATABASES);
+    const threads = random.fork('threads').pick(THREAD_COUNTS);
     const countBefore = applied.length;
     const plan = planFaults(
       random,
@@ -55,19 +56,24 @@ export async function runChaos(faults: number, options: ChaosOptions): Promise<b
       durability,
       Math.min(FAULTS_PER_ROUND, faults - countBefore),
     );
-    const result = await runOnNewCluster(network, { ...options, ...shape, database }, seed, {
-      hasBackup: true,
-      async inject(cluster, clients) {
-        if (plan.hostLoss !== null) {
-          await loseHosts(cluster, clients, plan.hostLoss);
-          applied.push(...plan.hostLoss.victims.map(() => 'lose-healthy-host'));
-        }
-        await injectFaults(cluster, plan.faults, (type) => applied.push(type));
+    const result = await runOnNewCluster(
+      network,
+      { ...options, ...shape, database, threads },
+      seed,
+      {
+        hasBackup: true,
+        async inject(cluster, clients) {
+          if (plan.hostLoss !== null) {
+            await loseHosts(cluster, clients, plan.hostLoss);
+            applied.push(...plan.hostLoss.victims.map(() => 'lose-healthy-host'));
+          }
+          await injectFaults(cluster, plan.faults, (type) => applied.push(type));
+        },
       },
-    });
+    );
     results.push(result);
     console.info(
-      `seed ${seed} (${formatShape(shape)}, database ${database}), ${applied.length} of ${faults} faults: ${describeRound(result)}`,
+      `seed ${seed} (${formatShape(shape)}, threads ${threads}, database ${database}), ${applied.length} of ${faults} faults: ${describeRound(result)}`,
     );
     // A round that cannot inject anything would otherwise repeat forever.
     if (result.failures.length > 0 && (bail || applied.length === countBefore)) break;

@@ -26,7 +26,9 @@ export interface ShapeFlags {
 /** Enough for three chunks and a spare. */
 export const DATA_HOSTS = 7;
 const SHARDS_MAX = 5;
-const SERVERS_MAX = 4;
+export const SERVERS_MAX = 4;
+/** The threads per proxy that a seed chooses from. */
+export const THREAD_COUNTS: readonly number[] = [1, 3];
 const CHUNKS_PROBABILITY = 0.2;
 
 /** Returns the shape that `undermoon up` creates: one host with two servers for each shard, and further hosts as spares. */

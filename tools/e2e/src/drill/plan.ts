@@ -1,10 +1,11 @@
+import { HOST_PORTS } from '@undermoon/cluster-meta';
 import { type SeededRandom, seededRandom } from '@undermoon/testkit';
 
 /** The ports that are the same on every host. */
 export const PORTS = {
-  cluster: 6001,
+  cluster: HOST_PORTS.proxy,
   control: 16_001,
-  standalone: 6379,
+  standalone: HOST_PORTS.standalone,
   broker: 7799,
   coordinator: 9699,
   etcd: 2379,

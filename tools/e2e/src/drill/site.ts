@@ -81,11 +81,12 @@ export class DrillSite {
     for (const [index, { data }] of machines.entries()) {
       if (index === CONTROL_HOST_COUNT)
         await createCluster({ ...this.#admin(), cluster: 'demo', shards: index, replicas: 1 });
-      const address = data.proxyAddress;
+      const { proxyAddress: address, replicaAddress } = data;
       const redis = data.servers.map((server) => server.address);
       for (const node of [address, ...redis])
         await until(`${node} responds`, () => queryText(node, 'PING'), START);
-      const register = () => registerProxy({ ...this.#admin(), address, redis }).then(() => true);
+      const register = () =>
+        registerProxy({ ...this.#admin(), address, redis, replicaAddress }).then(() => true);
       await until(`${address} is registered`, register, START);
     }
     await this.refreshLayout();
