@@ -280,7 +280,7 @@ export class ChaosCluster {
   }
 
   /** Starts `BackgroundClients` on every proxy. */
-  startBackgroundClients(): BackgroundClients {
+  startBackgroundClients(slowdown: number = 1): BackgroundClients {
     return new BackgroundClients(
       () =>
         this.dataHosts.flatMap(
@@ -288,7 +288,7 @@ export class ChaosCluster {
             pid === null ? [] : [{ pid, exited, address, standaloneAddress }],
         ),
       // Routing changes all the time here, so the default pace would take the CPU from the checked clients.
-      { slowdown: 4, login: this.options.security },
+      { slowdown: 4 * slowdown, login: this.options.security },
     );
   }
 

@@ -38,14 +38,14 @@ export class PipeliningClients {
   readonly #loops: Promise<void>[];
   #isRunning = true;
 
-  /** Starts one client for each address. */
-  constructor(addresses: readonly string[], database: number, dial?: Dial) {
+  /** Starts one client for each address. It waits for `restMs` after each pipeline. */
+  constructor(addresses: readonly string[], database: number, dial?: Dial, restMs: number = 0) {
     instances += 1;
     this.#connect = connectToDatabase(database, TIMEOUT_MS, dial);
     this.#loops = addresses.map((address, index) => {
       const keys = SLOTS.map((slot) => `{${slotTags()[slot]}}pipeline:${instances}:${index}`);
       for (const key of keys) this.#acknowledged.set(key, new Set());
-      return this.#run(address, keys);
+      return this.#run(address, keys, restMs);
     });
   }
 
@@ -65,7 +65,7 @@ export class PipeliningClients {
     }
   }
 
-  async #run(address: string, keys: readonly string[]): Promise<void> {
+  async #run(address: string, keys: readonly string[], restMs: number): Promise<void> {
     let connection: RawClient | null = null;
     let first = 0;
     while (this.#isRunning) {
@@ -74,6 +74,7 @@ export class PipeliningClients {
         connection ??= await this.#connect(address);
         connection.forgetReceived();
         await this.#sendPipeline(connection, keys, first);
+        if (restMs > 0) await wait(restMs);
       } catch {
         // Any connection may fail during a fault.
         await connection?.close();

@@ -21,6 +21,7 @@ import { type Copies, type Interventions, recover } from './recover.ts';
 
 const SETTLE_MS = 60_000;
 const READ_MS = 20_000;
+const LIGHT_PACE = { writePauseMs: 300, readPauseMs: 1500, retryPauseMs: 1000 };
 
 /** A broken guarantee: a `Violation` of the history, a failed recovery, or an unmet expectation of a scenario. */
 export interface Failure {
@@ -79,6 +80,8 @@ export interface RoundOptions {
   readonly clients?: Omit<ClientsOptions, 'nodes'> | undefined;
   /** Whether the cluster promises to recover from the faults without an operator. Default: `false`. */
   readonly isTolerated?: boolean;
+  /** Runs the clients at about a fifth of their pace, which leaves CPU time for others. Default: `false`. */
+  readonly isLight?: boolean;
   /** How the clients connect. Default: `cluster.dial`. */
   readonly dial?: Dial;
   /** Waits for the recovery. Default: `recover`, whose operator helps if necessary. */
@@ -89,13 +92,21 @@ export interface RoundOptions {
 
 /** Injects faults under load, heals them, waits for the cluster to recover, and checks what the clients observed. */
 export async function runRound(options: RoundOptions): Promise<RoundResult> {
-  const { cluster, preloaded, backup, inject, dial = cluster.dial } = options;
+  const { cluster, preloaded, backup, inject, dial = cluster.dial, isLight = false } = options;
   const maxLossMs = cluster.options.durability === 'async' ? options.maxLossMs : null;
   const failures: Failure[] = [];
   const attempt = attemptStep.bind(null, failures);
   const { database, proxyAddresses: nodes } = cluster;
-  const clients = new Clients({ ...options.clients, nodes, database, dial });
-  const { queue, pipelining, background } = options.clients ? {} : startOtherClients(cluster, dial);
+  const clients = new Clients({
+    ...(isLight && LIGHT_PACE),
+    ...options.clients,
+    nodes,
+    database,
+    dial,
+  });
+  const { queue, pipelining, background } = options.clients
+    ? {}
+    : startOtherClients(cluster, dial, isLight);
   await attempt('expectation', async () => {
     await queue?.start(SETTLE_MS);
     await clients.untilWritable(SETTLE_MS);
@@ -177,12 +188,17 @@ async function checkDatabases(cluster: ChaosCluster): Promise<void> {
   await assertOnlyDatabase(master.standaloneAddress, cluster.database);
 }
 
-function startOtherClients(cluster: ChaosCluster, dial: Dial) {
+function startOtherClients(cluster: ChaosCluster, dial: Dial, isLight: boolean) {
   const standalonePorts = cluster.dataHosts.map(({ standaloneAddress }) => standaloneAddress);
   return {
     queue: new JobQueue(standalonePorts, cluster.database, dial),
-    pipelining: new PipeliningClients(standalonePorts, cluster.database, dial),
-    background: cluster.startBackgroundClients(),
+    pipelining: new PipeliningClients(
+      standalonePorts,
+      cluster.database,
+      dial,
+      isLight ? LIGHT_PACE.retryPauseMs : 0,
+    ),
+    background: cluster.startBackgroundClients(isLight ? 5 : 1),
   };
 }
 

@@ -6,7 +6,7 @@ import { Cluster, Redis } from 'ioredis';
 import { createCluster } from 'redis';
 import type { SentinelChange } from './judges.ts';
 
-const PAUSE_MS = 100;
+const PAUSE_MS = 250;
 const TIMEOUT_MS = 3000;
 
 /** Close enough together that every shard has some. */
@@ -138,16 +138,24 @@ function openIoredis(
     name: cluster,
     sentinels: listAddresses('sentinel'),
     failoverDetector: true,
+    disconnectTimeout: PAUSE_MS,
     sentinelCommandTimeout: TIMEOUT_MS,
     ...(login && { enableTLSForSentinelMode: true, sentinelTLS: login.tls }),
   };
+  const sentinel = new Redis({ ...redisOptions, ...sentinelOptions });
+  // As the Sentinel guide advises: ioredis gives up for good if `+switch-master` arrives during a lookup.
+  const reconnect = (): void => void sentinel.connect().catch(ignoreError);
+  sentinel.on('end', reconnect);
   return [
     toWriter('cluster ports', new Cluster(listAddresses('proxy'), clusterOptions)),
     toReader(
       'replica ports',
       new Cluster(listAddresses('replica'), { ...clusterOptions, scaleReads: 'slave' }),
     ),
-    toWriter('Sentinel ports', new Redis({ ...redisOptions, ...sentinelOptions })),
+    {
+      ...toWriter('Sentinel ports', sentinel),
+      close: () => sentinel.off('end', reconnect).disconnect(),
+    },
     ...hosts.flatMap((host) => [
       {
         host,
@@ -178,14 +186,17 @@ function toWriter(ports: string, client: Redis | Cluster): Connection {
 }
 
 function openNodeRedis(hosts: readonly string[], login: Login | undefined): Connection {
+  const socket = {
+    socketTimeout: TIMEOUT_MS,
+    connectTimeout: TIMEOUT_MS,
+    reconnectStrategy: PAUSE_MS,
+  };
   const client = createCluster({
     rootNodes: hosts.map((host) => ({ socket: { host, port: HOST_PORTS.proxy } })),
     defaults: {
-      ...(login && {
-        username: login.username,
-        password: login.password,
-        socket: { tls: true, ...login.tls },
-      }),
+      ...(login && { username: login.username, password: login.password }),
+      pingInterval: 1000,
+      socket: login ? { ...socket, tls: true, ...login.tls } : socket,
     },
   });
   const connected = client.on('error', ignoreError).connect();

@@ -44,7 +44,7 @@ import { Pool } from './pool.ts';
 const SETTLE = { timeoutMs: 45_000, intervalMs: 250 };
 const PRELOADED_KEYS = 1000;
 
-/** Runs a plan until its first violation, and prints the results. Must be called inside the lab. Returns whether it passed. */
+/** Runs a plan and prints the results. Must be called inside the lab. Returns whether it passed. */
 export async function runLifeCycle(plan: LifeCyclePlan): Promise<boolean> {
   console.info(formatPlan(plan));
   const pool = new Pool(plan, plan.isSecure ? await LabSecurity.create() : undefined);
@@ -63,6 +63,7 @@ export async function runLifeCycle(plan: LifeCyclePlan): Promise<boolean> {
       preloaded,
       dial,
       inject,
+      isLight: true,
       recover: (_, clients) => clients.untilWritable(SETTLE.timeoutMs),
     });
     console.info(`${name}: ${describeRound(result)}`);
@@ -91,6 +92,8 @@ class LifeCycle {
   /** The last answer of each Sentinel port, by host. */
   #answers = new Map<string, { readonly cluster: string; readonly to: string }>();
   readonly #answerChanges: SentinelChange[] = [];
+  /** The violations of calm. They leave the pool intact, so the history continues. */
+  readonly #unexplained: string[] = [];
   #replacedHosts = 0;
 
   constructor(pool: Pool, plan: LifeCyclePlan) {
@@ -99,7 +102,7 @@ class LifeCycle {
     this.#desired = new Map(plan.clusters.map((cluster) => [cluster.name, cluster]));
   }
 
-  /** @throws CheckError at the first violation */
+  /** @throws CheckError for a violation */
   async run(): Promise<void> {
     try {
       for (const name of this.#desired.keys()) await this.#startApplication(name);
@@ -111,6 +114,7 @@ class LifeCycle {
     }
     if (this.#replacedHosts === 0) throw new Error('no host was replaced');
     for (const application of this.#applications) await this.#checkWrites(application);
+    assertNone('calm', this.#unexplained);
   }
 
   /** Waits for convergence, without helping. */
@@ -171,7 +175,10 @@ class LifeCycle {
       activity: pool.takeActivity(),
       sentinelChanges,
     };
-    assertNone('calm', judgeCalm(step));
+    for (const text of judgeCalm(step)) {
+      console.info(`    not calm: ${text}`);
+      this.#unexplained.push(`${formatEvent(event)}: ${text}`);
+    }
     console.info(`    ${formatStep(step)}, ${formatSeconds(performance.now() - startedAt)}`);
   }
 
