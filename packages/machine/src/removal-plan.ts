@@ -1,7 +1,6 @@
 // Everything that could stop a removal is checked here, before its first change.
 import { getStatus, type ProxyStatus, type Snapshot } from '@undermoon/admin';
-import { isUnresponsive } from '@undermoon/admin/internal';
-import { requireDefined } from '@undermoon/runtime';
+import { isUnresponsive, toClusterName } from '@undermoon/admin/internal';
 
 import { refuse } from './errors.ts';
 import { EARLY_MACHINES, findShortage, formatScaleCommand, isLost, readCluster } from './growth.ts';
@@ -94,7 +93,7 @@ async function adviseOnCapacity(
   proxy: ProxyStatus,
 ): Promise<string> {
   const { bundle } = machine.state;
-  const name = requireDefined(proxy.cluster);
+  const name = proxy.cluster ?? toClusterName(bundle.cluster);
   const proxies = snapshot.proxies.filter((each) => each !== proxy);
   const rest = await readCluster(machine.admin, bundle, { ...snapshot, proxies }, name);
   let add = 'Add a machine of the same size with "undermoon machine invite"';
